@@ -1,4 +1,4 @@
-# The whole project: options, packages, then every folder that has a CMakeLists.txt, lowest level first.
+# The whole project: options, packages, then every folder that has a CMakeLists.txt.
 cmake_minimum_required(VERSION 3.25)
 file(STRINGS src/base/version.h version REGEX "OX_VERSION")
 string(REGEX REPLACE ".*\"(.*)\".*" "\\1" version "${version}")
@@ -28,14 +28,10 @@ include(OxPackages)
 include(OxModule)
 enable_testing()
 
-foreach(folder
-        src/base src/io src/io/posix src/io/lmdb src/wire src/wire/bookkeeper src/metastore src/metastore/zookeeper src/ledger src/ledger/store
-        src/ledger/bookkeeper src/client src/mledger
-        src/broker src/move/storage src/pulsar src/admin src/sim src/sim/place src/oxbowd src/oxbowctl src/bench src/inspect
-        src/sim/bookie packaging
-        tests/fuzz tests/structure tests/sim tests/demo tests/bench tests/interop tests/cluster tests/suites tests/mutants tests/packaging)
-    if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
-        add_subdirectory(${folder})
-    endif()
+file(GLOB_RECURSE modules CONFIGURE_DEPENDS src/CMakeLists.txt)
+file(GLOB tests CONFIGURE_DEPENDS tests/*/CMakeLists.txt)
+foreach(list ${modules} packaging/CMakeLists.txt ${tests})
+    get_filename_component(folder ${list} DIRECTORY)
+    add_subdirectory(${folder})
 endforeach()
 ox_finish()

@@ -3,6 +3,8 @@
 #   ox_module(NAME ledger/store        # the folder below src/; the library is ox_ledger_store
 #             LEVEL 3                  # see ARCHITECTURE.md; USES must name lower levels (or the parent folder)
 #             USES base io ledger      # modules this one includes
+#             FOLDERS format log .     # sub-folders, lowest first; "." is the module's own folder. Each may use only
+#                                      # those before it. Their files are the SOURCES and TESTS, which need no list
 #             SOURCES a.c b.c
 #             TESTS a_test.c b_test.c  # one executable and one CTest test unit.<module>.<file> each
 #             TEST_USES sim            # modules only the tests include; any level
@@ -31,7 +33,7 @@ endfunction()
 
 function(ox_module)
     cmake_parse_arguments(M "" "NAME;LEVEL;KIND;MAIN;OUTPUT;TEST_TIMEOUT"
-        "USES;SOURCES;TESTS;TEST_USES;TEST_SOURCES;PACKAGES" ${ARGN})
+        "USES;FOLDERS;SOURCES;TESTS;TEST_USES;TEST_SOURCES;PACKAGES" ${ARGN})
     if(M_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR "ox_module(${M_NAME}): unknown arguments: ${M_UNPARSED_ARGUMENTS}")
     endif()
@@ -42,7 +44,12 @@ function(ox_module)
     if(M_KIND STREQUAL "program" AND NOT M_MAIN)
         set(M_MAIN main.c)
     endif()
-    list(REMOVE_ITEM M_SOURCES "" ${M_MAIN})
+    if(M_FOLDERS)
+        ox_find_sources(M_SOURCES M_TESTS ${M_FOLDERS})
+    else()
+        set(M_FOLDERS .)
+    endif()
+    list(REMOVE_ITEM M_SOURCES "" ${M_MAIN} ${M_TEST_SOURCES})
 
     ox_add_library(${target} "${M_SOURCES}" "${M_USES}" "${M_PACKAGES}")
     if(M_MAIN)
@@ -50,12 +57,22 @@ function(ox_module)
     endif()
 
     set_property(GLOBAL APPEND PROPERTY OX_MODULES ${M_NAME})
-    foreach(field LEVEL USES TESTS TEST_USES TEST_SOURCES TEST_TIMEOUT PACKAGES)
+    foreach(field LEVEL FOLDERS USES TESTS TEST_USES TEST_SOURCES TEST_TIMEOUT PACKAGES)
         set_property(GLOBAL PROPERTY OX_${M_NAME}_${field} "${M_${field}}")
     endforeach()
     set_property(GLOBAL PROPERTY OX_${M_NAME}_FOLDER ${CMAKE_CURRENT_SOURCE_DIR})
 endfunction()
 
+function(ox_find_sources out_sources out_tests)
+    list(TRANSFORM ARGN APPEND "/*.c" OUTPUT_VARIABLE patterns)
+    list(TRANSFORM patterns REPLACE "^\\./" "")
+    file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS ${patterns})
+    set(tests ${sources})
+    list(FILTER tests INCLUDE REGEX "_test\\.c$")
+    list(FILTER sources EXCLUDE REGEX "_(test|fuzz)\\.c$")
+    set(${out_sources} ${sources} PARENT_SCOPE)
+    set(${out_tests} ${tests} PARENT_SCOPE)
+endfunction()
 
 function(ox_add_library target sources uses packages)
     set(visibility PUBLIC)
@@ -262,12 +279,12 @@ function(ox_write_modules modules)
     set(rows "")
     foreach(module ${modules})
         get_property(level GLOBAL PROPERTY OX_${module}_LEVEL)
-        foreach(field USES TEST_USES PACKAGES TESTS TEST_SOURCES)
+        foreach(field FOLDERS USES TEST_USES PACKAGES TESTS TEST_SOURCES)
             get_property(values GLOBAL PROPERTY OX_${module}_${field})
             ox_json_list(${field} ${values})
         endforeach()
         list(APPEND rows
-            "  \"${module}\": {\"level\": ${level}, \"uses\": ${USES}, \"test_uses\": ${TEST_USES}, \"packages\": ${PACKAGES},\n    \"tests\": ${TESTS}, \"test_sources\": ${TEST_SOURCES}}")
+            "  \"${module}\": {\"level\": ${level}, \"uses\": ${USES}, \"test_uses\": ${TEST_USES}, \"packages\": ${PACKAGES},\n    \"folders\": ${FOLDERS}, \"tests\": ${TESTS}, \"test_sources\": ${TEST_SOURCES}}")
     endforeach()
     list(JOIN rows ",\n" text)
     file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/modules.json CONTENT "{\n${text}\n}\n" @ONLY)

@@ -4,7 +4,7 @@
 
 #include "base/kv.h"
 #include "base/str.h"
-#include "broker/shard.h"
+#include "broker/core/shard.h"
 #include "io/stream.h"
 
 struct ox_admin;

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "admin/request.h"
+#include "admin/rest/request.h"
 #include "io/posix/posix.h"
 
 #define LIMIT_NS (20 * OX_SEC)

@@ -1,9 +1,9 @@
 // routes.c - which path and method belong to which handler, and the status of each error.
 #include <string.h>
 
-#include "admin/origin.h"
-#include "admin/request.h"
-#include "admin/warning.h"
+#include "admin/http/origin.h"
+#include "admin/rest/request.h"
+#include "admin/rest/warning.h"
 
 static const struct admin_route_table *const route_tables[] = {
     &admin_broker_views,

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/hist.h"
+#include "base/stats/hist.h"
 #include "base/str.h"
 #include "io/loop.h"
 #include "io/stream.h"

@@ -1,7 +1,7 @@
 // null.c - a server that answers everything at once and stores nothing: the client's ceiling.
+#include "base/encoding/varint.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "bench/bench.h"
 #include "wire/pulsar_command.h"
 #include "wire/pulsar_frame.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "wire/message_build.h"
 #include "wire/message_meta.h"
 #include "wire/pulsar_frame.h"

@@ -10,11 +10,11 @@
 
 #include <cmocka.h>
 
-#include "broker/consumer.h"
-#include "broker/partitions.h"
-#include "broker/producer.h"
-#include "broker/subscription.h"
-#include "broker/topic_list.h"
+#include "broker/catalog/partitions.h"
+#include "broker/catalog/topic_list.h"
+#include "broker/producer/producer.h"
+#include "broker/subscription/consumer.h"
+#include "broker/subscription/subscription.h"
 #include "metastore/memory.h"
 #include "sim/place/sim_place.h"
 #include "sim/sim.h"

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "broker/subscription_int.h"
-#include "broker/topic_int.h"
+#include "broker/core/topic_int.h"
+#include "broker/subscription/subscription_int.h"
 #include "mledger/places.h"
 
 #define PRELOAD_TOPICS_MAX 16u // at once

@@ -5,7 +5,7 @@
 #ifndef BROKER_PRELOAD_H
 #define BROKER_PRELOAD_H
 
-#include "broker/shard.h"
+#include "broker/core/shard.h"
 
 // Schedules the preload, if config.preload is set. sh->preload is not NULL until it is over.
 void preload_start(struct ox_shard *sh);

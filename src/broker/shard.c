@@ -1,18 +1,18 @@
 // shard.c - a broker's loop: settings, start (first nodes, number of producer names), statistics, stop.
-#include "broker/shard.h"
+#include "broker/core/shard.h"
 
 #include <string.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "broker/placement.h"
-#include "broker/policing.h"
-#include "broker/policy_scope.h"
+#include "broker/core/placement.h"
+#include "broker/core/policy_scope.h"
+#include "broker/core/topic_int.h"
+#include "broker/maintenance/policing.h"
+#include "broker/model/setup.h"
 #include "broker/preload.h"
-#include "broker/producer_int.h"
-#include "broker/setup.h"
-#include "broker/topic_int.h"
+#include "broker/producer/producer_int.h"
 #include "metastore/settle.h"
 
 #define TICK_TOPICS 1024u // whose statistics interval ends in one turn

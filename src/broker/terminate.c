@@ -1,6 +1,6 @@
 // terminate.c - ending a topic for good: the log first, then its producers and consumers are told.
-#include "broker/subscription_int.h"
-#include "broker/topic_int.h"
+#include "broker/core/topic_int.h"
+#include "broker/subscription/subscription_int.h"
 
 static void terminate_finish(struct ox_topic_terminate *o, enum ox_err err)
 {

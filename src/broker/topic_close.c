@@ -1,10 +1,10 @@
 // topic_close.c - closing and deleting a topic: tell consumers, drain appends, tell producers, stop dispatch, close the log.
 #include "base/mem.h"
-#include "broker/policing.h"
-#include "broker/subscription_int.h"
-#include "broker/topic_events.h"
-#include "broker/topic_int.h"
-#include "broker/topic_policies.h"
+#include "broker/core/topic_int.h"
+#include "broker/maintenance/policing.h"
+#include "broker/policy/topic_events.h"
+#include "broker/policy/topic_policies.h"
+#include "broker/subscription/subscription_int.h"
 
 static ox_step close_drain(struct ox_seq *s);
 static ox_step close_dispatch(struct ox_seq *s);

@@ -2,11 +2,11 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "broker/partitions.h"
-#include "broker/policing.h"
-#include "broker/subscription_int.h"
-#include "broker/topic_events.h"
-#include "broker/topic_int.h"
+#include "broker/catalog/partitions.h"
+#include "broker/core/topic_int.h"
+#include "broker/maintenance/policing.h"
+#include "broker/policy/topic_events.h"
+#include "broker/subscription/subscription_int.h"
 #include "mledger/cursor.h"
 
 static struct topic_impl *load_of(struct ox_seq *s)

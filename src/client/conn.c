@@ -1,9 +1,9 @@
 // conn.c - one connection to a broker: handshake, keep-alive, requests by id, commands to producers and consumers.
 #include <string.h>
 
+#include "base/encoding/varint.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "base/version.h"
 #include "client/client_int.h"
 

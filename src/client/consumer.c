@@ -1,9 +1,9 @@
 // consumer.c - a consumer: permits, delivery to the owner's callback, acknowledgements, seeks.
 #include <string.h>
 
+#include "base/encoding/varint.h"
 #include "base/mem.h"
 #include "base/pos.h"
-#include "base/varint.h"
 #include "client/client_int.h"
 
 #define CONSUMER_QUEUE 1000

@@ -1,9 +1,9 @@
 // producer.c - a producer: batches, a bounded window of messages without a receipt, and sending those again after a loss.
 #include <string.h>
 
+#include "base/encoding/varint.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "client/client_int.h"
 #include "wire/compress.h"
 #include "wire/message_build.h"

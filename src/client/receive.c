@@ -1,5 +1,5 @@
 // receive.c - takes delivered entries apart into messages: checksum, compression, batches.
-#include "base/varint.h"
+#include "base/encoding/varint.h"
 #include "client/client_int.h"
 #include "wire/compress.h"
 

@@ -2,8 +2,8 @@
 #ifndef MLEDGER_CURSOR_H
 #define MLEDGER_CURSOR_H
 
-#include "base/ranges.h"
-#include "mledger/batch_acks.h"
+#include "base/sets/ranges.h"
+#include "mledger/format/batch_acks.h"
 #include "mledger/mledger.h"
 
 // States of a cursor's store.

@@ -4,11 +4,11 @@
 
 #include "base/limits.h"
 #include "base/map.h"
-#include "base/metrics.h"
+#include "base/stats/metrics.h"
 #include "io/seq.h"
 #include "ledger/router.h"
 #include "metastore/metastore.h"
-#include "mledger/tail_cache.h"
+#include "mledger/cache/tail_cache.h"
 
 struct ml_follow;
 

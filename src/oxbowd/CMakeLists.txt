@@ -1,14 +1,12 @@
 ox_module(NAME oxbowd LEVEL 9
     USES base io io/posix metastore metastore/zookeeper ledger ledger/bookkeeper ledger/store mledger broker move/storage pulsar admin
-    SOURCES config.c config_file.c properties.c settings.c sources.c live.c dynamic.c follow.c service.c reports.c opener.c owner.c guard.c opener_bookies.c waiting.c broker.c
-        session_file.c membership.c first_start.c
-    TESTS config_test.c live_test.c opener_test.c waiting_test.c
+    FOLDERS config .
     TEST_USES sim sim/place
     TEST_SOURCES ../mledger/fixture.c ../ledger/store/table_memory.c
     PACKAGES jansson
     MAIN main.c OUTPUT oxbowd)
 ox_generate(ox_oxbowd SCRIPT tools/confgen.py INPUT spec/config.json OUTPUTS config_keys.h config_keys.c DEPENDS spec/pulsar_keys.json)
-ox_fuzz(NAME config SOURCE config_fuzz.c USES oxbowd)
+ox_fuzz(NAME config SOURCE config/config_fuzz.c USES oxbowd)
 set_target_properties(oxbowd PROPERTIES ENABLE_EXPORTS ON) # a crash report names functions, also of a stripped program
 
 # The settings as files for people: an annotated oxbowd.conf, oxbowd.conf(5).

@@ -7,7 +7,7 @@
 #include "io/seq.h"
 #include "io/stream.h"
 #include "move/storage/storage.h"
-#include "oxbowd/config.h"
+#include "oxbowd/config/config.h"
 #include "oxbowd/dynamic.h"
 #include "oxbowd/guard.h"
 #include "oxbowd/live.h"

@@ -7,7 +7,7 @@
 
 #include "base/kv.h"
 #include "base/log.h"
-#include "oxbowd/config.h"
+#include "oxbowd/config/config.h"
 
 // Zero it, set the public members, then live_init.
 struct live {

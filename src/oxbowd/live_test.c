@@ -12,7 +12,7 @@
 #include "ledger/store/store_int.h"
 #include "ledger/store/table_memory.h"
 #include "metastore/memory.h"
-#include "move/storage/storage_int.h"
+#include "move/storage/core/storage_int.h"
 #include "oxbowd/broker.h"
 #include "sim/sim.h"
 

@@ -7,7 +7,7 @@
 
 #include "io/seq.h"
 #include "io/stream.h"
-#include "oxbowd/config.h"
+#include "oxbowd/config/config.h"
 #include "oxbowd/session_file.h"
 
 // Zero it and set the public members, which are borrowed until membership_fini.

@@ -2,12 +2,12 @@
 #ifndef OXBOWD_OPENER_H
 #define OXBOWD_OPENER_H
 
-#include "base/metrics.h"
+#include "base/stats/metrics.h"
 #include "io/file.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "ledger/store/store.h"
 #include "move/storage/storage.h"
-#include "oxbowd/config.h"
+#include "oxbowd/config/config.h"
 
 // Stands in for the ZooKeeper of bookie clusters, in the simulator.
 struct zookeeper_source {

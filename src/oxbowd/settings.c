@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "broker/subscription.h"
+#include "broker/subscription/subscription.h"
 #include "metastore/zookeeper/zookeeper.h"
 #include "oxbowd/opener.h"
 

@@ -3,11 +3,11 @@
 #define OXBOWD_SETTINGS_H
 
 #include "admin/admin.h"
-#include "broker/shard.h"
+#include "broker/core/shard.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "ledger/store/store.h"
 #include "move/storage/storage.h"
-#include "oxbowd/config.h"
+#include "oxbowd/config/config.h"
 #include "pulsar/pulsar.h"
 
 // Checks what single keys cannot: URLs and lists. Errors: INVALID; `error` names key, value and what is allowed.

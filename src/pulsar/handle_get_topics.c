@@ -1,7 +1,7 @@
 // handle_get_topics.c - GET_TOPICS_OF_NAMESPACE: names, those that a pattern matches, and a hash that tells whether anything has changed.
 #include <string.h>
 
-#include "broker/topic_list.h"
+#include "broker/catalog/topic_list.h"
 #include "pulsar/handlers.h"
 
 struct get_topics {

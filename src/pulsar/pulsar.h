@@ -2,7 +2,7 @@
 #ifndef PULSAR_PULSAR_H
 #define PULSAR_PULSAR_H
 
-#include "broker/shard.h"
+#include "broker/core/shard.h"
 #include "io/stream.h"
 #include "wire/proto.h"
 

@@ -2,11 +2,11 @@
 #ifndef PULSAR_SESSION_H
 #define PULSAR_SESSION_H
 
-#include "broker/consumer.h"
-#include "broker/partitions.h"
-#include "broker/producer.h"
-#include "broker/subscription.h"
-#include "broker/topic.h"
+#include "broker/catalog/partitions.h"
+#include "broker/core/topic.h"
+#include "broker/producer/producer.h"
+#include "broker/subscription/consumer.h"
+#include "broker/subscription/subscription.h"
 #include "pulsar/pulsar.h"
 #include "wire/pulsar_command.h"
 #include "wire/pulsar_frame.h"

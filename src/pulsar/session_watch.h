@@ -2,7 +2,7 @@
 #ifndef PULSAR_SESSION_WATCH_H
 #define PULSAR_SESSION_WATCH_H
 
-#include "broker/topic_list.h"
+#include "broker/catalog/topic_list.h"
 #include "pulsar/handlers.h"
 
 #define SESSION_WATCHERS_MAX 1000u

@@ -1,6 +1,6 @@
 // commands_fuzz.c - a BaseCommand through the hand decoders and through protobuf; where both read it, they agree.
 #include "base/assert.h"
-#include "base/varint.h"
+#include "base/encoding/varint.h"
 #include "fuzz.h"
 #include "wire/pulsar_command.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "wire/pulsar_frame.h"
 
 static size_t entry_size(size_t metadata_len, size_t payload_len)

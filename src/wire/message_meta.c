@@ -2,7 +2,7 @@
 #include "wire/message_meta.h"
 
 #include "base/bytes.h"
-#include "base/varint.h"
+#include "base/encoding/varint.h"
 
 // What a scanned field's value is.
 enum scan_kind {

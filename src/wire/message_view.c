@@ -1,7 +1,7 @@
 // message_view.c - taking entries apart: the broker's part, checksum, metadata, payload.
 #include "base/bytes.h"
-#include "base/crc32c.h"
-#include "base/varint.h"
+#include "base/encoding/crc32c.h"
+#include "base/encoding/varint.h"
 #include "wire/pulsar_frame.h"
 
 size_t ox_broker_entry_put(uint8_t *p, const struct ox_broker_entry *e)

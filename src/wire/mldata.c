@@ -5,8 +5,8 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/encoding/varint.h"
 #include "base/limits.h"
-#include "base/varint.h"
 #include "wire/compress.h"
 
 #define RECORD_HEAD_BYTES 6

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/encoding/varint.h"
 #include "base/str.h"
-#include "base/varint.h"
 
 static bool proto_string_valid(const struct ox_pb_field *f)
 {

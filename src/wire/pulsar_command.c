@@ -2,7 +2,7 @@
 #include "wire/pulsar_command.h"
 
 #include "base/bytes.h"
-#include "base/varint.h"
+#include "base/encoding/varint.h"
 
 #define COMMAND_SEEN(number) (1u << (number))
 

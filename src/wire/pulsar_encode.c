@@ -3,8 +3,8 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/encoding/varint.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "wire/pulsar_command.h"
 #include "wire/pulsar_frame.h"
 

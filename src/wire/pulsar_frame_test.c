@@ -2,7 +2,7 @@
 #include "wire/pulsar_frame.h"
 
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/limits.h"
 #include "base/random.h"
 #include "base/str.h"

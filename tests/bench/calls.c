@@ -15,8 +15,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/hist.h"
 #include "base/mem.h"
+#include "base/stats/hist.h"
 #include "base/str.h"
 
 #define READ_BYTES 65536u

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/hist.h"
 #include "base/mem.h"
+#include "base/stats/hist.h"
 #include "io/posix/posix.h"
 #include "ledger/store/store.h"
 

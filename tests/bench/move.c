@@ -14,9 +14,9 @@
 
 #include "io/posix/posix.h"
 #include "ledger/store/store.h"
-#include "mledger/record.h"
-#include "move/storage/control_int.h"
-#include "move/storage/data_int.h"
+#include "mledger/format/record.h"
+#include "move/storage/copy/data_int.h"
+#include "move/storage/registry/control_int.h"
 
 #define DEPTH 256u                     // appends outstanding while filling
 #define FILLERS 32u                    // ledgers filled at once

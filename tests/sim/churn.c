@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "broker/topic.h"
+#include "broker/core/topic.h"
 
 static uint64_t churn_pause(struct load_topic *t)
 {

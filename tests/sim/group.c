@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "broker/subscription.h"
+#include "broker/subscription/subscription.h"
 #include "group_int.h"
 
 struct world *group_world(const struct load_group *g)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "bookies.h"
-#include "broker/topic.h"
+#include "broker/core/topic.h"
 #include "crash_names.h"
 #include "operator.h"
 #include "sim/sim_disk.h"

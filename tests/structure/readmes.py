@@ -5,7 +5,7 @@ import tree
 
 def main():
     findings = []
-    for folder in sorted({p.parent for p in tree.files(".c", ".h")}):
+    for folder in sorted(tree.modules()):
         readme = tree.SRC / folder / "README.md"
         if not readme.exists():
             findings.append(f"src/{folder}: no README.md")

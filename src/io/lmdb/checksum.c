@@ -2,7 +2,7 @@
 #include "io/lmdb/checksum.h"
 
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 
 #define CRC32C_POLYNOMIAL 0x82f63b78U
 // The largest records in which one bit, and one byte, is corrected. At these sizes other damage is mistaken for it in 1

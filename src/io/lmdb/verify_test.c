@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 #include "io/lmdb/checksum.h"
 #include "io/lmdb/verify.h"

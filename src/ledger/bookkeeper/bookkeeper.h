@@ -2,7 +2,7 @@
 #ifndef LEDGER_BOOKKEEPER_BOOKKEEPER_H
 #define LEDGER_BOOKKEEPER_BOOKKEEPER_H
 
-#include "base/metrics.h"
+#include "base/stats/metrics.h"
 #include "io/stream.h"
 #include "ledger/place.h"
 #include "metastore/metastore.h"

@@ -3,7 +3,7 @@
 #define LEDGER_BOOKKEEPER_CLUSTER_INT_H
 
 #include "base/map.h"
-#include "base/ranges.h"
+#include "base/sets/ranges.h"
 #include "io/seq.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "wire/bookkeeper/frame.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 
 #define RIG_LEDGER_PATH OX_SIM_LEDGER_ROOT "/00/0000/L%04d"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 
 #define SEGMENT_HEADER_BYTES 128u

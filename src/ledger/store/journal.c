@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "io/direct.h"
 #include "ledger/store/store_int.h"
 

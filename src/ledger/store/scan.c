@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 
 struct scanner {

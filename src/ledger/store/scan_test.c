@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 
 #define SALT 5u

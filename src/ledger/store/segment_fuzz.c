@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/kv.h"
 #include "fuzz.h"
 #include "ledger/store/scan.h"

@@ -2,7 +2,7 @@
 #ifndef LEDGER_STORE_STORE_H
 #define LEDGER_STORE_STORE_H
 
-#include "base/metrics.h"
+#include "base/stats/metrics.h"
 #include "io/file.h"
 #include "ledger/place.h"
 #include "ledger/store/table.h"

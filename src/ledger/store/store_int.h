@@ -4,7 +4,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "base/metrics.h"
+#include "base/stats/metrics.h"
 #include "io/file.h"
 #include "io/seq.h"
 #include "ledger/store/cache.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 
 const struct storage_failure *rig_failure(const struct rig *r, const char *log, int64_t ledger)
 {

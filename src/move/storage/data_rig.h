@@ -3,8 +3,8 @@
 #define MOVE_STORAGE_DATA_RIG_H
 
 #include "mledger/fixture.h"
-#include "move/storage/control_int.h"
-#include "move/storage/data_int.h"
+#include "move/storage/copy/data_int.h"
+#include "move/storage/registry/control_int.h"
 
 struct rig {
     struct world w;

@@ -1,7 +1,7 @@
 // faults_test.c - rows of the fault tables that need brokers of their own: round trips with all data, sessions, deaf watches, broken notes, late comers.
 #include <string.h>
 
-#include "mledger/record.h"
+#include "mledger/format/record.h"
 #include "move/storage/control_fixture.h"
 
 #define LOG_T "public/default/persistent/t"

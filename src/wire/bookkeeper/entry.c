@@ -5,7 +5,7 @@
 #include <openssl/sha.h>
 
 #include "base/bytes.h"
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "base/mem.h"
 #include "base/str.h"
 

@@ -2,7 +2,7 @@
 #include "wire/bookkeeper/frame.h"
 
 #include "base/bytes.h"
-#include "base/varint.h"
+#include "base/encoding/varint.h"
 
 #define FRAME_VERSION 2
 #define FRAME_REPLY_BYTES 24u

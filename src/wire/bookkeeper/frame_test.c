@@ -1,7 +1,7 @@
 // frame_test.c - frames and digests, against bytes captured from BookKeeper 4.17.2.
 #include "wire/bookkeeper/frame.h"
 
-#include "base/crc32c.h"
+#include "base/encoding/crc32c.h"
 #include "wire/test_hex.h"
 
 #define KEY "e793cbc379107648537183605cd361d3bb789a39"

@@ -1,7 +1,7 @@
 // metadata.c - reads and writes ledger metadata, and reads bookie registrations.
 #include "base/bytes.h"
+#include "base/encoding/varint.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "wire/bookkeeper/metadata_int.h"
 
 #define METADATA_HEAD "BookieMetadataFormatVersion\t"

@@ -1,6 +1,6 @@
 // metadata_fuzz.c - ledger metadata and registrations: what can be read is consistent, and reads the same rewritten.
+#include "base/encoding/varint.h"
 #include "base/mem.h"
-#include "base/varint.h"
 #include "fuzz.h"
 #include "wire/bookkeeper/metadata.h"
 

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/encoding/varint.h"
 #include "base/mem.h"
-#include "base/varint.h"
 
 #define LINE_BYTES_MAX 200000u
 #define NESTING_MAX 4

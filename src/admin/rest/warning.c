@@ -1,0 +1,80 @@
+// warning.c - warnings about unknown members and about values that are stored but not enforced.
+#include "admin/rest/warning.h"
+
+#include <string.h>
+
+#include "base/printable.h"
+
+#define WARNING_HEADER "X-Oxbow-Warning"
+#define WARNING_BYTES_MAX 1000u // a longer header, or list of names, is not extended
+#define WARNING_NAME_BYTES_MAX 100u
+
+void admin_warn(struct admin_request *r, const char *sentence)
+{
+    const char *earlier = ox_kv_find(&r->headers, WARNING_HEADER);
+    if (earlier && (strstr(earlier, sentence) || strlen(earlier) > WARNING_BYTES_MAX))
+        return;
+    char *all = earlier ? ox_asprintf("%s; %s", earlier, sentence) : ox_strdup(sentence);
+    ox_kv_set(&r->headers, WARNING_HEADER, all);
+    ox_free(all);
+}
+
+void admin_warn_if_not_enforced(struct admin_request *r)
+{
+    const struct ox_router *router = r->admin->shard->router;
+    const struct ox_place *active = router && r->route->bookies_only ? ox_router_place(router, router->active) : NULL;
+    if (r->route->stored_only)
+        admin_warn(r, "this setting is stored but not enforced by this version of Oxbow");
+    else if (active && !active->shared)
+        admin_warn(r, "quorums, racks and bookie affinity have no effect while the active bookie cluster is embedded");
+}
+
+static bool warning_list_has(const char *list, const char *name)
+{
+    for (; *(list += strspn(list, ", ")); list += strcspn(list, ","))
+        if (strncmp(list, name, strcspn(list, ",")) == 0 && !name[strcspn(list, ",")])
+            return true;
+    return false;
+}
+
+bool admin_members_check(struct admin_request *r, const json_t *object, const char *known)
+{
+    struct ox_str unknown = {0};
+    bool any_known = false, any_ignored = false;
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)(uintptr_t)object, name, value)
+    {
+        if (warning_list_has(known, name)) {
+            any_known = true;
+        } else if (unknown.len < WARNING_BYTES_MAX) {
+            any_ignored |= !json_is_null(value);
+            ox_str_adds(&unknown, unknown.len ? ", " : "unknown members: ");
+            ox_printable_add(&unknown, name, strnlen(name, WARNING_NAME_BYTES_MAX));
+        }
+    }
+    bool refused = unknown.len && !any_known;
+    if (refused) {
+        admin_fail(r, HTTP_BAD_REQUEST, "the body has only %s; the known ones are: %s", unknown.data, known);
+    } else if (any_ignored) {
+        ox_str_adds(&unknown, " (they have no effect)");
+        admin_warn(r, unknown.data);
+    }
+    ox_str_fini(&unknown);
+    return !refused;
+}
+
+void admin_warnings_finish(struct admin_request *r)
+{
+    if (r->status / 100 != 2)
+        (void)ox_kv_remove(&r->headers, WARNING_HEADER);
+    const char *warning = ox_kv_find(&r->headers, WARNING_HEADER);
+    if (!warning)
+        return;
+    struct ox_str pairs = {0};
+    ox_log_quote(&pairs, r->head.path);
+    ox_str_adds(&pairs, " warning=");
+    ox_log_quote(&pairs, warning);
+    ox_warn(r->admin->shard->log, "admin.no_effect", "method=%s path=%s", r->head.method, pairs.data);
+    ox_str_fini(&pairs);
+}

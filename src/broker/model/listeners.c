@@ -1,0 +1,95 @@
+// listeners.c - parses and searches the list of advertised listeners.
+#include "broker/model/listeners.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+#define SEPARATORS ", "
+
+struct listener {
+    char name[128];
+    char url[320]; // empty if the item is not NAME:URL, or too long
+};
+
+// Reads the item at *at and moves past it. False at the end of the list.
+static bool listener_next(const char **at, struct listener *ret)
+{
+    const char *item = *at ? *at + strspn(*at, SEPARATORS) : "";
+    size_t len = strcspn(item, SEPARATORS);
+    size_t name_len = strcspn(item, SEPARATORS ":");
+    *at = item + len;
+    *ret = (struct listener){0};
+    snprintf(ret->name, sizeof ret->name, "%.*s", (int)name_len, item);
+    if (name_len > 0 && name_len < len && name_len < sizeof ret->name && len - name_len <= sizeof ret->url)
+        memcpy(ret->url, item + name_len + 1, len - name_len - 1);
+    return len > 0;
+}
+
+static bool listener_has_scheme(const struct listener *l, const char *scheme)
+{
+    return strncmp(l->url, scheme, strlen(scheme)) == 0;
+}
+
+// An empty name matches every listener.
+static bool listener_find(const char *list, const char *name, const char *scheme, struct listener *ret)
+{
+    while (listener_next(&list, ret))
+        if ((!*name || strcmp(ret->name, name) == 0) && listener_has_scheme(ret, scheme))
+            return true;
+    return false;
+}
+
+// HOST:PORT, with an IPv6 address in brackets.
+static bool address_is_valid(const char *address)
+{
+    int64_t port;
+    bool bracket = *address == '[';
+    size_t len = bracket ? 1 + strspn(address + 1, "0123456789abcdefABCDEF:.") : strcspn(address, ":/\"'#@[]");
+    if (len <= (size_t)bracket || (bracket && address[len] != ']'))
+        return false;
+    const char *colon = address + len + bracket;
+    return *colon == ':' && ox_parse_i64(colon + 1, 1, UINT16_MAX, &port) == OX_OK;
+}
+
+// What is wrong with an item of a list, or NULL. `rest` is the part of the list after it.
+static const char *listener_fault(const struct listener *l, const char *list, const char *rest)
+{
+    struct listener other;
+    const char *scheme = listener_has_scheme(l, "http://") ? "http://" : "pulsar://";
+    if (listener_has_scheme(l, "pulsar+ssl://") || listener_has_scheme(l, "https://"))
+        return "needs TLS, which this version does not support";
+    if (!listener_has_scheme(l, scheme) || !address_is_valid(l->url + strlen(scheme)))
+        return "is not of the form NAME:pulsar://HOST:PORT";
+    if (listener_find(rest, l->name, scheme, &other))
+        return "is listed twice";
+    return listener_find(list, l->name, "pulsar://", &other) ? NULL : "has no pulsar:// URL";
+}
+
+enum ox_err ox_listeners_check(const struct ox_listeners *l, struct ox_str *error)
+{
+    struct listener item;
+    for (const char *at = l->list; listener_next(&at, &item);) {
+        const char *fault = listener_fault(&item, l->list, at);
+        if (fault) {
+            ox_str_addf(error, "advertisedListeners: listener \"%s\" %s", item.name, fault);
+            return OX_E_INVALID;
+        }
+    }
+    if (!l->internal || !*l->internal || listener_find(l->list, l->internal, "", &item))
+        return OX_OK;
+    ox_str_addf(error, "internalListenerName: \"%s\" is not in advertisedListeners", l->internal);
+    return OX_E_INVALID;
+}
+
+char *ox_listeners_dup_url(const struct ox_listeners *l, const char *name, const char *scheme)
+{
+    struct listener chosen;
+    struct listener found;
+    if (!name || !*name)
+        name = l->internal ? l->internal : "";
+    if (!listener_find(l->list, name, "", &chosen) || !listener_find(l->list, chosen.name, scheme, &found))
+        return NULL;
+    return ox_strdup(found.url);
+}

@@ -1,0 +1,25 @@
+// resend_int.h - the table of re-sends, for this folder's own eyes.
+#ifndef BROKER_PRODUCER_RESEND_INT_H
+#define BROKER_PRODUCER_RESEND_INT_H
+
+#include "broker/producer/resend.h"
+
+struct resend_slot {
+    uint64_t name; // hash of the producer's name and the content
+    uint64_t sequence_id;
+    uint32_t crc, len;
+    struct ox_pos pos;
+    uint32_t publish_ms; // the low 32 bits
+    bool used;
+    bool repeated; // the producer gave this sequence id and content to another entry too
+};
+
+struct ox_resend {
+    struct resend_slot *slots;
+    size_t cap, count;   // cap is a power of two
+    struct ox_pos upto;  // the log's end has been read up to here
+    uint64_t scanned_ns; // when
+    uint64_t charged;    // bytes counted in shard->resend_bytes
+};
+
+#endif

@@ -1,0 +1,212 @@
+// cursor_holes_test.c - many acknowledgement holes: all are stored, within the sizes that ZooKeeper and bookies accept.
+#include "mledger/fixture.h"
+
+#include <string.h>
+
+#include "base/random.h"
+#include "mledger/cursor/cursor_impl.h"
+
+#define NAME "public/default/persistent/t"
+
+struct holes_world {
+    struct world w;
+    struct ox_mledger *ml;
+    struct ox_cursor *c;
+    int64_t ledger;
+};
+
+static int begin(void **state)
+{
+    struct holes_world *h = *state = ox_malloc(sizeof *h);
+    world_init(&h->w, 1);
+    h->ml = world_open(&h->w, NAME);
+    h->c = world_cursor(&h->w, h->ml, "s", OX_POS_EARLIEST);
+    h->ledger = h->ml->ledgers[0]->where.id;
+    return 0;
+}
+
+static int end(void **state)
+{
+    struct holes_world *h = *state;
+    assert_int_equal(world_close(&h->w, h->ml), OX_OK);
+    world_fini(&h->w);
+    ox_free(h);
+    return 0;
+}
+
+static void restart(struct holes_world *h, bool crash)
+{
+    if (crash)
+        world_crash(&h->w, h->ml);
+    else
+        assert_int_equal(world_close(&h->w, h->ml), OX_OK);
+    h->ml = world_open(&h->w, NAME);
+    h->c = ox_cursor_find(h->ml, "s");
+}
+
+static void flush(struct holes_world *h)
+{
+    struct ox_op op;
+    world_op(&h->w, &op);
+    cursor_change_with_op(h->c, &op);
+    assert_int_equal(world_wait(&h->w, &op), OX_OK);
+}
+
+// Marks entries 1, 1 + step, ... as acknowledged, whether or not the log has them.
+static void add_holes(struct holes_world *h, int64_t count, int64_t step)
+{
+    for (int64_t i = 0; i < count; i++)
+        cursor_add_hole(h->c, h->ledger, 1 + i * step, 1 + i * step);
+}
+
+// Packs the cursor and reads it back: the result must be its oldest ranges. Returns how many there are.
+static size_t round_trip(struct holes_world *h, size_t bytes_max)
+{
+    struct ox_buf record = cursor_pack_position(h->c, h->c->mark_delete);
+    struct ox_cursor *copy = cursor_new(h->ml, "copy", false, h->c->mark_delete);
+    assert_in_range(record.len, 1, bytes_max);
+    assert_true(cursor_entry_is_position(record));
+    assert_int_equal(cursor_take_position(copy, record), OX_OK);
+    size_t count = cursor_range_count(copy);
+    assert_memory_equal(copy->holes[0].acked.items, h->c->holes[0].acked.items, count * sizeof(struct ox_range));
+    cursor_free(copy);
+    ox_buf_unref(&record);
+    return count;
+}
+
+static void test_holes_of_several_ledgers_survive_a_crash_and_a_close(void **state)
+{
+    struct holes_world *h = *state;
+    for (int i = 0; i < 2; i++) {
+        world_fill(&h->w, h->ml, 0, 11000);
+        h->ledger = h->ml->last.ledger;
+        add_holes(h, 5500, 2);
+        assert_int_equal(world_roll(&h->w, h->ml), OX_OK);
+    }
+    flush(h);
+    restart(h, true);
+    assert_int_equal(ox_cursor_backlog(h->c), 11000);
+    ox_cursor_delete(h->c, NULL, &(struct ox_pos){h->ledger, 2}, 1);
+    restart(h, false);
+    assert_int_equal(ox_cursor_backlog(h->c), 10999);
+}
+
+static void test_holes_in_many_batches_survive_a_close(void **state)
+{
+    struct holes_world *h = *state;
+    bool whole;
+    world_fill(&h->w, h->ml, 0, 10500);
+    for (int64_t i = 0; i < 10500; i++)
+        ox_cursor_delete_part(h->c, NULL, (struct ox_pos){h->ledger, i}, &(uint64_t){5}, 1, &whole, NULL);
+    restart(h, false);
+    assert_int_equal(ox_batch_acks_count(&h->c->batches), 10500);
+}
+
+static void test_holes_that_are_dense_become_a_bitmap(void **state)
+{
+    struct holes_world *h = *state;
+    struct ox_random random;
+    ox_random_seed(&random, 3);
+    int64_t first = 1;
+    for (int i = 0; i < 20000; i++) {
+        int64_t last = first + (int64_t)ox_random_below(&random, i % 10 ? 3 : 200);
+        cursor_add_hole(h->c, h->ledger, first, last);
+        first = last + 2 + (int64_t)ox_random_below(&random, i % 7 ? 3 : 200);
+    }
+    assert_int_equal(round_trip(h, (size_t)first / 5), 20000);
+}
+
+static void test_holes_that_are_sparse_stay_ranges(void **state)
+{
+    add_holes(*state, 12000, 10000);
+    assert_int_equal(round_trip(*state, 250000), 12000);
+}
+
+static void test_holes_beyond_a_bookie_entry_are_reported(void **state)
+{
+    struct holes_world *h = *state;
+    add_holes(h, 400000, 256);
+    assert_in_range(round_trip(h, OX_CURSOR_ENTRY_BYTES_MAX), 230000, 399999);
+    assert_non_null(strstr(h->w.last_warning, "limit=cursorEntryBytes"));
+}
+
+static void test_holes_beyond_the_setting_are_reported(void **state)
+{
+    struct holes_world *h = *state;
+    h->w.factory.settings.ranges_persisted_max = 2000;
+    add_holes(h, 3000, 2);
+    assert_int_equal(round_trip(h, 1000), 2000);
+    assert_non_null(strstr(h->w.last_warning, "ranges_not_stored=1000"));
+}
+
+static void test_holes_never_fill_a_zookeeper_node(void **state)
+{
+    struct holes_world *h = *state;
+    h->w.factory.settings.ranges_in_node_max = 100000;
+    add_holes(h, 90000, 2);
+    struct ox_buf record = cursor_pack_position(h->c, h->c->mark_delete);
+    assert_false(cursor_fits_node(h->c));
+    assert_false(cursor_node_holds(&h->w.factory, cursor_impl(h->c)->node_value, record));
+    ox_buf_unref(&record);
+}
+
+static void test_holes_position_properties_count_towards_the_node(void **state)
+{
+    struct holes_world *h = *state;
+    for (int i = 0; i < 100; i++) {
+        char *producer = ox_asprintf("%011000d", i);
+        ox_kv_set(&h->c->position_properties, producer, "1");
+        ox_free(producer);
+    }
+    h->w.meta->write_bytes_max = 1000000;
+    flush(h);
+    restart(h, false);
+    assert_int_equal(h->c->position_properties.count, 100);
+}
+
+static void test_holes_large_records_are_paced_and_roll_the_ledger(void **state)
+{
+    struct holes_world *h = *state;
+    for (int64_t i = 0; i < 100000; i++) // 1.1 MB a record
+        cursor_add_hole(h->c, h->ledger, i * 64 + 63, i * 64 + 63);
+    flush(h);
+    int64_t ledger = h->c->cursor_ledger;
+    uint64_t began_ns = ox_now_ns(h->w.loop);
+    for (int i = 0; i < 32; i++)
+        flush(h);
+    assert_in_range(ox_now_ns(h->w.loop) - began_ns, 8 * OX_SEC, 10 * OX_SEC);
+    assert_int_not_equal(h->c->cursor_ledger, ledger);
+}
+
+static void test_holes_close_keeps_properties_that_were_just_set(void **state)
+{
+    struct holes_world *h = *state;
+    struct ox_kv properties = {0};
+    struct ox_op op;
+    add_holes(h, 20000, 64);
+    flush(h);
+    ox_kv_set(&properties, "team", "blue");
+    world_op(&h->w, &op);
+    ox_cursor_set_properties(h->c, &op, &properties);
+    restart(h, false);
+    assert_int_equal(op.err, OX_OK);
+    assert_non_null(ox_kv_find(&h->c->properties, "team"));
+    ox_kv_fini(&properties);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_holes_of_several_ledgers_survive_a_crash_and_a_close, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_in_many_batches_survive_a_close, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_that_are_dense_become_a_bitmap, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_that_are_sparse_stay_ranges, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_beyond_a_bookie_entry_are_reported, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_beyond_the_setting_are_reported, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_never_fill_a_zookeeper_node, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_position_properties_count_towards_the_node, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_large_records_are_paced_and_roll_the_ledger, begin, end),
+        cmocka_unit_test_setup_teardown(test_holes_close_keeps_properties_that_were_just_set, begin, end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

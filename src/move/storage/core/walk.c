@@ -1,0 +1,115 @@
+// walk.c - one walk over all logs, for questions that look at everything.
+#include "move/storage/copy/data_int.h"
+
+#define WALK_PROBES 128u // the walk pauses while so many are in flight
+
+static ox_step walk_drain(struct ox_seq *q);
+static ox_step walk_next(struct ox_seq *q);
+static ox_step walk_got(struct ox_seq *q);
+
+static struct data_walk *walk_of(struct ox_seq *q)
+{
+    return CONTAINER_OF(q, struct data_walk, seq);
+}
+
+static void walk_done(struct ox_seq *q, enum ox_err err)
+{
+    struct data_walk *w = walk_of(q);
+    ox_ml_walk_end(&w->walk);
+    ox_op_finish(&w->op, err);
+}
+
+void data_walk_start(struct data_walk *w, bool cursors)
+{
+    ox_op_begin(&w->op);
+    w->walk = (struct ox_ml_walk){0};
+    ox_ml_walk_begin(w->st->factory, &w->walk, cursors);
+    ox_seq_start(&w->seq, w->st->p.loop, "storage.walk", walk_next, walk_done);
+}
+
+static ox_step walk_next(struct ox_seq *q)
+{
+    struct data_walk *w = walk_of(q);
+    if (w->st->stopping)
+        w->err = OX_E_SHUTDOWN;
+    if (w->err != OX_OK)
+        return OX_GOTO(q, walk_drain);
+    w->waiting = w->probes >= WALK_PROBES;
+    if (w->waiting)
+        return OX_WAIT(q, walk_next);
+    ox_seq_bind(q, &w->walk.op, "storage.walk");
+    ox_ml_walk_next(&w->walk);
+    return OX_WAIT(q, walk_got);
+}
+
+static ox_step walk_got(struct ox_seq *q)
+{
+    struct data_walk *w = walk_of(q);
+    if (q->err != OX_OK)
+        w->err = q->err;
+    if (q->err != OX_OK || !w->walk.log)
+        return OX_GOTO(q, walk_drain);
+    w->visit(w->ctx, &w->walk);
+    return OX_GOTO(q, walk_next);
+}
+
+static ox_step walk_drain(struct ox_seq *q)
+{
+    struct data_walk *w = walk_of(q);
+    w->waiting = w->probes > 0;
+    return w->waiting ? OX_WAIT(q, walk_drain) : OX_FINISH(q, w->err);
+}
+
+// ---- probes
+
+static void walk_probed(struct ox_op *op)
+{
+    struct data_probe *p = CONTAINER_OF(op, struct data_probe, open.op);
+    struct data_walk *w = p->walk;
+    enum ox_err err = p->done(p);
+    if (w->err == OX_OK)
+        w->err = err;
+    if (op->err == OX_OK)
+        ox_ledger_release(p->open.ledger);
+    ox_free(p->log);
+    ox_free(p);
+    w->probes--;
+    if (w->waiting)
+        ox_seq_resume(&w->seq, OX_OK);
+    w->waiting = false;
+}
+
+void data_walk_probe(struct data_walk *w, struct ox_location where, const struct ox_kv *expected,
+                     enum ox_err (*done)(const struct data_probe *p), void *ctx)
+{
+    struct data_probe *p = ox_malloc(sizeof *p);
+    *p = (struct data_probe){.walk = w, .log = ox_strdup(w->walk.log), .where = where, .done = done, .ctx = ctx};
+    w->probes++;
+    ox_op_init(&p->open.op, w->st->p.loop, walk_probed, "storage.probe");
+    ox_router_open(w->st->p.router, &p->open, where, OX_OPEN_READ_ONLY, expected);
+}
+
+// A place that does not answer is not asked again, since each attempt could take a whole timeout.
+static enum ox_err walk_measured(const struct data_probe *p)
+{
+    enum ox_err err = p->open.op.err;
+    if (err == OX_OK)
+        *(uint64_t *)p->ctx += p->open.ledger->info.length;
+    else
+        p->walk->unmeasured++;
+    if (ox_err_class(err) == OX_CLASS_RETRY)
+        p->walk->silent = ox_router_name(p->walk->st->p.router, p->where.place);
+    return OX_OK;
+}
+
+void data_walk_measure(struct data_walk *w, const struct ox_ml_found *f, uint64_t *sum)
+{
+    if (f->kind != OX_ML_KIND_COMPACTED && (!f->open || w->walk.loaded || f->bytes > 0)) {
+        *sum += f->bytes;
+    } else if (!f->known || w->silent == ox_router_name(w->st->p.router, f->where.place)) {
+        w->unmeasured++;
+    } else {
+        const struct ox_kv any = {0}; // only the length is used
+        data_walk_probe(w, f->where, &any, walk_measured, sum);
+    }
+}

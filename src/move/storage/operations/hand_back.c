@@ -1,0 +1,312 @@
+// hand_back.c - one walk that checks, one write of the bootstrap record, and one walk that removes the guards.
+//
+// Pulsar writes no stamps, so its cluster must be the bootstrap place when Oxbow returns. Once the check has passed, no
+// ledger relies on the former bootstrap place, and so a crash at any point leaves every record true.
+#include "move/storage/hand_back.h"
+
+#include <string.h>
+
+#include "mledger/pulsar.h"
+#include "move/storage/copy/data_int.h"
+#include "move/storage/copy/schemas.h"
+#include "move/storage/registry/control_int.h"
+
+#define HAND_BACK_LOGS_MAX 32u // rewritten at once
+#define HAND_BACK_TRIES 50     // for a log that is being opened or closed
+#define HAND_BACK_PAUSE_NS (100 * OX_MS)
+
+enum obstacle { OBSTACLE_UNKNOWN, OBSTACLE_ELSEWHERE, OBSTACLE_ID, OBSTACLE_TRUNCATED, OBSTACLE_COPY, OBSTACLES };
+
+static const struct {
+    const char *what, *remedy;
+} obstacles[OBSTACLES] = {
+    [OBSTACLE_UNKNOWN] = {"records that do not say where their ledgers are", "repair or delete them"},
+    [OBSTACLE_ELSEWHERE] = {"ledgers in other bookie clusters", "run move-data"},
+    [OBSTACLE_ID] = {"ledgers stored under another id, because theirs was taken",
+                     "wait until they are trimmed, or move to a bookie cluster where their ids are free"},
+    [OBSTACLE_TRUNCATED] = {"ledgers that may hold entries beyond their recorded end", "wait until they are trimmed"},
+    [OBSTACLE_COPY] = {"ledgers with copies, which Pulsar would never delete", "run cleanup --force"},
+};
+
+struct hand_back {
+    struct ox_seq seq;
+    struct ox_storage *st;
+    struct ox_storage_call *call;
+    uint32_t place;
+    char *uri;
+    struct storage_bootstrap bootstrap; // the new record
+    struct data_walk check;
+    uint64_t counts[OBSTACLES];
+    char *examples[OBSTACLES];
+    struct ox_op find_schemas;
+    char *schemas;
+    struct ox_meta_get get;
+    struct storage_put put;
+    struct ox_ml_walk walk;
+    char *last_log;
+    uint64_t topics;
+    uint32_t running;
+    bool waiting;    // for a log to be done
+    enum ox_err err; // the first failure of the second walk
+};
+
+struct hand_back_log {
+    struct hand_back *hand_back;
+    char *log;
+    struct ox_op op;
+    struct ox_timer pause;
+    int tries;
+};
+
+static ox_step hand_back_checked(struct ox_seq *s);
+static ox_step hand_back_decide(struct ox_seq *s);
+static ox_step hand_back_record(struct ox_seq *s);
+static ox_step hand_back_recorded(struct ox_seq *s);
+static ox_step hand_back_walk(struct ox_seq *s);
+static ox_step hand_back_walked(struct ox_seq *s);
+static ox_step hand_back_drain(struct ox_seq *s);
+
+static struct hand_back *hand_back_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct hand_back, seq);
+}
+
+// ---- the check
+
+// With guards on, Pulsar has only ever written ledgers to the bootstrap place, so a missing stamp is no doubt.
+static enum obstacle hand_back_obstacle(const struct hand_back *h, const struct ox_ml_found *f)
+{
+    if (storage_lost_stamp(h->st, f) && !h->st->factory->settings.guarded_records)
+        return OBSTACLE_UNKNOWN;
+    if (!f->known || f->where.place != h->place)
+        return OBSTACLE_ELSEWHERE;
+    if (f->where.physical != f->where.id)
+        return OBSTACLE_ID;
+    if (f->truncated)
+        return OBSTACLE_TRUNCATED;
+    return f->copy_count > 0 ? OBSTACLE_COPY : OBSTACLES;
+}
+
+static void hand_back_visit(void *ctx, const struct ox_ml_walk *w)
+{
+    struct hand_back *h = ctx;
+    if (w->log_err != OX_OK && h->counts[OBSTACLE_UNKNOWN]++ == 0)
+        h->examples[OBSTACLE_UNKNOWN] = ox_strdup(w->log);
+    for (size_t i = 0; i < w->count; i++) {
+        const struct ox_ml_found *f = &w->found[i];
+        enum obstacle obstacle = hand_back_obstacle(h, f);
+        if (obstacle != OBSTACLES && h->counts[obstacle]++ == 0)
+            h->examples[obstacle] = ox_asprintf("ledger %lld of %s in %s", (long long)f->where.id, w->log, f->place);
+    }
+}
+
+static ox_step hand_back_check(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    h->check = (struct data_walk){.st = h->st, .visit = hand_back_visit, .ctx = h};
+    ox_seq_bind(s, &h->check.op, "storage.hand_back.check");
+    data_walk_start(&h->check, true);
+    return OX_WAIT(s, hand_back_checked);
+}
+
+static ox_step hand_back_checked(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    if (s->err != OX_OK || h->place == 0)
+        return OX_GOTO(s, hand_back_decide);
+    ox_seq_bind(s, &h->find_schemas, "storage.hand_back.schemas");
+    storage_schemas_find(h->st, &h->find_schemas, 0, &h->schemas);
+    return OX_WAIT(s, hand_back_decide);
+}
+
+static ox_step hand_back_decide(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    struct ox_str *why = &h->call->why;
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    for (int i = 0; i < OBSTACLES; i++)
+        if (h->counts[i] > 0)
+            ox_str_addf(why, "there are %s (%llu, for example %s): %s; ", obstacles[i].what,
+                        (unsigned long long)h->counts[i], h->examples[i], obstacles[i].remedy);
+    if (h->schemas)
+        ox_str_addf(why, "%s; ", h->schemas);
+    if (why->len > 0)
+        return OX_FINISH(s, OX_E_CONFLICT);
+    if (!h->st->activated)
+        return OX_FINISH(s, OX_OK); // no record has ever pointed elsewhere
+    OX_CLEANUP(ox_free_ptr)
+    char *path = storage_path(h->st, "bootstrap");
+    ox_seq_bind(s, &h->get.op, "storage.hand_back.read");
+    ox_meta_get(h->st->p.meta, &h->get, path);
+    return OX_WAIT(s, hand_back_record);
+}
+
+// ---- the bootstrap record
+
+static ox_step hand_back_record(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    ox_buf_unref(&h->get.value);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = storage_path(h->st, "bootstrap");
+    ox_seq_bind(s, &h->put.op, "storage.hand_back.write");
+    storage_put(h->st, &h->put, path, storage_bootstrap_text(&h->bootstrap), h->get.stat.version);
+    return OX_WAIT(s, hand_back_recorded);
+}
+
+// The router keeps its order until the next start. That is harmless, because this process stamps all that it writes.
+static ox_step hand_back_recorded(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    struct ox_storage *st = h->st;
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    storage_bootstrap_fini(&st->control->bootstrap);
+    st->control->bootstrap = h->bootstrap;
+    h->bootstrap = (struct storage_bootstrap){0};
+    storage_stamp(st);
+    st->factory->pulsar_place = h->place;
+    st->control->guarded = -1;
+    ox_ml_walk_begin(st->factory, &h->walk, false);
+    return OX_GOTO(s, hand_back_walk);
+}
+
+// ---- the guards
+
+static void hand_back_log_try(struct ox_timer *t)
+{
+    struct hand_back_log *l = CONTAINER_OF(t, struct hand_back_log, pause);
+    ox_ml_unguard(l->hand_back->st->factory, &l->op, l->log);
+}
+
+static void hand_back_log_done(struct ox_op *op)
+{
+    struct hand_back_log *l = CONTAINER_OF(op, struct hand_back_log, op);
+    struct hand_back *h = l->hand_back;
+    if (op->err == OX_E_BUSY && ++l->tries < HAND_BACK_TRIES && !h->st->stopping) {
+        ox_timer_start(&l->pause, HAND_BACK_PAUSE_NS);
+        return;
+    }
+    if (op->err != OX_OK && h->err == OX_OK) {
+        h->err = op->err;
+        ox_str_addf(&h->call->why, "%s: ", l->log);
+    }
+    ox_free(l->log);
+    ox_free(l);
+    h->running--;
+    if (h->waiting)
+        ox_seq_resume(&h->seq, OX_OK);
+    h->waiting = false;
+}
+
+static void hand_back_log_start(struct hand_back *h, const char *log)
+{
+    struct hand_back_log *l = ox_malloc(sizeof *l);
+    *l = (struct hand_back_log){.hand_back = h, .log = ox_strdup(log)};
+    ox_op_init(&l->op, h->st->p.loop, hand_back_log_done, "storage.hand_back.log");
+    ox_timer_init(&l->pause, h->st->p.loop, hand_back_log_try);
+    ox_free(h->last_log);
+    h->last_log = ox_strdup(log);
+    h->topics++;
+    h->running++;
+    hand_back_log_try(&l->pause);
+}
+
+static ox_step hand_back_walk(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    h->waiting = h->running >= HAND_BACK_LOGS_MAX;
+    if (h->waiting)
+        return OX_WAIT(s, hand_back_walk);
+    ox_seq_bind(s, &h->walk.op, "storage.hand_back.walk");
+    ox_ml_walk_next(&h->walk);
+    return OX_WAIT(s, hand_back_walked);
+}
+
+static ox_step hand_back_walked(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    if (h->err == OX_OK)
+        h->err = h->st->stopping ? OX_E_SHUTDOWN : s->err;
+    if (h->err != OX_OK || !h->walk.log) {
+        ox_ml_walk_end(&h->walk);
+        return OX_GOTO(s, hand_back_drain);
+    }
+    if (!h->last_log || strcmp(h->last_log, h->walk.log) != 0)
+        hand_back_log_start(h, h->walk.log);
+    return OX_GOTO(s, hand_back_walk);
+}
+
+static ox_step hand_back_drain(struct ox_seq *s)
+{
+    struct hand_back *h = hand_back_of(s);
+    h->waiting = h->running > 0;
+    return h->waiting ? OX_WAIT(s, hand_back_drain) : OX_FINISH(s, h->err);
+}
+
+// ---- the call
+
+static void hand_back_done(struct ox_seq *s, enum ox_err err)
+{
+    struct hand_back *h = hand_back_of(s);
+    struct ox_storage *st = h->st;
+    const char *name = ox_router_name(st->p.router, h->place);
+    storage_turn_give(st);
+    if (err == OX_OK) {
+        ox_info(st->p.log, "storage.handed_back", "place=%s topics=%llu", name, (unsigned long long)h->topics);
+        storage_call_answer(st, h->call, json_pack("{s:s, s:s}", "name", name, "metadataServiceUri", h->uri));
+    } else if (err == OX_E_CONFLICT) {
+        storage_call_fail(st, h->call, err, "Pulsar cannot take over on %s yet, and nothing was changed", name);
+    } else {
+        storage_call_fail(st, h->call, err, "%s; the hand-back is not complete: run it again", ox_err_text(err));
+    }
+    for (int i = 0; i < OBSTACLES; i++)
+        ox_free(h->examples[i]);
+    storage_bootstrap_fini(&h->bootstrap);
+    ox_free(h->schemas);
+    ox_free(h->last_log);
+    ox_free(h->uri);
+    ox_free(h);
+}
+
+static void hand_back_start(struct ox_storage *st, struct ox_storage_call *c, const struct storage_place *p)
+{
+    struct hand_back *h = ox_malloc(sizeof *h);
+    *h = (struct hand_back){.st = st, .call = c, .place = p->index, .uri = ox_strdup(p->uri)};
+    h->bootstrap = (struct storage_bootstrap){.name = ox_strdup(p->name),
+                                              .identity = ox_strdup(p->identity),
+                                              .recorded_ms = ox_wall_ms(st->p.loop),
+                                              .max_ledger = -1, // Pulsar will add unstamped ledgers with any id
+                                              .handed_back = true};
+    ox_seq_start(&h->seq, st->p.loop, "storage.hand_back", hand_back_check, hand_back_done);
+}
+
+// A namespace or topic that writes to another place than the active one, or NULL.
+static const char *hand_back_other_target(const struct ox_storage *st)
+{
+    for (uint32_t place = 0; place < st->p.router->count; place++)
+        if (place != st->p.router->active && storage_target_user(st, place))
+            return storage_target_user(st, place);
+    return NULL;
+}
+
+void ox_storage_hand_back(struct ox_storage *st, struct ox_storage_call *c, const char *name)
+{
+    if (!storage_call_begin(st, c))
+        return;
+    const struct storage_place *p = storage_place_find(st, name);
+    const char *other = hand_back_other_target(st);
+    if (!p)
+        storage_call_fail(st, c, OX_E_NO_PLACE, "no bookie cluster is registered as %s: see the list", name);
+    else if (p->index != st->p.router->active)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is not active: switch to it and run move-data first", name);
+    else if (!ox_router_place(st->p.router, p->index)->shared)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is an embedded store, which Pulsar cannot read", name);
+    else if (other)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s has another bookie cluster as its target: remove the target", other);
+    else if (storage_turn_take(st, c, "hand-back"))
+        hand_back_start(st, c, p);
+}

@@ -1,0 +1,192 @@
+// config_file.c - applies a settings file, and decides which of the keys that Oxbow does not have may be ignored.
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "oxbowd/config/config.h"
+#include "oxbowd/config/properties.h"
+
+#define FILE_BYTES_MAX (4u << 20)
+#define FILE_TYPO_DISTANCE 3u // a name within this many edits of a key is taken for a typo
+#define FILE_NAMES_SHOWN 10u
+
+struct config_file {
+    struct ox_config *config;
+    struct ox_config_trouble *trouble;
+    const char *name;
+    struct properties line;
+    size_t pulsar_count;   // keys that only Pulsar has
+    struct ox_str pulsar;  // the names of the first few
+    struct ox_str changed; // the names of all that differ from Pulsar's default
+};
+
+// ---- keys that Oxbow does not have
+
+static int file_compare_names(const void *name, const void *key)
+{
+    return strcmp(name, ((const struct ox_config_pulsar_key *)key)->name);
+}
+
+static bool file_is_typo(const char *name, const char *key)
+{
+    return strcasecmp(name, key) == 0 || ox_edit_distance(name, key, FILE_TYPO_DISTANCE + 1) <= FILE_TYPO_DISTANCE;
+}
+
+static bool file_is_typo_of_own_key(const char *name)
+{
+    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
+        if (file_is_typo(name, ox_config_keys[i].name))
+            return true;
+    return false;
+}
+
+// True for an invented switch such as enableTls=true.
+static bool file_sounds_protective(const char *name, const char *value)
+{
+    bool security =
+        strcasestr(name, "auth") || strcasestr(name, "tls") || strcasestr(name, "ssl") || strcasestr(name, "encrypt");
+    bool on = !strcasecmp(value, "true") || !strcasecmp(value, "yes") || !strcasecmp(value, "on");
+    return security && (on || strcasestr(name, "enable") || strcasestr(name, "require"));
+}
+
+// The reason why a line must not be ignored, or NULL. An operator who sets one of these believes it protects the data.
+static const char *file_protection(const char *name, const char *value, bool is_pulsars)
+{
+    static const char no_security[] = "this version has neither TLS nor authentication; take the line out, and let "
+                                      "only trusted hosts reach the broker";
+    static const char *const protections[][2] = {
+        {"authenticationEnabled", no_security},
+        {"authorizationEnabled", no_security},
+        {"authenticateMetricsEndpoint", no_security},
+        {"brokerServicePortTls", no_security},
+        {"webServicePortTls", no_security},
+        {"tlsEnabled", no_security},
+        {"tlsEnabledWithKeyStore", no_security},
+        {"tlsRequireTrustedClientCertOnConnect", no_security},
+        {"bookkeeperTLSClientAuthentication", no_security},
+        {"bookkeeperClientAuthenticationPlugin", no_security},
+        {"managedLedgerPassword", "this version cannot protect ledgers with a password; take the line out"},
+        {"brokerEntryPayloadProcessors", "this version stores payloads as they arrive; take the line out"},
+        {"isSchemaValidationEnforced", "this version does not check schemas; take the line out"},
+    };
+    if (!*value || strcasecmp(value, "false") == 0)
+        return NULL;
+    for (size_t i = 0; i < OX_COUNT(protections); i++)
+        if (is_pulsars ? strcmp(name, protections[i][0]) == 0 : file_is_typo(name, protections[i][0]))
+            return protections[i][1];
+    if (is_pulsars)
+        return strcmp(name, "bindAddresses") == 0 && strstr(value, "+ssl:") ? no_security : NULL;
+    return file_sounds_protective(name, value) ? no_security : NULL;
+}
+
+static bool file_is_default(const char *value, const char *standard)
+{
+    char *value_end, *standard_end;
+    bool same_number = strtod(value, &value_end) == strtod(standard, &standard_end);
+    return !*value || strcasecmp(value, standard) == 0 || (same_number && *standard && !*value_end && !*standard_end);
+}
+
+static void file_note_pulsar_key(struct config_file *f, const struct ox_config_pulsar_key *key)
+{
+    if (f->pulsar_count++ < FILE_NAMES_SHOWN)
+        ox_str_addf(&f->pulsar, "%s%s", f->pulsar.len ? ", " : "", key->name);
+    if (!file_is_default(f->line.value, key->default_text))
+        ox_str_addf(&f->changed, "%s%s", f->changed.len ? ", " : "", key->name);
+    if (strcmp(key->name, "zookeeperServers") == 0 && *f->line.value)
+        ox_str_adds(&f->changed, " (use metadataStoreUrl)");
+}
+
+// Values are not shown: some are passwords.
+static void file_report_pulsar_keys(const struct config_file *f)
+{
+    if (!f->trouble->lenient)
+        ox_config_complain(&f->trouble->errors,
+                           "%s: %zu keys of Pulsar's that Oxbow does not have: %s%s; take them out, or pass over them "
+                           "with --lenient",
+                           f->name, f->pulsar_count, f->pulsar.data, f->pulsar_count > FILE_NAMES_SHOWN ? ", ..." : "");
+    else
+        ox_config_complain(&f->trouble->warnings, "%s: %zu keys of Pulsar's do nothing here; %s%s", f->name, f->pulsar_count,
+                           f->changed.len ? "these differ from Pulsar's defaults: " : "all have Pulsar's defaults",
+                           ox_str_get(&f->changed));
+}
+
+// ---- lines
+
+// Version 0.1.0 took a comment for a part of the value. A directory that was created that way still holds the data.
+static const char *file_value(const struct config_file *f)
+{
+    const char *literal = f->line.literal;
+    bool is_directory = strncmp(literal, "lmdb:", 5) == 0 || strncmp(literal, "embedded:", 9) == 0;
+    if (!is_directory || strcmp(literal, f->line.value) == 0 || access(strchr(literal, ':') + 1, F_OK) != 0)
+        return f->line.value;
+    ox_config_complain(&f->trouble->warnings, "%s:%d: using the existing directory \"%s\"; put the value in quotes",
+                       f->name, f->line.number, strchr(literal, ':') + 1);
+    return literal;
+}
+
+static void file_setting(struct config_file *f)
+{
+    const char *name = f->line.key;
+    const struct ox_config_pulsar_key *pulsar =
+        bsearch(name, ox_config_pulsar, OX_CONFIG_PULSAR_COUNT, sizeof *pulsar, file_compare_names);
+    bool is_own = !pulsar && (ox_config_find(name) || file_is_typo_of_own_key(name));
+    const char *protection = is_own ? NULL : file_protection(name, f->line.value, pulsar != NULL);
+    struct ox_str why = {0};
+    if (protection)
+        ox_config_complain(&f->trouble->errors, "%s:%d: %s: %s", f->name, f->line.number, name, protection);
+    else if (pulsar)
+        file_note_pulsar_key(f, pulsar);
+    else if (ox_config_set(f->config, name, file_value(f), &why) != OX_OK)
+        ox_config_complain(f->trouble->lenient && !is_own ? &f->trouble->warnings : &f->trouble->errors, "%s:%d: %s",
+                           f->name, f->line.number, ox_str_get(&why));
+    ox_str_fini(&why);
+}
+
+enum ox_err ox_config_parse(struct ox_config *c, const char *name, const char *text, struct ox_config_trouble *t)
+{
+    struct config_file f = {.config = c, .trouble = t, .name = name, .line.text = text};
+    size_t before = t->errors.len;
+    while (properties_next(&f.line)) {
+        if (f.line.value && !strpbrk(f.line.key, " \t"))
+            file_setting(&f);
+        else
+            ox_config_complain(&t->errors, "%s:%d: \"%s\" is not KEY=VALUE", name, f.line.number, f.line.key);
+    }
+    if (f.pulsar_count)
+        file_report_pulsar_keys(&f);
+    ox_str_fini(&f.pulsar);
+    ox_str_fini(&f.changed);
+    return t->errors.len == before ? OX_OK : OX_E_INVALID;
+}
+
+// Returns an errno value.
+static int file_read(const char *path, struct ox_str *text)
+{
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return errno;
+    char block[4096];
+    for (size_t n; text->len <= FILE_BYTES_MAX && (n = fread(block, 1, sizeof block, file)) > 0;)
+        ox_str_add(text, block, n);
+    int error = ferror(file) ? errno : text->len > FILE_BYTES_MAX ? EFBIG : 0;
+    fclose(file);
+    return error;
+}
+
+enum ox_err ox_config_load(struct ox_config *c, const char *path, struct ox_config_trouble *t)
+{
+    struct ox_str text = {0};
+    int error = file_read(path, &text);
+    enum ox_err err = error ? ox_err_from_errno(error) : OX_E_INVALID;
+    if (error)
+        ox_config_complain(&t->errors, "cannot read %s: %s", path, strerror(error));
+    else if (strlen(ox_str_get(&text)) != text.len)
+        ox_config_complain(&t->errors, "%s: the file contains zero bytes, as UTF-16 does; save it as UTF-8", path);
+    else
+        err = ox_config_parse(c, path, ox_str_get(&text), t);
+    ox_str_fini(&text);
+    return err;
+}
