@@ -1,0 +1,98 @@
+// owner.h - the owner lookup: which broker serves a topic, which brokers are alive, and which of them leads.
+//
+// Opening a topic's log fences its previous writer, so only the owner may load a topic. Topic loads, client lookups and
+// REST routes all ask here. By default this broker owns every topic; a cluster installs its own implementation.
+#ifndef BROKER_CORE_OWNER_H
+#define BROKER_CORE_OWNER_H
+
+#include "broker/model/bundle.h"
+#include "broker/model/listeners.h"
+#include "broker/model/topic_name.h"
+#include "io/op.h"
+
+struct ox_broker_config;
+struct ox_owners;
+
+// A broker and its addresses. The strings are borrowed until the caller returns to the loop, unless stated otherwise.
+struct ox_broker_info {
+    const char *id;                // "HOST:WEBPORT"
+    const char *service_url;       // "pulsar://HOST:PORT"
+    const char *web_url;           // "http://HOST:WEBPORT"
+    struct ox_listeners listeners; // its advertised listeners
+    const char *kafka_address;     // "HOST:PORT", or NULL if it has no Kafka listener
+    int32_t kafka_node_id;         // valid with kafka_address
+};
+
+enum ox_owner_state {
+    OX_OWNER_NONE,   // no owner is known
+    OX_OWNER_LOCAL,  // this broker owns the bundle and may load its topics
+    OX_OWNER_REMOTE, // another live broker owns it
+    OX_OWNER_MOVING, // it is being assigned, transferred or split
+};
+
+struct ox_owner {
+    enum ox_owner_state state;
+    struct ox_broker_info broker; // LOCAL and REMOTE: the owner. MOVING: the destination, or zeroed. NONE: zeroed
+};
+
+// Finds the owner, waiting while the bundle moves. The result is LOCAL or REMOTE; with `no_assign` it can be NONE.
+// A lookup does not check that the topic or its namespace exists, but may notice that the namespace does not.
+// Errors: NAMESPACE_NOT_FOUND, NOT_OWNER (no broker can take the bundle), TIMEOUT, SHUTDOWN, metadata store errors.
+struct ox_owner_lookup {
+    struct ox_op op;
+    bool no_assign;        // in: leave a bundle that has no owner without one
+    struct ox_owner owner; // result; its strings live until ox_owner_lookup_fini or the next lookup
+};
+
+// An implementation. `ns` is "tenant/namespace", borrowed for the call; `hash` is any hash in the bundle.
+struct ox_owners_ops {
+    struct ox_owner (*check)(const struct ox_owners *o, const char *ns, uint32_t hash);
+    // The operation has begun. End it with ox_owner_lookup_finish, or with ox_op_finish and an error.
+    void (*lookup)(struct ox_owners *o, struct ox_owner_lookup *lookup, const char *ns, uint32_t hash);
+    bool (*broker_at)(const struct ox_owners *o, size_t index, struct ox_broker_info *ret);
+    bool (*leader)(const struct ox_owners *o, struct ox_broker_info *ret);
+};
+
+struct ox_owners {
+    const struct ox_owners_ops *ops;       // public: replaced before the broker serves
+    void *ctx;                             // public: for the implementation
+    const char *kafka_address;             // public: of this broker, borrowed; NULL without a Kafka listener
+    int32_t kafka_node_id;                 // public: of this broker
+    const struct ox_broker_config *config; // private
+};
+
+// Installs the default implementation. `config` is borrowed for the life of `o` and read at each use.
+void ox_owners_init(struct ox_owners *o, const struct ox_broker_config *config);
+// True if the default implementation was replaced, so that other brokers may exist.
+bool ox_owners_clustered(const struct ox_owners *o);
+// This broker.
+struct ox_broker_info ox_owners_self(const struct ox_owners *o);
+// The live brokers, this one included, from index 0. False after the last one.
+bool ox_owners_broker_at(const struct ox_owners *o, size_t index, struct ox_broker_info *ret) OX_CHECKED;
+// The live broker with this id. False if there is none.
+bool ox_owners_find_broker(const struct ox_owners *o, const char *id, struct ox_broker_info *ret) OX_CHECKED;
+// The leader. False while there is none.
+bool ox_owners_leader(const struct ox_owners *o, struct ox_broker_info *ret) OX_CHECKED;
+
+// What this broker knows now about a topic's owner, without I/O. NONE is no proof that the topic has no owner.
+struct ox_owner ox_owner_check(const struct ox_owners *o, const struct ox_topic_name *topic);
+// Likewise for the bundle of namespace `ns` that holds `hash`.
+struct ox_owner ox_owner_check_hash(const struct ox_owners *o, const char *ns, uint32_t hash);
+// True if ox_owner_check says LOCAL.
+bool ox_owner_is_local(const struct ox_owners *o, const struct ox_topic_name *topic);
+
+// Starts a lookup. The struct must be zeroed before its first use. `topic` is borrowed for the call.
+void ox_owner_lookup(struct ox_owners *o, struct ox_owner_lookup *lookup, const struct ox_topic_name *topic);
+// Likewise for the bundle of namespace `ns` that holds `hash`.
+void ox_owner_lookup_hash(struct ox_owners *o, struct ox_owner_lookup *lookup, const char *ns, uint32_t hash);
+// Frees the result. A zeroed struct is allowed.
+void ox_owner_lookup_fini(struct ox_owner_lookup *lookup);
+// For implementations: finishes a lookup successfully with a copy of `owner`.
+void ox_owner_lookup_finish(struct ox_owner_lookup *lookup, const struct ox_owner *owner);
+
+// A copy that owns its strings. Free it with ox_broker_info_fini.
+struct ox_broker_info ox_broker_info_dup(const struct ox_broker_info *broker);
+// Frees and zeroes a copy. A zeroed struct is allowed.
+void ox_broker_info_fini(struct ox_broker_info *copy);
+
+#endif
