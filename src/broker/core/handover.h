@@ -1,0 +1,48 @@
+// handover.h - what happens to a bundle's topics and clients at each step of a change of owner.
+//
+// move/ownership decides who owns a bundle and calls these steps. On the old owner, one step runs at a time per bundle:
+//
+//     prepare, release, complete    a transfer
+//     prepare, [release,] resume    a transfer that failed; `resume` also follows a step that failed
+//     [prepare, [release,]] drop    an unload, a lost ownership, or the broker stops
+#ifndef BROKER_CORE_HANDOVER_H
+#define BROKER_CORE_HANDOVER_H
+
+#include "broker/core/owner.h"
+
+struct ox_shard;
+
+// One bundle leaving this broker. The same struct is passed to every step, and lives until the last step has finished.
+struct ox_handover {
+    struct ox_shard *shard;
+    const char *ns; // "tenant/namespace"
+    struct ox_bundle bundle;
+    int64_t version;                   // of the Releasing record
+    struct ox_broker_info destination; // zeroed if there is none. It can change before `complete` and `drop`
+    uint64_t patience_ns;              // how long the destination may stay silent
+    void *state;                       // for the implementation; NULL before the first step
+
+    // Results, for the record of the move.
+    uint32_t topics, producers, consumers;
+    uint64_t relayed;  // publishes and acknowledgements passed on to the new owner
+    uint64_t pause_ns; // the longest wait of a client; if left 0, the time from `release` to the end is recorded
+};
+
+// Each step begins `op` and finishes it. `op` is canceled when the outcome no longer matters; a step may ignore that.
+struct ox_handover_ops {
+    // Lets the destination warm up while this broker still serves. An error ends the transfer. May be NULL.
+    void (*prepare)(struct ox_handover *h, struct ox_op *op);
+    // Fences the topics and closes their ledgers. From this call on, the owner lookup no longer answers LOCAL.
+    // An error ends the transfer.
+    void (*release)(struct ox_handover *h, struct ox_op *op);
+    // The destination owns the bundle: relays what was held and sends the clients there.
+    void (*complete)(struct ox_handover *h, struct ox_op *op);
+    // This broker keeps the bundle, and the owner lookup answers LOCAL again: reopens what was released.
+    void (*resume)(struct ox_handover *h, struct ox_op *op);
+    // Closes the topics and their clients, naming the destination if there is one.
+    void (*drop)(struct ox_handover *h, struct ox_op *op);
+    // On the destination: a transfer to this broker has begun. Nothing waits for it, and it may be missed. May be NULL.
+    void (*incoming)(struct ox_shard *sh, const char *ns, struct ox_bundle bundle);
+};
+
+#endif
