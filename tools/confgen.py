@@ -137,7 +137,7 @@ def sections(spec):
 
 def table_all(spec):
     for title, keys in sections(spec):
-        yield f"### {title}\n\n| key | default | allowed | live | what it does |\n|---|---|---|---|---|\n"
+        yield f"### {title}\n\n| key | default | allowed | live | description |\n|---|---|---|---|---|\n"
         for key in keys:
             name = f"`{key['name']}`" + (" *" if key.get("own") else "")
             default = f"`{default_text(key)}`" if default_text(key) else "empty"
@@ -146,7 +146,7 @@ def table_all(spec):
 
 
 def table_different(spec):
-    yield "| key | default here | Pulsar's default |\n|---|---|---|\n"
+    yield "| key | Oxbow's default | Pulsar's default |\n|---|---|---|\n"
     for key in spec["keys"]:
         if "pulsar" in key:
             yield f"| `{key['name']}` | {('`' + default_text(key) + '`') if default_text(key) else 'empty'} | {key['pulsar']} |\n"
@@ -169,9 +169,10 @@ def wrap(text, start):
 
 
 def conf(spec):
-    yield ("# oxbowd.conf - settings of the broker oxbowd: lines KEY=VALUE. Each key stands here in a comment, with its default.\n"
-           "# Take the '#' away from a line to change it; an empty value is the default. \"live\" keys may change while the broker\n"
-           "# runs (SIGHUP, 'systemctl reload oxbowd'); the others need a restart. oxbowd --config THIS --check-config looks at all.\n")
+    yield ("# oxbowd.conf - settings of the Oxbow broker, as KEY=VALUE lines. Every key is listed with its default.\n"
+           "# Uncomment a line to change it; an empty value selects the default. Keys marked \"live\" take effect on\n"
+           "# SIGHUP ('systemctl reload oxbowd'); the others need a restart.\n"
+           "# To validate this file, run 'oxbowd --config FILE --check-config'.\n")
     for title, keys in sections(spec):
         yield f"\n# ---- {title}\n"
         for key in keys:
@@ -185,11 +186,11 @@ def roff(text):
 
 def man(spec):
     yield (".\\\" generated from spec/config.json by tools/confgen.py\n.TH OXBOWD.CONF 5 \"\" Oxbow \"Oxbow settings\"\n.SH NAME\noxbowd.conf \\- settings of the broker oxbowd\n"
-           ".SH DESCRIPTION\nLines of\n.IR KEY = VALUE ,\nas in Pulsar\\(aqs broker.conf; lines that begin with\n.B #\nare comments, and so is the rest of a line after white space and\n.BR # .\nQuotes around a value are removed. An empty value is the default. "
-           "A key that is not below, or a value out of its range, is refused with its line and the nearest known key, and the broker does not start.\n.PP\n"
-           "Stronger than the file is the environment\n.RB ( OXBOW_KEY ,\nupper or lower case, with or without underscores), then\n.BR \\-\\-set ,\n"
-           "then, for keys that are live, what has been set over REST\n.RI ( \"pulsar\\-admin brokers update\\-dynamic\\-config\" ).\n.PP\n"
-           "Keys marked\n.I live\nfollow SIGHUP; a change of another one is named in the log and waits for a restart.\n")
+           ".SH DESCRIPTION\nEach line has the form\n.IR KEY = VALUE ,\nas in Pulsar\\(aqs broker.conf; lines that begin with\n.B #\nare comments, and so is the rest of a line after white space and\n.BR # .\nQuotes around a value are removed. An empty value is the default. "
+           "An unknown key or an invalid value prevents start-up; the error gives the line and the closest known key.\n.PP\n"
+           "The file is overridden by the environment\n.RB ( OXBOW_KEY ,\nupper or lower case, with or without underscores), then by\n.BR \\-\\-set ,\n"
+           "then, for live keys, by the dynamic configuration\n.RI ( \"pulsar\\-admin brokers update\\-dynamic\\-config\" ).\n.PP\n"
+           "Keys marked\n.I live\ntake effect on SIGHUP. A change to any other key is logged and takes effect at the next restart.\n")
     for title, keys in sections(spec):
         yield f".SH {roff(title).upper()}\n"
         for key in keys:

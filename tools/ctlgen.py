@@ -26,13 +26,13 @@ SHOWN = {"int": "N", "number": "NUMBER", "bool": "true|false", "list": "A,B", "m
          "file": "FILE", "text": "TEXT"}
 TYPES = {"flag", "enum", *SHOWN, *NAMING}
 GLOBAL = [
-    {"names": ["--url", "--admin-url"], "value": "URL", "help": "the broker's REST door; without it OXBOWCTL_URL of the environment, else http://127.0.0.1:8080"},
-    {"names": ["--service-url"], "value": "URL", "help": "for produce and consume (default: ask the broker at --url, else pulsar://127.0.0.1:6650)"},
-    {"names": ["-o", "--output"], "value": "FORMAT", "values": ["table", "json"], "help": "table (default) for people, json for programs"},
-    {"names": ["--request-timeout"], "value": "SECONDS", "help": "how long to wait for an answer (default 60)"},
-    {"names": ["--print-request"], "help": "show what would be asked, and ask nothing"},
-    {"names": ["-h", "--help"], "help": "show help and end"},
-    {"names": ["--version"], "help": "show the version and end"},
+    {"names": ["--url", "--admin-url"], "value": "URL", "help": "HTTP URL of the broker (default: OXBOWCTL_URL, or http://127.0.0.1:8080)"},
+    {"names": ["--service-url"], "value": "URL", "help": "broker service URL for produce and consume (default: discovered through --url, or pulsar://127.0.0.1:6650)"},
+    {"names": ["-o", "--output"], "value": "FORMAT", "values": ["table", "json"], "help": "output format; the default is table"},
+    {"names": ["--request-timeout"], "value": "SECONDS", "help": "how long to wait for a response (default 60)"},
+    {"names": ["--print-request"], "help": "print the HTTP request instead of sending it"},
+    {"names": ["-h", "--help"], "help": "show help and exit"},
+    {"names": ["--version"], "help": "show the version and exit"},
 ]
 
 

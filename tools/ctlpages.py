@@ -34,7 +34,7 @@ def word_help(item):
         text += f" ({', '.join(item['values'])})"
     if "default" in item and item.get("type") != "flag":
         text += f" (default {item['default']})"
-    return text + ("; must be given" if item.get("required") and not item.get("positional") else "")
+    return text + ("; required" if item.get("required") and not item.get("positional") else "")
 
 
 def man_word(item):
@@ -65,29 +65,30 @@ oxbowctl \\- administer an Oxbow broker
 .RI [ VERB ]
 .IR ...
 .SH DESCRIPTION
-Asks a running broker by its REST door, or sends and reads messages.
-Nouns, verbs and options are those of pulsar\\-admin where it has them.
-Options may stand anywhere behind the noun and verb that they belong to.
-Answers are tables for people;
+oxbowctl administers a running broker through its REST API.
+It can also produce and consume messages.
+Nouns, verbs and options match those of pulsar\\-admin where it has them.
+A verb's options may appear anywhere after the verb.
+Results are printed as tables;
 .B \\-o json
-prints the JSON of the broker for programs.
+prints the broker's JSON response instead.
 .PP
 A topic is written persistent://TENANT/NAMESPACE/NAME,
 TENANT/NAMESPACE/NAME, or NAME in public/default.
 Times are written as 30s, 10m, 3h, 2d, 1w; a bare number is seconds.
-Sizes are written as 4096, 10M, 16G; where a policy can be without limit,
-\\-1 means that.
+Sizes are written as 4096, 10M, 16G.
+Where a policy allows it, \\-1 means no limit.
 """
 MAN_END = """.SH EXIT STATUS
-0: done.
-1: it failed; standard error says why, and what to do where that can be told.
-2: wrong usage.
+0: success.
+1: failure; standard error gives the reason.
+2: usage error.
 .SH ENVIRONMENT
 .TP
 .B OXBOWCTL_URL
-the REST door of the broker, where \\-\\-url is not given
+HTTP URL of the broker, used when \\-\\-url is not given
 .SH SEE ALSO
-.BR oxbowd (1)
+.BR oxbowd (8)
 """
 
 
@@ -96,7 +97,7 @@ def man(found, options):
     out += [line for item in options for line in man_word(item)]
     for noun in found:
         out += [f".SH {roff(noun['noun'].upper())}", *lines(noun["about"] + ".")]
-        out += lines(f"The verbs of {noun['also']} can be said with {noun['noun']} too.") if noun.get("also") else []
+        out += lines(f"The verbs of {noun['also']} are also available under {noun['noun']}.") if noun.get("also") else []
         out += [line for row in noun["verbs"] for line in man_row(noun, row)]
     return "\n".join(out) + "\n" + MAN_END
 
@@ -339,9 +340,9 @@ def docs(text, found):
     """docs/oxbowctl.md with its tables made anew."""
     out = []
     for noun in found:
-        out += [f"### {noun['noun']}: {noun['about']}", "", "| verb | what it does | asks |", "|---|---|---|"]
+        out += [f"### {noun['noun']}: {noun['about']}", "", "| verb | description | REST request |", "|---|---|---|"]
         out += [f"| `{row['verb'] or noun['noun']}` | {row['summary'].replace('|', '/')} | {' '.join(map(short, row['routes'])) or '-'} |" for row in noun["verbs"]]
-        out += ["", f"The verbs of `{noun['also']}` can be said with `{noun['noun']}` too."] if noun.get("also") else []
+        out += ["", f"The verbs of `{noun['also']}` are also available under `{noun['noun']}`."] if noun.get("also") else []
         out.append("")
     return MARK.sub(lambda match: match.group(1) + "\n".join(["", *out]) + match.group(3), text)
 

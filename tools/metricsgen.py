@@ -107,7 +107,7 @@ def header(whole):
 
 def table(whole, level):
     if level == "absent":
-        yield from ("| family | why not |", "|---|---|")
+        yield from ("| family | reason |", "|---|---|")
         yield from (f"| `{row['name']}` | {row['why']} |" for row in whole["absent"])
         return
     yield from ("| family | type | labels | meaning |", "|---|---|---|---|")

@@ -21,6 +21,7 @@ SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
 FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only"}
 METHODS = ("GET", "PUT", "POST", "DELETE")
+STATES = {"done": "supported", "kept": "stored only"}
 MARK = re.compile(r"(<!-- routes: ([a-z_ ]+) -->\n)(.*?)(<!-- end of routes -->)", re.S)
 
 
@@ -98,10 +99,10 @@ def table(group):
     for row in group["routes"]:
         paths.setdefault(row["path"], []).append(row)
     for path, rows in paths.items():
-        states = sorted({row["state"] for row in rows})
+        states = sorted({STATES[row["state"]] for row in rows})
         notes = list(dict.fromkeys(row["note"] for row in rows if row.get("note")))
         shown = path.replace("{topic}", "TOPIC", 1) if path.startswith("{topic}") else path.replace("{namespace}", "NS", 1) if path.startswith("{namespace}") else path
-        yield f"| `{shown}` | {' '.join(row['method'] for row in rows)} | {'; '.join([' '.join(states), *notes])} |"
+        yield f"| `{shown}` | {' '.join(row['method'] for row in rows)} | {'; '.join([', '.join(states), *notes])} |"
 
 
 def page(text, found):

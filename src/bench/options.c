@@ -17,31 +17,30 @@ struct option {
 
 #define OPTION_ROWS(o)                                                                                                        \
     {                                                                                                                         \
-        {"--service-url", OPTION_TEXT, &(o)->service_url, "pulsar://127.0.0.1:6650", "publish: the broker"},                  \
+        {"--service-url", OPTION_TEXT, &(o)->service_url, "pulsar://127.0.0.1:6650", "publish: broker service URL"},          \
             {"--topic", OPTION_TEXT, &(o)->topic, "persistent://public/default/bench",                                        \
              "publish: topics are TOPIC-0, TOPIC-1, ..."},                                                                    \
-            {"--topics", OPTION_COUNT, &(o)->topics, "1", "publish: how many topics"},                                        \
-            {"--producers", OPTION_COUNT, &(o)->producers, "1", "publish: producers of each topic"},                          \
-            {"--consumers", OPTION_COUNT, &(o)->consumers, "0",                                                               \
-             "publish: subscriptions of each topic, with one consumer each"},                                                 \
+            {"--topics", OPTION_COUNT, &(o)->topics, "1", "publish: number of topics"},                                       \
+            {"--producers", OPTION_COUNT, &(o)->producers, "1", "publish: producers per topic"},                              \
+            {"--consumers", OPTION_COUNT, &(o)->consumers, "0", "publish: subscriptions per topic, with one consumer each"},  \
             {"--subscription", OPTION_TEXT, &(o)->subscription, "drain", "drain: subscriptions are SUBSCRIPTION-0, -1, ..."}, \
-            {"--messages", OPTION_COUNT, &(o)->messages, "0", "drain: messages that each subscription finds"},                \
-            {"--connections", OPTION_COUNT, &(o)->connections, "1", "publish: connections to share"},                         \
-            {"--rate", OPTION_COUNT, &(o)->rate, "1000", "messages (disk: writes) a second in all; 0: as many as possible"},  \
-            {"--size", OPTION_BYTES, &(o)->size, "1k", "bytes of a message (disk: of a write)"},                              \
-            {"--window", OPTION_COUNT, &(o)->window, "1000", "publish with --rate 0: messages of a producer in flight"},      \
-            {"--batch", OPTION_COUNT, &(o)->batch, "1", "publish: messages of a batch at most"},                              \
-            {"--batch-bytes", OPTION_BYTES, &(o)->batch_bytes, "128k", "publish: bytes of a batch at most"},                  \
-            {"--batch-delay", OPTION_TIME, &(o)->batch_delay_ns, "1ms", "publish: a batch is sent after this"},               \
+            {"--messages", OPTION_COUNT, &(o)->messages, "0", "drain: messages to read per subscription"},                    \
+            {"--connections", OPTION_COUNT, &(o)->connections, "1", "publish: number of connections"},                        \
+            {"--rate", OPTION_COUNT, &(o)->rate, "1000", "total messages (disk: writes) per second; 0: no limit"},            \
+            {"--size", OPTION_BYTES, &(o)->size, "1k", "size of a message (disk: of a write)"},                               \
+            {"--window", OPTION_COUNT, &(o)->window, "1000", "publish with --rate 0: pending messages per producer"},         \
+            {"--batch", OPTION_COUNT, &(o)->batch, "1", "publish: maximum messages per batch"},                               \
+            {"--batch-bytes", OPTION_BYTES, &(o)->batch_bytes, "128k", "publish: maximum bytes per batch"},                   \
+            {"--batch-delay", OPTION_TIME, &(o)->batch_delay_ns, "1ms", "publish: maximum batching delay"},                   \
             {"--compression", OPTION_TEXT, &(o)->compression, "none", "publish: none, lz4, zlib, zstd, snappy"},              \
             {"--duration", OPTION_TIME, &(o)->duration_ns, "10s", "how long to measure"},                                     \
-            {"--warmup", OPTION_TIME, &(o)->warmup_ns, "2s", "how long to run before"},                                       \
+            {"--warmup", OPTION_TIME, &(o)->warmup_ns, "2s", "warm-up time before measuring"},                                \
             {"--pause-window", OPTION_TIME, &(o)->pause_window_ns, "1s",                                                      \
-             "publish: the longest pause is taken of each such span"},                                                        \
-            {"--dir", OPTION_TEXT, &(o)->dir, ".", "disk: where the file is made"},                                           \
+             "publish: window in which the longest pause is measured"},                                                       \
+            {"--dir", OPTION_TEXT, &(o)->dir, ".", "disk: directory for the test file"},                                      \
             {"--file-bytes", OPTION_BYTES, &(o)->file_bytes, "64m",                                                           \
-             "disk: size of the file, which is written over in turns"},                                                       \
-            {"--host", OPTION_TEXT, &(o)->host, "127.0.0.1", "null: where to listen"},                                        \
+             "disk: size of the file, which is overwritten cyclically"},                                                      \
+            {"--host", OPTION_TEXT, &(o)->host, "127.0.0.1", "null: address to listen on"},                                   \
             {"--port", OPTION_COUNT, &(o)->port, "6650", "null: port to listen on"},                                          \
             {"-o", OPTION_FORMAT, &(o)->json, "table", "table or json"},                                                      \
     }
@@ -52,12 +51,10 @@ void bench_usage(void)
     const struct option rows[] = OPTION_ROWS(&o);
     fputs("usage: oxbow-bench publish|drain|null|disk [OPTION VALUE]...\n"
           "\n"
-          "  publish  sends messages at fixed times, whether answers come or not (open loop); latency is counted from "
-          "the intended time\n"
-          "  drain    subscriptions read what lies in their topics, from the first message on, as fast as it comes\n"
-          "  null     a server that answers every client at once and stores nothing: what publish reaches on it is the "
-          "client's ceiling\n"
-          "  disk     a bare loop of write and fdatasync into a preallocated file: the disk's ceiling\n"
+          "  publish  send messages on a fixed schedule (open loop); latency counts from the scheduled time\n"
+          "  drain    consume the topics from the earliest message as fast as possible\n"
+          "  null     run a server that acknowledges without storing, to measure the client's own limit\n"
+          "  disk     write and fdatasync a preallocated file in a loop, to measure the disk's limit\n"
           "\n",
           stdout);
     for (size_t i = 0; i < OX_COUNT(rows); i++)

@@ -18,22 +18,18 @@ static const char usage[] = "usage: oxbow-inspect DIR nodes [PATH]\n"
 
 static const char manual[] =
     "\n"
-    "Shows what a stopped broker's data folder DIR (oxbowd --data DIR) holds, one JSON object a line.\n"
+    "Prints the contents of a stopped broker's data directory (oxbowd --data DIR), one JSON object per line.\n"
     "\n"
     "  nodes [PATH]   the metadata nodes at and below PATH (default: all): {\"path\",\"version\",\"hex\"}\n"
     "  ledgers        the ledgers of the embedded store: {\"ledger\",\"state\",\"last_entry\",\"length\",\"custom\"};\n"
     "                 state is open, in recovery or closed, custom is the ledger's custom metadata\n"
-    "  ledger ID...   the entries of these ledgers: {\"ledger\",\"entry\",\"hex\"}; an entry that cannot be read is "
-    "shown as\n"
-    "                 {\"ledger\",\"entry\",\"error\",\"where\"}, where names the file and offset, and the dump goes "
-    "on\n"
+    "  ledger ID...   the entries of these ledgers: {\"ledger\",\"entry\",\"hex\"}; an unreadable entry appears as\n"
+    "                 {\"ledger\",\"entry\",\"error\",\"where\"}, with its file and offset, and the dump continues\n"
     "\n"
-    "Metadata is opened read-only. Opening the store does what the broker does at its start: the journal is replayed "
-    "and a new\n"
-    "segment begun; nothing that was acknowledged changes. While the broker runs, inspect a copy of the folder (cp -a "
-    "DIR COPY).\n"
+    "Metadata is opened read-only. Opening the store replays the journal and starts a new segment, as broker\n"
+    "start-up does; acknowledged data does not change. While the broker runs, inspect a copy (cp -a DIR COPY).\n"
     "\n"
-    "Exit status: 0 all shown, 1 something could not be shown (standard error says what), 2 wrong usage.\n";
+    "Exit status: 0 success, 1 something could not be read (see standard error), 2 usage error.\n";
 
 static int usage_error(const char *what, const char *argument)
 {

@@ -117,7 +117,7 @@ static void word_help(struct ctl_table *t, const struct ctl_word *w)
     if (w->standard && w->type != CTL_FLAG)
         ox_str_addf(&help, " (default %s)", w->standard);
     if (w->required && !w->positional)
-        ox_str_adds(&help, "; must be given");
+        ox_str_adds(&help, "; required");
     ctl_table_add(t, "%s", "");
     ctl_table_take(t, &names);
     ctl_table_take(t, &help);
@@ -137,9 +137,9 @@ static void row_help(const struct ctl *ctl)
         word_help(&t, &row->words[i]);
     ctl_table_print(&t, stdout);
     if (row->aliases)
-        printf("\nalso called: %s\n", row->aliases);
+        printf("\naliases: %s\n", row->aliases);
     if (row->route_count) {
-        printf("\nasks:");
+        printf("\nREST:");
         for (size_t i = 0; i < row->route_count; i++)
             printf("%s%s %s\n", i ? "      " : " ", row->routes[i].method, row->routes[i].path);
     }
@@ -157,8 +157,8 @@ static void noun_help(const struct ctl *ctl)
     }
     ctl_table_print(&t, stdout);
     if (ctl->noun->also)
-        printf("\nThe verbs of %s can be said with %s too.\n", ctl->noun->also, ctl->noun->noun);
-    printf("\n'oxbowctl %s VERB --help' tells more and gives an example.\n", ctl->noun->noun);
+        printf("\nThe verbs of %s are also available under %s.\n", ctl->noun->also, ctl->noun->noun);
+    printf("\n'oxbowctl %s VERB --help' shows the options and an example.\n", ctl->noun->noun);
 }
 
 static void program_help(void)
@@ -174,18 +174,17 @@ static void program_help(void)
     }
     ctl_table_print(&t, stdout);
     fputs("\n"
-          "  --url, --admin-url URL     the broker's REST door (OXBOWCTL_URL of the environment, or "
-          "http://127.0.0.1:8080)\n"
-          "  --service-url URL          for produce and consume (asked of --url, or pulsar://127.0.0.1:6650)\n"
-          "  -o, --output FORMAT        table (default) for people, json for programs\n"
-          "  --request-timeout SECONDS  how long to wait for an answer (60)\n"
-          "  --print-request            show what would be asked, and ask nothing\n"
+          "  --url, --admin-url URL     HTTP URL of the broker (default: OXBOWCTL_URL, or http://127.0.0.1:8080)\n"
+          "  --service-url URL          broker service URL for produce and consume\n"
+          "                             (default: discovered through --url, or pulsar://127.0.0.1:6650)\n"
+          "  -o, --output FORMAT        table (default) or json\n"
+          "  --request-timeout SECONDS  how long to wait for a response (default: 60)\n"
+          "  --print-request            print the HTTP request instead of sending it\n"
           "  --version, -h, --help\n"
           "\n"
-          "'oxbowctl NOUN --help' lists its verbs, 'oxbowctl NOUN VERB --help' tells more and gives an example. "
-          "Example:\n"
-          "oxbowctl topics stats persistent://public/default/orders\n"
-          "Exit status: 0 done, 1 failed, 2 wrong usage.\n",
+          "'oxbowctl NOUN --help' lists the verbs. 'oxbowctl NOUN VERB --help' shows the options and an example.\n"
+          "Example: oxbowctl topics stats persistent://public/default/orders\n"
+          "Exit status: 0 success, 1 failure, 2 usage error.\n",
           stdout);
 }
 

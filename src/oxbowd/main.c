@@ -32,19 +32,17 @@ static const char usage[] =
     "usage: oxbowd [--config FILE] [--data DIR] [--set KEY=VALUE]... [--lenient] [--check-config]\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
-    "A streaming broker for Pulsar clients. With nothing configured it keeps everything under ./data and listens on\n"
-    "127.0.0.1:6650 (clients) and 127.0.0.1:8080 (REST and metrics). SIGTERM ends it cleanly,\n"
-    "SIGHUP makes it read its settings again.\n"
+    "A streaming broker for Pulsar clients. By default it stores its data in ./data and listens on\n"
+    "127.0.0.1:6650 (clients) and 127.0.0.1:8080 (REST API and metrics).\n"
+    "SIGTERM shuts it down gracefully. SIGHUP reloads the configuration.\n"
     "\n"
-    "  --config FILE     lines KEY=VALUE, as in Pulsar's broker.conf\n"
-    "  --data DIR        where metadata and ledgers are kept (default: data)\n"
-    "  --set KEY=VALUE   one setting; stronger than the environment (OXBOW_KEY), that is stronger than the file\n"
-    "  --lenient         keys in the file that Oxbow does not have are passed over with a warning: a broker.conf of "
-    "Pulsar's\n"
-    "                    can be used as it is. Those that look mistyped, or ask for TLS or authentication, still stop "
-    "it\n"
-    "  --check-config    look at all settings, say everything that is wrong, then exit: 0 good, 2 bad\n"
-    "  --help-config     all keys with their defaults and ranges; \"live\" ones may change while it runs\n";
+    "  --config FILE     configuration file of KEY=VALUE lines, like Pulsar's broker.conf\n"
+    "  --data DIR        directory for metadata and ledgers (default: data)\n"
+    "  --set KEY=VALUE   set one key; overrides the environment (OXBOW_KEY), which overrides the file\n"
+    "  --lenient         ignore unsupported keys in the file with a warning, to reuse a Pulsar broker.conf;\n"
+    "                    likely typos and keys that enable TLS or authentication are still errors\n"
+    "  --check-config    validate the configuration, report every error and exit (0 valid, 2 invalid)\n"
+    "  --help-config     list all keys with defaults and ranges; \"live\" keys can change at run time\n";
 
 // One sentence for the user; the journal gets its priority, too.
 static void say(const char *priority, const char *kind, const char *sentence)

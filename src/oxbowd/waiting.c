@@ -41,17 +41,18 @@ static void waiting_metric(const struct waiting *w, struct ox_metric *m, enum ox
 
 static void waiting_register(const struct waiting *w, struct waiting_place *p)
 {
-    static const char opened[] = "Handles on ledgers of a place, as last counted",
-                      reads[] = "Reads that a place was asked for";
+    static const char opened[] = "Open ledger handles in a bookie cluster, as last counted",
+                      reads[] = "Reads sent to a bookie cluster";
     waiting_metric(w, &p->pending, OX_METRIC_GAUGE, "bookie_cluster_pending_deletes",
-                   "Deletes that wait for their place, as last counted", "");
-    waiting_metric(w, &p->bytes, OX_METRIC_GAUGE, "bookie_cluster_bytes", "Live bytes in a place, as last measured", "");
+                   "Deletes waiting for their bookie cluster, as last counted", "");
+    waiting_metric(w, &p->bytes, OX_METRIC_GAUGE, "bookie_cluster_bytes",
+                   "Live bytes in a bookie cluster, as last measured", "");
     waiting_metric(w, &p->open_data, OX_METRIC_GAUGE, "bookie_cluster_open_ledgers", opened, ",kind=\"data\"");
     waiting_metric(w, &p->open_cursors, OX_METRIC_GAUGE, "bookie_cluster_open_ledgers", opened, ",kind=\"cursor\"");
     waiting_metric(w, &p->reads, OX_METRIC_COUNTER, "bookie_cluster_reads_total", reads, ",outcome=\"answered\"");
     waiting_metric(w, &p->reads_failed, OX_METRIC_COUNTER, "bookie_cluster_reads_total", reads, ",outcome=\"failed\"");
     waiting_metric(w, &p->wrong, OX_METRIC_COUNTER, "bookie_cluster_misroute_total",
-                   "Reads that found somebody else's ledger under the id on record", "");
+                   "Reads that found a foreign ledger under the recorded id", "");
     p->shown = true;
 }
 

@@ -68,19 +68,20 @@ struct server_metric {
     }
 static const struct server_metric server_metrics[] = {
     METRIC(connections, OX_METRIC_GAUGE, true, "pulsar_active_connections", "Open connections of Pulsar clients."),
-    METRIC(connections_total, OX_METRIC_COUNTER, true, "pulsar_connection_created_total_count", "Connections that came."),
+    METRIC(connections_total, OX_METRIC_COUNTER, true, "pulsar_connection_created_total_count", "Incoming connections."),
     METRIC(connections_accepted, OX_METRIC_COUNTER, true, "pulsar_connection_create_success_count",
            "Connections that were accepted."),
     METRIC(connections_refused, OX_METRIC_COUNTER, true, "pulsar_connection_create_fail_count",
-           "Connections that were refused: too many."),
-    METRIC(connections_closed, OX_METRIC_COUNTER, true, "pulsar_connection_closed_total_count", "Connections that ended."),
-    METRIC(bad_frames, OX_METRIC_COUNTER, false, "oxbow_pulsar_bad_frames_total", "Connections closed for what they sent."),
-    METRIC(lookups_pending, OX_METRIC_GAUGE, false, "pulsar_broker_lookup_pending_requests", "Lookups at work."),
+           "Connections rejected by the connection limit."),
+    METRIC(connections_closed, OX_METRIC_COUNTER, true, "pulsar_connection_closed_total_count", "Connections closed."),
+    METRIC(bad_frames, OX_METRIC_COUNTER, false, "oxbow_pulsar_bad_frames_total",
+           "Connections closed because of an invalid frame."),
+    METRIC(lookups_pending, OX_METRIC_GAUGE, false, "pulsar_broker_lookup_pending_requests", "Lookups in progress."),
     METRIC(lookup_answers, OX_METRIC_COUNTER, false, "pulsar_broker_lookup_answers_total",
            "Lookups that were answered with an address."),
     METRIC(lookup_failures, OX_METRIC_COUNTER, false, "pulsar_broker_lookup_failures_total", "Lookups that failed."),
     METRIC(lookup_redirects, OX_METRIC_COUNTER, false, "pulsar_broker_lookup_redirects_total",
-           "Lookups that were sent to another broker: none, there is one."),
+           "Lookups redirected to another broker."),
 };
 
 static struct ox_metric *server_metric(struct ox_pulsar *p, const struct server_metric *m)
@@ -99,7 +100,7 @@ static void server_metrics_init(struct ox_pulsar *p)
         const struct server_metric *m = &server_metrics[i];
         ox_metric_init(server_metric(p, m), registry, m->kind, m->name, m->help, m->connections ? labels : NULL);
     }
-    ox_summary_init(&p->lookup_latency, registry, "pulsar_broker_lookup", "Milliseconds of lookups.", quantiles);
+    ox_summary_init(&p->lookup_latency, registry, "pulsar_broker_lookup", "Lookup latency in milliseconds.", quantiles);
 }
 
 static void server_metrics_fini(struct ox_pulsar *p)

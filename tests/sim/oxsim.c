@@ -18,8 +18,8 @@ struct options {
 
 static const char usage[] =
     "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--bookies] [--once] [--verbose] [--keep-going]\n"
-    "  Each seed is run twice and must give the same event hash (--once: no). A broken promise "
-    "prints its seed; exit status 1.\n";
+    "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
+    "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
 static void log_stderr(void *ctx, const char *line, unsigned len)
 {
