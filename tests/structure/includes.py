@@ -5,11 +5,11 @@ import tree
 # Third-party header (prefix) -> the folders that may include it. Test frameworks are for tests only.
 LIBRARIES = {
     "uv.h": {"io/posix"},
-    "openssl/": {"metastore", "wire/bookkeeper"},  # digests of long names; ledger keys and HMAC digests
+    "openssl/": {"schema/compat", "metastore", "wire/bookkeeper"},  # digests of long names; ledger keys and HMAC digests
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "curl/": {"oxbowctl"},
-    "jansson.h": {"broker", "move/storage", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
+    "jansson.h": {"schema/compat", "broker", "move/storage", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "pcre2.h": {"broker"},  # patterns of topic names
     "protobuf-c/": {"wire"},
     "zlib.h": {"base", "wire"},  # a checksum; compression

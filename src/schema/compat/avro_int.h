@@ -1,0 +1,71 @@
+// avro_int.h - an Avro schema as a graph of types. The AVRO, JSON and PROTOBUF schema types all use Avro's notation.
+#ifndef SCHEMA_COMPAT_AVRO_INT_H
+#define SCHEMA_COMPAT_AVRO_INT_H
+
+#include <jansson.h>
+
+#include "base/map.h"
+#include "schema/compat/compat.h"
+
+enum avro_kind {
+    AVRO_NULL,
+    AVRO_BOOLEAN,
+    AVRO_INT, // a number can be promoted to the numbers after it
+    AVRO_LONG,
+    AVRO_FLOAT,
+    AVRO_DOUBLE,
+    AVRO_BYTES,
+    AVRO_STRING, // the last primitive
+    AVRO_ARRAY,
+    AVRO_MAP,
+    AVRO_UNION,
+    AVRO_RECORD, // the first named kind
+    AVRO_ENUM,
+    AVRO_FIXED,
+};
+
+// A field of a record, a branch of a union or a symbol of an enum.
+struct avro_member {
+    const char *name;
+    const struct avro_type *type; // NULL for a symbol
+    json_t *fallback;             // a field's default value, or NULL
+};
+
+struct avro_type {
+    enum avro_kind kind;
+    char *name;                      // the full name of a named type, else the kind's name
+    json_int_t size;                 // of a fixed
+    const struct avro_type *element; // of an array or map
+    struct avro_member *members;
+    size_t count;
+    json_t *index;   // member name -> position in `members`
+    json_t *aliases; // of a record: a field's alias -> its name
+    struct ox_map_node by_name;
+    struct avro_type *next; // in the list of all types
+};
+
+// Zeroed memory is an empty schema.
+struct avro_schema {
+    const struct avro_type *root;
+    struct avro_type *types;
+    struct ox_map named;     // the named types, by full name
+    json_t *aliases;         // a type's alias -> its name; both are full names
+    struct ox_str canonical; // everything that tells one version from another, as text
+};
+
+// Builds the graph from `json`, which must outlive it. Call avro_schema_fini after an error too.
+// Errors: INVALID, TOO_BIG; each appends its cause to `why`.
+enum ox_err avro_schema_parse(struct avro_schema *schema, json_t *json, struct ox_str *why) OX_CHECKED;
+// Frees the graph and leaves an empty schema.
+void avro_schema_fini(struct avro_schema *schema);
+// The named type with this full name, or NULL.
+const struct avro_type *avro_schema_find(const struct avro_schema *schema, const char *name);
+// The field, branch or symbol with this name, or NULL.
+const struct avro_member *avro_member_find(const struct avro_type *type, const char *name);
+// The part of a full name after its namespace. Borrowed.
+const char *avro_short_name(const char *name);
+
+// True if `reader` can decode what `writer` encoded. Otherwise appends the field and the rule to `why`.
+bool avro_can_read(const struct avro_schema *reader, const struct avro_schema *writer, struct ox_str *why);
+
+#endif

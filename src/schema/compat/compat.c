@@ -1,0 +1,56 @@
+// compat.c - applies a compatibility strategy to two definitions.
+#include <string.h>
+
+#include "schema/compat/definition_int.h"
+
+static bool compat_reads(const struct ox_schema_def *reader, const struct ox_schema_def *writer, const char *direction,
+                         struct ox_str *why)
+{
+    if (avro_can_read(&reader->avro, &writer->avro, why))
+        return true;
+    ox_str_addf(why, " (%s)", direction);
+    return false;
+}
+
+static bool compat_avro(const struct ox_schema_def *existing, const struct ox_schema_def *proposed,
+                        enum ox_schema_strategy strategy, struct ox_str *why)
+{
+    bool backward = strategy != OX_SCHEMA_FORWARD && strategy != OX_SCHEMA_FORWARD_TRANSITIVE;
+    bool forward = strategy != OX_SCHEMA_BACKWARD && strategy != OX_SCHEMA_BACKWARD_TRANSITIVE;
+    return (!backward || compat_reads(proposed, existing, "the new schema must read existing messages", why)) &&
+           (!forward || compat_reads(existing, proposed, "the existing schema must read new messages", why));
+}
+
+static bool compat_part(const char *part, const struct ox_schema_def *existing, const struct ox_schema_def *proposed,
+                        enum ox_schema_strategy strategy, struct ox_str *why)
+{
+    size_t mark = why->len;
+    ox_str_addf(why, "in the %s: ", part);
+    if (!ox_schema_compatible(existing, proposed, strategy, why))
+        return false;
+    ox_str_truncate(why, mark);
+    return true;
+}
+
+bool ox_schema_compatible(const struct ox_schema_def *existing, const struct ox_schema_def *proposed,
+                          enum ox_schema_strategy strategy, struct ox_str *why)
+{
+    // The bytes of a KEY_VALUE definition do not tell primitive parts apart. Pulsar notices that only when transitive.
+    bool identical = memcmp(existing->digest, proposed->digest, sizeof existing->digest) == 0 &&
+                     !(existing->key && ox_schema_strategy_is_transitive(strategy));
+    if (identical || strategy == OX_SCHEMA_ALWAYS_COMPATIBLE)
+        return true;
+    if (existing->type != proposed->type)
+        ox_str_addf(why, "the schema type cannot change from %s to %s", ox_schema_type_name(existing->type),
+                    ox_schema_type_name(proposed->type));
+    else if (strategy == OX_SCHEMA_ALWAYS_INCOMPATIBLE)
+        ox_str_adds(why, "the strategy allows no change");
+    else if (existing->root_name && proposed->root_name && strcmp(existing->root_name, proposed->root_name) != 0)
+        ox_str_addf(why, "the root message cannot change from '%s' to '%s'", existing->root_name, proposed->root_name);
+    else if (existing->key)
+        return compat_part("key", existing->key, proposed->key, strategy, why) &&
+               compat_part("value", existing->value, proposed->value, strategy, why);
+    else
+        return !existing->avro.root || !proposed->avro.root || compat_avro(existing, proposed, strategy, why);
+    return false;
+}
