@@ -129,8 +129,13 @@ function(ox_generate target)
     file(MAKE_DIRECTORY ${out})
     list(TRANSFORM G_OUTPUTS PREPEND ${out}/)
     list(TRANSFORM G_DEPENDS PREPEND ${CMAKE_SOURCE_DIR}/)
+    set(run ${OX_PYTHON} ${CMAKE_SOURCE_DIR}/${G_SCRIPT})
+    if(IS_DIRECTORY ${CMAKE_SOURCE_DIR}/${G_SCRIPT}) # a package under tools/
+        get_filename_component(package ${G_SCRIPT} NAME)
+        set(run ${CMAKE_COMMAND} -E env PYTHONPATH=${CMAKE_SOURCE_DIR}/tools ${OX_PYTHON} -B -m ${package})
+    endif()
     add_custom_command(OUTPUT ${G_OUTPUTS}
-        COMMAND ${OX_PYTHON} ${CMAKE_SOURCE_DIR}/${G_SCRIPT} ${CMAKE_SOURCE_DIR}/${G_INPUT} ${out}
+        COMMAND ${run} ${CMAKE_SOURCE_DIR}/${G_INPUT} ${out}
         DEPENDS ${CMAKE_SOURCE_DIR}/${G_SCRIPT} ${CMAKE_SOURCE_DIR}/${G_INPUT} ${G_DEPENDS}
         COMMENT "${G_SCRIPT} ${G_INPUT}" VERBATIM)
     get_filename_component(name ${G_INPUT} NAME_WE)
