@@ -1,6 +1,6 @@
 # Places, locations and the router.
 ox_module(NAME ledger LEVEL 3
     USES base io metastore
-    SOURCES place.c router.c
+    SOURCES copies.c place.c router.c
     TESTS router_test.c
     TEST_USES sim)

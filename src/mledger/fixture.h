@@ -13,7 +13,7 @@
 #include "ledger/store/store.h"
 #include "ledger/store/table_memory.h"
 #include "metastore/memory.h"
-#include "mledger/log/mledger_int.h"
+#include "mledger/cursor/cursor_int.h"
 #include "sim/place/sim_place.h"
 #include "sim/sim.h"
 

@@ -2,8 +2,8 @@
 #ifndef MLEDGER_MLEDGER_H
 #define MLEDGER_MLEDGER_H
 
+#include "ledger/copies.h"
 #include "mledger/factory.h"
-#include "mledger/format/copies.h"
 
 struct ox_cursor;
 

@@ -16,7 +16,7 @@
 #include "ledger/store/store.h"
 #include "mledger/format/record.h"
 #include "move/storage/copy/data_int.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 #define DEPTH 256u                     // appends outstanding while filling
 #define FILLERS 32u                    // ledgers filled at once

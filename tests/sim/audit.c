@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mledger/format/copies.h"
+#include "ledger/copies.h"
 #include "mledger/places.h"
 #include "wire/mldata.h"
 

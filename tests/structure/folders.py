@@ -17,9 +17,7 @@ UNORDERED = {
     #
     "broker",
     #
-    "mledger",
     #
-    "move/storage",
 }
 
 

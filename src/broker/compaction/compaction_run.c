@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
-#include "mledger/format/copies.h"
+#include "ledger/copies.h"
 #include "wire/compress.h"
 
 #define RUN_ENTRIES 100u

@@ -52,7 +52,7 @@ struct ox_cursor *cursor_new(struct ox_mledger *ml, const char *name, bool durab
     ox_timer_init(&impl->pause, ml->factory->loop, cursor_pause_over);
     ox_list_push_back(&ml->cursors, &c->link);
     if (durable)
-        ml_follower_init(&impl->follower, ml->factory, true);
+        ml_follower_init(&impl->follower, &cursor_follower_ops, ml, c->name);
     return c;
 }
 
@@ -108,22 +108,9 @@ struct ox_cursor *ox_cursor_find(struct ox_mledger *ml, const char *name)
     return NULL;
 }
 
-void ml_cursor_owner(const struct ox_ml_factory *f, const char *log, const char *cursor, struct ox_kv *ret)
-{
-    struct ox_str encoded = {0};
-    ox_name_encode(&encoded, cursor);
-    ox_kv_set(ret, "application", "pulsar");
-    ox_kv_set(ret, "component", "managed-ledger");
-    ox_kv_set(ret, "pulsar/managed-ledger", log);
-    ox_kv_set(ret, "pulsar/cursor", ox_str_get(&encoded));
-    if (f->instance)
-        ox_kv_set(ret, "oxbow/instance", f->instance);
-    ox_str_fini(&encoded);
-}
-
 void cursor_custom(const struct ox_cursor *c, struct ox_kv *ret)
 {
-    ml_cursor_owner(c->ml->factory, c->ml->name, c->name, ret);
+    ox_ml_owner(c->ml->factory, c->ml->name, c->name, ret);
 }
 
 // Index of the first hole record at or behind a ledger.

@@ -3,16 +3,6 @@
 #include "mledger/cursor/cursor_impl.h"
 #include "mledger/log/mledger_int.h"
 
-struct ox_cursor *ox_cursor_of_follower(const struct ml_follower *w)
-{
-    return CONTAINER_OF(w, const struct cursor_impl, follower)->cursor;
-}
-
-struct ml_follower *ox_cursor_follower(struct ox_cursor *c)
-{
-    return &cursor_impl(c)->follower;
-}
-
 static uint32_t cursor_target(const struct cursor_impl *impl)
 {
     return ox_ml_target(impl->cursor->ml->factory, impl->cursor->ml->name);
@@ -96,9 +86,10 @@ static void follow_ready(struct ox_seq *s, enum ox_err err)
     cursor_end_if_quiet(impl);
 }
 
-void ox_cursor_follow(struct ox_cursor *c, struct ox_op *op)
+static void follow_start(struct ml_follower *follower, struct ox_op *op)
 {
-    struct cursor_impl *impl = cursor_impl(c);
+    struct cursor_impl *impl = CONTAINER_OF(follower, struct cursor_impl, follower);
+    struct ox_cursor *c = impl->cursor;
     struct cursor_follow *w = ox_malloc(sizeof *w);
     OX_ASSERT(!impl->follow);
     ox_op_begin(op);
@@ -113,6 +104,13 @@ void ox_cursor_follow(struct ox_cursor *c, struct ox_op *op)
     w->step = CURSOR_FOLLOW_MAKING;
     ox_seq_start(&w->seq, c->ml->factory->loop, "cursor.follow", follow_make, follow_ready);
 }
+
+static bool follow_is_elsewhere(const struct ml_follower *w)
+{
+    return ox_cursor_is_elsewhere(CONTAINER_OF(w, const struct cursor_impl, follower)->cursor);
+}
+
+const struct ml_follower_ops cursor_follower_ops = {follow_is_elsewhere, follow_start};
 
 // ---- switching over ---------------------------------------------------------------------------------------------------
 

@@ -4,12 +4,10 @@
 
 #include "io/seq.h"
 #include "mledger/cursor/cursor_int.h"
-#include "mledger/migrate/follow.h"
+#include "mledger/nodes/cursor_node.h"
 #include "wire/mldata.h"
 
 #define CURSOR_MAGIC OX_MAGIC('C', 'U', 'R', 'S')
-#define CURSOR_ARENA_BYTES (256u * 1024 * 1024) // a node and the largest entry, unpacked
-#define CURSOR_RANGE_BYTES_MAX 48u              // one range in a record
 
 // What the running flush sequence is for.
 enum cursor_job {
@@ -152,6 +150,7 @@ void cursor_end_if_quiet(struct cursor_impl *impl);
 void cursor_discard(const struct cursor_impl *impl, struct ox_location where);
 
 // cursor_follow.c
+extern const struct ml_follower_ops cursor_follower_ops;
 // True if it waits for a flush; while it still makes the next ledger; while a flush switches over.
 bool cursor_follow_waits(const struct cursor_impl *impl);
 bool cursor_follow_is_making(const struct cursor_impl *impl);
@@ -162,31 +161,6 @@ bool cursor_follow_into_node(struct cursor_impl *impl);
 // The following is over; a ledger that was begun and not taken is deleted. drop: only if it waits for a flush.
 void cursor_follow_end(struct cursor_impl *impl, enum ox_err err);
 void cursor_follow_drop(struct cursor_impl *impl, enum ox_err err);
-
-// cursor_node.c: pure functions on nodes and entries, for cursors that are open and for those that are not.
-// True for names that clients neither see nor change.
-bool cursor_key_is_internal(const char *key);
-// A property of a node, in the arena.
-Mldata__StringProperty *cursor_node_property(struct ox_arena *arena, const char *name, const char *value);
-// Where the cursor ledger is (id -1: none): its stamp's place, else the bootstrap place. Errors: NO_PLACE, CORRUPT (an impossible physical id).
-enum ox_err cursor_node_location(const struct ox_ml_factory *f, const Mldata__ManagedCursorInfo *info,
-                                 struct ox_location *ret) OX_CHECKED;
-// The same from the node's bytes. Errors also: CORRUPT.
-enum ox_err cursor_node_find(const struct ox_ml_factory *f, struct ox_buf node, struct ox_location *ret) OX_CHECKED;
-// Replaces what the properties say of the ledger's place: stamps where they are on, the physical id where it differs; nothing without a ledger.
-void cursor_node_locate(const struct ox_ml_factory *f, Mldata__ManagedCursorInfo *info, struct ox_arena *arena,
-                        struct ox_location where);
-// The node's bytes, guarded where Pulsar would misread them; the caller's reference.
-struct ox_buf cursor_node_encode(const struct ox_ml_factory *f, const Mldata__ManagedCursorInfo *info,
-                                 struct ox_location where);
-// True if an entry of a cursor ledger can be understood.
-bool cursor_entry_is_position(struct ox_buf entry);
-// True if the whole of an entry of a cursor ledger (empty: none was ever written) can stand in that node.
-bool cursor_node_holds(const struct ox_ml_factory *f, struct ox_buf node, struct ox_buf entry);
-// The node with another cursor ledger, whose last entry is `entry`; where.id -1: with the entry's position in it (empty: with the one it has already).
-// All else of it stays, byte for byte. Errors: CORRUPT.
-enum ox_err cursor_node_move(const struct ox_ml_factory *f, struct ox_buf node, struct ox_buf entry,
-                             struct ox_location where, struct ox_buf *ret) OX_CHECKED;
 
 // cursor_record.c
 // A position in the arena.

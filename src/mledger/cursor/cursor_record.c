@@ -6,7 +6,7 @@
 #include "base/encoding/varint.h"
 #include "base/limits.h"
 #include "mledger/cursor/cursor_impl.h"
-#include "mledger/gc/named.h"
+#include "mledger/nodes/named.h"
 #include "wire/mldata.h"
 
 // An upper bound of what the position's properties take in a record: deduplication has one for each producer.

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "mledger/cursor/cursor_impl.h"
-#include "mledger/gc/named.h"
+#include "mledger/nodes/named.h"
 #include "mledger/pulsar.h"
 
 #define RECOVERY_WORKERS_MAX 16u // cursors of one log that are opened at the same time

@@ -5,9 +5,10 @@
 // | 2 | 0x0e02 |
 // | 4 | n, big-endian |
 // | n | BrokerEntryMetadata: 1 broker_timestamp, 2 index (of the entry's last message), both varints |
+#include "mledger/format/header.h"
+
 #include "base/bytes.h"
 #include "base/encoding/varint.h"
-#include "mledger/log/mledger_int.h"
 
 #define HEADER_MAGIC 0x0e02
 #define HEADER_PREFIX_BYTES 6

@@ -2,8 +2,8 @@
 #ifndef MLEDGER_FORMAT_RECORD_H
 #define MLEDGER_FORMAT_RECORD_H
 
+#include "ledger/copies.h"
 #include "ledger/router.h"
-#include "mledger/format/copies.h"
 #include "wire/mldata.h"
 
 // Properties of a ledger's record.
@@ -12,6 +12,8 @@
 #define OX_STAMP_COPIES "_pulsar.copies" // other complete locations: "place:physical id:since ms", separated by commas
 #define OX_STAMP_DIGEST "_pulsar.copyDigest"  // of all entries, where it was ever computed
 #define OX_STAMP_TRUNCATED "_oxbow.truncated" // the ledger ends before its place says so
+// In a cursor's node, beside OX_STAMP_PLACE: survives Pulsar's update of subscription properties.
+#define OX_STAMP_PLACE_INTERNAL "#pulsar.internal.bookieClusterName"
 // Properties of the log.
 #define OX_PROPERTY_INDEX "index"                 // index of the last message (broker entry metadata)
 #define OX_PROPERTY_COMPACTED "oxbow.compacted"   // locations of compacted ledgers (compacted.h)

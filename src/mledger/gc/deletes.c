@@ -5,8 +5,8 @@
 
 #include "base/encoding/crc32c.h"
 #include "mledger/gc/journal.h"
-#include "mledger/gc/named.h"
 #include "mledger/gc/offline.h"
+#include "mledger/nodes/named.h"
 #include "mledger/places.h"
 
 #define INTENT_TRIES 20

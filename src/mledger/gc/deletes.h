@@ -8,9 +8,8 @@
 #ifndef MLEDGER_GC_DELETES_H
 #define MLEDGER_GC_DELETES_H
 
-#include "mledger/log/mledger_int.h"
-
-#define ML_COMPONENT_BUCKET "delayed-index-bucket" // custom metadata "component" of Pulsar's delayed-delivery index
+#include "mledger/gc/discard.h"
+#include "mledger/nodes/named.h"
 
 // ox_router_delete for a ledger of a log. `owner` is the metadata that Oxbow writes; where Pulsar may have created the
 // ledger, only the keys that Pulsar writes too are required.

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "mledger/gc/named.h"
+#include "mledger/nodes/named.h"
 #include "mledger/places.h"
 
 bool ml_is_journaled(const struct ox_ml_factory *f, uint32_t place)

@@ -3,7 +3,7 @@
 
 #include "mledger/compacted.h"
 #include "mledger/fixture.h"
-#include "mledger/gc/named.h"
+#include "mledger/nodes/named.h"
 #include "mledger/places.h"
 
 #define LOG "public/default/persistent/t"

@@ -3,7 +3,10 @@
 #ifndef MLEDGER_GC_OFFLINE_H
 #define MLEDGER_GC_OFFLINE_H
 
-#include "mledger/log/mledger_int.h"
+#include "mledger/mledger.h"
+
+#define ML_RETRY_NS (100 * OX_MS) // between two tries of a metadata operation
+#define ML_WRITE_TRIES 20         // of one compare-and-set that turns out to have had no effect
 
 // The right to work on the nodes of one log from outside: alone, or beside others who share it (each with one cursor's node). Granted in the order of the
 // calls; an opening of the log waits for its turn too.
@@ -20,6 +23,12 @@ void ml_claim_shared(struct ox_ml_factory *f, struct ml_claim *c, const char *lo
 void ml_claim_release(struct ml_claim *c);
 // True while somebody holds the claim on a log.
 bool ml_is_claimed(const struct ox_ml_factory *f, const char *log);
+
+// True while the log works: OPEN or ROLLING.
+static inline bool ml_is_open(const struct ox_mledger *ml)
+{
+    return ml->state == OX_ML_OPEN || ml->state == OX_ML_ROLLING;
+}
 
 // Where a log is, for somebody who holds its claim.
 enum ml_presence {

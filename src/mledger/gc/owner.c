@@ -1,21 +1,28 @@
 // owner.c - the custom metadata that says which log a ledger belongs to.
 #include <string.h>
 
-#include "mledger/gc/deletes.h"
+#include "mledger/gc/journal.h"
 #include "mledger/places.h"
 #include "mledger/pulsar.h"
 
 void ox_ml_owner(const struct ox_ml_factory *f, const char *log, const char *cursor, struct ox_kv *ret)
 {
-    if (cursor) {
-        ml_cursor_owner(f, log, cursor, ret);
-        return;
-    }
     ox_kv_set(ret, "application", "pulsar");
     ox_kv_set(ret, "component", "managed-ledger");
     ox_kv_set(ret, "pulsar/managed-ledger", log);
+    if (cursor) {
+        struct ox_str encoded = {0};
+        ox_name_encode(&encoded, cursor);
+        ox_kv_set(ret, "pulsar/cursor", ox_str_get(&encoded));
+        ox_str_fini(&encoded);
+    }
     if (f->instance)
         ox_kv_set(ret, OX_INSTANCE_KEY, f->instance);
+}
+
+bool ox_ml_may_inherit(const struct ox_ml_factory *f)
+{
+    return ml_is_journaled(f, 0);
 }
 
 char *ox_ml_topic_dup(const char *log)

@@ -1,5 +1,6 @@
 // ending.c - the log ends in this process: close, and delete.
 #include "mledger/compacted.h"
+#include "mledger/cursor/cursor_int.h"
 #include "mledger/gc/journal.h"
 
 static struct mledger_impl *ending_impl(struct ox_seq *s)

@@ -1,6 +1,7 @@
 // factory.c - what all logs of a process share, and Pulsar's default settings.
 #include "mledger/gc/journal.h"
-#include "mledger/migrate/pulsar_transactions.h"
+#include "mledger/handover/pulsar_transactions.h"
+#include "mledger/log/mledger_int.h"
 
 #define MINUTE_NS (60 * OX_SEC)
 #define SHRINK_BYTES (UINT64_C(1) << 20) // of the cache, given up in one turn

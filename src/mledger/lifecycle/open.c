@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail};
+
 struct ml_opening *opening_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ml_opening, seq);
@@ -42,7 +44,7 @@ void ox_mledger_open(struct ox_ml_factory *f, struct ox_ml_open *op, const char 
     o->op = op;
     o->create = create;
     o->dropped.id = -1;
-    o->ml = ml_new(f, name);
+    o->ml = ml_new(f, name, &opening_cursor_ops);
     ox_seq_start(&o->seq, f->loop, "mledger.open", opening_start, opening_done);
 }
 

@@ -2,6 +2,7 @@
 #ifndef MLEDGER_LIFECYCLE_OPEN_H
 #define MLEDGER_LIFECYCLE_OPEN_H
 
+#include "mledger/cursor/cursor_int.h"
 #include "mledger/gc/offline.h"
 #include "mledger/pulsar.h"
 

@@ -5,11 +5,8 @@
 
 void ox_ml_compacted_owner(const struct ox_ml_factory *f, const char *log, struct ox_kv *ret)
 {
-    ox_kv_set(ret, "application", "pulsar");
+    ox_ml_owner(f, log, NULL, ret);
     ox_kv_set(ret, "component", OX_COMPONENT_COMPACTED);
-    ox_kv_set(ret, "pulsar/managed-ledger", log);
-    if (f->instance)
-        ox_kv_set(ret, "oxbow/instance", f->instance);
 }
 
 enum ox_err ox_ml_compacted(const struct ox_mledger *ml, struct ox_copies *ret)

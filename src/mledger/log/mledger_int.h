@@ -2,28 +2,26 @@
 #ifndef MLEDGER_LOG_MLEDGER_INT_H
 #define MLEDGER_LOG_MLEDGER_INT_H
 
-#include "mledger/cursor/cursor_int.h"
+#include "mledger/format/header.h"
 #include "mledger/format/record.h"
-#include "mledger/migrate/follow.h"
+#include "mledger/gc/discard.h"
+#include "mledger/gc/offline.h"
+#include "mledger/log/follow.h"
 #include "mledger/mledger.h"
 
 #define ML_MAGIC OX_MAGIC('M', 'L', 'O', 'G')
 
-#define ML_ROLL_HOLD_NS (100 * OX_MS)     // appends wait at most so long for the next ledger of a full one
-#define ML_ROLL_PAUSE_NS (1 * OX_SEC)     // after a next ledger could not be made
-#define ML_ROLL_RECORD_NS (30 * OX_SEC)   // a record that can't be written for so long fails the log
-#define ML_RETRY_NS (100 * OX_MS)         // between two tries of a metadata operation
-#define ML_WRITE_TRIES 20                 // of one compare-and-set that turns out to have had no effect
-#define ML_READ_ENTRIES_MAX 1024          // asked of a ledger at once
-#define ML_ROLL_TRIES 3                   // next ledgers made for one rollover
-#define ML_TRIM_CHECK_NS (120 * OX_SEC)   // retention is looked at so often
-#define ML_TRIM_SOON_NS (100 * OX_MS)     // after the opening: who has opened it may hold it until then
-#define ML_HANDLE_IDLE_NS (60 * OX_SEC)   // a handle that nobody read through for so long is closed
-#define ML_LATE_MAX 8                     // reads of one ledger that are over and still without an answer
-#define ML_HANDLES_MAX 100                // open ones, all logs together
-#define ML_DISCARD_TRIES 3                // deletes of one ledger
-#define ML_DISCARD_PAUSE_NS (60 * OX_SEC) // between them
-#define ML_INDEX_PROBES 64                // entries looked at, from the end, for the last index
+#define ML_ROLL_HOLD_NS (100 * OX_MS)   // appends wait at most so long for the next ledger of a full one
+#define ML_ROLL_PAUSE_NS (1 * OX_SEC)   // after a next ledger could not be made
+#define ML_ROLL_RECORD_NS (30 * OX_SEC) // a record that can't be written for so long fails the log
+#define ML_READ_ENTRIES_MAX 1024        // asked of a ledger at once
+#define ML_ROLL_TRIES 3                 // next ledgers made for one rollover
+#define ML_TRIM_CHECK_NS (120 * OX_SEC) // retention is looked at so often
+#define ML_TRIM_SOON_NS (100 * OX_MS)   // after the opening: who has opened it may hold it until then
+#define ML_HANDLE_IDLE_NS (60 * OX_SEC) // a handle that nobody read through for so long is closed
+#define ML_LATE_MAX 8                   // reads of one ledger that are over and still without an answer
+#define ML_HANDLES_MAX 100              // open ones, all logs together
+#define ML_INDEX_PROBES 64              // entries looked at, from the end, for the last index
 
 // Where an append is.
 enum ml_stage {
@@ -129,8 +127,19 @@ struct ml_ending {
     struct ml_intent *intent; // being written
 };
 
+// What a log needs from its cursors, which are built on top of it.
+struct ml_cursor_ops {
+    // The smallest position that holds back trimming; false if there is none.
+    bool (*slowest)(const struct ox_mledger *ml, struct ox_pos *ret);
+    // A ledger has left the list: it was trimmed, empty, or lost and skipped.
+    void (*ledger_gone)(struct ox_mledger *ml, int64_t ledger);
+    // The log was fenced or has failed.
+    void (*fail)(struct ox_mledger *ml, enum ox_err err);
+};
+
 struct mledger_impl {
     struct ox_mledger *ml;
+    const struct ml_cursor_ops *cursors;
     struct ox_record *record; // as the node holds it
     struct ox_kv owner;       // custom metadata of the log's data ledgers
     struct ox_ml_ledger *current, *next;
@@ -162,7 +171,7 @@ struct mledger_impl *ml_impl(const struct ox_mledger *ml);
 
 // state.c
 // A log in state OPENING, mapped in the factory; nothing is read yet.
-struct ox_mledger *ml_new(struct ox_ml_factory *f, const char *name);
+struct ox_mledger *ml_new(struct ox_ml_factory *f, const char *name, const struct ml_cursor_ops *cursors);
 // Releases handles, frees everything. Nothing may be pending (asserted).
 void ml_free(struct ox_mledger *ml);
 // The one setter: asserts the edge, logs it.
@@ -177,8 +186,6 @@ void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why);
 void ml_poke(struct ox_mledger *ml);
 // The greatest age of the log's ledgers, by the settings in force.
 uint64_t ml_age_max_ns(const struct mledger_impl *impl);
-// True while the log works: OPEN or ROLLING.
-bool ml_is_open(const struct ox_mledger *ml);
 
 // list.c
 // A ledger at the end of the list.
@@ -245,6 +252,9 @@ void ml_roll_repair(struct ox_mledger *ml, enum ox_err err);
 // Goes on if the sequence waits for appends to a ledger to be over.
 void ml_roll_drained(struct ox_mledger *ml);
 
+// follow.c
+extern const struct ml_follower_ops ml_log_follower_ops;
+
 // trim.c
 void ml_trim_init(struct ox_mledger *ml);
 // Looks a little later what may be trimmed.
@@ -259,26 +269,5 @@ void ml_term_poke(struct ox_mledger *ml);
 // Wakes waiters that have something to see, from the loop.
 void ml_wake(struct ox_mledger *ml);
 void ml_wake_done(struct ox_op *op);
-
-// discard.c
-// Deletes a ledger that no record names any more, in the background, owner checked, several tries; if its place isn't open, or they are used up, a node
-// under /oxbow/deletes keeps the intent. `owner` is copied.
-void ml_discard(struct ox_ml_factory *f, struct ox_location where, const struct ox_kv *owner);
-// Likewise a copy of the ledger with the logical id `id`; its place may be one that is not registered any more.
-void ml_discard_copy(struct ox_ml_factory *f, const struct ox_copy *copy, int64_t id, const struct ox_kv *owner);
-// Likewise all of them.
-void ml_discard_copies(struct ox_ml_factory *f, const struct ox_copies *copies, int64_t id, const struct ox_kv *owner);
-// True while such a delete is being tried or pauses before another try.
-bool ml_is_discarded(const struct ox_ml_factory *f, struct ox_location where);
-// How many deletes in a place, by its name, are being tried or pause before another try.
-size_t ml_discard_count(const struct ox_ml_factory *f, const char *place);
-// Forgets what waits for another try; the next start's sweep deletes it.
-void ml_discard_fini(struct ox_ml_factory *f);
-
-// header.c
-// Writes the broker entry metadata of an append at `out`; returns its length.
-size_t ml_header_put(uint8_t out[48], uint64_t wall_ms, uint64_t index);
-// The index in an entry's header; false if it has none.
-bool ml_header_index(struct ox_buf entry, uint64_t *ret_index);
 
 #endif

@@ -287,7 +287,7 @@ static ox_step read_lost_ledger(struct ox_seq *s, enum ox_err err)
         l->lost = true;
         if (f->settings.skip_unrecoverable) {
             f->lost_entries.value += l->entries;
-            ox_cursors_ledger_gone(r->ml, l->where.id);
+            ml_impl(r->ml)->cursors->ledger_gone(r->ml, l->where.id);
         }
     }
     return f->settings.skip_unrecoverable ? read_pass_ledger(s, l) : OX_FINISH(s, err);

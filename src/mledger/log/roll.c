@@ -377,7 +377,7 @@ static void roll_seal_old(struct mledger_impl *impl)
     }
     struct ox_location where = old->where;
     ml_list_remove(impl->ml, old);
-    ox_cursors_ledger_gone(impl->ml, where.id);
+    impl->cursors->ledger_gone(impl->ml, where.id);
     ml_discard(impl->ml->factory, where, &impl->owner);
 }
 

@@ -44,11 +44,6 @@ void ml_set_state(struct ox_mledger *ml, enum ox_ml_state state, const char *why
     ml->state = state;
 }
 
-bool ml_is_open(const struct ox_mledger *ml)
-{
-    return ml->state == OX_ML_OPEN || ml->state == OX_ML_ROLLING;
-}
-
 void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why)
 {
     struct mledger_impl *impl = ml_impl(ml);
@@ -59,7 +54,7 @@ void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why)
     impl->hold = false;
     if (ml_is_open(ml) || (ml->state == OX_ML_FAILED && fenced)) {
         ml_set_state(ml, to, why);
-        ox_cursors_fail(ml, impl->fail_err);
+        impl->cursors->fail(ml, impl->fail_err);
     }
     ml_append_flow(ml);
     ml_wake(ml);
@@ -105,7 +100,7 @@ static struct mledger_impl *ml_impl_new(struct ox_mledger *ml)
     return impl;
 }
 
-struct ox_mledger *ml_new(struct ox_ml_factory *f, const char *name)
+struct ox_mledger *ml_new(struct ox_ml_factory *f, const char *name, const struct ml_cursor_ops *cursors)
 {
     struct ox_mledger *ml = ox_malloc(sizeof *ml);
     ml->magic = ML_MAGIC;
@@ -118,10 +113,11 @@ struct ox_mledger *ml_new(struct ox_ml_factory *f, const char *name)
     ox_list_init(&ml->cursors);
     ox_list_init(&ml->waiters);
     ml->impl = ml_impl_new(ml);
+    ml_impl(ml)->cursors = cursors;
     ml_writer_init(ml);
     ml_roll_init(ml);
     ml_trim_init(ml);
-    ml_follower_init(&ml_impl(ml)->follower, f, false);
+    ml_follower_init(&ml_impl(ml)->follower, &ml_log_follower_ops, ml, NULL);
     ox_map_put_str(&f->open, &ml->by_name, ml->name);
     return ml;
 }

@@ -173,7 +173,7 @@ static void term_seal(struct mledger_impl *impl)
     }
     struct ox_location where = last->where;
     ml_list_remove(ml, last);
-    ox_cursors_ledger_gone(ml, where.id);
+    ml_impl(ml)->cursors->ledger_gone(ml, where.id);
     ml_discard(ml->factory, where, &impl->owner);
 }
 

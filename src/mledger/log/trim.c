@@ -65,7 +65,7 @@ static int64_t trim_upto(const struct ox_mledger *ml)
     int64_t upto = -1;
     uint64_t kept = ml->total_bytes;
     struct ox_pos slowest = OX_POS_LATEST; // without cursors everything is consumed
-    (void)ox_cursors_slowest(ml, &slowest);
+    (void)ml_impl(ml)->cursors->slowest(ml, &slowest);
     for (size_t i = 0; i + 1 < ml->ledger_count; i++) {
         const struct ox_ml_ledger *l = ml->ledgers[i];
         if (!l->sealed || !trim_is_consumed(l, slowest) || !trim_is_expired(ml, l, kept) || trim_wait_ns(ml, l))
@@ -98,7 +98,7 @@ static void trim_again(struct ox_timer *t)
 static bool trim_wants_roll(const struct ox_mledger *ml, const struct ox_ml_ledger *current)
 {
     struct ox_pos slowest = OX_POS_LATEST;
-    (void)ox_cursors_slowest(ml, &slowest);
+    (void)ml_impl(ml)->cursors->slowest(ml, &slowest);
     return current->entries > 0 && trim_is_consumed(current, slowest) && trim_is_expired(ml, current, current->bytes);
 }
 
@@ -230,7 +230,7 @@ static void trim_forget(struct ox_mledger *ml, struct ox_ml_ledger *l)
     ml_discard_copies(ml->factory, &l->copies, where.id, &impl->owner);
     ml_list_remove(ml, l);
     ox_tail_cache_drop_ledger(&ml->factory->cache, where.id);
-    ox_cursors_ledger_gone(ml, where.id);
+    ml_impl(ml)->cursors->ledger_gone(ml, where.id);
     ml_discard(ml->factory, where, &impl->owner);
 }
 

@@ -1,5 +1,6 @@
 // writer.c - changes of a log's record, one compare-and-set after another; an unknown outcome is re-read before anybody is told.
 #include "mledger/gc/journal.h"
+#include "mledger/log/mledger_int.h"
 
 static struct mledger_impl *writer_impl(struct ox_seq *s)
 {

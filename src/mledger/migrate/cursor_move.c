@@ -78,7 +78,7 @@ static void move_begin(struct ox_ml_factory *f, struct ox_ml_cursor_move *m)
     v->m = m;
     m->private_ = v;
     v->path = ox_str_take(&path);
-    ml_cursor_owner(f, m->log, m->cursor, &v->owner);
+    ox_ml_owner(f, m->log, m->cursor, &v->owner);
     f->follow->moves_active++;
     ox_seq_start(&v->seq, f->loop, "cursor.move", move_start, move_done);
 }
@@ -147,7 +147,7 @@ static ox_step move_by_owner(struct ox_seq *s, struct ox_mledger *ml)
         return OX_FINISH(s, OX_E_BUSY); // it ends, or its log does
     move_unclaim(v);
     ox_seq_bind(s, &v->follow, "cursor.move.follow");
-    ml_follower_now(ox_cursor_follower(c), &v->follow);
+    ml_follower_now(&cursor_impl(c)->follower, &v->follow);
     return OX_WAIT(s, move_followed);
 }
 

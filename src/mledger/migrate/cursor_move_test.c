@@ -468,7 +468,7 @@ static void test_cursor_move_of_a_ledger_without_entries(void **state)
     struct ox_buf out;
     rig_init(&r, 1000);
     struct ox_buf node = world_node(&r.w, NODE, NULL);
-    ml_cursor_owner(&r.w.factory, NAME, SUB, &owner);
+    ox_ml_owner(&r.w.factory, NAME, SUB, &owner);
     ox_sim_store_make(r.w.store, 500, &owner, 0);
     assert_int_equal(cursor_node_move(&r.w.factory, node, ox_buf_empty(), (struct ox_location){OLD, 500, 500}, &out), OX_OK);
     world_node_put(&r.w, NODE, out.data, out.len);
@@ -547,7 +547,7 @@ static void test_cursor_move_node_that_names_another_ledger_meanwhile(void **sta
     struct ox_buf out;
     rig_init(&r, 3);
     struct ox_buf node = world_node(&r.w, NODE, NULL);
-    ml_cursor_owner(&r.w.factory, NAME, SUB, &owner);
+    ox_ml_owner(&r.w.factory, NAME, SUB, &owner);
     ox_sim_store_make(r.w.store, 500, &owner, 0);
     assert_int_equal(cursor_node_move(&r.w.factory, node, ox_buf_empty(), (struct ox_location){OLD, 500, 500}, &out), OX_OK);
     rig_fail(&r, OX_SIM_CALL_APPEND, 0, 1, (struct ox_sim_place_fault){.before_ns = 50 * OX_MS});

@@ -6,6 +6,7 @@
 
 #include "mledger/gc/deletes.h"
 #include "mledger/gc/offline.h"
+#include "mledger/log/mledger_int.h"
 #include "mledger/places.h"
 
 // Both jobs: which one it is says `relocate`.

@@ -2,9 +2,10 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "mledger/gc/named.h"
 #include "mledger/gc/offline.h"
-#include "mledger/migrate/prefetch.h"
+#include "mledger/log/mledger_int.h"
+#include "mledger/nodes/named.h"
+#include "mledger/nodes/prefetch.h"
 #include "mledger/places.h"
 #include "mledger/pulsar.h"
 

@@ -13,7 +13,7 @@
 #include "metastore/memory.h"
 #include "mledger/cursor.h"
 #include "mledger/mledger.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 #include "sim/place/sim_place.h"
 #include "sim/sim.h"
 

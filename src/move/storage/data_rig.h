@@ -4,7 +4,7 @@
 
 #include "mledger/fixture.h"
 #include "move/storage/copy/data_int.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 struct rig {
     struct world w;

@@ -6,8 +6,8 @@
 #include "base/limits.h"
 #include "mledger/mledger.h"
 #include "mledger/pulsar.h"
-#include "move/storage/core/storage_int.h"
-#include "move/storage/core/throttle.h"
+#include "move/storage/copy/throttle.h"
+#include "move/storage/registry/registry_int.h"
 
 #define DATA_RANGE_BYTES (1024u * 1024u)        // read at once
 #define DATA_RANGE_ENTRIES 4096u                // likewise
@@ -122,45 +122,44 @@ void data_range_unref(struct data_range *r);
 
 // ---- copy.c: one ledger from one place to another
 struct data_copy {
-    struct ox_op op;                    // OK: a complete, closed copy that holds the same entries
-    struct storage_data *d;             // in
-    const char *log;                    // in, borrowed until done
-    struct ox_location from;            // in
-    uint32_t to;                        // in: place
-    int64_t physical;                   // in: id under which an earlier run may have left it; -1: the logical id
-    int64_t entries;                    // in: on record
-    const char *expected;               // in: digest on record, or NULL; borrowed until done
-    bool (*go_on)(void *ctx);           // in
-    void *ctx;                          // in
-    struct ox_location made;            // result
-    int64_t real_entries;               // result: as the place has them
-    uint64_t bytes;                     // result: copied (0 if adopted)
-    char digest[OX_DIGEST_TEXT_BYTES];  // result
-    bool adopted;                       // result: an earlier run had made it
-    bool at_target;                     // result on error: the target is what failed
-    int64_t bad_entry;                  // result on error: the entry at fault; -1: none in particular
-    struct ox_str why;                  // result on error: sentence; freed by data_copy_fini
-    struct ox_seq seq;                  // private
-    struct ox_kv custom;                // private: owner and marker
-    struct ox_kv owner;                 // private
-    struct ox_ledger *source, *target;  // private
-    struct ox_ledger_open open;         // private
-    struct ox_router_create create;     // private
-    struct ox_ledger_close close;       // private
-    struct ox_ledger_delete del;        // private
-    struct data_scan scan;              // private
-    struct ox_op scan_done, close_done; // private
-    uint64_t rank;                      // private: among copies
-    int64_t appended;                   // private: entries handed to the target
-    uint32_t joins;                     // private: of scan and close, those not over
-    enum ox_err close_err, err;         // private
-    bool have_target, recover;          // private
-    char *intents;                      // private: data_intents_path of a shared target, otherwise NULL
-    bool remap;                         // private: the copy cannot have its logical id there
-    struct ox_meta_get retired;         // private
-    struct ox_next_id next;             // private
-    struct ox_meta_put intend;          // private
-    struct ox_meta_del forget;          // private
+    struct ox_op op;                   // OK: a complete, closed copy that holds the same entries
+    struct storage_data *d;            // in
+    const char *log;                   // in, borrowed until done
+    struct ox_location from;           // in
+    uint32_t to;                       // in: place
+    int64_t physical;                  // in: id under which an earlier run may have left it; -1: the logical id
+    int64_t entries;                   // in: on record
+    const char *expected;              // in: digest on record, or NULL; borrowed until done
+    bool (*go_on)(void *ctx);          // in
+    void *ctx;                         // in
+    struct ox_location made;           // result
+    int64_t real_entries;              // result: as the place has them
+    uint64_t bytes;                    // result: copied (0 if adopted)
+    char digest[OX_DIGEST_TEXT_BYTES]; // result
+    bool adopted;                      // result: an earlier run had made it
+    bool at_target;                    // result on error: the target is what failed
+    int64_t bad_entry;                 // result on error: the entry at fault; -1: none in particular
+    struct ox_str why;                 // result on error: sentence; freed by data_copy_fini
+    struct ox_seq seq;                 // private
+    struct ox_kv custom;               // private: owner and marker
+    struct ox_kv owner;                // private
+    struct ox_ledger *source, *target; // private
+    struct ox_ledger_open open;        // private
+    struct ox_router_create create;    // private
+    struct ox_ledger_close close;      // private
+    struct ox_ledger_delete del;       // private
+    struct data_scan scan;             // private
+    uint64_t rank;                     // private: among copies
+    int64_t appended;                  // private: entries handed to the target
+    uint32_t joins;                    // private: of scan and close, those not over
+    enum ox_err close_err, err;        // private
+    bool have_target, recover;         // private
+    char *intents;                     // private: data_intents_path of a shared target, otherwise NULL
+    bool remap;                        // private: the copy cannot have its logical id there
+    struct ox_meta_get retired;        // private
+    struct ox_next_id next;            // private
+    struct ox_meta_put intend;         // private
+    struct ox_meta_del forget;         // private
 };
 // Starts; op must be initialised.
 void data_copy_start(struct data_copy *c);
@@ -259,5 +258,12 @@ void data_job_start(struct data_job *j, struct storage_data *d);
 void data_job_free(struct data_job *j);
 // True while the run goes on.
 bool data_run_goes_on(void *run);
+
+// ---- data.c: the data stage, run by orchestrate.c when st->move_data
+// Copies every sealed data ledger that is elsewhere into the active place, verifies, relocates; several passes until none is left but failures. op finishes
+// OK when nothing is left that could be moved now (st->data is filled, failures are noted), CANCELED when storage_may_work became false.
+void storage_data_run(struct ox_storage *st, struct ox_op *op);
+// Frees st->moving.
+void storage_data_fini(struct ox_storage *st);
 
 #endif

@@ -224,8 +224,6 @@ static ox_step job_relocated(struct ox_seq *q)
         ox_str_addf(&j->why, "the copy can't be made primary: %s; it is copied anew", ox_err_text(q->err));
         return job_over(j, DATA_FAILED, q->err);
     }
-    if (q->err == OX_E_NO_LEDGER || q->err == OX_E_IDENTITY_MISMATCH)
-        return job_over(j, DATA_LATER, q->err); // a cleanup has deleted the copy meanwhile: the next pass makes another
     if (q->err == OX_E_BUSY)
         return ++j->tries < DATA_BUSY_TRIES && goes_on ? job_again(j, DATA_BUSY_NS) : job_over(j, DATA_LATER, q->err);
     return goes_on ? job_again(j, STORAGE_RETRY_NS) : job_over(j, DATA_CANCELED, q->err);

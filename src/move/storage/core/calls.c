@@ -1,5 +1,5 @@
 // calls.c - how an operator's question or order is begun and answered.
-#include "move/storage/registry/control_int.h"
+#include "move/storage/core/storage_int.h"
 
 bool storage_call_begin(struct ox_storage *st, struct ox_storage_call *c)
 {
@@ -21,7 +21,8 @@ static void call_over(struct ox_storage *st, struct ox_storage_call *c, enum ox_
     OX_ASSERT(st->calls > 0);
     st->calls--;
     ox_op_finish(&c->op, err);
-    storage_settle(st);
+    if (st->call_ended)
+        st->call_ended(st);
 }
 
 void storage_call_answer(struct ox_storage *st, struct ox_storage_call *c, json_t *take_answer)
@@ -49,15 +50,26 @@ void ox_storage_call_fini(struct ox_storage_call *c)
 
 bool storage_turn_take(struct ox_storage *st, struct ox_storage_call *c, const char *verb)
 {
-    if (st->control->busy) {
-        storage_call_fail(st, c, OX_E_CONFLICT, "this broker is at another %s: try again when it is over", st->control->busy);
+    if (st->busy) {
+        storage_call_fail(st, c, OX_E_CONFLICT, "this broker is at another %s: try again when it is over", st->busy);
         return false;
     }
-    st->control->busy = verb;
+    st->busy = verb;
     return true;
 }
 
 void storage_turn_give(struct ox_storage *st)
 {
-    st->control->busy = NULL;
+    st->busy = NULL;
+}
+
+void storage_reread(struct ox_storage *st)
+{
+    if (st->reread)
+        st->reread(st);
+}
+
+bool storage_may_work(const struct ox_storage *st)
+{
+    return st->state == STORAGE_RUNNING && !st->stopping && !st->superseded;
 }

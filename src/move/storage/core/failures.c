@@ -1,7 +1,7 @@
 // failures.c - what could not be moved, and why: a bounded list, kept beside the header.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/core/records.h"
 
 static bool failure_same(const char *a, const char *b)
 {

@@ -1,7 +1,7 @@
 // put.c - writes of metadata whose outcome is always known in the end.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/core/storage_int.h"
 
 #define PUT_TRIES 30
 

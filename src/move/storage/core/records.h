@@ -18,13 +18,6 @@ void storage_entry_fini(struct storage_entry *e);
 struct ox_buf storage_entry_text(const struct storage_place *p);
 
 // <root>/bootstrap: {bootstrapClusterName, identity, recordedAt, maxLedgerId}.
-struct storage_bootstrap {
-    char *name;
-    char *identity; // or NULL: not known
-    uint64_t recorded_ms;
-    int64_t max_ledger; // largest id given out then; -1: not known
-    bool handed_back;   // handedBack: a hand-back has replaced the first record
-};
 // Errors: CORRUPT.
 enum ox_err storage_bootstrap_read(struct ox_buf value, struct storage_bootstrap *ret) OX_CHECKED;
 void storage_bootstrap_fini(struct storage_bootstrap *b);

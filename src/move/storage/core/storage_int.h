@@ -1,4 +1,4 @@
-// storage_int.h - what the files of this folder share.
+// storage_int.h - the state that all sub-folders share.
 #ifndef MOVE_STORAGE_CORE_STORAGE_INT_H
 #define MOVE_STORAGE_CORE_STORAGE_INT_H
 
@@ -24,6 +24,15 @@ struct storage_place {
     struct ox_metric active;                       // bookie_cluster_active
     struct ox_metric data_ledgers, cursor_ledgers; // bookie_cluster_ledgers, as the last inventory has found
     struct ox_map_node by_name;
+};
+
+// The bootstrap record (records.h).
+struct storage_bootstrap {
+    char *name;
+    char *identity; // or NULL: not known
+    uint64_t recorded_ms;
+    int64_t max_ledger; // largest id given out then; -1: not known
+    bool handed_back;   // handedBack: a hand-back has replaced the first record
 };
 
 // The directive as last read or written. version -1: there is none.
@@ -82,7 +91,12 @@ struct ox_storage {
     uint64_t targets_changes;      // counts them
     char *bootstrap;               // name; "default" before activation
     bool activated;
+    const char *busy; // the verb that changes registry or directive now, or NULL
+    struct storage_bootstrap bootstrap_record;
+    bool interrupted; // entries without a bootstrap record: a registration was cut off
     struct storage_directive directive;
+    struct ox_metric epoch;   // bookie_cluster_epoch
+    bool superseded;          // the stages still run for an earlier directive
     enum storage_state state; // of the present switch
     bool move_data;           // its data stage was asked for
     const char *read_mode;    // static name
@@ -95,11 +109,13 @@ struct ox_storage {
     uint64_t failures_dropped;
     bool stopping;
     struct ox_op *stop_op;
-    uint32_t prechecks;              // running; each may have a canary ledger
-    uint32_t calls;                  // in work
-    struct storage_data *moving;     // data.c; NULL until first used
-    struct ox_metric conflicts;      // migration_ledger_id_conflict_total: count each id that the target refused
-    struct storage_control *control; // control half's private state (control_int.h)
+    uint32_t prechecks;                    // running; each may have a canary ledger
+    uint32_t calls;                        // in work
+    struct storage_data *moving;           // data.c; NULL until first used
+    struct ox_metric conflicts;            // migration_ledger_id_conflict_total: count each id that the target refused
+    struct storage_control *control;       // control half's private state (control_int.h)
+    void (*reread)(struct ox_storage *st); // set by the watch
+    void (*call_ended)(struct ox_storage *st); // set by a stop, which waits for the calls
 };
 
 // ---- calls: how a verb is run, shared by both halves
@@ -109,24 +125,13 @@ bool storage_call_begin(struct ox_storage *st, struct ox_storage_call *c);
 void storage_call_answer(struct ox_storage *st, struct ox_storage_call *c, json_t *take_answer);
 void storage_call_fail(struct ox_storage *st, struct ox_storage_call *c, enum ox_err err, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-
-// ---- registry.c
-struct storage_place *storage_place_find(const struct ox_storage *st, const char *name);
-// The name of the active place.
-const char *storage_active(const struct ox_storage *st);
-
-// ---- targets.c
-// The place where a log's ledgers and cursors belong: its target, or the active one. Index in the router, always valid.
-uint32_t storage_home(const struct ox_storage *st, const char *log);
-// The same if another place were active.
-uint32_t storage_home_if(const struct ox_storage *st, const char *log, uint32_t active);
-const char *storage_home_name(const struct ox_storage *st, const char *log);
-// ox_ml_factory.target; ctx is the storage.
-uint32_t storage_home_hook(void *ctx, const char *log);
-// The name of a namespace or topic whose target a place is, or NULL.
-const char *storage_target_user(const struct ox_storage *st, uint32_t place);
-// True if something belongs in a place: it is active, or somebody's target.
-bool storage_is_home(const struct ox_storage *st, uint32_t place);
+// Takes the verb's turn; false (and answered CONFLICT) if another one is at work.
+bool storage_turn_take(struct ox_storage *st, struct ox_storage_call *c, const char *verb);
+void storage_turn_give(struct ox_storage *st);
+// Asks the watch, if it runs, to read all records again soon.
+void storage_reread(struct ox_storage *st);
+// True while background work may go on: RUNNING, not superseded, not stopping.
+bool storage_may_work(const struct ox_storage *st);
 
 // Bytes of a place that copies leave free for clients: some, and never less than what the place itself keeps.
 static inline uint64_t storage_keep_free(const struct ox_capacity *has)
@@ -170,27 +175,41 @@ void data_walk_probe(struct data_walk *w, struct ox_location where, const struct
                      enum ox_err (*done)(const struct data_probe *p), void *ctx);
 // From within visit: adds a ledger's size to *sum before the walk ends. If the record has no size, the place is asked.
 void data_walk_measure(struct data_walk *w, const struct ox_ml_found *f, uint64_t *sum);
-
-// ---- orchestrate.c: the stages of the present switch, one job
-// Goes through the stages again if st->state is RUNNING (which the caller has set): after a new directive, a resume, a restart, a move_data. While they are
-// being gone through already: once more afterwards.
-void storage_orchestrate(struct ox_storage *st);
-// Writes the orchestrator's header as the members say now (queued, last one wins); a failure is logged and tried again.
-void storage_header_save(struct ox_storage *st);
-// True while background work may go on: RUNNING, not superseded, not stopping.
-bool storage_may_work(const struct ox_storage *st);
+// True for a ledger that was made after the bootstrap and whose record does not say where it is: it may be in any place, and must not be deleted from any.
+bool storage_lost_stamp(const struct ox_storage *st, const struct ox_ml_found *f);
 
 // ---- failures.c
 // Notes (or counts once more) something that could not be moved; forgets it again when it could.
 void storage_failure_note(struct ox_storage *st, const char *topic, const char *cursor, const char *place,
                           int64_t ledger, int64_t entry, const char *reason);
 void storage_failure_clear(struct ox_storage *st, const char *topic, const char *cursor, int64_t ledger);
+void storage_failures_clear(struct ox_storage *st);
+json_t *storage_failures_json(const struct ox_storage *st);
+// How many are noted, those beyond the list's end too.
+uint64_t storage_failures_count(const struct ox_storage *st);
 
-// ---- data.c: the data stage, run by orchestrate.c when st->move_data
-// Copies every sealed data ledger that is elsewhere into the active place, verifies, relocates; several passes until none is left but failures. op finishes
-// OK when nothing is left that could be moved now (st->data is filled, failures are noted), CANCELED when storage_may_work became false.
-void storage_data_run(struct ox_storage *st, struct ox_op *op);
-// Frees st->moving.
-void storage_data_fini(struct ox_storage *st);
+// ---- put.c: a write whose outcome is always known in the end
+
+// A put at an expected version (or OX_META_ABSENT). OK: the node holds these bytes (also if it did already), `version` is its version. An unknown outcome is
+// re-read, a store that cannot be reached is tried again once a second for half a minute (not while stopping). BAD_VERSION: the node holds something else.
+struct storage_put {
+    struct ox_op op;
+    int64_t version; // result
+    // private
+    struct ox_storage *st;
+    char *path;
+    struct ox_buf value;
+    int64_t expected;
+    enum ox_err err;
+    uint32_t tries;
+    struct ox_seq seq;
+    struct ox_meta_put put;
+    struct ox_meta_get get;
+    struct ox_timer timer;
+};
+// Starts it; p->op must be initialised. path is copied, give_value taken over.
+void storage_put(struct ox_storage *st, struct storage_put *p, const char *path, struct ox_buf give_value, int64_t expected);
+// A path below <root>, printf-like, to be freed.
+char *storage_path(const struct ox_storage *st, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

@@ -1,5 +1,5 @@
 // walk.c - one walk over all logs, for questions that look at everything.
-#include "move/storage/copy/data_int.h"
+#include "move/storage/core/storage_int.h"
 
 #define WALK_PROBES 128u // the walk pauses while so many are in flight
 
@@ -112,4 +112,10 @@ void data_walk_measure(struct data_walk *w, const struct ox_ml_found *f, uint64_
         const struct ox_kv any = {0}; // only the length is used
         data_walk_probe(w, f->where, &any, walk_measured, sum);
     }
+}
+
+bool storage_lost_stamp(const struct ox_storage *st, const struct ox_ml_found *f)
+{
+    const struct ox_ml_settings *set = &st->factory->settings;
+    return set->stamps && !f->stamped && f->where.id > set->unstamped_max;
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 #define CLEANUP_WORKERS 32u // for each unit of migrationConcurrency: a delete moves no data, and many share one sync
 

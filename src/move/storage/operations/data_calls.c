@@ -1,6 +1,5 @@
 // data_calls.c - the short orders about data: move it, how fast, what failed, close a place.
-#include "move/storage/copy/data_int.h"
-#include "move/storage/core/records.h"
+#include "move/storage/switch/control_int.h"
 
 // ---- move-data
 
@@ -108,12 +107,8 @@ void ox_storage_throttle(struct ox_storage *st, struct ox_storage_call *c, int64
 
 void ox_storage_failures(struct ox_storage *st, struct ox_storage_call *c)
 {
-    if (!storage_call_begin(st, c))
-        return;
-    json_t *list = json_array();
-    OX_LIST_EACH(&st->failures, link)
-        json_array_append_new(list, storage_failure_json(CONTAINER_OF(link, struct storage_failure, link)));
-    storage_call_answer(st, c, list);
+    if (storage_call_begin(st, c))
+        storage_call_answer(st, c, storage_failures_json(st));
 }
 
 // ---- closing a place

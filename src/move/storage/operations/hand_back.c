@@ -9,7 +9,7 @@
 #include "mledger/pulsar.h"
 #include "move/storage/copy/data_int.h"
 #include "move/storage/copy/schemas.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 #define HAND_BACK_LOGS_MAX 32u // rewritten at once
 #define HAND_BACK_TRIES 50     // for a log that is being opened or closed
@@ -164,8 +164,8 @@ static ox_step hand_back_recorded(struct ox_seq *s)
     struct ox_storage *st = h->st;
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    storage_bootstrap_fini(&st->control->bootstrap);
-    st->control->bootstrap = h->bootstrap;
+    storage_bootstrap_fini(&st->bootstrap_record);
+    st->bootstrap_record = h->bootstrap;
     h->bootstrap = (struct storage_bootstrap){0};
     storage_stamp(st);
     st->factory->pulsar_place = h->place;

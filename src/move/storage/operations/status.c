@@ -1,5 +1,5 @@
 // status.c - what the switch looks like: derived from the directive, from where ledgers were last seen, and from who has acknowledged. Nothing is hoped for.
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 static json_t *status_stage(const char *name, uint64_t done, uint64_t total, uint64_t failures, bool over)
 {

@@ -3,7 +3,7 @@
 
 #include "move/storage/copy/data_int.h"
 #include "move/storage/copy/schemas.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 // What is in one place.
 struct survey_place {

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "move/storage/copy/schemas.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 struct leaving {
     struct ox_seq seq;

@@ -4,18 +4,7 @@
 // records with which the broker starts as before, and a repeat of the same order finishes.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
-
-struct storage_place *storage_place_find(const struct ox_storage *st, const char *name)
-{
-    struct ox_map_node *node = ox_map_find_str(&st->places, name);
-    return node ? CONTAINER_OF(node, struct storage_place, by_name) : NULL;
-}
-
-const char *storage_active(const struct ox_storage *st)
-{
-    return ox_router_name(st->p.router, st->p.router->active);
-}
+#include "move/storage/registry/registry_int.h"
 
 const char *storage_status(const struct ox_storage *st, const struct storage_place *p)
 {
@@ -59,16 +48,6 @@ void ox_storage_get(struct ox_storage *st, struct ox_storage_call *c, const char
         storage_call_answer(st, c, storage_place_json(st, p));
     else
         storage_call_fail(st, c, OX_E_NO_PLACE, "no bookie cluster is registered as %s: see the list", name);
-}
-
-void storage_place_attach(struct ox_storage *st, struct storage_place *p, struct ox_place *take_place)
-{
-    bool bootstrap = !strcmp(p->name, st->bootstrap);
-    if (p->index == STORAGE_NO_INDEX)
-        p->index = bootstrap ? 0 : ox_router_reserve(st->p.router, p->name, OX_E_PLACE_CLOSED);
-    ox_router_attach(st->p.router, p->index, take_place);
-    p->opened = true;
-    storage_refresh(st);
 }
 
 // ---- registering -----------------------------------------------------------------------------------------------------
@@ -134,7 +113,7 @@ static void reg_done(struct ox_seq *s, enum ox_err err)
     else
         storage_call_fail(st, r->call, err, "%s", "");
     reg_free(r);
-    storage_watch_kick(st);
+    storage_reread(st);
 }
 
 static ox_step reg_look(struct ox_seq *s);
@@ -411,8 +390,8 @@ static ox_step reg_opened(struct ox_seq *s)
     if (other)
         return reg_fail(s, OX_E_INVALID, "%s is the same storage as %s (identity %s), only written in another way",
                         r->uri, other, r->place->identity);
-    if (!strcmp(r->name, st->bootstrap) && st->control->bootstrap.identity &&
-        strcmp(st->control->bootstrap.identity, r->place->identity) != 0)
+    if (!strcmp(r->name, st->bootstrap) && st->bootstrap_record.identity &&
+        strcmp(st->bootstrap_record.identity, r->place->identity) != 0)
         return reg_fail(
             s, OX_E_INVALID,
             "the name %s is the bootstrap bookie cluster's, whose storage had another identity: choose another name",
@@ -585,15 +564,15 @@ static void reg_activate(struct registering *r)
     struct ox_storage *st = r->st;
     if (st->activated)
         return;
-    storage_bootstrap_fini(&st->control->bootstrap);
-    st->control->bootstrap = r->bootstrap;
+    storage_bootstrap_fini(&st->bootstrap_record);
+    st->bootstrap_record = r->bootstrap;
     r->bootstrap = (struct storage_bootstrap){0};
     st->activated = true;
-    st->control->interrupted = false;
+    st->interrupted = false;
     if (st->factory)
         storage_stamp(st);
     ox_info(st->p.log, "storage.activated", "bootstrap=%s max_ledger=%lld", st->bootstrap,
-            (long long)st->control->bootstrap.max_ledger);
+            (long long)st->bootstrap_record.max_ledger);
 }
 
 // Records name places already; from here on there may be a second one.

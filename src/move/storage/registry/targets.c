@@ -1,7 +1,7 @@
 // targets.c - places of their own for namespaces and topics: which ones are on record, what belongs where, and the verbs that change them.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/registry/registry_int.h"
 
 #define TARGET_NAME_MAX 1024 // bytes of a name
 #define TARGET_TRIES 30      // of a removal whose outcome is not known
@@ -380,7 +380,7 @@ static void targeting_done(struct ox_seq *s, enum ox_err err)
     }
     targeting_free(t);
     if (err != OX_OK)
-        storage_watch_kick(st); // reads what holds now
+        storage_reread(st); // reads what holds now
 }
 
 static ox_step targeting_put(struct ox_seq *s);

@@ -1,7 +1,7 @@
 // cursors.c - the metadata stage: cursors' positions leave the other places, by rollover where their log is loaded, else without loading it.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 #define CURSORS_FAILED_PASSES 3 // with nothing but failures left: then the stage is over, with failures
 

@@ -2,7 +2,7 @@
 // (METADATA_MOVED), and if it was asked for no data is (DATA_MOVED). One broker leads, the one that holds the lease; every step can be done again.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 #define STAGES_WRITES_NS (50 * OX_MS) // between two looks at what still writes elsewhere
 
@@ -25,11 +25,15 @@ static bool stages_wanted(const struct ox_storage *st)
     return st->state == STORAGE_RUNNING && !st->stopping;
 }
 
-// What was begun for an epoch that has been superseded ends, too.
-bool storage_may_work(const struct ox_storage *st)
+void storage_settle(struct ox_storage *st)
 {
-    const struct storage_stages *o = &st->control->stages;
-    return stages_wanted(st) && (!o->seq.active || o->epoch == st->directive.epoch);
+    const struct storage_control *control = st->control;
+    if (!st->stop_op || st->calls > 0 || control->watch.seq.active || control->saver.seq.active ||
+        control->stages.seq.active || control->census.seq.active)
+        return;
+    struct ox_op *op = st->stop_op;
+    st->stop_op = NULL;
+    ox_op_finish(op, OX_OK);
 }
 
 static struct storage_stages *stages_of(struct ox_seq *s)
@@ -71,6 +75,7 @@ static void stages_done(struct ox_seq *s, enum ox_err err)
     struct storage_stages *o = stages_of(s);
     struct ox_storage *st = o->st;
     bool again = o->again || o->epoch != st->directive.epoch;
+    st->superseded = false;
     stages_gauges(st);
     storage_brokers_fini(&o->brokers);
     ox_free(o->switch_id);

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 #define CANARY_TEXT "a canary that sings"
 
@@ -97,7 +97,7 @@ void storage_precheck_fini(struct storage_precheck *k)
 static ox_step pre_entry(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
-    if (k->st->control->interrupted)
+    if (k->st->interrupted)
         pre_note(k, "registered", "fail", "the registration of a second bookie cluster was cut off: register it once more");
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(k->st, "%s", k->target);

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 struct switching {
     struct ox_seq seq;
@@ -36,7 +36,7 @@ static json_t *switch_json(const struct storage_directive *d, const char *target
 static void switch_done(struct ox_seq *s, enum ox_err err)
 {
     struct switching *w = switch_of(s);
-    if (w->st->control->busy && !strcmp(w->st->control->busy, "switch"))
+    if (w->st->busy && !strcmp(w->st->busy, "switch"))
         storage_turn_give(w->st);
     storage_watch_kick(w->st);
     if (err == OX_OK)

@@ -4,7 +4,7 @@
 // What cannot be done now is left to the next round.
 #include <string.h>
 
-#include "move/storage/registry/control_int.h"
+#include "move/storage/switch/control_int.h"
 
 static ox_step look_bootstrap(struct ox_seq *s);
 static ox_step look_bootstrap_read(struct ox_seq *s);
@@ -114,6 +114,7 @@ void storage_watch_start(struct ox_storage *st)
     struct storage_watch *w = &st->control->watch;
     w->st = st;
     w->running = true;
+    st->reread = storage_watch_kick;
     w->next.version = -1;
     ox_timer_init(&w->timer, st->p.loop, look_tick);
     w->watch.fired = look_fired;
@@ -175,10 +176,10 @@ static void look_activated(struct ox_storage *st, struct storage_bootstrap *take
         storage_bootstrap_fini(take_record);
         return;
     }
-    storage_bootstrap_fini(&st->control->bootstrap);
-    st->control->bootstrap = *take_record;
+    storage_bootstrap_fini(&st->bootstrap_record);
+    st->bootstrap_record = *take_record;
     st->activated = true;
-    st->control->interrupted = false;
+    st->interrupted = false;
     storage_stamp(st);
     ox_info(st->p.log, "storage.activated_elsewhere", "bootstrap=%s", st->bootstrap);
 }
@@ -194,7 +195,7 @@ static ox_step look_bootstrap_missing(struct ox_seq *s)
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(st, "bootstrap");
     ox_seq_bind(s, &w->save.op, "storage.watch.bootstrap");
-    storage_put(st, &w->save, path, storage_bootstrap_text(&st->control->bootstrap), OX_META_ABSENT);
+    storage_put(st, &w->save, path, storage_bootstrap_text(&st->bootstrap_record), OX_META_ABSENT);
     return OX_WAIT(s, look_bootstrap_written);
 }
 
@@ -376,7 +377,7 @@ static ox_step look_target(struct ox_seq *s)
     struct storage_watch *w = look_watch(s);
     struct ox_storage *st = w->st;
     const struct storage_place *p = storage_place_find(st, w->next.target);
-    if (st->control->busy) { // a verb of ours is at work; it kicks when it is over
+    if (st->busy) { // a verb of ours is at work; it kicks when it is over
         return OX_GOTO(s, look_ack);
     }
     if (!p)
@@ -522,7 +523,7 @@ static ox_step look_ack_old(struct ox_seq *s)
 // A verb at work here changes the registry itself: it is left alone.
 static bool look_may_touch(const struct storage_watch *w)
 {
-    return w->running && !w->st->control->busy;
+    return w->running && !w->st->busy;
 }
 
 static ox_step look_names(struct ox_seq *s)
@@ -758,6 +759,7 @@ void storage_adopt(struct ox_storage *st, const struct storage_directive *d)
     const struct storage_place *p = storage_place_find(st, d->target);
     OX_ASSERT(p && ox_router_place(st->p.router, p->index));
     storage_directive_copy(&st->directive, d);
+    st->superseded = st->control->stages.seq.active && st->control->stages.epoch != d->epoch;
     ox_router_activate(st->p.router, p->index);
     OX_CRASHPOINT(st->p.loop, "switch.after_activate");
     st->state = STORAGE_RUNNING;

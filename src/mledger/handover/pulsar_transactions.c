@@ -1,0 +1,338 @@
+// pulsar_transactions.c - reads a namespace's transaction buffer snapshots without opening their logs.
+#include "mledger/handover/pulsar_transactions.h"
+
+#include <string.h>
+
+#include "base/bytes.h"
+#include "mledger/log/mledger_int.h"
+#include "mledger/nodes/named.h"
+#include "mledger/pulsar.h"
+#include "wire/message_meta.h"
+#include "wire/pulsar_frame.h"
+
+#define SNAPSHOTS "__transaction_buffer_snapshot"
+#define COORDINATOR_LOG "__transaction_log_"
+#define PENDING_ACK "__transaction_pending_ack"
+#define SCAN_READ_BYTES (1u << 20)
+#define SCAN_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
+
+struct ml_transactions {
+    char *path;                 // of the node above the namespace's logs
+    struct ox_map_node by_path; // in factory->transactions
+    struct ox_map names;        // full names of topics with a snapshot, and local names of pending-ack logs
+    struct ox_list waiting;     // operations, by op.link, while it is being read
+    bool known;
+};
+
+struct transactions_name {
+    struct ox_map_node node;
+    char text[];
+};
+
+// A snapshot log is read in this order.
+enum scan_part {
+    SCAN_CURSOR,    // the last entry of the compaction cursor's ledger, which references the compacted ledger
+    SCAN_COMPACTED, // older snapshots
+    SCAN_DATA,      // newer snapshots
+};
+
+struct scan {
+    struct ox_seq seq;
+    struct ox_ml_factory *factory;
+    struct ml_transactions *state;
+    struct ox_meta_children logs;
+    size_t log;               // index in logs
+    struct ox_record *record; // of that log
+    size_t ledger;            // the next one of the record
+    int64_t compacted;        // its compacted ledger, or -1
+    enum scan_part part;
+    struct ox_arena arena;
+    struct ox_meta_get get;
+    struct ox_ledger_open open;
+    struct ox_read read;
+};
+
+static bool transactions_is_pending_ack(const char *local)
+{
+    size_t len = strlen(local), suffix = strlen(PENDING_ACK);
+    return len >= suffix && strcmp(local + len - suffix, PENDING_ACK) == 0;
+}
+
+bool ml_transactions_own(const char *local)
+{
+    return strncmp(local, SNAPSHOTS, strlen(SNAPSHOTS)) == 0 ||
+           strncmp(local, COORDINATOR_LOG, strlen(COORDINATOR_LOG)) == 0 || transactions_is_pending_ack(local);
+}
+
+static void transactions_set(struct ml_transactions *t, const void *text, size_t len, bool present)
+{
+    struct ox_map_node *node = ox_map_find(&t->names, text, len);
+    if (node && !present) {
+        ox_map_remove(&t->names, node);
+        ox_free(CONTAINER_OF(node, struct transactions_name, node));
+    } else if (!node && present) {
+        struct transactions_name *name = ox_malloc(sizeof *name + len);
+        memcpy(name->text, text, len);
+        ox_map_put(&t->names, &name->node, name->text, len);
+    }
+}
+
+static bool transactions_has(const struct ml_transactions *t, char *take_name)
+{
+    bool has = take_name && ox_map_find(&t->names, take_name, strlen(take_name));
+    ox_free(take_name);
+    return has;
+}
+
+bool ml_transactions_empty(const struct ml_transactions *t)
+{
+    return ox_map_count(&t->names) == 0;
+}
+
+bool ml_transactions_touch(const struct ml_transactions *t, const char *log, char *const *cursors, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (transactions_has(t, ox_asprintf("%s-%s" PENDING_ACK, strrchr(log, '/') + 1, cursors[i])))
+            return true;
+    return transactions_has(t, ox_ml_topic_dup(log));
+}
+
+// ---- entries
+
+// An entry without a payload is the tombstone of a deleted topic. Pulsar does not batch snapshots.
+static enum ox_err scan_take_snapshot(struct scan *k, struct ox_buf entry)
+{
+    struct ox_message_view view;
+    struct ox_message_meta meta;
+    if (ox_message_parse(entry, false, &view) != OX_OK ||
+        ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta) != OX_OK || meta.num_messages > 1)
+        return OX_E_CORRUPT;
+    if (meta.partition_key.len > 0)
+        transactions_set(k->state, meta.partition_key.data, meta.partition_key.len, view.payload.len > 0);
+    return OX_OK;
+}
+
+static enum ox_err scan_take_entry(struct scan *k, struct ox_buf entry)
+{
+    if (k->part == SCAN_DATA)
+        return scan_take_snapshot(k, entry);
+    if (k->part == SCAN_COMPACTED) { // the original message id and two lengths come first
+        size_t head = entry.len < 4 ? SIZE_MAX : 8 + (size_t)ox_get_be32(entry.data);
+        return head > entry.len ? OX_E_CORRUPT : scan_take_snapshot(k, ox_buf_static(entry.data + head, entry.len - head));
+    }
+    Mldata__PositionInfo *position;
+    if (ox_position_decode(&k->arena, entry, &position) != OX_OK)
+        return OX_E_CORRUPT;
+    k->compacted = ml_compacted_id(position->properties, position->n_properties);
+    return OX_OK;
+}
+
+// ---- logs and ledgers
+
+static ox_step scan_listed(struct ox_seq *s);
+static ox_step scan_log(struct ox_seq *s);
+static ox_step scan_record_read(struct ox_seq *s);
+static ox_step scan_cursor_read(struct ox_seq *s);
+static ox_step scan_ledger(struct ox_seq *s);
+static ox_step scan_opened(struct ox_seq *s);
+static ox_step scan_entries(struct ox_seq *s);
+static ox_step scan_entries_read(struct ox_seq *s);
+
+static struct scan *scan_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct scan, seq);
+}
+
+static ox_step scan_start(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    ox_seq_bind(s, &k->logs.op, "mledger.transactions.list");
+    ox_meta_children(k->factory->meta, &k->logs, k->state->path);
+    return OX_WAIT(s, scan_listed);
+}
+
+static ox_step scan_listed(struct ox_seq *s)
+{
+    return s->err == OX_OK ? OX_GOTO(s, scan_log) : OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+}
+
+static void scan_get(struct scan *k, const char *suffix)
+{
+    char *path = ox_asprintf("%s/%s%s", k->state->path, k->logs.names[k->log], suffix);
+    ox_seq_bind(&k->seq, &k->get.op, "mledger.transactions.node");
+    ox_meta_get(k->factory->meta, &k->get, path);
+    ox_free(path);
+}
+
+// Segmented snapshots have an index log with the same keys, so the segments need not be read.
+static ox_step scan_log(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    for (; k->log < k->logs.count; k->log++) {
+        const char *local = k->logs.names[k->log];
+        if (transactions_is_pending_ack(local)) {
+            transactions_set(k->state, local, strlen(local), true);
+        } else if (strncmp(local, SNAPSHOTS, strlen(SNAPSHOTS)) == 0 && !strstr(local, "_segments")) {
+            scan_get(k, "");
+            return OX_WAIT(s, scan_record_read);
+        }
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step scan_record_read(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_BUSY : s->err);
+    enum ox_err err = ox_record_decode(k->record, k->get.value);
+    ox_buf_unref(&k->get.value);
+    if (err != OX_OK)
+        return OX_FINISH(s, OX_E_CORRUPT);
+    k->ledger = 0;
+    k->compacted = -1;
+    k->part = SCAN_CURSOR;
+    scan_get(k, "/" ML_COMPACTION_CURSOR);
+    return OX_WAIT(s, scan_cursor_read);
+}
+
+// Only recovery shows the last entries of a ledger that Pulsar did not close. These logs never leave place 0.
+static ox_step scan_open(struct scan *k, enum scan_part part, int64_t id)
+{
+    struct ox_kv owner = {0};
+    char *log = ox_asprintf("%s/%s", k->state->path + strlen("/managed-ledgers/"), k->logs.names[k->log]);
+    if (part == SCAN_COMPACTED)
+        ox_kv_set(&owner, "component", OX_COMPONENT_COMPACTED);
+    else
+        ox_kv_set(&owner, "pulsar/managed-ledger", log);
+    k->part = part;
+    ox_seq_bind(&k->seq, &k->open.op, "mledger.transactions.open");
+    ox_router_open(k->factory->router, &k->open, (struct ox_location){0, id, id}, OX_OPEN_RECOVER, &owner);
+    ox_kv_fini(&owner);
+    ox_free(log);
+    return OX_WAIT(&k->seq, scan_opened);
+}
+
+static ox_step scan_cursor_read(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    struct ml_cursor_ledger cursor;
+    if (s->err != OX_OK)
+        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, scan_ledger) : OX_FINISH(s, s->err);
+    enum ox_err err = ml_cursor_ledger_find(&k->arena, k->get.value, &cursor);
+    ox_buf_unref(&k->get.value);
+    if (err != OX_OK)
+        return OX_FINISH(s, OX_E_CORRUPT);
+    k->compacted = ml_compacted_id(cursor.info->properties, cursor.info->n_properties);
+    return cursor.id < 0 ? OX_GOTO(s, scan_ledger) : scan_open(k, SCAN_CURSOR, cursor.id);
+}
+
+static ox_step scan_ledger(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    if (k->part == SCAN_CURSOR && k->compacted >= 0)
+        return scan_open(k, SCAN_COMPACTED, k->compacted);
+    if (k->ledger < ox_record_count(k->record))
+        return scan_open(k, SCAN_DATA, ox_record_get(k->record, k->ledger++).id);
+    k->log++;
+    return OX_GOTO(s, scan_log);
+}
+
+static ox_step scan_opened(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    k->read.first = k->part == SCAN_CURSOR ? OX_MAX(k->open.ledger->info.last_entry, 0) : 0;
+    return OX_GOTO(s, scan_entries);
+}
+
+static ox_step scan_entries(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    k->read.last = OX_MIN(k->open.ledger->info.last_entry, k->read.first + ML_READ_ENTRIES_MAX - 1);
+    if (k->read.first > k->read.last) {
+        ox_ledger_release(k->open.ledger);
+        return OX_GOTO(s, scan_ledger);
+    }
+    k->read.bytes_max = SCAN_READ_BYTES;
+    ox_seq_bind(s, &k->read.op, "mledger.transactions.read");
+    ox_ledger_read(k->open.ledger, &k->read);
+    return OX_WAIT(s, scan_entries_read);
+}
+
+static ox_step scan_entries_read(struct ox_seq *s)
+{
+    struct scan *k = scan_of(s);
+    enum ox_err err = s->err;
+    for (size_t i = 0; i < k->read.count && err == OX_OK; i++)
+        err = scan_take_entry(k, k->read.entries[i]);
+    k->read.first += (int64_t)k->read.count;
+    ox_read_fini(&k->read);
+    if (err == OX_OK)
+        return OX_GOTO(s, scan_entries);
+    ox_ledger_release(k->open.ledger);
+    return OX_FINISH(s, err);
+}
+
+static void scan_done(struct ox_seq *s, enum ox_err err)
+{
+    struct scan *k = scan_of(s);
+    if (err != OX_OK && k->log < k->logs.count)
+        ox_warn(k->factory->log, "mledger.transactions.unreadable", "path=%s/%s error=%s hint=" OX_LOG_Q, k->state->path,
+                k->logs.names[k->log], ox_err_name(err), "no topic of the namespace loads until this log can be read");
+    k->state->known = err == OX_OK;
+    for (struct ox_link *link; (link = ox_list_pop_front(&k->state->waiting));)
+        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
+    ox_meta_names_free(k->logs.names, k->logs.count);
+    ox_record_free(k->record);
+    ox_arena_fini(&k->arena);
+    ox_free(k);
+}
+
+// ---- namespaces
+
+static struct ml_transactions *transactions_get(struct ox_ml_factory *f, const char *log)
+{
+    char *path = ox_asprintf("/managed-ledgers/%.*s", (int)(strrchr(log, '/') - log), log);
+    struct ox_map_node *node = ox_map_find_str(&f->transactions, path);
+    if (node) {
+        ox_free(path);
+        return CONTAINER_OF(node, struct ml_transactions, by_path);
+    }
+    struct ml_transactions *t = ox_malloc(sizeof *t);
+    t->path = path;
+    ox_list_init(&t->waiting);
+    ox_map_put_str(&f->transactions, &t->by_path, path);
+    return t;
+}
+
+const struct ml_transactions *ml_transactions_load(struct ox_ml_factory *f, struct ox_op *op, const char *log)
+{
+    struct ml_transactions *t = transactions_get(f, log);
+    ox_op_begin(op);
+    if (t->known) {
+        ox_op_finish(op, OX_OK);
+        return t;
+    }
+    if (ox_list_empty(&t->waiting)) {
+        struct scan *k = ox_malloc(sizeof *k);
+        *k = (struct scan){.factory = f, .state = t, .record = ox_record_new()};
+        ox_arena_init(&k->arena, SCAN_ARENA_BYTES);
+        ox_seq_start(&k->seq, f->loop, "mledger.transactions", scan_start, scan_done);
+    }
+    ox_list_push_back(&t->waiting, &op->link);
+    return t;
+}
+
+void ml_transactions_fini(struct ox_ml_factory *f)
+{
+    OX_MAP_EACH(&f->transactions, node) {
+        struct ml_transactions *t = CONTAINER_OF(node, struct ml_transactions, by_path);
+        OX_MAP_EACH(&t->names, name)
+            transactions_set(t, name->key, name->key_len, false);
+        ox_map_remove(&f->transactions, node);
+        ox_free(t->path);
+        ox_free(t);
+    }
+}

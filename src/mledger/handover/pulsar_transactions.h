@@ -1,0 +1,25 @@
+// pulsar_transactions.h - which topics of a namespace have taken part in Pulsar's transactions.
+//
+// Pulsar writes a transaction buffer snapshot, keyed by the topic, before it stores the topic's first transactional
+// message. It keeps a pending-ack log for each subscription that has acknowledged in a transaction. Oxbow changes
+// neither, so a namespace is read once in the life of a process.
+#ifndef MLEDGER_HANDOVER_PULSAR_TRANSACTIONS_H
+#define MLEDGER_HANDOVER_PULSAR_TRANSACTIONS_H
+
+#include "mledger/factory.h"
+
+struct ml_transactions;
+
+// True if a log's local name is one under which Pulsar keeps transaction state.
+bool ml_transactions_own(const char *local);
+// The state of a log's namespace, borrowed from the factory and usable once op has finished with OK. The log's name
+// must contain a slash. Errors: CORRUPT and those of the stores; the next call reads again.
+const struct ml_transactions *ml_transactions_load(struct ox_ml_factory *f, struct ox_op *op, const char *log);
+// True if the namespace has no transaction state.
+bool ml_transactions_empty(const struct ml_transactions *t);
+// True if a log has a snapshot, or one of its cursors (by encoded name) has a pending-ack log.
+bool ml_transactions_touch(const struct ml_transactions *t, const char *log, char *const *cursors, size_t count);
+// Frees the state of all namespaces.
+void ml_transactions_fini(struct ox_ml_factory *f);
+
+#endif

@@ -1,0 +1,102 @@
+// refs.c - lists the ledgers that a node references.
+#include <stdlib.h>
+#include <string.h>
+
+#include "mledger/nodes/named.h"
+
+#define REFS_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
+
+static void refs_add(const struct ox_ml_factory *f, struct ml_refs *refs, const char *place, struct ml_ref ref)
+{
+    if (ref.where.physical < 0 || (place && ox_router_find(f->router, place, &ref.where.place) != OX_OK))
+        return;
+    if ((refs->count & (refs->count - 1)) == 0) // a power of two: the array is full
+        refs->items = ox_realloc(refs->items, refs->count ? 2 * refs->count : 1, sizeof *refs->items);
+    refs->items[refs->count++] = ref;
+}
+
+// Adds the copies of data ledger `id`, or with id -1 the compacted ledgers.
+static void refs_add_list(const struct ox_ml_factory *f, struct ml_refs *refs, const char *text, int64_t id)
+{
+    struct ox_copies list = {0};
+    if (ox_copies_parse(&list, text) != OX_OK)
+        return;
+    for (size_t i = 0; i < list.count; i++) {
+        int64_t physical = list.items[i].physical;
+        struct ml_ref copy = {.where = {0, id, physical}, .sealed = true};
+        struct ml_ref compacted = {.where = {0, physical, physical}, .component = OX_COMPONENT_COMPACTED};
+        refs_add(f, refs, list.items[i].place, id < 0 ? compacted : copy);
+    }
+    ox_copies_fini(&list);
+}
+
+static void refs_of_log(const struct ox_ml_factory *f, struct ml_refs *refs, struct ox_buf node)
+{
+    struct ox_record *record = ox_record_new();
+    if (ox_record_decode(record, node) == OX_OK) {
+        for (size_t i = 0; i < ox_record_count(record); i++) {
+            struct ox_record_ledger l = ox_record_get(record, i);
+            refs_add(f, refs, l.place, (struct ml_ref){.where = {0, l.id, l.physical}, .sealed = l.entries > 0});
+            refs_add_list(f, refs, l.copies, l.id);
+        }
+        refs_add_list(f, refs, ox_record_find_property(record, OX_PROPERTY_COMPACTED), -1);
+    }
+    ox_record_free(record);
+}
+
+bool ml_key_is_bucket(const char *key)
+{
+    static const char prefix[] = "#pulsar.internal.delayed.bucket";
+    return strncmp(key, prefix, sizeof prefix - 1) == 0;
+}
+
+static void refs_of_cursor(const struct ox_ml_factory *f, struct ml_refs *refs, struct ox_buf node)
+{
+    struct ox_arena arena;
+    struct ml_cursor_ledger l;
+    ox_arena_init(&arena, REFS_ARENA_BYTES);
+    if (ml_cursor_ledger_find(&arena, node, &l) == OX_OK) {
+        refs_add(f, refs, l.place, (struct ml_ref){.where = {0, l.id, l.physical}});
+        for (size_t i = 0; i < l.info->n_cursor_properties; i++) {
+            const Mldata__StringProperty *p = l.info->cursor_properties[i];
+            int64_t id;
+            if (ml_key_is_bucket(p->name) && ox_parse_i64(p->value, 0, INT64_MAX, &id) == OX_OK)
+                refs_add(f, refs, NULL, (struct ml_ref){.where = {0, id, id}, .component = ML_COMPONENT_BUCKET});
+        }
+    }
+    ox_arena_fini(&arena);
+}
+
+static int refs_compare(const void *left, const void *right)
+{
+    const struct ox_location *a = &((const struct ml_ref *)left)->where, *b = &((const struct ml_ref *)right)->where;
+    if (a->physical != b->physical)
+        return a->physical < b->physical ? -1 : 1;
+    return (a->place > b->place) - (a->place < b->place);
+}
+
+struct ml_refs ml_node_refs(const struct ox_ml_factory *f, struct ox_buf node, bool cursor)
+{
+    struct ml_refs refs = {0};
+    if (cursor)
+        refs_of_cursor(f, &refs, node);
+    else
+        refs_of_log(f, &refs, node);
+    if (refs.count > 1)
+        qsort(refs.items, refs.count, sizeof *refs.items, refs_compare);
+    return refs;
+}
+
+bool ml_refs_contain(const struct ml_refs *refs, struct ox_location where)
+{
+    struct ml_ref key = {.where = where};
+    return refs->count > 0 && bsearch(&key, refs->items, refs->count, sizeof key, refs_compare);
+}
+
+int64_t ml_compacted_id(Mldata__LongProperty *const *properties, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(properties[i]->name, "CompactedTopicLedger") == 0)
+            return OX_MAX(properties[i]->value, -1);
+    return -1;
+}

@@ -1,0 +1,103 @@
+// registry_int.h - the registered bookie clusters, and which of them each topic writes to.
+#ifndef MOVE_STORAGE_REGISTRY_REGISTRY_INT_H
+#define MOVE_STORAGE_REGISTRY_REGISTRY_INT_H
+
+#include "move/storage/core/records.h"
+
+// ---- opening.c: a place is opened and shown to be the one that was registered
+
+struct storage_opening {
+    struct ox_op op; // OK: place is set. PLACE_CHANGED: it is another storage. Errors of the opener; of the metadata store (meta_failed)
+    struct ox_place *place; // result: the caller's
+    bool recorded;          // result: /oxbow/places/<name> holds its identity
+    bool meta_failed;       // result: the error is the metadata store's
+    bool explained;         // result: the opener named the cause, so no advice needs to be guessed from the error
+    struct ox_str why;      // result on errors: the sentence; the caller's to free
+    // private
+    const struct ox_storage_ports *ports;
+    char *name, *uri;
+    char identity[OX_IDENTITY_BYTES];
+    enum ox_err err;
+    struct ox_seq seq;
+    struct ox_op op_open;
+    struct ox_meta_get get;
+};
+// Starts it; o is zeroed but for its initialised op. identity "": not known yet. Strings are copied.
+void storage_opening_start(const struct ox_storage_ports *ports, struct storage_opening *o, const char *name,
+                           const char *uri, const char *identity);
+// The path of a place's identity, to be freed (mledger/lifecycle/open_node.c writes and checks it too).
+char *storage_identity_path(const char *name);
+
+// ---- ids.c: the largest id in use, and generators that are pushed above it
+
+struct storage_ids {
+    struct ox_op op;     // Errors: those of the places (push); place says which
+    int64_t largest;     // result: no id above it has been given out anywhere
+    int64_t target_next; // result: what the target's generator gave before it was pushed; -1: no target
+    int64_t source_next; // result: what the active place's generator gave; -1: it is not open
+    uint32_t place;      // result on errors
+    // private
+    struct ox_storage *st;
+    struct ox_place *extra;
+    int64_t others; // like largest, without the generator of extra or target
+    uint32_t target, at;
+    struct ox_seq seq;
+    struct ox_next_id next;
+    struct ox_op push;
+};
+#define STORAGE_NO_INDEX UINT32_MAX
+// Asks every open place (and `extra`, one that is not in the router yet, or NULL) and pushes those of them that lag; target: index of the place that the
+// switch would make active, or STORAGE_NO_INDEX. A place other than extra and target that fails is passed over.
+// A shared place is pushed only as extra or target, and then it is the only one.
+void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_place *extra, uint32_t target);
+
+// ---- registry.c
+struct storage_place *storage_place_find(const struct ox_storage *st, const char *name);
+// The name of the active place.
+const char *storage_active(const struct ox_storage *st);
+// Tells the factory whether records are stamped, and from which id on that is certain.
+void storage_stamp(struct ox_storage *st);
+// A place of ours; the caller sets index. uri may be NULL. Strings are copied.
+struct storage_place *storage_place_new(struct ox_storage *st, const char *name, const char *uri, const char *identity);
+void storage_place_free(struct ox_storage *st, struct storage_place *p);
+// Takes what its node says over into a place (uri and identity only where they are not known); the entry is taken over.
+void storage_place_take(struct storage_place *p, struct storage_entry *take_entry, int64_t version);
+// Metrics and read mode as the present active place has it.
+void storage_refresh(struct ox_storage *st);
+json_t *storage_place_json(const struct ox_storage *st, const struct storage_place *p);
+// What a place's status should be: ACTIVE, STANDBY, DEPRECATED (it was active before). Static.
+const char *storage_status(const struct ox_storage *st, const struct storage_place *p);
+// Puts an opened place into the router (a new index, or that of its name).
+void storage_place_attach(struct ox_storage *st, struct storage_place *p, struct ox_place *take_place);
+
+// ---- targets.c
+// The place where a log's ledgers and cursors belong: its target, or the active one. Index in the router, always valid.
+uint32_t storage_home(const struct ox_storage *st, const char *log);
+// The same if another place were active.
+uint32_t storage_home_if(const struct ox_storage *st, const char *log, uint32_t active);
+const char *storage_home_name(const struct ox_storage *st, const char *log);
+// ox_ml_factory.target; ctx is the storage.
+uint32_t storage_home_hook(void *ctx, const char *log);
+// The name of a namespace or topic whose target a place is, or NULL.
+const char *storage_target_user(const struct ox_storage *st, uint32_t place);
+// True if something belongs in a place: it is active, or somebody's target.
+bool storage_is_home(const struct ox_storage *st, uint32_t place);
+
+// Reads all records of targets; what differs from what is known is taken over, and open logs follow.
+struct storage_targets_load {
+    struct ox_op op; // Errors: those of the metadata store; CORRUPT, CONFLICT (nothing is taken over then, why says which record)
+    struct ox_str why; // result; the caller's
+    // private
+    struct ox_storage *st;
+    uint64_t changes;
+    struct ox_seq seq;
+    struct ox_meta_children children;
+    struct ox_meta_get get;
+    size_t at;
+    struct ox_map fresh;
+};
+// Starts it; l is zeroed at first, but for its initialised op.
+void storage_targets_load(struct ox_storage *st, struct storage_targets_load *l);
+void storage_targets_fini(struct ox_storage *st);
+
+#endif

@@ -1,0 +1,213 @@
+// control_int.h - state of the switch: the watch on the directive, the stages and their header.
+#ifndef MOVE_STORAGE_SWITCH_CONTROL_INT_H
+#define MOVE_STORAGE_SWITCH_CONTROL_INT_H
+
+#include "move/storage/copy/data_int.h"
+
+// ---- brokers.c: which brokers are there, and which of them have acknowledged an epoch
+
+struct storage_brokers {
+    struct ox_op op; // Errors: those of the metadata store
+    json_t *acked;   // result: array of names; the caller's
+    json_t *missing; // result: array of names; the caller's
+    // private
+    struct ox_storage *st;
+    char *acks_path;
+    struct ox_seq seq;
+    struct ox_meta_children children;
+};
+void storage_brokers_ask(struct ox_storage *st, struct storage_brokers *b);
+void storage_brokers_fini(struct storage_brokers *b);
+// An answer becomes what the status and the metrics say.
+void storage_brokers_note(struct ox_storage *st, const struct storage_brokers *b);
+
+// ---- precheck.c
+
+struct storage_precheck {
+    struct ox_op op;   // Errors: those of the metadata store, SHUTDOWN
+    bool measure;      // in: add up the older data too, which can only lead to a warning
+    bool ready;        // result
+    json_t *report;    // result: the caller's
+    struct ox_str why; // result: the sentences of what failed; the caller's
+    // private
+    struct ox_storage *st;
+    char *target;
+    bool supersede;
+    struct ox_seq seq;
+    struct storage_ids ids;
+    struct storage_brokers brokers;
+    struct ox_meta_get get;
+    struct storage_opening opening;
+    struct ox_op close_place;
+    struct ox_next_id next;
+    struct ox_ledger_create create;
+    struct ox_ledger_open reopen;
+    struct ox_ledger_close close;
+    struct ox_ledger_delete del;
+    struct ox_append append;
+    struct ox_read read;
+    struct ox_ledger *writer, *reader;
+    struct data_walk walk;
+    int64_t canary;
+    char *intent; // of a canary in a shared place
+    struct storage_put intend;
+    struct ox_meta_del forget;
+    uint64_t begun_ns, bytes;
+    struct ox_kv custom;
+    struct ox_str trouble;
+};
+// Starts it; k is zeroed but for `measure` and its initialised op.
+void storage_precheck_run(struct ox_storage *st, struct storage_precheck *k, const char *target, bool supersede);
+void storage_precheck_fini(struct storage_precheck *k);
+
+// ---- the control half's state
+
+// The loop that keeps the directive followed: watch.c.
+struct storage_watch {
+    struct ox_seq seq;
+    struct ox_storage *st;
+    bool again;   // something has happened meanwhile: once more
+    bool running; // started and not stopped
+    struct ox_timer timer;
+    struct ox_meta_watch watch;
+    struct ox_meta_listener listener;
+    struct ox_meta_get get;
+    struct ox_meta_put put;
+    struct ox_meta_del del;
+    struct ox_meta_children children;
+    struct storage_put save;
+    struct storage_opening opening;
+    struct storage_brokers brokers;
+    struct storage_targets_load targets;
+    char **names; // entries being looked at
+    size_t name_count, name_at;
+    uint32_t place_at;
+    struct storage_directive next;              // read, about to be followed
+    uint64_t opened_ns;                         // last time at which closed places were tried
+    int64_t acked, acking, acked_before, asked; // epochs; -1: none
+    char *opening_name;
+    struct ox_op close;
+    bool moved; // the entry of the bootstrap place is to be corrected
+    bool deleted_alarm, bootstrap_alarm, follow_alarm, stale_alarm, corrupt_alarm, target_alarm; // said already
+};
+
+// Writes the header and the failures, the last state wins: header.c.
+struct storage_saver {
+    struct ox_seq seq;
+    struct ox_storage *st;
+    bool wanted, failed_once;
+    bool failures_noted; // the node of failures is not empty
+    struct storage_put put;
+    struct ox_meta_get get;
+    struct ox_timer timer;
+    char *switch_id;        // of what is being written
+    struct ox_list waiting; // ops of storage_header_wait
+    json_t *raw;            // what the header's node held, or NULL
+};
+
+// ---- census.c: what is where
+
+struct storage_count {
+    int64_t guarded;   // logs whose records Pulsar refuses
+    int64_t elsewhere; // ledgers and copies outside the active place
+    int64_t unstamped; // ledgers that have lost their stamp
+    char *log;         // private: the last guarded one
+};
+void storage_count_begin(struct storage_count *c);
+void storage_count_add(const struct ox_storage *st, struct storage_count *c, const struct ox_ml_walk *walk,
+                       const struct ox_ml_found *f);
+// whole: everything was seen, the figures become those of the status.
+void storage_count_end(struct ox_storage *st, struct storage_count *c, bool whole);
+
+// A walk that only counts.
+struct storage_census {
+    struct ox_seq seq;
+    struct ox_storage *st;
+    struct ox_ml_walk walk;
+    struct storage_count count;
+};
+// Starts it if none is under way.
+void storage_census_start(struct ox_storage *st);
+
+// ---- cursors.c: the metadata stage
+
+// Walks over all logs and brings every cursor out of places other than the active one, in passes: until none is left, or until only failures are. Counts what is
+// where on the way.
+struct storage_cursors {
+    struct ox_op op; // OK: over; CANCELED: the switch is paused, aborted, superseded, or the broker stops. Errors: those of the metadata store
+    // private
+    struct ox_storage *st;
+    int64_t epoch;
+    struct ox_seq seq;
+    struct ox_timer timer;
+    struct ox_ml_walk walk;
+    bool walking;
+    size_t at;                                  // in walk.found
+    uint32_t in_flight;                         // moves
+    bool waiting;                               // for one of them
+    uint64_t found, moved, later, failed, base; // in this pass; base: done before it
+    uint32_t failed_passes;                     // in a row in which nothing but failures was left
+    struct storage_count count;
+};
+void storage_cursors_run(struct ox_storage *st, struct storage_cursors *c);
+// Ends its pause, so that it sees that it has to stop.
+void storage_cursors_wake(struct storage_cursors *c);
+
+// The stages of the present switch: orchestrate.c.
+struct storage_stages {
+    struct ox_seq seq;
+    struct ox_storage *st;
+    bool again;
+    int64_t epoch; // that it works for
+    char *switch_id;
+    uint64_t lease_session; // that holds the lease; 0: none
+    struct ox_timer timer;
+    struct ox_meta_put put;
+    struct ox_meta_get get;
+    struct storage_brokers brokers;
+    struct storage_cursors cursors;
+    struct ox_op op;
+};
+
+struct storage_control {
+    struct storage_watch watch;
+    struct storage_saver saver;
+    struct storage_stages stages;
+    struct storage_census census;
+    bool restore; // the directive was not there, it was found again by the orchestrator's header: to be written
+    json_t *acked, *missing;    // brokers, as last asked; NULL: not yet
+    int64_t guarded, elsewhere; // as counted by the last walk; -1: not yet
+    bool swapped;
+    struct ox_metric lag, duration, alarms;
+    struct ox_metric switch_ok, switch_refused, switch_lost;
+    struct ox_metric items[3][3]; // stage (writes, metadata, data) by state (done, left, failed)
+};
+
+// ---- watch.c
+void storage_watch_start(struct ox_storage *st);
+void storage_watch_stop(struct ox_storage *st);
+// Looks at everything again, soon.
+void storage_watch_kick(struct ox_storage *st);
+// The directive has changed (written here, or read): makes its target active, which must be open here, and starts what follows from it. d is copied.
+void storage_adopt(struct ox_storage *st, const struct storage_directive *d);
+
+// ---- header.c
+// Writes the orchestrator's header as the members say now (queued, last one wins); a failure is logged and tried again.
+void storage_header_save(struct ox_storage *st);
+// Finishes op when the header as the members say now is written (or given up while stopping): OK or SHUTDOWN.
+void storage_header_wait(struct ox_storage *st, struct ox_op *op);
+// Takes a header's members over (state, moveData, times, throttle).
+void storage_header_take(struct ox_storage *st, const struct storage_header *h);
+void storage_saver_stop(struct ox_storage *st);
+void storage_saver_fini(struct ox_storage *st);
+
+// ---- orchestrate.c
+// Goes through the stages again if st->state is RUNNING (which the caller has set): after a new directive, a resume, a restart, a move_data. While they are
+// being gone through already: once more afterwards.
+void storage_orchestrate(struct ox_storage *st);
+// Finishes the stop if nothing is in work any more.
+void storage_settle(struct ox_storage *st);
+// Ends its pauses, so that it sees that it has to stop or to begin anew.
+void storage_stages_stop(struct ox_storage *st);
+
+#endif
