@@ -134,10 +134,8 @@ static enum ox_err file_transaction(struct lmdb_file *f, unsigned flags, enum ox
 static enum ox_err file_begin_session(struct lmdb_file *f)
 {
     enum ox_err err = ox_meta_lmdb_prepare(&f->nodes, f->readonly);
-    if (f->readonly) {
-        f->nodes.nodes.session_id = 1;
-        return err;
-    }
+    if (f->readonly)
+        return err == OX_OK ? ox_meta_lmdb_peek_session(&f->nodes, &f->nodes.nodes.session_id) : err;
     if (err == OX_OK)
         err = ox_meta_lmdb_remove_ephemerals(&f->nodes);
     if (err == OX_OK)

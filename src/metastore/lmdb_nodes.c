@@ -356,6 +356,13 @@ enum ox_err ox_meta_lmdb_prepare(struct ox_meta_lmdb_nodes *l, bool readonly)
     return readonly ? OX_OK : lmdb_derive_indexes(l);
 }
 
+enum ox_err ox_meta_lmdb_peek_session(struct ox_meta_lmdb_nodes *l, uint64_t *ret)
+{
+    enum ox_err err = lmdb_get_number(l, l->table_info, lmdb_info_key("session"), ret);
+    *ret += err == OX_OK;
+    return err;
+}
+
 enum ox_err ox_meta_lmdb_new_session(struct ox_meta_lmdb_nodes *l, uint64_t *ret)
 {
     return lmdb_raise(l, "session", ret);

@@ -52,6 +52,8 @@ enum ox_err ox_meta_record_decode(MDB_val key, MDB_val record, struct ox_meta_no
 void ox_meta_lmdb_nodes_init(struct ox_meta_lmdb_nodes *l);
 // In l->txn: opens the tables, makes them and the root where the file is new. Errors: UNSUPPORTED (a newer format), CORRUPT, ...
 enum ox_err ox_meta_lmdb_prepare(struct ox_meta_lmdb_nodes *l, bool readonly) OX_CHECKED;
+// In l->txn: the id that the next session would get. Ids count from 1.
+enum ox_err ox_meta_lmdb_peek_session(struct ox_meta_lmdb_nodes *l, uint64_t *ret) OX_CHECKED;
 // In l->txn: takes a new session id.
 enum ox_err ox_meta_lmdb_new_session(struct ox_meta_lmdb_nodes *l, uint64_t *ret) OX_CHECKED;
 // In l->txn: removes all ephemeral nodes.

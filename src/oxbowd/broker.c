@@ -10,6 +10,7 @@
 #include "metastore/settle.h"
 #include "oxbowd/first_start.h"
 #include "oxbowd/follow.h"
+#include "oxbowd/metadata_copy.h"
 #include "oxbowd/settings.h"
 
 #define SWEEP_AGAIN_NS (30 * OX_SEC)    // after a sweep that a store has cut short
@@ -63,7 +64,7 @@ static void start_names(struct oxbowd *b)
 {
     const struct ox_config *c = b->config;
     const char *why;
-    b->metadata_url = *c->metadataStoreUrl ? ox_strdup(c->metadataStoreUrl) : ox_asprintf("lmdb:%s/metadata", b->data_dir);
+    b->metadata_url = settings_metadata_url(c, b->data_dir);
     OX_CLEANUP(ox_free_ptr)
     char *uri = settings_storage_uri(c, b->data_dir);
     start_opener(b);
@@ -128,6 +129,8 @@ static ox_step start_metadata(struct ox_seq *s)
         return OX_GOTO(s, start_join);
     if (!*b->config->metadataStoreUrl && guard_metadata_missing(b->data_dir, &b->trouble))
         return OX_FINISH(s, OX_E_NOT_FOUND);
+    if (metadata_copy_superseded(b->metadata_url, &b->trouble))
+        return OX_FINISH(s, OX_E_CONFLICT);
     ox_seq_bind(s, &b->op, "oxbowd.metadata.open");
     ox_meta_open(b->loop, &b->op, b->metadata_url, &b->meta);
     return OX_WAIT(s, start_places);

@@ -10,6 +10,7 @@
 #include "io/posix/log.h"
 #include "io/posix/posix.h"
 #include "oxbowd/broker.h"
+#include "oxbowd/metadata_copy.h"
 #include "oxbowd/reports.h"
 #include "oxbowd/service.h"
 #include "oxbowd/settings.h"
@@ -25,11 +26,13 @@ struct options {
     const char *data_dir;
     const char **sets; // of sources
     bool check_only;
+    const char *copy_to;
     char **argv;
 };
 
 static const char usage[] =
     "usage: oxbowd [--config FILE] [--data DIR] [--set KEY=VALUE]... [--lenient] [--check-config]\n"
+    "       oxbowd [--config FILE] [--data DIR] --copy-metadata-to zk:HOST:PORT/CHROOT\n"
     "       oxbowd --help-config | --version | --help\n"
     "\n"
     "A streaming broker for Pulsar clients. By default it stores its data in ./data and listens on\n"
@@ -42,6 +45,8 @@ static const char usage[] =
     "  --lenient         ignore unsupported keys in the file with a warning, to reuse a Pulsar broker.conf;\n"
     "                    likely typos and keys that enable TLS or authentication are still errors\n"
     "  --check-config    validate the configuration, report every error and exit (0 valid, 2 invalid)\n"
+    "  --copy-metadata-to URL\n"
+    "                    copy the stopped broker's embedded metadata to ZooKeeper, verify it and exit\n"
     "  --help-config     list all keys with defaults and ranges; \"live\" keys can change at run time\n";
 
 // One sentence for the user; the journal gets its priority, too.
@@ -92,6 +97,8 @@ static int parse_one(struct options *o, int argc, char **argv, int *i)
         o->data_dir = value;
     else if (take_value(argc, argv, i, "--set", &value))
         o->sets[o->sources.set_count++] = value;
+    else if (take_value(argc, argv, i, "--copy-metadata-to", &value))
+        o->copy_to = value;
     else if (strcmp(name, "--lenient") == 0)
         return o->sources.lenient = true, -1;
     else if (strcmp(name, "--check-config") == 0)
@@ -289,7 +296,9 @@ static int configured(const struct options *o)
     print_lines("<4>", "warning: ", &trouble.warnings);
     print_lines("<3>", "", &trouble.errors);
     ox_config_trouble_fini(&trouble);
-    int status = err != OX_OK ? EXIT_USAGE : o->check_only ? EXIT_SUCCESS : run(&c, o);
+    int status = err != OX_OK ? EXIT_USAGE : EXIT_SUCCESS;
+    if (err == OX_OK && !o->check_only)
+        status = o->copy_to ? metadata_copy_run(&c, o->data_dir, o->copy_to) : run(&c, o);
     ox_config_fini(&c);
     return status;
 }

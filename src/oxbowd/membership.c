@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "metastore/settle.h"
+#include "oxbowd/metadata_copy.h"
 
 #define BROKERS_PATH "/loadbalance/brokers"
 #define CLUSTERS_PATH "/admin/clusters"
@@ -114,6 +115,16 @@ static ox_step open_end_old_session(struct ox_seq *s)
     return OX_WAIT(s, open_connect);
 }
 
+static ox_step open_copy_checked(struct ox_seq *s)
+{
+    struct membership *m = membership_of(s);
+    if (s->err == OX_E_NOT_FOUND)
+        return membership_list(m, CLUSTERS_PATH, open_clusters_listed);
+    if (s->err == OX_OK)
+        ox_str_addf(m->trouble, "%s holds an unfinished copy; run --copy-metadata-to again", m->config->metadataStoreUrl);
+    return OX_FINISH(s, s->err == OX_OK ? OX_E_CONFLICT : s->err);
+}
+
 static ox_step open_connected(struct ox_seq *s)
 {
     struct membership *m = membership_of(s);
@@ -125,7 +136,7 @@ static ox_step open_connected(struct ox_seq *s)
         return OX_GOTO(s, open_end_old_session);
     m->file.record.session = ox_meta_zk_session(m->meta);
     session_file_save(&m->file, s->loop->log);
-    return membership_list(m, CLUSTERS_PATH, open_clusters_listed);
+    return membership_list(m, METADATA_COPY_UNFINISHED, open_copy_checked);
 }
 
 // Rates and replication are stored per cluster name, so under another name those policies would not apply.

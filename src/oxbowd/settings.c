@@ -49,6 +49,11 @@ struct ox_bk_config settings_bookkeeper(const struct ox_config *c)
     return bk;
 }
 
+char *settings_metadata_url(const struct ox_config *c, const char *data_dir)
+{
+    return *c->metadataStoreUrl ? ox_strdup(c->metadataStoreUrl) : ox_asprintf("lmdb:%s/metadata", data_dir);
+}
+
 char *settings_storage_uri(const struct ox_config *c, const char *data_dir)
 {
     if (*c->bookkeeperMetadataServiceUri)

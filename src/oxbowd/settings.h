@@ -16,6 +16,8 @@ enum ox_err settings_check(const struct ox_config *c, struct ox_str *error) OX_C
 void settings_store(const struct ox_config *c, struct ox_store_config *ret);
 // The settings of the BookKeeper client.
 struct ox_bk_config settings_bookkeeper(const struct ox_config *c);
+// The URL of the metadata store, to be freed. Without a configured one it is an embedded store in the data directory.
+char *settings_metadata_url(const struct ox_config *c, const char *data_dir);
 // The URI of the first bookie cluster, to be freed. Without a configured one it is /ledgers of a ZooKeeper metadata
 // store, as in Pulsar, or else an embedded store in the data directory.
 char *settings_storage_uri(const struct ox_config *c, const char *data_dir);

@@ -1,0 +1,239 @@
+// metadata_copy.c - the steps of the command. Nothing else runs, so each step runs the loop until its call is done.
+#include "oxbowd/metadata_copy.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "io/posix/log.h"
+#include "io/posix/posix.h"
+#include "metastore/copy.h"
+#include "metastore/settle.h"
+#include "metastore/zookeeper/zookeeper.h"
+#include "oxbowd/settings.h"
+
+#define LMDB_SCHEME "lmdb:"
+
+struct command {
+    struct ox_loop *loop;
+    const char *source_url, *target_url;
+    struct ox_meta_copy copy;
+    struct ox_buf instance;
+    struct ox_str why;
+};
+
+static void call_done(struct ox_op *op)
+{
+    ox_posix_stop(op->loop);
+}
+
+static struct ox_op *call_prepare(struct command *c, struct ox_op *op)
+{
+    ox_op_init(op, c->loop, call_done, "oxbowd.copy");
+    return op;
+}
+
+static enum ox_err call_wait(struct ox_op *op)
+{
+    ox_posix_run(op->loop);
+    return op->err;
+}
+
+static enum ox_err call_get(struct command *c, struct ox_meta *meta, const char *path, struct ox_buf *ret)
+{
+    struct ox_meta_get get = {0};
+    call_prepare(c, &get.op);
+    ox_meta_get(meta, &get, path);
+    enum ox_err err = call_wait(&get.op);
+    if (ret)
+        *ret = get.value;
+    else
+        ox_buf_unref(&get.value);
+    return err;
+}
+
+static enum ox_err call_create(struct command *c, const char *path, struct ox_buf value, int flags)
+{
+    struct ox_meta_put put = {0};
+    call_prepare(c, &put.op);
+    ox_meta_put_settled(c->copy.target, &put, path, value, OX_META_ABSENT, flags);
+    enum ox_err err = call_wait(&put.op);
+    ox_free(put.path);
+    return err;
+}
+
+static enum ox_err call_delete(struct command *c, const char *path)
+{
+    struct ox_meta_del del;
+    call_prepare(c, &del.op);
+    ox_meta_del_settled(c->copy.target, &del, path, OX_META_ANY);
+    return call_wait(&del.op);
+}
+
+static void call_close(struct command *c, struct ox_meta *meta)
+{
+    struct ox_op op;
+    if (!meta)
+        return;
+    ox_meta_close(meta, call_prepare(c, &op));
+    call_wait(&op);
+}
+
+static char *marker_path(const char *url)
+{
+    return ox_asprintf("%s/copied-to-zookeeper", url + strlen(LMDB_SCHEME));
+}
+
+bool metadata_copy_superseded(const char *url, struct ox_str *why)
+{
+    if (strncmp(url, LMDB_SCHEME, strlen(LMDB_SCHEME)) != 0)
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *path = marker_path(url);
+    if (access(path, F_OK) != 0)
+        return false;
+    ox_str_addf(why,
+                "this metadata has been copied to ZooKeeper; set metadataStoreUrl to the address in %s, or delete that "
+                "file if no broker has ever run on the copy",
+                path);
+    return true;
+}
+
+static enum ox_err step_open_source(struct command *c)
+{
+    struct ox_op op;
+    if (strncmp(c->source_url, LMDB_SCHEME, strlen(LMDB_SCHEME)) != 0) {
+        ox_str_addf(&c->why, "metadataStoreUrl is %s, but only embedded metadata can be copied", c->source_url);
+        return OX_E_INVALID;
+    }
+    OX_CLEANUP(ox_free_ptr)
+    char *url = ox_asprintf("%s?readonly", c->source_url);
+    ox_meta_open(c->loop, call_prepare(c, &op), url, &c->copy.source);
+    enum ox_err err = call_wait(&op);
+    if (err == OX_OK)
+        err = call_get(c, c->copy.source, "/oxbow/instance", &c->instance);
+    if (err != OX_OK)
+        ox_str_addf(&c->why, "cannot read %s: %s; %s", c->source_url, ox_err_text(err),
+                    err == OX_E_LOCKED ? "stop the broker first" : "give the broker's own --data and --config");
+    return err;
+}
+
+static enum ox_err step_open_target(struct command *c, const struct ox_config *config)
+{
+    struct ox_op op;
+    struct ox_meta_zk_config zk = {.url = c->target_url,
+                                   .packet_bytes_max = (uint32_t)config->metadataStoreMaxPacketBytes,
+                                   .create_chroot = true,
+                                   .why = &c->why};
+    ox_meta_zk_open(c->loop, call_prepare(c, &op), &zk, &c->copy.target);
+    return call_wait(&op);
+}
+
+// The target may hold BookKeeper's nodes, or an unfinished copy of the same source.
+static enum ox_err step_claim_target(struct command *c)
+{
+    static const char *const taken[] = {METADATA_COPY_UNFINISHED, "/admin", "/managed-ledgers", "/schemas", "/oxbow"};
+    struct ox_buf claimant;
+    bool resumes = call_get(c, c->copy.target, taken[0], &claimant) == OX_OK && ox_buf_equal(claimant, c->instance);
+    ox_buf_unref(&claimant);
+    if (resumes)
+        return OX_OK;
+    if (metadata_copy_superseded(c->source_url, &c->why))
+        return OX_E_CONFLICT;
+    for (size_t i = 0; i < OX_COUNT(taken); i++) {
+        enum ox_err err = call_get(c, c->copy.target, taken[i], NULL);
+        if (err == OX_OK)
+            ox_str_addf(&c->why, "%s already has the node %s; choose an unused chroot", c->target_url, taken[i]);
+        if (err != OX_E_NOT_FOUND)
+            return err == OX_OK ? OX_E_CONFLICT : err;
+    }
+    return call_create(c, METADATA_COPY_UNFINISHED, c->instance, 0);
+}
+
+static enum ox_err step_copy(struct command *c)
+{
+    c->copy.why = &c->why;
+    call_prepare(c, &c->copy.op);
+    ox_meta_copy(&c->copy);
+    enum ox_err err = call_wait(&c->copy.op);
+    if (err != OX_OK)
+        ox_str_addf(&c->why, "; the source is unchanged; %s",
+                    err == OX_E_CONFLICT  ? "choose an unused chroot"
+                    : err == OX_E_TOO_BIG ? "raise jute.maxbuffer and metadataStoreMaxPacketBytes, then try again"
+                                          : "run the command again to continue");
+    OX_CRASHPOINT(c->loop, "metadata_copy.copied");
+    return err;
+}
+
+// Each start of the broker took one number for generated producer names. Deduplication must not see a name again.
+static enum ox_err step_skip_producer_names(struct command *c)
+{
+    enum ox_err err = OX_OK;
+    for (uint64_t i = 0; i < c->copy.source->session_id && err == OX_OK; i++) {
+        err = call_create(c, "/counters/producer-name/skip", ox_buf_empty(), OX_META_EPHEMERAL);
+        if (err == OX_OK) // ZooKeeper's counter advances with every child that is created
+            err = call_delete(c, "/counters/producer-name/skip");
+    }
+    return err;
+}
+
+static enum ox_err step_block_source(struct command *c)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = marker_path(c->source_url);
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    bool stored = fd >= 0 && dprintf(fd, "%s\n", c->target_url) > 0 && syncfs(fd) == 0;
+    if (!stored)
+        ox_str_addf(&c->why, "cannot write %s: %s", path, strerror(errno));
+    if (fd >= 0)
+        (void)close(fd);
+    OX_CRASHPOINT(c->loop, "metadata_copy.source_blocked");
+    return stored ? OX_OK : OX_E_IO;
+}
+
+static enum ox_err step_release_target(struct command *c)
+{
+    return call_delete(c, METADATA_COPY_UNFINISHED);
+}
+
+// On ZooKeeper the default storage is BookKeeper, so the store that was the default so far must be named.
+static void command_report(const struct command *c, const struct ox_config *config, const char *data_dir)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *storage = settings_storage_uri(config, data_dir);
+    printf("Copied and verified %" PRIu64 " nodes (%" PRIu64 " bytes). Start the broker with these settings:\n"
+           "metadataStoreUrl=%s\nbookkeeperMetadataServiceUri=%s\n",
+           c->copy.nodes, c->copy.bytes, c->target_url, storage);
+}
+
+int metadata_copy_run(const struct ox_config *config, const char *data_dir, const char *target_url)
+{
+    static enum ox_err (*const steps[])(struct command *) = {step_claim_target, step_copy, step_skip_producer_names,
+                                                             step_block_source, step_release_target};
+    struct ox_log log;
+    ox_posix_log_init(&log, OX_LOG_ERROR);
+    OX_CLEANUP(ox_free_ptr)
+    char *source_url = settings_metadata_url(config, data_dir);
+    struct command c = {.loop = ox_posix_loop_new(&log), .source_url = source_url, .target_url = target_url};
+    enum ox_err err = step_open_source(&c);
+    if (err == OX_OK)
+        err = step_open_target(&c, config);
+    for (size_t i = 0; i < OX_COUNT(steps) && err == OX_OK; i++)
+        err = steps[i](&c);
+    if (err == OX_OK)
+        command_report(&c, config, data_dir);
+    else if (c.why.len)
+        fprintf(stderr, "oxbowd: %s\n", c.why.data);
+    else
+        fprintf(stderr, "oxbowd: cannot copy to %s: %s; run the command again\n", target_url, ox_err_text(err));
+    call_close(&c, c.copy.target);
+    call_close(&c, c.copy.source);
+    ox_buf_unref(&c.instance);
+    ox_str_fini(&c.why);
+    ox_posix_loop_free(c.loop);
+    return err == OX_OK ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,63 @@
+"""oxbowd --copy-metadata-to: from embedded metadata to ZooKeeper."""
+
+import os
+import subprocess
+
+import pulsar
+import pytest
+
+
+def run(broker, *arguments, crash_point=""):
+    command = [*broker.command(), *arguments]
+    environment = os.environ | {"OXBOW_CRASH_POINT": crash_point}
+    return subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment, check=False)
+
+
+def refused(result, cause):
+    assert result.returncode == 1 and cause in result.stderr, result
+
+
+def send(broker, payload):
+    """Returns the generated producer name and the number of messages that the subscription has waiting."""
+    client = pulsar.Client(broker.url)
+    client.subscribe("orders", "billing").close()
+    producer = client.create_producer("orders")
+    producer.send(payload)
+    name = producer.producer_name()
+    client.close()
+    return name, broker.stats("orders")["subscriptions"]["billing"]["msgBacklog"]
+
+
+@pytest.mark.parametrize("crash_point", ["metadata_copy.copied", "metadata_copy.source_blocked"])
+def test_broker_continues_on_the_copy_and_only_there(zookeeper, chroot, new_broker, crash_point):
+    url = f"zk:{zookeeper.address}{chroot}"
+    broker = new_broker.start()
+    first_name, _ = send(broker, b"before")
+    refused(run(broker, "--copy-metadata-to", url), "stop the broker first")
+    broker.kill()
+    source = (broker.data / "metadata/data.mdb").read_bytes()
+
+    assert run(broker, "--copy-metadata-to", url, crash_point=crash_point).returncode != 0
+    refused(run(broker, "--set", f"metadataStoreUrl={url}"), "unfinished")
+    copied = run(broker, "--copy-metadata-to", url)
+    assert copied.returncode == 0, copied.stderr
+    assert (broker.data / "metadata/data.mdb").read_bytes() == source
+    refused(run(broker), "has been copied to ZooKeeper")
+    refused(run(broker, "--copy-metadata-to", url), "has been copied to ZooKeeper")
+
+    name, backlog = send(broker.start(*copied.stdout.splitlines()[1:]), b"after")
+    assert name != first_name and backlog == 2
+
+
+def test_target_with_other_content_is_refused(zookeeper, chroot, new_broker):
+    url = f"zk:{zookeeper.address}{chroot}"
+    refused(run(new_broker, "--copy-metadata-to", url), "give the broker's own --data")
+    new_broker.start().stop()
+    refused(run(new_broker, "--copy-metadata-to", zookeeper.address), "zk:")
+    run(new_broker, "--copy-metadata-to", url, crash_point="metadata_copy.copied")
+    with zookeeper.client() as zk:
+        zk.create(f"{chroot}/admin/policies/extra")
+        refused(run(new_broker, "--copy-metadata-to", url), "cannot verify /admin/policies")
+        zk.delete(f"{chroot}/oxbow-unfinished-copy")
+        refused(run(new_broker, "--copy-metadata-to", url), "already has the node /admin")
+    new_broker.start()
