@@ -44,14 +44,16 @@ class Generator(random.Random):
         return field | {"default": default_of(field["type"])} if self.random() < 0.5 else field
 
     def branch(self, depth):
-        return self.choice([
-            lambda: self.record(depth),
-            lambda: self.record(depth),
-            lambda: {"type": "enum", "name": self.name("E"), "symbols": self.sample("ABCD", 3)},
-            lambda: {"type": "fixed", "name": self.name("F"), "size": 2},
-            lambda: {"type": "array", "items": self.kind(depth + 1)},
-            lambda: {"type": "map", "values": self.kind(depth + 1)},
-        ])()
+        return self.choice(
+            [
+                lambda: self.record(depth),
+                lambda: self.record(depth),
+                lambda: {"type": "enum", "name": self.name("E"), "symbols": self.sample("ABCD", 3)},
+                lambda: {"type": "fixed", "name": self.name("F"), "size": 2},
+                lambda: {"type": "array", "items": self.kind(depth + 1)},
+                lambda: {"type": "map", "values": self.kind(depth + 1)},
+            ]
+        )()
 
     def kind(self, depth):
         if depth > 2 or self.random() < 0.35:
@@ -118,11 +120,14 @@ class Generator(random.Random):
         field = tagged(2, tagged(1, b"item") + bytes([0x18, 1, 0x20, 1, 0x28, self.choice([5, 9])]))
         message = tagged(1, b"Order") + field + tagged(3, tagged(1, b"Line"))
         file = tagged(1, b"shop.proto") + tagged(2, b"shop") + tagged(4, message)
-        return body("PROTOBUF_NATIVE", {
-            "fileDescriptorSet": base64.b64encode(tagged(1, file)).decode(),
-            "rootFileDescriptorName": "shop.proto",
-            "rootMessageTypeName": self.choice(["shop.Order", "shop.Order", "shop.Order.Line"]),
-        })
+        return body(
+            "PROTOBUF_NATIVE",
+            {
+                "fileDescriptorSet": base64.b64encode(tagged(1, file)).decode(),
+                "rootFileDescriptorName": "shop.proto",
+                "rootMessageTypeName": self.choice(["shop.Order", "shop.Order", "shop.Order.Line"]),
+            },
+        )
 
     def key_value(self, value):
         properties = {"key.schema.type": self.choice(["STRING"] * 5 + ["INT32"]), "value.schema.type": "AVRO"}

@@ -12,10 +12,10 @@ LIBRARIES = {
     "jansson.h": {"schema/compat", "broker", "move/storage", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "pcre2.h": {"broker"},  # patterns of topic names
     "protobuf-c/": {"wire"},
-    "zlib.h": {"base", "wire"},  # a checksum; compression
-    "lz4": {"wire"},
-    "zstd": {"wire"},
-    "snappy-c.h": {"wire"},
+    "zlib.h": {"base", "wire", "wire/records"},  # a checksum; compression
+    "lz4": {"wire", "wire/records"},
+    "zstd": {"wire", "wire/records"},
+    "snappy-c.h": {"wire", "wire/records"},
     "uthash.h": {"base"},
     "xxhash.h": {"base"},  # digests of ledgers
     "utlist.h": {"base"},

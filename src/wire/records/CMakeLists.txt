@@ -1,0 +1,3 @@
+# Kafka's record batches.
+ox_module(NAME wire/records LEVEL 1 USES base wire FOLDERS . PACKAGES lz4 zlib zstd snappy)
+ox_fuzz(NAME records SOURCE records_fuzz.c USES wire/records)

@@ -1,0 +1,51 @@
+// check.h - validation of a batch that a producer has sent.
+#ifndef WIRE_RECORDS_CHECK_H
+#define WIRE_RECORDS_CHECK_H
+
+#include "wire/records/batch.h"
+
+// Why a batch is refused. The values are Kafka's error codes.
+enum ox_krefusal {
+    OX_KREFUSAL_NONE = 0,
+    OX_KREFUSAL_CORRUPT = 2,
+    OX_KREFUSAL_TOO_LARGE = 10,
+    OX_KREFUSAL_TIMESTAMP = 32,
+    OX_KREFUSAL_SEQUENCE = 45,
+    OX_KREFUSAL_PRODUCER_EPOCH = 47,
+    OX_KREFUSAL_TRANSACTION_STATE = 48,
+    OX_KREFUSAL_COORDINATOR_EPOCH = 52,
+    OX_KREFUSAL_INVALID = 87,
+};
+
+// The outcome of a check. Zeroed memory means accepted.
+struct ox_kverdict {
+    int16_t code;    // an enum ox_krefusal, or another Kafka error code
+    bool of_record;  // one record is at fault
+    int32_t record;  // its index
+    const char *why; // static sentence
+};
+
+// What the topic demands of a batch.
+struct ox_krules {
+    size_t bytes_max;                     // as stored
+    size_t plain_bytes_max;               // of compressed records once inflated
+    int64_t timestamp_min, timestamp_max; // of each record that has a timestamp
+    int64_t append_time;                  // replaces the producer's timestamps; -1: they are kept
+    int codec;                            // an enum ox_kcodec to store it in; -1: the producer's
+    bool keyed;                           // every record needs a key
+};
+
+// Checks that `bytes` are exactly one batch of at most bytes_max with the right CRC, and reads its header.
+struct ox_kverdict ox_kbatch_check_frame(struct ox_span bytes, size_t bytes_max, struct ox_kbatch *ret);
+// Checks the header and every record of a producer's batch. If it is accepted but must be stored in another form (other
+// timestamps, another codec), *ret_rewritten is that form and the caller owns one reference. It allocates nothing per
+// record, and may run in a job.
+struct ox_kverdict ox_kbatch_check(const struct ox_kbatch *b, const struct ox_krules *rules, struct ox_inflater *z,
+                                   struct ox_buf *ret_rewritten);
+// A verdict against a whole batch.
+static inline struct ox_kverdict ox_krefuse(enum ox_krefusal code, const char *why)
+{
+    return (struct ox_kverdict){.code = (int16_t)code, .why = why};
+}
+
+#endif

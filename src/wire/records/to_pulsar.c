@@ -1,0 +1,151 @@
+// to_pulsar.c - a record batch as a Pulsar batch. A record's offset delta is its batch index, and its offset is its
+// sequence id.
+#include "base/encoding/base64.h"
+#include "base/encoding/varint.h"
+#include "base/mem.h"
+#include "wire/compress.h"
+#include "wire/message_build.h"
+#include "wire/records/entry.h"
+
+#define PLAIN_BYTES_MAX ((size_t)1024 * 1024) // a larger payload is compressed, to fit the consumer's frame limit
+
+// Field numbers of SingleMessageMetadata.
+enum { PROPERTY = 1, KEY, PAYLOAD_SIZE, COMPACTED_OUT, EVENT_TIME, KEY_IS_BASE64, SEQUENCE_ID = 8, NULL_VALUE };
+
+struct translation {
+    struct ox_str payload;
+    struct ox_str pair, text; // scratch
+    struct ox_str first_key;  // the key that Key_Shared subscriptions route the batch by
+    bool first_key_is_base64;
+    int32_t messages;
+};
+
+static void field_add_head(struct ox_str *out, unsigned tag, uint64_t value)
+{
+    uint8_t *to = (uint8_t *)ox_str_reserve(out, 1 + OX_VARINT_BYTES_MAX);
+    to[0] = (uint8_t)tag;
+    ox_str_grew(out, 1 + ox_varint_put(to + 1, value));
+}
+
+static void field_add_number(struct ox_str *out, unsigned field, uint64_t value)
+{
+    field_add_head(out, field << 3, value);
+}
+
+static void field_add_bytes(struct ox_str *out, unsigned field, struct ox_span bytes)
+{
+    field_add_head(out, field << 3 | 2, bytes.len);
+    if (bytes.len)
+        ox_str_add(out, bytes.data, bytes.len);
+}
+
+static bool span_is_text(struct ox_span s)
+{
+    return s.len == 0 || (!memchr(s.data, 0, s.len) && ox_utf8_valid((const char *)s.data, s.len));
+}
+
+// Puts the bytes into t->text, in base64 unless they are text.
+static struct ox_span translate_text(struct translation *t, struct ox_span bytes, const char *suffix)
+{
+    ox_str_truncate(&t->text, 0);
+    if (!span_is_text(bytes))
+        ox_base64_encode(&t->text, bytes.data, bytes.len);
+    else if (bytes.len)
+        ox_str_add(&t->text, bytes.data, bytes.len);
+    ox_str_adds(&t->text, suffix);
+    return ox_span_of_str(&t->text);
+}
+
+static void translate_headers(struct translation *t, struct ox_span headers)
+{
+    for (struct ox_span key, value; ox_krecord_next_header(&headers, &key, &value);) {
+        ox_str_truncate(&t->pair, 0);
+        field_add_bytes(&t->pair, 1, translate_text(t, key, span_is_text(value) ? "" : ".base64"));
+        field_add_bytes(&t->pair, 2, translate_text(t, value, ""));
+        field_add_bytes(&t->payload, PROPERTY, ox_span_of_str(&t->pair));
+    }
+}
+
+static void translate_key(struct translation *t, struct ox_span key)
+{
+    struct ox_span text = translate_text(t, key, "");
+    bool base64 = text.len != key.len;
+    field_add_bytes(&t->payload, KEY, text);
+    if (base64)
+        field_add_number(&t->payload, KEY_IS_BASE64, 1);
+    if (t->first_key.len == 0) {
+        ox_str_add(&t->first_key, text.data, text.len);
+        t->first_key_is_base64 = base64;
+    }
+}
+
+static void translate_record(struct translation *t, const struct ox_krecord *r, uint64_t offset)
+{
+    static const uint8_t removed[] = {0, 0, 0, 4, PAYLOAD_SIZE << 3, 0, COMPACTED_OUT << 3, 1};
+    struct ox_str *out = &t->payload;
+    for (; t->messages < r->offset_delta; t->messages++)
+        ox_str_add(out, removed, sizeof removed);
+    size_t start = out->len;
+    ox_str_add(out, "size", 4);
+    translate_headers(t, r->headers);
+    if (r->key.data)
+        translate_key(t, r->key);
+    field_add_number(out, PAYLOAD_SIZE, r->value.len);
+    if (r->timestamp > 0)
+        field_add_number(out, EVENT_TIME, (uint64_t)r->timestamp);
+    field_add_number(out, SEQUENCE_ID, offset);
+    if (!r->value.data)
+        field_add_number(out, NULL_VALUE, 1);
+    ox_put_be32(out->data + start, (uint32_t)(out->len - start - 4));
+    if (r->value.len)
+        ox_str_add(out, r->value.data, r->value.len);
+    t->messages++;
+}
+
+static bool translate_records(struct translation *t, const struct ox_kbatch *b, struct ox_inflater *z)
+{
+    struct ox_span plain;
+    if (ox_kbatch_inflate(b, z, &plain))
+        return false;
+    for (struct ox_krecord r; ox_krecord_next(b, &plain, &r);) {
+        if (r.offset_delta >= OX_KBATCH_RECORDS_MAX)
+            return false;
+        translate_record(t, &r, (uint64_t)b->base_offset + (uint64_t)r.offset_delta);
+    }
+    return plain.len == 0;
+}
+
+static struct ox_buf translation_finish(const struct translation *t, const struct ox_kentry *e)
+{
+    char producer[] = "kafka";
+    Oxpb__MessageMetadata meta = OXPB__MESSAGE_METADATA__INIT;
+    meta.producer_name = producer;
+    meta.sequence_id = (uint64_t)e->batch.base_offset;
+    meta.publish_time = e->published_ms;
+    meta.has_marker_type = t->messages == 0;
+    meta.has_num_messages_in_batch = t->messages > 0;
+    meta.num_messages_in_batch = t->messages;
+    meta.partition_key = t->first_key.len ? t->first_key.data : NULL;
+    meta.has_partition_key_b64_encoded = meta.partition_key_b64_encoded = t->first_key_is_base64;
+    meta.has_uncompressed_size = true;
+    meta.uncompressed_size = (uint32_t)t->payload.len;
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf packed = {0};
+    if (t->payload.len <= PLAIN_BYTES_MAX || ox_compress(OX_COMPRESSION_ZSTD, t->payload.data, t->payload.len, &packed))
+        return ox_entry_build(&meta, ox_str_get(&t->payload), t->payload.len);
+    meta.has_compression = true;
+    meta.compression = OXPB__COMPRESSION_TYPE__ZSTD;
+    return ox_entry_build(&meta, packed.data, packed.len);
+}
+
+struct ox_buf ox_kentry_to_pulsar(const struct ox_kentry *e, struct ox_inflater *z)
+{
+    struct translation t = {0};
+    bool decoded = e->batch.attributes & OX_KBATCH_CONTROL || translate_records(&t, &e->batch, z);
+    struct ox_buf out = decoded ? translation_finish(&t, e) : ox_buf_ref(e->view.entry);
+    ox_str_fini(&t.payload);
+    ox_str_fini(&t.pair);
+    ox_str_fini(&t.text);
+    ox_str_fini(&t.first_key);
+    return out;
+}
