@@ -322,7 +322,7 @@ static void test_resend_after_a_crash_is_stored_once(void **state)
     send_all(&p, 5, 5);
     assert_int_equal(p.receipt_count, 5);
     assert_true(ox_pos_equal(p.receipts[0].pos, sixth));
-    assert_int_equal(t->resent, 3);
+    assert_int_equal(t->stats.resent, 3);
     assert_int_equal(rig_subscribe(&r, &c, t, "s", true), OX_OK);
     flow(&c, 100);
     expect_got(&c, 0, 0, 10);
@@ -352,7 +352,7 @@ static void test_resend_is_found_behind_a_producer_whose_clock_is_ahead(void **s
     t = rig_topic(&r, "t");
     assert_int_equal(rig_produce(&r, &me, t, "me", true), OX_OK);
     send_all(&me, 2, 1);
-    assert_int_equal(t->resent, 1);
+    assert_int_equal(t->stats.resent, 1);
     assert_true(ox_pos_equal(me.receipts[0].pos, third));
     ox_topic_put(t);
     rig_fini(&r);
@@ -378,7 +378,7 @@ static void test_resend_is_found_though_all_was_consumed_meanwhile(void **state)
     assert_int_equal(t->ml->total_entries, 3);
     assert_int_equal(rig_produce(&r, &p, t, "me", true), OX_OK);
     send_all(&p, 2, 1);
-    assert_int_equal(t->resent, 1);
+    assert_int_equal(t->stats.resent, 1);
     assert_true(ox_pos_equal(p.receipts[0].pos, third));
     ox_topic_put(t);
     rig_fini(&r);
@@ -414,7 +414,7 @@ static void test_resend_is_found_though_the_first_scan_failed(void **state)
     r.on_place = NULL;
     assert_int_equal(rig_produce(&r, &p, t, "me", true), OX_OK);
     send_all(&p, 2, 1);
-    assert_int_equal(t->resent, 1);
+    assert_int_equal(t->stats.resent, 1);
     assert_true(ox_pos_equal(p.receipts[0].pos, third));
     ox_topic_put(t);
     rig_fini(&r);
@@ -436,7 +436,7 @@ static void test_other_bytes_of_the_same_sequence_are_new(void **state)
     rig_settle(&r);
     assert_int_equal(p.receipt_count, 1);
     assert_int_equal(p.receipts[0].pos.entry, 1);
-    assert_int_equal(t->resent, 0);
+    assert_int_equal(t->stats.resent, 0);
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -469,7 +469,7 @@ static void test_resend_while_the_original_is_in_flight_waits_for_it(void **stat
     assert_int_equal(p.receipt_count, 3);
     assert_int_equal(p.receipts[1].pos.entry, 1);
     assert_int_equal(p.receipts[2].pos.entry, 2);
-    assert_int_equal(t->resent, 2);
+    assert_int_equal(t->stats.resent, 2);
     ox_topic_put(t);
     r.on_place = NULL;
     rig_fini(&r);

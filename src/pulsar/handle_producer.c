@@ -28,8 +28,8 @@ static void producing_answer(struct session *s, uint64_t request_id, struct ox_p
     Oxpb__CommandProducerSuccess answer = producing_success(request_id, p->name);
     answer.last_sequence_id = ox_producer_last_sequence(p);
     answer.producer_ready = 1;
-    answer.has_topic_epoch = p->topic->epoch >= 0;
-    answer.topic_epoch = answer.has_topic_epoch ? (uint64_t)p->topic->epoch : 0;
+    answer.has_topic_epoch = p->topic->producer.epoch >= 0;
+    answer.topic_epoch = answer.has_topic_epoch ? (uint64_t)p->topic->producer.epoch : 0;
     session_command(s, OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS, &answer.base);
 }
 

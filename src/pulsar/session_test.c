@@ -508,7 +508,7 @@ static void test_fast_client_is_handled_in_shares(void **state)
     for (uint64_t i = 0; i < 100; i++)
         peer_frame(&p, peer_send_frame(1, i, payload));
     rig_settle(&d.rig);
-    assert_int_equal(t->appends, 0);
+    assert_int_equal(t->producer.appends, 0);
     s->blocked--;
     session_throttle(s);
     struct shares shares = {.hook.run = share_over};
@@ -553,7 +553,7 @@ static void test_producers_that_wait_for_their_turn_keep_nobody_from_being_read(
     peer_fini(&p);
     rig_settle(&d.rig);
     struct ox_topic *t = ox_topic_find(&d.rig.shard, T);
-    assert_true(t->producers.count == 0 && t->queued.count == 0 && t->pins == 0);
+    assert_true(t->producers.count == 0 && t->producer.queued.count == 0 && t->pins == 0);
     door_fini(&d);
 }
 

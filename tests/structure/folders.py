@@ -15,7 +15,6 @@ FILES_MAX = 45
 UNORDERED = {
     "admin",
     #
-    "broker",
     #
     #
 }

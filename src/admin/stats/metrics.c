@@ -3,7 +3,7 @@
 
 #include "admin/rest/process.h"
 #include "base/version.h"
-#include "broker/preload.h"
+#include "broker/maintenance/preload.h"
 #include "broker/stats/gauges.h"
 #include "gen/rest_routes.h"
 #include "wire/gzip.h"

@@ -4,6 +4,7 @@
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
 #include "broker/compaction/compaction.h"
+#include "broker/dispatch/selector.h"
 #include "broker/maintenance/policing.h"
 #include "broker/producer/producer.h"
 #include "gen/rest_routes.h"
@@ -351,7 +352,7 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
     put(o, "backlogQuotaLimitTime", json_integer((json_int_t)t->policies.quota_s));
     put(o, "msgChunkPublished", json_false());
     put(o, "replication", json_object());
-    put_count(o, "waitingPublishers", t->queued.count);
+    put_count(o, "waitingPublishers", t->producer.queued.count);
     put(o, "deduplicationStatus", json_string(t->policies.dedup ? "Enabled" : "Disabled"));
     put(o, "ownerBroker", json_string(admin_broker_id(t->shard)));
     put(o, "compaction", stats_compaction(t));

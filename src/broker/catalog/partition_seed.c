@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "broker/core/topic_int.h"
+#include "broker/subscription/subscription_int.h"
 #include "metastore/settle.h"
 #include "wire/mldata.h"
 
@@ -203,7 +204,7 @@ static ox_step seed_unload(struct ox_seq *s)
         if (!t)
             continue;
         ox_seq_bind(s, &e->step, "partitions.unload");
-        topic_close(t, &e->step, OX_E_TOPIC_FENCED);
+        topic_close(t, &e->step);
         return OX_WAIT(s, seed_unloaded);
     }
     e->at = 0;

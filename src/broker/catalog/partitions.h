@@ -6,6 +6,7 @@
 #include "broker/catalog/topic_room.h"
 #include "broker/core/namespaces.h"
 #include "broker/core/topic.h"
+#include "broker/format/partitions_node.h"
 
 #define OX_PARTITIONS_MAX 100000u // of one topic
 
@@ -93,10 +94,6 @@ struct ox_partitions_delete {
 // The name is copied.
 void ox_partitions_delete(struct ox_shard *sh, struct ox_partitions_delete *op, const struct ox_topic_name *name);
 
-// The count in a partitioned topic's node, and whether it is being deleted. Errors: CORRUPT.
-enum ox_err ox_partitions_decode(struct ox_buf node, uint32_t *ret_count, bool *ret_deleted) OX_CHECKED;
-// The node with that count and mark; all else that `before` has (empty: there is none) stays. The caller's.
-struct ox_buf ox_partitions_encode(struct ox_buf before, uint32_t count, bool deleted);
 // The name of partition i of a (base) name; the caller's, ox_topic_name_fini.
 void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *base, uint32_t i);
 

@@ -69,3 +69,33 @@ void ox_topic_room(struct ox_shard *sh, struct ox_topic_room *o, const struct ox
     ox_topic_name_copy(&o->name, name);
     ox_seq_start(&o->seq, sh->loop, "topic.room", room_start, room_done);
 }
+
+// ---- a topic that is loading
+
+struct admission {
+    struct ox_topic_room room;
+    struct ox_topic *topic;
+    struct ox_op *op;
+};
+
+static void admission_done(struct ox_op *op)
+{
+    struct admission *a = CONTAINER_OF(op, struct admission, room.op);
+    if (op->err == OX_E_NOT_ALLOWED)
+        ox_topic_load_explain(a->topic, "Exceed maximum number of topics in namespace.");
+    ox_op_finish(a->op, op->err);
+    ox_free(a);
+}
+
+static void admission_start(struct ox_topic *t, struct ox_op *op)
+{
+    if (!t->policies.max_topics)
+        return;
+    struct admission *a = ox_malloc(sizeof *a);
+    *a = (struct admission){.topic = t, .op = op};
+    ox_op_begin(op);
+    ox_op_init(&a->room.op, t->shard->loop, admission_done, "topic.room");
+    ox_topic_room(t->shard, &a->room, &t->name);
+}
+
+const struct ox_topic_hooks topic_room_hooks = {.admit = admission_start};

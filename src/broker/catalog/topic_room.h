@@ -3,6 +3,7 @@
 #define BROKER_CATALOG_TOPIC_ROOM_H
 
 #include "broker/catalog/topic_list.h"
+#include "broker/core/hooks.h"
 #include "broker/core/policy_scope.h"
 
 // Is there room in its namespace for a topic that is to be made, or (partitions > 0) for a partitioned one, whose partitions count each? Those that only brokers use do not count, and a topic
@@ -19,5 +20,8 @@ struct ox_topic_room {
 };
 // The name is copied.
 void ox_topic_room(struct ox_shard *sh, struct ox_topic_room *op, const struct ox_topic_name *name);
+
+// Applies the limit to topics that a load would create.
+extern const struct ox_topic_hooks topic_room_hooks;
 
 #endif

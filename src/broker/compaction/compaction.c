@@ -32,13 +32,13 @@ static void tidy_done(struct ox_op *op)
     for (size_t i = 0; i < c->dead.count && op->err == OX_OK; i++)
         ox_ml_compacted_discard(t->ml, c->dead.items[i].place, c->dead.items[i].physical);
     ox_copies_fini(&c->dead);
-    topic_unpin(t);
+    ox_topic_unpin(t);
 }
 
 static void compaction_tidy(struct ox_compaction *c, const struct ox_copies *live)
 {
     ox_op_init(&c->tidy.op, c->topic->shard->loop, tidy_done, "compaction.tidy");
-    topic_pin(c->topic);
+    ox_topic_pin(c->topic);
     ox_ml_compacted_note(c->topic->ml, &c->tidy, live);
 }
 
@@ -66,8 +66,11 @@ static void compaction_adopt(struct ox_compaction *c, int64_t id, struct ox_copi
     ox_copies_fini(&live);
 }
 
-void compaction_load(struct ox_topic *t)
+static void compaction_load(struct ox_topic *t, struct ox_op *op)
 {
+    (void)op;
+    if (!t->ml)
+        return;
     const struct ox_cursor *cursor = ox_cursor_find(t->ml, COMPACTION_CURSOR);
     const char *number = cursor ? ox_kv_find(&cursor->position_properties, COMPACTION_PROPERTY) : NULL;
     struct ox_copies noted = {0};
@@ -168,7 +171,7 @@ void compaction_over(struct compaction_run *run, enum ox_err err)
     run_note_outcome(run, err);
     run_end(run, err);
     all->running = NULL;
-    topic_unpin(t);
+    ox_topic_unpin(t);
     compactions_next(all);
 }
 
@@ -206,8 +209,9 @@ enum ox_err ox_compaction_move(struct ox_topic *t, struct ox_op *op)
     return compaction_begin(t, op, true, false);
 }
 
-void compaction_unload(struct ox_topic *t)
+static void compaction_unload(struct ox_topic *t, struct ox_op *op)
 {
+    (void)op;
     struct ox_compaction *c = t->compaction;
     if (!c)
         return;
@@ -222,6 +226,8 @@ void compaction_unload(struct ox_topic *t)
     ox_free(c);
     t->compaction = NULL;
 }
+
+const struct ox_topic_hooks compaction_hooks = {.load = compaction_load, .close = compaction_unload};
 
 // ---- thresholds ------------------------------------------------------------------------------------------------------
 

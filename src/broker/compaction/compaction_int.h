@@ -51,6 +51,14 @@ struct compactions {
 };
 
 // compaction.c
+// Finds the compacted ledger of a loaded topic, and releases it when the topic closes.
+extern const struct ox_topic_hooks compaction_hooks;
+// Of a shard: runs of compaction and the timer that looks at thresholds.
+struct compactions *compactions_new(struct ox_shard *sh);
+void compactions_start(struct compactions *all);
+void compactions_stop(struct compactions *all);
+void compactions_follow(struct compactions *all, const struct ox_broker_config *before);
+void compactions_free(struct compactions *all);
 // A topic's, made where there is none.
 struct ox_compaction *compaction_get(struct ox_topic *t);
 // A run is over: its outcome, and the next one's turn.

@@ -86,7 +86,7 @@ void compaction_run_start(struct compaction_run *run)
     struct ox_topic *t = run_topic(run);
     run->started_ns = ox_now_ns(t->shard->loop);
     run->keys.bytes_max = t->shard->config.compaction_keys_bytes;
-    topic_pin(t);
+    ox_topic_pin(t);
     ox_seq_start(&run->seq, t->shard->loop, "compaction", run_begin, run_done);
 }
 
@@ -497,7 +497,7 @@ static ox_step run_switched(struct ox_seq *s)
     struct ox_compaction *c = run->compaction;
     if (s->err != OX_OK) {
         run->why = "the cursor could not be stored";
-        topic_fail(run_topic(run), s->err);
+        ox_topic_fail(run_topic(run), s->err);
         return OX_FINISH(s, s->err);
     }
     OX_CRASHPOINT(s->loop, "compaction.after_switch");

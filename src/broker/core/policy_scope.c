@@ -5,9 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/policy/topic_events.h"
-#include "broker/policy/topic_policies.h"
-#include "broker/subscription/subscription_int.h"
+#include "broker/core/lifecycle_int.h"
 
 #define REFRESH_TURN_TOPICS 128u
 #define REFRESH_PAUSE_NS OX_MS
@@ -71,7 +69,7 @@ static void topic_policies_compute(struct ox_topic *t)
 static void topic_refresh(struct ox_topic *t)
 {
     topic_policies_compute(t);
-    topic_policies_changed(t);
+    hooks_notify(t, HOOK(policies_changed));
 }
 
 // A namespace may have very many topics: a portion at a time, others have their turn between.
@@ -299,7 +297,7 @@ static void scope_retry(struct ox_timer *timer)
     if (scope->doubts & DOUBT_NODE)
         scope_read(scope);
     if (scope->doubts & DOUBT_LOG)
-        topic_events_resume(scope);
+        scope->shard->scope_source->resume(scope);
 }
 
 void scope_doubt(struct policy_scope *scope, enum policy_doubt reason, bool raised)
@@ -357,7 +355,7 @@ static void scope_go(struct policy_scope *scope)
         scope_read(scope);
     } else if (scope->state == SCOPE_READ) {
         scope_set_state(scope, SCOPE_LOADING);
-        topic_events_load(scope);
+        scope->shard->scope_source->load(scope);
     }
 }
 
@@ -382,6 +380,7 @@ static struct policy_scope *scope_new(struct ox_shard *sh, const char *ns)
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("/admin/policies/%s", ns);
     struct policy_scope *scope = ox_malloc(sizeof *scope);
+    shard_work_begin(sh);
     scope->shard = sh;
     scope->ns = ox_strdup(ns);
     scope->version = -1;
@@ -406,14 +405,14 @@ void scope_put(struct policy_scope *scope)
     ox_timer_stop(&scope->retry);
     scope_clear_own(scope);
     json_decref(scope->topic_doubts);
-    topic_events_free(scope);
+    scope->shard->scope_source->free(scope);
     ox_meta_unwatch(&scope->watch);
     ox_map_remove(&scope->shard->scopes, &scope->by_ns);
     struct ox_shard *sh = scope->shard;
     json_decref(scope->policies);
     ox_free(scope->ns);
     ox_free(scope);
-    shard_quieter(sh);
+    shard_work_end(sh);
 }
 
 void scope_get(struct ox_shard *sh, struct scope_get *g, const char *ns)

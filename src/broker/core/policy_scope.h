@@ -29,6 +29,13 @@ enum policy_doubt {
 
 struct topic_events;
 
+// Where a scope gets its topics' own policies. policy/ implements it.
+struct scope_source {
+    void (*load)(struct policy_scope *scope);   // reads all of them, then calls scope_loaded
+    void (*resume)(struct policy_scope *scope); // continues after a failed read
+    void (*free)(struct policy_scope *scope);   // frees scope->events
+};
+
 struct policy_scope {
     struct ox_shard *shard;
     char *ns;

@@ -1,10 +1,11 @@
 // topic.c - the table of topics: finding, holding, states, pins.
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/core/limits.h"
-#include "broker/core/topic_int.h"
+#include "broker/core/lifecycle_int.h"
 #include "broker/core/topic_round.h"
-#include "broker/producer/resend.h"
+
+#define TOPIC_MAGIC OX_MAGIC('T', 'o', 'p', 'c')
+#define LOOKUPS_MAX 3u // for one request, if the bundle keeps moving while the topic loads
 
 const char *ox_topic_state_name(enum ox_topic_state state)
 {
@@ -19,7 +20,7 @@ const char *ox_topic_state_name(enum ox_topic_state state)
 void topic_set_state(struct ox_topic *t, enum ox_topic_state to, const char *why)
 {
     static const unsigned allowed[] = {
-        [OX_TOPIC_LOADING] = 1u << OX_TOPIC_OPEN | 1u << OX_TOPIC_GONE,
+        [OX_TOPIC_LOADING] = 1u << OX_TOPIC_OPEN | 1u << OX_TOPIC_CLOSING | 1u << OX_TOPIC_GONE,
         [OX_TOPIC_OPEN] = 1u << OX_TOPIC_CLOSING | 1u << OX_TOPIC_DELETING,
         [OX_TOPIC_CLOSING] = 1u << OX_TOPIC_GONE,
         [OX_TOPIC_DELETING] = 1u << OX_TOPIC_GONE,
@@ -47,14 +48,21 @@ static struct ox_topic *topic_new(struct ox_shard *sh, const struct ox_topic_nam
     t->is_system = ox_topic_name_is_system(name);
     ox_list_init(&t->producers);
     ox_list_init(&t->waiters);
-    ox_list_init(&t->drain_waiters);
-    ox_list_init(&t->joining);
-    ox_list_init(&t->queued);
-    t->epoch = -1;
     ox_map_put_str(&sh->topics, &t->by_name, t->name.full);
     if (name->domain == OX_DOMAIN_NON_PERSISTENT)
         ox_list_push_back(&sh->nonpersistent, &t->in_nonpersistent);
+    hooks_notify(t, HOOK(created));
     return t;
+}
+
+struct topic_impl *topic_impl_get(struct ox_topic *t)
+{
+    if (!t->impl) {
+        t->impl = ox_malloc(sizeof *t->impl);
+        t->impl->topic = t;
+        ox_list_init(&t->impl->closers);
+    }
+    return t->impl;
 }
 
 void ox_topic_hold(struct ox_topic *t)
@@ -69,9 +77,8 @@ void ox_topic_put(struct ox_topic *t)
     if (--t->holds)
         return;
     OX_ASSERT(t->state == OX_TOPIC_GONE && ox_list_empty(&t->producers) && ox_map_count(&t->subscriptions) == 0);
-    producers_gone(t);
-    topic_limits_free(t);
-    ox_free(t->hist);
+    hooks_notify(t, HOOK(freed));
+    ox_free(t->attachments);
     ox_topic_name_fini(&t->name);
     t->magic = 0;
     ox_free(t);
@@ -87,6 +94,21 @@ void topic_get_finish(struct ox_topic_get *g, struct ox_topic *t, enum ox_err er
     ox_op_finish(&g->op, err);
 }
 
+static void topic_get_start(struct ox_topic_get *g);
+
+static void topic_get_looked_up(struct ox_op *op)
+{
+    struct ox_topic_get *g = CONTAINER_OF(op, struct ox_topic_get, owner.op);
+    enum ox_err err = op->err;
+    if (!err && (g->owner.owner.state != OX_OWNER_LOCAL || ++g->lookups > LOOKUPS_MAX))
+        err = OX_E_NOT_OWNER;
+    ox_owner_lookup_fini(&g->owner);
+    if (err)
+        topic_get_finish(g, NULL, err, NULL);
+    else
+        topic_get_start(g);
+}
+
 // Finds or begins to load; one that is on its way in or out is waited for.
 static void topic_get_start(struct ox_topic_get *g)
 {
@@ -98,6 +120,12 @@ static void topic_get_start(struct ox_topic_get *g)
     struct ox_topic *t = ox_topic_find(sh, g->name.full);
     if (t && t->state == OX_TOPIC_OPEN) {
         topic_get_finish(g, t, OX_OK, NULL);
+        return;
+    }
+    if (!t && !ox_owner_is_local(&sh->owners, &g->name)) {
+        g->owner = (struct ox_owner_lookup){0};
+        ox_op_init(&g->owner.op, sh->loop, topic_get_looked_up, "topic.owner");
+        ox_owner_lookup(&sh->owners, &g->owner, &g->name);
         return;
     }
     bool fresh = !t;
@@ -120,6 +148,7 @@ void ox_topic_get(struct ox_shard *sh, struct ox_topic_get *g, const struct ox_t
     g->shard = sh;
     g->topic = NULL;
     g->why = NULL;
+    g->lookups = 0;
     ox_topic_name_copy(&g->name, name);
     topic_get_start(g);
 }
@@ -129,7 +158,8 @@ static void waiter_serve(struct ox_topic_get *g, struct ox_topic *t, enum ox_err
     const struct topic_impl *impl = t->impl;
     bool more = (g->create && !impl->tried_create) || (g->explicit_create && !impl->tried_explicit) ||
                 (g->marked && !impl->tried_marked);
-    if (err == OX_OK || ((err == OX_E_TOPIC_NOT_FOUND || err == OX_E_NAMESPACE_NOT_FOUND) && more))
+    bool moved = err == OX_E_NOT_OWNER && !ox_owner_is_local(&t->shard->owners, &t->name);
+    if (err == OX_OK || moved || ((err == OX_E_TOPIC_NOT_FOUND || err == OX_E_NAMESPACE_NOT_FOUND) && more))
         topic_get_start(g);
     else
         topic_get_finish(g, NULL, err, impl->why);
@@ -140,13 +170,12 @@ void topic_gone(struct ox_topic *t, enum ox_err err)
     struct ox_list waiters;
     ox_list_init(&waiters);
     ox_list_splice(&waiters, &t->waiters);
-    shard_topic_gone(t);
+    hooks_notify(t, HOOK(gone));
     topic_rounds_pass(t->shard, t);
     if (ox_link_linked(&t->in_nonpersistent))
         ox_list_remove(&t->shard->nonpersistent, &t->in_nonpersistent);
     ox_map_remove(&t->shard->topics, &t->by_name);
     scope_leave(t);
-    ox_resend_drop(t);
     struct topic_impl *impl = t->impl;
     topic_set_state(t, OX_TOPIC_GONE, ox_err_name(err));
     for (struct ox_link *l = ox_list_pop_front(&waiters); l; l = ox_list_pop_front(&waiters))
@@ -158,13 +187,13 @@ void topic_gone(struct ox_topic *t, enum ox_err err)
     ox_topic_put(t);
 }
 
-void topic_pin(struct ox_topic *t)
+void ox_topic_pin(struct ox_topic *t)
 {
     t->pins++;
     ox_topic_hold(t);
 }
 
-void topic_unpin(struct ox_topic *t)
+void ox_topic_unpin(struct ox_topic *t)
 {
     OX_ASSERT(t->pins > 0);
     t->pins--;
@@ -179,4 +208,18 @@ void topic_quieter(struct ox_topic *t)
         return;
     impl->waiting = false;
     ox_seq_resume(&impl->seq, OX_OK);
+}
+
+void shard_work_begin(struct ox_shard *sh)
+{
+    sh->work++;
+}
+
+void shard_work_end(struct ox_shard *sh)
+{
+    OX_ASSERT(sh->work > 0);
+    if (--sh->work || !sh->stop_waits)
+        return;
+    sh->stop_waits = false;
+    ox_seq_resume(&sh->seq, OX_OK);
 }

@@ -20,69 +20,47 @@ enum ox_topic_state {
 #undef OX_X
 };
 
-struct ox_compaction;
-struct ox_dedup;
-struct publish_hist;
-struct ox_resend;
-
-// What the last look at the backlog quota found.
-enum ox_quota_state { OX_QUOTA_OK, OX_QUOTA_HELD, OX_QUOTA_REFUSED };
-
-// Members are read-only outside this folder.
+// Members are read-only outside this module.
 struct ox_topic {
     uint32_t magic;
     struct ox_shard *shard;
     struct ox_topic_name name;
+    enum ox_topic_state state;
+    struct ox_mledger *ml;       // NULL until it is open, and for a non-persistent topic
+    struct ox_policies policies; // in force now
+    struct json_t *own_policies; // the topic's own, NULL if it has none; borrowed until they change
+    struct policy_scope *scope;  // where its policies come from; NULL before they are known
+    struct ox_list producers;    // of struct ox_producer, link
+    struct ox_map subscriptions; // of struct ox_subscription, by_name
+    uint64_t inflight_bytes;     // appends in flight
+    uint32_t inflight;           // how many
+    bool is_system;              // only brokers use it
+    bool failed;                 // an append failed: it is being closed, so that it is loaded anew
+    bool offload_failed;         // public: an offload was requested, which this broker does not support
+    uint64_t loaded_ms;          // wall time
+    uint64_t loaded_ns;          // likewise by the loop's clock
+    struct ox_rate in, out;      // messages published, delivered
+
+    // Private to core/.
     struct ox_map_node by_name;      // in shard->topics
     struct ox_link in_nonpersistent; // in shard->nonpersistent, if it is one
-    enum ox_topic_state state;
-    struct ox_mledger *ml;              // NULL until it is open, and for a non-persistent topic
-    struct ox_policies policies;        // in force now
-    struct json_t *own_policies;        // the topic's own, NULL if it has none; borrowed until they change
-    struct ox_list producers;           // of struct ox_producer, link
-    struct ox_map subscriptions;        // of struct ox_subscription, by_name
-    uint64_t inflight_bytes;            // appends in flight
-    uint32_t inflight;                  // how many
-    bool is_system;                     // only brokers use it
-    bool failed;                        // an append failed: it is being closed, so that it is loaded anew
-    uint64_t loaded_ms;                 // wall time
-    uint64_t loaded_ns;                 // likewise by the loop's clock
-    struct ox_rate in, out;             // messages published, delivered
-    struct ox_rate read, read_store;    // entries read from the log, those of them that the cache did not have
-    struct publish_hist *hist;          // its entries by latency and size; NULL while it is idle
-    uint64_t publish_waits;             // how often a producer had to wait because of a rate
-    uint64_t evictions[2];              // how often the backlog was cut down because of its size, its age
-    uint64_t resent;                    // re-sent messages that were answered without storing them twice
-    enum ox_quota_state quota_exceeded; // set it, then producers_quota
-    int64_t epoch; // of its exclusive producers, in the log's property pulsar.topic.epoch; -1: there was none
+    struct ox_link in_scope;
+    uint32_t holds;
+    uint32_t pins;           // operations that use the log; closing waits for them
+    struct ox_list waiters;  // ox_topic_get waiting for OPEN or GONE
+    struct topic_impl *impl; // only while loading, closing or deleting
+    void **attachments;      // by index in shard->features; NULL until the first is used
 
-    uint32_t holds;                 // private
-    uint32_t pins;                  // private: operations that use the log; closing waits for them
-    uint64_t appends, appends_done; // private: started, ended
-    struct ox_list waiters;         // private: ox_topic_get waiting for OPEN or GONE
-    struct ox_list drain_waiters;   // private: producers being opened that wait for what their name has in flight
-    struct ox_producer *exclusive;  // private: the producer that is alone here
-    struct ox_list joining;         // private: producers being opened whose access mode has been granted
-    struct ox_list queued;          // private: those that wait to be alone
-    struct dispatch_limits *dispatch_limits;   // private: of deliveries; NULL: none
-    struct subscribe_limits *subscribe_limits; // private: who subscribed lately; NULL: nobody is counted
-    struct publish_limits *limits;             // private: of sends; NULL: none
-    bool looks;                                // private: a policy looks at each send
-    struct ox_dedup *dedup;           // private: highest sequence ids by producer; NULL: deduplication was never on
-    struct ox_compaction *compaction; // private: its compacted ledger and run; NULL: it never was compacted
-    struct ox_resend *resend;         // private: what a reconnecting producer may re-send; NULL when there is none
-    struct policy_scope *scope;       // read-only: where its policies come from; NULL before they are known
-    struct ox_link in_scope;          // private
-    struct ox_link in_policing;       // private: in shard->policing->topics while it is open
-    uint64_t active_ns;               // private: when somebody was last seen to use it
-    bool expiring;                    // private: an expiry of all subscriptions is under way
-    bool terminating;                 // private: sends are dropped: their producers will be told to go
-    bool is_backlog_old;              // private: the backlog's oldest message is beyond the quota, as of the last look
-    bool offload_failed;              // an administrator wanted its ledgers offloaded: nobody here can
-    void *impl;                       // private: struct topic_impl, only while loading, closing or deleting
+    // One member for each of the other sub-folders (parts.h).
+    struct ox_compaction *compaction; // NULL if the topic was never compacted
+    struct topic_subscription_part subscription;
+    struct topic_producer_part producer;
+    struct topic_maintenance_part maintenance;
+    struct topic_stats_part stats;
 };
 
 // Finds a topic, loading it (and creating it where allowed) if it is not loaded. The topic comes with a hold, to be given back with ox_topic_put.
+// Only the owner loads a topic: the call waits while the bundle moves, and fails with NOT_OWNER on another broker.
 // Errors: UNSUPPORTED (it is partitioned), NOT_ALLOWED (topics of this domain are switched off), NAMESPACE_NOT_FOUND, TOPIC_NOT_FOUND, SHUTDOWN, CORRUPT, BUSY, those of the stores; `why` says more where there is more.
 struct ox_topic_get {
     struct ox_op op;
@@ -94,6 +72,8 @@ struct ox_topic_get {
     struct ox_shard *shard;    // private
     struct ox_topic_name name; // private
     struct ox_link link;       // private
+    struct ox_owner_lookup owner; // private
+    unsigned lookups; // private
 };
 // The name is copied.
 void ox_topic_get(struct ox_shard *sh, struct ox_topic_get *op, const struct ox_topic_name *name);
@@ -103,6 +83,11 @@ struct ox_topic *ox_topic_find(struct ox_shard *sh, const char *full_name);
 void ox_topic_hold(struct ox_topic *t);
 // Gives a hold back.
 void ox_topic_put(struct ox_topic *t);
+// A hold that also keeps the log open: a close waits for the matching unpin. The topic must be LOADING or OPEN.
+void ox_topic_pin(struct ox_topic *t);
+void ox_topic_unpin(struct ox_topic *t);
+// Closes a topic whose log cannot continue, so that the next request reloads it. No effect unless it is OPEN.
+void ox_topic_fail(struct ox_topic *t, enum ox_err err);
 
 // Closes a loaded topic (clients are told to reconnect); the next user loads it anew. Errors: TOPIC_NOT_FOUND (not loaded), those of the log's close.
 void ox_topic_unload(struct ox_shard *sh, struct ox_op *op, const char *full_name);
@@ -116,7 +101,7 @@ struct ox_topic_delete {
     struct ox_op close;      // private
 };
 void ox_topic_delete(struct ox_shard *sh, struct ox_topic_delete *op, const struct ox_topic_name *name);
-// True if producers or consumers are connected.
+// True if clients use it: producers, consumers, or whatever an `in_use` hook reports.
 bool ox_topic_is_used(const struct ox_topic *t);
 
 // Ends a topic for good: nothing is published any more; producers are told to go, consumers get what is left and then learn that the end is reached. Again: OK, with the same id.

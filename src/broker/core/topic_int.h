@@ -1,74 +1,33 @@
-// topic_int.h - topics for this folder's own eyes: life cycle, pins, attached things.
+// topic_int.h - what core/ offers to the other sub-folders of the broker.
 #ifndef BROKER_CORE_TOPIC_INT_H
 #define BROKER_CORE_TOPIC_INT_H
 
-#include "broker/catalog/topic_room.h"
-#include "broker/core/namespaces.h"
+#include "broker/core/hooks.h"
 #include "broker/core/policy_scope.h"
 #include "broker/core/topic.h"
-#include "broker/producer/resend.h"
 
-struct ox_topic_policies_update;
-
-#define TOPIC_MAGIC OX_MAGIC('T', 'o', 'p', 'c')
-
-// What only a topic on its way in or out needs.
-struct topic_impl {
-    struct ox_topic *topic;
-    uint64_t since_ns; // when it began to load
-    struct ox_seq seq;
-    struct ox_op op;
-    struct ox_namespace_get ns;
-    struct scope_get scope;
-    struct ox_topic_room room;
-    uint32_t partitions;
-    struct ox_meta_get get;
-    struct ox_ml_open open;
-    struct ox_resend_scan scan;
-    bool create, explicit_create, marked;            // what its users asked for
-    bool tried_create, tried_explicit, tried_marked; // what the load was done with
-    const char *why;                                 // of a load that failed
-    struct ox_list closers;                          // operations that wait for the close
-    bool close_wanted;                               // close as soon as it is loaded
-    bool waiting;                                    // the closing sequence waits for appends and pins
-    enum ox_err close_why;                           // what clients are told
-    enum ox_err close_err;
-    struct ox_topic_policies_update *forget; // removes the policies of a topic that is deleted
-};
-
-// Durable cursors that are not subscriptions: deduplication, compaction, replication (the name, encoded or not).
-bool cursor_is_internal(const char *name);
-// Changes the state; the edge is asserted.
-void topic_set_state(struct ox_topic *t, enum ox_topic_state to, const char *why);
-// Begins to load a topic that has been put into the map.
-void topic_load(struct ox_topic *t);
-// Begins to close a topic (no effect but waiting if it closes already); op may be NULL. why is what clients are told.
-void topic_close(struct ox_topic *t, struct ox_op *op, enum ox_err why);
+// Starts closing a topic, or waits for the close in progress. `op` may be NULL.
+void topic_close(struct ox_topic *t, struct ox_op *op);
 // Closes and deletes it.
 void topic_delete(struct ox_topic *t, struct ox_op *op);
-// The log cannot go on (append failed, fenced): close it, so that the next user loads it anew.
-void topic_fail(struct ox_topic *t, enum ox_err err);
-// Takes it out of the map and serves those who wait: with err (a failed load), or by loading it anew (OK).
-void topic_gone(struct ox_topic *t, enum ox_err err);
-// An operation uses the log: closing waits for its end.
-void topic_pin(struct ox_topic *t);
-void topic_unpin(struct ox_topic *t);
-// An append or a pin has ended: does the closing sequence wait for it?
+// What the clients of a closing topic are told.
+enum ox_err topic_close_reason(const struct ox_topic *t);
+// Call after an append has ended: the close may be waiting for it.
 void topic_quieter(struct ox_topic *t);
-// Answers a user.
-void topic_get_finish(struct ox_topic_get *g, struct ox_topic *t, enum ox_err err, const char *why);
-// The log is open: which compacted ledger is in use; what a crash left of others goes.
-void compaction_load(struct ox_topic *t);
-// The log is about to close; nobody reads any more.
-void compaction_unload(struct ox_topic *t);
-// Of a shard: runs of compaction and the timer that looks at thresholds.
-struct compactions *compactions_new(struct ox_shard *sh);
-void compactions_start(struct compactions *all);
-void compactions_stop(struct compactions *all);
-void compactions_follow(struct compactions *all, const struct ox_broker_config *before);
-void compactions_free(struct compactions *all);
-// Something that the end of the shard waits for may be over.
-void shard_quieter(struct ox_shard *sh);
+
+// Bracket a background job that ox_shard_stop must wait for.
+void shard_work_begin(struct ox_shard *sh);
+void shard_work_end(struct ox_shard *sh);
+
+// ox_topic_put for the publish path, where the hold is hardly ever the last.
+static inline void topic_put_fast(struct ox_topic *t)
+{
+    if (t->holds > 1)
+        t->holds--;
+    else
+        ox_topic_put(t);
+}
+
 // The time, asked for once a turn: of what is counted for each message.
 static inline uint64_t shard_turn_ns(struct ox_shard *sh)
 {
@@ -78,31 +37,14 @@ static inline uint64_t shard_turn_ns(struct ox_shard *sh)
     }
     return sh->turn_ns;
 }
-// It is about to leave the map: whatever goes over the topics passes it; so do walks for metrics (gauges.c).
-void shard_topic_gone(struct ox_topic *t);
-void gauges_topic_gone(struct ox_topic *t);
-// Ends a statistics interval.
-void topic_tick(struct ox_topic *t, double seconds);
-// Rates of the broker's settings (publish_limits.c).
-void publish_limits_init(struct ox_shard *sh);
-void publish_limits_follow(struct ox_shard *sh);
-// Frees recycled publish operations.
-void publish_pool_free(struct ox_shard *sh);
-// Serves producers that wait for appends of the topic to end (producer.c).
-void producers_drained(struct ox_topic *t);
-// Tells all producers that the topic goes, and frees them.
-void producers_close(struct ox_topic *t, enum ox_err why);
-// Likewise where the topic stays: they may come back and send again (terminated, quota exceeded, fenced by another one).
-void producers_disconnect(struct ox_topic *t, enum ox_err why);
-// t->quota_exceeded has been set: while it is, nobody stays connected and producer opens are refused.
-void producers_quota(struct ox_topic *t);
-// t->policies has changed: rates, sizes, deduplication.
-void producers_policies(struct ox_topic *t);
-// The log is open: reads the topic's epoch; with deduplication on, learns who sent what. op errors: deduplication could not begin; it is tried again, and producers are put off until then.
-void producers_load(struct ox_topic *t, struct ox_op *op);
-// The log is about to close: what deduplication knows is put into its cursor.
-void producers_save(struct ox_topic *t);
-// The topic is freed: so is what was kept for its producers.
-void producers_gone(struct ox_topic *t);
+
+// True, with a warning that names the limit and the topic, if `wanted` is above `max`. A max of 0 is no limit.
+static inline bool topic_exceeds(const struct ox_topic *t, const char *limit, uint64_t wanted, uint64_t max)
+{
+    if (!max || wanted <= max)
+        return false;
+    ox_log_limit(t->shard->log, limit, max, "topic=%s wanted=%llu", t->name.full, (unsigned long long)wanted);
+    return true;
+}
 
 #endif

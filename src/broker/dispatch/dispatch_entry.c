@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "broker/core/limits.h"
 #include "broker/dispatch/dispatch_int.h"
-#include "wire/pulsar_frame.h"
+#include "broker/format/entry.h"
+#include "broker/subscription/limits.h"
 
 static bool part_has_strays(const struct ox_batch_ack *part, uint32_t messages)
 {
@@ -31,20 +31,16 @@ static const struct ox_batch_ack *part_of(struct ox_cursor *c, struct ox_pos pos
 
 bool dispatch_fill(const struct ox_subscription *s, const struct ox_entry *entry, struct dispatch_view *ret)
 {
-    struct ox_message_view view;
-    ret->out = (struct ox_dispatch){.pos = entry->pos, .entry = entry->data, .messages = 1};
-    ret->metadata = (struct ox_buf){0};
-    if (ox_message_parse(entry->data, false, &view))
-        return true;
-    ret->out.entry = view.entry;
-    if (view.has_broker_entry) {
+    ret->parsed = ox_entry_parse(entry->data, &ret->entry);
+    const struct ox_message_view *parts = &ret->entry.parts;
+    ret->out = (struct ox_dispatch){.pos = entry->pos, .entry = parts->entry};
+    ret->out.messages = (uint32_t)ret->entry.meta.num_messages;
+    if (parts->has_broker_entry) {
         ret->out.broker_metadata = entry->data;
-        ret->out.broker_metadata.len = (size_t)(view.entry.data - entry->data.data);
+        ret->out.broker_metadata.len = (size_t)(parts->entry.data - entry->data.data);
     }
-    if (ox_message_meta_scan(view.metadata.data, view.metadata.len, &ret->meta))
+    if (!ret->parsed)
         return true;
-    ret->metadata = view.metadata;
-    ret->out.messages = (uint32_t)ret->meta.num_messages;
     bool gone = false;
     const struct ox_batch_ack *partly = part_of(s->cursor, entry->pos, ret->out.messages, &gone);
     if (partly) {
@@ -52,7 +48,7 @@ bool dispatch_fill(const struct ox_subscription *s, const struct ox_entry *entry
         ret->out.ack_words = partly->words;
         ret->out.messages = OX_MIN(ret->out.messages, ox_batch_bits_count(partly->bits, partly->words));
     }
-    return !ret->meta.has_marker && !gone;
+    return !ret->entry.meta.has_marker && !gone;
 }
 
 void dispatch_count(struct ox_consumer *c, const struct ox_dispatch *dispatch)
@@ -80,7 +76,7 @@ bool dispatch_retries(struct ox_subscription *s, enum ox_err err, uint64_t *dela
             closed ? closed : ox_err_text(err));
     s->read_failed = *delay_ns > 0;
     if (ox_err_class(err) == OX_CLASS_FENCED || err == OX_E_SHUTDOWN) {
-        topic_fail(t, err);
+        ox_topic_fail(t, err);
         return false;
     }
     *delay_ns = *delay_ns ? OX_MIN(*delay_ns * 2, DISPATCH_RETRY_NS_MAX) : DISPATCH_RETRY_NS_MIN;

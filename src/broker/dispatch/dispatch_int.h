@@ -2,8 +2,9 @@
 #ifndef BROKER_DISPATCH_DISPATCH_INT_H
 #define BROKER_DISPATCH_DISPATCH_INT_H
 
+#include "broker/dispatch/dispatchers.h"
+#include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
-#include "wire/message_meta.h"
 
 // Waiting times after reads that failed one after another.
 #define DISPATCH_RETRY_NS_MIN OX_SEC
@@ -11,9 +12,9 @@
 
 // An entry taken apart. All is borrowed from the entry and the cursor.
 struct dispatch_view {
-    struct ox_dispatch out;      // without redelivery count and epoch
-    struct ox_buf metadata;      // the serialized MessageMetadata; empty if it cannot be told
-    struct ox_message_meta meta; // valid if metadata is not empty
+    struct ox_dispatch out; // without redelivery count and epoch
+    struct ox_entry_view entry;
+    bool parsed; // false: the entry is malformed
 };
 
 // Takes an entry apart for deliveries of a subscription; false if nobody is to see it: a broker's marker, or nothing of it is left. What cannot be parsed counts as one message.

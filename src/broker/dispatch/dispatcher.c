@@ -1,8 +1,9 @@
 // dispatcher.c - which body serves which kind of subscription.
 #include "broker/subscription/dispatcher.h"
 
-#include "broker/core/limits.h"
+#include "broker/dispatch/dispatchers.h"
 #include "broker/dispatch/nonpersistent.h"
+#include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 
 struct ox_dispatcher *ox_dispatcher_new(struct ox_subscription *s, enum ox_sub_type type)

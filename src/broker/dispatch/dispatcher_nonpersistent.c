@@ -4,8 +4,9 @@
 #include "broker/dispatch/dispatch_int.h"
 #include "broker/dispatch/failover.h"
 #include "broker/dispatch/nonpersistent.h"
+#include "broker/dispatch/selector.h"
+#include "broker/format/entry.h"
 #include "broker/format/key_hash.h"
-#include "wire/pulsar_frame.h"
 
 #define LOSSY_KEY_POINTS 100u // of a consumer on the ring of keys
 
@@ -75,14 +76,12 @@ struct lossy_message {
 
 static uint32_t message_hash(struct lossy_message *m)
 {
-    struct ox_message_view view;
-    struct ox_message_meta meta;
+    struct ox_entry_view view;
     if (m->hashed)
         return m->hash;
     m->hashed = true;
-    if (ox_message_parse(m->out.entry, false, &view) == OX_OK &&
-        ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta) == OX_OK)
-        m->hash = ox_key_hash(&meta);
+    if (ox_entry_parse(m->out.entry, &view))
+        m->hash = ox_key_hash(&view.meta);
     return m->hash;
 }
 
@@ -115,9 +114,9 @@ static void lossy_give(struct ox_subscription *s, struct lossy_message *m)
     c->last_consumed_ms = s->last_consumed_ms = ox_wall_ms(s->topic->shard->loop);
 }
 
-void nonpersistent_publish(struct ox_topic *t, const struct ox_send *send)
+void nonpersistent_publish(struct ox_topic *t, struct ox_buf entry, uint32_t messages)
 {
-    struct lossy_message m = {.out = {.pos = NONPERSISTENT_POS, .entry = send->entry, .messages = send->messages}};
+    struct lossy_message m = {.out = {.pos = NONPERSISTENT_POS, .entry = entry, .messages = messages}};
     OX_MAP_EACH(&t->subscriptions, n)
         lossy_give(SUBSCRIPTION_OF(n), &m);
 }

@@ -1,6 +1,6 @@
 // dispatcher_shared.c - many consumers on one subscription: Shared and Key_Shared. Entries that were read are with one of them, or wait as positions.
-#include "broker/core/limits.h"
 #include "broker/dispatch/shared.h"
+#include "broker/subscription/limits.h"
 
 static enum ox_err shared_admit(struct ox_dispatcher *base, struct ox_subscribe *o, struct ox_consumer **ret_holder)
 {

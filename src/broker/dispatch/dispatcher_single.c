@@ -1,8 +1,8 @@
 // dispatcher_single.c - one active consumer gets all entries in order: read a batch, write it, read the next while the former leaves. Failover has others in wait.
 #include "broker/compaction/compaction.h"
-#include "broker/core/limits.h"
 #include "broker/dispatch/dispatch_int.h"
 #include "broker/dispatch/failover.h"
+#include "broker/subscription/limits.h"
 
 struct single {
     struct ox_dispatcher base;
@@ -84,7 +84,7 @@ static bool single_wanted(struct single *d)
 
 static void single_hold(struct single *d, uint64_t bytes)
 {
-    single_shard(d)->held_bytes += bytes - d->held_bytes;
+    single_shard(d)->subscription.held_bytes += bytes - d->held_bytes;
     d->held_bytes = bytes;
 }
 
@@ -119,7 +119,7 @@ static void single_keep(struct single *d)
     for (size_t i = d->at; i < d->read.count; i++)
         bytes += d->read.entries[i].data.len;
     single_hold(d, bytes);
-    if (single_shard(d)->held_bytes <= OX_HELD_BYTES_MAX)
+    if (single_shard(d)->subscription.held_bytes <= OX_HELD_BYTES_MAX)
         return;
     single_drop(d);
     ox_cursor_unread(single_sub(d)->cursor, next);

@@ -7,19 +7,10 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "broker/model/sub_type.h"
 
 struct ox_consumer;
 struct ox_selector;
-
-enum ox_key_shared_mode { OX_KEY_AUTO_SPLIT, OX_KEY_STICKY };
-
-// What a consumer asks for when it subscribes (CommandSubscribe.keySharedMeta). Ranges: both ends inclusive; an end of 65536 is taken as 65535.
-struct ox_key_shared {
-    enum ox_key_shared_mode mode;
-    bool out_of_order;     // allow_out_of_order_delivery: keys need not wait for a former consumer
-    const int32_t *ranges; // start, end, start, end ...; borrowed
-    size_t range_count;
-};
 
 // A selector of a mode; the first consumer of a subscription decides. Auto split is consistent hashing with `points` per consumer (subscriptionKeySharedConsistentHashingReplicaPoints), placed by
 // its name: a consumer that comes back gets its keys back.

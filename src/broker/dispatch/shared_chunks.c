@@ -31,9 +31,9 @@ static void chunk_set_awaiting(struct shared *d, struct shared_chunk *chunk, boo
 
 void shared_chunk_link(struct shared *d, struct pending *p, const struct dispatch_view *view)
 {
-    const struct ox_message_meta *meta = &view->meta;
+    const struct ox_message_meta *meta = &view->entry.meta;
     p->examined = true;
-    if (p->chunk || !view->metadata.len || !meta->is_chunk || !meta->uuid.data || meta->num_chunks < 2)
+    if (p->chunk || !view->parsed || !meta->is_chunk || !meta->uuid.data || meta->num_chunks < 2)
         return;
     struct shared_chunk *chunk = p->chunk = ox_malloc(sizeof *chunk);
     chunk->entry = p;

@@ -23,9 +23,9 @@ static void delay_arm(struct shared *d, uint64_t now)
 // When the entry may be delivered; 0: at once.
 static uint64_t delay_due_ms(const struct ox_topic *t, const struct dispatch_view *view)
 {
-    if (!view->metadata.len || !view->meta.has_deliver_at || view->meta.deliver_at_ms <= 0 || !t->policies.delayed)
+    if (!view->parsed || !view->entry.meta.has_deliver_at || view->entry.meta.deliver_at_ms <= 0 || !t->policies.delayed)
         return 0;
-    uint64_t due = (uint64_t)view->meta.deliver_at_ms;
+    uint64_t due = (uint64_t)view->entry.meta.deliver_at_ms;
     return t->shard->config.delays_strict ? due : due - OX_MIN(due, (uint64_t)t->policies.delayed_tick_ms);
 }
 

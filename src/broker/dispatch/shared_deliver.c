@@ -1,6 +1,6 @@
 // shared_deliver.c - who gets what: by turns among the consumers of the best priority that are ready; by key where a selector says so.
-#include "broker/core/limits.h"
 #include "broker/dispatch/shared.h"
+#include "broker/subscription/limits.h"
 
 // ---- which consumer
 
@@ -70,7 +70,7 @@ static void shared_deliver(struct shared *d, struct pending *p, struct ox_consum
     c->events->deliver(c, &view->out);
     dispatch_count(c, &view->out);
     // Only the last chunk counts as unacknowledged, or a limit could stop a consumer with nothing to acknowledge.
-    bool partial = p->chunk && view->meta.chunk_id < view->meta.num_chunks - 1;
+    bool partial = p->chunk && view->entry.meta.chunk_id < view->entry.meta.num_chunks - 1;
     shared_hold(d, p, c, partial ? 0 : view->out.messages);
     shared_turn(d, c);
     c->last_consumed_ms = s->last_consumed_ms = ox_wall_ms(s->topic->shard->loop);
@@ -100,7 +100,7 @@ static void deliver_new_one(struct shared *d, const struct ox_entry *entry)
     struct pending *p = pending_add(&d->known, entry->pos);
     p->hash = hash;
     // Earlier chunks of a delayed message may have been read before it was due: all meet in the replay set, in order.
-    bool late_chunk = view.metadata.len && view.meta.is_chunk && view.meta.has_deliver_at;
+    bool late_chunk = view.parsed && view.entry.meta.is_chunk && view.entry.meta.has_deliver_at;
     if (!late_chunk)
         shared_chunk_link(d, p, &view);
     bool behind = late_chunk || shared_is_behind(d, hash);

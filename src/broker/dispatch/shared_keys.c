@@ -84,7 +84,7 @@ uint32_t shared_hash(const struct shared *d, const struct dispatch_view *view)
 {
     if (!shared_by_key(d))
         return 0;
-    return view->metadata.len ? ox_key_hash(&view->meta) : 1;
+    return view->parsed ? ox_key_hash(&view->entry.meta) : 1;
 }
 
 struct ox_consumer *shared_owner(struct shared *d, uint32_t hash)

@@ -1,6 +1,6 @@
 // shared_read.c - reads: what must come again first, by position; then new entries, while somebody has permits.
-#include "broker/core/limits.h"
 #include "broker/dispatch/shared.h"
+#include "broker/subscription/limits.h"
 
 struct shared_again {
     struct shared *dispatcher;

@@ -6,9 +6,9 @@
 #include "base/bytes.h"
 #include "base/encoding/varint.h"
 #include "base/mem.h"
+#include "broker/format/entry.h"
 #include "wire/compress.h"
 #include "wire/message_build.h"
-#include "wire/pulsar_frame.h"
 
 #define FIELD_UNCOMPRESSED_SIZE 9 // of MessageMetadata
 
@@ -16,14 +16,15 @@ static const uint8_t message_taken_out[] = {0, 0, 0, 4, 0x18, 0, 0x20, 1}; // pa
 
 void compaction_entry_scan(struct compaction_entry *e, struct ox_buf data)
 {
-    struct ox_message_view view;
-    *e = (struct compaction_entry){.kind = COMPACTION_KEEP, .data = data, .count = 1};
-    if (ox_message_parse(data, false, &view) != OX_OK)
-        return;
-    e->data = view.entry;
-    e->metadata = view.metadata;
-    e->payload = view.payload;
-    if (ox_message_meta_scan(view.metadata.data, view.metadata.len, &e->meta) != OX_OK)
+    struct ox_entry_view view;
+    bool parsed = ox_entry_parse(data, &view);
+    *e = (struct compaction_entry){.kind = COMPACTION_KEEP,
+                                   .data = view.parts.entry,
+                                   .metadata = view.parts.metadata,
+                                   .payload = view.parts.payload,
+                                   .meta = view.meta,
+                                   .count = 1};
+    if (!parsed)
         return;
     if (e->meta.has_marker)
         e->kind = COMPACTION_DROP;

@@ -5,11 +5,10 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "broker/format/entry.h"
 #include "broker/format/policy_schema.h"
 #include "wire/compress.h"
 #include "wire/message_build.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 #define EVENT_PLAIN_BYTES_MAX (5u * 1024 * 1024) // of a compressed entry
 #define EVENT_SCHEMA_VERSION_BYTES 8             // big-endian number of the schema's version: the topic's first schema
@@ -139,21 +138,17 @@ static enum ox_err event_unpack(struct ox_buf payload, const struct ox_message_m
 
 void policy_event_parse(const struct ox_entry *entry, policy_event_fn visit, void *ctx)
 {
-    struct ox_message_view view;
-    struct ox_message_meta meta = {0};
+    struct ox_entry_view view;
     struct ox_buf plain = {0};
-    enum ox_err err = ox_message_parse(entry->data, false, &view);
-    if (!err)
-        err = ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta);
-    if (!err)
-        err = event_unpack(view.payload, &meta, &plain);
-    if (!err && meta.has_num_messages)
+    bool parsed = ox_entry_parse(entry->data, &view);
+    enum ox_err err = parsed ? event_unpack(view.parts.payload, &view.meta, &plain) : OX_E_MALFORMED;
+    if (!err && view.meta.has_num_messages)
         err = event_visit_batch(plain, visit, ctx);
     struct ox_batch_message whole = {.payload = {plain.data, plain.len},
-                                     .partition_key = meta.partition_key,
-                                     .is_key_base64 = meta.is_key_base64,
-                                     .is_null_value = meta.is_null_value};
-    if (err || !meta.has_num_messages)
+                                     .partition_key = view.meta.partition_key,
+                                     .is_key_base64 = view.meta.is_key_base64,
+                                     .is_null_value = view.meta.is_null_value};
+    if (err || !view.meta.has_num_messages)
         event_visit(&whole, err, visit, ctx);
     ox_buf_unref(&plain);
 }

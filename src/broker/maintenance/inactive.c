@@ -122,8 +122,8 @@ void inactive_look(struct policing_round *round, struct ox_topic *t)
 {
     uint64_t now = ox_now_ns(t->shard->loop);
     if (topic_is_active(t))
-        t->active_ns = now;
-    uint64_t idle = now - t->active_ns;
+        t->maintenance.active_ns = now;
+    uint64_t idle = now - t->maintenance.active_ns;
     if (!t->policies.inactive_delete || ox_topic_name_is_system(&t->name) || idle < t->policies.inactive_s * OX_SEC ||
         topic_is_retained(t, idle))
         return;

@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/core/limits.h"
 #include "broker/core/policy_scope.h"
 #include "broker/subscription/subscription_int.h"
 
@@ -13,19 +12,7 @@
 
 // ---- changed policies
 
-// A dispatcher that is stopped, or on its way there, is not woken any more.
-static void subscription_follow(struct ox_subscription *s)
-{
-    const struct ox_dispatcher *d = s->dispatcher;
-    if (!d || !d->body->kick)
-        return;
-    if (s->state == OX_SUBSCRIPTION_OPEN && s->topic->state == OX_TOPIC_OPEN)
-        d->body->kick(s->dispatcher);
-    else
-        dispatch_limits_refresh(s);
-}
-
-void topic_policies_changed(struct ox_topic *t)
+static void policing_retention(struct ox_topic *t)
 {
     bool system = ox_topic_name_is_system(&t->name); // no subscription says how long its data are needed: the broker reads them
     bool keep = system || scope_in_doubt(t);
@@ -33,10 +20,6 @@ void topic_policies_changed(struct ox_topic *t)
         t->ml->mark_delete_interval_ns = t->policies.mark_delete_interval_ns;
         ox_mledger_set_retention(t->ml, keep ? -1 : t->policies.retention_ms, keep ? -1 : t->policies.retention_bytes);
     }
-    quota_refresh(t);
-    producers_policies(t);
-    OX_MAP_EACH(&t->subscriptions, n)
-        subscription_follow(SUBSCRIPTION_OF(n));
 }
 
 // ---- messages that are too old
@@ -52,7 +35,7 @@ static void ttl_done(struct ox_op *op)
     struct ox_topic *t = ttl->expire.topic;
     if (op->err && ox_err_class(op->err) != OX_CLASS_CLIENT)
         ox_warn(t->shard->log, "topic.expire.failed", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
-    t->expiring = false;
+    t->maintenance.expiring = false;
     policing_idle(ttl->round);
     ox_topic_put(t);
     ox_free(ttl);
@@ -61,12 +44,12 @@ static void ttl_done(struct ox_op *op)
 void policing_expire(struct policing_round *r, struct ox_topic *t, uint64_t seconds)
 {
     uint64_t now = ox_wall_ms(t->shard->loop);
-    if (t->expiring || seconds >= now / 1000)
+    if (t->maintenance.expiring || seconds >= now / 1000)
         return;
     struct ttl *ttl = ox_malloc(sizeof *ttl);
     ttl->round = r;
     ttl->expire.before_ms = now - seconds * 1000;
-    t->expiring = true;
+    t->maintenance.expiring = true;
     ox_topic_hold(t);
     policing_busy(r);
     ox_op_init(&ttl->expire.op, t->shard->loop, ttl_done, "topic.expire");
@@ -88,9 +71,9 @@ static void round_fire(struct ox_timer *timer)
     if (!r->next)
         r->next = ox_list_first(topics);
     for (unsigned n = 0; r->next && n < TURN_TOPICS && r->running < ROUND_OPERATIONS_MAX; n++) {
-        struct ox_topic *t = CONTAINER_OF(r->next, struct ox_topic, in_policing);
+        struct ox_topic *t = CONTAINER_OF(r->next, struct ox_topic, maintenance.in_policing);
         r->next = ox_list_next(topics, r->next);
-        if (!scope_in_doubt(t))
+        if (t->state == OX_TOPIC_OPEN && !scope_in_doubt(t))
             r->look(r, t);
     }
     ox_timer_start(timer, r->next ? TURN_PAUSE_NS : r->interval_ns);
@@ -99,44 +82,45 @@ static void round_fire(struct ox_timer *timer)
 void policing_busy(struct policing_round *r)
 {
     r->running++;
+    shard_work_begin(r->policing->shard);
 }
 
 void policing_idle(struct policing_round *r)
 {
     OX_ASSERT(r->running > 0);
     r->running--;
-    shard_quieter(r->policing->shard);
-}
-
-bool policing_is_busy(const struct ox_policing *p)
-{
-    unsigned running = 0;
-    for (size_t i = 0; i < POLICING_COUNT; i++)
-        running += p->rounds[i].running;
-    return running > 0;
+    shard_work_end(r->policing->shard);
 }
 
 void ox_policing_check_quotas(struct ox_shard *sh)
 {
-    struct policing_round *r = &sh->policing->rounds[POLICING_QUOTA];
+    struct policing_round *r = &sh->maintenance.policing->rounds[POLICING_QUOTA];
     if (r->interval_ns)
         ox_timer_start(&r->timer, 0);
 }
 
-void policing_opened(struct ox_topic *t)
+static void policing_opened(struct ox_topic *t)
 {
-    t->active_ns = ox_now_ns(t->shard->loop);
-    ox_list_push_back(&t->shard->policing->topics, &t->in_policing);
+    t->maintenance.active_ns = ox_now_ns(t->shard->loop);
+    ox_list_push_back(&t->shard->maintenance.policing->topics, &t->maintenance.in_policing);
 }
 
-void policing_closing(struct ox_topic *t)
+static void policing_closing(struct ox_topic *t)
 {
-    struct ox_policing *p = t->shard->policing;
+    if (!ox_link_linked(&t->maintenance.in_policing))
+        return;
+    struct ox_policing *p = t->shard->maintenance.policing;
     for (size_t i = 0; i < POLICING_COUNT; i++)
-        if (p->rounds[i].next == &t->in_policing)
-            p->rounds[i].next = ox_list_next(&p->topics, &t->in_policing);
-    ox_list_remove(&p->topics, &t->in_policing);
+        if (p->rounds[i].next == &t->maintenance.in_policing)
+            p->rounds[i].next = ox_list_next(&p->topics, &t->maintenance.in_policing);
+    ox_list_remove(&p->topics, &t->maintenance.in_policing);
 }
+
+const struct ox_topic_hooks policing_hooks = {
+    .policies_changed = policing_retention,
+    .opened = policing_opened,
+    .closing = policing_closing,
+};
 
 struct ox_policing *policing_new(struct ox_shard *sh)
 {
@@ -160,7 +144,7 @@ struct ox_policing *policing_new(struct ox_shard *sh)
 void policing_free(struct ox_policing *p)
 {
     policing_stop(p);
-    OX_ASSERT(ox_list_empty(&p->topics) && !policing_is_busy(p));
+    OX_ASSERT(ox_list_empty(&p->topics));
     ox_free(p);
 }
 
@@ -183,11 +167,6 @@ void policing_follow(struct ox_policing *p)
         else
             ox_timer_stop(&r->timer);
     }
-}
-
-void policing_start(struct ox_policing *p)
-{
-    policing_follow(p);
 }
 
 void policing_stop(struct ox_policing *p)

@@ -539,14 +539,14 @@ static void test_settings_of_policies_reach_loaded_topics(void **state)
     settings_changed(&r, &before);
     assert_int_equal(t->policies.ttl_s, 77);
     assert_int_equal(t->policies.retention_bytes, 4711);
-    assert_non_null(t->limits);
+    assert_non_null(t->producer.limits);
     rig_policies(&r, "{\"message_ttl_in_seconds\":5}"); // a policy is stronger, before and after
     rig_settle(&r);
     r.shard.config.policies.ttl_s = 99;
     r.shard.config.policies.publish.messages = 0;
     settings_changed(&r, &before);
     assert_int_equal(t->policies.ttl_s, 5);
-    assert_null(t->limits);
+    assert_null(t->producer.limits);
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -568,11 +568,11 @@ static void test_settings_of_rounds_count_from_now_on(void **state)
     settings_changed(&r, &before);
     ox_sim_run_for(r.sim, 2 * OX_SEC);
     assert_int_equal(backlog(t, "s"), 0);
-    assert_false(ox_timer_started(&r.shard.policing->rounds[POLICING_QUOTA].timer));
+    assert_false(ox_timer_started(&r.shard.maintenance.policing->rounds[POLICING_QUOTA].timer));
     before = r.shard.config;
     r.shard.config.quota_check_ns = OX_SEC;
     settings_changed(&r, &before);
-    assert_true(ox_timer_started(&r.shard.policing->rounds[POLICING_QUOTA].timer));
+    assert_true(ox_timer_started(&r.shard.maintenance.policing->rounds[POLICING_QUOTA].timer));
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -587,7 +587,7 @@ static void test_settings_of_rates_wake_who_waits(void **state)
     struct ox_broker_config before = r.shard.config;
     r.shard.config.publish_messages_per_s = 0.001;
     settings_changed(&r, &before);
-    assert_true(r.shard.publish_limited);
+    assert_true(r.shard.producer.publish_limited);
     send_old(&p, 0, 3, 0);
     assert_true(p.producer->blocked);
     r.shard.config.publish_messages_per_s = 0;

@@ -5,8 +5,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "broker/core/shard.h"
-#include "broker/subscription/subscription.h"
+#include "broker/model/config.h"
+#include "broker/model/sub_type.h"
+#include "io/loop.h"
 
 #define MIB (INT64_C(1024) * 1024)
 #define MARK_DELETE_RATE_MIN 1e-6 // keeps the interval within 64 bits

@@ -2,7 +2,7 @@
 #ifndef BROKER_MODEL_SETUP_H
 #define BROKER_MODEL_SETUP_H
 
-#include "broker/core/shard.h"
+#include "broker/model/config.h"
 
 struct setup_node {
     char *path, *value;

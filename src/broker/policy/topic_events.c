@@ -152,7 +152,7 @@ static void events_read_over(struct ox_seq *s, enum ox_err err)
     else
         events_release(e);
     if (t)
-        topic_unpin(t);
+        ox_topic_unpin(t);
     if (loading)
         scope_loaded(scope, err);
     else
@@ -163,7 +163,7 @@ static void events_read_over(struct ox_seq *s, enum ox_err err)
 static void events_follow(struct topic_events *e, struct ox_topic *t)
 {
     e->topic = t;
-    topic_pin(t);
+    ox_topic_pin(t);
     e->scope->refs++;
     ox_seq_start(&e->seq, e->scope->shard->loop, "topic.policies.follow", events_read, events_read_over);
 }
@@ -189,7 +189,7 @@ static ox_step load_got(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     }
     e->topic = t;
-    topic_pin(t);
+    ox_topic_pin(t);
     ox_topic_put(t);
     return OX_GOTO(s, events_read);
 }
@@ -207,7 +207,7 @@ static ox_step load_start(struct ox_seq *s)
     return OX_WAIT(s, load_got);
 }
 
-void topic_events_load(struct policy_scope *scope)
+static void topic_events_load(struct policy_scope *scope)
 {
     struct topic_events *e = topic_events_of(scope);
     events_start_over(e);
@@ -217,7 +217,7 @@ void topic_events_load(struct policy_scope *scope)
     ox_seq_start(&e->seq, scope->shard->loop, "topic.policies.load", load_start, events_read_over);
 }
 
-void topic_events_resume(struct policy_scope *scope)
+static void topic_events_resume(struct policy_scope *scope)
 {
     struct topic_events *e = topic_events_of(scope);
     if (e->topic || e->seq.active)
@@ -249,7 +249,7 @@ struct topic_events *topic_events_of(struct policy_scope *scope)
     return e;
 }
 
-void topic_events_free(struct policy_scope *scope)
+static void topic_events_free(struct policy_scope *scope)
 {
     struct topic_events *e = scope->events;
     OX_ASSERT(!e || (!e->seq.active && !e->topic && ox_list_empty(&e->updates)));
@@ -268,7 +268,7 @@ void topic_events_opened(struct ox_topic *t)
         events_follow(e, t);
 }
 
-void topic_events_closing(struct ox_topic *t)
+static void topic_events_closing(struct ox_topic *t)
 {
     struct topic_events *e = t->scope ? t->scope->events : NULL;
     if (!e || e->topic != t || e->seq.active)
@@ -276,3 +276,11 @@ void topic_events_closing(struct ox_topic *t)
     ox_mledger_unwait(t->ml, &e->waiter);
     events_release(e);
 }
+
+const struct scope_source topic_events_source = {topic_events_load, topic_events_resume, topic_events_free};
+
+const struct ox_topic_hooks policy_hooks = {
+    .opened = topic_events_opened,
+    .closing = topic_events_closing,
+    .delete = topic_policies_forget,
+};

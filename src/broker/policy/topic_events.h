@@ -31,16 +31,14 @@ struct events_wait {
 enum ox_err topic_events_name(const char *ns, struct ox_topic_name *ret) OX_CHECKED;
 // The events of a scope; made when they are first asked for.
 struct topic_events *topic_events_of(struct policy_scope *scope);
-// Reads all events of the scope's namespace; scope_loaded is told the outcome.
-void topic_events_load(struct policy_scope *scope);
-// Continues reading after a failed read; the topic is loaded if necessary.
-void topic_events_resume(struct policy_scope *scope);
-// Frees what a scope has for its events.
-void topic_events_free(struct policy_scope *scope);
+// Reads a scope's topic policies from its events.
+extern const struct scope_source topic_events_source;
+// Follows the events while their topic is open, and removes the policies of a deleted topic.
+extern const struct ox_topic_hooks policy_hooks;
+// The `delete` hook.
+void topic_policies_forget(struct ox_topic *t, struct ox_op *op);
 // A topic has been opened: if it holds its namespace's events, they are followed.
 void topic_events_opened(struct ox_topic *t);
-// A topic is about to close: its events are not followed any more.
-void topic_events_closing(struct ox_topic *t);
 // Finishes op (begun here) when the entry at pos has been applied; what the topic's closing leaves out: TOPIC_FENCED.
 void topic_events_wait(struct topic_events *e, struct ox_op *op, struct ox_pos pos);
 

@@ -51,7 +51,7 @@ static ox_step update_appended(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     if (s->err) {
-        topic_fail(u->events.topic, s->err);
+        ox_topic_fail(u->events.topic, s->err);
         return OX_FINISH(s, s->err);
     }
     ox_seq_bind(s, &u->applied, "topic.policies.applied");
@@ -94,7 +94,7 @@ static ox_step update_events_got(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     struct ox_topic *t = u->events.topic;
-    topic_pin(t);
+    ox_topic_pin(t);
     u->pinned = true;
     ox_topic_put(t);
     if (t->state != OX_TOPIC_OPEN)
@@ -155,7 +155,7 @@ static void update_done(struct ox_seq *s, enum ox_err err)
     struct ox_topic_policies_update *u = update_of(s);
     struct policy_scope *scope = u->scope.scope;
     if (u->pinned)
-        topic_unpin(u->events.topic);
+        ox_topic_unpin(u->events.topic);
     if (scope) {
         struct ox_list *updates = &scope->events->updates;
         ox_list_remove(updates, &u->link);
@@ -179,4 +179,35 @@ void ox_topic_policies_update(struct ox_shard *sh, struct ox_topic_policies_upda
     if (ox_topic_name_parse(&u->name, base) != OX_OK)
         ox_topic_name_copy(&u->name, name);
     ox_seq_start(&u->seq, sh->loop, "topic.policies.update", update_start, update_done);
+}
+
+// ---- a deleted topic
+
+struct forget {
+    struct ox_topic_policies_update update;
+    struct ox_topic *topic;
+    struct ox_op *op;
+};
+
+static void forget_done(struct ox_op *op)
+{
+    struct forget *f = CONTAINER_OF(op, struct forget, update.op);
+    const struct ox_topic *t = f->topic;
+    if (op->err)
+        ox_warn(t->shard->log, "topic.policies.kept", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
+    ox_op_finish(f->op, OX_OK);
+    ox_free(f);
+}
+
+// A topic that is created again starts without policies. Those of a partition belong to its partitioned topic.
+void topic_policies_forget(struct ox_topic *t, struct ox_op *op)
+{
+    if (!t->own_policies || t->name.partition >= 0)
+        return;
+    struct forget *f = ox_malloc(sizeof *f);
+    f->topic = t;
+    f->op = op;
+    ox_op_begin(op);
+    ox_op_init(&f->update.op, t->shard->loop, forget_done, "topic.policies.remove");
+    ox_topic_policies_update(t->shard, &f->update, &t->name);
 }

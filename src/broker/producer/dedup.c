@@ -7,7 +7,6 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/core/limits.h"
 #include "broker/core/topic_int.h"
 #include "broker/producer/dedup_int.h"
 
@@ -35,7 +34,7 @@ void dedup_set_state(struct ox_dedup *d, enum dedup_state to, const char *why)
 
 bool ox_dedup_is_on(const struct ox_topic *t)
 {
-    return t->dedup && t->dedup->state == DEDUP_ON;
+    return t->producer.dedup && t->producer.dedup->state == DEDUP_ON;
 }
 
 // ---- names
@@ -62,7 +61,7 @@ static void names_shrink(struct ox_dedup *d)
 
 struct dedup_name *ox_dedup_name(struct ox_topic *t, const void *name, size_t len)
 {
-    struct ox_dedup *d = t->dedup;
+    struct ox_dedup *d = t->producer.dedup;
     struct ox_map_node *node = ox_map_find(&d->names, name, len);
     if (node) {
         struct dedup_name *there = NAME_OF(node);
@@ -83,7 +82,7 @@ struct dedup_name *ox_dedup_name(struct ox_topic *t, const void *name, size_t le
 
 void ox_dedup_unref(struct ox_topic *t, struct dedup_name *n)
 {
-    struct ox_dedup *d = t->dedup;
+    struct ox_dedup *d = t->producer.dedup;
     OX_ASSERT(n->refs > 0);
     if (--n->refs)
         return;
@@ -124,7 +123,7 @@ static void names_expire(struct ox_dedup *d)
 enum dedup_answer ox_dedup_check(const struct ox_topic *t, struct dedup_name *n, const struct dedup_send *send)
 {
     int64_t first = (int64_t)send->first, last = (int64_t)send->last;
-    if (n->pushed != DEDUP_NONE && first <= n->pushed && t->dedup->state == DEDUP_ON) {
+    if (n->pushed != DEDUP_NONE && first <= n->pushed && t->producer.dedup->state == DEDUP_ON) {
         if (last > n->pushed)
             return DEDUP_PARTLY;
         if (first <= n->stored)
@@ -150,7 +149,7 @@ static bool snapshot_is_due(const struct ox_dedup *d)
 
 void ox_dedup_stored(struct ox_topic *t, struct dedup_name *n, const struct dedup_send *send, struct ox_pos pos)
 {
-    struct ox_dedup *d = t->dedup;
+    struct ox_dedup *d = t->producer.dedup;
     if (d->state == DEDUP_OFF || d->state == DEDUP_ENDING)
         return;
     if (!send->open_chunk)
@@ -203,7 +202,7 @@ static void snapshot_done(struct ox_op *op)
         ox_warn(t->shard->log, "dedup.snapshot.failed", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
     if (op->err == OX_OK)
         ox_mledger_trim(t->ml);
-    topic_unpin(t);
+    ox_topic_unpin(t);
 }
 
 void dedup_snapshot(struct ox_dedup *d)
@@ -213,14 +212,14 @@ void dedup_snapshot(struct ox_dedup *d)
         return;
     ox_timer_stop(&d->snapshot_timer);
     names_expire(d);
-    topic_pin(t);
+    ox_topic_pin(t);
     ox_op_init(&d->snapshot.op, t->shard->loop, snapshot_done, "dedup.snapshot");
     snapshot_write(d, &d->snapshot);
 }
 
 void ox_dedup_save(struct ox_topic *t)
 {
-    struct ox_dedup *d = t->dedup;
+    struct ox_dedup *d = t->producer.dedup;
     if (!d)
         return;
     ox_timer_stop(&d->snapshot_timer);
@@ -247,17 +246,17 @@ struct ox_dedup *dedup_new(struct ox_topic *t)
     ox_list_init(&d->order);
     ox_list_init(&d->waiters);
     ox_timer_init(&d->snapshot_timer, t->shard->loop, snapshot_fire);
-    t->dedup = d;
+    t->producer.dedup = d;
     return d;
 }
 
 void ox_dedup_free(struct ox_topic *t)
 {
-    struct ox_dedup *d = t->dedup;
+    struct ox_dedup *d = t->producer.dedup;
     if (!d)
         return;
     ox_timer_stop(&d->snapshot_timer);
-    t->dedup = NULL;
+    t->producer.dedup = NULL;
     OX_LIST_EACH(&d->order, l)
         name_free(d, CONTAINER_OF(l, struct dedup_name, link));
     ox_free(d);

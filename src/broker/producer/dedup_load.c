@@ -4,9 +4,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "broker/core/topic_int.h"
+#include "broker/format/entry.h"
 #include "broker/producer/dedup_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 #define READ_ENTRIES 100u
 #define READ_BYTES (1024u * 1024)
@@ -29,7 +28,7 @@ static void dedup_rest(struct ox_dedup *d, enum ox_err err)
         dedup_follow(d);
     else
         ox_timer_start(&d->snapshot_timer, AGAIN_NS);
-    topic_unpin(t);
+    ox_topic_unpin(t);
 }
 
 static void dedup_failed(struct ox_dedup *d, enum ox_err err)
@@ -45,16 +44,15 @@ static void dedup_failed(struct ox_dedup *d, enum ox_err err)
 
 static void read_note(struct ox_dedup *d, const struct ox_entry *entry)
 {
-    struct ox_message_view view;
-    struct ox_message_meta meta;
-    if (ox_message_parse(entry->data, false, &view) != OX_OK ||
-        ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta) != OX_OK)
+    struct ox_entry_view view;
+    const struct ox_message_meta *meta = &view.meta;
+    if (!ox_entry_parse(entry->data, &view))
         return;
     d->noted++;
-    if (meta.has_marker || (meta.is_chunk && meta.chunk_id < meta.num_chunks - 1))
+    if (meta->has_marker || (meta->is_chunk && meta->chunk_id < meta->num_chunks - 1))
         return;
-    struct dedup_name *n = ox_dedup_name(d->topic, meta.producer_name.data, meta.producer_name.len);
-    dedup_note(n, (int64_t)ox_message_meta_last_sequence(&meta));
+    struct dedup_name *n = ox_dedup_name(d->topic, meta->producer_name.data, meta->producer_name.len);
+    dedup_note(n, (int64_t)ox_message_meta_last_sequence(meta));
     ox_dedup_unref(d->topic, n);
 }
 
@@ -156,7 +154,7 @@ static void open_done(struct ox_op *op)
 static void dedup_begin(struct ox_dedup *d)
 {
     struct ox_topic *t = d->topic;
-    topic_pin(t);
+    ox_topic_pin(t);
     d->stored = t->ml->last;
     d->noted = 0;
     dedup_set_state(d, DEDUP_OPENING, "wanted");
@@ -179,14 +177,14 @@ static void remove_done(struct ox_op *op)
     if (op->err == OX_OK)
         ox_mledger_trim(t->ml);
     else
-        topic_fail(t, op->err); // its node is still there: it is tried again with the next load
+        ox_topic_fail(t, op->err); // its node is still there: it is tried again with the next load
     dedup_rest(d, op->err);
 }
 
 static void dedup_end(struct ox_dedup *d, struct ox_cursor *cursor)
 {
     struct ox_topic *t = d->topic;
-    topic_pin(t);
+    ox_topic_pin(t);
     ox_timer_stop(&d->snapshot_timer);
     dedup_set_state(d, DEDUP_ENDING, "not wanted");
     dedup_forget(d);
@@ -209,7 +207,7 @@ void dedup_follow(struct ox_dedup *d)
 
 void ox_dedup_start(struct ox_topic *t, struct ox_op *op)
 {
-    struct ox_dedup *d = t->dedup ? t->dedup : dedup_new(t);
+    struct ox_dedup *d = t->producer.dedup ? t->producer.dedup : dedup_new(t);
     d->wanted = true;
     if (op) {
         ox_op_begin(op);
@@ -223,9 +221,9 @@ void ox_dedup_start(struct ox_topic *t, struct ox_op *op)
 
 void ox_dedup_stop(struct ox_topic *t)
 {
-    if (!t->dedup && !ox_cursor_find(t->ml, OX_DEDUP_CURSOR))
+    if (!t->producer.dedup && !ox_cursor_find(t->ml, OX_DEDUP_CURSOR))
         return;
-    struct ox_dedup *d = t->dedup ? t->dedup : dedup_new(t);
+    struct ox_dedup *d = t->producer.dedup ? t->producer.dedup : dedup_new(t);
     d->wanted = false;
     dedup_follow(d);
 }

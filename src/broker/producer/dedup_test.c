@@ -5,6 +5,7 @@
 #include "broker/core/topic_int.h"
 #include "broker/fixture.h"
 #include "broker/producer/dedup.h"
+#include "broker/producer/producer_int.h"
 #include "mledger/cursor.h"
 #include "wire/message_meta.h"
 

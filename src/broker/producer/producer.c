@@ -13,6 +13,13 @@
 
 #define PRODUCER_OF(l) CONTAINER_OF(l, struct ox_producer, link)
 
+static void producer_resume(struct ox_append_waiter *w)
+{
+    struct ox_producer *p = CONTAINER_OF(w, struct ox_producer, waiter);
+    p->blocked = false;
+    p->events->unblocked(p);
+}
+
 struct ox_producer *producer_new(struct ox_producer_open *o)
 {
     struct ox_topic *t = o->topic;
@@ -31,7 +38,8 @@ struct ox_producer *producer_new(struct ox_producer_open *o)
     p->mode = o->mode;
     p->replicator = !strncmp(p->name, OX_REPLICATOR_PREFIX, strlen(OX_REPLICATOR_PREFIX));
     p->resent = OX_POS_EARLIEST;
-    p->resending = o->reconnect && t->resend && ox_resend_count(t->resend);
+    p->waiter.resume = producer_resume;
+    p->resending = o->reconnect && t->producer.resend && ox_resend_count(t->producer.resend);
     snprintf(p->peer, sizeof p->peer, "%s", o->peer ? o->peer : "");
     snprintf(p->client_version, sizeof p->client_version, "%s", o->client_version ? o->client_version : "");
     if (o->metadata)
@@ -40,7 +48,7 @@ struct ox_producer *producer_new(struct ox_producer_open *o)
     ox_topic_hold(t);
     ox_list_push_back(&t->producers, &p->link);
     if (p->mode != OX_ACCESS_SHARED)
-        t->exclusive = p;
+        t->producer.exclusive = p;
     producer_join_dedup(p);
     t->shard->producers_count.value++;
     return p;
@@ -58,17 +66,16 @@ void producer_detach(struct ox_producer *p)
     struct ox_topic *t = p->topic;
     publishes_orphan(p);
     producer_drained(p, OX_E_CANCELED);
-    if (p->blocked)
-        ox_list_remove(&t->shard->blocked, &p->blocked_link);
+    ox_append_waiter_cancel(&p->waiter);
     p->blocked = false;
     ox_list_remove(&t->producers, &p->link);
-    if (t->exclusive == p)
-        t->exclusive = NULL;
+    if (t->producer.exclusive == p)
+        t->producer.exclusive = NULL;
     if (p->dedup)
         ox_dedup_unref(t, p->dedup);
     p->dedup = NULL;
     t->shard->producers_count.value--;
-    if (!ox_list_empty(&t->queued))
+    if (!ox_list_empty(&t->producer.queued))
         access_next(t);
 }
 
@@ -117,23 +124,6 @@ void producers_disconnect(struct ox_topic *t, enum ox_err why)
     producers_close(t, why);
 }
 
-enum ox_err producers_quota_error(const struct ox_topic *t)
-{
-    switch (t->quota_exceeded) {
-    case OX_QUOTA_HELD: return OX_E_QUOTA_HOLD;
-    case OX_QUOTA_REFUSED: return OX_E_QUOTA_EXCEPTION;
-    case OX_QUOTA_OK: break;
-    }
-    return OX_OK;
-}
-
-void producers_quota(struct ox_topic *t)
-{
-    enum ox_err err = producers_quota_error(t);
-    if (err && t->state == OX_TOPIC_OPEN)
-        producers_disconnect(t, err);
-}
-
 bool producers_want_dedup(const struct ox_topic *t)
 {
     return t->policies.dedup && t->ml && !ox_topic_name_is_system(&t->name);
@@ -142,7 +132,7 @@ bool producers_want_dedup(const struct ox_topic *t)
 void producer_join_dedup(struct ox_producer *p)
 {
     struct ox_topic *t = p->topic;
-    bool wanted = t->dedup && producers_want_dedup(t) && !p->replicator;
+    bool wanted = t->producer.dedup && producers_want_dedup(t) && !p->replicator;
     if (wanted && !p->dedup) {
         p->dedup = ox_dedup_name(t, p->name, strlen(p->name));
     } else if (!wanted && p->dedup) {
@@ -164,34 +154,108 @@ static void producers_follow_dedup(struct ox_topic *t, struct ox_op *op)
 void producers_policies(struct ox_topic *t)
 {
     const struct ox_policies *p = &t->policies;
-    t->looks = p->encryption_required || p->delayed_max_ms || p->message_bytes_max;
+    t->producer.looks = p->encryption_required || p->delayed_max_ms || p->message_bytes_max;
     limits_follow(t);
     if (t->ml && t->state == OX_TOPIC_OPEN)
         producers_follow_dedup(t, NULL);
 }
 
-// Where deduplication cannot begin the topic serves its consumers; producers are put off until it has begun.
-void producers_load(struct ox_topic *t, struct ox_op *op)
+// ---- the topic's life cycle
+
+static void producers_created(struct ox_topic *t)
 {
-    const char *text = ox_kv_find(&t->ml->properties, OX_EPOCH_PROPERTY);
-    if (text && ox_parse_i64(text, 0, INT64_MAX, &t->epoch) != OX_OK)
-        ox_warn(t->shard->log, "topic.epoch.unreadable", "topic=%s value=" OX_LOG_Q, t->name.full, text);
-    producers_policies(t);
-    producers_follow_dedup(t, op);
-    if (producers_want_dedup(t))
-        return;
-    ox_op_begin(op);
-    ox_op_finish(op, OX_OK);
+    ox_list_init(&t->producer.drain_waiters);
+    ox_list_init(&t->producer.joining);
+    ox_list_init(&t->producer.queued);
+    t->producer.epoch = -1;
 }
 
-void producers_save(struct ox_topic *t)
+static void producers_policies_changed(struct ox_topic *t)
 {
+    quota_refresh(t);
+    producers_policies(t);
+}
+
+struct producers_load {
+    struct ox_topic *topic;
+    struct ox_op *op;
+    struct ox_resend_scan scan;
+    struct ox_op dedup;
+    struct ox_seq seq;
+};
+
+// If deduplication cannot start, the topic still serves consumers. Producers are refused until it has started.
+static ox_step load_deduplicated(struct ox_seq *s)
+{
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step load_scanned(struct ox_seq *s)
+{
+    struct producers_load *l = CONTAINER_OF(s, struct producers_load, seq);
+    struct ox_topic *t = l->topic;
+    if (s->err)
+        ox_warn(t->shard->log, "topic.resend.failed", "topic=%s error=%s", t->name.full, ox_err_name(s->err));
+    const char *text = ox_kv_find(&t->ml->properties, OX_EPOCH_PROPERTY);
+    if (text && ox_parse_i64(text, 0, INT64_MAX, &t->producer.epoch) != OX_OK)
+        ox_warn(t->shard->log, "topic.epoch.unreadable", "topic=%s value=" OX_LOG_Q, t->name.full, text);
+    ox_seq_bind(s, &l->dedup, "dedup.start");
+    producers_follow_dedup(t, &l->dedup);
+    return producers_want_dedup(t) ? OX_WAIT(s, load_deduplicated) : OX_FINISH(s, OX_OK);
+}
+
+// Producers will resend what a crash left stored without a receipt.
+static ox_step load_start(struct ox_seq *s)
+{
+    struct producers_load *l = CONTAINER_OF(s, struct producers_load, seq);
+    ox_seq_bind(s, &l->scan.op, "resend.scan");
+    ox_resend_scan(l->topic, &l->scan);
+    return OX_WAIT(s, load_scanned);
+}
+
+static void load_done(struct ox_seq *s, enum ox_err err)
+{
+    struct producers_load *l = CONTAINER_OF(s, struct producers_load, seq);
+    ox_op_finish(l->op, err);
+    ox_free(l);
+}
+
+static void producers_load(struct ox_topic *t, struct ox_op *op)
+{
+    if (!t->ml)
+        return;
+    struct producers_load *l = ox_malloc(sizeof *l);
+    l->topic = t;
+    l->op = op;
+    ox_op_begin(op);
+    ox_seq_start(&l->seq, t->shard->loop, "producers.load", load_start, load_done);
+}
+
+static bool producers_in_use(const struct ox_topic *t)
+{
+    return !ox_list_empty(&t->producers);
+}
+
+static void producers_unload(struct ox_topic *t, struct ox_op *op)
+{
+    (void)op;
+    producers_close(t, topic_close_reason(t));
     ox_dedup_save(t);
 }
 
-void producers_gone(struct ox_topic *t)
+static void producers_freed(struct ox_topic *t)
 {
     ox_dedup_free(t);
-    ox_free(t->limits);
-    t->limits = NULL;
+    ox_free(t->producer.limits);
 }
+
+const struct ox_topic_hooks producer_hooks = {
+    .created = producers_created,
+    .policies_changed = producers_policies_changed,
+    .load = producers_load,
+    .in_use = producers_in_use,
+    .closing = producers_drained,
+    .close = producers_unload,
+    .gone = ox_resend_drop,
+    .freed = producers_freed,
+};

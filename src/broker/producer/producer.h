@@ -4,6 +4,7 @@
 
 #include "base/kv.h"
 #include "broker/core/topic.h"
+#include "broker/producer/append.h"
 
 struct dedup_name;
 struct ox_cursor_open;
@@ -73,7 +74,7 @@ struct ox_producer {
     struct dedup_name *dedup;    // private: NULL: no deduplication, or a replicator
     struct ox_op *draining;      // private: finished when nothing is in flight
     struct ox_link link;         // private: in topic->producers
-    struct ox_link blocked_link; // private: in shard->blocked
+    struct ox_append_waiter waiter; // private
 };
 
 // Attaches a producer. What is given by pointer is copied, and must live until the operation is over. Errors: PRODUCER_BUSY (the name is connected and its holder
@@ -104,10 +105,10 @@ struct ox_producer_open {
     struct ox_link link;                     // private
     struct ox_seq seq;                       // private
     char *own_name;                          // in `queued`: the name
-    uint64_t wait_for;                       // private: topic->appends that must have ended
+    uint64_t wait_for;                       // private: topic->producer.appends that must have ended
     bool probed;                             // private
     struct ox_resend_scan *scan;             // private
-    struct ox_link join;                     // private: in topic->joining or topic->queued
+    struct ox_link join;                     // private: in topic->producer.joining or topic->producer.queued
     bool fenced;                             // private: somebody else threw it out
     int64_t drawn_epoch;                     // private
     struct ox_ml_property property;          // private
@@ -140,7 +141,7 @@ struct ox_send {
 // True if sends need their metadata: a policy or deduplication looks at it. chunk: the send says that it is a part of a message.
 static inline bool ox_producer_looks(const struct ox_producer *p, bool chunk)
 {
-    return chunk || p->topic->looks || p->dedup || p->replicator;
+    return chunk || p->topic->producer.looks || p->dedup || p->replicator;
 }
 // Stores a message; the outcome comes as a receipt. Returns false if the owner should stop sending for this producer until `unblocked` (this message is taken all the same).
 bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send);

@@ -15,9 +15,9 @@ static struct ox_producer_open *joining_of(struct ox_link *l)
 // Is there an exclusive producer, or one on its way?
 static bool access_is_taken(struct ox_topic *t)
 {
-    if (t->exclusive)
+    if (t->producer.exclusive)
         return true;
-    OX_LIST_EACH(&t->joining, l)
+    OX_LIST_EACH(&t->producer.joining, l)
         if (joining_of(l)->mode != OX_ACCESS_SHARED)
             return true;
     return false;
@@ -25,23 +25,23 @@ static bool access_is_taken(struct ox_topic *t)
 
 static bool access_is_stale(const struct ox_topic *t, const struct ox_producer_open *o)
 {
-    return o->topic_epoch >= 0 && o->topic_epoch < t->epoch;
+    return o->topic_epoch >= 0 && o->topic_epoch < t->producer.epoch;
 }
 
 static enum access_answer access_grant(struct ox_topic *t, struct ox_producer_open *o)
 {
-    ox_list_push_back(&t->joining, &o->join);
+    ox_list_push_back(&t->producer.joining, &o->join);
     return ACCESS_GRANTED;
 }
 
 // Everybody out: who is connected, who is on the way, who waits.
 static void access_throw_out(struct ox_topic *t)
 {
-    for (struct ox_link *l = ox_list_pop_front(&t->queued); l; l = ox_list_pop_front(&t->queued)) {
+    for (struct ox_link *l = ox_list_pop_front(&t->producer.queued); l; l = ox_list_pop_front(&t->producer.queued)) {
         joining_of(l)->fenced = true;
         opening_woken(joining_of(l), OX_OK);
     }
-    OX_LIST_EACH(&t->joining, m)
+    OX_LIST_EACH(&t->producer.joining, m)
         joining_of(m)->fenced = true;
     while (!ox_list_empty(&t->producers))
         producer_throw_out(CONTAINER_OF(ox_list_first(&t->producers), struct ox_producer, link), OX_E_PRODUCER_FENCED);
@@ -49,7 +49,7 @@ static void access_throw_out(struct ox_topic *t)
 
 static enum access_answer access_ask_shared(struct ox_topic *t, struct ox_producer_open *o, const char **ret_why)
 {
-    if (!access_is_taken(t) && ox_list_empty(&t->queued))
+    if (!access_is_taken(t) && ox_list_empty(&t->producer.queued))
         return access_grant(t, o);
     *ret_why = "the topic has an exclusive producer";
     return ACCESS_BUSY;
@@ -57,7 +57,7 @@ static enum access_answer access_ask_shared(struct ox_topic *t, struct ox_produc
 
 static enum access_answer access_ask_exclusive(struct ox_topic *t, struct ox_producer_open *o, const char **ret_why)
 {
-    bool alone = ox_list_empty(&t->producers) && ox_list_empty(&t->joining) && ox_list_empty(&t->queued);
+    bool alone = ox_list_empty(&t->producers) && ox_list_empty(&t->producer.joining) && ox_list_empty(&t->producer.queued);
     if (alone)
         return access_grant(t, o);
     *ret_why = access_is_taken(t) ? "the topic has an exclusive producer" : "other producers are connected to the topic";
@@ -66,9 +66,9 @@ static enum access_answer access_ask_exclusive(struct ox_topic *t, struct ox_pro
 
 static enum access_answer access_ask_waiting(struct ox_topic *t, struct ox_producer_open *o)
 {
-    if (ox_list_empty(&t->producers) && ox_list_empty(&t->joining) && ox_list_empty(&t->queued))
+    if (ox_list_empty(&t->producers) && ox_list_empty(&t->producer.joining) && ox_list_empty(&t->producer.queued))
         return access_grant(t, o);
-    ox_list_push_back(&t->queued, &o->join);
+    ox_list_push_back(&t->producer.queued, &o->join);
     return ACCESS_WAIT;
 }
 
@@ -92,24 +92,24 @@ void access_leave(struct ox_topic *t, struct ox_producer_open *o)
 {
     if (!ox_link_linked(&o->join))
         return;
-    OX_LIST_EACH(&t->joining, l)
+    OX_LIST_EACH(&t->producer.joining, l)
         if (l == &o->join) {
-            ox_list_remove(&t->joining, l);
+            ox_list_remove(&t->producer.joining, l);
             return;
         }
-    ox_list_remove(&t->queued, &o->join);
+    ox_list_remove(&t->producer.queued, &o->join);
 }
 
 void access_next(struct ox_topic *t)
 {
     bool closes = t->state != OX_TOPIC_OPEN;
-    if (!closes && !(ox_list_empty(&t->producers) && ox_list_empty(&t->joining)))
+    if (!closes && !(ox_list_empty(&t->producers) && ox_list_empty(&t->producer.joining)))
         return;
     struct ox_link *l;
-    while ((l = ox_list_pop_front(&t->queued))) {
+    while ((l = ox_list_pop_front(&t->producer.queued))) {
         struct ox_producer_open *o = joining_of(l);
         if (!closes)
-            ox_list_push_back(&t->joining, l);
+            ox_list_push_back(&t->producer.joining, l);
         o->fenced |= !closes && access_is_stale(t, o);
         opening_woken(o, closes ? OX_E_TOPIC_FENCED : OX_OK);
         if (!closes)
@@ -119,5 +119,5 @@ void access_next(struct ox_topic *t)
 
 int64_t access_epoch(const struct ox_topic *t, const struct ox_producer_open *o)
 {
-    return o->topic_epoch >= 0 ? o->topic_epoch : OX_MIN(t->epoch, INT64_MAX - 1) + 1;
+    return o->topic_epoch >= 0 ? o->topic_epoch : OX_MIN(t->producer.epoch, INT64_MAX - 1) + 1;
 }

@@ -9,18 +9,16 @@
 #define OX_EPOCH_PROPERTY "pulsar.topic.epoch" // of the log: the topic epoch, in decimal
 #define PRODUCER_MAGIC OX_MAGIC('P', 'r', 'o', 'd')
 
-// One send in flight; recycled through shard->free_publishes.
+// One send in flight; recycled through shard->producer.free_publishes.
 struct publish {
-    struct ox_ml_append append;
+    struct ox_topic_append append;
+    struct ox_op answer;          // completes a send that stores nothing
     struct ox_topic *topic;       // held
     struct ox_producer *producer; // NULL once it is gone
     struct ox_receipt receipt;
     struct dedup_name *dedup; // with a reference; NULL: nobody asks
     struct dedup_send seen;   // valid with dedup
     bool duplicate;           // nothing is stored: it is the same as an earlier send
-    uint64_t bytes;           // charged to topic and shard; 0 for what is not stored
-    uint64_t since_ns;        // when it was handed to the log
-    uint32_t messages;
     bool over;           // the outcome is known; earlier sends of the producer may not be
     struct ox_link link; // in producer->publishes, or in the pool
 };
@@ -46,15 +44,17 @@ void producer_join_dedup(struct ox_producer *p);
 struct ox_producer *producer_new(struct ox_producer_open *o);
 // What a producer that wants to attach is told because of the backlog quota; OK: nothing.
 enum ox_err producers_quota_error(const struct ox_topic *t);
+// NO_SPACE while the disk is full. A topic that was loaded on a full disk is reloaded once there is space: TOPIC_FENCED.
+enum ox_err append_check_space(struct ox_topic *t);
 // True if the topic's policy wants deduplication.
 bool producers_want_dedup(const struct ox_topic *t);
 
 // ---- who may be alone (producer_access.c)
 
 enum access_answer { ACCESS_GRANTED, ACCESS_WAIT, ACCESS_BUSY, ACCESS_FENCED };
-// May it join the topic, as its mode goes? GRANTED: it is in t->joining now (with fencing, everybody else has been thrown out). WAIT: it is in t->queued. ret_why: a static sentence on refusals.
+// May it join the topic, as its mode goes? GRANTED: it is in t->producer.joining now (with fencing, everybody else has been thrown out). WAIT: it is in t->producer.queued. ret_why: a static sentence on refusals.
 enum access_answer access_ask(struct ox_topic *t, struct ox_producer_open *o, const char **ret_why);
-// It leaves t->joining or t->queued, if it is there.
+// It leaves t->producer.joining or t->producer.queued, if it is there.
 void access_leave(struct ox_topic *t, struct ox_producer_open *o);
 // Somebody has left: who waits first has its turn, if nobody is there. On a topic that closes all who wait are woken.
 void access_next(struct ox_topic *t);
@@ -73,7 +73,36 @@ bool limits_ready(struct ox_topic *t);
 void limits_wait(struct ox_topic *t);
 // t->policies.publish may have changed.
 void limits_follow(struct ox_topic *t);
-// Those who may go on now do (publish.c).
+// Those who may go on now do (append.c).
 void blocked_wake(struct ox_shard *sh);
+
+// ---- all producers of a topic or shard
+
+// Loads the resend table, the topic epoch and the deduplication state, and closes the producers.
+extern const struct ox_topic_hooks producer_hooks;
+// Applies t->policies: rates, sizes and deduplication.
+void producers_policies(struct ox_topic *t);
+// Rates of the broker's settings (publish_limits.c).
+void publish_limits_init(struct ox_shard *sh);
+void publish_limits_follow(struct ox_shard *sh);
+// Frees recycled publish operations.
+void publish_pool_free(struct ox_shard *sh);
+// Serves producers that wait for appends of the topic to end (producer.c).
+void producers_drained(struct ox_topic *t);
+// Tells all producers that the topic goes, and frees them.
+void producers_close(struct ox_topic *t, enum ox_err why);
+// Likewise where the topic stays: they may come back and send again (terminated, quota exceeded, fenced by another one).
+void producers_disconnect(struct ox_topic *t, enum ox_err why);
+// t->producer.quota_exceeded has been set: while it is, nobody stays connected and producer opens are refused.
+void producers_quota(struct ox_topic *t);
+
+// ---- the backlog quota (producer_quota.c)
+
+// The backlog of the slowest durable subscription.
+uint64_t quota_bytes(const struct ox_topic *t);
+// True if it exceeds the size quota.
+bool quota_is_large(const struct ox_topic *t);
+// Computes quota_exceeded from the backlog's current size and from its age at the last check.
+void quota_refresh(struct ox_topic *t);
 
 #endif

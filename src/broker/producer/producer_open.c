@@ -3,11 +3,10 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "broker/core/limits.h"
 #include "broker/core/topic_int.h"
-#include "broker/maintenance/policing.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
+#include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 #include "mledger/cursor.h"
 
@@ -56,30 +55,12 @@ static bool producer_is_succeeded(const struct ox_producer *old, const struct ox
 
 // ---- may it at all
 
-static struct ox_capacity topic_capacity(const struct ox_topic *t)
-{
-    struct ox_place *place = ox_router_place(t->shard->router, ox_ml_target(t->shard->mledgers, t->ml->name));
-    struct ox_capacity capacity = {0};
-    if (place)
-        ox_place_capacity(place, &capacity);
-    return capacity;
-}
-
-// The topic was loaded on a full disk and is there for its consumers. When there is space again it is loaded anew, and this client comes back.
-static ox_step opening_without_space(struct ox_producer_open *o)
-{
-    if (!topic_capacity(o->topic).writable)
-        return opening_fail(o, OX_E_NO_SPACE, "the disk is full: no messages are taken until there is space");
-    topic_fail(o->topic, OX_E_NO_SPACE);
-    return OX_FINISH(&o->seq, OX_E_TOPIC_FENCED);
-}
-
 static bool topic_is_crowded(const struct ox_topic *t, const struct ox_producer_open *o)
 {
     uint32_t max = t->policies.max_producers;
     bool exempt = o->name && !strncmp(o->name, OX_REPLICATOR_PREFIX, strlen(OX_REPLICATOR_PREFIX));
     return !exempt && !ox_topic_name_is_system(&t->name) &&
-           topic_exceeds(t, "maxProducersPerTopic", t->producers.count + t->joining.count + 1, max);
+           topic_exceeds(t, "maxProducersPerTopic", t->producers.count + t->producer.joining.count + 1, max);
 }
 
 static enum ox_err opening_refusal(struct ox_producer_open *o)
@@ -156,10 +137,12 @@ static ox_step opening_start(struct ox_seq *s)
     if ((unsigned)o->mode >= OX_ACCESS_MODES)
         return opening_fail(o, OX_E_UNSUPPORTED, "the access mode is not known");
     enum ox_err err = o->topic->state == OX_TOPIC_OPEN ? opening_refusal(o) : OX_E_TOPIC_FENCED;
+    if (!err && o->topic->ml)
+        err = append_check_space(o->topic);
+    if (err == OX_E_NO_SPACE)
+        return opening_fail(o, err, "the disk is full: no messages are taken until there is space");
     if (err)
         return OX_FINISH(s, err);
-    if (o->topic->ml && (o->topic->ml->full || topic_capacity(o->topic).exhausted))
-        return opening_without_space(o);
     if (!o->own_name)
         o->own_name = ox_asprintf("%s-%llu-%llu", sh->config.cluster, (unsigned long long)sh->producer_epoch,
                                   (unsigned long long)sh->producer_seq++);
@@ -184,7 +167,7 @@ static ox_step opening_holder_asked(struct ox_seq *s)
 
 static ox_step opening_denied(struct ox_producer_open *o, enum ox_err err, const char *why)
 {
-    struct ox_producer *holder = o->topic->exclusive;
+    struct ox_producer *holder = o->topic->producer.exclusive;
     if (!holder || o->probed || holder->connection == o->connection)
         return opening_fail(o, err, why);
     ox_seq_bind(&o->seq, &o->probe, "producer.probe");
@@ -232,10 +215,10 @@ static ox_step opening_drain(struct ox_seq *s)
     struct ox_topic *t = o->topic;
     if (!o->reconnect || !t->ml)
         return OX_GOTO(s, opening_epoch);
-    o->wait_for = t->appends;
-    if (t->appends_done >= o->wait_for)
+    o->wait_for = t->producer.appends;
+    if (t->producer.appends_done >= o->wait_for)
         return OX_GOTO(s, opening_drained);
-    ox_list_push_back(&t->drain_waiters, &o->link);
+    ox_list_push_back(&t->producer.drain_waiters, &o->link);
     return OX_WAIT(s, opening_drained);
 }
 
@@ -279,7 +262,7 @@ static ox_step opening_epoch_stored(struct ox_seq *s)
     struct ox_producer_open *o = opening_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    o->topic->epoch = o->drawn_epoch;
+    o->topic->producer.epoch = o->drawn_epoch;
     return OX_GOTO(s, opening_attach);
 }
 
@@ -294,8 +277,8 @@ static ox_step opening_epoch(struct ox_seq *s)
         return OX_GOTO(s, opening_attach);
     o->drawn_epoch = access_epoch(t, o);
     if (!t->ml)
-        t->epoch = o->drawn_epoch;
-    if (o->drawn_epoch == t->epoch)
+        t->producer.epoch = o->drawn_epoch;
+    if (o->drawn_epoch == t->producer.epoch)
         return OX_GOTO(s, opening_attach);
     char text[24];
     snprintf(text, sizeof text, "%lld", (long long)o->drawn_epoch);
@@ -326,14 +309,14 @@ static void opening_done(struct ox_seq *s, enum ox_err err)
     ox_free(o->own_name);
     ox_free(o->scan);
     ox_free(o->cursor);
-    topic_unpin(t);
+    ox_topic_unpin(t);
     ox_op_finish(&o->op, err);
 }
 
 void ox_producer_open(struct ox_topic *t, struct ox_producer_open *o)
 {
     ox_op_begin(&o->op);
-    topic_pin(t);
+    ox_topic_pin(t);
     o->topic = t;
     o->producer = NULL;
     o->why = NULL;
@@ -348,9 +331,9 @@ void ox_producer_open(struct ox_topic *t, struct ox_producer_open *o)
 void ox_producer_open_cancel(struct ox_producer_open *o)
 {
     struct ox_topic *t = o->topic;
-    OX_LIST_EACH(&t->queued, l)
+    OX_LIST_EACH(&t->producer.queued, l)
         if (l == &o->join) {
-            ox_list_remove(&t->queued, l);
+            ox_list_remove(&t->producer.queued, l);
             opening_woken(o, OX_E_CANCELED);
             return;
         }
@@ -358,10 +341,10 @@ void ox_producer_open_cancel(struct ox_producer_open *o)
 
 void producers_drained(struct ox_topic *t)
 {
-    OX_LIST_EACH(&t->drain_waiters, l) {
+    OX_LIST_EACH(&t->producer.drain_waiters, l) {
         struct ox_producer_open *o = CONTAINER_OF(l, struct ox_producer_open, link);
-        if (t->appends_done >= o->wait_for || t->state != OX_TOPIC_OPEN) {
-            ox_list_remove(&t->drain_waiters, l);
+        if (t->producer.appends_done >= o->wait_for || t->state != OX_TOPIC_OPEN) {
+            ox_list_remove(&t->producer.drain_waiters, l);
             ox_seq_resume(&o->seq, OX_OK);
         }
     }

@@ -4,6 +4,7 @@
 #include "broker/core/topic_int.h"
 #include "broker/fixture.h"
 #include "broker/maintenance/policing.h"
+#include "broker/producer/producer_int.h"
 #include "wire/message_meta.h"
 #include "wire/pulsar_frame.h"
 
@@ -105,7 +106,7 @@ static void test_exclusive_producer_keeps_others_out(void **state)
     rig_init(&r);
     struct ox_topic *t = rig_topic(&r, "t");
     assert_int_equal(door_enter(&a, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_OK);
-    assert_int_equal(t->epoch, 0);
+    assert_int_equal(t->producer.epoch, 0);
     assert_int_equal(door_enter(&b, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_E_PRODUCER_FENCED);
     assert_int_equal(door_enter(&b, &r, t, OX_ACCESS_SHARED, -1), OX_E_PRODUCER_BUSY);
     door_leave(&a);
@@ -127,7 +128,7 @@ static void test_dead_exclusive_producer_gives_way(void **state)
     assert_int_equal(door_enter(&a, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_OK);
     a.owner.dead = true;
     assert_int_equal(door_enter(&b, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_OK);
-    assert_int_equal(t->epoch, 1);
+    assert_int_equal(t->producer.epoch, 1);
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -145,12 +146,12 @@ static void test_waiting_producers_have_their_turns_in_order(void **state)
     door_knock(&e, &r, t, OX_ACCESS_WAIT_FOR_EXCLUSIVE, -1);
     assert_true(!b.done && !c.done && !e.done && b.queued == 1 && c.queued == 1 && e.queued == 1);
     door_leave(&a);
-    assert_true(b.done && !b.err && !c.done && t->epoch == 1);
+    assert_true(b.done && !b.err && !c.done && t->producer.epoch == 1);
     ox_producer_open_cancel(&c.open);
     rig_settle(&r);
     assert_true(c.done && c.err == OX_E_CANCELED && !e.done);
     door_leave(&b);
-    assert_true(e.done && !e.err && t->epoch == 2);
+    assert_true(e.done && !e.err && t->producer.epoch == 2);
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -253,13 +254,13 @@ static void test_topic_epoch_survives_a_crash(void **state)
     ox_topic_put(t);
     rig_crash(&r);
     t = rig_topic(&r, "t");
-    assert_int_equal(t->epoch, 3);
+    assert_int_equal(t->producer.epoch, 3);
     assert_int_equal(door_enter(&b, &r, t, OX_ACCESS_EXCLUSIVE, 2), OX_E_PRODUCER_FENCED);
     assert_int_equal(door_enter(&b, &r, t, OX_ACCESS_EXCLUSIVE, 3), OX_OK);
-    assert_int_equal(t->epoch, 3);
+    assert_int_equal(t->producer.epoch, 3);
     door_leave(&b);
     assert_int_equal(door_enter(&b, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_OK);
-    assert_int_equal(t->epoch, 4);
+    assert_int_equal(t->producer.epoch, 4);
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -279,7 +280,7 @@ static void test_topic_epoch_that_a_client_makes_up_does_not_overflow(void **sta
     assert_int_equal(door_enter(&a, &r, t, OX_ACCESS_EXCLUSIVE, INT64_MAX), OX_OK);
     door_leave(&a);
     assert_int_equal(door_enter(&a, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_OK);
-    assert_int_equal(t->epoch, INT64_MAX);
+    assert_int_equal(t->producer.epoch, INT64_MAX);
     ox_topic_put(t);
     rig_fini(&r);
 }
@@ -293,7 +294,7 @@ static void test_epoch_that_is_not_stored_is_not_told(void **state)
     struct ox_topic *t = rig_topic(&r, "t");
     r.fails = topic_node_fails;
     assert_int_not_equal(door_enter(&a, &r, t, OX_ACCESS_EXCLUSIVE, -1), OX_OK);
-    assert_true(t->epoch == -1 && t->joining.count == 0);
+    assert_true(t->producer.epoch == -1 && t->producer.joining.count == 0);
     r.fails = NULL;
     ox_topic_put(t);
     rig_fini(&r);

@@ -1,13 +1,10 @@
-// publish.c - sends: appending in order, receipts in order, memory in flight, recognising what is sent again.
+// publish.c - sends: appending in order, receipts in order, recognising what is sent again.
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/encoding/crc32c.h"
 #include "base/mem.h"
-#include "broker/core/limits.h"
 #include "broker/core/topic_int.h"
 #include "broker/dispatch/nonpersistent.h"
-#include "broker/model/publish_hist.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
 #include "wire/message_meta.h"
@@ -16,16 +13,18 @@
 
 // ---- operations
 
-static void publish_done(struct ox_op *op);
+static void publish_answered(struct ox_op *op);
+static void publish_appended(struct ox_topic_append *a, enum ox_err err);
 
 // From the pool, the one that was used last first, or a new one; its operation stays bound.
 static struct publish *publish_take(struct ox_shard *sh)
 {
-    struct ox_link *l = ox_list_pop_front(&sh->free_publishes);
+    struct ox_link *l = ox_list_pop_front(&sh->producer.free_publishes);
     if (l)
         return CONTAINER_OF(l, struct publish, link);
     struct publish *pub = ox_malloc(sizeof *pub);
-    ox_op_init(&pub->append.op, sh->loop, publish_done, "topic.append");
+    ox_op_init(&pub->answer, sh->loop, publish_answered, "publish.answer");
+    pub->append.done = publish_appended;
     return pub;
 }
 
@@ -46,8 +45,6 @@ static struct publish *publish_new(struct ox_producer *p, const struct ox_send *
     pub->producer = p;
     pub->receipt = (struct ox_receipt){
         .pos = {-1, -1}, .sequence_id = send->sequence_id, .highest_sequence_id = send->highest_sequence_id};
-    pub->messages = send->messages;
-    pub->bytes = 0;
     pub->over = pub->duplicate = false;
     pub->dedup = NULL;
     pub->seen = publish_seen(p, send);
@@ -57,31 +54,23 @@ static struct publish *publish_new(struct ox_producer *p, const struct ox_send *
     return pub;
 }
 
-// Gives a hold back, which for a send is hardly ever the last.
-static void publish_let_go(struct ox_topic *t)
-{
-    if (t->holds > 1)
-        t->holds--;
-    else
-        ox_topic_put(t);
-}
-
 static void publish_free(struct publish *pub)
 {
     struct ox_topic *t = pub->topic;
     struct ox_shard *sh = t->shard;
     if (pub->dedup)
         ox_dedup_unref(t, pub->dedup);
-    if (sh->free_publishes.count < POOL_MAX)
-        ox_list_push_front(&sh->free_publishes, &pub->link);
+    if (sh->producer.free_publishes.count < POOL_MAX)
+        ox_list_push_front(&sh->producer.free_publishes, &pub->link);
     else
         ox_free(pub);
-    publish_let_go(t);
+    topic_put_fast(t);
 }
 
 void publish_pool_free(struct ox_shard *sh)
 {
-    for (struct ox_link *l = ox_list_pop_front(&sh->free_publishes); l; l = ox_list_pop_front(&sh->free_publishes))
+    ox_timer_stop(&sh->producer.unblock);
+    for (struct ox_link *l = ox_list_pop_front(&sh->producer.free_publishes); l; l = ox_list_pop_front(&sh->producer.free_publishes))
         ox_free(CONTAINER_OF(l, struct publish, link));
 }
 
@@ -139,55 +128,6 @@ void ox_producer_drain(struct ox_producer *p, struct ox_op *op)
         p->draining = op;
 }
 
-// ---- memory in flight
-
-static bool shard_is_over(const struct ox_shard *sh)
-{
-    return sh->inflight_bytes > sh->config.total_inflight_bytes;
-}
-
-static void publish_charge(struct publish *pub, uint64_t bytes)
-{
-    pub->bytes = bytes;
-    pub->topic->inflight_bytes += bytes;
-    pub->topic->shard->inflight_bytes += bytes;
-    pub->topic->inflight++;
-    pub->topic->appends++;
-}
-
-void blocked_wake(struct ox_shard *sh)
-{
-    OX_LIST_EACH(&sh->blocked, l) {
-        struct ox_producer *p = CONTAINER_OF(l, struct ox_producer, blocked_link);
-        if (p->topic->inflight_bytes > sh->config.topic_inflight_bytes / 2 ||
-            sh->inflight_bytes > sh->config.total_inflight_bytes / 2 || !limits_ready(p->topic))
-            continue;
-        ox_list_remove(&sh->blocked, l);
-        p->blocked = false;
-        p->events->unblocked(p);
-    }
-}
-
-static bool crosses(uint64_t before, uint64_t after, uint64_t mark)
-{
-    return before > mark && after <= mark;
-}
-
-static void publish_discharge(struct publish *pub)
-{
-    struct ox_topic *t = pub->topic;
-    struct ox_shard *sh = t->shard;
-    uint64_t topic_before = t->inflight_bytes, shard_before = sh->inflight_bytes;
-    OX_ASSERT(t->inflight > 0 && topic_before >= pub->bytes && shard_before >= pub->bytes);
-    t->inflight_bytes -= pub->bytes;
-    sh->inflight_bytes -= pub->bytes;
-    t->inflight--;
-    t->appends_done++;
-    if (crosses(topic_before, t->inflight_bytes, sh->config.topic_inflight_bytes / 2) ||
-        crosses(shard_before, sh->inflight_bytes, sh->config.total_inflight_bytes / 2))
-        blocked_wake(sh);
-}
-
 // ---- the outcome
 
 // Sends that were under way when deduplication was turned on are noted too.
@@ -195,61 +135,38 @@ static void publish_note(struct publish *pub)
 {
     struct dedup_name *name = pub->dedup ? pub->dedup : pub->producer ? pub->producer->dedup : NULL;
     if (name)
-        ox_dedup_stored(pub->topic, name, &pub->seen, pub->append.pos);
+        ox_dedup_stored(pub->topic, name, &pub->seen, pub->append.entry.pos);
 }
 
-static void publish_stored(struct publish *pub)
+static void publish_done(struct publish *pub, enum ox_err err)
 {
-    struct ox_topic *t = pub->topic;
-    struct ox_shard *sh = t->shard;
-    uint64_t us = (shard_turn_ns(sh) - pub->since_ns) / 1000;
-    pub->receipt.pos = pub->append.pos;
-    pub->receipt.index = pub->append.index;
-    ox_rate_add(&t->in, pub->messages, pub->bytes);
-    publish_hist_add(&t->hist, us, pub->bytes);
-    ox_summary_add(&sh->publish_latency, us);
-    sh->in_messages.value += pub->messages;
-    sh->in_bytes.value += (int64_t)pub->bytes;
-    sh->in_bytes_by[t->is_system].value += (int64_t)pub->bytes;
-    if (pub->producer)
-        ox_rate_add(&pub->producer->in, pub->messages, pub->bytes);
-    if (t->dedup)
-        publish_note(pub);
-}
-
-static void publish_failed(struct publish *pub, enum ox_err err)
-{
-    pub->topic->shard->publish_errors.value++;
-    if (err == OX_E_TOPIC_TERMINATED)
-        return; // nothing is wrong with the log: each send is told
-    if (pub->producer)
-        pub->producer->failed = true;
-    topic_fail(pub->topic, err);
-}
-
-static void publish_done(struct ox_op *op)
-{
-    struct publish *pub = CONTAINER_OF(op, struct publish, append.op);
-    struct ox_topic *t = pub->topic;
-    bool stored = pub->bytes > 0;
-    ox_topic_hold(t);
     pub->over = true;
-    if (op->err)
-        pub->receipt.err = op->err;
-    if (stored && op->err)
-        publish_failed(pub, op->err);
-    else if (stored)
-        publish_stored(pub);
-    if (stored)
-        publish_discharge(pub);
+    pub->receipt.err = err;
     if (pub->producer)
         producer_answer(pub->producer);
     else
         publish_free(pub);
-    if (!ox_list_empty(&t->drain_waiters))
-        producers_drained(t);
-    topic_quieter(t);
-    publish_let_go(t);
+}
+
+static void publish_answered(struct ox_op *op)
+{
+    publish_done(CONTAINER_OF(op, struct publish, answer), op->err);
+}
+
+static void publish_appended(struct ox_topic_append *a, enum ox_err err)
+{
+    struct publish *pub = CONTAINER_OF(a, struct publish, append);
+    if (err == OX_OK) {
+        pub->receipt.pos = a->entry.pos;
+        pub->receipt.index = a->entry.index;
+        if (pub->producer)
+            ox_rate_add(&pub->producer->in, a->entry.messages, a->bytes);
+        if (pub->topic->producer.dedup)
+            publish_note(pub);
+    } else if (pub->producer && err != OX_E_TOPIC_TERMINATED) {
+        pub->producer->failed = true;
+    }
+    publish_done(pub, err);
 }
 
 // ---- sending
@@ -257,8 +174,8 @@ static void publish_done(struct ox_op *op)
 // Answers a send without storing anything; the receipt waits for those of earlier sends.
 static void publish_answer(struct publish *pub, enum ox_err err)
 {
-    ox_op_begin(&pub->append.op);
-    ox_op_finish(&pub->append.op, err);
+    ox_op_begin(&pub->answer);
+    ox_op_finish(&pub->answer, err);
 }
 
 // Is it the re-send of a stored entry? Re-sends come in log order, so an entry answers at most one of them.
@@ -267,17 +184,17 @@ static bool publish_is_resend(struct ox_producer *p, const struct ox_send *send)
     struct ox_topic *t = p->topic;
     struct ox_resend_key key;
     struct ox_pos pos;
-    if (!t->resend || !ox_resend_key_of(send->entry, &key))
+    if (!t->producer.resend || !ox_resend_key_of(send->entry, &key))
         return false;
     key.name = p->name; // a copy that another producer forwards is not a re-send
     key.name_len = strlen(p->name);
     key.sequence_id = send->sequence_id;
-    if (!ox_resend_find(t->resend, &key, &pos) || ox_pos_cmp(pos, p->resent) <= 0)
+    if (!ox_resend_find(t->producer.resend, &key, &pos) || ox_pos_cmp(pos, p->resent) <= 0)
         return false;
     p->resent = pos;
     struct publish *pub = publish_new(p, send);
     pub->receipt.pos = pos;
-    t->resent++;
+    t->stats.resent++;
     t->shard->resends.value++;
     publish_answer(pub, OX_OK);
     return true;
@@ -340,13 +257,11 @@ static bool publish_is_duplicate(struct ox_producer *p, const struct ox_send *se
 
 static void publish_append(struct publish *pub, const struct ox_send *send)
 {
-    publish_charge(pub, send->entry.len);
-    pub->since_ns = shard_turn_ns(pub->topic->shard);
-    pub->append.body = send->entry;
-    pub->append.messages = send->messages;
-    pub->append.tail_len = send->crc_known ? (uint32_t)send->plain_len : 0;
-    pub->append.tail_crc = send->crc;
-    ox_mledger_append(pub->topic->ml, &pub->append);
+    pub->append.entry.body = send->entry;
+    pub->append.entry.messages = send->messages;
+    pub->append.entry.tail_len = send->crc_known ? (uint32_t)send->plain_len : 0;
+    pub->append.entry.tail_crc = send->crc;
+    ox_topic_append(pub->topic, &pub->append);
 }
 
 // A non-persistent topic: to who can take it now.
@@ -356,39 +271,20 @@ static void publish_pass_on(struct publish *pub, const struct ox_send *send)
     ox_rate_add(&pub->topic->in, send->messages, send->entry.len);
     ox_rate_add(&pub->producer->in, send->messages, send->entry.len);
     pub->topic->shard->in_bytes_by[pub->topic->is_system].value += (int64_t)send->entry.len;
-    nonpersistent_publish(pub->topic, send);
+    nonpersistent_publish(pub->topic, send->entry, send->messages);
     publish_answer(pub, OX_OK);
-}
-
-// May its connection be read on after this send?
-static bool publish_may_go_on(struct ox_producer *p, const struct ox_send *send)
-{
-    struct ox_topic *t = p->topic;
-    struct ox_shard *sh = t->shard;
-    bool fast = (t->limits || sh->publish_limited) && !limits_take(t, send->messages, send->entry.len);
-    if (!fast && t->inflight_bytes <= sh->config.topic_inflight_bytes && !shard_is_over(sh))
-        return true;
-    (void)topic_exceeds(t, "maxTopicPublishBufferSizeInMB", t->inflight_bytes, sh->config.topic_inflight_bytes);
-    (void)topic_exceeds(t, "maxMessagePublishBufferSizeInMB", sh->inflight_bytes, sh->config.total_inflight_bytes);
-    if (!p->blocked)
-        ox_list_push_back(&sh->blocked, &p->blocked_link);
-    p->blocked = true;
-    t->publish_waits += fast;
-    if (fast)
-        limits_wait(t);
-    return false;
 }
 
 bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
 {
     OX_ASSERT(p->magic == PRODUCER_MAGIC);
     struct ox_topic *t = p->topic;
-    if (t->state != OX_TOPIC_OPEN || p->failed || t->terminating)
+    if (t->state != OX_TOPIC_OPEN || p->failed || t->producer.terminating)
         return true; // it will be told to reconnect, and sends again
     if (p->resending && publish_is_resend(p, send))
         return true;
     struct publish *pub = publish_new(p, send);
-    if (t->looks && send->meta && publish_is_forbidden(p, send, pub))
+    if (t->producer.looks && send->meta && publish_is_forbidden(p, send, pub))
         return true;
     if ((p->dedup || (p->replicator && ox_dedup_is_on(t))) && publish_is_duplicate(p, send, pub))
         return true;
@@ -397,7 +293,9 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
         publish_append(pub, send);
     else
         publish_pass_on(pub, send);
-    return publish_may_go_on(p, send);
+    bool go_on = ox_topic_append_pace(t, &p->waiter, send->messages, send->entry.len);
+    p->blocked |= !go_on;
+    return go_on;
 }
 
 void ox_producer_refuse(struct ox_producer *p, enum ox_err err, uint64_t sequence_id, uint64_t highest_sequence_id)

@@ -43,7 +43,7 @@ size_t ox_resend_count(const struct ox_resend *r);
 // Bytes of memory.
 uint64_t ox_resend_bytes(const struct ox_resend *r);
 
-// Reads the end of a topic's log into topic->resend, or what has come since it was read last: from the newest entry back, until what was published
+// Reads the end of a topic's log into topic->producer.resend, or what has come since it was read last: from the newest entry back, until what was published
 // OX_RESEND_WINDOW_MS before the newest one (at least OX_RESEND_ENTRIES_MIN entries), or a limit. While there is a table the log keeps what is consumed: what a
 // crash left without a receipt must be
 // found after a second crash too. Finishes with OK also where entries are damaged (they are passed, with a warning). Errors: TOPIC_FENCED, SHUTDOWN, those of the log.

@@ -19,7 +19,7 @@ struct ox_resend {
     size_t cap, count;   // cap is a power of two
     struct ox_pos upto;  // the log's end has been read up to here
     uint64_t scanned_ns; // when
-    uint64_t charged;    // bytes counted in shard->resend_bytes
+    uint64_t charged;    // bytes counted in shard->producer.resend_bytes
 };
 
 #endif

@@ -1,8 +1,7 @@
 // resend_scan.c - reads the end of a log, newest entries first, into the table of re-sends.
 #include "base/encoding/crc32c.h"
+#include "broker/format/entry.h"
 #include "broker/producer/resend_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 #define CHUNK_ENTRIES 256u
 #define CHUNK_BYTES (1024u * 1024)
@@ -18,12 +17,12 @@ static bool scan_topic_serves(const struct ox_topic *t)
 static void scan_finish(struct ox_resend_scan *scan, enum ox_err err)
 {
     struct ox_topic *t = scan->topic;
-    struct ox_resend *r = t->resend;
+    struct ox_resend *r = t->producer.resend;
     if (scan->damaged)
         ox_warn(t->shard->log, "topic.resend.damaged", "topic=%s entries=%llu", t->name.full,
                 (unsigned long long)scan->damaged);
     if (r) {
-        t->shard->resend_bytes += ox_resend_bytes(r) - r->charged;
+        t->shard->producer.resend_bytes += ox_resend_bytes(r) - r->charged;
         r->charged = ox_resend_bytes(r);
         r->scanned_ns = ox_now_ns(t->shard->loop);
         r->upto = err ? r->upto : scan->end;
@@ -35,18 +34,18 @@ static void scan_finish(struct ox_resend_scan *scan, enum ox_err err)
 
 bool ox_resend_key_of(struct ox_buf entry, struct ox_resend_key *ret)
 {
-    struct ox_message_view view;
-    struct ox_message_meta meta;
-    if (ox_message_parse(entry, false, &view) || ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta))
+    struct ox_entry_view view;
+    const struct ox_message_view *parts = &view.parts;
+    if (!ox_entry_parse(entry, &view))
         return false;
-    uint32_t chunk = meta.is_chunk ? (uint32_t)meta.chunk_id : 0;
-    *ret = (struct ox_resend_key){.name = meta.producer_name.data,
-                                  .name_len = meta.producer_name.len,
-                                  .sequence_id = meta.sequence_id,
-                                  .crc = view.has_checksum ? view.checksum : ox_crc32c(0, view.plain.data, view.plain.len),
-                                  .len = view.plain.len,
-                                  .content = ox_crc32c(chunk, view.payload.data, view.payload.len),
-                                  .publish_ms = meta.publish_time_ms};
+    uint32_t chunk = view.meta.is_chunk ? (uint32_t)view.meta.chunk_id : 0;
+    *ret = (struct ox_resend_key){.name = view.meta.producer_name.data,
+                                  .name_len = view.meta.producer_name.len,
+                                  .sequence_id = view.meta.sequence_id,
+                                  .crc = parts->has_checksum ? parts->checksum : ox_crc32c(0, parts->plain.data, parts->plain.len),
+                                  .len = parts->plain.len,
+                                  .content = ox_crc32c(chunk, parts->payload.data, parts->payload.len),
+                                  .publish_ms = view.meta.publish_time_ms};
     return true;
 }
 
@@ -57,7 +56,7 @@ static void scan_note(struct ox_resend_scan *scan, const struct ox_entry *entry)
     scan->bytes += entry->data.len;
     if (!ox_resend_key_of(entry->data, &key))
         return;
-    ox_resend_add(scan->topic->resend, &key, entry->pos);
+    ox_resend_add(scan->topic->producer.resend, &key, entry->pos);
     scan->chunk_ms = OX_MAX(scan->chunk_ms, key.publish_ms);
 }
 
@@ -100,7 +99,7 @@ static void scan_read_done(struct ox_op *op)
         return;
     }
     scan->low = scan->high + 1; // unless less came
-    for (size_t i = 0; scan->topic->resend && i < scan->read.count; i++) {
+    for (size_t i = 0; scan->topic->producer.resend && i < scan->read.count; i++) {
         const struct ox_entry *entry = &scan->read.entries[i];
         if (entry->pos.ledger == scan->ledger && entry->pos.entry <= scan->high)
             scan_note(scan, entry);
@@ -116,7 +115,7 @@ static void scan_read_done(struct ox_op *op)
 static void scan_read(struct ox_resend_scan *scan)
 {
     struct ox_topic *t = scan->topic;
-    if (!scan_topic_serves(t) || !t->resend) {
+    if (!scan_topic_serves(t) || !t->producer.resend) {
         scan_finish(scan, scan_topic_serves(t) ? OX_OK : OX_E_TOPIC_FENCED);
         return;
     }
@@ -175,14 +174,14 @@ static void scan_chunk(struct ox_resend_scan *scan)
 
 static void resend_begin(struct ox_topic *t)
 {
-    t->resend = ox_resend_new();
-    t->resend->scanned_ns = ox_now_ns(t->shard->loop);
+    t->producer.resend = ox_resend_new();
+    t->producer.resend->scanned_ns = ox_now_ns(t->shard->loop);
     ox_mledger_defer_trim(t->ml, true);
 }
 
 void ox_resend_expect(struct ox_topic *t)
 {
-    if (t->resend || t->state != OX_TOPIC_OPEN || !t->ml || t->shard->config.resend_ns == 0 || t->ml->total_entries == 0)
+    if (t->producer.resend || t->state != OX_TOPIC_OPEN || !t->ml || t->shard->config.resend_ns == 0 || t->ml->total_entries == 0)
         return;
     resend_begin(t);
 }
@@ -199,35 +198,35 @@ void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *scan)
         ox_op_finish(&scan->op, OX_OK);
         return;
     }
-    bool fresh = !t->resend || t->resend->count == 0;
-    if (fresh && (t->shard->resend_bytes > OX_RESEND_TOTAL_BYTES_MAX || t->ml->total_entries == 0)) {
+    bool fresh = !t->producer.resend || t->producer.resend->count == 0;
+    if (fresh && (t->shard->producer.resend_bytes > OX_RESEND_TOTAL_BYTES_MAX || t->ml->total_entries == 0)) {
         if (t->ml->total_entries)
             ox_warn(t->shard->log, "topic.resend.skipped", "topic=%s reason=memory bytes=%llu", t->name.full,
-                    (unsigned long long)t->shard->resend_bytes);
+                    (unsigned long long)t->shard->producer.resend_bytes);
         ox_op_finish(&scan->op, OX_OK);
         return;
     }
-    if (!t->resend)
+    if (!t->producer.resend)
         resend_begin(t);
-    t->resend->scanned_ns = ox_now_ns(t->shard->loop); // it does not expire under the scan
-    scan->stop = t->resend->upto;
+    t->producer.resend->scanned_ns = ox_now_ns(t->shard->loop); // it does not expire under the scan
+    scan->stop = t->producer.resend->upto;
     scan_chunk(scan);
 }
 
 void ox_resend_drop(struct ox_topic *t)
 {
-    struct ox_resend *r = t->resend;
+    struct ox_resend *r = t->producer.resend;
     if (!r)
         return;
-    t->shard->resend_bytes -= r->charged;
+    t->shard->producer.resend_bytes -= r->charged;
     if (t->ml)
         ox_mledger_defer_trim(t->ml, false);
-    t->resend = NULL;
+    t->producer.resend = NULL;
     ox_resend_free(r);
 }
 
 void ox_resend_expire(struct ox_topic *t)
 {
-    if (t->resend && ox_now_ns(t->shard->loop) - t->resend->scanned_ns > t->shard->config.resend_ns)
+    if (t->producer.resend && ox_now_ns(t->shard->loop) - t->producer.resend->scanned_ns > t->shard->config.resend_ns)
         ox_resend_drop(t);
 }

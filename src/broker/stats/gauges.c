@@ -11,6 +11,7 @@
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"
 #include "broker/producer/producer.h"
+#include "broker/stats/stats_int.h"
 #include "broker/subscription/subscription_int.h"
 
 #define STEPS_A_LOOK 8u // between two looks at the clock
@@ -35,7 +36,7 @@ struct gauges_walk {
     uint64_t began_ns;
     struct ox_map namespaces;    // of struct gauges_namespace
     struct ox_map_node *next;    // of the shard's topics; NULL: that was all
-    struct ox_link in_shard;     // in shard->walks
+    struct ox_link in_shard;     // in shard->stats.walks
     struct ox_topic *topic;      // at work, held; NULL: none
     struct gauges_namespace *ns; // of it
     struct ox_str subscriptions; // names of it, each with its zero
@@ -155,15 +156,15 @@ static void log_fill(const struct gauges_walk *w, double *v)
 {
     static const struct publish_interval none;
     const struct ox_topic *t = w->topic;
-    double seconds = w->shard->last.seconds;
-    log_interval(v, t->hist ? &t->hist->last : &none, seconds);
+    double seconds = w->shard->stats.last.seconds;
+    log_interval(v, t->stats.hist ? &t->stats.hist->last : &none, seconds);
     v[OX_GAUGE_ML_ADDENTRYBYTESRATE] = t->in.bytes_per_s;
     v[OX_GAUGE_ML_ADDENTRYWITHREPLICASBYTESRATE] = t->in.bytes_per_s;
     v[OX_GAUGE_ML_ADDENTRYMESSAGESRATE] = t->in.entries_per_s;
-    v[OX_GAUGE_ML_READENTRIESRATE] = t->read.entries_per_s;
-    v[OX_GAUGE_ML_READENTRIESBYTESRATE] = t->read.bytes_per_s;
-    v[OX_GAUGE_ML_READENTRIESSUCCEEDED] = (double)(uint64_t)(t->read.entries_per_s * seconds + 0.5);
-    v[OX_GAUGE_ML_READENTRIESOPSCACHEMISSESRATE] = t->read_store.entries_per_s;
+    v[OX_GAUGE_ML_READENTRIESRATE] = t->stats.read.entries_per_s;
+    v[OX_GAUGE_ML_READENTRIESBYTESRATE] = t->stats.read.bytes_per_s;
+    v[OX_GAUGE_ML_READENTRIESSUCCEEDED] = (double)(uint64_t)(t->stats.read.entries_per_s * seconds + 0.5);
+    v[OX_GAUGE_ML_READENTRIESOPSCACHEMISSESRATE] = t->stats.read_store.entries_per_s;
     v[OX_GAUGE_ML_NUMBEROFMESSAGESINBACKLOG] = w->values[OX_GAUGE_MSG_BACKLOG];
     v[OX_GAUGE_ML_STOREDMESSAGESSIZE] = (double)t->ml->total_bytes;
 }
@@ -361,12 +362,12 @@ static void topic_storage(const struct ox_topic *t, double *v)
     v[OX_GAUGE_STORAGE_SIZE] = v[OX_GAUGE_STORAGE_LOGICAL_SIZE] = t->ml ? (double)t->ml->total_bytes : 0;
     v[OX_GAUGE_STORAGE_BACKLOG_SIZE] = 0;
     v[OX_GAUGE_STORAGE_WRITE_RATE] = t->ml ? t->in.entries_per_s : 0;
-    v[OX_GAUGE_STORAGE_READ_RATE] = t->read.entries_per_s;
-    v[OX_GAUGE_STORAGE_READ_CACHE_MISSES_RATE] = t->read_store.entries_per_s;
+    v[OX_GAUGE_STORAGE_READ_RATE] = t->stats.read.entries_per_s;
+    v[OX_GAUGE_STORAGE_READ_CACHE_MISSES_RATE] = t->stats.read_store.entries_per_s;
     v[OX_GAUGE_STORAGE_BACKLOG_QUOTA_LIMIT] = (double)t->policies.quota_bytes;
     v[OX_GAUGE_STORAGE_BACKLOG_QUOTA_LIMIT_TIME] = t->policies.quota_s > 0 ? (double)t->policies.quota_s : -1;
-    v[OX_GAUGE_STORAGE_BACKLOG_QUOTA_EXCEEDED_EVICTIONS_TOTAL_SIZE] = (double)t->evictions[0];
-    v[OX_GAUGE_STORAGE_BACKLOG_QUOTA_EXCEEDED_EVICTIONS_TOTAL_TIME] = (double)t->evictions[1];
+    v[OX_GAUGE_STORAGE_BACKLOG_QUOTA_EXCEEDED_EVICTIONS_TOTAL_SIZE] = (double)t->stats.evictions[0];
+    v[OX_GAUGE_STORAGE_BACKLOG_QUOTA_EXCEEDED_EVICTIONS_TOTAL_TIME] = (double)t->stats.evictions[1];
 }
 
 static void topic_fill(const struct ox_topic *t, double *v)
@@ -382,9 +383,9 @@ static void topic_fill(const struct ox_topic *t, double *v)
     v[OX_GAUGE_AVERAGE_MSG_SIZE] = ox_rate_mean_bytes(&t->in);
     v[OX_GAUGE_IN_MESSAGES_TOTAL] = (double)t->in.messages;
     v[OX_GAUGE_IN_BYTES_TOTAL] = (double)t->in.bytes;
-    v[OX_GAUGE_PUBLISH_RATE_LIMIT_TIMES] = (double)t->publish_waits;
+    v[OX_GAUGE_PUBLISH_RATE_LIMIT_TIMES] = (double)t->stats.publish_waits;
     topic_storage(t, v);
-    topic_published(t->hist, v);
+    topic_published(t->stats.hist, v);
     topic_compacted(t, v);
 }
 
@@ -421,7 +422,7 @@ static void walk_let_go(struct gauges_walk *w)
 
 void gauges_topic_gone(struct ox_topic *t)
 {
-    OX_LIST_EACH(&t->shard->walks, link) {
+    OX_LIST_EACH(&t->shard->stats.walks, link) {
         struct gauges_walk *w = CONTAINER_OF(link, struct gauges_walk, in_shard);
         if (w->next == &t->by_name)
             w->next = ox_map_next(w->next);
@@ -490,17 +491,17 @@ static bool walk_step(struct ox_gauges *g)
 static void gauges_cache(const struct ox_shard *sh, double *v)
 {
     const struct ox_tail_cache *c = &sh->mledgers->cache;
-    double seconds = sh->last.seconds > 0 ? sh->last.seconds : 1; // no interval: nothing in it
+    double seconds = sh->stats.last.seconds > 0 ? sh->stats.last.seconds : 1; // no interval: nothing in it
     v[OX_GAUGE_ML_COUNT] = (double)ox_map_count(&sh->mledgers->open);
     v[OX_GAUGE_ML_CACHE_USED_SIZE] = (double)c->bytes;
     v[OX_GAUGE_ML_CACHE_ENTRIES] = (double)(c->inserted - c->dropped);
     v[OX_GAUGE_ML_CACHE_INSERTED_ENTRIES_TOTAL] = (double)c->inserted;
     v[OX_GAUGE_ML_CACHE_EVICTED_ENTRIES_TOTAL] = (double)c->dropped;
-    v[OX_GAUGE_ML_CACHE_EVICTIONS] = (double)sh->last.cache_evictions;
-    v[OX_GAUGE_ML_CACHE_HITS_RATE] = (double)sh->last.cache_hits / seconds;
-    v[OX_GAUGE_ML_CACHE_MISSES_RATE] = (double)sh->last.cache_misses / seconds;
-    v[OX_GAUGE_ML_CACHE_HITS_THROUGHPUT] = (double)sh->last.cache_hit_bytes / seconds;
-    v[OX_GAUGE_ML_CACHE_MISSES_THROUGHPUT] = (double)sh->last.read_miss_bytes / seconds;
+    v[OX_GAUGE_ML_CACHE_EVICTIONS] = (double)sh->stats.last.cache_evictions;
+    v[OX_GAUGE_ML_CACHE_HITS_RATE] = (double)sh->stats.last.cache_hits / seconds;
+    v[OX_GAUGE_ML_CACHE_MISSES_RATE] = (double)sh->stats.last.cache_misses / seconds;
+    v[OX_GAUGE_ML_CACHE_HITS_THROUGHPUT] = (double)sh->stats.last.cache_hit_bytes / seconds;
+    v[OX_GAUGE_ML_CACHE_MISSES_THROUGHPUT] = (double)sh->stats.last.read_miss_bytes / seconds;
 }
 
 static void walk_free(struct ox_gauges *g)
@@ -509,7 +510,7 @@ static void walk_free(struct ox_gauges *g)
     if (!w)
         return;
     walk_let_go(w);
-    ox_list_remove(&w->shard->walks, &w->in_shard);
+    ox_list_remove(&w->shard->stats.walks, &w->in_shard);
     OX_MAP_EACH(&w->namespaces, node)
         namespace_free(w, CONTAINER_OF(node, struct gauges_namespace, by_name));
     ox_str_fini(&w->subscriptions);
@@ -564,7 +565,7 @@ static void walk_begin(struct ox_gauges *g, struct ox_shard *sh)
     w->by_log = c->metrics_logs;
     w->split = c->metrics_split;
     w->next = ox_map_first(&sh->topics);
-    ox_list_push_back(&sh->walks, &w->in_shard);
+    ox_list_push_back(&sh->stats.walks, &w->in_shard);
 }
 
 struct ox_gauges *ox_gauges_new(struct ox_shard *sh)

@@ -1,10 +1,12 @@
 // stats.c - figures of topics and subscriptions, and the end of a statistics interval.
-#include "broker/core/limits.h"
 #include "broker/core/topic_int.h"
 #include "broker/dispatch/nonpersistent.h"
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"
+#include "broker/producer/producer.h"
 #include "broker/producer/resend.h"
+#include "broker/stats/stats_int.h"
+#include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 
 void ox_subscription_stats(const struct ox_subscription *s, struct ox_subscription_stats *ret)
@@ -107,18 +109,18 @@ static void topic_tick_reads(struct ox_topic *t, double seconds)
 {
     if (!t->ml)
         return;
-    t->read.entries = t->ml->read_entries;
-    t->read.bytes = t->ml->read_bytes;
-    t->read_store.entries = t->ml->store_read_entries;
-    ox_rate_tick(&t->read, seconds);
-    ox_rate_tick(&t->read_store, seconds);
+    t->stats.read.entries = t->ml->read_entries;
+    t->stats.read.bytes = t->ml->read_bytes;
+    t->stats.read_store.entries = t->ml->store_read_entries;
+    ox_rate_tick(&t->stats.read, seconds);
+    ox_rate_tick(&t->stats.read_store, seconds);
 }
 
 void topic_tick(struct ox_topic *t, double seconds)
 {
     ox_rate_tick(&t->in, seconds);
     ox_rate_tick(&t->out, seconds);
-    publish_hist_tick(&t->hist);
+    publish_hist_tick(&t->stats.hist);
     topic_tick_reads(t, seconds);
     ox_resend_expire(t);
     OX_LIST_EACH(&t->producers, l)

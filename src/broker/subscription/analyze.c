@@ -1,8 +1,7 @@
 // analyze.c - looking through a backlog and counting it, without consuming anything.
+#include "broker/format/entry.h"
 #include "broker/subscription/subscription_admin.h"
 #include "broker/subscription/subscription_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 #define ANALYZE_ENTRIES 100u         // of a portion
 #define ANALYZE_BYTES (1024u * 1024) // of a portion
@@ -13,16 +12,6 @@ static ox_step analyze_read(struct ox_seq *q);
 static struct ox_backlog_analysis *analyze_of(struct ox_seq *q)
 {
     return CONTAINER_OF(q, struct ox_backlog_analysis, seq);
-}
-
-// Messages in an entry; what cannot be read counts as one.
-static uint64_t analyze_messages(const struct ox_entry *entry)
-{
-    struct ox_message_view view;
-    struct ox_message_meta meta;
-    if (ox_message_parse(entry->data, false, &view) || ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta))
-        return 1;
-    return (uint64_t)meta.num_messages;
 }
 
 // There is more, and it is not looked at any more.
@@ -48,7 +37,7 @@ static void analyze_count(struct ox_backlog_analysis *o, const struct ox_cursor 
         if (!o->entries++)
             o->first = entry->pos;
         o->last = entry->pos;
-        o->messages += analyze_messages(entry);
+        o->messages += ox_entry_messages(entry->data);
     }
     ox_ml_read_fini(&o->read);
 }
@@ -90,7 +79,7 @@ static ox_step analyze_read(struct ox_seq *q)
 static void analyze_done(struct ox_seq *q, enum ox_err err)
 {
     struct ox_backlog_analysis *o = analyze_of(q);
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, err);
 }
 
@@ -113,7 +102,7 @@ void ox_backlog_analyze(struct ox_topic *t, struct ox_backlog_analysis *o)
         return;
     }
     const struct ox_cursor *c = ox_subscription_find(t, o->name)->cursor;
-    topic_pin(t);
+    ox_topic_pin(t);
     o->topic = t;
     o->next = o->has_from ? o->from : ox_ml_next(t->ml, c->mark_delete);
     o->began_ns = ox_now_ns(t->shard->loop);

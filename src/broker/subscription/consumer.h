@@ -4,13 +4,11 @@
 
 #include "base/kv.h"
 #include "broker/core/topic.h"
-#include "broker/dispatch/selector.h"
+#include "broker/model/sub_type.h"
 #include "mledger/cursor.h"
 
 struct ox_consumer;
 struct ox_subscription;
-
-enum ox_sub_type { OX_SUB_EXCLUSIVE, OX_SUB_SHARED, OX_SUB_FAILOVER, OX_SUB_KEY_SHARED };
 
 // An entry on its way to a consumer. `entry` is borrowed for the call: take a reference to keep it.
 struct ox_dispatch {

@@ -4,10 +4,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "broker/maintenance/policing.h"
+#include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 static struct ox_topic_expire *expire_of(struct ox_seq *s)
 {
@@ -19,26 +17,10 @@ static bool expire_concerns(const struct ox_topic_expire *e, const struct ox_sub
     return s->state == OX_SUBSCRIPTION_OPEN && (!e->own_subscription || strcmp(e->own_subscription, s->name) == 0);
 }
 
-bool entry_time_ms(const struct ox_entry *entry, uint64_t *ret_ms)
-{
-    struct ox_message_view view;
-    struct ox_message_meta meta;
-    if (ox_message_parse(entry->data, false, &view) != OX_OK)
-        return false;
-    if (view.has_broker_entry && view.broker_entry.has_timestamp) {
-        *ret_ms = view.broker_entry.timestamp_ms;
-        return true;
-    }
-    if (ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta) != OX_OK)
-        return false;
-    *ret_ms = meta.publish_time_ms;
-    return true;
-}
-
 bool entry_stored_ms(const struct ox_topic *t, const struct ox_entry *entry, uint64_t *ret_ms)
 {
     const struct ox_ml_ledger *l = ox_ml_ledger(t->ml, entry->pos.ledger);
-    bool stamped = entry_time_ms(entry, ret_ms);
+    bool stamped = ox_entry_time_ms(entry->data, ret_ms);
     if (!l || !l->sealed || !l->closed_ms)
         return stamped;
     *ret_ms = stamped ? OX_MIN(*ret_ms, l->closed_ms) : l->closed_ms;
@@ -157,14 +139,14 @@ static void expire_done(struct ox_seq *q, enum ox_err err)
 {
     struct ox_topic_expire *e = expire_of(q);
     ox_free(e->own_subscription);
-    topic_unpin(e->topic);
+    ox_topic_unpin(e->topic);
     ox_op_finish(&e->op, err);
 }
 
 void ox_topic_expire(struct ox_topic *t, struct ox_topic_expire *e)
 {
     ox_op_begin(&e->op);
-    topic_pin(t);
+    ox_topic_pin(t);
     e->topic = t;
     e->expired = 0;
     e->own_subscription = e->subscription ? ox_strdup(e->subscription) : NULL;

@@ -20,4 +20,10 @@ struct ox_topic_expire {
 };
 void ox_topic_expire(struct ox_topic *t, struct ox_topic_expire *e);
 
+// An entry's time, but no later than the closing of its ledger: a producer's clock may be far ahead. False if unknown.
+bool entry_stored_ms(const struct ox_topic *t, const struct ox_entry *entry, uint64_t *ret_ms);
+// The lowest mark-delete position of the subscriptions with a backlog, or OX_POS_LATEST if there is none. If `e` is not
+// NULL, only the subscriptions that it selects count.
+struct ox_pos topic_oldest(const struct ox_topic *t, const struct ox_topic_expire *e, bool durable_only);
+
 #endif

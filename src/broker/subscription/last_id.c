@@ -1,30 +1,20 @@
 // last_id.c - the id of a topic's last message: the last entry, and its place in the batch.
 #include "broker/compaction/compaction.h"
 #include "broker/core/topic_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
+#include "broker/format/entry.h"
 
 static void last_id_finish(struct ox_last_id *o, enum ox_err err)
 {
     struct ox_topic *t = o->topic;
-    topic_unpin(t);
+    ox_topic_unpin(t);
     ox_op_finish(&o->op, err);
-}
-
-static int32_t batch_last_index(const struct ox_entry *entry)
-{
-    struct ox_message_view view;
-    struct ox_message_meta meta;
-    if (ox_message_parse(entry->data, false, &view) || ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta))
-        return -1;
-    return meta.has_num_messages ? meta.num_messages - 1 : -1;
 }
 
 static void last_id_read(struct ox_op *op)
 {
     struct ox_last_id *o = CONTAINER_OF(op, struct ox_last_id, read.op);
     if (op->err == OX_OK && o->read.count)
-        o->batch_index = batch_last_index(&o->read.entries[0]);
+        o->batch_index = ox_entry_last_index(o->read.entries[0].data);
     if (op->err == OX_OK)
         ox_ml_read_fini(&o->read);
     // A damaged last entry still has its position, and must not keep readers from the entries before it.
@@ -78,7 +68,7 @@ void ox_topic_last_id(struct ox_topic *t, struct ox_last_id *o)
         ox_op_finish(&o->op, t->state != OX_TOPIC_OPEN ? OX_E_TOPIC_FENCED : OX_E_UNSUPPORTED);
         return;
     }
-    topic_pin(t);
+    ox_topic_pin(t);
     o->topic = t;
     o->batch_index = -1;
     if (o->read_compacted && ox_compaction_covers(t)) {

@@ -1,6 +1,7 @@
 // peek.c - single entries by position, by number and by time.
 #include "broker/subscription/peek.h"
 
+#include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
 
 // Begins an operation that reads the topic's log; false: it has ended.
@@ -8,7 +9,7 @@ static bool peek_begin(struct ox_topic *t, struct ox_op *op)
 {
     ox_op_begin(op);
     if (t->state == OX_TOPIC_OPEN && t->ml) {
-        topic_pin(t);
+        ox_topic_pin(t);
         return true;
     }
     ox_op_finish(op, t->state == OX_TOPIC_OPEN ? OX_E_NO_ENTRY : OX_E_TOPIC_FENCED);
@@ -27,7 +28,7 @@ static void peek_read(struct ox_op *op)
         err = there ? OX_OK : OX_E_NO_ENTRY;
         ox_ml_read_fini(&o->read);
     }
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, err);
 }
 
@@ -102,7 +103,7 @@ struct ox_pos ox_subscription_nth(const struct ox_subscription *s, uint64_t n)
 static bool entry_is_older(void *ctx, const struct ox_entry *entry)
 {
     const struct ox_time_find *o = (const struct ox_time_find *)ctx;
-    return entry_publish_time(entry) < o->time_ms;
+    return ox_entry_publish_ms(entry->data) < o->time_ms;
 }
 
 static void time_found(struct ox_op *op)
@@ -110,7 +111,7 @@ static void time_found(struct ox_op *op)
     struct ox_time_find *o = CONTAINER_OF(op, struct ox_time_find, find.op);
     if (op->err == OX_OK)
         o->pos = ox_ml_next(o->topic->ml, o->find.found);
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, op->err);
 }
 

@@ -2,29 +2,18 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 static struct ox_seek *seek_of(struct ox_seq *q)
 {
     return CONTAINER_OF(q, struct ox_seek, seq);
 }
 
-// Publish time of an entry, 0 if it cannot be told.
-uint64_t entry_publish_time(const struct ox_entry *entry)
-{
-    struct ox_message_view view;
-    struct ox_message_meta meta;
-    if (ox_message_parse(entry->data, false, &view) || ox_message_meta_scan(view.metadata.data, view.metadata.len, &meta))
-        return 0;
-    return meta.publish_time_ms;
-}
-
 static bool seek_is_before(void *ctx, const struct ox_entry *entry)
 {
     const struct ox_seek *o = ctx;
-    return entry_publish_time(entry) < o->time_ms;
+    return ox_entry_publish_ms(entry->data) < o->time_ms;
 }
 
 static ox_step seek_reset(struct ox_seq *q)
@@ -52,25 +41,6 @@ static ox_step seek_found(struct ox_seq *q)
     return q->err ? OX_FINISH(q, q->err) : seek_to(o, o->find.found);
 }
 
-// The mark-delete position right before the wanted entry; a ledger that is gone is the one before it, what is not there yet is the end.
-static struct ox_pos seek_mark(const struct ox_mledger *ml, struct ox_pos p)
-{
-    if (p.ledger < 0)
-        return p.entry > 0 ? ml->last : ox_ml_clamp(ml, OX_POS_EARLIEST);
-    if (ox_pos_cmp(p, ml->last) > 0)
-        return ml->last;
-    return ox_ml_clamp(ml, (struct ox_pos){p.ledger, p.entry > 0 ? p.entry - 1 : -1});
-}
-
-static uint32_t entry_messages(const struct ox_entry *entry)
-{
-    struct ox_message_view view;
-    uint32_t count;
-    if (ox_message_parse(entry->data, false, &view) || ox_message_meta_count(view.metadata.data, view.metadata.len, &count))
-        return 1;
-    return count;
-}
-
 // Turns `skip` into a position and an ack set. A batch that is too large for a set is delivered whole.
 static ox_step seek_counted(struct ox_seq *q)
 {
@@ -78,7 +48,7 @@ static ox_step seek_counted(struct ox_seq *q)
     if (q->err)
         return OX_FINISH(q, q->err);
     bool found = o->read.count && ox_pos_equal(o->read.entries[0].pos, o->pos);
-    uint32_t count = found ? entry_messages(&o->read.entries[0]) : 0;
+    uint32_t count = found ? ox_entry_messages(o->read.entries[0].data) : 0;
     ox_ml_read_fini(&o->read);
     if (found && o->skip >= count) {
         o->pos.entry++;
@@ -88,7 +58,7 @@ static ox_step seek_counted(struct ox_seq *q)
         for (uint32_t i = o->skip; i < count; i++)
             o->own_set[i / 64] |= UINT64_C(1) << (i % 64);
     }
-    return seek_to(o, seek_mark(o->sub->topic->ml, o->pos));
+    return seek_to(o, subscription_mark_before(o->sub->topic->ml, o->pos));
 }
 
 static ox_step seek_stopped(struct ox_seq *q)
@@ -103,7 +73,7 @@ static ox_step seek_stopped(struct ox_seq *q)
         return OX_WAIT(q, seek_counted);
     }
     if (!o->by_time)
-        return seek_to(o, seek_mark(ml, o->pos));
+        return seek_to(o, subscription_mark_before(ml, o->pos));
     o->find.before = seek_is_before;
     o->find.ctx = o;
     ox_seq_bind(q, &o->find.op, "mledger.find");
@@ -125,10 +95,10 @@ static void seek_done(struct ox_seq *q, enum ox_err err)
     struct ox_topic *t = o->sub->topic;
     ox_free(o->own_set);
     if (ox_err_class(err) == OX_CLASS_FENCED)
-        topic_fail(t, err);
+        ox_topic_fail(t, err);
     subscription_set_state(o->sub, OX_SUBSCRIPTION_OPEN, "sought");
     subscription_linger(o->sub);
-    topic_unpin(t);
+    ox_topic_unpin(t);
     ox_op_finish(&o->op, err);
 }
 
@@ -143,7 +113,7 @@ void ox_subscription_seek(struct ox_subscription *s, struct ox_seek *o)
         ox_op_finish(&o->op, s->topic->state != OX_TOPIC_OPEN ? OX_E_TOPIC_FENCED : OX_E_BUSY);
         return;
     }
-    topic_pin(s->topic);
+    ox_topic_pin(s->topic);
     o->sub = s;
     o->ack_words = OX_MIN(o->ack_words, OX_BATCH_WORDS_MAX);
     o->own_set = o->ack_words ? ox_memdup(o->ack_set, o->ack_words * sizeof *o->ack_set) : NULL;
@@ -190,8 +160,8 @@ static void unsubscribe_done(struct ox_seq *q, enum ox_err err)
     struct ox_topic *t = o->sub->topic;
     subscription_free(o->sub);
     if (err)
-        topic_fail(t, err);
-    topic_unpin(t);
+        ox_topic_fail(t, err);
+    ox_topic_unpin(t);
     ox_op_finish(&o->op, err);
 }
 
@@ -212,7 +182,7 @@ void ox_subscription_unsubscribe(struct ox_subscription *s, struct ox_unsubscrib
         ox_op_finish(&o->op, err);
         return;
     }
-    topic_pin(s->topic);
+    ox_topic_pin(s->topic);
     o->sub = s;
     subscription_set_state(s, OX_SUBSCRIPTION_REMOVING, "unsubscribed");
     subscription_close_consumers(s, OX_E_SUBSCRIPTION_NOT_FOUND, self);

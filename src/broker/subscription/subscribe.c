@@ -2,10 +2,9 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "broker/core/limits.h"
+#include "broker/format/entry.h"
+#include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
-#include "wire/message_meta.h"
-#include "wire/pulsar_frame.h"
 
 static ox_step subscribe_find(struct ox_seq *q);
 static ox_step subscribe_make(struct ox_subscribe *o);
@@ -99,17 +98,13 @@ static struct ox_pos subscribe_position(const struct ox_subscribe *o)
     struct ox_pos latest = ml->last;
     if (!o->has_start || o->durable)
         return o->from_earliest ? ox_ml_clamp(ml, OX_POS_EARLIEST) : latest;
-    if (o->start.ledger < 0)
-        return o->start.entry > 0 ? latest : ox_ml_clamp(ml, OX_POS_EARLIEST);
-    if (ox_pos_cmp(o->start, latest) > 0)
-        return latest;
-    return ox_ml_clamp(ml, (struct ox_pos){o->start.ledger, o->start.entry > 0 ? o->start.entry - 1 : -1});
+    return subscription_mark_before(ml, o->start);
 }
 
 static bool entry_is_before(void *ctx, const struct ox_entry *entry)
 {
     const struct ox_subscribe *o = ctx;
-    return entry_publish_time(entry) < o->before_ms;
+    return ox_entry_publish_ms(entry->data) < o->before_ms;
 }
 
 static ox_step subscribe_found(struct ox_seq *q)
@@ -180,7 +175,7 @@ static ox_step subscribe_replaced(struct ox_seq *q)
     struct ox_subscribe *o = subscribe_of(q);
     struct ox_subscription *s = o->sub;
     s->dispatcher->body->free(s->dispatcher);
-    s->dispatcher = ox_dispatcher_new(s, o->type);
+    s->dispatcher = o->topic->shard->subscription.dispatcher_new(s, o->type);
     s->type = o->type;
     if (s->cursor)
         ox_cursor_rewind(s->cursor);
@@ -273,7 +268,7 @@ static ox_step subscribe_admit(struct ox_seq *q)
     if (s->dispatcher && s->dispatcher->body->type != o->type)
         return subscribe_replace(o);
     if (!s->dispatcher) {
-        s->dispatcher = ox_dispatcher_new(s, o->type);
+        s->dispatcher = o->topic->shard->subscription.dispatcher_new(s, o->type);
         s->type = o->type;
     }
     struct ox_consumer *holder = NULL;
@@ -301,14 +296,14 @@ static void subscribe_done(struct ox_seq *q, enum ox_err err)
     ox_free(o->own_set);
     ox_free(o->own_ranges);
     ox_kv_fini(&o->own_properties);
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, err);
 }
 
 void ox_subscribe(struct ox_topic *t, struct ox_subscribe *o)
 {
     ox_op_begin(&o->op);
-    topic_pin(t);
+    ox_topic_pin(t);
     o->topic = t;
     o->consumer = NULL;
     o->sub = NULL;

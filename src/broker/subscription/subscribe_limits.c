@@ -3,8 +3,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "broker/core/limits.h"
 #include "broker/format/key_hash.h"
+#include "broker/subscription/limits.h"
 
 struct subscribe_count {
     uint64_t key;
@@ -47,9 +47,9 @@ bool subscribe_rate_allows(const struct ox_subscribe *o)
     const struct ox_rate_limit *rate = &t->policies.subscribe;
     if (rate->messages <= 0)
         return true;
-    if (!t->subscribe_limits)
-        t->subscribe_limits = ox_malloc(sizeof *t->subscribe_limits);
-    struct subscribe_limits *l = t->subscribe_limits;
+    if (!t->subscription.subscribe_limits)
+        t->subscription.subscribe_limits = ox_malloc(sizeof *t->subscription.subscribe_limits);
+    struct subscribe_limits *l = t->subscription.subscribe_limits;
     uint64_t now = ox_now_ns(t->shard->loop) / OX_MS;
     if (now - l->since_ms >= OX_MAX(rate->period_s, 1u) * UINT64_C(1000)) {
         l->since_ms = now;
@@ -79,10 +79,10 @@ const char *subscription_name_refused(const struct ox_topic *t, const char *name
 
 void topic_limits_free(struct ox_topic *t)
 {
-    if (t->subscribe_limits)
-        ox_free(t->subscribe_limits->of);
-    ox_free(t->subscribe_limits);
-    ox_free(t->dispatch_limits);
-    t->subscribe_limits = NULL;
-    t->dispatch_limits = NULL;
+    if (t->subscription.subscribe_limits)
+        ox_free(t->subscription.subscribe_limits->of);
+    ox_free(t->subscription.subscribe_limits);
+    ox_free(t->subscription.dispatch_limits);
+    t->subscription.subscribe_limits = NULL;
+    t->subscription.dispatch_limits = NULL;
 }

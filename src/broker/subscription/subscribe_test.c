@@ -341,19 +341,19 @@ static void test_entries_that_nobody_takes_are_read_again(void **state)
     struct world w;
     world_init(&w);
     assert_int_equal(attach(&w, 0, "a", OX_SUB_EXCLUSIVE), OX_OK);
-    w.r.shard.held_bytes = OX_HELD_BYTES_MAX;
+    w.r.shard.subscription.held_bytes = OX_HELD_BYTES_MAX;
     w.c[0].full_after = 3;
     send_all(&w, 0, 20);
     flow(&w, 0, 100);
     assert_int_equal(w.c[0].got_count, 3);
-    assert_int_equal(w.r.shard.held_bytes, OX_HELD_BYTES_MAX);
+    assert_int_equal(w.r.shard.subscription.held_bytes, OX_HELD_BYTES_MAX);
     w.c[0].full_after = 0;
     ox_consumer_writable(w.c[0].consumer);
     rig_settle(&w.r);
     assert_int_equal(w.c[0].got_count, 20);
     for (int n = 0; n < 20; n++)
         assert_int_equal(w.c[0].got[n].pos.entry, n);
-    w.r.shard.held_bytes = 0;
+    w.r.shard.subscription.held_bytes = 0;
     world_fini(&w);
 }
 

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/core/limits.h"
+#include "broker/subscription/limits.h"
 
 const char *ox_sub_state_name(enum ox_sub_state state)
 {
@@ -21,13 +21,6 @@ bool ox_subscription_is_replicated(const struct ox_subscription *s)
 {
     const char *mark = s->cursor ? ox_kv_find(&s->cursor->position_properties, OX_REPLICATED_PROPERTY) : NULL;
     return mark && strcmp(mark, "1") == 0;
-}
-
-const char *ox_sub_type_name(enum ox_sub_type type)
-{
-    static const char *const names[] = {
-        [OX_SUB_EXCLUSIVE] = "Exclusive", [OX_SUB_SHARED] = "Shared", [OX_SUB_FAILOVER] = "Failover", [OX_SUB_KEY_SHARED] = "Key_Shared"};
-    return names[type];
 }
 
 void subscription_set_state(struct ox_subscription *s, enum ox_sub_state to, const char *why)
@@ -51,6 +44,20 @@ struct ox_subscription *ox_subscription_find(struct ox_topic *t, const char *nam
 {
     struct ox_map_node *n = ox_map_find_str(&t->subscriptions, name);
     return n ? SUBSCRIPTION_OF(n) : NULL;
+}
+
+struct ox_pos subscription_mark_before(const struct ox_mledger *ml, struct ox_pos p)
+{
+    if (p.ledger < 0)
+        return p.entry > 0 ? ml->last : ox_ml_clamp(ml, OX_POS_EARLIEST);
+    if (ox_pos_cmp(p, ml->last) > 0)
+        return ml->last;
+    return ox_ml_clamp(ml, (struct ox_pos){p.ledger, p.entry > 0 ? p.entry - 1 : -1});
+}
+
+bool cursor_is_internal(const char *name)
+{
+    return !strcmp(name, "pulsar.dedup") || !strcmp(name, "__compaction") || !strncmp(name, "pulsar.repl.", 12);
 }
 
 static void subscription_lingered(struct ox_timer *t)
@@ -98,7 +105,7 @@ void subscription_free(struct ox_subscription *s)
     ox_timer_stop(&s->linger);
     if (s->dispatcher)
         s->dispatcher->body->free(s->dispatcher);
-    subscription_limits_free(s);
+    ox_free(s->limits);
     ox_free(s->name);
     s->magic = 0;
     ox_free(s);
@@ -172,14 +179,14 @@ static void abandon_done(struct ox_seq *q, enum ox_err err)
     if (err)
         ox_warn(t->shard->log, "subscription.close.failed", "topic=%s error=%s", t->name.full, ox_err_name(err));
     subscription_free(s);
-    topic_unpin(t);
+    ox_topic_unpin(t);
 }
 
 void subscription_abandon(struct ox_subscription *s)
 {
     if (s->durable || s->state != OX_SUBSCRIPTION_OPEN || !ox_list_empty(&s->consumers) || s->topic->state != OX_TOPIC_OPEN)
         return;
-    topic_pin(s->topic);
+    ox_topic_pin(s->topic);
     subscription_set_state(s, OX_SUBSCRIPTION_REMOVING, "reader gone");
     ox_seq_start(&s->seq, s->topic->shard->loop, "subscription.abandon", abandon_start, abandon_done);
 }

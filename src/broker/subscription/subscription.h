@@ -77,8 +77,6 @@ const struct ox_rate *ox_subscription_dropped(const struct ox_subscription *s);
 #define OX_REPLICATED_PROPERTY "pulsar.replicated.subscription" // kept with the position
 // True if its state is to be replicated.
 bool ox_subscription_is_replicated(const struct ox_subscription *s);
-// "Exclusive", "Shared", "Failover", "Key_Shared".
-const char *ox_sub_type_name(enum ox_sub_type type);
 // The state's name.
 const char *ox_sub_state_name(enum ox_sub_state state);
 

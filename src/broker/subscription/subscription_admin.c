@@ -2,7 +2,7 @@
 #include "broker/subscription/subscription_admin.h"
 
 #include "base/mem.h"
-#include "broker/core/limits.h"
+#include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 
 // ---- making
@@ -18,18 +18,14 @@ static void create_opened(struct ox_op *op)
         s->cursor = o->open.cursor;
         subscription_set_state(s, OX_SUBSCRIPTION_OPEN, "made");
     }
-    topic_unpin(t);
+    ox_topic_unpin(t);
     ox_op_finish(&o->op, op->err);
 }
 
 // The mark-delete position right before the first entry that is wanted.
 static struct ox_pos create_mark(const struct ox_mledger *ml, struct ox_pos from)
 {
-    if (ox_pos_cmp(from, ml->last) > 0)
-        return ml->last;
-    if (from.ledger < 0)
-        return ox_ml_clamp(ml, OX_POS_EARLIEST);
-    return ox_ml_clamp(ml, (struct ox_pos){from.ledger, from.entry > 0 ? from.entry - 1 : -1});
+    return subscription_mark_before(ml, from.ledger < 0 ? OX_POS_EARLIEST : from);
 }
 
 static enum ox_err create_refused(struct ox_topic *t, const char *name)
@@ -57,7 +53,7 @@ void ox_subscription_create(struct ox_topic *t, struct ox_subscription_create *o
         ox_op_finish(&o->op, err);
         return;
     }
-    topic_pin(t);
+    ox_topic_pin(t);
     o->sub = subscription_new(t, o->name, true);
     ox_op_init(&o->open.op, t->shard->loop, create_opened, "cursor.open");
     ox_cursor_open(t->ml, &o->open, o->name, true, create_mark(t->ml, o->from), o->properties);
@@ -79,8 +75,8 @@ static void skip_done(struct ox_op *op)
     struct ox_subscription_skip *o = CONTAINER_OF(op, struct ox_subscription_skip, ack.op);
     struct ox_topic *t = o->sub->topic;
     if (ox_err_class(op->err) == OX_CLASS_FENCED)
-        topic_fail(t, op->err);
-    topic_unpin(t);
+        ox_topic_fail(t, op->err);
+    ox_topic_unpin(t);
     ox_op_finish(&o->op, op->err);
 }
 
@@ -92,7 +88,7 @@ void ox_subscription_skip(struct ox_subscription *s, struct ox_subscription_skip
         ox_op_finish(&o->op, err);
         return;
     }
-    topic_pin(s->topic);
+    ox_topic_pin(s->topic);
     o->sub = s;
     ox_op_init(&o->ack.op, s->topic->shard->loop, skip_done, "cursor.skip");
     if (o->to_position)
@@ -108,7 +104,7 @@ void ox_subscription_skip(struct ox_subscription *s, struct ox_subscription_skip
 static void properties_done(struct ox_op *op)
 {
     struct ox_subscription_properties *o = CONTAINER_OF(op, struct ox_subscription_properties, step);
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, op->err);
 }
 
@@ -121,7 +117,7 @@ void ox_subscription_set_properties(struct ox_subscription *s, struct ox_subscri
         return;
     }
     o->topic = s->topic;
-    topic_pin(o->topic);
+    ox_topic_pin(o->topic);
     ox_op_init(&o->step, o->topic->shard->loop, properties_done, "cursor.properties");
     ox_cursor_set_properties(s->cursor, &o->step, o->properties);
 }
@@ -131,7 +127,7 @@ void ox_subscription_set_properties(struct ox_subscription *s, struct ox_subscri
 static void replicate_done(struct ox_op *op)
 {
     struct ox_subscription_replicate *o = CONTAINER_OF(op, struct ox_subscription_replicate, step.op);
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, op->err);
 }
 
@@ -145,7 +141,7 @@ void ox_subscription_replicate(struct ox_subscription *s, struct ox_subscription
     }
     struct ox_kv properties = {0};
     o->topic = s->topic;
-    topic_pin(o->topic);
+    ox_topic_pin(o->topic);
     ox_kv_copy(&properties, &s->cursor->position_properties);
     if (o->replicated)
         ox_kv_set(&properties, OX_REPLICATED_PROPERTY, "1");
@@ -204,7 +200,7 @@ static void truncate_done(struct ox_seq *q, enum ox_err err)
     for (size_t i = 0; i < o->count; i++)
         ox_free(o->names[i]);
     ox_free(o->names);
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, err);
 }
 
@@ -215,7 +211,7 @@ void ox_topic_truncate(struct ox_topic *t, struct ox_topic_truncate *o)
         ox_op_finish(&o->op, t->ml ? OX_E_TOPIC_FENCED : OX_E_NOT_ALLOWED);
         return;
     }
-    topic_pin(t);
+    ox_topic_pin(t);
     o->topic = t;
     o->at = o->count = 0;
     o->names = ox_calloc(ox_map_count(&t->subscriptions) + 1, sizeof *o->names);

@@ -10,6 +10,13 @@
 #define SUBSCRIPTION_LINGER_NS (60 * OX_SEC)
 #define SUBSCRIPTION_OF(n) CONTAINER_OF(n, struct ox_subscription, by_name)
 
+// Creates the subscriptions of a loaded topic, and closes them with their consumers.
+extern const struct ox_topic_hooks subscription_hooks;
+
+// True for the durable cursors of deduplication, compaction and replication. The name may be URL-encoded.
+bool cursor_is_internal(const char *name);
+// The mark-delete position that makes `p` the next entry, limited to what the log holds.
+struct ox_pos subscription_mark_before(const struct ox_mledger *ml, struct ox_pos p);
 // A new subscription in the topic's map, OPENING.
 struct ox_subscription *subscription_new(struct ox_topic *t, const char *name, bool durable);
 // The subscription of a durable cursor that was opened with the log.
@@ -34,8 +41,6 @@ static inline void subscription_look_at_end(struct ox_subscription *s)
         subscription_tell_end(s);
 }
 
-// Publish time of an entry in ms; 0 if it cannot be told.
-uint64_t entry_publish_time(const struct ox_entry *entry);
 // Attaches a consumer as asked for.
 struct ox_consumer *consumer_new(struct ox_subscription *s, const struct ox_subscribe *from);
 // Takes it out of its subscription; the dispatcher knows.

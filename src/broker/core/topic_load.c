@@ -1,13 +1,7 @@
 // topic_load.c - loading a topic: the namespace, the partition's number, then the log with its cursors.
-#include <string.h>
-
 #include "base/mem.h"
-#include "broker/catalog/partitions.h"
-#include "broker/core/topic_int.h"
-#include "broker/maintenance/policing.h"
-#include "broker/policy/topic_events.h"
-#include "broker/subscription/subscription_int.h"
-#include "mledger/cursor.h"
+#include "broker/core/lifecycle_int.h"
+#include "broker/format/partitions_node.h"
 
 static struct topic_impl *load_of(struct ox_seq *s)
 {
@@ -23,25 +17,19 @@ static ox_step load_fail(struct topic_impl *impl, enum ox_err err, const char *w
     return OX_FINISH(&impl->seq, err);
 }
 
-bool cursor_is_internal(const char *name)
+static ox_step load_features(struct ox_seq *s)
 {
-    return !strcmp(name, "pulsar.dedup") || !strcmp(name, "__compaction") || !strncmp(name, "pulsar.repl.", 12);
+    return !s->err && hooks_wait(load_of(s), HOOK(load)) ? OX_WAIT(s, load_features) : OX_FINISH(s, s->err);
 }
 
-static ox_step load_producers_known(struct ox_seq *s)
+static ox_step load_ready(struct topic_impl *impl)
 {
-    return OX_FINISH(s, OX_OK);
-}
-
-// What a crash left stored without a receipt will be sent again. Not to know the log's end keeps nobody from using the topic.
-static ox_step load_scanned(struct ox_seq *s)
-{
-    struct ox_topic *t = load_of(s)->topic;
-    if (s->err)
-        ox_warn(t->shard->log, "topic.resend.failed", "topic=%s error=%s", t->name.full, ox_err_name(s->err));
-    ox_seq_bind(s, &load_of(s)->op, "producers.load");
-    producers_load(t, &load_of(s)->op);
-    return OX_WAIT(s, load_producers_known);
+    struct ox_topic *t = impl->topic;
+    impl->ready = true;
+    t->loaded_ms = ox_wall_ms(t->shard->loop);
+    t->loaded_ns = ox_now_ns(t->shard->loop);
+    hooks_notify(t, HOOK(policies_changed));
+    return hooks_wait(impl, HOOK(load)) ? OX_WAIT(&impl->seq, load_features) : OX_FINISH(&impl->seq, OX_OK);
 }
 
 static ox_step load_opened(struct ox_seq *s)
@@ -53,18 +41,7 @@ static ox_step load_opened(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_TOPIC_NOT_FOUND : s->err);
     t->ml = impl->open.ml;
-    t->loaded_ms = ox_wall_ms(t->shard->loop);
-    t->loaded_ns = ox_now_ns(t->shard->loop);
-    topic_policies_changed(t);
-    OX_LIST_EACH(&t->ml->cursors, l) {
-        struct ox_cursor *c = CONTAINER_OF(l, struct ox_cursor, link);
-        if (!cursor_is_internal(c->name))
-            subscription_adopt(t, c);
-    }
-    compaction_load(t);
-    ox_seq_bind(s, &impl->scan.op, "resend.scan");
-    ox_resend_scan(t, &impl->scan);
-    return OX_WAIT(s, load_scanned);
+    return load_ready(impl);
 }
 
 // May the log be made? Yes if an administrator asks, if it is a partition of a topic that is there, or if automatic creation is on.
@@ -83,18 +60,19 @@ static bool load_may_create(const struct topic_impl *impl, uint32_t partitions)
 // A non-persistent topic is there as long as it is loaded; a partition that is counted always is.
 static ox_step load_without_log(struct topic_impl *impl, uint32_t partitions)
 {
-    struct ox_topic *t = impl->topic;
     if (!load_may_create(impl, partitions) && !partitions)
         return OX_FINISH(&impl->seq, OX_E_TOPIC_NOT_FOUND);
-    t->loaded_ms = ox_wall_ms(t->shard->loop);
-    t->loaded_ns = ox_now_ns(t->shard->loop);
-    topic_policies_changed(t);
-    return OX_FINISH(&impl->seq, OX_OK);
+    return load_ready(impl);
 }
 
+// Opening the log fences its writer, and the bundle may have moved since the load began.
 static ox_step load_log(struct topic_impl *impl)
 {
     struct ox_topic *t = impl->topic;
+    if (!ox_owner_is_local(&t->shard->owners, &t->name))
+        return OX_FINISH(&impl->seq, OX_E_NOT_OWNER);
+    if (t->name.domain == OX_DOMAIN_NON_PERSISTENT)
+        return load_without_log(impl, impl->partitions);
     OX_CLEANUP(ox_free_ptr)
     char *storage = ox_topic_name_storage(&t->name);
     ox_seq_bind(&impl->seq, &impl->open.op, "mledger.open");
@@ -102,12 +80,12 @@ static ox_step load_log(struct topic_impl *impl)
     return OX_WAIT(&impl->seq, load_opened);
 }
 
-static ox_step load_room_got(struct ox_seq *s)
+static ox_step load_admitted(struct ox_seq *s)
 {
     struct topic_impl *impl = load_of(s);
     if (s->err)
-        return load_fail(impl, s->err, s->err == OX_E_NOT_ALLOWED ? "Exceed maximum number of topics in namespace." : NULL);
-    return load_log(impl);
+        return load_fail(impl, s->err, impl->why);
+    return hooks_wait(impl, HOOK(admit)) ? OX_WAIT(s, load_admitted) : load_log(impl);
 }
 
 static ox_step load_open(struct topic_impl *impl, uint32_t partitions)
@@ -116,14 +94,9 @@ static ox_step load_open(struct topic_impl *impl, uint32_t partitions)
     impl->tried_create = impl->create;
     impl->tried_explicit = impl->explicit_create;
     impl->tried_marked = impl->marked;
-    if (t->name.domain == OX_DOMAIN_NON_PERSISTENT)
-        return load_without_log(impl, partitions);
     impl->partitions = partitions;
-    if (!t->policies.max_topics || !load_may_create(impl, partitions))
-        return load_log(impl);
-    ox_seq_bind(&impl->seq, &impl->room.op, "topic.room");
-    ox_topic_room(t->shard, &impl->room, &t->name);
-    return OX_WAIT(&impl->seq, load_room_got);
+    bool creates = t->name.domain == OX_DOMAIN_PERSISTENT && load_may_create(impl, partitions);
+    return creates && hooks_wait(impl, HOOK(admit)) ? OX_WAIT(&impl->seq, load_admitted) : load_log(impl);
 }
 
 // May a partition be loaded? One that is behind the count is refused, and so not made.
@@ -198,11 +171,11 @@ static ox_step load_start(struct ox_seq *s)
 static void load_serve(struct ox_topic *t)
 {
     struct topic_impl *impl = t->impl;
-    bool close = impl->close_wanted;
+    bool close = impl->close_wanted || t->state != OX_TOPIC_OPEN;
     for (struct ox_link *l = ox_list_pop_front(&t->waiters); l; l = ox_list_pop_front(&t->waiters))
         topic_get_finish(CONTAINER_OF(l, struct ox_topic_get, link), t, OX_OK, NULL);
     if (close) {
-        topic_close(t, NULL, OX_E_TOPIC_FENCED);
+        topic_close(t, NULL);
         return;
     }
     t->impl = NULL;
@@ -224,25 +197,25 @@ static void load_done(struct ox_seq *s, enum ox_err err)
         if (ox_log_on(sh->log, level))
             ox_log_line(sh->log, level, "topic.load.failed", "topic=%s step=%s error=%s", t->name.full, s->step,
                         ox_err_name(err));
-        topic_gone(t, err);
+        impl->load_err = err;
+        if (impl->ready)
+            topic_close_begin(t, OX_TOPIC_CLOSING);
+        else
+            topic_gone(t, err);
         return;
     }
     sh->topic_loads.value++;
     ox_summary_add(&sh->topic_load_times, (ox_now_ns(sh->loop) - impl->since_ns) / 1000);
     sh->topics_count.value++;
     topic_set_state(t, OX_TOPIC_OPEN, "loaded");
-    policing_opened(t);
-    topic_events_opened(t);
+    hooks_notify(t, HOOK(opened));
     load_serve(t);
 }
 
 void topic_load(struct ox_topic *t)
 {
-    struct topic_impl *impl = ox_malloc(sizeof *impl);
-    impl->topic = t;
+    struct topic_impl *impl = topic_impl_get(t);
     impl->since_ns = ox_now_ns(t->shard->loop);
     t->shard->topics_loading.value++;
-    ox_list_init(&impl->closers);
-    t->impl = impl;
     ox_seq_start(&impl->seq, t->shard->loop, "topic.load", load_start, load_done);
 }

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "broker/preload.h"
+#include "broker/maintenance/preload.h"
 
 #define SUBSCRIBED 40
 
@@ -70,7 +70,7 @@ static void test_preload_ends_with_the_broker_at_any_step(void **state)
         assert_true(ox_preload_hurry(&r->shard));
         for (int i = 0; i < steps; i++)
             ox_sim_step(r->sim);
-        if (!r->shard.preload)
+        if (!r->shard.maintenance.preload)
             break;
         (steps % 2 ? rig_crash : rig_restart)(r);
     }

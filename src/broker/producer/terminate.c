@@ -1,10 +1,11 @@
 // terminate.c - ending a topic for good: the log first, then its producers and consumers are told.
 #include "broker/core/topic_int.h"
+#include "broker/producer/producer_int.h"
 #include "broker/subscription/subscription_int.h"
 
 static void terminate_finish(struct ox_topic_terminate *o, enum ox_err err)
 {
-    topic_unpin(o->topic);
+    ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, err);
 }
 
@@ -12,7 +13,7 @@ static void terminate_done(struct ox_op *op)
 {
     struct ox_topic_terminate *o = CONTAINER_OF(op, struct ox_topic_terminate, step);
     struct ox_topic *t = o->topic;
-    t->terminating = false;
+    t->producer.terminating = false;
     if (op->err == OX_OK) {
         o->last = t->ml->last;
         producers_close(t, OX_E_TOPIC_TERMINATED);
@@ -36,8 +37,8 @@ void ox_topic_terminate(struct ox_topic *t, struct ox_topic_terminate *o)
         ox_op_finish(&o->op, t->state == OX_TOPIC_OPEN ? OX_E_UNSUPPORTED : OX_E_TOPIC_FENCED);
         return;
     }
-    topic_pin(t);
-    t->terminating = true;
+    ox_topic_pin(t);
+    t->producer.terminating = true;
     o->topic = t;
     ox_op_init(&o->step, t->shard->loop, terminate_done, "mledger.terminate");
     ox_mledger_terminate(t->ml, &o->step);

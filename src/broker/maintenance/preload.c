@@ -1,5 +1,5 @@
 // preload.c - walks over all managed ledgers and loads those with a subscription, a few at a time.
-#include "broker/preload.h"
+#include "broker/maintenance/preload.h"
 
 #include <string.h>
 
@@ -43,8 +43,8 @@ static void preload_advance(struct preload *p)
     ox_timer_stop(&p->pause);
     ox_ml_walk_end(&p->walk);
     ox_free(p);
-    sh->preload = NULL;
-    shard_quieter(sh);
+    sh->maintenance.preload = NULL;
+    shard_work_end(sh);
 }
 
 static void preload_topic_done(struct preload_topic *t, enum ox_err err)
@@ -124,7 +124,8 @@ void preload_start(struct ox_shard *sh)
 {
     if (!sh->config.preload)
         return;
-    struct preload *p = sh->preload = ox_malloc(sizeof *p);
+    struct preload *p = sh->maintenance.preload = ox_malloc(sizeof *p);
+    shard_work_begin(sh);
     p->shard = sh;
     ox_op_init(&p->walk.op, sh->loop, preload_walked, "preload.walk");
     ox_ml_walk_begin(sh->mledgers, &p->walk, false);
@@ -134,15 +135,15 @@ void preload_start(struct ox_shard *sh)
 
 void preload_stop(struct ox_shard *sh)
 {
-    if (!sh->preload)
+    if (!sh->maintenance.preload)
         return;
-    sh->preload->ending = true;
-    preload_advance(sh->preload);
+    sh->maintenance.preload->ending = true;
+    preload_advance(sh->maintenance.preload);
 }
 
 bool ox_preload_hurry(struct ox_shard *sh)
 {
-    struct preload *p = sh->preload;
+    struct preload *p = sh->maintenance.preload;
     if (p && !p->began)
         ox_timer_start(&p->pause, 0);
     return p && (!p->began || ox_now_ns(sh->loop) - p->began_ns < PRELOAD_WAIT_NS);

@@ -1,8 +1,8 @@
 // limits.h - how fast may be delivered, and how often subscribed: policies' rates of a topic and of a subscription.
-#ifndef BROKER_CORE_LIMITS_H
-#define BROKER_CORE_LIMITS_H
+#ifndef BROKER_SUBSCRIPTION_LIMITS_H
+#define BROKER_SUBSCRIPTION_LIMITS_H
 
-#include "broker/subscription/subscription.h"
+#include "broker/subscription/subscription_int.h"
 
 // Takes the rates that are in force now: after policies changed, at each statistics interval where they follow the publish rate, and with a new dispatcher.
 void dispatch_limits_refresh(struct ox_subscription *s);
@@ -13,12 +13,11 @@ uint64_t dispatch_limits_wait_ns(struct ox_subscription *s);
 double dispatch_limits_room(struct ox_subscription *s);
 void dispatch_limits_take(struct ox_subscription *s, uint32_t messages, uint64_t bytes);
 // Free what was kept.
-void subscription_limits_free(struct ox_subscription *s);
 void topic_limits_free(struct ox_topic *t);
 
 static inline bool dispatch_is_limited(const struct ox_subscription *s)
 {
-    return s->limits || s->topic->dispatch_limits;
+    return s->limits || s->topic->subscription.dispatch_limits;
 }
 // How long nothing may be delivered; 0: something may now.
 static inline uint64_t dispatch_wait_ns(struct ox_subscription *s)
@@ -37,15 +36,7 @@ static inline void dispatch_take(struct ox_subscription *s, uint32_t messages, u
         dispatch_limits_take(s, messages, bytes);
 }
 
-// True, with a warning that names the limit and the topic, if `wanted` is above `max`. A max of 0 is no limit.
-static inline bool topic_exceeds(const struct ox_topic *t, const char *limit, uint64_t wanted, uint64_t max)
-{
-    if (!max || wanted <= max)
-        return false;
-    ox_log_limit(t->shard->log, limit, max, "topic=%s wanted=%llu", t->name.full, (unsigned long long)wanted);
-    return true;
-}
-// Likewise for the name of a producer, consumer or subscription; it may be NULL.
+// True, with a warning, if the name of a producer, consumer or subscription is too long. It may be NULL.
 bool client_name_is_too_long(const struct ox_topic *t, const char *name);
 // Why a new subscription cannot have a name of this length (a static sentence), or NULL.
 const char *subscription_name_refused(const struct ox_topic *t, const char *name, bool durable);

@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "base/stats/token_bucket.h"
-#include "broker/core/limits.h"
+#include "broker/subscription/limits.h"
 
 struct dispatch_limits {
     struct ox_token_bucket messages, bytes;
@@ -43,7 +43,7 @@ void dispatch_limits_refresh(struct ox_subscription *s)
     struct ox_topic *t = s->topic;
     bool system = ox_topic_name_is_system(&t->name);
     struct ox_rate_limit none = {0}, own = ox_policies_subscription_dispatch(&t->policies, t->own_policies, s->name);
-    limits_refresh(&t->dispatch_limits, system ? &none : &t->policies.dispatch, t);
+    limits_refresh(&t->subscription.dispatch_limits, system ? &none : &t->policies.dispatch, t);
     limits_refresh(&s->limits, system ? &none : &own, t);
 }
 
@@ -69,8 +69,8 @@ uint64_t dispatch_limits_wait_ns(struct ox_subscription *s)
     uint64_t now = ox_now_ns(s->topic->shard->loop), wait = 0;
     if (s->limits)
         wait = limits_wait_ns(s->limits, &s->throttled, now);
-    if (s->topic->dispatch_limits)
-        wait = OX_MAX(wait, limits_wait_ns(s->topic->dispatch_limits, &s->throttled_topic, now));
+    if (s->topic->subscription.dispatch_limits)
+        wait = OX_MAX(wait, limits_wait_ns(s->topic->subscription.dispatch_limits, &s->throttled_topic, now));
     return wait;
 }
 
@@ -81,7 +81,7 @@ static double limits_room(const struct dispatch_limits *l)
 
 double dispatch_limits_room(struct ox_subscription *s)
 {
-    return OX_MIN(limits_room(s->limits), limits_room(s->topic->dispatch_limits));
+    return OX_MIN(limits_room(s->limits), limits_room(s->topic->subscription.dispatch_limits));
 }
 
 static void limits_take(struct dispatch_limits *l, uint32_t messages, uint64_t bytes, uint64_t now)
@@ -96,11 +96,5 @@ void dispatch_limits_take(struct ox_subscription *s, uint32_t messages, uint64_t
 {
     uint64_t now = ox_now_ns(s->topic->shard->loop);
     limits_take(s->limits, messages, bytes, now);
-    limits_take(s->topic->dispatch_limits, messages, bytes, now);
-}
-
-void subscription_limits_free(struct ox_subscription *s)
-{
-    ox_free(s->limits);
-    s->limits = NULL;
+    limits_take(s->topic->subscription.dispatch_limits, messages, bytes, now);
 }

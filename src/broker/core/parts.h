@@ -1,0 +1,98 @@
+// parts.h - the state that each sub-folder keeps in a topic and in the shard.
+//
+// Each struct is named after the folder that manages it. Other folders only read it, except for the statistics, which
+// are counted where the event happens. Modules above the broker use ox_topic_attachment instead.
+#ifndef BROKER_CORE_PARTS_H
+#define BROKER_CORE_PARTS_H
+
+#include "base/list.h"
+#include "base/map.h"
+#include "base/stats/token_bucket.h"
+#include "broker/model/rate.h"
+#include "broker/model/sub_type.h"
+#include "io/loop.h"
+
+struct ox_subscription;
+
+// ---- subscription/ and dispatch/
+
+struct topic_subscription_part {
+    struct dispatch_limits *dispatch_limits;   // the dispatch rate of all subscriptions together, or NULL
+    struct subscribe_limits *subscribe_limits; // recent subscribe requests by consumer, or NULL
+    struct ox_op *close; // the `close` hook, while it waits for the dispatchers
+};
+
+struct shard_subscription_part {
+    struct ox_dispatcher *(*dispatcher_new)(struct ox_subscription *s, enum ox_sub_type type);
+    uint64_t held_bytes; // entries that were read for consumers that cannot take them yet
+};
+
+// ---- producer/
+
+// The result of the last backlog quota check.
+enum ox_quota_state { OX_QUOTA_OK, OX_QUOTA_HELD, OX_QUOTA_REFUSED };
+
+struct topic_producer_part {
+    uint64_t appends, appends_done; // started and finished
+    struct ox_list drain_waiters;   // reconnecting producers that wait for the appends in flight
+    struct ox_producer *exclusive;  // the exclusive producer, or NULL
+    struct ox_list joining;         // attaching producers whose access mode was granted
+    struct ox_list queued;          // attaching producers that wait for exclusive access
+    int64_t epoch;                  // the topic epoch; -1 before the first exclusive producer
+    struct publish_limits *limits;  // the publish rate, or NULL
+    struct ox_dedup *dedup;         // NULL if deduplication was never on
+    struct ox_resend *resend;       // the entries that a reconnecting producer may resend, or NULL
+    enum ox_quota_state quota_exceeded;
+    bool is_backlog_old; // the backlog exceeds its time quota; the periodic check sets it
+    bool looks;          // a policy needs the metadata of each send
+    bool terminating;    // sends are dropped, because their producers are about to be closed
+};
+
+struct shard_producer_part {
+    struct ox_list blocked;  // of struct ox_append_waiter
+    struct ox_timer unblock; // checks their rates again
+    bool publish_limited;    // one of the next two has a rate
+    struct ox_token_bucket publish_messages, publish_bytes;
+    struct ox_list free_publishes; // a pool of struct publish
+    uint64_t resend_bytes;         // the memory of all resend tables
+};
+
+// ---- maintenance/
+
+struct topic_maintenance_part {
+    struct ox_link in_policing; // linked while the topic is open
+    uint64_t active_ns;         // when the topic was last seen in use
+    bool expiring;              // message expiry is running
+};
+
+struct shard_maintenance_part {
+    struct ox_policing *policing;
+    struct preload *preload; // NULL once it is over
+};
+
+// ---- stats/
+
+struct topic_stats_part {
+    struct ox_rate read, read_store; // entries read from the log, and the cache misses among them
+    struct publish_hist *hist;       // publish latencies and entry sizes; NULL while the topic is idle
+    uint64_t publish_waits;          // how often a rate limit paused a producer
+    uint64_t evictions[2];           // backlog evictions by size and by age
+    uint64_t resent;                 // resends that were answered without storing them again
+};
+
+// The cache statistics of one interval.
+struct shard_interval {
+    double seconds; // its length; 0 before the first one ends
+    uint64_t cache_hits, cache_misses, cache_evictions, cache_hit_bytes, read_miss_bytes;
+};
+
+struct shard_stats_part {
+    struct shard_interval last;    // the last complete interval
+    struct shard_interval marks;   // the totals at its end
+    struct ox_timer tick;          // ends the interval, or continues with the next batch of topics
+    uint64_t tick_ns;              // when the last interval ended
+    struct ox_map_node *tick_next; // the next topic whose rates are due, or NULL
+    struct ox_list walks;          // running scans for the metrics page
+};
+
+#endif

@@ -1,0 +1,173 @@
+// topic_close.c - closing and deleting a topic: drain appends, close the features, then close or delete the log.
+#include "base/mem.h"
+#include "broker/core/lifecycle_int.h"
+
+static struct topic_impl *close_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct topic_impl, seq);
+}
+
+static ox_step close_log_closed(struct ox_seq *s)
+{
+    return OX_FINISH(s, close_of(s)->close_err ? close_of(s)->close_err : s->err);
+}
+
+static ox_step close_log(struct topic_impl *impl)
+{
+    struct ox_mledger *ml = impl->topic->ml;
+    if (!ml)
+        return OX_FINISH(&impl->seq, impl->close_err);
+    impl->topic->ml = NULL;
+    bool delete = impl->topic->state == OX_TOPIC_DELETING && !impl->close_err;
+    ox_seq_bind(&impl->seq, &impl->op, delete ? "mledger.delete" : "mledger.close");
+    if (delete)
+        ox_mledger_delete(ml, &impl->op);
+    else
+        ox_mledger_close(ml, &impl->op);
+    return OX_WAIT(&impl->seq, close_log_closed);
+}
+
+static ox_step close_features_deleted(struct ox_seq *s)
+{
+    struct topic_impl *impl = close_of(s);
+    impl->close_err = s->err;
+    return !s->err && hooks_wait(impl, HOOK(delete)) ? OX_WAIT(s, close_features_deleted) : close_log(impl);
+}
+
+static ox_step close_features(struct ox_seq *s)
+{
+    struct topic_impl *impl = close_of(s);
+    struct ox_topic *t = impl->topic;
+    if (s->err)
+        ox_warn(t->shard->log, "topic.close.hook.failed", "topic=%s error=%s", t->name.full, ox_err_name(s->err));
+    if (hooks_wait(impl, HOOK(close)))
+        return OX_WAIT(s, close_features);
+    if (t->state == OX_TOPIC_DELETING && hooks_wait(impl, HOOK(delete)))
+        return OX_WAIT(s, close_features_deleted);
+    return close_log(impl);
+}
+
+// Attaching clients see the state and give up. The receipts of appends in flight leave before producers are closed.
+static ox_step close_drain(struct ox_seq *s)
+{
+    struct topic_impl *impl = close_of(s);
+    impl->waiting = impl->topic->inflight || impl->topic->pins;
+    return impl->waiting ? OX_WAIT(s, close_drain) : OX_GOTO(s, close_features);
+}
+
+static ox_step close_start(struct ox_seq *s)
+{
+    struct ox_topic *t = close_of(s)->topic;
+    if (t->ml)
+        ox_mledger_stop_waiting(t->ml);
+    hooks_notify(t, HOOK(closing));
+    return OX_GOTO(s, close_drain);
+}
+
+static void close_done(struct ox_seq *s, enum ox_err err)
+{
+    struct topic_impl *impl = close_of(s);
+    struct ox_topic *t = impl->topic;
+    impl->close_err = err;
+    if (err)
+        ox_warn(t->shard->log, "topic.close.failed", "topic=%s step=%s error=%s", t->name.full, s->step, ox_err_name(err));
+    else
+        ox_debug(t->shard->log, "topic.closed", "topic=%s", t->name.full);
+    t->shard->topics_count.value -= !impl->load_err;
+    topic_gone(t, impl->load_err);
+}
+
+enum ox_err topic_close_reason(const struct ox_topic *t)
+{
+    return t->state == OX_TOPIC_DELETING ? OX_E_TOPIC_NOT_FOUND : OX_E_TOPIC_FENCED;
+}
+
+void topic_close_begin(struct ox_topic *t, enum ox_topic_state state)
+{
+    struct topic_impl *impl = topic_impl_get(t);
+    impl->hooks_run = 0;
+    topic_set_state(t, state, t->failed || impl->load_err ? "failed" : "requested");
+    ox_seq_start(&impl->seq, t->shard->loop, "topic.close", close_start, close_done);
+}
+
+static void close_enqueue(struct ox_topic *t, struct ox_op *op)
+{
+    if (!op)
+        return;
+    struct topic_impl *impl = t->impl;
+    ox_op_begin(op);
+    ox_list_push_back(&impl->closers, &op->link);
+}
+
+void topic_close(struct ox_topic *t, struct ox_op *op)
+{
+    struct topic_impl *impl = t->impl;
+    if (t->state == OX_TOPIC_LOADING)
+        impl->close_wanted = true;
+    if (t->state == OX_TOPIC_OPEN)
+        topic_close_begin(t, OX_TOPIC_CLOSING);
+    close_enqueue(t, op);
+}
+
+void topic_delete(struct ox_topic *t, struct ox_op *op)
+{
+    if (t->state == OX_TOPIC_OPEN)
+        topic_close_begin(t, OX_TOPIC_DELETING);
+    close_enqueue(t, op);
+}
+
+void ox_topic_fail(struct ox_topic *t, enum ox_err err)
+{
+    if (t->state != OX_TOPIC_OPEN)
+        return;
+    ox_warn(t->shard->log, "topic.failed", "topic=%s error=%s next=reload", t->name.full, ox_err_name(err));
+    t->failed = true;
+    topic_close(t, NULL);
+}
+
+void ox_topic_unload(struct ox_shard *sh, struct ox_op *op, const char *full_name)
+{
+    struct ox_topic *t = ox_topic_find(sh, full_name);
+    if (t) {
+        topic_close(t, op);
+        return;
+    }
+    ox_op_begin(op);
+    ox_op_finish(op, OX_E_TOPIC_NOT_FOUND);
+}
+
+// ---- deleting
+
+static void delete_done(struct ox_op *op)
+{
+    struct ox_topic_delete *d = CONTAINER_OF(op, struct ox_topic_delete, close);
+    ox_op_finish(&d->op, op->err);
+}
+
+static void delete_got(struct ox_op *op)
+{
+    struct ox_topic_delete *d = CONTAINER_OF(op, struct ox_topic_delete, get.op);
+    struct ox_topic *t = d->get.topic;
+    if (op->err) {
+        ox_op_finish(&d->op, op->err);
+        return;
+    }
+    if (t->state != OX_TOPIC_OPEN)
+        ox_op_finish(&d->op, OX_E_TOPIC_FENCED);
+    else if (d->absent || (!d->force && ox_topic_is_used(t)))
+        ox_op_finish(&d->op, OX_E_BUSY);
+    else {
+        ox_op_init(&d->close, t->shard->loop, delete_done, "topic.delete");
+        topic_delete(t, &d->close);
+    }
+    ox_topic_put(t);
+}
+
+void ox_topic_delete(struct ox_shard *sh, struct ox_topic_delete *d, const struct ox_topic_name *name)
+{
+    ox_op_begin(&d->op);
+    ox_op_init(&d->get.op, sh->loop, delete_got, "topic.get");
+    d->get.create = d->get.explicit_create = false;
+    d->get.marked = d->marked;
+    ox_topic_get(sh, &d->get, name);
+}

@@ -1,0 +1,67 @@
+// config.h - the broker's settings.
+#ifndef BROKER_MODEL_CONFIG_H
+#define BROKER_MODEL_CONFIG_H
+
+#include "broker/model/listeners.h"
+#include "broker/model/policies.h"
+
+// Settings; the names in comments are the configuration keys. Strings are borrowed for the shard's life. ox_broker_config_init gives the defaults.
+struct ox_broker_config {
+    const char *cluster;             // clusterName "standalone"
+    const char *service_url;         // "pulsar://<advertisedAddress>:<brokerServicePort>"; what look-ups answer
+    const char *web_url;             // "http://<advertisedAddress>:<webServicePort>"
+    struct ox_listeners listeners;   // if there are any, lookups answer with these
+    bool keep_client_url;            // lookups tell clients to stay on the address that they connected to
+    const char *metadata_url;        // metadataStoreUrl; what tools are told
+    uint32_t message_bytes_max;      // maxMessageSize 5 MiB
+    uint32_t bundles;                // defaultNumberOfNamespaceBundles 4
+    bool auto_topic_creation;        // allowAutoTopicCreation true
+    bool auto_topic_partitioned;     // allowAutoTopicCreationType non-partitioned
+    uint32_t default_partitions;     // defaultNumPartitions 1
+    bool force_delete_namespace;     // forceDeleteNamespaceAllowed false
+    bool force_delete_tenant;        // forceDeleteTenantAllowed false
+    bool auto_subscription_creation; // allowAutoSubscriptionCreation true
+    bool persistent_topics;          // enablePersistentTopics true
+    bool non_persistent_topics;      // enableNonPersistentTopics true
+    bool preload;                    // topicPreloadDelaySeconds is not -1; false here
+    uint64_t preload_delay_ns;       // topicPreloadDelaySeconds
+    bool patterns_here;              // enableBrokerSideSubscriptionPatternEvaluation true
+    uint32_t pattern_bytes_max;      // subscriptionPatternMaxLength 50
+    bool batch_index_acks;           // acknowledgmentAtBatchIndexLevelEnabled true
+    uint64_t topic_inflight_bytes;   // OX_TOPIC_INFLIGHT_BYTES: beyond it a producer's connection is not read
+    uint64_t total_inflight_bytes;   // OX_TOTAL_INFLIGHT_BYTES
+    uint64_t resend_ns; // producerResendWindowSeconds 5 min: how long re-sent messages are recognised after a topic was loaded or a connection broke; 0: never
+    uint64_t stats_interval_ns;    // statsUpdateFrequencyInSecs 60
+    bool metrics_topics;           // exposeTopicLevelMetricsInPrometheus true: else sums by namespace
+    bool metrics_consumers;        // exposeConsumerLevelMetricsInPrometheus false
+    bool metrics_producers;        // exposeProducerLevelMetricsInPrometheus false
+    bool metrics_logs;             // exposeManagedLedgerMetricsInPrometheus true
+    bool metrics_split;            // splitTopicAndPartitionLabelInPrometheus false
+    uint32_t dispatch_entries_max; // dispatcherMaxReadBatchSize 100
+    uint32_t dispatch_bytes_max;   // dispatcherMaxReadSizeBytes, 1 MiB here
+    uint64_t failover_delay_ns; // activeConsumerFailoverDelayTimeMillis 1000: a new active consumer of a Failover subscription waits so long for its first message
+    uint32_t key_points;        // subscriptionKeySharedConsistentHashingReplicaPoints 100
+    bool delays_strict;         // isDelayedDeliveryDeliverAtTimeStrict: true here
+    uint64_t probe_ns;          // connectionLivenessCheckTimeoutMillis 5000
+    double publish_messages_per_s; // brokerPublisherThrottlingMaxMessageRate 0: all topics together; 0: without limit
+    double publish_bytes_per_s;    // brokerPublisherThrottlingMaxByteRate 0
+    uint32_t dedup_names_max;      // brokerDeduplicationMaxNumberOfProducers 10000: of a topic
+    uint32_t dedup_entries;        // brokerDeduplicationEntriesInterval 1000: messages between two snapshots
+    uint64_t dedup_idle_ns;        // brokerDeduplicationProducerInactivityTimeoutMinutes 360
+    struct ox_policies policies; // what applies where neither topic nor namespace says otherwise; retention is the log settings', auto_subscription the member above
+    bool topic_policies;         // topicLevelPoliciesEnabled and systemTopicEnabled true
+    uint64_t ttl_check_ns;       // messageExpiryCheckIntervalInMinutes 5
+    uint64_t expiry_check_ns;    // subscriptionExpiryCheckIntervalInMinutes 5
+    uint64_t quota_check_ns;     // backlogQuotaCheckIntervalInSeconds 60; 0: backlogQuotaCheckEnabled is off
+    uint64_t inactive_check_ns; // brokerDeleteInactiveTopicsFrequencySeconds 60; 0: brokerDeleteInactiveTopicsEnabled is off, for all namespaces
+    uint64_t compaction_check_ns;    // brokerServiceCompactionMonitorIntervalInSeconds 60
+    uint64_t compaction_keys_bytes;  // compactionKeyMemoryMB 128 MiB: keys that a run notes
+    bool compaction_retain_null_key; // topicCompactionRetainNullKey false: messages without a key stay
+    uint32_t scan_entries_max;       // subscriptionBacklogScanMaxEntries 10000: where looking through a backlog ends
+    uint32_t scan_ms_max;            // subscriptionBacklogScanMaxTimeMs 120000
+    bool inactive_partitions; // brokerDeleteInactivePartitionedTopicMetadataEnabled false: with its last partition a partitioned topic's count goes too
+};
+// Fills in the defaults.
+void ox_broker_config_init(struct ox_broker_config *c);
+
+#endif

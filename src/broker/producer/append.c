@@ -1,0 +1,152 @@
+// append.c - appends to a topic: admission, memory in flight, back-pressure and statistics.
+#include "broker/producer/append.h"
+
+#include "broker/core/topic_int.h"
+#include "broker/model/publish_hist.h"
+#include "broker/producer/producer_int.h"
+
+// ---- admission
+
+static struct ox_capacity topic_capacity(const struct ox_topic *t)
+{
+    struct ox_place *place = ox_router_place(t->shard->router, ox_ml_target(t->shard->mledgers, t->ml->name));
+    struct ox_capacity capacity = {0};
+    if (place)
+        ox_place_capacity(place, &capacity);
+    return capacity;
+}
+
+enum ox_err append_check_space(struct ox_topic *t)
+{
+    struct ox_capacity capacity = topic_capacity(t);
+    if (!t->ml->full && !capacity.exhausted)
+        return OX_OK;
+    if (!capacity.writable)
+        return OX_E_NO_SPACE;
+    ox_topic_fail(t, OX_E_NO_SPACE);
+    return OX_E_TOPIC_FENCED;
+}
+
+enum ox_err ox_topic_append_check(struct ox_topic *t)
+{
+    if (t->state != OX_TOPIC_OPEN || t->producer.terminating)
+        return OX_E_TOPIC_FENCED;
+    if (!t->ml)
+        return OX_E_UNSUPPORTED;
+    if (t->ml->terminated)
+        return OX_E_TOPIC_TERMINATED;
+    if (t->producer.exclusive)
+        return OX_E_PRODUCER_BUSY;
+    if (t->producer.quota_exceeded != OX_QUOTA_OK)
+        quota_refresh(t);
+    enum ox_err err = producers_quota_error(t);
+    return err ? err : append_check_space(t);
+}
+
+// ---- back-pressure
+
+void ox_append_waiter_cancel(struct ox_append_waiter *w)
+{
+    if (!ox_link_linked(&w->link))
+        return;
+    ox_list_remove(&w->topic->shard->producer.blocked, &w->link);
+    ox_topic_put(w->topic);
+}
+
+void blocked_wake(struct ox_shard *sh)
+{
+    OX_LIST_EACH(&sh->producer.blocked, l) {
+        struct ox_append_waiter *w = CONTAINER_OF(l, struct ox_append_waiter, link);
+        if (w->topic->inflight_bytes > sh->config.topic_inflight_bytes / 2 ||
+            sh->inflight_bytes > sh->config.total_inflight_bytes / 2 || !limits_ready(w->topic))
+            continue;
+        ox_append_waiter_cancel(w);
+        w->resume(w);
+    }
+}
+
+bool ox_topic_append_pace(struct ox_topic *t, struct ox_append_waiter *w, uint32_t messages, uint64_t bytes)
+{
+    struct ox_shard *sh = t->shard;
+    const struct ox_broker_config *c = &sh->config;
+    bool fast = (t->producer.limits || sh->producer.publish_limited) && !limits_take(t, messages, bytes);
+    if (!fast && t->inflight_bytes <= c->topic_inflight_bytes && sh->inflight_bytes <= c->total_inflight_bytes)
+        return true;
+    (void)topic_exceeds(t, "maxTopicPublishBufferSizeInMB", t->inflight_bytes, c->topic_inflight_bytes);
+    (void)topic_exceeds(t, "maxMessagePublishBufferSizeInMB", sh->inflight_bytes, c->total_inflight_bytes);
+    if (!ox_link_linked(&w->link)) {
+        w->topic = t;
+        ox_topic_hold(t);
+        ox_list_push_back(&sh->producer.blocked, &w->link);
+    }
+    t->stats.publish_waits += fast;
+    if (fast)
+        limits_wait(t);
+    return false;
+}
+
+// ---- appending
+
+static bool falls_to(uint64_t now, uint64_t freed, uint64_t mark)
+{
+    return now + freed > mark && now <= mark;
+}
+
+static void append_discharge(struct ox_topic *t, uint64_t bytes)
+{
+    struct ox_shard *sh = t->shard;
+    OX_ASSERT(t->inflight > 0 && t->inflight_bytes >= bytes && sh->inflight_bytes >= bytes);
+    t->inflight_bytes -= bytes;
+    sh->inflight_bytes -= bytes;
+    t->inflight--;
+    t->producer.appends_done++;
+    if (falls_to(t->inflight_bytes, bytes, sh->config.topic_inflight_bytes / 2) ||
+        falls_to(sh->inflight_bytes, bytes, sh->config.total_inflight_bytes / 2))
+        blocked_wake(sh);
+}
+
+static void append_count(const struct ox_topic_append *a)
+{
+    struct ox_topic *t = a->topic;
+    struct ox_shard *sh = t->shard;
+    uint64_t us = (shard_turn_ns(sh) - a->since_ns) / 1000;
+    ox_rate_add(&t->in, a->entry.messages, a->bytes);
+    publish_hist_add(&t->stats.hist, us, a->bytes);
+    ox_summary_add(&sh->publish_latency, us);
+    sh->in_messages.value += a->entry.messages;
+    sh->in_bytes.value += (int64_t)a->bytes;
+    sh->in_bytes_by[t->is_system].value += (int64_t)a->bytes;
+}
+
+// The shard's own hold keeps the topic alive here: it cannot close while an append is in flight.
+static void append_done(struct ox_op *op)
+{
+    struct ox_topic_append *a = CONTAINER_OF(op, struct ox_topic_append, entry.op);
+    struct ox_topic *t = a->topic;
+    if (op->err)
+        t->shard->publish_errors.value++;
+    else
+        append_count(a);
+    if (op->err && op->err != OX_E_TOPIC_TERMINATED)
+        ox_topic_fail(t, op->err);
+    append_discharge(t, a->bytes);
+    a->done(a, op->err);
+    if (!ox_list_empty(&t->producer.drain_waiters))
+        producers_drained(t);
+    topic_quieter(t);
+}
+
+void ox_topic_append(struct ox_topic *t, struct ox_topic_append *a)
+{
+    OX_ASSERT(t->state == OX_TOPIC_OPEN);
+    if (a->entry.op.done != append_done)
+        ox_op_init(&a->entry.op, t->shard->loop, append_done, "topic.append");
+    a->topic = t;
+    a->bytes = a->entry.body.len;
+    a->since_ns = shard_turn_ns(t->shard);
+    t->inflight_bytes += a->bytes;
+    t->shard->inflight_bytes += a->bytes;
+    t->inflight++;
+    t->producer.appends++;
+    ox_mledger_append(t->ml, &a->entry);
+}

@@ -1,0 +1,39 @@
+// append.h - appending to a topic, with or without a Pulsar producer.
+//
+// It adds to ox_mledger_append what every writer needs: memory accounting, rate limits, statistics, a close that waits
+// for the append, and a reload of the topic after a failure. Deduplication and message policies are the caller's job.
+#ifndef BROKER_PRODUCER_APPEND_H
+#define BROKER_PRODUCER_APPEND_H
+
+#include "broker/core/topic.h"
+
+struct ox_topic_append {
+    struct ox_ml_append entry; // in: body, messages and optionally the tail's checksum; result: pos and index
+    // in: called once, from the loop, in the order of the appends and before the topic can close. It may free the
+    // struct. The errors are those of ox_mledger_append; all but TOPIC_TERMINATED also close the topic.
+    void (*done)(struct ox_topic_append *a, enum ox_err err);
+    struct ox_topic *topic; // read-only: held until `done` returns
+    uint64_t bytes;         // read-only: the length of the body
+    uint64_t since_ns;      // private
+};
+
+// A writer that has paused. Zero it and set `resume`.
+struct ox_append_waiter {
+    void (*resume)(struct ox_append_waiter *w); // public: it must neither append nor cancel a waiter
+    struct ox_topic *topic;                     // private
+    struct ox_link link;                        // private
+};
+
+// Whether a writer that is not an attached producer may append now. Errors: TOPIC_FENCED (get the topic again),
+// UNSUPPORTED (non-persistent), TOPIC_TERMINATED, PRODUCER_BUSY (the topic has an exclusive producer), QUOTA_HOLD,
+// QUOTA_EXCEPTION, NO_SPACE.
+enum ox_err ox_topic_append_check(struct ox_topic *t) OX_CHECKED;
+// Appends one entry to a persistent topic that is OPEN. The struct must be zeroed before its first use.
+void ox_topic_append(struct ox_topic *t, struct ox_topic_append *a);
+// Counts an append against the publish rates. False if a rate or the memory in flight is above its limit: the caller
+// stops reading its connection until w->resume is called. The waiter holds the topic until then.
+bool ox_topic_append_pace(struct ox_topic *t, struct ox_append_waiter *w, uint32_t messages, uint64_t bytes);
+// Stops waiting, without a call of `resume`. No effect if it is not waiting.
+void ox_append_waiter_cancel(struct ox_append_waiter *w);
+
+#endif
