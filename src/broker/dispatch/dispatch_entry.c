@@ -51,6 +51,18 @@ bool dispatch_fill(const struct ox_subscription *s, const struct ox_entry *entry
     return !ret->entry.meta.has_marker && !gone;
 }
 
+void dispatch_send(struct ox_consumer *c, const struct dispatch_view *view)
+{
+    if (ox_entry_is_native(&view->entry)) {
+        c->events->deliver(c, &view->out);
+        return;
+    }
+    struct ox_dispatch converted = view->out;
+    converted.entry = ox_entry_to_pulsar(&view->entry);
+    c->events->deliver(c, &converted);
+    ox_buf_unref(&converted.entry);
+}
+
 void dispatch_count(struct ox_consumer *c, const struct ox_dispatch *dispatch)
 {
     struct ox_shard *sh = c->topic->shard;

@@ -19,6 +19,8 @@ struct dispatch_view {
 
 // Takes an entry apart for deliveries of a subscription; false if nobody is to see it: a broker's marker, or nothing of it is left. What cannot be parsed counts as one message.
 bool dispatch_fill(const struct ox_subscription *s, const struct ox_entry *entry, struct dispatch_view *ret);
+// Hands the entry to the consumer, in Pulsar's format.
+void dispatch_send(struct ox_consumer *c, const struct dispatch_view *view);
 // Counts a delivery: permits and rates.
 void dispatch_count(struct ox_consumer *c, const struct ox_dispatch *dispatch);
 // A read failed: the topic ends if the log cannot go on; true if it is to be tried again after *delay_ns (the last delay in, 0 after a read that worked; the next one out).

@@ -52,7 +52,7 @@ static void single_deliver_one(struct single *d, const struct ox_entry *entry)
     }
     view.out.redelivery_count = 0;
     view.out.consumer_epoch = d->active->epoch;
-    d->active->events->deliver(d->active, &view.out);
+    dispatch_send(d->active, &view);
     dispatch_count(d->active, &view.out);
     d->mean_messages += (view.out.messages - d->mean_messages) / 16;
 }

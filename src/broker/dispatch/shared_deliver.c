@@ -67,7 +67,7 @@ static void shared_deliver(struct shared *d, struct pending *p, struct ox_consum
     struct ox_subscription *s = shared_sub(d);
     view->out.redelivery_count = p->redeliveries;
     view->out.consumer_epoch = c->epoch;
-    c->events->deliver(c, &view->out);
+    dispatch_send(c, view);
     dispatch_count(c, &view->out);
     // Only the last chunk counts as unacknowledged, or a limit could stop a consumer with nothing to acknowledge.
     bool partial = p->chunk && view->entry.meta.chunk_id < view->entry.meta.num_chunks - 1;

@@ -24,7 +24,7 @@ void compaction_entry_scan(struct compaction_entry *e, struct ox_buf data)
                                    .payload = view.parts.payload,
                                    .meta = view.meta,
                                    .count = 1};
-    if (!parsed)
+    if (!parsed || !ox_entry_is_native(&view))
         return;
     if (e->meta.has_marker)
         e->kind = COMPACTION_DROP;

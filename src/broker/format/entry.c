@@ -1,14 +1,47 @@
 // entry.c - parses entries.
 #include "broker/format/entry.h"
 
+#include <string.h>
+
+#include "base/mem.h"
+
+static const struct ox_entry_format pulsar_format = {.name = "pulsar"};
+static const struct ox_entry_format *const formats[] = {&pulsar_format};
+
+static bool span_is(struct ox_span span, const char *text)
+{
+    return span.len == strlen(text) && memcmp(span.data, text, span.len) == 0;
+}
+
+static const struct ox_entry_format *entry_format(struct ox_buf metadata)
+{
+    struct ox_property_iter it = ox_property_iter(metadata.data, metadata.len, OX_PROPERTIES_OF_MESSAGE);
+    for (struct ox_span key, value; ox_property_next(&it, &key, &value);)
+        for (size_t i = 0; i < OX_COUNT(formats); i++)
+            if (span_is(key, OX_ENTRY_FORMAT_PROPERTY) && span_is(value, formats[i]->name))
+                return formats[i];
+    return &pulsar_format;
+}
+
 bool ox_entry_parse(struct ox_buf data, struct ox_entry_view *view)
 {
-    if (ox_message_parse(data, false, &view->parts) != OX_OK)
-        view->parts = (struct ox_message_view){.entry = data};
-    else if (ox_message_meta_scan(view->parts.metadata.data, view->parts.metadata.len, &view->meta) == OX_OK)
-        return true;
-    view->meta = (struct ox_message_meta){.num_messages = 1};
-    return false;
+    struct ox_message_view *parts = &view->parts;
+    bool framed = ox_message_parse(data, false, parts) == OX_OK;
+    bool parsed = framed && ox_message_meta_scan(parts->metadata.data, parts->metadata.len, &view->meta) == OX_OK;
+    if (!framed)
+        *parts = (struct ox_message_view){.entry = data};
+    if (!parsed)
+        view->meta = (struct ox_message_meta){.num_messages = 1};
+    view->format = view->meta.has_properties ? entry_format(parts->metadata) : &pulsar_format;
+    return parsed;
+}
+
+struct ox_buf ox_entry_to_pulsar(const struct ox_entry_view *view)
+{
+    struct ox_buf converted;
+    if (!ox_entry_is_native(view) && view->format->to_pulsar(view, &converted) == OX_OK)
+        return converted;
+    return ox_buf_ref(view->parts.entry);
 }
 
 uint32_t ox_entry_messages(struct ox_buf data)

@@ -1,22 +1,43 @@
 // entry.h - the broker's one view of an entry: message count, times, keys and payload.
 //
-// No other file of the broker parses an entry. Entries that the log returns are in Pulsar's format: another format is
-// translated when it is read, so dispatch, expiry, seek and compaction need no case for it.
+// No other file of the broker parses an entry. Every entry starts with Pulsar's message metadata, which gives its message
+// count and times whatever its format. The property `entry.format` names the format of the payload; Pulsar's own has none.
 #ifndef BROKER_FORMAT_ENTRY_H
 #define BROKER_FORMAT_ENTRY_H
 
 #include "wire/message_meta.h"
 #include "wire/pulsar_frame.h"
 
+#define OX_ENTRY_FORMAT_PROPERTY "entry.format"
+
+struct ox_entry_view;
+
+// A payload format. To add one, add a row to the table in entry.c.
+struct ox_entry_format {
+    const char *name; // the value of the property
+    // Builds a Pulsar entry with the same number of messages, without broker entry metadata. The caller owns *ret.
+    // NULL for Pulsar's own format.
+    enum ox_err (*to_pulsar)(const struct ox_entry_view *view, struct ox_buf *ret);
+};
+
 // Everything in it is borrowed from the entry's bytes.
 struct ox_entry_view {
     struct ox_message_view parts;
     struct ox_message_meta meta;
+    const struct ox_entry_format *format; // Pulsar's, unless the entry names another known format
 };
 
 // Parses an entry, with or without broker entry metadata. The checksum is not verified. False if the entry is
 // malformed: `meta` then describes one message without attributes, and `parts.entry` is what a consumer would be sent.
 bool ox_entry_parse(struct ox_buf data, struct ox_entry_view *view);
+// True if Pulsar clients can read the payload as it is.
+static inline bool ox_entry_is_native(const struct ox_entry_view *view)
+{
+    return !view->format->to_pulsar;
+}
+// The entry as Pulsar clients read it, without broker entry metadata. The caller owns the reference. An entry that cannot
+// be converted is returned as stored, because any producer can set the property.
+struct ox_buf ox_entry_to_pulsar(const struct ox_entry_view *view);
 // The number of messages. A malformed entry counts as one.
 uint32_t ox_entry_messages(struct ox_buf data);
 // The batch index of the last message, or -1 if the entry is not a batch.

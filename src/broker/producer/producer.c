@@ -181,45 +181,32 @@ struct producers_load {
     struct ox_op *op;
     struct ox_resend_scan scan;
     struct ox_op dedup;
-    struct ox_seq seq;
 };
 
 // If deduplication cannot start, the topic still serves consumers. Producers are refused until it has started.
-static ox_step load_deduplicated(struct ox_seq *s)
+static void load_done(struct ox_op *op)
 {
-    return OX_FINISH(s, OX_OK);
-}
-
-static ox_step load_scanned(struct ox_seq *s)
-{
-    struct producers_load *l = CONTAINER_OF(s, struct producers_load, seq);
-    struct ox_topic *t = l->topic;
-    if (s->err)
-        ox_warn(t->shard->log, "topic.resend.failed", "topic=%s error=%s", t->name.full, ox_err_name(s->err));
-    const char *text = ox_kv_find(&t->ml->properties, OX_EPOCH_PROPERTY);
-    if (text && ox_parse_i64(text, 0, INT64_MAX, &t->producer.epoch) != OX_OK)
-        ox_warn(t->shard->log, "topic.epoch.unreadable", "topic=%s value=" OX_LOG_Q, t->name.full, text);
-    ox_seq_bind(s, &l->dedup, "dedup.start");
-    producers_follow_dedup(t, &l->dedup);
-    return producers_want_dedup(t) ? OX_WAIT(s, load_deduplicated) : OX_FINISH(s, OX_OK);
-}
-
-// Producers will resend what a crash left stored without a receipt.
-static ox_step load_start(struct ox_seq *s)
-{
-    struct producers_load *l = CONTAINER_OF(s, struct producers_load, seq);
-    ox_seq_bind(s, &l->scan.op, "resend.scan");
-    ox_resend_scan(l->topic, &l->scan);
-    return OX_WAIT(s, load_scanned);
-}
-
-static void load_done(struct ox_seq *s, enum ox_err err)
-{
-    struct producers_load *l = CONTAINER_OF(s, struct producers_load, seq);
-    ox_op_finish(l->op, err);
+    struct producers_load *l = CONTAINER_OF(op, struct producers_load, dedup);
+    ox_op_finish(l->op, OX_OK);
     ox_free(l);
 }
 
+static void load_scanned(struct ox_op *op)
+{
+    struct producers_load *l = CONTAINER_OF(op, struct producers_load, scan.op);
+    struct ox_topic *t = l->topic;
+    if (op->err)
+        ox_warn(t->shard->log, "topic.resend.failed", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
+    const char *text = ox_kv_find(&t->ml->properties, OX_EPOCH_PROPERTY);
+    if (text && ox_parse_i64(text, 0, INT64_MAX, &t->producer.epoch) != OX_OK)
+        ox_warn(t->shard->log, "topic.epoch.unreadable", "topic=%s value=" OX_LOG_Q, t->name.full, text);
+    ox_op_init(&l->dedup, t->shard->loop, load_done, "dedup.start");
+    producers_follow_dedup(t, &l->dedup);
+    if (!producers_want_dedup(t))
+        load_done(&l->dedup);
+}
+
+// Producers will resend what a crash left stored without a receipt. The scan starts at once, ahead of the first trim.
 static void producers_load(struct ox_topic *t, struct ox_op *op)
 {
     if (!t->ml)
@@ -228,7 +215,8 @@ static void producers_load(struct ox_topic *t, struct ox_op *op)
     l->topic = t;
     l->op = op;
     ox_op_begin(op);
-    ox_seq_start(&l->seq, t->shard->loop, "producers.load", load_start, load_done);
+    ox_op_init(&l->scan.op, t->shard->loop, load_scanned, "resend.scan");
+    ox_resend_scan(t, &l->scan);
 }
 
 static bool producers_in_use(const struct ox_topic *t)
