@@ -5,6 +5,7 @@
 #include "admin/rest/node.h"
 #include "broker/compaction/compaction.h"
 #include "broker/dispatch/selector.h"
+#include "broker/format/entry.h"
 #include "broker/maintenance/policing.h"
 #include "broker/producer/producer.h"
 #include "gen/rest_routes.h"
@@ -407,7 +408,7 @@ static ox_step stats_looked(struct ox_seq *s)
 {
     struct admin_each *e = CONTAINER_OF(s, struct admin_each, seq);
     uint64_t ms = 0;
-    if (!s->err && entry_time_ms(&e->u.peek.entry, &ms))
+    if (!s->err && ox_entry_time_ms(e->u.peek.entry.data, &ms))
         json_object_iter_set_new(e->notes, e->note, json_integer((json_int_t)ms));
     if (!s->err)
         ox_buf_unref(&e->u.peek.entry.data);

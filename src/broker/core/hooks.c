@@ -83,3 +83,8 @@ bool hooks_wait(struct topic_impl *impl, size_t hook)
     impl->hooks_run = 0;
     return false;
 }
+
+void topic_policies_changed(struct ox_topic *t)
+{
+    hooks_notify(t, HOOK(policies_changed));
+}

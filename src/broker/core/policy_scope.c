@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/core/lifecycle_int.h"
+#include "broker/core/topic_int.h"
 
 #define REFRESH_TURN_TOPICS 128u
 #define REFRESH_PAUSE_NS OX_MS
@@ -69,7 +69,7 @@ static void topic_policies_compute(struct ox_topic *t)
 static void topic_refresh(struct ox_topic *t)
 {
     topic_policies_compute(t);
-    hooks_notify(t, HOOK(policies_changed));
+    topic_policies_changed(t);
 }
 
 // A namespace may have very many topics: a portion at a time, others have their turn between.

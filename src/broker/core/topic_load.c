@@ -28,7 +28,7 @@ static ox_step load_ready(struct topic_impl *impl)
     impl->ready = true;
     t->loaded_ms = ox_wall_ms(t->shard->loop);
     t->loaded_ns = ox_now_ns(t->shard->loop);
-    hooks_notify(t, HOOK(policies_changed));
+    topic_policies_changed(t);
     return hooks_wait(impl, HOOK(load)) ? OX_WAIT(&impl->seq, load_features) : OX_FINISH(&impl->seq, OX_OK);
 }
 

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "broker/dispatch/draining.h"
+#include "broker/dispatch/selector.h"
 #include "broker/format/key_hash.h"
 #include "broker/subscription/consumer.h"
 

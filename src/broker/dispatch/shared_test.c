@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "broker/dispatch/dispatchers.h"
 
 struct world {
     struct rig r;
