@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What README.md says under "Install" and "The first hour" is typed on a fresh machine, command by command; then an upgrade, and a purge.
+"""What docs/getting-started.md says under "Install" and "The first hour" is typed on a fresh machine, command by command; then an upgrade, and a purge.
 
 usage: first_hour.py FOLDER      where the package is
 """
@@ -12,7 +12,7 @@ from pathlib import Path
 import machine
 
 TOP = Path(__file__).resolve().parent.parent.parent
-# What a command of the README must print, beside ending well: (how it begins, what is in its output). Each must be in the README.
+# What a command of the guide must print, beside ending well: (how it begins, what is in its output). Each must be in the guide.
 EXPECTED = [
     ("apt install", r"Setting up oxbow"),
     ("systemctl status", r"active \(running\)"),
@@ -26,8 +26,8 @@ EXPECTED = [
 
 
 def section(title):
-    found = re.search(rf"^## {title}\n(.*?)(?=^## )", (TOP / "README.md").read_text(), re.M | re.S)
-    return found.group(1) if found else sys.exit(f"README.md has no section '{title}'")
+    found = re.search(rf"^## {title}\n(.*?)(?=^## )", (TOP / "docs/getting-started.md").read_text(), re.M | re.S)
+    return found.group(1) if found else sys.exit(f"docs/getting-started.md has no section '{title}'")
 
 
 def commands(text):
@@ -44,7 +44,7 @@ class Hour:
         self.typed = []
 
     def type(self, command):
-        """As the README has it: it must end well, and print what is expected of it."""
+        """As the guide has it: it must end well, and print what is expected of it."""
         self.typed.append(command)
         pattern = next((pattern for start, pattern in EXPECTED if command.startswith(start)), "")
         if command.startswith("journalctl"):  # a reload goes on behind the command that asks for it
@@ -71,7 +71,7 @@ class Hour:
         sys.exit(1)
 
     def service(self):
-        """What the README does not show: how the unit holds the broker."""
+        """What the guide does not show: how the unit holds the broker."""
         self.check("systemd-analyze verify --man=no /lib/systemd/system/oxbowd.service")
         exposure = self.check("systemd-analyze security --no-pager oxbowd.service", r"Overall exposure")
         level = float(re.search(r"exposure level for oxbowd.service: ([\d.]+)", exposure).group(1))
@@ -131,8 +131,8 @@ def main():
         fresh.end()
     unseen = [start for start, _ in EXPECTED if not any(command.startswith(start) for command in hour.typed)]
     if unseen:
-        sys.exit(f"README.md has no command that begins so: {unseen}")
-    print(f"{len(hour.typed)} commands of README.md done")
+        sys.exit(f"docs/getting-started.md has no command that begins so: {unseen}")
+    print(f"{len(hour.typed)} commands of docs/getting-started.md done")
 
 
 main()
