@@ -4,6 +4,7 @@ ox_module(NAME wire LEVEL 1 USES base
     PACKAGES protobuf-c lz4 zlib zstd snappy)
 ox_proto(ox_wire spec/proto/pulsar_api.proto)
 ox_proto(ox_wire spec/proto/mldata.proto)
+ox_proto(ox_wire spec/proto/schema_storage.proto)
 ox_fuzz(NAME frames SOURCE frames_fuzz.c USES wire)
 ox_fuzz(NAME commands SOURCE commands_fuzz.c USES wire)
 ox_fuzz(NAME message_meta SOURCE message_meta_fuzz.c USES wire)

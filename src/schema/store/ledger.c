@@ -1,0 +1,213 @@
+// ledger.c - reads and writes schema ledgers.
+#include "schema/store/intent.h"
+
+struct ox_location ox_schema_locate(const struct ox_schema_store *store, const struct ox_locator_item *item)
+{
+    struct ox_location where = {0, item->ledger, item->physical};
+    if (item->place && ox_router_find(store->router, item->place, &where.place))
+        where.place = UINT32_MAX;
+    return where;
+}
+
+// ---- reading
+
+struct reader {
+    struct ox_seq seq;
+    struct ox_router *router;
+    struct ox_op *op;
+    const char *id;
+    struct ox_location where;
+    enum ox_open_mode mode;
+    struct ox_ledger_open open;
+    struct ox_read read;
+    struct ox_buf *ret;
+};
+
+static ox_step reader_read(struct ox_seq *s);
+static ox_step reader_release(struct ox_seq *s);
+
+static struct reader *reader_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct reader, seq);
+}
+
+static ox_step reader_open(struct ox_seq *s)
+{
+    struct reader *r = reader_of(s);
+    OX_CLEANUP(ox_kv_fini) struct ox_kv owner = {0};
+    ox_schema_owner(r->id, NULL, &owner);
+    ox_seq_bind(s, &r->open.op, "schema.ledger.open");
+    ox_router_open(r->router, &r->open, r->where, r->mode, &owner);
+    return OX_WAIT(s, reader_read);
+}
+
+// Pulsar records a ledger without waiting for its close, and the entry of an open ledger is invisible to readers.
+static ox_step reader_read(struct ox_seq *s)
+{
+    struct reader *r = reader_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (r->open.ledger->info.state != OX_LEDGER_CLOSED && r->mode == OX_OPEN_READ_ONLY) {
+        ox_ledger_release(r->open.ledger);
+        r->mode = OX_OPEN_RECOVER;
+        return OX_GOTO(s, reader_open);
+    }
+    ox_seq_bind(s, &r->read.op, "schema.ledger.read");
+    ox_ledger_read(r->open.ledger, &r->read);
+    return OX_WAIT(s, reader_release);
+}
+
+static ox_step reader_release(struct ox_seq *s)
+{
+    struct reader *r = reader_of(s);
+    if (!s->err)
+        *r->ret = ox_buf_ref(r->read.entries[0]);
+    ox_read_fini(&r->read);
+    ox_ledger_release(r->open.ledger);
+    return OX_FINISH(s, s->err);
+}
+
+static void reader_done(struct ox_seq *s, enum ox_err err)
+{
+    struct reader *r = reader_of(s);
+    if (r->where.place < r->router->count)
+        ox_router_note_read(r->router, r->where.place, err);
+    ox_op_finish(r->op, err);
+    ox_free(r);
+}
+
+void ox_schema_ledger_read(const struct ox_schema_store *store, struct ox_op *op, const char *id,
+                           struct ox_location where, int64_t entry, struct ox_buf *ret)
+{
+    struct reader *r = ox_malloc(sizeof *r);
+    *r = (struct reader){.router = store->router, .op = op, .id = id, .where = where, .ret = ret};
+    r->mode = OX_OPEN_READ_ONLY;
+    r->read = (struct ox_read){.first = entry, .last = entry, .bytes_max = 1};
+    ox_op_begin(op);
+    ox_seq_start(&r->seq, store->loop, "schema.ledger.read", reader_open, reader_done);
+}
+
+// ---- writing
+
+struct writer {
+    struct ox_seq seq;
+    struct ox_schema_txn *txn;
+    struct ox_op *op;
+    struct ox_location *where;
+    struct intent *intent;
+    struct ox_next_id next;
+    struct ox_meta_put put;
+    struct ox_router_create placed;
+    struct ox_ledger_create create;
+    struct ox_ledger *ledger;
+    struct ox_append append;
+    struct ox_ledger_close close;
+};
+
+static ox_step writer_announce(struct ox_seq *s);
+static ox_step writer_create(struct ox_seq *s);
+static ox_step writer_append(struct ox_seq *s);
+static ox_step writer_close(struct ox_seq *s);
+static ox_step writer_closed(struct ox_seq *s);
+
+static struct writer *writer_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct writer, seq);
+}
+
+static ox_step writer_choose_id(struct ox_seq *s)
+{
+    struct writer *w = writer_of(s);
+    struct ox_place *place = ox_router_place(w->txn->store->router, w->where->place);
+    if (!place)
+        return OX_FINISH(s, OX_E_PLACE_CLOSED);
+    ox_seq_bind(s, &w->next.op, "schema.ledger.id");
+    ox_place_next_id(place, &w->next);
+    return OX_WAIT(s, writer_announce);
+}
+
+static ox_step writer_announce(struct ox_seq *s)
+{
+    struct writer *w = writer_of(s);
+    const struct ox_schema_store *store = w->txn->store;
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    OX_CLEANUP(ox_free_ptr) char *token = ox_asprintf("%016llx", (unsigned long long)ox_loop_random(s->loop));
+    w->where->id = w->where->physical = w->next.id;
+    w->intent = intent_new(w->txn->id, ox_router_name(store->router, w->where->place), w->next.id, token);
+    ox_seq_bind(s, &w->put.op, "schema.ledger.intent");
+    ox_meta_put(store->meta, &w->put, w->intent->path, w->intent->value, OX_META_ABSENT, 0);
+    return OX_WAIT(s, writer_create);
+}
+
+// Only the router applies the placement policies. In an embedded place it would replace an id that is taken by one
+// that the intent does not cover.
+static ox_step writer_create(struct ox_seq *s)
+{
+    struct writer *w = writer_of(s);
+    struct ox_router *router = w->txn->store->router;
+    if (s->err) {
+        intent_free(w->intent);
+        return OX_FINISH(s, s->err == OX_E_BAD_VERSION ? OX_E_LEDGER_EXISTS : s->err);
+    }
+    ox_free(w->put.path);
+    ox_list_push_back(&w->txn->intents, &w->intent->link);
+    OX_CRASHPOINT(s->loop, "schema.after_intent");
+    OX_CLEANUP(ox_kv_fini) struct ox_kv custom = {0};
+    ox_schema_owner(w->txn->id, w->intent->token, &custom);
+    struct ox_place *place = ox_router_place(router, w->where->place);
+    if (place && !place->shared) {
+        ox_seq_bind(s, &w->create.op, "schema.ledger.create");
+        ox_ledger_create(place, &w->create, w->where->physical, &custom);
+    } else {
+        ox_seq_bind(s, &w->placed.op, "schema.ledger.create");
+        ox_router_create_copy(router, &w->placed, w->where->place, w->where->physical, &custom);
+    }
+    return OX_WAIT(s, writer_append);
+}
+
+static ox_step writer_append(struct ox_seq *s)
+{
+    struct writer *w = writer_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    w->ledger = w->create.ledger ? w->create.ledger : w->placed.ledger;
+    OX_CRASHPOINT(s->loop, "schema.after_create");
+    ox_seq_bind(s, &w->append.op, "schema.ledger.append");
+    ox_ledger_append(w->ledger, &w->append);
+    return OX_WAIT(s, writer_close);
+}
+
+static ox_step writer_close(struct ox_seq *s)
+{
+    struct writer *w = writer_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &w->close.op, "schema.ledger.close");
+    ox_ledger_close(w->ledger, &w->close);
+    return OX_WAIT(s, writer_closed);
+}
+
+static ox_step writer_closed(struct ox_seq *s)
+{
+    OX_CRASHPOINT(s->loop, "schema.after_close");
+    return OX_FINISH(s, s->err);
+}
+
+static void writer_done(struct ox_seq *s, enum ox_err err)
+{
+    struct writer *w = writer_of(s);
+    if (w->ledger)
+        ox_ledger_release(w->ledger);
+    ox_buf_unref(&w->append.parts[0]);
+    ox_op_finish(w->op, err);
+    ox_free(w);
+}
+
+void ox_schema_txn_write(struct ox_schema_txn *t, struct ox_op *op, struct ox_location *where, struct ox_buf entry)
+{
+    struct writer *w = ox_malloc(sizeof *w);
+    *w = (struct writer){.txn = t, .op = op, .where = where, .append = {.parts = {ox_buf_ref(entry)}, .part_count = 1}};
+    ox_op_begin(op);
+    ox_seq_start(&w->seq, t->store->loop, "schema.ledger.write", writer_choose_id, writer_done);
+}
