@@ -12,11 +12,13 @@
 #define KEY_PHYSICAL "_pulsar.physicalLedgerId"
 #define KEY_COPIES "_pulsar.copies"
 
-struct ox_locator_item *ox_locator_add(struct ox_locator *l)
+void ox_locator_insert(struct ox_locator *l, struct ox_locator_item give_item)
 {
     l->items = ox_realloc(l->items, l->count + 1, sizeof *l->items);
-    l->items[l->count] = (struct ox_locator_item){0};
-    return &l->items[l->count++];
+    size_t at = l->count++;
+    for (; at > 0 && l->items[at - 1].version > give_item.version; at--)
+        l->items[at] = l->items[at - 1];
+    l->items[at] = give_item;
 }
 
 void ox_locator_remove(struct ox_locator *l, size_t first, size_t count)

@@ -38,8 +38,8 @@ enum ox_err ox_locator_decode(struct ox_locator *ret, struct ox_buf value) OX_CH
 struct ox_buf ox_locator_encode(const struct ox_locator *l, bool guarded);
 // Frees the items; the locator is then empty.
 void ox_locator_fini(struct ox_locator *l);
-// Appends a zeroed item and returns it. Pointers to other items become invalid.
-struct ox_locator_item *ox_locator_add(struct ox_locator *l);
+// Inserts an item in the order of the versions. Pointers to other items become invalid.
+void ox_locator_insert(struct ox_locator *l, struct ox_locator_item give_item);
 // Removes `count` items, starting at index `first`.
 void ox_locator_remove(struct ox_locator *l, size_t first, size_t count);
 // True if an item references the ledger, as its primary or as a copy. `bootstrap` names the place of unstamped items.

@@ -42,7 +42,7 @@ struct ox_schema_txn {
     struct ox_locator locator;           // public: empty if the schema does not exist
     struct ox_buf stored;                // read-only: the node's value when it was read
     char *id;                            // read-only
-    const struct ox_schema_store *store; // private
+    const struct ox_schema_store *store; // read-only
     int64_t version, generation;         // private: the versions of the two nodes that were read
     struct ox_list intents;              // private: struct intent, for the ledgers written or dropped
 };
