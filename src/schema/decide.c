@@ -35,8 +35,10 @@ static bool version_is_lost(const struct ox_schema_version *v)
 
 static bool version_has_fingerprint(struct ox_schema_version *v, const uint8_t *fingerprint)
 {
-    OX_CLEANUP(definition_free) struct ox_schema_def *def = NULL;
-    OX_CLEANUP(ox_str_fini) struct ox_str ignored = {0};
+    OX_CLEANUP(definition_free)
+    struct ox_schema_def *def = NULL;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str ignored = {0};
     if (!v->fingerprinted && definition_new(&v->schema, &ignored, &def) == OX_OK)
         memcpy(v->fingerprint, ox_schema_def_fingerprint(def), sizeof v->fingerprint);
     v->fingerprinted = true;
@@ -52,9 +54,9 @@ static bool versions_want(struct history *h, size_t first, size_t end)
         v->wanted = !v->loaded && !v->err;
         any |= v->wanted;
         if (version_is_lost(v) && !v->reported)
-            ox_error(h->txn.store->log, "schema.version_lost", "schema=%s version=%lld ledger=%lld error=%s hint=" OX_LOG_Q,
-                     h->txn.id, (long long)v->number, (long long)v->ledger, ox_err_name(v->err),
-                     "register the same definition again to restore it");
+            ox_error(h->txn.store->log, "schema.version_lost",
+                     "schema=%s version=%lld ledger=%lld error=%s hint=" OX_LOG_Q, h->txn.id, (long long)v->number,
+                     (long long)v->ledger, ox_err_name(v->err), "register the same definition again to restore it");
         v->reported |= version_is_lost(v);
     }
     return any;
@@ -64,9 +66,8 @@ static enum ox_err versions_explain(const struct history *h, size_t i, struct ox
 {
     const struct ox_schema_version *v = h->versions[i];
     const struct ox_locator_item *item = &h->txn.locator.items[i];
-    ox_str_addf(why, "Version %lld of schema %s cannot be read from ledger %lld in bookie cluster '%s': ",
-                (long long)v->number, h->txn.id, (long long)item->physical,
-                item->place ? item->place : ox_router_name(h->txn.store->router, 0));
+    ox_str_addf(why, "Version %lld of schema %s cannot be read from ledger %lld in bookie cluster '%s': ", (long long)v->number,
+                h->txn.id, (long long)item->physical, item->place ? item->place : ox_router_name(h->txn.store->router, 0));
     if (!version_is_lost(v)) {
         ox_str_adds(why, ox_err_text(v->err));
         return v->err;
@@ -85,13 +86,9 @@ static enum ox_err versions_require(const struct history *h, size_t first, struc
     return OX_OK;
 }
 
-// Only the properties tell a key/value schema of two primitive types from another.
-static bool version_is_identical(const struct ox_schema_version *v, const struct ox_schema_request *q)
+static bool version_is_identical(const struct ox_schema_version *v, const struct ox_schema *schema)
 {
-    if (!v->loaded || v->schema.type != q->schema->type)
-        return false;
-    return v->schema.type != OX_SCHEMA_KEY_VALUE || q->action == OX_SCHEMA_FIND ||
-           ox_kv_contains(&q->schema->properties, &v->schema.properties);
+    return v->loaded && v->schema.type == schema->type && ox_buf_equal(v->schema.data, schema->data);
 }
 
 // Sets q->number to the live version with the same type and bytes, or to -1. *lost gets the index of a lost version
@@ -109,7 +106,7 @@ static bool versions_find_identical(struct history *h, struct ox_schema_request 
             return false;
         if (version_is_lost(v))
             *lost = i;
-        if (version_is_identical(v, q))
+        if (version_is_identical(v, q->schema))
             q->number = v->number;
     }
     return true;
@@ -171,7 +168,8 @@ static struct decision decide_find(struct history *h, struct ox_schema_request *
 
 static enum ox_err check_definition(struct ox_schema_request *q, struct ox_schema_def **ret)
 {
-    OX_CLEANUP(ox_str_fini) struct ox_str cause = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str cause = {0};
     enum ox_err err = definition_new(q->schema, &cause, ret);
     if (!err && (q->schema->properties.count > OX_SCHEMA_PROPERTIES_MAX ||
                  ox_schema_bytes(q->schema) - q->schema->data.len > OX_SCHEMA_BYTES_MAX)) {
@@ -188,8 +186,10 @@ static enum ox_err check_definition(struct ox_schema_request *q, struct ox_schem
 static enum ox_err check_version(const struct ox_schema_version *v, struct ox_schema_request *q,
                                  const struct ox_schema_def *proposed, enum ox_schema_strategy strategy)
 {
-    OX_CLEANUP(definition_free) struct ox_schema_def *existing = NULL;
-    OX_CLEANUP(ox_str_fini) struct ox_str cause = {0};
+    OX_CLEANUP(definition_free)
+    struct ox_schema_def *existing = NULL;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str cause = {0};
     enum ox_err err = definition_new(&v->schema, &cause, &existing);
     if (!err && ox_schema_compatible(existing, proposed, strategy, &cause))
         return OX_OK;
@@ -200,7 +200,8 @@ static enum ox_err check_version(const struct ox_schema_version *v, struct ox_sc
 }
 
 // Checks the request's schema against all live versions, or against the latest one that is not lost.
-static struct decision check_versions(struct history *h, struct ox_schema_request *q, enum ox_schema_strategy strategy, bool all)
+static struct decision check_versions(struct history *h, struct ox_schema_request *q, enum ox_schema_strategy strategy,
+                                      bool all)
 {
     size_t first = all || h->live == h->count ? h->live : h->count - 1;
     while (first > h->live && version_is_lost(h->versions[first]))
@@ -209,10 +210,10 @@ static struct decision check_versions(struct history *h, struct ox_schema_reques
         first = h->count;
     if (versions_want(h, first, h->count))
         return decision_load;
-    const struct ox_schema_version *latest = !all && first < h->count ? h->versions[first] : NULL;
-    if (latest && version_is_identical(latest, q) && ox_buf_equal(latest->schema.data, q->schema->data))
+    if (!all && first < h->count && version_is_identical(h->versions[first], q->schema))
         return decision_answer(OX_OK);
-    OX_CLEANUP(definition_free) struct ox_schema_def *proposed = NULL;
+    OX_CLEANUP(definition_free)
+    struct ox_schema_def *proposed = NULL;
     enum ox_err err = check_definition(q, &proposed);
     if (!err)
         err = versions_require(h, first, &q->why);
@@ -264,7 +265,8 @@ static struct decision decide_register(struct history *h, struct ox_schema_reque
     size_t lost = h->count;
     if (!versions_find_identical(h, q, &lost))
         return decision_load;
-    OX_CLEANUP(definition_free) struct ox_schema_def *proposed = NULL;
+    OX_CLEANUP(definition_free)
+    struct ox_schema_def *proposed = NULL;
     enum ox_err err = q->number < 0 ? check_definition(q, &proposed) : OX_OK;
     if (err || q->number >= 0)
         return decision_answer(err);

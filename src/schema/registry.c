@@ -169,8 +169,9 @@ static ox_step subject_write(struct ox_seq *s)
 {
     struct subject *u = subject_of(s);
     const struct ox_schema_request *q = subject_request(u);
-    OX_CLEANUP(ox_buf_unref) struct ox_buf entry = ox_schema_version_encode(
-        u->id, q->action == OX_SCHEMA_DELETE ? NULL : q->schema, &u->history.txn.locator, ox_wall_ms(s->loop));
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf entry = ox_schema_version_encode(u->id, q->action == OX_SCHEMA_DELETE ? NULL : q->schema,
+                                                   &u->history.txn.locator, ox_wall_ms(s->loop));
     u->unedited = false;
     u->written.place = subject_target(u);
     ox_seq_bind(s, &u->op, "schema.write");

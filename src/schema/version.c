@@ -45,7 +45,8 @@ void ox_schema_version_unref(struct ox_schema_version *v)
 
 enum ox_err ox_schema_version_decode(struct ox_schema_version *v, struct ox_buf entry)
 {
-    OX_CLEANUP(ox_arena_fini) struct ox_arena arena;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
     ox_arena_init(&arena, ENTRY_ARENA_BYTES);
     Schemapb__Entry *m = NULL;
     if (ox_proto_unpack(&schemapb__entry__descriptor, &arena, entry.data, entry.len, &m))
@@ -71,7 +72,8 @@ enum ox_err ox_schema_version_decode(struct ox_schema_version *v, struct ox_buf 
 struct ox_buf ox_schema_version_encode(const char *id, const struct ox_schema *schema, const struct ox_locator *earlier,
                                        uint64_t now_ms)
 {
-    OX_CLEANUP(ox_arena_fini) struct ox_arena arena;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
     ox_arena_init(&arena, SIZE_MAX / 2);
     // Where there is no earlier version, Pulsar writes this placeholder.
     struct ox_locator_item nowhere = {.ledger = -1, .entry = -1, .physical = -1, .deleted = !schema};

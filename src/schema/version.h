@@ -31,11 +31,11 @@ struct ox_schema_version {
     int64_t timestamp_ms;
     size_t entry_bytes;
 
-    uint32_t refs;      // private
-    bool wanted;        // private: a request waits for it to be read
-    enum ox_err err;    // private: of the read for the current batch of requests
-    bool reported;      // private: its loss has been logged
-    bool fingerprinted; // private
+    uint32_t refs;                                    // private
+    bool wanted;                                      // private: a request waits for it to be read
+    enum ox_err err;                                  // private: of the read for the current batch of requests
+    bool reported;                                    // private: its loss has been logged
+    bool fingerprinted;                               // private
     uint8_t fingerprint[OX_SCHEMA_FINGERPRINT_BYTES]; // private: zeros if the definition cannot be parsed
 };
 

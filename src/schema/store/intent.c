@@ -14,7 +14,8 @@ char *ox_schema_intents_path(const char *place)
 
 struct intent *intent_new(const char *id, const char *place, int64_t physical, const char *token)
 {
-    OX_CLEANUP(ox_free_ptr) char *parent = ox_schema_intents_path(place);
+    OX_CLEANUP(ox_free_ptr)
+    char *parent = ox_schema_intents_path(place);
     struct intent *i = ox_malloc(sizeof *i);
     Schemapb__Intent m = SCHEMAPB__INTENT__INIT;
     m.schema_id = i->id = ox_strdup(id);
@@ -87,7 +88,8 @@ static ox_step resolve_read(struct ox_seq *s)
     if (r->intent->version == 0) // a commit or a sweep had removed the node, and the put has created it again
         return OX_GOTO(s, resolve_fence);
     OX_CRASHPOINT(s->loop, "schema.after_fence");
-    OX_CLEANUP(ox_free_ptr) char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", r->intent->id);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", r->intent->id);
     ox_seq_bind(s, &r->get.op, "schema.intent.locator");
     ox_meta_get(r->store->meta, &r->get, path);
     return OX_WAIT(s, resolve_delete);
@@ -100,7 +102,8 @@ static ox_step resolve_delete(struct ox_seq *s)
     struct ox_router *router = r->store->router;
     if (s->err && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
-    OX_CLEANUP(ox_locator_fini) struct ox_locator locator = {0};
+    OX_CLEANUP(ox_locator_fini)
+    struct ox_locator locator = {0};
     struct ox_location where = {.id = i->physical, .physical = i->physical};
     enum ox_err err = ox_locator_decode(&locator, r->get.value);
     if (!err)
@@ -109,7 +112,8 @@ static ox_step resolve_delete(struct ox_seq *s)
         return OX_FINISH(s, err);
     if (ox_locator_references(&locator, ox_router_name(router, 0), i->place, i->physical))
         return OX_GOTO(s, resolve_forget);
-    OX_CLEANUP(ox_kv_fini) struct ox_kv owner = {0};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv owner = {0};
     ox_schema_owner(i->id, i->token, &owner);
     ox_seq_bind(s, &r->del.op, "schema.intent.ledger");
     ox_router_delete(router, &r->del, where, &owner);
@@ -137,8 +141,8 @@ static void resolve_done(struct ox_seq *s, enum ox_err err)
 {
     struct resolve *r = resolve_of(s);
     if (err && err != OX_E_SHUTDOWN)
-        ox_warn(r->store->log, "schema.delete_postponed", "schema=%s intent=%s error=%s", r->intent->id, r->intent->path,
-                ox_err_name(err));
+        ox_warn(r->store->log, "schema.delete_postponed", "schema=%s intent=%s error=%s", r->intent->id,
+                r->intent->path, ox_err_name(err));
     ox_op_finish(r->op, err);
     ox_buf_unref(&r->get.value);
     intent_free(r->intent);
@@ -196,7 +200,8 @@ static ox_step sweep_next(struct ox_seq *s)
     w->failures += ox_err_class(s->err) == OX_CLASS_RETRY;
     if (w->taken == w->list.count || w->failures >= SWEEP_FAILURES_MAX || (w->stop && *w->stop))
         return OX_FINISH(s, w->first);
-    OX_CLEANUP(ox_free_ptr) char *path = ox_asprintf("%s/%s", w->path, w->list.names[w->taken++]);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("%s/%s", w->path, w->list.names[w->taken++]);
     ox_seq_bind(s, &w->get.op, "schema.sweep.get");
     ox_meta_get(w->store->meta, &w->get, path);
     return OX_WAIT(s, sweep_resolve);
@@ -207,8 +212,10 @@ static ox_step sweep_resolve(struct ox_seq *s)
     struct sweep *w = sweep_of(s);
     if (s->err)
         return OX_GOTO(s, sweep_next);
-    OX_CLEANUP(ox_buf_unref) struct ox_buf value = w->get.value;
-    OX_CLEANUP(ox_arena_fini) struct ox_arena arena;
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf value = w->get.value;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
     ox_arena_init(&arena, OX_NODE_VALUE_BYTES_MAX);
     const char *name = w->list.names[w->taken - 1];
     Schemapb__Intent *m = NULL;

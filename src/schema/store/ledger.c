@@ -34,7 +34,8 @@ static struct reader *reader_of(struct ox_seq *s)
 static ox_step reader_open(struct ox_seq *s)
 {
     struct reader *r = reader_of(s);
-    OX_CLEANUP(ox_kv_fini) struct ox_kv owner = {0};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv owner = {0};
     ox_schema_owner(r->id, NULL, &owner);
     ox_seq_bind(s, &r->open.op, "schema.ledger.open");
     ox_router_open(r->router, &r->open, r->where, r->mode, &owner);
@@ -132,7 +133,8 @@ static ox_step writer_announce(struct ox_seq *s)
     const struct ox_schema_store *store = w->txn->store;
     if (s->err)
         return OX_FINISH(s, s->err);
-    OX_CLEANUP(ox_free_ptr) char *token = ox_asprintf("%016llx", (unsigned long long)ox_loop_random(s->loop));
+    OX_CLEANUP(ox_free_ptr)
+    char *token = ox_asprintf("%016llx", (unsigned long long)ox_loop_random(s->loop));
     w->where->id = w->where->physical = w->next.id;
     w->intent = intent_new(w->txn->id, ox_router_name(store->router, w->where->place), w->next.id, token);
     ox_seq_bind(s, &w->put.op, "schema.ledger.intent");
@@ -153,7 +155,8 @@ static ox_step writer_create(struct ox_seq *s)
     ox_free(w->put.path);
     ox_list_push_back(&w->txn->intents, &w->intent->link);
     OX_CRASHPOINT(s->loop, "schema.after_intent");
-    OX_CLEANUP(ox_kv_fini) struct ox_kv custom = {0};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv custom = {0};
     ox_schema_owner(w->txn->id, w->intent->token, &custom);
     struct ox_place *place = ox_router_place(router, w->where->place);
     if (place && !place->shared) {

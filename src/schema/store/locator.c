@@ -88,7 +88,8 @@ static enum ox_err item_decode(struct ox_locator_item *item, const Schemapb__Ind
 
 static enum ox_err locator_decode_plain(struct ox_locator *l, struct ox_buf plain)
 {
-    OX_CLEANUP(ox_arena_fini) struct ox_arena arena;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
     ox_arena_init(&arena, 16 * (size_t)OX_NODE_VALUE_BYTES_MAX);
     Schemapb__Locator *m = NULL;
     enum ox_err err = ox_proto_unpack(&schemapb__locator__descriptor, &arena, plain.data, plain.len, &m);
@@ -106,7 +107,8 @@ enum ox_err ox_locator_decode(struct ox_locator *ret, struct ox_buf value)
     ox_locator_fini(ret);
     if (value.len == 0)
         return OX_OK;
-    OX_CLEANUP(ox_buf_unref) struct ox_buf plain = {0};
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf plain = {0};
     enum ox_record_form form = OX_RECORD_PLAIN;
     if (ox_record_open(value, OX_NODE_VALUE_BYTES_MAX, &plain, &form) || locator_decode_plain(ret, plain)) {
         ox_locator_fini(ret);
@@ -130,9 +132,12 @@ Schemapb__Pair **ox_locator_pairs(const struct ox_kv *kv, struct ox_arena *arena
 
 static Schemapb__Position *item_position(const struct ox_locator_item *item, struct ox_arena *arena)
 {
-    OX_CLEANUP(ox_kv_fini) struct ox_kv all = {0};
-    OX_CLEANUP(ox_free_ptr) char *copies = ox_copies_text(&item->copies);
-    OX_CLEANUP(ox_free_ptr) char *physical = ox_asprintf("%lld", (long long)item->physical);
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv all = {0};
+    OX_CLEANUP(ox_free_ptr)
+    char *copies = ox_copies_text(&item->copies);
+    OX_CLEANUP(ox_free_ptr)
+    char *physical = ox_asprintf("%lld", (long long)item->physical);
     ox_kv_copy(&all, &item->properties);
     if (item->place)
         ox_kv_set(&all, KEY_PLACE, item->place);
@@ -166,12 +171,14 @@ Schemapb__IndexEntry **ox_locator_index(const struct ox_locator *l, struct ox_ar
 struct ox_buf ox_locator_encode(const struct ox_locator *l, bool guarded)
 {
     OX_ASSERT(l->count > 0);
-    OX_CLEANUP(ox_arena_fini) struct ox_arena arena;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
     ox_arena_init(&arena, SIZE_MAX / 2);
     Schemapb__Locator m = SCHEMAPB__LOCATOR__INIT;
     m.index = ox_locator_index(l, &arena);
     m.n_index = l->count;
     m.newest = m.index[l->count - 1];
-    OX_CLEANUP(ox_buf_unref) struct ox_buf plain = ox_proto_pack(&m.base);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf plain = ox_proto_pack(&m.base);
     return ox_record_close(plain, guarded ? OX_RECORD_GUARDED : OX_RECORD_PLAIN);
 }

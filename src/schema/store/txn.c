@@ -74,8 +74,10 @@ void ox_schema_txn_begin(const struct ox_schema_store *store, struct ox_schema_t
     t->store = store;
     t->id = copy;
     ox_list_init(&t->intents);
-    OX_CLEANUP(ox_free_ptr) char *generation = txn_generation_path(t);
-    OX_CLEANUP(ox_free_ptr) char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", t->id);
+    OX_CLEANUP(ox_free_ptr)
+    char *generation = txn_generation_path(t);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", t->id);
     struct begin *b = ox_malloc(sizeof *b);
     *b = (struct begin){.txn = t, .op = op};
     ox_op_begin(op);
@@ -170,7 +172,8 @@ static void commit_plan_drop(struct commit *c, const char *place, int64_t physic
 
 static void commit_plan_drops(struct commit *c)
 {
-    OX_CLEANUP(ox_locator_fini) struct ox_locator before = {0};
+    OX_CLEANUP(ox_locator_fini)
+    struct ox_locator before = {0};
     enum ox_err err = ox_locator_decode(&before, c->txn->stored);
     for (size_t i = 0; !err && i < before.count; i++) {
         const struct ox_locator_item *item = &before.items[i];
