@@ -375,6 +375,7 @@ static ox_step start_shard(struct ox_seq *s)
     b->shard.mledgers = &b->mledgers;
     settings_broker(b->config, &b->shard.config);
     ox_shard_init(&b->shard);
+    b->shard.owners.net = b->net;
     b->shard_made = true;
     enum ox_err err = start_pulsar(b);
     if (err == OX_OK)

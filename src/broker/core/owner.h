@@ -11,6 +11,7 @@
 #include "io/op.h"
 
 struct ox_broker_config;
+struct ox_net;
 struct ox_owners;
 
 // A broker and its addresses. The strings are borrowed until the caller returns to the loop, unless stated otherwise.
@@ -56,6 +57,7 @@ struct ox_owners_ops {
 struct ox_owners {
     const struct ox_owners_ops *ops;       // public: replaced before the broker serves
     void *ctx;                             // public: for the implementation
+    struct ox_net *net;                    // public: for calls to other brokers (client/http/call.h)
     const char *kafka_address;             // public: of this broker, borrowed; NULL without a Kafka listener
     int32_t kafka_node_id;                 // public: of this broker
     const struct ox_broker_config *config; // private

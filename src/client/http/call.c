@@ -1,0 +1,174 @@
+// call.c - connects, sends one request, and reads until the server closes the connection.
+#include "client/http/call.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "client/http/message.h"
+
+#define CALL_TIMEOUT_NS (30 * OX_SEC)
+#define CALL_REDIRECTS_MAX 8
+#define CALL_READ_BYTES 16384
+
+static void call_connect(struct ox_http_call *c);
+
+static void call_finish(struct ox_http_call *c, enum ox_err err)
+{
+    ox_timer_stop(&c->deadline);
+    ox_free(c->url);
+    ox_free(c->content);
+    if (err)
+        ox_http_call_fini(c);
+    ox_op_finish(&c->op, err);
+}
+
+static void call_give_up(struct ox_http_call *c, enum ox_err err)
+{
+    if (c->given_up)
+        return;
+    c->given_up = err;
+    if (ox_op_pending(&c->connect))
+        ox_op_cancel(&c->connect);
+    else
+        ox_stream_abort(c->stream, err);
+}
+
+static void call_cancel(struct ox_op *op)
+{
+    call_give_up(CONTAINER_OF(op, struct ox_http_call, op), OX_E_CANCELED);
+}
+
+static void call_overdue(struct ox_timer *timer)
+{
+    call_give_up(CONTAINER_OF(timer, struct ox_http_call, deadline), OX_E_TIMEOUT);
+}
+
+// ---- the response
+
+static void call_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len)
+{
+    struct ox_http_call *c = s->owner;
+    *ret_data = (uint8_t *)ox_str_reserve(&c->body, CALL_READ_BYTES);
+    *ret_len = CALL_READ_BYTES;
+}
+
+static void call_filled(struct ox_stream *s, size_t n)
+{
+    struct ox_http_call *c = s->owner;
+    ox_str_grew(&c->body, n);
+    if (c->body.len > OX_HTTP_RESPONSE_BYTES_MAX)
+        call_give_up(c, OX_E_TOO_BIG);
+}
+
+static void call_writable(struct ox_stream *s)
+{
+    (void)s;
+}
+
+static void call_redirect(struct ox_http_call *c, const char *location)
+{
+    ox_free(c->url);
+    c->url = ox_strdup(location);
+    if (++c->redirects > CALL_REDIRECTS_MAX)
+        call_finish(c, OX_E_NOT_OWNER);
+    else
+        call_connect(c);
+}
+
+// A complete response counts, however the connection ended.
+static void call_closed(struct ox_stream *s, enum ox_err how)
+{
+    (void)how;
+    struct ox_http_call *c = s->owner;
+    struct http_response response;
+    enum ox_err err = c->given_up;
+    if (!err)
+        err = c->body.len ? http_response_parse(c->body.data, c->body.len, &response) : OX_E_DISCONNECTED;
+    if (err) {
+        call_finish(c, err);
+    } else if (response.status == 307 && response.location) {
+        call_redirect(c, response.location);
+    } else {
+        c->status = response.status;
+        memmove(c->body.data, c->body.data + response.body_at, c->body.len - response.body_at);
+        ox_str_truncate(&c->body, c->body.len - response.body_at);
+        call_finish(c, OX_OK);
+    }
+}
+
+static const struct ox_stream_events call_events = {
+    .space = call_space, .filled = call_filled, .writable = call_writable, .closed = call_closed};
+
+// ---- the request
+
+static void call_send(struct ox_http_call *c, const struct http_url *url)
+{
+    char *text = ox_asprintf("%s %s HTTP/1.0\r\nHost: %.*s\r\n"
+                             "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
+                             c->method, url->target, (int)(url->target - url->authority), url->authority,
+                             strlen(c->content), c->content);
+    struct ox_buf request = ox_buf_copy(text, strlen(text));
+    ox_stream_write(c->stream, &request, 1);
+    ox_buf_unref(&request);
+    ox_free(text);
+}
+
+static void call_connected(struct ox_op *op)
+{
+    struct ox_http_call *c = CONTAINER_OF(op, struct ox_http_call, connect);
+    struct http_url url;
+    if (op->err) {
+        call_finish(c, c->given_up ? c->given_up : OX_E_CONNECTION_REFUSED);
+        return;
+    }
+    c->stream->owner = c;
+    c->stream->events = &call_events;
+    if (!c->given_up && http_url_parse(c->url, &url))
+        call_send(c, &url);
+    else
+        ox_stream_abort(c->stream, c->given_up);
+}
+
+static void call_connect(struct ox_http_call *c)
+{
+    struct http_url url;
+    ox_http_call_fini(c);
+    if (!http_url_parse(c->url, &url)) {
+        call_finish(c, OX_E_INVALID);
+        return;
+    }
+    ox_op_init(&c->connect, c->op.loop, call_connected, "http.connect");
+    ox_net_connect(c->net, &c->connect, url.host, url.port, &c->stream);
+}
+
+void ox_http_call(struct ox_net *net, struct ox_http_call *call, const char *method, const char *url, const char *json)
+{
+    ox_op_begin(&call->op);
+    call->op.cancel = call_cancel;
+    call->net = net;
+    call->method = method;
+    call->url = ox_strdup(url);
+    call->content = ox_strdup(json ? json : "");
+    call->redirects = 0;
+    call->given_up = OX_OK;
+    ox_timer_init(&call->deadline, call->op.loop, call_overdue);
+    ox_timer_start(&call->deadline, call->timeout_ns ? call->timeout_ns : CALL_TIMEOUT_NS);
+    call_connect(call);
+}
+
+void ox_http_call_fini(struct ox_http_call *call)
+{
+    ox_str_fini(&call->body);
+    call->status = 0;
+}
+
+void ox_http_escape(struct ox_str *url, const char *text)
+{
+    for (const unsigned char *c = (const unsigned char *)text; *c; c++) {
+        if (*c < 0x80 && (isalnum(*c) || strchr("-._~", *c)))
+            ox_str_add(url, c, 1);
+        else
+            ox_str_addf(url, "%%%02X", *c);
+    }
+}
