@@ -9,6 +9,7 @@ state (done, or kept: stored and shown, nothing follows it); note (what differs 
 `{namespace}` at its beginning stand for the whole prefix, other names in braces match any segment. The first route that matches wins: a literal
 path stands before one with a name. `body` names one of the group's `bodies`: the members that the request's object may have.
 `bookies_only` marks a value that has no effect on an embedded store.
+`owner` says which broker serves the route (enum admin_scope in src/admin/rest/route.h); the group's `owner` is the default.
 """
 import json
 import pathlib
@@ -19,7 +20,8 @@ import tablegen
 TOP = pathlib.Path(__file__).resolve().parents[1]
 SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
-FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only"}
+FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "owner"}
+OWNERS = ("any", "topic", "bundle", "policies", "broker")
 METHODS = ("GET", "PUT", "POST", "DELETE")
 STATES = {"done": "supported", "kept": "stored only"}
 MARK = re.compile(r"(<!-- routes: ([a-z_ ]+) -->\n)(.*?)(<!-- end of routes -->)", re.S)
@@ -43,7 +45,7 @@ def pattern(path):
     """A path as routes.c matches it: D a domain, N N a namespace's names, T T T a topic's, * any segment."""
     text = whole(path).lstrip("/")
     text = text.replace("{domain}/{tenant}/{namespace}/{topic}", "D/T/T/T").replace("{domain}/{tenant}/{namespace}", "D/N/N")
-    if text.startswith("admin/v2/namespaces/"):
+    if text.startswith("admin/v2/namespaces/") or "{bundle}" in text:
         text = text.replace("{tenant}/{namespace}", "N/N", 1)
     return re.sub(r"\{\w+\}", "*", text)
 
@@ -52,6 +54,17 @@ def covers(first, second):
     """True if whatever matches the second pattern matches the first."""
     a, b = first.split("/"), second.split("/")
     return len(a) == len(b) and all(x == y or x in "*NT" or (x == "D" and y in ("persistent", "non-persistent")) for x, y in zip(a, b))
+
+
+def owner(group, row):
+    return row.get("owner", group.get("owner"))
+
+
+def scope(group, row):
+    """The members scope and scope_at of a route."""
+    segments = whole(row["path"]).lstrip("/").split("/")
+    at = next((i for i, segment in enumerate(segments) if segment in ("{bundle}", "{broker}")), 0)
+    return f"ADMIN_SCOPE_{owner(group, row).upper()}", str(at)
 
 
 def check(group):
@@ -67,6 +80,11 @@ def check(group):
             yield f"{name}: the state is neither done nor kept"
         if not re.fullmatch(r"[a-z]\w*", row.get("handler", "")):
             yield f"{name}: the handler is not a function's name"
+        if owner(group, row) not in OWNERS:
+            yield f"{name}: neither it nor its group has an owner among {', '.join(OWNERS)}"
+        needed = {"topic": "T/T/T", "policies": "T/T/T", "bundle": "N/N/*"}.get(owner(group, row), "")
+        if needed not in pattern(row["path"]):
+            yield f"{name}: the path does not name what its owner scope needs"
         for earlier in seen:
             if earlier["method"] == row["method"] and covers(pattern(earlier["path"]), pattern(row["path"])):
                 yield f"{name}: {earlier['path']} stands before it and takes its requests"
@@ -82,13 +100,14 @@ def initializer(group, row):
     members = json.dumps(", ".join(group["bodies"][row["body"]])) if "body" in row else "NULL"
     fields = [json.dumps(row["method"]), json.dumps(pattern(row["path"])), row["handler"], row.get("arg", "NULL")]
     flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False)))
-    return f"    {{{', '.join([*fields, members, *flags])}}},"
+    return f"    {{{', '.join([*fields, members, *scope(group, row), *flags])}}},"
 
 
 def header(found):
     out = ["// rest_routes.h - generated from spec/rest: the routes of each file of src/admin.", "#ifndef GEN_REST_ROUTES_H", "#define GEN_REST_ROUTES_H", ""]
     for name, group in found.items():
         rows = [initializer(group, row) for row in group["routes"]]
+        out.append(f"extern const struct admin_route_table admin_{name};")
         out += [f"#define ADMIN_ROUTES_{name.upper()} \\", *[row + " \\" for row in rows[:-1]], rows[-1], ""]
     return "\n".join(out + ["#endif", ""])
 

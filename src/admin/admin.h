@@ -2,50 +2,13 @@
 #ifndef ADMIN_ADMIN_H
 #define ADMIN_ADMIN_H
 
-#include "base/kv.h"
-#include "base/str.h"
+#include "admin/http/limits.h"
+#include "admin/rest/program.h"
 #include "broker/core/shard.h"
 #include "io/stream.h"
 
 struct ox_admin;
 struct ox_storage;
-
-// What clients may take; 0: the default.
-struct ox_admin_limits {
-    uint32_t connections; // open at once; more wait until one ends, or until one that has sent no whole request can be closed
-    uint32_t head_bytes; // of a request
-    uint64_t request_ns; // for a whole request, from its first byte
-    uint64_t idle_ns;    // between requests
-    uint64_t answer_ns;  // in which a client takes nothing of its answer
-    const char *origins; // other web origins that may send requests, comma-separated; borrowed until the close
-};
-
-// A change of one setting, as an operator asks for it.
-struct ox_admin_setting_put {
-    struct ox_op op; // Errors: NOT_FOUND (no setting that may change while the broker runs), INVALID (not allowed), those of the metadata store
-    const char *name, *value; // in, borrowed until done; value NULL: what was set is removed
-    struct ox_str why;        // result of the first two errors and of CORRUPT: the reason; the caller's
-};
-// The program's settings; supplied by it, since what they are is not known here. Zeroed: there are none to be seen.
-struct ox_admin_settings {
-    // Calls fn for each, with the value in force; `live`: only those that may change.
-    void (*list)(void *ctx, bool live, void (*fn)(void *arg, const char *name, const char *value), void *arg);
-    const struct ox_kv *(*record)(void *ctx); // what was set, as it was written. Borrowed for this turn
-    void (*put)(void *ctx, struct ox_admin_setting_put *p);
-    void *ctx;
-};
-
-// What the process uses of its machine.
-struct ox_admin_process {
-    uint64_t cpu_ns;         // processor time since it began
-    uint64_t resident_bytes; // memory
-    uint64_t memory_bytes;   // the machine's, or what the process is allowed
-    uint32_t processors;
-    bool wants_files; // in: so are files_open and virtual_bytes, which takes time; it may be asked from a helper thread then
-    uint64_t virtual_bytes; // address space
-    uint32_t files_open;    // descriptors
-    uint64_t files_max;     // that may be open
-};
 
 struct ox_admin_config {
     struct ox_shard *shard;

@@ -131,7 +131,7 @@ static void test_a_new_connection_takes_the_place_of_a_silent_one(void **state)
     rig.client = second;
     assert_ptr_not_equal(silent, second);
     rig_expect(&rig, "GET /admin/v2/brokers HTTP/1.1\r\nHost: a\r\n\r\n", "[\"here\"]");
-    assert_int_equal(rig.admin->evicted.value, 1);
+    assert_int_equal(rig.admin->http.evicted.value, 1);
     rig_end(&rig);
 }
 
@@ -226,7 +226,7 @@ static void test_a_client_that_has_ended_its_side_gets_its_walk(void **state)
         fds[i] = client_send(&rig, WALK_REQUEST);
         assert_int_equal(shutdown(fds[i], SHUT_WR), 0);
     }
-    while (rig.admin->requests_total.value < (int64_t)OX_COUNT(fds) || rig.admin->walks.count)
+    while (rig.admin->http.requests_total.value < (int64_t)OX_COUNT(fds) || rig.admin->walks.count)
         rig_expect(&rig, "GET /nothing HTTP/1.1\r\nHost: a\r\n\r\n", " 404 ");
     for (size_t i = 0; i < OX_COUNT(fds); i++) {
         assert_true(read(fds[i], got, sizeof got - 1) > 0);

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "admin/admin.h"
 #include "admin/rest/request.h"
 #include "io/posix/posix.h"
 
@@ -93,6 +94,7 @@ static inline void rig_connect(struct rig *rig)
 static inline void rig_serve(struct rig *rig, struct ox_storage *storage)
 {
     rig->shard.metrics = &rig->metrics;
+    ox_owners_init(&rig->shard.owners, &rig->shard.config);
     ox_metrics_init(&rig->metrics);
     struct ox_admin_config config = {
         .shard = &rig->shard, .storage = storage, .host = "127.0.0.1", .net = ox_posix_net(rig->loop), .limits = rig->limits};

@@ -13,7 +13,6 @@ import tree
 
 FILES_MAX = 45
 UNORDERED = {
-    "admin",
     #
     #
     #

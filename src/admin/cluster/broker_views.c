@@ -1,20 +1,10 @@
 // broker_views.c - what a broker has and how it is wired: bundles, stores, health; and a look at the quotas of backlogs.
 #include <string.h>
 
+#include "admin/rest/process.h"
 #include "admin/rest/walk.h"
 #include "broker/maintenance/policing.h"
 #include "gen/rest_routes.h"
-
-#define BROKER_AT 4 // /admin/v2/brokers/{cluster}/{broker}
-
-// False: there is no broker of that id, which is answered.
-static bool broker_is_here(struct admin_request *r, const char *id)
-{
-    if (strcmp(id, admin_broker_id(r->admin->shard)) == 0)
-        return true;
-    admin_fail(r, HTTP_NOT_FOUND, "Broker id '%s' not found in available brokers.", id);
-    return false;
-}
 
 // ---- health
 
@@ -30,8 +20,8 @@ static bool topic_version_known(struct admin_request *r)
 // The same check for both versions of the health topic: nothing is published for it.
 static void view_health(struct admin_request *r)
 {
-    const char *id = admin_query(r, "brokerId"), *trouble = admin_broker_trouble(r->admin->shard);
-    if (!topic_version_known(r) || (id && *id && !broker_is_here(r, id)))
+    const char *trouble = admin_broker_trouble(r->admin->shard);
+    if (!topic_version_known(r))
         return;
     // An inactive bookie cluster that is missing is no 503: a restart by a liveness probe would not bring it back.
     OX_CLEANUP(ox_free_ptr)
@@ -63,8 +53,7 @@ static void owned_done(struct admin_walk *w)
 
 static void view_owned(struct admin_request *r)
 {
-    if (broker_is_here(r, r->segments[BROKER_AT]))
-        walk_start(walk_new(r, owned_done));
+    walk_start(walk_new(r, owned_done));
 }
 
 // ---- stores

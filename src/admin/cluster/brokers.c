@@ -4,30 +4,8 @@
 #include "admin/rest/request.h"
 #include "base/version.h"
 #include "gen/rest_routes.h"
-#include "metastore/lmdb.h"
 
 #define SETTING_AT 4 // /admin/v2/brokers/configuration/{name}
-
-const char *admin_broker_id(const struct ox_shard *sh)
-{
-    const char *host = strstr(sh->config.web_url, "://");
-    return host ? host + 3 : sh->config.web_url;
-}
-
-// Healthy = clients are served, the metadata session lives, and the place where new ledgers go takes appends.
-const char *admin_broker_trouble(const struct ox_shard *sh)
-{
-    struct ox_capacity capacity;
-    if (sh->state != OX_SHARD_RUNNING)
-        return ox_shard_state_name(sh->state);
-    if (sh->meta->session != OX_META_CONNECTED)
-        return "the metadata store's session is not connected";
-    if (ox_meta_lmdb_failed(sh->meta))
-        return "the metadata store takes no writes after a failed commit: check its disk, then restart";
-    ox_place_capacity(ox_router_place(sh->router, sh->router->active), &capacity);
-    return capacity.writable ? NULL
-                             : "the ledger store takes no appends: its disk is full or a write has failed; see the log";
-}
 
 static void broker_ready(struct admin_request *r)
 {
@@ -44,13 +22,13 @@ static void broker_version(struct admin_request *r)
 
 static void broker_list(struct admin_request *r)
 {
-    admin_json(r, HTTP_OK, json_pack("[s]", admin_broker_id(r->admin->shard)));
+    admin_json(r, HTTP_OK, json_pack("[s]", ox_owners_self(&r->admin->shard->owners).id));
 }
 
 static void broker_leader(struct admin_request *r)
 {
     const struct ox_shard *sh = r->admin->shard;
-    admin_json(r, HTTP_OK, json_pack("{s:s, s:s}", "serviceUrl", sh->config.web_url, "brokerId", admin_broker_id(sh)));
+    admin_json(r, HTTP_OK, json_pack("{s:s, s:s}", "serviceUrl", sh->config.web_url, "brokerId", ox_owners_self(&sh->owners).id));
 }
 
 // ---- settings: those of the program, by its port

@@ -225,7 +225,7 @@ static void brokers_read(struct admin_node *n)
     if (r->count > BROKER_AT)
         admin_json(r, HTTP_OK, broker_view(n->value, r->segments[BROKER_AT]));
     else
-        admin_json(r, HTTP_OK, json_pack("[o]", broker_view(n->value, admin_broker_id(r->admin->shard))));
+        admin_json(r, HTTP_OK, json_pack("[o]", broker_view(n->value, ox_owners_self(&r->admin->shard->owners).id)));
 }
 
 static void brokers_look(struct admin_request *r)

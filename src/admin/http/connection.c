@@ -17,11 +17,11 @@ static struct http_connection *connection_of(struct ox_stream *s)
 
 static void connection_set(struct http_connection *c, enum conn_state state)
 {
-    struct ox_admin *admin = c->admin;
-    ox_list_remove(&admin->in[c->state], &c->link);
+    struct http_server *server = c->server;
+    ox_list_remove(&server->in[c->state], &c->link);
     c->state = state;
-    c->since_ns = ox_now_ns(admin->shard->loop);
-    ox_list_push_back(&admin->in[state], &c->link);
+    c->since_ns = ox_now_ns(server->loop);
+    ox_list_push_back(&server->in[state], &c->link);
 }
 
 void http_connection_wait(struct http_connection *c)
@@ -29,14 +29,14 @@ void http_connection_wait(struct http_connection *c)
     connection_set(c, c->state);
 }
 
-void http_connection_new(struct ox_admin *admin, struct ox_stream *give_stream)
+void http_connection_new(struct http_server *server, struct ox_stream *give_stream)
 {
     struct http_connection *c = ox_malloc(sizeof *c);
-    c->admin = admin;
+    c->server = server;
     c->stream = give_stream;
-    c->since_ns = ox_now_ns(admin->shard->loop);
-    ox_list_push_back(&admin->in[CONN_SILENT], &c->link);
-    admin->connections.value++;
+    c->since_ns = ox_now_ns(server->loop);
+    ox_list_push_back(&server->in[CONN_SILENT], &c->link);
+    server->connections.value++;
     give_stream->owner = c;
     give_stream->events = &connection_events;
     give_stream->high_bytes = 0; // `writable` says that the kernel has taken everything
@@ -64,17 +64,17 @@ static void connection_source_free(struct http_connection *c)
 
 static void connection_free(struct http_connection *c)
 {
-    struct ox_admin *admin = c->admin;
+    struct http_server *server = c->server;
     connection_drop_request(c);
-    ox_list_remove(&admin->in[c->state], &c->link);
+    ox_list_remove(&server->in[c->state], &c->link);
     if (ox_link_linked(&c->unread))
-        ox_list_remove(&admin->unread, &c->unread);
-    admin_parts_fini(admin, &c->out);
+        ox_list_remove(&server->unread, &c->unread);
+    admin_parts_fini(server, &c->out);
     connection_source_free(c);
     ox_str_fini(&c->in);
     ox_free(c);
-    admin->connections.value--;
-    admin_server_make_room(admin);
+    server->connections.value--;
+    admin_server_make_room(server);
 }
 
 void http_connection_end(struct http_connection *c, bool orderly)
@@ -110,7 +110,7 @@ void http_connection_refuse(struct http_connection *c, unsigned status, const ch
 
 static void connection_log_limit(const struct http_connection *c, const char *limit, uint64_t max)
 {
-    ox_log_limit(c->admin->shard->log, limit, max, "peer=%s", c->stream->peer);
+    ox_log_limit(c->server->log, limit, max, "peer=%s", c->stream->peer);
 }
 
 static void connection_body_too_long(struct http_connection *c)
@@ -123,9 +123,9 @@ static void connection_body_too_long(struct http_connection *c)
 
 static void connection_head_too_long(struct http_connection *c)
 {
-    connection_log_limit(c, "httpMaxRequestHeaderSize", c->admin->limits.head_bytes);
+    connection_log_limit(c, "httpMaxRequestHeaderSize", c->server->limits.head_bytes);
     const char *line = memchr(c->in.data, '\n', c->in.len);
-    bool target = !line || (size_t)(line - c->in.data) > c->admin->limits.head_bytes;
+    bool target = !line || (size_t)(line - c->in.data) > c->server->limits.head_bytes;
     http_connection_refuse(c, target ? HTTP_URI_TOO_LONG : HTTP_HEADERS_TOO_LARGE,
                            target ? "the request's first line is longer than httpMaxRequestHeaderSize"
                                   : "the request's headers are longer than httpMaxRequestHeaderSize");
@@ -169,7 +169,7 @@ static bool connection_take_head(struct http_connection *c)
     if (c->state == CONN_SILENT)
         connection_set(c, CONN_COMING);
     size_t end = http_head_end(c->in.data, c->in.len, &c->scanned);
-    if (end > c->admin->limits.head_bytes || (!end && c->in.len > c->admin->limits.head_bytes)) {
+    if (end > c->server->limits.head_bytes || (!end && c->in.len > c->server->limits.head_bytes)) {
         connection_head_too_long(c);
         return false;
     }
@@ -197,12 +197,12 @@ static bool connection_take_body(struct http_connection *c)
     enum http_part part = r->head.chunked
                               ? http_chunks_take(&c->chunks, c->in.data, c->in.len, &used, &r->body, ADMIN_BODY_BYTES_MAX)
                               : connection_take_length(c, &used);
-    c->admin->body_bytes += r->body.len - had;
+    c->server->body_bytes += r->body.len - had;
     if (part == HTTP_PART_BAD) {
         http_connection_refuse(c, HTTP_BAD_REQUEST, "the body is not in chunks, as its head says");
     } else if (part == HTTP_PART_TOO_BIG) {
         connection_body_too_long(c);
-    } else if (c->admin->body_bytes > ADMIN_BODIES_BYTES_MAX) {
+    } else if (c->server->body_bytes > ADMIN_BODIES_BYTES_MAX) {
         connection_log_limit(c, "httpRequestMemory", ADMIN_BODIES_BYTES_MAX);
         http_connection_refuse(c, HTTP_SERVICE_UNAVAILABLE,
                                "the bodies of all requests at work take too much memory; try again");
@@ -221,24 +221,24 @@ static void connection_read(struct http_connection *c)
         return;
     ox_stream_pause(c->stream); // the next request has to wait
     connection_set(c, CONN_QUEUED);
-    admin_server_wake(c->admin);
+    admin_server_wake(c->server);
 }
 
 static void connection_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len)
 {
     struct http_connection *c = connection_of(s);
     bool wanted = c->state == CONN_SILENT || c->state == CONN_COMING;
-    *ret_len = wanted ? admin_server_space(c->admin, ret_data) : 0;
+    *ret_len = wanted ? admin_server_space(c->server, ret_data) : 0;
     if (wanted && !*ret_len && !ox_link_linked(&c->unread)) {
-        ox_list_push_back(&c->admin->unread, &c->unread);
-        admin_server_wake(c->admin);
+        ox_list_push_back(&c->server->unread, &c->unread);
+        admin_server_wake(c->server);
     }
 }
 
 static void connection_filled(struct ox_stream *s, size_t n)
 {
     struct http_connection *c = connection_of(s);
-    ox_str_add(&c->in, c->admin->scratch, n);
+    ox_str_add(&c->in, c->server->scratch, n);
     connection_read(c);
 }
 
@@ -263,10 +263,10 @@ static bool connection_pull(struct http_connection *c)
 {
     uint8_t *data;
     size_t head = c->chunked ? CONN_CHUNK_HEAD : 0;
-    admin_parts_fini(c->admin, &c->out);
+    admin_parts_fini(c->server, &c->out);
     c->out_at = 0;
-    if (c->admin->answer_bytes + CONN_WRITE_BYTES > ADMIN_ANSWERS_BYTES_MAX)
-        admin_server_shed(c->admin);
+    if (c->server->answer_bytes + CONN_WRITE_BYTES > ADMIN_ANSWERS_BYTES_MAX)
+        admin_server_shed(c->server);
     struct ox_buf part = ox_buf_new(CONN_WRITE_BYTES, &data);
     size_t n = c->source->more(c->source, (char *)data + head, CONN_WRITE_BYTES - 2 * CONN_CHUNK_HEAD);
     if (n == ADMIN_SOURCE_FAILED) {
@@ -276,7 +276,7 @@ static bool connection_pull(struct http_connection *c)
     part.len = c->chunked ? chunk_frame(data, n) : n;
     if (!n)
         connection_source_free(c);
-    admin_parts_put(c->admin, &c->out, part);
+    admin_parts_put(c->server, &c->out, part);
     return true;
 }
 
@@ -292,7 +292,7 @@ static void connection_write(struct http_connection *c)
     if (c->stream->queued_bytes > 0)
         return; // `writable` follows
     connection_set(c, CONN_ROOM);
-    admin_server_wake(c->admin);
+    admin_server_wake(c->server);
 }
 
 void http_connection_answer(struct http_connection *c, struct admin_request *r)
@@ -303,9 +303,9 @@ void http_connection_answer(struct http_connection *c, struct admin_request *r)
                                .length = r->answer.bytes,
                                .streamed = r->source,
                                .headers = &r->headers,
-                               .close = !r->head.keep_alive || c->admin->draining || (r->source && r->head.minor == 0),
+                               .close = !r->head.keep_alive || c->server->draining || (r->source && r->head.minor == 0),
                                .minor = r->head.minor,
-                               .now_ms = ox_wall_ms(c->admin->shard->loop)};
+                               .now_ms = ox_wall_ms(c->server->loop)};
     http_answer_head(&text, &head);
     struct ox_buf buf = ox_buf_copy(text.data, text.len);
     ox_str_fini(&text);
@@ -314,7 +314,7 @@ void http_connection_answer(struct http_connection *c, struct admin_request *r)
     c->chunked = r->head.minor > 0;
     r->source = NULL;
     if (r->head.method && strcmp(r->head.method, "HEAD") == 0) {
-        admin_parts_fini(c->admin, &r->answer);
+        admin_parts_fini(c->server, &r->answer);
         connection_source_free(c);
     }
     c->out = r->answer;
@@ -329,7 +329,7 @@ void http_connection_answer(struct http_connection *c, struct admin_request *r)
 // All is written: the next request, part of which may be here already.
 static void connection_next(struct http_connection *c)
 {
-    admin_parts_fini(c->admin, &c->out);
+    admin_parts_fini(c->server, &c->out);
     if (c->ends) {
         http_connection_end(c, true);
         return;
@@ -366,7 +366,7 @@ static void connection_writable(struct ox_stream *s)
         return;
     }
     connection_set(c, CONN_ROOM);
-    admin_server_wake(c->admin);
+    admin_server_wake(c->server);
 }
 
 static void connection_closed(struct ox_stream *s, enum ox_err err)

@@ -2,31 +2,17 @@
 #ifndef ADMIN_HTTP_CONNECTION_H
 #define ADMIN_HTTP_CONNECTION_H
 
-#include "admin/rest/request.h"
+#include "admin/http/answer.h"
+#include "admin/http/server.h"
 #include "io/stream.h"
 
-#define CONN_STATES(X)                                         \
-    X(SILENT)  /* nothing of a request has come */             \
-    X(COMING)  /* a part of a request has come */              \
-    X(QUEUED)  /* a whole request waits for its turn */        \
-    X(WORKING) /* a handler has it */                          \
-    X(WRITING) /* the kernel has not taken what was written */ \
-    X(ROOM)    /* it has: the rest of the answer, or an end */
-
-enum conn_state {
-#define CONN_STATE(name) CONN_##name,
-    CONN_STATES(CONN_STATE)
-#undef CONN_STATE
-        CONN_STATE_COUNT
-};
-
 struct http_connection {
-    struct ox_admin *admin;
+    struct http_server *server;
     struct ox_stream *stream;
     enum conn_state state;
     uint64_t since_ns;     // of the state
-    struct ox_link link;   // in admin->in[state], in the order of since_ns
-    struct ox_link unread; // in admin->unread: more could be read, as soon as there is time
+    struct ox_link link;   // in server->in[state], in the order of since_ns
+    struct ox_link unread; // in server->unread: more could be read, as soon as there is time
     struct ox_str in;      // bytes of requests, not yet taken apart
     size_t scanned;        // of them, for the end of a head
     struct http_chunks chunks;
@@ -39,7 +25,7 @@ struct http_connection {
 };
 
 // A stream was accepted.
-void http_connection_new(struct ox_admin *admin, struct ox_stream *give_stream);
+void http_connection_new(struct http_server *server, struct ox_stream *give_stream);
 // The turn of a QUEUED or a ROOM one has come.
 void http_connection_go(struct http_connection *c);
 // The time in its state begins anew.
@@ -50,5 +36,27 @@ void http_connection_answer(struct http_connection *c, struct admin_request *r);
 void http_connection_refuse(struct http_connection *c, unsigned status, const char *why);
 // Ends it; `orderly`: after what was written.
 void http_connection_end(struct http_connection *c, bool orderly);
+
+// ---- what server.c and answer.c do for connections
+
+// A request from its head. With len 0 it stands for one that could not be read and is answered all the same.
+struct admin_request *admin_request_new(struct http_connection *c, const char *head, size_t len);
+void admin_request_free(struct admin_request *r);
+// Hands the request to the server's owner.
+void admin_request_dispatch(struct admin_request *r);
+// The request has its response, which is sent at the end of this loop iteration.
+void admin_request_answered(struct admin_request *r);
+// Adds a part, and takes its reference.
+void admin_parts_put(struct http_server *server, struct admin_parts *p, struct ox_buf give_part);
+// Frees the parts.
+void admin_parts_fini(struct http_server *server, struct admin_parts *p);
+// Where a socket may be read to, and how much; 0: enough was read for now.
+size_t admin_server_space(struct http_server *server, uint8_t **ret_data);
+// Some connection is QUEUED, has ROOM or is unread.
+void admin_server_wake(struct http_server *server);
+// Pauses or resumes accepting, by the number of connections.
+void admin_server_make_room(struct http_server *server);
+// Responses take too much memory: closes the connection that is slowest to read its own.
+void admin_server_shed(struct http_server *server);
 
 #endif

@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "admin/http/connection.h"
-#include "admin/rest/warning.h"
 
 #define SERVER_SPACE_BYTES 16384u
 #define SERVER_READS_A_TURN 128u
@@ -41,9 +40,9 @@ static void request_split(struct admin_request *r, const char *path)
 struct admin_request *admin_request_new(struct http_connection *c, const char *head, size_t len)
 {
     struct admin_request *r = ox_malloc(sizeof *r);
-    r->admin = c->admin;
+    r->server = c->server;
     r->connection = c;
-    ox_list_push_back(&c->admin->requests, &r->link);
+    ox_list_push_back(&c->server->requests, &r->link);
     if (!len)
         return r;
     r->head_text = ox_strndup(head, len);
@@ -56,8 +55,8 @@ struct admin_request *admin_request_new(struct http_connection *c, const char *h
 
 void admin_request_free(struct admin_request *r)
 {
-    ox_list_remove(r->answered ? &r->admin->answered : &r->admin->requests, &r->link);
-    r->admin->body_bytes -= r->body.len;
+    ox_list_remove(r->answered ? &r->server->answered : &r->server->requests, &r->link);
+    r->server->body_bytes -= r->body.len;
     for (size_t i = 0; i < r->count; i++)
         ox_free(r->segments[i]);
     ox_topic_name_fini(&r->topic);
@@ -67,7 +66,7 @@ void admin_request_free(struct admin_request *r)
     ox_kv_fini(&r->query);
     ox_kv_fini(&r->headers);
     ox_str_fini(&r->body);
-    admin_parts_fini(r->admin, &r->answer);
+    admin_parts_fini(r->server, &r->answer);
     if (r->source)
         r->source->free(r->source);
     ox_free(r);
@@ -76,14 +75,14 @@ void admin_request_free(struct admin_request *r)
 void admin_request_dispatch(struct admin_request *r)
 {
     r->dispatched = true;
-    r->admin->requests_total.value++;
-    admin_dispatch(r, r->head.method);
+    r->server->requests_total.value++;
+    r->server->dispatch(r);
 }
 
 // Requests that a handler has and that have no answer yet.
-static bool admin_busy(struct ox_admin *admin)
+static bool admin_busy(struct http_server *server)
 {
-    OX_LIST_EACH(&admin->requests, link) {
+    OX_LIST_EACH(&server->requests, link) {
         if (CONTAINER_OF(link, struct admin_request, link)->dispatched)
             return true;
     }
@@ -91,39 +90,39 @@ static bool admin_busy(struct ox_admin *admin)
 }
 
 // Answers that are not with the kernel yet; who takes them slowly is not waited for.
-static bool admin_sending(struct ox_admin *admin)
+static bool admin_sending(struct http_server *server)
 {
-    if (ox_now_ns(admin->shard->loop) >= admin->drain_until_ns)
+    if (ox_now_ns(server->loop) >= server->drain_until_ns)
         return false;
-    return admin->answered.count || admin->in[CONN_WRITING].count || admin->in[CONN_ROOM].count;
+    return server->answered.count || server->in[CONN_WRITING].count || server->in[CONN_ROOM].count;
 }
 
-static void admin_tell_drained(struct ox_admin *admin)
+static void admin_tell_drained(struct http_server *server)
 {
-    struct ox_op *op = admin->drained;
-    if (!op || admin_busy(admin) || admin_sending(admin))
+    struct ox_op *op = server->drained;
+    if (!op || admin_busy(server) || admin_sending(server))
         return;
-    admin->drained = NULL;
+    server->drained = NULL;
     ox_op_finish(op, OX_OK);
 }
 
 static void server_drain_look(struct ox_timer *timer)
 {
-    struct ox_admin *admin = CONTAINER_OF(timer, struct ox_admin, drain);
-    if (admin_busy(admin))
-        admin->drain_until_ns = ox_now_ns(admin->shard->loop) + SERVER_DRAIN_NS;
-    admin_tell_drained(admin);
-    if (admin->drained)
+    struct http_server *server = CONTAINER_OF(timer, struct http_server, drain);
+    if (admin_busy(server))
+        server->drain_until_ns = ox_now_ns(server->loop) + SERVER_DRAIN_NS;
+    admin_tell_drained(server);
+    if (server->drained)
         ox_timer_start(timer, SERVER_DRAIN_LOOK_NS);
 }
 
-void ox_admin_drain(struct ox_admin *admin, struct ox_op *op)
+void http_server_drain(struct http_server *server, struct ox_op *op)
 {
     ox_op_begin(op);
-    admin->draining = true;
-    admin->drained = op;
-    admin->drain_until_ns = ox_now_ns(admin->shard->loop) + SERVER_DRAIN_NS;
-    server_drain_look(&admin->drain);
+    server->draining = true;
+    server->drained = op;
+    server->drain_until_ns = ox_now_ns(server->loop) + SERVER_DRAIN_NS;
+    server_drain_look(&server->drain);
 }
 
 // It lives on until the turn's end: whoever answers may look at it after that.
@@ -131,17 +130,17 @@ void admin_request_answered(struct admin_request *r)
 {
     OX_ASSERT(!r->answered);
     r->answered = true;
-    ox_list_remove(&r->admin->requests, &r->link);
-    ox_list_push_back(&r->admin->answered, &r->link);
-    ox_turn_end(r->admin->shard->loop, &r->admin->turn);
-    admin_tell_drained(r->admin);
+    ox_list_remove(&r->server->requests, &r->link);
+    ox_list_push_back(&r->server->answered, &r->link);
+    ox_turn_end(r->server->loop, &r->server->turn);
+    admin_tell_drained(r->server);
 }
 
-static void server_answer(struct ox_admin *admin)
+static void server_answer(struct http_server *server)
 {
-    OX_LIST_EACH(&admin->answered, link) {
+    OX_LIST_EACH(&server->answered, link) {
         struct admin_request *r = CONTAINER_OF(link, struct admin_request, link);
-        admin_warnings_finish(r);
+        server->finish(r);
         if (r->connection)
             http_connection_answer(r->connection, r);
         admin_request_free(r);
@@ -150,42 +149,42 @@ static void server_answer(struct ox_admin *admin)
 
 // ---- turns
 
-size_t admin_server_space(struct ox_admin *admin, uint8_t **ret_data)
+size_t admin_server_space(struct http_server *server, uint8_t **ret_data)
 {
-    if (admin->reads >= SERVER_READS_A_TURN || admin->in[CONN_QUEUED].count >= SERVER_QUEUE_MAX)
+    if (server->reads >= SERVER_READS_A_TURN || server->in[CONN_QUEUED].count >= SERVER_QUEUE_MAX)
         return 0;
-    admin->reads++;
-    ox_turn_end(admin->shard->loop, &admin->turn);
-    *ret_data = admin->scratch;
+    server->reads++;
+    ox_turn_end(server->loop, &server->turn);
+    *ret_data = server->scratch;
     return SERVER_SPACE_BYTES;
 }
 
-void admin_server_wake(struct ox_admin *admin)
+void admin_server_wake(struct http_server *server)
 {
-    if (!ox_timer_started(&admin->rest))
-        ox_turn_end(admin->shard->loop, &admin->turn);
+    if (!ox_timer_started(&server->rest))
+        ox_turn_end(server->loop, &server->turn);
 }
 
-static bool server_work_left(struct ox_admin *admin)
+static bool server_work_left(struct http_server *server)
 {
-    return admin->in[CONN_QUEUED].count || admin->in[CONN_ROOM].count || admin->unread.count;
+    return server->in[CONN_QUEUED].count || server->in[CONN_ROOM].count || server->unread.count;
 }
 
 // Long answers go on first, so that their memory comes back.
-static bool server_work_one(struct ox_admin *admin)
+static bool server_work_one(struct http_server *server)
 {
-    struct ox_link *link = ox_list_first(&admin->in[CONN_ROOM]);
+    struct ox_link *link = ox_list_first(&server->in[CONN_ROOM]);
     if (!link)
-        link = ox_list_first(&admin->in[CONN_QUEUED]);
+        link = ox_list_first(&server->in[CONN_QUEUED]);
     if (link)
         http_connection_go(CONTAINER_OF(link, struct http_connection, link));
     return link != NULL;
 }
 
-static void server_read_on(struct ox_admin *admin)
+static void server_read_on(struct http_server *server)
 {
-    for (size_t n = 0; n < SERVER_READS_A_TURN && admin->in[CONN_QUEUED].count + n < SERVER_QUEUE_MAX; n++) {
-        struct ox_link *link = ox_list_pop_front(&admin->unread);
+    for (size_t n = 0; n < SERVER_READS_A_TURN && server->in[CONN_QUEUED].count + n < SERVER_QUEUE_MAX; n++) {
+        struct ox_link *link = ox_list_pop_front(&server->unread);
         if (!link)
             return;
         struct http_connection *c = CONTAINER_OF(link, struct http_connection, unread);
@@ -195,45 +194,45 @@ static void server_read_on(struct ox_admin *admin)
 }
 
 // A slice of work, at most SERVER_WORK_NS of it between two rests, in however many turns.
-static void server_work(struct ox_admin *admin)
+static void server_work(struct http_server *server)
 {
-    uint64_t begin = ox_now_ns(admin->shard->loop), now = begin;
-    if (ox_timer_started(&admin->rest))
+    uint64_t begin = ox_now_ns(server->loop), now = begin;
+    if (ox_timer_started(&server->rest))
         return;
-    if (begin - admin->worked_at_ns > SERVER_REST_NS)
-        admin->worked_ns = 0;
-    while (now - begin + admin->worked_ns < SERVER_WORK_NS && server_work_one(admin))
-        now = ox_now_ns(admin->shard->loop);
-    admin->worked_ns += now - begin;
-    admin->worked_at_ns = now;
-    server_read_on(admin);
-    admin_server_make_room(admin);
-    if (server_work_left(admin) && admin->worked_ns >= SERVER_WORK_NS)
-        ox_timer_start(&admin->rest, SERVER_REST_NS);
-    else if (server_work_left(admin))
-        ox_timer_start(&admin->rest, 0);
+    if (begin - server->worked_at_ns > SERVER_REST_NS)
+        server->worked_ns = 0;
+    while (now - begin + server->worked_ns < SERVER_WORK_NS && server_work_one(server))
+        now = ox_now_ns(server->loop);
+    server->worked_ns += now - begin;
+    server->worked_at_ns = now;
+    server_read_on(server);
+    admin_server_make_room(server);
+    if (server_work_left(server) && server->worked_ns >= SERVER_WORK_NS)
+        ox_timer_start(&server->rest, SERVER_REST_NS);
+    else if (server_work_left(server))
+        ox_timer_start(&server->rest, 0);
 }
 
 static void server_turn(struct ox_turn_hook *hook)
 {
-    struct ox_admin *admin = CONTAINER_OF(hook, struct ox_admin, turn);
-    admin->reads = 0;
-    server_answer(admin);
-    server_work(admin);
+    struct http_server *server = CONTAINER_OF(hook, struct http_server, turn);
+    server->reads = 0;
+    server_answer(server);
+    server_work(server);
 }
 
 static void server_rested(struct ox_timer *t)
 {
-    server_work(CONTAINER_OF(t, struct ox_admin, rest));
+    server_work(CONTAINER_OF(t, struct http_server, rest));
 }
 
 // ---- who is let in, who has to go
 
 // The connection that has been in a state for longest, if that is at least so long. One that was not read for want of time may have sent what it is waited for: its time begins anew.
-static struct http_connection *server_oldest(struct ox_admin *admin, enum conn_state state, uint64_t ns)
+static struct http_connection *server_oldest(struct http_server *server, enum conn_state state, uint64_t ns)
 {
-    uint64_t now = ox_now_ns(admin->shard->loop);
-    for (struct ox_link *link; (link = ox_list_first(&admin->in[state])) != NULL;) {
+    uint64_t now = ox_now_ns(server->loop);
+    for (struct ox_link *link; (link = ox_list_first(&server->in[state])) != NULL;) {
         struct http_connection *c = CONTAINER_OF(link, struct http_connection, link);
         if (now - c->since_ns < ns)
             return NULL;
@@ -245,97 +244,84 @@ static struct http_connection *server_oldest(struct ox_admin *admin, enum conn_s
 }
 
 // A connection that holds no whole request makes room for one that may.
-static bool server_evict(struct ox_admin *admin)
+static bool server_evict(struct http_server *server)
 {
-    struct http_connection *silent = server_oldest(admin, CONN_SILENT, SERVER_YOUNG_NS),
-                           *coming = server_oldest(admin, CONN_COMING, SERVER_YOUNG_NS);
+    struct http_connection *silent = server_oldest(server, CONN_SILENT, SERVER_YOUNG_NS),
+                           *coming = server_oldest(server, CONN_COMING, SERVER_YOUNG_NS);
     if (!silent && !coming)
         return false;
-    admin->evicted.value++;
+    server->evicted.value++;
     http_connection_end(coming && (!silent || coming->since_ns < silent->since_ns) ? coming : silent, false);
     return true;
 }
 
-void admin_server_make_room(struct ox_admin *admin)
+void admin_server_make_room(struct http_server *server)
 {
-    if (admin->making_room || !admin->listener)
+    if (server->making_room || !server->listener)
         return;
-    if (admin->connections.value >= (int64_t)admin->limits.connections)
-        ox_log_limit(admin->shard->log, "maxHttpServerConnections", admin->limits.connections, "evicted=%lld",
-                     (long long)admin->evicted.value);
-    admin->making_room = true;
-    while (admin->connections.value >= (int64_t)admin->limits.connections && server_evict(admin))
+    if (server->connections.value >= (int64_t)server->limits.connections)
+        ox_log_limit(server->log, "maxHttpServerConnections", server->limits.connections, "evicted=%lld",
+                     (long long)server->evicted.value);
+    server->making_room = true;
+    while (server->connections.value >= (int64_t)server->limits.connections && server_evict(server))
         ;
-    admin->making_room = false;
-    bool full = admin->connections.value >= (int64_t)admin->limits.connections || admin->unread.count > 0;
-    if (full == admin->full)
+    server->making_room = false;
+    bool full = server->connections.value >= (int64_t)server->limits.connections || server->unread.count > 0;
+    if (full == server->full)
         return;
-    admin->full = full;
+    server->full = full;
     if (full)
-        ox_listener_pause(admin->listener);
+        ox_listener_pause(server->listener);
     else
-        ox_listener_resume(admin->listener);
+        ox_listener_resume(server->listener);
 }
 
-void admin_server_shed(struct ox_admin *admin)
+void admin_server_shed(struct http_server *server)
 {
-    ox_log_limit(admin->shard->log, "httpResponseMemory", ADMIN_ANSWERS_BYTES_MAX, "connections=%lld",
-                 (long long)admin->connections.value);
-    struct http_connection *c = server_oldest(admin, CONN_WRITING, SERVER_YOUNG_NS);
+    ox_log_limit(server->log, "httpResponseMemory", ADMIN_ANSWERS_BYTES_MAX, "connections=%lld",
+                 (long long)server->connections.value);
+    struct http_connection *c = server_oldest(server, CONN_WRITING, SERVER_YOUNG_NS);
     if (!c)
         return;
-    admin->evicted.value++;
+    server->evicted.value++;
     http_connection_end(c, false);
 }
 
 static void server_look(struct ox_timer *timer)
 {
-    struct ox_admin *admin = CONTAINER_OF(timer, struct ox_admin, look);
+    struct http_server *server = CONTAINER_OF(timer, struct http_server, look);
     struct http_connection *c;
-    while ((c = server_oldest(admin, CONN_SILENT, admin->limits.idle_ns)) != NULL)
+    while ((c = server_oldest(server, CONN_SILENT, server->limits.idle_ns)) != NULL)
         http_connection_end(c, true);
-    while ((c = server_oldest(admin, CONN_COMING, admin->limits.request_ns)) != NULL)
+    while ((c = server_oldest(server, CONN_COMING, server->limits.request_ns)) != NULL)
         http_connection_refuse(c, HTTP_REQUEST_TIMEOUT,
                                "the request did not come as a whole within httpRequestTimeoutSeconds");
-    while ((c = server_oldest(admin, CONN_WRITING, admin->limits.answer_ns)) != NULL)
+    while ((c = server_oldest(server, CONN_WRITING, server->limits.answer_ns)) != NULL)
         http_connection_end(c, false);
-    admin_server_make_room(admin);
-    if (admin->connections.value)
-        ox_timer_start(&admin->look, SERVER_LOOK_NS);
+    admin_server_make_room(server);
+    if (server->connections.value)
+        ox_timer_start(&server->look, SERVER_LOOK_NS);
 }
 
 static void server_accept(struct ox_listener *l, struct ox_stream *give_s)
 {
-    struct ox_admin *admin = (struct ox_admin *)l->owner;
-    http_connection_new(admin, give_s);
-    admin_server_make_room(admin);
-    if (!ox_timer_started(&admin->look))
-        ox_timer_start(&admin->look, SERVER_LOOK_NS);
+    struct http_server *server = (struct http_server *)l->owner;
+    http_connection_new(server, give_s);
+    admin_server_make_room(server);
+    if (!ox_timer_started(&server->look))
+        ox_timer_start(&server->look, SERVER_LOOK_NS);
 }
 
 // ---- open and close
 
-static void server_metrics(struct ox_admin *admin)
+static void server_metrics(struct http_server *server, struct ox_metrics *m)
 {
-    struct ox_metrics *m = admin->shard->metrics;
-    ox_metric_init(&admin->connections, m, OX_METRIC_GAUGE, "oxbow_http_connections",
+    ox_metric_init(&server->connections, m, OX_METRIC_GAUGE, "oxbow_http_connections",
                    "Open connections of HTTP clients.", NULL);
-    ox_metric_init(&admin->requests_total, m, OX_METRIC_COUNTER, "oxbow_http_requests_total",
+    ox_metric_init(&server->requests_total, m, OX_METRIC_COUNTER, "oxbow_http_requests_total",
                    "HTTP requests that were served.", NULL);
-    ox_metric_init(&admin->evicted, m, OX_METRIC_COUNTER, "oxbow_http_evicted_total",
+    ox_metric_init(&server->evicted, m, OX_METRIC_COUNTER, "oxbow_http_evicted_total",
                    "HTTP connections that were closed to make room for others.", NULL);
-    ox_metric_init(&admin->turn_longest, m, OX_METRIC_GAUGE, "oxbow_loop_longest_turn_microseconds",
-                   "The longest turn of the event loop since this page was last shown.", NULL);
-    ox_metric_init(&admin->turns_slow, m, OX_METRIC_COUNTER, "oxbow_loop_slow_turns_total",
-                   "Turns of the event loop that took longer than 5 ms.", NULL);
-}
-
-void admin_metrics_look(struct ox_admin *admin)
-{
-    struct ox_loop *loop = admin->shard->loop;
-    admin->turn_longest.value = (int64_t)(loop->turn_longest_ns / 1000);
-    admin->turns_slow.value = (int64_t)loop->turns_slow;
-    loop->turn_longest_ns = 0;
 }
 
 static void server_limits(struct ox_admin_limits *l)
@@ -347,67 +333,42 @@ static void server_limits(struct ox_admin_limits *l)
     l->answer_ns = l->answer_ns ? l->answer_ns : limits_default.answer_ns;
 }
 
-enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin **ret)
+void http_server_open(struct http_server *server, struct ox_listener *give_listener, struct ox_metrics *metrics)
 {
-    struct ox_listener *listener;
-    enum ox_err err = ox_net_listen(config->net, config->host, config->port, &listener);
-    if (err)
-        return err;
-    struct ox_admin *admin = ox_malloc(sizeof *admin);
-    admin->shard = config->shard;
-    admin->storage = config->storage;
-    admin->settings = config->settings;
-    admin->process = config->process;
-    admin->started_ms = ox_wall_ms(config->shard->loop);
-    admin->process = config->process;
-    admin->started_ms = ox_wall_ms(config->shard->loop);
-    admin->limits = config->limits;
-    server_limits(&admin->limits);
-    admin->scratch = (uint8_t *)ox_malloc_raw(SERVER_SPACE_BYTES);
-    admin->turn.run = server_turn;
-    ox_list_init(&admin->requests);
-    ox_list_init(&admin->answered);
-    ox_list_init(&admin->walks);
-    ox_list_init(&admin->snapshots);
-    ox_list_init(&admin->unread);
+    server_limits(&server->limits);
+    server->scratch = (uint8_t *)ox_malloc_raw(SERVER_SPACE_BYTES);
+    server->turn.run = server_turn;
+    ox_list_init(&server->requests);
+    ox_list_init(&server->answered);
+    ox_list_init(&server->unread);
     for (int i = 0; i < CONN_STATE_COUNT; i++)
-        ox_list_init(&admin->in[i]);
-    ox_timer_init(&admin->rest, config->shard->loop, server_rested);
-    ox_timer_init(&admin->look, config->shard->loop, server_look);
-    ox_timer_init(&admin->drain, config->shard->loop, server_drain_look);
-    server_metrics(admin);
-    admin->listener = listener;
-    listener->owner = admin;
-    listener->accept = server_accept;
-    *ret = admin;
-    return OX_OK;
+        ox_list_init(&server->in[i]);
+    ox_timer_init(&server->rest, server->loop, server_rested);
+    ox_timer_init(&server->look, server->loop, server_look);
+    ox_timer_init(&server->drain, server->loop, server_drain_look);
+    server_metrics(server, metrics);
+    server->listener = give_listener;
+    give_listener->owner = server;
+    give_listener->accept = server_accept;
 }
 
-uint16_t ox_admin_port(const struct ox_admin *admin)
+void http_server_close(struct http_server *server)
 {
-    return admin->listener->port;
-}
-
-void ox_admin_close(struct ox_admin *admin)
-{
-    OX_ASSERT(!admin_busy(admin));
-    ox_net_unlisten(admin->listener);
-    admin->listener = NULL;
-    server_answer(admin);
+    OX_ASSERT(!admin_busy(server));
+    ox_net_unlisten(server->listener);
+    server->listener = NULL;
+    server_answer(server);
     for (int state = 0; state < CONN_STATE_COUNT; state++) {
-        OX_LIST_EACH(&admin->in[state], link)
+        OX_LIST_EACH(&server->in[state], link)
             http_connection_end(CONTAINER_OF(link, struct http_connection, link), true);
     }
-    OX_ASSERT(ox_list_empty(&admin->requests) && admin->answer_bytes == 0 && admin->body_bytes == 0);
-    ox_timer_stop(&admin->rest);
-    ox_timer_stop(&admin->look);
-    ox_timer_stop(&admin->drain);
-    ox_turn_end_cancel(admin->shard->loop, &admin->turn);
-    ox_metric_fini(&admin->connections);
-    ox_metric_fini(&admin->requests_total);
-    ox_metric_fini(&admin->evicted);
-    ox_metric_fini(&admin->turn_longest);
-    ox_metric_fini(&admin->turns_slow);
-    ox_free(admin->scratch);
-    ox_free(admin);
+    OX_ASSERT(ox_list_empty(&server->requests) && server->answer_bytes == 0 && server->body_bytes == 0);
+    ox_timer_stop(&server->rest);
+    ox_timer_stop(&server->look);
+    ox_timer_stop(&server->drain);
+    ox_turn_end_cancel(server->loop, &server->turn);
+    ox_metric_fini(&server->connections);
+    ox_metric_fini(&server->requests_total);
+    ox_metric_fini(&server->evicted);
+    ox_free(server->scratch);
 }

@@ -1,10 +1,7 @@
 // bundles.c - the ranges of hashes that a namespace's topics lie in: finding one, which topics are in it, splitting it. One broker has them all, so that a split moves nothing.
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "broker/catalog/namespace_admin.h"
 #include "broker/catalog/topic_list.h"
 #include "gen/rest_routes.h"
@@ -14,62 +11,11 @@
 
 // ---- finding
 
-static bool bundle_bounds(const json_t *policies, size_t i, uint32_t *ret_low, uint32_t *ret_high)
+bool admin_bundle_named(struct admin_request *r, const json_t *policies, struct ox_bundle *ret)
 {
-    const json_t *bounds = json_object_get(json_object_get(policies, "bundles"), "boundaries");
-    const char *low = json_string_value(json_array_get(bounds, i)),
-               *high = json_string_value(json_array_get(bounds, i + 1));
-    if (!low || !high)
-        return false;
-    *ret_low = (uint32_t)strtoul(low, NULL, 16);
-    *ret_high = (uint32_t)strtoul(high, NULL, 16);
-    return true;
-}
-
-bool admin_bundle_holds(uint32_t low, uint32_t high, uint32_t hash)
-{
-    return hash >= low && (hash < high || high == UINT32_MAX);
-}
-
-static size_t bundle_count(const json_t *policies)
-{
-    size_t bounds = json_array_size(json_object_get(json_object_get(policies, "bundles"), "boundaries"));
-    return bounds ? bounds - 1 : 0;
-}
-
-// The last bundle that begins at the hash or before it: bounds rise.
-static size_t bundle_at(const json_t *policies, uint32_t hash)
-{
-    size_t at = 0, end = bundle_count(policies);
-    while (end > at + 1) {
-        size_t middle = at + (end - at) / 2;
-        uint32_t low, high;
-        if (bundle_bounds(policies, middle, &low, &high) && low <= hash)
-            at = middle;
-        else
-            end = middle;
-    }
-    return at;
-}
-
-bool admin_bundle_of(const json_t *policies, uint32_t hash, uint32_t *ret_low, uint32_t *ret_high, char name[32])
-{
-    if (!bundle_bounds(policies, bundle_at(policies, hash), ret_low, ret_high) ||
-        !admin_bundle_holds(*ret_low, *ret_high, hash))
-        return false;
-    snprintf(name, 32, "0x%08x_0x%08x", *ret_low, *ret_high);
-    return true;
-}
-
-bool admin_bundle_named(struct admin_request *r, const json_t *policies, const char *asked, uint32_t *ret_low,
-                        uint32_t *ret_high)
-{
-    char name[32];
-    for (size_t i = 0; bundle_bounds(policies, i, ret_low, ret_high); i++) {
-        snprintf(name, sizeof name, "0x%08x_0x%08x", *ret_low, *ret_high);
-        if (strcmp(name, asked) == 0)
-            return true;
-    }
+    const char *asked = r->segments[r->route->scope_at];
+    if (ox_bundle_parse(asked, ret) && ox_bundles_contain(policies, *ret))
+        return true;
     admin_fail(r, HTTP_PRECONDITION_FAILED, "Invalid bundle range: %s is none of the bundles of %s", asked, r->ns);
     return false;
 }
@@ -85,7 +31,7 @@ enum bundle_use {
 
 struct bundle_call {
     struct admin_request *request;
-    uint32_t low, high;
+    struct ox_bundle range;
     enum bundle_use use;
     json_t *policies;  // of the namespace
     json_t *asked;     // topics that the query names; NULL: all
@@ -136,7 +82,7 @@ static void bundle_topic(struct bundle_call *c, const char *full)
     struct ox_topic_name name = {0};
     if (ox_topic_name_parse(&name, full) == OX_OK) {
         uint32_t hash = ox_topic_name_hash(&name);
-        if (admin_bundle_holds(c->low, c->high, hash) && bundle_asked(c, &name)) {
+        if (ox_bundle_holds(c->range, hash) && bundle_asked(c, &name)) {
             c->hashes[c->count++] = hash;
             if (c->use == BUNDLE_SHOW)
                 json_object_set_new(c->positions, full, json_integer((json_int_t)hash));
@@ -210,15 +156,14 @@ static void bundle_done(struct ox_seq *s, enum ox_err err)
     ox_free(c);
 }
 
-static void bundle_walk(const struct admin_node *n, uint32_t low, uint32_t high, enum bundle_use use)
+static void bundle_walk(const struct admin_node *n, struct ox_bundle range, enum bundle_use use)
 {
     struct admin_request *r = n->request;
     struct bundle_call *c = ox_malloc(sizeof *c);
     c->request = r;
     c->policies = json_incref(n->value);
     c->asked = use == BUNDLE_SHOW ? bundle_query(r) : NULL;
-    c->low = low;
-    c->high = high;
+    c->range = range;
     c->use = use;
     c->positions = json_object();
     ox_seq_start(&c->seq, r->admin->shard->loop, "admin.bundle", bundle_list, bundle_done);
@@ -226,9 +171,9 @@ static void bundle_walk(const struct admin_node *n, uint32_t low, uint32_t high,
 
 static void positions_read(struct admin_node *n)
 {
-    uint32_t low, high;
-    if (admin_bundle_named(n->request, n->value, n->request->segments[BUNDLE_AT], &low, &high))
-        bundle_walk(n, low, high, strcmp(n->request->route->method, "GET") == 0 ? BUNDLE_SHOW : BUNDLE_DELETE);
+    struct ox_bundle range;
+    if (admin_bundle_named(n->request, n->value, &range))
+        bundle_walk(n, range, strcmp(n->request->route->method, "GET") == 0 ? BUNDLE_SHOW : BUNDLE_DELETE);
 }
 
 // Other words in its place name policies that cannot be deleted, or nothing.
@@ -247,49 +192,24 @@ static void bundle_positions(struct admin_request *r)
 
 // ---- splitting: new bounds are put among the others in the local policies, which rule for brokers of a cluster, then in the policies
 
-static int hash_order(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return (x > y) - (x < y);
-}
-
-// Bounds as they are kept: in order, each once.
-static json_t *bounds_list(uint32_t *bounds, size_t count)
-{
-    json_t *list = json_array();
-    qsort(bounds, count, sizeof *bounds, hash_order);
-    for (size_t i = 0; i < count; i++) {
-        if (i == 0 || bounds[i] != bounds[i - 1])
-            json_array_append_new(list, json_sprintf("0x%08" PRIx32, bounds[i]));
-    }
-    return list;
-}
-
 // r->json: the bounds that are added. A node without bundles stays so.
 static bool split_change(struct admin_node *n)
 {
-    json_t *bundles = json_object_get(n->value, "bundles"), *value;
-    const json_t *old = json_object_get(bundles, "boundaries"), *more = n->request->json;
-    size_t i, count = 0;
-    if (json_array_size(old) < 2)
-        return true;
-    uint32_t *bounds = ox_calloc(json_array_size(old) + json_array_size(more), sizeof *bounds);
-    json_array_foreach(old, i, value) bounds[count++] =
-        (uint32_t)strtoul(json_is_string(value) ? json_string_value(value) : "", NULL, 16);
-    json_array_foreach(more, i, value) bounds[count++] = (uint32_t)json_integer_value(value);
-    json_t *list = bounds_list(bounds, count);
+    size_t count = json_array_size(n->request->json);
+    uint32_t *bounds = ox_calloc(count + 1, sizeof *bounds);
+    for (size_t i = 0; i < count; i++)
+        bounds[i] = (uint32_t)json_integer_value(json_array_get(n->request->json, i));
+    ox_bundles_split(n->value, bounds, count);
     ox_free(bounds);
-    json_object_set_new(bundles, "numBundles", json_integer((json_int_t)json_array_size(list) - 1));
-    json_object_set_new(bundles, "boundaries", list);
     return true;
 }
 
 static void split_changed(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    uint32_t low, high;
-    if (sscanf(r->segments[BUNDLE_AT], "0x%8" SCNx32 "_0x%8" SCNx32, &low, &high) == 2 && admin_query_true(r, "unload"))
-        admin_unload_range(r, low, high);
+    struct ox_bundle range;
+    if (ox_bundle_parse(r->segments[BUNDLE_AT], &range) && admin_query_true(r, "unload"))
+        admin_unload_range(r, range);
     else
         admin_empty(r, HTTP_NO_CONTENT);
 }
@@ -303,7 +223,7 @@ static void split_local_changed(struct admin_node *n)
 static void split_write(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    size_t bundles = bundle_count(n->value) + json_array_size(r->json);
+    size_t bundles = ox_bundles_count(n->value) + json_array_size(r->json);
     if (bundles > OX_NAMESPACE_BUNDLES_MAX)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "%s would have %zu bundles; %u are possible", r->ns, bundles,
                    OX_NAMESPACE_BUNDLES_MAX);
@@ -323,25 +243,19 @@ static void split_at(struct admin_request *r, json_t *take_bounds)
 // Half of the topics to each side; nothing to split with fewer than two.
 static void split_by_topics(const struct bundle_call *c)
 {
-    json_t *bounds = json_array();
-    size_t half = c->count / 2;
-    if (c->count > 1) {
-        qsort(c->hashes, c->count, sizeof *c->hashes, hash_order);
-        uint64_t middle = ((uint64_t)c->hashes[half - 1] + c->hashes[half]) / 2;
-        if (middle > c->low && middle < c->high)
-            json_array_append_new(bounds, json_integer((json_int_t)middle));
-    }
-    split_at(c->request, bounds);
+    uint32_t middle;
+    bool found = ox_bundle_median(c->range, c->hashes, c->count, &middle);
+    split_at(c->request, found ? json_pack("[I]", (json_int_t)middle) : json_array());
 }
 
 // The bounds of the body that lie in the bundle.
-static json_t *split_given(const json_t *body, uint32_t low, uint32_t high)
+static json_t *split_given(const json_t *body, struct ox_bundle range)
 {
     json_t *bounds = json_array(), *value;
     size_t i;
     json_array_foreach(body, i, value)
     {
-        if (json_integer_value(value) > low && json_integer_value(value) < high)
+        if (json_integer_value(value) > range.low && json_integer_value(value) < range.high)
             json_array_append(bounds, value);
     }
     return bounds;
@@ -353,18 +267,18 @@ static void split_read(struct admin_node *n);
 static void split_largest(const struct bundle_call *c)
 {
     struct admin_request *r = c->request;
-    size_t most = 0, count = bundle_count(c->policies);
+    size_t most = 0, count = ox_bundles_count(c->policies);
     size_t *topics = ox_calloc(count + 1, sizeof *topics);
-    uint32_t low, high;
+    struct ox_bundle range;
     for (size_t i = 0; i < c->count; i++)
-        topics[bundle_at(c->policies, c->hashes[i])]++;
+        topics[ox_bundles_index(c->policies, c->hashes[i])]++;
     for (size_t i = 0; i < count; i++)
         most = topics[i] > topics[most] ? i : most;
     ox_free(topics);
-    if (!bundle_bounds(c->policies, most, &low, &high))
-        low = high = 0; // no bundle has that name: it is answered so
+    if (!ox_bundles_at(c->policies, most, &range))
+        range = (struct ox_bundle){0}; // no bundle has that name: it is answered so
     ox_free(r->segments[BUNDLE_AT]);
-    r->segments[BUNDLE_AT] = ox_asprintf("0x%08" PRIx32 "_0x%08" PRIx32, low, high);
+    r->segments[BUNDLE_AT] = ox_strdup(ox_bundle_format(range, (char[OX_BUNDLE_NAME_BYTES]){0}));
     admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, split_read);
 }
 
@@ -374,7 +288,7 @@ static bool split_described(const struct admin_node *n)
     const char *word = n->request->segments[BUNDLE_AT];
     bool is_largest = strcmp(word, "LARGEST") == 0, is_hot = strcmp(word, "HOT") == 0;
     if (is_largest)
-        bundle_walk(n, 0, UINT32_MAX, BUNDLE_LARGEST);
+        bundle_walk(n, OX_BUNDLE_ALL, BUNDLE_LARGEST);
     if (is_hot)
         admin_fail(n->request, HTTP_NOT_FOUND, "Bundle range HOT not found: no load manager measures the bundles of %s",
                    n->request->ns);
@@ -385,15 +299,15 @@ static void split_read(struct admin_node *n)
 {
     struct admin_request *r = n->request;
     const char *way = admin_query(r, "splitAlgorithmName");
-    uint32_t low, high;
-    if (split_described(n) || !admin_bundle_named(r, n->value, r->segments[BUNDLE_AT], &low, &high))
+    struct ox_bundle range;
+    if (split_described(n) || !admin_bundle_named(r, n->value, &range))
         return;
     if (way && strcmp(way, "specified_positions_divide") == 0)
-        split_at(r, split_given(r->json, low, high));
+        split_at(r, split_given(r->json, range));
     else if (way && strcmp(way, "topic_count_equally_divide") == 0)
-        bundle_walk(n, low, high, BUNDLE_SPLIT);
+        bundle_walk(n, range, BUNDLE_SPLIT);
     else
-        split_at(r, high - low > 1 ? json_pack("[I]", (json_int_t)(low + (high - low) / 2)) : json_array());
+        split_at(r, range.high - range.low > 1 ? json_pack("[I]", (json_int_t)(range.low + (range.high - range.low) / 2)) : json_array());
 }
 
 // False: there is no such way to split, or it lacks its bounds, and that is answered.

@@ -1,11 +1,10 @@
 // loaded.c - the non-persistent topics of a bundle: they are there while they are loaded.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "admin/rest/walk.h"
 #include "gen/rest_routes.h"
 
-#define NAMESPACE_AT 3 // /admin/v2/non-persistent/{tenant}/{namespace}/{bundle}
 #define BUNDLE_AT 5
 
 static void loaded_visit(struct admin_walk *w, struct walk_bundle *bundle, const struct ox_topic *t)
@@ -24,8 +23,8 @@ static void loaded_visited(struct admin_walk *w)
 static void loaded_read(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    uint32_t low, high;
-    if (!admin_bundle_named(r, n->value, r->segments[BUNDLE_AT], &low, &high))
+    struct ox_bundle range;
+    if (!admin_bundle_named(r, n->value, &range))
         return;
     struct admin_walk *w = walk_new(r, loaded_visited);
     w->result = json_array();
@@ -35,11 +34,7 @@ static void loaded_read(struct admin_node *n)
 
 static void loaded_list(struct admin_request *r)
 {
-    r->ns = ox_asprintf("%s/%s", r->segments[NAMESPACE_AT], r->segments[NAMESPACE_AT + 1]);
-    if (ox_namespace_valid(r->ns))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, loaded_read);
-    else
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "namespace %s: the name is not valid", r->ns);
+    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, loaded_read);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_LOADED};

@@ -1,7 +1,7 @@
 // local_policies.c - what is kept of a namespace beside its policies, per cluster: its anti-affinity group and its bookies' affinity groups. Nothing here follows them.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "admin/rest/nodes.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"

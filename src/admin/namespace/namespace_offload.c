@@ -2,7 +2,7 @@
 // members of their own are looked at where it is not there.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"
 

@@ -1,7 +1,7 @@
 // namespace_policies.c - /admin/v2/namespaces/{tenant}/{namespace}/{policy}: one table says what there is; reading, setting and removing are the same for all.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
 #include "broker/core/policy_scope.h"
 #include "gen/rest_routes.h"

@@ -1,14 +1,13 @@
 // namespace_work.c - what is done to all topics of a namespace, or of one of its bundles, one after the other: unloading, clearing backlogs, unsubscribing.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "broker/catalog/topic_list.h"
 #include "broker/subscription/expire.h"
 #include "broker/subscription/subscription.h"
 #include "gen/rest_routes.h"
 
 #define WORK_NAMES_A_TURN 512
-#define BUNDLE_AT 5
 
 struct ns_work;
 
@@ -24,7 +23,7 @@ struct ns_verb {
 struct ns_work {
     struct admin_request *request;
     const struct ns_verb *verb;
-    uint32_t low, high; // of the bundle
+    struct ox_bundle range; // of the bundle
     char *subscription; // may be NULL
     size_t at, worked_on;
     struct admin_pause pause;
@@ -70,7 +69,7 @@ static ox_step work_got(struct ox_seq *s)
 
 static bool work_wants(const struct ns_work *w, const struct ox_topic_name *name)
 {
-    return admin_bundle_holds(w->low, w->high, ox_topic_name_hash(name));
+    return ox_bundle_holds(w->range, ox_topic_name_hash(name));
 }
 
 static ox_step work_topic(struct ns_work *w, const struct ox_topic_name *name)
@@ -175,7 +174,7 @@ static struct ns_work *work_new(struct admin_request *r, const struct ns_verb *v
     struct ns_work *w = ox_malloc(sizeof *w);
     w->request = r;
     w->verb = verb;
-    w->high = UINT32_MAX;
+    w->range = OX_BUNDLE_ALL;
     return w;
 }
 
@@ -184,7 +183,7 @@ static void work_begin(struct admin_node *n)
     struct admin_request *r = n->request;
     const struct ns_verb *verb = (const struct ns_verb *)n->arg;
     struct ns_work *w = work_new(r, verb);
-    if (verb->bundle && !admin_bundle_named(r, n->value, r->segments[BUNDLE_AT], &w->low, &w->high)) {
+    if (verb->bundle && !admin_bundle_named(r, n->value, &w->range)) {
         ox_free(w);
         return;
     }
@@ -199,11 +198,10 @@ static void work_start(struct admin_request *r)
 }
 
 static const struct ns_verb unload = {"admin.namespace.unload", 0, false, true, unload_run};
-void admin_unload_range(struct admin_request *r, uint32_t low, uint32_t high)
+void admin_unload_range(struct admin_request *r, struct ox_bundle range)
 {
     struct ns_work *w = work_new(r, &unload);
-    w->low = low;
-    w->high = high;
+    w->range = range;
     ox_seq_start(&w->seq, r->admin->shard->loop, unload.name, work_list, work_done);
 }
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "broker/catalog/namespace_admin.h"
 #include "gen/rest_routes.h"
 
@@ -55,12 +55,13 @@ static void ns_list(struct admin_request *r)
 // Keeps those whose hashes lie in the bundle that the query names, and returns how many; one that is none has no topics.
 static size_t ns_topics_of_bundle(struct ns_call *c)
 {
-    const char *asked = admin_query(c->request, "bundle");
+    struct ox_bundle range;
+    if (!ox_bundle_parse(admin_query(c->request, "bundle"), &range) || !ox_bundles_contain(c->policies, range))
+        return 0;
     size_t kept = 0;
     for (size_t i = 0; i < c->topics.count; i++) {
-        char bundle[32], *name = c->topics.names[i];
-        uint32_t low, high, hash = ox_topic_name_hash(&(struct ox_topic_name){.full = name});
-        bool in = admin_bundle_of(c->policies, hash, &low, &high, bundle) && strcmp(bundle, asked) == 0;
+        char *name = c->topics.names[i];
+        bool in = ox_bundle_holds(range, ox_topic_name_hash(&(struct ox_topic_name){.full = name}));
         c->topics.names[i] = c->topics.names[kept]; // those that are left out come behind, where they are freed
         c->topics.names[kept] = name;
         kept += in;
@@ -293,16 +294,9 @@ static void ns_part_get(struct admin_request *r)
 
 // ---- properties
 
-static json_t *ns_object(json_t *parent, const char *member)
-{
-    if (!json_is_object(json_object_get(parent, member)))
-        json_object_set_new(parent, member, json_object());
-    return json_object_get(parent, member);
-}
-
 static bool properties_change(struct admin_node *n)
 {
-    json_object_update(ns_object(n->value, "properties"), n->request->json);
+    json_object_update(admin_object_under(n->value, "properties"), n->request->json);
     return true;
 }
 
@@ -354,7 +348,7 @@ static void ns_property_get(struct admin_request *r)
 static bool property_set(struct admin_node *n)
 {
     char *const *segments = n->request->segments;
-    if (json_object_set_new(ns_object(n->value, "properties"), segments[NAME_AT], json_string(segments[NAME_AT + 1])) == 0)
+    if (json_object_set_new(admin_object_under(n->value, "properties"), segments[NAME_AT], json_string(segments[NAME_AT + 1])) == 0)
         return true;
     admin_fail(n->request, HTTP_BAD_REQUEST, "a property's name and value must be UTF-8");
     return false;
@@ -368,7 +362,7 @@ static void ns_property_set(struct admin_request *r)
 // What it was is the answer.
 static bool property_drop(struct admin_node *n)
 {
-    json_t *properties = ns_object(n->value, "properties");
+    json_t *properties = admin_object_under(n->value, "properties");
     const char *text = json_string_value(json_object_get(properties, n->request->segments[NAME_AT]));
     json_decref(n->request->json); // of a try that lost a race
     n->request->json = json_string(text ? text : "");

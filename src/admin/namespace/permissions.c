@@ -1,7 +1,7 @@
 // permissions.c - which roles may do what in a namespace, with a topic, with a subscription: kept for when there is authorization. Roles are decoded once only.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "broker/catalog/partitions.h"
 #include "gen/rest_routes.h"
 

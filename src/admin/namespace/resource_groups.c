@@ -1,7 +1,7 @@
 // resource_groups.c - /admin/v2/resourcegroups, and which of them a namespace is in. Kept: nothing here is limited by group.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "admin/rest/nodes.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"

@@ -1,11 +1,10 @@
 // resource_quotas.c - /admin/v2/resource-quotas: what a bundle is expected to need, and what any needs of which nothing is said. Kept: nothing here is placed by it.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"
 
-#define NS_AT 3
 #define BUNDLE_AT 5
 
 static const char default_node[] = "/loadbalance/resource-quota/default";
@@ -79,8 +78,8 @@ static void bundle_remove(struct admin_request *r)
 static void bundle_go(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    uint32_t low, high;
-    if (!admin_bundle_named(r, n->value, r->segments[BUNDLE_AT], &low, &high))
+    struct ox_bundle range;
+    if (!admin_bundle_named(r, n->value, &range))
         return;
     if (strcmp(r->route->method, "GET") == 0)
         admin_node_read_or(r, bundle_node(r), json_object(), NULL, bundle_quota_read);
@@ -93,10 +92,7 @@ static void bundle_go(struct admin_node *n)
 static void bundle_quota(struct admin_request *r)
 {
     json_t *body;
-    r->ns = ox_asprintf("%s/%s", r->segments[NS_AT], r->segments[NS_AT + 1]);
-    if (!ox_namespace_valid(r->ns))
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "namespace %s: the name is not valid", r->ns);
-    else if (admin_body(r, &body))
+    if (admin_body(r, &body))
         admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, bundle_go);
 }
 

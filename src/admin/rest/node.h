@@ -46,27 +46,4 @@ void admin_cluster_check(struct admin_request *r, size_t segment, unsigned statu
 // True if a segment of the path can be the name of a node. False: answered with 412.
 bool admin_node_name(struct admin_request *r, size_t segment, const char *what) OX_CHECKED;
 
-// The node of a namespace. The caller's, to be given to ox_free.
-char *admin_namespace_path(const char *ns);
-// The node of a namespace's local policies, and what it is taken for where it is not there: the bundles are the policies'. Both the caller's.
-char *admin_local_path(const char *ns);
-json_t *admin_local_initial(const json_t *policies);
-// Changes the policies of request->ns; topics that are loaded follow before it is answered.
-void admin_namespace_change(struct admin_request *r, bool (*change)(struct admin_node *n));
-// Whether a bundle with these bounds holds a hash: all below the upper one, the last bundle that one too.
-bool admin_bundle_holds(uint32_t low, uint32_t high, uint32_t hash) OX_CHECKED;
-// The bundle of a namespace that holds a hash, from its policies: its bounds, and its name. False: the policies have no bundles that make sense.
-bool admin_bundle_of(const json_t *policies, uint32_t hash, uint32_t *ret_low, uint32_t *ret_high, char name[32]) OX_CHECKED;
-// The bundle of that name among those of a namespace. False: there is none, and that is answered with 412.
-bool admin_bundle_named(struct admin_request *r, const json_t *policies, const char *name, uint32_t *ret_low,
-                        uint32_t *ret_high) OX_CHECKED;
-// Unloads the topics of request->ns whose hashes lie in that range (bounds as of a bundle), then answers 204.
-void admin_unload_range(struct admin_request *r, uint32_t low, uint32_t high);
-// Checks the policies that a namespace is to be made with, and puts each into the form that is kept. False: answered.
-bool admin_policies_fit(struct admin_request *r, json_t *policies) OX_CHECKED;
-// Answers with the offload policies in a namespace's node; with nothing where it has none.
-void admin_offload_answer(struct admin_node *n);
-// A backlog quota with all the members that Pulsar keeps. Takes the reference; the caller's.
-json_t *admin_quota_full(json_t *take_quota);
-
 #endif

@@ -43,7 +43,7 @@ extern const struct policy_shape policy_flag, policy_count, policy_bytes, policy
     policy_texts, policy_offload, policy_entry_filters, policy_any_number, policy_interval, policy_update_strategy,
     policy_auth_mode;
 
-// Adds to offload policies (offload.c) what Pulsar shows beside them: of which kind the driver is.
+// Adds to offload policies what Pulsar shows beside them: of which kind the driver is.
 void policy_offload_show(json_t *value);
 // Offload policies of which nothing is said but what always is. The caller's.
 json_t *policy_offload_defaults(void);

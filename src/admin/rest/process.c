@@ -1,6 +1,8 @@
 // process.c - the load of this process, from what the program tells of it.
 #include "admin/rest/process.h"
 
+#include "metastore/lmdb.h"
+
 #define LOAD_INTERVAL_NS OX_SEC // a shorter time says nothing of the load
 
 // The processor time used between two looks that are far enough apart.
@@ -38,4 +40,19 @@ void admin_load_now(struct ox_admin *admin, struct admin_load *ret)
                                .started_ms = admin->started_ms};
     ret->max_share = OX_MAX(share(ret->cpu_percent, ret->cpu_limit_percent),
                             share((double)process.resident_bytes, (double)process.memory_bytes));
+}
+
+// Healthy = clients are served, the metadata session lives, and the place where new ledgers go takes appends.
+const char *admin_broker_trouble(const struct ox_shard *sh)
+{
+    struct ox_capacity capacity;
+    if (sh->state != OX_SHARD_RUNNING)
+        return ox_shard_state_name(sh->state);
+    if (sh->meta->session != OX_META_CONNECTED)
+        return "the metadata store's session is not connected";
+    if (ox_meta_lmdb_failed(sh->meta))
+        return "the metadata store takes no writes after a failed commit: check its disk, then restart";
+    ox_place_capacity(ox_router_place(sh->router, sh->router->active), &capacity);
+    return capacity.writable ? NULL
+                             : "the ledger store takes no appends: its disk is full or a write has failed; see the log";
 }

@@ -16,5 +16,7 @@ struct admin_load {
 };
 // The figures of now. Zeroes where the program supplies none.
 void admin_load_now(struct ox_admin *admin, struct admin_load *ret);
+// Why this broker is not healthy, or NULL. Static.
+const char *admin_broker_trouble(const struct ox_shard *sh);
 
 #endif

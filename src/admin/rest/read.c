@@ -163,6 +163,13 @@ json_t *admin_members(json_t *object)
     return names;
 }
 
+json_t *admin_object_under(json_t *parent, const char *member)
+{
+    if (!json_is_object(json_object_get(parent, member)))
+        json_object_set_new(parent, member, json_object());
+    return json_object_get(parent, member);
+}
+
 json_t *admin_kv_json(const struct ox_kv *kv)
 {
     json_t *object = json_object();

@@ -29,10 +29,11 @@ static struct walk_namespace *walk_namespace(struct admin_walk *w, const char *n
 // The bundle of a topic, from its namespace's policies; a namespace whose bundles make no sense counts as one.
 static struct walk_bundle *walk_bundle(struct walk_namespace *ns, const struct ox_topic *t)
 {
-    char name[32];
-    uint32_t low, high;
-    if (!t->scope || !admin_bundle_of(t->scope->policies, ox_topic_name_hash(&t->name), &low, &high, name))
-        ox_bundle_name(0, 1, name);
+    char name[OX_BUNDLE_NAME_BYTES];
+    struct ox_bundle range;
+    if (!t->scope || !ox_bundles_find(t->scope->policies, ox_topic_name_hash(&t->name), &range))
+        range = OX_BUNDLE_ALL;
+    ox_bundle_format(range, name);
     struct ox_map_node *node = ox_map_find_str(&ns->bundles, name);
     if (node)
         return WALK_BUNDLE_OF(node);
@@ -178,7 +179,7 @@ static struct admin_walk *walk_first(struct ox_admin *admin)
 static void walk_next(struct ox_admin *admin)
 {
     for (struct admin_walk *w; (w = walk_first(admin)) != NULL;) {
-        if (w->request->connection && !admin->draining) {
+        if (w->request->connection && !admin->http.draining) {
             ox_seq_start(&w->seq, admin->shard->loop, "admin.walk", walk_begin, walk_done);
             return;
         }

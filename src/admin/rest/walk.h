@@ -15,7 +15,7 @@ struct walk_sums {
 
 // A bundle with topics in it.
 struct walk_bundle {
-    char name[32]; // "0x00000000_0x40000000"
+    char name[OX_BUNDLE_NAME_BYTES]; // "0x00000000_0x40000000"
     struct walk_sums sums;
     struct ox_str text[2];      // the visitor's, by domain
     struct ox_map_node by_name; // private

@@ -359,7 +359,7 @@ static json_t *group_new(json_t *list, json_t *take_dimensions)
 
 static json_t *broker_dimensions(const struct admin_request *r, const char *metric)
 {
-    const char *broker = admin_broker_id(r->admin->shard);
+    const char *broker = ox_owners_self(&r->admin->shard->owners).id;
     return json_pack("{s:o, s:s, s:s}", "broker", json_stringn(broker, strcspn(broker, ":")), "cluster",
                      r->admin->shard->config.cluster, "metric", metric);
 }

@@ -112,7 +112,7 @@ static void page_send(struct admin_request *r, struct metrics_snapshot *snapshot
 
 static void label_host(struct ox_str *labels, const struct ox_admin *admin, const char *metric)
 {
-    const char *id = admin_broker_id(admin->shard), *port = strrchr(id, ':'); // an IPv6 address has more of them
+    const char *id = ox_owners_self(&admin->shard->owners).id, *port = strrchr(id, ':'); // an IPv6 address has more of them
     ox_str_truncate(labels, 0);
     ox_str_addf(labels, "broker=\"%.*s\",metric=\"%s\"", (int)(port ? port - id : (ptrdiff_t)strlen(id)), id, metric);
 }
@@ -184,6 +184,14 @@ static ox_step walk_begin(struct ox_seq *s)
     return OX_WAIT(s, walk_topics);
 }
 
+static void metrics_sample_loop(struct ox_admin *admin)
+{
+    struct ox_loop *loop = admin->shard->loop;
+    admin->turn_longest.value = (int64_t)(loop->turn_longest_ns / 1000);
+    admin->turns_slow.value = (int64_t)loop->turns_slow;
+    loop->turn_longest_ns = 0;
+}
+
 static void walk_done(struct ox_seq *s, enum ox_err err)
 {
     struct admin_metrics *m = metrics_of(s);
@@ -191,7 +199,7 @@ static void walk_done(struct ox_seq *s, enum ox_err err)
     struct metrics_snapshot *snapshot = ox_malloc(sizeof *snapshot);
     (void)err; // no step fails
     fill_broker(m);
-    admin_metrics_look(admin);
+    metrics_sample_loop(admin);
     ox_metrics_print(admin->shard->metrics, &m->gauges->text);
     *snapshot =
         (struct metrics_snapshot){.gauges = m->gauges, .admin = admin, .refs = 1, .made_ns = ox_now_ns(admin->shard->loop)};

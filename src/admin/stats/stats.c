@@ -355,7 +355,7 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
     put(o, "replication", json_object());
     put_count(o, "waitingPublishers", t->producer.queued.count);
     put(o, "deduplicationStatus", json_string(t->policies.dedup ? "Enabled" : "Disabled"));
-    put(o, "ownerBroker", json_string(admin_broker_id(t->shard)));
+    put(o, "ownerBroker", json_string(ox_owners_self(&t->shard->owners).id));
     put(o, "compaction", stats_compaction(t));
     if (!t->ml)
         put(o, "msgDropRate", json_real(stats_drops(t)));

@@ -1,7 +1,7 @@
 // lookup.c - /lookup/v2: which broker serves a topic, and in which bundle it is. This broker serves all.
 #include <string.h>
 
-#include "admin/rest/node.h"
+#include "admin/namespace/namespace.h"
 #include "broker/catalog/partitions.h"
 #include "broker/core/namespaces.h"
 #include "gen/rest_routes.h"
@@ -30,10 +30,10 @@ static void lookup_answer(struct admin_request *r)
 static void lookup_bundle_read(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    uint32_t low, high;
-    char bundle[32];
-    if (admin_bundle_of(n->value, ox_topic_name_hash(&r->topic), &low, &high, bundle))
-        admin_bytes(r, HTTP_OK, bundle, strlen(bundle));
+    struct ox_bundle range;
+    char bundle[OX_BUNDLE_NAME_BYTES];
+    if (ox_bundles_find(n->value, ox_topic_name_hash(&r->topic), &range))
+        admin_text(r, HTTP_OK, "application/json", ox_bundle_format(range, bundle));
     else
         admin_fail(r, HTTP_INTERNAL_SERVER_ERROR, "namespace %s has no bundles that make sense", r->topic.ns);
 }

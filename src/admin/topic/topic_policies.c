@@ -3,8 +3,8 @@
 
 #include <string.h>
 
+#include "admin/namespace/namespace.h"
 #include "admin/rest/each.h"
-#include "admin/rest/node.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"
 
@@ -245,26 +245,15 @@ static void tp_free(struct tp_call *c)
 static void tp_fail(struct tp_call *c, enum ox_err err)
 {
     struct admin_request *r = c->request;
-    if (err == OX_E_TOPIC_NOT_FOUND)
-        admin_fail(r, HTTP_NOT_FOUND, "Topic %s not found", r->topic.full);
-    else if (err == OX_E_NAMESPACE_NOT_FOUND)
-        admin_fail(r, HTTP_NOT_FOUND, "Namespace not found: %s", r->topic.ns);
-    else if (err == OX_E_UNSUPPORTED)
+    if (err == OX_E_UNSUPPORTED)
         admin_fail(r, HTTP_METHOD_NOT_ALLOWED,
                    "%s: Topic level policies is disabled, to enable the topic level policy and retry.", r->topic.full);
     else
-        admin_error(r, err, r->topic.full, NULL);
+        admin_topic_error(r, err, NULL);
     tp_free(c);
 }
 
 // ---- where a policy lies
-
-static json_t *object_under(json_t *parent, const char *member)
-{
-    if (!json_is_object(json_object_get(parent, member)))
-        json_object_set_new(parent, member, json_object());
-    return json_object_get(parent, member);
-}
 
 static const char *const delayed_members[][2] = {{"tickTime", "delayedDeliveryTickTimeMillis"},
                                                  {"active", "delayedDeliveryEnabled"},
@@ -319,10 +308,10 @@ static enum ox_err tp_change(struct ox_topic_policies_update *u, json_t *policie
         return OX_OK;
     }
     if (p->layout == TP_QUOTA) {
-        policies = object_under(policies, p->member);
+        policies = admin_object_under(policies, p->member);
         member = policy_quota_type(c->request);
     } else if (p->layout == TP_SUBSCRIPTION) {
-        policies = object_under(object_under(policies, "subscriptionPolicies"), c->subscription);
+        policies = admin_object_under(admin_object_under(policies, "subscriptionPolicies"), c->subscription);
     }
     if (c->value)
         json_object_set(policies, member, c->value);

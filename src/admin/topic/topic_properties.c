@@ -3,6 +3,7 @@
 
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
+#include "admin/topic/topic_properties.h"
 #include "gen/rest_routes.h"
 
 // Properties of the log that are not the user's.
@@ -61,17 +62,10 @@ static bool set_again(struct admin_each *e)
     return (size_t)++e->number < e->properties.count && e->topic->ml;
 }
 
-static json_t *whole_object(struct admin_node *n)
-{
-    if (!json_is_object(json_object_get(n->value, "properties")))
-        json_object_set_new(n->value, "properties", json_object());
-    return json_object_get(n->value, "properties");
-}
-
 static bool whole_change(struct admin_node *n)
 {
     json_t *body = n->request->json, *inner = json_object_get(body, "properties");
-    json_object_update(whole_object(n), json_is_object(inner) ? inner : body);
+    json_object_update(admin_object_under(n->value, "properties"), json_is_object(inner) ? inner : body);
     return true;
 }
 
@@ -82,7 +76,7 @@ static void whole_set(struct admin_request *r)
 
 static bool whole_drop(struct admin_node *n)
 {
-    json_object_del(whole_object(n), admin_query(n->request, "key"));
+    json_object_del(admin_object_under(n->value, "properties"), admin_query(n->request, "key"));
     return true;
 }
 

@@ -4,6 +4,7 @@
 
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
+#include "admin/topic/topic_properties.h"
 #include "broker/compaction/compaction.h"
 #include "gen/rest_routes.h"
 
@@ -32,12 +33,10 @@ static void call_end(struct topic_call *call, enum ox_err err, const char *why)
 {
     struct admin_request *r = call->request;
     ox_free(call);
-    if (err == OX_E_TOPIC_NOT_FOUND)
-        admin_fail(r, HTTP_NOT_FOUND, "Topic %s not found%s%s", r->topic.full, why ? ": " : "", why ? why : "");
-    else if (err == OX_E_NAMESPACE_NOT_FOUND)
-        admin_fail(r, HTTP_NOT_FOUND, "Namespace not found: %s", r->topic.ns);
+    if (err)
+        admin_topic_error(r, err, why);
     else
-        admin_done(r, err, r->topic.full, why);
+        admin_empty(r, HTTP_NO_CONTENT);
 }
 
 // ---- making
@@ -435,7 +434,7 @@ static void backlog_ledgers(const struct ox_mledger *ml, json_t *answer)
 // ml NULL: there is no such log.
 static json_t *backlog_json(const struct admin_request *r, const struct ox_mledger *ml)
 {
-    const char *broker = admin_broker_id(r->admin->shard);
+    const char *broker = ox_owners_self(&r->admin->shard->owners).id;
     OX_CLEANUP(ox_free_ptr)
     char *name = ox_topic_name_storage(&r->topic);
     json_t *o =

@@ -93,3 +93,12 @@ char *ox_listeners_dup_url(const struct ox_listeners *l, const char *name, const
         return NULL;
     return ox_strdup(found.url);
 }
+
+char *ox_listeners_dup_name(const struct ox_listeners *l, const char *scheme, const char *address)
+{
+    struct listener item;
+    for (const char *at = l->list; address && listener_next(&at, &item);)
+        if (listener_has_scheme(&item, scheme) && strcmp(item.url + strlen(scheme), address) == 0)
+            return ox_strdup(item.name);
+    return NULL;
+}

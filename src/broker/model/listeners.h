@@ -19,5 +19,8 @@ enum ox_err ox_listeners_check(const struct ox_listeners *l, struct ox_str *erro
 // The URL of a listener that begins with `scheme` ("pulsar://" or "http://"), or NULL if there is none. A NULL or empty
 // name means the internal listener. The caller frees the result with ox_free.
 char *ox_listeners_dup_url(const struct ox_listeners *l, const char *name, const char *scheme);
+// The name of the listener whose URL is `scheme` followed by `address` ("HOST:PORT", may be NULL), or NULL if there is
+// none. The caller frees the result with ox_free.
+char *ox_listeners_dup_name(const struct ox_listeners *l, const char *scheme, const char *address);
 
 #endif

@@ -36,7 +36,7 @@ static void parts_add(struct admin_parts *p, const char *data, size_t len)
     }
 }
 
-void admin_parts_put(struct ox_admin *admin, struct admin_parts *p, struct ox_buf give_part)
+void admin_parts_put(struct http_server *server, struct admin_parts *p, struct ox_buf give_part)
 {
     if (p->count == p->cap) {
         p->cap = p->cap ? p->cap * 2 : 4;
@@ -44,12 +44,12 @@ void admin_parts_put(struct ox_admin *admin, struct admin_parts *p, struct ox_bu
     }
     p->bufs[p->count++] = give_part;
     p->bytes += give_part.len;
-    admin->answer_bytes += give_part.len;
+    server->answer_bytes += give_part.len;
 }
 
-void admin_parts_fini(struct ox_admin *admin, struct admin_parts *p)
+void admin_parts_fini(struct http_server *server, struct admin_parts *p)
 {
-    admin->answer_bytes -= p->bytes;
+    server->answer_bytes -= p->bytes;
     for (size_t i = 0; i < p->count; i++)
         ox_buf_unref(&p->bufs[i]);
     ox_free(p->bufs);
@@ -58,17 +58,17 @@ void admin_parts_fini(struct ox_admin *admin, struct admin_parts *p)
 
 void admin_add(struct admin_request *r, const void *data, size_t len)
 {
-    struct ox_admin *admin = r->admin;
+    struct http_server *server = r->server;
     if (r->too_long)
         return;
-    if (admin->answer_bytes + len > ADMIN_ANSWERS_BYTES_MAX)
-        admin_server_shed(admin);
-    if (admin->answer_bytes + len > ADMIN_ANSWERS_BYTES_MAX) {
+    if (server->answer_bytes + len > ADMIN_ANSWERS_BYTES_MAX)
+        admin_server_shed(server);
+    if (server->answer_bytes + len > ADMIN_ANSWERS_BYTES_MAX) {
         r->too_long = true;
-        admin_parts_fini(admin, &r->answer);
+        admin_parts_fini(server, &r->answer);
         return;
     }
-    admin->answer_bytes += len;
+    server->answer_bytes += len;
     parts_add(&r->answer, (const char *)data, len);
 }
 
@@ -132,7 +132,7 @@ void admin_add_member(struct admin_request *r, bool first, const char *name, con
 
 // ---- answers
 
-static void answer_over(struct admin_request *r, unsigned status, const char *type)
+void admin_added(struct admin_request *r, unsigned status, const char *type)
 {
     bool broken = r->broken, too_long = r->too_long;
     r->broken = r->too_long = false;
@@ -146,16 +146,11 @@ static void answer_over(struct admin_request *r, unsigned status, const char *ty
         admin_request_answered(r);
 }
 
-void admin_added(struct admin_request *r, unsigned status, const char *type)
-{
-    answer_over(r, status, type);
-}
-
 void admin_json(struct admin_request *r, unsigned status, json_t *take_json)
 {
     admin_add_json(r, take_json);
     json_decref(take_json);
-    answer_over(r, status, "application/json");
+    admin_added(r, status, "application/json");
 }
 
 // Gathers plain names, so that most of them cost a copy.
@@ -185,30 +180,30 @@ void admin_answer_names(struct admin_request *r, char *const *names, size_t coun
     ox_str_adds(&text, count ? "]" : "[]");
     admin_add(r, text.data, text.len);
     ox_str_fini(&text);
-    answer_over(r, HTTP_OK, "application/json");
+    admin_added(r, HTTP_OK, "application/json");
 }
 
 void admin_stream(struct admin_request *r, unsigned status, const char *type, struct admin_source *take_source)
 {
     r->source = take_source;
-    answer_over(r, status, type);
+    admin_added(r, status, type);
 }
 
 void admin_empty(struct admin_request *r, unsigned status)
 {
-    answer_over(r, status, NULL);
+    admin_added(r, status, NULL);
 }
 
 void admin_text(struct admin_request *r, unsigned status, const char *type, const char *text)
 {
     admin_adds(r, text);
-    answer_over(r, status, type);
+    admin_added(r, status, type);
 }
 
 void admin_bytes(struct admin_request *r, unsigned status, const void *data, size_t len)
 {
     admin_add(r, data, len);
-    answer_over(r, status, "application/json"); // whatever it is: that is what Pulsar says
+    admin_added(r, status, "application/json"); // whatever it is: that is what Pulsar says
 }
 
 // JSON takes only UTF-8, and what the client sent may be anything.
@@ -230,7 +225,7 @@ void admin_fail(struct admin_request *r, unsigned status, const char *format, ..
     ox_str_addv(&reason, format, args);
     va_end(args);
     reason_make_utf8(&reason);
-    admin_parts_fini(r->admin, &r->answer); // of an answer that could not be ended
+    admin_parts_fini(r->server, &r->answer); // of an answer that could not be ended
     r->broken = r->too_long = false;
     admin_json(r, status, json_pack("{s:s}", "reason", ox_str_get(&reason)));
     ox_str_fini(&reason);

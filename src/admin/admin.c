@@ -1,0 +1,56 @@
+// admin.c - connects the HTTP server to the REST routes.
+#include "admin/admin.h"
+
+#include "admin/rest/warning.h"
+#include "admin/routes.h"
+
+static void admin_register_metrics(struct ox_admin *admin, struct ox_metrics *m)
+{
+    ox_metric_init(&admin->turn_longest, m, OX_METRIC_GAUGE, "oxbow_loop_longest_turn_microseconds",
+                   "The longest turn of the event loop since this page was last shown.", NULL);
+    ox_metric_init(&admin->turns_slow, m, OX_METRIC_COUNTER, "oxbow_loop_slow_turns_total",
+                   "Turns of the event loop that took longer than 5 ms.", NULL);
+}
+
+enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin **ret)
+{
+    struct ox_shard *sh = config->shard;
+    struct ox_listener *listener;
+    enum ox_err err = ox_net_listen(config->net, config->host, config->port, &listener);
+    if (err)
+        return err;
+    struct ox_admin *admin = ox_malloc(sizeof *admin);
+    *admin = (struct ox_admin){
+        .http = {.loop = sh->loop, .log = sh->log, .limits = config->limits, .dispatch = admin_dispatch, .finish = admin_warnings_finish},
+        .tables = admin_route_tables,
+        .shard = sh,
+        .storage = config->storage,
+        .settings = config->settings,
+        .process = config->process,
+        .started_ms = ox_wall_ms(sh->loop),
+    };
+    ox_list_init(&admin->walks);
+    ox_list_init(&admin->snapshots);
+    http_server_open(&admin->http, listener, sh->metrics);
+    admin_register_metrics(admin, sh->metrics);
+    *ret = admin;
+    return OX_OK;
+}
+
+uint16_t ox_admin_port(const struct ox_admin *admin)
+{
+    return admin->http.listener->port;
+}
+
+void ox_admin_drain(struct ox_admin *admin, struct ox_op *op)
+{
+    http_server_drain(&admin->http, op);
+}
+
+void ox_admin_close(struct ox_admin *admin)
+{
+    http_server_close(&admin->http);
+    ox_metric_fini(&admin->turn_longest);
+    ox_metric_fini(&admin->turns_slow);
+    ox_free(admin);
+}

@@ -1,0 +1,61 @@
+// exchange.h - one HTTP request and the response that is being built for it.
+#ifndef ADMIN_HTTP_EXCHANGE_H
+#define ADMIN_HTTP_EXCHANGE_H
+
+#include <jansson.h>
+
+#include "admin/http/http.h"
+#include "admin/http/limits.h"
+#include "base/buf.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "broker/model/topic_name.h"
+
+struct admin_route;
+struct admin_source;
+struct http_connection;
+struct http_server;
+struct ox_admin;
+
+// The body of a response, in parts of which the last one grows.
+struct admin_parts {
+    struct ox_buf *bufs;
+    size_t count, cap;
+    uint64_t bytes;
+};
+
+// It lives until the end of the loop iteration in which it is answered.
+struct admin_request {
+    struct http_server *server;
+    struct http_connection *connection; // NULL once the client is gone
+    struct ox_link link;                // in server->requests or server->answered
+    bool dispatched;                    // a handler has it
+
+    // What the client sent.
+    char *head_text; // holds the strings of `head`
+    struct http_head head;
+    char *segments[ADMIN_SEGMENTS_MAX]; // the path, each segment decoded once
+    size_t count;
+    enum ox_err path_err; // INVALID: a segment could not be decoded; TOO_BIG: too many
+    struct ox_str body;
+
+    // Filled in by the REST layer. The server only frees these.
+    struct ox_admin *admin;
+    const struct admin_route *route;
+    json_t *json;               // the body, once admin_body has parsed it
+    struct ox_kv query;         // the parameters that have been asked for, decoded
+    char *ns;                   // "tenant/namespace", if the route has one
+    struct ox_topic_name topic; // if the route has one
+
+    // The response.
+    bool answered;
+    bool too_long; // it had to be given up
+    bool broken;   // it holds text that cannot be sent
+    unsigned status;
+    const char *type;
+    struct ox_kv headers;
+    struct admin_parts answer;
+    struct admin_source *source; // produces the rest of it, or NULL
+};
+
+#endif

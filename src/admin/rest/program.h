@@ -1,0 +1,37 @@
+// program.h - what the program supplies to the REST API: its settings and its resource usage.
+#ifndef ADMIN_REST_PROGRAM_H
+#define ADMIN_REST_PROGRAM_H
+
+#include "base/kv.h"
+#include "base/str.h"
+#include "io/op.h"
+
+// A change of one setting. Errors: NOT_FOUND (not a dynamic setting), INVALID (bad value), metadata store errors.
+struct ox_admin_setting_put {
+    struct ox_op op;
+    const char *name, *value; // in, borrowed until done; a NULL value removes what was set
+    struct ox_str why;        // result of NOT_FOUND, INVALID and CORRUPT: the reason, which the caller frees
+};
+
+// The program's settings. If zeroed, there are none.
+struct ox_admin_settings {
+    // Calls fn for each setting with the value in force; with `live`, only for the dynamic ones.
+    void (*list)(void *ctx, bool live, void (*fn)(void *arg, const char *name, const char *value), void *arg);
+    const struct ox_kv *(*record)(void *ctx); // the dynamic values as they were written; borrowed for this iteration
+    void (*put)(void *ctx, struct ox_admin_setting_put *p);
+    void *ctx;
+};
+
+// What the process uses of its machine.
+struct ox_admin_process {
+    uint64_t cpu_ns; // processor time since it started
+    uint64_t resident_bytes;
+    uint64_t memory_bytes; // the machine's memory, or the process's limit
+    uint32_t processors;
+    bool wants_files; // in: also fill files_open and virtual_bytes; that is slow and may run on a helper thread
+    uint64_t virtual_bytes;
+    uint32_t files_open;
+    uint64_t files_max;
+};
+
+#endif

@@ -1,0 +1,199 @@
+// route.c - finds the route of a request, and answers requests that have none.
+#include <string.h>
+
+#include "admin/http/origin.h"
+#include "admin/rest/request.h"
+#include "admin/rest/scope.h"
+#include "admin/rest/warning.h"
+
+// Where a route's names are in the path; 0: it has none.
+struct route_match {
+    size_t ns, topic;
+};
+
+static bool segment_is_domain(const char *segment)
+{
+    return strcmp(segment, "persistent") == 0 || strcmp(segment, "non-persistent") == 0;
+}
+
+static bool segment_matches(const char *pattern, size_t len, const char *segment, size_t i, struct route_match *m)
+{
+    int kind = len == 1 ? *pattern : 0;
+    if (kind == 'T')
+        m->topic = m->topic ? m->topic : i;
+    else if (kind == 'N')
+        m->ns = m->ns ? m->ns : i;
+    else if (kind == 'D')
+        return segment_is_domain(segment);
+    else if (kind != '*')
+        return strncmp(pattern, segment, len) == 0 && !segment[len];
+    return true;
+}
+
+static bool route_matches(const struct admin_route *route, const struct admin_request *r, struct route_match *ret)
+{
+    const char *p = route->path;
+    *ret = (struct route_match){0};
+    for (size_t i = 0; i < r->count; i++) {
+        size_t len = strcspn(p, "/");
+        if (len == 0 || !segment_matches(p, len, r->segments[i], i, ret))
+            return false;
+        p += len;
+        p += *p == '/';
+    }
+    return *p == 0 && r->count > 0;
+}
+
+static bool route_parse_topic(struct admin_request *r, size_t at)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *full =
+        ox_asprintf("%s://%s/%s/%s", r->segments[at - 1], r->segments[at], r->segments[at + 1], r->segments[at + 2]);
+    if (ox_topic_name_parse(&r->topic, full) == OX_OK)
+        return true;
+    admin_fail(r, HTTP_PRECONDITION_FAILED, "Topic name is not valid: %s", full);
+    return false;
+}
+
+static bool route_parse_namespace(struct admin_request *r, size_t at)
+{
+    r->ns = ox_asprintf("%s/%s", r->segments[at], r->segments[at + 1]);
+    if (ox_namespace_valid(r->ns))
+        return true;
+    admin_fail(r, HTTP_PRECONDITION_FAILED, "namespace %s: the name is not valid", r->ns);
+    return false;
+}
+
+static void route_call(struct admin_request *r, const struct admin_route *route, const struct route_match *m)
+{
+    r->route = route;
+    if (m->ns && !route_parse_namespace(r, m->ns))
+        return;
+    if (m->topic && !route_parse_topic(r, m->topic))
+        return;
+    admin_warn_if_not_enforced(r);
+    if (strncmp(ox_str_get(&r->body), "\xef\xbb\xbf", 3) == 0)
+        memset(r->body.data, ' ', 3); // the byte order mark of a JSON file that was saved on Windows
+    admin_scope_enter(r);
+}
+
+// The route of a method and a path; NULL: none, and *ret_path_known tells whether another method has that path.
+static const struct admin_route *route_find(const struct admin_request *r, const char *method, struct route_match *ret,
+                                            bool *ret_path_known)
+{
+    for (size_t t = 0; r->admin->tables[t]; t++) {
+        for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
+            const struct admin_route *route = &r->admin->tables[t]->routes[i];
+            if (!route_matches(route, r, ret))
+                continue;
+            *ret_path_known = true;
+            if (strcmp(method, route->method) == 0)
+                return route;
+        }
+    }
+    return NULL;
+}
+
+static void method_add(struct ox_str *to, const char *method, const char *between)
+{
+    if (strstr(ox_str_get(to), method))
+        return;
+    ox_str_addf(to, "%s%s", to->len ? between : "", method);
+}
+
+// What the path of a request can be asked for: "HEAD,GET,PUT,OPTIONS"; empty: nothing, there is no such path.
+static void route_methods(const struct admin_request *r, const char *between, struct ox_str *ret)
+{
+    struct route_match match;
+    for (size_t t = 0; r->admin->tables[t]; t++) {
+        for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
+            const struct admin_route *route = &r->admin->tables[t]->routes[i];
+            if (!route_matches(route, r, &match))
+                continue;
+            if (strcmp(route->method, "GET") == 0)
+                method_add(ret, "HEAD", between);
+            method_add(ret, route->method, between);
+        }
+    }
+    if (ret->len)
+        method_add(ret, "OPTIONS", between);
+}
+
+static void route_allow(struct admin_request *r)
+{
+    struct ox_str methods = {0};
+    route_methods(r, ",", &methods);
+    ox_kv_set(&r->headers, "Allow", ox_str_get(&methods));
+    ox_str_fini(&methods);
+}
+
+static void route_options(struct admin_request *r)
+{
+    struct ox_str methods = {0};
+    route_methods(r, ", ", &methods);
+    if (methods.len) {
+        route_allow(r);
+        admin_text(r, HTTP_OK, "text/plain", ox_str_get(&methods));
+    } else {
+        admin_fail(r, HTTP_NOT_FOUND, "no such resource on this broker");
+    }
+    ox_str_fini(&methods);
+}
+
+static void route_refuse_method(struct admin_request *r, const char *method, const char *what)
+{
+    route_allow(r);
+    admin_fail(r, HTTP_METHOD_NOT_ALLOWED, "%s is not a method of %s", method, what);
+}
+
+static bool route_refuses(struct admin_request *r)
+{
+    if (r->admin->http.draining)
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the broker is shutting down");
+    else if (!http_origin_allowed(&r->head, r->admin->shard->config.web_url, r->admin->http.limits.origins))
+        admin_fail(r, HTTP_FORBIDDEN, "requests from the web origin %s are refused; see httpAllowedOrigins", r->head.origin);
+    else if (r->path_err == OX_E_INVALID)
+        admin_fail(r, HTTP_BAD_REQUEST, "segment %zu of the path is not properly percent-encoded", r->count);
+    else if (r->path_err != OX_OK)
+        admin_fail(r, HTTP_NOT_FOUND, "no such resource: the path has more than %d segments", ADMIN_SEGMENTS_MAX);
+    return r->answered;
+}
+
+void admin_dispatch(struct admin_request *r)
+{
+    const char *method = r->head.method;
+    bool path_known = false;
+    struct route_match match;
+    r->admin = CONTAINER_OF(r->server, struct ox_admin, http);
+    if (route_refuses(r))
+        return;
+    if (strcmp(method, "HEAD") == 0)
+        method = "GET"; // the server leaves the body out
+    if (strcmp(method, "OPTIONS") == 0) {
+        route_options(r);
+        return;
+    }
+    const struct admin_route *route = route_find(r, method, &match, &path_known);
+    if (route)
+        route_call(r, route, &match);
+    else if (path_known)
+        route_refuse_method(r, method, "this resource");
+    else
+        admin_fail(r, HTTP_NOT_FOUND, "no such resource on this broker");
+}
+
+void admin_unknown(struct admin_request *r, const char *word)
+{
+    struct route_match match;
+    for (size_t t = 0; r->admin->tables[t]; t++) {
+        for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
+            const struct admin_route *route = &r->admin->tables[t]->routes[i];
+            size_t len = strlen(route->path);
+            if (route->path[len - 1] == '*' || !route_matches(route, r, &match))
+                continue;
+            route_refuse_method(r, r->route->method, word);
+            return;
+        }
+    }
+    admin_fail(r, HTTP_NOT_FOUND, "no such resource on this broker: there is no \"%s\"", word);
+}

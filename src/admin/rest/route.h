@@ -1,0 +1,43 @@
+// route.h - routes: which method and path belong to which handler. The rows are generated from spec/rest.
+#ifndef ADMIN_REST_ROUTE_H
+#define ADMIN_REST_ROUTE_H
+
+#include "admin/http/exchange.h"
+
+typedef void (*admin_handler)(struct admin_request *r);
+
+// Which broker runs a route's handler. The others redirect to it (scope.h).
+enum admin_scope {
+    ADMIN_SCOPE_ANY,      // the broker that was asked
+    ADMIN_SCOPE_TOPIC,    // the topic's owner; for a partitioned topic, the broker that was asked
+    ADMIN_SCOPE_BUNDLE,   // the owner of the bundle in the path
+    ADMIN_SCOPE_POLICIES, // the owner of the namespace's __change_events, which stores the topic policies
+    ADMIN_SCOPE_BROKER,   // the broker in the path or in the parameter brokerId, if one is named
+};
+
+// In a path, "*" matches any segment and "D" a domain (persistent, non-persistent). "N/N" is a namespace, which is
+// checked and stored in request->ns. "T/T/T" after a domain is a topic, which is parsed into request->topic.
+struct admin_route {
+    const char *method;
+    const char *path;
+    admin_handler handler;
+    const void *arg;     // for the handler
+    const char *members; // that an object in the body may have, for admin_members_check; NULL: not checked
+    enum admin_scope scope;
+    uint8_t scope_at;  // the segment of the path that names a bundle or a broker, or 0
+    bool stored_only;  // it sets a value that is not enforced
+    bool bookies_only; // it sets a value that an embedded store ignores
+};
+
+// The routes of one file. The first that matches is used.
+struct admin_route_table {
+    const struct admin_route *routes;
+    size_t count;
+};
+
+// Finds the request's route, checks the names in its path and has its handler run. Answers 404, 405 and 412 itself.
+void admin_dispatch(struct admin_request *r);
+// For a handler that finds `word` in place of a name: answers 405 if another method has that path, otherwise 404.
+void admin_unknown(struct admin_request *r, const char *word);
+
+#endif

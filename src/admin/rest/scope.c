@@ -1,0 +1,125 @@
+// scope.c - checks the owner scope of a route, and redirects.
+#include "admin/rest/scope.h"
+
+#include <string.h>
+
+#include "broker/catalog/partitions.h"
+#include "broker/policy/topic_events.h"
+
+struct scope_call {
+    struct admin_request *request;
+    struct ox_partitions_get partitions;
+    struct ox_owner_lookup lookup;
+};
+
+// The client stays on its advertised listener: the one that it names, or the one whose address it has used.
+static void scope_redirect(struct admin_request *r, const struct ox_broker_info *to)
+{
+    char *used = ox_listeners_dup_name(&r->admin->shard->config.listeners, "http://", r->head.host);
+    const char *listener = used ? used : admin_query(r, "listenerName");
+    char *url = listener ? ox_listeners_dup_url(&to->listeners, listener, "http://") : NULL;
+    const char *query = r->head.query;
+    char *location = ox_asprintf("%s%s%s%s", url ? url : to->web_url, r->head.path, query ? "?" : "", query ? query : "");
+    ox_kv_set(&r->headers, "Location", location);
+    admin_fail(r, HTTP_TEMPORARY_REDIRECT, "broker %s serves this request: follow the redirect (curl -L)", to->id);
+    ox_free(location);
+    ox_free(url);
+    ox_free(used);
+}
+
+// The handler reports a missing namespace, in the words that clients expect of its route.
+static void scope_found(struct ox_op *op)
+{
+    struct scope_call *c = CONTAINER_OF(op, struct scope_call, lookup.op);
+    struct admin_request *r = c->request;
+    if (op->err && op->err != OX_E_NAMESPACE_NOT_FOUND)
+        admin_error(r, op->err, "the owner lookup failed", NULL);
+    else if (c->lookup.owner.state == OX_OWNER_REMOTE)
+        scope_redirect(r, &c->lookup.owner.broker);
+    else
+        r->route->handler(r);
+    ox_owner_lookup_fini(&c->lookup);
+    ox_free(c);
+}
+
+static void scope_hash(struct admin_request *r, const char *ns, uint32_t hash)
+{
+    struct ox_shard *sh = r->admin->shard;
+    if (ox_owner_check_hash(&sh->owners, ns, hash).state == OX_OWNER_LOCAL) {
+        r->route->handler(r);
+        return;
+    }
+    struct scope_call *c = ox_malloc(sizeof *c);
+    c->request = r;
+    ox_op_init(&c->lookup.op, sh->loop, scope_found, "admin.owner");
+    ox_owner_lookup_hash(&sh->owners, &c->lookup, ns, hash);
+}
+
+static void scope_partitions_got(struct ox_op *op)
+{
+    struct scope_call *c = CONTAINER_OF(op, struct scope_call, partitions.op);
+    struct admin_request *r = c->request;
+    if (!op->err && c->partitions.partitions)
+        r->route->handler(r);
+    else
+        scope_hash(r, r->topic.ns, ox_topic_name_hash(&r->topic));
+    ox_free(c);
+}
+
+static void scope_topic(struct admin_request *r)
+{
+    struct ox_shard *sh = r->admin->shard;
+    if (r->topic.partition >= 0 || ox_owner_is_local(&sh->owners, &r->topic)) {
+        scope_hash(r, r->topic.ns, ox_topic_name_hash(&r->topic));
+        return;
+    }
+    struct scope_call *c = ox_malloc(sizeof *c);
+    c->request = r;
+    ox_op_init(&c->partitions.op, sh->loop, scope_partitions_got, "partitions.get");
+    ox_partitions_get(sh, &c->partitions, &r->topic);
+}
+
+// The handler refuses a range that is not a bundle of the namespace.
+static void scope_bundle(struct admin_request *r)
+{
+    struct ox_bundle bundle;
+    if (ox_bundle_parse(r->segments[r->route->scope_at], &bundle))
+        scope_hash(r, r->ns, bundle.low);
+    else
+        r->route->handler(r);
+}
+
+static void scope_policies(struct admin_request *r)
+{
+    struct ox_topic_name events;
+    if (topic_events_name(r->topic.ns, &events) != OX_OK) {
+        r->route->handler(r);
+        return;
+    }
+    scope_hash(r, events.ns, ox_topic_name_hash(&events));
+    ox_topic_name_fini(&events);
+}
+
+static void scope_broker(struct admin_request *r)
+{
+    const struct ox_owners *owners = &r->admin->shard->owners;
+    const char *id = r->route->scope_at ? r->segments[r->route->scope_at] : admin_query(r, "brokerId");
+    struct ox_broker_info broker;
+    if (!id || !*id || strcmp(id, ox_owners_self(owners).id) == 0)
+        r->route->handler(r);
+    else if (ox_owners_find_broker(owners, id, &broker))
+        scope_redirect(r, &broker);
+    else
+        admin_fail(r, HTTP_NOT_FOUND, "Broker id '%s' not found in available brokers.", id);
+}
+
+void admin_scope_enter(struct admin_request *r)
+{
+    switch (r->route->scope) {
+    case ADMIN_SCOPE_ANY: r->route->handler(r); break;
+    case ADMIN_SCOPE_TOPIC: scope_topic(r); break;
+    case ADMIN_SCOPE_BUNDLE: scope_bundle(r); break;
+    case ADMIN_SCOPE_POLICIES: scope_policies(r); break;
+    case ADMIN_SCOPE_BROKER: scope_broker(r); break;
+    }
+}

@@ -1,0 +1,11 @@
+// scope.h - the one place that decides whether this broker serves a request or redirects it.
+#ifndef ADMIN_REST_SCOPE_H
+#define ADMIN_REST_SCOPE_H
+
+#include "admin/rest/request.h"
+
+// Runs the handler of r->route if this broker is the one that the route's scope asks for, and answers 307 otherwise.
+// A bundle without an owner gets one first, and a request for a moving bundle waits for the move.
+void admin_scope_enter(struct admin_request *r);
+
+#endif
