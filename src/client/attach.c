@@ -24,6 +24,10 @@ static void attach_set_state(struct attach *a, enum attach_state state)
 static ox_step attach_find(struct ox_seq *s)
 {
     struct attach *a = attach_of(s);
+    if (a->assigned) {
+        a->assigned = false;
+        return OX_GOTO(s, attach_connect);
+    }
     ox_seq_bind(s, &a->lookup.call.op, "client.lookup");
     ox_client_lookup(a->client, &a->lookup, a->topic);
     return OX_WAIT(s, attach_connect);
@@ -163,6 +167,21 @@ static void attach_lost(struct conn_peer *peer, enum ox_err err)
         attach_off(a);
 }
 
+// CloseProducer and CloseConsumer have the same fields.
+static void attach_take_assignment(struct attach *a, struct ox_buf close)
+{
+    Oxpb__CommandCloseProducer *m;
+    char *host;
+    if (ox_proto_unpack(&oxpb__command_close_producer__descriptor, &attach_conn(a)->arena, close.data, close.len, &m))
+        return;
+    const char *url = m->assigned_broker_service_url;
+    if (!url || ox_client_parse_url(url, &host, &a->lookup.port) != OX_OK)
+        return;
+    ox_free(a->lookup.host);
+    a->lookup.host = host;
+    a->assigned = true;
+}
+
 static void attach_command(struct conn_peer *peer, uint32_t type, struct ox_buf sub, struct ox_buf body)
 {
     struct attach *a = CONTAINER_OF(peer, struct attach, peer);
@@ -172,6 +191,7 @@ static void attach_command(struct conn_peer *peer, uint32_t type, struct ox_buf 
         a->body->event(a, type, sub, body);
         return;
     }
+    attach_take_assignment(a, sub);
     ox_client_conn_remove_peer(peer);
     if (a->state == ATTACH_ON)
         attach_off(a);

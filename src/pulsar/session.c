@@ -33,6 +33,7 @@ void session_put(struct session *s)
     ox_frame_reader_fini(&s->reader);
     ox_encoder_fini(&s->encoder);
     ox_free(s->client_version);
+    ox_free(s->listener);
     s->magic = 0;
     ox_free(s);
     if (server->close_op && ox_list_empty(&server->closing)) {

@@ -41,6 +41,7 @@ struct session {
     struct ox_map watchers;          // struct session_watcher by id (session_watch.h)
     char peer[64];
     char *client_version;
+    char *listener;           // named in its last lookup, "" for none; NULL before the first lookup
     int32_t protocol_version; // the smaller of both
     bool is_first_oxbowctl;   // that release fails on proxy_through_service_url and knows a batch by its lowest id
 
@@ -164,6 +165,15 @@ void request_set_idle(struct request *r);
 // Ends it: frees the name, the struct, and the hold.
 void request_free(struct request *r);
 
+// ---- addresses (address.c); the caller frees the results
+
+// A broker's URL on a listener (NULL or "": the default), or NULL if it lacks that listener.
+char *address_dup(const struct ox_broker_info *broker, const char *listener);
+// True if the client should keep the address that it connected to. Only a lone broker can ask for that.
+bool address_is_the_clients(const struct session *s);
+// Where the client finds the topic next, or NULL if it has to look that up.
+char *address_dup_assigned(const struct session *s, const struct ox_topic_name *topic);
+
 // ---- errors (errors.c)
 
 // The protocol's error for ours.
@@ -196,6 +206,9 @@ void session_cancel_producer(struct session_producer *sp);
 void session_close_producer(struct session_producer *sp);
 // A send for a producer that is not open: OK if the broker has just closed it, so that the client cannot know yet; else the connection ends.
 enum ox_err session_unknown_producer(struct session *s, uint64_t id) OX_CHECKED;
+// Send CloseProducer or CloseConsumer. If `moved` is not NULL, the command names that topic's owner where it is known.
+void session_dismiss_producer(struct session *s, uint64_t id, const struct ox_topic_name *moved);
+void session_dismiss_consumer(struct session *s, uint64_t id, const struct ox_topic_name *moved);
 // Detaches all.
 void session_detach_all(struct session *s);
 extern const struct ox_producer_events session_producer_events;

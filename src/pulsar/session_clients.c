@@ -60,6 +60,7 @@ static void producer_unblock(struct session_producer *sp)
 
 void session_drop_producer(struct session_producer *sp)
 {
+    producer_unblock(sp);
     if (sp->session->sender == sp)
         sp->session->sender = NULL;
     ox_map_remove(&sp->session->producers, &sp->node);
@@ -83,7 +84,6 @@ void session_cancel_producer(struct session_producer *sp)
 
 void session_close_producer(struct session_producer *sp)
 {
-    producer_unblock(sp);
     ox_producer_close(sp->producer);
     session_drop_producer(sp);
 }
@@ -151,17 +151,28 @@ static void producer_unblocked(struct ox_producer *p)
     producer_unblock(p->owner);
 }
 
+// Clients reconnect to an assigned address without a delay, which a topic that has failed must not invite.
+static const struct ox_topic_name *topic_if_unloaded(const struct ox_topic *t, enum ox_err why)
+{
+    return why == OX_E_TOPIC_FENCED && !t->failed ? &t->name : NULL;
+}
+
+void session_dismiss_producer(struct session *s, uint64_t id, const struct ox_topic_name *moved)
+{
+    Oxpb__CommandCloseProducer close = OXPB__COMMAND_CLOSE_PRODUCER__INIT;
+    close.producer_id = id;
+    close.request_id = SESSION_NO_REQUEST;
+    close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved) : NULL;
+    session_command(s, OXPB__BASE_COMMAND__TYPE__CLOSE_PRODUCER, &close.base);
+    ox_free(close.assigned_broker_service_url);
+    s->closed_id_min = OX_MIN(s->closed_id_min, id);
+    s->closed_id_max = OX_MAX(s->closed_id_max, id);
+}
+
 static void producer_closed(struct ox_producer *p, enum ox_err err)
 {
     struct session_producer *sp = p->owner;
-    Oxpb__CommandCloseProducer close = OXPB__COMMAND_CLOSE_PRODUCER__INIT;
-    (void)err;
-    close.producer_id = sp->id;
-    close.request_id = SESSION_NO_REQUEST;
-    session_command(sp->session, OXPB__BASE_COMMAND__TYPE__CLOSE_PRODUCER, &close.base);
-    producer_unblock(sp);
-    sp->session->closed_id_min = OX_MIN(sp->session->closed_id_min, sp->id);
-    sp->session->closed_id_max = OX_MAX(sp->session->closed_id_max, sp->id);
+    session_dismiss_producer(sp->session, sp->id, topic_if_unloaded(p->topic, err));
     session_drop_producer(sp);
 }
 
@@ -207,15 +218,22 @@ static bool consumer_ready(struct ox_consumer *c)
     return session_ready(((struct session_consumer *)c->owner)->session);
 }
 
+void session_dismiss_consumer(struct session *s, uint64_t id, const struct ox_topic_name *moved)
+{
+    Oxpb__CommandCloseConsumer close = OXPB__COMMAND_CLOSE_CONSUMER__INIT;
+    close.consumer_id = id;
+    close.request_id = SESSION_NO_REQUEST;
+    close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved) : NULL;
+    session_command(s, OXPB__BASE_COMMAND__TYPE__CLOSE_CONSUMER, &close.base);
+    ox_free(close.assigned_broker_service_url);
+}
+
 // OK: the client asked for it by unsubscribing.
 static void consumer_closed(struct ox_consumer *c, enum ox_err err)
 {
     struct session_consumer *sc = c->owner;
-    Oxpb__CommandCloseConsumer close = OXPB__COMMAND_CLOSE_CONSUMER__INIT;
-    close.consumer_id = sc->id;
-    close.request_id = SESSION_NO_REQUEST;
     if (err)
-        session_command(sc->session, OXPB__BASE_COMMAND__TYPE__CLOSE_CONSUMER, &close.base);
+        session_dismiss_consumer(sc->session, sc->id, topic_if_unloaded(c->topic, err));
     session_drop_consumer(sc);
 }
 
