@@ -17,11 +17,11 @@ demo: build ## ... and watch a broker's storage move while messages flow (half a
 cluster: build ## ... and run ZooKeeper, two bookie clusters and a broker on this machine until Ctrl-C
 	@exec scripts/cluster $(ARGS)
 
-install: ## put what `make` built below PREFIX (/usr/local); DESTDIR goes before it
+install: ## install the build under PREFIX (/usr/local); honours DESTDIR
 	@test -x $(BUILD)/oxbowd || { echo "make install: nothing is built yet: run 'make' first, as an ordinary user" >&2; exit 1; }
 	@DESTDIR=$(DESTDIR) cmake --install $(BUILD) --prefix $(PREFIX)
 
-uninstall: ## take it away again; settings that were changed stay
+uninstall: ## remove the installed files, except a modified configuration
 	@PREFIX=$(PREFIX) DESTDIR=$(DESTDIR) packaging/uninstall
 
 deb: build ## a Debian package, in build/
@@ -33,7 +33,7 @@ check: ## the quick check: build, lint of changed files, unit tests, a few simul
 test: ## set up what is missing and run every test
 	@scripts/test
 
-soak: ## the long lists: new simulator seeds and fuzzing, SOAK_MINUTES in all (default 60)
+soak: ## long-running tests: new simulator seeds and fuzzing, SOAK_MINUTES in all (default 60)
 	@scripts/soak
 
 mutants: ## every deliberate bug of tests/mutants must be caught by the test it names

@@ -7,9 +7,9 @@
 static void admin_register_metrics(struct ox_admin *admin, struct ox_metrics *m)
 {
     ox_metric_init(&admin->turn_longest, m, OX_METRIC_GAUGE, "oxbow_loop_longest_turn_microseconds",
-                   "The longest turn of the event loop since this page was last shown.", NULL);
+                   "Longest event loop iteration since the last scrape.", NULL);
     ox_metric_init(&admin->turns_slow, m, OX_METRIC_COUNTER, "oxbow_loop_slow_turns_total",
-                   "Turns of the event loop that took longer than 5 ms.", NULL);
+                   "Event loop iterations that took longer than 5 ms.", NULL);
 }
 
 enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin **ret)

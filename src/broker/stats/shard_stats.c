@@ -18,11 +18,11 @@ static const struct shard_metric shard_metrics[] = {
     METRIC(producers_count, OX_METRIC_GAUGE, "pulsar_broker_producers_count", "Connected producers."),
     METRIC(consumers_count, OX_METRIC_GAUGE, "pulsar_broker_consumers_count", "Connected consumers."),
     METRIC(in_messages, OX_METRIC_COUNTER, "oxbow_broker_in_messages_total", "Messages stored since the broker started."),
-    METRIC(in_bytes, OX_METRIC_COUNTER, "oxbow_broker_in_bytes_total", "Their bytes."),
+    METRIC(in_bytes, OX_METRIC_COUNTER, "oxbow_broker_in_bytes_total", "Bytes stored since the broker started."),
     METRIC(out_messages, OX_METRIC_COUNTER, "oxbow_broker_out_messages_total", "Messages delivered since the broker started."),
-    METRIC(out_bytes, OX_METRIC_COUNTER, "oxbow_broker_out_bytes_total", "Their bytes."),
+    METRIC(out_bytes, OX_METRIC_COUNTER, "oxbow_broker_out_bytes_total", "Bytes delivered since the broker started."),
     METRIC(publish_errors, OX_METRIC_COUNTER, "oxbow_broker_publish_errors_total", "Messages that could not be stored."),
-    METRIC(resends, OX_METRIC_COUNTER, "oxbow_broker_resends_total", "Messages sent again that were stored already."),
+    METRIC(resends, OX_METRIC_COUNTER, "oxbow_broker_resends_total", "Resent messages that were already stored."),
     METRIC(duplicates, OX_METRIC_COUNTER, "oxbow_broker_duplicates_total", "Messages that deduplication did not store."),
     METRIC(topic_loads, OX_METRIC_COUNTER, "oxbow_broker_topic_loads_total", "Topics loaded."),
     METRIC(topic_load_failures, OX_METRIC_COUNTER, "topic_load_failed_total", "Topics that could not be loaded."),
@@ -48,11 +48,11 @@ static void shard_end_interval(struct ox_shard *sh, double seconds)
 {
     struct shard_interval now = shard_totals(sh), before = sh->stats.marks;
     sh->stats.last = (struct shard_interval){.seconds = seconds,
-                                       .cache_hits = now.cache_hits - before.cache_hits,
-                                       .cache_misses = now.cache_misses - before.cache_misses,
-                                       .cache_evictions = now.cache_evictions - before.cache_evictions,
-                                       .cache_hit_bytes = now.cache_hit_bytes - before.cache_hit_bytes,
-                                       .read_miss_bytes = now.read_miss_bytes - before.read_miss_bytes};
+                                             .cache_hits = now.cache_hits - before.cache_hits,
+                                             .cache_misses = now.cache_misses - before.cache_misses,
+                                             .cache_evictions = now.cache_evictions - before.cache_evictions,
+                                             .cache_hit_bytes = now.cache_hit_bytes - before.cache_hit_bytes,
+                                             .read_miss_bytes = now.read_miss_bytes - before.read_miss_bytes};
     sh->stats.marks = now;
     ox_metrics_tick(sh->metrics);
 }
@@ -101,7 +101,7 @@ static void shard_traffic(struct ox_shard *sh)
                        "Bytes delivered since the broker started.", subscriptions[i]);
         ox_metric_init(&sh->evictions[i], sh->metrics, OX_METRIC_COUNTER,
                        "pulsar_broker_storage_backlog_quota_exceeded_evictions_total",
-                       "How often a backlog beyond its quota was cut down.", quotas[i]);
+                       "Backlog evictions caused by an exceeded quota, on all topics.", quotas[i]);
     }
 }
 

@@ -35,12 +35,12 @@
     (64u * 1024u) // at least kept in the last segment for closes and deletes while there is no next one
 #define STORE_SMALL_BYTES (64u * 1024u) // the least that start-up makes of its first segment when the disk is full
 #define STORE_ID_MAX (INT64_MAX - 1000000)
-#define STORE_IDS_AHEAD 1000      // ids that one record makes available
-#define STORE_SPARES_MAX 2u       // emptied files kept for reuse
-#define STORE_OPEN_FILES_MAX 128u // of sealed segments
-#define STORE_TAILS_MAX 6u        // unsealed segments before appends wait for the table
+#define STORE_IDS_AHEAD 1000        // ids that one record makes available
+#define STORE_SPARES_MAX 2u         // emptied files kept for reuse
+#define STORE_OPEN_FILES_MAX 128u   // of sealed segments
+#define STORE_TAILS_MAX 6u          // unsealed segments before appends wait for the table
 #define STORE_IDLE_NS (200 * OX_MS) // a journal that rests this long has its durable position stored in the table
-#define STORE_RETRY_NS OX_SEC     // between attempts at what failed for want of space
+#define STORE_RETRY_NS OX_SEC       // between attempts at what failed for want of space
 
 // Custom metadata of a ledger whose CREATE record is damaged: it can be read, but no caller can prove that it may delete it.
 #define STORE_DAMAGED_KEY "oxbow/damaged"
@@ -62,9 +62,9 @@ struct segment {
     uint32_t used, items, runs;
     uint32_t pins; // reads and copies under way: not to be closed or freed
     enum segment_state state;
-    bool keep;    // cannot be compacted: it holds damage
-    bool moved;   // compacted: what lived there lives in a tail
-    bool missing; // the table knows it, the directory does not
+    bool keep;     // cannot be compacted: it holds damage
+    bool moved;    // compacted: what lived there lives in a tail
+    bool missing;  // the table knows it, the directory does not
     bool overflow; // taken out of the reserve of a full disk; it accepts no appends (space.c)
 };
 
@@ -171,12 +171,12 @@ struct space_plan {
     X(batch_bytes, "oxbow_store_batch_bytes_total", "Bytes written to the journal, headers and padding included") \
     X(syncs, "oxbow_store_syncs_total", "Syncs of the journal")                                                   \
     X(reads, "oxbow_store_read_entries_total", "Entries read from files")                                         \
-    X(corrupt, "oxbow_store_corrupt_entries_total", "Damaged entries met at start-up or in reads")                \
+    X(corrupt, "oxbow_store_corrupt_entries_total", "Corrupt entries found at start-up or in reads")              \
     X(sealed, "oxbow_store_segments_sealed_total", "Segments sealed")                                             \
     X(recycled, "oxbow_store_segments_recycled_total", "Emptied segment files reused or removed")                 \
     X(compacted, "oxbow_store_compaction_bytes_total", "Bytes copied by compaction")                              \
     X(failed, "oxbow_store_failed", "1 after a failed write or sync: appends are refused until a restart")        \
-    X(full, "oxbow_store_full", "1 while the reserve forbids new segments")
+    X(full, "oxbow_store_full", "1 while free disk space is too low for a new segment")
 
 struct store {
     struct ox_place place;
@@ -205,9 +205,9 @@ struct store {
     bool id_asking;            // a record for those who wait is on its way
     struct ox_list id_waiters; // ox_op.link of next_id and push_id
     bool open, closing, failed, full;
-    bool exhausted;  // full, and the current segment takes no more appends either
-    uint64_t credit; // bytes that the store has freed and may take again below the reserve
-    struct release *release; // release.c; NULL while it rests
+    bool exhausted;             // full, and the current segment takes no more appends either
+    uint64_t credit;            // bytes that the store has freed and may take again below the reserve
+    struct release *release;    // release.c; NULL while it rests
     uint64_t release_resume_ns; // the end of its pause
     struct ox_space space;
     struct ox_op space_op;

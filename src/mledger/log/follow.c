@@ -306,9 +306,9 @@ void ml_follow_init(struct ox_ml_factory *f)
     ox_timer_init(&t->slice, f->loop, follow_look);
     ox_timer_init(&t->again, f->loop, follow_again);
     ox_metric_init(&t->rolled, f->metrics, OX_METRIC_COUNTER, "oxbow_ml_followed_total",
-                   "Ledgers of logs and cursors that were replaced because another place is active", NULL);
+                   "Topic and cursor ledgers rolled over to the active bookie cluster", NULL);
     ox_metric_init(&t->failed, f->metrics, OX_METRIC_COUNTER, "oxbow_ml_follow_failures_total",
-                   "Such replacements that failed, to be tried again", NULL);
+                   "Failed rollovers to the active bookie cluster; they are retried", NULL);
 }
 
 void ml_follow_fini(struct ox_ml_factory *f)

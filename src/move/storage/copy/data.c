@@ -333,7 +333,7 @@ static void run_moved(struct data_run *r, const struct data_job *j)
     OX_CLEANUP(ox_free_ptr)
     char *labels = ox_asprintf("from=\"%s\",to=\"%s\"", ox_router_name(r->st->p.router, j->from.place),
                                ox_router_name(r->st->p.router, j->to.place));
-    data_count(r->d, "bookie_cluster_copied_bytes_total", "Bytes of ledgers copied to another place", labels,
+    data_count(r->d, "bookie_cluster_copied_bytes_total", "Ledger bytes copied to another bookie cluster", labels,
                (int64_t)j->copy.bytes);
 }
 

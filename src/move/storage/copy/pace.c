@@ -25,11 +25,11 @@ struct storage_data *data_get(struct ox_storage *st)
     ox_list_init(&d->parked);
     ox_list_init(&d->labelled);
     data_counter(d, &d->m_entries, OX_METRIC_COUNTER, "bookie_cluster_copied_entries_total",
-                 "Entries copied to another place and compared");
+                 "Entries copied to another bookie cluster and verified");
     data_counter(d, &d->m_throttle, OX_METRIC_GAUGE, "bookie_cluster_throttle_bytes",
-                 "Bytes a second that copying may take now; 0: no limit");
+                 "Current copy rate limit in bytes per second; 0: no limit");
     data_counter(d, &d->m_eta, OX_METRIC_GAUGE, "bookie_cluster_eta_seconds",
-                 "Until all data is moved, at the present rate; -1: not known");
+                 "Estimated seconds until all data is moved; -1: unknown");
     d->m_eta.value = -1;
     data_throttle_apply(d);
     return d;

@@ -109,7 +109,7 @@ static void resolve_stage_metrics(struct ox_storage *st)
         OX_CLEANUP(ox_free_ptr)
         char *labels = ox_asprintf("stage=\"%s\",state=\"%s\"", stages[i / 3], states[i % 3]);
         resolve_counter(st, &st->control->items[i / 3][i % 3], OX_METRIC_GAUGE, "bookie_cluster_stage_items",
-                        "Logs, cursors and ledgers in the stages of the present switch", labels);
+                        "Topics, cursors and ledgers in each stage of the current switch", labels);
     }
 }
 
@@ -117,20 +117,20 @@ static void resolve_metrics(struct ox_storage *st)
 {
     struct storage_control *c = st->control;
     static const char switches[] = "bookie_cluster_switch_total",
-                      help[] = "Switches asked for at this broker, by result";
+                      help[] = "Switches requested at this broker, by result";
     resolve_counter(st, &st->epoch, OX_METRIC_GAUGE, "bookie_cluster_epoch",
                     "Epoch of the directive that this broker follows", NULL);
     resolve_counter(st, &c->lag, OX_METRIC_GAUGE, "bookie_cluster_broker_epoch_lag",
                     "Live brokers that have not acknowledged the epoch", NULL);
     resolve_counter(st, &c->duration, OX_METRIC_GAUGE, "bookie_cluster_switch_duration_seconds",
-                    "From the directive to the end of its stages, of the last switch that ended", NULL);
+                    "Duration of the last completed switch, from the directive to its last stage", NULL);
     resolve_counter(st, &c->alarms, OX_METRIC_COUNTER, "bookie_cluster_alarms_total",
-                    "Records of the switch that were found missing, broken or gone back", NULL);
+                    "Switch metadata nodes found missing, corrupt or reverted", NULL);
     resolve_counter(st, &c->switch_ok, OX_METRIC_COUNTER, switches, help, "result=\"accepted\"");
     resolve_counter(st, &c->switch_refused, OX_METRIC_COUNTER, switches, help, "result=\"refused\"");
     resolve_counter(st, &c->switch_lost, OX_METRIC_COUNTER, switches, help, "result=\"lost\"");
     resolve_counter(st, &st->conflicts, OX_METRIC_COUNTER, "migration_ledger_id_conflict_total",
-                    "Ledger ids that were taken in the target: the copy got another physical id", NULL);
+                    "Copies given another physical id because theirs was in use in the target", NULL);
     resolve_stage_metrics(st);
 }
 

@@ -52,8 +52,7 @@ void storage_count_end(struct ox_storage *st, struct storage_count *c, bool whol
         st->control->guarded = c->guarded;
         st->control->elsewhere = c->elsewhere;
         data_gauge(data_get(st), "bookie_cluster_unstamped_after_bootstrap",
-                   "Ledgers made after the bootstrap whose records do not say where they are, as last counted", "",
-                   c->unstamped);
+                   "Ledgers created after the bootstrap with no recorded location, as last counted", "", c->unstamped);
     }
     ox_free(c->log);
     c->log = NULL;
