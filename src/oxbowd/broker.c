@@ -8,6 +8,7 @@
 #include "base/version.h"
 #include "io/posix/posix.h"
 #include "metastore/settle.h"
+#include "oxbowd/cluster.h"
 #include "oxbowd/first_start.h"
 #include "oxbowd/follow.h"
 #include "oxbowd/metadata_copy.h"
@@ -25,7 +26,7 @@ static ox_step start_folder(struct ox_seq *s);
 static ox_step start_metadata(struct ox_seq *s);
 static ox_step start_places(struct ox_seq *s);
 static ox_step start_check(struct ox_seq *s);
-static ox_step start_claim(struct ox_seq *s);
+static ox_step start_sharing(struct ox_seq *s);
 static ox_step start_instance(struct ox_seq *s);
 static ox_step start_instance_read(struct ox_seq *s);
 static ox_step start_instance_written(struct ox_seq *s);
@@ -90,17 +91,19 @@ static ox_step start_folder(struct ox_seq *s)
     return OX_WAIT(s, start_folder);
 }
 
-static void registration_lost(struct membership *m)
+static ox_step start_cluster(struct oxbowd *b, uint64_t session_ms)
 {
-    struct oxbowd *b = CONTAINER_OF(m, struct oxbowd, membership);
-    b->lost(b);
+    oxbowd_cluster_init(b, session_ms * OX_MS);
+    ox_seq_bind(&b->seq, &b->op, "oxbowd.brokers.check");
+    ox_ownership_check(b->ownership, &b->op);
+    return OX_WAIT(&b->seq, start_places);
 }
 
 static ox_step start_joined(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     b->meta = b->membership.meta;
-    return s->err == OX_OK ? OX_GOTO(s, start_places) : OX_FINISH(s, s->err);
+    return s->err == OX_OK ? start_cluster(b, ox_meta_zk_session_timeout_ms(b->meta)) : OX_FINISH(s, s->err);
 }
 
 static ox_step start_join(struct ox_seq *s)
@@ -111,7 +114,6 @@ static ox_step start_join(struct ox_seq *s)
                                         .data_dir = b->data_dir,
                                         .broker_id = b->broker_id,
                                         .trouble = &b->trouble,
-                                        .lost = registration_lost,
                                         .canceled = b->stop_wanted};
     ox_seq_bind(s, &b->op, "oxbowd.join");
     membership_open(&b->membership, &b->op);
@@ -123,6 +125,8 @@ static ox_step start_metadata(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (b->take_meta) {
         b->meta = b->take_meta;
+        if (b->shares_meta)
+            return start_cluster(b, (uint64_t)b->config->metadataStoreSessionTimeoutMillis);
         return OX_GOTO(s, start_places);
     }
     if (strncmp(b->metadata_url, "zk:", 3) == 0)
@@ -214,19 +218,19 @@ static ox_step start_check(struct ox_seq *s)
         return OX_GOTO(s, start_instance);
     ox_seq_bind(s, &b->op, "oxbowd.check");
     first_start_check(b->meta, &b->router, &b->op, &b->trouble);
-    return OX_WAIT(s, start_claim);
+    return OX_WAIT(s, start_sharing);
 }
 
-// The first write to the metadata store: a start that fails earlier has changed nothing there.
-static ox_step start_claim(struct ox_seq *s)
+// The last step before the first write to the metadata store: a start that fails up to here has changed nothing.
+static ox_step start_sharing(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    if (!b->membership.meta)
+    if (!b->ownership)
         return OX_GOTO(s, start_instance);
-    ox_seq_bind(s, &b->op, "oxbowd.claim");
-    membership_claim(&b->membership, &b->op);
+    ox_seq_bind(s, &b->op, "oxbowd.sharing.check");
+    ox_ownership_check(b->ownership, &b->op);
     return OX_WAIT(s, start_instance);
 }
 
@@ -261,6 +265,12 @@ static ox_step start_instance_read(struct ox_seq *s)
 static ox_step start_instance_written(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    if (s->err == OX_E_BAD_VERSION) { // another broker was first
+        ox_free(b->instance);
+        b->instance = NULL;
+        ox_seq_resume(s, OX_OK);
+        return OX_WAIT(s, start_instance);
+    }
     if (s->err != OX_OK)
         return start_failed(s, s->err, INSTANCE_PATH, "start again");
     ox_free(b->put.path);
@@ -388,10 +398,10 @@ static ox_step start_shard(struct ox_seq *s)
     b->shard.config.service_url = b->service_url;
     b->shard.config.web_url = b->web_url;
     b->shard.config.metadata_url = b->metadata_url;
-    if (!b->membership.meta)
+    if (!b->ownership)
         return OX_GOTO(s, start_registered);
     ox_seq_bind(s, &b->op, "oxbowd.register");
-    membership_register(&b->membership, &b->op, b->service_url, b->web_url);
+    oxbowd_cluster_join(b, &b->op);
     return OX_WAIT(s, start_registered);
 }
 
@@ -400,6 +410,8 @@ static ox_step start_registered(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
+    if (b->membership.meta)
+        membership_registered(&b->membership);
     ox_seq_bind(s, &b->op, "oxbowd.shard.start");
     ox_shard_start(&b->shard, &b->op);
     return OX_WAIT(s, start_ready);
@@ -429,6 +441,8 @@ static ox_step start_ready(struct ox_seq *s)
     if (s->err != OX_OK)
         return start_failed(s, s->err, "broker", "see the log above");
     b->running = true;
+    if (b->ownership)
+        ox_ownership_serve(b->ownership);
     ox_pulsar_serve(&b->pulsar);
     ox_info(b->log, "oxbowd.ready", "version=%s pulsar=%s web=%s data=%s ms=%llu", OX_VERSION, b->service_url,
             b->web_url, b->data_dir, (unsigned long long)((ox_now_ns(b->loop) - b->started_ns) / OX_MS));
@@ -485,6 +499,7 @@ static ox_step stop_pulsar(struct ox_seq *s);
 static ox_step stop_admin(struct ox_seq *s);
 static ox_step stop_mledgers(struct ox_seq *s);
 static ox_step stop_doors(struct ox_seq *s);
+static ox_step stop_ownership(struct ox_seq *s);
 static ox_step stop_places(struct ox_seq *s);
 static ox_step stop_metadata(struct ox_seq *s);
 static ox_step stop_done(struct ox_seq *s);
@@ -496,6 +511,17 @@ static void stop_note(struct oxbowd *b, const char *what, enum ox_err err)
     ox_warn(b->log, "oxbowd.stop.error", "part=%s error=%s", what, ox_err_name(err));
     if (b->outcome == OX_OK)
         b->outcome = err;
+}
+
+// Half of the time limit is left for closing whatever has not moved.
+static ox_step stop_drain(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->ownership)
+        return OX_GOTO(s, stop_storage);
+    ox_seq_bind(s, &b->op, "oxbowd.drain");
+    ox_ownership_leave(b->ownership, (uint64_t)b->config->brokerShutdownTimeoutMs * OX_MS / 2, &b->op);
+    return OX_WAIT(s, stop_storage);
 }
 
 // Nothing is moved any more when the topics are closed.
@@ -572,9 +598,20 @@ static ox_step stop_doors(struct ox_seq *s)
         ox_storage_free(b->storage);
     b->storage = NULL;
     if (!b->generations.meta)
-        return OX_GOTO(s, stop_places);
+        return OX_GOTO(s, stop_ownership);
     ox_seq_bind(s, &b->op, "oxbowd.generations.stop");
     owner_stop(&b->generations, &b->op);
+    return OX_WAIT(s, stop_ownership);
+}
+
+static ox_step stop_ownership(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->ownership)
+        return OX_GOTO(s, stop_places);
+    ox_seq_bind(s, &b->op, "oxbowd.ownership.close");
+    ox_ownership_close(b->ownership, &b->op);
+    b->ownership = NULL;
     return OX_WAIT(s, stop_places);
 }
 
@@ -650,5 +687,5 @@ void oxbowd_stop(struct oxbowd *b)
     if (!waiting_stop(&b->waiting, stop_waiting_over) || b->starting || b->seq.active || ox_op_pending(&b->sweep))
         return; // goes on when that is over
     b->running = false;
-    ox_seq_start(&b->seq, b->loop, "oxbowd.stop", stop_storage, stop_over);
+    ox_seq_start(&b->seq, b->loop, "oxbowd.stop", stop_drain, stop_over);
 }

@@ -6,6 +6,7 @@
 #include "io/file.h"
 #include "io/seq.h"
 #include "io/stream.h"
+#include "move/ownership/ownership.h"
 #include "move/storage/storage.h"
 #include "oxbowd/config/config.h"
 #include "oxbowd/dynamic.h"
@@ -27,6 +28,7 @@ struct oxbowd {
     bool rest;            // public: REST is served
     bool is_service;      // public: of systemd, whose unit says where it may write
     struct ox_meta *take_meta; // public: an open metadata store to be taken over instead of the configured one (simulator), or NULL
+    bool shares_meta;             // public: other brokers use that store too
     struct zookeeper_source zk;   // public: of bookie clusters; zeroed: real servers
     struct ox_table_source table; // public: of the stores' ledger tables; zeroed: LMDB
     uint64_t segment_bytes; // public: of the stores' files, instead of the configured size (simulator); 0: as configured
@@ -51,7 +53,9 @@ struct oxbowd {
     char broker_id[OX_BROKER_ID_BYTES]; // "host:port" of REST, as this broker is known to others
     struct ox_metrics metrics;
     struct ox_meta *meta;
-    struct membership membership; // its `meta` is NULL unless the metadata is in ZooKeeper
+    struct membership membership;   // its `meta` is NULL unless the metadata is in ZooKeeper
+    struct ox_ownership *ownership; // NULL on embedded metadata
+    struct ox_ownership_settings ownership_settings;
     struct opener opener;
     struct guard guard;
     struct owner generations; // its meta is set once it has started

@@ -52,6 +52,7 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
 {
     if (b->config->logLevel != before->logLevel)
         b->log->level = (enum ox_log_level)b->config->logLevel;
+    b->ownership_settings = settings_ownership(b->config);
     if (b->router_made)
         follow_places(b);
     if (b->storage)

@@ -379,3 +379,11 @@ enum ox_err settings_check(const struct ox_config *c, struct ox_str *error)
         err = settings_check_bookies(c, error);
     return err == OX_OK ? settings_check_interceptors(c->brokerEntryMetadataInterceptors, error) : err;
 }
+
+struct ox_ownership_settings settings_ownership(const struct ox_config *c)
+{
+    return (struct ox_ownership_settings){
+        .patience_ns = (uint64_t)c->loadBalancerInFlightServiceUnitStateWaitingTimeInMillis * OX_MS,
+        .request_ns = (uint64_t)c->namespaceBundleUnloadingTimeoutMs * OX_MS,
+    };
+}

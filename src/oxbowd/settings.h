@@ -6,6 +6,7 @@
 #include "broker/core/shard.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "ledger/store/store.h"
+#include "move/ownership/ownership.h"
 #include "move/storage/storage.h"
 #include "oxbowd/config/config.h"
 #include "pulsar/pulsar.h"
@@ -33,5 +34,7 @@ void settings_pulsar(const struct ox_config *c, struct ox_pulsar_config *ret);
 uint64_t settings_cache_bytes(const struct ox_config *c);
 // Fills the settings of moving storage (broker and default_uri are the caller's); strings are borrowed from the configuration.
 void settings_storage(const struct ox_config *c, struct ox_storage_config *ret);
+// The time limits of bundle transfers.
+struct ox_ownership_settings settings_ownership(const struct ox_config *c);
 
 #endif

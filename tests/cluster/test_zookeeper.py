@@ -304,9 +304,10 @@ def test_frozen_broker_yields_to_its_successor(brokers, store, nodes, chroot, cl
         with session_expired(old, nodes, chroot):
             send(new.start(store, on(cluster_a)), b"new")
             producer.send_async(b"stale", lambda result, _: results.append(result))
-        assert f"the broker {name(new)} is live" in last_words(old)
-    assert pulsar.Result.Ok not in results
-    assert backlog(new) == [b"old", b"new"]
+        wait_for(lambda: results, "the client has sent the message again", 60)
+    assert results == [pulsar.Result.Ok]
+    assert old.events("oxbowd.registration.lost")
+    assert backlog(new) == [b"old", b"new", b"stale"]
 
 
 def test_pulsar_runs_on_a_chroot_that_oxbow_initialised(brokers, store, nodes, chroot, peers, cluster_a, cluster_b):

@@ -16,7 +16,7 @@ def main():
     for source in sys.argv[2:]:
         if not source.endswith("_test.c"):
             found = POINT.findall(pathlib.Path(source).read_text())
-            names.update(name for name in found if "/move/" in source or name.startswith(MOVES))
+            names.update(name for name in found if "/move/storage/" in source or name.startswith(MOVES))
     rows = ", ".join(f'"{name}"' for name in sorted(names) or ["none"])
     pathlib.Path(sys.argv[1]).write_text(f"// crash_names.h - generated: the crash points of moves.\nstatic const char *const world_move_points[] = {{{rows}}};\n")
 

@@ -12,7 +12,7 @@ static struct ox_owner sole_check(const struct ox_owners *o, const char *ns, uin
 {
     (void)ns;
     (void)hash;
-    return (struct ox_owner){OX_OWNER_LOCAL, ox_owners_self(o)};
+    return (struct ox_owner){.state = OX_OWNER_LOCAL, .broker = ox_owners_self(o)};
 }
 
 static void sole_lookup(struct ox_owners *o, struct ox_owner_lookup *lookup, const char *ns, uint32_t hash)
@@ -146,7 +146,7 @@ void ox_owner_lookup(struct ox_owners *o, struct ox_owner_lookup *lookup, const 
 
 void ox_owner_lookup_finish(struct ox_owner_lookup *lookup, const struct ox_owner *owner)
 {
-    lookup->owner = (struct ox_owner){owner->state, ox_broker_info_dup(&owner->broker)};
+    lookup->owner = (struct ox_owner){owner->state, ox_broker_info_dup(&owner->broker), owner->epoch};
     ox_op_finish(&lookup->op, OX_OK);
 }
 

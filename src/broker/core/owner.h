@@ -34,6 +34,7 @@ enum ox_owner_state {
 struct ox_owner {
     enum ox_owner_state state;
     struct ox_broker_info broker; // LOCAL and REMOTE: the owner. MOVING: the destination, or zeroed. NONE: zeroed
+    int32_t epoch;                // rises with each change of owner; 0 on a broker that runs alone
 };
 
 // Finds the owner, waiting while the bundle moves. The result is LOCAL or REMOTE; with `no_assign` it can be NONE.

@@ -71,6 +71,7 @@ void zk_store_connected(struct zk_store *zk)
 {
     struct ox_meta *meta = &zk->store.base;
     meta->session_id = (uint64_t)zk->connection.session.client_id;
+    zk->granted_timeout_ms = (uint32_t)zoo_recv_timeout(zk->connection.handle);
     ox_info(zk->loop->log, "zookeeper.connected", "url=%s server=%s session=0x%" PRIx64 " timeout_ms=%d", zk->name,
             zoo_get_current_server(zk->connection.handle), meta->session_id, zoo_recv_timeout(zk->connection.handle));
     if (zk->opening) {
@@ -192,4 +193,9 @@ struct ox_meta_zk_session ox_meta_zk_session(struct ox_meta *meta)
     struct ox_meta_zk_session session = {.id = (uint64_t)current->client_id};
     memcpy(session.password, current->passwd, sizeof session.password);
     return session;
+}
+
+uint32_t ox_meta_zk_session_timeout_ms(struct ox_meta *meta)
+{
+    return zk_of(meta)->granted_timeout_ms;
 }

@@ -66,8 +66,9 @@ struct zk_store {
     struct ox_timer grace;  // runs while calls may wait for a connection
     struct ox_list active;  // struct zk_call: admitted and not yet answered, in call order
     struct ox_list waiting; // struct zk_call: the later ones
-    struct ox_map watched;  // paths with watches (watch.c)
-    struct ox_map cache;    // nodes by path (cache.c)
+    uint32_t granted_timeout_ms;
+    struct ox_map watched; // paths with watches (watch.c)
+    struct ox_map cache;   // nodes by path (cache.c)
     size_t cache_bytes;
     struct ox_op *opening; // until the first connection
     struct ox_meta **ret;

@@ -15,8 +15,12 @@
 #include "broker/core/shard.h"
 
 #define OX_BROKERS_PATH "/loadbalance/brokers"
+#define OX_SAME_ADDRESS_FORMAT                                                                                 \
+    "the broker %s is live, and this one has the same address; give each broker its own advertisedAddress or " \
+    "webServicePort"
 #define OX_OWNERSHIP_WHY_BYTES 512u
 
+struct ox_broker_view;
 struct ox_ownership;
 
 // ---- starting and stopping
@@ -28,25 +32,28 @@ struct ox_ownership_settings {
 
 struct ox_ownership_config {
     struct ox_meta *meta;
+    struct ox_log *log;
     const struct ox_handover_ops *handover;
-    uint64_t session_ns; // the timeout of the metadata session
+    uint64_t session_ns;                          // the timeout of the metadata session
     const struct ox_ownership_settings *settings; // borrowed, and read at each use
-    struct ox_str *trouble;                       // borrowed: receives the reason why opening or joining failed
+    struct ox_str *trouble;                       // borrowed: receives the reason why a check or the join failed
     // Asked before joining other brokers, of which `other` is one. False refuses, with a sentence added to `trouble`.
-    bool (*may_share)(void *ctx, const char *other);
+    bool (*may_share)(void *ctx, const struct ox_broker_view *other);
     // The registration has ended, or a broker that ignores the channel has appeared. The process must stop at once.
     void (*lost)(void *ctx, const char *reason);
     void *ctx;
 };
 
-// Reads the broker registry without writing anything. *ret is set at once, and must be closed even after an error.
-// Errors: CONFLICT (a Pulsar broker or an Oxbow broker without a channel is live), those of the metadata store.
-void ox_ownership_open(const struct ox_ownership_config *config, struct ox_op *op, struct ox_ownership **ret);
-// Installs the owner lookup in the shard and registers the addresses of ox_owners_self. It sets the shard's
-// owners.kafka_node_id to a number that is unique in the cluster and stays with this broker's id.
-// Errors: CONFLICT, those of the metadata store.
-void ox_ownership_join(struct ox_ownership *o, struct ox_shard *sh, struct ox_op *op);
-// Starts to take bundles and to stand for leader. The shard must be running.
+// Creates the state of a broker that has not joined yet. From now on `lost` may be called. The config is copied.
+struct ox_ownership *ox_ownership_new(const struct ox_ownership_config *config);
+// Checks that this broker could join the live ones, without writing anything.
+// Errors: CONFLICT (one is a Pulsar broker or knows no channel, or `may_share` refuses), those of the metadata store.
+void ox_ownership_check(struct ox_ownership *o, struct ox_op *op);
+// Installs the owner lookup in the shard, and registers the addresses of ox_owners_self and `storage` (borrowed until
+// done). It sets owners.kafka_node_id to a number that is unique in the cluster and stays with this broker's id.
+// Errors: those of ox_ownership_check, INVALID (the broker's id), CORRUPT.
+void ox_ownership_join(struct ox_ownership *o, struct ox_shard *sh, const char *storage, struct ox_op *op);
+// Starts to take bundles and to answer lookups. The shard must be running.
 void ox_ownership_serve(struct ox_ownership *o);
 // Transfers every bundle to other brokers, if there are any, for at most `limit_ns`. Then fails all waiting calls with
 // SHUTDOWN and stops using the shard's topics. Always finishes with OK.
@@ -88,6 +95,7 @@ bool ox_ownership_find(const struct ox_ownership *o, const char *ns, uint32_t ha
 struct ox_broker_view {
     struct ox_broker_info info; // kafka_node_id is always valid
     const char *version;
+    const char *storage; // the identity of the bookie cluster that was active when it started
     uint64_t started_ms;
     bool self, leader;
     bool draining;  // it gives its bundles away and takes none

@@ -1,0 +1,84 @@
+// protocol.h - the parts of a pass. Each compares the view with what should be, and starts at most the next step.
+#ifndef MOVE_OWNERSHIP_PROTOCOL_PROTOCOL_H
+#define MOVE_OWNERSHIP_PROTOCOL_PROTOCOL_H
+
+#include "move/ownership/view/view.h"
+
+// ---- bundles.c
+
+// Takes this broker's next step for every bundle. Returns how many bundles a broker that stops should still wait for.
+size_t bundles_advance(struct ox_ownership *o);
+// Starts to assign a bundle of the current layout that has no owner, to `to` or (NULL) to a broker of its own choice.
+// Does nothing while that has to wait. Errors: NOT_OWNER (no broker may take it).
+enum ox_err bundle_assign(struct channel_bundle *b, const struct member *to) OX_CHECKED;
+// Begins the write that starts the transfer of an Owned bundle, or its unload if `to` is NULL.
+struct view_write *bundle_write_releasing(struct channel_bundle *b, const struct member *to, const char *reason);
+// Writes the next state with the same brokers.
+void bundle_proceed(struct channel_bundle *b, enum ox_bundle_state state);
+// Ends a change of which this broker is the source, and keeps the bundle.
+void bundle_roll_back(struct channel_bundle *b, const char *error);
+// The reason to stop waiting for the record's destination (static), or NULL.
+const char *bundle_destination_failure(const struct channel_bundle *b);
+
+// ---- departure.c
+
+// Starts, continues or ends the departure of a bundle from this broker.
+void departure_advance(struct channel_bundle *b);
+
+// ---- split.c
+
+// Carries out a split of which this broker is the source.
+void split_advance(struct channel_bundle *b);
+// True once the view has all parts of a Deleted bundle.
+bool split_parts_seen(const struct channel_bundle *b);
+
+// ---- lookup.c, request.c
+
+// Makes the shard's owner lookup use the view.
+void lookups_install(struct ox_ownership *o);
+// Answers the waiting lookups that can be answered, and assigns bundles for the others.
+void lookups_advance(struct ox_ownership *o);
+// Takes the next step of each transfer, split and drain request.
+void requests_advance(struct ox_ownership *o);
+// Begins the write that sets or clears a broker's draining mark. `slot` may be NULL.
+struct view_write *drain_write_mark(struct ox_ownership *o, const struct member *m, bool draining, struct write_slot *slot);
+
+// ---- lease.c
+
+// Starts to watch the metadata session.
+void lease_open(struct ox_ownership *o);
+// Begins the lease of a broker that was registered at `proven_ns`.
+void lease_start(struct ox_ownership *o, uint64_t proven_ns);
+// Renews the lease, suspends a broker whose lease has run out, and reports a lost registration.
+void lease_advance(struct ox_ownership *o);
+// Frees the lease.
+void lease_close(struct ox_ownership *o);
+
+// ---- history.c
+
+enum move_kind { MOVE_TRANSFER, MOVE_UNLOAD, MOVE_SPLIT, MOVE_TAKEOVER, MOVE_KINDS };
+enum move_outcome { MOVE_COMPLETED, MOVE_ROLLED_BACK, MOVE_INTERRUPTED, MOVE_OUTCOMES };
+enum move_time { MOVE_WARM_UP, MOVE_RELEASE, MOVE_ASSIGN, MOVE_REDIRECT, MOVE_TOTAL, MOVE_PAUSE, MOVE_TIMES };
+
+// A move in progress.
+struct bundle_move {
+    struct ox_ownership *ownership;
+    enum move_kind kind;
+    json_t *json;
+    uint64_t times_ns[MOVE_TIMES];
+};
+
+// Registers the metrics.
+void history_open(struct ox_ownership *o);
+// Stores finished moves and updates the gauges. Returns true while moves are waiting to be stored.
+bool history_advance(struct ox_ownership *o);
+// Frees the history, if it was opened.
+void history_close(struct ox_ownership *o);
+// Begins a move with the source, the destination and the reason of a record.
+struct bundle_move *bundle_move_new(const struct channel_bundle *b, enum move_kind kind, const struct bundle_record *r);
+// Logs, counts, stores and frees a move. `handover` and `error` may be NULL.
+void bundle_move_end(struct bundle_move *m, enum move_outcome outcome, const struct ox_handover *handover, const char *error);
+// For view_write_commit, where one write is the whole move: ends the move `ctx`, or discards it after an error.
+void bundle_move_written(void *ctx, enum ox_err err);
+
+#endif

@@ -1,0 +1,71 @@
+// registration.c - the codec of broker registrations.
+#include "move/ownership/records/registration.h"
+
+#include <string.h>
+
+#include "base/version.h"
+
+#define CHANNEL_VERSION 1
+#define BROKER_ID_BYTES_MAX 300U
+
+bool broker_id_valid(const char *id)
+{
+    size_t len = strlen(id);
+    for (size_t i = 0; i < len; i++)
+        if ((unsigned char)id[i] <= ' ' || id[i] == '/' || id[i] == '\x7f')
+            return false;
+    return len <= BROKER_ID_BYTES_MAX && strchr(id, ':') && ox_utf8_valid(id, len);
+}
+
+bool broker_id_equal(const char *a, const char *b)
+{
+    return a && b && strcmp(a, b) == 0;
+}
+
+struct ox_buf registration_encode(const struct ox_broker_info *broker, const char *storage, uint64_t started_ms)
+{
+    json_t *json = json_pack("{s:b, s:b, s:{s:s*}, s:{}}", "persistentTopicsEnabled", 1, "nonPersistentTopicsEnabled",
+                             1, "protocols", "kafka", broker->kafka_address, "advertisedListeners");
+    json_t *own = json_pack("{s:i, s:i, s:b}", "channel", CHANNEL_VERSION, "nodeId", broker->kafka_node_id, "draining", 0);
+    json_object_set_new(own, "storage", json_string(storage));
+    json_object_set_new(own, "advertisedListeners", json_string(broker->listeners.list));
+    json_object_set_new(own, "internalListenerName", json_string(broker->listeners.internal));
+    json_object_set_new(json, "webServiceUrl", json_string(broker->web_url));
+    json_object_set_new(json, "pulsarServiceUrl", json_string(broker->service_url));
+    json_object_set_new(json, "brokerVersionString", json_string("Oxbow " OX_VERSION));
+    json_object_set_new(json, "startTimestamp", json_integer((json_int_t)started_ms));
+    json_object_set_new(json, "loadManagerClassName", json_string("oxbow"));
+    json_object_set_new(json, "loadReportType", json_string("LocalBrokerData"));
+    json_object_set_new(json, "oxbow", own);
+    return node_json_take(json);
+}
+
+bool registration_decode(const char *id, const json_t *json, struct ox_broker_view *ret)
+{
+    const json_t *own = json_object_get(json, "oxbow");
+    json_int_t node_id = json_integer_value(json_object_get(own, "nodeId"));
+    struct ox_broker_view view = {
+        .info = {.id = id,
+                 .service_url = node_json_text(json, "pulsarServiceUrl"),
+                 .web_url = node_json_text(json, "webServiceUrl"),
+                 .listeners = {node_json_text(own, "advertisedListeners"), node_json_text(own, "internalListenerName")},
+                 .kafka_address = node_json_text(json_object_get(json, "protocols"), "kafka"),
+                 .kafka_node_id = (int32_t)node_id},
+        .version = node_json_text(json, "brokerVersionString"),
+        .storage = json_string_value(json_object_get(own, "storage")),
+        .started_ms = (uint64_t)json_integer_value(json_object_get(json, "startTimestamp")),
+        .draining = json_is_true(json_object_get(own, "draining")),
+    };
+    if (json_integer_value(json_object_get(own, "channel")) != CHANNEL_VERSION || !broker_id_valid(id) ||
+        !view.info.service_url || !view.info.web_url || !view.version || !view.storage || node_id < 0 || node_id > INT32_MAX)
+        return false;
+    *ret = view;
+    return true;
+}
+
+struct ox_buf registration_with_draining(const json_t *json, bool draining)
+{
+    json_t *copy = json_deep_copy(json);
+    json_object_set_new(json_object_get(copy, "oxbow"), "draining", json_boolean(draining));
+    return node_json_take(copy);
+}

@@ -1,0 +1,24 @@
+// registration.h - what a live broker publishes about itself.
+//
+// The value is Pulsar's broker data. Its foreign "loadManagerClassName" keeps Pulsar from assigning bundles to Oxbow.
+// The member "oxbow" holds {"channel":1,"nodeId":N,"draining":false,"storage":"..."} and the advertised listeners.
+// A version that cannot share a cluster with this one must raise "channel".
+#ifndef MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
+#define MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
+
+#include "move/ownership/ownership.h"
+#include "move/ownership/records/json.h"
+
+// True if the text can be the name of a registration node.
+bool broker_id_valid(const char *id);
+// True if both ids are set and equal.
+bool broker_id_equal(const char *a, const char *b);
+
+// The registration of a broker that has just started. The caller owns the result.
+struct ox_buf registration_encode(const struct ox_broker_info *broker, const char *storage, uint64_t started_ms);
+// Reads a registration; the strings are borrowed from `id` and `json`. False for a broker that ignores the channel.
+bool registration_decode(const char *id, const json_t *json, struct ox_broker_view *ret) OX_CHECKED;
+// A copy of a valid registration with the draining mark set or cleared. The caller owns the result.
+struct ox_buf registration_with_draining(const json_t *json, bool draining);
+
+#endif

@@ -1,0 +1,132 @@
+// channel.c - the table of bundle records, by namespace.
+#include <inttypes.h>
+#include <string.h>
+
+#include "move/ownership/view/view.h"
+
+struct channel_ns *channel_ns_find(const struct ox_ownership *o, const char *name)
+{
+    struct ox_map_node *node = ox_map_find_str(&o->namespaces, name);
+    return node ? CONTAINER_OF(node, struct channel_ns, by_name) : NULL;
+}
+
+static bool channel_ns_name_valid(const char *name)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/%s", name);
+    const char *slash = strchr(name, '/');
+    return slash && !strchr(slash + 1, '/') && ox_meta_path_valid(path);
+}
+
+struct channel_ns *channel_ns_add(struct ox_ownership *o, const char *name)
+{
+    struct channel_ns *ns = channel_ns_find(o, name);
+    if (ns || !channel_ns_name_valid(name))
+        return ns;
+    ns = ox_malloc(sizeof *ns);
+    ns->ownership = o;
+    ns->name = ox_strdup(name);
+    ox_list_init(&ns->bundles);
+    ox_map_put_str(&o->namespaces, &ns->by_name, ns->name);
+    layout_init(ns);
+    return ns;
+}
+
+void channel_ns_free(struct channel_ns *ns)
+{
+    OX_LIST_EACH(&ns->bundles, link)
+        channel_bundle_free(CONTAINER_OF(link, struct channel_bundle, link));
+    layout_fini(ns);
+    ox_map_remove(&ns->ownership->namespaces, &ns->by_name);
+    ox_free(ns->name);
+    ox_free(ns);
+}
+
+struct channel_bundle *channel_bundle_get(struct channel_ns *ns, struct ox_bundle range)
+{
+    char name[OX_BUNDLE_NAME_BYTES];
+    char *key = ox_asprintf("%s/%s", ns->name, ox_bundle_format(range, name));
+    struct ox_map_node *node = ox_map_find_str(&ns->ownership->bundles, key);
+    if (node) {
+        ox_free(key);
+        return BUNDLE_OF(node);
+    }
+    struct channel_bundle *b = ox_malloc(sizeof *b);
+    *b = (struct channel_bundle){.ns = ns, .key = key, .range = range, .node_version = OX_META_ABSENT};
+    ox_list_push_back(&ns->bundles, &b->link);
+    ox_map_put_str(&ns->ownership->bundles, &b->by_key, key);
+    return b;
+}
+
+struct channel_bundle *channel_bundle_find(struct channel_ns *ns, uint32_t hash)
+{
+    struct channel_bundle *best = NULL;
+    if (!ns)
+        return NULL;
+    OX_LIST_EACH(&ns->bundles, link) {
+        struct channel_bundle *b = CONTAINER_OF(link, struct channel_bundle, link);
+        if (b->node_version != OX_META_ABSENT && ox_bundle_holds(b->range, hash) &&
+            (!best || b->range.high - b->range.low < best->range.high - best->range.low))
+            best = b;
+    }
+    return best;
+}
+
+void channel_bundle_free(struct channel_bundle *b)
+{
+    ox_list_remove(&b->ns->bundles, &b->link);
+    ox_map_remove(&b->ns->ownership->bundles, &b->by_key);
+    bundle_record_fini(&b->record);
+    ox_free(b->key);
+    ox_free(b);
+}
+
+// A bundle that this broker has split stands in for its parts until they have been read.
+bool channel_bundle_is_mine(const struct channel_bundle *b)
+{
+    const struct ox_ownership *o = b->ns->ownership;
+    const struct bundle_record *r = &b->record;
+    if (o->phase == OWNERSHIP_OPEN || o->suspended || (r->state == OX_BUNDLE_RELEASING && !r->destination))
+        return false;
+    return ownership_is_self(o, r->state == OX_BUNDLE_DELETED && b->held ? r->source : bundle_record_owner(r));
+}
+
+static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *node)
+{
+    struct ox_ownership *o = b->ns->ownership;
+    struct bundle_record r = {0};
+    if (b->node_version == OX_META_ABSENT)
+        b->born = b->ns->started;
+    b->node_version = node ? node->stat.version : OX_META_ABSENT;
+    b->damaged = node && bundle_record_decode(node->value, &r) != OX_OK;
+    if (b->damaged) {
+        ox_error(o->log, "ownership.record.damaged", "path=" CHANNEL_PATH "/%s hint=" OX_LOG_Q, b->key,
+                 "delete this node; the next lookup then assigns the bundle again");
+        return;
+    }
+    bundle_record_fini(&b->record);
+    b->record = r;
+    b->seen_ns = ox_now_ns(o->loop);
+    b->slot.retry_ns = 0;
+    ox_debug(o->log, "ownership.record", "bundle=%s state=%s source=%s destination=%s version=%" PRId64, b->key,
+             ox_bundle_state_name(r.state), r.source ? r.source : "-", r.destination ? r.destination : "-", r.version);
+    if (r.state == OX_BUNDLE_RELEASING && ownership_is_self(o, r.destination) && o->phase == OWNERSHIP_SERVING &&
+        o->config.handover->incoming)
+        o->config.handover->incoming(o->shard, b->ns->name, b->range);
+}
+
+void channel_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
+{
+    struct ox_ownership *o = CONTAINER_OF(t, struct ox_ownership, channel);
+    const char *slash = strrchr(key, '/');
+    struct ox_bundle range;
+    if (!ox_bundle_parse(slash + 1, &range))
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_strndup(key, (size_t)(slash - key));
+    struct channel_ns *ns = channel_ns_add(o, name);
+    OX_ASSERT(ns);
+    ns->had_records = true;
+    channel_apply(channel_bundle_get(ns, range), node);
+    ownership_wake(o);
+}

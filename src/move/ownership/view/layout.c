@@ -1,0 +1,134 @@
+// layout.c - reads how a namespace's policies cut it into bundles.
+//
+// The bundle records are read after the policies, and a record is created only if the policies are unchanged. So a
+// broker that assigns a bundle has seen every record that was created under an older layout.
+#include "broker/model/setup.h"
+#include "move/ownership/view/view.h"
+
+#define REREAD_NS (5 * OX_SEC) // after a failure, if no call asks earlier
+
+static struct channel_ns *layout_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct channel_ns, seq);
+}
+
+static enum ox_err layout_take(struct channel_ns *ns, struct layout_node *node)
+{
+    json_decref(node->json);
+    node->json = NULL;
+    node->version = OX_META_ABSENT;
+    if (ns->get.op.err != OX_OK)
+        return ns->get.op.err;
+    node->version = ns->get.stat.version;
+    node->json = node_json_parse(ns->get.value);
+    ox_buf_unref(&ns->get.value);
+    return json_is_object(node->json) ? OX_OK : OX_E_CORRUPT;
+}
+
+static ox_step layout_records_read(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step layout_local_read(struct ox_seq *s)
+{
+    struct channel_ns *ns = layout_of(s);
+    enum ox_err err = layout_take(ns, &ns->local_policies);
+    if (err != OX_OK && err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, err);
+    ox_seq_bind(s, &ns->sync, "ownership.layout.records");
+    subtree_sync(&ns->ownership->channel, &ns->sync, ns->name);
+    return OX_WAIT(s, layout_records_read);
+}
+
+static ox_step layout_policies_read(struct ox_seq *s)
+{
+    struct channel_ns *ns = layout_of(s);
+    enum ox_err err = layout_take(ns, &ns->policies);
+    if (err != OX_OK)
+        return OX_FINISH(s, err == OX_E_NOT_FOUND ? OX_E_NAMESPACE_NOT_FOUND : err);
+    if (ox_bundles_count(ns->policies.json) == 0)
+        json_object_set_new(ns->policies.json, "bundles", setup_bundles(ns->ownership->shard->config.bundles));
+    ox_seq_bind(s, &ns->get.op, "ownership.layout.local");
+    ox_meta_get(ns->ownership->config.meta, &ns->get, ns->local_policies.path);
+    return OX_WAIT(s, layout_local_read);
+}
+
+static ox_step layout_read(struct ox_seq *s)
+{
+    struct channel_ns *ns = layout_of(s);
+    ns->started++;
+    ox_seq_bind(s, &ns->get.op, "ownership.layout.policies");
+    ox_meta_get(ns->ownership->config.meta, &ns->get, ns->policies.path);
+    return OX_WAIT(s, layout_policies_read);
+}
+
+static void layout_read_done(struct ox_seq *s, enum ox_err err)
+{
+    struct channel_ns *ns = layout_of(s);
+    ns->err = err;
+    ns->finished = ns->started;
+    ns->finished_ns = ox_now_ns(s->loop);
+    ownership_job_done(ns->ownership);
+}
+
+uint64_t layout_refresh(struct channel_ns *ns)
+{
+    ownership_wake(ns->ownership);
+    return ns->wanted = ns->started + 1;
+}
+
+void layout_advance(struct channel_ns *ns)
+{
+    struct ox_ownership *o = ns->ownership;
+    bool failed = ns->err != OX_OK && ns->err != OX_E_NAMESPACE_NOT_FOUND;
+    if (ns->seq.active || (ns->wanted <= ns->finished && !(failed && ownership_due(o, ns->finished_ns + REREAD_NS))))
+        return;
+    o->jobs++;
+    ox_seq_start(&ns->seq, o->loop, "ownership.layout", layout_read, layout_read_done);
+}
+
+const json_t *layout_bundles(const struct channel_ns *ns)
+{
+    if (ns->seq.active || ns->err != OX_OK)
+        return NULL;
+    return ox_bundles_in_force(ns->policies.json, ns->local_policies.json);
+}
+
+bool layout_excludes(struct channel_bundle *b)
+{
+    struct channel_ns *ns = b->ns;
+    if (b->valid == ns->finished || ns->seq.active || (ns->err != OX_OK && ns->err != OX_E_NAMESPACE_NOT_FOUND))
+        return false;
+    if (ox_bundles_contain(layout_bundles(ns), b->range)) {
+        b->valid = ns->finished;
+        return false;
+    }
+    if (ns->finished <= b->born) // the record may be newer than the policies that were read
+        layout_refresh(ns);
+    return ns->finished > b->born && ns->wanted <= ns->finished;
+}
+
+static void layout_watch_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+{
+    (void)event;
+    layout_refresh(CONTAINER_OF(watch, struct channel_ns, watch));
+}
+
+void layout_init(struct channel_ns *ns)
+{
+    ns->policies.path = ox_asprintf("/admin/policies/%s", ns->name);
+    ns->local_policies.path = ox_asprintf("/admin/local-policies/%s", ns->name);
+    ns->watch.fired = layout_watch_fired;
+    ox_meta_watch(ns->ownership->config.meta, &ns->watch, ns->policies.path);
+    layout_refresh(ns);
+}
+
+void layout_fini(struct channel_ns *ns)
+{
+    ox_meta_unwatch(&ns->watch);
+    json_decref(ns->policies.json);
+    json_decref(ns->local_policies.json);
+    ox_free(ns->policies.path);
+    ox_free(ns->local_policies.path);
+}

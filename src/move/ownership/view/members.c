@@ -1,0 +1,166 @@
+// members.c - the live brokers, the leader, and the choice of a broker for a bundle.
+#include "move/ownership/view/view.h"
+
+struct member *members_find(const struct ox_ownership *o, const char *id)
+{
+    struct ox_map_node *node = id ? ox_map_find_str(&o->members, id) : NULL;
+    return node ? MEMBER_OF(node) : NULL;
+}
+
+struct member *members_find_spare(const struct ox_ownership *o, const char *id)
+{
+    OX_MAP_EACH(&o->members, node)
+        if (!MEMBER_OF(node)->view.draining && !broker_id_equal(MEMBER_OF(node)->id, id))
+            return MEMBER_OF(node);
+    return NULL;
+}
+
+void members_changed(struct subtree *t, const char *id, const struct ox_meta_get *node)
+{
+    struct ox_ownership *o = CONTAINER_OF(t, struct ox_ownership, registry);
+    struct member *m = members_find(o, id);
+    ownership_wake(o);
+    if (o->phase == OWNERSHIP_SERVING && !m != !node)
+        ox_info(o->log, "ownership.broker", "broker=%s change=%s", id, node ? "joined" : "left");
+    if (!m) {
+        m = ox_malloc(sizeof *m);
+        m->id = ox_strdup(id);
+        ox_map_put_str(&o->members, &m->by_id, m->id);
+    }
+    json_decref(m->json);
+    m->json = node ? node_json_parse(node->value) : NULL;
+    if (node && registration_decode(m->id, m->json, &m->view)) {
+        m->stat = node->stat;
+        m->view.self = ownership_is_self(o, id) && node->stat.ephemeral_session == o->config.meta->session_id;
+        return;
+    }
+    if (node && !o->foreign)
+        o->foreign = ox_strdup(id);
+    ox_map_remove(&o->members, &m->by_id);
+    json_decref(m->json);
+    ox_free(m->id);
+    ox_free(m);
+}
+
+void members_leader_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
+{
+    (void)key;
+    struct ox_ownership *o = CONTAINER_OF(t, struct ox_ownership, election);
+    json_t *json = node ? node_json_parse(node->value) : NULL;
+    const char *id = node_json_text(json, "brokerId");
+    ox_free(o->leader);
+    o->leader = node ? ox_strdup(id ? id : "") : NULL;
+    o->leads = node && node->stat.ephemeral_session == o->config.meta->session_id;
+    if (node)
+        ox_info(o->log, "ownership.leader", "broker=%s", o->leader);
+    json_decref(json);
+    ownership_wake(o);
+}
+
+bool ox_ownership_leads(const struct ox_ownership *o)
+{
+    return o->leads && !o->suspended && o->phase != OWNERSHIP_LEFT;
+}
+
+static struct ox_broker_view *census_find(struct ox_broker_view *views, size_t count, const char *id)
+{
+    for (size_t i = 0; id && i < count; i++)
+        if (broker_id_equal(views[i].info.id, id))
+            return &views[i];
+    return NULL;
+}
+
+static void census_add(struct ox_broker_view *views, size_t count, const struct channel_bundle *b)
+{
+    const struct bundle_record *r = &b->record;
+    bool moving = r->state == OX_BUNDLE_RELEASING || r->state == OX_BUNDLE_ASSIGNING;
+    const char *from = moving ? r->source : bundle_record_owner(r);
+    const char *to = moving ? r->destination : from;
+    struct ox_broker_view *next = census_find(views, count, b->intended ? b->intended : to);
+    struct ox_broker_view *last = census_find(views, count, b->departure ? b->ns->ownership->self : from);
+    if (next)
+        next->bundles++;
+    if (last && last != next)
+        last->leaving++;
+}
+
+struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t *ret_count)
+{
+    struct ox_broker_view *views = ox_calloc(ox_map_count(&o->members), sizeof *views);
+    size_t count = 0;
+    OX_MAP_EACH(&o->members, node) {
+        views[count] = MEMBER_OF(node)->view;
+        views[count++].leader = broker_id_equal(MEMBER_OF(node)->id, o->leader);
+    }
+    OX_MAP_EACH(&o->bundles, node)
+        census_add(views, count, BUNDLE_OF(node));
+    *ret_count = count;
+    return views;
+}
+
+void ox_ownership_set_placer(struct ox_ownership *o, struct ox_bundle_placer *placer)
+{
+    o->placer = placer;
+}
+
+void members_suspect(struct ox_ownership *o, const char *id)
+{
+    struct member *m = members_find(o, id);
+    if (m)
+        m->suspect_until_ns = ox_now_ns(o->loop) + o->config.session_ns;
+}
+
+// Brokers are considered in this order.
+enum tier { TIER_HEALTHY, TIER_SUSPECT, TIER_DRAINING };
+
+static enum tier member_tier(const struct ox_ownership *o, const struct member *m)
+{
+    if (m->view.draining)
+        return TIER_DRAINING;
+    return m->suspect_until_ns > ox_now_ns(o->loop) ? TIER_SUSPECT : TIER_HEALTHY;
+}
+
+// Ties are broken at random, so that brokers that choose at the same time do not all choose alike.
+static size_t choose_emptiest(struct ox_ownership *o, const struct ox_broker_view *candidates, size_t count)
+{
+    size_t best = ox_loop_random(o->loop) % count;
+    for (size_t i = 0; i < count; i++)
+        if (candidates[i].bundles < candidates[best].bundles)
+            best = i;
+    return best;
+}
+
+static const char *choose_within(const struct channel_bundle *b, enum tier worst, const struct member *owner)
+{
+    struct ox_ownership *o = b->ns->ownership;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *candidates = ox_calloc(ox_map_count(&o->members), sizeof *candidates);
+    const struct ox_broker_view *view = o->census;
+    size_t count = 0;
+    OX_MAP_EACH(&o->members, node) {
+        if (MEMBER_OF(node) != owner && member_tier(o, MEMBER_OF(node)) <= worst)
+            candidates[count++] = *view;
+        view++;
+    }
+    if (count == 0)
+        return NULL;
+    size_t chosen = o->placer ? o->placer->choose(o->placer, b->ns->name, b->range, candidates, count)
+                              : choose_emptiest(o, candidates, count);
+    return chosen < count ? candidates[chosen].info.id : NULL;
+}
+
+const struct member *members_choose(const struct channel_bundle *b)
+{
+    struct ox_ownership *o = b->ns->ownership;
+    const struct member *owner = members_find(o, bundle_record_owner(&b->record));
+    size_t count = ox_map_count(&o->members);
+    if (!o->census)
+        o->census = ox_ownership_brokers(o, &count);
+    const char *id = NULL;
+    for (enum tier tier = TIER_HEALTHY; !id && tier <= (owner ? TIER_SUSPECT : TIER_DRAINING); tier++)
+        id = choose_within(b, tier, owner);
+    struct ox_broker_view *chosen = census_find(o->census, count, id);
+    if (chosen)
+        chosen->bundles++;
+    return members_find(o, id);
+}

@@ -1,0 +1,230 @@
+// subtree.c - keeps a watch, and at most one read in flight, for each node of a metadata subtree.
+#include "move/ownership/view/subtree.h"
+
+#include <string.h>
+
+#include "base/limits.h"
+#include "base/map.h"
+
+#define RETRY_NS (200 * OX_MS)
+#define ROTATION_SECONDS 10U
+#define ROTATION_READS_MAX 100U // a second, so that a large tree does not delay other metadata calls
+
+struct subtree_node {
+    struct subtree *tree;
+    struct subtree_node *parent;
+    struct ox_map children;
+    struct ox_map_node by_name;
+    struct ox_link link;
+    char *path;
+    unsigned depth;
+    struct ox_meta_watch watch;
+    struct ox_timer retry;
+    struct ox_meta_get get;       // of a leaf
+    struct ox_meta_children list; // of any other node
+    bool reading, read_again;
+    size_t reads;           // in flight, here and below
+    struct ox_list waiters; // operations that finish when `reads` is 0
+    bool exists;
+    struct ox_buf value; // as last reported
+    struct ox_meta_stat stat;
+};
+
+static void node_read(struct subtree_node *n);
+
+static struct subtree_node *node_of(struct ox_map_node *mapped)
+{
+    return mapped ? CONTAINER_OF(mapped, struct subtree_node, by_name) : NULL;
+}
+
+static void node_watch_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+{
+    (void)event;
+    node_read(CONTAINER_OF(watch, struct subtree_node, watch));
+}
+
+static void node_retry(struct ox_timer *timer)
+{
+    node_read(CONTAINER_OF(timer, struct subtree_node, retry));
+}
+
+static struct subtree_node *node_new(struct subtree *t, char *give_path)
+{
+    struct subtree_node *n = ox_malloc(sizeof *n);
+    n->tree = t;
+    n->path = give_path;
+    n->watch.fired = node_watch_fired;
+    ox_list_init(&n->waiters);
+    ox_timer_init(&n->retry, t->meta->loop, node_retry);
+    ox_list_push_back(&t->nodes, &n->link);
+    ox_meta_watch(t->meta, &n->watch, n->path);
+    return n;
+}
+
+// Returns a child, which is added and read if it is new.
+static struct subtree_node *node_child(struct subtree_node *parent, const char *name, size_t len)
+{
+    struct subtree_node *n = node_of(ox_map_find(&parent->children, name, len));
+    if (n)
+        return n;
+    n = node_new(parent->tree, ox_asprintf("%s/%.*s", parent->path, (int)len, name));
+    n->parent = parent;
+    n->depth = parent->depth + 1;
+    ox_map_put_str(&parent->children, &n->by_name, n->path + strlen(parent->path) + 1);
+    node_read(n);
+    return n;
+}
+
+static void node_free(struct subtree_node *n)
+{
+    if (n->parent)
+        ox_map_remove(&n->parent->children, &n->by_name);
+    ox_list_remove(&n->tree->nodes, &n->link);
+    ox_meta_unwatch(&n->watch);
+    ox_timer_stop(&n->retry);
+    ox_buf_unref(&n->value);
+    ox_free(n->path);
+    ox_free(n);
+}
+
+// The node after `n` in a depth-first walk of `top`, or NULL.
+static struct subtree_node *node_next(const struct subtree_node *n, const struct subtree_node *top)
+{
+    struct ox_map_node *next = ox_map_first(&n->children);
+    for (; !next && n != top; n = n->parent)
+        next = ox_map_next(&n->by_name);
+    return node_of(next);
+}
+
+static void subtree_close_if_idle(struct subtree *t)
+{
+    if (!t->closing || (t->root && t->root->reads))
+        return;
+    for (struct subtree_node *n = t->root, *next; n; n = next) {
+        next = node_of(ox_map_first(&n->children));
+        if (next)
+            continue;
+        next = n->parent;
+        node_free(n);
+    }
+    t->root = NULL;
+    ox_op_finish(t->closing, OX_OK);
+}
+
+static void node_read_done(struct subtree_node *n, enum ox_err outcome)
+{
+    struct subtree *t = n->tree;
+    enum ox_err err = outcome == OX_E_NOT_FOUND ? OX_OK : outcome;
+    n->reading = false;
+    if (err == OX_OK)
+        n->exists = outcome == OX_OK;
+    else if (err != OX_E_INVALID) // a name that the store rejects cannot exist
+        ox_timer_start(&n->retry, RETRY_NS);
+    if (n->read_again)
+        node_read(n);
+    for (struct subtree_node *parent; n; n = parent) {
+        parent = n->parent;
+        n->reads--;
+        while ((err != OX_OK || n->reads == 0) && !ox_list_empty(&n->waiters))
+            ox_op_finish(CONTAINER_OF(ox_list_pop_front(&n->waiters), struct ox_op, link), err);
+        if (parent && !n->exists && !n->reads && !ox_map_count(&n->children) && !ox_timer_started(&n->retry))
+            node_free(n);
+    }
+    subtree_close_if_idle(t);
+}
+
+static void node_report(const struct subtree_node *n, const struct ox_meta_get *found)
+{
+    if (!n->tree->closing)
+        n->tree->changed(n->tree, n->parent ? n->path + strlen(n->tree->path) + 1 : "", found);
+}
+
+static void node_got(struct ox_op *op)
+{
+    struct subtree_node *n = CONTAINER_OF(op, struct subtree_node, get.op);
+    if (op->err == OX_OK) {
+        if (!n->exists || memcmp(&n->stat, &n->get.stat, sizeof n->stat) != 0 || !ox_buf_equal(n->value, n->get.value))
+            node_report(n, &n->get);
+        ox_buf_unref(&n->value);
+        n->value = n->get.value;
+        n->stat = n->get.stat;
+        n->get.value = ox_buf_empty();
+    } else if (op->err == OX_E_NOT_FOUND && n->exists) {
+        node_report(n, NULL);
+    }
+    node_read_done(n, op->err);
+}
+
+// A child that has been deleted notices that through its own watch.
+static void node_listed(struct ox_op *op)
+{
+    struct subtree_node *n = CONTAINER_OF(op, struct subtree_node, list.op);
+    if (op->err == OX_OK) {
+        for (size_t i = 0; i < n->list.count; i++)
+            if (strlen(n->list.names[i]) <= OX_NODE_NAME_BYTES_MAX)
+                node_child(n, n->list.names[i], strlen(n->list.names[i]));
+        ox_meta_names_free(n->list.names, n->list.count);
+    }
+    node_read_done(n, op->err);
+}
+
+static void node_read(struct subtree_node *n)
+{
+    struct subtree *t = n->tree;
+    n->read_again = n->reading;
+    if (n->reading || t->closing)
+        return;
+    n->reading = true;
+    ox_timer_stop(&n->retry);
+    for (struct subtree_node *above = n; above; above = above->parent)
+        above->reads++;
+    if (n->depth == t->depth) {
+        ox_op_init(&n->get.op, t->meta->loop, node_got, "ownership.read");
+        ox_meta_get(t->meta, &n->get, n->path);
+    } else {
+        ox_op_init(&n->list.op, t->meta->loop, node_listed, "ownership.list");
+        ox_meta_children(t->meta, &n->list, n->path);
+    }
+}
+
+static void subtree_rotate(struct ox_timer *timer)
+{
+    struct subtree *t = CONTAINER_OF(timer, struct subtree, rotate);
+    for (size_t left = OX_MIN(t->nodes.count / ROTATION_SECONDS + 1, ROTATION_READS_MAX); left > 0; left--) {
+        struct ox_link *link = ox_list_pop_front(&t->nodes);
+        ox_list_push_back(&t->nodes, link);
+        node_read(CONTAINER_OF(link, struct subtree_node, link));
+    }
+    ox_timer_start(timer, OX_SEC);
+}
+
+void subtree_sync(struct subtree *t, struct ox_op *op, const char *key)
+{
+    OX_ASSERT(!t->closing);
+    if (!t->root) {
+        ox_list_init(&t->nodes);
+        t->root = node_new(t, ox_strdup(t->path));
+        ox_timer_init(&t->rotate, t->meta->loop, subtree_rotate);
+        ox_timer_start(&t->rotate, OX_SEC);
+    }
+    struct subtree_node *top = t->root;
+    while (*key) {
+        size_t len = strcspn(key, "/");
+        top = node_child(top, key, len);
+        key += len + (key[len] == '/');
+    }
+    if (op) {
+        ox_op_begin(op);
+        ox_list_push_back(&top->waiters, &op->link);
+    }
+    for (struct subtree_node *n = top; n; n = node_next(n, top))
+        node_read(n);
+}
+
+void subtree_close(struct subtree *t, struct ox_op *op)
+{
+    ox_op_begin(op);
+    t->closing = op;
+    ox_timer_stop(&t->rotate);
+    subtree_close_if_idle(t);
+}

@@ -1,0 +1,201 @@
+// view.h - this broker's copy of the registry and of the bundle state channel, and the writes that change them.
+#ifndef MOVE_OWNERSHIP_VIEW_VIEW_H
+#define MOVE_OWNERSHIP_VIEW_VIEW_H
+
+#include "move/ownership/records/bundle_record.h"
+#include "move/ownership/records/registration.h"
+#include "move/ownership/view/subtree.h"
+
+#define CHANNEL_PATH "/service_unit_state"
+#define LEADER_PATH "/loadbalance/extension/leader"
+#define OWNERSHIP_RETRY_NS (100 * OX_MS)
+
+// Lets one write at a time change a node, with a pause after a failure.
+struct write_slot {
+    bool busy;
+    uint64_t retry_ns;
+};
+
+// A live broker.
+struct member {
+    struct ox_map_node by_id;
+    char *id;
+    json_t *json;
+    struct ox_broker_view view; // `leader` and the counts are not maintained here
+    struct ox_meta_stat stat;
+    uint64_t suspect_until_ns; // it failed to take a bundle, so others are preferred until then
+};
+
+// One of the two nodes that list a namespace's bundles.
+struct layout_node {
+    char *path;
+    json_t *json;    // NULL if it does not exist
+    int64_t version; // or OX_META_ABSENT
+};
+
+// A namespace that has bundle records, or for which a call waits.
+struct channel_ns {
+    struct ox_ownership *ownership;
+    struct ox_map_node by_name;
+    char *name;
+    struct ox_list bundles;
+    size_t users; // waiting lookups and requests
+    bool had_records;
+
+    // Its layout: how the policies cut it into bundles. Reads are numbered from 1.
+    struct layout_node policies, local_policies;
+    enum ox_err err; // of the last read
+    uint64_t wanted, started, finished;
+    uint64_t finished_ns;
+    struct ox_meta_watch watch;
+    struct ox_seq seq;
+    struct ox_meta_get get;
+    struct ox_op sync;
+};
+
+struct channel_bundle {
+    struct channel_ns *ns;
+    struct ox_link link;
+    struct ox_map_node by_key;
+    char *key; // "tenant/namespace/range"
+    struct ox_bundle range;
+    struct bundle_record record;
+    int64_t node_version; // or OX_META_ABSENT
+    bool damaged;         // the node cannot be parsed, and `record` is the last one that could
+    uint64_t seen_ns;
+    uint64_t born;  // ns->started when the node was first seen
+    uint64_t valid; // the last layout read that was found to contain the range
+    struct write_slot slot;
+    char *intended; // the destination of the write in flight, or NULL
+
+    bool held;                   // this broker may have topics of it loaded
+    bool fenced;                 // it must not load any, whatever the record says
+    struct departure *departure; // it is leaving this broker
+};
+
+enum ownership_phase {
+    OWNERSHIP_OPEN,    // only reads
+    OWNERSHIP_JOINED,  // is registered and has read the channel; waiting for the shard to run
+    OWNERSHIP_SERVING, // takes part in the protocol
+    OWNERSHIP_LEAVING, // waiting for its bundles to move
+    OWNERSHIP_LEFT,    // starts nothing new
+};
+
+struct ox_ownership {
+    struct ox_ownership_config config;
+    struct ox_loop *loop;
+    struct ox_log *log;
+    struct ox_shard *shard; // NULL until it joins
+    char *self;
+    enum ownership_phase phase;
+    bool suspended;       // its session may have expired, so it serves nothing
+    struct ox_timer pass; // runs the protocol
+    size_t jobs;          // operations in flight that closing must wait for
+
+    struct subtree registry, election, channel;
+    struct ox_map members;
+    char *foreign; // a live broker that ignores the channel, or NULL
+    char *leader;  // or NULL
+    bool leads;
+    struct ox_map namespaces, bundles;
+    struct ox_bundle_placer *placer;
+    struct ox_broker_view *census; // ox_ownership_brokers plus the choices of this pass, or NULL
+
+    // The state of protocol/.
+    struct lease *lease;
+    struct history *history;
+    struct ox_list lookups, requests;
+    struct write_slot candidacy, leave_mark;
+    struct ox_op *leaving, *closing;
+    uint64_t leave_by_ns;
+    struct ox_seq seq;
+    struct ox_op step;
+};
+
+#define MEMBER_OF(node) CONTAINER_OF(node, struct member, by_id)
+#define BUNDLE_OF(node) CONTAINER_OF(node, struct channel_bundle, by_key)
+
+// ---- view.c
+
+// Prepares the view; nothing is read before subtree_sync.
+void ownership_view_init(struct ox_ownership *o);
+// Frees it, after its subtrees have been closed.
+void ownership_view_fini(struct ox_ownership *o);
+// Schedules a pass of the protocol.
+void ownership_wake(struct ox_ownership *o);
+// True if the time has come. Otherwise it schedules a pass for then; a pass that runs earlier must ask again.
+bool ownership_due(struct ox_ownership *o, uint64_t when_ns);
+// Ends one of `jobs` and schedules a pass.
+void ownership_job_done(struct ox_ownership *o);
+// True if the id, which may be NULL, is this broker's.
+bool ownership_is_self(const struct ox_ownership *o, const char *id);
+
+// ---- members.c
+
+// Applies a change of the registry.
+void members_changed(struct subtree *t, const char *id, const struct ox_meta_get *node);
+// Applies a change of the leader node.
+void members_leader_changed(struct subtree *t, const char *key, const struct ox_meta_get *node);
+// The live broker with an id, which may be NULL.
+struct member *members_find(const struct ox_ownership *o, const char *id);
+// A live broker other than `id` that is not draining, or NULL.
+struct member *members_find_spare(const struct ox_ownership *o, const char *id);
+// Notes that a broker failed to take a bundle.
+void members_suspect(struct ox_ownership *o, const char *id);
+// Chooses a new owner, or returns NULL. A draining broker is chosen only as the last resort for an unserved bundle.
+const struct member *members_choose(const struct channel_bundle *b);
+
+// ---- channel.c
+
+// Applies a change of a bundle's node.
+void channel_changed(struct subtree *t, const char *key, const struct ox_meta_get *node);
+// The namespace with a name, or NULL.
+struct channel_ns *channel_ns_find(const struct ox_ownership *o, const char *name);
+// Finds or adds a namespace. NULL if no namespace can have this name.
+struct channel_ns *channel_ns_add(struct ox_ownership *o, const char *name);
+// Frees a namespace and its bundles.
+void channel_ns_free(struct channel_ns *ns);
+// Finds a bundle, or adds it in the state Init.
+struct channel_bundle *channel_bundle_get(struct channel_ns *ns, struct ox_bundle range);
+// The narrowest bundle with a node that holds the hash, or NULL. `ns` may be NULL.
+struct channel_bundle *channel_bundle_find(struct channel_ns *ns, uint32_t hash);
+// Frees a bundle.
+void channel_bundle_free(struct channel_bundle *b);
+// True if the record and the session entitle this broker to serve the bundle.
+bool channel_bundle_is_mine(const struct channel_bundle *b);
+
+// ---- layout.c
+
+// Starts to follow a namespace's policies.
+void layout_init(struct channel_ns *ns);
+// Stops; no read may be in flight.
+void layout_fini(struct channel_ns *ns);
+// Reads the policies, then the namespace's bundle records. That is done when ns->finished reaches the returned number.
+uint64_t layout_refresh(struct channel_ns *ns);
+// Starts a read that is due. A pass calls it last, so that waiting calls can use each result.
+void layout_advance(struct channel_ns *ns);
+// The policies that list the bundles, or NULL while they are being read and after a failed read.
+const json_t *layout_bundles(const struct channel_ns *ns);
+// True if it is certain that the namespace no longer has this bundle. Starts a read where that is in doubt.
+bool layout_excludes(struct channel_bundle *b);
+
+// ---- write.c: one metadata transaction, after which the view is brought up to date
+
+struct view_write;
+
+// True if a write may start now. During the pause after a failure it schedules a pass.
+bool write_slot_ready(struct ox_ownership *o, const struct write_slot *slot);
+// Begins a transaction, after which `key` of the subtree is read. It occupies `slot`, which may be NULL.
+struct view_write *view_write_new(struct ox_ownership *o, struct subtree *t, const char *key, struct write_slot *slot);
+// Begins a transaction that replaces a bundle's record, or deletes it (Init). It sets the version, the epoch and the
+// time, and occupies the bundle's slot. The transition must be allowed.
+struct view_write *view_write_record(struct channel_bundle *b, struct bundle_record next);
+// Adds a step. The path is formatted as by printf, and the transaction takes over step.value.
+void view_write_add(struct view_write *w, struct ox_meta_step step, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+// Makes the transaction fail unless a broker's registration, or its absence, is as this broker sees it.
+void view_write_guard(struct view_write *w, const char *broker);
+// Commits and frees the transaction. `done` (may be NULL) gets the outcome of the write, and then a pass runs.
+void view_write_commit(struct view_write *w, void (*done)(void *ctx, enum ox_err err), void *ctx);
+
+#endif

@@ -1,0 +1,114 @@
+// write.c - a metadata transaction, followed by a read of what it tried to change.
+//
+// The view changes only through reads. A write that lost a race, or whose outcome is unknown, therefore needs no
+// special handling: the next pass acts on whatever is stored.
+#include "metastore/settle.h"
+#include "move/ownership/view/view.h"
+
+struct view_write {
+    struct ox_ownership *ownership;
+    struct subtree *tree;
+    char *key;
+    struct write_slot *slot;
+    struct channel_bundle *bundle;
+    struct ox_meta_multi multi;
+    char **paths;
+    struct ox_op sync;
+    void (*done)(void *ctx, enum ox_err err);
+    void *ctx;
+};
+
+bool write_slot_ready(struct ox_ownership *o, const struct write_slot *slot)
+{
+    return !slot->busy && (!slot->retry_ns || ownership_due(o, slot->retry_ns));
+}
+
+struct view_write *view_write_new(struct ox_ownership *o, struct subtree *t, const char *key, struct write_slot *slot)
+{
+    struct view_write *w = ox_malloc(sizeof *w);
+    *w = (struct view_write){.ownership = o, .tree = t, .key = ox_strdup(key), .slot = slot};
+    if (slot) {
+        OX_ASSERT(!slot->busy);
+        slot->busy = true;
+    }
+    o->jobs++;
+    return w;
+}
+
+void view_write_add(struct view_write *w, struct ox_meta_step step, const char *format, ...)
+{
+    struct ox_str path = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&path, format, args);
+    va_end(args);
+    size_t at = w->multi.count++;
+    w->multi.steps = ox_realloc(w->multi.steps, at + 1, sizeof *w->multi.steps);
+    w->paths = ox_realloc(w->paths, at + 1, sizeof *w->paths);
+    step.path = w->paths[at] = ox_str_take(&path);
+    w->multi.steps[at] = step;
+}
+
+struct view_write *view_write_record(struct channel_bundle *b, struct bundle_record next)
+{
+    struct ox_ownership *o = b->ns->ownership;
+    struct view_write *w = view_write_new(o, &o->channel, b->key, &b->slot);
+    struct ox_meta_step step = {.kind = OX_META_DELETE, .expected = b->node_version};
+    next = bundle_record_after(&b->record, next);
+    next.timestamp_ms = ox_wall_ms(o->loop);
+    OX_ASSERT(bundle_record_accepts(&b->record, &next));
+    if (next.state != OX_BUNDLE_INIT) {
+        step.kind = OX_META_PUT;
+        step.value = bundle_record_encode(&next);
+    }
+    view_write_add(w, step, CHANNEL_PATH "/%s", b->key);
+    w->bundle = b;
+    b->intended = next.destination ? ox_strdup(next.destination) : NULL;
+    return w;
+}
+
+void view_write_guard(struct view_write *w, const char *broker)
+{
+    const struct member *m = members_find(w->ownership, broker);
+    struct ox_meta_step check = {.kind = OX_META_CHECK, .expected = m ? m->stat.version : OX_META_ABSENT};
+    view_write_add(w, check, OX_BROKERS_PATH "/%s", broker);
+}
+
+static void write_synced(struct ox_op *op)
+{
+    struct view_write *w = CONTAINER_OF(op, struct view_write, sync);
+    enum ox_err err = w->multi.op.err;
+    bool overtaken = w->bundle && w->bundle->node_version != w->multi.steps[0].expected;
+    bool pause = (err != OX_OK || op->err != OX_OK) && !overtaken;
+    if (w->slot)
+        *w->slot = (struct write_slot){.retry_ns = pause ? ox_now_ns(op->loop) + OWNERSHIP_RETRY_NS : 0};
+    if (w->bundle) {
+        ox_free(w->bundle->intended);
+        w->bundle->intended = NULL;
+    }
+    if (w->done)
+        w->done(w->ctx, err);
+    ownership_job_done(w->ownership);
+    for (size_t i = 0; i < w->multi.count; i++)
+        ox_buf_unref(&w->multi.steps[i].value);
+    ox_meta_names_free(w->paths, w->multi.count);
+    ox_free(w->multi.steps);
+    ox_free(w->key);
+    ox_free(w);
+}
+
+static void write_answered(struct ox_op *op)
+{
+    struct view_write *w = CONTAINER_OF(op, struct view_write, multi.op);
+    OX_CRASHPOINT(op->loop, "ownership.written");
+    ox_op_init(&w->sync, op->loop, write_synced, "ownership.write.sync");
+    subtree_sync(w->tree, &w->sync, w->key);
+}
+
+void view_write_commit(struct view_write *w, void (*done)(void *ctx, enum ox_err err), void *ctx)
+{
+    w->done = done;
+    w->ctx = ctx;
+    ox_op_init(&w->multi.op, w->ownership->loop, write_answered, "ownership.write");
+    ox_meta_multi_settled(w->ownership->config.meta, &w->multi);
+}
