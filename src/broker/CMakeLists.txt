@@ -1,4 +1,4 @@
-ox_module(NAME broker LEVEL 5 USES base io wire metastore ledger mledger
+ox_module(NAME broker LEVEL 5 USES base io wire metastore client/http ledger mledger
     FOLDERS model format core compaction subscription dispatch producer policy catalog maintenance stats .
     TEST_SOURCES fixture.c
     TEST_USES sim sim/place

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "broker/model/setup.h"
+#include "broker/policy/replica.h"
 #include "metastore/settle.h"
 
 // ---- making a namespace
@@ -113,6 +114,7 @@ static const struct {
     {"/admin/local-policies/", ""},
     {"/loadbalance/bundle-data/", ""},
     {"/namespace/", ""},
+    {OX_POLICY_SIGNAL_PATH "/", ""},
     {"/admin/partitioned-topics/", "/persistent"},
     {"/admin/partitioned-topics/", "/non-persistent"},
     {"/admin/partitioned-topics/", ""},
@@ -307,6 +309,36 @@ static ox_step delete_list(struct ox_seq *s)
     return OX_WAIT(s, delete_list_got);
 }
 
+static ox_step delete_unmarked(struct ox_seq *s)
+{
+    struct ox_namespace_delete *o = delete_of(s);
+    enum ox_err err = o->peers.op.err;
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    ox_free(o->put.path);
+    return err && err != OX_E_CONFLICT ? OX_FINISH(s, err) : delete_fail(o, OX_E_CONFLICT, not_empty_text);
+}
+
+static ox_step delete_unmark(struct ox_seq *s)
+{
+    struct ox_namespace_delete *o = delete_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/admin/policies/%s", o->ns);
+    int64_t version = o->put.stat.version;
+    ox_seq_bind(s, &o->put.op, "namespace.unmark");
+    ox_meta_put_settled(o->shard->meta, &o->put, path, o->before, version, 0);
+    return OX_WAIT(s, delete_unmarked);
+}
+
+// Every other broker has seen the mark, and none was creating a topic.
+static ox_step delete_peers_checked(struct ox_seq *s)
+{
+    struct ox_namespace_delete *o = delete_of(s);
+    if (s->err)
+        return OX_GOTO(s, delete_unmark);
+    return o->force ? OX_GOTO(s, delete_list) : delete_look(o, delete_relooked, "delete_relooked");
+}
+
 static ox_step delete_marked(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
@@ -315,23 +347,19 @@ static ox_step delete_marked(struct ox_seq *s)
     ox_free(o->put.path);
     OX_CRASHPOINT(s->loop, "namespace.after_mark");
     o->domain = OX_DOMAIN_PERSISTENT;
-    return o->force ? OX_GOTO(s, delete_list) : delete_look(o, delete_relooked, "delete_relooked");
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/admin/policies/%s", o->ns);
+    json_t *args = json_pack("{s:s, s:b}", "namespace", o->ns, "force", o->force);
+    ox_seq_bind(s, &o->peers.op, "namespace.peers");
+    ox_peer_call_all(o->shard, &o->peers, "check-namespace", ox_peer_after(args, path, o->put.stat.version));
+    return OX_WAIT(s, delete_peers_checked);
 }
 
-static ox_step delete_unmarked(struct ox_seq *s)
+bool namespace_has_loaded(struct ox_shard *sh, const char *ns)
 {
-    struct ox_namespace_delete *o = delete_of(s);
-    if (!s->err)
-        ox_free(o->put.path);
-    return s->err ? OX_FINISH(s, s->err) : delete_fail(o, OX_E_CONFLICT, not_empty_text);
-}
-
-// Is a topic loaded, or on its way in since before the mark?
-static bool delete_sees_loaded(const struct ox_namespace_delete *o)
-{
-    OX_MAP_EACH(&o->shard->topics, n) {
+    OX_MAP_EACH(&sh->topics, n) {
         const struct ox_topic *t = CONTAINER_OF(n, struct ox_topic, by_name);
-        if (!strcmp(t->name.ns, o->ns) && !ox_topic_name_is_system(&t->name))
+        if (!strcmp(t->name.ns, ns) && !ox_topic_name_is_system(&t->name))
             return true;
     }
     return false;
@@ -343,16 +371,9 @@ static ox_step delete_relooked(struct ox_seq *s)
     struct ox_namespace_delete *o = delete_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    bool empty = o->list.count == 0 && !delete_sees_loaded(o);
+    bool empty = o->list.count == 0 && !namespace_has_loaded(o->shard, o->ns);
     ox_topics_list_fini(&o->list);
-    if (empty)
-        return OX_GOTO(s, delete_list);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", o->ns);
-    int64_t version = o->put.stat.version;
-    ox_seq_bind(s, &o->put.op, "namespace.unmark");
-    ox_meta_put_settled(o->shard->meta, &o->put, path, o->before, version, 0);
-    return OX_WAIT(s, delete_unmarked);
+    return empty ? OX_GOTO(s, delete_list) : OX_GOTO(s, delete_unmark);
 }
 
 // The policies as they are, marked.

@@ -35,6 +35,7 @@ struct ox_namespace_delete {
     struct ox_topic_delete topic;           // private
     struct ox_topic_name name;              // private
     struct ox_buf before;                   // private: its policies without the mark
+    struct ox_peer_call peers;              // private
     struct ox_meta_get get;                 // private
     struct ox_meta_put put;                 // private
     struct ox_meta_del del;                 // private
@@ -42,6 +43,8 @@ struct ox_namespace_delete {
     struct ox_seq seq;                      // private
 };
 void ox_namespace_delete(struct ox_shard *sh, struct ox_namespace_delete *op, const char *ns);
+// True if this broker has loaded, or is loading, a topic of the namespace other than a system topic.
+bool namespace_has_loaded(struct ox_shard *sh, const char *ns);
 
 // The names of a tenant's namespaces ("tenant/ns"), sorted. Errors: NOT_FOUND (no such tenant), those of the metadata store.
 struct ox_tenant_namespaces {

@@ -1,6 +1,7 @@
 // partition_seed.c - making partitions by their nodes alone: look what is there, read the subscriptions, write all that is missing and the count.
 #include "broker/catalog/partition_seed.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -189,6 +190,16 @@ static ox_step seed_unloaded(struct ox_seq *s)
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, seed_unload);
 }
 
+static ox_step seed_unload_elsewhere(struct ox_seed *e, uint32_t part)
+{
+    struct ox_topic_name name;
+    ox_partition_name(&name, e->name, part);
+    ox_seq_bind(&e->seq, &e->peers.op, "partitions.unload.peers");
+    ox_peer_call_all(e->shard, &e->peers, "unload-topic", json_pack("{s:s}", "topic", name.full));
+    ox_topic_name_fini(&name);
+    return OX_WAIT(&e->seq, seed_unloaded);
+}
+
 // A plain topic of a new partition's name may be loaded: it would not see the subscriptions that are made behind its back.
 static ox_step seed_unload(struct ox_seq *s)
 {
@@ -201,6 +212,8 @@ static ox_step seed_unload(struct ox_seq *s)
         ox_partition_name(&name, e->name, e->at);
         struct ox_topic *t = ox_topic_find(e->shard, name.full);
         ox_topic_name_fini(&name);
+        if (!t && ox_peers_exist(e->shard))
+            return seed_unload_elsewhere(e, e->at++);
         if (!t)
             continue;
         ox_seq_bind(s, &e->step, "partitions.unload");

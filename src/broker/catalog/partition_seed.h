@@ -44,6 +44,7 @@ struct ox_seed {
     uint32_t look_count, looks_pending;
     struct ox_meta_get get;
     struct ox_op step;
+    struct ox_peer_call peers;
     struct ox_meta_step *steps; // of the transaction being made
     size_t step_count, step_bytes;
     struct ox_meta_multi multi;

@@ -155,6 +155,21 @@ static ox_step get_plain_got(struct ox_seq *s)
     return OX_FINISH(s, s->err);
 }
 
+static ox_step get_owner_asked(struct ox_seq *s)
+{
+    return s->err == OX_E_TOPIC_NOT_FOUND || s->err == OX_E_EXISTS ? get_make(get_of(s)) : OX_FINISH(s, s->err);
+}
+
+// A non-persistent topic exists while its owner has it loaded.
+static ox_step get_non_persistent(struct ox_partitions_get *p)
+{
+    if (ox_owner_check(&p->shard->owners, &p->name).state != OX_OWNER_REMOTE)
+        return get_make(p);
+    ox_seq_bind(&p->seq, &p->owner.op, "partitions.owner");
+    ox_peer_call_owner(p->shard, &p->owner, &p->name, "find-topic", json_pack("{s:s}", "topic", p->name.full));
+    return OX_WAIT(&p->seq, get_owner_asked);
+}
+
 // Not a partitioned topic: is there a plain one?
 static ox_step get_plain(struct ox_seq *s)
 {
@@ -162,7 +177,7 @@ static ox_step get_plain(struct ox_seq *s)
     if (get_is_loaded(p))
         return OX_FINISH(s, OX_OK);
     if (p->name.domain == OX_DOMAIN_NON_PERSISTENT)
-        return get_make(p);
+        return get_non_persistent(p);
     OX_CLEANUP(ox_free_ptr)
     char *path = plain_path(&p->name);
     ox_seq_bind(s, &p->get.op, "partitions.plain");
@@ -400,7 +415,7 @@ void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *p, c
 
 static ox_step delete_part(struct ox_seq *s);
 static ox_step delete_policies(struct ox_seq *s);
-static ox_step delete_fence(struct ox_partitions_delete *p);
+static ox_step delete_check(struct ox_partitions_delete *p);
 
 static struct ox_partitions_delete *delete_of(struct ox_seq *s)
 {
@@ -532,56 +547,75 @@ static ox_step delete_marked(struct ox_seq *s)
     ox_free(p->put.path);
     p->version = p->put.stat.version;
     OX_CRASHPOINT(s->loop, "partitions.after_mark");
-    return delete_fence(p);
+    p->marked = true;
+    return delete_check(p);
 }
 
-static struct ox_topic *delete_loaded(const struct ox_partitions_delete *p, uint32_t i)
+static struct ox_topic *partition_find(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t i)
 {
     struct ox_topic_name name;
-    ox_partition_name(&name, &p->name, i);
-    struct ox_topic *t = ox_topic_find(p->shard, name.full);
+    ox_partition_name(&name, base, i);
+    struct ox_topic *t = ox_topic_find(sh, name.full);
     ox_topic_name_fini(&name);
     return t;
 }
 
-static bool delete_is_used(const struct ox_partitions_delete *p)
+enum ox_err partitions_check(struct ox_shard *sh, const struct ox_topic_name *base, struct partitions_check check)
 {
-    for (uint32_t i = 0; i < p->count && (!p->force || p->only_empty); i++) {
-        const struct ox_topic *t = delete_loaded(p, i);
-        if (t && (p->only_empty || ox_topic_is_used(t)))
-            return true;
+    for (uint32_t i = 0; i < check.count && (!check.force || check.only_empty); i++) {
+        const struct ox_topic *t = partition_find(sh, base, i);
+        if (t && (check.only_empty || ox_topic_is_used(t)))
+            return OX_E_BUSY;
     }
-    return false;
-}
-
-// Behind the mark nobody loads a partition: with those that are loaded closed too it is decided for all of them at once whether they go.
-static ox_step delete_fence(struct ox_partitions_delete *p)
-{
-    if (delete_is_used(p)) {
-        p->err = OX_E_BUSY;
-        return delete_mark(p, false, delete_unmarked, "delete_unmarked");
-    }
-    for (uint32_t i = 0; i < p->count && !p->force; i++) {
-        struct ox_topic *t = delete_loaded(p, i);
+    for (uint32_t i = 0; i < check.count && check.close && !check.force; i++) {
+        struct ox_topic *t = partition_find(sh, base, i);
         if (t)
             topic_close(t, NULL);
     }
-    return OX_GOTO(&p->seq, delete_part);
+    return OX_OK;
+}
+
+// A mark that an earlier deletion has left stays: some partitions may be gone already.
+static ox_step delete_checked(struct ox_partitions_delete *p, enum ox_err err)
+{
+    p->err = err;
+    if (err && p->version != p->get.stat.version)
+        return delete_mark(p, false, delete_unmarked, "delete_unmarked");
+    if (err)
+        return OX_FINISH(&p->seq, err);
+    return p->marked ? OX_GOTO(&p->seq, delete_part) : delete_mark(p, true, delete_marked, "delete_marked");
+}
+
+static ox_step delete_peers_checked(struct ox_seq *s)
+{
+    return delete_checked(delete_of(s), s->err);
+}
+
+// Runs before and after the mark is written. A broker that has seen the mark loads no partition, so the second check
+// decides for all partitions at once.
+static ox_step delete_check(struct ox_partitions_delete *p)
+{
+    struct partitions_check check = {p->count, p->force, p->only_empty, p->marked};
+    enum ox_err err = partitions_check(p->shard, &p->name, check);
+    if (err || !ox_peers_exist(p->shard))
+        return delete_checked(p, err);
+    json_t *args = json_pack("{s:s, s:i, s:b, s:b, s:b}", "topic", p->name.full, "count", (int)p->count, "force",
+                             p->force, "onlyEmpty", p->only_empty, "close", p->marked);
+    ox_seq_bind(&p->seq, &p->peers.op, "partitions.peers");
+    ox_peer_call_all(p->shard, &p->peers, "check-partitions", ox_peer_after(args, p->path, p->version));
+    return OX_WAIT(&p->seq, delete_peers_checked);
 }
 
 static ox_step delete_got(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    bool deleted = false;
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_TOPIC_NOT_FOUND : s->err);
-    enum ox_err err = ox_partitions_decode(p->get.value, &p->count, &deleted);
+    enum ox_err err = ox_partitions_decode(p->get.value, &p->count, &p->marked);
     if (err)
         return OX_FINISH(s, err);
     p->version = p->get.stat.version;
-    if (delete_is_used(p))
-        return OX_FINISH(s, OX_E_BUSY);
-    return deleted ? delete_fence(p) : delete_mark(p, true, delete_marked, "delete_marked");
+    return delete_check(p);
 }
 
 static ox_step delete_start(struct ox_seq *s)

@@ -5,6 +5,7 @@
 #include "base/kv.h"
 #include "broker/catalog/topic_room.h"
 #include "broker/core/namespaces.h"
+#include "broker/core/peer.h"
 #include "broker/core/topic.h"
 #include "broker/format/partitions_node.h"
 
@@ -27,6 +28,7 @@ struct ox_partitions_get {
     struct ox_meta_put put;     // private
     struct ox_seq seq;          // private
     char *path;                 // private
+    struct ox_peer_call owner;  // private
 };
 // The name is copied.
 void ox_partitions_get(struct ox_shard *sh, struct ox_partitions_get *op, const struct ox_topic_name *name);
@@ -73,6 +75,7 @@ void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *op, 
 // Deletes a partitioned topic: it is marked first (nobody loads a partition any more; who came until then is reason to keep all of it), then its partitions go, then its own
 // policies and its node. Repeating it completes one that was cut off.
 // Errors: TOPIC_NOT_FOUND (not partitioned), BUSY (producers or consumers are connected and force is false; a partition is there and only_empty is true), those of the stores.
+// It works on any broker of a cluster. If a live broker does not say whether it has clients, the error is TIMEOUT.
 struct ox_partitions_delete {
     struct ox_op op;
     bool force;                       // in: connected clients are closed
@@ -89,10 +92,21 @@ struct ox_partitions_delete {
     struct ox_meta_del del;           // private
     struct partition_delete *parts;   // private: those under way
     uint32_t running;                 // private: how many
+    bool marked;                      // private
+    struct ox_peer_call peers;        // private
     struct ox_seq seq;                // private
 };
 // The name is copied.
 void ox_partitions_delete(struct ox_shard *sh, struct ox_partitions_delete *op, const struct ox_topic_name *name);
+
+// Each broker's part of a deletion: looks at the partitions that it has loaded. Errors: BUSY.
+struct partitions_check {
+    uint32_t count;
+    bool force, only_empty; // as in ox_partitions_delete
+    bool close;             // if none is in use, close them all, so that no client can attach any more
+};
+enum ox_err partitions_check(struct ox_shard *sh, const struct ox_topic_name *base,
+                             struct partitions_check check) OX_CHECKED;
 
 // The name of partition i of a (base) name; the caller's, ox_topic_name_fini.
 void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *base, uint32_t i);

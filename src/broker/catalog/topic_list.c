@@ -1,6 +1,7 @@
 // topic_list.c - lists of topics: from the metadata store, or (non-persistent ones) from what is loaded.
 #include "broker/catalog/topic_list.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -86,13 +87,34 @@ static ox_step list_children(struct ox_seq *s)
     return OX_GOTO(s, list_names);
 }
 
-static void list_loaded(struct ox_topics_list *l)
+json_t *topics_non_persistent(struct ox_shard *sh, const char *ns, bool with_system)
 {
-    OX_LIST_EACH(&l->shard->nonpersistent, link) {
+    json_t *names = json_array();
+    OX_LIST_EACH(&sh->nonpersistent, link) {
         const struct ox_topic *t = CONTAINER_OF(link, struct ox_topic, in_nonpersistent);
-        if (t->state == OX_TOPIC_OPEN && !strcmp(t->name.ns, l->ns) && (l->with_system || !ox_topic_name_is_system(&t->name)))
-            list_add(l, t->name.full);
+        if (t->state == OX_TOPIC_OPEN && !strcmp(t->name.ns, ns) && (with_system || !t->is_system))
+            json_array_append_new(names, json_string(t->name.full));
     }
+    return names;
+}
+
+// A topic that moves meanwhile may be reported by two brokers.
+static ox_step list_loaded(struct ox_seq *s)
+{
+    struct ox_topics_list *l = list_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    json_t *names = topics_non_persistent(l->shard, l->ns, l->with_system), *seen = json_object();
+    json_array_extend(names, l->peers.result);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        if (!json_object_get(seen, name) && json_object_set_new(seen, name, json_true()) == 0)
+            list_add(l, name);
+    }
+    json_decref(seen);
+    json_decref(names);
+    json_decref(l->peers.result);
+    return list_next(l);
 }
 
 static ox_step list_domain(struct ox_seq *s)
@@ -100,8 +122,10 @@ static ox_step list_domain(struct ox_seq *s)
     struct ox_topics_list *l = list_of(s);
     bool persistent = l->domain == OX_DOMAIN_PERSISTENT;
     if (!persistent && !l->partitioned) {
-        list_loaded(l);
-        return list_next(l);
+        ox_seq_bind(s, &l->peers.op, "topics.peers");
+        ox_peer_call_all(l->shard, &l->peers, "list-non-persistent",
+                         json_pack("{s:s, s:b}", "namespace", l->ns, "withSystem", l->with_system));
+        return OX_WAIT(s, list_loaded);
     }
     OX_CLEANUP(ox_free_ptr)
     char *path = l->partitioned

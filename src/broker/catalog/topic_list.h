@@ -4,12 +4,13 @@
 
 #include "base/str.h"
 #include "broker/core/namespaces.h"
+#include "broker/core/peer.h"
 #include "broker/model/topic_pattern.h"
 
 enum ox_topics_mode { OX_TOPICS_PERSISTENT, OX_TOPICS_NON_PERSISTENT, OX_TOPICS_ALL };
 
 // Lists the topics of a namespace by their full names, sorted; partitions appear one by one. Persistent ones are those in the metadata store, non-persistent ones those
-// that are loaded. Errors: NAMESPACE_NOT_FOUND, those of the metadata store.
+// that are loaded on any broker. Errors: NAMESPACE_NOT_FOUND, TIMEOUT (a broker is silent), those of the metadata store.
 struct ox_topics_list {
     struct ox_op op;
     enum ox_topics_mode mode;         // in
@@ -29,10 +30,13 @@ struct ox_topics_list {
     struct ox_timer pause;            // private: between portions of a long list
     size_t cap;                       // private
     enum ox_domain domain;            // private: being listed
+    struct ox_peer_call peers;        // private
     struct ox_seq seq;                // private
 };
 void ox_topics_list(struct ox_shard *sh, struct ox_topics_list *op, const char *ns);
 void ox_topics_list_fini(struct ox_topics_list *op);
+// The names of the namespace's non-persistent topics on this broker, as a new JSON array.
+struct json_t *topics_non_persistent(struct ox_shard *sh, const char *ns, bool with_system);
 
 // The hash of a sorted list as clients know it: CRC-32C of the names joined by commas, its bytes in hexadecimal, the lowest first; "00000000" for no names.
 void ox_topics_hash(char *const *names, size_t count, char out[9]);

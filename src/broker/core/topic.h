@@ -97,8 +97,7 @@ struct ox_topic_delete {
     bool force;              // in: connected clients are closed
     bool marked;             // in: as in ox_topic_get
     bool absent;             // in: it should not be there: one that is, is left as it is, BUSY
-    struct ox_topic_get get; // private
-    struct ox_op close;      // private
+    bool only_here;          // in: fail with NOT_OWNER instead of asking the owner to delete it
 };
 void ox_topic_delete(struct ox_shard *sh, struct ox_topic_delete *op, const struct ox_topic_name *name);
 // True if clients use it: producers, consumers, or whatever an `in_use` hook reports.

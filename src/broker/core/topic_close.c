@@ -135,39 +135,3 @@ void ox_topic_unload(struct ox_shard *sh, struct ox_op *op, const char *full_nam
     ox_op_begin(op);
     ox_op_finish(op, OX_E_TOPIC_NOT_FOUND);
 }
-
-// ---- deleting
-
-static void delete_done(struct ox_op *op)
-{
-    struct ox_topic_delete *d = CONTAINER_OF(op, struct ox_topic_delete, close);
-    ox_op_finish(&d->op, op->err);
-}
-
-static void delete_got(struct ox_op *op)
-{
-    struct ox_topic_delete *d = CONTAINER_OF(op, struct ox_topic_delete, get.op);
-    struct ox_topic *t = d->get.topic;
-    if (op->err) {
-        ox_op_finish(&d->op, op->err);
-        return;
-    }
-    if (t->state != OX_TOPIC_OPEN)
-        ox_op_finish(&d->op, OX_E_TOPIC_FENCED);
-    else if (d->absent || (!d->force && ox_topic_is_used(t)))
-        ox_op_finish(&d->op, OX_E_BUSY);
-    else {
-        ox_op_init(&d->close, t->shard->loop, delete_done, "topic.delete");
-        topic_delete(t, &d->close);
-    }
-    ox_topic_put(t);
-}
-
-void ox_topic_delete(struct ox_shard *sh, struct ox_topic_delete *d, const struct ox_topic_name *name)
-{
-    ox_op_begin(&d->op);
-    ox_op_init(&d->get.op, sh->loop, delete_got, "topic.get");
-    d->get.create = d->get.explicit_create = false;
-    d->get.marked = d->marked;
-    ox_topic_get(sh, &d->get, name);
-}

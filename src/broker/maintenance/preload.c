@@ -50,7 +50,7 @@ static void preload_advance(struct preload *p)
 static void preload_topic_done(struct preload_topic *t, enum ox_err err)
 {
     struct preload *p = t->preload;
-    p->failed += err != OX_OK && err != OX_E_NOT_FOUND && err != OX_E_TOPIC_NOT_FOUND;
+    p->failed += err != OX_OK && err != OX_E_NOT_FOUND && err != OX_E_TOPIC_NOT_FOUND && err != OX_E_NOT_OWNER;
     p->running--;
     ox_topic_name_fini(&t->name);
     ox_free(t);
@@ -89,6 +89,10 @@ static void preload_topic(struct preload *p, const char *log)
     struct ox_topic_name name;
     if (ox_topic_name_from_storage(&name, log) != OX_OK)
         return;
+    if (ox_owner_check(&p->shard->owners, &name).state == OX_OWNER_REMOTE) {
+        ox_topic_name_fini(&name);
+        return;
+    }
     struct preload_topic *t = ox_malloc(sizeof *t);
     char *path = ox_asprintf("/managed-ledgers/%s", log);
     t->preload = p;

@@ -8,6 +8,7 @@
 #include "broker/compaction/compaction.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
+#include "broker/policy/replica.h"
 #include "broker/policy/topic_policies.h"
 
 #define READ_ENTRIES 100u
@@ -41,6 +42,8 @@ static void events_apply(void *ctx, const struct policy_event *event)
                 event->topic ? " deletion_suspended_for=" : "", event->topic ? event->topic : "");
     else if (!event->global)
         scope_set_own(scope, event->topic, event->policies);
+    if (event->topic && !scope->events->loading)
+        replica_note(scope->events, event->topic);
     if (event->topic)
         scope_doubt_topic(scope, event->topic, event->global ? DOUBT_GLOBAL_EVENT : DOUBT_EVENT, err != OX_OK);
 }
@@ -72,6 +75,7 @@ void topic_events_wait(struct topic_events *e, struct ox_op *op, struct ox_pos p
 // ---- reading up to the end
 
 static ox_step events_read(struct ox_seq *s);
+static ox_step load_start(struct ox_seq *s);
 
 static void events_start_over(struct topic_events *e)
 {
@@ -136,6 +140,12 @@ static void events_release(struct topic_events *e)
     events_tell(e, OX_E_TOPIC_FENCED);
 }
 
+static void events_finish_all(struct ox_list *ops, enum ox_err err)
+{
+    for (struct ox_link *l = ox_list_pop_front(ops); l; l = ox_list_pop_front(ops))
+        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), err);
+}
+
 static void events_read_over(struct ox_seq *s, enum ox_err err)
 {
     struct topic_events *e = events_of(s);
@@ -153,10 +163,15 @@ static void events_read_over(struct ox_seq *s, enum ox_err err)
         events_release(e);
     if (t)
         ox_topic_unpin(t);
-    if (loading)
+    events_finish_all(&e->refreshing, err);
+    if (loading) {
+        replica_forget(e);
         scope_loaded(scope, err);
-    else
-        scope_doubt(scope, DOUBT_LOG, err != OX_OK);
+    }
+    if (scope->state == SCOPE_READY)
+        scope_doubt(scope, DOUBT_LOG, err || (e->again && !e->topic));
+    if (e->again)
+        topic_events_refresh(scope, NULL);
     scope_put(scope);
 }
 
@@ -171,15 +186,39 @@ static void events_follow(struct topic_events *e, struct ox_topic *t)
 static void events_woken(struct ox_ml_waiter *w)
 {
     struct topic_events *e = CONTAINER_OF(w, struct topic_events, waiter);
+    if (ox_list_empty(&e->updates) && ox_peers_exist(e->scope->shard)) // a client has written the event
+        replica_signal_late(e->scope);
     if (e->topic->state == OX_TOPIC_OPEN)
         events_follow(e, e->topic);
 }
 
 // ---- the first reading
 
+static ox_step load_fetched(struct ox_seq *s)
+{
+    struct topic_events *e = events_of(s);
+    if (s->err == OX_E_EXISTS) // this broker has become the owner
+        return OX_GOTO(s, load_start);
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_TOPIC_NOT_FOUND || s->err == OX_E_NAMESPACE_NOT_FOUND ? OX_OK : s->err);
+    enum ox_err err = replica_import(e, e->fetch.result);
+    json_decref(e->fetch.result);
+    return OX_FINISH(s, err);
+}
+
+static ox_step load_fetch(struct ox_seq *s)
+{
+    struct topic_events *e = events_of(s);
+    ox_seq_bind(s, &e->fetch.op, "topic.policies.fetch");
+    ox_peer_call_owner(e->scope->shard, &e->fetch, &e->name, "fetch-topic-policies", replica_request(e));
+    return OX_WAIT(s, load_fetched);
+}
+
 static ox_step load_got(struct ox_seq *s)
 {
     struct topic_events *e = events_of(s);
+    if (s->err == OX_E_NOT_OWNER)
+        return OX_GOTO(s, load_fetch);
     bool nothing = s->err == OX_E_TOPIC_NOT_FOUND || s->err == OX_E_NAMESPACE_NOT_FOUND; // the latter: it is being deleted
     if (s->err)
         return OX_FINISH(s, nothing ? OX_OK : s->err);
@@ -194,17 +233,36 @@ static ox_step load_got(struct ox_seq *s)
     return OX_GOTO(s, events_read);
 }
 
+static ox_step load_topic(struct ox_seq *s)
+{
+    struct topic_events *e = events_of(s);
+    e->get = (struct ox_topic_get){0};
+    ox_seq_bind(s, &e->get.op, "topic.policies.topic");
+    ox_topic_get(e->scope->shard, &e->get, &e->name);
+    return OX_WAIT(s, load_got);
+}
+
+static ox_step load_node_read(struct ox_seq *s)
+{
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+    ox_buf_unref(&events_of(s)->log_node.value);
+    return OX_GOTO(s, load_topic);
+}
+
+// Most namespaces have no topic policies. Their topics must not depend on another broker.
 static ox_step load_start(struct ox_seq *s)
 {
     struct topic_events *e = events_of(s);
-    struct ox_topic_name name;
-    if (topic_events_name(e->scope->ns, &name) != OX_OK)
+    if (!e->name.full)
         return OX_FINISH(s, OX_OK);
-    e->get = (struct ox_topic_get){0};
-    ox_seq_bind(s, &e->get.op, "topic.policies.topic");
-    ox_topic_get(e->scope->shard, &e->get, &name);
-    ox_topic_name_fini(&name);
-    return OX_WAIT(s, load_got);
+    if (!ox_owners_clustered(&e->scope->shard->owners))
+        return OX_GOTO(s, load_topic);
+    char *path = ox_asprintf("/managed-ledgers/%s/persistent/" POLICY_EVENTS_LOCAL, e->scope->ns);
+    ox_seq_bind(s, &e->log_node.op, "topic.policies.node");
+    ox_meta_get(e->scope->shard->meta, &e->log_node, path);
+    ox_free(path);
+    return OX_WAIT(s, load_node_read);
 }
 
 static void topic_events_load(struct policy_scope *scope)
@@ -226,6 +284,47 @@ static void topic_events_resume(struct policy_scope *scope)
     ox_seq_start(&e->seq, scope->shard->loop, "topic.policies.resume", load_start, events_read_over);
 }
 
+static void topic_events_closing(struct ox_topic *t)
+{
+    struct topic_events *e = t->scope ? t->scope->events : NULL;
+    if (!e || e->topic != t || e->seq.active)
+        return;
+    ox_mledger_unwait(t->ml, &e->waiter);
+    events_release(e);
+}
+
+void topic_events_refresh(struct policy_scope *scope, struct ox_op *op)
+{
+    struct topic_events *e = topic_events_of(scope);
+    bool in_use = scope->state == SCOPE_READY && scope->shard->config.topic_policies;
+    if (op) {
+        ox_op_begin(op);
+        ox_list_push_back(&e->waiting, &op->link);
+    }
+    if (e->topic && e->topic->state != OX_TOPIC_OPEN)
+        topic_events_closing(e->topic);
+    if (in_use && !e->topic)
+        scope_doubt(scope, DOUBT_LOG, true);
+    e->again = e->seq.active;
+    if (e->again)
+        return;
+    ox_list_splice(&e->refreshing, &e->waiting);
+    if (!in_use) {
+        events_finish_all(&e->refreshing, OX_OK);
+    } else if (e->topic) {
+        ox_mledger_unwait(e->topic->ml, &e->waiter);
+        events_follow(e, e->topic);
+    } else {
+        topic_events_resume(scope);
+    }
+}
+
+static void events_signalled(struct ox_meta_watch *w, enum ox_meta_event event)
+{
+    (void)event;
+    topic_events_refresh(CONTAINER_OF(w, struct topic_events, signal)->scope, NULL);
+}
+
 // ---- life
 
 enum ox_err topic_events_name(const char *ns, struct ox_topic_name *ret)
@@ -245,6 +344,15 @@ struct topic_events *topic_events_of(struct policy_scope *scope)
     e->waiter.wake = events_woken;
     ox_list_init(&e->applied);
     ox_list_init(&e->updates);
+    ox_list_init(&e->refreshing);
+    ox_list_init(&e->waiting);
+    e->recent = json_object();
+    if (topic_events_name(scope->ns, &e->name) == OX_OK && ox_owners_clustered(&scope->shard->owners)) {
+        char *path = ox_asprintf(OX_POLICY_SIGNAL_PATH "/%s", scope->ns);
+        e->signal.fired = events_signalled;
+        ox_meta_watch(scope->shard->meta, &e->signal, path);
+        ox_free(path);
+    }
     scope->events = e;
     return e;
 }
@@ -252,7 +360,13 @@ struct topic_events *topic_events_of(struct policy_scope *scope)
 static void topic_events_free(struct policy_scope *scope)
 {
     struct topic_events *e = scope->events;
-    OX_ASSERT(!e || (!e->seq.active && !e->topic && ox_list_empty(&e->updates)));
+    if (!e)
+        return;
+    OX_ASSERT(!e->seq.active && !e->topic && ox_list_empty(&e->updates));
+    if (e->signal.fired)
+        ox_meta_unwatch(&e->signal);
+    json_decref(e->recent);
+    ox_topic_name_fini(&e->name);
     ox_free(e);
     scope->events = NULL;
 }
@@ -266,15 +380,6 @@ void topic_events_opened(struct ox_topic *t)
     struct topic_events *e = topic_events_of(scope);
     if (!e->topic && !e->seq.active)
         events_follow(e, t);
-}
-
-static void topic_events_closing(struct ox_topic *t)
-{
-    struct topic_events *e = t->scope ? t->scope->events : NULL;
-    if (!e || e->topic != t || e->seq.active)
-        return;
-    ox_mledger_unwait(t->ml, &e->waiter);
-    events_release(e);
 }
 
 const struct scope_source topic_events_source = {topic_events_load, topic_events_resume, topic_events_free};

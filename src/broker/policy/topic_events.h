@@ -2,10 +2,12 @@
 #ifndef BROKER_POLICY_TOPIC_EVENTS_H
 #define BROKER_POLICY_TOPIC_EVENTS_H
 
+#include "broker/core/peer.h"
 #include "broker/core/policy_scope.h"
 
 struct topic_events {
     struct policy_scope *scope;
+    struct ox_topic_name name; // of the log; zeroed if the namespace cannot have one
     struct ox_topic *topic; // while it is open and followed, else NULL
     struct ox_pos next;     // the first entry that has not been applied
     struct ox_topic_get get;
@@ -18,6 +20,15 @@ struct topic_events {
     struct ox_ml_waiter waiter;
     struct ox_list applied; // of struct events_wait
     struct ox_list updates; // of struct ox_topic_policies_update: the first one is under way
+
+    // With several brokers (replica.h).
+    struct ox_meta_watch signal;
+    struct ox_meta_get log_node;
+    struct ox_peer_call fetch;
+    bool again;                         // another reading must follow the one in progress
+    struct ox_list refreshing, waiting; // operations that finish with this reading, and with the next one
+    json_t *recent;                     // the topics that have had an event since recent_from, as member names
+    struct ox_pos recent_from, recent_read;
 };
 
 // Somebody waits until an entry has been applied.
@@ -41,5 +52,7 @@ void topic_policies_forget(struct ox_topic *t, struct ox_op *op);
 void topic_events_opened(struct ox_topic *t);
 // Finishes op (begun here) when the entry at pos has been applied; what the topic's closing leaves out: TOPIC_FENCED.
 void topic_events_wait(struct topic_events *e, struct ox_op *op, struct ox_pos pos);
+// Catches up with the log, wherever it is. `op` (may be NULL) finishes when a reading that began after this call ends.
+void topic_events_refresh(struct policy_scope *scope, struct ox_op *op);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
+#include "broker/policy/replica.h"
 #include "broker/policy/topic_events.h"
 
 // ---- reading
@@ -42,9 +43,54 @@ static struct ox_topic_policies_update *update_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_topic_policies_update, seq);
 }
 
-static ox_step update_applied(struct ox_seq *s)
+static ox_step update_finish(struct ox_seq *s)
 {
     return OX_FINISH(s, s->err);
+}
+
+// Releases the log and lets the next update of the namespace start.
+static void update_leave(struct ox_topic_policies_update *u)
+{
+    struct policy_scope *scope = u->scope.scope;
+    if (u->pinned)
+        ox_topic_unpin(u->events.topic);
+    u->pinned = false;
+    u->scope.scope = NULL;
+    if (!scope)
+        return;
+    struct ox_list *updates = &scope->events->updates;
+    ox_list_remove(updates, &u->link);
+    if (!ox_list_empty(updates))
+        ox_seq_resume(&CONTAINER_OF(ox_list_first(updates), struct ox_topic_policies_update, link)->seq, OX_OK);
+    scope_put(scope);
+}
+
+// The other brokers fetch the change through the same queue, so this update leaves it first.
+static ox_step update_applied(struct ox_seq *s)
+{
+    struct ox_topic_policies_update *u = update_of(s);
+    if (s->err || !ox_peers_exist(u->shard))
+        return OX_FINISH(s, s->err);
+    u->stored = true;
+    update_leave(u);
+    char *path = ox_asprintf(OX_POLICY_SIGNAL_PATH "/%s", u->name.ns);
+    json_t *args = ox_peer_after(json_pack("{s:s}", "namespace", u->name.ns), path, u->signal.stat.version);
+    ox_free(path);
+    ox_seq_bind(s, &u->peers.op, "topic.policies.peers");
+    ox_peer_call_all(u->shard, &u->peers, "apply-topic-policies", args);
+    return OX_WAIT(s, update_finish);
+}
+
+// If the log has closed before the event was read, the event is fetched from the log's next owner.
+static ox_step update_read_back(struct ox_seq *s)
+{
+    struct ox_topic_policies_update *u = update_of(s);
+    if (!s->err || !ox_peers_exist(u->shard))
+        return update_applied(s);
+    ox_seq_bind(s, &u->applied, "topic.policies.refresh");
+    topic_events_refresh(u->scope.scope, &u->applied);
+    update_leave(u);
+    return OX_WAIT(s, update_applied);
 }
 
 static ox_step update_appended(struct ox_seq *s)
@@ -52,11 +98,12 @@ static ox_step update_appended(struct ox_seq *s)
     struct ox_topic_policies_update *u = update_of(s);
     if (s->err) {
         ox_topic_fail(u->events.topic, s->err);
+        scope_doubt(u->scope.scope, DOUBT_LOG, true); // the event may be in the log all the same
         return OX_FINISH(s, s->err);
     }
     ox_seq_bind(s, &u->applied, "topic.policies.applied");
     topic_events_wait(u->scope.scope->events, &u->applied, u->append.pos);
-    return OX_WAIT(s, update_applied);
+    return OX_WAIT(s, update_read_back);
 }
 
 // The entry with what the policies are to be.
@@ -88,15 +135,10 @@ static enum ox_err update_entry(struct ox_topic_policies_update *u, struct ox_bu
     return err;
 }
 
-static ox_step update_events_got(struct ox_seq *s)
+static ox_step update_append(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     struct ox_topic *t = u->events.topic;
-    ox_topic_pin(t);
-    u->pinned = true;
-    ox_topic_put(t);
     if (t->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     topic_events_opened(t);
@@ -111,21 +153,72 @@ static ox_step update_events_got(struct ox_seq *s)
     return OX_WAIT(s, update_appended);
 }
 
+static ox_step update_signalled(struct ox_seq *s)
+{
+    struct ox_topic_policies_update *u = update_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    ox_free(u->signal.path);
+    return OX_GOTO(s, update_append);
+}
+
+static ox_step update_caught_up(struct ox_seq *s)
+{
+    struct ox_topic_policies_update *u = update_of(s);
+    struct ox_topic *t = u->events.topic;
+    u->pinned = !s->err && t->state == OX_TOPIC_OPEN;
+    if (u->pinned)
+        ox_topic_pin(t);
+    ox_topic_put(t);
+    if (!u->pinned)
+        return OX_FINISH(s, s->err ? s->err : OX_E_TOPIC_FENCED);
+    if (u->ret_export) {
+        *u->ret_export = replica_export(u->scope.scope->events, u->request);
+        return OX_FINISH(s, OX_OK);
+    }
+    if (!ox_owners_clustered(&u->shard->owners))
+        return OX_GOTO(s, update_append);
+    ox_seq_bind(s, &u->signal.op, "topic.policies.signal");
+    replica_signal(u->scope.scope, &u->signal);
+    return OX_WAIT(s, update_signalled);
+}
+
+static ox_step update_forwarded(struct ox_seq *s)
+{
+    return s->err == OX_E_EXISTS ? OX_GOTO(s, update_turn) : OX_FINISH(s, s->err);
+}
+
+// Another broker may have written to the log since this one last read it.
+static ox_step update_events_got(struct ox_seq *s)
+{
+    struct ox_topic_policies_update *u = update_of(s);
+    if (s->err == OX_E_NOT_OWNER && !u->change && !u->only_here) {
+        ox_seq_bind(s, &u->peers.op, "topic.policies.forward");
+        ox_peer_call_owner(u->shard, &u->peers, &u->scope.scope->events->name, "remove-topic-policies",
+                           json_pack("{s:s}", "topic", u->name.full));
+        return OX_WAIT(s, update_forwarded);
+    }
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (!ox_owners_clustered(&u->shard->owners))
+        return OX_GOTO(s, update_caught_up);
+    ox_seq_bind(s, &u->applied, "topic.policies.refresh");
+    topic_events_refresh(u->scope.scope, &u->applied);
+    return OX_WAIT(s, update_caught_up);
+}
+
 static ox_step update_turn(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    struct ox_topic_name events;
     const struct policy_scope *scope = u->scope.scope;
     bool stored = scope_own(scope, u->name.full) || json_object_get(scope->topic_doubts, u->name.full);
-    if (!u->change && !stored) // nothing to remove: no log is made for that
-        return OX_FINISH(s, OX_OK);
-    enum ox_err err = topic_events_name(u->name.ns, &events);
-    if (err)
-        return OX_FINISH(s, err);
-    u->events = (struct ox_topic_get){.create = true, .explicit_create = true};
+    if (!u->change && !u->ret_export && !stored && !(scope->doubts & DOUBT_LOG))
+        return OX_FINISH(s, OX_OK); // nothing to remove: no log is made for that
+    if (!scope->events->name.full)
+        return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
+    u->events = (struct ox_topic_get){.create = !u->ret_export, .explicit_create = !u->ret_export};
     ox_seq_bind(s, &u->events.op, "topic.policies.topic");
-    ox_topic_get(u->shard, &u->events, &events);
-    ox_topic_name_fini(&events);
+    ox_topic_get(u->shard, &u->events, &scope->events->name);
     return OX_WAIT(s, update_events_got);
 }
 
@@ -142,7 +235,7 @@ static ox_step update_scope_got(struct ox_seq *s)
 static ox_step update_start(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    if (!u->shard->config.topic_policies || ox_topic_name_is_system(&u->name))
+    if (!u->shard->config.topic_policies || (ox_topic_name_is_system(&u->name) && !u->ret_export))
         return OX_FINISH(s, OX_E_UNSUPPORTED);
     u->scope.system = false;
     ox_seq_bind(s, &u->scope.op, "policies.get");
@@ -153,16 +246,7 @@ static ox_step update_start(struct ox_seq *s)
 static void update_done(struct ox_seq *s, enum ox_err err)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    struct policy_scope *scope = u->scope.scope;
-    if (u->pinned)
-        ox_topic_unpin(u->events.topic);
-    if (scope) {
-        struct ox_list *updates = &scope->events->updates;
-        ox_list_remove(updates, &u->link);
-        if (!ox_list_empty(updates))
-            ox_seq_resume(&CONTAINER_OF(ox_list_first(updates), struct ox_topic_policies_update, link)->seq, OX_OK);
-        scope_put(scope);
-    }
+    update_leave(u);
     ox_topic_name_fini(&u->name);
     ox_op_finish(&u->op, err);
 }
@@ -174,11 +258,25 @@ void ox_topic_policies_update(struct ox_shard *sh, struct ox_topic_policies_upda
     char *base = ox_topic_name_base(name);
     u->shard = sh;
     u->scope.scope = NULL;
-    u->pinned = false;
+    u->pinned = u->stored = false;
     u->link = (struct ox_link){0};
     if (ox_topic_name_parse(&u->name, base) != OX_OK)
         ox_topic_name_copy(&u->name, name);
     ox_seq_start(&u->seq, sh->loop, "topic.policies.update", update_start, update_done);
+}
+
+void topic_policies_export(struct ox_shard *sh, struct ox_topic_policies_update *u, const char *ns,
+                           const json_t *request, json_t **ret)
+{
+    ox_op_begin(&u->op);
+    u->shard = sh;
+    u->only_here = true;
+    u->request = request;
+    u->ret_export = ret;
+    if (topic_events_name(ns, &u->name) == OX_OK)
+        ox_seq_start(&u->seq, sh->loop, "topic.policies.export", update_start, update_done);
+    else
+        ox_op_finish(&u->op, OX_E_TOPIC_NOT_FOUND);
 }
 
 // ---- a deleted topic

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "broker/core/peer.h"
 #include "broker/core/policy_scope.h"
 
 // What applies to a topic, which may not be loaded and need not exist; a partition has those of its partitioned topic. Errors: UNSUPPORTED (a system topic, or they are switched off), NAMESPACE_NOT_FOUND, SHUTDOWN, those of the stores.
@@ -20,6 +21,8 @@ void ox_topic_policies_get(struct ox_shard *sh, struct ox_topic_policies_get *g,
 // Changes a topic's own policies: `change` edits a copy of what they are now (an empty object if there are none). Finishes when they are durable and in force.
 // Changes of one namespace take effect one after another. Errors: those of `change`, INVALID (a value that Pulsar's types cannot hold), LIMIT (OX_TOPIC_POLICIES_MAX
 // topics have policies), those of ox_topic_policies_get, those of the log.
+// In a cluster, a change is made on the owner of __change_events (elsewhere: NOT_OWNER), and a removal is forwarded
+// there. It finishes when every live broker has applied it.
 struct ox_topic_policies_update {
     struct ox_op op;
     enum ox_err (*change)(struct ox_topic_policies_update *u, json_t *policies); // in: NULL: they are removed
@@ -33,8 +36,18 @@ struct ox_topic_policies_update {
     bool pinned;                                                                 // private
     struct ox_seq seq;                                                           // private
     struct ox_link link; // private: in the queue of the namespace's changes
+    bool only_here;            // in: a removal is not forwarded
+    bool stored;               // result: it is in the log, so an error means that peers.broker has not confirmed it
+    struct ox_peer_call peers; // read-only
+    struct ox_meta_put signal; // private
+    const json_t *request;     // private: of topic_policies_export
+    json_t **ret_export;       // private
 };
 // The name is copied. Whoever deletes a topic (or a partitioned topic) removes its policies first.
 void ox_topic_policies_update(struct ox_shard *sh, struct ox_topic_policies_update *u, const struct ox_topic_name *name);
+// Answers another broker's request (replica.h), after the changes that are under way. `u` is zeroed except for its
+// operation. Errors: NOT_OWNER, TOPIC_FENCED, TOPIC_NOT_FOUND (there is no log), those of ox_topic_policies_get.
+void topic_policies_export(struct ox_shard *sh, struct ox_topic_policies_update *u, const char *ns,
+                           const json_t *request, json_t **ret);
 
 #endif

@@ -1,0 +1,231 @@
+// peer_requests.c - the requests that brokers send to each other. The table at the end lists them.
+#include "broker/catalog/peer_requests.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "broker/catalog/namespace_admin.h"
+#include "broker/core/topic_int.h"
+#include "broker/policy/topic_events.h"
+#include "broker/policy/topic_policies.h"
+
+struct serve {
+    struct ox_shard *shard;
+    struct ox_peer_request *request;
+    const json_t *args;
+    ox_step_fn run;
+    struct ox_topic_name topic; // the argument "topic"
+    const char *ns;             // the argument "namespace"
+    struct ox_meta_get get;
+    struct ox_op op;
+    struct ox_topic_delete delete;
+    struct ox_topic_policies_update policies;
+    struct ox_seq seq;
+};
+
+static struct serve *serve_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct serve, seq);
+}
+
+static bool serve_flag(const struct serve *v, const char *name)
+{
+    return json_is_true(json_object_get(v->args, name));
+}
+
+static ox_step serve_finish(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
+// ---- topics
+
+static ox_step serve_delete_topic(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    v->delete = (struct ox_topic_delete){.force = serve_flag(v, "force"),
+                                         .marked = serve_flag(v, "marked"),
+                                         .absent = serve_flag(v, "absent"),
+                                         .only_here = true};
+    ox_seq_bind(s, &v->delete.op, "topic.delete");
+    ox_topic_delete(v->shard, &v->delete, &v->topic);
+    return OX_WAIT(s, serve_finish);
+}
+
+static ox_step serve_unload_topic(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    if (!ox_topic_find(v->shard, v->topic.full))
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &v->op, "topic.unload");
+    ox_topic_unload(v->shard, &v->op, v->topic.full);
+    return OX_WAIT(s, serve_finish);
+}
+
+static ox_step serve_find_topic(struct ox_seq *s)
+{
+    const struct ox_topic *t = ox_topic_find(serve_of(s)->shard, serve_of(s)->topic.full);
+    return OX_FINISH(s, t && t->state == OX_TOPIC_OPEN ? OX_OK : OX_E_TOPIC_NOT_FOUND);
+}
+
+static ox_step serve_check_partitions(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    json_int_t count = json_integer_value(json_object_get(v->args, "count"));
+    if (count < 0 || count > OX_PARTITIONS_MAX)
+        return OX_FINISH(s, OX_E_INVALID);
+    struct partitions_check check = {.count = (uint32_t)count,
+                                     .force = serve_flag(v, "force"),
+                                     .only_empty = serve_flag(v, "onlyEmpty"),
+                                     .close = serve_flag(v, "close")};
+    return OX_FINISH(s, partitions_check(v->shard, &v->topic, check));
+}
+
+// ---- namespaces
+
+static ox_step serve_check_namespace(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    return OX_FINISH(s, !serve_flag(v, "force") && namespace_has_loaded(v->shard, v->ns) ? OX_E_CONFLICT : OX_OK);
+}
+
+static ox_step serve_list_non_persistent(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    v->request->result = topics_non_persistent(v->shard, v->ns, serve_flag(v, "withSystem"));
+    return OX_FINISH(s, OX_OK);
+}
+
+// ---- policies
+
+static ox_step serve_namespace_policies_read(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+    struct policy_scope *scope = scope_find(v->shard, v->ns);
+    json_t *policies = json_loadb((const char *)v->get.value.data, v->get.value.len, 0, NULL);
+    if (scope && json_is_object(policies))
+        scope_take(scope, policies, v->get.stat.version);
+    json_decref(policies);
+    ox_buf_unref(&v->get.value);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step serve_apply_namespace_policies(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    char *path = ox_asprintf("/admin/policies/%s", v->ns);
+    ox_seq_bind(s, &v->get.op, "namespace.get");
+    ox_meta_get(v->shard->meta, &v->get, path);
+    ox_free(path);
+    return OX_WAIT(s, serve_namespace_policies_read);
+}
+
+static ox_step serve_apply_topic_policies(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    struct policy_scope *scope = scope_find(v->shard, v->ns);
+    if (!scope)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &v->op, "topic.policies.refresh");
+    topic_events_refresh(scope, &v->op);
+    return OX_WAIT(s, serve_finish);
+}
+
+static ox_step serve_fetch_topic_policies(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    ox_seq_bind(s, &v->policies.op, "topic.policies.export");
+    topic_policies_export(v->shard, &v->policies, v->ns, v->args, &v->request->result);
+    return OX_WAIT(s, serve_finish);
+}
+
+static ox_step serve_remove_topic_policies(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    v->policies.only_here = true;
+    ox_seq_bind(s, &v->policies.op, "topic.policies.remove");
+    ox_topic_policies_update(v->shard, &v->policies, &v->topic);
+    return OX_WAIT(s, serve_finish);
+}
+
+// ---- starting
+
+// Once a read has returned a version, the store's cache holds no older one. If this broker's server is behind, the
+// caller is told to ask again.
+static ox_step serve_node_read(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    if (!s->err)
+        ox_buf_unref(&v->get.value);
+    if (s->err || v->get.stat.version < json_integer_value(json_object_get(v->args, "afterVersion")))
+        return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    return v->run(s);
+}
+
+static ox_step serve_start(struct ox_seq *s)
+{
+    struct serve *v = serve_of(s);
+    const char *path = json_string_value(json_object_get(v->args, "afterPath"));
+    if (!path)
+        return v->run(s);
+    if (!ox_meta_path_valid(path))
+        return OX_FINISH(s, OX_E_INVALID);
+    ox_seq_bind(s, &v->get.op, "peer.after");
+    ox_meta_get(v->shard->meta, &v->get, path);
+    return OX_WAIT(s, serve_node_read);
+}
+
+static void serve_done(struct ox_seq *s, enum ox_err err)
+{
+    struct serve *v = serve_of(s);
+    ox_op_finish(&v->request->op, err);
+    ox_topic_name_fini(&v->topic);
+    ox_free(v);
+}
+
+static const struct {
+    const char *name;
+    bool of_topic; // it needs the argument "topic"; the others need "namespace"
+    ox_step_fn run;
+} requests[] = {
+    {"delete-topic", true, serve_delete_topic},
+    {"unload-topic", true, serve_unload_topic},
+    {"find-topic", true, serve_find_topic},
+    {"check-partitions", true, serve_check_partitions},
+    {"check-namespace", false, serve_check_namespace},
+    {"list-non-persistent", false, serve_list_non_persistent},
+    {"apply-namespace-policies", false, serve_apply_namespace_policies},
+    {"apply-topic-policies", false, serve_apply_topic_policies},
+    {"fetch-topic-policies", false, serve_fetch_topic_policies},
+    {"remove-topic-policies", true, serve_remove_topic_policies},
+};
+
+static enum ox_err serve_prepare(struct serve *v, const char *name)
+{
+    const char *topic = json_string_value(json_object_get(v->args, "topic"));
+    v->ns = json_string_value(json_object_get(v->args, "namespace"));
+    for (size_t i = 0; i < OX_COUNT(requests); i++) {
+        if (strcmp(requests[i].name, name) != 0)
+            continue;
+        v->run = requests[i].run;
+        if (requests[i].of_topic)
+            return topic ? ox_topic_name_parse(&v->topic, topic) : OX_E_INVALID;
+        return v->ns && ox_namespace_valid(v->ns) ? OX_OK : OX_E_INVALID;
+    }
+    return OX_E_UNSUPPORTED;
+}
+
+void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const char *name, const json_t *args)
+{
+    struct serve *v = ox_malloc(sizeof *v);
+    *v = (struct serve){.shard = sh, .request = request, .args = args};
+    request->result = NULL;
+    ox_op_begin(&request->op);
+    enum ox_err err = sh->state == OX_SHARD_RUNNING ? serve_prepare(v, name) : OX_E_SHUTDOWN;
+    if (err)
+        serve_done(&v->seq, err);
+    else
+        ox_seq_start(&v->seq, sh->loop, "peer.serve", serve_start, serve_done);
+}

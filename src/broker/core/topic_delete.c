@@ -1,0 +1,82 @@
+// topic_delete.c - a request to delete a topic: checks that it is unused, or passes the request to the topic's owner.
+#include <jansson.h>
+
+#include "base/mem.h"
+#include "broker/core/peer.h"
+#include "broker/core/topic_int.h"
+
+struct deletion {
+    struct ox_shard *shard;
+    struct ox_topic_delete *request;
+    struct ox_topic_name name;
+    struct ox_topic_get get;
+    struct ox_op close;
+    struct ox_peer_call forward;
+};
+
+static void deletion_start(struct deletion *d);
+
+static void deletion_finish(struct deletion *d, enum ox_err err)
+{
+    ox_op_finish(&d->request->op, err);
+    ox_topic_name_fini(&d->name);
+    ox_free(d);
+}
+
+static void deletion_closed(struct ox_op *op)
+{
+    deletion_finish(CONTAINER_OF(op, struct deletion, close), op->err);
+}
+
+static void deletion_forwarded(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, forward.op);
+    if (op->err == OX_E_EXISTS)
+        deletion_start(d);
+    else
+        deletion_finish(d, op->err);
+}
+
+static void deletion_forward(struct deletion *d)
+{
+    const struct ox_topic_delete *r = d->request;
+    json_t *args = json_pack("{s:s, s:b, s:b, s:b}", "topic", d->name.full, "force", r->force, "marked", r->marked,
+                             "absent", r->absent);
+    ox_op_init(&d->forward.op, d->shard->loop, deletion_forwarded, "topic.delete.forward");
+    ox_peer_call_owner(d->shard, &d->forward, &d->name, "delete-topic", args);
+}
+
+static void deletion_got(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, get.op);
+    struct ox_topic *t = d->get.topic;
+    if (op->err == OX_E_NOT_OWNER && !d->request->only_here) {
+        deletion_forward(d);
+    } else if (op->err || t->state != OX_TOPIC_OPEN) {
+        deletion_finish(d, op->err ? op->err : OX_E_TOPIC_FENCED);
+    } else if (d->request->absent || (!d->request->force && ox_topic_is_used(t))) {
+        deletion_finish(d, OX_E_BUSY);
+    } else {
+        ox_op_init(&d->close, d->shard->loop, deletion_closed, "topic.delete");
+        topic_delete(t, &d->close);
+    }
+    if (t)
+        ox_topic_put(t);
+}
+
+static void deletion_start(struct deletion *d)
+{
+    d->get = (struct ox_topic_get){.marked = d->request->marked};
+    ox_op_init(&d->get.op, d->shard->loop, deletion_got, "topic.get");
+    ox_topic_get(d->shard, &d->get, &d->name);
+}
+
+void ox_topic_delete(struct ox_shard *sh, struct ox_topic_delete *op, const struct ox_topic_name *name)
+{
+    struct deletion *d = ox_malloc(sizeof *d);
+    d->shard = sh;
+    d->request = op;
+    ox_topic_name_copy(&d->name, name);
+    ox_op_begin(&op->op);
+    deletion_start(d);
+}
