@@ -3,6 +3,7 @@
 import itertools
 
 import pytest
+from brokers import Brokers
 from oxbowd import Broker
 from peers import Peers
 from toolchain import need
@@ -72,3 +73,12 @@ def broker(zookeeper, chroot, cluster_a, new_broker):
     return new_broker.start(
         f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
     )
+
+
+@pytest.fixture
+def brokers(zookeeper, chroot, cluster_a, tmp_path):
+    """A cluster on ZooKeeper and cluster A that has no broker yet: `first, second = brokers.start(2)`."""
+    stores = f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
+    with Brokers(tmp_path, *stores) as cluster:
+        yield cluster
+        cluster.stop()
