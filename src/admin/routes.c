@@ -4,6 +4,7 @@
 #include "gen/rest_routes.h"
 
 const struct admin_route_table *const admin_route_tables[] = {
+    &admin_peers,
     &admin_broker_views,
     &admin_brokers,
     &admin_metrics,

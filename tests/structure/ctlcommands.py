@@ -18,7 +18,7 @@ NO_VERB = "pulsar-admin has no verb either: programs ask for it"
 EXCEPTIONS = {
     r"GET /metrics": "for Prometheus, not for people",
     r"GET /admin/v2/brokers/ready": "for probes, which look at the status alone",
-    r"POST /admin/v2/bookie-clusters/internal/.*": "asked by brokers among themselves",
+    r"POST /admin/v2/(bookie-clusters|brokers)/internal/.*": "asked by brokers among themselves",
     r"GET /admin/namespaces/.*": "the old path of a route that has its verb",
     r"GET /admin/v2/broker-stats/(bookieops|broker-resource-availability/.*)": NO_VERB,
     r"POST /admin/v2/namespaces/(grant|revoke)PermissionsOnTopics": NO_VERB,

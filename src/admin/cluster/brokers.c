@@ -22,13 +22,20 @@ static void broker_version(struct admin_request *r)
 
 static void broker_list(struct admin_request *r)
 {
-    admin_json(r, HTTP_OK, json_pack("[s]", ox_owners_self(&r->admin->shard->owners).id));
+    json_t *ids = json_array();
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&r->admin->shard->owners, i, &broker); i++)
+        json_array_append_new(ids, json_string(broker.id));
+    admin_json(r, HTTP_OK, ids);
 }
 
 static void broker_leader(struct admin_request *r)
 {
-    const struct ox_shard *sh = r->admin->shard;
-    admin_json(r, HTTP_OK, json_pack("{s:s, s:s}", "serviceUrl", sh->config.web_url, "brokerId", ox_owners_self(&sh->owners).id));
+    struct ox_broker_info leader;
+    if (ox_owners_leader(&r->admin->shard->owners, &leader))
+        admin_json(r, HTTP_OK, json_pack("{s:s, s:s}", "serviceUrl", leader.web_url, "brokerId", leader.id));
+    else
+        admin_fail(r, HTTP_NOT_FOUND, "there is no leader broker at the moment: an election is in progress");
 }
 
 // ---- settings: those of the program, by its port

@@ -42,6 +42,8 @@ struct admin_request {
     // Filled in by the REST layer. The server only frees these.
     struct ox_admin *admin;
     const struct admin_route *route;
+    const char *owned_ns; // with owned_hash: the bundle that this broker owned when the handler started, or NULL
+    uint32_t owned_hash;
     json_t *json;               // the body, once admin_body has parsed it
     struct ox_kv query;         // the parameters that have been asked for, decoded
     char *ns;                   // "tenant/namespace", if the route has one

@@ -11,7 +11,7 @@ char *admin_namespace_path(const char *ns);
 char *admin_local_path(const char *ns);
 // A new reference to the local policies of a namespace that has none yet: they repeat the bundles of `policies`.
 json_t *admin_local_initial(const json_t *policies);
-// Changes the policies of request->ns. Topics loaded on this broker follow before the request is answered.
+// Changes the policies of request->ns. Every live broker applies them before the request is answered.
 void admin_namespace_change(struct admin_request *r, bool (*change)(struct admin_node *n));
 // The bundle that the request's path names. If `policies` has no such bundle, it answers 412 and returns false.
 bool admin_bundle_named(struct admin_request *r, const json_t *policies, struct ox_bundle *ret) OX_CHECKED;

@@ -3,6 +3,7 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "broker/core/peer.h"
 #include "broker/core/policy_scope.h"
 #include "gen/rest_routes.h"
 
@@ -102,13 +103,32 @@ char *admin_namespace_path(const char *ns)
     return ox_asprintf("/admin/policies/%s", ns);
 }
 
+struct ns_confirm {
+    struct admin_request *request;
+    struct ox_peer_call peers;
+};
+
+static void ns_confirmed(struct ox_op *op)
+{
+    struct ns_confirm *c = CONTAINER_OF(op, struct ns_confirm, peers.op);
+    if (op->err)
+        admin_unconfirmed(c->request, c->peers.broker, op->err);
+    else
+        admin_empty(c->request, HTTP_NO_CONTENT);
+    ox_free(c);
+}
+
 // Topics of the namespace that are loaded follow before the answer is given.
 static void ns_changed(struct admin_node *n)
 {
     struct policy_scope *scope = scope_find(n->request->admin->shard, n->request->ns);
     if (scope)
         scope_take(scope, n->value, n->version);
-    admin_empty(n->request, HTTP_NO_CONTENT);
+    struct ns_confirm *c = ox_malloc(sizeof *c);
+    c->request = n->request;
+    ox_op_init(&c->peers.op, n->seq.loop, ns_confirmed, "namespace.confirm");
+    ox_peer_call_all(n->request->admin->shard, &c->peers, "apply-namespace-policies",
+                     ox_peer_after(json_pack("{s:s}", "namespace", n->request->ns), n->path, n->version));
 }
 
 void admin_namespace_change(struct admin_request *r, bool (*change)(struct admin_node *n))

@@ -3,6 +3,8 @@
 
 #include "admin/rest/each.h"
 
+#define TOPIC_AT 5 // /admin/v2/{domain}/{tenant}/{namespace}/{topic}
+
 static ox_step each_topic(struct ox_seq *s);
 
 static struct admin_each *each_of(struct ox_seq *s)
@@ -20,6 +22,7 @@ void each_free(struct admin_each *e)
     json_decref(e->result);
     json_decref(e->notes);
     ox_kv_fini(&e->properties);
+    ox_http_call_fini(&e->remote);
     ox_free(e->subscription_name);
     ox_topic_name_fini(&e->name);
     ox_free(e);
@@ -74,16 +77,8 @@ static bool each_is_soft(const struct admin_each *e, enum ox_err err)
     return e->count && (err == OX_E_SUBSCRIPTION_NOT_FOUND || err == OX_E_EXISTS);
 }
 
-ox_step each_ran(struct admin_each *e, enum ox_err err)
+static ox_step each_next(struct admin_each *e, enum ox_err err)
 {
-    if (!err && e->verb->again && e->verb->again(e)) {
-        memset(&e->u, 0, sizeof e->u);
-        return e->verb->run(e);
-    }
-    if (!err && e->verb->collect)
-        e->verb->collect(e);
-    ox_topic_put(e->topic);
-    e->topic = NULL;
     if (each_is_soft(e, err))
         e->soft = err;
     else if (err)
@@ -94,6 +89,19 @@ ox_step each_ran(struct admin_each *e, enum ox_err err)
         return OX_FINISH(&e->seq, OX_OK);
     return e->at % ADMIN_TOPICS_A_TURN ? OX_GOTO(&e->seq, each_topic)
                                        : admin_rest(&e->pause, &e->seq, each_topic, "each_topic");
+}
+
+ox_step each_ran(struct admin_each *e, enum ox_err err)
+{
+    if (!err && e->verb->again && e->verb->again(e)) {
+        memset(&e->u, 0, sizeof e->u);
+        return e->verb->run(e);
+    }
+    if (!err && e->verb->collect)
+        e->verb->collect(e);
+    ox_topic_put(e->topic);
+    e->topic = NULL;
+    return each_next(e, err);
 }
 
 ox_step each_refuse(struct admin_each *e, unsigned status, const char *reason)
@@ -114,9 +122,49 @@ ox_step each_wait(struct admin_each *e)
     return OX_WAIT(&e->seq, each_op_done);
 }
 
+// Recognizes the sentences of each_fail that do not stop the other partitions.
+static enum ox_err each_remote_soft(const struct ox_http_call *call)
+{
+    static const char start[] = "{\"reason\":\"Subscription ";
+    if (strncmp(ox_str_get(&call->body), start, sizeof start - 1) != 0)
+        return OX_OK;
+    return call->status == HTTP_NOT_FOUND ? OX_E_SUBSCRIPTION_NOT_FOUND : call->status == HTTP_CONFLICT ? OX_E_EXISTS : OX_OK;
+}
+
+static ox_step each_forwarded(struct ox_seq *s)
+{
+    struct admin_each *e = each_of(s);
+    enum ox_err err = each_remote_soft(&e->remote);
+    if (err || !admin_forwarded(e->request, &e->remote, e->name.full) || !e->verb->merge)
+        return each_next(e, err);
+    json_t *answer = json_loadb(ox_str_get(&e->remote.body), e->remote.body.len, JSON_ALLOW_NUL, NULL);
+    if (!answer)
+        return each_next(e, OX_E_MALFORMED);
+    e->verb->merge(e, answer);
+    json_decref(answer);
+    return each_next(e, OX_OK);
+}
+
+static ox_step each_forward(struct admin_each *e)
+{
+    const char *segments[ADMIN_SEGMENTS_MAX];
+    struct admin_part part = {e->name.ns, ox_topic_name_hash(&e->name), segments, e->request->count};
+    memcpy(segments, e->request->segments, sizeof segments);
+    segments[TOPIC_AT] = e->name.local;
+    if (e->verb->remote_path) {
+        segments[TOPIC_AT + 1] = e->verb->remote_path;
+        part.count = TOPIC_AT + 2;
+    }
+    each_bind(e, &e->remote.op);
+    admin_forward(e->request, &e->remote, &part);
+    return OX_WAIT(&e->seq, each_forwarded);
+}
+
 static ox_step each_got(struct ox_seq *s)
 {
     struct admin_each *e = each_of(s);
+    if (s->err == OX_E_NOT_OWNER && e->count)
+        return each_forward(e);
     if (s->err)
         return OX_FINISH(s, s->err);
     e->topic = e->get.topic;

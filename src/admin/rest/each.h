@@ -2,7 +2,7 @@
 #ifndef ADMIN_REST_EACH_H
 #define ADMIN_REST_EACH_H
 
-#include "admin/rest/request.h"
+#include "admin/rest/forward.h"
 #include "broker/catalog/partitions.h"
 #include "broker/core/topic.h"
 #include "broker/subscription/expire.h"
@@ -32,6 +32,10 @@ struct admin_verb {
     void (*collect)(struct admin_each *e);  // all of run went well; may be NULL
     void (*whole)(struct admin_request *r); // EACH_WHOLE: goes on with the request of a partitioned topic
     void (*answer)(struct admin_each *e);   // all went well; NULL: e->result with 200, or 204 if there is none
+
+    // A partition on another broker gets the same request under its own name.
+    const char *remote_path; // replaces the path after the topic; NULL: it stays
+    void (*merge)(struct admin_each *e, json_t *answer); // takes the place of run and collect; NULL: there is no answer
 };
 
 // A verb at work. The handler fills in what run needs, then each_start.
@@ -52,12 +56,12 @@ struct admin_each {
     bool handed_over;                     // private: somebody else answers
     unsigned done;                        // private: partitions that went well
     enum ox_err soft;                     // private: what a partition said that does not count if another went well
-    enum ox_err failed;                   // private
+    struct ox_http_call remote;           // private
     struct ox_seq seq;                    // private
     struct admin_pause pause;             // private
     struct ox_partitions_get partitions;  // private
     struct ox_topic_get get;              // private
-    struct ox_topic_name name;            // private: of a partition
+    struct ox_topic_name name;            // read-only: of the partition at work
     union {
         struct ox_op op;
         struct ox_subscription_create create;

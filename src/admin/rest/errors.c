@@ -1,5 +1,6 @@
 // errors.c - the HTTP status and the sentence for each error of the broker.
 #include "admin/rest/request.h"
+#include "admin/rest/scope.h"
 
 unsigned admin_status(enum ox_err err)
 {
@@ -72,6 +73,8 @@ unsigned admin_status(enum ox_err err)
 
 void admin_error(struct admin_request *r, enum ox_err err, const char *what, const char *why)
 {
+    if ((err == OX_E_NOT_OWNER || err == OX_E_TOPIC_FENCED) && admin_scope_retry(r))
+        return;
     OX_CLEANUP(ox_free_ptr)
     char *closed = ox_router_explain_dup(r->admin->shard->router, err);
     if (!why)
@@ -87,4 +90,11 @@ void admin_topic_error(struct admin_request *r, enum ox_err err, const char *why
         admin_fail(r, HTTP_NOT_FOUND, "Namespace not found: %s", r->topic.ns);
     else
         admin_error(r, err, r->topic.full, why);
+}
+
+void admin_unconfirmed(struct admin_request *r, const char *broker, enum ox_err err)
+{
+    admin_fail(r, HTTP_SERVICE_UNAVAILABLE,
+               "the change is stored, but broker %s has not confirmed that it applies it (%s); repeat the request",
+               broker, ox_err_text(err));
 }

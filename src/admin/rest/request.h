@@ -35,6 +35,8 @@ struct ox_admin {
 void admin_error(struct admin_request *r, enum ox_err err, const char *what, const char *why);
 // Likewise for the request's topic, with Pulsar's sentences for a missing topic or namespace.
 void admin_topic_error(struct admin_request *r, enum ox_err err, const char *why);
+// Answers 503 for a change that is stored, but that another broker has not confirmed.
+void admin_unconfirmed(struct admin_request *r, const char *broker, enum ox_err err);
 // True if the query has `name` with the value "true", in any letter case.
 bool admin_query_true(struct admin_request *r, const char *name);
 // A parameter of the query, decoded, or NULL. Borrowed from the request.

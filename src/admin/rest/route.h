@@ -13,6 +13,7 @@ enum admin_scope {
     ADMIN_SCOPE_BUNDLE,   // the owner of the bundle in the path
     ADMIN_SCOPE_POLICIES, // the owner of the namespace's __change_events, which stores the topic policies
     ADMIN_SCOPE_BROKER,   // the broker in the path or in the parameter brokerId, if one is named
+    ADMIN_SCOPE_LEADER,   // the leader of the cluster
 };
 
 // In a path, "*" matches any segment and "D" a domain (persistent, non-persistent). "N/N" is a namespace, which is

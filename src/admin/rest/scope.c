@@ -33,7 +33,8 @@ static void scope_found(struct ox_op *op)
     struct scope_call *c = CONTAINER_OF(op, struct scope_call, lookup.op);
     struct admin_request *r = c->request;
     if (op->err && op->err != OX_E_NAMESPACE_NOT_FOUND)
-        admin_error(r, op->err, "the owner lookup failed", NULL);
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "no owner was found in namespace %s: %s", r->owned_ns,
+                   op->err == OX_E_NOT_OWNER ? "no live broker may take the bundle" : ox_err_text(op->err));
     else if (c->lookup.owner.state == OX_OWNER_REMOTE)
         scope_redirect(r, &c->lookup.owner.broker);
     else
@@ -45,6 +46,8 @@ static void scope_found(struct ox_op *op)
 static void scope_hash(struct admin_request *r, const char *ns, uint32_t hash)
 {
     struct ox_shard *sh = r->admin->shard;
+    r->owned_ns = ns;
+    r->owned_hash = hash;
     if (ox_owner_check_hash(&sh->owners, ns, hash).state == OX_OWNER_LOCAL) {
         r->route->handler(r);
         return;
@@ -96,7 +99,7 @@ static void scope_policies(struct admin_request *r)
         r->route->handler(r);
         return;
     }
-    scope_hash(r, events.ns, ox_topic_name_hash(&events));
+    scope_hash(r, r->topic.ns, ox_topic_name_hash(&events));
     ox_topic_name_fini(&events);
 }
 
@@ -113,6 +116,18 @@ static void scope_broker(struct admin_request *r)
         admin_fail(r, HTTP_NOT_FOUND, "Broker id '%s' not found in available brokers.", id);
 }
 
+static void scope_leader(struct admin_request *r)
+{
+    const struct ox_owners *owners = &r->admin->shard->owners;
+    struct ox_broker_info leader = ox_owners_self(owners);
+    if (ox_peers_exist(r->admin->shard) && !ox_owners_leader(owners, &leader))
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the brokers are electing a leader; try again");
+    else if (strcmp(leader.id, ox_owners_self(owners).id) == 0)
+        r->route->handler(r);
+    else
+        scope_redirect(r, &leader);
+}
+
 void admin_scope_enter(struct admin_request *r)
 {
     switch (r->route->scope) {
@@ -121,5 +136,19 @@ void admin_scope_enter(struct admin_request *r)
     case ADMIN_SCOPE_BUNDLE: scope_bundle(r); break;
     case ADMIN_SCOPE_POLICIES: scope_policies(r); break;
     case ADMIN_SCOPE_BROKER: scope_broker(r); break;
+    case ADMIN_SCOPE_LEADER: scope_leader(r); break;
     }
+}
+
+// While the bundle moves, the client is sent back here, where its request waits for the outcome.
+bool admin_scope_retry(struct admin_request *r)
+{
+    const struct ox_owners *owners = &r->admin->shard->owners;
+    if (!r->owned_ns)
+        return false;
+    struct ox_owner owner = ox_owner_check_hash(owners, r->owned_ns, r->owned_hash);
+    struct ox_broker_info self = ox_owners_self(owners);
+    if (owner.state == OX_OWNER_REMOTE || owner.state == OX_OWNER_MOVING)
+        scope_redirect(r, owner.state == OX_OWNER_REMOTE ? &owner.broker : &self);
+    return r->answered;
 }

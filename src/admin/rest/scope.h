@@ -7,5 +7,7 @@
 // Runs the handler of r->route if this broker is the one that the route's scope asks for, and answers 307 otherwise.
 // A bundle without an owner gets one first, and a request for a moving bundle waits for the move.
 void admin_scope_enter(struct admin_request *r);
+// For a handler whose topic has left this broker since then. True if it has answered with a redirect.
+bool admin_scope_retry(struct admin_request *r) OX_CHECKED;
 
 #endif

@@ -508,19 +508,24 @@ static void sum_into(json_t *sum, json_t *part)
 }
 
 // e->result: the sum. Each partition goes into the answer at once: all together they are too much for one turn.
-static ox_step partitioned_tell(struct admin_each *e)
+static void partitioned_merge(struct admin_each *e, json_t *one)
 {
     if (!e->result) {
         e->result = json_object();
         admin_adds(e->request, "{\"partitions\":{");
     }
     const char *wanted = admin_query(e->request, "perPartition");
+    if (!wanted || strcasecmp(wanted, "false") != 0)
+        admin_add_member(e->request, e->at == 0, e->name.full, one);
+    sum_into(e->result, one);
+}
+
+static ox_step partitioned_tell(struct admin_each *e)
+{
     struct stats_options options = stats_options(e->request);
     options.times = e->notes;
     json_t *one = stats_topic(e->topic, options);
-    if (!wanted || strcasecmp(wanted, "false") != 0)
-        admin_add_member(e->request, e->at == 0, e->topic->name.full, one);
-    sum_into(e->result, one);
+    partitioned_merge(e, one);
     json_decref(one);
     return each_ran(e, OX_OK);
 }
@@ -567,7 +572,9 @@ static const struct admin_verb partitioned_verb = {.name = "admin.topic.stats",
                                                    .only_partitioned = true,
                                                    .plain = partitioned_plain,
                                                    .run = stats_run,
-                                                   .answer = partitioned_answer};
+                                                   .answer = partitioned_answer,
+                                                   .remote_path = "stats",
+                                                   .merge = partitioned_merge};
 
 // ---- the log
 
@@ -733,12 +740,17 @@ static ox_step internal_run(struct admin_each *e)
 static const struct admin_verb internal_verb = {
     .name = "admin.topic.internal", .partitioned = EACH_NOT_FOUND, .run = internal_run};
 
+static void internal_all_merge(struct admin_each *e, json_t *one)
+{
+    if (e->at == 0)
+        admin_adds(e->request, "{\"partitions\":{");
+    admin_add_member(e->request, e->at == 0, e->name.full, one);
+}
+
 static ox_step internal_all_run(struct admin_each *e)
 {
     json_t *one = internal_of(e->topic, false);
-    if (e->at == 0)
-        admin_adds(e->request, "{\"partitions\":{");
-    admin_add_member(e->request, e->at == 0, e->topic->name.full, one);
+    internal_all_merge(e, one);
     json_decref(one);
     return each_ran(e, OX_OK);
 }
@@ -754,7 +766,9 @@ static const struct admin_verb internal_all_verb = {.name = "admin.topic.interna
                                                     .only_partitioned = true,
                                                     .plain = partitioned_plain,
                                                     .run = internal_all_run,
-                                                    .answer = internal_all_answer};
+                                                    .answer = internal_all_answer,
+                                                    .remote_path = "internalStats",
+                                                    .merge = internal_all_merge};
 
 // ---- what the metadata say of the log
 

@@ -1,4 +1,4 @@
-// lookup.c - /lookup/v2: which broker serves a topic, and in which bundle it is. This broker serves all.
+// lookup.c - /lookup/v2: which broker serves a topic, and in which bundle it is.
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
@@ -10,18 +10,21 @@ struct lookup_call {
     struct admin_request *request;
     struct ox_namespace_get ns;
     struct ox_partitions_get partitions;
+    struct ox_owner_lookup lookup;
 };
 
-static void lookup_answer(struct admin_request *r)
+static void lookup_answer(struct admin_request *r, const struct ox_broker_info *c)
 {
-    const struct ox_broker_config *c = &r->admin->shard->config;
     const char *listener = admin_query(r, "listenerName");
     char *native = ox_listeners_dup_url(&c->listeners, listener, "pulsar://");
     char *http = ox_listeners_dup_url(&c->listeners, listener, "http://");
     const char *url = native ? native : c->service_url;
-    admin_json(r, HTTP_OK,
-               json_pack("{s:s, s:s, s:s, s:s}", "brokerUrl", url, "httpUrl", http ? http : c->web_url, "nativeUrl",
-                         url, "brokerUrlSsl", ""));
+    if (!native && listener && *listener)
+        admin_fail(r, HTTP_BAD_REQUEST, "broker %s owns the topic and does not have the listener %s", c->id, listener);
+    else
+        admin_json(r, HTTP_OK,
+                   json_pack("{s:s, s:s, s:s, s:s}", "brokerUrl", url, "httpUrl", http ? http : c->web_url, "nativeUrl",
+                             url, "brokerUrlSsl", ""));
     ox_free(native);
     ox_free(http);
 }
@@ -44,18 +47,34 @@ static void lookup_bundle(struct admin_request *r)
     admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, lookup_bundle_read);
 }
 
-static void lookup_end(struct lookup_call *call, enum ox_err err)
+static void lookup_finish(struct lookup_call *call, enum ox_err err)
 {
     struct admin_request *r = call->request;
-    ox_free(call);
     if (err == OX_OK)
-        lookup_answer(r);
-    else if (err == OX_E_NAMESPACE_NOT_FOUND)
-        admin_fail(r, HTTP_NOT_FOUND, "Namespace not found: %s", r->topic.ns);
+        lookup_answer(r, &call->lookup.owner.broker);
     else if (err == OX_E_TOPIC_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Topic not found %s", r->topic.full);
     else
-        admin_error(r, err, r->topic.full, NULL);
+        admin_topic_error(r, err, err == OX_E_NOT_OWNER ? "no live broker may take its bundle" : NULL);
+    ox_owner_lookup_fini(&call->lookup);
+    ox_free(call);
+}
+
+static void lookup_owner_found(struct ox_op *op)
+{
+    lookup_finish(CONTAINER_OF(op, struct lookup_call, lookup.op), op->err);
+}
+
+// Every broker knows the owners and can assign a bundle, so a lookup is never redirected.
+static void lookup_end(struct lookup_call *call, enum ox_err err)
+{
+    struct ox_shard *sh = call->request->admin->shard;
+    if (err) {
+        lookup_finish(call, err);
+        return;
+    }
+    ox_op_init(&call->lookup.op, sh->loop, lookup_owner_found, "admin.lookup");
+    ox_owner_lookup(&sh->owners, &call->lookup, &call->request->topic);
 }
 
 static void lookup_partitions_got(struct ox_op *op)

@@ -305,6 +305,13 @@ static void subscription_expire_id(struct admin_request *r)
 
 // ---- properties
 
+static void members_merge(struct admin_each *e, json_t *members)
+{
+    if (!e->result)
+        e->result = json_object();
+    json_object_update(e->result, members);
+}
+
 static ox_step properties_get_run(struct admin_each *e)
 {
     if (!e->subscription)
@@ -317,7 +324,8 @@ static ox_step properties_get_run(struct admin_each *e)
 }
 
 static const struct admin_verb properties_get_verb = {
-    .name = "admin.subscription.properties", .partitioned = EACH_PARTITION, .run = properties_get_run};
+    .name = "admin.subscription.properties", .partitioned = EACH_PARTITION, .run = properties_get_run,
+    .merge = members_merge};
 
 static void subscription_properties_get(struct admin_request *r)
 {
@@ -377,7 +385,8 @@ static ox_step replicated_set_run(struct admin_each *e)
 }
 
 static const struct admin_verb replicated_get_verb = {
-    .name = "admin.subscription.replicated", .partitioned = EACH_PARTITION, .run = replicated_get_run};
+    .name = "admin.subscription.replicated", .partitioned = EACH_PARTITION, .run = replicated_get_run,
+    .merge = members_merge};
 static const struct admin_verb replicated_set_verb = {
     .name = "admin.subscription.replicate", .partitioned = EACH_PARTITION, .run = replicated_set_run};
 
@@ -493,16 +502,21 @@ static ox_step list_run(struct admin_each *e)
     return each_ran(e, OX_OK);
 }
 
+static void list_merge(struct admin_each *e, json_t *names)
+{
+    json_t *set = admin_text_set(names);
+    members_merge(e, set);
+    json_decref(set);
+}
+
 static void list_answer(struct admin_each *e)
 {
-    json_t *names = json_array(), *value;
-    const char *name;
-    json_object_foreach(e->result, name, value) json_array_append_new(names, json_string(name));
-    admin_json(e->request, HTTP_OK, names);
+    admin_json(e->request, HTTP_OK, admin_members(e->result));
 }
 
 static const struct admin_verb list_verb = {
-    .name = "admin.subscriptions", .partitioned = EACH_PARTITION, .run = list_run, .answer = list_answer};
+    .name = "admin.subscriptions", .partitioned = EACH_PARTITION, .run = list_run, .answer = list_answer,
+    .merge = list_merge};
 
 static void subscription_list(struct admin_request *r)
 {

@@ -454,11 +454,14 @@ static void tp_read(struct tp_call *c)
 static void tp_updated(struct ox_op *op)
 {
     struct tp_call *c = CONTAINER_OF(op, struct tp_call, update.op);
-    if (op->err) {
+    if (op->err && !c->update.stored) {
         tp_fail(c, op->err);
         return;
     }
-    admin_empty(c->request, HTTP_NO_CONTENT);
+    if (op->err)
+        admin_unconfirmed(c->request, c->update.peers.broker, op->err);
+    else
+        admin_empty(c->request, HTTP_NO_CONTENT);
     tp_free(c);
 }
 

@@ -240,6 +240,8 @@ static void partitions_complete(struct admin_request *r)
 
 static const char *delete_why(enum ox_err err)
 {
+    if (err == OX_E_TIMEOUT)
+        return "a broker or a store did not answer in time (see the log); repeat the deletion";
     return err == OX_E_BUSY ? "it has connected producers or consumers; use force=true to close them" : NULL;
 }
 
@@ -326,18 +328,23 @@ static ox_step terminate_run(struct admin_each *e)
     return each_wait(e);
 }
 
-static void terminate_collect(struct admin_each *e)
+static void terminate_merge(struct admin_each *e, json_t *id)
 {
-    json_t *id = admin_message_id(e->u.terminate.last, -1, -1);
     char number[16];
-    if (!e->count) {
-        e->result = id;
-        return;
-    }
     if (!e->result)
         e->result = json_object();
     snprintf(number, sizeof number, "%u", e->at);
-    json_object_set_new(e->result, number, id);
+    json_object_set(e->result, number, id);
+}
+
+static void terminate_collect(struct admin_each *e)
+{
+    json_t *id = admin_message_id(e->u.terminate.last, -1, -1);
+    if (e->count)
+        terminate_merge(e, id);
+    else
+        e->result = json_incref(id);
+    json_decref(id);
 }
 
 static void terminate_plain(struct admin_each *e)
@@ -355,7 +362,9 @@ static const struct admin_verb terminate_all_verb = {.name = "admin.topic.termin
                                                      .only_partitioned = true,
                                                      .plain = terminate_plain,
                                                      .run = terminate_run,
-                                                     .collect = terminate_collect};
+                                                     .collect = terminate_collect,
+                                                     .remote_path = "terminate",
+                                                     .merge = terminate_merge};
 
 // What lies before the end is acknowledged for everybody; the log trims itself.
 static ox_step truncate_skip(struct admin_each *e)

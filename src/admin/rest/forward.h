@@ -1,0 +1,21 @@
+// forward.h - fan-out: repeats a request for one partition or one bundle, on the broker that owns it.
+#ifndef ADMIN_REST_FORWARD_H
+#define ADMIN_REST_FORWARD_H
+
+#include "admin/rest/request.h"
+#include "client/http/call.h"
+
+// The part of a request that another broker serves.
+struct admin_part {
+    const char *ns;
+    uint32_t hash;               // any hash in its bundle
+    const char *const *segments; // of its path, not encoded
+    size_t count;
+};
+
+// Sends the request's method, query and body to the part's path. The caller has prepared call->op.
+void admin_forward(struct admin_request *r, struct ox_http_call *call, const struct admin_part *part);
+// True if a finished call has succeeded. Otherwise it answers the request with the call's error, naming `what`.
+bool admin_forwarded(struct admin_request *r, const struct ox_http_call *call, const char *what) OX_CHECKED;
+
+#endif
