@@ -16,8 +16,9 @@ FUNCTION = re.compile(r"[ \t]*(?:def |(?:[a-z]\w*[ *]+)+)(\w+)\(")
 BETWEEN = re.compile(r"[ \t]*(?://|#|@)")
 HEAD = """# Fault tables
 
-Made by `tools/faults.py` from `spec/faults.json` and the marks above tests (`fault: A3 E2`): what is broken on purpose, what must come of it, and
-the test that holds it, or why none can today. Paths below `src/` are shortened by it.
+Each row gives an injected fault, the expected result, and the tests that check it or the reason why none does yet.
+`tools/faults.py` generates this page from `spec/faults.json` and the `fault: A3 E2` comments above tests. Paths of
+unit tests are relative to `src/`.
 """
 
 
@@ -72,7 +73,7 @@ def page():
         tests.setdefault(row, []).append(test_text(path, function))
     out = [HEAD]
     for table in tables():
-        out.append(f"\n## {table['id']}. {table['title']}\n\n| row | fault | what must come of it | test |\n|---|---|---|---|\n")
+        out.append(f"\n## {table['id']}. {table['title']}\n\n| row | fault | expected result | test |\n|---|---|---|---|\n")
         out.extend(row_text(row, tests.get(row["id"], [])) for row in table["rows"])
     return "".join(out)
 
