@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""What the documents point at exists: links, paths below src/ and the like, and "file: function" pairs."""
+"""The links, paths and "file: function" pairs in Markdown files exist, and prose is wrapped."""
 import os, re
 import tree
 
 LINK = re.compile(r"\]\((?!https?:|#)([^)#]+)")
 PATH = re.compile(r"`((?:src|tests|spec|docs|scripts|cmake|tools)/[\w./-]*\w)`")
 PAIR = re.compile(r"`([\w/]+\.[ch]): (\w+)`")
+COLUMNS_MAX = 120
+# Matches a fenced block, an indented block, a table row or a generator's mark, or else captures a line of prose.
+BLOCK = re.compile(r"^ *```(?s:.*?)^ *```|(?<=\n\n)(?: {4}.*\n)+|^ *(?:\||<!--).*|^(.+)", re.M)
 SKIPPED = {".git", "build", "data"}
 
 
@@ -28,6 +31,9 @@ def wrong(document, content):
         path = tree.SRC / match.group(1)
         if not path.exists() or not re.search(rf"\b{match.group(2)}\(", path.read_text()):
             yield match, f"no {match.group(2)}() in src/{match.group(1)}"
+    for match in BLOCK.finditer(content):
+        if len(match.group(1) or "") > COLUMNS_MAX:
+            yield match, f"{len(match.group(1))} columns of prose"
 
 
 def main():
@@ -35,7 +41,7 @@ def main():
     for document in documents():
         content = document.read_text()
         findings += [f"{document.relative_to(tree.TOP)}:{tree.line_of(content, m.start())}: {why}" for m, why in wrong(document, content)]
-    tree.report(findings, "a document that points at what is gone misleads")
+    tree.report(findings, f"documents refer only to what exists, and their prose wraps at {COLUMNS_MAX} columns")
 
 
 main()
