@@ -198,6 +198,17 @@ char *ctl_session_part(const struct ctl_session *s, const char *topic, uint32_t 
 // Prints what went wrong with a call, and what to do.
 void ctl_session_fail(struct ctl_session *s, const char *what, enum ox_err err, const char *text);
 
+// ---- several.c
+
+#define CTL_POLL_MS 100
+// Waits that long, between two requests for the progress of a task.
+void ctl_poll_pause(void);
+
+// ---- brokers.c
+
+// Prints the record of bundle moves as a table.
+void ctl_show_moves(const json_t *moves);
+
 // ---- topics.c
 
 // Prints the figures of a topic and its subscriptions.
@@ -208,6 +219,7 @@ void ctl_show_topic_stats(const json_t *stats);
 int ctl_produce(struct ctl *ctl);
 int ctl_consume(struct ctl *ctl);
 int ctl_brokers_health(struct ctl *ctl);
+int ctl_brokers_drain(struct ctl *ctl);
 int ctl_cluster_names(struct ctl *ctl);
 int ctl_each_option(struct ctl *ctl);
 int ctl_each_route(struct ctl *ctl);

@@ -202,7 +202,13 @@ int ctl_topics_shadow_source(struct ctl *ctl)
 
 // ---- compactions and offloads ---------------------------------------------------------------------------------------
 
-#define TASK_PAUSE_NS (100 * 1000 * 1000L)
+void ctl_poll_pause(void)
+{
+    const struct timespec pause = {.tv_nsec = CTL_POLL_MS * 1000L * 1000};
+    sigset_t none;
+    sigemptyset(&none);
+    sigtimedwait(&none, NULL, &pause);
+}
 
 static bool task_is(const json_t *answer, const char *state)
 {
@@ -213,13 +219,10 @@ static bool task_is(const json_t *answer, const char *state)
 // How a task of a topic went; with --wait-complete when it is over. Exit status 1: it failed.
 int ctl_topics_task(struct ctl *ctl)
 {
-    const struct timespec pause = {.tv_nsec = TASK_PAUSE_NS};
-    sigset_t none;
     json_t *answer;
-    sigemptyset(&none);
     int status = ctl_row_ask(ctl, &answer);
     while (answer && ctl_flag(ctl, "--wait-complete") && task_is(answer, "RUNNING")) {
-        sigtimedwait(&none, NULL, &pause);
+        ctl_poll_pause();
         json_decref(answer);
         status = ctl_row_ask(ctl, &answer);
     }

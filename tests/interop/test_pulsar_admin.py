@@ -28,7 +28,7 @@ NOT_CALLED = {
 NOT_IN_CTL = {"brokers shutdown": "a signal ends a broker"}
 # Options that oxbowctl has not, and why.
 NO_OPTION = {
-    ("clusters delete", "--all"): "too much for one word", ("namespaces unload", "--destinationBroker"): "one broker", ("namespaces split-bundle", "--bundle-type"): "bundles are named",
+    ("clusters delete", "--all"): "too much for one word", ("namespaces split-bundle", "--bundle-type"): "bundles are named",
     ("namespaces split-bundle", "--split-boundaries"): "bundles are split in two", ("topics delete", "regex"): "a loop in a shell does it", ("topics delete", "--from-file"): "the same",
     ("topics peek-messages", "--show-server-marker"): "no markers are written", ("topics peek-messages", "--transaction-isolation-level"): "a later issue"}
 # Verbs with second names for their options, for which oxbowctl has the first only.

@@ -5,6 +5,7 @@
 #include "admin/rest/walk.h"
 #include "broker/maintenance/policing.h"
 #include "gen/rest_routes.h"
+#include "move/ownership/ownership.h"
 
 // ---- health
 
@@ -34,29 +35,55 @@ static void view_health(struct admin_request *r)
         admin_text(r, HTTP_OK, "text/plain", degraded ? degraded : "ok");
 }
 
-// ---- bundles with topics that are loaded
+// ---- owned bundles
+
+static void owned_add(json_t *o, const char *ns, const char *bundle, bool active)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("%s/%s", ns, bundle);
+    json_object_set_new(
+        o, name, json_pack("{s:s, s:b, s:b}", "broker_assignment", "shared", "is_controlled", 0, "is_active", active));
+}
 
 static void owned_done(struct admin_walk *w)
 {
     json_t *o = json_object();
     OX_MAP_EACH(&w->namespaces, node) {
         const struct walk_namespace *ns = WALK_NAMESPACE_OF(node);
-        OX_MAP_EACH(&ns->bundles, inner) {
-            OX_CLEANUP(ox_free_ptr)
-            char *name = ox_asprintf("%s/%s", ns->name, WALK_BUNDLE_OF(inner)->name);
-            json_object_set_new(
-                o, name, json_pack("{s:s, s:b, s:b}", "broker_assignment", "shared", "is_controlled", 0, "is_active", 1));
-        }
+        OX_MAP_EACH(&ns->bundles, inner)
+            owned_add(o, ns->name, WALK_BUNDLE_OF(inner)->name, true);
     }
     admin_json(w->request, HTTP_OK, o);
 }
 
+// A broker that runs alone keeps no ownership records. It reports the bundles that have loaded topics.
 static void view_owned(struct admin_request *r)
 {
-    walk_start(walk_new(r, owned_done));
+    const struct ox_shard *sh = r->admin->shard;
+    if (!ox_ownership_of(sh)) {
+        walk_start(walk_new(r, owned_done));
+        return;
+    }
+    size_t count;
+    char range[OX_BUNDLE_NAME_BYTES];
+    struct ox_bundle_view *bundles = ox_ownership_bundles(ox_ownership_of(sh), NULL, &count);
+    json_t *o = json_object();
+    for (const struct ox_bundle_view *b = bundles; b < bundles + count; b++)
+        if (b->owner && strcmp(b->owner, ox_owners_self(&sh->owners).id) == 0)
+            owned_add(o, b->ns, ox_bundle_format(b->range, range), b->state != OX_BUNDLE_RELEASING);
+    ox_free(bundles);
+    admin_json(r, HTTP_OK, o);
 }
 
 // ---- stores
+
+// The path in a bookie cluster's URI. An embedded store has none, and shows BookKeeper's default.
+static json_t *ledgers_root(const struct ox_place *place)
+{
+    const char *hosts = place->shared ? strstr(place->uri, "://") : NULL;
+    const char *path = hosts ? strchr(hosts + strlen("://"), '/') : NULL;
+    return json_string(path ? path : "/ledgers");
+}
 
 static void view_internal(struct admin_request *r)
 {
@@ -64,8 +91,8 @@ static void view_internal(struct admin_request *r)
     const struct ox_router *router = r->admin->shard->router;
     const struct ox_place *active = ox_router_place(router, router->active);
     admin_json(r, HTTP_OK,
-               json_pack("{s:s, s:s, s:s, s:s, s:s, s:s*}", "zookeeperServers", url, "configurationStoreServers", url,
-                         "metadataStoreUrl", url, "configurationMetadataStoreUrl", url, "ledgersRootPath", "/ledgers",
+               json_pack("{s:s, s:s, s:s, s:s, s:o, s:s*}", "zookeeperServers", url, "configurationStoreServers", url,
+                         "metadataStoreUrl", url, "configurationMetadataStoreUrl", url, "ledgersRootPath", ledgers_root(active),
                          "bookkeeperMetadataServiceUri", active->shared ? active->uri : NULL));
 }
 

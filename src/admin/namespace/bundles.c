@@ -1,7 +1,9 @@
-// bundles.c - the ranges of hashes that a namespace's topics lie in: finding one, which topics are in it, splitting it. One broker has them all, so that a split moves nothing.
+// bundles.c - the ranges of hashes that a namespace's topics lie in: finding one, which topics are in it, splitting it.
 #include <string.h>
 
+#include "admin/cluster/ownership.h"
 #include "admin/namespace/namespace.h"
+#include "admin/rest/warning.h"
 #include "broker/catalog/namespace_admin.h"
 #include "broker/catalog/topic_list.h"
 #include "gen/rest_routes.h"
@@ -180,26 +182,31 @@ static void positions_read(struct admin_node *n)
 static void bundle_delete(struct admin_request *r)
 {
     if (strncmp(r->segments[BUNDLE_AT], "0x", 2) == 0)
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, positions_read);
+        admin_bundles_read(r, positions_read);
     else
         admin_unknown(r, r->segments[BUNDLE_AT]);
 }
 
 static void bundle_positions(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, positions_read);
+    admin_bundles_read(r, positions_read);
 }
 
 // ---- splitting: new bounds are put among the others in the local policies, which rule for brokers of a cluster, then in the policies
 
-// r->json: the bounds that are added. A node without bundles stays so.
+// r->json: the bounds that are added. The caller frees the result.
+static uint32_t *split_bounds(const struct admin_request *r)
+{
+    uint32_t *bounds = ox_calloc(json_array_size(r->json) + 1, sizeof *bounds);
+    for (size_t i = 0; i < json_array_size(r->json); i++)
+        bounds[i] = (uint32_t)json_integer_value(json_array_get(r->json, i));
+    return bounds;
+}
+
 static bool split_change(struct admin_node *n)
 {
-    size_t count = json_array_size(n->request->json);
-    uint32_t *bounds = ox_calloc(count + 1, sizeof *bounds);
-    for (size_t i = 0; i < count; i++)
-        bounds[i] = (uint32_t)json_integer_value(json_array_get(n->request->json, i));
-    ox_bundles_split(n->value, bounds, count);
+    uint32_t *bounds = split_bounds(n->request);
+    ox_bundles_split(n->value, bounds, json_array_size(n->request->json));
     ox_free(bounds);
     return true;
 }
@@ -209,7 +216,7 @@ static void split_changed(struct admin_node *n)
     struct admin_request *r = n->request;
     struct ox_bundle range;
     if (ox_bundle_parse(r->segments[BUNDLE_AT], &range) && admin_query_true(r, "unload"))
-        admin_unload_range(r, range);
+        admin_unload_range(r, n->value, range);
     else
         admin_empty(r, HTTP_NO_CONTENT);
 }
@@ -220,6 +227,36 @@ static void split_local_changed(struct admin_node *n)
     admin_node_change(r, admin_namespace_path(r->ns), "Namespace", NULL, split_change, split_changed);
 }
 
+struct split_call {
+    struct admin_request *request;
+    struct ox_ownership_request split;
+};
+
+static void split_by_owner_done(struct ox_op *op)
+{
+    struct split_call *c = CONTAINER_OF(op, struct split_call, split.op);
+    if (op->err)
+        admin_ownership_answer(c->request, &c->split);
+    else
+        admin_bundles_read(c->request, split_changed);
+    ox_free(c);
+}
+
+// In a cluster the bundle's owner writes both nodes, together with the records of the parts.
+static void split_by_owner(struct admin_node *n)
+{
+    struct admin_request *r = n->request;
+    struct ox_bundle range;
+    if (!admin_bundle_named(r, n->value, &range))
+        return;
+    struct split_call *c = ox_malloc(sizeof *c);
+    uint32_t *bounds = split_bounds(r);
+    c->request = r;
+    ox_op_init(&c->split.op, r->admin->shard->loop, split_by_owner_done, "admin.split");
+    ox_ownership_split(ox_ownership_of(r->admin->shard), &c->split, r->ns, range, bounds, json_array_size(r->json), "Admin");
+    ox_free(bounds);
+}
+
 static void split_write(struct admin_node *n)
 {
     struct admin_request *r = n->request;
@@ -227,6 +264,10 @@ static void split_write(struct admin_node *n)
     if (bundles > OX_NAMESPACE_BUNDLES_MAX)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "%s would have %zu bundles; %u are possible", r->ns, bundles,
                    OX_NAMESPACE_BUNDLES_MAX);
+    else if (!json_array_size(r->json))
+        split_changed(n);
+    else if (ox_ownership_of(r->admin->shard))
+        split_by_owner(n);
     else
         admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), NULL, split_change,
                              split_local_changed);
@@ -237,7 +278,9 @@ static void split_at(struct admin_request *r, json_t *take_bounds)
 {
     json_decref(r->json);
     r->json = take_bounds;
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, split_write);
+    if (!json_array_size(take_bounds))
+        admin_warn(r, "the bundle was not split: the algorithm found no boundary inside it");
+    admin_bundles_read(r, split_write);
 }
 
 // Half of the topics to each side; nothing to split with fewer than two.
@@ -279,7 +322,7 @@ static void split_largest(const struct bundle_call *c)
         range = (struct ox_bundle){0}; // no bundle has that name: it is answered so
     ox_free(r->segments[BUNDLE_AT]);
     r->segments[BUNDLE_AT] = ox_strdup(ox_bundle_format(range, (char[OX_BUNDLE_NAME_BYTES]){0}));
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, split_read);
+    admin_bundles_read(r, split_read);
 }
 
 // True: the bundle is not named but described, and that is seen to.
@@ -337,7 +380,7 @@ static void bundle_split(struct admin_request *r)
     if (!whole)
         admin_fail(r, HTTP_BAD_REQUEST, "the body must be a list of whole numbers: the hashes at which the bundle is split");
     else if (split_way_fits(r, body))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, split_read);
+        admin_bundles_read(r, split_read);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_BUNDLES};

@@ -34,7 +34,7 @@ static void loaded_read(struct admin_node *n)
 
 static void loaded_list(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, loaded_read);
+    admin_bundles_read(r, loaded_read);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_LOADED};

@@ -10,11 +10,6 @@
 #define GROUP_BACK 1
 #define CLUSTER_BACK 3
 
-char *admin_local_path(const char *ns)
-{
-    return ox_asprintf("/admin/local-policies/%s", ns);
-}
-
 json_t *admin_local_initial(const json_t *policies)
 {
     json_t *bundles = json_object_get(policies, "bundles");

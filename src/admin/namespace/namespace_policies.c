@@ -98,11 +98,6 @@ static const struct ns_policy *ns_policy_for(struct admin_request *r, const char
     return NULL;
 }
 
-char *admin_namespace_path(const char *ns)
-{
-    return ox_asprintf("/admin/policies/%s", ns);
-}
-
 struct ns_confirm {
     struct admin_request *request;
     struct ox_peer_call peers;

@@ -1,7 +1,8 @@
 // namespace_work.c - what is done to all topics of a namespace, or of one of its bundles, one after the other: unloading, clearing backlogs, unsubscribing.
 #include <string.h>
 
-#include "admin/namespace/namespace.h"
+#include "admin/cluster/ownership.h"
+#include "admin/namespace/spread.h"
 #include "broker/catalog/topic_list.h"
 #include "broker/subscription/expire.h"
 #include "broker/subscription/subscription.h"
@@ -169,40 +170,48 @@ static ox_step unsubscribe_run(struct ns_work *w)
 
 // ---- beginning
 
-static struct ns_work *work_new(struct admin_request *r, const struct ns_verb *verb)
+static void work_here(struct admin_request *r, const struct ns_verb *verb, struct ox_bundle range)
 {
     struct ns_work *w = ox_malloc(sizeof *w);
     w->request = r;
     w->verb = verb;
-    w->range = OX_BUNDLE_ALL;
-    return w;
-}
-
-static void work_begin(struct admin_node *n)
-{
-    struct admin_request *r = n->request;
-    const struct ns_verb *verb = (const struct ns_verb *)n->arg;
-    struct ns_work *w = work_new(r, verb);
-    if (verb->bundle && !admin_bundle_named(r, n->value, &w->range)) {
-        ox_free(w);
-        return;
-    }
+    w->range = range;
     if (verb->subscription_at)
         w->subscription = admin_twice(r, verb->subscription_at);
     ox_seq_start(&w->seq, r->admin->shard->loop, verb->name, work_list, work_done);
 }
 
+static void work_begin(struct admin_node *n)
+{
+    struct admin_request *r = n->request;
+    const struct ns_verb *verb = r->route->arg;
+    struct ox_bundle range = OX_BUNDLE_ALL;
+    if (verb->bundle && !admin_bundle_named(r, n->value, &range))
+        return;
+    if (verb->run == unload_run)
+        admin_unload_range(r, n->value, range);
+    else if (!verb->bundle && ox_peers_exist(r->admin->shard))
+        admin_spread_forward(r, n->value);
+    else
+        work_here(r, verb, range);
+}
+
 static void work_start(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", r->route->arg, work_begin);
+    admin_bundles_read(r, work_begin);
 }
 
 static const struct ns_verb unload = {"admin.namespace.unload", 0, false, true, unload_run};
-void admin_unload_range(struct admin_request *r, struct ox_bundle range)
+void admin_unload_range(struct admin_request *r, json_t *policies, struct ox_bundle range)
 {
-    struct ns_work *w = work_new(r, &unload);
-    w->range = range;
-    ox_seq_start(&w->seq, r->admin->shard->loop, unload.name, work_list, work_done);
+    const struct ox_shard *sh = r->admin->shard;
+    const char *to = admin_broker_named(admin_query(r, "destinationBroker"));
+    if (ox_ownership_of(sh))
+        admin_spread_transfer(r, policies, range);
+    else if (to && *to && strcmp(to, ox_owners_self(&sh->owners).id) != 0)
+        admin_fail(r, HTTP_CONFLICT, "the destination %s is not a live broker: " ADMIN_ALONE, to);
+    else
+        work_here(r, &unload, range);
 }
 
 static const struct ns_verb unload_bundle = {"admin.namespace.unload", 0, true, true, unload_run};

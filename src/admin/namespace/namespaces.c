@@ -108,7 +108,7 @@ static void ns_bundle_topics(struct admin_node *n)
 static void ns_domain_topics(struct admin_request *r)
 {
     if (admin_query(r, "bundle"))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, ns_bundle_topics);
+        admin_bundles_read(r, ns_bundle_topics);
     else
         ns_list_topics(r, domain_mode(r), false, NULL);
 }
@@ -289,7 +289,7 @@ static void ns_part_read(struct admin_node *n)
 
 static void ns_part_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, ns_part_read);
+    admin_bundles_read(r, ns_part_read);
 }
 
 // ---- properties

@@ -93,7 +93,7 @@ static void bundle_quota(struct admin_request *r)
 {
     json_t *body;
     if (admin_body(r, &body))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, bundle_go);
+        admin_bundles_read(r, bundle_go);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_RESOURCE_QUOTAS};

@@ -16,6 +16,6 @@ struct admin_part {
 // Sends the request's method, query and body to the part's path. The caller has prepared call->op.
 void admin_forward(struct admin_request *r, struct ox_http_call *call, const struct admin_part *part);
 // True if a finished call has succeeded. Otherwise it answers the request with the call's error, naming `what`.
-bool admin_forwarded(struct admin_request *r, const struct ox_http_call *call, const char *what) OX_CHECKED;
+bool admin_forwarded(struct admin_request *r, const struct ox_http_call *call, const char *what);
 
 #endif

@@ -91,6 +91,40 @@ static void node_take(struct admin_node *n)
     }
 }
 
+char *admin_namespace_path(const char *ns)
+{
+    return ox_asprintf("/admin/policies/%s", ns);
+}
+
+char *admin_local_path(const char *ns)
+{
+    return ox_asprintf("/admin/local-policies/%s", ns);
+}
+
+static ox_step node_local_got(struct ox_seq *s)
+{
+    struct admin_node *n = node_of(s);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    if (!s->err) {
+        json_t *local = json_loadb((const char *)n->get.value.data, n->get.value.len, 0, NULL);
+        json_object_set(n->value, "bundles", json_object_get(ox_bundles_in_force(n->value, local), "bundles"));
+        json_decref(local);
+        ox_buf_unref(&n->get.value);
+    }
+    n->read(n);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step node_local(struct admin_node *n)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = admin_local_path(n->request->ns);
+    ox_seq_bind(&n->seq, &n->get.op, "node.local");
+    ox_meta_get(n->request->admin->shard->meta, &n->get, path);
+    return OX_WAIT(&n->seq, node_local_got);
+}
+
 static ox_step node_got(struct ox_seq *s)
 {
     struct admin_node *n = node_of(s);
@@ -104,6 +138,8 @@ static ox_step node_got(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CORRUPT);
     if (json_is_true(json_object_get(n->value, "deleted")))
         return OX_FINISH(s, OX_E_NOT_FOUND);
+    if (n->with_local_bundles)
+        return node_local(n);
     if (n->read)
         n->read(n);
     else if (n->change(n))
@@ -134,6 +170,14 @@ void admin_node_read(struct admin_request *r, char *take_path, const char *what,
 {
     struct admin_node *n = node_new(r, take_path, what, arg);
     n->read = read;
+    ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.read", node_get, node_done);
+}
+
+void admin_bundles_read(struct admin_request *r, void (*read)(struct admin_node *n))
+{
+    struct admin_node *n = node_new(r, admin_namespace_path(r->ns), "Namespace", NULL);
+    n->read = read;
+    n->with_local_bundles = ox_owners_clustered(&r->admin->shard->owners);
     ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.read", node_get, node_done);
 }
 

@@ -19,6 +19,7 @@ struct admin_node {
     void (*read)(struct admin_node *n);    // private
     bool (*change)(struct admin_node *n);  // private
     void (*changed)(struct admin_node *n); // private
+    bool with_local_bundles;               // private
     unsigned tries;                        // private
     bool no_tenant;                        // private: not even the namespace's tenant is there
     struct ox_meta_get get;                // private
@@ -45,5 +46,13 @@ void admin_node_delete(struct admin_request *r, const char *path, unsigned statu
 void admin_cluster_check(struct admin_request *r, size_t segment, unsigned status, void (*go)(struct admin_request *r));
 // True if a segment of the path can be the name of a node. False: answered with 412.
 bool admin_node_name(struct admin_request *r, size_t segment, const char *what) OX_CHECKED;
+
+// The metadata path of a namespace's policies. The caller frees it.
+char *admin_namespace_path(const char *ns);
+// The metadata path of a namespace's local policies. The caller frees it.
+char *admin_local_path(const char *ns);
+// Reads the policies of request->ns with the bundles that are in force. In a cluster, those of the local policies take
+// precedence: Pulsar may have recorded a split only there.
+void admin_bundles_read(struct admin_request *r, void (*read)(struct admin_node *n));
 
 #endif

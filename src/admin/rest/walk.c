@@ -7,6 +7,7 @@
 #include "admin/rest/node.h"
 #include "broker/core/policy_scope.h"
 #include "broker/subscription/subscription.h"
+#include "move/ownership/ownership.h"
 
 #define WALK_JOINS_A_TURN 64u
 
@@ -31,7 +32,11 @@ static struct walk_bundle *walk_bundle(struct walk_namespace *ns, const struct o
 {
     char name[OX_BUNDLE_NAME_BYTES];
     struct ox_bundle range;
-    if (!t->scope || !ox_bundles_find(t->scope->policies, ox_topic_name_hash(&t->name), &range))
+    struct ox_bundle_view owned;
+    const struct ox_ownership *ownership = ox_ownership_of(t->shard);
+    if (ownership && ox_ownership_find(ownership, t->name.ns, ox_topic_name_hash(&t->name), &owned))
+        range = owned.range;
+    else if (!t->scope || !ox_bundles_find(t->scope->policies, ox_topic_name_hash(&t->name), &range))
         range = OX_BUNDLE_ALL;
     ox_bundle_format(range, name);
     struct ox_map_node *node = ox_map_find_str(&ns->bundles, name);

@@ -44,7 +44,7 @@ static void lookup_bundle_read(struct admin_node *n)
 static void lookup_bundle(struct admin_request *r)
 {
     r->ns = ox_strdup(r->topic.ns);
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, lookup_bundle_read);
+    admin_bundles_read(r, lookup_bundle_read);
 }
 
 static void lookup_finish(struct lookup_call *call, enum ox_err err)

@@ -1,0 +1,125 @@
+// ownership.c - /admin/v2/ownership: the brokers with their bundles, draining a broker, and the record of moves.
+#include "admin/cluster/ownership.h"
+
+#include <string.h>
+
+#include "gen/rest_routes.h"
+
+void admin_ownership_answer(struct admin_request *r, const struct ox_ownership_request *request)
+{
+    enum ox_err err = request->op.err;
+    unsigned status = admin_status(err);
+    if (err == OX_E_INVALID)
+        status = HTTP_PRECONDITION_FAILED;
+    if (err == OX_E_NOT_FOUND || err == OX_E_CANCELED)
+        status = HTTP_CONFLICT;
+    if (err)
+        admin_fail(r, status, "%s", request->why);
+    else
+        admin_empty(r, HTTP_NO_CONTENT);
+}
+
+const char *admin_broker_named(const char *text)
+{
+    const char *scheme_end = text && strncmp(text, "http", strlen("http")) == 0 ? strstr(text, "://") : NULL;
+    return scheme_end ? scheme_end + strlen("://") : text;
+}
+
+// NULL: there is no cluster, and the request was answered.
+static struct ox_ownership *ownership_of(struct admin_request *r)
+{
+    struct ox_ownership *o = ox_ownership_of(r->admin->shard);
+    if (!o)
+        admin_fail(r, HTTP_CONFLICT, ADMIN_ALONE);
+    return o;
+}
+
+// ---- views
+
+static void ownership_brokers(struct admin_request *r)
+{
+    const struct ox_ownership *o = ownership_of(r);
+    if (!o)
+        return;
+    size_t count;
+    struct ox_broker_view *brokers = ox_ownership_brokers(o, &count);
+    json_t *answer = json_object();
+    for (const struct ox_broker_view *b = brokers; b < brokers + count; b++)
+        json_object_set_new(answer, b->info.id,
+                            json_pack("{s:s?, s:s?, s:b, s:b, s:i, s:i}", "serviceUrl", b->info.service_url, "version",
+                                      b->version, "leader", b->leader, "draining", b->draining, "bundles",
+                                      (int)b->bundles, "leaving", (int)b->leaving));
+    ox_free(brokers);
+    admin_json(r, HTTP_OK, answer);
+}
+
+static void ownership_bundles(struct admin_request *r)
+{
+    const struct ox_ownership *o = ownership_of(r);
+    if (!o)
+        return;
+    size_t count;
+    struct ox_bundle_view *bundles = ox_ownership_bundles(o, admin_query(r, "namespace"), &count);
+    json_t *answer = json_object();
+    for (const struct ox_bundle_view *b = bundles; b < bundles + count; b++) {
+        char range[OX_BUNDLE_NAME_BYTES];
+        char *name = ox_asprintf("%s/%s", b->ns, ox_bundle_format(b->range, range));
+        json_object_set_new(answer, name,
+                            json_pack("{s:s, s:s?, s:s?}", "state", ox_bundle_state_name(b->state), "owner", b->owner,
+                                      "destination", b->state == OX_BUNDLE_OWNED ? NULL : b->destination));
+        ox_free(name);
+    }
+    ox_free(bundles);
+    admin_json(r, HTTP_OK, answer);
+}
+
+// ---- requests
+
+struct ownership_call {
+    struct admin_request *request;
+    struct ox_ownership_moves moves;
+    struct ox_ownership_request drain;
+};
+
+static void ownership_moves_read(struct ox_op *op)
+{
+    struct ownership_call *c = CONTAINER_OF(op, struct ownership_call, moves.op);
+    if (op->err)
+        admin_error(c->request, op->err, "the record of moves", NULL);
+    else
+        admin_json(c->request, HTTP_OK, c->moves.moves);
+    ox_free(c);
+}
+
+static void ownership_moves(struct admin_request *r)
+{
+    struct ox_ownership *o = ownership_of(r);
+    if (!o)
+        return;
+    struct ownership_call *c = ox_malloc(sizeof *c);
+    c->request = r;
+    ox_op_init(&c->moves.op, r->admin->shard->loop, ownership_moves_read, "admin.moves");
+    ox_ownership_moves(o, &c->moves);
+}
+
+static void ownership_drain_marked(struct ox_op *op)
+{
+    struct ownership_call *c = CONTAINER_OF(op, struct ownership_call, drain.op);
+    admin_ownership_answer(c->request, &c->drain);
+    ox_free(c);
+}
+
+static void ownership_drain(struct admin_request *r)
+{
+    struct ox_ownership *o = ownership_of(r);
+    if (!o)
+        return;
+    struct ownership_call *c = ox_malloc(sizeof *c);
+    c->request = r;
+    ox_op_init(&c->drain.op, r->admin->shard->loop, ownership_drain_marked, "admin.drain");
+    ox_ownership_drain(o, &c->drain, admin_broker_named(r->segments[r->route->scope_at]),
+                       strcmp(r->route->method, "PUT") == 0);
+}
+
+static const struct admin_route routes[] = {ADMIN_ROUTES_OWNERSHIP};
+const struct admin_route_table admin_ownership = {routes, OX_COUNT(routes)};
