@@ -45,9 +45,14 @@ def pattern(path):
     """A path as routes.c matches it: D a domain, N N a namespace's names, T T T a topic's, * any segment."""
     text = whole(path).lstrip("/")
     text = text.replace("{domain}/{tenant}/{namespace}/{topic}", "D/T/T/T").replace("{domain}/{tenant}/{namespace}", "D/N/N")
-    if text.startswith("admin/v2/namespaces/") or "{bundle}" in text:
+    if text.startswith("admin/v2/namespaces/"):
         text = text.replace("{tenant}/{namespace}", "N/N", 1)
     return re.sub(r"\{\w+\}", "*", text)
+
+
+def checked_pattern(path):
+    """The pattern in the generated row, where the namespace before a bundle is checked too."""
+    return pattern(path.replace("{tenant}/{namespace}/{bundle}", "N/N/*"))
 
 
 def covers(first, second):
@@ -83,7 +88,7 @@ def check(group):
         if owner(group, row) not in OWNERS:
             yield f"{name}: neither it nor its group has an owner among {', '.join(OWNERS)}"
         needed = {"topic": "T/T/T", "policies": "T/T/T", "bundle": "N/N/*"}.get(owner(group, row), "")
-        if needed not in pattern(row["path"]):
+        if needed not in checked_pattern(row["path"]):
             yield f"{name}: the path does not name what its owner scope needs"
         for earlier in seen:
             if earlier["method"] == row["method"] and covers(pattern(earlier["path"]), pattern(row["path"])):
@@ -98,7 +103,7 @@ def stored_only(row):
 
 def initializer(group, row):
     members = json.dumps(", ".join(group["bodies"][row["body"]])) if "body" in row else "NULL"
-    fields = [json.dumps(row["method"]), json.dumps(pattern(row["path"])), row["handler"], row.get("arg", "NULL")]
+    fields = [json.dumps(row["method"]), json.dumps(checked_pattern(row["path"])), row["handler"], row.get("arg", "NULL")]
     flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False)))
     return f"    {{{', '.join([*fields, members, *scope(group, row), *flags])}}},"
 

@@ -92,6 +92,8 @@ def test_partitioned_topics_and_namespaces_fan_out(brokers):
     assert list(a.must("POST", f"{path}/terminate/partitions").json()) == list("01234567")
     b.kill()
     refused(a.rest("GET", f"{path}/partitioned-stats"), 503, "cannot be reached")
+    b.start()
+    assert len(a.must("GET", f"{path}/partitioned-stats").json()["partitions"]) == 8
 
 
 def test_deletes_see_clients_of_other_brokers(brokers):
