@@ -17,13 +17,15 @@
 #include "broker/model/setup.h"
 #include "broker/policy/topic_events.h"
 #include "broker/producer/producer_int.h"
+#include "broker/schema/schemas.h"
 #include "broker/stats/stats_int.h"
 #include "broker/subscription/subscription_int.h"
 #include "metastore/settle.h"
 
 // The built-in features, in the order in which they load. They close in reverse.
 static const struct ox_topic_hooks *const features[] = {
-    &topic_room_hooks, &policing_hooks, &policy_hooks, &compaction_hooks, &subscription_hooks, &producer_hooks, &stats_hooks,
+    &topic_room_hooks, &schema_hooks,       &policing_hooks, &policy_hooks,
+    &compaction_hooks, &subscription_hooks, &producer_hooks, &stats_hooks,
 };
 
 const char *ox_shard_state_name(enum ox_shard_state state)
@@ -66,6 +68,7 @@ void ox_shard_init(struct ox_shard *sh)
     sh->turn_over.run = shard_turn_over;
     sh->maintenance.policing = policing_new(sh);
     sh->compactions = compactions_new(sh);
+    sh->schemas = schemas_new(sh);
     sh->placer = placer_new(sh);
     publish_limits_init(sh);
     shard_stats_init(sh);
@@ -156,6 +159,7 @@ static void start_done(struct ox_seq *s, enum ox_err err)
         ox_timer_start(&sh->stats.tick, sh->config.stats_interval_ns);
         policing_follow(sh->maintenance.policing);
         compactions_start(sh->compactions);
+        ox_schemas_start(sh->schemas);
         preload_start(sh);
     }
     ox_op_finish(sh->user_op, err);
@@ -202,7 +206,9 @@ static ox_step stop_begin(struct ox_seq *s)
     struct ox_shard *sh = CONTAINER_OF(s, struct ox_shard, seq);
     OX_MAP_EACH(&sh->topics, n)
         topic_close(CONTAINER_OF(n, struct ox_topic, by_name), NULL);
-    return OX_GOTO(s, stop_topic);
+    ox_seq_bind(s, &sh->step, "schemas.stop");
+    ox_schemas_stop(sh->schemas, &sh->step);
+    return OX_WAIT(s, stop_topic);
 }
 
 static void stop_done(struct ox_seq *s, enum ox_err err)
@@ -233,6 +239,7 @@ void ox_shard_fini(struct ox_shard *sh)
     OX_ASSERT(ox_map_count(&sh->topics) == 0 && ox_map_count(&sh->scopes) == 0);
     policing_free(sh->maintenance.policing);
     compactions_free(sh->compactions);
+    ox_schemas_free(sh->schemas);
     placer_free(sh->placer);
     publish_pool_free(sh);
     shard_stats_fini(sh);

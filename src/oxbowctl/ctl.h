@@ -214,6 +214,11 @@ void ctl_show_moves(const json_t *moves);
 // Prints the figures of a topic and its subscriptions.
 void ctl_show_topic_stats(const json_t *stats);
 
+// ---- schemas.c
+
+// Prints one schema version or a list of them, with indented definitions.
+void ctl_show_schemas(const json_t *answer);
+
 // ---- the rows' own functions: each returns the exit status
 
 int ctl_produce(struct ctl *ctl);
@@ -232,6 +237,8 @@ int ctl_topics_shadow_create(struct ctl *ctl);
 int ctl_topics_shadow_source(struct ctl *ctl);
 int ctl_topics_task(struct ctl *ctl);
 int ctl_topics_offload(struct ctl *ctl);
+int ctl_schemas_get(struct ctl *ctl);
+int ctl_schemas_send(struct ctl *ctl);
 int ctl_tenants_create(struct ctl *ctl);
 int ctl_message_show(struct ctl *ctl);
 int ctl_message_peek(struct ctl *ctl);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "broker/model/setup.h"
 #include "io/posix/log.h"
 #include "io/posix/posix.h"
 #include "metastore/copy.h"
@@ -181,6 +182,13 @@ static enum ox_err step_skip_producer_names(struct command *c)
     return err;
 }
 
+// The copy has reset all creation times. The next start creates this node again, after every copied topic.
+static enum ox_err step_reset_schemas_since(struct command *c)
+{
+    enum ox_err err = call_delete(c, OX_SCHEMAS_SINCE_PATH);
+    return err == OX_E_NOT_FOUND ? OX_OK : err;
+}
+
 static enum ox_err step_block_source(struct command *c)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -212,8 +220,9 @@ static void command_report(const struct command *c, const struct ox_config *conf
 
 int metadata_copy_run(const struct ox_config *config, const char *data_dir, const char *target_url)
 {
-    static enum ox_err (*const steps[])(struct command *) = {step_claim_target, step_copy, step_skip_producer_names,
-                                                             step_block_source, step_release_target};
+    static enum ox_err (*const steps[])(struct command *) = {step_claim_target,        step_copy,
+                                                             step_skip_producer_names, step_reset_schemas_since,
+                                                             step_block_source,        step_release_target};
     struct ox_log log;
     ox_posix_log_init(&log, OX_LOG_ERROR);
     OX_CLEANUP(ox_free_ptr)

@@ -141,6 +141,11 @@ static void settings_limits(const struct ox_config *c, struct ox_policies *ret)
     ret->max_consumers = (uint32_t)c->maxConsumersPerTopic;
     ret->max_consumers_per_subscription = (uint32_t)c->maxConsumersPerSubscription;
     ret->max_subscriptions = (uint32_t)c->maxSubscriptionsPerTopic;
+    // The values of both strategy settings are listed in the order of enum ox_schema_strategy.
+    ret->schema_strategy =
+        c->schemaCompatibilityStrategy ? (enum ox_schema_strategy)c->schemaCompatibilityStrategy : OX_SCHEMA_FULL;
+    ret->schema_auto_update = c->isAllowAutoUpdateSchemaEnabled;
+    ret->schema_required = ret->schema_always_required = c->isSchemaValidationEnforced;
     ret->encryption_required = c->encryptionRequireOnProducer;
     ret->max_unacked_per_consumer = (uint32_t)c->maxUnackedMessagesPerConsumer;
     ret->max_unacked_per_subscription = (uint32_t)c->maxUnackedMessagesPerSubscription;
@@ -201,6 +206,7 @@ static void settings_policies(const struct ox_config *c, struct ox_policies *ret
 
 static void settings_checks(const struct ox_config *c, struct ox_broker_config *ret)
 {
+    ret->system_schema_strategy = (enum ox_schema_strategy)c->systemTopicSchemaCompatibilityStrategy;
     ret->topic_policies = c->topicLevelPoliciesEnabled && c->systemTopicEnabled;
     ret->ttl_check_ns = (uint64_t)c->messageExpiryCheckIntervalInMinutes * 60 * OX_SEC;
     ret->expiry_check_ns = (uint64_t)c->subscriptionExpiryCheckIntervalInMinutes * 60 * OX_SEC;

@@ -5,6 +5,7 @@ struct producing {
     struct request request;
     struct session_producer *sp;
     struct ox_topic_get get;
+    struct ox_schema_admission admission;
     struct ox_producer_open open;
     struct ox_kv metadata;
     char *name, *initial_subscription;
@@ -23,11 +24,14 @@ static Oxpb__CommandProducerSuccess producing_success(uint64_t request_id, char 
     return answer;
 }
 
-static void producing_answer(struct session *s, uint64_t request_id, struct ox_producer *p)
+static void producing_answer(struct session *s, uint64_t request_id, const struct session_producer *sp)
 {
+    struct ox_producer *p = sp->producer;
+    uint8_t version[SCHEMA_VERSION_BYTES];
     Oxpb__CommandProducerSuccess answer = producing_success(request_id, p->name);
     answer.last_sequence_id = ox_producer_last_sequence(p);
     answer.producer_ready = 1;
+    answer.schema_version = schema_version_field(sp->schema_version, version);
     answer.has_topic_epoch = p->topic->producer.epoch >= 0;
     answer.topic_epoch = answer.has_topic_epoch ? (uint64_t)p->topic->producer.epoch : 0;
     session_command(s, OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS, &answer.base);
@@ -51,12 +55,15 @@ static void producing_free(struct producing *p)
     ox_kv_fini(&p->metadata);
     ox_free(p->name);
     ox_free(p->initial_subscription);
+    ox_schema_admission_fini(&p->admission);
     request_free(&p->request);
 }
 
 static void producing_failed(struct producing *p, enum ox_err err, const char *why)
 {
-    if (!p->sp->canceled)
+    if (!p->sp->canceled && p->admission.op.err)
+        schema_refuse(&p->request, &p->admission);
+    else if (!p->sp->canceled)
         request_error(&p->request, err, why);
     session_drop_producer(p->sp);
     producing_free(p);
@@ -76,23 +83,35 @@ static void producing_opened(struct ox_op *op)
         session_drop_producer(sp);
     } else {
         sp->producer = p->open.producer;
-        producing_answer(sp->session, p->request.id, sp->producer);
+        producing_answer(sp->session, p->request.id, sp);
     }
     producing_free(p);
+}
+
+static void producing_admitted(struct ox_op *op)
+{
+    struct producing *p = CONTAINER_OF(op, struct producing, admission.op);
+    if (op->err) {
+        ox_topic_put(p->get.topic);
+        producing_failed(p, op->err, NULL);
+        return;
+    }
+    struct ox_topic *t = p->get.topic;
+    p->sp->schema_version = p->admission.version;
+    p->sp->opening = &p->open;
+    ox_op_init(&p->open.op, t->shard->loop, producing_opened, "producer.open");
+    ox_producer_open(t, &p->open);
+    ox_topic_put(t);
 }
 
 static void producing_got(struct ox_op *op)
 {
     struct producing *p = CONTAINER_OF(op, struct producing, get.op);
-    if (op->err) {
+    ox_op_init(&p->admission.op, op->loop, producing_admitted, "schema.admit");
+    if (op->err)
         producing_failed(p, op->err, p->get.why);
-        return;
-    }
-    struct ox_topic *t = p->get.topic;
-    p->sp->opening = &p->open;
-    ox_op_init(&p->open.op, t->shard->loop, producing_opened, "producer.open");
-    ox_producer_open(t, &p->open);
-    ox_topic_put(t);
+    else if (!ox_schema_admit(p->get.topic, &p->admission))
+        producing_admitted(&p->admission.op);
 }
 
 static void producing_fill(struct producing *p, const Oxpb__CommandProducer *c)
@@ -129,7 +148,7 @@ enum ox_err handle_producer(struct session *s, const void *command)
         return OX_OK;
     }
     if (there && there->producer && !there->closing) {
-        producing_answer(s, c->request_id, there->producer);
+        producing_answer(s, c->request_id, there);
         return OX_OK;
     }
     if (there) {
@@ -141,6 +160,7 @@ enum ox_err handle_producer(struct session *s, const void *command)
         return OX_OK;
     p->sp = session_add_producer(s, c->producer_id);
     producing_fill(p, c);
+    schema_from_command(&p->admission, c->schema);
     p->get.create = true;
     ox_op_init(&p->get.op, s->stream->loop, producing_got, "topic.get");
     ox_topic_get(s->server->shard, &p->get, &p->request.name);

@@ -5,6 +5,7 @@ struct subscribing {
     struct request request;
     struct session_consumer *sc;
     struct ox_topic_get get;
+    struct ox_schema_admission admission;
     struct ox_subscribe open;
     struct ox_kv metadata, properties;
     char *subscription, *name;
@@ -20,12 +21,15 @@ static void subscribing_free(struct subscribing *b)
     ox_free(b->name);
     ox_free(b->ranges);
     ox_free(b->start_set);
+    ox_schema_admission_fini(&b->admission);
     request_free(&b->request);
 }
 
 static void subscribing_failed(struct subscribing *b, enum ox_err err, const char *why)
 {
-    if (!b->sc->canceled)
+    if (!b->sc->canceled && b->admission.op.err)
+        schema_refuse(&b->request, &b->admission);
+    else if (!b->sc->canceled)
         request_error(&b->request, err, why);
     session_drop_consumer(b->sc);
     subscribing_free(b);
@@ -49,17 +53,28 @@ static void subscribing_attached(struct ox_op *op)
     subscribing_free(b);
 }
 
-static void subscribing_got(struct ox_op *op)
+static void subscribing_admitted(struct ox_op *op)
 {
-    struct subscribing *b = CONTAINER_OF(op, struct subscribing, get.op);
+    struct subscribing *b = CONTAINER_OF(op, struct subscribing, admission.op);
     if (op->err) {
-        subscribing_failed(b, op->err, b->get.why);
+        ox_topic_put(b->get.topic);
+        subscribing_failed(b, op->err, NULL);
         return;
     }
     struct ox_topic *t = b->get.topic;
     ox_op_init(&b->open.op, t->shard->loop, subscribing_attached, "subscribe");
     ox_subscribe(t, &b->open);
     ox_topic_put(t);
+}
+
+static void subscribing_got(struct ox_op *op)
+{
+    struct subscribing *b = CONTAINER_OF(op, struct subscribing, get.op);
+    ox_op_init(&b->admission.op, op->loop, subscribing_admitted, "schema.admit");
+    if (op->err)
+        subscribing_failed(b, op->err, b->get.why);
+    else if (!ox_schema_admit(b->get.topic, &b->admission))
+        subscribing_admitted(&b->admission.op);
 }
 
 static enum ox_sub_type subscribing_type(Oxpb__CommandSubscribe__SubType type)
@@ -178,6 +193,8 @@ enum ox_err handle_subscribe(struct session *s, const void *command)
     b->sc->partition = b->request.name.partition;
     b->sc->has_epoch = c->has_consumer_epoch;
     subscribing_fill(b, c);
+    b->admission.consumer = true;
+    schema_from_command(&b->admission, c->schema);
     b->get.create = c->force_topic_creation;
     ox_op_init(&b->get.op, s->stream->loop, subscribing_got, "topic.get");
     ox_topic_get(s->server->shard, &b->get, &b->request.name);

@@ -2,6 +2,7 @@
 #ifndef PULSAR_HANDLERS_H
 #define PULSAR_HANDLERS_H
 
+#include "broker/schema/admission.h"
 #include "pulsar/session.h"
 
 // The hot ones: sub is the command's bytes, body what follows the command. Errors: the connection ends.
@@ -37,5 +38,15 @@ enum ox_err handle_add_subscription_to_txn(struct session *s, const void *comman
 enum ox_err handle_end_txn(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_end_txn_on_partition(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_end_txn_on_subscription(struct session *s, const void *command) OX_CHECKED;
+
+// ---- schemas in other commands (handle_schema.c)
+
+#define SCHEMA_VERSION_BYTES 8
+// Copies a command's schema, which may be NULL, into an admission.
+void schema_from_command(struct ox_schema_admission *a, const Oxpb__Schema *m);
+// A version as the protocol sends it, stored in `bytes`. It is empty for -1.
+ProtobufCBinaryData schema_version_field(int64_t version, uint8_t bytes[SCHEMA_VERSION_BYTES]);
+// Answers a request with the error of its failed admission, if the session is alive.
+void schema_refuse(struct request *r, const struct ox_schema_admission *a);
 
 #endif

@@ -53,9 +53,9 @@ struct session {
 
     // The broker has closed producers with ids in this range (empty at first): their sends in flight are dropped.
     uint64_t closed_id_min, closed_id_max;
-    uint32_t blocked;              // producers that wait for memory
-    uint32_t requests;             // open requests
-    bool clogged;                  // the client does not read its answers
+    uint32_t blocked;  // producers that wait for memory
+    uint32_t requests; // open requests
+    bool clogged;      // the client does not read its answers
     size_t clogged_bytes; // what was queued at the last keep-alive tick: no progress within an interval ends the connection
     size_t turn_bytes; // of the frames that were handled in this turn
     bool yielded;      // it had its share: the others come first
@@ -76,6 +76,7 @@ struct session_producer {
     struct session *session;
     uint64_t id;
     struct ox_producer *producer;
+    int64_t schema_version;           // -1: it has no schema
     struct ox_producer_open *opening; // while the broker attaches it, else NULL
     bool canceled;                    // the client closed it before it was open
     bool closing;                     // the client closed it; its receipts come first

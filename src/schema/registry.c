@@ -308,6 +308,11 @@ void ox_schemas_submit(struct ox_schemas *r, struct ox_schema_request *q, const 
         ox_op_finish(&q->op, OX_E_SHUTDOWN);
         return;
     }
+    if (q->schema && (unsigned)q->schema->type >= OX_SCHEMA_TYPE_COUNT) {
+        ox_str_addf(&q->why, "Unknown schema type %u", (unsigned)q->schema->type);
+        ox_op_finish(&q->op, OX_E_INVALID);
+        return;
+    }
     struct subject *u = subject_get(r, id);
     q->writes = 0;
     ox_list_push_back(&u->waiting, &q->op.link);
@@ -361,8 +366,12 @@ struct ox_schemas *ox_schemas_new(const struct ox_schemas_params *params)
     ox_list_init(&r->idle);
     ox_op_init(&r->sweep, loop, registry_sweep_next, "schema.sweep");
     ox_timer_init(&r->sweep_timer, loop, registry_sweep);
-    ox_timer_start(&r->sweep_timer, 0);
     return r;
+}
+
+void ox_schemas_start(struct ox_schemas *r)
+{
+    ox_timer_start(&r->sweep_timer, 0);
 }
 
 void ox_schemas_stop(struct ox_schemas *r, struct ox_op *op)
@@ -376,7 +385,6 @@ void ox_schemas_stop(struct ox_schemas *r, struct ox_op *op)
 
 void ox_schemas_free(struct ox_schemas *r)
 {
-    ox_timer_stop(&r->sweep_timer);
     registry_evict(r, 0);
     OX_ASSERT(ox_map_count(&r->subjects) == 0 && !ox_op_pending(&r->sweep));
     ox_free(r);

@@ -8,7 +8,7 @@
 #include "schema/store/store.h"
 #include "schema/version.h"
 
-#define OX_SCHEMA_LATEST INT64_C(-1)
+#define OX_SCHEMA_LATEST INT64_MIN
 #define OX_SCHEMA_VERSIONS_MAX 4000U            // of one schema, so that its locator fits a node during a migration too
 #define OX_SCHEMA_HISTORY_BYTES_MAX (64U << 20) // all live versions of one schema
 
@@ -21,11 +21,13 @@ struct ox_schemas_params {
     size_t cache_bytes; // for schemas that no request is using
 };
 
-// Creates a registry, which also sweeps unreferenced schema ledgers periodically. The parameters are copied.
+// Creates a registry. The parameters are copied.
 struct ox_schemas *ox_schemas_new(const struct ox_schemas_params *params);
+// Starts the periodic sweep for unreferenced schema ledgers.
+void ox_schemas_start(struct ox_schemas *r);
 // Fails waiting and later requests with SHUTDOWN, and finishes op once nothing is in flight.
 void ox_schemas_stop(struct ox_schemas *r, struct ox_op *op);
-// Frees a registry that has nothing in flight (asserted).
+// Frees a registry that has been stopped, or never used.
 void ox_schemas_free(struct ox_schemas *r);
 
 // A version is live if no deletion marker follows it. It is lost if its ledger is missing or damaged. Lost versions

@@ -114,6 +114,7 @@ static void broker_start(struct broker *b)
     ox_router_add(&b->router, ox_sim_place_new(loop, w->stores[0], "default", &b->place_faults));
     ox_router_add(&b->router, ox_sim_place_new(loop, w->stores[1], "two", &b->place_faults));
     b->registry = ox_schemas_new(&(struct ox_schemas_params){b->store, broker_target, b, 1U << 20});
+    ox_schemas_start(b->registry);
 }
 
 static void broker_stop(struct broker *b)

@@ -145,6 +145,11 @@ static void ns_policy_read(struct admin_node *n)
 {
     const struct ns_policy *p = ns_policy_of(n->request);
     json_t *value = ns_policy_value(p, n->request, n->value);
+    const struct ox_policies *broker = &n->request->admin->shard->config.policies;
+    if (!value && !strcmp(p->name, "isAllowAutoUpdateSchema"))
+        value = json_boolean(broker->schema_auto_update);
+    if (broker->schema_required && !strcmp(p->name, "schemaValidationEnforced") && admin_query_true(n->request, "applied"))
+        value = json_true();
     if (value)
         admin_json(n->request, HTTP_OK, json_incref(value));
     else if (p->fallback && !*p->fallback)

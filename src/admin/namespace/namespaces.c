@@ -281,6 +281,9 @@ static void ns_part_read(struct admin_node *n)
     const struct ns_part *p = (const struct ns_part *)n->request->route->arg;
     const json_t *group = p->group ? json_object_get(n->value, p->group) : n->value;
     json_t *value = p->member ? json_object_get(group, p->member) : n->value;
+    if (p == &part_all && !json_is_boolean(json_object_get(value, "is_allow_auto_update_schema")))
+        json_object_set_new(value, "is_allow_auto_update_schema",
+                            json_boolean(n->request->admin->shard->config.policies.schema_auto_update));
     if (value && !json_is_null(value))
         admin_json(n->request, HTTP_OK, json_incref(value));
     else
@@ -348,7 +351,8 @@ static void ns_property_get(struct admin_request *r)
 static bool property_set(struct admin_node *n)
 {
     char *const *segments = n->request->segments;
-    if (json_object_set_new(admin_object_under(n->value, "properties"), segments[NAME_AT], json_string(segments[NAME_AT + 1])) == 0)
+    if (json_object_set_new(admin_object_under(n->value, "properties"), segments[NAME_AT],
+                            json_string(segments[NAME_AT + 1])) == 0)
         return true;
     admin_fail(n->request, HTTP_BAD_REQUEST, "a property's name and value must be UTF-8");
     return false;

@@ -3,11 +3,13 @@
 
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
+#include "admin/rest/warning.h"
 #include "broker/compaction/compaction.h"
 #include "broker/dispatch/selector.h"
 #include "broker/format/entry.h"
 #include "broker/maintenance/policing.h"
 #include "broker/producer/producer.h"
+#include "broker/schema/schemas.h"
 #include "gen/rest_routes.h"
 
 static void put(json_t *object, const char *name, json_t *take_value)
@@ -694,7 +696,6 @@ static json_t *internal_topic(const struct ox_topic *t, bool metadata)
     put(o, "ledgers", internal_ledgers(ml, metadata));
     put(o, "cursors", cursors);
     put(o, "properties", admin_kv_json(&ml->properties));
-    put(o, "schemaLedgers", json_array());
     return o;
 }
 
@@ -731,10 +732,42 @@ static json_t *internal_of(const struct ox_topic *t, bool metadata)
     return o;
 }
 
+struct schema_ledgers {
+    struct ox_schema_request request;
+    struct admin_each *each;
+};
+
+// The other statistics are useful even if the schema cannot be read.
+static void internal_add_schemas(struct ox_op *op)
+{
+    struct schema_ledgers *l = CONTAINER_OF(op, struct schema_ledgers, request.op);
+    json_t *list = json_array();
+    for (size_t i = 0; i < l->request.count; i++) {
+        const struct ox_schema_version *v = l->request.versions[i];
+        json_array_append_new(list, json_pack("{s:I, s:i, s:I, s:b, s:b}", "ledgerId", (json_int_t)v->ledger, "entries",
+                                              v->loaded, "size", (json_int_t)v->entry_bytes, "offloaded", 0,
+                                              "underReplicated", 0));
+    }
+    if (op->err)
+        admin_warn(l->each->request, "schemaLedgers is empty because the schema's locator cannot be read");
+    put(l->each->result, "schemaLedgers", list);
+    ox_op_finish(&l->each->u.op, OX_OK);
+    ox_schema_request_fini(&l->request);
+    ox_free(l);
+}
+
 static ox_step internal_run(struct admin_each *e)
 {
-    e->result = internal_of(e->topic, admin_query_true(e->request, "metadata"));
-    return each_ran(e, OX_OK);
+    e->result = internal_of(e->topic, !e->count && admin_query_true(e->request, "metadata"));
+    if (!e->topic->ml)
+        return each_ran(e, OX_OK);
+    struct schema_ledgers *l = ox_malloc(sizeof *l);
+    *l = (struct schema_ledgers){.request.action = OX_SCHEMA_LEDGERS, .each = e};
+    each_bind(e, &e->u.op);
+    ox_op_begin(&e->u.op);
+    ox_op_init(&l->request.op, e->topic->shard->loop, internal_add_schemas, "admin.topic.schemas");
+    ox_topic_schema_submit(e->topic->shard, &l->request, &e->topic->name);
+    return each_wait(e);
 }
 
 static const struct admin_verb internal_verb = {
@@ -747,12 +780,11 @@ static void internal_all_merge(struct admin_each *e, json_t *one)
     admin_add_member(e->request, e->at == 0, e->name.full, one);
 }
 
-static ox_step internal_all_run(struct admin_each *e)
+static void internal_all_collect(struct admin_each *e)
 {
-    json_t *one = internal_of(e->topic, false);
-    internal_all_merge(e, one);
-    json_decref(one);
-    return each_ran(e, OX_OK);
+    internal_all_merge(e, e->result);
+    json_decref(e->result);
+    e->result = NULL;
 }
 
 static void internal_all_answer(struct admin_each *e)
@@ -765,7 +797,8 @@ static const struct admin_verb internal_all_verb = {.name = "admin.topic.interna
                                                     .partitioned = EACH_PARTITION,
                                                     .only_partitioned = true,
                                                     .plain = partitioned_plain,
-                                                    .run = internal_all_run,
+                                                    .run = internal_run,
+                                                    .collect = internal_all_collect,
                                                     .answer = internal_all_answer,
                                                     .remote_path = "internalStats",
                                                     .merge = internal_all_merge};

@@ -145,8 +145,14 @@ static json_t *in_force_persistence(const struct ox_policies *p, const struct ox
 
 static json_t *in_force_compatibility(const struct ox_policies *p, const struct ox_shard *sh)
 {
-    (void)p, (void)sh;
-    return json_string("FULL");
+    (void)sh;
+    return json_string(ox_schema_strategy_name(p->schema_strategy));
+}
+
+static json_t *in_force_validation(const struct ox_policies *p, const struct ox_shard *sh)
+{
+    (void)sh;
+    return json_boolean(p->schema_required);
 }
 
 static json_t *in_force_off(const struct ox_policies *p, const struct ox_shard *sh)
@@ -196,7 +202,7 @@ static const struct tp_policy tp_policies[] = {
     {"retention", "POST", "retentionPolicies", &policy_retention, TP_PLAIN, false, in_force_retention, NULL, false, NULL},
     {"schemaCompatibilityStrategy", "PUT", "schemaCompatibilityStrategy", &policy_compatibility, TP_PLAIN, false,
      in_force_compatibility, NULL, false, NULL},
-    {"schemaValidationEnforced", "POST", "schemaValidationEnforced", &policy_flag, TP_PLAIN, false, in_force_off,
+    {"schemaValidationEnforced", "POST", "schemaValidationEnforced", &policy_flag, TP_PLAIN, false, in_force_validation,
      "false", false, NULL},
     {"subscriptionTypesEnabled", "POST", "subscriptionTypesEnabled", &policy_subscription_types, TP_PLAIN, true, NULL,
      NULL, false, NULL},

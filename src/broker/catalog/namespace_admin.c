@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "broker/model/setup.h"
 #include "broker/policy/replica.h"
+#include "broker/schema/schemas.h"
 #include "metastore/settle.h"
 
 // ---- making a namespace
@@ -118,7 +119,6 @@ static const struct {
     {"/admin/partitioned-topics/", "/persistent"},
     {"/admin/partitioned-topics/", "/non-persistent"},
     {"/admin/partitioned-topics/", ""},
-    {"/schemas/", ""},
     {"/managed-ledgers/", "/persistent"},
     {"/managed-ledgers/", ""},
     {"/admin/policies/", ""},
@@ -229,6 +229,11 @@ static ox_step delete_node(struct ox_seq *s)
     return OX_WAIT(s, delete_children_got);
 }
 
+static ox_step delete_schemas_gone(struct ox_seq *s)
+{
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_node);
+}
+
 static ox_step delete_topic_gone(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
@@ -247,7 +252,9 @@ static ox_step delete_topic(struct ox_seq *s)
     if (o->at == o->list.count) {
         ox_topics_list_fini(&o->list);
         o->at = 0;
-        return OX_GOTO(s, delete_node);
+        ox_seq_bind(s, &o->del.op, "namespace.schemas");
+        schemas_delete_namespace(o->shard, &o->del.op, o->ns);
+        return OX_WAIT(s, delete_schemas_gone);
     }
     if (ox_topic_name_parse(&o->name, o->list.names[o->at]) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);

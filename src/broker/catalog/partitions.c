@@ -11,6 +11,7 @@
 #include "broker/catalog/partition_seed.h"
 #include "broker/core/topic_int.h"
 #include "broker/policy/topic_policies.h"
+#include "broker/schema/schemas.h"
 #include "metastore/settle.h"
 
 void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *base, uint32_t i)
@@ -489,11 +490,19 @@ static ox_step delete_node(struct ox_seq *s)
     return OX_WAIT(s, delete_node_gone);
 }
 
+static ox_step delete_schema(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    ox_seq_bind(s, &p->del.op, "partitions.schema");
+    schemas_delete_topic(p->shard, &p->del.op, &p->name);
+    return OX_WAIT(s, delete_policies);
+}
+
 static ox_step delete_part(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     if (p->at == p->count)
-        return OX_GOTO(s, delete_policies);
+        return OX_GOTO(s, delete_schema);
     if (!p->parts)
         p->parts = ox_calloc(DELETES_AT_ONCE, sizeof *p->parts);
     for (uint32_t i = 0; i < DELETES_AT_ONCE && p->at < p->count; i++)
@@ -533,6 +542,8 @@ static ox_step delete_policies_got(struct ox_seq *s)
 static ox_step delete_policies(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
     p->forget = ox_malloc(sizeof *p->forget);
     ox_seq_bind(s, &p->forget->get.op, "partitions.policies");
     ox_topic_policies_get(p->shard, &p->forget->get, &p->name);

@@ -51,7 +51,7 @@ struct ox_shard {
         out_bytes_by[2];           // read-only: of topics of clients, of the broker's own; those without a log too
     struct ox_metric evictions[2]; // read-only: of backlogs because of their size, their age
     struct ox_summary publish_latency, topic_load_times; // read-only
-    struct ox_list nonpersistent; // read-only: the topics without a log, by in_nonpersistent
+    struct ox_list nonpersistent;                        // read-only: the topics without a log, by in_nonpersistent
 
     // Private to core/ and shard.c.
     struct shard_feature {
@@ -76,6 +76,7 @@ struct ox_shard {
     bool stop_waits;           // only they are left
 
     // One member for each of the other sub-folders (parts.h).
+    struct ox_schemas *schemas;
     struct compactions *compactions;
     struct shard_subscription_part subscription;
     struct shard_producer_part producer;

@@ -24,6 +24,7 @@ struct avro_field;
 
 struct avro_type {
     enum avro_kind kind;
+    const char *name;                // the full name of a record or an enum; the Java class of an array
     const struct avro_type *items;   // of an array's or a map's values
     const struct avro_field *fields; // of a record, in the order of the schema
     const char *const *symbols;      // of an enum
@@ -43,5 +44,7 @@ extern const struct avro_type avro_bool, avro_int, avro_long, avro_double, avro_
 enum ox_err avro_encode(const struct avro_type *type, const json_t *value, struct ox_str *out) OX_CHECKED;
 // Reads a value; *ret is the caller's reference. Null members of records are left out. Bytes behind it are not looked at. Errors: MALFORMED.
 enum ox_err avro_decode(const struct avro_type *type, const void *data, size_t len, json_t **ret) OX_CHECKED;
+// Appends the type as the text of an Avro schema.
+void avro_describe(const struct avro_type *type, struct ox_str *out);
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/mem.h"
 #include "broker/format/entry.h"
 #include "broker/format/policy_schema.h"
@@ -11,7 +12,7 @@
 #include "wire/message_build.h"
 
 #define EVENT_PLAIN_BYTES_MAX (5u * 1024 * 1024) // of a compressed entry
-#define EVENT_SCHEMA_VERSION_BYTES 8             // big-endian number of the schema's version: the topic's first schema
+#define EVENT_SCHEMA_VERSION_BYTES 8             // big-endian number of the schema's version
 
 // ---- building
 
@@ -55,7 +56,8 @@ enum ox_err policy_event_build(const struct ox_topic_name *topic, const json_t *
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str payload = {0};
-    uint8_t version[EVENT_SCHEMA_VERSION_BYTES] = {0};
+    uint8_t version[EVENT_SCHEMA_VERSION_BYTES];
+    ox_put_be64(version, (uint64_t)from->schema_version);
     Oxpb__MessageMetadata meta = OXPB__MESSAGE_METADATA__INIT;
     meta.producer_name = (char *)(uintptr_t)from->producer;
     meta.sequence_id = from->sequence_id;

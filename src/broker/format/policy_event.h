@@ -15,6 +15,7 @@ struct policy_event_from {
     const char *cluster;  // whose brokers apply it
     uint64_t sequence_id;
     uint64_t now_ms;
+    int64_t schema_version; // under which PulsarEvent is registered
 };
 
 // The entry that sets a topic's policies (the members of TopicPolicies) or, with NULL, removes them. topic: a base name. *ret is the caller's reference. Errors: INVALID (values that Pulsar's types cannot hold).

@@ -3,30 +3,37 @@
 
 #include "base/mem.h"
 
+#define EVENTS "org.apache.pulsar.common.events."
+#define DATA "org.apache.pulsar.common.policies.data."
+
 static const char *const action_type_symbols[] = {"INSERT", "DELETE", "UPDATE", "NONE"};
 static const struct avro_type action_type = {
-    .kind = AVRO_ENUM, .symbols = action_type_symbols, .count = OX_COUNT(action_type_symbols)};
+    .kind = AVRO_ENUM, .name = EVENTS "ActionType", .symbols = action_type_symbols, .count = OX_COUNT(action_type_symbols)};
 
 static const char *const event_type_symbols[] = {"TOPIC_POLICY", "TRANSACTION_BUFFER_SNAPSHOT",
                                                  "TRANSACTION_BUFFER_SNAPSHOT_SEGMENTS",
                                                  "TRANSACTION_BUFFER_SNAPSHOT_INDEXES"};
 static const struct avro_type event_type = {
-    .kind = AVRO_ENUM, .symbols = event_type_symbols, .count = OX_COUNT(event_type_symbols)};
+    .kind = AVRO_ENUM, .name = EVENTS "EventType", .symbols = event_type_symbols, .count = OX_COUNT(event_type_symbols)};
 
-static const struct avro_type string_array = {.kind = AVRO_ARRAY, .items = &avro_string};
+static const struct avro_type string_set = {.kind = AVRO_ARRAY, .name = "java.util.HashSet", .items = &avro_string};
+static const struct avro_type string_array = {.kind = AVRO_ARRAY, .name = "java.util.List", .items = &avro_string};
 
 static const struct avro_field auto_subscription_creation_override_fields[] = {
     {"allowAutoSubscriptionCreation", &avro_bool, false},
 };
 static const struct avro_type auto_subscription_creation_override = {
     .kind = AVRO_RECORD,
+    .name = DATA "impl.AutoSubscriptionCreationOverrideImpl",
     .fields = auto_subscription_creation_override_fields,
     .count = OX_COUNT(auto_subscription_creation_override_fields)};
 
 static const char *const retention_policy_symbols[] = {"producer_request_hold", "producer_exception",
                                                        "consumer_backlog_eviction"};
-static const struct avro_type retention_policy = {
-    .kind = AVRO_ENUM, .symbols = retention_policy_symbols, .count = OX_COUNT(retention_policy_symbols)};
+static const struct avro_type retention_policy = {.kind = AVRO_ENUM,
+                                                  .name = DATA "BacklogQuota.RetentionPolicy",
+                                                  .symbols = retention_policy_symbols,
+                                                  .count = OX_COUNT(retention_policy_symbols)};
 
 static const struct avro_field backlog_quota_fields[] = {
     {"limit", &avro_long, false},
@@ -34,8 +41,10 @@ static const struct avro_field backlog_quota_fields[] = {
     {"limitTime", &avro_int, false},
     {"policy", &retention_policy, true},
 };
-static const struct avro_type backlog_quota = {
-    .kind = AVRO_RECORD, .fields = backlog_quota_fields, .count = OX_COUNT(backlog_quota_fields)};
+static const struct avro_type backlog_quota = {.kind = AVRO_RECORD,
+                                               .name = DATA "impl.BacklogQuotaImpl",
+                                               .fields = backlog_quota_fields,
+                                               .count = OX_COUNT(backlog_quota_fields)};
 
 static const struct avro_type backlog_quota_map = {.kind = AVRO_MAP, .items = &backlog_quota};
 
@@ -45,18 +54,23 @@ static const struct avro_field dispatch_rate_fields[] = {
     {"ratePeriodInSecond", &avro_int, false},
     {"relativeToPublishRate", &avro_bool, false},
 };
-static const struct avro_type dispatch_rate = {
-    .kind = AVRO_RECORD, .fields = dispatch_rate_fields, .count = OX_COUNT(dispatch_rate_fields)};
+static const struct avro_type dispatch_rate = {.kind = AVRO_RECORD,
+                                               .name = DATA "impl.DispatchRateImpl",
+                                               .fields = dispatch_rate_fields,
+                                               .count = OX_COUNT(dispatch_rate_fields)};
 
 static const struct avro_field entry_filters_fields[] = {
     {"entryFilterNames", &avro_string, true},
 };
-static const struct avro_type entry_filters = {
-    .kind = AVRO_RECORD, .fields = entry_filters_fields, .count = OX_COUNT(entry_filters_fields)};
+static const struct avro_type entry_filters = {.kind = AVRO_RECORD,
+                                               .name = DATA "EntryFilters",
+                                               .fields = entry_filters_fields,
+                                               .count = OX_COUNT(entry_filters_fields)};
 
 static const char *const inactive_topic_delete_mode_symbols[] = {"delete_when_no_subscriptions",
                                                                  "delete_when_subscriptions_caught_up"};
 static const struct avro_type inactive_topic_delete_mode = {.kind = AVRO_ENUM,
+                                                            .name = DATA "InactiveTopicDeleteMode",
                                                             .symbols = inactive_topic_delete_mode_symbols,
                                                             .count = OX_COUNT(inactive_topic_delete_mode_symbols)};
 
@@ -65,14 +79,18 @@ static const struct avro_field inactive_topic_policies_fields[] = {
     {"inactiveTopicDeleteMode", &inactive_topic_delete_mode, true},
     {"maxInactiveDurationSeconds", &avro_int, false},
 };
-static const struct avro_type inactive_topic_policies = {
-    .kind = AVRO_RECORD, .fields = inactive_topic_policies_fields, .count = OX_COUNT(inactive_topic_policies_fields)};
+static const struct avro_type inactive_topic_policies = {.kind = AVRO_RECORD,
+                                                         .name = DATA "InactiveTopicPolicies",
+                                                         .fields = inactive_topic_policies_fields,
+                                                         .count = OX_COUNT(inactive_topic_policies_fields)};
 
 static const struct avro_type string_map = {.kind = AVRO_MAP, .items = &avro_string};
 
 static const char *const offloaded_read_priority_symbols[] = {"BOOKKEEPER_FIRST", "TIERED_STORAGE_FIRST"};
-static const struct avro_type offloaded_read_priority = {
-    .kind = AVRO_ENUM, .symbols = offloaded_read_priority_symbols, .count = OX_COUNT(offloaded_read_priority_symbols)};
+static const struct avro_type offloaded_read_priority = {.kind = AVRO_ENUM,
+                                                         .name = DATA "OffloadedReadPriority",
+                                                         .symbols = offloaded_read_priority_symbols,
+                                                         .count = OX_COUNT(offloaded_read_priority_symbols)};
 
 static const struct avro_field offload_policies_fields[] = {
     {"fileSystemProfilePath", &avro_string, true},
@@ -106,8 +124,10 @@ static const struct avro_field offload_policies_fields[] = {
     {"s3ManagedLedgerOffloadRoleSessionName", &avro_string, true},
     {"s3ManagedLedgerOffloadServiceEndpoint", &avro_string, true},
 };
-static const struct avro_type offload_policies = {
-    .kind = AVRO_RECORD, .fields = offload_policies_fields, .count = OX_COUNT(offload_policies_fields)};
+static const struct avro_type offload_policies = {.kind = AVRO_RECORD,
+                                                  .name = DATA "OffloadPoliciesImpl",
+                                                  .fields = offload_policies_fields,
+                                                  .count = OX_COUNT(offload_policies_fields)};
 
 static const struct avro_field persistence_policies_fields[] = {
     {"bookkeeperAckQuorum", &avro_int, false},
@@ -116,27 +136,32 @@ static const struct avro_field persistence_policies_fields[] = {
     {"managedLedgerMaxMarkDeleteRate", &avro_double, false},
     {"managedLedgerStorageClassName", &avro_string, true},
 };
-static const struct avro_type persistence_policies = {
-    .kind = AVRO_RECORD, .fields = persistence_policies_fields, .count = OX_COUNT(persistence_policies_fields)};
+static const struct avro_type persistence_policies = {.kind = AVRO_RECORD,
+                                                      .name = DATA "PersistencePolicies",
+                                                      .fields = persistence_policies_fields,
+                                                      .count = OX_COUNT(persistence_policies_fields)};
 
 static const struct avro_field publish_rate_fields[] = {
     {"publishThrottlingRateInByte", &avro_long, false},
     {"publishThrottlingRateInMsg", &avro_int, false},
 };
 static const struct avro_type publish_rate = {
-    .kind = AVRO_RECORD, .fields = publish_rate_fields, .count = OX_COUNT(publish_rate_fields)};
+    .kind = AVRO_RECORD, .name = DATA "PublishRate", .fields = publish_rate_fields, .count = OX_COUNT(publish_rate_fields)};
 
 static const struct avro_field retention_policies_fields[] = {
     {"retentionSizeInMB", &avro_long, false},
     {"retentionTimeInMinutes", &avro_int, false},
 };
-static const struct avro_type retention_policies = {
-    .kind = AVRO_RECORD, .fields = retention_policies_fields, .count = OX_COUNT(retention_policies_fields)};
+static const struct avro_type retention_policies = {.kind = AVRO_RECORD,
+                                                    .name = DATA "RetentionPolicies",
+                                                    .fields = retention_policies_fields,
+                                                    .count = OX_COUNT(retention_policies_fields)};
 
 static const char *const schema_compatibility_strategy_symbols[] = {
     "UNDEFINED", "ALWAYS_INCOMPATIBLE", "ALWAYS_COMPATIBLE",  "BACKWARD",       "FORWARD",
     "FULL",      "BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE"};
 static const struct avro_type schema_compatibility_strategy = {.kind = AVRO_ENUM,
+                                                               .name = DATA "SchemaCompatibilityStrategy",
                                                                .symbols = schema_compatibility_strategy_symbols,
                                                                .count = OX_COUNT(schema_compatibility_strategy_symbols)};
 
@@ -144,21 +169,28 @@ static const struct avro_field subscribe_rate_fields[] = {
     {"ratePeriodInSecond", &avro_int, false},
     {"subscribeThrottlingRatePerConsumer", &avro_int, false},
 };
-static const struct avro_type subscribe_rate = {
-    .kind = AVRO_RECORD, .fields = subscribe_rate_fields, .count = OX_COUNT(subscribe_rate_fields)};
+static const struct avro_type subscribe_rate = {.kind = AVRO_RECORD,
+                                                .name = DATA "SubscribeRate",
+                                                .fields = subscribe_rate_fields,
+                                                .count = OX_COUNT(subscribe_rate_fields)};
 
 static const struct avro_field subscription_policies_fields[] = {
     {"dispatchRate", &dispatch_rate, true},
 };
-static const struct avro_type subscription_policies = {
-    .kind = AVRO_RECORD, .fields = subscription_policies_fields, .count = OX_COUNT(subscription_policies_fields)};
+static const struct avro_type subscription_policies = {.kind = AVRO_RECORD,
+                                                       .name = DATA "SubscriptionPolicies",
+                                                       .fields = subscription_policies_fields,
+                                                       .count = OX_COUNT(subscription_policies_fields)};
 
 static const struct avro_type subscription_policies_map = {.kind = AVRO_MAP, .items = &subscription_policies};
 
 static const char *const sub_type_symbols[] = {"Exclusive", "Shared", "Failover", "Key_Shared"};
-static const struct avro_type sub_type = {.kind = AVRO_ENUM, .symbols = sub_type_symbols, .count = OX_COUNT(sub_type_symbols)};
+static const struct avro_type sub_type = {.kind = AVRO_ENUM,
+                                          .name = "org.apache.pulsar.common.api.proto.CommandSubscribe.SubType",
+                                          .symbols = sub_type_symbols,
+                                          .count = OX_COUNT(sub_type_symbols)};
 
-static const struct avro_type sub_type_array = {.kind = AVRO_ARRAY, .items = &sub_type};
+static const struct avro_type sub_type_array = {.kind = AVRO_ARRAY, .name = "java.util.List", .items = &sub_type};
 
 static const struct avro_field topic_policies_fields[] = {
     {"autoSubscriptionCreationOverride", &auto_subscription_creation_override, true},
@@ -196,21 +228,25 @@ static const struct avro_field topic_policies_fields[] = {
     {"subscriptionPolicies", &subscription_policies_map, true},
     {"subscriptionTypesEnabled", &sub_type_array, true},
 };
-static const struct avro_type topic_policies = {
-    .kind = AVRO_RECORD, .fields = topic_policies_fields, .count = OX_COUNT(topic_policies_fields)};
+static const struct avro_type topic_policies = {.kind = AVRO_RECORD,
+                                                .name = DATA "TopicPolicies",
+                                                .fields = topic_policies_fields,
+                                                .count = OX_COUNT(topic_policies_fields)};
 
 static const struct avro_field topic_policies_event_fields[] = {
     {"domain", &avro_string, true}, {"namespace", &avro_string, true}, {"policies", &topic_policies, true},
     {"tenant", &avro_string, true}, {"topic", &avro_string, true},
 };
-static const struct avro_type topic_policies_event = {
-    .kind = AVRO_RECORD, .fields = topic_policies_event_fields, .count = OX_COUNT(topic_policies_event_fields)};
+static const struct avro_type topic_policies_event = {.kind = AVRO_RECORD,
+                                                      .name = EVENTS "TopicPoliciesEvent",
+                                                      .fields = topic_policies_event_fields,
+                                                      .count = OX_COUNT(topic_policies_event_fields)};
 
 static const struct avro_field pulsar_event_fields[] = {
     {"actionType", &action_type, true},
     {"eventType", &event_type, true},
-    {"replicateTo", &string_array, true},
+    {"replicateTo", &string_set, true},
     {"topicPoliciesEvent", &topic_policies_event, true},
 };
 const struct avro_type policy_event_schema = {
-    .kind = AVRO_RECORD, .fields = pulsar_event_fields, .count = OX_COUNT(pulsar_event_fields)};
+    .kind = AVRO_RECORD, .name = EVENTS "PulsarEvent", .fields = pulsar_event_fields, .count = OX_COUNT(pulsar_event_fields)};

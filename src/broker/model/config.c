@@ -36,6 +36,7 @@ void ox_broker_config_init(struct ox_broker_config *c)
         .dedup_names_max = 10000,
         .dedup_entries = 1000,
         .dedup_idle_ns = OX_SEC * 60 * 360,
+        .system_schema_strategy = OX_SCHEMA_ALWAYS_COMPATIBLE,
         .topic_policies = true,
         .ttl_check_ns = 300 * OX_SEC,
         .expiry_check_ns = 300 * OX_SEC,

@@ -49,10 +49,12 @@ struct ox_broker_config {
     uint32_t dedup_entries;        // brokerDeduplicationEntriesInterval 1000: messages between two snapshots
     uint64_t dedup_idle_ns;        // brokerDeduplicationProducerInactivityTimeoutMinutes 360
     struct ox_policies policies; // what applies where neither topic nor namespace says otherwise; retention is the log settings', auto_subscription the member above
-    bool topic_policies;         // topicLevelPoliciesEnabled and systemTopicEnabled true
-    uint64_t ttl_check_ns;       // messageExpiryCheckIntervalInMinutes 5
-    uint64_t expiry_check_ns;    // subscriptionExpiryCheckIntervalInMinutes 5
-    uint64_t quota_check_ns;     // backlogQuotaCheckIntervalInSeconds 60; 0: backlogQuotaCheckEnabled is off
+    enum ox_schema_strategy system_schema_strategy; // systemTopicSchemaCompatibilityStrategy
+
+    bool topic_policies;      // topicLevelPoliciesEnabled and systemTopicEnabled true
+    uint64_t ttl_check_ns;    // messageExpiryCheckIntervalInMinutes 5
+    uint64_t expiry_check_ns; // subscriptionExpiryCheckIntervalInMinutes 5
+    uint64_t quota_check_ns;  // backlogQuotaCheckIntervalInSeconds 60; 0: backlogQuotaCheckEnabled is off
     uint64_t inactive_check_ns; // brokerDeleteInactiveTopicsFrequencySeconds 60; 0: brokerDeleteInactiveTopicsEnabled is off, for all namespaces
     uint64_t compaction_check_ns;    // brokerServiceCompactionMonitorIntervalInSeconds 60
     uint64_t compaction_keys_bytes;  // compactionKeyMemoryMB 128 MiB: keys that a run notes

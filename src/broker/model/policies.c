@@ -30,6 +30,8 @@ void ox_policies_init(struct ox_policies *ret)
         .subscribe.period_s = 30,
         .subscription_types = OX_SUBSCRIPTION_TYPES_ALL,
         .auto_subscription = true,
+        .schema_strategy = OX_SCHEMA_FULL,
+        .schema_auto_update = true,
     };
 }
 
@@ -191,7 +193,38 @@ static void read_persistence(const json_t *persistence, struct ox_policies *p)
     p->mark_delete_interval_ns = rate > 0 ? (uint64_t)((double)OX_SEC / OX_MAX(rate, MARK_DELETE_RATE_MIN)) : 0;
 }
 
+static void read_schema_rules(const json_t *object, const char *strategy_key, const char *required_key, struct ox_policies *p)
+{
+    const char *name = json_string_value(json_object_get(object, strategy_key));
+    enum ox_schema_strategy strategy;
+    if (name && ox_schema_strategy_find(name, &strategy) && strategy != OX_SCHEMA_UNDEFINED)
+        p->schema_strategy = strategy;
+    read_bool(object, required_key, &p->schema_required);
+    p->schema_required |= p->schema_always_required;
+}
+
 // ---- layers
+
+// The legacy policy counts only where the current one is not set.
+static void namespace_schemas(struct ox_policies *p, const json_t *ns)
+{
+    static const char *const legacy[] = {
+        [OX_SCHEMA_ALWAYS_INCOMPATIBLE] = "AutoUpdateDisabled",
+        [OX_SCHEMA_ALWAYS_COMPATIBLE] = "AlwaysCompatible",
+        [OX_SCHEMA_BACKWARD] = "Backward",
+        [OX_SCHEMA_FORWARD] = "Forward",
+        [OX_SCHEMA_FULL] = "Full",
+        [OX_SCHEMA_BACKWARD_TRANSITIVE] = "BackwardTransitive",
+        [OX_SCHEMA_FORWARD_TRANSITIVE] = "ForwardTransitive",
+        [OX_SCHEMA_FULL_TRANSITIVE] = "FullTransitive",
+    };
+    const char *name = json_string_value(json_object_get(ns, "schema_auto_update_compatibility_strategy"));
+    for (size_t i = 0; name && i < OX_COUNT(legacy); i++)
+        if (legacy[i] && !strcmp(name, legacy[i]))
+            p->schema_strategy = (enum ox_schema_strategy)i;
+    read_schema_rules(ns, "schema_compatibility_strategy", "schema_validation_enforced", p);
+    read_bool(ns, "is_allow_auto_update_schema", &p->schema_auto_update);
+}
 
 static void namespace_rates(struct ox_policies *p, const json_t *ns, const char *cluster)
 {
@@ -223,6 +256,7 @@ void ox_policies_apply_namespace(struct ox_policies *p, const json_t *ns, const 
     read_quotas(json_object_get(ns, "backlog_quota_map"), p);
     read_persistence(json_object_get(ns, "persistence"), p);
     namespace_limits(p, ns);
+    namespace_schemas(p, ns);
     namespace_rates(p, ns, cluster);
     read_bool(ns, "deduplicationEnabled", &p->dedup);
     read_count(ns, "deduplicationSnapshotIntervalSeconds", &p->dedup_snapshot_s);
@@ -257,6 +291,7 @@ void ox_policies_apply_topic(struct ox_policies *p, const json_t *topic)
     read_quotas(json_object_get(topic, "backLogQuotaMap"), p);
     read_persistence(json_object_get(topic, "persistence"), p);
     topic_limits(p, topic);
+    read_schema_rules(topic, "schemaCompatibilityStrategy", "schemaValidationEnforced", p);
     read_dispatch(json_object_get(topic, "dispatchRate"), &p->dispatch);
     read_dispatch(json_object_get(topic, "subscriptionDispatchRate"), &p->subscription_dispatch);
     read_publish(json_object_get(topic, "publishRate"), &p->publish);

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "ledger/place.h"
+#include "schema/compat/compat.h"
 
 struct json_t;
 struct ox_broker_config;
@@ -59,6 +60,11 @@ struct ox_policies {
     bool encryption_required;
     struct ox_quorums quorums;        // persistence; 0: the bookie cluster's default
     uint64_t mark_delete_interval_ns; // persistence, 1 / managedLedgerMaxMarkDeleteRate; 0: the broker's
+
+    enum ox_schema_strategy schema_strategy; // schema_compatibility_strategy, schemaCompatibilityStrategy
+    bool schema_auto_update;                 // is_allow_auto_update_schema, isAllowAutoUpdateSchemaEnabled
+    bool schema_required;                    // schema_validation_enforced, isSchemaValidationEnforced
+    bool schema_always_required;             // the broker's setting, which no policy can lift
 };
 
 // Pulsar's defaults, as of a broker whose configuration says nothing.

@@ -4,6 +4,9 @@
 
 #include "broker/model/config.h"
 
+// An empty node. Topics that were created before it may hold typed messages although they have no schema.
+#define OX_SCHEMAS_SINCE_PATH "/oxbow/schemas/since"
+
 struct setup_node {
     char *path, *value;
 };

@@ -6,6 +6,7 @@
 #include "broker/format/policy_event.h"
 #include "broker/policy/replica.h"
 #include "broker/policy/topic_events.h"
+#include "broker/schema/schemas.h"
 
 // ---- reading
 
@@ -128,7 +129,8 @@ static enum ox_err update_entry(struct ox_topic_policies_update *u, struct ox_bu
     struct policy_event_from from = {.producer = producer,
                                      .cluster = sh->config.cluster,
                                      .sequence_id = sh->producer_seq++,
-                                     .now_ms = ox_wall_ms(sh->loop)};
+                                     .now_ms = ox_wall_ms(sh->loop),
+                                     .schema_version = u->schema_version};
     if (!err)
         err = policy_event_build(&u->name, to, &from, ret);
     json_decref(to);
@@ -139,8 +141,8 @@ static ox_step update_append(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     struct ox_topic *t = u->events.topic;
-    if (t->state != OX_TOPIC_OPEN)
-        return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    if (s->err || t->state != OX_TOPIC_OPEN)
+        return OX_FINISH(s, s->err ? s->err : OX_E_TOPIC_FENCED);
     topic_events_opened(t);
     struct ox_buf entry;
     enum ox_err err = update_entry(u, &entry);
@@ -153,13 +155,24 @@ static ox_step update_append(struct ox_seq *s)
     return OX_WAIT(s, update_appended);
 }
 
+static ox_step update_register_schema(struct ox_seq *s)
+{
+    struct ox_topic_policies_update *u = update_of(s);
+    struct ox_topic *t = u->events.topic;
+    if (t->state != OX_TOPIC_OPEN)
+        return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    ox_seq_bind(s, &u->applied, "topic.policies.schema");
+    schemas_register_events(t, &u->applied, &u->schema_version);
+    return OX_WAIT(s, update_append);
+}
+
 static ox_step update_signalled(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
     ox_free(u->signal.path);
-    return OX_GOTO(s, update_append);
+    return OX_GOTO(s, update_register_schema);
 }
 
 static ox_step update_caught_up(struct ox_seq *s)
@@ -177,7 +190,7 @@ static ox_step update_caught_up(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     }
     if (!ox_owners_clustered(&u->shard->owners))
-        return OX_GOTO(s, update_append);
+        return OX_GOTO(s, update_register_schema);
     ox_seq_bind(s, &u->signal.op, "topic.policies.signal");
     replica_signal(u->scope.scope, &u->signal);
     return OX_WAIT(s, update_signalled);

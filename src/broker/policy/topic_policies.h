@@ -33,9 +33,10 @@ struct ox_topic_policies_update {
     struct ox_topic_get events;                                                  // private
     struct ox_ml_append append;                                                  // private
     struct ox_op applied;                                                        // private
+    int64_t schema_version;                                                      // private
     bool pinned;                                                                 // private
     struct ox_seq seq;                                                           // private
-    struct ox_link link; // private: in the queue of the namespace's changes
+    struct ox_link link;       // private: in the queue of the namespace's changes
     bool only_here;            // in: a removal is not forwarded
     bool stored;               // result: it is in the log, so an error means that peers.broker has not confirmed it
     struct ox_peer_call peers; // read-only

@@ -70,7 +70,6 @@ static const char *file_protection(const char *name, const char *value, bool is_
         {"bookkeeperClientAuthenticationPlugin", no_security},
         {"managedLedgerPassword", "this version cannot protect ledgers with a password; take the line out"},
         {"brokerEntryPayloadProcessors", "this version stores payloads as they arrive; take the line out"},
-        {"isSchemaValidationEnforced", "this version does not check schemas; take the line out"},
     };
     if (!*value || strcasecmp(value, "false") == 0)
         return NULL;

@@ -1,0 +1,143 @@
+// schemas.c - /admin/v2/schemas. Each route is one request to the registry, which any broker can serve.
+#include "broker/schema/schemas.h"
+
+#include "admin/topic/schema_json.h"
+#include "broker/policy/topic_policies.h"
+#include "gen/rest_routes.h"
+
+#define VERSION_SEGMENT 7
+
+// The argument of a route.
+struct schema_route {
+    enum ox_schema_action action;
+    bool has_body;
+    bool needs_policies; // for the strategy, or to prove that the namespace exists before anything is stored
+    void (*answer)(struct admin_request *r, const struct ox_schema_request *q);
+};
+
+struct schema_call {
+    struct admin_request *request;
+    struct ox_topic_policies_get policies;
+    struct ox_schema schema;
+    struct ox_schema_request q;
+};
+
+static void answer_one(struct admin_request *r, const struct ox_schema_request *q)
+{
+    admin_json(r, HTTP_OK, admin_schema_json(q->versions[0]));
+}
+
+static void answer_all(struct admin_request *r, const struct ox_schema_request *q)
+{
+    admin_adds(r, "{\"getSchemaResponses\":[");
+    for (size_t i = 0; i < q->count; i++) {
+        json_auto_t *one = admin_schema_json(q->versions[i]);
+        admin_adds(r, i ? "," : "");
+        admin_add_json(r, one);
+    }
+    admin_adds(r, "]}");
+    admin_added(r, HTTP_OK, "application/json");
+}
+
+static void answer_ledgers(struct admin_request *r, const struct ox_schema_request *q)
+{
+    json_auto_t *index = json_array();
+    for (size_t i = 0; i < q->count; i++) {
+        const struct ox_schema_version *v = q->versions[i];
+        json_array_append_new(index, json_pack("{s:I, s:I, s:I}", "ledgerId", (json_int_t)v->ledger, "entryId",
+                                               (json_int_t)v->entry, "version", (json_int_t)v->number));
+    }
+    if (q->count)
+        admin_json(r, HTTP_OK, json_pack("{s:O, s:O}", "info", json_array_get(index, q->count - 1), "index", index));
+    else
+        admin_empty(r, HTTP_NO_CONTENT);
+}
+
+static void answer_number(struct admin_request *r, const struct ox_schema_request *q)
+{
+    admin_json(r, HTTP_OK, json_pack("{s:I}", "version", (json_int_t)(q->action == OX_SCHEMA_PURGE ? -1 : q->number)));
+}
+
+static void answer_uploaded(struct admin_request *r, const struct ox_schema_request *q)
+{
+    admin_json(r, HTTP_OK, json_pack("{s:{s:I}}", "version", "version", (json_int_t)q->number));
+}
+
+static void answer_compatible(struct admin_request *r, const struct ox_schema_request *q)
+{
+    admin_json(r, HTTP_ACCEPTED,
+               json_pack("{s:s, s:b}", "schemaCompatibilityStrategy", ox_schema_strategy_name(q->strategy),
+                         "compatibility", 1));
+}
+
+static const struct schema_route schema_get = {.action = OX_SCHEMA_GET, .answer = answer_one};
+static const struct schema_route schema_list = {.action = OX_SCHEMA_LIST, .answer = answer_all};
+static const struct schema_route schema_ledgers = {.action = OX_SCHEMA_LEDGERS, .answer = answer_ledgers};
+static const struct schema_route schema_find = {.action = OX_SCHEMA_FIND, .has_body = true, .answer = answer_number};
+static const struct schema_route schema_delete = {.action = OX_SCHEMA_DELETE, .needs_policies = true, .answer = answer_number};
+static const struct schema_route schema_upload = {
+    .action = OX_SCHEMA_REGISTER, .has_body = true, .needs_policies = true, .answer = answer_uploaded};
+static const struct schema_route schema_test = {
+    .action = OX_SCHEMA_TEST, .has_body = true, .needs_policies = true, .answer = answer_compatible};
+
+static void call_free(struct schema_call *c)
+{
+    json_decref(c->policies.own);
+    ox_schema_request_fini(&c->q);
+    ox_schema_fini(&c->schema);
+    ox_free(c);
+}
+
+static void call_answered(struct ox_op *op)
+{
+    struct schema_call *c = CONTAINER_OF(op, struct schema_call, q.op);
+    const struct schema_route *route = c->request->route->arg;
+    bool invalid = op->err == OX_E_INVALID || op->err == OX_E_TOO_BIG;
+    if (op->err)
+        admin_fail(c->request, invalid ? HTTP_UNPROCESSABLE_CONTENT : admin_status(op->err), "%s", c->q.why.data);
+    else
+        route->answer(c->request, &c->q);
+    call_free(c);
+}
+
+static void call_submit(struct schema_call *c)
+{
+    struct ox_shard *sh = c->request->admin->shard;
+    ox_op_init(&c->q.op, sh->loop, call_answered, "admin.schema");
+    ox_topic_schema_submit(sh, &c->q, &c->request->topic);
+}
+
+static void call_got_policies(struct ox_op *op)
+{
+    struct schema_call *c = CONTAINER_OF(op, struct schema_call, policies.op);
+    struct admin_request *r = c->request;
+    if (op->err) {
+        admin_topic_error(r, op->err, NULL);
+        call_free(c);
+        return;
+    }
+    c->q.strategy = ox_topic_schema_strategy(r->admin->shard, &r->topic, &c->policies.applied);
+    call_submit(c);
+}
+
+static void schema_serve(struct admin_request *r)
+{
+    const struct schema_route *route = r->route->arg;
+    struct schema_call *c = ox_malloc(sizeof *c);
+    c->request = r;
+    c->q = (struct ox_schema_request){.action = route->action, .schema = &c->schema, .number = OX_SCHEMA_LATEST};
+    if (route->action == OX_SCHEMA_DELETE && admin_query_true(r, "force"))
+        c->q.action = OX_SCHEMA_PURGE;
+    if ((r->count > VERSION_SEGMENT && !admin_number(r, VERSION_SEGMENT, &c->q.number)) ||
+        (route->has_body && !admin_schema_read(r, &c->schema))) {
+        call_free(c);
+    } else if (route->needs_policies) {
+        ox_op_init(&c->policies.op, r->admin->shard->loop, call_got_policies, "admin.schema.policies");
+        ox_topic_policies_get(r->admin->shard, &c->policies, &r->topic);
+    } else {
+        call_submit(c);
+    }
+}
+
+static const struct admin_route routes[] = {ADMIN_ROUTES_SCHEMAS};
+const struct admin_route_table admin_schemas = {routes, OX_COUNT(routes)};
