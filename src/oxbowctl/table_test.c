@@ -39,6 +39,9 @@ static void example_holds(const struct ctl_noun *noun, const struct ctl_row *row
     char *line = ox_strdup(row->example);
     char *words[WORDS_MAX];
     int count = split(line, words);
+    char existing_file[] = OX_SOURCE_DIR "/tests/interop/golden/schema_files/first.json";
+    if (count > 0 && strstr(words[count - 1], ".json"))
+        words[count - 1] = existing_file;
     struct ctl ctl = {.print_request = true};
     struct ctl_request request = {0};
     if (!ctl_parse(&ctl, count - 1, words + 1))

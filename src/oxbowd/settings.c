@@ -142,8 +142,7 @@ static void settings_limits(const struct ox_config *c, struct ox_policies *ret)
     ret->max_consumers_per_subscription = (uint32_t)c->maxConsumersPerSubscription;
     ret->max_subscriptions = (uint32_t)c->maxSubscriptionsPerTopic;
     // The values of both strategy settings are listed in the order of enum ox_schema_strategy.
-    ret->schema_strategy =
-        c->schemaCompatibilityStrategy ? (enum ox_schema_strategy)c->schemaCompatibilityStrategy : OX_SCHEMA_FULL;
+    ret->schema_strategy = (enum ox_schema_strategy)c->schemaCompatibilityStrategy;
     ret->schema_auto_update = c->isAllowAutoUpdateSchemaEnabled;
     ret->schema_required = ret->schema_always_required = c->isSchemaValidationEnforced;
     ret->encryption_required = c->encryptionRequireOnProducer;

@@ -17,6 +17,7 @@ import pulsar
 
 HERE = pathlib.Path(__file__).resolve().parent
 CALLS = HERE / "golden" / "pulsar_admin_calls.txt"
+FILES = HERE / "golden" / "schema_files"
 PROGRAM = HERE / "java" / "admin" / "Admin.java"
 QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 ACTS = ("SEND", "SUBSCRIBE", "CLOSE")
@@ -134,7 +135,7 @@ class Run:
         self.client.close()
 
     def real(self, word):
-        return word.replace("TEN", self.tenant).replace("LEDGER", str(self.ledger)).replace("BROKER", self.broker)
+        return word.replace("TEN", self.tenant).replace("LEDGER", str(self.ledger)).replace("BROKER", self.broker).replace("FILES", str(FILES))
 
     def masked(self, text):
         """The text with the words that any broker would have said."""
@@ -239,6 +240,7 @@ MASKS = [(re.compile(pattern), word) for pattern, word in (
     (r"127\.0\.0\.1(:|%3A)\d+", "BROKER"),
     (r"(Publish time: |resetcursor/|timestamp/|messageid/)\d{13}", r"\1TIME"),
     (r'("ledgerId" ?: ?)\d+', r'\1"LEDGER"'),
+    (r'("timestamp" ?: )\d{13}', r'\1"TIME"'),
     (r"(Failed to delete .* Exception: [\w.$]+).*", r"\1"),
     (r"(terminated at |messages before )\d+:", r"\1L:"),
 )]

@@ -17,15 +17,16 @@ import ctlgen  # noqa: E402
 import restgen  # noqa: E402
 
 GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
-SERVED = ("clusters", "ns-isolation-policy", "brokers", "broker-stats", "tenants", "resourcegroups", "namespaces", "topics", "topicPolicies", "bookies", "resource-quotas")
+SERVED = ("clusters", "ns-isolation-policy", "brokers", "broker-stats", "tenants", "resourcegroups", "namespaces", "topics", "topicPolicies", "bookies", "resource-quotas", "schemas")
 LATER = {
-    "schemas": "a later issue", "transactions": "a later issue", "functions": "none here", "functions-worker": "none here", "sources": "none here", "source": "none here",
+    "transactions": "a later issue", "functions": "none here", "functions-worker": "none here", "sources": "none here", "source": "none here",
     "sinks": "none here", "sink": "none here", "packages": "none here", "proxy-stats": "no proxy", "documents": "writes the tool's own pages",
     "persistent": "older names of topics", "non-persistent": "older names of topics", "properties": "an older name of tenants"}
 # Verbs that no command line calls, or that oxbowctl has not, and why.
 NOT_CALLED = {
+    "schemas extract": "it reads a class from a jar, then does what upload does",
     "brokers shutdown": "it would end the broker of the other tests", "broker-stats load-report": "the tool cannot read a real broker's answer and waits in vain"}
-NOT_IN_CTL = {"brokers shutdown": "a signal ends a broker"}
+NOT_IN_CTL = {"schemas extract": "it needs a JVM", "brokers shutdown": "a signal ends a broker"}
 # Options that oxbowctl has not, and why.
 NO_OPTION = {
     ("clusters delete", "--all"): "too much for one word", ("namespaces split-bundle", "--bundle-type"): "bundles are named",
@@ -35,6 +36,7 @@ NO_OPTION = {
 OTHER_WORDS = {("topics", "set-offload-policies")}
 # Routes that no verb of the tool asks for, and why.
 NOT_DRIVEN = {
+    "POST /admin/v2/schemas/{tenant}/{namespace}/{topic}/version": "no verb",
     "GET /metrics": "for Prometheus", "GET /admin/v2/brokers": "the tool names a cluster", "GET /admin/v2/brokers/ready": "for load balancers",
     "GET /admin/v2/broker-stats/load-report": "see NOT_CALLED", "GET /admin/v2/broker-stats/bookieops": "no verb", "GET /admin/v2/broker-stats/broker-resource-availability/{tenant}/{namespace}": "no verb",
     "DELETE {namespace}/{bundle}": "no verb", "GET {namespace}/scanOffloadedLedgers": "no verb", "GET {topic}/backlog": "no verb",

@@ -50,7 +50,7 @@ static void answer_ledgers(struct admin_request *r, const struct ox_schema_reque
     if (q->count)
         admin_json(r, HTTP_OK, json_pack("{s:O, s:O}", "info", json_array_get(index, q->count - 1), "index", index));
     else
-        admin_empty(r, HTTP_NO_CONTENT);
+        admin_empty(r, HTTP_OK);
 }
 
 static void answer_number(struct admin_request *r, const struct ox_schema_request *q)

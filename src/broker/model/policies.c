@@ -38,6 +38,8 @@ void ox_policies_init(struct ox_policies *ret)
 void ox_policies_of_broker(const struct ox_broker_config *c, struct ox_policies *ret)
 {
     *ret = c->policies;
+    if (ret->schema_strategy == OX_SCHEMA_UNDEFINED)
+        ret->schema_strategy = OX_SCHEMA_FULL;
     ret->auto_subscription = c->auto_subscription_creation;
 }
 

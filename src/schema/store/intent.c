@@ -229,6 +229,7 @@ static ox_step sweep_resolve(struct ox_seq *s)
     if (m->token && w->get.stat.version == 0 && w->get.stat.created_ms > w->before_ms)
         return OX_GOTO(s, sweep_next);
     struct intent *i = intent_new(m->schema_id, ox_router_name(w->store->router, w->place), physical, m->token);
+    ox_info(w->store->log, "schema.sweeping", "schema=%s intent=%s", i->id, i->path);
     i->version = w->get.stat.version;
     ox_seq_bind(s, &w->resolve, "schema.sweep.resolve");
     intent_resolve(w->store, &w->resolve, i);
