@@ -340,6 +340,20 @@ static enum ox_err start_pulsar(struct oxbowd *b)
     return OX_OK;
 }
 
+static enum ox_err start_kafka(struct oxbowd *b)
+{
+    const struct ox_config *c = b->config;
+    b->kafka = (struct ox_kafka){.shard = &b->shard, .net = b->net};
+    enum ox_err err = oxbowd_kafka_listen(&b->kafka, c, b->instance);
+    if (err != OX_OK)
+        return listen_failed(b, err, c->kafkaServicePort, "kafkaServicePort");
+    if (b->kafka.port)
+        b->kafka_address =
+            *c->kafkaAdvertisedAddress ? ox_strdup(c->kafkaAdvertisedAddress) : advertised_dup(c, "", b->kafka.port);
+    b->shard.owners.kafka_address = b->kafka_address;
+    return OX_OK;
+}
+
 static void process_usage(struct ox_admin_process *ret)
 {
     struct ox_posix_usage usage;
@@ -390,6 +404,8 @@ static ox_step start_shard(struct ox_seq *s)
     enum ox_err err = start_pulsar(b);
     if (err == OX_OK)
         err = start_admin(b);
+    if (err == OX_OK)
+        err = start_kafka(b);
     if (err != OX_OK)
         return OX_FINISH(s, err);
     b->service_url = advertised_dup(b->config, "pulsar://", b->pulsar.port);
@@ -444,8 +460,11 @@ static ox_step start_ready(struct ox_seq *s)
     if (b->ownership)
         ox_ownership_serve(b->ownership);
     ox_pulsar_serve(&b->pulsar);
-    ox_info(b->log, "oxbowd.ready", "version=%s pulsar=%s web=%s data=%s ms=%llu", OX_VERSION, b->service_url,
-            b->web_url, b->data_dir, (unsigned long long)((ox_now_ns(b->loop) - b->started_ns) / OX_MS));
+    if (b->kafka_address)
+        ox_kafka_serve(&b->kafka);
+    ox_info(b->log, "oxbowd.ready", "version=%s pulsar=%s web=%s data=%s ms=%llu kafka=%s", OX_VERSION, b->service_url,
+            b->web_url, b->data_dir, (unsigned long long)((ox_now_ns(b->loop) - b->started_ns) / OX_MS),
+            b->kafka_address ? b->kafka_address : "off");
     ox_storage_start(b->storage, &b->mledgers);
     b->storage_started = true;
     ox_timer_init(&b->sweep_again, b->loop, sweep_start);
@@ -496,6 +515,7 @@ void oxbowd_start(struct oxbowd *b)
 static ox_step stop_storage(struct ox_seq *s);
 static ox_step stop_shard(struct ox_seq *s);
 static ox_step stop_pulsar(struct ox_seq *s);
+static ox_step stop_kafka(struct ox_seq *s);
 static ox_step stop_admin(struct ox_seq *s);
 static ox_step stop_mledgers(struct ox_seq *s);
 static ox_step stop_doors(struct ox_seq *s);
@@ -530,6 +550,8 @@ static ox_step stop_storage(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (b->pulsar_made)
         ox_pulsar_unlisten(&b->pulsar);
+    if (b->kafka_address)
+        ox_kafka_stop(&b->kafka);
     if (!b->storage_started)
         return OX_GOTO(s, stop_shard);
     ox_seq_bind(s, &b->op, "oxbowd.storage.stop");
@@ -555,6 +577,16 @@ static ox_step stop_pulsar(struct ox_seq *s)
         return OX_GOTO(s, stop_admin);
     ox_seq_bind(s, &b->op, "oxbowd.pulsar.close");
     ox_pulsar_close(&b->pulsar, &b->op);
+    return OX_WAIT(s, stop_kafka);
+}
+
+static ox_step stop_kafka(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->kafka_address)
+        return OX_GOTO(s, stop_admin);
+    ox_seq_bind(s, &b->op, "oxbowd.kafka.close");
+    ox_kafka_close(&b->kafka, &b->op);
     return OX_WAIT(s, stop_admin);
 }
 
@@ -584,6 +616,8 @@ static ox_step stop_doors(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (b->pulsar_made)
         ox_pulsar_fini(&b->pulsar);
+    if (b->kafka_address)
+        ox_kafka_fini(&b->kafka);
     if (b->admin)
         ox_admin_close(b->admin);
     dynamic_close(&b->dynamic);
@@ -655,6 +689,7 @@ static void stop_over(struct ox_seq *s, enum ox_err err)
     ox_free(b->store_uri);
     ox_free(b->service_url);
     ox_free(b->web_url);
+    ox_free(b->kafka_address);
     ox_free(b->instance);
     ox_free(b->folder);
     membership_fini(&b->membership);

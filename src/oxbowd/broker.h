@@ -11,6 +11,7 @@
 #include "oxbowd/config/config.h"
 #include "oxbowd/dynamic.h"
 #include "oxbowd/guard.h"
+#include "oxbowd/kafka.h"
 #include "oxbowd/live.h"
 #include "oxbowd/membership.h"
 #include "oxbowd/opener.h"
@@ -64,6 +65,8 @@ struct oxbowd {
     struct ox_ml_factory mledgers;
     struct ox_shard shard;
     struct ox_pulsar pulsar;
+    struct ox_kafka kafka;
+    char *kafka_address; // NULL without a Kafka listener
     struct ox_admin *admin;
     bool router_made, storage_started, mledgers_made, shard_made, pulsar_made;
     size_t path_done; // of data_dir, while its folders are made

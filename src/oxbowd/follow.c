@@ -63,4 +63,5 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
         follow_shard(b);
     if (b->pulsar_made)
         follow_pulsar(b);
+    oxbowd_kafka_settings(b->config, &b->kafka.settings);
 }

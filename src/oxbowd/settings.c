@@ -5,6 +5,7 @@
 
 #include "broker/subscription/subscription.h"
 #include "metastore/zookeeper/zookeeper.h"
+#include "oxbowd/kafka.h"
 #include "oxbowd/opener.h"
 
 #define MIB (UINT64_C(1024) * 1024)
@@ -377,6 +378,8 @@ enum ox_err settings_check(const struct ox_config *c, struct ox_str *error)
                     c->subscriptionTypesEnabled);
         return OX_E_INVALID;
     }
+    if (oxbowd_kafka_check(c, error))
+        return OX_E_INVALID;
     if (ox_listeners_check(&(struct ox_listeners){c->advertisedListeners, c->internalListenerName}, error))
         return OX_E_INVALID;
     enum ox_err err = settings_check_sizes(c, error);

@@ -91,7 +91,7 @@ static enum ox_err reader_check(const struct ox_frame_reader *r, size_t total)
         return OX_E_MALFORMED;
     if (total > r->frame_bytes_max)
         return OX_E_TOO_BIG;
-    if (r->end - r->start < OX_FRAME_HEAD_BYTES)
+    if (r->end - r->start < OX_FRAME_HEAD_BYTES || r->command_bytes_max == OX_FRAME_NO_COMMAND)
         return OX_OK;
     size_t command = ox_get_be32(r->slab->data + r->start + 4);
     if (command > total - 4)

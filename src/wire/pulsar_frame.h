@@ -39,6 +39,9 @@ struct ox_frame_reader {
     size_t command_bytes_max; // read-only: limit of the command's size
 };
 
+// As command_bytes_max: frames have only `total` before their bytes, as in Kafka's protocol.
+#define OX_FRAME_NO_COMMAND 0
+
 // Makes a reader without memory. Limits in bytes: of one frame (OX_MESSAGE_BYTES_MAX + OX_FRAME_SLACK_BYTES for a broker) and of its command (OX_COMMAND_BYTES_MAX).
 void ox_frame_reader_init(struct ox_frame_reader *r, size_t frame_bytes_max, size_t command_bytes_max);
 // Gives the reader's own reference to its slab back; frames live on.

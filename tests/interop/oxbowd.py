@@ -66,7 +66,7 @@ class Broker:
     def __init__(self, folder, data=None):
         self.folder = pathlib.Path(folder)
         self.data, self.log_file = data or self.folder / "data", self.folder / "oxbowd.log"
-        self.port = self.web_port = 0
+        self.port = self.web_port = self.kafka_port = 0
         self.process, self.log_start, self.settings = None, 0, SMALL
 
     def __enter__(self):
@@ -84,8 +84,14 @@ class Broker:
     def web_url(self):
         return f"http://127.0.0.1:{self.web_port}"
 
+    @property
+    def bootstrap(self):
+        return f"127.0.0.1:{self.kafka_port}"
+
     def command(self, *settings):
         pairs = [f"brokerServicePort={self.port}", f"webServicePort={self.web_port}", *settings]
+        if self.kafka_port:
+            pairs.insert(0, f"kafkaServicePort={self.kafka_port if self.port else 0}")
         return [str(BUILD / "oxbowd"), "--data", str(self.data), *(word for pair in pairs for word in ("--set", pair))]
 
     def launch(self, *settings, crash_point=None, env=None):
@@ -116,6 +122,8 @@ class Broker:
         if found is True:
             return False
         self.port, self.web_port = int(found[1]), int(found[2])
+        kafka = re.search(r" INFO kafka\.listening .*\bport=(\d+)", self.log())
+        self.kafka_port = int(kafka[1]) if kafka else 0
         return True
 
     def alive(self):

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self, TypeVar
 
 import jvm
+from kafka_server import Kafka
 from server import HOST, Server, free_port, write_settings
 
 if TYPE_CHECKING:
@@ -262,6 +263,10 @@ class Peers:
         broker = self._add(Pulsar(self._directory("pulsar"), self.benchmark), stores | settings)
         broker.initialize_metadata(zookeeper, chroot)
         return broker.start()
+
+    def kafka(self, settings: dict[str, object] | None = None) -> Kafka:
+        """A Kafka cluster of one node."""
+        return self._add(Kafka(self._directory("kafka"), self.benchmark), settings or {}).start()
 
     def standalone(self, **settings: object) -> Pulsar:
         """A Pulsar standalone. Its bookie syncs the journal only in benchmarks."""

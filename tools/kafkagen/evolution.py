@@ -49,9 +49,9 @@ def check_struct(old: Struct, new: Struct, version: int, flexible: bool) -> None
         in_place = field.name == was.name or field.name not in old_names
         field.where.require(in_place, "moved-field", f"released version {version} has {was.name} in this position")
         check_field(was, field, version, flexible)
-    tags, old_tags = tagged(new, version), {field.name: field.tag for field in old.fields}
+    tags, tag_by_name = tagged(new, version), {field.name: field.tag for field in new.fields}
     for tag, was in tagged(old, version).items():
-        kept = tag in tags and old_tags.get(tags[tag].name, tag) == tag
+        kept = tag in tags and tag_by_name.get(was.name, tag) == tag
         new.where.child(was.name).require(kept, "changed-tag", f"it has tag {tag} in released version {version}")
         check_field(was, tags[tag], version, flexible)
 

@@ -221,6 +221,7 @@ static ox_step create_seed(struct ox_partitions_create *p)
     p->seed = seed_new(p->shard, &p->name, p->path);
     p->seed->count = p->partitions;
     p->seed->expected = OX_META_ABSENT;
+    p->seed->node = p->node;
     ox_seq_bind(&p->seq, &p->seed->op, "partitions.seed");
     partition_seed(p->seed);
     return OX_WAIT(&p->seq, create_seeded);

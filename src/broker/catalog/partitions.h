@@ -37,6 +37,7 @@ void ox_partitions_get(struct ox_shard *sh, struct ox_partitions_get *op, const 
 // or being deleted), INVALID (partitions 0 or above OX_PARTITIONS_MAX, or the name of a partition), NOT_ALLOWED (the namespace has as many topics as it may have), NAMESPACE_NOT_FOUND, those of the metadata store.
 struct ox_partitions_create {
     struct ox_op op;
+    struct ox_buf node;         // in: empty, or a JSON object with further members of its node; borrowed
     uint32_t partitions;        // in
     struct ox_shard *shard;     // private
     struct ox_topic_name name;  // private
@@ -105,8 +106,7 @@ struct partitions_check {
     bool force, only_empty; // as in ox_partitions_delete
     bool close;             // if none is in use, close them all, so that no client can attach any more
 };
-enum ox_err partitions_check(struct ox_shard *sh, const struct ox_topic_name *base,
-                             struct partitions_check check) OX_CHECKED;
+enum ox_err partitions_check(struct ox_shard *sh, const struct ox_topic_name *base, struct partitions_check check) OX_CHECKED;
 
 // The name of partition i of a (base) name; the caller's, ox_topic_name_fini.
 void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *base, uint32_t i);

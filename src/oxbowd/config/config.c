@@ -22,8 +22,11 @@ void ox_config_init(struct ox_config *c)
 {
     struct ox_str error = {0};
     memset(c, 0, sizeof *c);
-    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
+    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++) {
         OX_ASSERT(ox_config_set(c, ox_config_keys[i].name, ox_config_keys[i].default_text, &error) == OX_OK);
+        if (ox_config_keys[i].optional)
+            *(int64_t *)config_member(c, &ox_config_keys[i]) = OX_CONFIG_UNSET;
+    }
     ox_str_fini(&error);
 }
 
@@ -138,6 +141,10 @@ enum ox_err ox_config_set(struct ox_config *c, const char *key_name, const char 
     if (!key)
         return config_unknown(key_name, error);
     void *member = config_member(c, key);
+    if (!*value && key->optional) {
+        *(int64_t *)member = OX_CONFIG_OFF;
+        return OX_OK;
+    }
     if (!*value)
         value = key->default_text;
     switch (key->type) {
@@ -168,6 +175,10 @@ enum ox_err ox_config_set_pair(struct ox_config *c, const char *pair, struct ox_
 void ox_config_text(const struct ox_config *c, const struct ox_config_key *key, struct ox_str *out)
 {
     const void *value = config_value(c, key);
+    if (key->optional && *(const int64_t *)value < 0) {
+        ox_str_adds(out, *(const int64_t *)value == OX_CONFIG_UNSET ? key->default_text : "");
+        return;
+    }
     switch (key->type) {
     case OX_CONFIG_STRING: ox_str_adds(out, *(char *const *)value); return;
     case OX_CONFIG_BOOL: ox_str_adds(out, *(const bool *)value ? "true" : "false"); return;

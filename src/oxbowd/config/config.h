@@ -8,6 +8,10 @@
 #include "base/str.h"
 #include "gen/config_keys.h"
 
+// The values of an optional key that holds no number.
+#define OX_CONFIG_OFF (-1)   // it was set to the empty value
+#define OX_CONFIG_UNSET (-2) // it was never set: its default applies
+
 // Sets every key to its default.
 void ox_config_init(struct ox_config *c);
 // Frees the strings.

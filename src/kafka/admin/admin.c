@@ -1,0 +1,85 @@
+// admin.c - the table of this folder's handlers, and their verdicts.
+#include "kafka/admin/admin.h"
+
+#include "kafka/admin/handlers.h"
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_METADATA, .handle = kafka_handle_metadata},
+    {OX_KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, .handle = kafka_handle_describe_topic_partitions},
+    {OX_KAFKA_API_DESCRIBE_CLUSTER, .handle = kafka_handle_describe_cluster},
+    {OX_KAFKA_API_CREATE_TOPICS, .handle = kafka_handle_create_topics},
+    {OX_KAFKA_API_DELETE_TOPICS, .handle = kafka_handle_delete_topics},
+    {OX_KAFKA_API_CREATE_PARTITIONS, .handle = kafka_handle_create_partitions},
+    {OX_KAFKA_API_DESCRIBE_CONFIGS, .handle = kafka_handle_describe_configs},
+    {OX_KAFKA_API_LIST_CONFIG_RESOURCES, .handle = kafka_handle_list_config_resources},
+    {OX_KAFKA_API_ALTER_CONFIGS, .handle = kafka_handle_alter_configs},
+    {OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, .handle = kafka_handle_incremental_alter_configs},
+    {OX_KAFKA_API_DESCRIBE_LOG_DIRS, .handle = kafka_handle_describe_log_dirs},
+    {OX_KAFKA_API_ELECT_LEADERS, .handle = kafka_handle_elect_leaders},
+    {OX_KAFKA_API_ALTER_PARTITION_REASSIGNMENTS, .handle = kafka_handle_alter_partition_reassignments},
+    {OX_KAFKA_API_LIST_PARTITION_REASSIGNMENTS, .handle = kafka_handle_list_partition_reassignments},
+    {OX_KAFKA_API_DESCRIBE_ACLS, .handle = kafka_handle_describe_acls},
+    {OX_KAFKA_API_CREATE_ACLS, .handle = kafka_handle_create_acls},
+    {OX_KAFKA_API_DELETE_ACLS, .handle = kafka_handle_delete_acls},
+    {OX_KAFKA_API_DESCRIBE_CLIENT_QUOTAS, .handle = kafka_handle_describe_client_quotas},
+    {OX_KAFKA_API_ALTER_CLIENT_QUOTAS, .handle = kafka_handle_alter_client_quotas},
+};
+
+const struct ox_kafka_service ox_kafka_admin_service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};
+
+struct verdict kafka_admin_verdict(struct ox_kafka_request *r, const char *topic, enum ox_err err)
+{
+    if (!err)
+        return (struct verdict){OX_KAFKA_NONE, NULL};
+    if (err == OX_E_INVALID_TOPIC_NAME)
+        return (struct verdict){OX_KAFKA_INVALID_TOPIC_EXCEPTION, ox_kafka_name_check(topic)};
+    if (err == OX_E_TOPIC_NOT_FOUND || err == OX_E_TOPIC_FENCED)
+        return (struct verdict){OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, ox_kafka_printf(r, "Topic '%s' does not exist.", topic)};
+    if (err == OX_E_EXISTS)
+        return (struct verdict){OX_KAFKA_TOPIC_ALREADY_EXISTS, ox_kafka_printf(r, "Topic '%s' already exists.", topic)};
+    if (err == OX_E_NAMESPACE_NOT_FOUND)
+        return (struct verdict){OX_KAFKA_POLICY_VIOLATION, "Kafka topics need the namespace " OX_KAFKA_NAMESPACE "."};
+    if (err == OX_E_NOT_ALLOWED)
+        return (struct verdict){OX_KAFKA_POLICY_VIOLATION,
+                                "The namespace " OX_KAFKA_NAMESPACE " has reached its topic limit."};
+    bool retriable = ox_err_class(err) == OX_CLASS_RETRY || ox_err_class(err) == OX_CLASS_REFRESH;
+    return (struct verdict){retriable ? OX_KAFKA_REQUEST_TIMED_OUT : OX_KAFKA_UNKNOWN_SERVER_ERROR,
+                            ox_kafka_printf(r, "%s failed for topic '%s': %s.", r->api->name, topic, ox_err_text(err))};
+}
+
+ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message)
+{
+    job->refusal = (struct verdict){code, message};
+    return OX_FINISH(&job->each.seq, OX_E_INVALID);
+}
+
+ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next)
+{
+    job->name = name;
+    if (duplicate)
+        return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "The request names this topic more than once.");
+    if (ox_kafka_name_is_internal(name))
+        return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "This is an internal topic, which the broker manages.");
+    ox_seq_bind(&job->each.seq, &job->each.op, "kafka.topic.read");
+    ox_kafka_topic_read(job->each.r->server, &job->each.op, name);
+    return OX_WAIT(&job->each.seq, next);
+}
+
+void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message)
+{
+    struct verdict verdict = job->refusal.code ? job->refusal : kafka_admin_verdict(job->each.r, job->name, err);
+    *ret_code = verdict.code;
+    *ret_message = verdict.message;
+    job->refusal = (struct verdict){0};
+}
+
+static ox_step admin_refreshed(struct ox_seq *s)
+{
+    return OX_FINISH(s, OX_OK); // the change is stored; if the read has failed, a watch brings it later
+}
+
+ox_step kafka_admin_refresh(struct ox_seq *s)
+{
+    struct topic_job *job = ox_kafka_each_state(s);
+    return s->err ? OX_FINISH(s, s->err) : kafka_admin_begin(job, job->name, false, admin_refreshed);
+}

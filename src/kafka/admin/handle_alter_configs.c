@@ -1,0 +1,135 @@
+// handle_alter_configs.c - IncrementalAlterConfigs, and AlterConfigs as its special case that starts from no configs.
+#include "kafka/admin/handlers.h"
+#include "kafka/topics/change.h"
+#include "kafka/topics/configs.h"
+
+struct alteration {
+    struct topic_job job;
+    struct oxk_incremental_alter_configs_request request;
+    const struct oxk_incremental_alter_configs_request_resource *resource;
+    const bool *duplicate;
+    bool replace;
+    struct ox_kafka_topic_configure configure;
+};
+
+// What makes the list of edits itself invalid, or NULL.
+static const char *alteration_check(const struct alteration *a)
+{
+    struct ox_kafka_request *r = a->job.each.r;
+    bool seen[OX_KAFKA_CONFIGS] = {0};
+    for (size_t i = 0; i < a->resource->n_configs; i++) {
+        const struct oxk_incremental_alter_configs_request_config *edit = &a->resource->configs[i];
+        const struct ox_kafka_config *config = ox_kafka_config_find(edit->name);
+        if (edit->config_operation < OX_KAFKA_EDIT_SET || edit->config_operation > OX_KAFKA_EDIT_SUBTRACT)
+            return ox_kafka_printf(r, "Unknown operation %d for %s.", edit->config_operation, edit->name);
+        if (!edit->value && edit->config_operation != OX_KAFKA_EDIT_DELETE)
+            return ox_kafka_printf(r, "The value of %s cannot be null.", edit->name);
+        if (config && seen[config - ox_kafka_configs])
+            return ox_kafka_printf(r, "The request changes %s more than once.", edit->name);
+        if (config)
+            seen[config - ox_kafka_configs] = true;
+    }
+    return NULL;
+}
+
+static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct ox_kv *configs)
+{
+    struct alteration *a = CONTAINER_OF(configure, struct alteration, configure);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    bool valid = true;
+    if (a->replace)
+        ox_kv_fini(configs);
+    for (size_t i = 0; i < a->resource->n_configs && valid; i++) {
+        const struct oxk_incremental_alter_configs_request_config *edit = &a->resource->configs[i];
+        valid = ox_kafka_configs_edit(configs, (enum ox_kafka_config_edit)edit->config_operation, edit->name,
+                                      edit->value, &why);
+    }
+    if (valid && ox_kafka_configs_check(configs, &why))
+        return !a->request.validate_only;
+    a->job.refusal = (struct verdict){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
+    return false;
+}
+
+static ox_step alteration_finish(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err == OX_E_CANCELED ? OX_OK : s->err);
+}
+
+static ox_step alteration_write(struct ox_seq *s)
+{
+    struct alteration *a = ox_kafka_each_state(s);
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(a->job.each.r->server, a->job.name);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (topic && !topic->native)
+        return kafka_admin_refuse(&a->job, OX_KAFKA_POLICY_VIOLATION,
+                                  "This topic was created through Pulsar and follows its Pulsar policies. "
+                                  "Change them with oxbowctl topicPolicies.");
+    a->configure = (struct ox_kafka_topic_configure){.name = a->job.name, .edit = alteration_edit};
+    ox_seq_bind(s, &a->configure.op, "kafka.topic.configure");
+    ox_kafka_topic_configure(a->job.each.r->server, &a->configure);
+    return OX_WAIT(s, alteration_finish);
+}
+
+static ox_step alteration_begin(struct ox_seq *s)
+{
+    struct alteration *a = ox_kafka_each_state(s);
+    a->resource = &a->request.resources[a->job.each.at];
+    const char *wrong = alteration_check(a);
+    if (a->resource->resource_type != RESOURCE_TOPIC)
+        wrong =
+            "Only topic configs can be changed here. Change broker settings in oxbowd.conf or with oxbowctl brokers.";
+    if (wrong)
+        return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong);
+    return kafka_admin_begin(&a->job, a->resource->resource_name, a->duplicate[a->job.each.at], alteration_write);
+}
+
+static void alteration_end(struct ox_kafka_each *each, enum ox_err err)
+{
+    struct alteration *a = each->r->state;
+    int16_t code;
+    const char *message, *name = a->resource->resource_name;
+    kafka_admin_end(&a->job, err, &code, &message);
+    if (a->replace) {
+        struct oxk_alter_configs_response *response = each->r->response;
+        *OX_KAFKA_APPEND(&each->r->arena, response, responses) =
+            (struct oxk_alter_configs_response_result){code, message, a->resource->resource_type, name};
+    } else {
+        struct oxk_incremental_alter_configs_response *response = each->r->response;
+        *OX_KAFKA_APPEND(&each->r->arena, response, responses) =
+            (struct oxk_incremental_alter_configs_response_result){code, message, a->resource->resource_type, name};
+    }
+}
+
+static void alteration_start(struct ox_kafka_request *r, const struct oxk_incremental_alter_configs_request *request)
+{
+    struct alteration *a = ox_kafka_each(r, sizeof *a, request->n_resources, alteration_begin);
+    a->job.each.item_done = alteration_end;
+    a->request = *request;
+    a->replace = r->api->key == OX_KAFKA_API_ALTER_CONFIGS;
+    a->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(a->resource), request->resources, request->n_resources);
+}
+
+void kafka_handle_incremental_alter_configs(struct ox_kafka_request *r)
+{
+    alteration_start(r, r->body);
+}
+
+void kafka_handle_alter_configs(struct ox_kafka_request *r)
+{
+    const struct oxk_alter_configs_request *request = r->body;
+    struct oxk_incremental_alter_configs_request edits = {.validate_only = request->validate_only};
+    for (size_t i = 0; i < request->n_resources; i++) {
+        const struct oxk_alter_configs_request_resource *from = &request->resources[i];
+        struct oxk_incremental_alter_configs_request_resource *to = OX_KAFKA_APPEND(&r->arena, &edits, resources);
+        to->resource_type = from->resource_type;
+        to->resource_name = from->resource_name;
+        OX_KAFKA_ARRAY(&r->arena, to, configs, from->n_configs);
+        for (size_t j = 0; j < from->n_configs; j++) {
+            to->configs[j].name = from->configs[j].name;
+            to->configs[j].value = from->configs[j].value;
+        }
+    }
+    alteration_start(r, &edits);
+}

@@ -1,0 +1,226 @@
+// handle_create_topics.c - CreateTopics and CreatePartitions.
+//
+// A replication factor or a replica assignment is validated, but places nothing: the storage keeps the copies, and the
+// load balancer chooses the leaders.
+#include "kafka/admin/handlers.h"
+#include "kafka/topics/change.h"
+#include "kafka/topics/configs.h"
+
+#define TOPICS_PER_REQUEST_MAX 20000u // each result lists all configs
+
+static bool replica_is_live(const struct ox_kafka *k, int32_t id)
+{
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&k->shard->owners, i, &broker); i++)
+        if (broker.kafka_address && broker.kafka_node_id == id)
+            return true;
+    return false;
+}
+
+// What is wrong with a partition's replicas, or NULL.
+static const char *replicas_check(struct ox_kafka_request *r, const int32_t *ids, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!replica_is_live(r->server, ids[i]))
+            return ox_kafka_printf(r, "The assignment names broker %d, which is not in the cluster.", ids[i]);
+        for (size_t j = 0; j < i; j++)
+            if (ids[j] == ids[i])
+                return ox_kafka_printf(r, "The assignment names broker %d twice for one partition.", ids[i]);
+    }
+    return count ? NULL : "The assignment has a partition without replicas.";
+}
+
+// ---- CreateTopics
+
+struct creation {
+    struct topic_job job;
+    const bool *duplicate;
+    const struct oxk_create_topics_request_topic *topic;
+    struct ox_kafka_topic_create create;
+};
+
+static const char *creation_check_assignments(struct ox_kafka_request *r, const struct oxk_create_topics_request_topic *t)
+{
+    const bool *duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(t->assignments), t->assignments, t->n_assignments);
+    const char *wrong = NULL;
+    for (size_t i = 0; i < t->n_assignments && !wrong; i++) {
+        const struct oxk_create_topics_request_assignment *a = &t->assignments[i];
+        if (duplicate[i] || a->partition_index < 0 || (size_t)a->partition_index >= t->n_assignments)
+            return "The assignment must number its partitions consecutively from 0.";
+        wrong = replicas_check(r, a->broker_ids, a->n_broker_ids);
+    }
+    return wrong;
+}
+
+static const char *creation_set_configs(struct creation *c)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    bool valid = true;
+    for (size_t i = 0; i < c->topic->n_configs && valid; i++) {
+        const struct oxk_create_topics_request_config *config = &c->topic->configs[i];
+        valid = ox_kafka_configs_edit(&c->create.configs, OX_KAFKA_EDIT_SET, config->name, config->value, &why);
+    }
+    return valid && ox_kafka_configs_check(&c->create.configs, &why) ? NULL : ox_kafka_strdup(c->job.each.r, why.data);
+}
+
+static struct verdict creation_prepare(struct creation *c)
+{
+    struct ox_kafka_request *r = c->job.each.r;
+    const struct oxk_create_topics_request_topic *t = c->topic;
+    int32_t count = t->n_assignments ? (int32_t)t->n_assignments : t->num_partitions;
+    c->create.partitions = count == -1 ? (int32_t)OX_MAX(r->server->shard->config.default_partitions, 1) : count;
+    if (t->n_assignments && (t->num_partitions != -1 || t->replication_factor != -1))
+        return (struct verdict){OX_KAFKA_INVALID_REQUEST,
+                                "With an assignment, the partition count and the replication factor must be -1."};
+    if (t->replication_factor < 1 && t->replication_factor != -1)
+        return (struct verdict){OX_KAFKA_INVALID_REPLICATION_FACTOR, "The replication factor must be positive, or -1."};
+    if (c->create.partitions < 1 || c->create.partitions > (int32_t)OX_PARTITIONS_MAX)
+        return (struct verdict){OX_KAFKA_INVALID_PARTITIONS,
+                                ox_kafka_printf(r, "A topic has from 1 to %u partitions, not %d.", OX_PARTITIONS_MAX, count)};
+    const char *wrong = creation_check_assignments(r, t);
+    if (wrong)
+        return (struct verdict){OX_KAFKA_INVALID_REPLICA_ASSIGNMENT, wrong};
+    wrong = creation_set_configs(c);
+    return (struct verdict){wrong ? OX_KAFKA_INVALID_CONFIG : OX_KAFKA_NONE, wrong};
+}
+
+static ox_step creation_finish(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step creation_write(struct ox_seq *s)
+{
+    struct creation *c = ox_kafka_each_state(s);
+    const struct oxk_create_topics_request *request = c->job.each.r->body;
+    if (s->err == OX_E_TOPIC_FENCED)
+        return kafka_admin_refuse(
+            &c->job, OX_KAFKA_TOPIC_ALREADY_EXISTS,
+            "The topic is marked for deletion. If the deletion was interrupted, delete it again.");
+    if (s->err != OX_E_TOPIC_NOT_FOUND)
+        return OX_FINISH(s, s->err ? s->err : OX_E_EXISTS);
+    c->job.refusal = creation_prepare(c);
+    if (c->job.refusal.code || request->validate_only)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &c->create.op, "kafka.topic.create");
+    ox_kafka_topic_create(c->job.each.r->server, &c->create);
+    return OX_WAIT(s, creation_finish);
+}
+
+static ox_step creation_begin(struct ox_seq *s)
+{
+    struct creation *c = ox_kafka_each_state(s);
+    const struct oxk_create_topics_request *request = c->job.each.r->body;
+    c->topic = &request->topics[c->job.each.at];
+    c->create = (struct ox_kafka_topic_create){.name = c->topic->name};
+    if (request->n_topics > TOPICS_PER_REQUEST_MAX)
+        return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, "A request may create at most 20,000 topics.");
+    return kafka_admin_begin(&c->job, c->topic->name, c->duplicate[c->job.each.at], creation_write);
+}
+
+static void creation_describe(struct ox_kafka_request *r, const struct ox_kafka_topic_create *create,
+                              struct oxk_create_topics_response_topic *result)
+{
+    result->topic_id = create->id;
+    result->num_partitions = create->partitions;
+    result->replication_factor = 1;
+    OX_KAFKA_ARRAY(&r->arena, result, configs, OX_KAFKA_CONFIGS);
+    for (size_t i = 0; i < OX_KAFKA_CONFIGS; i++) {
+        const char *value = ox_kafka_strdup(r, ox_kv_find(&create->configs, ox_kafka_configs[i].name));
+        result->configs[i].name = ox_kafka_configs[i].name;
+        result->configs[i].value = value ? value : ox_kafka_configs[i].default_value;
+        result->configs[i].config_source = value ? SOURCE_TOPIC : SOURCE_DEFAULT;
+    }
+}
+
+static void creation_end(struct ox_kafka_each *each, enum ox_err err)
+{
+    struct creation *c = each->r->state;
+    struct oxk_create_topics_response *response = each->r->response;
+    struct oxk_create_topics_response_topic *result = OX_KAFKA_APPEND(&each->r->arena, response, topics);
+    result->name = c->topic->name;
+    kafka_admin_end(&c->job, err, &result->error_code, &result->error_message);
+    if (!result->error_code)
+        creation_describe(each->r, &c->create, result);
+    ox_kv_fini(&c->create.configs);
+}
+
+void kafka_handle_create_topics(struct ox_kafka_request *r)
+{
+    const struct oxk_create_topics_request *request = r->body;
+    struct creation *c = ox_kafka_each(r, sizeof *c, request->n_topics, creation_begin);
+    c->job.each.item_done = creation_end;
+    c->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(request->topics), request->topics, request->n_topics);
+}
+
+// ---- CreatePartitions
+
+struct growth {
+    struct topic_job job;
+    const bool *duplicate;
+    struct ox_partitions_update update;
+};
+
+static struct verdict growth_check(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
+                                   const struct oxk_create_partitions_request_topic *t)
+{
+    if (!topic->partitioned)
+        return (struct verdict){OX_KAFKA_INVALID_PARTITIONS,
+                                "This is a non-partitioned Pulsar topic, which cannot grow."};
+    if (t->count <= topic->partitions || t->count > (int32_t)OX_PARTITIONS_MAX)
+        return (struct verdict){
+            OX_KAFKA_INVALID_PARTITIONS,
+            ox_kafka_printf(r, "The topic has %d partitions. The new count must be higher and at most %u, not %d.",
+                            topic->partitions, OX_PARTITIONS_MAX, t->count)};
+    const char *wrong = NULL;
+    if (t->assignments && t->n_assignments != (size_t)(t->count - topic->partitions))
+        wrong = "The assignment must have one entry for each new partition.";
+    for (size_t i = 0; t->assignments && i < t->n_assignments && !wrong; i++)
+        wrong = replicas_check(r, t->assignments[i].broker_ids, t->assignments[i].n_broker_ids);
+    return (struct verdict){wrong ? OX_KAFKA_INVALID_REPLICA_ASSIGNMENT : OX_KAFKA_NONE, wrong};
+}
+
+static ox_step growth_write(struct ox_seq *s)
+{
+    struct growth *g = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = g->job.each.r;
+    const struct oxk_create_partitions_request *request = r->body;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->server, g->job.name);
+    if (s->err || !topic)
+        return OX_FINISH(s, s->err && s->err != OX_E_INVALID_TOPIC_NAME ? s->err : OX_E_TOPIC_NOT_FOUND);
+    g->job.refusal = growth_check(r, topic, &request->topics[g->job.each.at]);
+    if (g->job.refusal.code || request->validate_only)
+        return OX_FINISH(s, OX_OK);
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, topic->name);
+    g->update = (struct ox_partitions_update){.partitions = (uint32_t)request->topics[g->job.each.at].count};
+    ox_seq_bind(s, &g->update.op, "kafka.partitions.create");
+    ox_partitions_update(r->server->shard, &g->update, &name);
+    ox_topic_name_fini(&name);
+    return OX_WAIT(s, kafka_admin_refresh);
+}
+
+static ox_step growth_begin(struct ox_seq *s)
+{
+    struct growth *g = ox_kafka_each_state(s);
+    const struct oxk_create_partitions_request *request = g->job.each.r->body;
+    return kafka_admin_begin(&g->job, request->topics[g->job.each.at].name, g->duplicate[g->job.each.at], growth_write);
+}
+
+static void growth_end(struct ox_kafka_each *each, enum ox_err err)
+{
+    struct growth *g = each->r->state;
+    struct oxk_create_partitions_response *response = each->r->response;
+    struct oxk_create_partitions_response_topic *result = OX_KAFKA_APPEND(&each->r->arena, response, results);
+    result->name = g->job.name;
+    kafka_admin_end(&g->job, err, &result->error_code, &result->error_message);
+}
+
+void kafka_handle_create_partitions(struct ox_kafka_request *r)
+{
+    const struct oxk_create_partitions_request *request = r->body;
+    struct growth *g = ox_kafka_each(r, sizeof *g, request->n_topics, growth_begin);
+    g->job.each.item_done = growth_end;
+    g->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(request->topics), request->topics, request->n_topics);
+}

@@ -1,0 +1,95 @@
+// handle_delete_topics.c - DeleteTopics, by name or by id.
+#include "broker/catalog/partitions.h"
+#include "kafka/admin/handlers.h"
+
+struct deletion {
+    struct topic_job job;
+    const bool *duplicate;
+    struct oxk_delete_topics_response_topic *result;
+    struct ox_partitions_delete partitioned;
+    struct ox_topic_delete plain;
+};
+
+static ox_step deletion_refuse_id(struct deletion *d)
+{
+    return kafka_admin_refuse(&d->job, OX_KAFKA_UNKNOWN_TOPIC_ID, "No topic has this id.");
+}
+
+static ox_step deletion_report(struct ox_seq *s)
+{
+    struct deletion *d = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = d->job.each.r;
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_TOPIC_FENCED ? OX_E_BUSY : s->err);
+    ox_info(r->server->shard->log, "kafka.topic.deleted", "topic=%s peer=%s", d->job.name, r->peer);
+    return OX_GOTO(s, kafka_admin_refresh);
+}
+
+// As in Kafka, connected clients do not prevent it. A topic that is marked for deletion is deleted again, which
+// completes an interrupted attempt.
+static ox_step deletion_delete(struct ox_seq *s)
+{
+    struct deletion *d = ox_kafka_each_state(s);
+    struct ox_kafka *k = d->job.each.r->server;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, d->job.name);
+    if (!ox_kafka_uuid_is_zero(d->result->topic_id) && !(topic && ox_kafka_uuid_equal(topic->id, d->result->topic_id)))
+        return deletion_refuse_id(d);
+    if (s->err && s->err != OX_E_TOPIC_FENCED)
+        return OX_FINISH(s, s->err == OX_E_INVALID_TOPIC_NAME ? OX_E_TOPIC_NOT_FOUND : s->err);
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, d->job.name);
+    if (topic)
+        d->result->topic_id = topic->id;
+    if (!topic || topic->partitioned) {
+        d->partitioned = (struct ox_partitions_delete){.force = true};
+        ox_seq_bind(s, &d->partitioned.op, "kafka.topic.delete");
+        ox_partitions_delete(k->shard, &d->partitioned, &name);
+    } else {
+        d->plain = (struct ox_topic_delete){.force = true};
+        ox_seq_bind(s, &d->plain.op, "kafka.topic.delete");
+        ox_topic_delete(k->shard, &d->plain, &name);
+    }
+    ox_topic_name_fini(&name);
+    return OX_WAIT(s, deletion_report);
+}
+
+static ox_step deletion_begin(struct ox_seq *s)
+{
+    struct deletion *d = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = d->job.each.r;
+    struct oxk_delete_topics_response *response = r->response;
+    d->result = &response->responses[d->job.each.at];
+    bool by_name = d->result->name != NULL;
+    if (by_name != ox_kafka_uuid_is_zero(d->result->topic_id))
+        return kafka_admin_refuse(&d->job, OX_KAFKA_INVALID_REQUEST, "Give either a topic's name or its id.");
+    if (!by_name) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(r->server, d->result->topic_id);
+        if (!topic)
+            return deletion_refuse_id(d);
+        d->result->name = ox_kafka_strdup(r, topic->name);
+    }
+    return kafka_admin_begin(&d->job, d->result->name, by_name && d->duplicate[d->job.each.at], deletion_delete);
+}
+
+static void deletion_end(struct ox_kafka_each *each, enum ox_err err)
+{
+    struct deletion *d = each->r->state;
+    kafka_admin_end(&d->job, err, &d->result->error_code, &d->result->error_message);
+}
+
+void kafka_handle_delete_topics(struct ox_kafka_request *r)
+{
+    const struct oxk_delete_topics_request *request = r->body;
+    struct oxk_delete_topics_response *response = r->response;
+    size_t count = request->n_topics + request->n_topic_names; // each version has only one of them
+    struct oxk_delete_topics_response_topic *results = OX_KAFKA_ARRAY(&r->arena, response, responses, count);
+    for (size_t i = 0; i < request->n_topic_names; i++)
+        results[i].name = request->topic_names[i];
+    for (size_t i = 0; i < request->n_topics; i++) {
+        results[i].name = request->topics[i].name;
+        results[i].topic_id = request->topics[i].topic_id;
+    }
+    struct deletion *d = ox_kafka_each(r, sizeof *d, count, deletion_begin);
+    d->job.each.item_done = deletion_end;
+    d->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(results), results, count);
+}

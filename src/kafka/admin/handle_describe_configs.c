@@ -1,0 +1,169 @@
+// handle_describe_configs.c - DescribeConfigs and ListConfigResources.
+#include <inttypes.h>
+
+#include "kafka/admin/handlers.h"
+#include "kafka/topics/configs.h"
+
+#define BROKER_SETTINGS_MAX 16
+#define RESPONSE_BYTES_MAX (128u << 20) // in memory: about 40,000 topics
+
+struct description {
+    struct ox_kafka_each each;
+    const struct oxk_describe_configs_request_resource *resource;
+    struct oxk_describe_configs_response_result *result;
+};
+
+static bool description_wants(const struct description *d, const char *name)
+{
+    for (size_t i = 0; i < d->resource->n_configuration_keys; i++)
+        if (strcmp(d->resource->configuration_keys[i], name) == 0)
+            return true;
+    return d->resource->n_configuration_keys == 0;
+}
+
+// `value` is NULL for the default.
+static void description_add(struct description *d, const struct ox_kafka_config *config, const char *value, bool read_only)
+{
+    struct ox_kafka_request *r = d->each.r;
+    const struct oxk_describe_configs_request *request = r->body;
+    bool of_topic = d->resource->resource_type == RESOURCE_TOPIC;
+    const char *name = of_topic ? config->name : config->broker_name;
+    if (!name || !description_wants(d, name))
+        return;
+    struct oxk_describe_configs_response_config *out = &d->result->configs[d->result->n_configs++];
+    out->name = name;
+    out->value = value ? ox_kafka_strdup(r, value) : config->default_value;
+    out->read_only = read_only;
+    out->config_source = (int8_t)(!value ? SOURCE_DEFAULT : of_topic ? SOURCE_TOPIC : SOURCE_STATIC_BROKER);
+    out->config_type = (int8_t)config->type;
+    if (request->include_documentation)
+        out->documentation = config->help ? config->help : "Accepted for compatibility. It has no effect in Oxbow.";
+    if (request->include_synonyms && value)
+        *OX_KAFKA_APPEND(&r->arena, out, synonyms) =
+            (struct oxk_describe_configs_response_synonym){name, out->value, out->config_source};
+    if (request->include_synonyms && config->broker_name && config->default_value)
+        *OX_KAFKA_APPEND(&r->arena, out, synonyms) =
+            (struct oxk_describe_configs_response_synonym){config->broker_name, config->default_value, SOURCE_DEFAULT};
+}
+
+static void description_add_setting(struct description *d, const char *name, enum ox_kafka_config_type type,
+                                    int64_t value, const char *help)
+{
+    const char *text = value ? "true" : "false";
+    if (type != OX_KAFKA_CONFIG_BOOLEAN)
+        text = ox_kafka_printf(d->each.r, "%" PRId64, value);
+    description_add(d, &(struct ox_kafka_config){.broker_name = name, .type = type, .help = help}, text, true);
+}
+
+// The settings that clients and tools look for, under Kafka's names.
+static void description_add_broker(struct description *d)
+{
+    const struct ox_kafka *k = d->each.r->server;
+    const enum ox_kafka_config_type boolean = OX_KAFKA_CONFIG_BOOLEAN, number = OX_KAFKA_CONFIG_INT;
+    d->result->configs = ox_kafka_alloc(d->each.r, OX_KAFKA_CONFIGS + BROKER_SETTINGS_MAX, sizeof *d->result->configs);
+    description_add_setting(d, "auto.create.topics.enable", boolean, k->shard->config.auto_topic_creation,
+                            "Set by allowAutoTopicCreation.");
+    description_add_setting(d, "broker.id", number, k->shard->owners.kafka_node_id, "Assigned by the cluster.");
+    description_add_setting(d, "connections.max.idle.ms", OX_KAFKA_CONFIG_LONG, (int64_t)(k->settings.idle_ns / OX_MS),
+                            "Set by kafkaConnectionMaxIdleMs.");
+    description_add_setting(d, "default.replication.factor", number, 1, "The storage replicates, not the brokers.");
+    description_add_setting(d, "delete.topic.enable", boolean, true, "Topics can always be deleted.");
+    description_add_setting(d, "node.id", number, k->shard->owners.kafka_node_id, "Assigned by the cluster.");
+    description_add_setting(d, "num.partitions", number, k->shard->config.default_partitions, "Set by defaultNumPartitions.");
+    description_add_setting(d, "socket.request.max.bytes", number, k->settings.request_bytes_max,
+                            "Set by kafkaMaxRequestSize.");
+    description_add_setting(d, "transaction.max.timeout.ms", number, k->settings.transaction_timeout_ms_max,
+                            "Set by kafkaTransactionMaxTimeoutMs.");
+    description_add_setting(d, "transactional.id.expiration.ms", number, k->settings.transaction_expiry_ms,
+                            "Set by kafkaTransactionalIdExpirationMs.");
+    for (size_t i = 0; i < OX_KAFKA_CONFIGS; i++)
+        description_add(d, &ox_kafka_configs[i], NULL, true);
+}
+
+static ox_step description_finish(struct description *d, struct verdict verdict)
+{
+    d->result->error_code = verdict.code;
+    d->result->error_message = verdict.message;
+    return OX_FINISH(&d->each.seq, OX_OK);
+}
+
+static ox_step description_of_topic(struct ox_seq *s)
+{
+    struct description *d = ox_kafka_each_state(s);
+    const char *name = d->resource->resource_name;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(d->each.r->server, name);
+    if (!topic)
+        return description_finish(d, kafka_admin_verdict(d->each.r, name, s->err ? s->err : OX_E_TOPIC_NOT_FOUND));
+    d->result->configs = ox_kafka_alloc(d->each.r, OX_KAFKA_CONFIGS, sizeof *d->result->configs);
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
+        // Kafka's default retention would be a false promise for a topic that follows Pulsar's policies.
+        if (topic->native || strstr(config->name, "retention.") != config->name)
+            description_add(d, config, ox_kv_find(&topic->configs, config->name), !topic->native || topic->internal);
+    }
+    return description_finish(d, (struct verdict){0});
+}
+
+// The empty name asks for the cluster's dynamic defaults, of which there are none.
+static ox_step description_of_broker(struct description *d)
+{
+    const char *name = d->resource->resource_name;
+    const char *own = ox_kafka_printf(d->each.r, "%d", d->each.r->server->shard->owners.kafka_node_id);
+    if (*name && strcmp(name, own) != 0)
+        return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST,
+                                                      ox_kafka_printf(d->each.r, "This is broker %s, not '%s'.", own, name)});
+    if (*name)
+        description_add_broker(d);
+    return description_finish(d, (struct verdict){0});
+}
+
+static ox_step description_begin(struct ox_seq *s)
+{
+    struct description *d = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = d->each.r;
+    const struct oxk_describe_configs_request *request = r->body;
+    struct oxk_describe_configs_response *response = r->response;
+    d->resource = &request->resources[d->each.at];
+    d->result = OX_KAFKA_APPEND(&r->arena, response, results);
+    d->result->resource_type = d->resource->resource_type;
+    d->result->resource_name = d->resource->resource_name;
+    if (r->arena.used > RESPONSE_BYTES_MAX)
+        return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "Describe fewer resources at once."});
+    if (d->resource->resource_type == RESOURCE_BROKER)
+        return description_of_broker(d);
+    if (d->resource->resource_type != RESOURCE_TOPIC)
+        return description_finish(d,
+                                  (struct verdict){OX_KAFKA_INVALID_REQUEST, "Only topics and brokers have configs."});
+    if (ox_kafka_topic_find(r->server, d->resource->resource_name))
+        return OX_GOTO(s, description_of_topic);
+    ox_seq_bind(s, &d->each.op, "kafka.topic.read");
+    ox_kafka_topic_read(r->server, &d->each.op, d->resource->resource_name);
+    return OX_WAIT(s, description_of_topic);
+}
+
+void kafka_handle_describe_configs(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_configs_request *request = r->body;
+    ox_kafka_each(r, sizeof(struct description), request->n_resources, description_begin);
+}
+
+// Version 0 lists only client metrics subscriptions.
+static void resources_add(struct ox_kafka_request *r, int8_t type, const char *name)
+{
+    const struct oxk_list_config_resources_request *request = r->body;
+    struct oxk_list_config_resources_response *response = r->response;
+    size_t types = OX_MIN(request->n_resource_types, UINT8_MAX);
+    if (r->version > 0 && (!types || memchr(request->resource_types, type, types)))
+        *OX_KAFKA_APPEND(&r->arena, response, config_resources) =
+            (struct oxk_list_config_resources_response_config_resource){name, type};
+}
+
+void kafka_handle_list_config_resources(struct ox_kafka_request *r)
+{
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&r->server->shard->owners, i, &broker); i++)
+        if (broker.kafka_address)
+            resources_add(r, RESOURCE_BROKER, ox_kafka_printf(r, "%d", broker.kafka_node_id));
+    for (const struct ox_kafka_topic *t = ox_kafka_topic_next(r->server, NULL); t; t = ox_kafka_topic_next(r->server, t))
+        resources_add(r, RESOURCE_TOPIC, t->name);
+    ox_kafka_reply(r);
+}

@@ -1,0 +1,307 @@
+// handle_metadata.c - Metadata, DescribeTopicPartitions and DescribeCluster.
+//
+// A partition has one replica, its leader: copies of the data are the business of the storage below.
+#include <stdlib.h>
+
+#include "kafka/admin/handlers.h"
+#include "kafka/topics/change.h"
+#include "kafka/topics/leader.h"
+
+// Bit sets of ACL operations. Without authorization, every operation that applies is allowed.
+#define TOPIC_OPERATIONS 0x0DF8
+#define CLUSTER_OPERATIONS 0x1FA0
+#define ENDPOINT_BROKERS 1
+#define ENDPOINT_CONTROLLERS 2
+#define PAGE_PARTITIONS_MAX 2000
+
+struct wanted {
+    const char *name; // NULL for an unknown id
+    struct ox_kafka_uuid id;
+    enum ox_err err; // why it is not in the catalog
+    size_t position; // in the request
+};
+
+struct wanted_list {
+    struct wanted *topics;
+    size_t n_topics;
+    bool all;
+};
+
+// Before the response is built, missing topics are read or created, and unowned partitions are assigned.
+struct survey {
+    struct ox_kafka_each each;
+    struct wanted_list wanted;
+    bool may_create, lookup_failed;
+    int32_t partition;
+    struct ox_kafka_topic_create create;
+    struct ox_owner_lookup lookup;
+};
+
+static ox_step survey_assign(struct ox_seq *s)
+{
+    struct survey *survey = ox_kafka_each_state(s);
+    struct ox_kafka *k = survey->each.r->server;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, survey->wanted.topics[survey->each.at].name);
+    survey->lookup_failed |= survey->lookup.op.err != OX_OK || k->stopping;
+    ox_owner_lookup_fini(&survey->lookup);
+    if (!topic || survey->lookup_failed || !ox_owners_clustered(&k->shard->owners))
+        return OX_FINISH(s, s->err);
+    while (survey->partition < topic->partitions) {
+        uint32_t hash = ox_kafka_partition_hash(topic, survey->partition++);
+        enum ox_owner_state state = ox_owner_check_hash(&k->shard->owners, OX_KAFKA_NAMESPACE, hash).state;
+        if (state == OX_OWNER_LOCAL || state == OX_OWNER_REMOTE)
+            continue;
+        ox_seq_bind(s, &survey->lookup.op, "kafka.metadata.owner");
+        ox_owner_lookup_hash(&k->shard->owners, &survey->lookup, OX_KAFKA_NAMESPACE, hash);
+        return OX_WAIT(s, survey_assign);
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step survey_create(struct ox_seq *s)
+{
+    struct survey *survey = ox_kafka_each_state(s);
+    const char *name = survey->wanted.topics[survey->each.at].name;
+    if (s->err != OX_E_TOPIC_NOT_FOUND || !survey->may_create || ox_kafka_name_is_internal(name))
+        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, survey_assign);
+    survey->create = (struct ox_kafka_topic_create){.name = name, .automatic = true};
+    ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
+    ox_kafka_topic_create(survey->each.r->server, &survey->create);
+    return OX_WAIT(s, survey_assign);
+}
+
+static ox_step survey_find(struct ox_seq *s)
+{
+    struct survey *survey = ox_kafka_each_state(s);
+    const char *name = survey->wanted.topics[survey->each.at].name;
+    survey->partition = 0;
+    if (!name)
+        return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
+    if (ox_kafka_topic_find(survey->each.r->server, name))
+        return OX_GOTO(s, survey_assign);
+    ox_seq_bind(s, &survey->each.op, "kafka.metadata.read");
+    ox_kafka_topic_read(survey->each.r->server, &survey->each.op, name);
+    return OX_WAIT(s, survey_create);
+}
+
+static void survey_note(struct ox_kafka_each *each, enum ox_err err)
+{
+    CONTAINER_OF(each, struct survey, each)->wanted.topics[each->at].err = err;
+}
+
+static struct survey *survey_start(struct ox_kafka_request *r, struct wanted_list wanted,
+                                   void (*respond)(struct ox_kafka_request *r))
+{
+    struct survey *survey = ox_kafka_each(r, sizeof *survey, wanted.n_topics, survey_find);
+    survey->wanted = wanted;
+    survey->each.item_done = survey_note;
+    survey->each.all_done = respond;
+    return survey;
+}
+
+static int wanted_by_name(const void *left, const void *right)
+{
+    const struct wanted *a = left, *b = right;
+    if (a->name && b->name)
+        return strcmp(a->name, b->name);
+    return a->name || b->name ? !a->name - !b->name : memcmp(&a->id, &b->id, sizeof a->id);
+}
+
+static int wanted_by_position(const void *left, const void *right)
+{
+    const struct wanted *a = left, *b = right;
+    return (a->position > b->position) - (a->position < b->position);
+}
+
+// Adds every topic if all are wanted, sorts by name, and drops repetitions and names before `from`.
+static void wanted_complete(struct ox_kafka_request *r, struct wanted_list *list, const char *from)
+{
+    const struct ox_kafka_topic *topic = ox_kafka_topic_next(r->server, NULL);
+    for (; list->all && topic; topic = ox_kafka_topic_next(r->server, topic))
+        OX_KAFKA_APPEND(&r->arena, list, topics)->name = ox_kafka_strdup(r, topic->name);
+    if (!list->topics)
+        return;
+    qsort(list->topics, list->n_topics, sizeof *list->topics, wanted_by_name);
+    size_t kept = 0;
+    for (const struct wanted *w = list->topics; w < list->topics + list->n_topics; w++)
+        if ((!w->name || strcmp(w->name, from) >= 0) && (!kept || wanted_by_name(w, &list->topics[kept - 1])))
+            list->topics[kept++] = *w;
+    list->n_topics = kept;
+}
+
+// Why a topic is missing. A failed read must not pass for a deleted topic.
+static enum ox_kafka_error wanted_error(const struct wanted *wanted)
+{
+    enum ox_err err = wanted->err;
+    if (!wanted->name)
+        return OX_KAFKA_UNKNOWN_TOPIC_ID;
+    if (err == OX_E_INVALID_TOPIC_NAME)
+        return OX_KAFKA_INVALID_TOPIC_EXCEPTION;
+    if (err == OX_E_NOT_ALLOWED)
+        return OX_KAFKA_POLICY_VIOLATION;
+    bool absent = !err || err == OX_E_TOPIC_NOT_FOUND || err == OX_E_TOPIC_FENCED || err == OX_E_NAMESPACE_NOT_FOUND;
+    return absent ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_LEADER_NOT_AVAILABLE;
+}
+
+// ---- Metadata
+
+// Any broker serves what Kafka's controller does. All brokers name the same one, that with the lowest id.
+static void metadata_add_cluster(struct ox_kafka_request *r, struct oxk_metadata_response *response)
+{
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&r->server->shard->owners, i, &broker); i++) {
+        struct ox_kafka_node node = ox_kafka_node_of(&broker);
+        if (node.id < 0)
+            continue;
+        *OX_KAFKA_APPEND(&r->arena, response, brokers) =
+            (struct oxk_metadata_response_broker){node.id, ox_kafka_strdup(r, node.host), node.port, NULL};
+        if (response->controller_id < 0 || node.id < response->controller_id)
+            response->controller_id = node.id;
+    }
+    response->cluster_id = ox_kafka_strdup(r, ox_kafka_uuid_format(ox_kafka_name_id(r->server->settings.instance)).text);
+}
+
+static void metadata_add_partitions(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
+                                    struct oxk_metadata_response_topic *result)
+{
+    struct oxk_metadata_response_partition *p = OX_KAFKA_ARRAY(&r->arena, result, partitions, (size_t)topic->partitions);
+    for (int32_t i = 0; i < topic->partitions; i++, p++) {
+        struct ox_kafka_leader leader = ox_kafka_leader_check(r->server, topic, i);
+        p->error_code = leader.node.id < 0 ? OX_KAFKA_LEADER_NOT_AVAILABLE : OX_KAFKA_NONE;
+        p->partition_index = i;
+        p->leader_id = leader.node.id;
+        p->leader_epoch = leader.epoch;
+        p->replica_nodes = p->isr_nodes = &p->leader_id;
+        p->n_replica_nodes = p->n_isr_nodes = leader.node.id >= 0;
+    }
+}
+
+static void metadata_respond(struct ox_kafka_request *r)
+{
+    const struct oxk_metadata_request *request = r->body;
+    struct oxk_metadata_response *response = r->response;
+    const struct survey *survey = r->state;
+    metadata_add_cluster(r, response);
+    if (request->include_cluster_authorized_operations)
+        response->cluster_authorized_operations = CLUSTER_OPERATIONS;
+    for (size_t i = 0; i < survey->wanted.n_topics; i++) {
+        const struct wanted *wanted = &survey->wanted.topics[i];
+        const struct ox_kafka_topic *topic = wanted->name ? ox_kafka_topic_find(r->server, wanted->name) : NULL;
+        if (!topic && survey->wanted.all)
+            continue;
+        struct oxk_metadata_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, topics);
+        result->name = wanted->name;
+        result->topic_id = topic ? topic->id : wanted->id;
+        result->is_internal = topic && topic->internal;
+        if (request->include_topic_authorized_operations)
+            result->topic_authorized_operations = TOPIC_OPERATIONS;
+        if (topic)
+            metadata_add_partitions(r, topic, result);
+        else
+            result->error_code = wanted_error(wanted);
+    }
+    ox_kafka_reply(r);
+}
+
+void kafka_handle_metadata(struct ox_kafka_request *r)
+{
+    const struct oxk_metadata_request *request = r->body;
+    struct wanted_list list = {.all = r->version == 0 ? request->n_topics == 0 : !request->topics};
+    for (size_t i = 0; request->topics && i < request->n_topics; i++) {
+        struct wanted wanted = {request->topics[i].name, request->topics[i].topic_id, .position = i};
+        if (!ox_kafka_uuid_is_zero(wanted.id)) {
+            const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(r->server, wanted.id);
+            wanted.name = topic ? ox_kafka_strdup(r, topic->name) : NULL;
+        }
+        *OX_KAFKA_APPEND(&r->arena, &list, topics) = wanted;
+    }
+    wanted_complete(r, &list, "");
+    if (!list.all && list.topics)
+        qsort(list.topics, list.n_topics, sizeof *list.topics, wanted_by_position);
+    survey_start(r, list, metadata_respond)->may_create = request->allow_auto_topic_creation && !list.all;
+}
+
+// ---- DescribeTopicPartitions
+
+static void page_add_partitions(struct ox_kafka_request *r, const struct ox_kafka_topic *topic, int32_t from,
+                                int32_t count, struct oxk_describe_topic_partitions_response_topic *result)
+{
+    struct oxk_describe_topic_partitions_response_partition *p =
+        OX_KAFKA_ARRAY(&r->arena, result, partitions, (size_t)count);
+    result->topic_id = topic->id;
+    result->is_internal = topic->internal;
+    for (int32_t i = 0; i < count; i++, p++) {
+        struct ox_kafka_leader leader = ox_kafka_leader_check(r->server, topic, from + i);
+        p->partition_index = from + i;
+        p->leader_id = leader.node.id;
+        p->leader_epoch = leader.epoch;
+        p->replica_nodes = p->isr_nodes = p->eligible_leader_replicas = p->last_known_elr = &p->leader_id;
+        p->n_replica_nodes = p->n_isr_nodes = leader.node.id >= 0;
+    }
+}
+
+static void page_respond(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_topic_partitions_request *request = r->body;
+    struct oxk_describe_topic_partitions_response *response = r->response;
+    const struct survey *survey = r->state;
+    int32_t room = OX_MIN(OX_MAX(request->response_partition_limit, 1), PAGE_PARTITIONS_MAX);
+    for (size_t i = 0; i < survey->wanted.n_topics && !response->next_cursor; i++) {
+        const struct wanted *wanted = &survey->wanted.topics[i];
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->server, wanted->name);
+        bool resumed = request->cursor && strcmp(request->cursor->topic_name, wanted->name) == 0;
+        int32_t from = resumed ? OX_MAX(request->cursor->partition_index, 0) : 0;
+        int32_t left = ox_kafka_topic_has(topic, from) ? topic->partitions - from : 0;
+        if (left > room) {
+            response->next_cursor = ox_kafka_alloc(r, 1, sizeof *response->next_cursor);
+            *response->next_cursor = (struct oxk_describe_topic_partitions_response_next_cursor){wanted->name, from + room};
+        }
+        if (topic ? room == 0 : survey->wanted.all)
+            continue;
+        struct oxk_describe_topic_partitions_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, topics);
+        result->name = wanted->name;
+        result->topic_authorized_operations = TOPIC_OPERATIONS;
+        if (topic)
+            page_add_partitions(r, topic, from, OX_MIN(left, room), result);
+        else
+            result->error_code = wanted_error(wanted);
+        room -= OX_MIN(left, room);
+    }
+    ox_kafka_reply(r);
+}
+
+void kafka_handle_describe_topic_partitions(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_topic_partitions_request *request = r->body;
+    struct wanted_list list = {.all = request->n_topics == 0};
+    for (size_t i = 0; i < request->n_topics; i++)
+        OX_KAFKA_APPEND(&r->arena, &list, topics)->name = request->topics[i].name;
+    wanted_complete(r, &list, request->cursor ? request->cursor->topic_name : "");
+    survey_start(r, list, page_respond);
+}
+
+// ---- DescribeCluster
+
+void kafka_handle_describe_cluster(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_cluster_request *request = r->body;
+    struct oxk_describe_cluster_response *response = r->response;
+    struct oxk_metadata_response cluster = OX_KAFKA_DEFAULTS(oxk_metadata_response);
+    if (request->endpoint_type == ENDPOINT_BROKERS) {
+        metadata_add_cluster(r, &cluster);
+    } else {
+        response->error_code = request->endpoint_type == ENDPOINT_CONTROLLERS ? OX_KAFKA_MISMATCHED_ENDPOINT_TYPE
+                                                                              : OX_KAFKA_UNSUPPORTED_ENDPOINT_TYPE;
+        response->error_message = "This is a broker endpoint. Oxbow has no controllers: use bootstrap.servers.";
+    }
+    response->cluster_id = cluster.cluster_id;
+    response->controller_id = cluster.controller_id;
+    for (size_t i = 0; i < cluster.n_brokers; i++) {
+        const struct oxk_metadata_response_broker *b = &cluster.brokers[i];
+        *OX_KAFKA_APPEND(&r->arena, response, brokers) =
+            (struct oxk_describe_cluster_response_broker){b->node_id, b->host, b->port, b->rack, false};
+    }
+    if (request->include_cluster_authorized_operations)
+        response->cluster_authorized_operations = CLUSTER_OPERATIONS;
+    ox_kafka_reply(r);
+}

@@ -1,0 +1,57 @@
+// handlers.h - the handlers of this folder and what they share. Private to this folder.
+#ifndef KAFKA_ADMIN_HANDLERS_H
+#define KAFKA_ADMIN_HANDLERS_H
+
+#include "kafka/server/each.h"
+#include "kafka/topics/catalog.h"
+
+// The numbers of the config APIs.
+enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
+enum { SOURCE_TOPIC = 1, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5 };
+
+// The result for one item of a request.
+struct verdict {
+    enum ox_kafka_error code;
+    const char *message; // static, or in the request's arena
+};
+
+// The verdict for the outcome of an operation on a topic.
+struct verdict kafka_admin_verdict(struct ox_kafka_request *r, const char *topic, enum ox_err err);
+
+// The first member of the state of a request that changes topics.
+struct topic_job {
+    struct ox_kafka_each each;
+    const char *name;       // of the current topic
+    struct verdict refusal; // of the current topic; it overrules the outcome of the sequence
+};
+// Ends the current topic's sequence with a refusal.
+ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message);
+// Refuses an internal topic or one that the request names twice. Otherwise reads it into the catalog and runs `next`.
+ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next);
+// The last step after a change: the catalog shows it before the client gets its answer.
+ox_step kafka_admin_refresh(struct ox_seq *s);
+// Writes the current topic's verdict into its result and clears the refusal.
+void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message);
+
+// One handler for each API.
+void kafka_handle_metadata(struct ox_kafka_request *r);
+void kafka_handle_describe_topic_partitions(struct ox_kafka_request *r);
+void kafka_handle_describe_cluster(struct ox_kafka_request *r);
+void kafka_handle_create_topics(struct ox_kafka_request *r);
+void kafka_handle_delete_topics(struct ox_kafka_request *r);
+void kafka_handle_create_partitions(struct ox_kafka_request *r);
+void kafka_handle_describe_configs(struct ox_kafka_request *r);
+void kafka_handle_list_config_resources(struct ox_kafka_request *r);
+void kafka_handle_alter_configs(struct ox_kafka_request *r);
+void kafka_handle_incremental_alter_configs(struct ox_kafka_request *r);
+void kafka_handle_describe_log_dirs(struct ox_kafka_request *r);
+void kafka_handle_elect_leaders(struct ox_kafka_request *r);
+void kafka_handle_alter_partition_reassignments(struct ox_kafka_request *r);
+void kafka_handle_list_partition_reassignments(struct ox_kafka_request *r);
+void kafka_handle_describe_acls(struct ox_kafka_request *r);
+void kafka_handle_create_acls(struct ox_kafka_request *r);
+void kafka_handle_delete_acls(struct ox_kafka_request *r);
+void kafka_handle_describe_client_quotas(struct ox_kafka_request *r);
+void kafka_handle_alter_client_quotas(struct ox_kafka_request *r);
+
+#endif

@@ -1,0 +1,30 @@
+// each.h - for handlers that run a sequence for each item of their request, one item after another.
+#ifndef KAFKA_SERVER_EACH_H
+#define KAFKA_SERVER_EACH_H
+
+#include "kafka/server/request.h"
+
+// The first member of the handler's state, which lives in the request's arena.
+struct ox_kafka_each {
+    struct ox_seq seq;                                              // of the current item
+    struct ox_kafka_request *r;                                     // read-only
+    size_t at;                                                      // read-only: the current item
+    struct ox_op op;                                                // public: for the steps
+    void (*item_done)(struct ox_kafka_each *each, enum ox_err err); // public: after each sequence; may be NULL
+    void (*all_done)(struct ox_kafka_request *r);                   // public: ox_kafka_reply unless it is replaced
+    size_t count;                                                   // private
+    ox_step_fn first;                                               // private
+};
+
+// Runs the sequence that starts at `first` for items 0 to count - 1, from the loop. Returns the handler's state:
+// `size` zeroed bytes, which are also r->state. If the server stops, the remaining items are dropped with the connection.
+void *ox_kafka_each(struct ox_kafka_request *r, size_t size, size_t count, ox_step_fn first)
+    __attribute__((returns_nonnull));
+
+// The handler's state, in a step.
+static inline void *ox_kafka_each_state(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct ox_kafka_each, seq);
+}
+
+#endif

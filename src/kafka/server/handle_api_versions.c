@@ -1,0 +1,86 @@
+// handle_api_versions.c - ApiVersions, from the registered handlers, and the answer to clients that expect SASL.
+#include <ctype.h>
+
+#include "kafka/server/session.h"
+
+static void versions_add_api(struct ox_kafka_request *r, const struct ox_kafka_api *api)
+{
+    struct oxk_api_versions_response *response = r->response;
+    struct oxk_api_versions_response_api_key *entry = OX_KAFKA_APPEND(&r->arena, response, api_keys);
+    entry->api_key = api->key;
+    entry->max_version = api->versions.max;
+    // Like Kafka, advertise Produce from version 0: librdkafka turns compression off otherwise.
+    if (api->key != OX_KAFKA_API_PRODUCE)
+        entry->min_version = api->versions.min;
+}
+
+static void versions_add_feature(struct ox_kafka_request *r, const char *name, int16_t level)
+{
+    struct oxk_api_versions_response *response = r->response;
+    *OX_KAFKA_APPEND(&r->arena, response, supported_features) =
+        (struct oxk_api_versions_response_supported_feature){name, level, level};
+    *OX_KAFKA_APPEND(&r->arena, response, finalized_features) =
+        (struct oxk_api_versions_response_finalized_feature){name, level, level};
+    response->finalized_features_epoch = 1;
+}
+
+// Letters, digits, '.' and '-', with a letter or digit at each end.
+static bool versions_software_is_valid(const char *text)
+{
+    for (const char *p = text; *p; p++)
+        if (!isalnum((unsigned char)*p) && (p == text || !p[1] || (*p != '.' && *p != '-')))
+            return false;
+    return *text != 0;
+}
+
+static void handle_api_versions(struct ox_kafka_request *r)
+{
+    const struct oxk_api_versions_request *request = r->body;
+    struct oxk_api_versions_response *response = r->response;
+    const struct ox_kafka *k = r->server;
+    if (r->version >= 3 && !(versions_software_is_valid(request->client_software_name) &&
+                             versions_software_is_valid(request->client_software_version))) {
+        response->error_code = OX_KAFKA_INVALID_REQUEST;
+        ox_kafka_reply(r);
+        return;
+    }
+    for (size_t i = 0; i < OX_KAFKA_APIS; i++)
+        if (k->routes[i].handler)
+            versions_add_api(r, &ox_kafka_apis[i]);
+    for (size_t i = 0; k->services[i]; i++)
+        if (k->services[i]->feature)
+            versions_add_feature(r, k->services[i]->feature, k->services[i]->feature_level);
+    ox_kafka_reply(r);
+}
+
+void kafka_versions_unsupported(struct ox_kafka_request *r)
+{
+    struct oxk_api_versions_response *response = r->response;
+    response->error_code = OX_KAFKA_UNSUPPORTED_VERSION;
+    versions_add_api(r, r->api);
+    r->version = 0;
+    ox_kafka_reply(r);
+}
+
+static void handle_sasl_handshake(struct ox_kafka_request *r)
+{
+    struct oxk_sasl_handshake_response *response = r->response;
+    response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
+    ox_kafka_reply(r);
+}
+
+static void handle_sasl_authenticate(struct ox_kafka_request *r)
+{
+    struct oxk_sasl_authenticate_response *response = r->response;
+    response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
+    response->error_message = "This listener does not use SASL. Set security.protocol=PLAINTEXT.";
+    ox_kafka_reply(r);
+}
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_API_VERSIONS, .handle = handle_api_versions},
+    {OX_KAFKA_API_SASL_HANDSHAKE, .handle = handle_sasl_handshake},
+    {OX_KAFKA_API_SASL_AUTHENTICATE, .handle = handle_sasl_authenticate},
+};
+
+const struct ox_kafka_service ox_kafka_versions_service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};

@@ -1,0 +1,146 @@
+// request.c - from a request's bytes to its handler, and from the handler's response to bytes.
+#include <stdio.h>
+
+#include "kafka/server/session.h"
+
+#define HEADER_BYTES_MIN 8u           // key, version and correlation id
+#define DECODED_BYTES_MAX (16u << 20) // of a request's structs and strings; record batches do not count
+
+static struct ox_kafka_route *request_find_route(struct ox_kafka *k, struct ox_buf bytes)
+{
+    const struct ox_kafka_api *api = ox_kafka_api_find(ox_get_be16(bytes.data));
+    return api && k->routes[api - ox_kafka_apis].handler ? &k->routes[api - ox_kafka_apis] : NULL;
+}
+
+bool kafka_request_is_pipelined(struct ox_kafka *k, struct ox_buf bytes)
+{
+    const struct ox_kafka_route *route = request_find_route(k, bytes);
+    return route && route->handler->pipelined;
+}
+
+static void request_count(struct ox_kafka_request *r, struct ox_metric *requests)
+{
+    if (requests->value == 0) {
+        ox_metric_init(requests, r->server->shard->metrics, OX_METRIC_COUNTER, "oxbow_kafka_requests_total",
+                       "Kafka requests received.", ox_kafka_printf(r, "api=\"%s\"", r->api->name));
+    }
+    requests->value++;
+}
+
+static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_kafka_route *route, struct ox_buf bytes)
+{
+    struct ox_kafka *k = s->server;
+    struct ox_kafka_request *r = ox_malloc_raw(sizeof *r);
+    *r = (struct ox_kafka_request){
+        .server = k,
+        .loop = k->shard->loop,
+        .api = &ox_kafka_apis[route - k->routes],
+        .version = (int16_t)ox_get_be16(bytes.data + 2),
+        .correlation_id = (int32_t)ox_get_be32(bytes.data + 4),
+        .peer = s->peer,
+        .session = s,
+        .bytes = bytes,
+        .replies_due = 1,
+        .pipelined = route->handler->pipelined,
+    };
+    ox_arena_init(&r->arena, DECODED_BYTES_MAX);
+    r->response = ox_kafka_values(&r->arena, r->api->response, r->api->response->size, 1);
+    ox_list_push_back(&s->requests, &r->link);
+    s->request_bytes += bytes.len;
+    k->pipelined_bytes += r->pipelined ? bytes.len : 0;
+    request_count(r, &route->requests);
+    return r;
+}
+
+void kafka_request_free(struct ox_kafka_request *r)
+{
+    ox_list_remove(&r->session->requests, &r->link);
+    r->session->request_bytes -= r->bytes.len;
+    if (r->pipelined) {
+        r->server->pipelined_bytes -= r->bytes.len;
+        ox_kafka_wake(r->server);
+    }
+    ox_kafka_frame_fini(&r->frame);
+    ox_buf_unref(&r->bytes);
+    ox_arena_fini(&r->arena);
+    ox_free(r);
+}
+
+// Like Kafka, it ignores bytes after the body.
+static enum ox_err request_decode(struct ox_kafka_request *r)
+{
+    if (!ox_kafka_versions_have(r->api->versions, r->version))
+        return OX_E_UNSUPPORTED;
+    struct ox_buf input = r->bytes;
+    const struct oxk_request_header *header;
+    int header_version = ox_kafka_request_header_version(r->api, r->version);
+    enum ox_err err = ox_kafka_decode(&oxk_request_header_type, header_version, &r->arena, &input, &header);
+    if (err)
+        return err;
+    r->client_id = header->client_id ? header->client_id : "";
+    return ox_kafka_decode(r->api->request, r->version, &r->arena, &input, &r->body);
+}
+
+void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
+{
+    struct ox_kafka_route *route = request_find_route(s->server, give_bytes);
+    if (!route || give_bytes.len < HEADER_BYTES_MIN) {
+        kafka_session_reject(s, "API key %d %s", (int16_t)ox_get_be16(give_bytes.data),
+                             route ? "has a truncated header" : "is not supported");
+        ox_buf_unref(&give_bytes);
+        return;
+    }
+    struct ox_kafka_request *r = request_new(s, route, give_bytes);
+    enum ox_err err = request_decode(r);
+    r->arena.limit = SIZE_MAX;
+    if (!err) {
+        route->handler->handle(r);
+    } else if (err == OX_E_UNSUPPORTED && r->api->key == OX_KAFKA_API_API_VERSIONS) {
+        kafka_versions_unsupported(r);
+    } else {
+        kafka_session_reject(s, "%s version %d: %s", r->api->name, r->version, ox_err_text(err));
+        ox_kafka_reply(r);
+    }
+}
+
+void ox_kafka_defer(struct ox_kafka_request *r)
+{
+    OX_ASSERT(r->replies_due > 0);
+    r->replies_due++;
+}
+
+void ox_kafka_reply(struct ox_kafka_request *r)
+{
+    OX_ASSERT(r->replies_due > 0);
+    if (--r->replies_due)
+        return;
+    kafka_session_schedule(r->session);
+    if (r->silent || r->disconnect || r->session->ended)
+        return;
+    enum ox_err err = ox_kafka_frame_response(r->api, r->version, r->correlation_id, r->response, &r->frame);
+    if (err) {
+        ox_warn(r->server->shard->log, "kafka.response.failed", "peer=%s api=%s error=%s", r->peer, r->api->name,
+                ox_err_name(err));
+        r->disconnect = true;
+    }
+}
+
+void *ox_kafka_alloc(struct ox_kafka_request *r, size_t count, size_t size)
+{
+    return ox_kafka_values(&r->arena, NULL, size, count);
+}
+
+const char *ox_kafka_strdup(struct ox_kafka_request *r, const char *text)
+{
+    return text ? ox_arena_strndup(&r->arena, text, strlen(text)) : NULL;
+}
+
+const char *ox_kafka_printf(struct ox_kafka_request *r, const char *format, ...)
+{
+    char text[1001];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    return ox_kafka_strdup(r, text);
+}

@@ -1,0 +1,56 @@
+// request.h - what a handler gets, and how it answers.
+//
+//     static void handle_heartbeat(struct ox_kafka_request *r)
+//     {
+//         const struct oxk_heartbeat_request *request = r->body;
+//         struct oxk_heartbeat_response *response = r->response;
+//         response->error_code = ...;
+//         ox_kafka_reply(r); // now or later
+//     }
+#ifndef KAFKA_SERVER_REQUEST_H
+#define KAFKA_SERVER_REQUEST_H
+
+#include "kafka/server/server.h"
+
+// A request and all that it points to live until its last ox_kafka_reply has returned to the loop, even if the
+// connection closes earlier.
+struct ox_kafka_request {
+    struct ox_kafka *server;        // read-only
+    struct ox_loop *loop;           // read-only
+    const struct ox_kafka_api *api; // read-only
+    int16_t version;                // read-only
+    const char *client_id;          // read-only: never NULL
+    const char *peer;               // read-only: "127.0.0.1:43210"
+    const void *body;               // read-only: the struct oxk_..._request
+    void *response;                 // the struct oxk_..._response, with every field at its default
+    struct ox_arena arena;          // for the response and the handler's state; it has no limit
+    void *state;                    // public: for the handler
+    // public: called at most once, before the reply, when the connection closes or the server stops. A handler that
+    // can wait for long must set it, and then reply soon. Check `canceled` when setting it late.
+    void (*cancel)(struct ox_kafka_request *r);
+    bool canceled;   // read-only
+    bool silent;     // public: send no response (acks=0)
+    bool disconnect; // public: close the connection instead of responding
+
+    // private
+    struct kafka_session *session;
+    struct ox_link link;
+    struct ox_buf bytes;
+    struct ox_kafka_frame frame;
+    int32_t correlation_id;
+    size_t replies_due;
+    bool pipelined;
+};
+
+// Encodes the response, so that what it borrows may be released after the call. Responses leave in request order.
+void ox_kafka_reply(struct ox_kafka_request *r);
+// Requires one more ox_kafka_reply before the response is encoded: call it once for each part that runs in parallel.
+void ox_kafka_defer(struct ox_kafka_request *r);
+// count * size zeroed bytes that live as long as the request.
+void *ox_kafka_alloc(struct ox_kafka_request *r, size_t count, size_t size) __attribute__((returns_nonnull));
+// A copy of a string that lives as long as the request; NULL for NULL.
+const char *ox_kafka_strdup(struct ox_kafka_request *r, const char *text);
+// Formats an error message that lives as long as the request. It is cut at 1,000 bytes.
+const char *ox_kafka_printf(struct ox_kafka_request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+#endif

@@ -1,0 +1,132 @@
+// server.c - the listener and the life cycle of the services.
+#include "kafka/server/session.h"
+
+void ox_kafka_settings_init(struct ox_kafka_settings *settings)
+{
+    *settings = (struct ox_kafka_settings){
+        .host = "127.0.0.1",
+        .port = 9092,
+        .instance = "",
+        .connections_max = OX_CONNECTIONS_MAX,
+        .request_bytes_max = 100u << 20,
+        .idle_ns = 600 * OX_SEC,
+        .transaction_timeout_ms_max = 15 * 60 * 1000,
+        .transaction_expiry_ms = INT64_C(7) * 24 * 3600 * 1000,
+    };
+}
+
+static void server_accept(struct ox_listener *listener, struct ox_stream *give_stream)
+{
+    struct ox_kafka *k = listener->owner;
+    struct kafka_session *s = kafka_session_new(k, give_stream);
+    if (k->connections.value <= k->settings.connections_max)
+        return;
+    ox_warn(k->shard->log, "kafka.connection.refused", "peer=%s connections_max=%u", s->peer, k->settings.connections_max);
+    kafka_session_end(s);
+}
+
+static void server_add_service(struct ox_kafka *k, const struct ox_kafka_service *service)
+{
+    for (size_t i = 0; i < service->n_handlers; i++) {
+        struct ox_kafka_route *route = &k->routes[ox_kafka_api_find((int)service->handlers[i].key) - ox_kafka_apis];
+        OX_ASSERT(!route->handler);
+        route->handler = &service->handlers[i];
+    }
+    if (service->init)
+        service->init(k);
+}
+
+static size_t server_count_services(const struct ox_kafka *k)
+{
+    size_t count = 0;
+    while (k->services[count])
+        count++;
+    return count;
+}
+
+enum ox_err ox_kafka_listen(struct ox_kafka *k)
+{
+    enum ox_err err = ox_net_listen(k->net, k->settings.host, k->settings.port, &k->listener);
+    if (err)
+        return err;
+    k->port = k->listener->port;
+    k->listener->owner = k;
+    k->listener->accept = server_accept;
+    ox_list_init(&k->sessions);
+    ox_list_init(&k->starved);
+    ox_list_init(&k->receiving);
+    ox_metric_init(&k->connections, k->shard->metrics, OX_METRIC_GAUGE, "oxbow_kafka_connections",
+                   "Open connections of Kafka clients.", NULL);
+    ox_metric_init(&k->bad_requests, k->shard->metrics, OX_METRIC_COUNTER, "oxbow_kafka_bad_requests_total",
+                   "Kafka connections closed because of an invalid request.", NULL);
+    for (size_t i = 0; k->services[i]; i++)
+        server_add_service(k, k->services[i]);
+    ox_info(k->shard->log, "kafka.listening", "host=%s port=%u", k->settings.host, k->port);
+    return OX_OK;
+}
+
+void ox_kafka_serve(struct ox_kafka *k)
+{
+    k->serving = true;
+    for (size_t i = 0; k->services[i]; i++)
+        if (k->services[i]->start)
+            k->services[i]->start(k);
+    ox_kafka_wake(k);
+}
+
+void ox_kafka_wake(struct ox_kafka *k)
+{
+    while (!ox_list_empty(&k->starved))
+        kafka_session_schedule(CONTAINER_OF(ox_list_pop_front(&k->starved), struct kafka_session, starved));
+}
+
+void ox_kafka_stop(struct ox_kafka *k)
+{
+    k->serving = false;
+    k->stopping = true;
+    ox_net_unlisten(k->listener);
+    k->listener = NULL;
+    OX_LIST_EACH(&k->sessions, link)
+        kafka_session_cancel(CONTAINER_OF(link, struct kafka_session, link));
+    for (size_t i = server_count_services(k); i--;)
+        if (k->services[i]->stop)
+            k->services[i]->stop(k);
+}
+
+void ox_kafka_hold(struct ox_kafka *k)
+{
+    k->holds++;
+}
+
+void ox_kafka_release(struct ox_kafka *k)
+{
+    OX_ASSERT(k->holds > 0);
+    if (--k->holds || !k->close_op)
+        return;
+    ox_op_finish(k->close_op, OX_OK);
+    k->close_op = NULL;
+}
+
+void ox_kafka_close(struct ox_kafka *k, struct ox_op *op)
+{
+    OX_ASSERT(k->stopping);
+    ox_op_begin(op);
+    k->close_op = op;
+    ox_kafka_hold(k);
+    OX_LIST_EACH(&k->sessions, link)
+        kafka_session_end(CONTAINER_OF(link, struct kafka_session, link));
+    ox_kafka_release(k);
+}
+
+void ox_kafka_fini(struct ox_kafka *k)
+{
+    OX_ASSERT(k->holds == 0 && k->buffered_bytes == 0 && k->pipelined_bytes == 0);
+    for (size_t i = server_count_services(k); i--;)
+        if (k->services[i]->fini)
+            k->services[i]->fini(k);
+    for (size_t i = 0; i < OX_KAFKA_APIS; i++)
+        if (k->routes[i].requests.value)
+            ox_metric_fini(&k->routes[i].requests);
+    ox_metric_fini(&k->connections);
+    ox_metric_fini(&k->bad_requests);
+}

@@ -1,0 +1,103 @@
+// server.h - the Kafka server: its settings, its life cycle and the services that implement its APIs.
+#ifndef KAFKA_SERVER_SERVER_H
+#define KAFKA_SERVER_SERVER_H
+
+#include "broker/core/shard.h"
+#include "io/stream.h"
+#include "wire/kafka/codec.h"
+
+struct ox_kafka;
+struct ox_kafka_request;
+struct ox_kafka_txn_check;
+
+// Names in comments are configuration keys. Strings are borrowed for the server's life.
+struct ox_kafka_settings {
+    const char *host;                   // bindAddress
+    uint16_t port;                      // kafkaServicePort; 0: any free port
+    const char *instance;               // the id that all brokers of the cluster share
+    uint32_t connections_max;           // brokerMaxConnections
+    uint32_t request_bytes_max;         // kafkaMaxRequestSize
+    uint64_t idle_ns;                   // kafkaConnectionMaxIdleMs
+    int32_t transaction_timeout_ms_max; // kafkaTransactionMaxTimeoutMs
+    int64_t transaction_expiry_ms;      // kafkaTransactionalIdExpirationMs
+};
+
+// One API. It is served and advertised in every stable version of its schema.
+struct ox_kafka_handler {
+    enum ox_kafka_api_key key;
+    void (*handle)(struct ox_kafka_request *r);
+    // A connection runs one request at a time, as in Kafka. Consecutive pipelined requests overlap: they start in
+    // arrival order, and the handler must keep that order where it matters.
+    bool pipelined;
+};
+
+// A group of APIs with their state. kafka/kafka.c lists them. Every function is optional.
+struct ox_kafka_service {
+    const struct ox_kafka_handler *handlers;
+    size_t n_handlers;
+    const char *feature; // a feature that ApiVersions reports as finalized at feature_level, or NULL
+    int16_t feature_level;
+    void (*init)(struct ox_kafka *k);  // before the shard starts; no I/O
+    void (*start)(struct ox_kafka *k); // the shard runs
+    bool (*ready)(struct ox_kafka *k); // false holds back all requests until the service calls ox_kafka_wake
+    void (*stop)(struct ox_kafka *k);  // before the shard stops, even without `start`: stop timers, begin nothing new
+    void (*fini)(struct ox_kafka *k);  // topics are closed, requests are answered and holds are released
+};
+
+// Zero it and set the public members. Then: listen, (shard starts), serve, stop, (shard stops), close, fini.
+struct ox_kafka {
+    struct ox_shard *shard;                         // public
+    struct ox_net *net;                             // public
+    struct ox_kafka_settings settings;              // public
+    const struct ox_kafka_service *const *services; // public: lowest first, NULL after the last
+    uint16_t port;                                  // read-only: the real port
+    bool serving, stopping;                         // read-only
+
+    // The state of each service, which only that service touches.
+    struct ox_kafka_catalog *catalog;
+    struct ox_kafka_data *data;
+    struct ox_kafka_groups *groups;
+    struct ox_kafka_txns *txns;
+    void (*txn_check)(struct ox_kafka *k, struct ox_kafka_txn_check *check); // see txn_check.h
+
+    // private
+    struct ox_kafka_route {
+        const struct ox_kafka_handler *handler; // NULL: not served
+        struct ox_metric requests;              // registered with the first request
+    } routes[OX_KAFKA_APIS];                    // in the order of ox_kafka_apis
+    struct ox_listener *listener;
+    struct ox_list sessions;
+    struct ox_list starved;   // sessions that wait for ox_kafka_wake
+    struct ox_list receiving; // sessions that buffer a large request, oldest first
+    uint64_t buffered_bytes;  // received for requests that have not started
+    uint64_t pipelined_bytes; // of running pipelined requests
+    size_t holds;
+    struct ox_op *close_op;
+    struct ox_metric connections, bad_requests;
+};
+
+// Fills in the defaults.
+void ox_kafka_settings_init(struct ox_kafka_settings *settings);
+// Opens the port and initialises the services; after an error nothing needs to be undone. Connections wait until
+// ox_kafka_serve. Errors: ADDRESS_IN_USE, ACCESS, INVALID (host).
+enum ox_err ox_kafka_listen(struct ox_kafka *k) OX_CHECKED;
+// Starts the services and serves requests. The shard must be running.
+void ox_kafka_serve(struct ox_kafka *k);
+// Closes the port, cancels waiting requests and starts no new ones. Running requests are still answered.
+void ox_kafka_stop(struct ox_kafka *k);
+// Closes all connections of a stopped server; op finishes when they and all holds are gone.
+void ox_kafka_close(struct ox_kafka *k, struct ox_op *op);
+// Frees a closed server.
+void ox_kafka_fini(struct ox_kafka *k);
+
+// Keeps ox_kafka_close from finishing, for background work. A request needs no hold.
+void ox_kafka_hold(struct ox_kafka *k);
+// Releases a hold.
+void ox_kafka_release(struct ox_kafka *k);
+// Lets connections that wait for a service or for memory try again.
+void ox_kafka_wake(struct ox_kafka *k);
+
+// ApiVersions.
+extern const struct ox_kafka_service ox_kafka_versions_service;
+
+#endif

@@ -1,0 +1,250 @@
+// session.c - a connection: cuts requests out of the stream, decides when each starts and writes responses in order.
+#include "kafka/server/session.h"
+
+#include <stdio.h>
+
+#define PIPELINE_DEPTH_MAX 1000u     // running requests of one connection
+#define IDLE_CHECK_NS (30 * OX_SEC)  // a connection that was silent for so long gives its read buffer back
+#define STALLED_NS_MAX (30 * OX_SEC) // of silence in the middle of a large request, which others may be waiting for
+
+static void session_starve(struct kafka_session *s)
+{
+    if (!ox_link_linked(&s->starved))
+        ox_list_push_back(&s->server->starved, &s->starved);
+}
+
+static void session_set_buffered(struct kafka_session *s, size_t bytes)
+{
+    s->server->buffered_bytes = s->server->buffered_bytes - s->buffered_bytes + bytes;
+    s->buffered_bytes = bytes;
+}
+
+// Keeps the session in the server's list while it is in the middle of a large request.
+static void session_set_receiving(struct kafka_session *s, bool receiving)
+{
+    if (receiving == ox_link_linked(&s->receiving))
+        return;
+    if (receiving) {
+        ox_list_push_back(&s->server->receiving, &s->receiving);
+    } else {
+        ox_list_remove(&s->server->receiving, &s->receiving);
+        ox_kafka_wake(s->server);
+    }
+}
+
+// When memory is short, large requests are received one at a time. Small ones, such as heartbeats, always pass.
+static bool session_may_read(struct kafka_session *s)
+{
+    struct ox_kafka *k = s->server;
+    if (s->next.len)
+        return false;
+    session_set_receiving(s, s->buffered_bytes > OX_SLAB_BYTES);
+    if (!ox_link_linked(&s->receiving) || ox_list_first(&k->receiving) == &s->receiving ||
+        k->buffered_bytes < k->shard->config.total_inflight_bytes)
+        return true;
+    session_starve(s);
+    return false;
+}
+
+static bool session_server_is_ready(struct ox_kafka *k)
+{
+    for (size_t i = 0; k->serving && k->services[i]; i++)
+        if (k->services[i]->ready && !k->services[i]->ready(k))
+            return false;
+    return k->serving;
+}
+
+static bool session_may_start(struct kafka_session *s)
+{
+    struct ox_kafka *k = s->server;
+    bool pipelined = kafka_request_is_pipelined(k, s->next);
+    struct ox_link *last = ox_list_last(&s->requests);
+    if (last && !(pipelined && CONTAINER_OF(last, struct ox_kafka_request, link)->pipelined))
+        return false;
+    if (s->stream->above_high || s->requests.count >= PIPELINE_DEPTH_MAX ||
+        s->request_bytes > k->shard->config.topic_inflight_bytes)
+        return false;
+    if (session_server_is_ready(k) && (!pipelined || k->pipelined_bytes <= k->shard->config.total_inflight_bytes))
+        return true;
+    session_starve(s);
+    return false;
+}
+
+static bool session_has_next(struct kafka_session *s)
+{
+    enum ox_err err = s->next.len ? OX_OK : ox_frame_reader_next(&s->reader, &s->next);
+    if (err == OX_E_TOO_BIG)
+        kafka_session_reject(s, "the request exceeds kafkaMaxRequestSize (%zu), or the client uses TLS or another protocol",
+                             s->reader.frame_bytes_max);
+    else if (err)
+        kafka_session_reject(s, "the request is shorter than a header");
+    return s->next.len > 0;
+}
+
+static void session_start_requests(struct kafka_session *s)
+{
+    while (!s->ended && session_has_next(s) && session_may_start(s)) {
+        struct ox_buf bytes = s->next;
+        s->next = ox_buf_empty();
+        session_set_buffered(s, s->buffered_bytes - sizeof(int32_t) - bytes.len);
+        session_set_receiving(s, false);
+        kafka_request_start(s, bytes);
+    }
+    if (s->ended || s->paused == !session_may_read(s))
+        return;
+    s->paused = !s->paused;
+    s->active_ns = ox_now_ns(s->idle.loop);
+    if (s->paused)
+        ox_stream_pause(s->stream);
+    else
+        ox_stream_resume(s->stream);
+}
+
+static void session_write_responses(struct kafka_session *s)
+{
+    OX_LIST_EACH(&s->requests, link) {
+        struct ox_kafka_request *r = CONTAINER_OF(link, struct ox_kafka_request, link);
+        if (r->replies_due)
+            return;
+        if (r->disconnect)
+            kafka_session_end(s);
+        if (!s->ended && !r->silent)
+            ox_stream_write(s->stream, r->frame.parts, r->frame.n_parts);
+        s->active_ns = ox_now_ns(s->idle.loop);
+        kafka_request_free(r);
+    }
+}
+
+static void session_free(struct kafka_session *s)
+{
+    struct ox_kafka *k = s->server;
+    ox_list_remove(&k->sessions, &s->link);
+    ox_free(s);
+    ox_kafka_release(k);
+}
+
+static void session_resume(struct ox_op *op)
+{
+    struct kafka_session *s = CONTAINER_OF(op, struct kafka_session, resume);
+    session_write_responses(s);
+    if (s->stream)
+        session_start_requests(s);
+    else if (ox_list_empty(&s->requests) && !ox_op_pending(op))
+        session_free(s);
+}
+
+void kafka_session_schedule(struct kafka_session *s)
+{
+    if (ox_op_pending(&s->resume))
+        return;
+    ox_op_begin(&s->resume);
+    ox_op_finish(&s->resume, OX_OK);
+}
+
+void kafka_session_cancel(struct kafka_session *s)
+{
+    OX_LIST_EACH(&s->requests, link) {
+        struct ox_kafka_request *r = CONTAINER_OF(link, struct ox_kafka_request, link);
+        if (r->canceled || !r->replies_due)
+            continue;
+        r->canceled = true;
+        if (r->cancel)
+            r->cancel(r);
+    }
+}
+
+void kafka_session_end(struct kafka_session *s)
+{
+    if (s->ended)
+        return;
+    s->ended = true;
+    s->server->connections.value--;
+    ox_timer_stop(&s->idle);
+    if (ox_link_linked(&s->starved))
+        ox_list_remove(&s->server->starved, &s->starved);
+    if (s->stream)
+        ox_stream_close(s->stream);
+    ox_buf_unref(&s->next);
+    ox_frame_reader_fini(&s->reader);
+    session_set_buffered(s, 0);
+    session_set_receiving(s, false);
+    kafka_session_cancel(s);
+}
+
+void kafka_session_reject(struct kafka_session *s, const char *format, ...)
+{
+    char reason[256];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(reason, sizeof reason, format, args);
+    va_end(args);
+    ox_warn(s->server->shard->log, "kafka.request.rejected", "peer=%s reason=" OX_LOG_Q, s->peer, reason);
+    s->server->bad_requests.value++;
+    kafka_session_end(s);
+}
+
+static void session_check_idle(struct ox_timer *timer)
+{
+    struct kafka_session *s = CONTAINER_OF(timer, struct kafka_session, idle);
+    uint64_t silent_ns = ox_now_ns(timer->loop) - s->active_ns, idle_ns = s->server->settings.idle_ns;
+    bool waits_for_server = !ox_list_empty(&s->requests) || ox_link_linked(&s->starved);
+    ox_timer_start(timer, OX_MIN(IDLE_CHECK_NS, idle_ns));
+    if (silent_ns >= IDLE_CHECK_NS)
+        ox_frame_reader_idle(&s->reader);
+    if (waits_for_server)
+        return;
+    if (ox_link_linked(&s->receiving) && silent_ns >= STALLED_NS_MAX)
+        kafka_session_reject(s, "the client stalled after %zu bytes of a request", s->buffered_bytes);
+    else if (silent_ns >= idle_ns)
+        kafka_session_end(s);
+}
+
+static void session_space(struct ox_stream *stream, uint8_t **ret_data, size_t *ret_len)
+{
+    struct kafka_session *s = stream->owner;
+    *ret_len = 0;
+    if (!s->paused && !s->ended)
+        ox_frame_reader_space(&s->reader, ret_data, ret_len);
+}
+
+static void session_filled(struct ox_stream *stream, size_t n)
+{
+    struct kafka_session *s = stream->owner;
+    ox_frame_reader_filled(&s->reader, n);
+    session_set_buffered(s, s->buffered_bytes + n);
+    s->active_ns = ox_now_ns(stream->loop);
+    session_start_requests(s);
+}
+
+static void session_writable(struct ox_stream *stream)
+{
+    kafka_session_schedule(stream->owner);
+}
+
+static void session_closed(struct ox_stream *stream, enum ox_err err)
+{
+    struct kafka_session *s = stream->owner;
+    ox_debug(s->server->shard->log, "kafka.connection.closed", "peer=%s error=%s", s->peer, ox_err_name(err));
+    s->stream = NULL;
+    kafka_session_end(s);
+    kafka_session_schedule(s);
+}
+
+struct kafka_session *kafka_session_new(struct ox_kafka *k, struct ox_stream *give_stream)
+{
+    static const struct ox_stream_events events = {session_space, session_filled, session_writable, session_closed};
+    struct kafka_session *s = ox_malloc(sizeof *s);
+    *s = (struct kafka_session){.server = k, .stream = give_stream, .active_ns = ox_now_ns(give_stream->loop)};
+    snprintf(s->peer, sizeof s->peer, "%s", give_stream->peer);
+    give_stream->owner = s;
+    give_stream->events = &events;
+    ox_frame_reader_init(&s->reader, k->settings.request_bytes_max, OX_FRAME_NO_COMMAND);
+    ox_list_init(&s->requests);
+    ox_op_init(&s->resume, give_stream->loop, session_resume, "kafka.session");
+    ox_timer_init(&s->idle, give_stream->loop, session_check_idle);
+    ox_timer_start(&s->idle, OX_MIN(IDLE_CHECK_NS, k->settings.idle_ns));
+    ox_list_push_back(&k->sessions, &s->link);
+    k->connections.value++;
+    ox_kafka_hold(k);
+    return s;
+}

@@ -1,0 +1,45 @@
+// session.h - one client connection. Private to this folder.
+#ifndef KAFKA_SERVER_SESSION_H
+#define KAFKA_SERVER_SESSION_H
+
+#include "kafka/server/request.h"
+#include "wire/pulsar_frame.h"
+
+// Freed once its stream is gone and its requests are answered.
+struct kafka_session {
+    struct ox_kafka *server;
+    struct ox_stream *stream; // NULL once it has closed
+    struct ox_link link, starved, receiving;
+    char peer[64];
+    struct ox_frame_reader reader;
+    struct ox_buf next;      // a whole request that has not started
+    struct ox_list requests; // started and not yet written, in arrival order
+    size_t buffered_bytes;   // in `reader` and `next`
+    size_t request_bytes;    // in `requests`
+    bool paused, ended;
+    struct ox_op resume;
+    struct ox_timer idle;
+    uint64_t active_ns;
+};
+
+// Takes over an accepted stream.
+struct kafka_session *kafka_session_new(struct ox_kafka *k, struct ox_stream *give_stream);
+// Writes finished responses and starts further requests, from the loop.
+void kafka_session_schedule(struct kafka_session *s);
+// Cancels the requests that have not been answered.
+void kafka_session_cancel(struct kafka_session *s);
+// Closes the connection after what has been written to it.
+void kafka_session_end(struct kafka_session *s);
+// Logs why a request cannot be answered and closes the connection, which is all that the protocol allows.
+void kafka_session_reject(struct kafka_session *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+// True if the request in these bytes may overlap with others of its kind.
+bool kafka_request_is_pipelined(struct ox_kafka *k, struct ox_buf bytes);
+// Decodes a request, adds it to the session and calls its handler, or rejects it.
+void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes);
+// Takes an answered request out of its session and frees it.
+void kafka_request_free(struct ox_kafka_request *r);
+// Answers an ApiVersions request of an unknown version.
+void kafka_versions_unsupported(struct ox_kafka_request *r);
+
+#endif

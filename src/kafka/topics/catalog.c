@@ -1,0 +1,418 @@
+// catalog.c - keeps the list of Kafka topics in step with the metadata store.
+//
+// Watches and listings only mark entries as stale. An entry changes or goes when its own node has been read.
+#include "kafka/topics/catalog.h"
+
+#include <string.h>
+
+#include "broker/catalog/partitions.h"
+#include "kafka/topics/properties.h"
+
+#define READS_MAX 64u            // in the background, at once
+#define PAUSE_NS_PER_NAME 20000u // a long list is read less often, but at least once a second
+#define RETRY_NS OX_SEC
+
+struct entry {
+    struct ox_kafka_topic topic;
+    struct ox_kafka_catalog *catalog;
+    struct ox_map_node by_name;
+    struct ox_map_node by_id; // while visible
+    struct ox_link stale;
+    struct ox_meta_watch watch; // on the node of a partitioned topic
+    bool visible, watched, listed;
+};
+
+// The children of one node: the partitioned topics, or the logs.
+struct listing {
+    struct ox_kafka_catalog *catalog;
+    const char *path;
+    bool partitioned, stale, known;
+    struct ox_meta_watch watch;
+    struct ox_meta_children children;
+    struct ox_timer pause;
+};
+
+struct ox_kafka_catalog {
+    struct ox_kafka *server;
+    struct ox_map by_name, by_id;
+    struct listing listings[2];
+    struct ox_list stale; // of entries
+    struct ox_timer retry;
+    size_t reads;
+    uint64_t generation;
+};
+
+static void catalog_advance(struct ox_kafka_catalog *c);
+
+// ---- entries
+
+static struct entry *entry_find(const struct ox_kafka_catalog *c, const char *name)
+{
+    struct ox_map_node *node = c ? ox_map_find_str(&c->by_name, name) : NULL;
+    return node ? CONTAINER_OF(node, struct entry, by_name) : NULL;
+}
+
+static struct entry *entry_get(struct ox_kafka_catalog *c, const char *name)
+{
+    struct entry *e = entry_find(c, name);
+    if (e)
+        return e;
+    e = ox_malloc(sizeof *e);
+    e->catalog = c;
+    e->topic.name = ox_strdup(name);
+    ox_map_put_str(&c->by_name, &e->by_name, e->topic.name);
+    return e;
+}
+
+static void entry_mark_stale(struct entry *e)
+{
+    if (!ox_link_linked(&e->stale))
+        ox_list_push_back(&e->catalog->stale, &e->stale);
+}
+
+static void entry_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+{
+    struct entry *e = CONTAINER_OF(watch, struct entry, watch);
+    (void)event;
+    entry_mark_stale(e);
+    catalog_advance(e->catalog);
+}
+
+// The node is read once more afterwards, since it may have changed before the watch was set.
+static void entry_watch(struct entry *e)
+{
+    if (e->watched)
+        return;
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, e->topic.name);
+    char *path = ox_topic_name_partitions_path(&name);
+    e->watched = true;
+    e->watch.fired = entry_fired;
+    ox_meta_watch(e->catalog->server->shard->meta, &e->watch, path);
+    entry_mark_stale(e);
+    ox_free(path);
+    ox_topic_name_fini(&name);
+}
+
+static void entry_hide(struct entry *e)
+{
+    if (!e->visible)
+        return;
+    e->visible = false;
+    ox_map_remove(&e->catalog->by_id, &e->by_id);
+    e->catalog->generation += e->catalog->generation > 0;
+}
+
+static void entry_free(struct entry *e)
+{
+    entry_hide(e);
+    if (e->watched)
+        ox_meta_unwatch(&e->watch);
+    if (ox_link_linked(&e->stale))
+        ox_list_remove(&e->catalog->stale, &e->stale);
+    ox_map_remove(&e->catalog->by_name, &e->by_name);
+    ox_kv_fini(&e->topic.configs);
+    ox_free(e->topic.name);
+    ox_free(e);
+}
+
+// Takes over the configs of `now`. Errors: CORRUPT (another topic has the id, so clients could not tell them apart).
+static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
+{
+    struct ox_kafka_catalog *c = e->catalog;
+    now.name = e->topic.name;
+    now.internal = ox_kafka_name_is_internal(now.name);
+    if (!now.native)
+        now.id = ox_kafka_name_id(now.name);
+    bool same_configs = now.configs.count == e->topic.configs.count && ox_kv_contains(&now.configs, &e->topic.configs);
+    if (!same_configs || now.partitions != e->topic.partitions || !ox_kafka_uuid_equal(now.id, e->topic.id))
+        entry_hide(e);
+    ox_kv_fini(&e->topic.configs);
+    e->topic = now;
+    if (e->visible)
+        return OX_OK;
+    if (ox_kafka_topic_find_id(c->server, now.id))
+        return OX_E_CORRUPT;
+    e->visible = true;
+    ox_map_put(&c->by_id, &e->by_id, &e->topic.id, sizeof e->topic.id);
+    c->generation += c->generation > 0;
+    return OX_OK;
+}
+
+static enum ox_err entry_show_plain(struct entry *e)
+{
+    return entry_show(e, (struct ox_kafka_topic){.partitions = 1});
+}
+
+// ---- reading one topic
+
+struct reading {
+    struct ox_seq seq;
+    struct ox_kafka_catalog *catalog;
+    struct ox_op *op; // NULL in the background
+    char *name;
+    struct ox_topic_name stored;
+    struct ox_meta_get node, log;
+};
+
+static ox_step reading_apply(struct ox_seq *s)
+{
+    struct reading *g = CONTAINER_OF(s, struct reading, seq);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    struct entry *e = entry_get(g->catalog, g->name);
+    if (s->err && g->log.op.err) {
+        entry_free(e);
+        return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
+    }
+    if (s->err)
+        return OX_FINISH(s, entry_show_plain(e));
+    entry_watch(e);
+    struct ox_kafka_topic now = {0};
+    enum ox_err err = kafka_properties_decode(g->node.value, &now);
+    if (err)
+        entry_hide(e);
+    return OX_FINISH(s, err ? err : entry_show(e, now));
+}
+
+// This node is read last and applied at once, so that overlapping reads cannot put an older state over a newer one.
+static ox_step reading_node(struct ox_seq *s)
+{
+    struct reading *g = CONTAINER_OF(s, struct reading, seq);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    char *path = ox_topic_name_partitions_path(&g->stored);
+    ox_seq_bind(s, &g->node.op, "kafka.catalog.node");
+    ox_meta_get(g->catalog->server->shard->meta, &g->node, path);
+    ox_free(path);
+    return OX_WAIT(s, reading_apply);
+}
+
+static ox_step reading_log(struct ox_seq *s)
+{
+    struct reading *g = CONTAINER_OF(s, struct reading, seq);
+    if (ox_kafka_name_check(g->name))
+        return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
+    ox_kafka_name_to_broker(&g->stored, g->name);
+    char *log = ox_topic_name_storage(&g->stored), *path = ox_asprintf("/managed-ledgers/%s", log);
+    ox_seq_bind(s, &g->log.op, "kafka.catalog.log");
+    ox_meta_get(g->catalog->server->shard->meta, &g->log, path);
+    ox_free(path);
+    ox_free(log);
+    return OX_WAIT(s, reading_node);
+}
+
+static void reading_done(struct ox_seq *s, enum ox_err err)
+{
+    struct reading *g = CONTAINER_OF(s, struct reading, seq);
+    struct ox_kafka_catalog *c = g->catalog;
+    if (g->op) {
+        ox_op_finish(g->op, err);
+    } else if (err == OX_E_CORRUPT) {
+        ox_warn(c->server->shard->log, "kafka.topic.hidden", "topic=%s reason=" OX_LOG_Q, g->name,
+                "its metadata is damaged, or another topic has the same kafka.topic.id");
+    } else if (err && err != OX_E_TOPIC_NOT_FOUND && err != OX_E_TOPIC_FENCED) {
+        entry_mark_stale(entry_get(c, g->name));
+        ox_timer_start(&c->retry, RETRY_NS);
+    }
+    c->reads -= !g->op;
+    ox_buf_unref(&g->node.value);
+    ox_buf_unref(&g->log.value);
+    ox_topic_name_fini(&g->stored);
+    ox_free(g->name);
+    ox_free(g);
+    catalog_advance(c);
+    ox_kafka_release(c->server);
+}
+
+static void reading_start(struct ox_kafka_catalog *c, struct ox_op *op, const char *name)
+{
+    struct reading *g = ox_malloc(sizeof *g);
+    *g = (struct reading){.catalog = c, .op = op, .name = ox_strdup(name)};
+    c->reads += !op;
+    ox_kafka_hold(c->server);
+    ox_seq_start(&g->seq, c->server->shard->loop, "kafka.catalog.read", reading_log, reading_done);
+}
+
+// ---- listing
+
+static void listing_note(struct listing *l, const char *node)
+{
+    char *name = ox_kafka_name_from_node(node);
+    if (!name)
+        return;
+    struct entry *e = entry_get(l->catalog, name);
+    e->listed = true;
+    if (l->partitioned)
+        entry_watch(e);
+    else if (!e->visible && (l->known || e->watched || entry_show_plain(e) != OX_OK))
+        entry_mark_stale(e); // only the first listing is trusted, which spares a read for each plain topic
+    ox_free(name);
+}
+
+static void listing_apply(struct listing *l, char *const *nodes, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        listing_note(l, nodes[i]);
+    OX_MAP_EACH(&l->catalog->by_name, node) {
+        struct entry *e = CONTAINER_OF(node, struct entry, by_name);
+        if (!e->listed && e->visible && e->topic.partitioned == l->partitioned)
+            entry_mark_stale(e);
+        e->listed = false;
+    }
+    l->known = true;
+}
+
+static void listing_done(struct ox_op *op)
+{
+    struct listing *l = CONTAINER_OF(op, struct listing, children.op);
+    struct ox_kafka *k = l->catalog->server;
+    size_t count = op->err ? 0 : l->children.count;
+    if (op->err && op->err != OX_E_NOT_FOUND) {
+        ox_warn(k->shard->log, "kafka.catalog.failed", "path=%s error=%s", l->path, ox_err_name(op->err));
+        l->stale = true;
+        ox_timer_start(&l->pause, RETRY_NS);
+    } else {
+        listing_apply(l, l->children.names, count);
+        ox_timer_start(&l->pause, OX_MIN(count * PAUSE_NS_PER_NAME, OX_SEC));
+    }
+    if (!op->err)
+        ox_meta_names_free(l->children.names, count);
+    catalog_advance(l->catalog);
+    ox_kafka_release(k);
+}
+
+static void listing_advance(struct ox_timer *pause)
+{
+    struct listing *l = CONTAINER_OF(pause, struct listing, pause);
+    struct ox_kafka *k = l->catalog->server;
+    if (!l->stale || k->stopping || ox_timer_started(pause) || ox_op_pending(&l->children.op))
+        return;
+    l->stale = false;
+    ox_kafka_hold(k);
+    ox_op_init(&l->children.op, pause->loop, listing_done, "kafka.catalog.list");
+    ox_meta_children(k->shard->meta, &l->children, l->path);
+}
+
+static void listing_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+{
+    struct listing *l = CONTAINER_OF(watch, struct listing, watch);
+    (void)event;
+    l->stale = true;
+    listing_advance(&l->pause);
+}
+
+static void listing_start(struct ox_kafka_catalog *c, bool partitioned, const char *path)
+{
+    struct listing *l = &c->listings[partitioned];
+    *l = (struct listing){.catalog = c, .path = path, .partitioned = partitioned, .stale = true};
+    l->watch.fired = listing_fired;
+    ox_timer_init(&l->pause, c->server->shard->loop, listing_advance);
+    ox_meta_watch(c->server->shard->meta, &l->watch, path);
+    listing_advance(&l->pause);
+}
+
+// ---- the catalog
+
+static void catalog_advance(struct ox_kafka_catalog *c)
+{
+    if (c->server->stopping || ox_timer_started(&c->retry))
+        return;
+    while (c->reads < READS_MAX && !ox_list_empty(&c->stale))
+        reading_start(c, NULL, CONTAINER_OF(ox_list_pop_front(&c->stale), struct entry, stale)->topic.name);
+    if (c->generation || c->reads || !c->listings[0].known || !c->listings[1].known)
+        return;
+    c->generation = 1;
+    ox_kafka_wake(c->server);
+}
+
+static void catalog_retry(struct ox_timer *timer)
+{
+    catalog_advance(CONTAINER_OF(timer, struct ox_kafka_catalog, retry));
+}
+
+// Created on first use, so that a broker without Kafka clients pays nothing.
+static struct ox_kafka_catalog *catalog_get(struct ox_kafka *k)
+{
+    if (k->catalog)
+        return k->catalog;
+    struct ox_kafka_catalog *c = k->catalog = ox_malloc(sizeof *c);
+    c->server = k;
+    ox_list_init(&c->stale);
+    ox_timer_init(&c->retry, k->shard->loop, catalog_retry);
+    listing_start(c, true, "/admin/partitioned-topics/" OX_KAFKA_NAMESPACE "/persistent");
+    listing_start(c, false, "/managed-ledgers/" OX_KAFKA_NAMESPACE "/persistent");
+    return c;
+}
+
+static bool catalog_ready(struct ox_kafka *k)
+{
+    return catalog_get(k)->generation > 0;
+}
+
+static void catalog_fini(struct ox_kafka *k)
+{
+    struct ox_kafka_catalog *c = k->catalog;
+    if (!c)
+        return;
+    OX_MAP_EACH(&c->by_name, node)
+        entry_free(CONTAINER_OF(node, struct entry, by_name));
+    for (size_t i = 0; i < OX_COUNT(c->listings); i++) {
+        ox_meta_unwatch(&c->listings[i].watch);
+        ox_timer_stop(&c->listings[i].pause);
+    }
+    ox_timer_stop(&c->retry);
+    ox_free(c);
+    k->catalog = NULL;
+}
+
+const struct ox_kafka_service ox_kafka_catalog_service = {.ready = catalog_ready, .fini = catalog_fini};
+
+void ox_kafka_topic_read(struct ox_kafka *k, struct ox_op *op, const char *name)
+{
+    ox_op_begin(op);
+    reading_start(catalog_get(k), op, name);
+}
+
+const struct ox_kafka_topic *ox_kafka_topic_find(const struct ox_kafka *k, const char *name)
+{
+    const struct entry *e = entry_find(k->catalog, name);
+    return e && e->visible ? &e->topic : NULL;
+}
+
+static const struct ox_kafka_topic *topic_of(struct ox_map_node *by_id)
+{
+    return by_id ? &CONTAINER_OF(by_id, struct entry, by_id)->topic : NULL;
+}
+
+const struct ox_kafka_topic *ox_kafka_topic_find_id(const struct ox_kafka *k, struct ox_kafka_uuid id)
+{
+    return k->catalog ? topic_of(ox_map_find(&k->catalog->by_id, &id, sizeof id)) : NULL;
+}
+
+const struct ox_kafka_topic *ox_kafka_topic_next(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
+{
+    if (topic)
+        return topic_of(ox_map_next(&CONTAINER_OF(topic, struct entry, topic)->by_id));
+    return k->catalog ? topic_of(ox_map_first(&k->catalog->by_id)) : NULL;
+}
+
+bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition)
+{
+    return topic && partition >= 0 && partition < topic->partitions;
+}
+
+void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_topic *topic, int32_t partition)
+{
+    ox_kafka_name_to_broker(ret, topic->name);
+    if (!topic->partitioned)
+        return;
+    struct ox_topic_name base = *ret;
+    ox_partition_name(ret, &base, (uint32_t)partition);
+    ox_topic_name_fini(&base);
+}
+
+uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k)
+{
+    return k->catalog ? k->catalog->generation : 0;
+}

@@ -1,0 +1,43 @@
+// catalog.h - the topics that Kafka clients see, by name and by id: the persistent topics of public/default.
+//
+// The catalog is read before the first request is served, and then follows the metadata store through watches. It may
+// lag behind changes made elsewhere. A miss justifies a retriable error, but only ox_kafka_topic_read proves that a
+// topic is gone.
+#ifndef KAFKA_TOPICS_CATALOG_H
+#define KAFKA_TOPICS_CATALOG_H
+
+#include "base/kv.h"
+#include "kafka/server/server.h"
+#include "kafka/topics/names.h"
+
+// Read-only, and borrowed until the caller returns to the loop.
+struct ox_kafka_topic {
+    char *name;
+    struct ox_kafka_uuid id;
+    int32_t partitions;
+    bool partitioned;     // false: a plain Pulsar topic, shown as one partition
+    bool native;          // created through Kafka: it has Kafka's defaults rather than Pulsar's policies
+    bool internal;        // a coordinator's state log, which clients may not change
+    struct ox_kv configs; // those that were set, by Kafka's names
+};
+
+// The topic of a name, or NULL.
+const struct ox_kafka_topic *ox_kafka_topic_find(const struct ox_kafka *k, const char *name);
+// The topic of an id, or NULL.
+const struct ox_kafka_topic *ox_kafka_topic_find_id(const struct ox_kafka *k, struct ox_kafka_uuid id);
+// The topic after `topic` in no particular order, the first for NULL, and NULL after the last.
+const struct ox_kafka_topic *ox_kafka_topic_next(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
+// True if the topic, which may be NULL, has this partition.
+bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition);
+// The broker's name of a partition. Free it with ox_topic_name_fini.
+void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_topic *topic, int32_t partition);
+// A number that rises whenever a topic appears, changes or goes. It is 0 until the catalog has been read.
+uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k);
+
+// Reads one topic from the metadata store into the catalog. The name is copied. Errors: TOPIC_NOT_FOUND,
+// TOPIC_FENCED (it is marked for deletion), INVALID_TOPIC_NAME, CORRUPT, those of the metadata store.
+void ox_kafka_topic_read(struct ox_kafka *k, struct ox_op *op, const char *name);
+
+extern const struct ox_kafka_service ox_kafka_catalog_service;
+
+#endif

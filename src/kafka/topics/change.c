@@ -1,0 +1,183 @@
+// change.c - creating Kafka topics and changing their configs.
+#include "kafka/topics/change.h"
+
+#include <string.h>
+
+#include "kafka/topics/configs.h"
+#include "kafka/topics/properties.h"
+#include "metastore/settle.h"
+
+// The protocol has no warnings, so the log says which of the stored configs do nothing.
+static void change_report_unenforced(struct ox_kafka *k, const char *name)
+{
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, name);
+    for (size_t i = 0; topic && i < topic->configs.count; i++) {
+        const struct ox_kafka_config *config = ox_kafka_config_find(topic->configs.pairs[i].key);
+        if (!config->help && strcmp(config->default_value, topic->configs.pairs[i].value) != 0)
+            ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s", name, config->name);
+    }
+}
+
+// ---- creating
+
+static struct ox_kafka_topic_create *create_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct ox_kafka_topic_create, seq);
+}
+
+static ox_step create_report(struct ox_seq *s)
+{
+    struct ox_kafka_topic_create *c = create_of(s);
+    if (c->create.op.err)
+        return OX_FINISH(s, c->create.op.err);
+    ox_info(c->server->shard->log, "kafka.topic.created", "topic=%s id=%s partitions=%d automatic=%d", c->name,
+            ox_kafka_uuid_format(c->id).text, c->partitions, c->automatic);
+    change_report_unenforced(c->server, c->name);
+    return OX_FINISH(s, OX_OK);
+}
+
+// Also after an error: the topic of a caller that won the race is then visible.
+static ox_step create_refresh(struct ox_seq *s)
+{
+    struct ox_kafka_topic_create *c = create_of(s);
+    ox_buf_unref(&c->create.node);
+    ox_seq_bind(s, &c->step, "kafka.topic.read");
+    ox_kafka_topic_read(c->server, &c->step, c->name);
+    return OX_WAIT(s, create_report);
+}
+
+static ox_step create_write(struct ox_seq *s)
+{
+    struct ox_kafka_topic_create *c = create_of(s);
+    if (ox_kafka_uuid_is_zero(c->id)) {
+        uint64_t high = ox_loop_random(s->loop);
+        c->id = ox_kafka_uuid_make(high, ox_loop_random(s->loop));
+    }
+    c->create = (struct ox_partitions_create){
+        .partitions = (uint32_t)c->partitions,
+        .node = kafka_properties_encode(ox_buf_empty(), c->id, &c->configs),
+    };
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, c->name);
+    ox_seq_bind(s, &c->create.op, "kafka.topic.write");
+    ox_partitions_create(c->server->shard, &c->create, &name);
+    ox_topic_name_fini(&name);
+    return OX_WAIT(s, create_refresh);
+}
+
+static ox_step create_apply_policy(struct ox_seq *s)
+{
+    struct ox_kafka_topic_create *c = create_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    const struct ox_namespace_policies *ns = &c->ns.policies;
+    const struct ox_broker_config *broker = &c->server->shard->config;
+    bool overridden = c->automatic && ns->auto_topic_creation >= 0;
+    if (c->automatic && !(overridden ? ns->auto_topic_creation == 1 : broker->auto_topic_creation))
+        return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
+    uint32_t count = overridden && ns->auto_topic_partitioned ? ns->default_partitions : broker->default_partitions;
+    if (!c->partitions)
+        c->partitions = (int32_t)OX_MAX(count, 1);
+    return OX_GOTO(s, create_write);
+}
+
+static ox_step create_read_policy(struct ox_seq *s)
+{
+    struct ox_kafka_topic_create *c = create_of(s);
+    if (ox_kafka_name_check(c->name))
+        return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
+    ox_seq_bind(s, &c->ns.op, "kafka.topic.namespace");
+    ox_namespace_get(c->server->shard, &c->ns, OX_KAFKA_NAMESPACE);
+    return OX_WAIT(s, create_apply_policy);
+}
+
+static void create_done(struct ox_seq *s, enum ox_err err)
+{
+    ox_op_finish(&create_of(s)->op, err);
+}
+
+void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c)
+{
+    ox_op_begin(&c->op);
+    c->server = k;
+    ox_seq_start(&c->seq, k->shard->loop, "kafka.topic.create", create_read_policy, create_done);
+}
+
+// ---- configuring
+
+static ox_step configure_read(struct ox_seq *s);
+
+static struct ox_kafka_topic_configure *configure_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct ox_kafka_topic_configure, seq);
+}
+
+static ox_step configure_report(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    ox_info(c->server->shard->log, "kafka.topic.configured", "topic=%s", c->name);
+    change_report_unenforced(c->server, c->name);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step configure_refresh(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    if (s->err)
+        return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, configure_read) : OX_FINISH(s, s->err);
+    ox_free(c->put.path);
+    ox_seq_bind(s, &c->step, "kafka.topic.read");
+    ox_kafka_topic_read(c->server, &c->step, c->name);
+    return OX_WAIT(s, configure_report);
+}
+
+static enum ox_err configure_edit(struct ox_kafka_topic_configure *c, struct ox_buf *ret_node)
+{
+    struct ox_kafka_topic topic = {0};
+    enum ox_err err = kafka_properties_decode(c->get.value, &topic);
+    if (!err)
+        err = !topic.native ? OX_E_UNSUPPORTED : c->edit(c, &topic.configs) ? OX_OK : OX_E_CANCELED;
+    if (!err)
+        *ret_node = kafka_properties_encode(c->get.value, topic.id, &topic.configs);
+    ox_kv_fini(&topic.configs);
+    ox_buf_unref(&c->get.value);
+    return err;
+}
+
+static ox_step configure_write(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    struct ox_buf node = {0};
+    enum ox_err err = s->err ? s->err : configure_edit(c, &node);
+    if (err)
+        return OX_FINISH(s, err == OX_E_NOT_FOUND || err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err);
+    ox_seq_bind(s, &c->put.op, "kafka.configs.write");
+    ox_meta_put_settled(c->server->shard->meta, &c->put, c->path, node, c->get.stat.version, 0);
+    ox_buf_unref(&node);
+    return OX_WAIT(s, configure_refresh);
+}
+
+static ox_step configure_read(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    ox_seq_bind(s, &c->get.op, "kafka.configs.read");
+    ox_meta_get(c->server->shard->meta, &c->get, c->path);
+    return OX_WAIT(s, configure_write);
+}
+
+static void configure_done(struct ox_seq *s, enum ox_err err)
+{
+    ox_free(configure_of(s)->path);
+    ox_op_finish(&configure_of(s)->op, err);
+}
+
+void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c)
+{
+    struct ox_topic_name name;
+    ox_op_begin(&c->op);
+    ox_kafka_name_to_broker(&name, c->name);
+    c->server = k;
+    c->path = ox_topic_name_partitions_path(&name);
+    ox_topic_name_fini(&name);
+    ox_seq_start(&c->seq, k->shard->loop, "kafka.topic.configure", configure_read, configure_done);
+}

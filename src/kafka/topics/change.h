@@ -1,0 +1,45 @@
+// change.h - creating Kafka topics and changing their configs. The catalog shows a change when its operation ends.
+#ifndef KAFKA_TOPICS_CHANGE_H
+#define KAFKA_TOPICS_CHANGE_H
+
+#include "broker/catalog/partitions.h"
+#include "kafka/topics/catalog.h"
+
+// Creates a topic with Kafka's defaults. Its partition count, id and configs are stored in one write.
+// Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), those of ox_partitions_create.
+struct ox_kafka_topic_create {
+    struct ox_op op;
+    const char *name;        // in: borrowed until done
+    int32_t partitions;      // in: 0 for the default. Result: the count
+    struct ox_kv configs;    // in: validated (configs.h); stays the caller's
+    struct ox_kafka_uuid id; // in: zero for a random id. Result: the id
+    bool automatic;          // in: only if the namespace or the broker allows automatic creation
+
+    struct ox_kafka *server;            // private
+    struct ox_seq seq;                  // private
+    struct ox_op step;                  // private
+    struct ox_namespace_get ns;         // private
+    struct ox_partitions_create create; // private
+};
+// Starts the operation.
+void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c);
+
+// Changes a topic's configs by compare-and-set.
+// Errors: TOPIC_NOT_FOUND, UNSUPPORTED (not created through Kafka), CANCELED (by `edit`), those of the metadata store.
+struct ox_kafka_topic_configure {
+    struct ox_op op;
+    const char *name; // in: valid; borrowed until done
+    // in: edits the stored configs, again after each conflict. False leaves the topic unchanged.
+    bool (*edit)(struct ox_kafka_topic_configure *c, struct ox_kv *configs);
+
+    struct ox_kafka *server; // private
+    struct ox_seq seq;       // private
+    struct ox_op step;       // private
+    struct ox_meta_get get;  // private
+    struct ox_meta_put put;  // private
+    char *path;              // private
+};
+// Starts the operation.
+void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c);
+
+#endif

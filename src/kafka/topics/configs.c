@@ -1,0 +1,201 @@
+// configs.c - Kafka's topic configs.
+#include "kafka/topics/configs.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/mem.h"
+
+#define BOOLEAN OX_KAFKA_CONFIG_BOOLEAN
+#define STRING OX_KAFKA_CONFIG_STRING
+#define INT OX_KAFKA_CONFIG_INT
+#define LONG OX_KAFKA_CONFIG_LONG
+#define DOUBLE OX_KAFKA_CONFIG_DOUBLE
+#define LIST OX_KAFKA_CONFIG_LIST
+#define NEVER "9223372036854775807"
+#define VALUE_BYTES_MAX 16384u
+
+const struct ox_kafka_config ox_kafka_configs[] = {
+    {"cleanup.policy", LIST, "delete", "log.cleanup.policy",
+     "Whether old records are deleted by retention, compacted by key, or both.", .choices = "compact,delete"},
+    {"compression.gzip.level", INT, "-1", .min = -1},
+    {"compression.lz4.level", INT, "9", .min = 1},
+    {"compression.type", STRING, "producer", "compression.type",
+     "The codec of stored batches; 'producer' keeps them as they arrive.",
+     .choices = "uncompressed,zstd,lz4,snappy,gzip,producer"},
+    {"compression.zstd.level", INT, "3", .min = -131072},
+    {"delete.retention.ms", LONG, "86400000", "log.cleaner.delete.retention.ms",
+     "How long compaction keeps a tombstone.", .min = 0},
+    {"file.delete.delay.ms", LONG, "60000", .min = 0},
+    {"flush.messages", LONG, NEVER, .min = 1},
+    {"flush.ms", LONG, NEVER, .min = 0},
+    {"follower.replication.throttled.replicas", LIST, "", .choices = NULL},
+    {"index.interval.bytes", INT, "4096", .min = 0},
+    {"leader.replication.throttled.replicas", LIST, "", .choices = NULL},
+    {"local.retention.bytes", LONG, "-2", .min = -2},
+    {"local.retention.ms", LONG, "-2", .min = -2},
+    {"max.compaction.lag.ms", LONG, NEVER, "log.cleaner.max.compaction.lag.ms",
+     "The age of an uncompacted record at which compaction starts.", .min = 1},
+    {"max.message.bytes", INT, "1048588", "message.max.bytes", "The largest record batch, after compression.", .min = 0},
+    {"message.timestamp.after.max.ms", LONG, "3600000", "log.message.timestamp.after.max.ms",
+     "How far a record's timestamp may be ahead of the broker's clock.", .min = 0},
+    {"message.timestamp.before.max.ms", LONG, NEVER, "log.message.timestamp.before.max.ms",
+     "How far a record's timestamp may be behind the broker's clock.", .min = 0},
+    {"message.timestamp.type", STRING, "CreateTime", "log.message.timestamp.type",
+     "Whether the producer or the broker sets timestamps.", .choices = "CreateTime,LogAppendTime"},
+    {"min.cleanable.dirty.ratio", DOUBLE, "0.5", "log.cleaner.min.cleanable.ratio",
+     .help = "The uncompacted share of the log at which compaction starts."},
+    {"min.compaction.lag.ms", LONG, "0", "log.cleaner.min.compaction.lag.ms",
+     "The age below which a record is not compacted.", .min = 0},
+    {"min.insync.replicas", INT, "1", "min.insync.replicas", .min = 1},
+    {"preallocate", BOOLEAN, "false", .choices = "true,false"},
+    {"remote.log.copy.disable", BOOLEAN, "false", .choices = "true,false"},
+    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false"},
+    {"remote.storage.enable", BOOLEAN, "false", .choices = "false"},
+    {"retention.bytes", LONG, "-1", "log.retention.bytes",
+     "The size of a partition above which its oldest records are deleted; -1 for no limit.", .min = INT64_MIN},
+    {"retention.ms", LONG, "604800000", "log.retention.ms", "The age at which records are deleted; -1 for never.", .min = -1},
+    {"segment.bytes", INT, "1073741824", "log.segment.bytes", "The size at which a new segment starts.", .min = 1048576},
+    {"segment.index.bytes", INT, "10485760", .min = 4},
+    {"segment.jitter.ms", LONG, "0", .min = 0},
+    {"segment.ms", LONG, "604800000", "log.roll.ms", "The age at which a new segment starts.", .min = 1},
+    {"unclean.leader.election.enable", BOOLEAN, "false", .choices = "true,false"},
+    {0},
+};
+_Static_assert(OX_COUNT(ox_kafka_configs) == OX_KAFKA_CONFIGS + 1, "update OX_KAFKA_CONFIGS");
+
+const struct ox_kafka_config *ox_kafka_config_find(const char *name)
+{
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++)
+        if (strcmp(config->name, name) == 0)
+            return config;
+    return NULL;
+}
+
+static const char *config_value(const struct ox_kv *configs, const char *name)
+{
+    const char *value = ox_kv_find(configs, name);
+    return value ? value : ox_kafka_config_find(name)->default_value;
+}
+
+static char *text_trim(char *text)
+{
+    for (size_t length = strlen(text); length && isspace((unsigned char)text[length - 1]);)
+        text[--length] = 0;
+    return text + strspn(text, " \t\r\n");
+}
+
+static bool list_has(const char *list, const char *item)
+{
+    for (size_t length; *list; list += length + (list[length] == ',')) {
+        length = strcspn(list, ",");
+        if (length == strlen(item) && strncmp(list, item, length) == 0)
+            return true;
+    }
+    return false;
+}
+
+// Adds the items of `list` that are neither in `out` nor in `except`. False if one is not valid.
+static bool list_merge(const struct ox_kafka_config *config, struct ox_str *out, const char *list, const char *except)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *copy = ox_strdup(list);
+    for (char *rest = *copy ? copy : NULL; rest;) {
+        const char *item = text_trim(strsep(&rest, ","));
+        if (config->choices ? !list_has(config->choices, item) : !*item || item[strspn(item, "0123456789:*")])
+            return false;
+        if (!list_has(ox_str_get(out), item) && !list_has(except, item))
+            ox_str_addf(out, "%s%s", out->len ? "," : "", item);
+    }
+    return true;
+}
+
+static int64_t config_max(const struct ox_kafka_config *config)
+{
+    return config->type == INT ? INT32_MAX : INT64_MAX;
+}
+
+// Writes the canonical form of a value. False if it is not valid.
+static bool config_parse(const struct ox_kafka_config *config, const char *value, struct ox_str *out)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *copy = ox_strdup(value);
+    char *text = text_trim(copy), *end;
+    if (config->type == LIST)
+        return list_merge(config, out, text, "");
+    if (config->type == INT || config->type == LONG) {
+        int64_t number = 0;
+        bool valid = ox_parse_i64(text, config->min, config_max(config), &number) == OX_OK;
+        ox_str_addf(out, "%" PRId64, number);
+        return valid;
+    }
+    for (char *p = text; config->type == BOOLEAN && *p; p++)
+        *p = (char)tolower((unsigned char)*p);
+    ox_str_adds(out, text);
+    if (config->type != DOUBLE)
+        return list_has(config->choices, text);
+    double ratio = strtod(text, &end);
+    return *text && !*end && ratio >= 0 && ratio <= 1;
+}
+
+static void config_explain(const struct ox_kafka_config *config, const char *value, struct ox_str *why)
+{
+    ox_str_addf(why, "Invalid value %.200s for configuration %s: expected ", value, config->name);
+    if (config->choices)
+        ox_str_addf(why, "%s of %s.", config->type == LIST ? "any" : "one", config->choices);
+    else if (config->type == LIST)
+        ox_str_addf(why, "'*' or PARTITION:BROKER pairs, at most %u bytes.", VALUE_BYTES_MAX);
+    else if (config->type == DOUBLE)
+        ox_str_adds(why, "a number from 0 to 1.");
+    else
+        ox_str_addf(why, "a whole number from %" PRId64 " to %" PRId64 ".", config->min, config_max(config));
+}
+
+static bool config_set(struct ox_kv *configs, const struct ox_kafka_config *config, enum ox_kafka_config_edit edit,
+                       const char *value)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str given = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str merged = {0};
+    if (strlen(value) > VALUE_BYTES_MAX || !config_parse(config, value, &given))
+        return false;
+    const char *removed = edit == OX_KAFKA_EDIT_SUBTRACT ? ox_str_get(&given) : "";
+    if (edit != OX_KAFKA_EDIT_SET &&
+        !(list_merge(config, &merged, config_value(configs, config->name), removed) &&
+          list_merge(config, &merged, ox_str_get(&given), removed) && merged.len <= VALUE_BYTES_MAX))
+        return false;
+    ox_kv_set(configs, config->name, ox_str_get(edit == OX_KAFKA_EDIT_SET ? &given : &merged));
+    return true;
+}
+
+bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit, const char *name, const char *value,
+                           struct ox_str *why)
+{
+    const struct ox_kafka_config *config = ox_kafka_config_find(name);
+    size_t before = why->len;
+    if (edit == OX_KAFKA_EDIT_DELETE)
+        ox_kv_remove(configs, name);
+    else if (!config)
+        ox_str_addf(why, "Unknown topic config name: %.200s", name);
+    else if (!value)
+        ox_str_addf(why, "The value of %s cannot be null.", name);
+    else if (edit != OX_KAFKA_EDIT_SET && config->type != LIST)
+        ox_str_addf(why, "Cannot append to or subtract from %s, which is not a list.", name);
+    else if (!config_set(configs, config, edit, value))
+        config_explain(config, value, why);
+    return why->len == before;
+}
+
+bool ox_kafka_configs_check(const struct ox_kv *configs, struct ox_str *why)
+{
+    const char *min = config_value(configs, "min.compaction.lag.ms"),
+               *max = config_value(configs, "max.compaction.lag.ms");
+    if (strtoll(min, NULL, 10) <= strtoll(max, NULL, 10))
+        return true;
+    ox_str_addf(why, "min.compaction.lag.ms (%s) cannot exceed max.compaction.lag.ms (%s).", min, max);
+    return false;
+}

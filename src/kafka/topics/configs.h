@@ -1,0 +1,43 @@
+// configs.h - Kafka's topic configs: names, types, defaults and valid values. broker/kafka enforces them.
+#ifndef KAFKA_TOPICS_CONFIGS_H
+#define KAFKA_TOPICS_CONFIGS_H
+
+#include "base/kv.h"
+#include "base/str.h"
+
+// The numbers are those of DescribeConfigs.
+enum ox_kafka_config_type {
+    OX_KAFKA_CONFIG_BOOLEAN = 1,
+    OX_KAFKA_CONFIG_STRING = 2,
+    OX_KAFKA_CONFIG_INT = 3,
+    OX_KAFKA_CONFIG_LONG = 5,
+    OX_KAFKA_CONFIG_DOUBLE = 6, // a ratio, from 0 to 1
+    OX_KAFKA_CONFIG_LIST = 7,
+};
+
+// The numbers are those of IncrementalAlterConfigs.
+enum ox_kafka_config_edit { OX_KAFKA_EDIT_SET, OX_KAFKA_EDIT_DELETE, OX_KAFKA_EDIT_APPEND, OX_KAFKA_EDIT_SUBTRACT };
+
+struct ox_kafka_config {
+    const char *name;
+    enum ox_kafka_config_type type;
+    const char *default_value;
+    const char *broker_name; // of the broker config that holds its default in Kafka, or NULL
+    const char *help;        // NULL: accepted for compatibility, without effect
+    const char *choices;     // the comma-separated values of a string or of a list's items; NULL: replica lists
+    int64_t min;             // of an integer
+};
+
+// Sorted by name; the name is NULL after the last.
+#define OX_KAFKA_CONFIGS 33
+extern const struct ox_kafka_config ox_kafka_configs[];
+
+// The config of a name, or NULL.
+const struct ox_kafka_config *ox_kafka_config_find(const char *name);
+// Applies one edit, and stores the value in canonical form. False if it is invalid; `why` then has a sentence.
+bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit, const char *name, const char *value,
+                           struct ox_str *why) OX_CHECKED;
+// Checks the rules that involve several configs. False if one is broken; `why` then has a sentence.
+bool ox_kafka_configs_check(const struct ox_kv *configs, struct ox_str *why) OX_CHECKED;
+
+#endif

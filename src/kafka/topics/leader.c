@@ -1,0 +1,56 @@
+// leader.c - brokers and partition owners in Kafka's terms.
+#include "kafka/topics/leader.h"
+
+#include <string.h>
+
+bool ox_kafka_address_parse(const char *address, struct ox_kafka_node *node)
+{
+    const char *colon = strrchr(address, ':');
+    int64_t port;
+    if (!colon || ox_parse_i64(colon + 1, 1, UINT16_MAX, &port) != OX_OK)
+        return false;
+    bool bracketed = *address == '[' && colon[-1] == ']';
+    const char *host = address + bracketed;
+    size_t length = (size_t)(colon - bracketed - host);
+    if (length == 0 || length >= sizeof node->host || strcspn(host, bracketed ? "]/, " : ":/, ") != length)
+        return false;
+    memcpy(node->host, host, length);
+    node->host[length] = 0;
+    node->port = (int32_t)port;
+    return true;
+}
+
+struct ox_kafka_node ox_kafka_node_of(const struct ox_broker_info *broker)
+{
+    struct ox_kafka_node node = {.id = -1, .port = -1};
+    if (broker->kafka_address && ox_kafka_address_parse(broker->kafka_address, &node))
+        node.id = broker->kafka_node_id;
+    return node;
+}
+
+struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner)
+{
+    struct ox_kafka_leader leader = {.node = {.id = -1, .port = -1}, .epoch = -1};
+    leader.local = owner->state == OX_OWNER_LOCAL;
+    if (leader.local || owner->state == OX_OWNER_REMOTE)
+        leader.node = ox_kafka_node_of(&owner->broker);
+    if (leader.node.id >= 0)
+        leader.epoch = owner->epoch;
+    return leader;
+}
+
+struct ox_kafka_leader ox_kafka_leader_check(const struct ox_kafka *k, const struct ox_kafka_topic *topic, int32_t partition)
+{
+    uint32_t hash = ox_owners_clustered(&k->shard->owners) ? ox_kafka_partition_hash(topic, partition) : 0;
+    struct ox_owner owner = ox_owner_check_hash(&k->shard->owners, OX_KAFKA_NAMESPACE, hash);
+    return ox_kafka_leader_of(&owner);
+}
+
+uint32_t ox_kafka_partition_hash(const struct ox_kafka_topic *topic, int32_t partition)
+{
+    struct ox_topic_name name;
+    ox_kafka_partition_name(&name, topic, partition);
+    uint32_t hash = ox_topic_name_hash(&name);
+    ox_topic_name_fini(&name);
+    return hash;
+}

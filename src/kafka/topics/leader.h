@@ -1,0 +1,31 @@
+// leader.h - brokers and partition owners in Kafka's terms. The owner of a partition's bundle is its leader.
+#ifndef KAFKA_TOPICS_LEADER_H
+#define KAFKA_TOPICS_LEADER_H
+
+#include "broker/core/owner.h"
+#include "kafka/topics/catalog.h"
+
+struct ox_kafka_node {
+    int32_t id;     // -1: no broker, or one without a Kafka listener
+    int32_t port;   // -1 with id -1
+    char host[256]; // an IPv6 address has no brackets
+};
+
+struct ox_kafka_leader {
+    struct ox_kafka_node node; // id -1 while the partition has no owner or is moving
+    int32_t epoch;             // rises with each change of owner; -1 without a node
+    bool local;                // this broker leads
+};
+
+// Sets the host and port from "HOST:PORT" or "[IPV6]:PORT". False if the address has another form.
+bool ox_kafka_address_parse(const char *address, struct ox_kafka_node *node) OX_CHECKED;
+// A partition's position in the hash ring of OX_KAFKA_NAMESPACE, for owner lookups.
+uint32_t ox_kafka_partition_hash(const struct ox_kafka_topic *topic, int32_t partition);
+// A broker's Kafka listener.
+struct ox_kafka_node ox_kafka_node_of(const struct ox_broker_info *broker);
+// The leader that the result of an owner lookup stands for.
+struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner);
+// What this broker knows now about a partition's leader, without I/O.
+struct ox_kafka_leader ox_kafka_leader_check(const struct ox_kafka *k, const struct ox_kafka_topic *topic, int32_t partition);
+
+#endif

@@ -1,0 +1,67 @@
+// properties.c - a Kafka topic's id and configs in the node of its partitioned topic.
+#include "kafka/topics/properties.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "broker/catalog/partitions.h"
+#include "kafka/topics/configs.h"
+
+#define OX_PARTITION_ID_PROPERTY "kafka.topic.id"
+#define OX_PARTITION_CONFIG_PREFIX "kafka."
+
+struct property_name {
+    char text[64];
+};
+
+static struct property_name property_name(const struct ox_kafka_config *config)
+{
+    struct property_name name;
+    snprintf(name.text, sizeof name.text, OX_PARTITION_CONFIG_PREFIX "%s", config->name);
+    return name;
+}
+
+enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *topic)
+{
+    uint32_t partitions;
+    bool deleted;
+    if (ox_partitions_decode(node, &partitions, &deleted) != OX_OK || partitions > OX_PARTITIONS_MAX)
+        return OX_E_CORRUPT;
+    if (deleted || !partitions)
+        return deleted ? OX_E_TOPIC_FENCED : OX_E_TOPIC_NOT_FOUND;
+    json_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
+    const json_t *properties = json_object_get(root, "properties");
+    const char *id = json_string_value(json_object_get(properties, OX_PARTITION_ID_PROPERTY));
+    topic->partitions = (int32_t)partitions;
+    topic->partitioned = true;
+    topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
+        const char *value = json_string_value(json_object_get(properties, property_name(config).text));
+        if (value)
+            ox_kv_add(&topic->configs, config->name, value);
+    }
+    json_decref(root);
+    return OX_OK;
+}
+
+struct ox_buf kafka_properties_encode(struct ox_buf before, struct ox_kafka_uuid id, const struct ox_kv *configs)
+{
+    json_t *root = before.len ? json_loadb((const char *)before.data, before.len, 0, NULL) : json_object();
+    if (!json_is_object(json_object_get(root, "properties")))
+        json_object_set_new(root, "properties", json_object());
+    json_t *properties = json_object_get(root, "properties");
+    json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, json_string(ox_kafka_uuid_format(id).text));
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
+        const char *value = ox_kv_find(configs, config->name);
+        if (value)
+            json_object_set_new(properties, property_name(config).text, json_string(value));
+        else
+            json_object_del(properties, property_name(config).text);
+    }
+    char *text = json_dumps(root, JSON_COMPACT);
+    struct ox_buf node = ox_buf_copy(text, strlen(text));
+    free(text);
+    json_decref(root);
+    return node;
+}

@@ -1,0 +1,15 @@
+// properties.h - a Kafka topic's id and configs, as properties in the node of its partitioned topic. Private to this folder.
+//
+//     {"partitions":3,"deleted":false,"properties":{"kafka.topic.id":"BASE64","kafka.retention.ms":"60000"}}
+#ifndef KAFKA_TOPICS_PROPERTIES_H
+#define KAFKA_TOPICS_PROPERTIES_H
+
+#include "kafka/topics/catalog.h"
+
+// Fills in a zeroed topic but for its name; the id stays zero unless the topic is native. The caller frees `configs`.
+// Errors: CORRUPT, TOPIC_FENCED (marked for deletion), TOPIC_NOT_FOUND (no partitions).
+enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *topic) OX_CHECKED;
+// The node `before`, which may be empty, with this id and exactly these configs. The caller owns a reference.
+struct ox_buf kafka_properties_encode(struct ox_buf before, struct ox_kafka_uuid id, const struct ox_kv *configs);
+
+#endif

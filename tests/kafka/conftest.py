@@ -1,0 +1,78 @@
+"""Oxbow brokers and a real Kafka. Each has `bootstrap`, its address for clients."""
+
+import contextlib
+import itertools
+
+import kafka_server
+import pytest
+from oxbowd import Broker
+from peers import Peers
+from protocol import Connection
+from toolchain import need
+
+numbers = itertools.count(1)
+
+
+@contextlib.contextmanager
+def checked_broker(folder):
+    """If it runs at the end, it must stop cleanly."""
+    with Broker(folder) as broker:
+        yield broker
+        assert (broker.stop() if broker.alive() else 0) == 0, broker.log()[-4000:]
+        assert broker.trouble() is None, broker.trouble()
+
+
+@pytest.fixture
+def new_broker(tmp_path):
+    """An Oxbow broker of the test's own, not started yet."""
+    with checked_broker(tmp_path) as broker:
+        yield broker
+
+
+@pytest.fixture
+def broker(new_broker):
+    return new_broker.start()
+
+
+@pytest.fixture(scope="module")
+def shared_broker(tmp_path_factory):
+    """One running Oxbow broker for the tests of a file."""
+    with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
+        yield broker.start()
+
+
+@pytest.fixture(scope="session")
+def peers(tmp_path_factory):
+    need("java", "mvn")
+    with Peers(tmp_path_factory.mktemp("peers")) as started:
+        yield started
+
+
+@pytest.fixture(scope="session")
+def real_kafka(peers):
+    return peers.kafka()
+
+
+@pytest.fixture(params=["shared_broker", pytest.param("real_kafka", marks=pytest.mark.soak)])
+def server(request):
+    """Oxbow, and in `make soak` also real Kafka, which proves that the test expects Kafka's behaviour."""
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def connection(server):
+    with Connection(server.bootstrap) as opened:
+        yield opened
+
+
+@pytest.fixture
+def tool():
+    """Runs one of Kafka's Java tools: tool("topics", "--bootstrap-server", broker.bootstrap, "--list")."""
+    need("java", "mvn")
+    return kafka_server.tool
+
+
+@pytest.fixture
+def topic(request):
+    """A name that no other test uses."""
+    return f"{request.node.originalname}.{next(numbers)}".replace("_", "-")

@@ -1,0 +1,302 @@
+"""Metadata and the administration of topics and configs."""
+
+import pytest
+from oxbowd import topic_path, wait_for
+from protocol import Connection, Error
+
+TOPIC, BROKER = 2, 4
+SET, DELETE, APPEND, SUBTRACT = range(4)
+UNKNOWN_ID = b"no such topic id"
+
+
+def new(name, **fields):
+    return {"name": name, "num_partitions": 1, "replication_factor": 1} | fields
+
+
+def with_config(name, value):
+    return {"configs": [{"name": name, "value": value}]}
+
+
+def assigned(*replicas, first=0):
+    assignments = [{"partition_index": i, "broker_ids": ids} for i, ids in enumerate(replicas, first)]
+    return {"num_partitions": -1, "replication_factor": -1, "assignments": assignments}
+
+
+def describe(connection, name, kind=TOPIC, keys=None, **options):
+    resource = {"resource_type": kind, "resource_name": name, "configuration_keys": keys}
+    return connection.call("DescribeConfigs", 4, resources=[resource], **options).results[0]
+
+
+def overrides(connection, name):
+    return {config.name: config.value for config in describe(connection, name).configs if config.config_source == 1}
+
+
+def alter(connection, name, *edits, kind=TOPIC, **options):
+    configs = [{"config_operation": operation, "name": key, "value": value} for operation, key, value in edits]
+    resource = {"resource_type": kind, "resource_name": name, "configs": configs}
+    return connection.call("IncrementalAlterConfigs", 1, resources=[resource], **options).responses[0]
+
+
+def delete(connection, **topic):
+    return connection.call("DeleteTopics", 6, topics=[topic], timeout_ms=60000).responses[0]
+
+
+def grow(connection, name, count, assignments=None, **options):
+    wanted = {"name": name, "count": count, "assignments": assignments}
+    return connection.call("CreatePartitions", 3, topics=[wanted], timeout_ms=60000, **options).results[0].error_code
+
+
+def all_topics(connection):
+    return {topic.name: len(topic.partitions) for topic in connection.call("Metadata", 12, topics=None).topics}
+
+
+def test_metadata_in_every_version(server, connection, topic):
+    topic_id = connection.create_topic(topic, 3)
+    for version in range(14):
+        response = connection.call("Metadata", version, topics=[{"name": topic}, {"name": topic}])
+        (node,), (found,) = response.brokers, response.topics
+        assert f"{node.host}:{node.port}" == server.bootstrap
+        assert found.topic_id == (topic_id if version >= 10 else bytes(16))
+        leaders = sorted((p.partition_index, p.leader_id, p.replica_nodes, p.isr_nodes) for p in found.partitions)
+        assert leaders == [(i, node.node_id, [node.node_id], [node.node_id]) for i in range(3)]
+        assert bool(connection.call("Metadata", version, topics=[]).topics) == (version == 0)
+    by_id = connection.call("Metadata", 12, topics=[{"topic_id": i, "name": None} for i in (topic_id, UNKNOWN_ID)])
+    assert {t.name: t.error_code for t in by_id.topics} == {topic: Error.NONE, None: Error.UNKNOWN_TOPIC_ID}
+
+
+def test_metadata_creates_a_topic_only_when_asked(connection, topic):
+    assert connection.metadata(topic).error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
+    response = connection.call("Metadata", 12, topics=[{"name": "a b"}, {"name": topic}])
+    assert {t.name: t.error_code for t in response.topics}["a b"] == Error.INVALID_TOPIC_EXCEPTION
+    wait_for(lambda: all_topics(connection).get(topic) == 1, "the topic")
+
+
+def test_automatic_creation_follows_the_settings(new_broker):
+    for allowed, expected in (("false", {}), ("true", {"t": 5})):
+        new_broker.start(f"allowAutoTopicCreation={allowed}", "defaultNumPartitions=5")
+        with Connection(new_broker.bootstrap) as connection:
+            connection.call("Metadata", 12, topics=[{"name": "t"}])
+            assert all_topics(connection) == expected
+        assert new_broker.stop() == 0
+
+
+def test_cluster_description_agrees_with_metadata(connection, topic):
+    connection.create_topic(topic)
+    cluster = connection.call("DescribeCluster", 2, include_cluster_authorized_operations=True)
+    metadata = connection.call("Metadata", 12, topics=[{"name": topic}], include_topic_authorized_operations=True)
+    assert (cluster.cluster_id, len(cluster.cluster_id)) == (metadata.cluster_id, 22)
+    assert [node.broker_id for node in cluster.brokers] == [cluster.controller_id] == [metadata.controller_id]
+    assert (cluster.cluster_authorized_operations, metadata.topics[0].topic_authorized_operations) == (8096, 3576)
+    assert connection.call("DescribeCluster", 2, endpoint_type=2).error_code == Error.MISMATCHED_ENDPOINT_TYPE
+
+
+@pytest.mark.parametrize("limit", [1, 2, 3, 100])
+def test_pages_of_partitions_cover_each_once(connection, topic, limit):
+    names, seen, cursor = [topic + "a", topic + "b"], [], None
+    for name in names:
+        connection.create_topic(name, 3)
+    while cursor or not seen:
+        topics = [{"name": name} for name in reversed(names)]
+        page = connection.call(
+            "DescribeTopicPartitions", 0, topics=topics, response_partition_limit=limit, cursor=cursor
+        )
+        found = [(t.name, p.partition_index) for t in page.topics for p in t.partitions]
+        assert 0 < len(found) <= limit
+        seen, cursor = seen + found, page.next_cursor and vars(page.next_cursor)
+    assert seen == [(name, i) for name in names for i in range(3)]
+
+
+@pytest.mark.parametrize(
+    "fields, error",
+    [
+        *(({"name": name}, Error.INVALID_TOPIC_EXCEPTION) for name in ("", "..", "a/b", "ü", "a\0b", "x" * 250)),
+        ({"num_partitions": 0}, Error.INVALID_PARTITIONS),
+        ({"num_partitions": -2}, Error.INVALID_PARTITIONS),
+        ({"replication_factor": 0}, Error.INVALID_REPLICATION_FACTOR),
+        (assigned([0]) | {"num_partitions": 1}, Error.INVALID_REQUEST),
+        (assigned([77]), Error.INVALID_REPLICA_ASSIGNMENT),
+        (assigned([0, 0]), Error.INVALID_REPLICA_ASSIGNMENT),
+        (assigned([]), Error.INVALID_REPLICA_ASSIGNMENT),
+        (assigned([0], first=1), Error.INVALID_REPLICA_ASSIGNMENT),
+        (with_config("no.such.config", "1"), Error.INVALID_CONFIG),
+        (with_config("topic.id", "A" * 22), Error.INVALID_CONFIG),
+        (with_config("retention.ms", "soon"), Error.INVALID_CONFIG),
+        (with_config("retention.ms", "-2"), Error.INVALID_CONFIG),
+        (with_config("retention.ms", None), Error.INVALID_CONFIG),
+        (with_config("max.message.bytes", str(2**31)), Error.INVALID_CONFIG),
+        (with_config("segment.bytes", "1000"), Error.INVALID_CONFIG),
+        (with_config("cleanup.policy", "compact,shred"), Error.INVALID_CONFIG),
+        (with_config("compression.type", "zstd,lz4"), Error.INVALID_CONFIG),
+        (with_config("min.cleanable.dirty.ratio", "1.5"), Error.INVALID_CONFIG),
+        (with_config("remote.storage.enable", "true"), Error.INVALID_CONFIG),
+    ],
+)
+def test_a_bad_topic_does_not_fail_the_others(connection, topic, fields, error):
+    bad = new(topic + "-bad") | fields
+    results = {result.name: result for result in connection.call("CreateTopics", 7, topics=[bad, new(topic)]).topics}
+    assert (results[bad["name"]].error_code, results[topic].error_code) == (error, Error.NONE)
+    assert results[bad["name"]].error_message
+    assert bad["name"] not in all_topics(connection)
+
+
+def test_create_validates_and_refuses_repetition(connection, topic):
+    def create(*topics, **options):
+        return connection.call("CreateTopics", 7, topics=topics, **options).topics[0]
+
+    assert create(new(topic), new(topic)).error_code == Error.INVALID_REQUEST
+    assert create(new(topic, num_partitions=-1), validate_only=True).num_partitions == 1
+    created = create(new(topic, **assigned([0], [0]), **with_config("retention.ms", "5")))
+    assert (created.error_code, created.num_partitions) == (Error.NONE, 2)
+    assert {c.name: c.value for c in created.configs if c.config_source == 1} == {"retention.ms": "5"}
+    assert create(new(topic)).error_code == Error.TOPIC_ALREADY_EXISTS
+
+
+def test_a_recreated_topic_has_a_new_id_and_no_old_configs(connection, topic):
+    first = connection.create_topic(topic, 2, {"retention.ms": 5})
+    assert delete(connection, name=topic, topic_id=first).error_code == Error.INVALID_REQUEST
+    assert delete(connection, topic_id=first).name == topic
+    assert delete(connection, name=topic).error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert connection.create_topic(topic) != first
+    assert delete(connection, topic_id=first).error_code == Error.UNKNOWN_TOPIC_ID
+    assert (overrides(connection, topic), all_topics(connection)[topic]) == ({}, 1)
+    assert connection.call("DeleteTopics", 1, topic_names=[topic], timeout_ms=60000).responses[0].error_code == 0
+    wait_for(lambda: topic not in all_topics(connection), "the deletion")
+
+
+def test_partitions_only_grow(connection, topic):
+    assert grow(connection, topic, 3) == Error.UNKNOWN_TOPIC_OR_PARTITION
+    topic_id = connection.create_topic(topic, 2, {"retention.ms": 5})
+    assert grow(connection, topic, 1) == grow(connection, topic, 2) == Error.INVALID_PARTITIONS
+    assert grow(connection, topic, 4, [{"broker_ids": [0]}]) == Error.INVALID_REPLICA_ASSIGNMENT
+    assert grow(connection, topic, 9, validate_only=True) == grow(connection, topic, 4) == Error.NONE
+    wait_for(lambda: all_topics(connection)[topic] == 4, "four partitions")
+    assert (connection.metadata(topic).topic_id, overrides(connection, topic)) == (topic_id, {"retention.ms": "5"})
+
+
+def test_config_edits(connection, topic):
+    def expect(result, configs):
+        assert result.error_code == Error.NONE, result
+        wait_for(lambda: overrides(connection, topic) == configs, str(configs))
+
+    policy, ms = "cleanup.policy", "retention.ms"
+    connection.create_topic(topic)
+    expect(alter(connection, topic, (SET, "segment.ms", "7"), validate_only=True), {})
+    expect(alter(connection, topic, (APPEND, policy, "compact"), (SET, ms, " 5 ")), {policy: "delete,compact", ms: "5"})
+    (config,) = describe(connection, topic, keys=[policy], include_synonyms=True).configs
+    assert [(s.name, s.source) for s in config.synonyms] == [(policy, 1), ("log.cleanup.policy", 5)]
+    expect(alter(connection, topic, (SUBTRACT, policy, "delete"), (DELETE, ms, None)), {policy: "compact"})
+    resource = {"resource_type": TOPIC, "resource_name": topic} | with_config(ms, "9")
+    expect(connection.call("AlterConfigs", 2, resources=[resource]).responses[0], {ms: "9"})
+
+
+@pytest.mark.parametrize(
+    "edit, error",
+    [
+        ((SET, "retention.ms", "x"), Error.INVALID_CONFIG),
+        ((SET, "no.such.config", "1"), Error.INVALID_CONFIG),
+        ((APPEND, "retention.ms", "1"), Error.INVALID_CONFIG),
+        ((SET, "max.compaction.lag.ms", "9"), Error.INVALID_CONFIG),
+        ((SET, "retention.ms", None), Error.INVALID_REQUEST),
+        ((DELETE, "min.compaction.lag.ms", None), Error.INVALID_REQUEST),
+    ],
+)
+def test_a_bad_edit_changes_nothing(connection, topic, edit, error):
+    connection.create_topic(topic)
+    assert alter(connection, topic, (SET, "min.compaction.lag.ms", "10"), edit).error_code == error
+    assert overrides(connection, topic) == {}
+
+
+def test_configs_of_other_resources(connection, topic):
+    assert describe(connection, topic).error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert alter(connection, topic, (SET, "retention.ms", "1")).error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert describe(connection, "a b").error_code == Error.INVALID_TOPIC_EXCEPTION
+    assert describe(connection, "77", BROKER).error_code == Error.INVALID_REQUEST
+    wanted = {"num.partitions": "1", "message.max.bytes": "1048588", "transaction.max.timeout.ms": "900000"}
+    assert {c.name: c.value for c in describe(connection, "0", BROKER, list(wanted)).configs} == wanted
+    listed = connection.call("ListConfigResources", 1, resource_types=[BROKER]).config_resources
+    assert [resource.resource_name for resource in listed] == ["0"]
+
+
+@pytest.mark.soak
+def test_topic_defaults_equal_those_of_real_kafka(shared_broker, real_kafka, topic):
+    def defaults(server):
+        with Connection(server.bootstrap) as connection:
+            connection.create_topic(topic)
+            return {config.name: (config.value, config.config_type) for config in describe(connection, topic).configs}
+
+    assert defaults(shared_broker) == defaults(real_kafka)
+
+
+def test_acls_are_disabled(connection):
+    rule = {"operation": 3, "permission_type": 3}
+    acl = rule | {"resource_type": TOPIC, "resource_name": "t", "principal": "User:a", "host": "*"}
+    search = rule | {"resource_type_filter": TOPIC}
+    assert connection.call("DescribeAcls", 3, **search).error_code == Error.SECURITY_DISABLED
+    assert connection.call("CreateAcls", 3, creations=[acl]).results[0].error_code == Error.SECURITY_DISABLED
+    assert connection.call("DeleteAcls", 3, filters=[search]).filter_results[0].error_code == Error.SECURITY_DISABLED
+
+
+def test_nothing_to_elect_or_reassign(connection, topic):
+    connection.create_topic(topic, 3)
+    election = connection.call("ElectLeaders", 2, topic_partitions=[{"topic": topic, "partitions": [0, 3]}])
+    errors = [p.error_code for p in election.replica_election_results[0].partition_result]
+    assert errors == [Error.ELECTION_NOT_NEEDED, Error.UNKNOWN_TOPIC_OR_PARTITION]
+    moves = [{"partition_index": i, "replicas": replicas} for i, replicas in enumerate(([0], [77], None))]
+    moved = connection.call("AlterPartitionReassignments", 1, topics=[{"name": topic, "partitions": moves}])
+    errors = [p.error_code for p in moved.responses[0].partitions]
+    assert errors == [Error.NONE, Error.INVALID_REPLICA_ASSIGNMENT, Error.NO_REASSIGNMENT_IN_PROGRESS]
+    assert connection.call("ListPartitionReassignments", 0).topics == []
+
+
+def test_unsupported_changes_say_so(shared_broker, topic):
+    with Connection(shared_broker.bootstrap) as connection:
+        assert "oxbowd.conf" in alter(connection, "0", (SET, "num.io.threads", "9"), kind=BROKER).error_message
+        assert "quotas" in connection.call("AlterClientQuotas", 1, entries=[{}]).entries[0].error_message
+        assert "internal" in delete(connection, name="__consumer_offsets").error_message
+        assert connection.metadata("__change_events").error_code == Error.INVALID_TOPIC_EXCEPTION
+        connection.create_topic(topic, 1, {"flush.ms": 5})
+        (config,) = describe(connection, topic, keys=["flush.ms"], include_documentation=True).configs
+    assert "no effect" in config.documentation
+    assert f"topic={topic} config=flush.ms" in shared_broker.log()
+
+
+def test_topics_ids_and_configs_survive_a_crash(broker):
+    def state():
+        with Connection(broker.bootstrap) as connection:
+            return connection.call("Metadata", 12, topics=None), overrides(connection, "t"), all_topics(connection)
+
+    topics = {"t": 2, "t-partition-1": 3, "__heartbeat": 1, "x" * 249: 1}
+    with Connection(broker.bootstrap) as connection:
+        for name, partitions in topics.items():
+            connection.create_topic(name, partitions, {"cleanup.policy": "compact"})
+    before = state()
+    broker.restart("kill")
+    assert state() == before == (before[0], {"cleanup.policy": "compact"}, topics)
+
+
+def test_an_interrupted_deletion_can_be_completed(new_broker):
+    with Connection(new_broker.start(crash_point="partitions.after_mark").bootstrap) as connection:
+        connection.create_topic("t", 2)
+        with pytest.raises(ConnectionError):
+            delete(connection, name="t")
+    with Connection(new_broker.restart("kill").bootstrap) as connection:
+        assert all_topics(connection) == {}
+        assert "delete it again" in connection.call("CreateTopics", 7, topics=[new("t")]).topics[0].error_message
+        assert delete(connection, name="t").error_code == Error.NONE
+        connection.create_topic("t")
+
+
+def test_pulsar_topics_appear_and_keep_their_policies(broker):
+    def change(method, name, suffix, body, expected):
+        assert broker.rest(method, topic_path(name) + suffix, body).status == 204
+        wait_for(lambda: all_topics(connection) == expected, str(expected))
+
+    with Connection(broker.bootstrap) as connection:
+        change("PUT", "no kafka name", "", None, {})
+        change("PUT", "plain", "", None, {"plain": 1})
+        change("PUT", "parts", "/partitions", b"2", {"plain": 1, "parts": 2})
+        change("POST", "parts", "/partitions", b"3", {"plain": 1, "parts": 3})
+        assert alter(connection, "parts", (SET, "retention.ms", "1")).error_code == Error.POLICY_VIOLATION
+        assert grow(connection, "plain", 2) == Error.INVALID_PARTITIONS
+        change("DELETE", "plain", "", None, {"parts": 3})
+        change("DELETE", "parts", "/partitions", None, {})

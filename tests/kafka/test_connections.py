@@ -1,0 +1,86 @@
+"""The listener, version negotiation and requests that cannot be answered."""
+
+import contextlib
+import socket
+import struct
+
+import pytest
+from protocol import Connection, Error
+from server import free_port
+
+SOFTWARE = {"client_software_name": "test", "client_software_version": "1.0"}
+
+
+def frame(key, version, body=b""):
+    return struct.pack(">ihhih", 10 + len(body), key, version, 1, -1) + body
+
+
+def test_api_versions_from_a_newer_client(connection):
+    connection.sendall(frame(18, 99, b"\0whatever follows"))
+    assert connection.receive(20) == struct.pack(">iihihhh", 16, 1, Error.UNSUPPORTED_VERSION, 1, 18, 0, 4)
+    answers = [connection.call("ApiVersions", version, **SOFTWARE) for version in range(5)]
+    assert all(answer.error_code == Error.NONE and answer.api_keys == answers[0].api_keys for answer in answers)
+
+
+@pytest.mark.parametrize("name", ["", "-a", "a.", "a b"])
+def test_a_bad_software_name(connection, name):
+    response = connection.call("ApiVersions", 3, **SOFTWARE | {"client_software_name": name})
+    assert (response.error_code, response.api_keys) == (Error.INVALID_REQUEST, [])
+
+
+def test_sasl_on_a_plain_listener(connection):
+    assert connection.call("SaslHandshake", 1, mechanism="PLAIN").error_code == Error.ILLEGAL_SASL_STATE
+    assert connection.call("SaslAuthenticate", 2).error_code == Error.ILLEGAL_SASL_STATE
+
+
+@pytest.mark.parametrize(
+    "data, reason",
+    [
+        (frame(200, 0), "API key 200 is not supported"),
+        (frame(-1, 0), "API key -1 is not supported"),
+        (frame(3, 99), "Metadata version 99"),
+        (frame(19, 1, bytes(9)), "CreateTopics version 1"),
+        (frame(3, 1, b"\0\0\0\1\0\5ab"), "Metadata version 1"),
+        (frame(3, 1, b"\x7f\xff\xff\xff"), "Metadata version 1"),
+        (frame(3, 1, b"\0\0\0\1\xff\xfe"), "Metadata version 1"),
+        (struct.pack(">ihh", 4, 3, 1), "truncated header"),
+        (struct.pack(">ih", 2, 3), "shorter than a header"),
+        (struct.pack(">i", -1), "kafkaMaxRequestSize"),
+        (struct.pack(">i", 104857601), "kafkaMaxRequestSize"),
+        (b"\x16\x03\x01\x02\x00", "TLS"),
+    ],
+)
+def test_an_unreadable_request_closes_only_its_connection(server, connection, data, reason):
+    with Connection(server.bootstrap) as bad, pytest.raises(ConnectionError):
+        bad.sendall(data)
+        bad.receive(1)
+    assert connection.call("ApiVersions", 0).error_code == Error.NONE
+    if hasattr(server, "events"):
+        assert reason in server.events("kafka.request.rejected")[-1]
+
+
+def test_the_listener_can_be_turned_off(new_broker):
+    assert "kafka=off" in new_broker.start("kafkaServicePort=").log()
+    assert not new_broker.events("kafka.listening") + new_broker.events("kafka.not_listening")
+
+
+def test_a_taken_default_port_is_a_warning(new_broker):
+    host = "127.90.9.2"  # a loopback address of this test's own
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(OSError):  # it is taken already
+            stack.enter_context(socket.create_server((host, 9092)))
+        new_broker.start(f"bindAddress={host}", f"brokerServicePort={free_port()}")
+    assert "set kafkaServicePort" in new_broker.events("kafka.not_listening")[0]
+
+
+def test_a_taken_configured_port_stops_the_start(new_broker):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        assert not new_broker.launch(f"kafkaServicePort={taken.getsockname()[1]}").wait_ready()
+    assert "--set kafkaServicePort=PORT" in new_broker.log()
+
+
+def test_the_advertised_address(new_broker):
+    assert not new_broker.launch("kafkaAdvertisedAddress=PLAINTEXT://localhost:1").wait_ready()
+    assert "is not HOST:PORT" in new_broker.log()
+    with Connection(new_broker.start("kafkaAdvertisedAddress=[::1]:19092").bootstrap) as connection:
+        assert [(node.host, node.port) for node in connection.call("Metadata", 12).brokers] == [("::1", 19092)]

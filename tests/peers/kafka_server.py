@@ -1,0 +1,88 @@
+"""A real Kafka node, and Kafka's command-line tools."""
+
+import socket
+import struct
+import subprocess
+from pathlib import Path
+
+import jvm
+from server import HOST, Server, free_port
+
+TOOLS = {"configs": "kafka.admin.ConfigCommand", "storage": "kafka.tools.StorageTool"} | {
+    name: f"org.apache.kafka.tools.{main}"
+    for name, main in {
+        "acls": "AclCommand",
+        "broker-api-versions": "BrokerApiVersionsCommand",
+        "cluster": "ClusterTool",
+        "console-consumer": "consumer.ConsoleConsumer",
+        "console-producer": "ConsoleProducer",
+        "consumer-groups": "consumer.group.ConsumerGroupCommand",
+        "consumer-perf-test": "ConsumerPerformance",
+        "delete-records": "DeleteRecordsCommand",
+        "e2e-latency": "EndToEndLatency",
+        "features": "FeatureCommand",
+        "get-offsets": "GetOffsetShell",
+        "groups": "GroupsCommand",
+        "leader-election": "LeaderElectionCommand",
+        "log-dirs": "LogDirsCommand",
+        "producer-perf-test": "ProducerPerformance",
+        "reassign-partitions": "reassign.ReassignPartitionsCommand",
+        "topics": "TopicCommand",
+        "transactional-message-copier": "TransactionalMessageCopier",
+        "transactions": "TransactionsCommand",
+        "verifiable-consumer": "VerifiableConsumer",
+        "verifiable-producer": "VerifiableProducer",
+    }.items()
+}
+
+
+def tool_command(name: str, *arguments: object, benchmark: bool = False) -> list[str]:
+    """The command line of bin/kafka-NAME.sh."""
+    options = ["-Xmx512m", "-Dpeers.log.level=WARN", "-Dpeers.log.target=SYSTEM_ERR"]
+    return [*jvm.command("kafka", benchmark=benchmark), *options, TOOLS[name], *map(str, arguments)]
+
+
+def tool(name: str, *arguments: object, stdin: str = "", check: bool = True) -> str:
+    """Runs a tool and returns its standard output. With check=False it may fail, and its errors are included."""
+    done = subprocess.run(tool_command(name, *arguments), input=stdin, capture_output=True, text=True, timeout=300)
+    if check and done.returncode:
+        raise jvm.PeerError(
+            f"kafka-{name} failed with status {done.returncode}:\n{(done.stdout + done.stderr)[-3000:]}"
+        )
+    return done.stdout if check else done.stdout + done.stderr
+
+
+class Kafka(Server):
+    """Broker and controller in one process, with node id 0. Like a stock Kafka, it does not sync its log."""
+
+    def __init__(self, directory: Path, benchmark: bool) -> None:
+        super().__init__(directory, benchmark)
+        self.bootstrap = self.address
+        controller = f"{HOST}:{free_port()}"
+        self.settings = {
+            "process.roles": "broker,controller",
+            "node.id": 0,
+            "listeners": f"PLAINTEXT://{self.address},CONTROLLER://{controller}",
+            "controller.listener.names": "CONTROLLER",
+            "controller.quorum.voters": f"0@{controller}",
+            "log.dirs": directory / "data",
+            "log.cleaner.dedupe.buffer.size": 16 << 20,
+            "offsets.topic.num.partitions": 4,
+            "offsets.topic.replication.factor": 1,
+            "transaction.state.log.num.partitions": 4,
+            "transaction.state.log.replication.factor": 1,
+            "transaction.state.log.min.isr": 1,
+            "group.initial.rebalance.delay.ms": 0,
+        }
+
+    def command(self, settings_file: str) -> list[str]:
+        if not (self.directory / "data").exists():
+            tool("storage", "format", "--cluster-id", f"kafka{self.port:016}A", "--config", settings_file)
+        heap = ["-Xms1g", "-Xmx1g"] if self.benchmark else ["-Xmx384m"]  # 1 GiB is the default of Kafka's scripts
+        return [*jvm.command("kafka", benchmark=self.benchmark), *heap, "kafka.Kafka", settings_file]
+
+    def ready(self) -> bool:
+        """Whether the node lists itself in its answer to Metadata version 1."""
+        with socket.create_connection((HOST, self.port), timeout=5) as connection:
+            connection.sendall(struct.pack(">ihhihi", 14, 3, 1, 0, -1, 0))
+            return connection.recv(12, socket.MSG_WAITALL)[8:] == struct.pack(">i", 1)
