@@ -579,3 +579,9 @@ void ox_meta_memory_expire(struct ox_meta_memory_tree *tree, uint64_t session_id
         ox_meta_set_session(&m->store.base, OX_META_EXPIRED);
     }
 }
+
+void ox_meta_memory_expire_unseen(struct ox_meta *meta)
+{
+    OX_ASSERT(meta->session == OX_META_DISCONNECTED);
+    memory_remove_ephemerals(memory_of(meta)->tree, meta->session_id);
+}

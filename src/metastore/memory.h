@@ -45,5 +45,7 @@ void ox_meta_memory_disconnect(struct ox_meta *meta);
 void ox_meta_memory_reconnect(struct ox_meta *meta);
 // Ends a session: its ephemerals go; the store that holds it, if there is one, learns EXPIRED and answers SESSION_EXPIRED until reconnected.
 void ox_meta_memory_expire(struct ox_meta_memory_tree *tree, uint64_t session_id);
+// Ends the session of a disconnected store, which does not learn of it before ox_meta_memory_expire.
+void ox_meta_memory_expire_unseen(struct ox_meta *meta);
 
 #endif

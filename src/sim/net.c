@@ -183,6 +183,10 @@ static void conn_send_mark(struct net_conn *c, int side, enum chunk_kind kind, u
 static void end_fired(struct ox_timer *timer)
 {
     struct net_end *e = CONTAINER_OF(timer, struct net_end, ended);
+    if (e->process->frozen) {
+        ox_timer_start(timer, NET_HELD_NS);
+        return;
+    }
     if (e->stream.events)
         e->stream.events->closed(&e->stream, e->err);
     end_free(e);
@@ -243,7 +247,10 @@ static void chunk_arrive(struct net_chunk *chunk)
     sim_hash(c->sim, c->nodes[1 - chunk->side], "net", chunk->len);
     if (e && e->state == END_OPEN && chunk->kind != CHUNK_RESET) {
         ox_list_push_back(&e->in, &chunk->link);
-        end_read(e);
+        if (e->process->frozen)
+            ox_turn_end(e->stream.loop, &e->turn);
+        else
+            end_read(e);
         return;
     }
     c->pipes[chunk->side].bytes -= chunk->len;
@@ -537,7 +544,7 @@ static void connect_fired(struct ox_timer *timer)
     struct net_listener *l = p->loop.dead ? NULL : net_find_listener(p, k->port);
     if (!l || !l->listener.accept || sim_chance(sim, sim->faults.net_refuse))
         connect_end(k, OX_E_CONNECTION_REFUSED);
-    else if (l->held && sim->now_ns < k->deadline_ns)
+    else if (p->frozen || (l->held && sim->now_ns < k->deadline_ns))
         ox_timer_start(timer, NET_HELD_NS);
     else
         connect_accepted(k, l);

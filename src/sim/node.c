@@ -14,7 +14,8 @@ static uint64_t process_now(struct ox_loop *loop)
 
 static uint64_t process_wall(struct ox_loop *loop)
 {
-    return SIM_WALL_START_MS + (uint64_t)sim_process_of(loop)->sim->wall_step_ms + process_now(loop) / OX_MS;
+    const struct sim_process *p = sim_process_of(loop);
+    return SIM_WALL_START_MS + (uint64_t)(p->sim->wall_step_ms + p->node->skew_ms) + process_now(loop) / OX_MS;
 }
 
 void ox_sim_step_clock(struct ox_sim *sim, int64_t ms)
@@ -183,6 +184,7 @@ void ox_sim_node_crash(struct ox_sim_node *node, enum ox_sim_crash how)
     ox_debug(node->sim->log, "sim.crash", "node=%s how=%d", node->name, (int)how);
     sim_hash(node->sim, node, "crash", (uint64_t)how);
     p->loop.dead = true;
+    p->frozen = false;
     p->loop.crash_armed = false;
     node->powered = how == OX_SIM_CRASH_PROCESS;
     process_cut_tasks(p);
@@ -197,6 +199,16 @@ void ox_sim_node_restart(struct ox_sim_node *node)
     sim_hash(node->sim, node, "restart", 0);
     node->powered = true;
     node->process = process_new(node);
+}
+
+void ox_sim_node_freeze(struct ox_sim_node *node, bool frozen)
+{
+    node->process->frozen = frozen && !node->process->loop.dead;
+}
+
+void ox_sim_node_skew(struct ox_sim_node *node, int64_t ms)
+{
+    node->skew_ms = ms;
 }
 
 void ox_sim_arm(struct ox_sim_node *node, const char *name, uint32_t nth, enum ox_sim_crash how)

@@ -116,7 +116,7 @@ static struct sim_process *sim_ready_process(struct ox_sim *sim)
 {
     OX_LIST_EACH(&sim->processes, link) {
         struct sim_process *p = CONTAINER_OF(link, struct sim_process, link);
-        if (!ox_list_empty(&p->loop.ready) || !ox_list_empty(&p->loop.turn_end))
+        if (!p->frozen && (!ox_list_empty(&p->loop.ready) || !ox_list_empty(&p->loop.turn_end)))
             return p;
     }
     return NULL;
@@ -128,7 +128,7 @@ static struct ox_loop *sim_next_loop(struct ox_sim *sim)
     struct ox_loop *next = sim->world.heap_count ? &sim->world : NULL;
     OX_LIST_EACH(&sim->processes, link) {
         struct ox_loop *loop = &CONTAINER_OF(link, struct sim_process, link)->loop;
-        if (loop->heap_count && (!next || loop->heap[0]->due_ns < next->heap[0]->due_ns))
+        if (loop->heap_count && !sim_process_of(loop)->frozen && (!next || loop->heap[0]->due_ns < next->heap[0]->due_ns))
             next = loop;
     }
     return next;

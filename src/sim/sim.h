@@ -81,6 +81,10 @@ bool ox_sim_node_alive(const struct ox_sim_node *node);
 void ox_sim_node_crash(struct ox_sim_node *node, enum ox_sim_crash how);
 // Starts a fresh process on the node's disk. A live one is ended first as by kill -9.
 void ox_sim_node_restart(struct ox_sim_node *node);
+// Freezes or thaws the node's process, as SIGSTOP and SIGCONT do. Time goes on, and what arrives for it waits.
+void ox_sim_node_freeze(struct ox_sim_node *node, bool frozen);
+// Sets how far the node's wall clock is ahead of the others.
+void ox_sim_node_skew(struct ox_sim_node *node, int64_t ms);
 // Arms a crash point: the node crashes right at the nth pass (1 = the next) of OX_CRASHPOINT(loop, name); name NULL: of any. Stays armed over restarts until it has
 // fired. One is armed at a time; nth 0 disarms.
 void ox_sim_arm(struct ox_sim_node *node, const char *name, uint32_t nth, enum ox_sim_crash how);

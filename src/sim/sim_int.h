@@ -40,6 +40,7 @@ struct sim_process {
     struct sim_lane lanes[OX_LANES];
     struct ox_list tasks;                     // pending, in order of submission
     struct ox_list ends, listeners, connects; // the network's
+    bool frozen;
     struct ox_link link;
 };
 
@@ -52,6 +53,7 @@ struct ox_sim_node {
     char *armed_name; // NULL: any
     uint32_t armed_nth;
     enum ox_sim_crash armed_how;
+    int64_t skew_ms;
     bool powered; // false between a power cut and the restart
     struct ox_link link;
 };

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cluster/chaos.h"
 #include "operator.h"
 #include "workload.h"
 
@@ -13,11 +14,11 @@
 struct options {
     uint64_t first, last;
     unsigned jobs;
-    bool twice, verbose, keep_going, bookies;
+    bool twice, verbose, keep_going, bookies, cluster;
 };
 
 static const char usage[] =
-    "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--bookies] [--once] [--verbose] [--keep-going]\n"
+    "usage: oxsim [--seeds FIRST-LAST] [--jobs N] [--bookies | --cluster] [--once] [--verbose] [--keep-going]\n"
     "  Runs each seed twice (unless --once is given) and requires the same event hash.\n"
     "  If an invariant is violated, prints the seed and exits with status 1.\n";
 
@@ -93,11 +94,13 @@ static bool wind_up(struct world *w, struct workload *load)
 }
 
 // Runs one seed; true if all promises held.
-static bool run_seed(uint64_t seed, bool bookies, bool verbose, uint64_t *ret_hash)
+static bool run_seed(uint64_t seed, const struct options *o, bool verbose, uint64_t *ret_hash)
 {
+    if (o->cluster)
+        return chaos_run(seed, verbose, ret_hash);
     struct ox_sim *sim_for_log = NULL;
     struct ox_log log = {.level = OX_LOG_DEBUG, .write = log_stderr, .wall_ms = log_virtual_ms, .ctx = &sim_for_log};
-    struct world *w = world_new(seed, bookies, verbose ? &log : NULL);
+    struct world *w = world_new(seed, o->bookies, verbose ? &log : NULL);
     sim_for_log = w->sim;
     struct workload *load = workload_new(w);
     run_until(w, load, never, w->plan.chaos_ns);
@@ -132,11 +135,11 @@ static bool run_seed(uint64_t seed, bool bookies, bool verbose, uint64_t *ret_ha
 static bool run_seed_twice(uint64_t seed, const struct options *o)
 {
     uint64_t first = 0, second = 0;
-    if (!run_seed(seed, o->bookies, o->verbose, &first))
+    if (!run_seed(seed, o, o->verbose, &first))
         return false;
     if (!o->twice)
         return true;
-    bool held = run_seed(seed, o->bookies, false, &second);
+    bool held = run_seed(seed, o, false, &second);
     if (held && first != second)
         printf("seed %llu: two runs differ (event hash %016llx, %016llx)\n", (unsigned long long)seed,
                (unsigned long long)first, (unsigned long long)second);
@@ -191,6 +194,8 @@ static bool parse(int argc, char **argv, struct options *o)
             o->jobs = (unsigned)atoi(argv[++i]);
         else if (strcmp(argv[i], "--bookies") == 0)
             o->bookies = true;
+        else if (strcmp(argv[i], "--cluster") == 0)
+            o->cluster = true;
         else if (strcmp(argv[i], "--once") == 0)
             o->twice = false;
         else if (strcmp(argv[i], "--verbose") == 0)

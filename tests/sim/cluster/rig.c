@@ -1,0 +1,467 @@
+// rig.c - runs the brokers and their sessions, and checks that no hash ever has two owners.
+#include "rig.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+struct observed {
+    struct ox_map_node by_key;
+    char *key;
+    struct ox_bundle range;
+    struct bundle_record record;
+};
+#define OBSERVED_OF(node) CONTAINER_OF(node, struct observed, by_key)
+
+void rig_violation(struct rig *r, const char *format, ...)
+{
+    if (r->violation[0])
+        return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(r->violation, sizeof r->violation, format, args);
+    va_end(args);
+}
+
+uint32_t rig_roll(struct rig *r, size_t n)
+{
+    return (uint32_t)ox_random_below(&r->random, n);
+}
+
+void rig_set(struct rig *r, const char *key, const char *value)
+{
+    json_object_set_new(r->settings, key, json_string(value));
+}
+
+// ---- the observer of the channel
+
+static void observed_free(struct rig *r, struct observed *seen)
+{
+    ox_map_remove(&r->records, &seen->by_key);
+    bundle_record_fini(&seen->record);
+    ox_free(seen->key);
+    ox_free(seen);
+}
+
+static void observed_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
+{
+    struct rig *r = CONTAINER_OF(t, struct rig, channel);
+    struct ox_map_node *found = ox_map_find_str(&r->records, key);
+    struct observed now = {0};
+    if (!ox_bundle_parse(key, &now.range) || (node && bundle_record_decode(node->value, &now.record) != OX_OK))
+        return;
+    ox_str_addf(&r->trace, "%s ", ox_bundle_state_name(now.record.state));
+    if (found) {
+        const struct bundle_record *before = &OBSERVED_OF(found)->record;
+        bool skipped = now.record.version > before->version + 1;
+        if (node && (now.record.epoch < before->epoch || !(skipped || bundle_record_accepts(before, &now.record))))
+            rig_violation(r, "%s: version %" PRId64 " breaks the version rule", key, now.record.version);
+        observed_free(r, OBSERVED_OF(found));
+    }
+    if (!node)
+        return;
+    struct observed *seen = ox_memdup(&now, sizeof now);
+    seen->key = ox_strdup(key);
+    ox_map_put_str(&r->records, &seen->by_key, seen->key);
+}
+
+const struct bundle_record *rig_record(const struct rig *r, uint32_t hash, struct ox_bundle *range)
+{
+    static const struct bundle_record none;
+    OX_MAP_EACH(&r->records, node) {
+        const struct observed *seen = OBSERVED_OF(node);
+        if (!ox_bundle_holds(seen->range, hash))
+            continue;
+        if (range)
+            *range = seen->range;
+        return &seen->record;
+    }
+    return &none;
+}
+
+static struct rig_broker *record_owner(struct rig *r, const struct bundle_record *record)
+{
+    for (size_t i = 0; record->state == OX_BUNDLE_OWNED && i < r->count; i++)
+        if (strcmp(r->brokers[i].id, record->destination) == 0)
+            return &r->brokers[i];
+    return NULL;
+}
+
+struct rig_broker *rig_owner(struct rig *r, uint32_t hash)
+{
+    return record_owner(r, rig_record(r, hash, NULL));
+}
+
+bool rig_settled(struct rig *r)
+{
+    OX_MAP_EACH(&r->records, node) {
+        const struct rig_broker *owner = record_owner(r, &OBSERVED_OF(node)->record);
+        if (OBSERVED_OF(node)->record.state != OX_BUNDLE_FREE && !(owner && rig_serving(owner)))
+            return false;
+    }
+    return true;
+}
+
+// A broker that knows of no peer keeps serving without its session; only fencing stops it.
+static bool broker_claims(const struct rig_broker *b, uint32_t hash)
+{
+    const struct rig_process *p = b->process;
+    struct ox_broker_info peer;
+    if (!p || b->frozen || p->oxbowd.loop->dead || !p->oxbowd.shard_made || p->oxbowd.shard.state != OX_SHARD_RUNNING)
+        return false;
+    const struct ox_owners *owners = &p->oxbowd.shard.owners;
+    return ox_owner_check_hash(owners, RIG_NS, hash).state == OX_OWNER_LOCAL &&
+           (!p->expired || ox_owners_broker_at(owners, 1, &peer));
+}
+
+static void rig_check_owners(struct rig *r)
+{
+    r->check_due = false;
+    OX_MAP_EACH(&r->records, node) {
+        const struct rig_broker *first = NULL;
+        for (const struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++) {
+            if (!broker_claims(b, OBSERVED_OF(node)->range.low))
+                continue;
+            if (first)
+                rig_violation(r, "%s and %s both serve %s", first->id, b->id, OBSERVED_OF(node)->key);
+            first = b;
+        }
+    }
+}
+
+// ---- a broker's ports
+
+static void broker_log(void *ctx, const char *line, unsigned len)
+{
+    static const char *const losses[] = {"cursor.entry.corrupt", "mledger.open.last_lost", "mledger.read.lost",
+                                         "mledger.open.record_corrupt", "cursor.ledger.missing"};
+    struct rig_broker *b = ctx;
+    if (b->rig->verbose)
+        fprintf(stderr, "%s %.*s", ox_sim_node_name(b->node), (int)len, line);
+    for (size_t i = 0; i < OX_COUNT(losses); i++)
+        if (memmem(line, len, losses[i], strlen(losses[i])))
+            rig_violation(b->rig, "%s logs: %.*s", b->id, (int)len - 1, line);
+}
+
+static uint64_t broker_log_ms(void *ctx)
+{
+    const struct rig_broker *b = ctx;
+    return ox_sim_now(b->rig->sim) / OX_MS;
+}
+
+static void broker_note(struct rig_broker *b, const char *what)
+{
+    ox_info(&b->log, "rig", "action=%s", what);
+}
+
+static void broker_meta_fault(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    static const enum ox_meta_outcome outcomes[] = {OX_META_FAIL_BEFORE, OX_META_FAIL_AFTER, OX_META_FAIL_UNKNOWN};
+    struct rig_broker *b = CONTAINER_OF(f, struct rig_broker, faults);
+    struct rig *r = b->rig;
+    fault->before_ns = rig_roll(r, 2 * OX_MS);
+    fault->after_ns = rig_roll(r, OX_MS);
+    r->check_due |= write;
+    if (b->process && !b->process->oxbowd.starting && rig_roll(r, 1000) < r->meta_fault_rate) {
+        fault->outcome = outcomes[rig_roll(r, OX_COUNT(outcomes))];
+        fault->after_ns += rig_roll(r, 100 * OX_MS);
+    }
+    if (r->meta_hook)
+        r->meta_hook(b, write, path, fault);
+}
+
+static struct ox_meta *broker_connect_bookies(void *ctx, struct ox_loop *loop, const char *servers)
+{
+    struct rig_broker *b = ctx;
+    return ox_meta_memory_new(loop, b->rig->bookies[strstr(servers, "two") != NULL]->tree, &b->faults);
+}
+
+// ---- processes
+
+static void process_ended(struct oxbowd *oxbowd, enum ox_err err)
+{
+    (void)err;
+    struct rig_process *p = oxbowd->owner;
+    p->ended = true;
+    ox_str_fini(&p->broker->trouble);
+    p->broker->trouble = oxbowd->trouble;
+}
+
+static void process_lost(struct oxbowd *oxbowd)
+{
+    struct rig_process *p = oxbowd->owner;
+    if (oxbowd->loop->dead)
+        return;
+    p->lost = !oxbowd->stop_wanted;
+    ox_sim_node_crash(p->broker->node, OX_SIM_CRASH_PROCESS);
+}
+
+// NULL once the broker has begun to close it.
+static struct ox_meta *process_meta(const struct rig_process *p)
+{
+    return p->ended || strcmp(p->oxbowd.seq.step, "stop_done") == 0 ? NULL : p->oxbowd.take_meta;
+}
+
+static void process_configure(struct rig_process *p)
+{
+    struct rig *r = p->broker->rig;
+    struct ox_str error = {0};
+    rig_set(r, "advertisedAddress", ox_sim_node_name(p->broker->node));
+    ox_config_init(&p->config);
+    for (void *at = json_object_iter(r->settings); at; at = json_object_iter_next(r->settings, at))
+        if (ox_config_set(&p->config, json_object_iter_key(at), json_string_value(json_object_iter_value(at)), &error))
+            rig_violation(r, "%s", ox_str_get(&error));
+    ox_str_fini(&error);
+}
+
+void rig_start(struct rig_broker *b)
+{
+    struct rig *r = b->rig;
+    OX_ASSERT(!b->process);
+    b->log.level = r->verbose ? OX_LOG_DEBUG : OX_LOG_WARN;
+    broker_note(b, "start");
+    OX_LIST_EACH(&r->processes, link) {
+        const struct rig_process *old = CONTAINER_OF(link, struct rig_process, link);
+        if (old->broker == b)
+            ox_meta_memory_expire(r->tree, old->session);
+    }
+    ox_sim_node_restart(b->node);
+    struct rig_process *p = b->process = ox_malloc(sizeof *p);
+    p->broker = b;
+    p->oxbowd = (struct oxbowd){.loop = ox_sim_loop(b->node),
+                                .fs = ox_sim_fs(b->node),
+                                .net = ox_sim_net(b->node),
+                                .rest = true,
+                                .take_meta = ox_meta_memory_new(ox_sim_loop(b->node), r->tree, &b->faults),
+                                .shares_meta = true,
+                                .zk = {broker_connect_bookies, b},
+                                .log = &b->log,
+                                .config = &p->config,
+                                .data_dir = "/data",
+                                .cwd = "/",
+                                .ended = process_ended,
+                                .lost = process_lost,
+                                .owner = p};
+    p->oxbowd.loop->log = &b->log;
+    p->session = p->oxbowd.take_meta->session_id;
+    p->heard_ns = ox_sim_now(r->sim);
+    b->cut = false;
+    b->starts++;
+    ox_list_push_back(&r->processes, &p->link);
+    process_configure(p);
+    oxbowd_start(&p->oxbowd);
+}
+
+void rig_start_all(struct rig *r)
+{
+    for (struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++) {
+        RIG_UNTIL(r, rig_serving(b) || !b->process) {}
+        if (!b->process)
+            rig_start(b);
+        RIG_UNTIL(r, rig_serving(b) || !b->process) {}
+        if (!b->process)
+            rig_violation(r, "%s does not start: %s", b->id, ox_str_get(&b->trouble));
+    }
+}
+
+void rig_stop(struct rig_broker *b)
+{
+    if (!b->process || b->process->oxbowd.stop_wanted)
+        return;
+    broker_note(b, "stop");
+    oxbowd_stop(&b->process->oxbowd);
+}
+
+// A dead process is freed through its normal shutdown code, with its ports disabled.
+void rig_kill(struct rig_broker *b)
+{
+    struct rig_process *p = b->process;
+    if (!p)
+        return;
+    broker_note(b, p->ended ? "ended" : "kill");
+    ox_sim_node_crash(b->node, OX_SIM_CRASH_PROCESS);
+    if (process_meta(p))
+        ox_meta_memory_crash(process_meta(p));
+    if (!p->oxbowd.stop_wanted)
+        oxbowd_stop(&p->oxbowd);
+    b->process = NULL;
+    b->frozen = false;
+}
+
+void rig_freeze(struct rig_broker *b, bool frozen)
+{
+    if (!b->process || b->frozen == frozen)
+        return;
+    broker_note(b, frozen ? "freeze" : "thaw");
+    ox_sim_node_freeze(b->node, frozen);
+    b->frozen = frozen;
+    if (!frozen)
+        (void)ox_loop_turn(b->process->oxbowd.loop);
+}
+
+void rig_cut(struct rig_broker *b, bool cut)
+{
+    if (b->cut != cut)
+        broker_note(b, cut ? "cut" : "reconnect");
+    b->cut = cut;
+    if (cut && b->process && process_meta(b->process))
+        ox_meta_memory_disconnect(process_meta(b->process));
+}
+
+struct oxbowd *rig_serving(const struct rig_broker *b)
+{
+    struct oxbowd *oxbowd = b->process ? &b->process->oxbowd : NULL;
+    return oxbowd && oxbowd->running && !oxbowd->stop_wanted && !oxbowd->loop->dead && !b->frozen ? oxbowd : NULL;
+}
+
+// A broker learns that its session has expired only when it reaches ZooKeeper again.
+static void process_keep_session(struct rig_process *p)
+{
+    struct rig_broker *b = p->broker;
+    struct ox_meta *meta = b->process == p ? process_meta(p) : NULL;
+    uint64_t now_ns = ox_sim_now(b->rig->sim);
+    if (meta && !b->frozen && !b->cut) {
+        p->heard_ns = now_ns;
+        if (p->expired)
+            ox_meta_memory_expire(b->rig->tree, p->session);
+        else
+            ox_meta_memory_reconnect(meta);
+    } else if (!p->expired && now_ns > p->heard_ns + RIG_SESSION_NS + RIG_TICK_NS) {
+        p->expired = true;
+        if (meta) {
+            broker_note(b, "expire");
+            ox_meta_memory_disconnect(meta);
+            ox_meta_memory_expire_unseen(meta);
+        } else {
+            ox_meta_memory_expire(b->rig->tree, p->session);
+        }
+    }
+}
+
+static void process_tick(struct rig_process *p)
+{
+    struct rig_broker *b = p->broker;
+    if (b->process == p && (p->ended || p->oxbowd.loop->dead)) {
+        rig_kill(b);
+        if (p->lost)
+            rig_start(b);
+    }
+    process_keep_session(p);
+    if (!p->ended || !p->expired)
+        return;
+    ox_list_remove(&b->rig->processes, &p->link);
+    ox_config_fini(&p->config);
+    ox_free(p);
+}
+
+// ---- the rig
+
+static bool after_one_step(void *ctx)
+{
+    unsigned *calls = ctx;
+    return (*calls)++ > 0;
+}
+
+bool rig_step(struct rig *r, uint64_t deadline_ns, const char *awaited)
+{
+    uint64_t now_ns = ox_sim_now(r->sim);
+    unsigned calls = 0;
+    if (now_ns >= deadline_ns)
+        rig_violation(r, "waited in vain for %s", awaited);
+    if (r->violation[0])
+        return false;
+    if (now_ns >= r->tick_ns) {
+        r->tick_ns = now_ns + RIG_TICK_NS;
+        r->check_due = true;
+        OX_LIST_EACH(&r->processes, link)
+            process_tick(CONTAINER_OF(link, struct rig_process, link));
+    }
+    ox_sim_run(r->sim, after_one_step, &calls, r->tick_ns - now_ns);
+    if (r->check_due)
+        rig_check_owners(r);
+    return true;
+}
+
+void rig_run(struct rig *r, uint64_t ns)
+{
+    for (uint64_t end_ns = ox_sim_now(r->sim) + ns; ox_sim_now(r->sim) < end_ns && rig_step(r, UINT64_MAX, "");) {}
+}
+
+static void rig_set_defaults(struct rig *r)
+{
+    r->settings = json_object();
+    rig_set(r, "bindAddress", "0.0.0.0");
+    rig_set(r, "bookkeeperMetadataServiceUri", RIG_URI("default"));
+    rig_set(r, "bookkeeperClientTimeoutInSeconds", "2");
+    rig_set(r, "metadataStoreSessionTimeoutMillis", "4000");
+    rig_set(r, "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis", "1000");
+    rig_set(r, "brokerDeleteInactiveTopicsEnabled", "false");
+    rig_set(r, "defaultRetentionTimeInMinutes", "-1");
+    rig_set(r, "defaultRetentionSizeInMB", "-1");
+    rig_set(r, "managedLedgerMinLedgerRolloverTimeMinutes", "0");
+    rig_set(r, "managedLedgerMaxEntriesPerLedger", "50");
+}
+
+struct rig *rig_new(uint64_t seed, size_t brokers)
+{
+    struct rig *r = ox_malloc(sizeof *r);
+    OX_ASSERT(brokers <= RIG_BROKERS_MAX);
+    ox_random_seed(&r->random, ~seed);
+    ox_list_init(&r->processes);
+    r->sim = ox_sim_new(seed, NULL);
+    r->tree = ox_meta_memory_tree_new();
+    r->outside = ox_sim_node_new(r->sim, "outside");
+    r->bookies[0] = ox_sim_cluster_new(r->sim, "default", 3);
+    r->bookies[1] = ox_sim_cluster_new(r->sim, "two", 3);
+    r->meta = ox_meta_memory_new(ox_sim_loop(r->outside), r->tree, NULL);
+    r->channel = (struct subtree){.meta = r->meta, .path = "/service_unit_state/" RIG_NS, .depth = 1, .changed = observed_changed};
+    subtree_sync(&r->channel, NULL, "");
+    for (; r->count < brokers; r->count++) {
+        struct rig_broker *b = &r->brokers[r->count];
+        const char name[] = {'b', (char)('0' + r->count), '\0'};
+        b->rig = r;
+        b->node = ox_sim_node_new(r->sim, name);
+        b->log = (struct ox_log){.write = broker_log, .wall_ms = broker_log_ms, .ctx = b};
+        b->faults.choose = broker_meta_fault;
+        snprintf(b->id, sizeof b->id, "%s:8080", name);
+    }
+    rig_set_defaults(r);
+    return r;
+}
+
+bool rig_stop_all(struct rig *r)
+{
+    for (struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++) {
+        rig_stop(b);
+        rig_cut(b, false);
+        rig_freeze(b, false);
+    }
+    for (uint64_t end_ns = ox_sim_now(r->sim) + RIG_LIMIT_NS; !ox_list_empty(&r->processes);) {
+        const struct rig_process *p = CONTAINER_OF(ox_list_first(&r->processes), struct rig_process, link);
+        rig_stop(p->broker);
+        if (!rig_step(r, end_ns, p->oxbowd.seq.step))
+            break;
+    }
+    return !r->violation[0];
+}
+
+void rig_free(struct rig *r)
+{
+    struct ox_op op;
+    ox_op_init(&op, r->meta->loop, ox_sim_done, "rig.close");
+    subtree_close(&r->channel, &op);
+    ox_sim_wait(r->sim, &op);
+    ox_meta_close(r->meta, &op);
+    ox_sim_wait(r->sim, &op);
+    OX_MAP_EACH(&r->records, node)
+        observed_free(r, OBSERVED_OF(node));
+    for (size_t i = 0; i < r->count; i++)
+        ox_str_fini(&r->brokers[i].trouble);
+    ox_sim_cluster_free(r->bookies[0]);
+    ox_sim_cluster_free(r->bookies[1]);
+    ox_meta_memory_tree_free(r->tree);
+    ox_sim_free(r->sim);
+    ox_str_fini(&r->trace);
+    json_decref(r->settings);
+    ox_free(r);
+}
