@@ -3,3 +3,4 @@ ox_module(NAME move/ownership LEVEL 6
     USES base io metastore broker
     FOLDERS . records view protocol
     PACKAGES jansson)
+ox_fuzz(NAME ownership SOURCE records/records_fuzz.c USES move/ownership)

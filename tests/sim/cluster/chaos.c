@@ -11,8 +11,8 @@
 
 struct chaos {
     struct rig *rig;
-    uint32_t enabled;                     // a bit for each action
-    uint64_t repair_ns[RIG_BROKERS_MAX];  // when a broker's faults end; 0: it has none
+    uint32_t enabled;                    // a bit for each action
+    uint64_t repair_ns[RIG_BROKERS_MAX]; // when a broker's faults end; 0: it has none
     struct ox_ownership_request requests[REQUESTS_MAX];
     struct ox_storage_call storage;
 };
@@ -172,8 +172,9 @@ static const struct {
     void (*run)(struct chaos *c, struct rig_broker *b);
     uint32_t per_thousand_ticks;
 } actions[] = {
-    {act_transfer, 60}, {act_race, 30},       {act_split, 8},            {act_drain, 10},     {act_stop, 6},
-    {act_fail, 8},      {act_fail_leader, 4}, {act_fail_in_transfer, 10}, {act_partition, 30}, {act_switch, 30},
+    {act_transfer, 60},  {act_race, 30},   {act_split, 8},       {act_drain, 10},
+    {act_stop, 6},       {act_fail, 8},    {act_fail_leader, 4}, {act_fail_in_transfer, 10},
+    {act_partition, 30}, {act_switch, 30},
 };
 
 // ---- a seed
@@ -207,7 +208,9 @@ static void chaos_begin(struct chaos *c)
         rig_start(b);
     }
     for (struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++)
-        RIG_UNTIL(r, rig_serving(b)) {}
+        RIG_UNTIL(r, rig_serving(b))
+        {
+        }
 }
 
 static void chaos_heal(struct chaos *c)
@@ -222,7 +225,9 @@ static void chaos_heal(struct chaos *c)
     for (size_t i = 0; i < REQUESTS_MAX; i++)
         rig_wait(r, &c->requests[i].op);
     rig_wait(r, &c->storage.op);
-    RIG_UNTIL(r, rig_settled(r)) {}
+    RIG_UNTIL(r, rig_settled(r))
+    {
+    }
 }
 
 bool chaos_run(uint64_t seed, bool verbose, uint64_t *ret_hash)

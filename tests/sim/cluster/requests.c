@@ -12,7 +12,9 @@ struct ox_op *rig_op(struct rig_broker *via, struct ox_op *op)
 
 enum ox_err rig_wait(struct rig *r, struct ox_op *op)
 {
-    RIG_UNTIL(r, !ox_op_pending(op)) {}
+    RIG_UNTIL(r, !ox_op_pending(op))
+    {
+    }
     return ox_op_pending(op) ? OX_E_TIMEOUT : op->err;
 }
 

@@ -255,10 +255,14 @@ void rig_start(struct rig_broker *b)
 void rig_start_all(struct rig *r)
 {
     for (struct rig_broker *b = r->brokers; b < r->brokers + r->count; b++) {
-        RIG_UNTIL(r, rig_serving(b) || !b->process) {}
+        RIG_UNTIL(r, rig_serving(b) || !b->process)
+        {
+        }
         if (!b->process)
             rig_start(b);
-        RIG_UNTIL(r, rig_serving(b) || !b->process) {}
+        RIG_UNTIL(r, rig_serving(b) || !b->process)
+        {
+        }
         if (!b->process)
             rig_violation(r, "%s does not start: %s", b->id, ox_str_get(&b->trouble));
     }
@@ -414,7 +418,8 @@ struct rig *rig_new(uint64_t seed, size_t brokers)
     r->bookies[0] = ox_sim_cluster_new(r->sim, "default", 3);
     r->bookies[1] = ox_sim_cluster_new(r->sim, "two", 3);
     r->meta = ox_meta_memory_new(ox_sim_loop(r->outside), r->tree, NULL);
-    r->channel = (struct subtree){.meta = r->meta, .path = "/service_unit_state/" RIG_NS, .depth = 1, .changed = observed_changed};
+    r->channel =
+        (struct subtree){.meta = r->meta, .path = "/service_unit_state/" RIG_NS, .depth = 1, .changed = observed_changed};
     subtree_sync(&r->channel, NULL, "");
     for (; r->count < brokers; r->count++) {
         struct rig_broker *b = &r->brokers[r->count];

@@ -81,7 +81,7 @@ uint32_t rig_roll(struct rig *r, size_t n);
 // Takes one step of the simulation. False after a violation, which reaching `deadline_ns` is too.
 bool rig_step(struct rig *r, uint64_t deadline_ns, const char *awaited);
 // Runs until the condition holds, or until a violation.
-#define RIG_UNTIL(r, condition)                                         \
+#define RIG_UNTIL(r, condition)                                       \
     for (uint64_t rig_deadline = ox_sim_now((r)->sim) + RIG_LIMIT_NS; \
          !(condition) && rig_step((r), rig_deadline, #condition);)
 // Runs for at least this long.

@@ -152,7 +152,8 @@ static bool topic_wait(struct traffic_topic *topic, struct ox_client_call *call)
     return !r->violation[0];
 }
 
-static bool topic_subscribe(struct traffic_topic *topic, struct ox_client_consumer_open *open, struct ox_client_consumer_config config)
+static bool topic_subscribe(struct traffic_topic *topic, struct ox_client_consumer_open *open,
+                            struct ox_client_consumer_config config)
 {
     config.topic = topic->name;
     config.earliest = true;
@@ -225,7 +226,9 @@ static bool topic_finish(struct traffic_topic *topic)
     if (!topic_subscribe(topic, &topic->reader,
                          (struct ox_client_consumer_config){.subscription = "reader", .non_durable = true, .events = &events}))
         return false;
-    RIG_UNTIL(topic->traffic->rig, topic->reread == topic->sent) {}
+    RIG_UNTIL(topic->traffic->rig, topic->reread == topic->sent)
+    {
+    }
     ox_client_consumer_close(topic->reader.consumer, topic_op(topic, &topic->close, ox_sim_done));
     if (topic_closed(topic))
         ox_client_consumer_close(topic->consumer.consumer, &topic->close);

@@ -1,0 +1,53 @@
+// records_fuzz.c - bundle records and registrations: what is accepted can be used, and reads the same when rewritten.
+#include "move/ownership/records/bundle_record.h"
+#include "move/ownership/records/registration.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_broker(const char *id)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(OX_BROKERS_PATH "/%s", id ? id : "none");
+    OX_ASSERT(ox_meta_path_valid(path));
+}
+
+static void check_record(const struct bundle_record *r)
+{
+    struct bundle_record again;
+    struct ox_buf value = bundle_record_encode(r);
+    enum ox_err err = bundle_record_decode(value, &again);
+    OX_ASSERT(err == OX_OK && again.state == r->state && again.version == r->version && again.epoch == r->epoch);
+    OX_ASSERT(!bundle_record_accepts(r, &again));
+    struct bundle_record forced = bundle_record_after(r, (struct bundle_record){.state = OX_BUNDLE_OWNED, .force = true});
+    OX_ASSERT(bundle_record_accepts(r, &forced) && forced.epoch >= r->epoch);
+    check_broker(r->source);
+    check_broker(r->destination);
+    ox_free(bundle_parts_boundaries(r->parts, OX_BUNDLE_ALL));
+    bundle_record_fini(&again);
+    ox_buf_unref(&value);
+}
+
+static void check_registration(const json_t *json, struct ox_broker_view view)
+{
+    struct ox_buf value = registration_with_draining(json, true);
+    json_t *again = node_json_parse(value);
+    ox_free(ox_listeners_dup_url(&view.info.listeners, NULL, "pulsar://"));
+    bool decoded = registration_decode(view.info.id, again, &view);
+    OX_ASSERT(decoded && view.draining);
+    json_decref(again);
+    ox_buf_unref(&value);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct bundle_record record = {0};
+    struct ox_broker_view view;
+    json_t *json = node_json_parse(ox_buf_static(data, size));
+    if (bundle_record_decode(ox_buf_static(data, size), &record) == OX_OK)
+        check_record(&record);
+    if (registration_decode("b:8080", json, &view))
+        check_registration(json, view);
+    bundle_record_fini(&record);
+    json_decref(json);
+    return 0;
+}

@@ -1,0 +1,254 @@
+// brokers_test.c - brokers that join, drain, stop, crash, freeze and lose their session.
+#include <string.h>
+
+#include "scenario.h"
+#include "sim/sim_net.h"
+
+static struct scenario *begin_with_bundles(const char *count)
+{
+    struct scenario *s = scenario_new();
+    rig_set(s->rig, "defaultNumberOfNamespaceBundles", count);
+    return scenario_start(s, 4);
+}
+
+static void expect_refusal(struct scenario *s, struct rig_broker *b, const char *words)
+{
+    rig_start(b);
+    AWAIT(s, !b->process);
+    assert_non_null(strstr(ox_str_get(&b->trouble), words));
+}
+
+static void test_node_ids_are_unique_and_survive_restarts(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    struct rig *r = s->rig;
+    int32_t ids[4];
+    unsigned seen = 0;
+    for (size_t i = 0; i < 4; i++)
+        rig_start(&r->brokers[i]);
+    rig_run(r, OX_SEC);
+    for (size_t i = 0; i < 4; i++) {
+        ids[i] = scenario_view(s, &r->brokers[i]).info.kafka_node_id;
+        seen |= 1U << ids[i];
+    }
+    assert_int_equal(seen, 0xf);
+    assert_true(rig_stop_all(r));
+    rig_start_all(r);
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(scenario_view(s, &r->brokers[i]).info.kafka_node_id, ids[i]);
+    scenario_end(s);
+}
+
+static void test_broker_without_a_channel_is_refused(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_put(s->rig, OX_BROKERS_PATH "/old:8080", "{\"loadManagerClassName\":\"oxbow\"}");
+    expect_refusal(s, s->source, "the broker old:8080 is live");
+    assert_null(rig_get(s->rig, "/admin/policies/" RIG_NS));
+    scenario_end(s);
+}
+
+static void test_broker_with_other_storage_is_refused(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_start(s->leader);
+    AWAIT(s, rig_serving(s->leader));
+    rig_set(s->rig, "bookkeeperMetadataServiceUri", RIG_URI("two"));
+    expect_refusal(s, s->source, "the same bookkeeperMetadataServiceUri");
+    scenario_end(s);
+}
+
+static void test_drain_empties_a_broker_and_can_be_undone(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_bundles("9");
+    rig_drain(s->entry, &s->request, s->source->id, true);
+    scenario_expect(s, OX_OK, NULL);
+    AWAIT(s, scenario_view(s, s->source).bundles + scenario_view(s, s->source).leaving == 0);
+    assert_int_equal(scenario_count_moves(s, "reason", "Drain"), 9);
+    assert_int_equal(ox_map_count(&rig_serving(s->source)->shard.topics), 0);
+    rig_drain(s->entry, &s->request, s->source->id, false);
+    scenario_expect(s, OX_OK, NULL);
+    assert_false(scenario_view(s, s->source).draining);
+    scenario_end(s);
+}
+
+static void test_concurrent_drains_spare_the_last_broker(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    struct ox_ownership_request requests[4];
+    struct rig_broker *last = NULL;
+    for (size_t i = 0; i < 4; i++)
+        rig_drain(&s->rig->brokers[i], &requests[i], s->rig->brokers[i].id, true);
+    for (size_t i = 0; i < 4; i++) {
+        if (rig_wait(s->rig, &requests[i].op) == OX_OK)
+            continue;
+        assert_null(last);
+        assert_non_null(strstr(requests[i].why, "the last broker"));
+        last = &s->rig->brokers[i];
+    }
+    assert_non_null(last);
+    AWAIT(s, rig_owner(s->rig, 0) == last);
+    scenario_end(s);
+}
+
+static void test_shutdown_transfers_200_bundles(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_bundles("200");
+    rig_stop(s->source);
+    AWAIT(s, !s->source->process);
+    assert_true(rig_settled(s->rig));
+    assert_int_equal(scenario_count_moves(s, "reason", "Shutdown"), 200);
+    assert_in_range(scenario_view(s, s->destination).bundles, 50, 85);
+    assert_in_range(s->traffic->longest_send_ns, 0, OX_SEC);
+    scenario_end(s);
+}
+
+static void test_shutdown_avoids_a_frozen_broker(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_bundles("9");
+    rig_freeze(s->destination, true);
+    rig_stop(s->source);
+    AWAIT(s, !s->source->process);
+    assert_true(rig_settled(s->rig));
+    assert_false(s->destination->process->expired);
+    scenario_end(s);
+}
+
+static void test_rolling_restarts_move_only_the_stopping_brokers_bundles(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_bundles("4");
+    size_t needed = 0;
+    for (size_t restart = 0; restart < 20 * s->rig->count; restart++) {
+        struct rig_broker *b = &s->rig->brokers[restart % s->rig->count];
+        needed += scenario_view(s, b).bundles;
+        rig_stop(b);
+        rig_start_all(s->rig);
+        scenario_check(s);
+    }
+    assert_int_equal(scenario_count_moves(s, "kind", "transfer"), needed);
+    assert_int_equal(scenario_count_moves(s, "kind", "takeover"), 0);
+    scenario_end(s);
+}
+
+static void test_bundles_of_a_killed_broker_are_taken_over(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_bundles("9");
+    rig_kill(s->source);
+    assert_in_range(scenario_settle(s), RIG_SESSION_NS, RIG_SESSION_NS + 200 * OX_MS);
+    assert_int_equal(scenario_count_moves(s, "reason", "BrokerLost"), 9);
+    scenario_end(s);
+}
+
+static void delay_leader(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (b == &b->rig->brokers[0] && write && strstr(path, "/service_unit_state/"))
+        fault->before_ns = OX_SEC;
+}
+
+static void test_late_takeover_spares_an_owner_that_is_back(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    s->rig->meta_hook = delay_leader;
+    rig_kill(s->source);
+    rig_start(s->source);
+    rig_run(s->rig, 2 * OX_SEC);
+    assert_string_equal(ox_str_get(&s->rig->trace), "");
+    scenario_end(s);
+}
+
+static void test_owner_frozen_past_its_session_stores_nothing_on_waking(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    const struct ox_loop *loop = rig_serving(s->source)->loop;
+    rig_freeze(s->source, true);
+    scenario_settle(s);
+    rig_cut(s->source, true); // ZooKeeper cannot tell it
+    rig_freeze(s->source, false);
+    assert_true(loop->dead);
+    scenario_end(s);
+}
+
+static void test_owner_cut_off_from_zookeeper_stops_before_the_takeover(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    const struct ox_shard *shard = &rig_serving(s->source)->shard;
+    rig_cut(s->source, true);
+    AWAIT(s, s->source->process->expired);
+    int64_t stored = shard->in_messages.value;
+    traffic_await_progress(s->traffic);
+    scenario_check(s);
+    assert_int_equal(shard->in_messages.value, stored);
+    rig_cut(s->source, false);
+    AWAIT(s, s->source->starts == 2);
+    scenario_end(s);
+}
+
+static void test_owner_serves_again_if_its_session_survived(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    rig_cut(s->source, true);
+    AWAIT(s, ox_owner_check_hash(&rig_serving(s->source)->shard.owners, RIG_NS, 0).state != OX_OWNER_LOCAL);
+    rig_cut(s->source, false);
+    traffic_await_progress(s->traffic);
+    assert_int_equal(s->source->starts, 1);
+    assert_int_equal(s->rig->trace.len, 0);
+    scenario_end(s);
+}
+
+static void test_messages_whose_receipts_were_cut_off_are_stored_once(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_new();
+    rig_set(s->rig, "brokerDeduplicationEnabled", "true");
+    scenario_start(s, 4);
+    struct ox_sim_cluster *bookies = s->rig->bookies[0];
+    for (size_t i = 0; i < bookies->count; i++)
+        ox_sim_bookie_freeze(&bookies->bookies[i], true);
+    rig_run(s->rig, OX_SEC + 100 * OX_MS);
+    ox_sim_net_partition(s->source->node, s->rig->outside, true);
+    for (size_t i = 0; i < bookies->count; i++)
+        ox_sim_bookie_freeze(&bookies->bookies[i], false);
+    scenario_transfer_until(s, OX_BUNDLE_OWNED);
+    ox_sim_net_reset(s->source->node, s->rig->outside);
+    ox_sim_net_heal(s->rig->sim);
+    traffic_await_progress(s->traffic);
+    const struct ox_shard *shard = &rig_serving(s->destination)->shard;
+    assert_true(shard->duplicates.value + shard->resends.value >= 100);
+    scenario_end(s);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_node_ids_are_unique_and_survive_restarts),
+        cmocka_unit_test(test_broker_without_a_channel_is_refused),
+        cmocka_unit_test(test_broker_with_other_storage_is_refused),
+        cmocka_unit_test(test_drain_empties_a_broker_and_can_be_undone),
+        cmocka_unit_test(test_concurrent_drains_spare_the_last_broker),
+        cmocka_unit_test(test_shutdown_transfers_200_bundles),
+        cmocka_unit_test(test_shutdown_avoids_a_frozen_broker),
+        cmocka_unit_test(test_rolling_restarts_move_only_the_stopping_brokers_bundles),
+        cmocka_unit_test(test_bundles_of_a_killed_broker_are_taken_over),
+        cmocka_unit_test(test_late_takeover_spares_an_owner_that_is_back),
+        cmocka_unit_test(test_owner_frozen_past_its_session_stores_nothing_on_waking),
+        cmocka_unit_test(test_owner_cut_off_from_zookeeper_stops_before_the_takeover),
+        cmocka_unit_test(test_owner_serves_again_if_its_session_survived),
+        cmocka_unit_test(test_messages_whose_receipts_were_cut_off_are_stored_once),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
