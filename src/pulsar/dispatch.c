@@ -103,6 +103,13 @@ enum ox_err session_dispatch(struct session *s, struct ox_buf frame)
         err = ox_command_peek(command, &type, &sub);
     if (err)
         return err;
+    const struct session_transfer_ops *transfer = s->server->transfer;
+    if (s->parked_count && transfer->hold(s, type, sub, frame))
+        return OX_OK;
+    if (type == TYPE(OXBOW_TRANSFER) && transfer && session_alive(s)) {
+        struct command own = {.handle = transfer->handle, .type = &oxpb__command_oxbow_transfer__descriptor};
+        return command_unpack(s, &own, sub, &s->server->arena);
+    }
     const struct command *c = type < COMMAND_TYPES ? &commands[type] : NULL;
     if (!c || !c->name || !command_is_in_place(s, type)) {
         ox_info(s->server->shard->log, "session.command.refused", "peer=%s type=%u state=%s", s->peer, type,

@@ -7,7 +7,7 @@ struct acking {
     uint64_t consumer_id;
 };
 
-static void ack_answer(struct session *s, uint64_t consumer_id, uint64_t request_id, enum ox_err err, const char *why)
+void ack_answer(struct session *s, uint64_t consumer_id, uint64_t request_id, enum ox_err err, const char *why)
 {
     struct ox_ack_answer answer = {.consumer_id = consumer_id, .request_id = request_id};
     if (err) {
@@ -26,8 +26,7 @@ static void ack_done(struct ox_op *op)
     request_free(&a->request);
 }
 
-// Ids and their sets in the arena; NULL if they do not fit.
-static struct ox_ack_id *ack_ids(struct ox_arena *arena, const struct ox_command_ack *c)
+struct ox_ack_id *ack_ids(struct ox_arena *arena, const struct ox_command_ack *c)
 {
     struct ox_ack_id *ids = ox_arena_calloc(arena, c->id_count ? c->id_count : 1, sizeof *ids);
     struct ox_message_id id;

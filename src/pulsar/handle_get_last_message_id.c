@@ -37,6 +37,15 @@ static void last_id_got(struct ox_op *op)
     request_free(&l->request);
 }
 
+void last_id_of_topic(struct session *s, uint64_t request_id, struct ox_topic *t, bool read_compacted)
+{
+    struct last_id *l = request_new(s, sizeof *l, request_id);
+    l->partition = t->name.partition;
+    l->get.read_compacted = read_compacted;
+    ox_op_init(&l->get.op, t->shard->loop, last_id_got, "topic.last_id");
+    ox_topic_last_id(t, &l->get);
+}
+
 enum ox_err handle_get_last_message_id(struct session *s, const void *command)
 {
     const Oxpb__CommandGetLastMessageId *c = command;

@@ -11,8 +11,8 @@ enum ox_err handle_ping(struct session *s, struct ox_buf sub, struct ox_buf body
 
 enum ox_err handle_pong(struct session *s, struct ox_buf sub, struct ox_buf body)
 {
-    (void)s;
     (void)sub;
     (void)body;
+    s->pongs += s->pongs < s->pings;
     return OX_OK;
 }

@@ -61,9 +61,10 @@ static void producing_free(struct producing *p)
 
 static void producing_failed(struct producing *p, enum ox_err err, const char *why)
 {
-    if (!p->sp->canceled && p->admission.op.err)
+    bool asked = !p->sp->canceled && !p->sp->reattach;
+    if (asked && p->admission.op.err)
         schema_refuse(&p->request, &p->admission);
-    else if (!p->sp->canceled)
+    else if (asked)
         request_error(&p->request, err, why);
     session_drop_producer(p->sp);
     producing_free(p);
@@ -83,7 +84,8 @@ static void producing_opened(struct ox_op *op)
         session_drop_producer(sp);
     } else {
         sp->producer = p->open.producer;
-        producing_answer(sp->session, p->request.id, sp);
+        if (!session_reattached(&sp->reattach, OX_OK))
+            producing_answer(sp->session, p->request.id, sp);
     }
     producing_free(p);
 }
@@ -122,7 +124,7 @@ static void producing_fill(struct producing *p, const Oxpb__CommandProducer *c)
     p->name = c->producer_name && *c->producer_name ? ox_strdup(c->producer_name) : NULL;
     p->open.name = p->name;
     p->open.user_named = p->name && c->user_provided_producer_name;
-    p->open.reconnect = p->name || c->epoch > 0;
+    p->open.reconnect = (p->name && !s->is_relay) || c->epoch > 0;
     p->open.epoch = c->epoch;
     p->open.id = c->producer_id;
     p->open.connection = s;
@@ -159,6 +161,8 @@ enum ox_err handle_producer(struct session *s, const void *command)
     if (!request_topic(&p->request, c->topic))
         return OX_OK;
     p->sp = session_add_producer(s, c->producer_id);
+    if (s->server->transfer)
+        p->sp->command = ox_proto_pack(&c->base);
     producing_fill(p, c);
     schema_from_command(&p->admission, c->schema);
     p->get.create = true;

@@ -27,9 +27,10 @@ static void subscribing_free(struct subscribing *b)
 
 static void subscribing_failed(struct subscribing *b, enum ox_err err, const char *why)
 {
-    if (!b->sc->canceled && b->admission.op.err)
+    bool asked = !b->sc->canceled && !b->sc->reattach;
+    if (asked && b->admission.op.err)
         schema_refuse(&b->request, &b->admission);
-    else if (!b->sc->canceled)
+    else if (asked)
         request_error(&b->request, err, why);
     session_drop_consumer(b->sc);
     subscribing_free(b);
@@ -48,7 +49,8 @@ static void subscribing_attached(struct ox_op *op)
         session_drop_consumer(sc);
     } else {
         sc->consumer = b->open.consumer;
-        session_success(sc->session, b->request.id);
+        if (!session_reattached(&sc->reattach, OX_OK))
+            session_success(sc->session, b->request.id);
     }
     subscribing_free(b);
 }
@@ -192,6 +194,8 @@ enum ox_err handle_subscribe(struct session *s, const void *command)
     b->sc = session_add_consumer(s, c->consumer_id);
     b->sc->partition = b->request.name.partition;
     b->sc->has_epoch = c->has_consumer_epoch;
+    if (s->server->transfer)
+        b->sc->command = ox_proto_pack(&c->base);
     subscribing_fill(b, c);
     b->admission.consumer = true;
     schema_from_command(&b->admission, c->schema);

@@ -49,4 +49,13 @@ ProtobufCBinaryData schema_version_field(int64_t version, uint8_t bytes[SCHEMA_V
 // Answers a request with the error of its failed admission, if the session is alive.
 void schema_refuse(struct request *r, const struct ox_schema_admission *a);
 
+// ---- parts of the handlers that transfer/ uses too
+
+// Sends an AckResponse. `why` may be NULL.
+void ack_answer(struct session *s, uint64_t consumer_id, uint64_t request_id, enum ox_err err, const char *why);
+// The ids of an ACK and their sets, in the arena; NULL if they do not fit.
+struct ox_ack_id *ack_ids(struct ox_arena *arena, const struct ox_command_ack *c);
+// Answers with a topic's last message id. The mark-delete position in the answer has no meaning.
+void last_id_of_topic(struct session *s, uint64_t request_id, struct ox_topic *t, bool read_compacted);
+
 #endif

@@ -31,6 +31,8 @@ struct ox_pulsar {
     struct ox_list closing;       // private: sessions that have ended and whose stream or requests have not
     struct ox_arena arena;        // private: of the command at work
     struct ox_op *close_op;       // private
+    const struct session_transfer_ops *transfer; // private: NULL unless transfers are enabled
+    uint64_t held_bytes;                         // private: commands held by all transfers
     struct ox_metric connections, connections_total, connections_accepted, connections_refused, connections_closed,
         bad_frames;                                                                      // private
     struct ox_metric lookups_pending, lookup_answers, lookup_failures, lookup_redirects; // private

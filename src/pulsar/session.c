@@ -58,6 +58,12 @@ static void session_resumed(struct ox_op *op)
     session_put(s);
 }
 
+void session_ping(struct session *s)
+{
+    s->pings++;
+    session_write(s, ox_encode_ping(&s->encoder));
+}
+
 // Why the connection must end; NULL if it need not.
 static const char *session_dead(struct session *s, bool silent)
 {
@@ -84,7 +90,7 @@ static void session_keep_alive(struct ox_timer *timer)
     }
     if (silent && !s->paused) {
         s->pinged = true;
-        session_write(s, ox_encode_ping(&s->encoder));
+        session_ping(s);
         session_flush(s);
         ox_frame_reader_idle(&s->reader);
         ox_encoder_fini(&s->encoder);
@@ -105,7 +111,7 @@ void session_probe(struct session *s, struct ox_op *op)
         return;
     }
     if (ox_list_empty(&s->probes)) {
-        session_write(s, ox_encode_ping(&s->encoder));
+        session_ping(s);
         ox_timer_start(&s->probe, s->server->shard->config.probe_ns);
     }
     ox_list_push_back(&s->probes, &op->link);
@@ -159,6 +165,8 @@ static void session_leave(struct session *s, const char *why)
     ox_timer_stop(&s->probe);
     session_detach_all(s);
     session_watchers_close(s);
+    if (s->server->transfer)
+        s->server->transfer->ended(s);
     for (struct ox_link *l = ox_list_pop_front(&s->probes); l; l = ox_list_pop_front(&s->probes))
         ox_op_finish(CONTAINER_OF(l, struct ox_op, link), OX_E_DISCONNECTED);
 }

@@ -68,6 +68,23 @@ struct session {
     bool pinged;           // and nothing came since
     struct ox_list probes; // struct ox_op of those who ask whether the client lives
     struct ox_timer probe;
+    uint64_t pings, pongs; // sent and received. A pong proves that the client has read everything before its ping
+
+    // Private to transfer/.
+    struct ox_map parked[2]; // the producers and the consumers of topics that are moving, by id
+    uint32_t parked_count;   // in both
+    struct warm_up *warm_up; // what the broker at the other end has asked this one to keep ready
+    bool is_relay;           // the other end is the previous owner of a bundle
+};
+
+// How sessions reach transfer/.
+struct session_transfer_ops {
+    // True if the command is for a parked producer or consumer, and was taken. Called only if the session has one.
+    bool (*hold)(struct session *s, uint32_t type, struct ox_buf sub, struct ox_buf frame);
+    // Handles a CommandOxbowTransfer.
+    enum ox_err (*handle)(struct session *s, const void *command);
+    // The session has ended.
+    void (*ended)(struct session *s);
 };
 
 // A producer of the connection. OPENING: producer is NULL.
@@ -83,6 +100,8 @@ struct session_producer {
     bool waiting;                     // it waits for memory: counted in session->blocked
     bool told;                        // the client knows that a send failed
     struct ox_buf reopen;             // a packed PRODUCER with the same id that waits until this one is gone
+    struct ox_buf command;            // its own PRODUCER, packed, if transfers are enabled
+    struct ox_op *reattach;           // if set, it gets the outcome of that command, and the client does not
 };
 // A consumer of the connection.
 struct session_consumer {
@@ -94,6 +113,8 @@ struct session_consumer {
     bool canceled;
     bool has_epoch;       // the client gave a consumer epoch: every message carries one, 0 too
     struct ox_buf reopen; // a packed SUBSCRIBE with the same id that waits until this one is gone
+    struct ox_buf command;  // its own SUBSCRIBE, as for a producer
+    struct ox_op *reattach; // as for a producer
 };
 
 // ---- life (session.c)
@@ -114,6 +135,8 @@ static inline bool session_alive(const struct session *s)
 }
 // The state's name.
 const char *session_state_name(enum session_state state);
+// Sends a PING.
+void session_ping(struct session *s);
 // Asks the client for a sign of life; op finishes as ox_producer_events.probe says.
 void session_probe(struct session *s, struct ox_op *op);
 
@@ -210,6 +233,10 @@ enum ox_err session_unknown_producer(struct session *s, uint64_t id) OX_CHECKED;
 // Send CloseProducer or CloseConsumer. If `moved` is not NULL, the command names that topic's owner where it is known.
 void session_dismiss_producer(struct session *s, uint64_t id, const struct ox_topic_name *moved);
 void session_dismiss_consumer(struct session *s, uint64_t id, const struct ox_topic_name *moved);
+// Finishes and clears a `reattach` operation. False if there is none, so that the client is to be answered.
+bool session_reattached(struct ox_op **reattach, enum ox_err err);
+// Tells the client the outcome of a send.
+void session_receipt(struct session *s, const struct ox_producer *p, const struct ox_receipt *r);
 // Detaches all.
 void session_detach_all(struct session *s);
 extern const struct ox_producer_events session_producer_events;

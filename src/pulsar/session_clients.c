@@ -49,6 +49,15 @@ struct session_consumer *session_add_consumer(struct session *s, uint64_t id)
     return sc;
 }
 
+bool session_reattached(struct ox_op **reattach, enum ox_err err)
+{
+    struct ox_op *op = *reattach;
+    *reattach = NULL;
+    if (op)
+        ox_op_finish(op, err);
+    return op;
+}
+
 static void producer_unblock(struct session_producer *sp)
 {
     if (!sp->waiting)
@@ -65,6 +74,8 @@ void session_drop_producer(struct session_producer *sp)
         sp->session->sender = NULL;
     ox_map_remove(&sp->session->producers, &sp->node);
     session_dispatch_deferred(sp->session, OXPB__BASE_COMMAND__TYPE__PRODUCER, sp->reopen);
+    session_reattached(&sp->reattach, OX_E_CANCELED);
+    ox_buf_unref(&sp->command);
     ox_free(sp);
 }
 
@@ -72,6 +83,8 @@ void session_drop_consumer(struct session_consumer *sc)
 {
     ox_map_remove(&sc->session->consumers, &sc->node);
     session_dispatch_deferred(sc->session, OXPB__BASE_COMMAND__TYPE__SUBSCRIBE, sc->reopen);
+    session_reattached(&sc->reattach, OX_E_CANCELED);
+    ox_buf_unref(&sc->command);
     ox_free(sc);
 }
 
@@ -119,31 +132,36 @@ void session_detach_all(struct session *s)
 
 // ---- what the broker tells producers
 
-// A failed append closes the producer in any case; of what a person should know the client is told besides, once.
-static void producer_send_failed(struct session_producer *sp, const struct ox_receipt *r)
+static void producer_send_failed(struct session *s, const struct ox_producer *p, const struct ox_receipt *r)
 {
-    struct session *s = sp->session;
     char text[1024];
-    enum ox_err_class class = ox_err_class(r->err);
-    if (sp->told || class == OX_CLASS_FENCED || class == OX_CLASS_REFRESH || r->err == OX_E_SHUTDOWN || r->err == OX_E_CANCELED)
-        return;
-    sp->told = class != OX_CLASS_CLIENT;
-    error_text(text, sizeof text, r->err, sp->producer->topic->name.full, r->why);
+    error_text(text, sizeof text, r->err, p->topic->name.full, r->why);
     // Java recognises a failed batch only by its highest id.
     uint64_t id = s->is_first_oxbowctl ? r->sequence_id : OX_MAX(r->sequence_id, r->highest_sequence_id);
-    session_write(s, ox_encode_send_error(&s->encoder, sp->id, id, server_error(r->err), text));
+    session_write(s, ox_encode_send_error(&s->encoder, p->id, id, server_error(r->err), text));
 }
 
+void session_receipt(struct session *s, const struct ox_producer *p, const struct ox_receipt *r)
+{
+    struct ox_message_id id = {.ledger = r->pos.ledger, .entry = r->pos.entry, .partition = -1, .batch_index = -1};
+    if (r->err)
+        producer_send_failed(s, p, r);
+    else
+        session_write(s, ox_encode_send_receipt(&s->encoder, p->id, r->sequence_id, r->highest_sequence_id, &id));
+}
+
+// A failed append closes the producer in any case; of what a person should know the client is told besides, once.
 static void producer_receipt(struct ox_producer *p, const struct ox_receipt *r)
 {
     struct session_producer *sp = p->owner;
-    struct session *s = sp->session;
     if (r->err) {
-        producer_send_failed(sp, r);
-        return;
+        enum ox_err_class class = ox_err_class(r->err);
+        if (sp->told || class == OX_CLASS_FENCED || class == OX_CLASS_REFRESH || r->err == OX_E_SHUTDOWN ||
+            r->err == OX_E_CANCELED)
+            return;
+        sp->told = class != OX_CLASS_CLIENT;
     }
-    struct ox_message_id id = {.ledger = r->pos.ledger, .entry = r->pos.entry, .partition = -1, .batch_index = -1};
-    session_write(s, ox_encode_send_receipt(&s->encoder, sp->id, r->sequence_id, r->highest_sequence_id, &id));
+    session_receipt(sp->session, p, r);
 }
 
 static void producer_unblocked(struct ox_producer *p)

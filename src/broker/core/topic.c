@@ -45,6 +45,7 @@ static struct ox_topic *topic_new(struct ox_shard *sh, const struct ox_topic_nam
     t->shard = sh;
     t->holds = 1;
     ox_topic_name_copy(&t->name, name);
+    t->hash = ox_topic_name_hash(name);
     t->is_system = ox_topic_name_is_system(name);
     ox_list_init(&t->producers);
     ox_list_init(&t->waiters);
@@ -139,6 +140,7 @@ static void topic_get_start(struct ox_topic_get *g)
         impl->create |= g->create;
         impl->explicit_create |= g->explicit_create;
         impl->marked |= g->marked;
+        t->handed_over |= g->handed_over;
     }
 }
 

@@ -25,6 +25,7 @@ struct ox_topic {
     uint32_t magic;
     struct ox_shard *shard;
     struct ox_topic_name name;
+    uint32_t hash; // of the name; it decides the bundle
     enum ox_topic_state state;
     struct ox_mledger *ml;       // NULL until it is open, and for a non-persistent topic
     struct ox_policies policies; // in force now
@@ -36,6 +37,7 @@ struct ox_topic {
     uint32_t inflight;           // how many
     bool is_system;              // only brokers use it
     bool failed;                 // an append failed: it is being closed, so that it is loaded anew
+    bool handed_over;            // it was loaded for its previous owner, in a transfer
     bool offload_failed;         // public: an offload was requested, which this broker does not support
     uint64_t loaded_ms;          // wall time
     uint64_t loaded_ns;          // likewise by the loop's clock
@@ -67,6 +69,7 @@ struct ox_topic_get {
     bool create;          // in: may be made, if settings allow automatic creation
     bool explicit_create; // in: made whatever settings say (an administrator asks)
     bool marked;          // in: also where its namespace or partitioned topic is marked as deleted (for who deletes it)
+    bool handed_over;     // in: the previous owner asks, in a transfer
     struct ox_topic *topic;    // result
     const char *why;           // result on errors: static sentence or NULL
     struct ox_shard *shard;    // private

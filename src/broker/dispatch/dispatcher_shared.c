@@ -74,9 +74,8 @@ static void shared_redeliver(struct ox_dispatcher *base, struct ox_consumer *c, 
     shared_kick(d);
 }
 
-static void shared_acked(struct ox_dispatcher *base, struct ox_consumer *c, struct ox_pos pos, bool whole, uint32_t left)
+static void shared_acked(struct ox_dispatcher *base, struct ox_pos pos, bool whole, uint32_t left)
 {
-    (void)c;
     struct shared *d = shared_of(base);
     struct pending *p = pending_find(&d->known, pos);
     if (!p)
@@ -117,6 +116,38 @@ static void shared_body_kick(struct ox_dispatcher *base)
     shared_kick(d);
 }
 
+// A chunk is saved without its holder, so that its message is delivered again as a whole.
+static void shared_save_entry(const struct pending *p, struct ox_deliveries *to)
+{
+    void *holder = p->chunk ? NULL : p->holder;
+    if (holder || p->redeliveries)
+        ox_deliveries_add(to, (struct ox_delivered){p->pos, holder, p->messages, p->hash, p->redeliveries});
+}
+
+static void shared_save(struct ox_dispatcher *base, struct ox_deliveries *to)
+{
+    struct shared *d = shared_of(base);
+    for (struct ox_pos p = OX_POS_EARLIEST; ox_pos_set_at_or_after(&d->replay, p, &p); p.entry++)
+        shared_save_entry(pending_find(&d->known, p), to);
+    OX_LIST_EACH(&shared_sub(d)->consumers, l) {
+        struct shared_consumer *sc = CONTAINER_OF(l, struct ox_consumer, link)->pending;
+        OX_LIST_EACH(&sc->held, h)
+            shared_save_entry(CONTAINER_OF(h, struct pending, link), to);
+    }
+}
+
+static void shared_restore(struct ox_dispatcher *base, struct ox_consumer *c, const struct ox_delivered *entry)
+{
+    struct shared *d = shared_of(base);
+    if (pending_find(&d->known, entry->pos) || ox_delayed_has(&d->delayed, entry->pos))
+        return;
+    struct pending *p = pending_add(&d->known, entry->pos);
+    p->hash = entry->hash;
+    p->redeliveries = entry->redeliveries;
+    p->examined = true;
+    shared_hold(d, p, c, entry->messages);
+}
+
 static void shared_stop(struct ox_dispatcher *base, struct ox_op *op)
 {
     struct shared *d = shared_of(base);
@@ -143,6 +174,7 @@ static void shared_free(struct ox_dispatcher *base)
         .type = TYPE, .admit = shared_admit, .attached = shared_attached, .detached = shared_detached,        \
         .more = shared_more, .redeliver = shared_redeliver, .acked = shared_acked, .skipped = shared_skipped, \
         .restart = shared_restart, .kick = shared_body_kick, .stop = shared_stop, .free = shared_free,        \
+        .save = shared_save, .restore = shared_restore,                                                       \
     }
 static const struct ox_dispatcher_body shared_body = SHARED_BODY(OX_SUB_SHARED);
 static const struct ox_dispatcher_body key_shared_body = SHARED_BODY(OX_SUB_KEY_SHARED);

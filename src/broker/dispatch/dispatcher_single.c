@@ -44,12 +44,13 @@ static void single_deliver_one(struct single *d, const struct ox_entry *entry)
 {
     struct ox_subscription *s = single_sub(d);
     struct dispatch_view view;
-    if (ox_cursor_is_deleted(s->cursor, entry->pos))
+    if (ox_cursor_is_deleted(s->cursor, entry->pos) || ox_pos_cmp(entry->pos, d->active->last_sent) <= 0)
         return;
     if (!dispatch_fill(s, entry, &view)) {
         ox_cursor_delete(s->cursor, NULL, &entry->pos, 1);
         return;
     }
+    d->active->last_sent = entry->pos;
     view.out.redelivery_count = 0;
     view.out.consumer_epoch = d->active->epoch;
     dispatch_send(d->active, &view);
@@ -248,6 +249,10 @@ static void single_activate(struct single *d, struct ox_consumer *c)
 {
     if (d->active == c)
         return;
+    if (d->active)
+        d->active->last_sent = OX_POS_EARLIEST;
+    if (c)
+        c->last_sent = OX_POS_EARLIEST;
     d->active = c;
     single_back(d);
     if (single_reading(d))
@@ -320,6 +325,7 @@ static void single_redeliver(struct ox_dispatcher *base, struct ox_consumer *c, 
     struct single *d = single_of(base);
     if (c != d->active)
         return;
+    c->last_sent = OX_POS_EARLIEST;
     single_back(d);
     single_kick(d);
 }

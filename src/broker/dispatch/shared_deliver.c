@@ -88,6 +88,12 @@ static bool entry_is_wanted(struct shared *d, const struct ox_entry *entry, stru
     return false;
 }
 
+static uint32_t inherited_redeliveries(const struct ox_subscription *s, struct ox_pos pos)
+{
+    const struct ox_delivered *before = s->inherited ? ox_deliveries_find(s->inherited, pos) : NULL;
+    return before ? before->redeliveries : 0;
+}
+
 static void deliver_new_one(struct shared *d, const struct ox_entry *entry)
 {
     struct dispatch_view view;
@@ -98,6 +104,7 @@ static void deliver_new_one(struct shared *d, const struct ox_entry *entry)
         return;
     d->mean_messages += (view.out.messages - d->mean_messages) / 16;
     struct pending *p = pending_add(&d->known, entry->pos);
+    p->redeliveries = inherited_redeliveries(shared_sub(d), entry->pos);
     p->hash = hash;
     // Earlier chunks of a delayed message may have been read before it was due: all meet in the replay set, in order.
     bool late_chunk = view.parsed && view.entry.meta.is_chunk && view.entry.meta.has_deliver_at;

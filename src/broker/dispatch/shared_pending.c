@@ -186,6 +186,7 @@ void shared_forget_upto(struct shared *d, struct ox_pos upto)
 void shared_clear(struct shared *d)
 {
     ox_pos_set_fini(&d->replay);
+    ox_subscription_disinherit(shared_sub(d));
     shared_chunks_clear(d);
     pending_clear(&d->known);
     shared_delay_clear(d);

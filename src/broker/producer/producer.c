@@ -216,7 +216,12 @@ static void producers_load(struct ox_topic *t, struct ox_op *op)
     l->op = op;
     ox_op_begin(op);
     ox_op_init(&l->scan.op, t->shard->loop, load_scanned, "resend.scan");
-    ox_resend_scan(t, &l->scan);
+    if (t->handed_over) {
+        ox_resend_postpone(t);
+        load_scanned(&l->scan.op);
+    } else {
+        ox_resend_scan(t, &l->scan);
+    }
 }
 
 static bool producers_in_use(const struct ox_topic *t)

@@ -63,12 +63,13 @@ struct ox_producer {
     struct ox_rate in;
     uint32_t inflight; // sends without an outcome
     bool failed;       // a send failed: all later ones fail until it reconnects
+    bool unanswered;   // a send was ignored or lost its receipt, because the topic is closing
     bool blocked;      // ox_producer_publish said to stop
     bool resending;    // read-only: sends may be re-sends of stored ones
     struct ox_pos resent; // private: the stored entry that answered the last re-send
     bool replicator;   // its name begins with OX_REPLICATOR_PREFIX
     enum ox_access_mode mode;
-    const struct ox_producer_events *events;
+    const struct ox_producer_events *events; // public
     void *owner;                 // public
     struct ox_list publishes;    // private: in flight, in order
     struct dedup_name *dedup;    // private: NULL: no deduplication, or a replicator

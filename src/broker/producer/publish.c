@@ -79,6 +79,7 @@ void publishes_orphan(struct ox_producer *p)
     for (struct ox_link *l = ox_list_pop_front(&p->publishes); l; l = ox_list_pop_front(&p->publishes)) {
         struct publish *pub = CONTAINER_OF(l, struct publish, link);
         pub->producer = NULL;
+        p->unanswered = true;
         if (pub->over)
             publish_free(pub);
     }
@@ -279,8 +280,10 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
 {
     OX_ASSERT(p->magic == PRODUCER_MAGIC);
     struct ox_topic *t = p->topic;
-    if (t->state != OX_TOPIC_OPEN || p->failed || t->producer.terminating)
-        return true; // it will be told to reconnect, and sends again
+    if (t->state != OX_TOPIC_OPEN || p->failed || t->producer.terminating) {
+        p->unanswered = true; // it will be told to reconnect, and sends again
+        return true;
+    }
     if (p->resending && publish_is_resend(p, send))
         return true;
     struct publish *pub = publish_new(p, send);

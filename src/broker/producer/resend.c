@@ -58,6 +58,10 @@ void ox_resend_free(struct ox_resend *r)
 {
     if (!r)
         return;
+    OX_MAP_EACH(&r->vouched, n) {
+        ox_map_remove(&r->vouched, n);
+        ox_free(CONTAINER_OF(n, struct resend_name, node));
+    }
     ox_free(r->slots);
     ox_free(r);
 }

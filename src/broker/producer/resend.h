@@ -49,6 +49,7 @@ uint64_t ox_resend_bytes(const struct ox_resend *r);
 // found after a second crash too. Finishes with OK also where entries are damaged (they are passed, with a warning). Errors: TOPIC_FENCED, SHUTDOWN, those of the log.
 struct ox_resend_scan {
     struct ox_op op;
+    const char *producer;             // in: the one that may resend, or NULL for any
     struct ox_topic *topic;           // private
     struct ox_ml_read read;           // private
     struct ox_pos end, stop;          // private: the newest entry to look at; the newest one not to look at
@@ -59,6 +60,11 @@ struct ox_resend_scan {
     uint64_t damaged;                 // private
 };
 void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *op);
+// Replaces the scan at the load of a topic that was handed over. The previous owner's entries are read only if a
+// producer attaches that it did not vouch for.
+void ox_resend_postpone(struct ox_topic *t);
+// The previous owner has seen this producer receive all its receipts, so it will not resend any of those entries.
+void ox_resend_vouch(struct ox_topic *t, const char *producer);
 // Drops a table that is too old to be of use; called now and then.
 void ox_resend_expire(struct ox_topic *t);
 // Somebody may come back and send again: from now on the log keeps what is consumed, until a scan or the time is over.

@@ -14,11 +14,18 @@ struct resend_slot {
     bool repeated; // the producer gave this sequence id and content to another entry too
 };
 
+struct resend_name {
+    struct ox_map_node node;
+    char name[];
+};
+
 struct ox_resend {
     struct resend_slot *slots;
     size_t cap, count;   // cap is a power of two
     struct ox_pos upto;  // the log's end has been read up to here
     uint64_t scanned_ns; // when
+    bool partial;        // the previous owner's entries have not been read
+    struct ox_map vouched; // while partial: the producers that have the receipts for all of those
     uint64_t charged;    // bytes counted in shard->producer.resend_bytes
 };
 

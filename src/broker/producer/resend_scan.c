@@ -1,8 +1,11 @@
 // resend_scan.c - reads the end of a log, newest entries first, into the table of re-sends.
+#include <string.h>
+
 #include "base/encoding/crc32c.h"
 #include "broker/format/entry.h"
 #include "broker/producer/resend_int.h"
 
+#define VOUCHED_MAX 10000u // producers of one topic; the others cause a scan
 #define CHUNK_ENTRIES 256u
 #define CHUNK_BYTES (1024u * 1024)
 
@@ -26,8 +29,9 @@ static void scan_finish(struct ox_resend_scan *scan, enum ox_err err)
         r->charged = ox_resend_bytes(r);
         r->scanned_ns = ox_now_ns(t->shard->loop);
         r->upto = err ? r->upto : scan->end;
+        r->partial &= err || !ox_pos_equal(scan->stop, OX_POS_EARLIEST);
     }
-    if (r && r->count == 0 && err == OX_OK)
+    if (r && r->count == 0 && !r->partial && err == OX_OK)
         ox_resend_drop(t); // after a failure the log's end must stay: the next producer's scan reads it
     ox_op_finish(&scan->op, err);
 }
@@ -186,6 +190,27 @@ void ox_resend_expect(struct ox_topic *t)
     resend_begin(t);
 }
 
+void ox_resend_postpone(struct ox_topic *t)
+{
+    if (t->shard->config.resend_ns == 0 || t->ml->total_entries == 0)
+        return;
+    resend_begin(t);
+    t->producer.resend->partial = true;
+    t->producer.resend->upto = t->ml->last;
+}
+
+void ox_resend_vouch(struct ox_topic *t, const char *producer)
+{
+    struct ox_resend *r = t->producer.resend;
+    size_t len = strlen(producer);
+    if (!r || !r->partial || len > OX_CLIENT_NAME_BYTES_MAX || ox_map_count(&r->vouched) == VOUCHED_MAX ||
+        ox_map_find_str(&r->vouched, producer))
+        return;
+    struct resend_name *n = ox_malloc(sizeof *n + len + 1);
+    memcpy(n->name, producer, len + 1);
+    ox_map_put_str(&r->vouched, &n->node, n->name);
+}
+
 void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *scan)
 {
     ox_op_begin(&scan->op);
@@ -209,7 +234,9 @@ void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *scan)
     if (!t->producer.resend)
         resend_begin(t);
     t->producer.resend->scanned_ns = ox_now_ns(t->shard->loop); // it does not expire under the scan
-    scan->stop = t->producer.resend->upto;
+    const struct ox_resend *r = t->producer.resend;
+    bool vouched = scan->producer && ox_map_find_str(&r->vouched, scan->producer);
+    scan->stop = r->partial && !vouched ? OX_POS_EARLIEST : r->upto;
     scan_chunk(scan);
 }
 

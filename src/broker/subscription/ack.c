@@ -14,11 +14,11 @@ static bool pos_exists(const struct ox_topic *t, struct ox_pos pos)
     return pos.ledger >= 0 && pos.entry >= 0 && ox_pos_cmp(pos, t->ml->last) <= 0;
 }
 
-static void ack_told(struct ox_consumer *c, struct ox_pos pos, bool whole, uint32_t left)
+static void ack_told(struct ox_subscription *s, struct ox_pos pos, bool whole, uint32_t left)
 {
-    struct ox_dispatcher *d = c->subscription->dispatcher;
-    if (d->body->acked)
-        d->body->acked(d, c, pos, whole, left);
+    struct ox_dispatcher *d = s->dispatcher;
+    if (d && d->body->acked)
+        d->body->acked(d, pos, whole, left);
 }
 
 // ---- everything up to an id
@@ -32,9 +32,8 @@ static struct ox_pos cumulative_part(struct ox_subscription *s, const struct ox_
     return whole ? id->pos : ox_ml_prev(s->topic->ml, id->pos);
 }
 
-static void ack_cumulative(struct ox_consumer *c, struct ox_cursor_ack *ack, const struct ox_ack_id *id)
+static void ack_cumulative(struct ox_subscription *s, struct ox_cursor_ack *ack, const struct ox_ack_id *id)
 {
-    struct ox_subscription *s = c->subscription;
     struct ox_pos pos = id->pos;
     bool before_a_ledger = pos.ledger >= 0 && pos.entry == -1; // what clients send for a part of a ledger's first batch
     if (!before_a_ledger && !pos_exists(s->topic, pos)) {
@@ -48,33 +47,31 @@ static void ack_cumulative(struct ox_consumer *c, struct ox_cursor_ack *ack, con
 
 // ---- single ids
 
-static void ack_part(struct ox_consumer *c, const struct ox_ack_id *id)
+static void ack_part(struct ox_subscription *s, const struct ox_ack_id *id)
 {
-    struct ox_subscription *s = c->subscription;
     bool whole = false;
     uint32_t left = 0;
     if (!s->topic->shard->config.batch_index_acks)
         return;
     ox_cursor_delete_part(s->cursor, NULL, id->pos, id->set, id->words, &whole, &left);
-    ack_told(c, id->pos, whole, left);
+    ack_told(s, id->pos, whole, left);
 }
 
 #define ACK_BATCH 64u
 
 // Whole entries go to the cursor in portions.
-static void ack_individual(struct ox_consumer *c, const struct ox_ack_id *ids, size_t count)
+static void ack_individual(struct ox_subscription *s, const struct ox_ack_id *ids, size_t count)
 {
-    struct ox_subscription *s = c->subscription;
     struct ox_pos whole[ACK_BATCH];
     size_t n = 0;
     for (size_t i = 0; i < count; i++) {
         if (!pos_exists(s->topic, ids[i].pos))
             continue;
         if (ids[i].words) {
-            ack_part(c, &ids[i]);
+            ack_part(s, &ids[i]);
             continue;
         }
-        ack_told(c, ids[i].pos, true, 0);
+        ack_told(s, ids[i].pos, true, 0);
         whole[n++] = ids[i].pos;
         if (n == ACK_BATCH) {
             ox_cursor_delete(s->cursor, NULL, whole, n);
@@ -85,9 +82,8 @@ static void ack_individual(struct ox_consumer *c, const struct ox_ack_id *ids, s
         ox_cursor_delete(s->cursor, NULL, whole, n);
 }
 
-static bool ack_is_refused(struct ox_consumer *c, struct ox_cursor_ack *ack, bool cumulative, size_t count)
+static bool ack_is_refused(struct ox_subscription *s, struct ox_cursor_ack *ack, bool cumulative, size_t count)
 {
-    struct ox_subscription *s = c->subscription;
     bool open = s->state == OX_SUBSCRIPTION_OPEN && s->topic->state == OX_TOPIC_OPEN;
     bool shared = s->type == OX_SUB_SHARED || s->type == OX_SUB_KEY_SHARED;
     if (open && count && s->cursor && !(cumulative && (shared || count > 1)))
@@ -96,21 +92,30 @@ static bool ack_is_refused(struct ox_consumer *c, struct ox_cursor_ack *ack, boo
     return true;
 }
 
+bool ox_subscription_ack(struct ox_subscription *s, struct ox_cursor_ack *ack, bool cumulative,
+                         const struct ox_ack_id *ids, size_t count)
+{
+    if (ack_is_refused(s, ack, cumulative, count))
+        return false;
+    s->last_acked_ms = ox_wall_ms(s->topic->shard->loop);
+    if (cumulative) {
+        ack_cumulative(s, ack, &ids[0]);
+    } else {
+        ack_individual(s, ids, count);
+        if (ack)
+            ox_cursor_delete(s->cursor, ack, NULL, 0); // is over when all before is stored, also what was acknowledged earlier
+    }
+    subscription_look_at_end(s);
+    return true;
+}
+
 void ox_consumer_ack(struct ox_consumer *c, struct ox_cursor_ack *ack, bool cumulative, const struct ox_ack_id *ids,
                      size_t count)
 {
     struct ox_subscription *s = c->subscription;
-    if (ack_is_refused(c, ack, cumulative, count))
-        return;
-    c->last_acked_ms = s->last_acked_ms = ox_wall_ms(c->topic->shard->loop);
     uint32_t unacked = s->unacked;
-    if (cumulative) {
-        ack_cumulative(c, ack, &ids[0]);
-    } else {
-        ack_individual(c, ids, count);
-        if (ack)
-            ox_cursor_delete(s->cursor, ack, NULL, 0); // is over when all before is stored, also what was acknowledged earlier
-    }
+    if (!ox_subscription_ack(s, ack, cumulative, ids, count))
+        return;
+    c->last_acked_ms = s->last_acked_ms;
     ox_rate_add(&c->acks, c->pending ? unacked - s->unacked : count, 0);
-    subscription_look_at_end(s);
 }

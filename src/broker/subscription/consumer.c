@@ -19,6 +19,7 @@ struct ox_consumer *consumer_new(struct ox_subscription *s, const struct ox_subs
     c->priority = from->priority;
     c->read_compacted = from->read_compacted;
     c->epoch = from->epoch;
+    c->last_sent = OX_POS_EARLIEST;
     c->connected_ms = ox_wall_ms(s->topic->shard->loop);
     c->events = from->events;
     c->owner = from->owner;

@@ -53,6 +53,7 @@ struct ox_consumer {
     struct ox_kv metadata;
     int64_t permits; // messages that may be sent; below 0 after a batch larger than what was left
     uint64_t epoch;  // of the last redelivery request
+    struct ox_pos last_sent; // Exclusive, Failover: the client has the entries up to here
     bool blocked;    // the connection takes no more now
     struct ox_rate out;
     uint32_t unacked;        // messages delivered and not acknowledged (Shared and Key_Shared)

@@ -4,6 +4,8 @@
 
 #include "broker/subscription/consumer.h"
 
+struct ox_delivered;
+struct ox_deliveries;
 struct ox_dispatcher;
 
 // What a kind of subscription supplies.
@@ -19,14 +21,18 @@ struct ox_dispatcher_body {
     void (*more)(struct ox_dispatcher *d, struct ox_consumer *c);
     // The client wants what it did not acknowledge again: these positions, or everything (count 0).
     void (*redeliver)(struct ox_dispatcher *d, struct ox_consumer *c, const struct ox_pos *positions, size_t count);
-    // An entry is acknowledged as a whole by c, or in part (whole false; `left` messages of it are still to be delivered). NULL: it does not care.
-    void (*acked)(struct ox_dispatcher *d, struct ox_consumer *c, struct ox_pos pos, bool whole, uint32_t left);
+    // An entry is acknowledged as a whole, or in part (whole false; `left` messages of it are still to be delivered). NULL: it does not care.
+    void (*acked)(struct ox_dispatcher *d, struct ox_pos pos, bool whole, uint32_t left);
     // The mark-delete position moved by other means than its consumers' acks (expiry, skip, clear): forget what lies before it, wake who waits. NULL: nothing to forget.
     void (*skipped)(struct ox_dispatcher *d);
     // The cursor has been moved: forget what was read.
     void (*restart)(struct ox_dispatcher *d);
     // Policies or rates changed: look whether to go on.
     void (*kick)(struct ox_dispatcher *d);
+    // Adds the entries that ox_deliveries_save describes, in any order. NULL if it tracks none.
+    void (*save)(struct ox_dispatcher *d, struct ox_deliveries *to);
+    // Records that the consumer has a saved entry. NULL if `save` is.
+    void (*restore)(struct ox_dispatcher *d, struct ox_consumer *c, const struct ox_delivered *entry);
     // Stop reading; finishes op when no read is in flight. No consumer is attached.
     void (*stop)(struct ox_dispatcher *d, struct ox_op *op);
     // Frees it; it is stopped or never read.

@@ -105,6 +105,7 @@ void subscription_free(struct ox_subscription *s)
     ox_timer_stop(&s->linger);
     if (s->dispatcher)
         s->dispatcher->body->free(s->dispatcher);
+    ox_subscription_disinherit(s);
     ox_free(s->limits);
     ox_free(s->name);
     s->magic = 0;

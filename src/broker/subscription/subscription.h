@@ -43,6 +43,7 @@ struct ox_subscription {
     double expired_per_s;           // over the last whole interval
     uint64_t last_consumed_ms, last_acked_ms, last_flow_ms, last_expired_ms;
     uint64_t seen_ms;           // private: when it was loaded, or a round last found consumers attached (inactive.c)
+    struct ox_deliveries *inherited; // private: redelivery counts from before the load, or NULL
     struct ox_map_node by_name; // private: in topic->subscriptions
     struct ox_list waiters;     // private: ox_subscribe waiting for OPEN
     struct ox_seq seq;          // private: removing a non-durable one
@@ -52,6 +53,10 @@ struct ox_subscription {
 
 // The subscription of a name, or NULL.
 struct ox_subscription *ox_subscription_find(struct ox_topic *t, const char *name);
+
+// ox_consumer_ack for a consumer that is not attached here. False if the acknowledgement was refused or ignored.
+bool ox_subscription_ack(struct ox_subscription *s, struct ox_cursor_ack *ack, bool cumulative,
+                         const struct ox_ack_id *ids, size_t count);
 
 // The figures of a subscription.
 struct ox_subscription_stats {

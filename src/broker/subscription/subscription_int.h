@@ -3,6 +3,7 @@
 #define BROKER_SUBSCRIPTION_SUBSCRIPTION_INT_H
 
 #include "broker/core/topic_int.h"
+#include "broker/subscription/deliveries.h"
 #include "broker/subscription/subscription.h"
 
 #define SUBSCRIPTION_MAGIC OX_MAGIC('S', 'u', 'b', 's')

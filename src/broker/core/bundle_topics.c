@@ -1,0 +1,86 @@
+// bundle_topics.c - finds and closes the loaded topics of a bundle.
+#include "broker/core/bundle_topics.h"
+
+#include "broker/core/topic_int.h"
+
+#define UNUSED_CLOSES_MAX 16U // at once
+
+struct topic_closing {
+    struct ox_op op;
+    struct ox_topic *topic; // held until its turn
+    struct bundle_closing *all;
+};
+
+struct bundle_closing {
+    struct ox_bundle_close *caller; // NULL once it has canceled
+    size_t count, next, running;
+    struct topic_closing topics[];
+};
+
+struct ox_topic *ox_bundle_next_topic(struct ox_shard *sh, const char *ns, struct ox_bundle bundle, struct ox_topic *after)
+{
+    struct policy_scope *scope = after ? after->scope : scope_find(sh, ns);
+    if (!scope)
+        return NULL;
+    struct ox_link *l = after ? ox_list_next(&scope->topics, &after->in_scope) : ox_list_first(&scope->topics);
+    while (l && !ox_bundle_holds(bundle, CONTAINER_OF(l, struct ox_topic, in_scope)->hash))
+        l = ox_list_next(&scope->topics, l);
+    return l ? CONTAINER_OF(l, struct ox_topic, in_scope) : NULL;
+}
+
+static bool topic_is_unused(const struct ox_topic *t)
+{
+    return t->state == OX_TOPIC_OPEN && t->ml && !t->is_system && !t->pins && !t->inflight && !ox_topic_is_used(t);
+}
+
+static void closing_advance(struct bundle_closing *all)
+{
+    struct ox_bundle_close *caller = all->caller;
+    bool unused_only = caller && caller->unused_only;
+    while (all->next < all->count && !(unused_only && all->running == UNUSED_CLOSES_MAX)) {
+        struct topic_closing *one = &all->topics[all->next++];
+        if (caller && (!unused_only || topic_is_unused(one->topic))) {
+            all->running++;
+            caller->closed++;
+            topic_close(one->topic, &one->op);
+        }
+        ox_topic_put(one->topic);
+    }
+    if (all->running)
+        return;
+    if (caller)
+        ox_op_finish(&caller->op, OX_OK);
+    ox_free(all);
+}
+
+static void closing_topic_closed(struct ox_op *op)
+{
+    struct bundle_closing *all = CONTAINER_OF(op, struct topic_closing, op)->all;
+    all->running--;
+    closing_advance(all);
+}
+
+static void closing_cancel(struct ox_op *op)
+{
+    CONTAINER_OF(op, struct ox_bundle_close, op)->closing->caller = NULL;
+    ox_op_finish(op, OX_E_CANCELED);
+}
+
+void ox_bundle_close(struct ox_shard *sh, struct ox_bundle_close *op, const char *ns, struct ox_bundle bundle)
+{
+    size_t count = 0;
+    for (struct ox_topic *t = NULL; (t = ox_bundle_next_topic(sh, ns, bundle, t));)
+        count++;
+    struct bundle_closing *all = ox_malloc(sizeof *all + count * sizeof all->topics[0]);
+    for (struct ox_topic *t = NULL; (t = ox_bundle_next_topic(sh, ns, bundle, t));) {
+        struct topic_closing *one = &all->topics[all->count++];
+        *one = (struct topic_closing){.topic = t, .all = all};
+        ox_op_init(&one->op, sh->loop, closing_topic_closed, "bundle.close");
+        ox_topic_hold(t);
+    }
+    ox_op_begin(&op->op);
+    op->op.cancel = closing_cancel;
+    op->closing = all;
+    all->caller = op;
+    closing_advance(all);
+}
