@@ -3,58 +3,8 @@
 
 #include <string.h>
 
-#include "broker/core/topic.h"
 #include "oxbowd/settings.h"
-
-// ---- handing a bundle over by unloading its topics
-
-struct unloading {
-    struct ox_op *op;
-    size_t left;
-};
-
-struct unloading_topic {
-    struct ox_op op;
-    struct unloading *all;
-};
-
-static void unloading_put(struct unloading *all)
-{
-    if (--all->left > 0)
-        return;
-    ox_op_finish(all->op, OX_OK);
-    ox_free(all);
-}
-
-static void unloading_topic_done(struct ox_op *op)
-{
-    struct unloading_topic *one = CONTAINER_OF(op, struct unloading_topic, op);
-    unloading_put(one->all);
-    ox_free(one);
-}
-
-static void handover_unload(struct ox_handover *h, struct ox_op *op)
-{
-    struct unloading *all = ox_malloc(sizeof *all);
-    *all = (struct unloading){.op = op, .left = 1};
-    ox_op_begin(op);
-    OX_MAP_EACH(&h->shard->topics, node) {
-        const struct ox_topic_name *name = &CONTAINER_OF(node, struct ox_topic, by_name)->name;
-        if (strcmp(name->ns, h->ns) != 0 || !ox_bundle_holds(h->bundle, ox_topic_name_hash(name)))
-            continue;
-        struct unloading_topic *one = ox_malloc(sizeof *one);
-        one->all = all;
-        all->left++;
-        h->topics++;
-        ox_op_init(&one->op, op->loop, unloading_topic_done, "handover.unload");
-        ox_topic_unload(h->shard, &one->op, name->full);
-    }
-    unloading_put(all);
-}
-
-static const struct ox_handover_ops unloading_ops = {.release = handover_unload, .drop = handover_unload};
-
-// ---- joining
+#include "pulsar/transfer/transfer.h"
 
 static const char *cluster_storage(const struct oxbowd *b)
 {
@@ -100,7 +50,7 @@ void oxbowd_cluster_init(struct oxbowd *b, uint64_t session_ns)
     b->ownership_settings = settings_ownership(b->config);
     b->ownership = ox_ownership_new(&(struct ox_ownership_config){.meta = b->meta,
                                                                   .log = b->log,
-                                                                  .handover = &unloading_ops,
+                                                                  .handover = &ox_pulsar_handover,
                                                                   .session_ns = session_ns,
                                                                   .settings = &b->ownership_settings,
                                                                   .trouble = &b->trouble,
@@ -111,5 +61,6 @@ void oxbowd_cluster_init(struct oxbowd *b, uint64_t session_ns)
 
 void oxbowd_cluster_join(struct oxbowd *b, struct ox_op *op)
 {
+    ox_pulsar_transfers_enable(&b->pulsar);
     ox_ownership_join(b->ownership, &b->shard, cluster_storage(b), op);
 }

@@ -11,7 +11,7 @@
 #define ENCODE_SLAB_BYTES (8u * 1024u)
 #define ENCODE_TEXT_BYTES_MAX 1000u
 // Room for an envelope: sizes, type, tag and length of the sub-message.
-#define ENCODE_ENVELOPE_BYTES (OX_FRAME_HEAD_BYTES + 2 + 2 + 5)
+#define ENCODE_ENVELOPE_BYTES (OX_FRAME_HEAD_BYTES + 3 + 2 + 5)
 #define ENCODE_VARINT_FIELD_BYTES (1 + OX_VARINT_BYTES_MAX)
 #define ENCODE_ID_BYTES (6 * ENCODE_VARINT_FIELD_BYTES)
 

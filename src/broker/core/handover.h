@@ -14,6 +14,7 @@ struct ox_shard;
 
 // One bundle leaving this broker. The same struct is passed to every step, and lives until the last step has finished.
 struct ox_handover {
+    struct ox_op op; // of the step that is running
     struct ox_shard *shard;
     const char *ns; // "tenant/namespace"
     struct ox_bundle bundle;
@@ -28,21 +29,19 @@ struct ox_handover {
     uint64_t pause_ns; // the longest wait of a client; if left 0, the time from `release` to the end is recorded
 };
 
-// Each step begins `op` and finishes it. `op` is canceled when the outcome no longer matters; a step may ignore that.
+// Each step begins h->op and finishes it. It is canceled when the outcome no longer matters; a step may ignore that.
 struct ox_handover_ops {
-    // Lets the destination warm up while this broker still serves. An error ends the transfer. May be NULL.
-    void (*prepare)(struct ox_handover *h, struct ox_op *op);
+    // Lets the destination warm up while this broker still serves. An error ends the transfer.
+    void (*prepare)(struct ox_handover *h);
     // Fences the topics and closes their ledgers. From this call on, the owner lookup no longer answers LOCAL.
     // An error ends the transfer.
-    void (*release)(struct ox_handover *h, struct ox_op *op);
+    void (*release)(struct ox_handover *h);
     // The destination owns the bundle: relays what was held and sends the clients there.
-    void (*complete)(struct ox_handover *h, struct ox_op *op);
+    void (*complete)(struct ox_handover *h);
     // This broker keeps the bundle, and the owner lookup answers LOCAL again: reopens what was released.
-    void (*resume)(struct ox_handover *h, struct ox_op *op);
+    void (*resume)(struct ox_handover *h);
     // Closes the topics and their clients, naming the destination if there is one.
-    void (*drop)(struct ox_handover *h, struct ox_op *op);
-    // On the destination: a transfer to this broker has begun. Nothing waits for it, and it may be missed. May be NULL.
-    void (*incoming)(struct ox_shard *sh, const char *ns, struct ox_bundle bundle);
+    void (*drop)(struct ox_handover *h);
 };
 
 #endif

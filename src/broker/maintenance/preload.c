@@ -17,6 +17,8 @@ struct preload {
     struct ox_timer pause; // before the first step of the walk, and after a failed one
     uint64_t began_ns;
     bool began, ending;
+    bool repeat; // it follows a change of owner, not the start
+    bool again;  // another one is due afterwards
     unsigned running;
     size_t loaded, failed;
 };
@@ -42,8 +44,10 @@ static void preload_advance(struct preload *p)
         ox_info(sh->log, "topics.preloaded", "loaded=%zu failed=%zu", p->loaded, p->failed);
     ox_timer_stop(&p->pause);
     ox_ml_walk_end(&p->walk);
-    ox_free(p);
     sh->maintenance.preload = NULL;
+    if (p->again)
+        ox_preload_again(sh);
+    ox_free(p);
     shard_work_end(sh);
 }
 
@@ -89,7 +93,8 @@ static void preload_topic(struct preload *p, const char *log)
     struct ox_topic_name name;
     if (ox_topic_name_from_storage(&name, log) != OX_OK)
         return;
-    if (ox_owner_check(&p->shard->owners, &name).state == OX_OWNER_REMOTE) {
+    enum ox_owner_state owner = ox_owner_check(&p->shard->owners, &name).state;
+    if (p->repeat ? owner != OX_OWNER_LOCAL : owner == OX_OWNER_REMOTE) {
         ox_topic_name_fini(&name);
         return;
     }
@@ -137,6 +142,17 @@ void preload_start(struct ox_shard *sh)
     ox_timer_start(&p->pause, sh->config.preload_delay_ns);
 }
 
+void ox_preload_again(struct ox_shard *sh)
+{
+    struct preload *p = sh->maintenance.preload;
+    if (p) {
+        p->again = p->began;
+    } else if (sh->state == OX_SHARD_RUNNING && sh->config.preload) {
+        preload_start(sh);
+        sh->maintenance.preload->repeat = true;
+    }
+}
+
 void preload_stop(struct ox_shard *sh)
 {
     if (!sh->maintenance.preload)
@@ -148,6 +164,8 @@ void preload_stop(struct ox_shard *sh)
 bool ox_preload_hurry(struct ox_shard *sh)
 {
     struct preload *p = sh->maintenance.preload;
+    if (p && p->repeat)
+        return false;
     if (p && !p->began)
         ox_timer_start(&p->pause, 0);
     return p && (!p->began || ox_now_ns(sh->loop) - p->began_ns < PRELOAD_WAIT_NS);

@@ -1,4 +1,4 @@
-// preload.h - loads the topics that have subscriptions, once after the start and in the background.
+// preload.h - loads the topics that have subscriptions, after the start and after a change of owner, in the background.
 //
 // Only loaded topics report their backlog in the metrics and expire their messages. Without this, a topic whose
 // consumers are down would do neither after a restart.
@@ -9,6 +9,8 @@
 
 // Schedules the preload, if config.preload is set. sh->maintenance.preload is not NULL until it is over.
 void preload_start(struct ox_shard *sh);
+// Schedules another preload, because this broker has taken a bundle over.
+void ox_preload_again(struct ox_shard *sh);
 // Ends it. The shard's stop waits for the operations in flight.
 void preload_stop(struct ox_shard *sh);
 // Starts a scheduled preload now. True while it is worth waiting for: until it is over, for a few seconds at most.

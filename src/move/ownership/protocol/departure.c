@@ -2,6 +2,7 @@
 //
 // A transfer writes Releasing (version n), Assigning (n + 1) and Owned (n + 2). The destination's Owned and the
 // source's rollback compete for the same version, so exactly one of the two brokers opens the ledgers afterwards.
+#include "broker/maintenance/preload.h"
 #include "move/ownership/protocol/protocol.h"
 
 // The step that is running or, while `op` is idle, the last one that ran.
@@ -18,7 +19,6 @@ struct departure {
     struct channel_bundle *bundle;
     struct ox_handover handover;
     enum departure_step step;
-    struct ox_op op;
     char *error;              // why the transfer is being rolled back, or NULL
     struct bundle_move *move; // NULL if the ownership was lost
     uint64_t began_ns, lap_ns;
@@ -26,7 +26,7 @@ struct departure {
 
 static void departure_lap(struct departure *d, enum move_time time)
 {
-    uint64_t now_ns = ox_now_ns(d->op.loop);
+    uint64_t now_ns = ox_now_ns(d->handover.op.loop);
     if (d->move)
         d->move->times_ns[time] += now_ns - d->lap_ns;
     d->lap_ns = now_ns;
@@ -45,7 +45,7 @@ static void departure_step_done(struct ox_op *op)
         [DEPARTURE_RESUME] = {MOVE_REDIRECT, "the topics could not be reopened"},
         [DEPARTURE_DROP] = {MOVE_RELEASE, "the topics were not closed cleanly"},
     };
-    struct departure *d = CONTAINER_OF(op, struct departure, op);
+    struct departure *d = CONTAINER_OF(op, struct departure, handover.op);
     departure_lap(d, steps[d->step].time);
     if (op->err != OX_OK && !d->error)
         d->error = ox_asprintf("%s: %s", steps[d->step].failure, ox_err_text(op->err));
@@ -57,7 +57,7 @@ static void departure_run(struct departure *d, enum departure_step step, const s
 {
     struct ox_ownership *o = d->bundle->ns->ownership;
     const struct ox_handover_ops *ops = o->config.handover;
-    void (*const run[])(struct ox_handover *, struct ox_op *) = {
+    void (*const run[])(struct ox_handover *) = {
         [DEPARTURE_PREPARE] = ops->prepare, [DEPARTURE_RELEASE] = ops->release, [DEPARTURE_COMPLETE] = ops->complete,
         [DEPARTURE_RESUME] = ops->resume,   [DEPARTURE_DROP] = ops->drop,
     };
@@ -72,8 +72,8 @@ static void departure_run(struct departure *d, enum departure_step step, const s
     bool untouched = step == DEPARTURE_RESUME && d->step == DEPARTURE_LOCATE;
     d->step = step;
     d->bundle->fenced = step != DEPARTURE_PREPARE && step != DEPARTURE_RESUME;
-    if (run[step] && !untouched)
-        run[step](&d->handover, &d->op);
+    if (!untouched)
+        run[step](&d->handover);
     else
         ownership_wake(o);
 }
@@ -90,13 +90,13 @@ static void departure_begin(struct channel_bundle *b)
                                        .bundle = b->range,
                                        .version = r->version,
                                        .patience_ns = o->config.settings->patience_ns};
-    ox_op_init(&d->op, o->loop, departure_step_done, "ownership.departure");
+    ox_op_init(&d->handover.op, o->loop, departure_step_done, "ownership.departure");
     if (r->state == OX_BUNDLE_RELEASING && ownership_is_self(o, r->source))
         d->move = bundle_move_new(b, r->destination ? MOVE_TRANSFER : MOVE_UNLOAD, r);
     if (!channel_bundle_is_mine(b))
         departure_run(d, DEPARTURE_DROP, NULL);
     else if (!members_find(o, r->destination))
-        subtree_sync(&o->registry, &d->op, r->destination);
+        subtree_sync(&o->registry, &d->handover.op, r->destination);
 }
 
 static void departure_record(struct departure *d)
@@ -152,14 +152,14 @@ static void transfer_advance(struct departure *d)
 {
     struct channel_bundle *b = d->bundle;
     struct ox_ownership *o = b->ns->ownership;
-    bool running = ox_op_pending(&d->op);
+    bool running = ox_op_pending(&d->handover.op);
     bool open = transfer_is_open(d);
     const char *failure = open && !(running && d->step == DEPARTURE_LOCATE) ? bundle_destination_failure(b) : NULL;
     if (failure && !d->error)
         d->error = ox_strdup(failure);
     if (running) {
         if (!open || d->error)
-            ox_op_cancel(&d->op);
+            ox_op_cancel(&d->handover.op);
     } else if (!open) {
         transfer_conclude(d);
     } else if (!d->error && d->step < DEPARTURE_RELEASE) {
@@ -175,10 +175,12 @@ static void transfer_advance(struct departure *d)
 void departure_advance(struct channel_bundle *b)
 {
     const struct ox_ownership *o = b->ns->ownership;
-    if (b->departure && b->departure->step > DEPARTURE_RELEASE && !ox_op_pending(&b->departure->op))
+    if (b->departure && b->departure->step > DEPARTURE_RELEASE && !ox_op_pending(&b->departure->handover.op))
         departure_end(b->departure);
     if (!b->departure && o->phase != OWNERSHIP_LEFT) {
         bool mine = channel_bundle_is_mine(b);
+        if (mine && !b->held && b->record.source)
+            ox_preload_again(o->shard);
         b->held |= mine;
         if (b->held && (!mine || b->record.state == OX_BUNDLE_RELEASING))
             departure_begin(b);

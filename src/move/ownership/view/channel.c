@@ -110,9 +110,6 @@ static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *no
     b->slot.retry_ns = 0;
     ox_debug(o->log, "ownership.record", "bundle=%s state=%s source=%s destination=%s version=%" PRId64, b->key,
              ox_bundle_state_name(r.state), r.source ? r.source : "-", r.destination ? r.destination : "-", r.version);
-    if (r.state == OX_BUNDLE_RELEASING && ownership_is_self(o, r.destination) && o->phase == OWNERSHIP_SERVING &&
-        o->config.handover->incoming)
-        o->config.handover->incoming(o->shard, b->ns->name, b->range);
 }
 
 void channel_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
