@@ -148,18 +148,24 @@ void rig_crash(struct rig *r)
     rig_restart(r);
 }
 
-void rig_init(struct rig *r)
+void rig_join(struct rig *r, const struct rig *first, const char *host)
 {
     *r = (struct rig){.faults.choose = rig_choose, .meta_faults.choose = rig_choose_meta};
     r->log = (struct ox_log){.level = OX_LOG_DEBUG, .write = rig_log, .wall_ms = rig_log_time, .ctx = r};
-    r->sim = ox_sim_new(7, NULL);
-    r->node = ox_sim_node_new(r->sim, "broker");
-    r->tree = ox_meta_memory_tree_new();
-    r->store = ox_sim_store_new(1);
+    r->joined = first;
+    r->sim = first ? first->sim : ox_sim_new(7, NULL);
+    r->node = ox_sim_node_new(r->sim, host);
+    r->tree = first ? first->tree : ox_meta_memory_tree_new();
+    r->store = first ? first->store : ox_sim_store_new(1);
     ox_ml_settings_init(&r->settings);
     ox_broker_config_init(&r->config);
     r->config.policies.inactive_delete = false; // tests let time pass without using their topics
     rig_start(r);
+}
+
+void rig_init(struct rig *r)
+{
+    rig_join(r, NULL, "broker");
 }
 
 void rig_fini(struct rig *r)
@@ -167,6 +173,8 @@ void rig_fini(struct rig *r)
     r->on_place = NULL;
     r->fails = NULL;
     rig_stop(r);
+    if (r->joined)
+        return;
     ox_meta_memory_tree_free(r->tree);
     ox_sim_store_free(r->store);
     ox_sim_free(r->sim);

@@ -32,6 +32,13 @@ void door_init(struct door *d)
     door_start(d);
 }
 
+void door_join(struct door *d, const struct door *first, const char *host)
+{
+    rig_join(&d->rig, &first->rig, host);
+    d->clients = first->clients;
+    door_start(d);
+}
+
 void door_fini(struct door *d)
 {
     door_stop(d);
@@ -124,7 +131,7 @@ void peer_open(struct door *d, struct peer *p)
     ox_arena_init(&p->arena, 64u << 20);
     ox_frame_reader_init(&p->reader, 6u << 20, 1u << 20);
     ox_op_init(&o.op, ox_sim_loop(d->clients), peer_opened, "connect");
-    ox_net_connect(ox_sim_net(d->clients), &o.op, "broker", DOOR_PORT, &p->stream);
+    ox_net_connect(ox_sim_net(d->clients), &o.op, ox_sim_node_name(d->rig.node), DOOR_PORT, &p->stream);
     assert_int_equal(ox_sim_wait(d->rig.sim, &o.op), OX_OK);
 }
 

@@ -15,6 +15,8 @@ struct door {
     struct ox_sim_node *clients; // where raw clients live
 };
 void door_init(struct door *d);
+// A second broker, as in rig_join.
+void door_join(struct door *d, const struct door *first, const char *host);
 void door_fini(struct door *d);
 // kill -9 of the broker and start again; clients see their connections end.
 void door_crash(struct door *d);

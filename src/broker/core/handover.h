@@ -21,6 +21,7 @@ struct ox_handover {
     int64_t version;                   // of the Releasing record
     struct ox_broker_info destination; // zeroed if there is none. It can change before `complete` and `drop`
     uint64_t patience_ns;              // how long the destination may stay silent
+    bool lost;                         // for `drop`: another broker may own the bundle, so no more receipts may leave
     void *state;                       // for the implementation; NULL before the first step
 
     // Results, for the record of the move.

@@ -74,7 +74,8 @@ static void held_add(struct parked *p, uint32_t type, struct ox_buf sub, struct 
     server->held_bytes += sizeof *h + frame.len;
     uint64_t max = server->shard->config.total_inflight_bytes;
     if (server->held_bytes > max) {
-        ox_log_limit(server->shard->log, "maxMessagePublishBufferSizeInMB", max, "topic=%s during=transfer", p->group->topic.full);
+        ox_log_limit(server->shard->log, "maxMessagePublishBufferSizeInMB", max, "topic=%s during=transfer",
+                     p->group->topic.full);
         hold_block(p, true);
     }
     group_wake(p->group);
@@ -108,7 +109,8 @@ struct held *held_first(struct parked *p)
 bool held_is_storable_ack(const struct held *h, struct ox_command_ack *ret)
 {
     const struct group *g = h->client->group;
-    return h->type == TYPE(ACK) && g->stored && ox_command_ack_decode(h->sub, ret) == OX_OK && !(g->shared && ret->is_cumulative);
+    return h->type == TYPE(ACK) && g->stored && ox_command_ack_decode(h->sub, ret) == OX_OK &&
+           !(g->shared && ret->is_cumulative);
 }
 
 void held_mark_relayed(struct held *h)

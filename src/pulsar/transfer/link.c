@@ -54,7 +54,8 @@ bool link_close(struct transfer *x)
     return !ox_op_pending(&l->op);
 }
 
-void link_request(struct transfer *x, struct client_request *r, Oxpb__BaseCommand__Type type, const ProtobufCMessage *command, uint64_t *request_id)
+void link_request(struct transfer *x, struct client_request *r, Oxpb__BaseCommand__Type type,
+                  const ProtobufCMessage *command, uint64_t *request_id)
 {
     *request_id = ox_client_next_id(x->link.client);
     ox_client_conn_request(link_conn(x), r, *request_id, ox_command_pack_sub(type, command));

@@ -40,7 +40,7 @@ static void draining_receipt(struct ox_producer *producer, const struct ox_recei
 {
     struct parked *p = producer->owner;
     p->broken |= r->err && (producer->failed || ox_err_class(r->err) != OX_CLASS_CLIENT);
-    if (!p->broken)
+    if (!p->broken && p->group->transfer->phase != TRANSFER_DISMISSING)
         session_receipt(p->session, producer, r);
 }
 

@@ -60,7 +60,8 @@ static void group_answered(struct client_request *r, enum ox_err err, uint32_t t
     (void)type, (void)message;
     x->heard_ns = ox_now_ns(x->loop);
     if (err && link_conn(x))
-        ox_warn(x->server->shard->log, "transfer.topic.refused", "topic=%s error=%s reason=" OX_LOG_Q, g->topic.full, ox_err_name(err), text);
+        ox_warn(x->server->shard->log, "transfer.topic.refused", "topic=%s error=%s reason=" OX_LOG_Q, g->topic.full,
+                ox_err_name(err), text);
     if (g->state == GROUP_LOADING)
         group_set_state(g, err ? GROUP_OVER : GROUP_LOADED);
     group_wake(g);
@@ -262,6 +263,8 @@ static struct transfer *step_begin(struct ox_handover *h, enum transfer_phase ph
 
 static void step_close_topics(struct transfer *x)
 {
+    if (!x->fenced_ns)
+        x->fenced_ns = x->step_ns;
     x->close.unused_only = false;
     ox_bundle_close(x->handover->shard, &x->close, x->handover->ns, x->handover->bundle);
 }
@@ -271,15 +274,20 @@ static void step_prepare(struct ox_handover *h)
     link_open(step_begin(h, TRANSFER_PREPARING));
 }
 
-// A topic closes its clients from the loop, so they are all still attached here.
-static void step_release(struct ox_handover *h)
+// A topic closes its clients from the loop, so they are all still attached after step_close_topics.
+static void step_park_clients(struct transfer *x)
 {
-    struct transfer *x = step_begin(h, TRANSFER_HOLDING);
-    x->fenced_ns = x->step_ns;
-    step_close_topics(x);
+    const struct ox_handover *h = x->handover;
     for (struct ox_topic *t = NULL; (t = ox_bundle_next_topic(h->shard, h->ns, h->bundle, t));)
         if (t->state == OX_TOPIC_CLOSING)
             park_topic(x, t);
+}
+
+static void step_release(struct ox_handover *h)
+{
+    struct transfer *x = step_begin(h, TRANSFER_HOLDING);
+    step_close_topics(x);
+    step_park_clients(x);
 }
 
 static void step_complete(struct ox_handover *h)
@@ -293,9 +301,13 @@ static void step_resume(struct ox_handover *h)
     step_begin(h, TRANSFER_RESUMING);
 }
 
+// Parked clients are dismissed at once. The others first get the receipts of their sends in flight.
 static void step_drop(struct ox_handover *h)
 {
-    step_close_topics(step_begin(h, TRANSFER_DISMISSING));
+    struct transfer *x = step_begin(h, TRANSFER_DISMISSING);
+    step_close_topics(x);
+    if (h->lost)
+        step_park_clients(x);
 }
 
 const struct ox_handover_ops ox_pulsar_handover = {

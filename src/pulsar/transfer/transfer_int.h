@@ -150,7 +150,8 @@ bool link_is_current(const struct transfer *x);
 // Closes it. False if that is in progress; the transfer is woken afterwards.
 bool link_close(struct transfer *x);
 // Sends a command on a ready link. *request_id is its field of that name, and is set here.
-void link_request(struct transfer *x, struct client_request *r, Oxpb__BaseCommand__Type type, const ProtobufCMessage *command, uint64_t *request_id);
+void link_request(struct transfer *x, struct client_request *r, Oxpb__BaseCommand__Type type,
+                  const ProtobufCMessage *command, uint64_t *request_id);
 // A CommandOxbowTransfer about the group's topic and subscription. It borrows from the group.
 Oxpb__CommandOxbowTransfer link_command(struct group *g, Oxpb__CommandOxbowTransfer__Action action);
 // Sends it.

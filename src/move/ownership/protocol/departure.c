@@ -71,6 +71,7 @@ static void departure_run(struct departure *d, enum departure_step step, const s
     }
     bool untouched = step == DEPARTURE_RESUME && d->step == DEPARTURE_LOCATE;
     d->step = step;
+    d->handover.lost = !d->move || d->move->kind != MOVE_UNLOAD;
     d->bundle->fenced = step != DEPARTURE_PREPARE && step != DEPARTURE_RESUME;
     if (!untouched)
         run[step](&d->handover);
