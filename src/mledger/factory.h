@@ -41,6 +41,17 @@ struct ox_ml_settings {
 void ox_ml_settings_init(struct ox_ml_settings *s);
 
 struct ox_ml_append;
+struct ox_ml_property;
+struct ox_mledger;
+
+// Which logs this broker owns, where several brokers share the metadata. The answers keep brokers from fencing each
+// other. They may be stale, so data safety rests on compare-and-set alone.
+struct ox_ml_owners {
+    // True if this broker may change the log's nodes now.
+    bool (*owns)(struct ox_ml_owners *o, const char *log);
+    // Work is waiting for the log's owner: assigns one in the background if it has none.
+    void (*assign)(struct ox_ml_owners *o, const char *log);
+};
 
 // One per shard. Zero it, set the public members, then ox_ml_factory_init.
 struct ox_ml_factory {
@@ -51,6 +62,9 @@ struct ox_ml_factory {
     // public: brings the compacted ledger of a log, by its name, into its target. Errors: NOT_FOUND, BUSY (again later), others. NULL: nobody can
     void (*compacted)(void *ctx, struct ox_op *op, const char *log);
     void *compacted_ctx; // public: of compacted
+
+    struct ox_ml_owners *owners; // public; NULL: this broker is the only one
+    void (*rewrite)(struct ox_mledger *ml, struct ox_ml_property *p, const char *cursor); // private: ml_node_rewrite
 
     uint32_t pulsar_place; // public: records that point elsewhere are guarded; 0 unless this process has handed back
     struct ox_create_journal journal; // private: writes create intents for the router
@@ -90,6 +104,11 @@ struct ox_ml_factory {
 static inline uint32_t ox_ml_target(const struct ox_ml_factory *f, const char *log)
 {
     return f->target ? f->target(f->target_ctx, log) : f->router->active;
+}
+// True if this broker may change the log's nodes now.
+static inline bool ox_ml_owns(const struct ox_ml_factory *f, const char *log)
+{
+    return !f->owners || f->owners->owns(f->owners, log);
 }
 // Registers the metrics and makes the cache (settings' cache size: cache_bytes).
 void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes);

@@ -132,7 +132,7 @@ struct ox_ml_open {
     struct ox_op op;
     struct ox_mledger *ml; // result
     const char *refusal;   // result, static: with UNSUPPORTED, the Pulsar state that Oxbow cannot honour; else NULL
-    void *private_;
+    bool owned_only; // in: fail with BUSY, before fencing anything, unless ox_ml_owns holds once the record is read
 };
 void ox_mledger_open(struct ox_ml_factory *f, struct ox_ml_open *op, const char *name, bool create);
 // Appends. Completion in order of the calls. Never blocks; the caller bounds what is in flight.

@@ -31,7 +31,8 @@ void ox_ml_follow_left(const struct ox_ml_factory *f, struct ox_ml_left *ret);
 
 // ---- where everything is
 
-enum ox_ml_kind { OX_ML_KIND_DATA, OX_ML_KIND_CURSOR, OX_ML_KIND_COMPACTED };
+// Schema ledgers belong to no log: move/storage adds them to the walk.
+enum ox_ml_kind { OX_ML_KIND_DATA, OX_ML_KIND_CURSOR, OX_ML_KIND_COMPACTED, OX_ML_KIND_SCHEMA };
 // Another complete location of a ledger.
 struct ox_ml_copy {
     const char *place; // name, borrowed
@@ -75,7 +76,7 @@ void ox_ml_walk_end(struct ox_ml_walk *w);
 // What a log's (cursor NULL) or a cursor's ledgers carry as custom metadata: for opening, copying and deleting them. Fills ret, the caller frees it.
 void ox_ml_owner(const struct ox_ml_factory *f, const char *log, const char *cursor, struct ox_kv *ret);
 
-// ---- bringing it elsewhere
+// ---- bringing it elsewhere. Each change fails with BUSY unless this broker owns the log.
 
 // Brings a cursor's position out of a ledger that is not in its log's target: by a rollover if its log is loaded; else it reads the last position there and
 // writes it into the node, where it fits, or into a new ledger there, by one compare-and-set, without loading the log. The ledger that is not
@@ -113,7 +114,6 @@ struct ox_ml_relocate {
     int64_t ledger;              // in: logical id
     struct ox_location from, to; // in
     const char *digest;          // in, borrowed until done
-    void *private_;              // private
 };
 void ox_ml_relocate(struct ox_ml_factory *f, struct ox_ml_relocate *r);
 
@@ -127,7 +127,9 @@ struct ox_ml_drop_copy {
     int64_t ledger;    // in: logical id
     const char *place; // in: name, borrowed until done
     int64_t physical;  // in
-    void *private_;    // private
+    // in, borrowed until done: for a copy that was never recorded, its OX_COPY_OF; otherwise NULL. The record is then
+    // written unchanged, and the call fails with CONFLICT if it references the copy.
+    const char *copy_of;
 };
 void ox_ml_drop_copy(struct ox_ml_factory *f, struct ox_ml_drop_copy *d);
 

@@ -33,6 +33,7 @@ static ox_step start_instance_written(struct ox_seq *s);
 static ox_step start_settings(struct ox_seq *s);
 static ox_step start_generations(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
+static ox_step start_register(struct ox_seq *s);
 static ox_step start_registered(struct ox_seq *s);
 static ox_step start_ready(struct ox_seq *s);
 
@@ -416,6 +417,15 @@ static ox_step start_shard(struct ox_seq *s)
     b->shard.config.metadata_url = b->metadata_url;
     if (!b->ownership)
         return OX_GOTO(s, start_registered);
+    storage_peers_start(&b->storage_peers, b->storage, &b->shard);
+    ox_seq_bind(s, &b->sharing.op, "oxbowd.sharing");
+    ox_storage_check_shared(b->storage, &b->sharing, &b->mledgers);
+    return OX_WAIT(s, start_register);
+}
+
+static ox_step start_register(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
     ox_seq_bind(s, &b->op, "oxbowd.register");
     oxbowd_cluster_join(b, &b->op);
     return OX_WAIT(s, start_registered);
@@ -424,6 +434,7 @@ static ox_step start_shard(struct ox_seq *s)
 static ox_step start_registered(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    ox_storage_call_fini(&b->sharing);
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
     if (b->membership.meta)
@@ -552,6 +563,7 @@ static ox_step stop_storage(struct ox_seq *s)
         ox_pulsar_unlisten(&b->pulsar);
     if (b->kafka_address)
         ox_kafka_stop(&b->kafka);
+    storage_peers_stop(&b->storage_peers);
     if (!b->storage_started)
         return OX_GOTO(s, stop_shard);
     ox_seq_bind(s, &b->op, "oxbowd.storage.stop");

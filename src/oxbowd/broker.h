@@ -16,6 +16,7 @@
 #include "oxbowd/membership.h"
 #include "oxbowd/opener.h"
 #include "oxbowd/owner.h"
+#include "oxbowd/storage_peers.h"
 #include "oxbowd/waiting.h"
 #include "pulsar/pulsar.h"
 
@@ -62,6 +63,8 @@ struct oxbowd {
     struct owner generations; // its meta is set once it has started
     struct ox_router router;
     struct ox_storage *storage;
+    struct storage_peers storage_peers;
+    struct ox_storage_call sharing; // while joining: whether the storage allows several brokers
     struct ox_ml_factory mledgers;
     struct ox_shard shard;
     struct ox_pulsar pulsar;

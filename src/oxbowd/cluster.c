@@ -16,14 +16,9 @@ static const char *cluster_storage(const struct oxbowd *b)
 static bool cluster_may_share(void *ctx, const struct ox_broker_view *other)
 {
     struct oxbowd *b = ctx;
-    for (uint32_t i = 0; i < b->router.count; i++) {
-        const struct ox_place *place = ox_router_place(&b->router, i);
-        if (!place || place->shared)
-            continue;
-        ox_str_addf(&b->trouble,
-                    "the broker %s is live, and brokers cannot share the embedded store \"%s\"; move the data to a "
-                    "BookKeeper cluster and unregister the store before starting a second broker",
-                    other->info.id, ox_router_name(&b->router, i));
+    if (b->sharing.op.err != OX_OK) {
+        ox_str_addf(&b->trouble, "the broker %s is live, and a second broker cannot join: %s", other->info.id,
+                    b->sharing.why.len > 0 ? ox_str_get(&b->sharing.why) : ox_err_text(b->sharing.op.err));
         return false;
     }
     if (!b->storage || ox_storage_activated(b->storage) || strcmp(other->storage, cluster_storage(b)) == 0)

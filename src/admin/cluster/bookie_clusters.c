@@ -4,6 +4,7 @@
 #include "admin/rest/request.h"
 #include "gen/rest_routes.h"
 #include "move/storage/hand_back.h"
+#include "move/storage/peers.h"
 
 #define CLUSTER_BASE "admin/v2/bookie-clusters"
 #define CLUSTER_NAME_AT 3 // the segment behind the base
@@ -15,7 +16,7 @@ struct cluster_call {
     json_t *body;         // NULL: none was sent
     char *query;          // a decoded parameter
     unsigned good_status; // of the answer when all went well
-    unsigned busy_status; // of BUSY
+    bool internal;        // from another broker, which needs the exact error
     bool places_address;  // the body says where a storage is: if nothing can be opened there, the body is wrong
 };
 
@@ -30,7 +31,9 @@ static void cluster_free(struct cluster_call *c)
 static unsigned cluster_status(const struct cluster_call *c, enum ox_err err)
 {
     if (err == OX_E_BUSY)
-        return c->busy_status;
+        return c->internal ? HTTP_SERVICE_UNAVAILABLE : HTTP_CONFLICT;
+    if (err == OX_E_NOT_OWNER)
+        return HTTP_NOT_FOUND;
     if (c->places_address && (err == OX_E_NOT_FOUND || err == OX_E_ACCESS || err == OX_E_NO_PARENT))
         return HTTP_BAD_REQUEST;
     if (err == OX_E_LOCKED)
@@ -42,7 +45,10 @@ static void cluster_answered(struct ox_op *op)
 {
     struct cluster_call *c = CONTAINER_OF(op, struct cluster_call, call.op);
     struct admin_request *r = c->request;
-    if (op->err != OX_OK && c->call.why.len)
+    if (op->err != OX_OK && c->internal)
+        admin_json(r, cluster_status(c, op->err),
+                   json_pack("{s:o*, s:s}", "reason", json_string(ox_str_get(&c->call.why)), "error", ox_err_name(op->err)));
+    else if (op->err != OX_OK && c->call.why.len)
         admin_fail(r, cluster_status(c, op->err), "%s", ox_str_get(&c->call.why));
     else if (op->err != OX_OK)
         admin_fail(r, cluster_status(c, op->err), "%s: %s", op->name, ox_err_text(op->err));
@@ -63,7 +69,6 @@ static struct cluster_call *cluster_begin(struct admin_request *r, unsigned good
     struct cluster_call *c = ox_malloc(sizeof *c);
     c->request = r;
     c->good_status = good_status;
-    c->busy_status = HTTP_CONFLICT;
     ox_op_init(&c->call.op, r->admin->shard->loop, cluster_answered, name);
     return c;
 }
@@ -326,8 +331,17 @@ static void admin_storage_promote_cursor(struct admin_request *r)
     struct cluster_call *c = cluster_begin(r, HTTP_NO_CONTENT, "promote-cursor");
     if (!c || !body_read(c, fields, OX_COUNT(fields)))
         return;
-    c->busy_status = HTTP_SERVICE_UNAVAILABLE; // ask again
+    c->internal = true;
     ox_storage_promote_cursor(r->admin->storage, &c->call, topic, cursor, target, expected);
+}
+
+static void admin_storage_internal(struct admin_request *r)
+{
+    struct cluster_call *c = cluster_begin(r, HTTP_OK, "internal");
+    if (!c || !body_parse(c))
+        return;
+    c->internal = true;
+    ox_storage_serve(r->admin->storage, &c->call, r->segments[CLUSTER_NAME_AT + 1], c->body);
 }
 
 // ---- places of their own --------------------------------------------------------------------------------------------

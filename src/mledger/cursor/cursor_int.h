@@ -23,4 +23,8 @@ bool ox_cursor_is_elsewhere(const struct ox_cursor *c);
 // Looks at all cursors of a log that has just been opened.
 void ox_cursors_check(struct ox_mledger *ml);
 
+// Writes the node of an open log (cursor NULL) or of one of its cursors (by encoded name) again, which raises its version.
+// Errors: NOT_FOUND (no such durable cursor), FENCED, and those of the metadata store.
+void ml_node_rewrite(struct ox_mledger *ml, struct ox_ml_property *p, const char *cursor);
+
 #endif

@@ -100,13 +100,27 @@ static ox_step recovery_node(struct ox_seq *s)
     return OX_WAIT(s, recovery_opened);
 }
 
+// The previous owner may have moved the cursor and deleted its ledger since the node was read.
+static ox_step recovery_missing(struct ox_seq *s)
+{
+    struct cursor_recovery *r = recovery_of(s);
+    if (s->err != OX_OK)
+        return recovery_failed(s, s->err, "node");
+    ox_buf_unref(&r->get.value);
+    if (r->get.stat.version != cursor_impl(r->cursor)->node_version)
+        return recovery_failed(s, OX_E_FENCED, "node");
+    ox_warn(recovery_log(r), "cursor.ledger.missing", "log=%s cursor=%s ledger=%lld going_on_from=" OX_POS_FMT,
+            r->ml->name, r->cursor->name, (long long)r->where.id, OX_POS_ARG(r->cursor->mark_delete));
+    return OX_GOTO(s, recovery_settle);
+}
+
 static ox_step recovery_opened(struct ox_seq *s)
 {
     struct cursor_recovery *r = recovery_of(s);
     if (s->err == OX_E_NO_LEDGER) {
-        ox_warn(recovery_log(r), "cursor.ledger.missing", "log=%s cursor=%s ledger=%lld going_on_from=" OX_POS_FMT,
-                r->ml->name, r->cursor->name, (long long)r->where.id, OX_POS_ARG(r->cursor->mark_delete));
-        return OX_GOTO(s, recovery_settle);
+        ox_seq_bind(s, &r->get.op, "cursor.node.reread");
+        ox_meta_get(r->ml->factory->meta, &r->get, cursor_impl(r->cursor)->path);
+        return OX_WAIT(s, recovery_missing);
     }
     if (s->err != OX_OK)
         return recovery_failed(s, s->err, "ledger");

@@ -704,3 +704,21 @@ void ox_cursor_open(struct ox_mledger *ml, struct ox_cursor_open *op, const char
         ox_kv_copy(&c->properties, properties);
     cursor_create(op, c);
 }
+
+void ml_node_rewrite(struct ox_mledger *ml, struct ox_ml_property *p, const char *cursor)
+{
+    if (!cursor) {
+        ox_mledger_set_property(ml, p, "oxbow.unused", NULL);
+        return;
+    }
+    struct ox_str name = {0};
+    struct ox_cursor *c = ox_name_decode(&name, cursor) == OX_OK ? ox_cursor_find(ml, ox_str_get(&name)) : NULL;
+    ox_str_fini(&name);
+    if (c && c->durable) {
+        cursor_impl(c)->properties_dirty = true;
+        cursor_change_with_op(c, &p->op);
+    } else {
+        ox_op_begin(&p->op);
+        ox_op_finish(&p->op, OX_E_NOT_FOUND);
+    }
+}

@@ -210,7 +210,9 @@ struct deletes_retry {
     bool claimed;
     bool in_use; // before the owner's node was read, this process was creating, writing, dropping or deleting the ledger
     struct ox_buf node; // the owner's
+    bool named;         // by that node
     struct ox_meta_put fence;
+    struct ox_ml_property rewrite;
     uint32_t failures;
     char *owner_path; // node that may still name the ledger
     struct ox_meta_get get;
@@ -234,6 +236,11 @@ static ox_step retry_forgotten(struct ox_seq *s);
 static struct deletes_retry *retry_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct deletes_retry, seq);
+}
+
+static const char *retry_log(const struct deletes_retry *d)
+{
+    return ox_kv_find(&d->intent.owner, "pulsar/managed-ledger");
 }
 
 static void retry_clear(struct deletes_retry *d)
@@ -323,7 +330,7 @@ static ox_step retry_read(struct ox_seq *s)
         return retry_next(s, err);
     }
     ox_seq_bind(s, &d->claim.op, "mledger.deletes.claim");
-    ml_claim(d->factory, &d->claim, ox_kv_find(&d->intent.owner, "pulsar/managed-ledger"));
+    ml_claim(d->factory, &d->claim, retry_log(d));
     return OX_WAIT(s, retry_claimed);
 }
 
@@ -346,8 +353,7 @@ static ox_step retry_claimed(struct ox_seq *s)
     d->in_use = ml_journal_holds(d->factory, d->path) || ml_is_discarded(d->factory, retry_where(d));
     (void)ox_router_holders(d->factory->router, d->place, retry_note_writer, d);
     const char *cursor = ox_kv_find(&d->intent.owner, "pulsar/cursor");
-    d->owner_path = ox_asprintf("/managed-ledgers/%s%s%s", ox_kv_find(&d->intent.owner, "pulsar/managed-ledger"),
-                                cursor ? "/" : "", cursor ? cursor : "");
+    d->owner_path = ox_asprintf("/managed-ledgers/%s%s%s", retry_log(d), cursor ? "/" : "", cursor ? cursor : "");
     ox_seq_bind(s, &d->get.op, "mledger.deletes.owner");
     ox_meta_get(d->factory->meta, &d->get, d->owner_path);
     return OX_WAIT(s, retry_owner_read);
@@ -386,36 +392,48 @@ static ox_step retry_owner_read(struct ox_seq *s)
     bool create = ox_kv_find(&d->intent.owner, ML_INTENT_KEY) != NULL;
     if (ml_journal_holds(d->factory, d->path) || (d->in_use && named == ML_NOT_NAMED))
         return retry_next(s, OX_OK);
+    if (s->err == OX_E_NOT_FOUND)
+        return OX_GOTO(s, retry_delete);
+    if (!ox_ml_owns(d->factory, retry_log(d))) {
+        d->factory->owners->assign(d->factory->owners, retry_log(d));
+        return retry_next(s, OX_OK);
+    }
     if (named == ML_UNREADABLE || (named == ML_NAMED && !create))
         ox_warn(d->factory->log, "mledger.deletes.named", "path=%s by=%s outcome=%s", d->path, d->owner_path,
                 named == ML_NAMED ? "forgotten" : "unreadable");
-    if (named != ML_NOT_NAMED)
-        return named == ML_NAMED ? OX_GOTO(s, retry_forget) : retry_next(s, OX_E_CORRUPT);
-    return create && s->err == OX_OK ? OX_GOTO(s, retry_fence) : OX_GOTO(s, retry_delete);
+    if (named == ML_UNREADABLE)
+        return retry_next(s, OX_E_CORRUPT);
+    d->named = named == ML_NAMED;
+    bool fence = create ? !d->named : d->factory->owners != NULL;
+    return fence ? OX_GOTO(s, retry_fence) : OX_GOTO(s, retry_fenced);
 }
 
-// The process that created the ledger may be frozen rather than dead, and record it later. A new version of the node
-// makes its compare-and-set fail. Opening the log here has had the same effect.
+// Another process may be about to record or drop the ledger: a frozen former owner, or a new owner that this broker has
+// not heard of. A new version of the node makes its compare-and-set fail.
 static ox_step retry_fence(struct ox_seq *s)
 {
     struct deletes_retry *d = retry_of(s);
-    struct ox_mledger *ml;
-    switch (ml_presence(d->factory, ox_kv_find(&d->intent.owner, "pulsar/managed-ledger"), &ml)) {
-    case ML_HERE: return OX_GOTO(s, retry_delete);
-    case ML_BETWEEN: return retry_next(s, OX_OK);
-    case ML_AWAY: break;
+    struct ox_mledger *ml = NULL;
+    if (ml_presence(d->factory, retry_log(d), &ml) == ML_BETWEEN)
+        return retry_next(s, OX_OK);
+    if (ml) {
+        ox_seq_bind(s, &d->rewrite.op, "mledger.deletes.rewrite");
+        d->factory->rewrite(ml, &d->rewrite, ox_kv_find(&d->intent.owner, "pulsar/cursor"));
+    } else {
+        ox_seq_bind(s, &d->fence.op, "mledger.deletes.fence");
+        ox_meta_put(d->factory->meta, &d->fence, d->owner_path, d->node, d->get.stat.version, 0);
     }
-    ox_seq_bind(s, &d->fence.op, "mledger.deletes.fence");
-    ox_meta_put(d->factory->meta, &d->fence, d->owner_path, d->node, d->get.stat.version, 0);
     return OX_WAIT(s, retry_fenced);
 }
 
 static ox_step retry_fenced(struct ox_seq *s)
 {
-    if (s->err != OX_OK)
+    struct deletes_retry *d = retry_of(s);
+    ox_free(d->fence.path);
+    d->fence.path = NULL;
+    if (s->err != OX_OK || ml_journal_holds(d->factory, d->path) || ml_is_discarded(d->factory, retry_where(d)))
         return retry_next(s, s->err);
-    ox_free(retry_of(s)->fence.path);
-    return OX_GOTO(s, retry_delete);
+    return d->named ? OX_GOTO(s, retry_forget) : OX_GOTO(s, retry_delete);
 }
 
 static ox_step retry_delete(struct ox_seq *s)

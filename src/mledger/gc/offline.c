@@ -86,6 +86,8 @@ bool ml_is_claimed(const struct ox_ml_factory *f, const char *log)
 enum ml_presence ml_presence(const struct ox_ml_factory *f, const char *log, struct ox_mledger **ret_ml)
 {
     struct ox_map_node *node = ox_map_find_str(&f->open, log);
+    if (!ox_ml_owns(f, log))
+        return ML_BETWEEN;
     if (!node)
         return ML_AWAY;
     struct ox_mledger *ml = CONTAINER_OF(node, struct ox_mledger, by_name);

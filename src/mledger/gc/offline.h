@@ -34,7 +34,7 @@ static inline bool ml_is_open(const struct ox_mledger *ml)
 enum ml_presence {
     ML_AWAY,    // not in this process: work on its nodes
     ML_HERE,    // open: ask it
-    ML_BETWEEN, // being opened, closed, or fenced: again later
+    ML_BETWEEN, // being opened, closed, fenced, or not owned by this broker: again later
 };
 // *ret_ml is set for ML_HERE only, borrowed.
 enum ml_presence ml_presence(const struct ox_ml_factory *f, const char *log, struct ox_mledger **ret_ml);

@@ -1,7 +1,8 @@
 // pulsar_unguard.c - rewrites a log's nodes for Pulsar. The cursors come first, so that Pulsar refuses the topic until
 // all of it is ready.
-#include "mledger/cursor/cursor_impl.h"
+#include "mledger/cursor/cursor_int.h"
 #include "mledger/gc/offline.h"
+#include "mledger/nodes/cursor_node.h"
 #include "mledger/pulsar.h"
 
 #define UNGUARD_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
@@ -97,19 +98,6 @@ static ox_step unguard_stored(struct unguard *u, const char *cursor)
     return OX_WAIT(&u->seq, unguard_next);
 }
 
-static ox_step unguard_loaded_cursor(struct unguard *u, struct ox_mledger *ml, const char *encoded)
-{
-    struct ox_str name = {0};
-    struct ox_cursor *c = ox_name_decode(&name, encoded) == OX_OK ? ox_cursor_find(ml, ox_str_get(&name)) : NULL;
-    ox_str_fini(&name);
-    if (!c || !c->durable)
-        return OX_GOTO(&u->seq, unguard_next);
-    cursor_impl(c)->properties_dirty = true;
-    ox_seq_bind(&u->seq, &u->write.op, "mledger.unguard.cursor");
-    cursor_change_with_op(c, &u->write.op);
-    return OX_WAIT(&u->seq, unguard_next);
-}
-
 // The log may be closed between two nodes, so each step looks for it again.
 static ox_step unguard_next(struct ox_seq *s)
 {
@@ -125,10 +113,8 @@ static ox_step unguard_next(struct ox_seq *s)
     u->at++;
     if (!ml)
         return unguard_stored(u, cursor);
-    if (cursor)
-        return unguard_loaded_cursor(u, ml, cursor);
-    ox_seq_bind(s, &u->write.op, "mledger.unguard.record");
-    ox_mledger_set_property(ml, &u->write, "oxbow.unused", NULL); // changes nothing, but encodes the record again
+    ox_seq_bind(s, &u->write.op, "mledger.unguard.rewrite");
+    ml_node_rewrite(ml, &u->write, cursor);
     return OX_WAIT(s, unguard_next);
 }
 

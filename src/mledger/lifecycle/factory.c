@@ -1,7 +1,7 @@
 // factory.c - what all logs of a process share, and Pulsar's default settings.
+#include "mledger/cursor/cursor_int.h"
 #include "mledger/gc/journal.h"
 #include "mledger/handover/pulsar_transactions.h"
-#include "mledger/log/mledger_int.h"
 
 #define MINUTE_NS (60 * OX_SEC)
 #define SHRINK_BYTES (UINT64_C(1) << 20) // of the cache, given up in one turn
@@ -59,6 +59,7 @@ void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes)
     f->open = f->claims = (struct ox_map){0};
     ox_list_init(&f->handles);
     ox_list_init(&f->discards);
+    f->rewrite = ml_node_rewrite;
     ml_follow_init(f);
     ml_journal_init(f);
     ox_timer_init(&f->idle, f->loop, ml_handles_tick);

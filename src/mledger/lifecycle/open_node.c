@@ -184,6 +184,8 @@ static enum ox_err opening_take_node(struct ml_opening *o)
 {
     struct ox_mledger *ml = o->ml;
     struct ox_record *record = ml_impl(ml)->record;
+    if (o->op->owned_only && !ox_ml_owns(ml->factory, ml->name))
+        return OX_E_BUSY;
     ml->node_version = o->get.stat.version;
     enum ox_err err = ox_record_decode(record, o->get.value);
     if (err != OX_OK) {

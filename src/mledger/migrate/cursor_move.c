@@ -217,6 +217,8 @@ static ox_step move_node(struct ox_seq *s)
         return OX_GOTO(s, move_is_done_already);
     if (v->m->expected >= 0 && v->m->expected != v->from.id)
         return OX_FINISH(s, OX_E_CONFLICT);
+    if (!ox_ml_owns(v->factory, v->m->log)) // recovery would fence the new owner
+        return OX_FINISH(s, OX_E_BUSY);
     ox_seq_bind(s, &v->open.op, "cursor.move.open");
     ox_router_open(v->factory->router, &v->open, v->from, OX_OPEN_RECOVER, &v->owner);
     return OX_WAIT(s, move_opened);
@@ -335,7 +337,11 @@ static enum ox_err move_edit(struct ml_node_edit *e, struct ox_buf value, struct
     e->nothing = e->unsure && move_is_at(&now, &v->to);
     if (e->nothing)
         return OX_OK;
-    v->changed = !move_is_at(&now, &v->from);
+    if (!ox_ml_owns(v->factory, v->m->log))
+        return OX_E_BUSY;
+    // A broker that resolves the new ledger's create intent raises the node's version and then deletes the ledger.
+    bool fenced = v->factory->owners && v->to.id >= 0 && e->get.stat.version != v->get.stat.version;
+    v->changed = fenced || !move_is_at(&now, &v->from);
     return v->changed ? OX_E_CONFLICT : cursor_node_move(v->factory, value, v->entry, v->to, ret_value);
 }
 

@@ -2,6 +2,10 @@
 //
 // All of it happens under the log's claim: the look at a new primary and the record that names it, and likewise the record that forgets a copy and the copy's
 // delete. So no delete that is on its way hits what has just become primary.
+//
+// The claim does not reach other brokers. A broker that deletes a copy writes an intent, then the record, then deletes,
+// and removes the intent last. So a relocation reads the record's version, checks that there is no intent, opens the
+// ledger, and writes only that version.
 #include <string.h>
 
 #include "mledger/gc/deletes.h"
@@ -19,9 +23,10 @@ struct move {
     const char *log;
     int64_t ledger;
     struct ml_claim claim;
-    struct ox_ledger_open open; // a look at `to`
-    int64_t there;              // how many entries it holds
-    struct ox_mledger *ml;      // while it is open here
+    struct ox_meta_get node, doomed; // with several brokers: the record and a delete intent, before that look
+    struct ox_ledger_open open;      // a look at `to`
+    int64_t there;                   // how many entries it holds
+    struct ox_mledger *ml;           // while it is open here
     struct ml_edit edit;
     struct ml_node_edit node_edit;
     char *path;
@@ -29,8 +34,9 @@ struct move {
     struct ox_copies copies;  // of the ledger, as they are after the change
     uint64_t now_ms;
     enum ox_err refused; // by what the record says
-    // drop
     struct ox_kv owner;
+    // drop
+    char *intent_path;
     struct ml_intent intent; // to delete the copy: there before the record forgets it
     struct ox_ledger_delete del;
     struct ox_meta_del forget;
@@ -73,6 +79,7 @@ static void move_done(struct ox_seq *s, enum ox_err err)
     ox_record_free(m->record);
     ox_copies_fini(&m->copies);
     ox_kv_fini(&m->owner);
+    ox_free(m->intent_path);
     ox_free(m->path);
     ox_free(m);
     ox_op_finish(op, err);
@@ -93,6 +100,8 @@ static struct move *move_new(struct ox_ml_factory *f, struct ox_op *op, const ch
     m->op = op;
     m->factory = f;
     m->log = log;
+    m->path = ox_asprintf("/managed-ledgers/%s", log);
+    ox_ml_owner(f, log, NULL, &m->owner);
     m->ledger = ledger;
     m->now_ms = ox_wall_ms(f->loop);
     return m;
@@ -126,6 +135,14 @@ static const char *move_name(const struct move *m, struct ox_location where)
     return ox_router_name(m->factory->router, where.place);
 }
 
+// Errors: CONFLICT (the record references the location), CORRUPT (it may).
+static enum ox_err move_unreferenced(const struct move *m, const struct ox_record *record, const char *place, int64_t physical)
+{
+    bool named = false;
+    enum ox_err err = ox_record_names(record, ox_router_name(m->factory->router, 0), place, physical, &named);
+    return named ? OX_E_CONFLICT : err;
+}
+
 // With `unsure`, what is as it should be is our own work, whose outcome was not told.
 static enum ox_err move_relocate(struct move *m, struct ox_record *draft, const struct ox_record_ledger *l, bool unsure,
                                  bool *ret_nothing)
@@ -139,7 +156,8 @@ static enum ox_err move_relocate(struct move *m, struct ox_record *draft, const 
     }
     if (there || !move_is_at(m, l, from, r->from.physical) || l->entries == 0 || l->entries > m->there)
         return OX_E_CONFLICT;
-    ox_copies_remove(&m->copies, to, r->to.physical);
+    if (!ox_copies_remove(&m->copies, to, r->to.physical) && move_unreferenced(m, draft, to, r->to.physical) == OX_E_CONFLICT)
+        return OX_E_CONFLICT; // it is another ledger of this log
     if (m->copies.count >= OX_COPIES_MAX)
         return OX_E_LIMIT;
     if (!ox_copies_find(&m->copies, from, r->from.physical))
@@ -169,6 +187,8 @@ static enum ox_err move_drop(struct move *m, struct ox_record *draft, const stru
 
 static enum ox_err move_apply(struct move *m, struct ox_record *draft, bool unsure, bool *ret_nothing)
 {
+    if (m->drop && m->drop->copy_of)
+        return move_unreferenced(m, draft, m->drop->place, m->drop->physical);
     size_t i = ox_record_at(draft, m->ledger);
     if (i == ox_record_count(draft))
         return OX_E_NOT_FOUND;
@@ -229,7 +249,8 @@ static ox_step move_recorded(struct ox_seq *s)
     if (s->err != OX_OK || m->refused != OX_OK)
         return move_changed(s, s->err != OX_OK ? s->err : m->refused);
     OX_CRASHPOINT(s->loop, "relocate.after_record");
-    move_take(m);
+    if (m->relocate || !m->drop->copy_of)
+        move_take(m);
     return move_changed(s, OX_OK);
 }
 
@@ -242,16 +263,18 @@ static enum ox_err move_node_edit(struct ml_node_edit *e, struct ox_buf value, s
     enum ox_err err = ox_record_decode(m->record, value);
     if (err == OX_OK)
         err = move_apply(m, m->record, e->unsure, &e->nothing);
-    if (err == OX_OK && !e->nothing)
-        *ret_value = ml_record_bytes(f, m->record);
-    return err;
+    if (err != OX_OK || e->nothing)
+        return err;
+    if (!ox_ml_owns(f, m->log) || (f->owners && m->relocate && e->get.stat.version != m->node.stat.version))
+        return OX_E_BUSY;
+    *ret_value = ml_record_bytes(f, m->record);
+    return OX_OK;
 }
 
 static ox_step move_away(struct ox_seq *s)
 {
     struct move *m = move_of(s);
     m->record = ox_record_new();
-    m->path = ox_asprintf("/managed-ledgers/%s", m->log);
     m->node_edit.edit = move_node_edit;
     ox_seq_bind(s, &m->node_edit.op, "mledger.move.node");
     ml_node_edit_start(m->factory, &m->node_edit, m->path);
@@ -281,11 +304,8 @@ static ox_step move_change(struct ox_seq *s)
 static ox_step move_look(struct ox_seq *s)
 {
     struct move *m = move_of(s);
-    struct ox_kv owner = {0};
-    ox_ml_owner(m->factory, m->log, NULL, &owner);
     ox_seq_bind(s, &m->open.op, "mledger.move.look");
-    ox_router_open(m->factory->router, &m->open, m->relocate->to, OX_OPEN_READ_ONLY, &owner);
-    ox_kv_fini(&owner);
+    ox_router_open(m->factory->router, &m->open, m->relocate->to, OX_OPEN_READ_ONLY, &m->owner);
     return OX_WAIT(s, move_looked);
 }
 
@@ -300,6 +320,25 @@ static ox_step move_looked(struct ox_seq *s)
     return OX_GOTO(s, move_change);
 }
 
+static ox_step move_intent_read(struct ox_seq *s)
+{
+    ox_buf_unref(&move_of(s)->doomed.value);
+    if (s->err == OX_E_NOT_FOUND)
+        return OX_GOTO(s, move_look);
+    return OX_FINISH(s, s->err == OX_OK ? OX_E_BUSY : s->err);
+}
+
+static ox_step move_version_read(struct ox_seq *s)
+{
+    struct move *m = move_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    ox_buf_unref(&m->node.value);
+    ox_seq_bind(s, &m->doomed.op, "mledger.move.intent");
+    ml_intent_get(m->factory, &m->doomed, move_name(m, m->relocate->to), m->relocate->to.physical, &m->owner);
+    return OX_WAIT(s, move_intent_read);
+}
+
 // A location other than the bootstrap place's must not be written before the instance stamps its ledgers: whoever reads such a record elsewhere would look there.
 static ox_step move_claimed(struct ox_seq *s)
 {
@@ -312,7 +351,13 @@ static ox_step move_claimed(struct ox_seq *s)
     }
     if (ml_presence(m->factory, m->log, &ml) == ML_BETWEEN)
         return OX_FINISH(s, OX_E_BUSY);
-    return m->relocate ? OX_GOTO(s, move_look) : OX_GOTO(s, drop_intend);
+    if (m->drop)
+        return OX_GOTO(s, drop_intend);
+    if (!m->factory->owners)
+        return OX_GOTO(s, move_look);
+    ox_seq_bind(s, &m->node.op, "mledger.move.version");
+    ox_meta_get(m->factory->meta, &m->node, m->path);
+    return OX_WAIT(s, move_version_read);
 }
 
 // ---- a copy leaves its place -----------------------------------------------------------------------------------------
@@ -321,9 +366,11 @@ static ox_step move_claimed(struct ox_seq *s)
 static ox_step drop_intend(struct ox_seq *s)
 {
     struct move *m = move_of(s);
-    ox_ml_owner(m->factory, m->log, NULL, &m->owner);
     ox_seq_bind(s, &m->intent.op, "mledger.drop.intent");
-    ml_intent_write(m->factory, &m->intent, m->drop->place, m->ledger, m->drop->physical, &m->owner);
+    m->intent_path = ml_intent_path(m->drop->place, m->drop->physical, &m->owner);
+    if (m->drop->copy_of) // a ledger that a rollover has yet to record lacks this marker
+        ox_kv_set(&m->owner, OX_COPY_OF, m->drop->copy_of);
+    ml_intent_write_at(m->factory, &m->intent, m->intent_path, m->ledger, m->drop->physical, &m->owner);
     return OX_WAIT(s, drop_intended);
 }
 
@@ -336,7 +383,7 @@ static ox_step drop_forget(struct ox_seq *s)
 {
     struct move *m = move_of(s);
     ox_seq_bind(s, &m->forget.op, "mledger.drop.forget");
-    ml_intent_forget(m->factory, &m->forget, m->drop->place, m->drop->physical, &m->owner);
+    ox_meta_del(m->factory->meta, &m->forget, m->intent_path, OX_META_ANY);
     return OX_WAIT(s, drop_over);
 }
 
@@ -344,9 +391,10 @@ static ox_step drop_forget(struct ox_seq *s)
 static ox_step drop_changed(struct ox_seq *s)
 {
     struct move *m = move_of(s);
-    if (m->err == OX_E_CONFLICT || m->err == OX_E_BUSY) {
+    if (m->err == OX_E_CONFLICT || (m->err == OX_E_BUSY && !m->factory->owners))
         return drop_forget(s);
-    }
+    if (m->err == OX_E_NOT_FOUND && m->drop->copy_of) // the log is gone
+        m->err = OX_OK;
     if (m->err != OX_OK)
         return OX_FINISH(s, m->err);
     OX_CRASHPOINT(s->loop, "cleanup.after_drop");

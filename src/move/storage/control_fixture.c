@@ -9,6 +9,7 @@
 static void cluster_choose_meta(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
 {
     struct cluster *c = CONTAINER_OF(f, struct broker, meta_faults)->cluster;
+    c->calling = CONTAINER_OF(f, struct broker, meta_faults);
     if (c->on_meta)
         c->on_meta(c, write, path, fault);
 }
@@ -18,6 +19,7 @@ static void cluster_choose_place(struct ox_sim_place_faults *f, enum ox_sim_plac
 {
     (void)entry;
     struct cluster *c = CONTAINER_OF(f, struct broker, place_faults)->cluster;
+    c->calling = CONTAINER_OF(f, struct broker, place_faults);
     if (c->on_place)
         c->on_place(c, call, ledger, fault);
 }
@@ -164,6 +166,7 @@ enum ox_err broker_start(struct cluster *c, int i)
         return err;
     }
     broker_factory(b);
+    ox_storage_set_peers(b->st, b->peers);
     ox_storage_start(b->st, &b->factory);
     b->up = true;
     return OX_OK;
@@ -219,7 +222,7 @@ static void broker_make(struct cluster *c, int i)
     struct broker *b = &c->brokers[i];
     b->cluster = c;
     snprintf(b->name, sizeof b->name, "broker-%d:8080", i);
-    b->node = ox_sim_node_new(c->sim, i ? "two" : "one");
+    b->node = ox_sim_node_new(c->sim, b->name);
     ox_storage_config_init(&b->config);
     b->config.broker = b->name;
     b->config.default_uri = "sim:a";
@@ -231,16 +234,21 @@ static void broker_make(struct cluster *c, int i)
     b->meta_faults.choose = cluster_choose_meta;
 }
 
-void cluster_init(struct cluster *c)
+void cluster_make(struct cluster *c, uint64_t seed)
 {
     *c = (struct cluster){0};
     c->log = (struct ox_log){.level = OX_LOG_INFO, .write = cluster_log_write, .wall_ms = cluster_log_time, .ctx = c};
-    c->sim = ox_sim_new(7, NULL);
+    c->sim = ox_sim_new(seed, NULL);
     c->tree = ox_meta_memory_tree_new();
     for (uint32_t i = 0; i < CLUSTER_STORES; i++)
         c->stores[i] = ox_sim_store_new(i + 1);
-    broker_make(c, 0);
-    broker_make(c, 1);
+    for (int i = 0; i < CLUSTER_BROKERS; i++)
+        broker_make(c, i);
+}
+
+void cluster_init(struct cluster *c)
+{
+    cluster_make(c, 7);
     assert_int_equal(broker_start(c, 0), OX_OK);
 }
 
@@ -248,7 +256,7 @@ void cluster_fini(struct cluster *c)
 {
     c->on_meta = NULL;
     c->on_place = NULL;
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < CLUSTER_BROKERS; i++) {
         broker_stop(c, i);
         ox_str_fini(&c->brokers[i].trouble);
     }
@@ -261,7 +269,7 @@ void cluster_fini(struct cluster *c)
 
 // ---- verbs -----------------------------------------------------------------------------------------------------------
 
-static enum ox_err broker_answered(struct broker *b, struct ox_storage_call *call)
+enum ox_err broker_answered(struct broker *b, struct ox_storage_call *call)
 {
     enum ox_err err = broker_wait(b, &call->op);
     ox_str_truncate(&b->trouble, 0);

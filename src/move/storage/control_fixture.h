@@ -19,6 +19,7 @@
 
 #define ROOT "/admin/bookie-clusters"
 #define CLUSTER_STORES 4
+#define CLUSTER_BROKERS 3
 
 struct cluster;
 
@@ -29,6 +30,7 @@ struct broker {
     char name[32];
     struct ox_storage_config config; // for the next start
     struct ox_ml_settings settings;  // for the next start
+    struct ox_storage_peers *peers;  // for the next start, or NULL
     // The process.
     bool up;
     bool stopped; // the test has stopped its storage already
@@ -52,16 +54,19 @@ struct cluster {
     struct ox_sim_store *stores[CLUSTER_STORES]; // "sim:a", "sim:b", ...
     bool away[CLUSTER_STORES];                   // cannot be opened
     struct ox_capacity room[CLUSTER_STORES];     // total 0: plenty
-    struct broker brokers[2];
+    struct broker brokers[CLUSTER_BROKERS];
     // Hooks; NULL: nothing special.
     void (*on_meta)(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault);
     void (*on_place)(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault);
-    int hook_count;      // for hooks
-    struct ox_str lines; // what was logged as warning or error since cluster_forget
+    const struct broker *calling; // for hooks: whose call it is
+    int hook_count;               // for hooks
+    struct ox_str lines;          // what was logged as warning or error since cluster_forget
 };
 
 // A world with broker 0 running, alone in the store "sim:a".
 void cluster_init(struct cluster *c);
+// The same without any broker running.
+void cluster_make(struct cluster *c, uint64_t seed);
 void cluster_fini(struct cluster *c);
 // Starts a broker; its outcome. The sentence for the user is in b->trouble.
 enum ox_err broker_start(struct cluster *c, int i);
@@ -75,6 +80,7 @@ void cluster_forget(struct cluster *c);
 bool cluster_logged(const struct cluster *c, const char *text);
 
 // Verbs; the answer's text (JSON, or the sentence) is in b->trouble.
+enum ox_err broker_answered(struct broker *b, struct ox_storage_call *call);
 enum ox_err broker_register(struct broker *b, const char *name, const char *uri);
 enum ox_err broker_unregister(struct broker *b, const char *name);
 enum ox_err broker_switch(struct broker *b, const char *target, bool supersede);

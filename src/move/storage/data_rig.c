@@ -54,6 +54,7 @@ static void rig_storage(struct rig *r)
     r->st.p.config.window_ms = 15 * UINT64_C(86400000);
     r->control = (struct storage_control){0};
     r->st.control = &r->control;
+    ox_list_init(&r->control.saver.waiting);
     rig_switch(r, true);
     ox_list_init(&r->st.failures);
 }

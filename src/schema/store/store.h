@@ -40,6 +40,7 @@ void ox_schema_ledger_read(const struct ox_schema_store *store, struct ox_op *op
 // Zeroed memory is ready for ox_schema_txn_begin. One call runs at a time.
 struct ox_schema_txn {
     struct ox_locator locator;           // public: empty if the schema does not exist
+    struct ox_copies abandoned;          // public: more ledgers for the commit to drop, which were never referenced
     struct ox_buf stored;                // read-only: the node's value when it was read
     char *id;                            // read-only
     const struct ox_schema_store *store; // read-only

@@ -18,6 +18,7 @@ void ox_schema_txn_fini(struct ox_schema_txn *t)
     while (!ox_list_empty(&t->intents))
         intent_free(CONTAINER_OF(ox_list_pop_front(&t->intents), struct intent, link));
     ox_locator_fini(&t->locator);
+    ox_copies_fini(&t->abandoned);
     ox_buf_unref(&t->stored);
     ox_free(t->id);
     *t = (struct ox_schema_txn){0};
@@ -181,6 +182,8 @@ static void commit_plan_drops(struct commit *c)
         for (size_t k = 0; k < item->copies.count; k++)
             commit_plan_drop(c, item->copies.items[k].place, item->copies.items[k].physical);
     }
+    for (size_t i = 0; i < c->txn->abandoned.count; i++)
+        commit_plan_drop(c, c->txn->abandoned.items[i].place, c->txn->abandoned.items[i].physical);
 }
 
 static ox_step commit_store(struct ox_seq *s)

@@ -480,7 +480,9 @@ static enum ox_err sim_del_run(struct sim_call *c)
         return OX_E_NO_LEDGER;
     if (!ox_ledger_matches(&c->place->place, &l->info.custom, &c->kv))
         return OX_E_IDENTITY_MISMATCH;
-    if (l->writer && !l->writer->released && !l->writer->ledger.place->loop->dead)
+    // BookKeeper deletes a ledger that another client is writing.
+    bool visible = l->writer && (!c->place->store->shared || l->writer->ledger.place == &c->place->place);
+    if (visible && !l->writer->released && !l->writer->ledger.place->loop->dead)
         return OX_E_BUSY;
     store_remove(c->place->store, l);
     return OX_OK;

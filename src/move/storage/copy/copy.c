@@ -63,6 +63,16 @@ static const char *copy_place(const struct data_copy *c, bool at_target)
     return ox_router_name(copy_router(c), at_target ? c->to : c->from.place);
 }
 
+static struct storage_progress *copy_progress(const struct data_copy *c)
+{
+    return storage_schema_id(c->log) ? &c->d->st->schemas : &c->d->st->data;
+}
+
+static struct throttle *copy_throttle(const struct data_copy *c, struct throttle *for_data)
+{
+    return storage_schema_id(c->log) ? &c->d->unlimited : for_data;
+}
+
 static void copy_release(struct ox_ledger **l)
 {
     if (*l)
@@ -101,7 +111,7 @@ void data_copy_start(struct data_copy *c)
     c->adopted = c->at_target = c->have_target = c->recover = false;
     c->custom = c->owner = (struct ox_kv){0};
     c->why = (struct ox_str){0};
-    ox_ml_owner(st->factory, c->log, NULL, &c->owner);
+    storage_owner(st->factory, c->log, &c->owner);
     ox_seq_start(&c->seq, st->p.loop, "storage.copy", copy_source_open, copy_done);
 }
 
@@ -109,7 +119,10 @@ void data_copy_delete(struct data_copy *c, struct ox_ledger_delete *del)
 {
     struct ox_kv expected = {0};
     data_marker(c->d->st, &expected, c->log, c->from, -1);
-    ox_router_delete(copy_router(c), del, c->made, &expected);
+    if (c->d->st->peers) // a newer leader may have adopted it
+        data_drop(c->d->st, &del->op, c->log, c->made, ox_kv_find(&expected, OX_COPY_OF));
+    else
+        ox_router_delete(copy_router(c), del, c->made, &expected);
     ox_kv_fini(&expected);
 }
 
@@ -206,8 +219,13 @@ static ox_step copy_source_counted(struct ox_seq *q)
 
 static ox_step copy_scan(struct data_copy *c, struct ox_ledger *l, struct throttle *t, ox_step_fn then, const char *name)
 {
-    c->scan = (struct data_scan){
-        .d = c->d, .ledger = l, .count = c->real_entries, .throttle = t, .go_on = c->go_on, .ctx = c->ctx, .wait.rank = c->rank};
+    c->scan = (struct data_scan){.d = c->d,
+                                 .ledger = l,
+                                 .count = c->real_entries,
+                                 .throttle = copy_throttle(c, t),
+                                 .go_on = c->go_on,
+                                 .ctx = c->ctx,
+                                 .wait.rank = c->rank};
     ox_seq_bind(&c->seq, &c->scan.op, name);
     data_scan_start(&c->scan);
     return ox_seq_goto(&c->seq, then, name, OX_STEP_WAIT);
@@ -446,7 +464,7 @@ static void copy_appended(struct ox_op *op)
     struct data_range *r = b->range;
     if (op->err == OX_OK) {
         c->bytes += r->bytes;
-        c->d->st->data.bytes += r->bytes;
+        copy_progress(c)->bytes += r->bytes;
         OX_CRASHPOINT(c->seq.loop, "copy.after_range");
     }
     ox_free(b);
@@ -495,7 +513,7 @@ static ox_step copy_write(struct ox_seq *q)
     c->scan = (struct data_scan){.d = c->d,
                                  .ledger = c->source,
                                  .count = c->real_entries,
-                                 .throttle = &c->d->copy,
+                                 .throttle = copy_throttle(c, &c->d->copy),
                                  .go_on = c->go_on,
                                  .ctx = c->ctx,
                                  .wait.rank = c->rank,
@@ -515,7 +533,7 @@ static ox_step copy_id_refused(struct ox_seq *q)
 {
     struct data_copy *c = copy_of(q);
     c->d->st->conflicts.value++;
-    c->d->st->data.bytes -= OX_MIN(c->bytes, c->d->st->data.bytes);
+    copy_progress(c)->bytes -= OX_MIN(c->bytes, copy_progress(c)->bytes);
     c->bytes = 0;
     c->at_target = false;
     return OX_GOTO(q, copy_redo);
@@ -573,7 +591,7 @@ static ox_step copy_undo(struct ox_seq *q)
 {
     struct data_copy *c = copy_of(q);
     copy_release(&c->target);
-    c->d->st->data.bytes -= OX_MIN(c->bytes, c->d->st->data.bytes);
+    copy_progress(c)->bytes -= OX_MIN(c->bytes, copy_progress(c)->bytes);
     bool holds_id = c->intents && !c->remap;
     if (!c->have_target || holds_id || c->err == OX_E_CANCELED || c->err == OX_E_SHUTDOWN)
         return OX_FINISH(q, c->err);

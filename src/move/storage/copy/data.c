@@ -392,11 +392,7 @@ static void run_job_over(struct ox_op *op)
 
 static const struct ox_ml_copy *run_copy_in_target(const struct data_run *r, const struct ox_ml_found *f)
 {
-    const char *target = storage_home_name(r->st, r->walk.log);
-    for (size_t i = f->copy_count; i-- > 0;) // the newest: an older one may have turned out to be unfit
-        if (strcmp(f->copies[i].place, target) == 0)
-            return &f->copies[i];
-    return NULL;
+    return data_copy_in(f, storage_home_name(r->st, r->walk.log));
 }
 
 static int64_t run_remapped(const struct data_run *r, const struct ox_ml_found *f)
@@ -569,7 +565,7 @@ static void run_forget_earlier(struct data_run *r)
         const struct storage_failure *f = CONTAINER_OF(link, struct storage_failure, link);
         const struct run_failed *now = f->cursor ? NULL : run_failed_find(r, f->topic, f->ledger);
         bool full = ox_map_count(&r->failed) >= DATA_FAILED_MAX; // some of this run's are not remembered
-        if (!f->cursor && !full && !(now && now->noted))
+        if (!f->cursor && !storage_schema_id(f->topic) && !full && !(now && now->noted))
             storage_failure_clear(r->st, f->topic, NULL, f->ledger);
     }
 }

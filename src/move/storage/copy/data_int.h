@@ -38,6 +38,7 @@ struct data_metric {
 struct storage_data {
     struct ox_storage *st;
     struct throttle copy, verify; // each with the whole rate: what is compared was copied at it
+    struct throttle unlimited;    // for schemas, which are small and must not wait behind a limit on data
     struct ox_budget flying;
     struct ox_list parked; // struct data_scan that wait for room in it
     struct data_run *run;  // the data stage, or NULL
@@ -120,6 +121,12 @@ void data_scan_fail(struct data_scan *s, enum ox_err err);
 // Gives a reference on a range back.
 void data_range_unref(struct data_range *r);
 
+// ---- drop.c
+// Removes a copy from the metadata and deletes it. For a copy that was never recorded, copy_of is its OX_COPY_OF, and
+// otherwise NULL. The strings are borrowed for the call.
+// Errors: CONFLICT (it is in use), NOT_FOUND (it is no longer recorded), BUSY (try again), and those of the stores.
+void data_drop(struct ox_storage *st, struct ox_op *op, const char *log, struct ox_location where, const char *copy_of);
+
 // ---- copy.c: one ledger from one place to another
 struct data_copy {
     struct ox_op op;                   // OK: a complete, closed copy that holds the same entries
@@ -169,6 +176,9 @@ void data_copy_fini(struct data_copy *c);
 void data_copy_delete(struct data_copy *c, struct ox_ledger_delete *del);
 // Removes the intent of a copy that is recorded or deleted now, then continues the caller's sequence at `then`.
 ox_step data_copy_forget(struct data_copy *c, struct ox_seq *q, ox_step_fn then);
+
+// The newest recorded copy of a ledger in a place, or NULL. An older one may have turned out to be unusable.
+const struct ox_ml_copy *data_copy_in(const struct ox_ml_found *f, const char *place);
 
 // What tells a copy of `from` apart: owner's metadata and the marker. entries < 0: without their number (for opening and deleting).
 void data_marker(const struct ox_storage *st, struct ox_kv *kv, const char *log, struct ox_location from, int64_t entries);
@@ -244,13 +254,11 @@ struct data_job {
     struct data_copy copy;      // private
     struct ox_ledger_open open; // private
     struct ox_ml_admit admit;
-    struct ox_ml_relocate relocate; // private
-    struct ox_ledger_delete del;    // private
-    struct ox_ml_open log_open;     // private
-    struct ox_op log_close;         // private
-    struct ox_timer pause;          // private
-    int tries;                      // private
-    bool copied;                    // private
+    struct ox_storage_call owner; // private: a request to the log's owner
+    struct ox_ledger_delete del;  // private
+    struct ox_timer pause;        // private
+    int tries;                    // private
+    bool copied;                  // private
 };
 // Starts; op must be initialised.
 void data_job_start(struct data_job *j, struct storage_data *d);

@@ -14,7 +14,6 @@ static ox_step job_relocated(struct ox_seq *q);
 static ox_step job_drop(struct ox_seq *q);
 static ox_step job_dropped(struct ox_seq *q);
 static ox_step job_seal(struct ox_seq *q);
-static ox_step job_seal_opened(struct ox_seq *q);
 static ox_step job_sealed(struct ox_seq *q);
 static ox_step job_compacted(struct ox_seq *q);
 static ox_step job_compacted_moved(struct ox_seq *q);
@@ -51,6 +50,7 @@ void data_job_start(struct data_job *j, struct storage_data *d)
 
 void data_job_free(struct data_job *j)
 {
+    ox_storage_call_fini(&j->owner);
     ox_str_fini(&j->why);
     ox_free(j->digest);
     ox_free(j->log);
@@ -67,6 +67,12 @@ static ox_step job_over(struct data_job *j, enum data_outcome outcome, enum ox_e
     j->outcome = data_run_goes_on(j->run) || outcome == DATA_MOVED || outcome == DATA_GONE ? outcome : DATA_CANCELED;
     j->err = err;
     return OX_FINISH(&j->seq, OX_OK);
+}
+
+static void job_ask(struct data_job *j, const char *verb, json_t *give_body)
+{
+    ox_seq_bind(&j->seq, &j->owner.op, verb);
+    storage_ask_owner(job_storage(j), &j->owner, verb, give_body);
 }
 
 static ox_step job_begin(struct ox_seq *q)
@@ -181,10 +187,12 @@ static ox_step job_copied(struct ox_seq *q)
 static ox_step job_relocate(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    j->relocate =
-        (struct ox_ml_relocate){.log = j->log, .ledger = j->from.id, .from = j->from, .to = j->to, .digest = j->digest};
-    ox_seq_bind(q, &j->relocate.op, "storage.relocate");
-    ox_ml_relocate(job_storage(j)->factory, &j->relocate);
+    const struct ox_router *router = job_storage(j)->p.router;
+    job_ask(j, "promote-ledger",
+            json_pack("{s:s, s:I, s:s, s:I, s:s, s:I, s:s}", "topic", j->log, "ledgerId", (json_int_t)j->from.id,
+                      "sourceClusterName", ox_router_name(router, j->from.place), "sourceLedgerId",
+                      (json_int_t)j->from.physical, "targetClusterName", ox_router_name(router, j->to.place),
+                      "targetLedgerId", (json_int_t)j->to.physical, "digest", j->digest));
     return OX_WAIT(q, job_relocated);
 }
 
@@ -256,31 +264,20 @@ static ox_step job_dropped(struct ox_seq *q)
 static ox_step job_seal(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    ox_seq_bind(q, &j->log_open.op, "storage.seal.open");
-    ox_mledger_open(job_storage(j)->factory, &j->log_open, j->log, false);
-    return OX_WAIT(q, job_seal_opened);
-}
-
-static ox_step job_seal_opened(struct ox_seq *q)
-{
-    struct data_job *j = job_of(q);
-    if (q->err == OX_E_BUSY)
-        return job_over(j, DATA_LATER, q->err);
-    if (q->err == OX_E_NOT_FOUND)
-        return job_over(j, DATA_GONE, OX_OK);
-    if (q->err != OX_OK) {
-        ox_str_addf(&j->why, "its log can't be opened, to seal its last ledger: %s", ox_err_text(q->err));
-        return job_over(j, q->err == OX_E_SHUTDOWN ? DATA_CANCELED : DATA_FAILED, q->err);
-    }
-    ox_seq_bind(q, &j->log_close, "storage.seal.close");
-    ox_mledger_close(j->log_open.ml, &j->log_close);
+    job_ask(j, "seal-ledger", json_pack("{s:s}", "topic", j->log));
     return OX_WAIT(q, job_sealed);
 }
 
 // The next pass finds it sealed.
 static ox_step job_sealed(struct ox_seq *q)
 {
-    return job_over(job_of(q), DATA_LATER, q->err);
+    struct data_job *j = job_of(q);
+    if (q->err == OX_OK || q->err == OX_E_BUSY || q->err == OX_E_FENCED)
+        return job_over(j, DATA_LATER, q->err);
+    if (q->err == OX_E_NOT_FOUND)
+        return job_over(j, DATA_GONE, OX_OK);
+    ox_str_addf(&j->why, "its log can't be opened, to seal its last ledger: %s", ox_err_text(q->err));
+    return job_over(j, q->err == OX_E_SHUTDOWN ? DATA_CANCELED : DATA_FAILED, q->err);
 }
 
 // ---- a compacted ledger
@@ -288,11 +285,7 @@ static ox_step job_sealed(struct ox_seq *q)
 static ox_step job_compacted(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    const struct ox_ml_factory *f = job_storage(j)->factory;
-    if (!f->compacted)
-        return job_over(j, DATA_CANCELED, OX_E_SHUTDOWN);
-    ox_seq_bind(q, &j->log_close, "storage.compacted");
-    f->compacted(f->compacted_ctx, &j->log_close, j->log);
+    job_ask(j, "move-compacted", json_pack("{s:s}", "topic", j->log));
     return OX_WAIT(q, job_compacted_moved);
 }
 
@@ -303,7 +296,7 @@ static ox_step job_compacted_moved(struct ox_seq *q)
         return job_over(j, DATA_MOVED, OX_OK);
     if (q->err == OX_E_NOT_FOUND)
         return job_over(j, DATA_GONE, OX_OK);
-    if (q->err == OX_E_BUSY || q->err == OX_E_CANCELED || q->err == OX_E_TOPIC_FENCED)
+    if (q->err == OX_E_BUSY || q->err == OX_E_CANCELED || ox_err_class(q->err) == OX_CLASS_REFRESH)
         return job_over(j, DATA_LATER, q->err);
     ox_str_addf(&j->why, "the topic's compacted ledger can't be written anew: %s", ox_err_text(q->err));
     return job_over(j, q->err == OX_E_SHUTDOWN ? DATA_CANCELED : DATA_FAILED, q->err);

@@ -1088,6 +1088,9 @@ static void test_questions_about_data(void **state)
     rig_switch(&r, true);
     r.control.stages.seq.active = r.control.saver.seq.active = true; // as if both were at work: they are to look again
     ox_storage_move_data(&r.st, rig_call(&r, &c), "other");
+    world_settle(&r.w);
+    assert_true(ox_op_pending(&c.op)); // until the header is stored
+    ox_op_finish(CONTAINER_OF(ox_list_pop_front(&r.control.saver.waiting), struct ox_op, link), OX_OK);
     assert_int_equal(rig_wait(&r, &c), OX_OK);
     assert_true(r.control.stages.again && r.control.saver.wanted);
     r.control.stages.seq.active = r.control.saver.seq.active = false;

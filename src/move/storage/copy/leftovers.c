@@ -69,9 +69,10 @@ void data_remapped_fini(struct ox_map *remapped)
 static ox_step leftovers_delete(struct ox_seq *q, const struct ox_ledger_info *info)
 {
     struct data_leftovers *l = leftovers_of(q);
+    OX_CLEANUP(ox_free_ptr)
+    char *owner = storage_owner_dup(&info->custom);
     ox_info(l->st->p.log, "storage.leftover", "place=%s ledger=%lld log=\"%s\" entries=%lld",
-            ox_router_name(l->st->p.router, l->place), (long long)info->id,
-            ox_kv_find(&info->custom, "pulsar/managed-ledger"), (long long)info->last_entry + 1);
+            ox_router_name(l->st->p.router, l->place), (long long)info->id, owner, (long long)info->last_entry + 1);
     ox_seq_bind(q, &l->del.op, "storage.leftover");
     ox_router_delete(l->st->p.router, &l->del, (struct ox_location){l->place, info->id, info->id}, &info->custom);
     return OX_WAIT(q, leftovers_deleted);

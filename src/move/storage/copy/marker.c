@@ -7,7 +7,9 @@
 void data_marker(const struct ox_storage *st, struct ox_kv *kv, const char *log, struct ox_location from, int64_t entries)
 {
     char text[32];
-    ox_ml_owner(st->factory, log, NULL, kv);
+    storage_owner(st->factory, log, kv);
+    if (st->factory->instance)
+        ox_kv_set(kv, OX_INSTANCE_KEY, st->factory->instance);
     OX_CLEANUP(ox_free_ptr)
     char *of = ox_asprintf("%s:%lld", ox_router_name(st->p.router, from.place), (long long)from.physical);
     ox_kv_set(kv, OX_COPY_OF, of);
@@ -23,11 +25,21 @@ bool data_marker_read(const struct ox_storage *st, const struct ox_ledger_info *
     const char *of = ox_kv_find(&info->custom, OX_COPY_OF), *colon = of ? strrchr(of, ':') : NULL;
     const char *entries = ox_kv_find(&info->custom, OX_COPY_ENTRIES);
     const char *instance = ox_kv_find(&info->custom, "oxbow/instance"), *ours = st->factory->instance;
+    OX_CLEANUP(ox_free_ptr)
+    char *owner = storage_owner_dup(&info->custom);
     int64_t count = -1;
-    if (!colon || !ox_kv_find(&info->custom, "pulsar/managed-ledger") || !instance || !ours ||
-        strcmp(instance, ours) != 0 || ox_parse_i64(colon + 1, 0, INT64_MAX, ret_id) != OX_OK)
+    if (!colon || !owner || !instance || !ours || strcmp(instance, ours) != 0 ||
+        ox_parse_i64(colon + 1, 0, INT64_MAX, ret_id) != OX_OK)
         return false;
     *ret_complete = entries && ox_parse_i64(entries, 0, INT64_MAX, &count) == OX_OK &&
                     info->state == OX_LEDGER_CLOSED && info->last_entry + 1 == count;
     return true;
+}
+
+const struct ox_ml_copy *data_copy_in(const struct ox_ml_found *f, const char *place)
+{
+    for (size_t i = f->copy_count; i-- > 0;)
+        if (strcmp(f->copies[i].place, place) == 0)
+            return &f->copies[i];
+    return NULL;
 }

@@ -21,6 +21,7 @@ struct storage_data *data_get(struct ox_storage *st)
     d->flying.max = DATA_FLYING_BYTES;
     throttle_init(&d->copy, st->p.loop);
     throttle_init(&d->verify, st->p.loop);
+    throttle_init(&d->unlimited, st->p.loop);
     ox_timer_init(&d->tick, st->p.loop, pace_tick);
     ox_list_init(&d->parked);
     ox_list_init(&d->labelled);
@@ -43,6 +44,7 @@ void storage_data_fini(struct ox_storage *st)
     OX_ASSERT(!d->run && d->sweeps == 0 && d->paced == 0);
     throttle_fini(&d->copy);
     throttle_fini(&d->verify);
+    throttle_fini(&d->unlimited);
     OX_LIST_EACH(&d->labelled, link) {
         struct data_metric *m = CONTAINER_OF(link, struct data_metric, link);
         ox_metric_fini(&m->metric);

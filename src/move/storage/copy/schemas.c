@@ -1,79 +1,373 @@
-// schemas.c - a depth-first search for a node /schemas/<tenant>/<namespace>/<topic>. Parents can outlive their children.
+// schemas.c - BUILD copies and verifies the ledger of each version. PROMOTE then makes all copies primary in one
+// compare-and-set on the locator as it is by then, so that versions registered in between are kept.
+//
+// A broker that deletes a copy changes the locator and writes an intent atomically, and removes the intent last. So a
+// copy is safe to promote if, after the locator was read, it has no intent and still exists.
 #include "move/storage/copy/schemas.h"
 
-#define SCHEMAS_ROOT "/schemas"
-#define SCHEMAS_LEVELS 3
+#include <string.h>
 
-struct schemas_search {
-    struct ox_seq seq;
-    struct ox_storage *st;
-    struct ox_op *op;
-    char **reason;
-    struct ox_meta_children lists[SCHEMAS_LEVELS];
-    size_t at[SCHEMAS_LEVELS];
-    int level;
+#include "mledger/format/record.h"
+
+#define PROMOTE_TRIES 8                 // in one pass; the next pass adopts the copies and tries again
+#define PROMOTE_BACKOFF_NS (20 * OX_MS) // the longest pause after the first lost compare-and-set
+
+struct version {
+    struct job *job;
+    struct ox_location from, to; // to.physical is -1 while there is no copy
+    int64_t entries, bad_entry;
+    char *digest;
+    char *why;       // of a failed BUILD, or NULL
+    char *intent;    // of a new copy in a shared place, or NULL
+    bool copied;     // the locator does not reference the copy yet
+    bool referenced; // the locator, as last read, has `from` as a primary
+    bool usable;     // the copy has passed the check since then
+    struct ox_meta_get doomed;
+    struct ox_ledger_open open;
 };
 
-static ox_step schemas_listed(struct ox_seq *s);
+struct job {
+    struct ox_seq seq;
+    struct ox_storage *st;
+    struct schema_move *result;
+    char *log;
+    struct ox_kv owner;
+    struct data_copy copy;
+    struct ox_schema_store store;
+    struct ox_schema_txn txn;
+    struct ox_op op;
+    struct ox_meta_del forget;
+    struct ox_timer pause;
+    uint32_t tries;
+    enum ox_err refused; // why the locator cannot take the change
+    size_t at, checks, count;
+    struct version versions[];
+};
 
-static struct schemas_search *schemas_of(struct ox_seq *s)
+static ox_step build_next(struct ox_seq *s);
+static ox_step build_copy(struct ox_seq *s);
+static ox_step build_copied(struct ox_seq *s);
+static ox_step promote_read(struct ox_seq *s);
+static ox_step promote_check(struct ox_seq *s);
+static ox_step promote_commit(struct ox_seq *s);
+static ox_step promote_committed(struct ox_seq *s);
+static ox_step settle_next(struct ox_seq *s);
+
+static struct job *job_of(struct ox_seq *s)
 {
-    return CONTAINER_OF(s, struct schemas_search, seq);
+    return CONTAINER_OF(s, struct job, seq);
 }
 
-static ox_step schemas_visit(struct ox_seq *s)
+static bool job_goes_on(void *ctx)
 {
-    struct schemas_search *k = schemas_of(s);
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str path = {0};
-    ox_str_adds(&path, SCHEMAS_ROOT);
-    for (int i = 0; i < k->level; i++)
-        ox_str_addf(&path, "/%s", k->lists[i].names[k->at[i]]);
-    if (k->level == SCHEMAS_LEVELS) {
-        *k->reason = ox_asprintf("%s holds schema ledgers that Pulsar wrote, for example of %s: Oxbow cannot move them",
-                                 k->st->bootstrap, path.data + sizeof SCHEMAS_ROOT);
-        return OX_FINISH(s, OX_OK);
+    const struct job *j = ctx;
+    return storage_may_work(j->st) && !j->st->p.loop->dead;
+}
+
+static const char *job_place(const struct job *j, struct ox_location where)
+{
+    return where.place == UINT32_MAX ? NULL : ox_router_name(j->st->p.router, where.place);
+}
+
+// ---- checking a copy. The sequence resumes after the last check.
+
+static void check_finish(struct version *v, enum ox_err err)
+{
+    v->usable = err == OX_OK;
+    if (--v->job->checks == 0)
+        ox_seq_resume(&v->job->seq, err);
+}
+
+static void check_opened(struct ox_op *op)
+{
+    struct version *v = CONTAINER_OF(op, struct version, open.op);
+    enum ox_err err = op->err;
+    if (err == OX_OK) {
+        const struct ox_ledger_info *info = &v->open.ledger->info;
+        err = info->state == OX_LEDGER_CLOSED && info->last_entry + 1 >= v->entries ? OX_OK : OX_E_CORRUPT;
+        ox_ledger_release(v->open.ledger);
     }
-    struct ox_meta_children *list = &k->lists[k->level];
-    ox_meta_names_free(list->names, list->count);
-    *list = (struct ox_meta_children){0};
-    k->at[k->level] = 0;
-    ox_seq_bind(s, &list->op, "storage.schemas.list");
-    ox_meta_children(k->st->p.meta, list, path.data);
-    return OX_WAIT(s, schemas_listed);
+    check_finish(v, err);
 }
 
-static ox_step schemas_listed(struct ox_seq *s)
+static void check_intent_read(struct ox_op *op)
 {
-    struct schemas_search *k = schemas_of(s);
-    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    while (k->at[k->level] == k->lists[k->level].count) {
-        if (k->level == 0)
-            return OX_FINISH(s, OX_OK);
-        k->at[--k->level]++;
-    }
-    k->level++;
-    return OX_GOTO(s, schemas_visit);
-}
-
-static void schemas_done(struct ox_seq *s, enum ox_err err)
-{
-    struct schemas_search *k = schemas_of(s);
-    for (int i = 0; i < SCHEMAS_LEVELS; i++)
-        ox_meta_names_free(k->lists[i].names, k->lists[i].count);
-    ox_op_finish(k->op, err);
-    ox_free(k);
-}
-
-void storage_schemas_find(struct ox_storage *st, struct ox_op *op, uint32_t place, char **ret_reason)
-{
-    ox_op_begin(op);
-    if (place != 0) {
-        ox_op_finish(op, OX_OK);
+    struct version *v = CONTAINER_OF(op, struct version, doomed.op);
+    ox_buf_unref(&v->doomed.value);
+    if (op->err != OX_E_NOT_FOUND) {
+        check_finish(v, OX_E_BUSY);
         return;
     }
-    struct schemas_search *k = ox_malloc(sizeof *k);
-    *k = (struct schemas_search){.st = st, .op = op, .reason = ret_reason};
-    ox_seq_start(&k->seq, st->p.loop, "storage.schemas", schemas_visit, schemas_done);
+    ox_op_init(&v->open.op, op->loop, check_opened, "storage.schema.check");
+    ox_router_open(v->job->st->p.router, &v->open, v->to, OX_OPEN_READ_ONLY, &v->job->owner);
+}
+
+static void check_start(struct version *v)
+{
+    struct job *j = v->job;
+    char *parent = ox_schema_intents_path(job_place(j, v->to));
+    char *path = ox_asprintf("%s/%lld", parent, (long long)v->to.physical);
+    j->checks++;
+    ox_op_init(&v->doomed.op, j->st->p.loop, check_intent_read, "storage.schema.intent");
+    ox_meta_get(j->st->p.meta, &v->doomed, path);
+    ox_free(path);
+    ox_free(parent);
+}
+
+// ---- BUILD
+
+// A rollback finds the former primary on record, and copies only if that is gone.
+static ox_step build_recorded_checked(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    if (s->err == OX_E_NO_LEDGER || s->err == OX_E_CORRUPT || s->err == OX_E_IDENTITY_MISMATCH)
+        return OX_GOTO(s, build_copy);
+    if (s->err != OX_OK && s->err != OX_E_BUSY)
+        j->versions[j->at].why = ox_asprintf("the recorded copy cannot be opened: %s", ox_err_text(s->err));
+    j->at++;
+    return OX_GOTO(s, build_next);
+}
+
+static ox_step build_next(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    if (j->at == j->count || !job_goes_on(j)) {
+        OX_CRASHPOINT(s->loop, "schemas.after_build");
+        j->st->building--;
+        j->st->promoting++;
+        return OX_GOTO(s, promote_read);
+    }
+    struct version *v = &j->versions[j->at];
+    if (v->why) {
+        j->at++;
+        return OX_GOTO(s, build_next);
+    }
+    if (v->to.physical < 0)
+        return OX_GOTO(s, build_copy);
+    check_start(v);
+    return OX_WAIT(s, build_recorded_checked);
+}
+
+static ox_step build_copy(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    const struct version *v = &j->versions[j->at];
+    j->copy = (struct data_copy){.d = data_get(j->st),
+                                 .log = j->log,
+                                 .from = v->from,
+                                 .to = v->to.place,
+                                 .physical = -1,
+                                 .entries = v->entries,
+                                 .expected = v->digest,
+                                 .go_on = job_goes_on,
+                                 .ctx = j};
+    ox_seq_bind(s, &j->copy.op, "storage.schema.copy");
+    data_copy_start(&j->copy);
+    return OX_WAIT(s, build_copied);
+}
+
+// Each further attempt on a bookie cluster that does not answer would take a whole timeout.
+static void build_skip_unreachable(struct job *j, const struct version *failed)
+{
+    for (struct version *v = j->versions + j->at; v < j->versions + j->count; v++)
+        if (!v->why && v->to.physical < 0 && v->from.place == failed->from.place)
+            v->why = ox_asprintf("not tried, after ledger %lld: %s", (long long)failed->from.id, failed->why);
+}
+
+static ox_step build_copied(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    struct version *v = &j->versions[j->at++];
+    v->copied = s->err == OX_OK;
+    v->to.physical = v->copied ? j->copy.made.physical : -1;
+    if (v->copied) {
+        ox_free(v->digest);
+        v->digest = ox_strdup(j->copy.digest);
+        v->intent = j->copy.intents ? data_intent_path(j->copy.intents, v->to.physical) : NULL;
+    } else if (s->err != OX_E_CANCELED) {
+        v->why = ox_strdup(ox_str_get(&j->copy.why));
+        v->bad_entry = j->copy.bad_entry;
+        data_count_error(j->copy.d, s->err);
+        if (ox_err_class(s->err) == OX_CLASS_RETRY)
+            build_skip_unreachable(j, v);
+    }
+    data_copy_fini(&j->copy);
+    return OX_GOTO(s, build_next);
+}
+
+// ---- PROMOTE
+
+// The item whose primary is the version's source, or NULL.
+static struct ox_locator_item *promote_find(const struct job *j, const struct version *v)
+{
+    for (size_t i = 0; i < j->txn.locator.count; i++) {
+        struct ox_locator_item *item = &j->txn.locator.items[i];
+        if (item->physical == v->from.physical && ox_schema_locate(&j->store, item).place == v->from.place)
+            return item;
+    }
+    return NULL;
+}
+
+static ox_step promote_read(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    if (!job_goes_on(j) || j->tries++ == PROMOTE_TRIES)
+        return OX_FINISH(s, OX_E_BUSY);
+    ox_seq_bind(s, &j->op, "storage.schema.read");
+    ox_schema_txn_begin(&j->store, &j->txn, &j->op, storage_schema_id(j->log));
+    return OX_WAIT(s, promote_check);
+}
+
+static ox_step promote_check(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    for (struct version *v = j->versions; v < j->versions + j->count; v++) {
+        v->usable = false;
+        v->referenced = promote_find(j, v) != NULL;
+        if (v->referenced && !v->why && v->to.physical >= 0)
+            check_start(v);
+    }
+    return j->checks > 0 ? OX_WAIT(s, promote_commit) : OX_GOTO(s, promote_commit);
+}
+
+// The version number, the ledger and entry ids and the hash stay as they are.
+static void promote_item(struct job *j, const struct version *v, struct ox_locator_item *item)
+{
+    ox_copies_remove(&item->copies, job_place(j, v->to), v->to.physical);
+    if (item->copies.count >= OX_COPIES_MAX)
+        j->refused = OX_E_LIMIT;
+    else if (!ox_copies_find(&item->copies, job_place(j, v->from), v->from.physical))
+        ox_copies_add(&item->copies, job_place(j, v->from), v->from.physical, ox_wall_ms(j->st->p.loop));
+    ox_free(item->place);
+    item->place = ox_strdup(job_place(j, v->to));
+    item->physical = v->to.physical;
+    ox_kv_set(&item->properties, OX_STAMP_DIGEST, v->digest);
+}
+
+static ox_step promote_commit(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    bool changed = false;
+    j->at = 0;
+    for (const struct version *v = j->versions; v < j->versions + j->count; v++) {
+        struct ox_locator_item *item = v->usable ? promote_find(j, v) : NULL;
+        if (item)
+            promote_item(j, v, item);
+        changed |= item != NULL;
+    }
+    if (!changed || j->refused != OX_OK)
+        return OX_GOTO(s, settle_next);
+    ox_seq_bind(s, &j->op, "storage.schema.promote");
+    ox_schema_txn_commit(&j->txn, &j->op);
+    return OX_WAIT(s, promote_committed);
+}
+
+static ox_step promote_committed(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    if (s->err == OX_OK)
+        OX_CRASHPOINT(s->loop, "schemas.after_promote");
+    if (s->err == OX_OK || s->err == OX_E_TOO_BIG || s->err == OX_E_ACCESS) {
+        j->refused = s->err;
+        return OX_GOTO(s, settle_next);
+    }
+    ox_timer_start(&j->pause, ox_loop_random(s->loop) % (PROMOTE_BACKOFF_NS * j->tries));
+    return OX_WAIT(s, promote_read);
+}
+
+// ---- the outcome of each version
+
+// CONFLICT from a drop means that the locator references the copy.
+static ox_step settle_forget(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    const struct version *v = &j->versions[j->at - 1];
+    if (!v->intent || (s->err != OX_OK && s->err != OX_E_CONFLICT))
+        return OX_GOTO(s, settle_next);
+    ox_seq_bind(s, &j->forget.op, "storage.schema.forget");
+    ox_meta_del(j->st->p.meta, &j->forget, v->intent, OX_META_ANY);
+    return OX_WAIT(s, settle_next);
+}
+
+static ox_step settle_next(struct ox_seq *s)
+{
+    struct job *j = job_of(s);
+    if (j->at == j->count)
+        return OX_FINISH(s, OX_OK);
+    struct version *v = &j->versions[j->at++];
+    if (j->refused != OX_OK && !v->why)
+        v->why = ox_asprintf("the locator cannot be stored: %s; clean up older copies", ox_err_text(j->refused));
+    if (v->referenced && v->why && !j->st->superseded) {
+        j->result->failed++;
+        storage_failure_note(j->st, j->log, NULL, job_place(j, v->from), v->from.id, v->bad_entry, v->why);
+    }
+    if (v->referenced && (v->why || !v->usable))
+        return OX_GOTO(s, settle_next);
+    j->result->moved++;
+    storage_failure_clear(j->st, j->log, NULL, v->from.id);
+    if (v->referenced || !v->copied)
+        return OX_GOTO(s, settle_forget);
+    ox_seq_bind(s, &j->op, "storage.schema.drop"); // the version was deleted, or an earlier attempt has promoted it
+    schema_drop(j->st, &j->op, j->log, v->to, false);
+    return OX_WAIT(s, settle_forget);
+}
+
+// ---- the job
+
+static void job_done(struct ox_seq *s, enum ox_err err)
+{
+    struct job *j = job_of(s);
+    (void)err;
+    j->st->promoting--;
+    j->result->later = j->count - j->result->moved - j->result->failed;
+    ox_op_finish(&j->result->op, OX_OK);
+    for (size_t i = 0; i < j->count; i++) {
+        ox_free(j->versions[i].digest);
+        ox_free(j->versions[i].why);
+        ox_free(j->versions[i].intent);
+    }
+    ox_schema_txn_fini(&j->txn);
+    ox_kv_fini(&j->owner);
+    ox_free(j->log);
+    ox_free(j);
+}
+
+static void job_pause_over(struct ox_timer *t)
+{
+    ox_seq_resume(&CONTAINER_OF(t, struct job, pause)->seq, OX_OK);
+}
+
+static void job_add(struct job *j, const struct ox_ml_found *f, uint32_t home)
+{
+    const struct ox_ml_copy *copy = f->digest ? data_copy_in(f, ox_router_name(j->st->p.router, home)) : NULL;
+    j->versions[j->count++] = (struct version){
+        .job = j,
+        .from = f->where,
+        .to = {home, f->where.id, copy ? copy->physical : -1},
+        .entries = f->entries,
+        .bad_entry = -1,
+        .digest = f->digest ? ox_strdup(f->digest) : NULL,
+        .why = f->known ? NULL : ox_asprintf("bookie cluster %s is not registered", f->place),
+    };
+}
+
+size_t schema_move_start(struct ox_storage *st, struct schema_move *m, const struct ox_ml_walk *step)
+{
+    uint32_t home = storage_home(st, step->log);
+    struct job *j = ox_malloc(sizeof *j + step->count * sizeof *j->versions);
+    j->st = st;
+    j->result = m;
+    j->log = ox_strdup(step->log);
+    j->store = storage_schema_store(st->factory);
+    storage_owner(st->factory, j->log, &j->owner);
+    for (size_t i = 0; i < step->count; i++)
+        if (step->found[i].where.place != home)
+            job_add(j, &step->found[i], home);
+    st->building++;
+    ox_op_begin(&m->op);
+    ox_timer_init(&j->pause, st->p.loop, job_pause_over);
+    ox_seq_start(&j->seq, st->p.loop, "storage.schema", build_next, job_done);
+    return j->count;
 }

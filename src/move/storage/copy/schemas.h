@@ -1,11 +1,22 @@
-// schemas.h - finds schemas that Pulsar has stored. Their ledgers are in the bootstrap place and cannot be moved yet.
+// schemas.h - moves the ledgers of a schema. Schemas have no owner, so any broker may change a locator at any time.
 #ifndef MOVE_STORAGE_COPY_SCHEMAS_H
 #define MOVE_STORAGE_COPY_SCHEMAS_H
 
-#include "move/storage/core/storage_int.h"
+#include "move/storage/copy/data_int.h"
 
-// Looks for a schema whose ledgers are in a place. If there is one, *ret_reason is set to a sentence that names it, which
-// the caller frees; otherwise it is left alone. Errors: those of the metadata store.
-void storage_schemas_find(struct ox_storage *st, struct ox_op *op, uint32_t place, char **ret_reason);
+// BUILD and PROMOTE for one schema. Zero it and initialise op.
+struct schema_move {
+    struct ox_op op; // always OK
+    // Results, in ledgers. Failures are added to the storage's list.
+    uint64_t moved, failed, later;
+};
+// Moves the versions of a walk's step that are not where they belong, and returns how many those are.
+size_t schema_move_start(struct ox_storage *st, struct schema_move *m, const struct ox_ml_walk *step);
+
+// data_drop for a schema.
+void schema_drop(struct ox_storage *st, struct ox_op *op, const char *log, struct ox_location where, bool recorded);
+// Rewrites a locator for Pulsar, like ox_ml_unguard. No message refers to the id of a schema ledger, so one that is stored
+// under another physical id simply takes that id. Errors: BUSY (try again), CORRUPT, and those of the metadata store.
+void schema_unguard(struct ox_storage *st, struct ox_op *op, const char *log);
 
 #endif

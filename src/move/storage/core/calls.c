@@ -69,7 +69,12 @@ void storage_reread(struct ox_storage *st)
         st->reread(st);
 }
 
+bool storage_leads(const struct ox_storage *st)
+{
+    return !st->peers || st->peers->leads(st->peers);
+}
+
 bool storage_may_work(const struct ox_storage *st)
 {
-    return st->state == STORAGE_RUNNING && !st->stopping && !st->superseded;
+    return st->state == STORAGE_RUNNING && !st->stopping && !st->superseded && storage_leads(st);
 }

@@ -1,4 +1,4 @@
-// names.c - what a place may be called.
+// names.c - what a place may be called, and lookup by name.
 #include <string.h>
 
 #include "move/storage/core/records.h"
@@ -33,4 +33,16 @@ bool storage_name_valid(const char *name, const char **ret_why)
     if (why)
         *ret_why = why;
     return !why;
+}
+
+struct storage_place *storage_place_find(const struct ox_storage *st, const char *name)
+{
+    struct ox_map_node *node = ox_map_find_str(&st->places, name);
+    return node ? CONTAINER_OF(node, struct storage_place, by_name) : NULL;
+}
+
+bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p)
+{
+    const struct ox_place *place = ox_router_place(st->p.router, p->index);
+    return place ? !place->shared : p->uri && strncmp(p->uri, "embedded:", strlen("embedded:")) == 0;
 }

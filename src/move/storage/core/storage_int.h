@@ -2,10 +2,11 @@
 #ifndef MOVE_STORAGE_CORE_STORAGE_INT_H
 #define MOVE_STORAGE_CORE_STORAGE_INT_H
 
-#include "mledger/places.h"
-#include "move/storage/storage.h"
+#include "move/storage/core/references.h"
+#include "move/storage/peers.h"
 
 #define STORAGE_NAME_MAX 64
+#define STORAGE_LIVE_BROKERS "/loadbalance/brokers"
 #define STORAGE_REREAD_NS (10 * OX_SEC) // a watch is a hint: the directive is read again so often
 #define STORAGE_RETRY_NS (1 * OX_SEC)   // after something that may pass
 #define STORAGE_KEEP_FREE \
@@ -21,8 +22,8 @@ struct storage_place {
     int64_t version; // of its node; -1: not recorded
     uint32_t index;  // in the router
     bool opened; // was open in this process: if it is not now, somebody closed it (close_client); a switch to it opens it again
-    struct ox_metric active;                       // bookie_cluster_active
-    struct ox_metric data_ledgers, cursor_ledgers; // bookie_cluster_ledgers, as the last inventory has found
+    struct ox_metric active;                                       // bookie_cluster_active
+    struct ox_metric data_ledgers, cursor_ledgers, schema_ledgers; // bookie_cluster_ledgers, as the last inventory has found
     struct ox_map_node by_name;
 };
 
@@ -85,11 +86,14 @@ struct storage_control; // control_int.h
 
 struct ox_storage {
     struct ox_storage_ports p;
-    struct ox_ml_factory *factory; // NULL until started
-    struct ox_map places;          // struct storage_place by name
-    struct ox_map targets;         // struct storage_target by key
-    uint64_t targets_changes;      // counts them
-    char *bootstrap;               // name; "default" before activation
+    struct ox_ml_factory *factory;  // NULL until started
+    struct ox_storage_peers *peers; // NULL: this broker is the only one
+    struct ox_list rereads;         // operations that wait for the next round of the watch
+    uint64_t reopened_ns;           // when the watch last tried to open closed places; 0: it tries at once
+    struct ox_map places;           // struct storage_place by name
+    struct ox_map targets;          // struct storage_target by key
+    uint64_t targets_changes;       // counts them
+    char *bootstrap;                // name; "default" before activation
     bool activated;
     const char *busy; // the verb that changes registry or directive now, or NULL
     struct storage_bootstrap bootstrap_record;
@@ -104,6 +108,8 @@ struct ox_storage {
     int64_t header_version; // of the orchestrator's header; -1: none
     uint64_t bytes_per_s, ops_per_s;
     struct storage_progress writes, metadata, data;
+    struct storage_progress schemas; // their ledgers, which `metadata` counts too
+    uint32_t building, promoting;    // schemas in each step now
     struct storage_progress cleanup; // of the cleanups that are deleting now; total 0: none
     struct ox_list failures;         // struct storage_failure, oldest first
     uint64_t failures_dropped;
@@ -130,8 +136,15 @@ bool storage_turn_take(struct ox_storage *st, struct ox_storage_call *c, const c
 void storage_turn_give(struct ox_storage *st);
 // Asks the watch, if it runs, to read all records again soon.
 void storage_reread(struct ox_storage *st);
-// True while background work may go on: RUNNING, not superseded, not stopping.
+// True if this broker is alone or the leader.
+bool storage_leads(const struct ox_storage *st);
+// True while background work may go on: RUNNING, not superseded, not stopping, and this broker leads.
 bool storage_may_work(const struct ox_storage *st);
+
+// A registered place, or NULL.
+struct storage_place *storage_place_find(const struct ox_storage *st, const char *name);
+// True if only one broker can use the place, whether or not it is open here.
+bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p);
 
 // Bytes of a place that copies leave free for clients: some, and never less than what the place itself keeps.
 static inline uint64_t storage_keep_free(const struct ox_capacity *has)
@@ -145,7 +158,7 @@ static inline bool storage_has_room(const struct ox_capacity *has, uint64_t byte
     return has->writable && (has->total == 0 || has->available >= storage_keep_free(has) + bytes);
 }
 
-// ---- walk.c: one walk over all logs. Zero it and set the inputs.
+// ---- walk.c: one walk over all schemas and logs. Zero it and set the inputs.
 struct data_walk {
     struct ox_op op; // Errors: those of the metadata store, SHUTDOWN, and what a probe's callback returned
     struct ox_storage *st;

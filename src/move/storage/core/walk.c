@@ -15,15 +15,14 @@ static struct data_walk *walk_of(struct ox_seq *q)
 static void walk_done(struct ox_seq *q, enum ox_err err)
 {
     struct data_walk *w = walk_of(q);
-    ox_ml_walk_end(&w->walk);
+    storage_walk_end(&w->walk);
     ox_op_finish(&w->op, err);
 }
 
 void data_walk_start(struct data_walk *w, bool cursors)
 {
     ox_op_begin(&w->op);
-    w->walk = (struct ox_ml_walk){0};
-    ox_ml_walk_begin(w->st->factory, &w->walk, cursors);
+    storage_walk_begin(w->st->factory, &w->walk, cursors);
     ox_seq_start(&w->seq, w->st->p.loop, "storage.walk", walk_next, walk_done);
 }
 
@@ -38,7 +37,7 @@ static ox_step walk_next(struct ox_seq *q)
     if (w->waiting)
         return OX_WAIT(q, walk_next);
     ox_seq_bind(q, &w->walk.op, "storage.walk");
-    ox_ml_walk_next(&w->walk);
+    storage_walk_next(&w->walk);
     return OX_WAIT(q, walk_got);
 }
 
@@ -104,7 +103,7 @@ static enum ox_err walk_measured(const struct data_probe *p)
 
 void data_walk_measure(struct data_walk *w, const struct ox_ml_found *f, uint64_t *sum)
 {
-    if (f->kind != OX_ML_KIND_COMPACTED && (!f->open || w->walk.loaded || f->bytes > 0)) {
+    if (f->kind != OX_ML_KIND_COMPACTED && f->kind != OX_ML_KIND_SCHEMA && (!f->open || w->walk.loaded || f->bytes > 0)) {
         *sum += f->bytes;
     } else if (!f->known || w->silent == ox_router_name(w->st->p.router, f->where.place)) {
         w->unmeasured++;

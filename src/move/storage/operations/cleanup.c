@@ -59,8 +59,7 @@ struct cleanup_worker {
     size_t at, end; // in its targets
     struct ox_ledger_open primary;
     struct ox_ml_named named;
-    struct ox_ml_drop_copy drop;
-    struct ox_ledger_delete del;
+    struct ox_op drop;
     struct ox_timer pause;
     int tries;
 };
@@ -80,10 +79,8 @@ static ox_step cleanup_check_primary(struct ox_seq *q);
 static ox_step cleanup_primary_opened(struct ox_seq *q);
 static ox_step cleanup_primary_missing(struct ox_seq *q);
 static ox_step cleanup_primary_named(struct ox_seq *q);
-static ox_step cleanup_remove(struct ox_seq *q);
 static ox_step cleanup_drop(struct ox_seq *q);
 static ox_step cleanup_dropped(struct ox_seq *q);
-static ox_step cleanup_leftover_deleted(struct ox_seq *q);
 static ox_step cleanup_answer(struct ox_seq *q);
 
 static struct cleanup *cleanup_of(struct ox_seq *q)
@@ -153,7 +150,8 @@ static struct cleanup *cleanup_start(struct ox_storage *st, struct ox_storage_ca
     k->d = data_get(st);
     k->source = index;
     k->items = json_array();
-    k->sweeping = !k->d->run; // while copies are being made, who could tell which are left over?
+    k->sweeping = !k->d->run &&
+                  st->building + st->promoting == 0; // while copies are being made, who could tell which are left over?
     k->d->sweeps += k->sweeping;
     ox_seq_start(&k->seq, st->p.loop, "storage.cleanup", cleanup_place, cleanup_done);
     return k;
@@ -227,7 +225,8 @@ static void cleanup_window_add(struct cleanup *k, const struct ox_ledger_info *i
     if (!data_marker_read(k->st, info, &complete, &of))
         return;
     bool running = (k->st->state == STORAGE_RUNNING || k->st->state == STORAGE_PAUSED) && storage_is_home(k->st, k->place);
-    if (running && id && made_for && strcmp(id, made_for) == 0 && k->st->move_data)
+    if (running && id && made_for && strcmp(id, made_for) == 0 &&
+        (k->st->move_data || ox_kv_find(&info->custom, OX_SCHEMA_ID_KEY)))
         return; // its switch goes on with it
     if (k->window_count == k->window_cap) {
         k->window_cap = k->window_cap ? 2 * k->window_cap : 64;
@@ -235,7 +234,7 @@ static void cleanup_window_add(struct cleanup *k, const struct ox_ledger_info *i
         k->by_log = ox_realloc(k->by_log, k->window_cap, sizeof(struct cleanup_target *));
     }
     struct cleanup_target *t = &k->window[k->window_count++];
-    *t = (struct cleanup_target){.log = ox_strdup(ox_kv_find(&info->custom, "pulsar/managed-ledger")),
+    *t = (struct cleanup_target){.log = storage_owner_dup(&info->custom),
                                  .where = {k->place, info->id, info->id},
                                  .bytes = info->length,
                                  .leftover = true,
@@ -375,8 +374,7 @@ static void cleanup_visit(void *ctx, const struct ox_ml_walk *w)
 {
     for (size_t i = 0; i < w->count; i++)
         for (size_t n = 0; n < w->found[i].copy_count; n++)
-            if (w->found[i].kind == OX_ML_KIND_DATA)
-                cleanup_found(ctx, w->log, &w->found[i], &w->found[i].copies[n]);
+            cleanup_found(ctx, w->log, &w->found[i], &w->found[i].copies[n]);
 }
 
 static ox_step cleanup_copies(struct ox_seq *q)
@@ -513,22 +511,6 @@ static ox_step cleanup_next(struct ox_seq *q)
     return OX_GOTO(q, cleanup_check_primary);
 }
 
-static ox_step cleanup_remove(struct ox_seq *q)
-{
-    struct cleanup_worker *w = cleanup_worker_of(q);
-    struct cleanup *k = w->cleanup;
-    const struct cleanup_target *t = &k->targets[w->at];
-    if (!t->leftover)
-        return OX_GOTO(q, cleanup_drop);
-    struct ox_kv expected = {0};
-    ox_ml_owner(k->st->factory, t->log, NULL, &expected);
-    ox_kv_set(&expected, OX_COPY_OF, t->of);
-    ox_seq_bind(q, &w->del.op, "storage.cleanup.leftover");
-    ox_router_delete(k->st->p.router, &w->del, t->where, &expected);
-    ox_kv_fini(&expected);
-    return OX_WAIT(q, cleanup_leftover_deleted);
-}
-
 // One target is over, deleted or not.
 static ox_step cleanup_over(struct cleanup_worker *w, enum ox_err err)
 {
@@ -557,14 +539,14 @@ static ox_step cleanup_check_primary(struct ox_seq *q)
     const struct ox_storage *st = w->cleanup->st;
     const struct cleanup_target *t = &w->cleanup->targets[w->at];
     if (t->primary.place == UINT32_MAX)
-        return OX_GOTO(q, cleanup_remove);
+        return OX_GOTO(q, cleanup_drop);
     struct ox_place *place = ox_router_place(st->p.router, t->primary.place);
     if (!place)
         return OX_GOTO(q, cleanup_primary_missing);
     if (!place->shared)
-        return OX_GOTO(q, cleanup_remove);
+        return OX_GOTO(q, cleanup_drop);
     struct ox_kv owner = {0};
-    ox_ml_owner(st->factory, t->log, NULL, &owner);
+    storage_owner(st->factory, t->log, &owner);
     ox_seq_bind(q, &w->primary.op, "storage.cleanup.primary");
     ox_ledger_open(place, &w->primary, t->primary.physical, OX_OPEN_READ_ONLY, &owner); // whatever the read mode is
     ox_kv_fini(&owner);
@@ -576,7 +558,7 @@ static ox_step cleanup_primary_opened(struct ox_seq *q)
     if (q->err != OX_OK)
         return OX_GOTO(q, cleanup_primary_missing);
     ox_ledger_release(cleanup_worker_of(q)->primary.ledger);
-    return OX_GOTO(q, cleanup_remove);
+    return OX_GOTO(q, cleanup_drop);
 }
 
 // The ledger may simply have been trimmed.
@@ -586,7 +568,7 @@ static ox_step cleanup_primary_missing(struct ox_seq *q)
     const struct cleanup_target *t = &w->cleanup->targets[w->at];
     w->named = (struct ox_ml_named){.log = t->log, .where = t->primary};
     ox_seq_bind(q, &w->named.op, "storage.cleanup.named");
-    ox_ml_named(w->cleanup->st->factory, &w->named);
+    storage_named(w->cleanup->st->factory, &w->named);
     return OX_WAIT(q, cleanup_primary_named);
 }
 
@@ -596,13 +578,7 @@ static ox_step cleanup_primary_named(struct ox_seq *q)
     if (q->err != OX_OK)
         return cleanup_over(w, q->err);
     w->cleanup->targets[w->at].only_copy = w->named.named;
-    return w->named.named ? cleanup_over(w, OX_E_CONFLICT) : OX_GOTO(q, cleanup_remove);
-}
-
-static ox_step cleanup_leftover_deleted(struct ox_seq *q)
-{
-    OX_CRASHPOINT(q->loop, "cleanup.after_leftover");
-    return cleanup_over(cleanup_worker_of(q), q->err);
+    return w->named.named ? cleanup_over(w, OX_E_CONFLICT) : OX_GOTO(q, cleanup_drop);
 }
 
 static ox_step cleanup_drop(struct ox_seq *q)
@@ -610,12 +586,8 @@ static ox_step cleanup_drop(struct ox_seq *q)
     struct cleanup_worker *w = cleanup_worker_of(q);
     struct cleanup *k = w->cleanup;
     const struct cleanup_target *t = &k->targets[w->at];
-    w->drop = (struct ox_ml_drop_copy){.log = t->log,
-                                       .ledger = t->where.id,
-                                       .place = ox_router_name(k->st->p.router, t->where.place),
-                                       .physical = t->where.physical};
-    ox_seq_bind(q, &w->drop.op, "storage.cleanup.drop");
-    ox_ml_drop_copy(k->st->factory, &w->drop);
+    ox_seq_bind(q, &w->drop, "storage.cleanup.drop");
+    data_drop(k->st, &w->drop, t->log, t->where, t->of);
     return OX_WAIT(q, cleanup_dropped);
 }
 
@@ -627,9 +599,11 @@ static ox_step cleanup_dropped(struct ox_seq *q)
         ox_timer_start(&w->pause, DATA_BUSY_NS);
         return OX_WAIT(q, cleanup_next);
     }
-    if (q->err == OX_OK)
+    if (w->cleanup->targets[w->at].leftover)
+        OX_CRASHPOINT(q->loop, "cleanup.after_leftover");
+    else if (q->err == OX_OK)
         OX_CRASHPOINT(q->loop, "cleanup.after_delete");
-    return cleanup_over(w, q->err == OX_OK ? w->drop.left : q->err == OX_E_NOT_FOUND ? OX_E_NO_LEDGER : q->err);
+    return cleanup_over(w, q->err == OX_E_NOT_FOUND ? OX_E_NO_LEDGER : q->err);
 }
 
 // ---- the answer

@@ -7,6 +7,7 @@ struct move_call {
     struct ox_storage *st;
     struct ox_storage_call *call;
     struct data_walk walk;
+    struct ox_op store;
     uint32_t target;
     uint64_t ledgers, bytes;
 };
@@ -16,7 +17,8 @@ static void move_visit(void *ctx, const struct ox_ml_walk *w)
     struct move_call *m = ctx;
     for (size_t i = 0; i < w->count; i++) {
         const struct ox_ml_found *f = &w->found[i];
-        if (f->kind == OX_ML_KIND_CURSOR || (f->known && f->where.place == storage_home(m->st, w->log)))
+        if (f->kind == OX_ML_KIND_CURSOR || f->kind == OX_ML_KIND_SCHEMA ||
+            (f->known && f->where.place == storage_home(m->st, w->log)))
             continue;
         m->ledgers++;
         data_walk_measure(&m->walk, f, &m->bytes);
@@ -33,8 +35,20 @@ static void move_order(struct ox_storage *st)
         st->data = (struct storage_progress){0};
         st->failures_dropped = 0; // the stages count them again
     }
-    storage_header_save(st);
     storage_orchestrate(st);
+}
+
+// The order is answered once it is stored, so that a restart or the next leader carries it out.
+static void move_stored(struct ox_op *op)
+{
+    struct move_call *m = CONTAINER_OF(op, struct move_call, store);
+    if (op->err == OX_OK)
+        storage_call_answer(m->st, m->call,
+                            json_pack("{s:s?, s:I, s:I}", "switchId", m->st->directive.switch_id, "ledgers",
+                                      (json_int_t)m->ledgers, "bytes", (json_int_t)m->bytes));
+    else
+        storage_call_fail(m->st, m->call, op->err, "the order was not stored: %s; try again", ox_err_text(op->err));
+    ox_free(m);
 }
 
 static void move_counted(struct ox_op *op)
@@ -55,9 +69,9 @@ static void move_counted(struct ox_op *op)
     } else {
         if (id) // without a switch there is nothing to follow, and nowhere to note it
             move_order(st);
-        storage_call_answer(st, m->call,
-                            json_pack("{s:s?, s:I, s:I}", "switchId", id, "ledgers", (json_int_t)m->ledgers, "bytes",
-                                      (json_int_t)m->bytes));
+        ox_op_init(&m->store, st->p.loop, move_stored, "storage.move_data.header");
+        storage_header_wait(st, &m->store);
+        return;
     }
     ox_free(m);
 }

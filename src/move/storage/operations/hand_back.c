@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "mledger/pulsar.h"
-#include "move/storage/copy/data_int.h"
 #include "move/storage/copy/schemas.h"
 #include "move/storage/switch/control_int.h"
 
@@ -35,11 +34,10 @@ struct hand_back {
     uint32_t place;
     char *uri;
     struct storage_bootstrap bootstrap; // the new record
+    struct storage_poll poll;
     struct data_walk check;
     uint64_t counts[OBSTACLES];
     char *examples[OBSTACLES];
-    struct ox_op find_schemas;
-    char *schemas;
     struct ox_meta_get get;
     struct storage_put put;
     struct ox_ml_walk walk;
@@ -58,7 +56,6 @@ struct hand_back_log {
     int tries;
 };
 
-static ox_step hand_back_checked(struct ox_seq *s);
 static ox_step hand_back_decide(struct ox_seq *s);
 static ox_step hand_back_record(struct ox_seq *s);
 static ox_step hand_back_recorded(struct ox_seq *s);
@@ -80,7 +77,7 @@ static enum obstacle hand_back_obstacle(const struct hand_back *h, const struct 
         return OBSTACLE_UNKNOWN;
     if (!f->known || f->where.place != h->place)
         return OBSTACLE_ELSEWHERE;
-    if (f->where.physical != f->where.id)
+    if (f->where.physical != f->where.id && f->kind != OX_ML_KIND_SCHEMA)
         return OBSTACLE_ID;
     if (f->truncated)
         return OBSTACLE_TRUNCATED;
@@ -103,20 +100,24 @@ static void hand_back_visit(void *ctx, const struct ox_ml_walk *w)
 static ox_step hand_back_check(struct ox_seq *s)
 {
     struct hand_back *h = hand_back_of(s);
+    if (s->err != OX_OK || h->poll.brokers > 0) {
+        ox_str_addf(&h->call->why, "%s; ", h->poll.brokers > 0 ? "other brokers are running: stop all but one" : h->poll.why);
+        return OX_FINISH(s, OX_E_CONFLICT);
+    }
     h->check = (struct data_walk){.st = h->st, .visit = hand_back_visit, .ctx = h};
     ox_seq_bind(s, &h->check.op, "storage.hand_back.check");
     data_walk_start(&h->check, true);
-    return OX_WAIT(s, hand_back_checked);
+    return OX_WAIT(s, hand_back_decide);
 }
 
-static ox_step hand_back_checked(struct ox_seq *s)
+// Other brokers would keep writing guards.
+static ox_step hand_back_poll(struct ox_seq *s)
 {
     struct hand_back *h = hand_back_of(s);
-    if (s->err != OX_OK || h->place == 0)
-        return OX_GOTO(s, hand_back_decide);
-    ox_seq_bind(s, &h->find_schemas, "storage.hand_back.schemas");
-    storage_schemas_find(h->st, &h->find_schemas, 0, &h->schemas);
-    return OX_WAIT(s, hand_back_decide);
+    h->poll = (struct storage_poll){0};
+    ox_seq_bind(s, &h->poll.op, "storage.hand_back.poll");
+    storage_poll(h->st, &h->poll);
+    return OX_WAIT(s, hand_back_check);
 }
 
 static ox_step hand_back_decide(struct ox_seq *s)
@@ -129,8 +130,6 @@ static ox_step hand_back_decide(struct ox_seq *s)
         if (h->counts[i] > 0)
             ox_str_addf(why, "there are %s (%llu, for example %s): %s; ", obstacles[i].what,
                         (unsigned long long)h->counts[i], h->examples[i], obstacles[i].remedy);
-    if (h->schemas)
-        ox_str_addf(why, "%s; ", h->schemas);
     if (why->len > 0)
         return OX_FINISH(s, OX_E_CONFLICT);
     if (!h->st->activated)
@@ -170,7 +169,7 @@ static ox_step hand_back_recorded(struct ox_seq *s)
     storage_stamp(st);
     st->factory->pulsar_place = h->place;
     st->control->guarded = -1;
-    ox_ml_walk_begin(st->factory, &h->walk, false);
+    storage_walk_begin(st->factory, &h->walk, false);
     return OX_GOTO(s, hand_back_walk);
 }
 
@@ -179,7 +178,10 @@ static ox_step hand_back_recorded(struct ox_seq *s)
 static void hand_back_log_try(struct ox_timer *t)
 {
     struct hand_back_log *l = CONTAINER_OF(t, struct hand_back_log, pause);
-    ox_ml_unguard(l->hand_back->st->factory, &l->op, l->log);
+    if (storage_schema_id(l->log))
+        schema_unguard(l->hand_back->st, &l->op, l->log);
+    else
+        ox_ml_unguard(l->hand_back->st->factory, &l->op, l->log);
 }
 
 static void hand_back_log_done(struct ox_op *op)
@@ -187,6 +189,8 @@ static void hand_back_log_done(struct ox_op *op)
     struct hand_back_log *l = CONTAINER_OF(op, struct hand_back_log, op);
     struct hand_back *h = l->hand_back;
     if (op->err == OX_E_BUSY && ++l->tries < HAND_BACK_TRIES && !h->st->stopping) {
+        if (h->st->peers)
+            h->st->peers->owners.assign(&h->st->peers->owners, l->log);
         ox_timer_start(&l->pause, HAND_BACK_PAUSE_NS);
         return;
     }
@@ -210,7 +214,7 @@ static void hand_back_log_start(struct hand_back *h, const char *log)
     ox_timer_init(&l->pause, h->st->p.loop, hand_back_log_try);
     ox_free(h->last_log);
     h->last_log = ox_strdup(log);
-    h->topics++;
+    h->topics += !storage_schema_id(log);
     h->running++;
     hand_back_log_try(&l->pause);
 }
@@ -222,7 +226,7 @@ static ox_step hand_back_walk(struct ox_seq *s)
     if (h->waiting)
         return OX_WAIT(s, hand_back_walk);
     ox_seq_bind(s, &h->walk.op, "storage.hand_back.walk");
-    ox_ml_walk_next(&h->walk);
+    storage_walk_next(&h->walk);
     return OX_WAIT(s, hand_back_walked);
 }
 
@@ -232,7 +236,7 @@ static ox_step hand_back_walked(struct ox_seq *s)
     if (h->err == OX_OK)
         h->err = h->st->stopping ? OX_E_SHUTDOWN : s->err;
     if (h->err != OX_OK || !h->walk.log) {
-        ox_ml_walk_end(&h->walk);
+        storage_walk_end(&h->walk);
         return OX_GOTO(s, hand_back_drain);
     }
     if (!h->last_log || strcmp(h->last_log, h->walk.log) != 0)
@@ -266,7 +270,6 @@ static void hand_back_done(struct ox_seq *s, enum ox_err err)
     for (int i = 0; i < OBSTACLES; i++)
         ox_free(h->examples[i]);
     storage_bootstrap_fini(&h->bootstrap);
-    ox_free(h->schemas);
     ox_free(h->last_log);
     ox_free(h->uri);
     ox_free(h);
@@ -281,7 +284,7 @@ static void hand_back_start(struct ox_storage *st, struct ox_storage_call *c, co
                                               .recorded_ms = ox_wall_ms(st->p.loop),
                                               .max_ledger = -1, // Pulsar will add unstamped ledgers with any id
                                               .handed_back = true};
-    ox_seq_start(&h->seq, st->p.loop, "storage.hand_back", hand_back_check, hand_back_done);
+    ox_seq_start(&h->seq, st->p.loop, "storage.hand_back", hand_back_poll, hand_back_done);
 }
 
 // A namespace or topic that writes to another place than the active one, or NULL.

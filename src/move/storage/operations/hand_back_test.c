@@ -125,7 +125,7 @@ static void test_hand_back_refuses_a_ledger_whose_id_was_taken(void **state)
     cluster_fini(&c);
 }
 
-static void test_hand_back_and_release_wait_for_schemas(void **state)
+static void test_hand_back_and_release_refuse_an_unreadable_locator(void **state)
 {
     (void)state;
     struct cluster c;
@@ -133,11 +133,11 @@ static void test_hand_back_and_release_wait_for_schemas(void **state)
     move_all(b);
     cluster_put(&c, 0, "/schemas/empty/namespace", "");
     cluster_put(&c, 0, "/schemas/public/default/t", "locator");
-    expect_refusal(b, "schema ledgers that Pulsar wrote, for example of public/default/t");
+    expect_refusal(b, "for example /schemas/public/default/t");
     assert_int_equal(broker_call(b, safe_to_release), OX_OK);
-    assert_true(broker_says(b, "false") && broker_says(b, "schema ledgers"));
+    assert_true(broker_says(b, "false") && broker_says(b, "/schemas/public/default/t"));
     assert_int_equal(broker_unregister(b, "default"), OX_E_CONFLICT);
-    assert_true(broker_says(b, "schema ledgers"));
+    assert_true(broker_says(b, "/schemas/public/default/t"));
     cluster_delete(&c, 0, "/schemas/public/default/t");
     assert_int_equal(broker_unregister(b, "default"), OX_OK);
     assert_int_equal(broker_call(b, hand_back), OX_OK);
@@ -150,7 +150,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_hand_back_can_be_repeated_and_a_later_switch_guards_again),
         cmocka_unit_test(test_hand_back_refuses_a_ledger_whose_id_was_taken),
-        cmocka_unit_test(test_hand_back_and_release_wait_for_schemas),
+        cmocka_unit_test(test_hand_back_and_release_refuse_an_unreadable_locator),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,7 +11,7 @@ struct plan {
     uint32_t target;
     uint64_t bytes_per_s;
     struct data_walk walk;
-    uint64_t ledgers, cursors, bytes, topics, kept, conflict_count;
+    uint64_t ledgers, cursors, bytes, topics, schemas, schema_ledgers, kept, conflict_count;
     json_t *conflicts;
     char *last_topic;
 };
@@ -20,7 +20,10 @@ static void plan_count_topic(struct plan *p, const char *log)
 {
     if (p->last_topic && strcmp(p->last_topic, log) == 0)
         return;
-    p->topics++;
+    if (storage_schema_id(log))
+        p->schemas++;
+    else
+        p->topics++;
     ox_free(p->last_topic);
     p->last_topic = ox_strdup(log);
 }
@@ -35,14 +38,15 @@ static bool plan_take(struct plan *p, const char *log, const struct ox_ml_found 
         p->cursors++;
         return false;
     }
-    p->ledgers++;
-    for (size_t i = 0; i < f->copy_count; i++)
-        if (strcmp(f->copies[i].place, ox_router_name(p->st->p.router, p->target)) == 0) {
-            p->kept++;
-            return false;
-        }
+    bool schema = f->kind == OX_ML_KIND_SCHEMA;
+    p->ledgers += !schema;
+    p->schema_ledgers += schema;
+    if (data_copy_in(f, ox_router_name(p->st->p.router, p->target))) {
+        p->kept += !schema;
+        return false;
+    }
     data_walk_measure(&p->walk, f, &p->bytes);
-    return f->known && f->kind == OX_ML_KIND_DATA; // a compacted ledger is written again under a new id
+    return f->known && f->kind != OX_ML_KIND_COMPACTED; // a compacted ledger is written again under a new id
 }
 
 static enum ox_err plan_probed(const struct data_probe *probe)
@@ -78,12 +82,13 @@ static json_t *plan_answer(const struct plan *p)
     if (place)
         ox_place_capacity(place, &has);
     int64_t seconds = data_seconds(data_get(p->st), p->bytes, p->bytes_per_s);
-    return json_pack("{s:I, s:I, s:I, s:I, s:o, s:O, s:I, s:I, s:b, s:I, s:I}", "ledgers", (json_int_t)p->ledgers,
-                     "cursors", (json_int_t)p->cursors, "bytes", (json_int_t)p->bytes, "withoutCopying",
-                     (json_int_t)p->kept, "seconds", seconds >= 0 ? json_integer(seconds) : json_null(), "conflicts",
-                     p->conflicts, "conflictCount", (json_int_t)p->conflict_count, "bytesAvailable",
+    return json_pack("{s:I, s:I, s:I, s:I, s:o, s:O, s:I, s:I, s:b, s:I, s:I, s:I, s:I}", "ledgers",
+                     (json_int_t)p->ledgers, "cursors", (json_int_t)p->cursors, "bytes", (json_int_t)p->bytes,
+                     "withoutCopying", (json_int_t)p->kept, "seconds", seconds >= 0 ? json_integer(seconds) : json_null(),
+                     "conflicts", p->conflicts, "conflictCount", (json_int_t)p->conflict_count, "bytesAvailable",
                      (json_int_t)has.available, "fits", storage_has_room(&has, p->bytes), "topics",
-                     (json_int_t)p->topics, "unmeasured", (json_int_t)p->walk.unmeasured);
+                     (json_int_t)p->topics, "unmeasured", (json_int_t)p->walk.unmeasured, "schemas",
+                     (json_int_t)p->schemas, "schemaLedgers", (json_int_t)p->schema_ledgers);
 }
 
 static void plan_done(struct ox_op *op)

@@ -44,23 +44,40 @@ static json_t *status_stages(const struct ox_storage *st)
     return stages;
 }
 
+// The state in the terms of PIP-477. Each item is promoted as soon as it is built, so those two phases overlap.
+static const char *status_phase(const struct ox_storage *st)
+{
+    if (st->cleanup.total > 0)
+        return "CLEANUP";
+    if (st->state == STORAGE_DONE || st->state == STORAGE_DONE_WITH_FAILURES)
+        return storage_state_name(st->state);
+    if (st->state == STORAGE_RUNNING && !st->control->swapped)
+        return "SWITCH_TRIGGERED";
+    if (st->state != STORAGE_RUNNING || !st->writes.over)
+        return "LIVE_DUAL_READ";
+    return st->building > 0 || (st->moving && st->moving->run) ? "BUILD" : "PROMOTE";
+}
+
 static json_t *status_switch(const struct ox_storage *st)
 {
     json_t *acks = st->control->acked ? json_deep_copy(st->control->acked) : json_array();
     json_t *missing = st->control->missing ? json_deep_copy(st->control->missing) : json_array();
-    return json_pack("{s:s,s:s,s:I,s:I,s:o,s:o,s:o,s:b,s:I,s:{s:I,s:I}}", "switchId", st->directive.switch_id, "state",
-                     storage_state_name(st->state), "startedAt", (json_int_t)st->started_ms, "finishedAt",
+    json_t *schemas = json_pack("{s:I,s:I,s:I}", "done", (json_int_t)st->schemas.done, "total",
+                                (json_int_t)st->schemas.total, "failures", (json_int_t)st->schemas.failures);
+    return json_pack("{s:s,s:s,s:I,s:I,s:o,s:o,s:o,s:b,s:I,s:{s:I,s:I},s:s,s:o}", "switchId", st->directive.switch_id,
+                     "state", storage_state_name(st->state), "startedAt", (json_int_t)st->started_ms, "finishedAt",
                      (json_int_t)st->finished_ms, "stages", status_stages(st), "acks", acks, "missing", missing,
                      "moveData", st->move_data, "failures", (json_int_t)storage_failures_count(st), "throttle",
-                     "bytesPerSecond", (json_int_t)st->bytes_per_s, "opsPerSecond", (json_int_t)st->ops_per_s);
+                     "bytesPerSecond", (json_int_t)st->bytes_per_s, "opsPerSecond", (json_int_t)st->ops_per_s, "phase",
+                     status_phase(st), "schemaLedgers", schemas);
 }
 
 // Why writes have not all moved, if they have not.
 static void status_left(const struct ox_storage *st, json_t *answer)
 {
-    struct ox_ml_left left = {0};
-    if (st->factory)
-        ox_ml_follow_left(st->factory, &left);
+    struct ox_ml_left left = storage_writes_left(st);
+    if (st->control->waiting_for)
+        json_object_set_new(answer, "waitingFor", json_string(st->control->waiting_for));
     json_object_set_new(
         answer, "openElsewhere",
         json_pack("{s:i,s:i,s:i}", "logs", (int)left.logs, "cursors", (int)left.cursors, "failing", (int)left.failing));

@@ -49,12 +49,18 @@ void ox_storage_read_mode(struct ox_storage *st, struct ox_storage_call *c, cons
 
 // ---- start and stop ----------------------------------------------------------------------------------------------------
 
+void ox_storage_set_peers(struct ox_storage *st, struct ox_storage_peers *peers)
+{
+    st->peers = peers;
+}
+
 void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f)
 {
     OX_ASSERT(!st->factory && !st->stopping);
     st->factory = f;
     f->target = storage_home_hook;
     f->target_ctx = st;
+    f->owners = st->peers ? &st->peers->owners : NULL;
     storage_stamp(st);
     if (st->interrupted)
         ox_warn(st->p.log, "storage.register.interrupted", "root=%s hint=" OX_LOG_Q, st->p.config.root,

@@ -2,13 +2,12 @@
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"
-#include "move/storage/copy/schemas.h"
 #include "move/storage/switch/control_int.h"
 
 // What is in one place.
 struct survey_place {
     const char *name; // the router's
-    uint64_t data, compacted, cursors, copies, bytes, copy_bytes, topics, deletes;
+    uint64_t data, compacted, cursors, schemas, copies, bytes, copy_bytes, topics, deletes;
     char *last_topic;
 };
 
@@ -16,22 +15,22 @@ struct survey {
     struct ox_storage *st;
     struct ox_storage_call *call;
     struct ox_seq seq;
+    struct storage_poll poll;
     struct data_walk walk;
     struct survey_place *places; // by index in the router
     uint32_t count, at;
     uint64_t unknown, unreadable, unstamped;
     char *unreadable_example;
     struct ox_ml_deletes_count deletes;
-    struct ox_op find_schemas;
-    char *schemas; // why schemas hold the place back, or NULL
-    uint32_t only; // safe-to-release: the place asked for
-    char *example; // ... and something that is in it
-    bool release;  // that question, else the inventory
+    char *schema;         // safe-to-release: one that has a ledger in the place
+    uint32_t only;        // safe-to-release: the place asked for
+    char *example;        // ... and something that is in it
+    bool example_is_copy; // a primary is the better example
+    bool release;         // that question, else the inventory
 };
 
 static ox_step survey_walk(struct ox_seq *q);
 static ox_step survey_walked(struct ox_seq *q);
-static ox_step survey_schemas_found(struct ox_seq *q);
 static ox_step survey_deletes(struct ox_seq *q);
 static ox_step survey_deletes_counted(struct ox_seq *q);
 static ox_step survey_answer(struct ox_seq *q);
@@ -51,8 +50,20 @@ static void survey_done(struct ox_seq *q, enum ox_err err)
     ox_free(s->places);
     ox_free(s->unreadable_example);
     ox_free(s->example);
-    ox_free(s->schemas);
+    ox_free(s->schema);
     ox_free(s);
+}
+
+// The other brokers are asked first: once they follow the epoch, they add nothing that the walk could miss.
+static ox_step survey_poll(struct ox_seq *q)
+{
+    struct survey *s = survey_of(q);
+    if (!s->release)
+        return OX_GOTO(q, survey_walk);
+    s->poll = (struct storage_poll){.reread = true, .unused = s->places[s->only].name};
+    ox_seq_bind(q, &s->poll.op, "storage.survey.poll");
+    storage_poll(s->st, &s->poll);
+    return OX_WAIT(q, survey_walk);
 }
 
 static struct survey *survey_start(struct ox_storage *st, struct ox_storage_call *c)
@@ -68,7 +79,7 @@ static struct survey *survey_start(struct ox_storage *st, struct ox_storage_call
         bool registered = ox_router_find(st->p.router, name, &found) == OX_OK && found == i;
         s->places[i].name = registered ? name : NULL;
     }
-    ox_seq_start(&s->seq, st->p.loop, "storage.survey", survey_walk, survey_done);
+    ox_seq_start(&s->seq, st->p.loop, "storage.survey", survey_poll, survey_done);
     return s;
 }
 
@@ -83,8 +94,10 @@ static struct survey_place *survey_place(struct survey *s, const char *name)
 static void survey_example(struct survey *s, const struct survey_place *p, const struct ox_ml_walk *w,
                            const struct ox_ml_found *f, const char *what)
 {
-    if (s->example || !s->release || p != &s->places[s->only])
+    if (!s->release || p != &s->places[s->only] || (s->example && (!s->example_is_copy || strcmp(f->place, p->name) != 0)))
         return;
+    ox_free(s->example);
+    s->example_is_copy = strcmp(f->place, p->name) != 0;
     s->example = ox_asprintf("%s %lld of %s%s%s", what, (long long)f->where.id, w->log,
                              f->cursor ? ", subscription " : "", f->cursor ? f->cursor : "");
 }
@@ -109,6 +122,11 @@ static void survey_count(struct survey *s, const struct ox_ml_walk *w, const str
     p->cursors += f->kind == OX_ML_KIND_CURSOR;
     if (!s->release)
         data_walk_measure(&s->walk, f, &p->bytes);
+    if (f->kind == OX_ML_KIND_SCHEMA) {
+        if (p->schemas++ == 0 && p == &s->places[s->only])
+            s->schema = ox_strdup(storage_schema_id(w->log));
+        return;
+    }
     survey_example(s, p, w, f, f->kind == OX_ML_KIND_COMPACTED ? "compacted ledger" : "ledger");
     if (p->last_topic && strcmp(p->last_topic, w->log) == 0)
         return;
@@ -142,16 +160,6 @@ static ox_step survey_walk(struct ox_seq *q)
 
 static ox_step survey_walked(struct ox_seq *q)
 {
-    struct survey *s = survey_of(q);
-    if (q->err != OX_OK || !s->release)
-        return OX_GOTO(q, survey_schemas_found);
-    ox_seq_bind(q, &s->find_schemas, "storage.survey.schemas");
-    storage_schemas_find(s->st, &s->find_schemas, s->only, &s->schemas);
-    return OX_WAIT(q, survey_schemas_found);
-}
-
-static ox_step survey_schemas_found(struct ox_seq *q)
-{
     return q->err == OX_OK ? OX_GOTO(q, survey_deletes) : OX_FINISH(q, q->err);
 }
 
@@ -164,7 +172,7 @@ static ox_step survey_deletes(struct ox_seq *q)
         return OX_GOTO(q, survey_answer);
     s->deletes = (struct ox_ml_deletes_count){.place = s->places[s->at].name};
     ox_seq_bind(q, &s->deletes.op, "storage.survey.deletes");
-    ox_ml_deletes_count(s->st->factory, &s->deletes);
+    storage_deletes_count(s->st->factory, &s->deletes);
     return OX_WAIT(q, survey_deletes_counted);
 }
 
@@ -186,11 +194,12 @@ static json_t *survey_inventory(const struct survey *s)
     for (uint32_t i = 0; i < s->count; i++) {
         const struct survey_place *p = &s->places[i];
         if (p->name)
-            json_array_append_new(places, json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name", p->name,
-                                                    "dataLedgers", (json_int_t)p->data, "cursorLedgers",
-                                                    (json_int_t)p->cursors, "copies", (json_int_t)p->copies, "bytes",
-                                                    (json_int_t)p->bytes, "copyBytes", (json_int_t)p->copy_bytes, "topics",
-                                                    (json_int_t)p->topics, "pendingDeletes", (json_int_t)p->deletes));
+            json_array_append_new(places,
+                                  json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name", p->name,
+                                            "dataLedgers", (json_int_t)p->data, "cursorLedgers", (json_int_t)p->cursors,
+                                            "copies", (json_int_t)p->copies, "bytes", (json_int_t)p->bytes, "copyBytes",
+                                            (json_int_t)p->copy_bytes, "topics", (json_int_t)p->topics, "pendingDeletes",
+                                            (json_int_t)p->deletes, "schemaLedgers", (json_int_t)p->schemas));
     }
     return json_pack("{s:o, s:I, s:I, s:I, s:I}", "places", places, "unmeasured", (json_int_t)s->walk.unmeasured,
                      "unknown", (json_int_t)s->unknown, "unreadable", (json_int_t)s->unreadable, "unstamped",
@@ -228,8 +237,9 @@ static json_t *survey_release(const struct survey *s)
         release_reason(reasons, "%llu compacted ledgers are in it%s%s: move data first",
                        (unsigned long long)p->compacted, p->data + p->cursors == 0 && s->example ? ", e.g. " : "",
                        p->data + p->cursors == 0 && s->example ? s->example : "");
-    if (s->schemas)
-        release_reason(reasons, "%s", s->schemas);
+    if (p->schemas > 0)
+        release_reason(reasons, "%llu schema ledgers are in it, e.g. of %s: move data first",
+                       (unsigned long long)p->schemas, s->schema);
     if (p->copies > 0)
         release_reason(reasons, "%llu copies are kept in it for switching back%s%s: clean up first",
                        (unsigned long long)p->copies, p->data + p->cursors == 0 && s->example ? ", e.g. " : "",
@@ -239,6 +249,8 @@ static json_t *survey_release(const struct survey *s)
     size_t holders = ox_router_holders(router, s->only, NULL, NULL);
     if (holders > 0)
         release_reason(reasons, "%zu ledgers of it are open in this broker", holders);
+    if (s->poll.op.err != OX_OK)
+        release_reason(reasons, "%s", s->poll.why);
     if (s->unreadable > 0)
         release_reason(reasons, "%llu records can't be understood and may name it, e.g. that of %s: repair or delete them",
                        (unsigned long long)s->unreadable, s->unreadable_example);
@@ -257,6 +269,7 @@ static void survey_show(const struct survey *s)
             continue;
         p->data_ledgers.value = (int64_t)s->places[i].data;
         p->cursor_ledgers.value = (int64_t)s->places[i].cursors;
+        p->schema_ledgers.value = (int64_t)s->places[i].schemas;
     }
 }
 

@@ -1,7 +1,6 @@
 // unregister.c - a place that nothing names any more goes out of the registry; whatever cannot be read is taken for a reference.
 #include <string.h>
 
-#include "move/storage/copy/schemas.h"
 #include "move/storage/switch/control_int.h"
 
 struct leaving {
@@ -11,8 +10,7 @@ struct leaving {
     char *name;
     uint64_t ledgers, cursors, copies;
     char *example; // a log that names it
-    char *schemas; // why schemas hold it back, or NULL
-    bool walking;
+    struct storage_poll poll;
     struct ox_ml_walk walk;
     struct ox_ml_deletes_count count;
     struct ox_op op;
@@ -21,7 +19,6 @@ struct leaving {
 
 static ox_step leave_walk(struct ox_seq *s);
 static ox_step leave_walked(struct ox_seq *s);
-static ox_step leave_schemas(struct ox_seq *s);
 static ox_step leave_deletes(struct ox_seq *s);
 static ox_step leave_close(struct ox_seq *s);
 static ox_step leave_identity(struct ox_seq *s);
@@ -38,15 +35,13 @@ static void leave_done(struct ox_seq *s, enum ox_err err)
     struct leaving *l = leave_of(s);
     struct ox_storage *st = l->st;
     storage_turn_give(st);
-    if (l->walking)
-        ox_ml_walk_end(&l->walk);
+    storage_walk_end(&l->walk);
     if (err == OX_OK)
         storage_call_answer(st, l->call, NULL);
     else
         storage_call_fail(st, l->call, err, "%s", "");
     ox_free(l->name);
     ox_free(l->example);
-    ox_free(l->schemas);
     ox_free(l);
     storage_watch_kick(st);
 }
@@ -61,6 +56,15 @@ static ox_step leave_refuse(struct ox_seq *s, enum ox_err err, const char *forma
     ox_str_addv(&leave_of(s)->call->why, format, args);
     va_end(args);
     return OX_FINISH(s, err);
+}
+
+static ox_step leave_poll(struct ox_seq *s)
+{
+    struct leaving *l = leave_of(s);
+    l->poll = (struct storage_poll){.reread = true, .unused = l->name};
+    ox_seq_bind(s, &l->poll.op, "storage.unregister.poll");
+    storage_poll(l->st, &l->poll);
+    return OX_WAIT(s, leave_walk);
 }
 
 void ox_storage_unregister(struct ox_storage *st, struct ox_storage_call *c, const char *name)
@@ -84,10 +88,8 @@ void ox_storage_unregister(struct ox_storage *st, struct ox_storage_call *c, con
         l->st = st;
         l->call = c;
         l->name = ox_strdup(name);
-        l->walking = st->factory != NULL;
-        if (l->walking)
-            ox_ml_walk_begin(st->factory, &l->walk, true);
-        ox_seq_start(&l->seq, st->p.loop, "storage.unregister", leave_walk, leave_done);
+        storage_walk_begin(st->factory, &l->walk, true);
+        ox_seq_start(&l->seq, st->p.loop, "storage.unregister", leave_poll, leave_done);
     }
 }
 
@@ -96,10 +98,8 @@ void ox_storage_unregister(struct ox_storage *st, struct ox_storage_call *c, con
 static ox_step leave_walk(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
-    if (!l->walking)
-        return leave_refuse(s, OX_E_BUSY, "the broker is starting: ask again");
     ox_seq_bind(s, &l->walk.op, "storage.unregister.walk");
-    ox_ml_walk_next(&l->walk);
+    storage_walk_next(&l->walk);
     return OX_WAIT(s, leave_walked);
 }
 
@@ -125,7 +125,7 @@ static ox_step leave_walked(struct ox_seq *s)
     if (l->st->stopping)
         return leave_refuse(s, OX_E_SHUTDOWN, "the broker is stopping");
     if (!l->walk.log)
-        return OX_GOTO(s, leave_schemas);
+        return OX_GOTO(s, leave_deletes);
     if (l->walk.log_err != OX_OK)
         return leave_refuse(s, OX_E_CONFLICT, "the record of %s%s%s cannot be read (%s): it may name %s", l->walk.log,
                             l->walk.cursor ? ", cursor " : "", l->walk.cursor ? l->walk.cursor : "",
@@ -139,21 +139,9 @@ static ox_step leave_walked(struct ox_seq *s)
     return OX_GOTO(s, leave_walk);
 }
 
-static ox_step leave_schemas(struct ox_seq *s)
-{
-    struct leaving *l = leave_of(s);
-    ox_seq_bind(s, &l->op, "storage.unregister.schemas");
-    storage_schemas_find(l->st, &l->op, storage_place_find(l->st, l->name)->index, &l->schemas);
-    return OX_WAIT(s, leave_deletes);
-}
-
 static ox_step leave_deletes(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
-    if (s->err != OX_OK)
-        return leave_refuse(s, s->err, "the schemas cannot be listed: %s; ask again", ox_err_text(s->err));
-    if (l->schemas)
-        return leave_refuse(s, OX_E_CONFLICT, "%s", l->schemas);
     if (l->ledgers + l->cursors + l->copies > 0)
         return leave_refuse(s, OX_E_CONFLICT,
                             "%s holds %llu ledgers, %llu cursors' ledgers and %llu copies, for example of %s: move the "
@@ -161,9 +149,11 @@ static ox_step leave_deletes(struct ox_seq *s)
                             "let cleanup delete the copies",
                             l->name, (unsigned long long)l->ledgers, (unsigned long long)l->cursors,
                             (unsigned long long)l->copies, l->example);
+    if (l->poll.op.err != OX_OK)
+        return leave_refuse(s, OX_E_CONFLICT, "%s", l->poll.why);
     l->count = (struct ox_ml_deletes_count){.place = l->name};
     ox_seq_bind(s, &l->count.op, "storage.unregister.deletes");
-    ox_ml_deletes_count(l->st->factory, &l->count);
+    storage_deletes_count(l->st->factory, &l->count);
     return OX_WAIT(s, leave_close);
 }
 

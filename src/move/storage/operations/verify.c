@@ -17,7 +17,7 @@ struct verify {
     struct ox_ledger_open open;
     struct ox_ledger *ledger;
     struct data_scan scan;
-    uint64_t ledgers, entries, bytes, bad_count, gone;
+    uint64_t ledgers, schema_ledgers, entries, bytes, bad_count, gone;
     json_t *bad;
     int64_t doubt_entry; // where reading the present one failed, -1: as a whole
     const char *doubt;   // why, static
@@ -47,14 +47,15 @@ static void verify_done(struct ox_seq *q, enum ox_err err)
     struct verify *v = verify_of(q);
     if (err == OX_OK)
         storage_call_answer(v->st, v->call,
-                            json_pack("{s:I, s:I, s:I, s:I, s:O, s:I}", "ledgers", (json_int_t)v->ledgers, "entries",
-                                      (json_int_t)v->entries, "bytes", (json_int_t)v->bytes, "gone",
-                                      (json_int_t)v->gone, "bad", v->bad, "badCount", (json_int_t)v->bad_count));
+                            json_pack("{s:I, s:I, s:I, s:I, s:O, s:I, s:I}", "ledgers", (json_int_t)v->ledgers,
+                                      "entries", (json_int_t)v->entries, "bytes", (json_int_t)v->bytes, "gone",
+                                      (json_int_t)v->gone, "bad", v->bad, "badCount", (json_int_t)v->bad_count,
+                                      "schemaLedgers", (json_int_t)v->schema_ledgers));
     else
         storage_call_fail(v->st, v->call, err == OX_E_CANCELED ? OX_E_SHUTDOWN : err,
                           "verification has stopped: %s; start it again", ox_err_text(err));
     data_pace_stop(v->d);
-    ox_ml_walk_end(&v->walk);
+    storage_walk_end(&v->walk);
     json_decref(v->bad);
     ox_free(v);
 }
@@ -75,7 +76,7 @@ void ox_storage_verify(struct ox_storage *st, struct ox_storage_call *c, const c
     v->place = index;
     v->bad = json_array();
     data_pace_start(v->d);
-    ox_ml_walk_begin(st->factory, &v->walk, false);
+    storage_walk_begin(st->factory, &v->walk, false);
     ox_seq_start(&v->seq, st->p.loop, "storage.verify", verify_walk, verify_done);
 }
 
@@ -86,7 +87,7 @@ static ox_step verify_walk(struct ox_seq *q)
         return OX_FINISH(q, OX_E_SHUTDOWN);
     v->at = v->copy = 0;
     ox_seq_bind(q, &v->walk.op, "storage.verify.walk");
-    ox_ml_walk_next(&v->walk);
+    storage_walk_next(&v->walk);
     return OX_WAIT(q, verify_walked);
 }
 
@@ -102,7 +103,7 @@ static bool verify_next(struct verify *v)
     const char *place = ox_router_name(v->st->p.router, v->place);
     for (; v->at < v->walk.count; v->at++, v->copy = 0) {
         const struct ox_ml_found *f = &v->walk.found[v->at];
-        while (f->kind == OX_ML_KIND_DATA && f->digest && v->copy <= f->copy_count) {
+        while (f->digest && v->copy <= f->copy_count) {
             size_t i = v->copy++;
             bool here = strcmp(i == 0 ? f->place : f->copies[i - 1].place, place) == 0;
             v->where = (struct ox_location){v->place, f->where.id,
@@ -120,7 +121,7 @@ static ox_step verify_item(struct ox_seq *q)
     if (!verify_next(v))
         return OX_GOTO(q, verify_walk);
     struct ox_kv owner = {0};
-    ox_ml_owner(v->st->factory, v->walk.log, NULL, &owner);
+    storage_owner(v->st->factory, v->walk.log, &owner);
     ox_seq_bind(q, &v->open.op, "storage.verify.open");
     ox_router_open(v->st->p.router, &v->open, v->where, OX_OPEN_READ_ONLY, &owner);
     ox_kv_fini(&owner);
@@ -144,7 +145,7 @@ static ox_step verify_doubt(struct verify *v, int64_t entry, const char *reason)
     v->doubt = reason;
     v->named = (struct ox_ml_named){.log = v->walk.log, .where = v->where};
     ox_seq_bind(&v->seq, &v->named.op, "storage.verify.look");
-    ox_ml_named(v->st->factory, &v->named);
+    storage_named(v->st->factory, &v->named);
     return OX_WAIT(&v->seq, verify_looked);
 }
 
@@ -173,6 +174,7 @@ static ox_step verify_opened(struct ox_seq *q)
     if (verify_is_cut_off(q->err))
         return OX_FINISH(q, q->err);
     v->ledgers++;
+    v->schema_ledgers += storage_schema_id(v->walk.log) != NULL;
     if (q->err != OX_OK)
         return verify_doubt(v, -1, ox_err_text(q->err));
     v->ledger = v->open.ledger;

@@ -23,6 +23,7 @@ struct storage_place *storage_place_new(struct ox_storage *st, const char *name,
     storage_place_gauge(st, p, &p->active, "bookie_cluster_active", "1: new ledgers are made in this bookie cluster", "");
     storage_place_gauge(st, p, &p->data_ledgers, "bookie_cluster_ledgers", ledgers, ",kind=\"data\"");
     storage_place_gauge(st, p, &p->cursor_ledgers, "bookie_cluster_ledgers", ledgers, ",kind=\"cursor\"");
+    storage_place_gauge(st, p, &p->schema_ledgers, "bookie_cluster_ledgers", ledgers, ",kind=\"schema\"");
     ox_map_put_str(&st->places, &p->by_name, p->name);
     return p;
 }
@@ -33,6 +34,7 @@ void storage_place_free(struct ox_storage *st, struct storage_place *p)
     ox_metric_fini(&p->active);
     ox_metric_fini(&p->data_ledgers);
     ox_metric_fini(&p->cursor_ledgers);
+    ox_metric_fini(&p->schema_ledgers);
     ox_free(p->name);
     ox_free(p->uri);
     ox_free(p->status);
@@ -87,12 +89,6 @@ void storage_stamp(struct ox_storage *st)
     int64_t max = st->bootstrap_record.max_ledger;
     set->stamps = st->activated;
     set->unstamped_max = st->activated && max >= 0 ? max : INT64_MAX;
-}
-
-struct storage_place *storage_place_find(const struct ox_storage *st, const char *name)
-{
-    struct ox_map_node *node = ox_map_find_str(&st->places, name);
-    return node ? CONTAINER_OF(node, struct storage_place, by_name) : NULL;
 }
 
 const char *storage_active(const struct ox_storage *st)

@@ -62,6 +62,7 @@ struct registering {
     bool unrecorded;        // it is known here, but its entry is gone: it is written anew
     struct ox_place *place; // opened here, not in the router yet
     struct storage_opening opening;
+    struct storage_poll poll;
     struct storage_ids ids;
     struct storage_put put;
     struct storage_bootstrap bootstrap;
@@ -76,6 +77,7 @@ static ox_step reg_repaired(struct ox_seq *s);
 static ox_step reg_looked(struct ox_seq *s);
 static ox_step reg_unwritten(struct ox_seq *s, const char *what);
 static ox_step reg_ids(struct ox_seq *s);
+static ox_step reg_push(struct ox_seq *s);
 static ox_step reg_identity(struct ox_seq *s);
 static ox_step reg_first_identity(struct ox_seq *s);
 static ox_step reg_first_entry(struct ox_seq *s);
@@ -405,9 +407,23 @@ static ox_step reg_opened(struct ox_seq *s)
     return OX_GOTO(s, reg_ids);
 }
 
+// The other brokers must stamp their ledgers before the largest unstamped id is determined.
 static ox_step reg_ids(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
+    if (r->st->activated)
+        return OX_GOTO(s, reg_push);
+    r->poll = (struct storage_poll){.stamps = true};
+    ox_seq_bind(s, &r->poll.op, "storage.register.poll");
+    storage_poll(r->st, &r->poll);
+    return OX_WAIT(s, reg_push);
+}
+
+static ox_step reg_push(struct ox_seq *s)
+{
+    struct registering *r = reg_of(s);
+    if (r->poll.op.err != OX_OK)
+        return reg_fail(s, r->poll.op.err, "%s", r->poll.why);
     ox_seq_bind(s, &r->ids.op, "storage.register.ids");
     storage_ids_push(r->st, &r->ids, r->place, r->known ? storage_place_find(r->st, r->name)->index : STORAGE_NO_INDEX);
     return OX_WAIT(s, reg_identity);

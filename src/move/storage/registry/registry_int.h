@@ -3,6 +3,7 @@
 #define MOVE_STORAGE_REGISTRY_REGISTRY_INT_H
 
 #include "move/storage/core/records.h"
+#include "move/storage/peers/peers_int.h"
 
 // ---- opening.c: a place is opened and shown to be the one that was registered
 
@@ -51,8 +52,7 @@ struct storage_ids {
 // A shared place is pushed only as extra or target, and then it is the only one.
 void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_place *extra, uint32_t target);
 
-// ---- registry.c
-struct storage_place *storage_place_find(const struct ox_storage *st, const char *name);
+// ---- places.c and registry.c
 // The name of the active place.
 const char *storage_active(const struct ox_storage *st);
 // Tells the factory whether records are stamped, and from which id on that is certain.

@@ -80,7 +80,10 @@ static struct storage_target *target_of_log(const struct ox_storage *st, const c
 
 uint32_t storage_home_if(const struct ox_storage *st, const char *log, uint32_t active)
 {
-    const struct storage_target *t = target_of_log(st, log);
+    const char *schema = storage_schema_id(log), *local = strrchr(log, '/');
+    char *topic = schema ? ox_asprintf("%.*s/persistent%s", (int)(local - schema), schema, local) : NULL;
+    const struct storage_target *t = target_of_log(st, topic ? topic : log);
+    ox_free(topic);
     return t ? t->place : active;
 }
 
@@ -152,7 +155,7 @@ static bool targets_equal(const struct ox_map *a, const struct ox_map *b)
     OX_MAP_EACH(a, node) {
         const struct storage_target *t = CONTAINER_OF(node, struct storage_target, by_key);
         const struct storage_target *other = target_at(b, t->key, strlen(t->key));
-        if (!other || other->place != t->place)
+        if (!other || other->place != t->place || other->version != t->version)
             return false;
     }
     return true;
@@ -295,6 +298,7 @@ struct targeting {
     char *key, *name, *path;
     const char *place; // of the call's: NULL: to be removed
     uint32_t index;
+    struct storage_poll poll;
     struct storage_put put;
     struct ox_meta_del del;
     struct ox_timer timer;
@@ -368,8 +372,9 @@ static void targeting_done(struct ox_seq *s, enum ox_err err)
     struct ox_storage *st = t->st;
     storage_turn_give(st);
     if (err == OX_OK) {
-        targeting_apply(t);
         storage_call_answer(st, t->call, t->place ? target_json(st, t->name, t->key) : NULL);
+    } else if (err == OX_E_CONFLICT) {
+        storage_call_fail(st, t->call, err, "%s", t->poll.why);
     } else if (err == OX_E_BAD_VERSION) {
         storage_call_fail(st, t->call, OX_E_CONFLICT,
                           "somebody else has just changed the target of %s: look, then ask again", t->name);
@@ -393,6 +398,31 @@ static void targeting_pause_over(struct ox_timer *timer)
     ox_seq_resume(&CONTAINER_OF(timer, struct targeting, timer)->seq, OX_OK);
 }
 
+static ox_step targeting_check(struct ox_seq *s)
+{
+    struct targeting *t = targeting_of(s);
+    t->poll = (struct storage_poll){.reread = true, .writable = t->place};
+    ox_seq_bind(s, &t->poll.op, "storage.target.poll");
+    storage_poll(t->st, &t->poll);
+    return OX_WAIT(s, targeting_put);
+}
+
+// A broker that was not reached reads the change within STORAGE_REREAD_NS.
+static ox_step targeting_announced(struct ox_seq *s)
+{
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step targeting_announce(struct ox_seq *s)
+{
+    struct targeting *t = targeting_of(s);
+    targeting_apply(t);
+    t->poll = (struct storage_poll){.reread = true};
+    ox_seq_bind(s, &t->poll.op, "storage.announce.poll");
+    storage_poll(t->st, &t->poll);
+    return OX_WAIT(s, targeting_announced);
+}
+
 static void targeting_start(struct ox_storage *st, struct ox_storage_call *c, const char *name, char *take_key,
                             const struct storage_place *p)
 {
@@ -408,13 +438,15 @@ static void targeting_start(struct ox_storage *st, struct ox_storage_call *c, co
     t->index = p ? p->index : 0;
     ox_str_fini(&node);
     ox_timer_init(&t->timer, st->p.loop, targeting_pause_over);
-    ox_seq_start(&t->seq, st->p.loop, "storage.target", p ? targeting_put : targeting_del, targeting_done);
+    ox_seq_start(&t->seq, st->p.loop, "storage.target", p ? targeting_check : targeting_del, targeting_done);
 }
 
 static ox_step targeting_put(struct ox_seq *s)
 {
     struct targeting *t = targeting_of(s);
     const struct storage_target *now = target_at(&t->st->targets, t->key, strlen(t->key));
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
     json_t *record = json_pack("{s:s,s:s}", "name", t->name, "target", t->place);
     char *text = json_dumps(record, JSON_COMPACT);
     struct ox_buf value = ox_buf_copy(text, strlen(text));
@@ -429,7 +461,7 @@ static ox_step targeting_written(struct ox_seq *s)
 {
     if (s->err == OX_OK)
         OX_CRASHPOINT(s->loop, "target.after_record");
-    return OX_FINISH(s, s->err);
+    return s->err == OX_OK ? OX_GOTO(s, targeting_announce) : OX_FINISH(s, s->err);
 }
 
 void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *place)
@@ -473,7 +505,7 @@ static ox_step targeting_removed(struct ox_seq *s)
     }
     if (s->err == OX_OK)
         OX_CRASHPOINT(s->loop, "target.after_remove");
-    return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+    return s->err == OX_OK || s->err == OX_E_NOT_FOUND ? OX_GOTO(s, targeting_announce) : OX_FINISH(s, s->err);
 }
 
 void ox_storage_target_remove(struct ox_storage *st, struct ox_storage_call *c, const char *name)

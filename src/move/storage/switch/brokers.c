@@ -3,8 +3,6 @@
 
 #include "move/storage/switch/control_int.h"
 
-#define BROKERS_LIVE "/loadbalance/brokers" // where brokers register; without it this broker is alone
-
 static ox_step brokers_live(struct ox_seq *s);
 static ox_step brokers_live_read(struct ox_seq *s);
 static ox_step brokers_acks_read(struct ox_seq *s);
@@ -52,7 +50,7 @@ static ox_step brokers_live(struct ox_seq *s)
 {
     struct storage_brokers *b = brokers_of(s);
     ox_seq_bind(s, &b->children.op, "storage.brokers.live");
-    ox_meta_children(b->st->p.meta, &b->children, BROKERS_LIVE);
+    ox_meta_children(b->st->p.meta, &b->children, STORAGE_LIVE_BROKERS);
     return OX_WAIT(s, brokers_live_read);
 }
 

@@ -68,7 +68,7 @@ static struct storage_census *census_of(struct ox_seq *s)
 static void census_done(struct ox_seq *s, enum ox_err err)
 {
     struct storage_census *c = census_of(s);
-    ox_ml_walk_end(&c->walk);
+    storage_walk_end(&c->walk);
     // The stages have counted meanwhile, or are at it: theirs is newer.
     storage_count_end(c->st, &c->count, err == OX_OK && !c->st->control->stages.seq.active);
     storage_settle(c->st);
@@ -81,7 +81,7 @@ void storage_census_start(struct ox_storage *st)
         return;
     c->st = st;
     storage_count_begin(&c->count);
-    ox_ml_walk_begin(st->factory, &c->walk, true);
+    storage_walk_begin(st->factory, &c->walk, true);
     ox_seq_start(&c->seq, st->p.loop, "storage.census", census_next, census_done);
 }
 
@@ -91,7 +91,7 @@ static ox_step census_next(struct ox_seq *s)
     if (c->st->stopping)
         return OX_FINISH(s, OX_E_SHUTDOWN);
     ox_seq_bind(s, &c->walk.op, "storage.census.walk");
-    ox_ml_walk_next(&c->walk);
+    storage_walk_next(&c->walk);
     return OX_WAIT(s, census_counted);
 }
 

@@ -34,6 +34,7 @@ struct storage_precheck {
     char *target;
     bool supersede;
     struct ox_seq seq;
+    struct storage_poll poll;
     struct storage_ids ids;
     struct storage_brokers brokers;
     struct ox_meta_get get;
@@ -70,6 +71,9 @@ struct storage_watch {
     bool running; // started and not stopped
     struct ox_timer timer;
     struct ox_meta_watch watch;
+    struct ox_meta_watch registry, header; // only with peers
+    int64_t header_epoch;                  // whose header is watched; 0: none
+    struct ox_list waiting;                // from st->rereads, for the round that runs
     struct ox_meta_listener listener;
     struct ox_meta_get get;
     struct ox_meta_put put;
@@ -83,7 +87,6 @@ struct storage_watch {
     size_t name_count, name_at;
     uint32_t place_at;
     struct storage_directive next;              // read, about to be followed
-    uint64_t opened_ns;                         // last time at which closed places were tried
     int64_t acked, acking, acked_before, asked; // epochs; -1: none
     char *opening_name;
     struct ox_op close;
@@ -165,6 +168,8 @@ struct storage_stages {
     struct ox_meta_put put;
     struct ox_meta_get get;
     struct storage_brokers brokers;
+    struct storage_poll poll;
+    struct ox_meta_del revoke;
     struct storage_cursors cursors;
     struct ox_op op;
 };
@@ -177,6 +182,8 @@ struct storage_control {
     bool restore; // the directive was not there, it was found again by the orchestrator's header: to be written
     json_t *acked, *missing;    // brokers, as last asked; NULL: not yet
     int64_t guarded, elsewhere; // as counted by the last walk; -1: not yet
+    struct ox_ml_left others;   // what the other brokers still write elsewhere, as last polled
+    char *waiting_for;          // why that poll failed, or NULL
     bool swapped;
     struct ox_metric lag, duration, alarms;
     struct ox_metric switch_ok, switch_refused, switch_lost;
@@ -205,6 +212,8 @@ void storage_saver_fini(struct ox_storage *st);
 // Goes through the stages again if st->state is RUNNING (which the caller has set): after a new directive, a resume, a restart, a move_data. While they are
 // being gone through already: once more afterwards.
 void storage_orchestrate(struct ox_storage *st);
+// The open logs and cursors of all brokers that still write elsewhere.
+struct ox_ml_left storage_writes_left(const struct ox_storage *st);
 // Finishes the stop if nothing is in work any more.
 void storage_settle(struct ox_storage *st);
 // Ends its pauses, so that it sees that it has to stop or to begin anew.

@@ -1,6 +1,7 @@
-// cursors.c - the metadata stage: cursors' positions leave the other places, by rollover where their log is loaded, else without loading it.
+// cursors.c - the metadata stage: schemas are copied, and each cursor is moved by the owner of its log.
 #include <string.h>
 
+#include "move/storage/copy/schemas.h"
 #include "move/storage/switch/control_int.h"
 
 #define CURSORS_FAILED_PASSES 3 // with nothing but failures left: then the stage is over, with failures
@@ -13,7 +14,7 @@ static ox_step cursors_judge(struct ox_seq *s);
 
 // One cursor on its way.
 struct cursor_job {
-    struct ox_ml_cursor_move move;
+    struct ox_storage_call move;
     struct storage_cursors *cursors;
     char *log, *cursor, *place;
     int64_t ledger;
@@ -33,7 +34,7 @@ static void cursors_done(struct ox_seq *s, enum ox_err err)
 {
     struct storage_cursors *c = cursors_of(s);
     if (c->walking)
-        ox_ml_walk_end(&c->walk);
+        storage_walk_end(&c->walk);
     c->walking = false;
     ox_op_finish(&c->op, err);
 }
@@ -71,7 +72,9 @@ static ox_step cursors_pass(struct ox_seq *s)
     c->found = c->moved = c->later = c->failed = 0;
     storage_count_begin(&c->count);
     c->base = c->st->metadata.done;
-    ox_ml_walk_begin(c->st->factory, &c->walk, true);
+    c->st->schemas.total = c->st->schemas.done;
+    c->st->schemas.failures = 0;
+    storage_walk_begin(c->st->factory, &c->walk, true);
     c->walking = true;
     c->at = c->walk.count = 0;
     return OX_GOTO(s, cursors_next);
@@ -84,7 +87,7 @@ static ox_step cursors_next(struct ox_seq *s)
         return OX_GOTO(s, cursors_drain);
     c->at = 0;
     ox_seq_bind(s, &c->walk.op, "storage.cursors.walk");
-    ox_ml_walk_next(&c->walk);
+    storage_walk_next(&c->walk);
     return OX_WAIT(s, cursors_items);
 }
 
@@ -110,7 +113,16 @@ static void cursors_settle(struct storage_cursors *c, const struct cursor_job *j
     } else {
         c->failed++;
         storage_failure_note(st, job->log, job->cursor, job->place, job->ledger, -1,
-                             job->move.refusal ? job->move.refusal : ox_err_text(err));
+                             err == OX_E_UNSUPPORTED ? ox_str_get(&job->move.why) : ox_err_text(err));
+    }
+}
+
+static void cursors_job_over(struct storage_cursors *c)
+{
+    c->in_flight--;
+    if (c->waiting) {
+        c->waiting = false;
+        ox_seq_resume(&c->seq, OX_OK);
     }
 }
 
@@ -120,15 +132,12 @@ static void cursors_moved(struct ox_op *op)
     struct storage_cursors *c = job->cursors;
     if (c->epoch == c->st->directive.epoch)
         cursors_settle(c, job, op->err);
+    ox_storage_call_fini(&job->move);
     ox_free(job->log);
     ox_free(job->cursor);
     ox_free(job->place);
     ox_free(job);
-    c->in_flight--;
-    if (c->waiting) {
-        c->waiting = false;
-        ox_seq_resume(&c->seq, OX_OK);
-    }
+    cursors_job_over(c);
 }
 
 static void cursors_move(struct storage_cursors *c, const struct ox_ml_found *f)
@@ -139,12 +148,45 @@ static void cursors_move(struct storage_cursors *c, const struct ox_ml_found *f)
     job->cursor = ox_strdup(f->cursor);
     job->place = ox_strdup(f->place);
     job->ledger = f->where.id;
-    job->move.log = job->log;
-    job->move.cursor = job->cursor;
-    job->move.expected = f->where.id;
     c->in_flight++;
     ox_op_init(&job->move.op, c->st->p.loop, cursors_moved, "storage.cursor.move");
-    ox_ml_cursor_move(c->st->factory, &job->move);
+    storage_ask_owner(c->st, &job->move, "promote-cursor",
+                      storage_promote_body(job->log, job->cursor, storage_home_name(c->st, job->log), job->ledger));
+}
+
+struct schema_job {
+    struct schema_move move;
+    struct storage_cursors *cursors;
+};
+
+static void cursors_schema_moved(struct ox_op *op)
+{
+    struct schema_job *job = CONTAINER_OF(op, struct schema_job, move.op);
+    struct storage_cursors *c = job->cursors;
+    if (c->epoch == c->st->directive.epoch) {
+        c->st->metadata.done += job->move.moved;
+        c->st->schemas.done += job->move.moved;
+        c->st->schemas.failures += job->move.failed;
+        c->moved += job->move.moved;
+        c->failed += job->move.failed;
+        c->later += job->move.later;
+    }
+    ox_free(job);
+    cursors_job_over(c);
+}
+
+// Takes the rest of the walk's step.
+static void cursors_move_schema(struct storage_cursors *c)
+{
+    struct schema_job *job = ox_malloc(sizeof *job);
+    job->cursors = c;
+    c->in_flight++;
+    ox_op_init(&job->move.op, c->st->p.loop, cursors_schema_moved, "storage.schema.move");
+    size_t ledgers = schema_move_start(c->st, &job->move, &c->walk);
+    c->found += ledgers;
+    c->st->schemas.total += ledgers;
+    while (c->at < c->walk.count)
+        storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[c->at++]);
 }
 
 // ---- looking at what the walk found --------------------------------------------------------------------------------------
@@ -161,7 +203,8 @@ static void cursors_unreadable(struct storage_cursors *c)
 
 static bool cursors_wanted(const struct storage_cursors *c, const struct ox_ml_found *f)
 {
-    return f->kind == OX_ML_KIND_CURSOR && strcmp(f->place, storage_home_name(c->st, c->walk.log)) != 0;
+    return (f->kind == OX_ML_KIND_CURSOR || f->kind == OX_ML_KIND_SCHEMA) &&
+           strcmp(f->place, storage_home_name(c->st, c->walk.log)) != 0;
 }
 
 static ox_step cursors_step_over(struct ox_seq *s)
@@ -177,11 +220,14 @@ static ox_step cursors_step_over(struct ox_seq *s)
         c->waiting = true;
         return OX_WAIT(s, cursors_step_over);
     }
-    c->found++;
+    if (storage_schema_id(c->walk.log)) {
+        cursors_move_schema(c);
+    } else {
+        c->found++;
+        storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[c->at]);
+        cursors_move(c, &c->walk.found[c->at++]);
+    }
     c->st->metadata.total = OX_MAX(c->st->metadata.total, c->base + c->found);
-    storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[c->at]);
-    cursors_move(c, &c->walk.found[c->at]);
-    c->at++;
     return OX_GOTO(s, cursors_step_over);
 }
 
@@ -189,9 +235,9 @@ static ox_step cursors_items(struct ox_seq *s)
 {
     struct storage_cursors *c = cursors_of(s);
     if (s->err != OX_OK) {
-        c->later++;
         ox_warn(c->st->p.log, "storage.cursors.walk_failed", "error=%s", ox_err_name(s->err));
-        return OX_GOTO(s, cursors_drain);
+        ox_timer_start(&c->timer, STORAGE_RETRY_NS); // the walk repeats its step
+        return OX_WAIT(s, cursors_next);
     }
     if (!c->walk.log)
         return OX_GOTO(s, cursors_drain);
@@ -209,10 +255,20 @@ static ox_step cursors_drain(struct ox_seq *s)
         c->waiting = true;
         return OX_WAIT(s, cursors_drain);
     }
-    ox_ml_walk_end(&c->walk);
+    storage_walk_end(&c->walk);
     c->walking = false;
     storage_count_end(c->st, &c->count, c->later == 0 && cursors_live(c));
     return OX_GOTO(s, cursors_judge);
+}
+
+// Nothing is left, so the cursors and schemas that failed earlier have been deleted, repaired or moved by their owners.
+static void cursors_forget_failures(struct ox_storage *st)
+{
+    OX_LIST_EACH(&st->failures, link) {
+        const struct storage_failure *f = CONTAINER_OF(link, struct storage_failure, link);
+        if (f->cursor || storage_schema_id(f->topic))
+            storage_failure_clear(st, f->topic, f->cursor, f->ledger);
+    }
 }
 
 static ox_step cursors_judge(struct ox_seq *s)
@@ -224,6 +280,7 @@ static ox_step cursors_judge(struct ox_seq *s)
     st->metadata.failures = c->failed;
     if (c->found == 0 && c->later == 0 && c->failed == 0) {
         st->metadata.total = st->metadata.done;
+        cursors_forget_failures(st);
         return OX_FINISH(s, OX_OK);
     }
     c->failed_passes = c->later == 0 && c->moved == 0 ? c->failed_passes + 1 : 0;
@@ -232,63 +289,4 @@ static ox_step cursors_judge(struct ox_seq *s)
     bool progress = c->moved > 0 && c->later == 0; // one more look, at once, to see that nothing is left
     ox_timer_start(&c->timer, progress ? 0 : STORAGE_RETRY_NS);
     return OX_WAIT(s, cursors_pass);
-}
-
-// ---- one cursor, asked for ---------------------------------------------------------------------------------------------
-
-struct promoting {
-    struct ox_ml_cursor_move move;
-    struct ox_storage *st;
-    struct ox_storage_call *call;
-    char *log, *cursor;
-};
-
-// "persistent://t/n/x" and "t/n/persistent/x" name the same log.
-static char *promote_log_name(const char *topic)
-{
-    static const char scheme[] = "persistent://";
-    if (strncmp(topic, scheme, sizeof scheme - 1) != 0)
-        return ox_strdup(topic);
-    const char *tenant = topic + sizeof scheme - 1, *ns = strchr(tenant, '/'), *local = ns ? strchr(ns + 1, '/') : NULL;
-    if (!local)
-        return ox_strdup(topic);
-    return ox_asprintf("%.*s/persistent/%s", (int)(local - tenant), tenant, local + 1);
-}
-
-static void promote_over(struct ox_op *op)
-{
-    struct promoting *p = CONTAINER_OF(op, struct promoting, move.op);
-    if (op->err == OX_OK)
-        storage_call_answer(p->st, p->call, NULL);
-    else
-        storage_call_fail(p->st, p->call, op->err, "cursor %s of %s (cursor ledger %lld expected) was not moved: %s",
-                          p->cursor, p->log, (long long)p->move.expected, ox_err_text(op->err));
-    ox_free(p->log);
-    ox_free(p->cursor);
-    ox_free(p);
-}
-
-void ox_storage_promote_cursor(struct ox_storage *st, struct ox_storage_call *c, const char *topic, const char *cursor,
-                               const char *target, int64_t expected)
-{
-    if (!storage_call_begin(st, c))
-        return;
-    char *log = promote_log_name(topic);
-    if (strcmp(target, storage_home_name(st, log)) != 0) {
-        storage_call_fail(st, c, OX_E_CONFLICT,
-                          "%s is active here, not %s: this broker may not have seen the switch yet, ask again",
-                          storage_home_name(st, log), target);
-        ox_free(log);
-        return;
-    }
-    struct promoting *p = ox_malloc(sizeof *p);
-    p->st = st;
-    p->call = c;
-    p->log = log;
-    p->cursor = ox_strdup(cursor);
-    p->move.log = p->log;
-    p->move.cursor = p->cursor;
-    p->move.expected = expected;
-    ox_op_init(&p->move.op, st->p.loop, promote_over, "storage.promote");
-    ox_ml_cursor_move(st->factory, &p->move);
 }

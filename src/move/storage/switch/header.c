@@ -175,6 +175,10 @@ static ox_step save_header_written(struct ox_seq *s)
     struct storage_saver *v = &st->control->saver;
     if (!save_same_switch(st)) // superseded meanwhile
         return OX_GOTO(s, save_header);
+    if (s->err == OX_E_BAD_VERSION && !storage_leads(st)) { // the leader's state wins
+        storage_reread(st);
+        return OX_FINISH(s, OX_E_CONFLICT);
+    }
     if (s->err == OX_E_BAD_VERSION) {
         OX_CLEANUP(ox_free_ptr)
         char *path = storage_path(st, "orchestrator/%s/header", v->switch_id);

@@ -5,6 +5,7 @@
 #include "move/storage/switch/control_int.h"
 
 #define STAGES_WRITES_NS (50 * OX_MS) // between two looks at what still writes elsewhere
+#define STAGES_PEERS_NS (200 * OX_MS) // between two questions about the other brokers
 
 static ox_step stage_lease(struct ox_seq *s);
 static ox_step stage_lease_written(struct ox_seq *s);
@@ -12,6 +13,7 @@ static ox_step stage_lease_read(struct ox_seq *s);
 static ox_step stage_swapped(struct ox_seq *s);
 static ox_step stage_swapped_asked(struct ox_seq *s);
 static ox_step stage_writes(struct ox_seq *s);
+static ox_step stage_writes_polled(struct ox_seq *s);
 static ox_step stage_metadata(struct ox_seq *s);
 static ox_step stage_metadata_over(struct ox_seq *s);
 static ox_step stage_data(struct ox_seq *s);
@@ -50,7 +52,8 @@ static bool stages_live(const struct storage_stages *o)
 // The lease goes with the session: what a former leader would still do is not begun.
 static bool stages_lead(const struct storage_stages *o)
 {
-    return o->lease_session && o->lease_session == o->st->p.meta->session_id && o->st->p.meta->session != OX_META_EXPIRED;
+    return storage_leads(o->st) && o->lease_session && o->lease_session == o->st->p.meta->session_id &&
+           o->st->p.meta->session != OX_META_EXPIRED;
 }
 
 static void stages_gauge(struct ox_metric *row, const struct storage_progress *p)
@@ -76,6 +79,9 @@ static void stages_done(struct ox_seq *s, enum ox_err err)
     struct ox_storage *st = o->st;
     bool again = o->again || o->epoch != st->directive.epoch;
     st->superseded = false;
+    st->control->others = (struct ox_ml_left){0};
+    ox_free(st->control->waiting_for);
+    st->control->waiting_for = NULL;
     stages_gauges(st);
     storage_brokers_fini(&o->brokers);
     ox_free(o->switch_id);
@@ -146,6 +152,8 @@ static ox_step stage_lease(struct ox_seq *s)
     struct ox_storage *st = o->st;
     if (!stages_live(o))
         return OX_FINISH(s, OX_E_CANCELED);
+    if (!storage_leads(st))
+        return stages_sleep(s, STORAGE_RETRY_NS, stage_lease);
     OX_CLEANUP(ox_free_ptr)
     char *path = stages_lease_path(o);
     struct ox_buf value = ox_buf_copy(st->p.config.broker, strlen(st->p.config.broker));
@@ -176,7 +184,15 @@ static ox_step stage_lease_read(struct ox_seq *s)
     if (s->err != OX_OK)
         return stages_sleep(s, STORAGE_RETRY_NS, stage_lease);
     ox_buf_unref(&o->get.value);
-    if (o->get.stat.ephemeral_session != o->st->p.meta->session_id)
+    bool foreign = o->get.stat.ephemeral_session != o->st->p.meta->session_id;
+    if (foreign && o->st->peers && storage_leads(o->st)) { // its holder no longer leads, and so has stopped
+        OX_CLEANUP(ox_free_ptr)
+        char *path = stages_lease_path(o);
+        ox_seq_bind(s, &o->revoke.op, "storage.stages.revoke");
+        ox_meta_del(o->st->p.meta, &o->revoke, path, OX_META_ANY);
+        return OX_WAIT(s, stage_lease);
+    }
+    if (foreign)
         return stages_sleep(s, STORAGE_REREAD_NS, stage_lease); // another broker leads, or our former session has not ended yet
     o->lease_session = o->get.stat.ephemeral_session;
     OX_CRASHPOINT(s->loop, "switch.after_lease");
@@ -206,7 +222,7 @@ static ox_step stage_swapped_asked(struct ox_seq *s)
     size_t missing = json_array_size(o->brokers.missing);
     storage_brokers_note(o->st, &o->brokers);
     if (missing > 0)
-        return stages_sleep(s, STORAGE_RETRY_NS, stage_swapped);
+        return stages_sleep(s, STAGES_PEERS_NS, stage_swapped);
     o->st->control->swapped = true;
     OX_CRASHPOINT(s->loop, "switch.after_swapped");
     o->st->writes.begun_ns = ox_now_ns(s->loop);
@@ -215,23 +231,46 @@ static ox_step stage_swapped_asked(struct ox_seq *s)
 
 // ---- WRITES_MOVED ----------------------------------------------------------------------------------------------------
 
+struct ox_ml_left storage_writes_left(const struct ox_storage *st)
+{
+    struct ox_ml_left own, others = st->control->others;
+    ox_ml_follow_left(st->factory, &own);
+    struct ox_ml_left all = own.failing > 0 ? own : others;
+    all.logs = own.logs + others.logs;
+    all.cursors = own.cursors + others.cursors;
+    all.failing = own.failing + others.failing;
+    return all;
+}
+
 static ox_step stage_writes(struct ox_seq *s)
 {
     struct storage_stages *o = stages_of(s);
+    o->poll = (struct storage_poll){0};
+    ox_seq_bind(s, &o->poll.op, "storage.stages.poll");
+    storage_poll(o->st, &o->poll);
+    return OX_WAIT(s, stage_writes_polled);
+}
+
+static ox_step stage_writes_polled(struct ox_seq *s)
+{
+    struct storage_stages *o = stages_of(s);
+    struct storage_control *control = o->st->control;
     struct storage_progress *p = &o->st->writes;
     if (!stages_live(o))
         return OX_FINISH(s, OX_E_CANCELED);
     if (!stages_lead(o))
         return OX_GOTO(s, stage_lease);
-    struct ox_ml_left left;
-    ox_ml_follow_left(o->st->factory, &left);
+    control->others = o->poll.left;
+    ox_free(control->waiting_for);
+    control->waiting_for = s->err == OX_OK ? NULL : ox_strdup(o->poll.why);
+    struct ox_ml_left left = storage_writes_left(o->st);
     uint64_t count = (uint64_t)left.logs + left.cursors;
     p->total = OX_MAX(p->total, count);
     p->done = p->total - count;
     p->failures = left.failing;
-    p->over = count == 0;
+    p->over = count == 0 && s->err == OX_OK;
     if (!p->over)
-        return stages_sleep(s, STAGES_WRITES_NS, stage_writes);
+        return stages_sleep(s, o->poll.brokers > 0 ? STAGES_PEERS_NS : STAGES_WRITES_NS, stage_writes);
     OX_CRASHPOINT(s->loop, "switch.after_writes");
     o->st->metadata.begun_ns = ox_now_ns(s->loop);
     return OX_GOTO(s, stage_metadata);

@@ -26,6 +26,7 @@ static ox_step pre_space(struct ox_seq *s);
 static ox_step pre_space_add(struct ox_seq *s);
 static ox_step pre_unfinished(struct ox_seq *s);
 static ox_step pre_brokers(struct ox_seq *s);
+static ox_step pre_polled(struct ox_seq *s);
 static ox_step pre_brokers_asked(struct ox_seq *s);
 static ox_step pre_end(struct ox_seq *s);
 
@@ -405,9 +406,7 @@ static bool pre_space_needs(const struct storage_precheck *k, const char *log, c
     uint32_t index = p ? p->index : k->st->p.router->active;
     const char *home = p ? ox_router_name(k->st->p.router, storage_home_if(k->st, log, index)) : k->target;
     bool there = !strcmp(f->place, k->target) || strcmp(home, k->target) != 0;
-    for (size_t i = 0; i < f->copy_count && !there; i++)
-        there = !strcmp(f->copies[i].place, k->target);
-    return !there;
+    return !there && !data_copy_in(f, k->target);
 }
 
 static void pre_space_visit(void *ctx, const struct ox_ml_walk *w)
@@ -467,6 +466,21 @@ static ox_step pre_brokers(struct ox_seq *s)
         pre_note(k, "brokers", "pass", "only one bookie cluster is registered");
         return OX_GOTO(s, pre_end);
     }
+    k->poll = (struct storage_poll){.reread = true, .writable = k->target};
+    ox_seq_bind(s, &k->poll.op, "storage.precheck.poll");
+    storage_poll(k->st, &k->poll);
+    return OX_WAIT(s, pre_polled);
+}
+
+static ox_step pre_polled(struct ox_seq *s)
+{
+    struct storage_precheck *k = pre_of(s);
+    if (s->err != OX_OK)
+        pre_note(k, "shared", "fail", "%s", k->poll.why);
+    else if (k->poll.brokers > 0)
+        pre_note(k, "shared", "pass", "%zu other broker(s) can write to %s", k->poll.brokers, k->target);
+    if (k->st->peers && k->supersede) // this switch may be the way out for a broker that could not follow the last
+        return OX_GOTO(s, pre_end);
     ox_seq_bind(s, &k->brokers.op, "storage.precheck.brokers");
     storage_brokers_ask(k->st, &k->brokers);
     return OX_WAIT(s, pre_brokers_asked);

@@ -61,6 +61,10 @@ static void look_done(struct ox_seq *s, enum ox_err err)
     ox_meta_names_free(w->names, w->name_count);
     w->names = NULL;
     w->name_count = 0;
+    if (!w->running)
+        ox_list_splice(&w->waiting, &st->rereads);
+    for (struct ox_link *link; (link = ox_list_pop_front(&w->waiting));)
+        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), w->running ? err : OX_E_SHUTDOWN);
     if (!w->running) {
         look_fini(w);
         storage_settle(st);
@@ -75,6 +79,7 @@ static void look_start(struct ox_storage *st)
 {
     struct storage_watch *w = &st->control->watch;
     w->again = false;
+    ox_list_splice(&w->waiting, &st->rereads);
     ox_timer_stop(&w->timer);
     ox_seq_start(&w->seq, st->p.loop, "storage.watch", look_bootstrap, look_done);
 }
@@ -100,6 +105,18 @@ static void look_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
     storage_watch_kick(CONTAINER_OF(watch, struct storage_watch, watch)->st);
 }
 
+static void look_registry_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+{
+    (void)event;
+    storage_watch_kick(CONTAINER_OF(watch, struct storage_watch, registry)->st);
+}
+
+static void look_header_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+{
+    (void)event;
+    storage_watch_kick(CONTAINER_OF(watch, struct storage_watch, header)->st);
+}
+
 static void look_session(struct ox_meta_listener *l, enum ox_meta_session state)
 {
     struct storage_watch *w = CONTAINER_OF(l, struct storage_watch, listener);
@@ -122,6 +139,12 @@ void storage_watch_start(struct ox_storage *st)
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(st, "switch-target");
     ox_meta_watch(st->p.meta, &w->watch, path);
+    w->registry.fired = look_registry_fired;
+    w->header.fired = look_header_fired;
+    ox_list_init(&w->waiting);
+    ox_list_init(&st->rereads);
+    if (st->peers)
+        ox_meta_watch(st->p.meta, &w->registry, st->p.config.root);
     ox_meta_listen(st->p.meta, &w->listener);
     look_start(st);
 }
@@ -134,6 +157,10 @@ void storage_watch_stop(struct ox_storage *st)
     w->running = false;
     ox_timer_stop(&w->timer);
     ox_meta_unwatch(&w->watch);
+    if (st->peers)
+        ox_meta_unwatch(&w->registry);
+    if (w->header_epoch)
+        ox_meta_unwatch(&w->header);
     ox_meta_unlisten(st->p.meta, &w->listener);
     if (!w->seq.active)
         look_fini(w);
@@ -254,7 +281,7 @@ static ox_step look_directive_written(struct ox_seq *s)
         st->directive.partial = false;
         st->control->restore = false;
     } else {
-        w->again = s->err == OX_E_BAD_VERSION; // somebody was quicker: look again
+        w->again |= s->err == OX_E_BAD_VERSION; // somebody was quicker: look again
     }
     return OX_GOTO(s, look_ack);
 }
@@ -392,6 +419,7 @@ static struct storage_place *look_learn(struct ox_storage *st, const char *name,
     struct storage_place *p = storage_place_new(st, name, NULL, "");
     storage_place_take(p, take_entry, version);
     p->index = ox_router_reserve(st->p.router, name, OX_E_PLACE_CLOSED);
+    st->reopened_ns = 0;
     storage_refresh(st);
     return p;
 }
@@ -492,7 +520,7 @@ static ox_step look_ack_written(struct ox_seq *s)
     struct ox_storage *st = w->st;
     int64_t old = w->acked;
     if (s->err != OX_OK) {
-        w->again = s->err == OX_E_BAD_VERSION || s->err == OX_E_UNKNOWN_OUTCOME;
+        w->again |= s->err == OX_E_BAD_VERSION || s->err == OX_E_UNKNOWN_OUTCOME;
         return OX_GOTO(s, look_names);
     }
     ox_free(w->put.path);
@@ -536,6 +564,21 @@ static ox_step look_names(struct ox_seq *s)
     return OX_WAIT(s, look_names_read);
 }
 
+// A place that is known here and no longer listed is checked too: another broker may have unregistered it.
+static void look_add_unlisted(struct storage_watch *w)
+{
+    OX_MAP_EACH(&w->st->places, node) {
+        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+        size_t i = 0;
+        while (i < w->name_count && strcmp(w->names[i], p->name) != 0)
+            i++;
+        if (i < w->name_count)
+            continue;
+        w->names = ox_realloc(w->names, w->name_count + 1, sizeof *w->names);
+        w->names[w->name_count++] = ox_strdup(p->name);
+    }
+}
+
 static ox_step look_names_read(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
@@ -544,6 +587,8 @@ static ox_step look_names_read(struct ox_seq *s)
     w->names = w->children.names;
     w->name_count = w->children.count;
     w->name_at = 0;
+    if (w->st->peers)
+        look_add_unlisted(w);
     return OX_GOTO(s, look_entry);
 }
 
@@ -578,20 +623,47 @@ static ox_step look_repair(struct ox_seq *s, struct storage_place *p)
     return OX_WAIT(s, look_entry_written);
 }
 
+static ox_step look_unregistered_closed(struct ox_seq *s)
+{
+    struct storage_watch *w = look_watch(s);
+    struct storage_place *p = storage_place_find(w->st, w->names[w->name_at - 1]);
+    if (p && look_may_touch(w) && !ox_router_place(w->st->p.router, p->index)) {
+        ox_info(w->st->p.log, "storage.unregistered_elsewhere", "place=%s", p->name);
+        ox_router_forget(w->st->p.router, p->index);
+        storage_place_free(w->st, p);
+        w->name_at--; // the name may belong to another bookie cluster by now
+    }
+    return OX_GOTO(s, look_entry);
+}
+
+static ox_step look_unregistered(struct ox_seq *s, const struct storage_place *p)
+{
+    struct storage_watch *w = look_watch(s);
+    if (!p || !w->st->peers || !look_may_touch(w) || storage_is_home(w->st, p->index))
+        return OX_GOTO(s, look_entry);
+    ox_seq_bind(s, &w->close, "storage.watch.unregistered");
+    ox_router_detach(w->st->p.router, &w->close, p->index, OX_E_PLACE_CLOSED);
+    return OX_WAIT(s, look_unregistered_closed);
+}
+
 // The view is repaired; whoever wins a race for it, it is looked at again.
 static ox_step look_entry_read(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
     struct ox_storage *st = w->st;
     const char *name = w->names[w->name_at++];
+    struct storage_place *p = storage_place_find(st, name);
     struct storage_entry entry;
     if (s->err != OX_OK)
-        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, look_entry) : OX_FINISH(s, s->err);
+        return s->err == OX_E_NOT_FOUND ? look_unregistered(s, p) : OX_FINISH(s, s->err);
     bool good = look_may_touch(w) && storage_entry_read(w->get.value, &entry) == OX_OK;
     ox_buf_unref(&w->get.value);
     if (!good)
         return OX_GOTO(s, look_entry);
-    struct storage_place *p = storage_place_find(st, name);
+    if (p && st->peers && entry.identity && *p->identity && strcmp(entry.identity, p->identity) != 0) {
+        storage_entry_fini(&entry);
+        return look_unregistered(s, p);
+    }
     if (p)
         storage_place_take(p, &entry, w->get.stat.version);
     else
@@ -626,11 +698,11 @@ static ox_step look_closed(struct ox_seq *s)
     struct storage_watch *w = look_watch(s);
     struct storage_place *p = look_may_touch(w) ? look_closed_next(w) : NULL;
     uint64_t now = ox_now_ns(s->loop);
-    if (w->place_at == 0 && w->opened_ns && now - w->opened_ns < STORAGE_REREAD_NS)
+    if (w->place_at == 0 && w->st->reopened_ns && now - w->st->reopened_ns < STORAGE_REREAD_NS)
         p = NULL;
     if (!p)
         return OX_GOTO(s, look_targets);
-    w->opened_ns = now;
+    w->st->reopened_ns = now;
     w->place_at = p->index + 1;
     ox_free(w->opening_name);
     w->opening_name = ox_strdup(p->name);
@@ -642,7 +714,7 @@ static ox_step look_closed(struct ox_seq *s)
 // What failed because of it may work now.
 static void look_back(struct ox_storage *st)
 {
-    if (st->state != STORAGE_DONE_WITH_FAILURES)
+    if (st->state != STORAGE_DONE_WITH_FAILURES || !storage_leads(st))
         return;
     st->state = STORAGE_RUNNING;
     storage_header_save(st);
@@ -705,7 +777,31 @@ static ox_step look_header(struct ox_seq *s)
     struct ox_storage *st = w->st;
     if (!w->running || !st->directive.switch_id || st->control->saver.seq.active)
         return OX_GOTO(s, look_brokers);
-    return look_read(s, storage_path(st, "orchestrator/%s/header", st->directive.switch_id), look_header_read);
+    char *path = storage_path(st, "orchestrator/%s/header", st->directive.switch_id);
+    if (st->peers && w->header_epoch != st->directive.epoch) {
+        if (w->header_epoch)
+            ox_meta_unwatch(&w->header);
+        w->header_epoch = st->directive.epoch;
+        ox_meta_watch(st->p.meta, &w->header, path);
+    }
+    return look_read(s, path, look_header_read);
+}
+
+// True if another broker has run the stages and this one has not read its failures yet.
+static bool look_lacks_failures(const struct ox_storage *st)
+{
+    return st->state == STORAGE_DONE_WITH_FAILURES && ox_list_empty(&st->failures);
+}
+
+static ox_step look_failures_read(struct ox_seq *s)
+{
+    struct storage_watch *w = look_watch(s);
+    if (s->err != OX_OK)
+        return OX_GOTO(s, look_brokers);
+    if (look_lacks_failures(w->st) && storage_failures_read(w->get.value, &w->st->failures) != OX_OK)
+        storage_failures_clear(w->st);
+    ox_buf_unref(&w->get.value);
+    return OX_GOTO(s, look_brokers);
 }
 
 static ox_step look_header_read(struct ox_seq *s)
@@ -723,11 +819,15 @@ static ox_step look_header_read(struct ox_seq *s)
     if (newer && !strcmp(h.switch_id, st->directive.switch_id)) {
         storage_header_take(st, &h);
         st->header_version = w->get.stat.version;
+        storage_failures_clear(st);
+        ox_ml_follow_pause(st->factory, st->state == STORAGE_PAUSED);
         storage_orchestrate(st);
     }
     if (newer)
         storage_header_fini(&h);
-    return OX_GOTO(s, look_brokers);
+    if (!look_lacks_failures(st))
+        return OX_GOTO(s, look_brokers);
+    return look_read(s, storage_path(st, "orchestrator/%s/failures", st->directive.switch_id), look_failures_read);
 }
 
 // ---- who follows -------------------------------------------------------------------------------------------------------
@@ -769,7 +869,7 @@ void storage_adopt(struct ox_storage *st, const struct storage_directive *d)
     st->header_version = -1;
     json_decref(st->control->saver.raw);
     st->control->saver.raw = NULL;
-    st->writes = st->metadata = st->data = (struct storage_progress){0};
+    st->writes = st->metadata = st->schemas = st->data = (struct storage_progress){0};
     st->control->swapped = false;
     st->control->guarded = st->control->elsewhere = -1;
     storage_failures_clear(st);

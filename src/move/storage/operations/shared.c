@@ -1,0 +1,59 @@
+// shared.c - whether a second broker may join: it cannot reach the embedded stores of the first.
+#include "move/storage/registry/registry_int.h"
+
+struct sharing {
+    struct ox_ml_walk walk;
+    struct ox_storage *st;
+    struct ox_storage_call *call;
+};
+
+static bool sharing_allows(const struct sharing *s, const char *place)
+{
+    const struct storage_place *p = storage_place_find(s->st, place);
+    if (!p || !storage_is_embedded(s->st, p))
+        return true;
+    ox_str_addf(&s->call->why, "%s has ledgers on the embedded store %s, which only one broker can use: run `oxbowctl bookie-clusters move-data` and `cleanup --force` first",
+                s->walk.log, place);
+    return false;
+}
+
+static void sharing_walked(struct ox_op *op)
+{
+    struct sharing *s = CONTAINER_OF(op, struct sharing, walk.op);
+    bool allowed = true;
+    for (size_t i = 0; op->err == OX_OK && allowed && i < s->walk.count; i++) {
+        const struct ox_ml_found *f = &s->walk.found[i];
+        allowed = sharing_allows(s, f->place);
+        for (size_t k = 0; allowed && k < f->copy_count; k++)
+            allowed = sharing_allows(s, f->copies[k].place);
+    }
+    if (op->err == OX_OK && allowed && s->walk.log) {
+        storage_walk_next(&s->walk);
+        return;
+    }
+    ox_op_finish(&s->call->op, allowed ? op->err : OX_E_CONFLICT);
+    storage_walk_end(&s->walk);
+    ox_free(s);
+}
+
+void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, struct ox_ml_factory *f)
+{
+    bool registered = false;
+    ox_op_begin(&c->op);
+    OX_MAP_EACH(&st->places, node) {
+        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+        registered |= storage_is_embedded(st, p);
+        if (storage_is_embedded(st, p) && storage_is_home(st, p->index) && c->why.len == 0)
+            ox_str_addf(&c->why, "new ledgers go to the embedded store %s, which only one broker can use: switch to a BookKeeper cluster and move the data first",
+                        p->name);
+    }
+    if (!registered || c->why.len > 0) {
+        ox_op_finish(&c->op, registered ? OX_E_CONFLICT : OX_OK);
+        return;
+    }
+    struct sharing *s = ox_malloc(sizeof *s);
+    *s = (struct sharing){.st = st, .call = c};
+    storage_walk_begin(f, &s->walk, true);
+    ox_op_init(&s->walk.op, f->loop, sharing_walked, "storage.sharing");
+    storage_walk_next(&s->walk);
+}

@@ -1,0 +1,46 @@
+// peers.h - what the storage switch needs from a cluster of brokers, and the requests that they send each other.
+#ifndef MOVE_STORAGE_PEERS_H
+#define MOVE_STORAGE_PEERS_H
+
+#include "move/storage/storage.h"
+
+// One request. Everything is borrowed for the call that takes it.
+struct ox_storage_request {
+    const char *verb;   // see ox_storage_serve
+    json_t *body;       // an object
+    const char *broker; // the receiver's id; NULL: the owner of the log that the body's "topic" names
+};
+
+// Supplied by the program.
+struct ox_storage_peers {
+    struct ox_ml_owners owners;
+    // True if this broker is the cluster's leader, which runs the stages of a switch.
+    bool (*leads)(struct ox_storage_peers *p);
+    // Has the receiver, which may be this broker, run ox_storage_serve. It begins c->op and finishes it with the
+    // receiver's result, or with BUSY and a reason if there is none: the request may then have run or not.
+    void (*send)(struct ox_storage_peers *p, struct ox_storage_call *c, const struct ox_storage_request *request);
+};
+
+// Tells the storage that other brokers may exist. Call it before ox_storage_start; peers is borrowed from then on.
+void ox_storage_set_peers(struct ox_storage *st, struct ox_storage_peers *peers);
+
+// Runs a request of another broker; verb and body are borrowed for the call. Every request may be repeated.
+//
+//   promote-cursor  {topic, cursorName, targetClusterName, expectedCursorsLedgerId}
+//   promote-ledger  {topic, ledgerId, sourceClusterName, sourceLedgerId, targetClusterName, targetLedgerId, digest}
+//   drop-copy       {topic, ledgerId, clusterName, physicalLedgerId, copyOf?} -> {left: why the delete waits, or "OK"}
+//   seal-ledger     {topic}
+//   move-compacted  {topic}
+//   report          {reread?, stamps?, open?} -> this broker's epoch, open ledgers and bookie clusters
+//
+// Errors: INVALID (verb or body), NOT_OWNER, and those of the matching call in mledger/places.h.
+void ox_storage_serve(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *body);
+// The error whose ox_err_name this is. BUSY for NULL, for unknown names, and for a receiver that is stopping or is
+// not the owner: the sender tries again.
+enum ox_err ox_storage_peer_error(const char *name);
+
+// Checks that another broker could serve every topic: no embedded store takes new ledgers or holds any. It may be called
+// before ox_storage_start. Errors: CONFLICT (c->why says what to do), and those of the metadata store.
+void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, struct ox_ml_factory *f);
+
+#endif

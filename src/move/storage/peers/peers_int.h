@@ -1,0 +1,34 @@
+// peers_int.h - asks a log's owner for a change, or all other brokers for their state.
+#ifndef MOVE_STORAGE_PEERS_PEERS_INT_H
+#define MOVE_STORAGE_PEERS_PEERS_INT_H
+
+#include "move/storage/core/storage_int.h"
+
+// Has the owner of the log in the body's "topic" run a request (peers.h). c is zeroed or holds an earlier result, and
+// its op is initialised.
+void storage_ask_owner(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *give_body);
+// The body of the request "promote-cursor".
+json_t *storage_promote_body(const char *topic, const char *cursor, const char *target, int64_t expected);
+
+// Serves the request "report". The call has begun.
+void storage_report(struct ox_storage *st, struct ox_storage_call *c, json_t *body);
+
+// Collects the reports of all other live brokers. Zero it, set the inputs and initialise op.
+struct storage_poll {
+    struct ox_op op;        // OK: every broker follows this epoch and passes the checks. Otherwise CONFLICT, with `why`
+    bool reread;            // in: each broker first reads all records again
+    bool stamps;            // in: each broker stamps its new ledgers from now on
+    const char *writable;   // in, or NULL: each broker must be able to write to this place, whatever its epoch
+    const char *unused;     // in, or NULL: no broker may have a ledger of this place open
+    size_t brokers;         // result: how many others are alive
+    struct ox_ml_left left; // result: their logs and cursors that still write elsewhere
+    char why[512];          // result
+    // Private.
+    struct ox_storage *st;
+    struct ox_meta_children live;
+    size_t pending;
+};
+// Starts it. Without peers it succeeds without any I/O.
+void storage_poll(struct ox_storage *st, struct storage_poll *p);
+
+#endif

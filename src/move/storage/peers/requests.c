@@ -1,0 +1,241 @@
+// requests.c - the changes that only a log's owner may make. A broker that owns the log takes the same path locally.
+#include <string.h>
+
+#include "mledger/mledger.h"
+#include "move/storage/peers/peers_int.h"
+
+struct serve {
+    struct ox_storage *st;
+    struct ox_storage_call *call;
+    json_t *body; // the operations below borrow its strings
+    json_error_t invalid;
+    char *log;
+    struct ox_ml_cursor_move cursor;
+    struct ox_ml_relocate relocate;
+    struct ox_ml_drop_copy drop;
+    struct ox_ml_open open;
+    struct ox_op op;
+};
+
+static void serve_finish(struct serve *s, enum ox_err err)
+{
+    if (err == OX_OK)
+        storage_call_answer(s->st, s->call, s->drop.log ? json_pack("{s:s}", "left", ox_err_name(s->drop.left)) : NULL);
+    else if (s->call->why.len > 0)
+        storage_call_fail(s->st, s->call, err, "%s", "");
+    else
+        storage_call_fail(s->st, s->call, err, "%s: %s", s->log, *s->invalid.text ? s->invalid.text : ox_err_text(err));
+    json_decref(s->body);
+    ox_free(s->log);
+    ox_free(s);
+}
+
+static void serve_done(struct ox_op *op)
+{
+    serve_finish(CONTAINER_OF(op, struct serve, op), op->err);
+}
+
+// ---- the verbs. Each starts its operation, or returns why it cannot.
+
+static void serve_cursor_moved(struct ox_op *op)
+{
+    struct serve *s = CONTAINER_OF(op, struct serve, cursor.op);
+    if (s->cursor.refusal)
+        ox_str_adds(&s->call->why, s->cursor.refusal);
+    else if (op->err != OX_OK)
+        ox_str_addf(&s->call->why, "cursor %s of %s (cursor ledger %lld expected) was not moved: %s", s->cursor.cursor,
+                    s->log, (long long)s->cursor.expected, ox_err_text(op->err));
+    serve_finish(s, op->err);
+}
+
+static enum ox_err serve_promote_cursor(struct serve *s)
+{
+    const char *target = NULL, *home = ox_router_name(s->st->p.router, ox_ml_target(s->st->factory, s->log));
+    json_int_t expected = -1;
+    if (json_unpack_ex(s->body, &s->invalid, 0, "{s:s, s:s, s:I}", "cursorName", &s->cursor.cursor, "targetClusterName",
+                       &target, "expectedCursorsLedgerId", &expected) != 0)
+        return OX_E_INVALID;
+    if (strcmp(target, home) != 0) {
+        ox_str_addf(&s->call->why, "%s is active here, not %s: this broker may not have seen the switch yet, ask again",
+                    home, target);
+        return OX_E_CONFLICT;
+    }
+    s->cursor.log = s->log;
+    s->cursor.expected = expected;
+    ox_op_init(&s->cursor.op, s->st->p.loop, serve_cursor_moved, "storage.promote_cursor");
+    ox_ml_cursor_move(s->st->factory, &s->cursor);
+    return OX_OK;
+}
+
+static void serve_relocated(struct ox_op *op)
+{
+    serve_finish(CONTAINER_OF(op, struct serve, relocate.op), op->err);
+}
+
+static enum ox_err serve_promote_ledger(struct serve *s)
+{
+    const char *source = NULL, *target = NULL, *digest = NULL;
+    json_int_t id = 0, from = 0, to = 0;
+    if (json_unpack_ex(s->body, &s->invalid, 0, "{s:I, s:s, s:I, s:s, s:I, s:s}", "ledgerId", &id, "sourceClusterName",
+                       &source, "sourceLedgerId", &from, "targetClusterName", &target, "targetLedgerId", &to, "digest",
+                       &digest) != 0 ||
+        id < 0 || from < 0 || to < 0)
+        return OX_E_INVALID;
+    struct ox_ml_relocate *r = &s->relocate;
+    *r = (struct ox_ml_relocate){.log = s->log, .ledger = id, .from = {0, id, from}, .to = {0, id, to}, .digest = digest};
+    if (ox_router_find(s->st->p.router, source, &r->from.place) || ox_router_find(s->st->p.router, target, &r->to.place))
+        return OX_E_NO_PLACE;
+    ox_op_init(&r->op, s->st->p.loop, serve_relocated, "storage.promote_ledger");
+    ox_ml_relocate(s->st->factory, r);
+    return OX_OK;
+}
+
+static void serve_dropped(struct ox_op *op)
+{
+    serve_finish(CONTAINER_OF(op, struct serve, drop.op), op->err);
+}
+
+static enum ox_err serve_drop_copy(struct serve *s)
+{
+    const char *place = NULL, *copy_of = NULL;
+    json_int_t id = 0, physical = 0;
+    uint32_t index = 0;
+    if (json_unpack_ex(s->body, &s->invalid, 0, "{s:I, s:s, s:I, s?s}", "ledgerId", &id, "clusterName", &place,
+                       "physicalLedgerId", &physical, "copyOf", &copy_of) != 0 ||
+        id < 0 || physical < 0)
+        return OX_E_INVALID;
+    if (ox_router_find(s->st->p.router, place, &index) != OX_OK)
+        return OX_E_NO_PLACE;
+    s->drop =
+        (struct ox_ml_drop_copy){.log = s->log, .ledger = id, .place = place, .physical = physical, .copy_of = copy_of};
+    ox_op_init(&s->drop.op, s->st->p.loop, serve_dropped, "storage.drop_copy");
+    ox_ml_drop_copy(s->st->factory, &s->drop);
+    return OX_OK;
+}
+
+static void serve_seal_opened(struct ox_op *op)
+{
+    struct serve *s = CONTAINER_OF(op, struct serve, open.op);
+    if (op->err == OX_OK)
+        ox_mledger_close(s->open.ml, &s->op);
+    else
+        serve_finish(s, op->err);
+}
+
+// Opening a log seals its last ledger and creates the next one in the log's target.
+static enum ox_err serve_seal_ledger(struct serve *s)
+{
+    s->open.owned_only = true;
+    ox_op_init(&s->open.op, s->st->p.loop, serve_seal_opened, "storage.seal");
+    ox_mledger_open(s->st->factory, &s->open, s->log, false);
+    return OX_OK;
+}
+
+static enum ox_err serve_move_compacted(struct serve *s)
+{
+    const struct ox_ml_factory *f = s->st->factory;
+    if (!f->compacted)
+        return OX_E_SHUTDOWN;
+    f->compacted(f->compacted_ctx, &s->op, s->log);
+    return OX_OK;
+}
+
+// ---- receiving
+
+static enum ox_err serve_start(struct serve *s, const char *verb)
+{
+    static const struct {
+        const char *name;
+        enum ox_err (*start)(struct serve *s);
+    } verbs[] = {
+        {"promote-cursor", serve_promote_cursor}, {"promote-ledger", serve_promote_ledger},
+        {"drop-copy", serve_drop_copy},           {"seal-ledger", serve_seal_ledger},
+        {"move-compacted", serve_move_compacted},
+    };
+    if (!ox_ml_owns(s->st->factory, s->log))
+        return OX_E_NOT_OWNER;
+    for (size_t i = 0; i < OX_COUNT(verbs); i++)
+        if (strcmp(verb, verbs[i].name) == 0)
+            return verbs[i].start(s);
+    return OX_E_INVALID;
+}
+
+// "persistent://t/n/x" and "t/n/persistent/x" name the same log.
+static char *serve_log_name(const char *topic)
+{
+    static const char scheme[] = "persistent://";
+    if (strncmp(topic, scheme, sizeof scheme - 1) != 0)
+        return ox_strdup(topic);
+    const char *tenant = topic + sizeof scheme - 1, *ns = strchr(tenant, '/'), *local = ns ? strchr(ns + 1, '/') : NULL;
+    if (!local)
+        return ox_strdup(topic);
+    struct ox_str log = {0};
+    ox_str_addf(&log, "%.*s/persistent/", (int)(local - tenant), tenant);
+    ox_name_encode(&log, local + 1);
+    return ox_str_take(&log);
+}
+
+// The nodes above and below a log must never be opened as one.
+static bool serve_is_log(const char *log)
+{
+    size_t slashes = 0;
+    for (const char *at = log; *at; at++)
+        slashes += *at == '/';
+    return slashes == 3;
+}
+
+void ox_storage_serve(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *body)
+{
+    const char *topic = json_string_value(json_object_get(body, "topic"));
+    if (!storage_call_begin(st, c))
+        return;
+    if (strcmp(verb, "report") == 0) {
+        storage_report(st, c, body);
+        return;
+    }
+    if (!topic) {
+        storage_call_fail(st, c, OX_E_INVALID, "the field \"topic\" is missing in the body");
+        return;
+    }
+    struct serve *s = ox_malloc(sizeof *s);
+    *s = (struct serve){.st = st, .call = c, .body = json_incref(body), .log = serve_log_name(topic)};
+    ox_op_init(&s->op, st->p.loop, serve_done, "storage.serve");
+    enum ox_err err = serve_is_log(s->log) ? serve_start(s, verb) : OX_E_NOT_FOUND;
+    if (err != OX_OK)
+        serve_finish(s, err);
+}
+
+json_t *storage_promote_body(const char *topic, const char *cursor, const char *target, int64_t expected)
+{
+    return json_pack("{s:s, s:o, s:s, s:I}", "topic", topic, "cursorName", json_string_nocheck(cursor),
+                     "targetClusterName", target, "expectedCursorsLedgerId", (json_int_t)expected);
+}
+
+void ox_storage_promote_cursor(struct ox_storage *st, struct ox_storage_call *c, const char *topic, const char *cursor,
+                               const char *target, int64_t expected)
+{
+    json_t *body = storage_promote_body(topic, cursor, target, expected);
+    ox_storage_serve(st, c, "promote-cursor", body);
+    json_decref(body);
+}
+
+// ---- sending
+
+void storage_ask_owner(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *give_body)
+{
+    const char *log = json_string_value(json_object_get(give_body, "topic"));
+    ox_storage_call_fini(c);
+    if (!log || st->stopping || ox_ml_owns(st->factory, log))
+        ox_storage_serve(st, c, verb, give_body);
+    else
+        st->peers->send(st->peers, c, &(struct ox_storage_request){.verb = verb, .body = give_body});
+    json_decref(give_body);
+}
+
+enum ox_err ox_storage_peer_error(const char *name)
+{
+    for (enum ox_err err = OX_OK; name && err < OX_ERR_COUNT; err++)
+        if (strcmp(name, ox_err_name(err)) == 0)
+            return err == OX_E_SHUTDOWN || err == OX_E_CANCELED || err == OX_E_NOT_OWNER ? OX_E_BUSY : err;
+    return OX_E_BUSY;
+}

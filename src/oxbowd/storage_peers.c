@@ -1,0 +1,205 @@
+// storage_peers.c - sends the requests of move/storage/peers.h as POST /admin/v2/bookie-clusters/internal/VERB.
+#include "oxbowd/storage_peers.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/http/call.h"
+
+#define PEERS_RUNNING_MAX 32U // requests to owners, each with a connection of its own
+#define PEERS_OWNERLESS_NS (30 * OX_SEC)
+
+struct request {
+    struct ox_link link;
+    struct storage_peers *peers;
+    struct ox_storage_call *call; // NULL: only an owner is to be assigned
+    char *verb;
+    json_t *body;
+    struct ox_topic_name topic;
+    struct ox_owner_lookup lookup;
+    struct ox_storage_call local;
+    struct ox_http_call http;
+};
+
+static void peers_pump(struct storage_peers *p);
+
+// A log that no broker can load, such as one of Pulsar's heartbeat topics, belongs to the broker that asks.
+static enum ox_owner_state peers_owner(const struct storage_peers *p, const char *log)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name topic = {0};
+    if (ox_topic_name_from_storage(&topic, log) != OX_OK)
+        return OX_OWNER_LOCAL;
+    enum ox_owner_state state = ox_owner_check(&p->shard->owners, &topic).state;
+    bool ownerless = state == OX_OWNER_NONE && ox_now_ns(p->shard->loop) < p->ownerless_until_ns &&
+                     ox_kv_find(&p->ownerless, topic.ns);
+    return ownerless ? OX_OWNER_LOCAL : state;
+}
+
+static void peers_note_ownerless(struct storage_peers *p, const char *ns)
+{
+    uint64_t now = ox_now_ns(p->shard->loop);
+    if (now >= p->ownerless_until_ns) {
+        ox_kv_fini(&p->ownerless);
+        p->ownerless_until_ns = now + PEERS_OWNERLESS_NS;
+    }
+    ox_kv_set(&p->ownerless, ns, "");
+}
+
+// ---- one request
+
+static void request_finish(struct request *r, enum ox_err err, const char *why)
+{
+    if (r->call) {
+        ox_str_adds(&r->call->why, why);
+        ox_op_finish(&r->call->op, err);
+    }
+    ox_list_remove(&r->peers->running, &r->link);
+    peers_pump(r->peers);
+    ox_http_call_fini(&r->http);
+    ox_storage_call_fini(&r->local);
+    ox_owner_lookup_fini(&r->lookup);
+    ox_topic_name_fini(&r->topic);
+    json_decref(r->body);
+    ox_free(r->verb);
+    ox_free(r);
+}
+
+// Only an error that the receiver names is believed: a 404 of any other origin must not pass for "the log is gone".
+static void request_answered(struct ox_op *op)
+{
+    struct request *r = CONTAINER_OF(op, struct request, http.op);
+    if (op->err != OX_OK) {
+        request_finish(r, OX_E_BUSY, ox_err_text(op->err));
+        return;
+    }
+    json_t *answer = json_loads(ox_str_get(&r->http.body), 0, NULL);
+    const char *reason = json_string_value(json_object_get(answer, "reason"));
+    if (r->http.status / 100 == 2) {
+        r->call->answer = answer;
+        request_finish(r, OX_OK, "");
+        return;
+    }
+    request_finish(r, ox_storage_peer_error(json_string_value(json_object_get(answer, "error"))),
+                   reason ? reason : "its response gives no reason");
+    json_decref(answer);
+}
+
+static void request_post(struct request *r, const struct ox_broker_info *to)
+{
+    char *url = ox_asprintf("%s/admin/v2/bookie-clusters/internal/%s", to->web_url, r->verb);
+    char *body = json_dumps(r->body, JSON_COMPACT);
+    ox_op_init(&r->http.op, r->peers->shard->loop, request_answered, "storage.peer.http");
+    ox_http_call(r->peers->shard->owners.net, &r->http, "POST", url, body);
+    free(body);
+    ox_free(url);
+}
+
+static void request_served(struct ox_op *op)
+{
+    struct request *r = CONTAINER_OF(op, struct request, local.op);
+    r->call->answer = json_incref(r->local.answer);
+    request_finish(r, ox_storage_peer_error(ox_err_name(op->err)), ox_str_get(&r->local.why));
+}
+
+static void request_looked_up(struct ox_op *op)
+{
+    struct request *r = CONTAINER_OF(op, struct request, lookup.op);
+    enum ox_err err = r->peers->stopped ? OX_E_SHUTDOWN : op->err;
+    if (err == OX_E_NAMESPACE_NOT_FOUND) {
+        peers_note_ownerless(r->peers, r->topic.ns);
+        err = OX_OK;
+    }
+    if (err != OX_OK || !r->call) {
+        request_finish(r, OX_E_BUSY, ox_err_text(err));
+    } else if (r->lookup.owner.state == OX_OWNER_REMOTE) {
+        request_post(r, &r->lookup.owner.broker);
+    } else {
+        ox_op_init(&r->local.op, op->loop, request_served, "storage.peer.local");
+        ox_storage_serve(r->peers->storage, &r->local, r->verb, r->body);
+    }
+}
+
+static void request_look_up(struct request *r, const char *log)
+{
+    struct storage_peers *p = r->peers;
+    enum ox_err err = p->stopped ? OX_E_SHUTDOWN : ox_topic_name_from_storage(&r->topic, log);
+    ox_list_push_back(&p->running, &r->link);
+    ox_op_init(&r->lookup.op, p->shard->loop, request_looked_up, "storage.peer.owner");
+    if (err == OX_OK) {
+        ox_owner_lookup(&p->shard->owners, &r->lookup, &r->topic);
+    } else {
+        ox_op_begin(&r->lookup.op);
+        ox_op_finish(&r->lookup.op, err);
+    }
+}
+
+static void peers_pump(struct storage_peers *p)
+{
+    while (p->running.count < PEERS_RUNNING_MAX && !ox_list_empty(&p->queued)) {
+        struct request *r = CONTAINER_OF(ox_list_pop_front(&p->queued), struct request, link);
+        request_look_up(r, json_string_value(json_object_get(r->body, "topic")));
+    }
+}
+
+// ---- the interface
+
+static bool peers_owns(struct ox_ml_owners *o, const char *log)
+{
+    return peers_owner(CONTAINER_OF(o, struct storage_peers, peers.owners), log) == OX_OWNER_LOCAL;
+}
+
+static void peers_assign(struct ox_ml_owners *o, const char *log)
+{
+    struct storage_peers *p = CONTAINER_OF(o, struct storage_peers, peers.owners);
+    if (p->running.count >= PEERS_RUNNING_MAX || peers_owner(p, log) != OX_OWNER_NONE)
+        return;
+    struct request *r = ox_malloc(sizeof *r);
+    r->peers = p;
+    request_look_up(r, log);
+}
+
+static bool peers_leads(struct ox_storage_peers *peers)
+{
+    const struct ox_owners *owners = &CONTAINER_OF(peers, struct storage_peers, peers)->shard->owners;
+    struct ox_broker_info leader;
+    return ox_owners_leader(owners, &leader) && strcmp(leader.id, ox_owners_self(owners).id) == 0;
+}
+
+static void peers_send(struct ox_storage_peers *peers, struct ox_storage_call *c, const struct ox_storage_request *request)
+{
+    struct storage_peers *p = CONTAINER_OF(peers, struct storage_peers, peers);
+    struct request *r = ox_malloc(sizeof *r);
+    struct ox_broker_info to;
+    *r = (struct request){.peers = p, .call = c, .verb = ox_strdup(request->verb), .body = json_incref(request->body)};
+    ox_op_begin(&c->op);
+    ox_list_push_back(request->broker ? &p->running : &p->queued, &r->link);
+    if (!request->broker)
+        peers_pump(p);
+    else if (!p->stopped && ox_owners_find_broker(&p->shard->owners, request->broker, &to))
+        request_post(r, &to);
+    else
+        request_finish(r, OX_E_BUSY, "it is joining or leaving the cluster");
+}
+
+void storage_peers_start(struct storage_peers *p, struct ox_storage *storage, struct ox_shard *shard)
+{
+    *p = (struct storage_peers){
+        .peers = {{peers_owns, peers_assign}, peers_leads, peers_send}, .storage = storage, .shard = shard};
+    ox_list_init(&p->queued);
+    ox_list_init(&p->running);
+    ox_storage_set_peers(storage, &p->peers);
+}
+
+void storage_peers_stop(struct storage_peers *p)
+{
+    if (!p->storage)
+        return;
+    p->stopped = true;
+    ox_kv_fini(&p->ownerless);
+    OX_LIST_EACH(&p->running, link) {
+        struct request *r = CONTAINER_OF(link, struct request, link);
+        ox_op_cancel(&r->lookup.op);
+        ox_op_cancel(&r->http.op);
+    }
+}
