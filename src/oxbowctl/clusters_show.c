@@ -170,6 +170,7 @@ void ctl_show_plan(const json_t *plan)
     line_text(&t, "topics", plan, "topics");
     line_text(&t, "ledgers", plan, "ledgers");
     line_text(&t, "cursors", plan, "cursors");
+    line_text(&t, "schemas", plan, "schemas");
     line_size(&t, "bytes", plan, "bytes");
     line_size(&t, "free there", plan, "bytesAvailable");
     line_text(&t, "fits", plan, "fits");
@@ -255,9 +256,17 @@ void ctl_show_status(const json_t *status)
     line_text(&t, "guarded", status, "guarded");
     if (json_object_get(status, "unavailable"))
         line_text(&t, "unavailable", status, "unavailable");
+    if (json_object_get(status, "waitingFor"))
+        line_text(&t, "waiting for", status, "waitingFor");
+    if (json_object_get(sw, "phase"))
+        line_text(&t, "phase", sw, "phase");
     ctl_table_print(&t, stdout);
     if (json_is_object(sw))
         show_switch(status, sw);
+    const json_t *schemas = json_object_get(sw, "schemaLedgers");
+    if (ctl_integer_of(schemas, "total") > 0)
+        ctl_print_line("%" PRId64 " of %" PRId64 " schema ledgers have moved", ctl_integer_of(schemas, "done"),
+                       ctl_integer_of(schemas, "total"));
     const json_t *elsewhere = json_object_get(status, "openElsewhere"),
                  *last = json_object_get(elsewhere, "lastFailure");
     if (last)
@@ -271,8 +280,9 @@ void ctl_show_status(const json_t *status)
 void ctl_show_inventory(const json_t *inventory)
 {
     const json_t *places = json_object_get(inventory, "places");
-    struct ctl_table t = {.right = 0xfe};
-    TABLE_HEAD(&t, "NAME", "TOPICS", "DATA LEDGERS", "CURSOR LEDGERS", "BYTES", "COPIES", "COPIES' BYTES", "WAITING DELETES");
+    struct ctl_table t = {.right = 0x1fe};
+    TABLE_HEAD(&t, "NAME", "TOPICS", "DATA LEDGERS", "CURSOR LEDGERS", "BYTES", "COPIES", "COPIES' BYTES",
+               "WAITING DELETES", "SCHEMA LEDGERS");
     for (size_t i = 0; i < json_array_size(places); i++) {
         const json_t *place = json_array_get(places, i);
         cell_text(&t, place, "name");
@@ -283,6 +293,7 @@ void ctl_show_inventory(const json_t *inventory)
         cell_integer(&t, place, "copies");
         cell_size(&t, place, "copyBytes");
         cell_integer(&t, place, "pendingDeletes");
+        cell_integer(&t, place, "schemaLedgers");
     }
     ctl_table_print(&t, stdout);
     print_unmeasured(inventory);
@@ -321,6 +332,8 @@ void ctl_show_verify(const json_t *verify)
     line_text(&t, "entries", verify, "entries");
     line_size(&t, "bytes", verify, "bytes");
     ctl_table_print(&t, stdout);
+    if (ctl_integer_of(verify, "schemaLedgers") > 0)
+        ctl_print_line("%" PRId64 " of the ledgers hold schemas", ctl_integer_of(verify, "schemaLedgers"));
     print_items("bad      ", bad);
     if (json_array_size(bad) == 0)
         printf("each is what was moved\n");

@@ -4,6 +4,7 @@ copy      move-data against a plain read-and-write loop (oxbow-bench-copy) over 
 gap       the longest gap between acknowledgements at 2,000 messages/s, in windows with and without a switch
 topics    switch, move-data and cleanup with N and 10 N topics, between the BookKeeper clusters
 embedded  the same between two embedded stores
+schemas   switch and cleanup with N and 10 N schemas, between the BookKeeper clusters
 
 Exits with status 1 if a target is missed.
 """
@@ -26,6 +27,7 @@ from oxbowd import BUILD, Broker, wait_for  # noqa: E402
 from peers import Peers  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Report  # noqa: E402
+from schemas import Topic, avro  # noqa: E402
 
 KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1", "brokerDeleteInactiveTopicsEnabled=false")
 
@@ -139,7 +141,25 @@ def measure_topics(report: Report, new_move: Callable[[], Move], args: argparse.
     measure_growth(report, new_move, args.topics, None)
 
 
-ON_BOOKIES = {"copy": measure_copy, "gap": measure_gap, "topics": measure_topics}  # copy needs empty clusters
+def time_schemas(move: Move, count: int) -> dict[str, float]:
+    with move.broker, ThreadPoolExecutor(32) as pool:
+        list(pool.map(lambda n: Topic(move.broker, f"t{n}").upload(avro(f"field{n}")), range(count)))
+        seconds = {"switch": move.switch(), "cleanup": move.timed("cleanup", "--force")}
+        if move.operator.place("two")["schemaLedgers"] != count or not move.operator.empty("default"):
+            raise SystemExit(ctl(move.broker, "bookie-clusters", "inventory"))
+    print(f"{count} schemas: " + ", ".join(f"{step} {value:.2f} s" for step, value in seconds.items()), flush=True)
+    return seconds
+
+
+def measure_schemas(report: Report, new_move: Callable[[], Move], args: argparse.Namespace) -> None:
+    print("warm-up, ", end="")
+    _, small, large = (time_schemas(new_move(), factor * args.schemas) for factor in (2, 1, 10))
+    for step in small:
+        report.line(f"{step} with ten times the schemas takes", large[step] / small[step], "times", 12)
+
+
+# "copy" comes first because it needs empty clusters.
+ON_BOOKIES = {"copy": measure_copy, "gap": measure_gap, "topics": measure_topics, "schemas": measure_schemas}
 
 
 def main() -> None:
@@ -153,6 +173,7 @@ def main() -> None:
     parser.add_argument("--windows", type=int, default=10, help="gap: windows of each kind")
     parser.add_argument("--topics", type=int, default=1000, help="topics: N")
     parser.add_argument("--embedded-topics", type=int, default=10000, help="embedded: N")
+    parser.add_argument("--schemas", type=int, default=1000, help="schemas: N")
     args, report = parser.parse_args(), Report()
     with tempfile.TemporaryDirectory(dir=args.folder) as name, Peers(Path(name), benchmark=True) as peers:
         if "embedded" in args.measures:

@@ -7,8 +7,11 @@ import java.util.concurrent.TimeUnit;
 import org.apache.pulsar.client.api.Message;
 import org.apache.pulsar.client.api.MessageId;
 import org.apache.pulsar.client.api.PulsarClient;
+import org.apache.pulsar.client.api.Schema;
 import org.apache.pulsar.client.api.SubscriptionInitialPosition;
 import org.apache.pulsar.client.api.SubscriptionType;
+import org.apache.pulsar.client.api.schema.SchemaBuilder;
+import org.apache.pulsar.common.schema.SchemaType;
 
 /** The Java client for test_handover.py. Each input line is "URL VERB TOPIC WORD...", and gets one "OK" or "ERROR" line. */
 public class HandoverClient {
@@ -25,6 +28,8 @@ public class HandoverClient {
                     case "consume" -> consume(client, topic, rest.get(0), rest.subList(1, rest.size()));
                     case "compacted" -> readCompacted(client, topic);
                     case "transact" -> transact(client, topic, rest.get(0));
+                    case "evolve" -> evolve(client, topic, rest);
+                    case "decode" -> decode(client, topic);
                     default -> throw new IllegalArgumentException(verb);
                 };
                 System.out.println("OK: " + String.join(" ", result));
@@ -73,6 +78,31 @@ public class HandoverClient {
         var values = new ArrayList<String>();
         while (reader.hasMessageAvailable()) {
             values.add(new String(reader.readNext(60, TimeUnit.SECONDS).getValue()));
+        }
+        return values;
+    }
+
+    /** For each name, sends a record whose Avro schema has one field of that name, set to the name in capitals. */
+    static List<String> evolve(PulsarClient client, String topic, List<String> names) throws Exception {
+        for (String name : names) {
+            var definition = SchemaBuilder.record("Order");
+            definition.field(name).type(SchemaType.STRING).defaultValue("");
+            var schema = Schema.generic(definition.build(SchemaType.AVRO));
+            try (var producer = client.newProducer(schema).topic(topic).create()) {
+                producer.send(schema.newRecordBuilder().set(name, name.toUpperCase()).build());
+            }
+        }
+        return List.of();
+    }
+
+    /** Returns VERSION:FIELD=VALUE for each message, decoded with the schema that the broker has for its version. */
+    static List<String> decode(PulsarClient client, String topic) throws Exception {
+        var reader = client.newReader(Schema.AUTO_CONSUME()).topic(topic).startMessageId(MessageId.earliest).create();
+        var values = new ArrayList<String>();
+        while (reader.hasMessageAvailable()) {
+            var message = reader.readNext(60, TimeUnit.SECONDS);
+            String name = message.getValue().getFields().get(0).getName();
+            values.add(message.getSchemaVersion()[7] + ":" + name + "=" + message.getValue().getField(name));
         }
         return values;
     }

@@ -11,7 +11,7 @@ import jvm
 import pytest
 from kazoo.exceptions import NoNodeError
 from moving import Operator
-from oxbowd import BUILD, wait_for
+from oxbowd import BUILD, CRASH_STATUS, wait_for
 from peers import DIRECT, quorums
 
 SECONDS = 90
@@ -77,15 +77,17 @@ class Site:
     def start_pulsar(self, cluster, **settings):
         self.broker = self.pulsar = self.peers.pulsar(self.zookeeper, self.chroot, cluster, **settings)
 
-    def start_oxbow(self, cluster):
+    def start_oxbow(self, cluster, crash_point=None):
         self.broker = self.oxbow.start(
             f"metadataStoreUrl=zk:{self.zookeeper.address}{self.chroot}",
             f"bookkeeperMetadataServiceUri={cluster.uri}",
             "managedLedgerTrimDelaySeconds=0",
             "producerResendWindowSeconds=0",
             "topicPreloadDelaySeconds=-1",
+            f"bookieClusterSwitch.migrationConcurrency={1 if crash_point else 16}",
             "forceDeleteNamespaceAllowed=true",
             *(f"{key}={value}" for key, value in ONE_BOOKIE.items()),
+            crash_point=crash_point,
         )
 
     def kill(self):
@@ -304,3 +306,78 @@ def test_transactions_and_offloaded_ledgers_are_refused_and_left_unchanged(site,
     site.expect("plain", "a b")
     assert site.oxbow.rest("DELETE", f"namespaces/{site.namespace}?force=true").status >= 400
     assert before.items() <= site.nodes().items()
+
+COPY_STEPS = [f"copy.after_{step}" for step in ("create", "range", "entries", "close", "verify")]
+MIGRATION = {
+    "switch new --wait": [
+        *(f"switch.after_{step}" for step in ("precheck", "directive", "swapped", "writes")),
+        *COPY_STEPS,
+        "schemas.after_build",
+        "schemas.after_promote",
+        "switch.after_metadata",
+    ],
+    "move-data new --wait": [*COPY_STEPS, "data.after_relocate", "switch.after_data"],
+    "cleanup --force": ["schema.after_commit", "schema.after_delete", "cleanup.after_drop", "cleanup.after_delete"],
+}
+
+
+def crash_in(site, cluster, command, point):
+    """Restarts Oxbow and repeats a command, until the process dies at a crash point as if by kill -9."""
+    site.oxbow.kill()
+    site.start_oxbow(cluster, point)
+    words = [BUILD / "oxbowctl", "--admin-url", site.oxbow.web_url, "bookie-clusters", *command.split()]
+    with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as running:
+        try:
+            wait_for(lambda: not site.oxbow.alive(), f"the crash at {point}", SECONDS)
+        finally:
+            running.kill()
+    assert site.oxbow.process.returncode == CRASH_STATUS, site.oxbow.log()[-3000:]
+
+
+@pytest.mark.parametrize("crashes", [True, pytest.param(False, marks=pytest.mark.soak)])
+def test_schemas_and_policies_outlive_the_cluster_that_pulsar_wrote_them_to(site, cluster_a, target, crashes):
+    site.start_pulsar(cluster_a)
+    site.create("orders", "idle")
+    site.client("evolve", "orders", "a b c")
+    for name in "vwxyz":  # enough ledgers that each crash leaves work for the next
+        site.client("evolve", "idle", name)
+        site.topic("PUT", "idle/unload")
+    site.topic("POST", "orders/maxProducers", 11)
+    site.pulsar.stop()
+
+    site.start_oxbow(cluster_a)
+    site.client("evolve", "orders", "d")
+    index = site.rest("GET", f"schemas/{site.namespace}/orders/metadata")
+    site.ctl("register", "new", "--metadata-service-uri", target.uri)
+    operator = Operator(site.oxbow)
+    schema_ledgers = operator.ask("GET", "/plan?target=new")["schemaLedgers"]
+    assert schema_ledgers > 9  # the policy topic has a schema too
+    for command, points in MIGRATION.items():
+        if crashes:
+            for point in points:
+                crash_in(site, cluster_a, command, point)
+            site.start_oxbow(cluster_a)
+        site.ctl(*command.split())
+    wait_for(lambda: operator.ask("GET", "/safe-to-release/default")["safe"], "an empty cluster", SECONDS, 0.2)
+    assert site.ledgers(cluster_a) == {}
+    verified = operator.ask("GET", "/verify/new")
+    assert (verified["schemaLedgers"], verified["bad"]) == (schema_ledgers, [])
+    cluster_a.kill()
+
+    def check():
+        assert site.client("decode", "orders") == "0:a=A 1:b=B 2:c=C 3:d=D"
+        assert site.client("decode", "idle") == "0:v=V 1:w=W 2:x=X 3:y=Y 4:z=Z"
+        assert site.topic("GET", "orders/maxProducers") == 11
+        assert site.rest("GET", f"schemas/{site.namespace}/orders/metadata") == index
+
+    assert site.oxbow.stop() == 0  # so that nothing comes from its caches
+    site.start_oxbow(cluster_a)
+    check()
+    site.ctl("hand-back", "new")
+    assert site.oxbow.stop() == 0
+    site.start_pulsar(target, **ONE_BOOKIE)
+    check()
+    site.client("evolve", "orders", "e")
+    site.pulsar.stop()
+    site.start_oxbow(target)
+    assert site.client("decode", "orders") == "0:a=A 1:b=B 2:c=C 3:d=D 4:e=E"

@@ -66,7 +66,7 @@ class Operator:
     def empty(self, name):
         """True if nothing is in it, nor waits to be deleted there."""
         place = self.place(name)
-        return not any(place[key] for key in ("dataLedgers", "cursorLedgers", "copies", "pendingDeletes"))
+        return not any(place.get(key) for key in ("dataLedgers", "cursorLedgers", "schemaLedgers", "copies", "pendingDeletes"))
 
 
 class MovingStory(Story):

@@ -231,16 +231,20 @@ static void admin_storage_get(struct admin_request *r)
 
 static void admin_storage_register(struct admin_request *r)
 {
-    const char *uri = NULL, *status = "STANDBY";
+    const char *uri = NULL, *status = "STANDBY", *name = r->segments[CLUSTER_NAME_AT];
     const struct field fields[] = {
         {"metadataServiceUri", FIELD_TEXT, .required = true, .to.text = &uri},
         {"status", FIELD_TEXT, .to.text = &status},
+        {"name", FIELD_TEXT, .to.text = &name},
     };
     struct cluster_call *c = cluster_begin(r, HTTP_NO_CONTENT, "register");
     if (!c || !body_read(c, fields, OX_COUNT(fields)))
         return;
     c->places_address = true;
-    ox_storage_register(r->admin->storage, &c->call, r->segments[CLUSTER_NAME_AT], uri, status);
+    if (strcmp(name, r->segments[CLUSTER_NAME_AT]) != 0)
+        cluster_refuse(c, "the field \"name\" differs from the name in the path");
+    else
+        ox_storage_register(r->admin->storage, &c->call, name, uri, status);
 }
 
 static void admin_storage_unregister(struct admin_request *r)

@@ -311,7 +311,7 @@ static void test_bodies_and_queries_are_checked(void **state)
         {"POST", "/x", "{\"metadataServiceUri\":\"a\\u0000b\"}", "no JSON"},
         {"POST", "/x", "{\"metadataServiceUri\":\"\xff\"}", "no JSON"},
         {"POST", "/x", "{\"metadataServiceUri\":\"embedded:/1\",\"stat\":1}",
-         "unknown field \\\"stat\\\" (known: metadataServiceUri, status)"},
+         "unknown field \\\"stat\\\" (known: metadataServiceUri, status, name)"},
         {"POST", "/switch", "{\"metadataServiceUri\":\"embedded:/1\"}", "no bookie cluster can be named switch"},
         {"POST", "/switch", "{\"target\":null}", "\\\"target\\\" must be a text"},
         {"POST", "/switch", "{\"target\":\"default\",\"supersede\":1}", "\\\"supersede\\\" must be true or false"},

@@ -208,6 +208,10 @@ static ox_step copy_source_counted(struct ox_seq *q)
     if (c->real_entries > c->entries)
         ox_info(c->d->st->p.log, "storage.copy.longer", "log=\"%s\" ledger=%lld recorded=%lld entries=%lld", c->log,
                 (long long)c->from.id, (long long)c->entries, (long long)c->real_entries);
+    const struct ox_kv *original = &c->source->info.custom;
+    for (size_t i = 0; i < original->count; i++)
+        if (strncmp(original->pairs[i].key, "oxbow/", strlen("oxbow/")) != 0) // those describe one ledger, not its data
+            ox_kv_set(&c->custom, original->pairs[i].key, original->pairs[i].value);
     data_marker(c->d->st, &c->custom, c->log, c->from, c->real_entries);
     const struct ox_place *place = ox_router_place(copy_router(c), c->to);
     c->intents = place && place->shared ? data_intents_path(place) : NULL;

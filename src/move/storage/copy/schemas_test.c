@@ -302,7 +302,7 @@ static void test_unreadable_versions_are_listed_and_stay_where_they_are(void **s
 }
 
 // fault: D6
-static void test_a_ledger_that_pulsar_never_closed_is_copied_with_its_entry(void **state)
+static void test_a_ledger_that_pulsar_never_closed_is_copied_with_its_entry_and_metadata(void **state)
 {
     (void)state;
     struct rig r;
@@ -313,6 +313,7 @@ static void test_a_ledger_that_pulsar_never_closed_is_copied_with_its_entry(void
     int64_t id = locator(&r)->items[0].ledger;
     ox_sim_store_lose(r.t.c.stores[0], id);
     ox_schema_owner(ID, NULL, &owner);
+    ox_kv_set(&owner, "team", "billing");
     broker_prepare(b, &create.op);
     ox_router_create_copy(&b->router, &create, 0, id, &owner);
     assert_err(await(&r, &create.op), OX_OK);
@@ -320,8 +321,9 @@ static void test_a_ledger_that_pulsar_never_closed_is_copied_with_its_entry(void
     ox_ledger_append(create.ledger, &append);
     assert_err(await(&r, &append.op), OX_OK);
     ox_ledger_release(create.ledger);
-    ox_kv_fini(&owner);
     broker_switch_done(b, "b");
+    assert_true(ox_kv_contains(&ox_sim_store_find(r.t.c.stores[1], id)->custom, &owner));
+    ox_kv_fini(&owner);
     assert_only_in(&r, 1, VERSIONS);
     rig_fini(&r);
 }
@@ -385,7 +387,7 @@ int main(void)
         cmocka_unit_test(test_a_schema_deleted_during_the_switch_stays_deleted),
         cmocka_unit_test(test_a_copy_that_another_broker_is_deleting_is_not_promoted),
         cmocka_unit_test(test_unreadable_versions_are_listed_and_stay_where_they_are),
-        cmocka_unit_test(test_a_ledger_that_pulsar_never_closed_is_copied_with_its_entry),
+        cmocka_unit_test(test_a_ledger_that_pulsar_never_closed_is_copied_with_its_entry_and_metadata),
         cmocka_unit_test(test_a_version_whose_id_is_taken_can_still_be_handed_back),
         cmocka_unit_test(test_random_faults_in_both_directions_lose_and_leak_nothing),
     };
