@@ -8,7 +8,7 @@ A group is a file of src/admin. Its `routes` have: method; path; handler (a stat
 state (done, or kept: stored and shown, nothing follows it); note (what differs from Pulsar, in a few words); help. In a path `{topic}` and
 `{namespace}` at its beginning stand for the whole prefix, other names in braces match any segment. The first route that matches wins: a literal
 path stands before one with a name. `body` names one of the group's `bodies`: the members that the request's object may have.
-`bookies_only` marks a value that has no effect on an embedded store.
+`bookies_only` marks a value that has no effect on an embedded store, `cluster_only` one that has none on embedded metadata.
 `owner` says which broker serves the route (enum admin_scope in src/admin/rest/route.h); the group's `owner` is the default.
 """
 import json
@@ -20,7 +20,7 @@ import tablegen
 TOP = pathlib.Path(__file__).resolve().parents[1]
 SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
-FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "owner"}
+FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "cluster_only", "owner"}
 OWNERS = ("any", "topic", "bundle", "policies", "broker", "leader")
 METHODS = ("GET", "PUT", "POST", "DELETE")
 STATES = {"done": "supported", "kept": "stored only"}
@@ -104,7 +104,7 @@ def stored_only(row):
 def initializer(group, row):
     members = json.dumps(", ".join(group["bodies"][row["body"]])) if "body" in row else "NULL"
     fields = [json.dumps(row["method"]), json.dumps(checked_pattern(row["path"])), row["handler"], row.get("arg", "NULL")]
-    flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False)))
+    flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False), row.get("cluster_only", False)))
     return f"    {{{', '.join([*fields, members, *scope(group, row), *flags])}}},"
 
 

@@ -1,5 +1,5 @@
 ox_module(NAME admin LEVEL 8
-    USES base io wire metastore client/http ledger mledger schema broker move/storage move/ownership
+    USES base io wire metastore client/http ledger mledger schema broker move/storage move/ownership move/ownership/balance
     FOLDERS http rest cluster namespace topic stats .
     TEST_USES io/posix sim/place
     PACKAGES jansson)

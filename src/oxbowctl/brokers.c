@@ -1,4 +1,4 @@
-// brokers.c - waits for a broker to drain, and prints the record of bundle moves.
+// brokers.c - waits for a broker to drain, and prints bundle moves, past and planned.
 #include <string.h>
 
 #include "oxbowctl/bookie_clusters.h"
@@ -82,4 +82,35 @@ void ctl_show_moves(const json_t *moves)
     for (size_t i = 0; i < json_array_size(moves); i++)
         moves_add_row(&table, json_array_get(moves, i));
     ctl_table_print(&table, stdout);
+}
+
+int ctl_brokers_balance(struct ctl *ctl)
+{
+    if (!ctl_flag(ctl, "--plan"))
+        return ctl_row_ask_and_show(ctl);
+    json_auto_t *plan = NULL;
+    int status = ctl_get(ctl, "/admin/v2/ownership/balance", "the plan", &plan);
+    return plan ? ctl_row_show(ctl, plan) : status;
+}
+
+void ctl_show_balance(const json_t *plan)
+{
+    static const char *const heading[] = {"BROKER", "BUNDLES", "MB/S", "USAGE", "AFTER", "SKIPPED"};
+    struct ctl_table table = {.columns = sizeof heading / sizeof *heading};
+    const json_t *item, *moves = json_object_get(plan, "moves");
+    for (size_t i = 0; i < table.columns; i++)
+        ctl_table_add(&table, "%s", heading[i]);
+    for (size_t i = 0; (item = json_array_get(json_object_get(plan, "brokers"), i)); i++) {
+        ctl_table_add(&table, "%s", ctl_text_of(item, "broker"));
+        ctl_table_add(&table, "%.0f", ctl_number_of(item, "bundles"));
+        ctl_table_add(&table, "%.2f", ctl_number_of(item, "bytesPerSecond") / 1e6);
+        ctl_table_add(&table, "%.0f %%", ctl_number_of(item, "usage") * 100);
+        ctl_table_add(&table, "%.0f %%", ctl_number_of(item, "usageAfter") * 100);
+        ctl_table_add(&table, "%s", ctl_text_of(item, "skipped"));
+    }
+    ctl_table_print(&table, stdout);
+    ctl_print_line("%s; bundles to move: %zu", ctl_text_of(plan, "decision"), json_array_size(moves));
+    for (size_t i = 0; (item = json_array_get(moves, i)); i++)
+        ctl_print_line("  %s from %s to %s", ctl_text_of(item, "bundle"), ctl_text_of(item, "source"),
+                       ctl_text_of(item, "destination"));
 }

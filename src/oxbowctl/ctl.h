@@ -206,6 +206,8 @@ void ctl_poll_pause(void);
 
 // ---- brokers.c
 
+// Prints a plan of the load balancer.
+void ctl_show_balance(const json_t *plan);
 // Prints the record of bundle moves as a table.
 void ctl_show_moves(const json_t *moves);
 
@@ -225,6 +227,7 @@ int ctl_produce(struct ctl *ctl);
 int ctl_consume(struct ctl *ctl);
 int ctl_brokers_health(struct ctl *ctl);
 int ctl_brokers_drain(struct ctl *ctl);
+int ctl_brokers_balance(struct ctl *ctl);
 int ctl_cluster_names(struct ctl *ctl);
 int ctl_each_option(struct ctl *ctl);
 int ctl_each_route(struct ctl *ctl);

@@ -9,6 +9,7 @@
 #include "io/posix/posix.h"
 #include "metastore/settle.h"
 #include "oxbowd/cluster.h"
+#include "oxbowd/config/balance.h"
 #include "oxbowd/first_start.h"
 #include "oxbowd/follow.h"
 #include "oxbowd/metadata_copy.h"
@@ -34,6 +35,7 @@ static ox_step start_settings(struct ox_seq *s);
 static ox_step start_generations(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
 static ox_step start_register(struct ox_seq *s);
+static ox_step start_balancer(struct ox_seq *s);
 static ox_step start_registered(struct ox_seq *s);
 static ox_step start_ready(struct ox_seq *s);
 
@@ -428,6 +430,17 @@ static ox_step start_register(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     ox_seq_bind(s, &b->op, "oxbowd.register");
     oxbowd_cluster_join(b, &b->op);
+    return OX_WAIT(s, start_balancer);
+}
+
+static ox_step start_balancer(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (s->err != OX_OK)
+        return OX_GOTO(s, start_registered);
+    struct ox_balancer_config config = {&b->shard, settings_balance(b->config), b->take_meta ? NULL : ox_posix_thread_cpu_ns};
+    ox_seq_bind(s, &b->op, "oxbowd.balancer.open");
+    ox_balancer_open(&config, &b->op, &b->balancer);
     return OX_WAIT(s, start_registered);
 }
 
@@ -436,7 +449,7 @@ static ox_step start_registered(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     ox_storage_call_fini(&b->sharing);
     if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
+        return start_failed(s, s->err, "cannot join the cluster", "start again");
     if (b->membership.meta)
         membership_registered(&b->membership);
     ox_seq_bind(s, &b->op, "oxbowd.shard.start");
@@ -544,6 +557,17 @@ static void stop_note(struct oxbowd *b, const char *what, enum ox_err err)
         b->outcome = err;
 }
 
+static ox_step stop_balancer(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->balancer)
+        return OX_GOTO(s, stop_storage);
+    ox_seq_bind(s, &b->op, "oxbowd.balancer.close");
+    ox_balancer_close(b->balancer, &b->op);
+    b->balancer = NULL;
+    return OX_WAIT(s, stop_storage);
+}
+
 // Half of the time limit is left for closing whatever has not moved.
 static ox_step stop_drain(struct ox_seq *s)
 {
@@ -552,7 +576,7 @@ static ox_step stop_drain(struct ox_seq *s)
         return OX_GOTO(s, stop_storage);
     ox_seq_bind(s, &b->op, "oxbowd.drain");
     ox_ownership_leave(b->ownership, (uint64_t)b->config->brokerShutdownTimeoutMs * OX_MS / 2, &b->op);
-    return OX_WAIT(s, stop_storage);
+    return OX_WAIT(s, stop_balancer);
 }
 
 // Nothing is moved any more when the topics are closed.

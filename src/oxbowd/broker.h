@@ -57,6 +57,7 @@ struct oxbowd {
     struct ox_meta *meta;
     struct membership membership;   // its `meta` is NULL unless the metadata is in ZooKeeper
     struct ox_ownership *ownership; // NULL on embedded metadata
+    struct ox_balancer *balancer;   // NULL on embedded metadata
     struct ox_ownership_settings ownership_settings;
     struct opener opener;
     struct guard guard;

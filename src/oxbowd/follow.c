@@ -1,6 +1,7 @@
 // follow.c - the running parts take changed settings: each one's struct is filled anew, as at the start, and what only the start knows is kept.
 #include "oxbowd/follow.h"
 
+#include "oxbowd/config/balance.h"
 #include "oxbowd/settings.h"
 
 static void follow_places(struct oxbowd *b)
@@ -53,6 +54,9 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
     if (b->config->logLevel != before->logLevel)
         b->log->level = (enum ox_log_level)b->config->logLevel;
     b->ownership_settings = settings_ownership(b->config);
+    struct ox_balance_settings balance = settings_balance(b->config);
+    if (b->balancer)
+        ox_balancer_configure(b->balancer, &balance);
     if (b->router_made)
         follow_places(b);
     if (b->storage)

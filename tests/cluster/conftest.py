@@ -79,6 +79,6 @@ def broker(zookeeper, chroot, cluster_a, new_broker):
 def brokers(zookeeper, chroot, cluster_a, tmp_path):
     """A cluster on ZooKeeper and cluster A that has no broker yet: `first, second = brokers.start(2)`."""
     stores = f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={cluster_a.uri}"
-    with Brokers(tmp_path, *stores) as cluster:
+    with Brokers(tmp_path, *stores, "loadBalancerCPUResourceWeight=0") as cluster:
         yield cluster
         cluster.stop()

@@ -1,4 +1,4 @@
-// isolation.c - /admin/v2/clusters/{cluster}/namespaceIsolationPolicies: which namespaces are for which brokers. Kept: there is one broker, and it takes all.
+// isolation.c - /admin/v2/clusters/{cluster}/namespaceIsolationPolicies: which namespaces are for which brokers.
 #include <stdlib.h>
 #include <string.h>
 
@@ -6,6 +6,7 @@
 #include "admin/rest/policy.h"
 #include "broker/model/topic_pattern.h"
 #include "gen/rest_routes.h"
+#include "move/ownership/balance/balance.h"
 
 #define CLUSTER_AT 3
 #define NAME_AT 5   // of a policy
@@ -182,23 +183,6 @@ static void isolation_remove(struct admin_request *r)
 
 // ---- which policies are about a broker
 
-static bool broker_matches(const json_t *policy, const char *member, const char *broker)
-{
-    size_t i;
-    json_t *value;
-    bool matches = false;
-    json_array_foreach(json_object_get(policy, member), i, value)
-    {
-        struct ox_topic_pattern *pattern = NULL;
-        char why[120];
-        const char *text = json_string_value(value);
-        if (text && ox_topic_pattern_new(text, &pattern, why, sizeof why) == OX_OK)
-            matches = matches || ox_topic_pattern_matches(pattern, broker);
-        ox_topic_pattern_free(pattern);
-    }
-    return matches;
-}
-
 static json_t *broker_view(json_t *policies, const char *broker)
 {
     json_t *namespaces = json_array(), *policy;
@@ -206,8 +190,8 @@ static json_t *broker_view(json_t *policies, const char *broker)
     bool primary = false;
     json_object_foreach(policies, name, policy)
     {
-        bool first = broker_matches(policy, "primary", broker);
-        if (!first && !broker_matches(policy, "secondary", broker))
+        bool first = ox_isolation_names_broker(json_object_get(policy, "primary"), broker);
+        if (!first && !ox_isolation_names_broker(json_object_get(policy, "secondary"), broker))
             continue;
         json_array_extend(namespaces, json_object_get(policy, "namespaces"));
         primary |= first;
@@ -215,6 +199,15 @@ static json_t *broker_view(json_t *policies, const char *broker)
     }
     return json_pack("{s:s, s:s*, s:o, s:b}", "brokerName", broker, "policyName", last, "namespaceRegex", namespaces,
                      "primary", primary);
+}
+
+static json_t *brokers_view(json_t *policies, const struct ox_owners *owners)
+{
+    json_t *views = json_array();
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(owners, i, &broker); i++)
+        json_array_append_new(views, broker_view(policies, broker.id));
+    return views;
 }
 
 static void brokers_read(struct admin_node *n)
@@ -225,7 +218,7 @@ static void brokers_read(struct admin_node *n)
     if (r->count > BROKER_AT)
         admin_json(r, HTTP_OK, broker_view(n->value, r->segments[BROKER_AT]));
     else
-        admin_json(r, HTTP_OK, json_pack("[o]", broker_view(n->value, ox_owners_self(&r->admin->shard->owners).id)));
+        admin_json(r, HTTP_OK, brokers_view(n->value, &r->admin->shard->owners));
 }
 
 static void brokers_look(struct admin_request *r)

@@ -7,6 +7,7 @@
 #include "broker/catalog/namespace_admin.h"
 #include "broker/catalog/topic_list.h"
 #include "gen/rest_routes.h"
+#include "move/ownership/balance/balance.h"
 
 #define BUNDLE_AT 5
 #define HASHES_A_TURN 2048
@@ -325,6 +326,19 @@ static void split_largest(const struct bundle_call *c)
     admin_bundles_read(r, split_read);
 }
 
+static void split_hottest(struct admin_request *r)
+{
+    const struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
+    struct ox_bundle range;
+    if (!balancer || !ox_balancer_hottest(balancer, r->ns, &range)) {
+        admin_fail(r, HTTP_NOT_FOUND, "Bundle range HOT not found: no load report has traffic in a bundle of %s", r->ns);
+        return;
+    }
+    ox_free(r->segments[BUNDLE_AT]);
+    r->segments[BUNDLE_AT] = ox_strdup(ox_bundle_format(range, (char[OX_BUNDLE_NAME_BYTES]){0}));
+    admin_bundles_read(r, split_read);
+}
+
 // True: the bundle is not named but described, and that is seen to.
 static bool split_described(const struct admin_node *n)
 {
@@ -333,8 +347,7 @@ static bool split_described(const struct admin_node *n)
     if (is_largest)
         bundle_walk(n, OX_BUNDLE_ALL, BUNDLE_LARGEST);
     if (is_hot)
-        admin_fail(n->request, HTTP_NOT_FOUND, "Bundle range HOT not found: no load manager measures the bundles of %s",
-                   n->request->ns);
+        split_hottest(n->request);
     return is_largest || is_hot;
 }
 
@@ -350,7 +363,8 @@ static void split_read(struct admin_node *n)
     else if (way && strcmp(way, "topic_count_equally_divide") == 0)
         bundle_walk(n, range, BUNDLE_SPLIT);
     else
-        split_at(r, range.high - range.low > 1 ? json_pack("[I]", (json_int_t)(range.low + (range.high - range.low) / 2)) : json_array());
+        split_at(r, range.high - range.low > 1 ? json_pack("[I]", (json_int_t)(range.low + (range.high - range.low) / 2))
+                                               : json_array());
 }
 
 // False: there is no such way to split, or it lacks its bounds, and that is answered.

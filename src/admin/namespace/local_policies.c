@@ -1,4 +1,4 @@
-// local_policies.c - what is kept of a namespace beside its policies, per cluster: its anti-affinity group and its bookies' affinity groups. Nothing here follows them.
+// local_policies.c - what is kept of a namespace beside its policies, per cluster: its anti-affinity group and its bookies' affinity groups.
 #include <string.h>
 
 #include "admin/namespace/namespace.h"

@@ -28,6 +28,7 @@ struct admin_route {
     uint8_t scope_at;  // the segment of the path that names a bundle or a broker, or 0
     bool stored_only;  // it sets a value that is not enforced
     bool bookies_only; // it sets a value that an embedded store ignores
+    bool cluster_only; // it sets a value that a broker on embedded metadata ignores
 };
 
 // The routes of one file. The first that matches is used.

@@ -9,6 +9,7 @@
 #include "broker/subscription/consumer.h"
 #include "broker/subscription/subscription.h"
 #include "gen/rest_routes.h"
+#include "move/ownership/balance/balance.h"
 
 static void put(json_t *object, const char *name, json_t *take_value)
 {
@@ -307,23 +308,29 @@ static void load_machine(json_t *report, const struct admin_load *load)
     put(report, "cpu", usage(load->cpu_percent, load->cpu_limit_percent));
     put(report, "memory", usage((double)load->resident_bytes / mib, (double)load->memory_bytes / mib));
     put(report, "directMemory", usage((double)load->cache_bytes / mib, (double)load->cache_limit_bytes / mib));
-    put(report, "bandwidthIn", usage(0, -1000)); // of the network card: not known
-    put(report, "bandwidthOut", usage(0, -1000));
     put_real(report, "maxResourceUsage", load->max_share);
+}
+
+// Client traffic in kbit/s. As in Pulsar, the limit is negative if the network's speed is unknown.
+static json_t *load_bandwidth(const struct ox_balancer *balancer, double bytes_per_s)
+{
+    double limit = balancer ? ox_balancer_settings(balancer)->report.network_bytes_per_s : 0;
+    return usage(bytes_per_s / 125, limit > 0 ? limit / 125 : -1000);
 }
 
 static void load_done(struct admin_walk *w)
 {
     struct admin_request *r = w->request;
     const struct ox_broker_config *c = &r->admin->shard->config;
+    const struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
     struct walk_sums all = walk_all_sums(w);
     struct admin_load load;
     admin_load_now(r->admin, &load);
     json_t *o = json_pack("{s:s, s:s, s:b, s:b, s:s, s:{}, s:{}, s:[], s:[], s:s, s:s}", "webServiceUrl", c->web_url,
                           "pulsarServiceUrl", c->service_url, "persistentTopicsEnabled", c->persistent_topics,
                           "nonPersistentTopicsEnabled", c->non_persistent_topics, "brokerVersionString", OX_VERSION,
-                          "protocols", "advertisedListeners", "lastBundleGains", "lastBundleLosses",
-                          "loadManagerClassName", "none: one broker", "loadReportType", "LocalBrokerData");
+                          "protocols", "advertisedListeners", "lastBundleGains", "lastBundleLosses", "loadManagerClassName",
+                          balancer ? "oxbow" : "none: one broker", "loadReportType", "LocalBrokerData");
     put_sums(o, &all);
     put_count(o, "numTopics", all.topics);
     put_count(o, "numConsumers", all.consumers);
@@ -332,6 +339,8 @@ static void load_done(struct admin_walk *w)
     put_count(o, "startTimestamp", load.started_ms);
     load_bundles(w, o);
     load_machine(o, &load);
+    put(o, "bandwidthIn", load_bandwidth(balancer, all.bytes_in));
+    put(o, "bandwidthOut", load_bandwidth(balancer, all.bytes_out));
     admin_json(r, HTTP_OK, o);
 }
 
@@ -340,10 +349,10 @@ static void stats_load(struct admin_request *r)
     walk_start(walk_new(r, load_done));
 }
 
-// One broker: nobody places bundles, as with Pulsar's simpler load managers.
+// Pulsar answers this only with its oldest load manager.
 static void stats_availability(struct admin_request *r)
 {
-    admin_fail(r, HTTP_CONFLICT, "one broker has all bundles: there is no load manager that tells what is available for %s/%s",
+    admin_fail(r, HTTP_CONFLICT, "there is no load manager that tells what is available for %s/%s; in a cluster, see /admin/v2/ownership/balance",
                r->segments[4], r->segments[5]);
 }
 

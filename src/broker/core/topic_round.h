@@ -1,4 +1,4 @@
-// topic_round.h - visits to all topics that are loaded, a few in a turn, so that many topics hold nobody up. For this folder only.
+// topic_round.h - visits to all topics that are loaded, a few in a turn, so that many topics hold nobody up.
 #ifndef BROKER_CORE_TOPIC_ROUND_H
 #define BROKER_CORE_TOPIC_ROUND_H
 

@@ -26,6 +26,13 @@ void ox_posix_usage(struct ox_posix_usage *ret)
                                    .processors = uv_available_parallelism()};
 }
 
+uint64_t ox_posix_thread_cpu_ns(void)
+{
+    struct timespec used = {0};
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * OX_SEC + (uint64_t)used.tv_nsec;
+}
+
 static uint32_t files_count(void)
 {
     uint32_t count = 0;

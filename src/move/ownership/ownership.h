@@ -119,6 +119,8 @@ struct ox_bundle_placer {
 };
 // Installs a placer (borrowed), or removes it (NULL).
 void ox_ownership_set_placer(struct ox_ownership *o, struct ox_bundle_placer *placer);
+// The installed placer, or NULL.
+struct ox_bundle_placer *ox_ownership_placer(const struct ox_ownership *o);
 
 // ---- requests
 //

@@ -98,6 +98,11 @@ struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t
     return views;
 }
 
+struct ox_bundle_placer *ox_ownership_placer(const struct ox_ownership *o)
+{
+    return o->placer;
+}
+
 void ox_ownership_set_placer(struct ox_ownership *o, struct ox_bundle_placer *placer)
 {
     o->placer = placer;

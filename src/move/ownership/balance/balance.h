@@ -1,0 +1,70 @@
+// balance.h - the load balancer: it decides which broker gets a bundle, and which bundles are moved or split.
+//
+//     /oxbow/load/HOST:WEBPORT    ephemeral: the broker's latest load report
+#ifndef MOVE_OWNERSHIP_BALANCE_BALANCE_H
+#define MOVE_OWNERSHIP_BALANCE_BALANCE_H
+
+#include "move/ownership/ownership.h"
+
+// docs/load-balancing.md has the configuration key of each. A usage is a fraction: 1 is a saturated broker.
+struct ox_balance_settings {
+    struct {
+        uint64_t interval_ns, interval_max_ns, lifetime_ms;
+        double change;  // a report is published early if it differs from the last by this fraction
+        double history; // the weight of the past in the moving average of the usage
+        double cpu_weight, in_weight, out_weight;
+        double network_bytes_per_s; // 0: unknown
+        size_t bundles;
+    } report;
+    struct {
+        double margin; // brokers whose usage is this far below the average are preferred
+        int64_t topics_max;
+    } place;
+    struct {
+        bool enabled, with_policies;
+        uint64_t interval_ns, delay_ns, grace_ns;
+        double target_std, overloaded;
+        int64_t hits, brokers_max;
+    } shed;
+    struct {
+        bool enabled, transfer;
+        uint64_t interval_ns;
+        int64_t hits, per_cycle, bundles_max;
+        double topics_max, sessions_max, messages_per_s_max, bytes_per_s_max;
+    } split;
+};
+
+struct ox_balancer_config {
+    struct ox_shard *shard; // it has joined a cluster
+    struct ox_balance_settings settings;
+    uint64_t (*cpu_ns)(void); // the processor time that the loop's thread has used; NULL: not measured
+};
+
+struct ox_balancer;
+
+// Reads the placement policies, installs itself as the placer and starts to report. *ret is set at once, and must be
+// closed even after an error. Errors: those of the metadata store.
+void ox_balancer_open(const struct ox_balancer_config *config, struct ox_op *op, struct ox_balancer **ret);
+// Applies new settings, which are copied.
+void ox_balancer_configure(struct ox_balancer *b, const struct ox_balance_settings *settings);
+// Frees the balancer. Call it between ox_ownership_leave and ox_ownership_close. Always finishes with OK.
+void ox_balancer_close(struct ox_balancer *b, struct ox_op *op);
+// The shard's balancer; NULL on embedded metadata, and while the broker starts or stops.
+struct ox_balancer *ox_balancer_of(const struct ox_shard *sh);
+// The settings in force. Borrowed.
+const struct ox_balance_settings *ox_balancer_settings(const struct ox_balancer *b);
+// Finds the namespace's bundle with the most traffic. False if the load reports name none.
+bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret) OX_CHECKED;
+
+// What load shedding would move now; it changes nothing and works on any broker. The caller releases the result:
+// {"decision", "average", "deviation", "deviationAfter", "brokers": [{"broker", "usage", "usageAfter",
+// "bytesPerSecond", "bundles", "skipped"}], "moves": [{"bundle", "source", "destination", "bytesPerSecond", "reason"}]}
+struct json_t *ox_balancer_plan(struct ox_balancer *b);
+// Starts the moves of a plan (borrowed), one after another. Their outcomes appear in ox_ownership_moves.
+// Errors: BUSY (earlier moves are still running).
+enum ox_err ox_balancer_apply(struct ox_balancer *b, struct json_t *plan) OX_CHECKED;
+
+// True if one of the regular expressions in the JSON array matches the broker's id or its host.
+bool ox_isolation_names_broker(const struct json_t *patterns, const char *broker);
+
+#endif

@@ -1,0 +1,86 @@
+// balance_int.h - the balancer's state. A bundle's key is "TENANT/NAMESPACE/RANGE".
+#ifndef MOVE_OWNERSHIP_BALANCE_BALANCE_INT_H
+#define MOVE_OWNERSHIP_BALANCE_BALANCE_INT_H
+
+#include "broker/core/topic_round.h"
+#include "move/ownership/balance/balance.h"
+#include "move/ownership/records/json.h"
+#include "move/ownership/view/subtree.h"
+
+#define REPORTS_PATH "/oxbow/load"
+
+enum input_kind {
+    INPUT_REPORTS,   // by broker
+    INPUT_ISOLATION, // one node, under the key ""
+    INPUT_DOMAINS,   // by failure domain
+    INPUT_LOCAL,     // local policies by namespace; they name its anti-affinity group
+    INPUT_COUNT
+};
+
+// Metadata nodes that the balancer follows.
+struct input {
+    struct subtree tree;
+    char *path;
+    json_t *nodes; // by key
+    struct ox_balancer *balancer;
+};
+
+struct ox_balancer {
+    struct ox_shard *shard;
+    struct ox_ownership *ownership;
+    struct ox_balance_settings settings;
+    uint64_t (*cpu_ns)(void);
+    struct input inputs[INPUT_COUNT];
+    struct ox_bundle_placer placer;
+
+    struct ox_seq seq; // opening or closing
+    struct ox_op step, *caller;
+    size_t next_input;
+    struct ox_op *idle; // closing waits here for the report and the action in flight
+
+    struct {
+        struct ox_timer timer;
+        struct topic_round round;
+        json_t *counting, *bundles; // the load of this broker's bundles by key: in this scan, and in the last
+        json_t *published;
+        uint64_t sampled_ns, sampled_cpu_ns, published_ns;
+        double usage;
+        struct ox_meta_put put;
+    } report;
+
+    struct ox_timer shed_timer, split_timer, isolation_timer;
+    int64_t shed_hits;  // consecutive cycles that called for a move
+    json_t *split_hits; // likewise for each bundle that is too large
+    json_t *actions;    // [{"bundle", "reason", "source", "destination"}]; the first is running
+    struct ox_ownership_request request;
+};
+
+// A number member, or 0.
+static inline double balance_number(const json_t *object, const char *member)
+{
+    return json_number_value(json_object_get(object, member));
+}
+
+// Continues a close if nothing is in flight any more.
+void balancer_check_idle(struct ox_balancer *b);
+// A bundle's key, to be freed.
+char *balance_key(const char *ns, struct ox_bundle range);
+
+// Publishes the first report and starts to measure.
+void report_start(struct ox_balancer *b);
+
+// Sets the placer's functions.
+void placement_init(struct ox_balancer *b);
+// The isolation policy that covers a namespace, or NULL. Borrowed.
+const json_t *placement_isolation(const struct ox_balancer *b, const char *ns);
+// True if the broker is a primary broker of an isolation policy.
+bool placement_is_reserved(const struct ox_balancer *b, const char *broker);
+// The anti-affinity group of a namespace, or NULL. Borrowed.
+const char *placement_group(const struct ox_balancer *b, const char *ns);
+// True if the isolation policies allow the broker to own bundles of the namespace.
+bool placement_admits(const struct ox_balancer *b, const char *ns, const char *broker);
+
+// Prepares the timers of shedding, splitting and enforcing isolation.
+void decisions_init(struct ox_balancer *b);
+
+#endif

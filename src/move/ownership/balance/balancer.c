@@ -1,0 +1,153 @@
+// balancer.c - opens and closes the balancer, and follows its inputs in the metadata store.
+#include "move/ownership/balance/balance_int.h"
+
+char *balance_key(const char *ns, struct ox_bundle range)
+{
+    char name[OX_BUNDLE_NAME_BYTES];
+    return ox_asprintf("%s/%s", ns, ox_bundle_format(range, name));
+}
+
+static void input_changed(struct subtree *tree, const char *key, const struct ox_meta_get *node)
+{
+    struct input *input = CONTAINER_OF(tree, struct input, tree);
+    struct ox_balancer *b = input->balancer;
+    json_t *value = node ? node_json_parse(node->value) : NULL;
+    if (value)
+        json_object_set_new(input->nodes, key, value);
+    else if (node && node->value.len)
+        ox_warn(b->shard->log, "balancer.node.damaged", "path=%s key=" OX_LOG_Q " hint=" OX_LOG_Q, input->path, key,
+                "it is not JSON; its last valid content stays in force");
+    else
+        json_object_del(input->nodes, key);
+    if (input == &b->inputs[INPUT_ISOLATION] && !b->caller)
+        ox_timer_start(&b->isolation_timer, 0);
+}
+
+static void input_init(struct ox_balancer *b, enum input_kind kind, unsigned depth, char *give_path)
+{
+    b->inputs[kind] = (struct input){
+        .tree = {.meta = b->shard->meta, .path = give_path, .depth = depth, .changed = input_changed},
+        .path = give_path,
+        .nodes = json_object(),
+        .balancer = b,
+    };
+}
+
+static ox_step open_inputs(struct ox_seq *s)
+{
+    struct ox_balancer *b = CONTAINER_OF(s, struct ox_balancer, seq);
+    if (s->err != OX_OK || b->next_input == INPUT_COUNT)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &b->step, "balancer.read");
+    subtree_sync(&b->inputs[b->next_input++].tree, &b->step, "");
+    return OX_WAIT(s, open_inputs);
+}
+
+static void open_done(struct ox_seq *s, enum ox_err err)
+{
+    struct ox_balancer *b = CONTAINER_OF(s, struct ox_balancer, seq);
+    if (err == OX_OK) {
+        ox_ownership_set_placer(b->ownership, &b->placer);
+        report_start(b);
+        ox_timer_start(&b->shed_timer, b->settings.shed.interval_ns);
+        ox_timer_start(&b->split_timer, b->settings.split.interval_ns);
+    }
+    ox_op_finish(b->caller, err);
+    b->caller = NULL;
+}
+
+void ox_balancer_open(const struct ox_balancer_config *config, struct ox_op *op, struct ox_balancer **ret)
+{
+    struct ox_balancer *b = *ret = ox_malloc(sizeof *b);
+    *b = (struct ox_balancer){.shard = config->shard,
+                              .ownership = ox_ownership_of(config->shard),
+                              .settings = config->settings,
+                              .cpu_ns = config->cpu_ns,
+                              .caller = op,
+                              .actions = json_array()};
+    const char *cluster = b->shard->config.cluster;
+    input_init(b, INPUT_REPORTS, 1, ox_strdup(REPORTS_PATH));
+    input_init(b, INPUT_ISOLATION, 0, ox_asprintf("/admin/clusters/%s/namespaceIsolationPolicies", cluster));
+    input_init(b, INPUT_DOMAINS, 1, ox_asprintf("/admin/clusters/%s/failureDomain", cluster));
+    input_init(b, INPUT_LOCAL, 2, ox_strdup("/admin/local-policies"));
+    placement_init(b);
+    decisions_init(b);
+    ox_op_begin(op);
+    ox_seq_start(&b->seq, op->loop, "balancer.open", open_inputs, open_done);
+}
+
+static void timer_follow(struct ox_timer *timer, uint64_t before_ns, uint64_t interval_ns)
+{
+    if (interval_ns != before_ns && ox_timer_started(timer))
+        ox_timer_start(timer, interval_ns);
+}
+
+void ox_balancer_configure(struct ox_balancer *b, const struct ox_balance_settings *settings)
+{
+    timer_follow(&b->report.timer, b->settings.report.interval_ns, settings->report.interval_ns);
+    timer_follow(&b->shed_timer, b->settings.shed.interval_ns, settings->shed.interval_ns);
+    timer_follow(&b->split_timer, b->settings.split.interval_ns, settings->split.interval_ns);
+    b->settings = *settings;
+}
+
+void balancer_check_idle(struct ox_balancer *b)
+{
+    if (!b->idle || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op))
+        return;
+    ox_op_finish(b->idle, OX_OK);
+    b->idle = NULL;
+}
+
+static ox_step close_finish(struct ox_seq *s)
+{
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step close_inputs(struct ox_seq *s)
+{
+    struct ox_balancer *b = CONTAINER_OF(s, struct ox_balancer, seq);
+    ox_seq_bind(s, &b->step, "balancer.close");
+    if (b->next_input > 0) {
+        subtree_close(&b->inputs[--b->next_input].tree, &b->step);
+        return OX_WAIT(s, close_inputs);
+    }
+    b->idle = &b->step;
+    ox_op_begin(b->idle);
+    balancer_check_idle(b);
+    return OX_WAIT(s, close_finish);
+}
+
+static void close_done(struct ox_seq *s, enum ox_err err)
+{
+    struct ox_balancer *b = CONTAINER_OF(s, struct ox_balancer, seq);
+    for (size_t i = 0; i < INPUT_COUNT; i++) {
+        json_decref(b->inputs[i].nodes);
+        ox_free(b->inputs[i].path);
+    }
+    json_decref(b->report.counting);
+    json_decref(b->report.bundles);
+    json_decref(b->report.published);
+    json_decref(b->split_hits);
+    json_decref(b->actions);
+    ox_op_finish(b->caller, err);
+    ox_free(b);
+}
+
+void ox_balancer_close(struct ox_balancer *b, struct ox_op *op)
+{
+    ox_op_begin(op);
+    b->caller = op;
+    ox_ownership_set_placer(b->ownership, NULL);
+    topic_round_stop(&b->report.round);
+    ox_timer_stop(&b->report.timer);
+    ox_timer_stop(&b->shed_timer);
+    ox_timer_stop(&b->split_timer);
+    ox_timer_stop(&b->isolation_timer);
+    json_array_clear(b->actions);
+    ox_seq_start(&b->seq, op->loop, "balancer.close", close_inputs, close_done);
+}
+
+const struct ox_balance_settings *ox_balancer_settings(const struct ox_balancer *b)
+{
+    return &b->settings;
+}

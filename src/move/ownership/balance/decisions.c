@@ -1,0 +1,270 @@
+// decisions.c - the periodic decisions to shed, split and enforce isolation, and the queue that carries them out.
+#include <string.h>
+
+#include "move/ownership/balance/balance_int.h"
+#include "move/ownership/balance/shed.h"
+
+#define REASON_SPLIT "BundleTooLarge"
+
+// False unless the key names a current bundle that is being served.
+static bool bundle_find_owned(const struct ox_balancer *b, const char *key, struct ox_bundle_view *ret)
+{
+    const char *slash = key ? strrchr(key, '/') : NULL;
+    struct ox_bundle range;
+    if (!slash || !ox_bundle_parse(slash + 1, &range))
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *ns = ox_strndup(key, (size_t)(slash - key));
+    return ox_ownership_find(b->ownership, ns, range.low, ret) && ret->state == OX_BUNDLE_OWNED &&
+           ret->range.low == range.low && ret->range.high == range.high;
+}
+
+static uint32_t bundle_middle(struct ox_bundle range)
+{
+    return range.low + (range.high - range.low) / 2;
+}
+
+// Without another broker to go to, a transfer would only disconnect the clients.
+static bool bundle_can_leave(struct ox_balancer *b, const struct ox_bundle_view *bundle)
+{
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *brokers = ox_ownership_brokers(b->ownership, &count);
+    for (size_t i = 0; i < count; i++)
+        if (!brokers[i].draining && strcmp(brokers[i].info.id, bundle->owner) != 0 &&
+            !b->placer.forbids(&b->placer, bundle->ns, bundle->range, brokers[i].info.id))
+            return true;
+    return false;
+}
+
+// ---- the queue
+
+static void actions_run(struct ox_balancer *b);
+
+static void action_done(struct ox_op *op)
+{
+    struct ox_balancer *b = CONTAINER_OF(op, struct ox_balancer, request.op);
+    if (op->err != OX_OK && op->err != OX_E_SHUTDOWN)
+        ox_warn(b->shard->log, "balancer.action.failed", "why=" OX_LOG_Q, b->request.why);
+    json_array_remove(b->actions, 0);
+    actions_run(b);
+    balancer_check_idle(b);
+}
+
+// An action is dropped if its bundle has moved or been split since the decision.
+static void actions_run(struct ox_balancer *b)
+{
+    while (!ox_op_pending(&b->request.op) && json_array_size(b->actions) > 0) {
+        const json_t *action = json_array_get(b->actions, 0);
+        const char *reason = node_json_text(action, "reason");
+        struct ox_bundle_view bundle;
+        ox_op_init(&b->request.op, b->shard->loop, action_done, "balancer.action");
+        if (!bundle_find_owned(b, node_json_text(action, "bundle"), &bundle) ||
+            strcmp(bundle.owner, node_json_text(action, "source")) != 0)
+            json_array_remove(b->actions, 0);
+        else if (strcmp(reason, REASON_SPLIT) == 0)
+            ox_ownership_split(b->ownership, &b->request, bundle.ns, bundle.range,
+                               &(uint32_t){bundle_middle(bundle.range)}, 1, reason);
+        else
+            ox_ownership_transfer(b->ownership, &b->request, bundle.ns, bundle.range,
+                                  node_json_text(action, "destination"), reason);
+    }
+}
+
+static void actions_add(struct ox_balancer *b, const struct ox_bundle_view *bundle, const char *reason)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = balance_key(bundle->ns, bundle->range);
+    json_array_append_new(b->actions, json_pack("{s:s, s:s, s:s}", "bundle", key, "source", bundle->owner, "reason", reason));
+}
+
+enum ox_err ox_balancer_apply(struct ox_balancer *b, json_t *plan)
+{
+    if (json_array_size(b->actions) > 0)
+        return OX_E_BUSY;
+    json_array_extend(b->actions, json_object_get(plan, "moves"));
+    actions_run(b);
+    return OX_OK;
+}
+
+// ---- shedding
+
+// The writer's clock says whether the move is old. This broker's clock bounds the wait if that clock is ahead.
+static bool bundle_moved_within(const struct ox_balancer *b, const struct ox_bundle_view *bundle, uint64_t span_ns)
+{
+    struct ox_loop *loop = b->shard->loop;
+    return bundle->source && bundle->destination && strcmp(bundle->source, bundle->destination) != 0 &&
+           ox_now_ns(loop) - bundle->seen_ns < span_ns && ox_wall_ms(loop) < bundle->changed_ms + span_ns / OX_MS;
+}
+
+static bool shed_may_move(void *ctx, const char *key, const char *source, const char *destination)
+{
+    struct ox_balancer *b = ctx;
+    struct ox_bundle_view bundle;
+    if (!bundle_find_owned(b, key, &bundle) || strcmp(bundle.owner, source) != 0 ||
+        bundle_moved_within(b, &bundle, b->settings.shed.grace_ns))
+        return false;
+    if (!b->settings.shed.with_policies && (placement_isolation(b, bundle.ns) || placement_group(b, bundle.ns)))
+        return false;
+    const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, destination);
+    return balance_number(report, "topics") < (double)b->settings.place.topics_max &&
+           !b->placer.forbids(&b->placer, bundle.ns, bundle.range, destination);
+}
+
+// After a move, rates and the moving average need time before they describe the broker again.
+static bool shed_cools_down(const struct ox_balancer *b, const char *broker)
+{
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
+    for (size_t i = 0; i < count; i++)
+        if (bundle_moved_within(b, &bundles[i], b->settings.shed.delay_ns) &&
+            (strcmp(bundles[i].source, broker) == 0 || strcmp(bundles[i].destination, broker) == 0))
+            return true;
+    return false;
+}
+
+static const char *shed_skips(const struct ox_balancer *b, const struct ox_broker_view *broker, const json_t *report)
+{
+    if (broker->draining)
+        return "Draining";
+    if (!report)
+        return "NoLoadData";
+    if ((double)ox_wall_ms(b->shard->loop) - balance_number(report, "reportedAt") > (double)b->settings.report.lifetime_ms)
+        return "OutDatedData";
+    if (!b->settings.shed.with_policies && placement_is_reserved(b, broker->info.id))
+        return "Isolated";
+    return shed_cools_down(b, broker->info.id) ? "CoolDown" : NULL;
+}
+
+json_t *ox_balancer_plan(struct ox_balancer *b)
+{
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *views = ox_ownership_brokers(b->ownership, &count);
+    OX_CLEANUP(ox_free_ptr)
+    struct shed_broker *brokers = ox_calloc(count, sizeof *brokers);
+    for (size_t i = 0; i < count; i++) {
+        const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, views[i].info.id);
+        brokers[i] = (struct shed_broker){.id = views[i].info.id,
+                                          .skipped = shed_skips(b, &views[i], report),
+                                          .usage = balance_number(report, "usage"),
+                                          .bytes_per_s = balance_number(report, "bytesPerSecond"),
+                                          .bundles = views[i].bundles,
+                                          .heaviest = json_object_get(report, "heaviest")};
+    }
+    return shed_plan(&(struct shed){&b->settings, brokers, count, shed_may_move, b});
+}
+
+static void shed_cycle(struct ox_timer *timer)
+{
+    struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, shed_timer);
+    ox_timer_start(timer, b->settings.shed.interval_ns);
+    ox_timer_start(&b->isolation_timer, 0);
+    json_auto_t *plan = b->settings.shed.enabled && ox_ownership_leads(b->ownership) ? ox_balancer_plan(b) : NULL;
+    size_t moves = json_array_size(json_object_get(plan, "moves"));
+    b->shed_hits = moves ? b->shed_hits + 1 : 0;
+    if (b->shed_hits <= b->settings.shed.hits || ox_balancer_apply(b, plan) != OX_OK)
+        return;
+    ox_info(b->shard->log, "balancer.shedding", "moves=%zu cycles=%lld deviation=%.3f expected=%.3f", moves,
+            (long long)b->shed_hits, balance_number(plan, "deviation"), balance_number(plan, "deviationAfter"));
+    b->shed_hits = 0;
+}
+
+// ---- isolation
+
+static void isolation_enforce(struct ox_timer *timer)
+{
+    struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, isolation_timer);
+    if (!ox_ownership_leads(b->ownership) || json_array_size(b->actions) > 0)
+        return;
+    size_t count;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
+    for (const struct ox_bundle_view *bundle = bundles; bundle < bundles + count; bundle++) {
+        if (bundle->state != OX_BUNDLE_OWNED || placement_admits(b, bundle->ns, bundle->owner))
+            continue;
+        const char *scope = node_json_text(placement_isolation(b, bundle->ns), "unload_scope");
+        if ((!scope || strcmp(scope, "none") != 0) && bundle_can_leave(b, bundle))
+            actions_add(b, bundle, "Isolation");
+    }
+    actions_run(b);
+}
+
+// ---- splitting
+
+static bool split_is_needed(const struct ox_balancer *b, const json_t *load)
+{
+    const struct ox_balance_settings *s = &b->settings;
+    return s->split.enabled && balance_number(load, "topics") >= 2 &&
+           (balance_number(load, "topics") > s->split.topics_max ||
+            (s->split.sessions_max > 0 && balance_number(load, "sessions") > s->split.sessions_max) ||
+            balance_number(load, "messagesPerSecond") > s->split.messages_per_s_max ||
+            balance_number(load, "bytesPerSecond") > s->split.bytes_per_s_max);
+}
+
+// `queued` splits are ahead of this one. Returns whether it was queued too.
+static bool split_queue(struct ox_balancer *b, const char *key, int64_t queued)
+{
+    struct ox_bundle_view bundle;
+    size_t count;
+    if (!bundle_find_owned(b, key, &bundle))
+        return false;
+    ox_free(ox_ownership_bundles(b->ownership, bundle.ns, &count));
+    if ((int64_t)count + queued >= b->settings.split.bundles_max)
+        return false;
+    actions_add(b, &bundle, REASON_SPLIT);
+    bundle.range.low = bundle_middle(bundle.range);
+    if (b->settings.split.transfer && bundle_can_leave(b, &bundle))
+        actions_add(b, &bundle, "Split");
+    return true;
+}
+
+bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret)
+{
+    const char *broker;
+    json_t *report;
+    double most = 0;
+    json_object_foreach(b->inputs[INPUT_REPORTS].nodes, broker, report)
+    {
+        const json_t *heaviest = json_object_get(report, "heaviest"), *load;
+        struct ox_bundle_view bundle;
+        for (size_t i = 0; (load = json_array_get(heaviest, i)) && balance_number(load, "bytesPerSecond") > most; i++) {
+            if (!bundle_find_owned(b, node_json_text(load, "bundle"), &bundle) || strcmp(bundle.ns, ns) != 0)
+                continue;
+            most = balance_number(load, "bytesPerSecond");
+            *ret = bundle.range;
+        }
+    }
+    return most > 0;
+}
+
+static void split_cycle(struct ox_timer *timer)
+{
+    struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, split_timer);
+    ox_timer_start(timer, b->settings.split.interval_ns);
+    if (json_array_size(b->actions) > 0)
+        return;
+    json_auto_t *before = b->split_hits;
+    b->split_hits = json_object();
+    const char *key;
+    json_t *load;
+    int64_t queued = 0;
+    json_object_foreach(b->report.bundles, key, load)
+    {
+        if (!split_is_needed(b, load))
+            continue;
+        json_int_t hits = json_integer_value(json_object_get(before, key)) + 1;
+        json_object_set_new(b->split_hits, key, json_integer(hits));
+        if (hits > b->settings.split.hits && queued < b->settings.split.per_cycle)
+            queued += split_queue(b, key, queued);
+    }
+    actions_run(b);
+}
+
+void decisions_init(struct ox_balancer *b)
+{
+    ox_timer_init(&b->shed_timer, b->shard->loop, shed_cycle);
+    ox_timer_init(&b->split_timer, b->shard->loop, split_cycle);
+    ox_timer_init(&b->isolation_timer, b->shard->loop, isolation_enforce);
+}

@@ -1,0 +1,229 @@
+// placement.c - chooses the broker for a bundle: isolation policies first, then anti-affinity, then load.
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "broker/model/topic_pattern.h"
+#include "move/ownership/balance/balance_int.h"
+
+static const json_t *broker_report(const struct ox_balancer *b, const char *broker)
+{
+    return json_object_get(b->inputs[INPUT_REPORTS].nodes, broker);
+}
+
+// A broker that has not reported yet counts as full.
+static double broker_usage(const struct ox_balancer *b, const char *broker)
+{
+    return broker_report(b, broker) ? balance_number(broker_report(b, broker), "usage") : 1;
+}
+
+// ---- isolation
+
+static bool patterns_match(const json_t *patterns, const char *name)
+{
+    bool matches = false;
+    for (size_t i = 0; i < json_array_size(patterns) && !matches; i++) {
+        const char *text = json_string_value(json_array_get(patterns, i));
+        struct ox_topic_pattern *pattern = NULL;
+        char why[120];
+        matches = text && ox_topic_pattern_new(text, &pattern, why, sizeof why) == OX_OK &&
+                  ox_topic_pattern_matches(pattern, name);
+        ox_topic_pattern_free(pattern);
+    }
+    return matches;
+}
+
+bool ox_isolation_names_broker(const json_t *patterns, const char *broker)
+{
+    const char *colon = strrchr(broker, ':');
+    OX_CLEANUP(ox_free_ptr)
+    char *host = ox_strndup(broker, colon ? (size_t)(colon - broker) : strlen(broker));
+    return patterns_match(patterns, broker) || patterns_match(patterns, host);
+}
+
+static const json_t *isolation_find(const struct ox_balancer *b, const char *member, const char *name,
+                                    bool (*matches)(const json_t *, const char *))
+{
+    const char *key;
+    json_t *policy, *policies = json_object_get(b->inputs[INPUT_ISOLATION].nodes, "");
+    json_object_foreach(policies, key, policy)
+    {
+        if (matches(json_object_get(policy, member), name))
+            return policy;
+    }
+    return NULL;
+}
+
+const json_t *placement_isolation(const struct ox_balancer *b, const char *ns)
+{
+    return isolation_find(b, "namespaces", ns, patterns_match);
+}
+
+bool placement_is_reserved(const struct ox_balancer *b, const char *broker)
+{
+    return isolation_find(b, "primary", broker, ox_isolation_names_broker) != NULL;
+}
+
+static double isolation_parameter(const json_t *policy, const char *name)
+{
+    const json_t *parameters = json_object_get(json_object_get(policy, "auto_failover_policy"), "parameters");
+    const char *text = node_json_text(parameters, name);
+    return text ? strtod(text, NULL) : balance_number(parameters, name);
+}
+
+// True if too few primary brokers are available, so that the secondary ones help out.
+static bool isolation_fails_over(const struct ox_balancer *b, const json_t *policy)
+{
+    size_t count;
+    double available = 0, usage_max = isolation_parameter(policy, "usage_threshold") / 100;
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *brokers = ox_ownership_brokers(b->ownership, &count);
+    for (size_t i = 0; i < count; i++)
+        available += !brokers[i].draining && broker_usage(b, brokers[i].info.id) < usage_max &&
+                     ox_isolation_names_broker(json_object_get(policy, "primary"), brokers[i].info.id);
+    return available < OX_MAX(isolation_parameter(policy, "min_limit"), 1);
+}
+
+bool placement_admits(const struct ox_balancer *b, const char *ns, const char *broker)
+{
+    const json_t *policy = placement_isolation(b, ns);
+    if (!policy)
+        return !placement_is_reserved(b, broker);
+    return ox_isolation_names_broker(json_object_get(policy, "primary"), broker) ||
+           (ox_isolation_names_broker(json_object_get(policy, "secondary"), broker) && isolation_fails_over(b, policy));
+}
+
+// ---- anti-affinity
+
+const char *placement_group(const struct ox_balancer *b, const char *ns)
+{
+    return node_json_text(json_object_get(b->inputs[INPUT_LOCAL].nodes, ns), "namespaceAntiAffinityGroup");
+}
+
+// A broker outside all failure domains is a domain of its own.
+static const char *domain_of(const struct ox_balancer *b, const char *broker)
+{
+    const char *name;
+    json_t *domain;
+    json_object_foreach(b->inputs[INPUT_DOMAINS].nodes, name, domain)
+    {
+        const json_t *brokers = json_object_get(domain, "brokers");
+        for (size_t i = 0; i < json_array_size(brokers); i++)
+            if (json_is_string(json_array_get(brokers, i)) && !strcmp(json_string_value(json_array_get(brokers, i)), broker))
+                return name;
+    }
+    return broker;
+}
+
+struct presence {
+    bool in_domain, on_broker;
+};
+
+// Whether a namespace has, or is about to get, a bundle on the broker and in its failure domain.
+static struct presence presence_of(const struct ox_balancer *b, const char *ns, const char *broker)
+{
+    struct presence found = {0};
+    size_t count;
+    const char *domain = domain_of(b, broker);
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, ns, &count);
+    for (size_t i = 0; i < count && !found.on_broker; i++) {
+        const char *host = bundles[i].destination ? bundles[i].destination : bundles[i].owner;
+        found.on_broker = host && strcmp(host, broker) == 0;
+        found.in_domain = found.in_domain || (host && strcmp(domain_of(b, host), domain) == 0);
+    }
+    return found;
+}
+
+// ---- ranking
+
+// A broker's drawbacks, the gravest first. A rival is another namespace of the anti-affinity group.
+enum drawback { RIVALS_IN_DOMAIN, RIVALS_ON_BROKER, TOO_MANY_TOPICS, NEW_DOMAIN, NOT_IDLE, BUNDLES, DRAWBACK_COUNT };
+
+struct rank {
+    size_t drawbacks[DRAWBACK_COUNT];
+};
+
+static bool rank_is_better(struct rank a, struct rank b, enum drawback last)
+{
+    for (size_t i = 0; i <= last; i++)
+        if (a.drawbacks[i] != b.drawbacks[i])
+            return a.drawbacks[i] < b.drawbacks[i];
+    return false;
+}
+
+// A namespace in a group prefers the domains it is in already; otherwise the first would spread over all of them.
+static struct rank rank_by_group(const struct ox_balancer *b, const char *ns, const char *broker)
+{
+    struct rank rank = {0};
+    const char *group = placement_group(b, ns), *other;
+    json_t *policies;
+    if (!group)
+        return rank;
+    json_object_foreach(b->inputs[INPUT_LOCAL].nodes, other, policies)
+    {
+        const char *its_group = placement_group(b, other);
+        if (!its_group || strcasecmp(its_group, group) != 0 || strcmp(other, ns) == 0)
+            continue;
+        struct presence rival = presence_of(b, other, broker);
+        rank.drawbacks[RIVALS_IN_DOMAIN] += rival.in_domain;
+        rank.drawbacks[RIVALS_ON_BROKER] += rival.on_broker;
+    }
+    rank.drawbacks[NEW_DOMAIN] = !presence_of(b, ns, broker).in_domain;
+    return rank;
+}
+
+static size_t placement_choose(struct ox_bundle_placer *p, const char *ns, struct ox_bundle range,
+                               const struct ox_broker_view *candidates, size_t count)
+{
+    (void)range;
+    struct ox_balancer *b = CONTAINER_OF(p, struct ox_balancer, placer);
+    double average = 0;
+    for (size_t i = 0; i < count; i++)
+        average += broker_usage(b, candidates[i].info.id) / (double)count;
+    struct rank best = {0};
+    size_t chosen = SIZE_MAX, first = ox_loop_random(b->shard->loop) % count; // brokers that choose at once differ
+    for (size_t n = 0; n < count; n++) {
+        size_t i = (first + n) % count;
+        const char *id = candidates[i].info.id;
+        struct rank rank = rank_by_group(b, ns, id);
+        rank.drawbacks[TOO_MANY_TOPICS] =
+            balance_number(broker_report(b, id), "topics") >= (double)b->settings.place.topics_max;
+        rank.drawbacks[NOT_IDLE] = broker_usage(b, id) + b->settings.place.margin > average;
+        rank.drawbacks[BUNDLES] = candidates[i].bundles;
+        if ((chosen == SIZE_MAX || rank_is_better(rank, best, BUNDLES)) && placement_admits(b, ns, id)) {
+            best = rank;
+            chosen = i;
+        }
+    }
+    return chosen;
+}
+
+static const char *placement_forbids(struct ox_bundle_placer *p, const char *ns, struct ox_bundle range, const char *broker)
+{
+    (void)range;
+    const struct ox_balancer *b = CONTAINER_OF(p, struct ox_balancer, placer);
+    if (!placement_admits(b, ns, broker))
+        return placement_isolation(b, ns) ? "the namespace's isolation policy requires other brokers"
+                                          : "an isolation policy reserves that broker for other namespaces";
+    size_t count;
+    struct rank rank = rank_by_group(b, ns, broker);
+    OX_CLEANUP(ox_free_ptr)
+    struct ox_broker_view *others = ox_ownership_brokers(b->ownership, &count);
+    for (size_t i = 0; i < count; i++)
+        if (!others[i].draining && rank_is_better(rank_by_group(b, ns, others[i].info.id), rank, RIVALS_ON_BROKER) &&
+            placement_admits(b, ns, others[i].info.id))
+            return "that broker or its failure domain already serves the namespace's anti-affinity group";
+    return NULL;
+}
+
+void placement_init(struct ox_balancer *b)
+{
+    b->placer = (struct ox_bundle_placer){placement_choose, placement_forbids};
+}
+
+struct ox_balancer *ox_balancer_of(const struct ox_shard *sh)
+{
+    struct ox_bundle_placer *p = ox_ownership_of(sh) ? ox_ownership_placer(ox_ownership_of(sh)) : NULL;
+    return p && p->choose == placement_choose ? CONTAINER_OF(p, struct ox_balancer, placer) : NULL;
+}

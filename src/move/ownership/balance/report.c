@@ -1,0 +1,150 @@
+// report.c - measures this broker's load and publishes it:
+// {"usage", "bytesPerSecond", "topics", "bundles", "reportedAt", "heaviest": [{"bundle", "bytesPerSecond"}]}
+#include <math.h>
+
+#include "broker/subscription/subscription.h"
+#include "move/ownership/balance/balance_int.h"
+
+static void load_add(json_t *load, const char *member, double amount)
+{
+    json_t *sum = json_object_get(load, member);
+    if (sum)
+        json_real_set(sum, json_real_value(sum) + amount);
+    else
+        json_object_set_new(load, member, json_real(amount));
+}
+
+static void report_count_topic(struct topic_round *round, struct ox_topic *t)
+{
+    struct ox_balancer *b = CONTAINER_OF(round, struct ox_balancer, report.round);
+    struct ox_bundle_view bundle;
+    if (t->state != OX_TOPIC_OPEN || !ox_ownership_find(b->ownership, t->name.ns, ox_topic_name_hash(&t->name), &bundle))
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *key = balance_key(bundle.ns, bundle.range);
+    if (!json_object_get(b->report.counting, key))
+        json_object_set_new(b->report.counting, key, json_object());
+    json_t *load = json_object_get(b->report.counting, key);
+    size_t sessions = t->producers.count;
+    OX_MAP_EACH(&t->subscriptions, node)
+        sessions += CONTAINER_OF(node, struct ox_subscription, by_name)->consumers.count;
+    load_add(load, "topics", 1);
+    load_add(load, "sessions", (double)sessions);
+    load_add(load, "messagesPerSecond", t->in.messages_per_s + t->out.messages_per_s);
+    load_add(load, "bytesPerSecond", t->in.bytes_per_s + t->out.bytes_per_s);
+    load_add(load, "bytesInPerSecond", t->in.bytes_per_s);
+}
+
+static double report_sum(const struct ox_balancer *b, const char *member)
+{
+    const char *key;
+    json_t *load;
+    double sum = 0;
+    json_object_foreach(b->report.bundles, key, load) sum += balance_number(load, member);
+    return sum;
+}
+
+static json_t *report_heaviest(const struct ox_balancer *b)
+{
+    const char *key;
+    json_t *load, *list = json_array();
+    json_object_foreach(b->report.bundles, key, load)
+    {
+        double bytes = balance_number(load, "bytesPerSecond");
+        size_t at = json_array_size(list);
+        while (at > 0 && balance_number(json_array_get(list, at - 1), "bytesPerSecond") < bytes)
+            at--;
+        if (bytes > 0)
+            json_array_insert_new(list, at, json_pack("{s:s, s:I}", "bundle", key, "bytesPerSecond", llround(bytes)));
+        json_array_remove(list, b->settings.report.bundles);
+    }
+    return list;
+}
+
+// One thread does all of a broker's work, so the broker is saturated when that thread is.
+static void report_sample_usage(struct ox_balancer *b)
+{
+    const struct ox_balance_settings *s = &b->settings;
+    uint64_t now_ns = ox_now_ns(b->shard->loop), cpu_ns = b->cpu_ns ? b->cpu_ns() : 0;
+    double usage =
+        s->report.cpu_weight * (double)(cpu_ns - b->report.sampled_cpu_ns) / (double)(now_ns - b->report.sampled_ns + 1);
+    if (s->report.network_bytes_per_s > 0) {
+        double in = report_sum(b, "bytesInPerSecond"), out = report_sum(b, "bytesPerSecond") - in;
+        usage = fmax(usage, fmax(in * s->report.in_weight, out * s->report.out_weight) / s->report.network_bytes_per_s);
+    }
+    b->report.usage = b->report.usage * s->report.history + usage * (1 - s->report.history);
+    b->report.sampled_ns = now_ns;
+    b->report.sampled_cpu_ns = cpu_ns;
+}
+
+static bool report_is_due(const struct ox_balancer *b, const json_t *report)
+{
+    static const char *const members[] = {"usage", "bytesPerSecond", "topics"};
+    const json_t *last = b->report.published;
+    for (size_t i = 0; i < OX_COUNT(members); i++) {
+        double before = balance_number(last, members[i]);
+        if (fabs(balance_number(report, members[i]) - before) > b->settings.report.change * fmax(before, 0.05))
+            return true;
+    }
+    return !last || balance_number(last, "bundles") != balance_number(report, "bundles") ||
+           ox_now_ns(b->shard->loop) - b->report.published_ns >= b->settings.report.interval_max_ns;
+}
+
+static void report_written(struct ox_op *op)
+{
+    struct ox_balancer *b = CONTAINER_OF(op, struct ox_balancer, report.put.op);
+    if (op->err == OX_OK) {
+        ox_free(b->report.put.path);
+    } else { // the next report is then due in any case
+        json_decref(b->report.published);
+        b->report.published = NULL;
+    }
+    balancer_check_idle(b);
+}
+
+static void report_publish(struct ox_balancer *b)
+{
+    struct ox_loop *loop = b->shard->loop;
+    ox_timer_start(&b->report.timer, b->settings.report.interval_ns);
+    json_auto_t *report = json_pack("{s:f, s:f, s:f, s:I, s:I, s:o}", "usage", b->report.usage, "bytesPerSecond",
+                                    report_sum(b, "bytesPerSecond"), "topics", report_sum(b, "topics"), "bundles",
+                                    (json_int_t)json_object_size(b->report.bundles), "reportedAt",
+                                    (json_int_t)ox_wall_ms(loop), "heaviest", report_heaviest(b));
+    if (ox_op_pending(&b->report.put.op) || !report_is_due(b, report))
+        return;
+    json_decref(b->report.published);
+    b->report.published = json_incref(report);
+    b->report.published_ns = ox_now_ns(loop);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(REPORTS_PATH "/%s", ox_owners_self(&b->shard->owners).id);
+    struct ox_buf value = node_json_take(json_incref(report));
+    ox_op_init(&b->report.put.op, loop, report_written, "balancer.report");
+    ox_meta_put(b->shard->meta, &b->report.put, path, value, OX_META_ANY, OX_META_EPHEMERAL);
+    ox_buf_unref(&value);
+}
+
+static void report_counted(struct topic_round *round)
+{
+    struct ox_balancer *b = CONTAINER_OF(round, struct ox_balancer, report.round);
+    json_decref(b->report.bundles);
+    b->report.bundles = b->report.counting;
+    b->report.counting = NULL;
+    report_sample_usage(b);
+    report_publish(b);
+}
+
+static void report_count(struct ox_timer *timer)
+{
+    struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, report.timer);
+    b->report.counting = json_object();
+    topic_round_start(&b->report.round);
+}
+
+void report_start(struct ox_balancer *b)
+{
+    b->report.round = (struct topic_round){.shard = b->shard, .visit = report_count_topic, .over = report_counted};
+    b->report.sampled_ns = ox_now_ns(b->shard->loop);
+    b->report.sampled_cpu_ns = b->cpu_ns ? b->cpu_ns() : 0;
+    ox_timer_init(&b->report.timer, b->shard->loop, report_count);
+    report_publish(b);
+}

@@ -1,0 +1,154 @@
+// shed.c - pairs the busiest broker with the idlest and moves up to half of their difference.
+#include "move/ownership/balance/shed.h"
+
+#include <math.h>
+
+#define SWAP_PEAK 0.75 // a swap disturbs two bundles, so it must lower the pair's peak to this fraction
+
+// The brokers that take part, as they will be after the moves planned so far.
+struct spread {
+    double count, average, deviation;
+    struct shed_broker *busiest, *idlest; // of those that are not paired yet
+};
+
+static struct spread shed_spread(const struct shed *s)
+{
+    struct spread all = {0};
+    double sum = 0, squares = 0;
+    for (struct shed_broker *b = s->brokers; b < s->brokers + s->count; b++) {
+        if (b->skipped)
+            continue;
+        all.count++;
+        sum += b->after;
+        squares += b->after * b->after;
+        if (!b->paired && (!all.busiest || b->after > all.busiest->after))
+            all.busiest = b;
+        if (!b->paired && (!all.idlest || b->after < all.idlest->after))
+            all.idlest = b;
+    }
+    all.average = sum / fmax(all.count, 1);
+    all.deviation = sqrt(fmax(squares / fmax(all.count, 1) - all.average * all.average, 0));
+    return all;
+}
+
+// Why the spread calls for a move, or NULL.
+static const char *shed_reason(const struct shed *s, struct spread all)
+{
+    double target = s->settings->shed.target_std, little = fmin(target / 2, 0.5);
+    if (!all.busiest || !all.idlest || all.busiest == all.idlest)
+        return NULL;
+    if (all.deviation > target || all.busiest->usage > fmax(s->settings->shed.overloaded, all.average + target))
+        return "Overloaded";
+    if (all.idlest->usage < all.average * little || all.idlest->bytes_per_s < all.busiest->bytes_per_s * little)
+        return "Underloaded";
+    return NULL;
+}
+
+struct pair {
+    const struct shed *shed;
+    struct shed_broker *busy, *idle;
+    const char *reason;
+    json_t *moves;
+};
+
+// The usage that a bundle accounts for, or 0 if it must stay. Usage is assumed to be proportional to throughput.
+static double pair_weight(const struct pair *p, const struct shed_broker *from, size_t index)
+{
+    const json_t *bundle = json_array_get(from->heaviest, index);
+    const char *name = json_string_value(json_object_get(bundle, "bundle"));
+    const char *to = from == p->busy ? p->idle->id : p->busy->id;
+    if (!name || !p->shed->may_move(p->shed->ctx, name, from->id, to))
+        return 0;
+    return json_number_value(json_object_get(bundle, "bytesPerSecond")) * p->busy->usage / p->busy->bytes_per_s;
+}
+
+static void pair_move(struct pair *p, struct shed_broker *from, size_t index, double weight)
+{
+    struct shed_broker *to = from == p->busy ? p->idle : p->busy;
+    json_t *move = json_copy(json_array_get(from->heaviest, index));
+    json_object_update_new(move,
+                           json_pack("{s:s, s:s, s:s}", "source", from->id, "destination", to->id, "reason", p->reason));
+    json_array_append_new(p->moves, move);
+    from->after -= weight;
+    to->after += weight;
+    p->idle->paired = true;
+}
+
+static void pair_transfer(struct pair *p)
+{
+    size_t left = p->busy->bundles;
+    for (size_t i = 0; i < json_array_size(p->busy->heaviest) && left > 1; i++) {
+        double weight = pair_weight(p, p->busy, i);
+        if (weight > 0 && p->idle->after + weight <= p->busy->after - weight) {
+            pair_move(p, p->busy, i, weight);
+            left--;
+        }
+    }
+}
+
+static bool pair_lowers_peak(const struct pair *p, double weight)
+{
+    return fmax(p->busy->usage - weight, p->idle->usage + weight) < p->busy->usage * SWAP_PEAK;
+}
+
+// Every bundle overshoots. One may still move, if need be in exchange for the idle broker's lightest bundles.
+static void pair_swap(struct pair *p)
+{
+    size_t end = json_array_size(p->idle->heaviest);
+    for (size_t i = json_array_size(p->busy->heaviest); i-- > 0;) {
+        double weight = pair_weight(p, p->busy, i), back = 0;
+        size_t first = end;
+        while (first > 0 && !pair_lowers_peak(p, weight - back))
+            back += pair_weight(p, p->idle, --first);
+        if (!pair_lowers_peak(p, weight - back))
+            continue;
+        pair_move(p, p->busy, i, weight);
+        for (; first < end; first++)
+            if ((back = pair_weight(p, p->idle, first)) > 0)
+                pair_move(p, p->idle, first, back);
+        return;
+    }
+}
+
+static json_t *shed_moves(struct shed *s)
+{
+    json_t *moves = json_array();
+    for (int64_t pairs = 0; pairs < s->settings->shed.brokers_max;) {
+        struct spread all = shed_spread(s);
+        struct pair p = {s, all.busiest, all.idlest, shed_reason(s, all), moves};
+        if (!p.reason)
+            break;
+        p.busy->paired = true;
+        if (p.busy->bundles < 2 || p.busy->bytes_per_s <= 0)
+            continue;
+        pair_transfer(&p);
+        if (!p.idle->paired)
+            pair_swap(&p);
+        pairs += p.idle->paired;
+    }
+    return moves;
+}
+
+static double rounded(double usage)
+{
+    return round(usage * 1000) / 1000;
+}
+
+json_t *shed_plan(struct shed *s)
+{
+    for (size_t i = 0; i < s->count; i++)
+        s->brokers[i].after = s->brokers[i].usage;
+    struct spread before = shed_spread(s);
+    const char *decision = shed_reason(s, before);
+    json_t *moves = shed_moves(s), *brokers = json_array();
+    if (json_array_size(moves) == 0)
+        decision = decision ? "NoBundles" : before.count < 2 ? "NoBrokers" : "Balanced";
+    for (const struct shed_broker *b = s->brokers; b < s->brokers + s->count; b++)
+        json_array_append_new(brokers,
+                              json_pack("{s:s, s:f, s:f, s:I, s:I, s:s*}", "broker", b->id, "usage", rounded(b->usage),
+                                        "usageAfter", rounded(b->after), "bytesPerSecond", llround(b->bytes_per_s),
+                                        "bundles", (json_int_t)b->bundles, "skipped", b->skipped));
+    return json_pack("{s:s, s:f, s:f, s:f, s:o, s:o}", "decision", decision, "average", rounded(before.average),
+                     "deviation", rounded(before.deviation), "deviationAfter", rounded(shed_spread(s).deviation),
+                     "brokers", brokers, "moves", moves);
+}

@@ -1,0 +1,114 @@
+"""The load balancer on real brokers: shedding, splitting and placement policies."""
+
+import contextlib
+import json
+import threading
+
+import pulsar
+from oxbowd import wait_for
+
+QUICK = (
+    "statsUpdateFrequencyInSecs=1",
+    "loadBalancerReportUpdateMinIntervalMillis=100",
+    "loadBalancerSheddingIntervalMinutes=0.003",
+    "loadBalancerSplitIntervalMinutes=0.003",
+)
+TOPICS = [f"order-{n}" for n in range(12)]
+
+
+@contextlib.contextmanager
+def traffic(broker):
+    """Publishes equally to all topics. Every send must succeed."""
+    client, stop, results = pulsar.Client(broker.url), threading.Event(), set()
+    producers = [client.create_producer(topic) for topic in TOPICS]
+
+    def publish():
+        while not stop.wait(0.1):
+            for producer in producers:
+                producer.send_async(bytes(1000), lambda result, _: results.add(result))
+
+    thread = threading.Thread(target=publish)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+        for producer in producers:
+            producer.flush()
+        client.close()
+    assert results == {pulsar.Result.Ok}
+
+
+def moves(broker):
+    return broker.must("GET", "ownership/moves").json()
+
+
+def owners(brokers, namespace):
+    return {brokers.owner(f"persistent://{namespace}/{topic}") for topic in TOPICS}
+
+
+def test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers):
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
+    (hot,) = brokers.start(1, *settings)
+    with traffic(hot):
+        (new,) = brokers.start(1, *settings)
+        wait_for(
+            lambda: f"from {hot.id} to {new.id}" in new.ctl("brokers", "balance", "--plan").stdout, "plan", 60, 0.3
+        )
+        assert moves(hot) == []
+
+        hot.must("POST", "brokers/configuration/loadBalancerSheddingEnabled/true")
+        wait_for(lambda: moves(hot), "a move", 60, 0.1)
+        assert "cycles=4" in hot.log()
+        assert moves(hot)[0]["reason"] in ("Overloaded", "Underloaded")
+        assert owners(brokers, "public/default") == {hot, new}
+        assert {b["skipped"] for b in hot.must("GET", "ownership/balance").json()["brokers"]} == {"CoolDown"}
+
+
+def test_large_bundles_are_split_up_to_the_maximum(brokers):
+    (broker,) = brokers.start(
+        1, *QUICK, "loadBalancerNamespaceBundleMaxTopics=1", "loadBalancerNamespaceMaximumBundles=6"
+    )
+    with traffic(broker):
+        wait_for(lambda: len(moves(broker)) >= 2, "two splits", 60, 0.1)
+        wait_for(
+            lambda: broker.rest("PUT", "namespaces/public/default/HOT/split").status == 204, "a hot bundle", 60, 0.2
+        )
+    assert [move["reason"] for move in moves(broker)[:2]] == ["BundleTooLarge"] * 2
+    assert broker.must("GET", "namespaces/public/default/bundles").json()["numBundles"] == 7
+
+
+def test_isolation_policy_reserves_brokers_and_fails_over(brokers):
+    shared, primary, secondary = brokers.start(3, *QUICK)
+    shared.must("PUT", "namespaces/public/vip")
+    assert len(owners(brokers, "public/vip")) == len(owners(brokers, "public/default")) == 3
+    failover = {"policy_type": "min_available", "parameters": {"min_limit": "1", "usage_threshold": "80"}}
+    policy = {"namespaces": ["public/v.*"], "primary": [primary.id], "secondary": [secondary.id]}
+    shared.must(
+        "POST",
+        "clusters/standalone/namespaceIsolationPolicies/p",
+        json.dumps(policy | {"auto_failover_policy": failover}),
+    )
+    wait_for(lambda: owners(brokers, "public/vip") == {primary}, "the namespace is isolated", 60, 0.1)
+    wait_for(lambda: primary not in owners(brokers, "public/default"), "others have left", 60, 0.1)
+
+    refusal = shared.rest("PUT", f"namespaces/{brokers.bundle('orders')}/unload?destinationBroker={primary.id}")
+    assert "an isolation policy reserves that broker" in refusal.reason()
+    assert primary.stop() == 0
+    assert owners(brokers, "public/vip") == {secondary}
+    assert secondary.stop() == 0
+
+
+def test_anti_affinity_group_spreads_over_failure_domains(brokers):
+    a, b, c = brokers.start(3)
+    a.must("POST", "clusters/standalone/failureDomains/east", json.dumps({"brokers": [a.id, b.id]}))
+    for namespace in ("public/one", "public/two"):
+        a.must("PUT", f"namespaces/{namespace}")
+        a.must("POST", f"namespaces/{namespace}/antiAffinity", "pair")
+    a.restart()  # it has read the policies for certain, and it assigns the bundles below
+    one, two = owners(brokers, "public/one"), owners(brokers, "public/two")
+    assert sorted([one, two], key=len) == [{c}, {a, b}]
+
+    bundle = brokers.bundle("persistent://public/one/orders")
+    assert "anti-affinity" in a.rest("PUT", f"namespaces/{bundle}/unload?destinationBroker={two.pop().id}").reason()

@@ -1,0 +1,60 @@
+"""Generated schemas get the same verdict from Oxbow and from Pulsar under every compatibility strategy."""
+
+import collections
+import http.client
+import json
+import time
+from contextlib import closing
+
+import pytest
+from schema_pairs import Generator
+
+CHECKING = [direction + reach for direction in ("BACKWARD", "FORWARD", "FULL") for reach in ("", "_TRANSITIVE")]
+STRATEGIES = [*CHECKING, "ALWAYS_INCOMPATIBLE", "ALWAYS_COMPATIBLE"]
+NAMESPACE = "public/verdicts"
+
+
+def verdicts(web_url, histories):
+    """Maps (seed, strategy) to whether the last schema is accepted, and (seed, "version") to the version it gets."""
+
+    def call(method, path, body):
+        connection.request(method, f"/admin/v2/{path}", json.dumps(body), {"Content-Type": "application/json"})
+        answer = connection.getresponse()
+        text = answer.read()
+        return json.loads(text or "{}") if answer.status < 300 else None
+
+    def choose(strategy):
+        assert call("PUT", f"namespaces/{NAMESPACE}/schemaCompatibilityStrategy", strategy) == {}
+
+    with closing(http.client.HTTPConnection(web_url.removeprefix("http://"), timeout=120)) as connection:
+        assert call("PUT", f"namespaces/{NAMESPACE}", {}) == {}
+        choose("ALWAYS_COMPATIBLE")
+        for seed, history in histories.items():
+            for schema in history[:-1]:
+                assert call("POST", f"schemas/{NAMESPACE}/t{seed}/schema", schema), (web_url, seed, schema)
+        found = {}
+        for strategy in STRATEGIES:
+            choose(strategy)
+            for seed, history in histories.items():
+                answer = call("POST", f"schemas/{NAMESPACE}/t{seed}/compatibility", history[-1])
+                found[seed, strategy] = bool(answer and answer["compatibility"])
+        for seed, history in histories.items():
+            found[seed, "version"] = call("POST", f"schemas/{NAMESPACE}/t{seed}/schema", history[-1])
+        return found
+
+
+@pytest.mark.parametrize("fresh", [False, pytest.param(True, marks=pytest.mark.soak)])
+def test_verdicts_equal_those_of_pulsar(peers, new_broker, fresh):
+    first, count = (int(time.time()), 3000) if fresh else (0, 500)
+    histories = {seed: Generator(seed).history() for seed in range(first, first + count)}
+    ours = verdicts(new_broker.start().web_url, histories)
+    pulsar = peers.standalone()
+    theirs = verdicts(pulsar.web_url, histories)
+    pulsar.kill()
+
+    # None: Pulsar stores no second version that has a wrong default, even an unused one. Oxbow does.
+    different = {key: verdict for key, verdict in theirs.items() if verdict not in (ours[key], None)}
+    assert not different, (different, histories[min(different)[0]])
+    accepted = collections.Counter(strategy for (_, strategy), verdict in theirs.items() if verdict)
+    assert all(0.2 < accepted[strategy] / count < 0.8 for strategy in CHECKING), accepted
+    assert accepted["version"] > 0.8 * count
