@@ -121,6 +121,20 @@ static void test_shutdown_avoids_a_frozen_broker(void **state)
     scenario_end(s);
 }
 
+static void test_shutdown_gives_up_when_all_others_are_dead(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_bundles("9");
+    rig_kill(s->leader);
+    rig_kill(s->destination);
+    rig_kill(s->entry);
+    rig_stop(s->source);
+    rig_run(s->rig, RIG_SESSION_NS - RIG_TICK_NS);
+    assert_null(s->source->process);
+    rig_start_all(s->rig);
+    scenario_end(s);
+}
+
 static void test_rolling_restarts_move_only_the_stopping_brokers_bundles(void **state)
 {
     (void)state;
@@ -240,6 +254,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_concurrent_drains_spare_the_last_broker),
         cmocka_unit_test(test_shutdown_transfers_200_bundles),
         cmocka_unit_test(test_shutdown_avoids_a_frozen_broker),
+        cmocka_unit_test(test_shutdown_gives_up_when_all_others_are_dead),
         cmocka_unit_test(test_rolling_restarts_move_only_the_stopping_brokers_bundles),
         cmocka_unit_test(test_bundles_of_a_killed_broker_are_taken_over),
         cmocka_unit_test(test_late_takeover_spares_an_owner_that_is_back),

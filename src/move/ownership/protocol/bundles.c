@@ -207,7 +207,7 @@ size_t bundles_advance(struct ox_ownership *o)
     }
     OX_MAP_EACH(&o->bundles, node) {
         struct channel_bundle *b = BUNDLE_OF(node);
-        if (active && !b->departure && write_slot_ready(o, &b->slot))
+        if (active && !b->departure && !b->damaged && write_slot_ready(o, &b->slot))
             bundle_advance(b, &drain);
     }
     return drain.moving + drain.waiting;

@@ -41,7 +41,8 @@ struct history {
 
     json_t *unstored;
     struct ox_list waiting; // readers, for the next round
-    uint64_t retry_ns;
+    uint64_t due_ns; // of the next round, after a failure or while bundles are moving
+    bool failed;
 
     // One round: read the node, append, write it.
     struct ox_seq seq;
@@ -99,6 +100,8 @@ void bundle_move_end(struct bundle_move *m, enum move_outcome outcome, const str
     json_object_set_new(m->json, "error", error ? json_string(error) : json_null());
     if (handover)
         move_add_statistics(m, outcome, handover);
+    if (json_array_size(h->unstored) == 0)
+        h->due_ns = ox_now_ns(m->ownership->loop) + OX_SEC;
     json_array_append(h->unstored, m->json);
     if (json_array_size(h->unstored) > h->storing + MOVES_MAX)
         json_array_remove(h->unstored, h->storing);
@@ -187,7 +190,8 @@ static void round_done(struct ox_seq *s, enum ox_err err)
     }
     json_array_clear(h->moves);
     h->storing = 0;
-    h->retry_ns = err == OX_OK ? 0 : ox_now_ns(s->loop) + OX_SEC;
+    h->failed = err != OX_OK;
+    h->due_ns = ox_now_ns(s->loop) + OX_SEC;
     ownership_job_done(h->ownership);
 }
 
@@ -210,12 +214,13 @@ static void history_update_gauges(struct history *h)
         h->gauges[GAUGE_BUNDLES].value += BUNDLE_OF(node)->held;
 }
 
-bool history_advance(struct ox_ownership *o)
+bool history_advance(struct ox_ownership *o, bool moving)
 {
     struct history *h = o->history;
     bool unstored = json_array_size(h->unstored) > 0 && o->phase != OWNERSHIP_LEFT;
+    bool due = unstored && ((!moving && !h->failed) || ownership_due(o, h->due_ns));
     history_update_gauges(h);
-    if (!h->seq.active && (!ox_list_empty(&h->waiting) || (unstored && ownership_due(o, h->retry_ns)))) {
+    if (!h->seq.active && (!ox_list_empty(&h->waiting) || due)) {
         o->jobs++;
         ox_list_splice(&h->readers, &h->waiting);
         ox_seq_start(&h->seq, o->loop, "ownership.moves", round_read, round_done);

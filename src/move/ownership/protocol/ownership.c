@@ -52,7 +52,7 @@ static void pass_run(struct ox_ownership *o)
     size_t unsettled = bundles_advance(o);
     lookups_advance(o);
     requests_advance(o);
-    bool storing = o->history && history_advance(o);
+    bool storing = o->history && history_advance(o, unsettled > 0);
     ox_free(o->census);
     o->census = NULL;
     if (o->phase != OWNERSHIP_LEFT)
@@ -128,7 +128,8 @@ void ox_ownership_leave(struct ox_ownership *o, uint64_t limit_ns, struct ox_op 
 {
     ox_op_begin(op);
     o->leaving = op;
-    o->leave_by_ns = ox_now_ns(o->loop) + limit_ns;
+    o->leave_began_ns = ox_now_ns(o->loop);
+    o->leave_by_ns = o->leave_began_ns + limit_ns;
     o->phase = o->phase == OWNERSHIP_SERVING ? OWNERSHIP_LEAVING : OWNERSHIP_LEFT;
     ownership_wake(o);
 }

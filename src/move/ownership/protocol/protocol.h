@@ -70,8 +70,9 @@ struct bundle_move {
 
 // Registers the metrics.
 void history_open(struct ox_ownership *o);
-// Stores finished moves and updates the gauges. Returns true while moves are waiting to be stored.
-bool history_advance(struct ox_ownership *o);
+// Stores finished moves and updates the gauges. While bundles are `moving` it stores them once a second, so as
+// not to lengthen the clients' pause. Returns true while it is storing.
+bool history_advance(struct ox_ownership *o, bool moving);
 // Frees the history, if it was opened.
 void history_close(struct ox_ownership *o);
 // Begins a move with the source, the destination and the reason of a record.

@@ -104,6 +104,8 @@ static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *no
                  "delete this node; the next lookup then assigns the bundle again");
         return;
     }
+    if (r.state == OX_BUNDLE_OWNED && !r.force)
+        members_trust(o, r.destination);
     bundle_record_fini(&b->record);
     b->record = r;
     b->seen_ns = ox_now_ns(o->loop);

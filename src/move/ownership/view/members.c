@@ -1,6 +1,8 @@
 // members.c - the live brokers, the leader, and the choice of a broker for a bundle.
 #include "move/ownership/view/view.h"
 
+#define GIVE_UP_NS (2 * OX_SEC)
+
 struct member *members_find(const struct ox_ownership *o, const char *id)
 {
     struct ox_map_node *node = id ? ox_map_find_str(&o->members, id) : NULL;
@@ -111,18 +113,34 @@ void ox_ownership_set_placer(struct ox_ownership *o, struct ox_bundle_placer *pl
 void members_suspect(struct ox_ownership *o, const char *id)
 {
     struct member *m = members_find(o, id);
+    uint64_t now_ns = ox_now_ns(o->loop);
+    if (!m)
+        return;
+    if (m->suspect_until_ns <= now_ns)
+        m->suspect_since_ns = now_ns;
+    m->suspect_until_ns = now_ns + o->config.session_ns;
+}
+
+void members_trust(struct ox_ownership *o, const char *id)
+{
+    struct member *m = members_find(o, id);
     if (m)
-        m->suspect_until_ns = ox_now_ns(o->loop) + o->config.session_ns;
+        m->suspect_until_ns = 0;
 }
 
 // Brokers are considered in this order.
-enum tier { TIER_HEALTHY, TIER_SUSPECT, TIER_DRAINING };
+enum tier { TIER_HEALTHY, TIER_SUSPECT, TIER_LAST_RESORT };
 
+// A broker that is stopping gives up on a destination that keeps failing.
 static enum tier member_tier(const struct ox_ownership *o, const struct member *m)
 {
     if (m->view.draining)
-        return TIER_DRAINING;
-    return m->suspect_until_ns > ox_now_ns(o->loop) ? TIER_SUSPECT : TIER_HEALTHY;
+        return TIER_LAST_RESORT;
+    uint64_t now_ns = ox_now_ns(o->loop);
+    if (m->suspect_until_ns <= now_ns)
+        return TIER_HEALTHY;
+    bool hopeless = o->phase == OWNERSHIP_LEAVING && now_ns - OX_MAX(m->suspect_since_ns, o->leave_began_ns) >= GIVE_UP_NS;
+    return hopeless ? TIER_LAST_RESORT : TIER_SUSPECT;
 }
 
 // Ties are broken at random, so that brokers that choose at the same time do not all choose alike.
@@ -162,7 +180,7 @@ const struct member *members_choose(const struct channel_bundle *b)
     if (!o->census)
         o->census = ox_ownership_brokers(o, &count);
     const char *id = NULL;
-    for (enum tier tier = TIER_HEALTHY; !id && tier <= (owner ? TIER_SUSPECT : TIER_DRAINING); tier++)
+    for (enum tier tier = TIER_HEALTHY; !id && tier <= (owner ? TIER_SUSPECT : TIER_LAST_RESORT); tier++)
         id = choose_within(b, tier, owner);
     struct ox_broker_view *chosen = census_find(o->census, count, id);
     if (chosen)

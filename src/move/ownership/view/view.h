@@ -24,6 +24,7 @@ struct member {
     struct ox_broker_view view; // `leader` and the counts are not maintained here
     struct ox_meta_stat stat;
     uint64_t suspect_until_ns; // it failed to take a bundle, so others are preferred until then
+    uint64_t suspect_since_ns; // the first failure of that series
 };
 
 // One of the two nodes that list a namespace's bundles.
@@ -107,7 +108,7 @@ struct ox_ownership {
     struct ox_list lookups, requests;
     struct write_slot candidacy, leave_mark;
     struct ox_op *leaving, *closing;
-    uint64_t leave_by_ns;
+    uint64_t leave_began_ns, leave_by_ns;
     struct ox_seq seq;
     struct ox_op step;
 };
@@ -142,6 +143,8 @@ struct member *members_find(const struct ox_ownership *o, const char *id);
 struct member *members_find_spare(const struct ox_ownership *o, const char *id);
 // Notes that a broker failed to take a bundle.
 void members_suspect(struct ox_ownership *o, const char *id);
+// Notes that a broker has taken one.
+void members_trust(struct ox_ownership *o, const char *id);
 // Chooses a new owner, or returns NULL. A draining broker is chosen only as the last resort for an unserved bundle.
 const struct member *members_choose(const struct channel_bundle *b);
 

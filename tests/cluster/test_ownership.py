@@ -1,0 +1,77 @@
+"""Brokers that start together, crash and freeze, on real ZooKeeper and BookKeeper."""
+
+import contextlib
+import json
+
+import pulsar
+import pytest
+from brokers import Member
+from oxbowd import wait_for
+from rawpulsar import Closed, Connection, publish
+
+TOPIC = "persistent://public/default/t"
+KEEP = "defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1"
+SHORT_SESSION = "metadataStoreSessionTimeoutMillis=4000"
+
+
+@pytest.fixture
+def stored(zookeeper, chroot):
+    """Reads a node as JSON."""
+    with zookeeper.client() as client:
+        yield lambda path: json.loads(client.get(chroot + path)[0])
+
+
+def payloads(broker):
+    with contextlib.closing(pulsar.Client(broker.url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))) as client:
+        reader, found = client.create_reader(TOPIC, pulsar.MessageId.earliest), []
+        while reader.has_message_available():
+            found.append(reader.read_next(30000).data())
+        return found
+
+
+def test_brokers_that_start_together_form_one_cluster(brokers, zookeeper, stored):
+    brokers.members += [brokers.enter_context(Member(brokers.folder / name)) for name in "abc"]
+    zookeeper.freeze()
+    for member in brokers.members:
+        member.launch(*brokers.settings)
+    zookeeper.thaw()
+    for member in brokers.members:
+        assert member.wait_ready(), member.log()
+    assert {stored(f"/loadbalance/brokers/{m.id}")["oxbow"]["nodeId"] for m in brokers.members} == {0, 1, 2}
+    owner = brokers.owner(TOPIC)
+    record = stored(f"/service_unit_state/{brokers.bundle(TOPIC)}")
+    assert (record["state"], record["dstBroker"], record["versionId"]) == ("Owned", owner.id, 2)
+    assert stored("/loadbalance/extension/leader")["brokerId"] in {member.id for member in brokers.members}
+
+
+def test_topics_of_a_killed_leader_are_taken_over(brokers, stored):
+    (old,), (new,) = brokers.start(1, *KEEP, SHORT_SESSION), brokers.start(1, *KEEP)
+    brokers.move(TOPIC, old)
+    record = f"/service_unit_state/{brokers.bundle(TOPIC)}"
+    publish(old, TOPIC, (b"before", None))
+    old.kill()
+    wait_for(lambda: stored(record)["dstBroker"] == new.id, "the takeover", 60, 0.1)
+    assert payloads(new) == [b"before"]
+    assert stored("/loadbalance/extension/leader")["brokerId"] == new.id
+    assert new.must("GET", "ownership/moves").text.count("BrokerLost") >= 1
+
+
+def test_owner_frozen_past_its_session_acknowledges_nothing_on_waking(brokers, stored):
+    """Nobody loads the topic meanwhile, so the old owner's ledger is not fenced."""
+    (new,) = brokers.start(1, *KEEP, "topicPreloadDelaySeconds=-1")
+    (old,) = brokers.start(1, *KEEP, SHORT_SESSION)
+    brokers.move(TOPIC, old)
+    record = f"/service_unit_state/{brokers.bundle(TOPIC)}"
+    with Connection("127.0.0.1", old.port, timeout=60) as raw:
+        raw.connect()
+        assert raw.ask("producer", topic=TOPIC, producer_id=1, request_id=1).name == "producer_success"
+        raw.send_message(1, 0, b"before")
+        raw.expect("send_receipt")
+        with old.frozen():
+            wait_for(lambda: stored(record)["dstBroker"] == new.id, "the takeover", 60, 0.1)
+            raw.send_message(1, 1, b"stale")
+        with pytest.raises(Closed):
+            raw.receive()
+    wait_for(lambda: len(old.events("oxbowd.ready")) == 2, "the old owner joins again", 60)
+    assert stored(record)["dstBroker"] == new.id
+    assert payloads(new)[0] == b"before"
