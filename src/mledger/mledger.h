@@ -57,6 +57,7 @@ struct ox_entry {
 struct ox_ml_append {
     struct ox_op op; // OK: durable and recorded. Errors: FENCED, FAILED -> PLACE_FAILED, NO_SPACE, TOO_BIG, TOPIC_TERMINATED, SHUTDOWN. After an error all later ones fail until the log is opened anew.
     struct ox_buf body; // in: [checksum header] metadata payload as on the wire; a reference is taken
+    struct ox_buf prefix; // in: bytes stored before the body, usually none; borrowed until done
     uint32_t messages;  // in: how many messages it holds (for the index); >= 1
     uint32_t tail_len; // in: so many bytes at the end of the body have been checked already: their CRC-32C is tail_crc. 0: none
     uint32_t tail_crc;         // in
@@ -113,6 +114,9 @@ struct ox_mledger {
     struct ox_list waiters;
     uint64_t next_index;              // broker entry metadata: index of the next message
     uint64_t mark_delete_interval_ns; // public: replaces the setting of that name, unless it is 0
+    struct ox_ml_observer *observer;  // public: see observer.h; NULL: none
+    uint64_t unacked_messages;        // of the appends in flight
+    bool end_lost;                    // this opening skipped a lost last ledger, whose entries nobody had counted
     bool terminated;
     bool compacted; // it has a compacted ledger: positions in ledgers that are gone are legal, for that may hold their entries (compacted.h)
     bool full; // opened on a full disk, without a ledger for appends: they end with NO_SPACE until it is opened anew

@@ -40,6 +40,7 @@ static ox_step opening_last_lost(struct ox_seq *s)
         o->last->lost = true;
         return OX_GOTO(s, opening_extend);
     }
+    ml->end_lost = true;
     o->dropped = o->last->where;
     ml_list_remove(ml, o->last);
     o->last = NULL;

@@ -1,5 +1,6 @@
 // append.c - appends: to the current (or next) ledger, acknowledged in the order of the calls once the node names the ledger that holds them.
 #include "mledger/log/mledger_int.h"
+#include "mledger/observer.h"
 
 static struct ox_ml_append *append_of(struct ox_link *link)
 {
@@ -11,7 +12,8 @@ static void append_answered(struct ox_op *op);
 // Of a built append, without a call: header and body.
 static uint64_t append_bytes(const struct ox_ml_append *a)
 {
-    return a->body.len + (a->append.part_count > 1 ? a->append.parts[0].len : 0);
+    return a->body.len + (a->append.part_count > 1 ? a->append.parts[0].len : 0) +
+           (a->append.part_count > 2 ? a->append.parts[1].len : 0);
 }
 
 static void append_send(struct mledger_impl *impl, struct ox_ml_append *a)
@@ -54,6 +56,7 @@ static void append_end(struct ox_ml_append *a, enum ox_err err)
 {
     if (a->ml->factory->probe == a)
         append_probe_end(a->ml->factory);
+    a->ml->unacked_messages -= a->messages;
     ox_buf_unref(&a->body);
     ox_op_finish(&a->op, err);
 }
@@ -71,7 +74,9 @@ static void append_acknowledge(struct mledger_impl *impl, struct ox_ml_append *a
     impl->acked_index = f->settings.broker_entry_metadata ? (int64_t)a->index : impl->acked_index;
     f->appends.value++;
     f->append_bytes.value += (int64_t)bytes;
-    if (!ox_list_empty(&ml->cursors)) // nobody reads a log without cursors soon
+    if (ml->observer)
+        ml->observer->stored(ml->observer, a);
+    if (!ox_list_empty(&ml->cursors) || (ml->observer && ml->observer->reads_tail)) // otherwise nobody reads it soon
         ox_tail_cache_put(&f->cache, a->pos, a->append.parts, a->append.part_count);
     append_end(a, OX_OK);
 }
@@ -203,6 +208,8 @@ static void append_build(struct mledger_impl *impl, struct ox_ml_append *a)
         size_t n = ml_header_put(a->header, ox_wall_ms(impl->ml->factory->loop), a->index);
         to->parts[to->part_count++] = ox_buf_static(a->header, n);
     }
+    if (a->prefix.len)
+        to->parts[to->part_count++] = a->prefix;
     to->parts[to->part_count++] = a->body;
     to->tail_len = a->tail_len;
     to->tail_crc = a->tail_crc;
@@ -229,6 +236,7 @@ void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a)
     OX_ASSERT(a->messages > 0);
     ox_op_begin(&a->op);
     a->ml = ml;
+    ml->unacked_messages += a->messages;
     a->stage = ML_PARKED;
     append_build(impl, a);
     append_probe_begin(ml->factory, a);

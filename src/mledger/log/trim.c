@@ -1,5 +1,6 @@
 // trim.c - drops ledgers that every durable cursor has passed and retention doesn't keep: first from the record, then from their place.
 #include "mledger/log/mledger_int.h"
+#include "mledger/observer.h"
 
 #define TRIM_PRESSURE_NS (500 * OX_MS) // between checks for a full disk
 #define TRIM_PRESSURE_ROLLS 1000       // started by one check
@@ -59,6 +60,14 @@ static uint64_t trim_wait_ns(const struct ox_mledger *ml, const struct ox_ml_led
     return l->sealed_ns && now < until && !trim_is_urgent(ml, l) ? until - now : 0;
 }
 
+static bool trim_is_allowed(const struct ox_mledger *ml, const struct ox_ml_ledger *l, uint64_t kept)
+{
+    struct ox_ml_observer *o = ml->observer;
+    if (!o)
+        return trim_is_expired(ml, l, kept) && !ox_kv_find(&ml->properties, OX_PROPERTY_OBSERVER);
+    return (o->owns_retention || trim_is_expired(ml, l, kept)) && o->may_trim(o, l);
+}
+
 // The id up to which ledgers can go, or -1. The last one, and one that takes appends, never goes.
 static int64_t trim_upto(const struct ox_mledger *ml)
 {
@@ -68,7 +77,7 @@ static int64_t trim_upto(const struct ox_mledger *ml)
     (void)ml_impl(ml)->cursors->slowest(ml, &slowest);
     for (size_t i = 0; i + 1 < ml->ledger_count; i++) {
         const struct ox_ml_ledger *l = ml->ledgers[i];
-        if (!l->sealed || !trim_is_consumed(l, slowest) || !trim_is_expired(ml, l, kept) || trim_wait_ns(ml, l))
+        if (!l->sealed || !trim_is_consumed(l, slowest) || !trim_is_allowed(ml, l, kept) || trim_wait_ns(ml, l))
             break;
         if (ml->trim_deferred && !trim_is_urgent(ml, l))
             break;
@@ -99,6 +108,8 @@ static bool trim_wants_roll(const struct ox_mledger *ml, const struct ox_ml_ledg
 {
     struct ox_pos slowest = OX_POS_LATEST;
     (void)ml_impl(ml)->cursors->slowest(ml, &slowest);
+    if (ml->observer && ml->observer->owns_retention)
+        return false;
     return current->entries > 0 && trim_is_consumed(current, slowest) && trim_is_expired(ml, current, current->bytes);
 }
 
@@ -245,5 +256,7 @@ static ox_step trim_recorded(struct ox_seq *s)
         trim_forget(ml, ml->ledgers[0]);
     if (ml->ledger_count > 0 && ml->last.ledger < ml->ledgers[0]->where.id)
         ml->last = (struct ox_pos){ml->ledgers[0]->where.id, -1};
+    if (ml->observer)
+        ml->observer->trimmed(ml->observer);
     return OX_FINISH(s, OX_OK);
 }

@@ -1,5 +1,6 @@
 // waiter.c - who waits for more entries is woken once, from the loop.
 #include "mledger/log/mledger_int.h"
+#include "mledger/observer.h"
 
 // True if waiting has come to an end.
 static bool waiter_is_over(const struct ox_mledger *ml, const struct ox_ml_waiter *w)
@@ -8,7 +9,7 @@ static bool waiter_is_over(const struct ox_mledger *ml, const struct ox_ml_waite
         return true;
     struct ox_pos next = ox_ml_next(ml, w->after);
     const struct ox_ml_ledger *l = ox_ml_ledger(ml, next.ledger);
-    return l && next.entry < l->entries;
+    return l && next.entry < l->entries && !ox_ml_is_undecided(ml, next);
 }
 
 void ml_wake(struct ox_mledger *ml)

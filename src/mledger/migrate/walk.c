@@ -6,6 +6,7 @@
 #include "mledger/log/mledger_int.h"
 #include "mledger/nodes/named.h"
 #include "mledger/nodes/prefetch.h"
+#include "mledger/observer.h"
 #include "mledger/places.h"
 #include "mledger/pulsar.h"
 
@@ -118,6 +119,7 @@ static void walk_step_done(struct ox_seq *s, enum ox_err err)
     w->log = k->level < 0 ? NULL : k->log;
     w->found = k->found;
     w->count = k->count;
+    w->observed = w->log && ox_record_find_property(k->record, OX_PROPERTY_OBSERVER);
     w->loaded = w->log && ml_presence(k->factory, w->log, &ml) == ML_HERE;
     ox_op_finish(&w->op, err);
 }

@@ -1,0 +1,37 @@
+// observer.h - lets a higher layer keep an index over a log. The observer sees every entry and has a say in trimming.
+#ifndef MLEDGER_OBSERVER_H
+#define MLEDGER_OBSERVER_H
+
+#include "mledger/mledger.h"
+
+// The property of the log in which the observer stores its state. A log that has it is not trimmed without an observer.
+#define OX_PROPERTY_OBSERVER "oxbow.kafka"
+
+// Set ml->observer to attach one. The callbacks run inside the log's own steps and must not call back into it.
+struct ox_ml_observer {
+    // An entry has been acknowledged. Readers and its writer have not been told yet.
+    void (*stored)(struct ox_ml_observer *o, const struct ox_ml_append *a);
+    // False keeps a sealed ledger that would be trimmed. Call ox_mledger_trim when the answer may have changed.
+    bool (*may_trim)(struct ox_ml_observer *o, const struct ox_ml_ledger *l);
+    // Ledgers have left the front of the list.
+    void (*trimmed)(struct ox_ml_observer *o);
+    // True for an entry that subscriptions skip.
+    bool (*hides)(struct ox_ml_observer *o, struct ox_buf entry);
+    struct ox_pos undecided;    // cursors stop before this entry; OX_POS_LATEST: nowhere. It moves only in `stored`
+    struct ox_pos last_visible; // the last entry before that which is not hidden
+    bool owns_retention;        // may_trim replaces the log's retention; cursors still keep their backlog
+    bool reads_tail;            // new entries go into the tail cache even if the log has no cursor
+};
+
+// True if cursors must not read the entry at `pos` yet.
+static inline bool ox_ml_is_undecided(const struct ox_mledger *ml, struct ox_pos pos)
+{
+    return ml->observer && ox_pos_cmp(pos, ml->observer->undecided) >= 0;
+}
+// True if subscriptions skip the entry.
+static inline bool ox_ml_hides(const struct ox_mledger *ml, struct ox_buf entry)
+{
+    return ml->observer && ml->observer->hides(ml->observer, entry);
+}
+
+#endif
