@@ -12,6 +12,7 @@
 #include "broker/core/policy_scope.h"
 #include "broker/core/topic_int.h"
 #include "broker/dispatch/dispatchers.h"
+#include "broker/kafka/partition.h"
 #include "broker/maintenance/policing.h"
 #include "broker/maintenance/preload.h"
 #include "broker/model/setup.h"
@@ -74,6 +75,7 @@ void ox_shard_init(struct ox_shard *sh)
     shard_stats_init(sh);
     for (size_t i = 0; i < OX_COUNT(features); i++)
         ox_topic_hooks_add(sh, features[i], NULL);
+    partition_feature_init(sh);
 }
 
 // ---- changed settings
@@ -240,6 +242,7 @@ void ox_shard_fini(struct ox_shard *sh)
     policing_free(sh->maintenance.policing);
     compactions_free(sh->compactions);
     ox_schemas_free(sh->schemas);
+    partition_feature_fini(sh);
     placer_free(sh->placer);
     publish_pool_free(sh);
     shard_stats_fini(sh);

@@ -1,4 +1,5 @@
 // handle_send.c - SEND: checks the entry and publishes it as it is.
+#include "broker/format/entry.h"
 #include "pulsar/handlers.h"
 #include "wire/message_meta.h"
 
@@ -15,6 +16,8 @@ static enum ox_err send_check(const struct ox_producer *p, struct ox_buf body, b
         err = ox_message_meta_count(view.metadata.data, view.metadata.len, &ret->messages);
     if (err)
         return err;
+    if (!view.has_checksum && ox_entry_is_reserved(view.entry))
+        return OX_E_MALFORMED;
     if (looks) {
         ret->meta = meta;
         ret->messages = (uint32_t)meta->num_messages;

@@ -97,6 +97,17 @@ struct ox_cursor_view *ox_compaction_view(const struct ox_topic *t)
     return t->compaction && t->compaction->ledger ? &t->compaction->view : NULL;
 }
 
+void ox_compaction_set_cleaner(struct ox_topic *t, struct ox_cleaner *c)
+{
+    compaction_get(t)->cleaner = c;
+}
+
+const struct ox_kv *ox_compaction_properties(const struct ox_topic *t)
+{
+    const struct ox_cursor *cursor = ox_cursor_find(t->ml, COMPACTION_CURSOR);
+    return cursor ? &cursor->position_properties : NULL;
+}
+
 void ox_compaction_info(const struct ox_topic *t, struct ox_compaction_info *ret)
 {
     struct ox_compaction *c = t->compaction;

@@ -2,6 +2,7 @@
 #ifndef BROKER_COMPACTION_COMPACTION_INT_H
 #define BROKER_COMPACTION_COMPACTION_INT_H
 
+#include "broker/compaction/cleaner.h"
 #include "broker/compaction/compaction.h"
 #include "broker/compaction/compaction_keys.h"
 #include "broker/core/topic_int.h"
@@ -37,6 +38,7 @@ struct ox_compaction {
     struct compaction_run *run;      // runs or waits; NULL: neither
     struct ox_ml_property tidy;      // what is on record is being corrected after a crash
     struct ox_copies dead;           // ledgers that go then
+    struct ox_cleaner *cleaner;      // NULL: Pulsar's rules
     struct ox_compaction_info info;
     char *error; // what info.error borrows
 };
@@ -92,6 +94,8 @@ struct compaction_run {
     uint64_t started_ns;
     const char *why; // of a failure
     uint64_t removed;
+    struct ox_cleaner *cleaner; // between its `begin` and its `end`
+    struct ox_op sift;
     // where it reads
     bool second;        // pass
     struct ox_pos end;  // the last entry that counts

@@ -1,6 +1,8 @@
 // compaction_last.c - the last message that compaction has left.
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
+#include "broker/format/entry.h"
+#include "mledger/observer.h"
 #include "wire/compress.h"
 
 struct last_job {
@@ -13,11 +15,14 @@ struct last_job {
 bool ox_compaction_covers(const struct ox_topic *t)
 {
     const struct ox_compaction *c = t->compaction;
-    return c && c->ledger && t->ml && ox_ml_count(t->ml, c->view.upto, t->ml->last) == 0;
+    if (!c || !c->ledger || !t->ml)
+        return false;
+    return ox_ml_count(t->ml, c->view.upto, t->ml->observer ? t->ml->observer->last_visible : t->ml->last) == 0;
 }
 
-static int32_t last_index(struct ox_buf data)
+static int32_t last_index(struct ox_buf stored)
 {
+    OX_CLEANUP(ox_buf_unref) struct ox_buf data = ox_entry_native(stored);
     struct compaction_entry e;
     struct compaction_message m;
     struct ox_buf plain = ox_buf_empty();

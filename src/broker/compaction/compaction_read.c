@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
+#include "mledger/observer.h"
 
 struct compacted_job {
     struct ox_seq seq;
@@ -233,6 +234,11 @@ static ox_step compacted_fetched(struct ox_seq *s)
         ox_error(l->compaction->topic->shard->log, "compaction.read.corrupt", "topic=%s ledger=%lld entry=%lld",
                  l->compaction->topic->name.full, (long long)l->where.id, (long long)j->read.first);
         return OX_FINISH(s, err);
+    }
+    if (j->last && ox_ml_hides(l->compaction->topic->ml, j->result->entries[0].data)) { // a transaction marker
+        ox_ml_read_fini(j->result);
+        j->high = --j->low;
+        return j->low < 0 ? compacted_end(s) : OX_GOTO(s, compacted_fetch);
     }
     if (number >= compacted_count(l))
         return compacted_end(s);

@@ -3,10 +3,13 @@
 // What a crash leaves: before the record names the new ledger, an orphan; before the cursor does, an entry on record that the next load removes, with the ledger;
 // after that, the old ledger, which goes the same way.
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
+#include "broker/format/entry.h"
 #include "ledger/copies.h"
+#include "mledger/observer.h"
 #include "wire/compress.h"
 
 #define RUN_ENTRIES 100u
@@ -37,6 +40,7 @@ static ox_step run_cursor(struct ox_seq *s);
 static ox_step run_pass(struct ox_seq *s);
 static ox_step run_read(struct ox_seq *s);
 static ox_step run_got(struct ox_seq *s);
+static ox_step run_sifted(struct ox_seq *s);
 static ox_step run_entry(struct ox_seq *s);
 static ox_step run_unpacked(struct ox_seq *s);
 static ox_step run_packed(struct ox_seq *s);
@@ -78,6 +82,8 @@ static void run_done(struct ox_seq *s, enum ox_err err)
     compaction_keys_fini(&run->keys);
     if (run->handle)
         ox_ledger_release(run->handle);
+    if (run->cleaner)
+        run->cleaner->end(run->cleaner, false);
     compaction_over(run, err);
 }
 
@@ -106,13 +112,30 @@ static ox_step run_begin(struct ox_seq *s)
     return OX_WAIT(s, run_cursor);
 }
 
+// The last entry before any open transaction.
+static struct ox_pos run_last(const struct ox_mledger *ml)
+{
+    return ox_ml_is_undecided(ml, ml->last) ? ox_ml_prev(ml, ml->observer->undecided) : ml->last;
+}
+
+static ox_step run_begin_cleaner(struct ox_seq *s)
+{
+    struct compaction_run *run = run_of(s);
+    struct ox_compaction *c = run->compaction;
+    if (!c->cleaner->begin(c->cleaner, &run->end))
+        return OX_FINISH(s, OX_OK);
+    run->cleaner = c->cleaner;
+    run->from = (struct ox_pos){c->view.upto.ledger, c->view.upto.entry + 1};
+    return OX_GOTO(s, run_read);
+}
+
 static bool run_has_nothing_to_do(const struct compaction_run *run)
 {
     const struct ox_compaction *c = run->compaction;
     const struct ox_mledger *ml = run_topic(run)->ml;
     if (run->move)
         return !c->ledger || c->ledger->where.place == ox_ml_target(ml->factory, ml->name);
-    return ox_ml_count(ml, run->cursor->mark_delete, ml->last) == 0;
+    return ox_ml_count(ml, run->cursor->mark_delete, run_last(ml)) == 0;
 }
 
 static ox_step run_cursor(struct ox_seq *s)
@@ -122,11 +145,13 @@ static ox_step run_cursor(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     if (!run->cursor)
         run->cursor = run->open.cursor;
+    if (run->compaction->cleaner && !run->prepare && !run->move)
+        return OX_GOTO(s, run_begin_cleaner);
     if (run->prepare || (!run->move && run_has_nothing_to_do(run)))
         return OX_FINISH(s, OX_OK);
     if (run->move && run_has_nothing_to_do(run)) // what else is on record is not in use
         return run_note_ledgers(run, true, false, run_undone, "run_undone");
-    run->end = run->move ? run->compaction->view.upto : run_topic(run)->ml->last;
+    run->end = run->move ? run->compaction->view.upto : run_last(run_topic(run)->ml);
     run->second = run->move;
     if (!run->move)
         return OX_GOTO(s, run_pass);
@@ -175,7 +200,11 @@ static ox_step run_got(struct ox_seq *s)
     if (s->err != OX_OK)
         return run_fail(run, s->err, "the topic could not be read");
     run->from = run->read.next;
-    return OX_GOTO(s, run_entry);
+    if (!run->cleaner)
+        return OX_GOTO(s, run_entry);
+    ox_seq_bind(s, &run->sift, "compaction.sift");
+    run->cleaner->sift(run->cleaner, &run->sift, &run->read, run->second, &run->end);
+    return OX_WAIT(s, run_sifted);
 }
 
 static struct ox_pos run_pos(const struct compaction_run *run)
@@ -252,6 +281,22 @@ static struct ox_buf pack_take(struct compaction_run *run)
     return out;
 }
 
+// A move copies the entry as it is. Otherwise it is compacted in Pulsar's format.
+static void run_scan(struct compaction_run *run, struct ox_buf *data)
+{
+    if (run->move) {
+        run->entry = (struct compaction_entry){.kind = COMPACTION_KEEP, .data = *data, .count = 1};
+        return;
+    }
+    bool hidden = ox_ml_hides(run_topic(run)->ml, *data);
+    struct ox_buf native = ox_entry_native(*data);
+    ox_buf_unref(data);
+    *data = native;
+    compaction_entry_scan(&run->entry, native);
+    if (hidden)
+        run->entry.kind = COMPACTION_DROP;
+}
+
 static ox_step run_entry(struct ox_seq *s)
 {
     struct compaction_run *run = run_of(s);
@@ -260,9 +305,7 @@ static ox_step run_entry(struct ox_seq *s)
         return run_portion_over(s);
     if (run->write_err)
         return run_portion_over(s);
-    compaction_entry_scan(&run->entry, run->read.entries[run->at].data);
-    if (run->move)
-        run->entry.kind = COMPACTION_KEEP;
+    run_scan(run, &run->read.entries[run->at].data);
     if (!compaction_entry_is_packed(&run->entry)) {
         compaction_entry_open(&run->entry, ox_buf_empty());
         s->err = OX_OK;
@@ -350,6 +393,19 @@ static void run_write(struct compaction_run *run, struct ox_buf take_entry)
     run->writing++;
     ox_op_init(&a->append.op, t->shard->loop, append_done, "compaction.append");
     ox_ledger_append(run->handle, &a->append);
+}
+
+static ox_step run_sifted(struct ox_seq *s)
+{
+    struct compaction_run *run = run_of(s);
+    if (s->err) {
+        ox_ml_read_fini(&run->read);
+        return run_fail(run, s->err, "a record batch could not be decoded");
+    }
+    for (; run->second && run->at < run->read.count; run->at++)
+        if (run->read.entries[run->at].data.len)
+            run_write(run, ox_buf_ref(run->read.entries[run->at].data));
+    return run_portion_over(s);
 }
 
 // Second pass.
@@ -483,6 +539,10 @@ static ox_step run_closed(struct ox_seq *s)
     struct ox_kv properties = {0};
     char number[24];
     snprintf(number, sizeof number, "%lld", (long long)run->where.id);
+    if (run->move)
+        ox_kv_copy(&properties, &run->cursor->position_properties);
+    if (run->cleaner)
+        run->removed = run->cleaner->describe(run->cleaner, &properties);
     ox_kv_set(&properties, COMPACTION_PROPERTY, number);
     ox_seq_bind(s, &run->ack.op, "compaction.switch");
     ox_cursor_mark_delete_with(run->cursor, &run->ack, run->end, &properties);
@@ -500,6 +560,9 @@ static ox_step run_switched(struct ox_seq *s)
         ox_topic_fail(run_topic(run), s->err);
         return OX_FINISH(s, s->err);
     }
+    const char *named = ox_kv_find(&run->cursor->position_properties, COMPACTION_PROPERTY);
+    if (!named || strtoll(named, NULL, 10) != run->where.id)
+        return run_fail(run, OX_E_CONFLICT, "the cursor has moved past the horizon");
     OX_CRASHPOINT(s->loop, "compaction.after_switch");
     run->old = c->ledger;
     c->ledger = compacted_new(c, run->where, run->cursor->mark_delete);
@@ -510,6 +573,9 @@ static ox_step run_switched(struct ox_seq *s)
     c->info.horizon = c->ledger->upto;
     c->info.entries = run->next_entry;
     c->info.bytes = (int64_t)run->close.length;
+    if (run->cleaner)
+        run->cleaner->end(run->cleaner, true);
+    run->cleaner = NULL;
     return run_note_ledgers(run, true, false, run_forgotten, "run_forgotten");
 }
 

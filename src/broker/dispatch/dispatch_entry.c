@@ -5,6 +5,7 @@
 #include "broker/dispatch/dispatch_int.h"
 #include "broker/format/entry.h"
 #include "broker/subscription/limits.h"
+#include "mledger/observer.h"
 
 static bool part_has_strays(const struct ox_batch_ack *part, uint32_t messages)
 {
@@ -41,6 +42,8 @@ bool dispatch_fill(const struct ox_subscription *s, const struct ox_entry *entry
     }
     if (!ret->parsed)
         return true;
+    if (!ox_entry_is_native(&ret->entry) && ox_ml_hides(s->topic->ml, entry->data))
+        return false;
     bool gone = false;
     const struct ox_batch_ack *partly = part_of(s->cursor, entry->pos, ret->out.messages, &gone);
     if (partly) {

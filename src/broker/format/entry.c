@@ -4,9 +4,22 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "wire/records/entry.h"
 
+static enum ox_err kafka_to_pulsar(const struct ox_entry_view *view, struct ox_buf *ret)
+{
+    struct ox_kentry e;
+    ox_kentry_parse(view->parts.entry, &e);
+    if (!e.is_batch)
+        return OX_E_MALFORMED;
+    OX_CLEANUP(ox_inflater_fini) struct ox_inflater z = {0};
+    *ret = ox_kentry_to_pulsar(&e, &z);
+    return OX_OK;
+}
+
+static const struct ox_entry_format kafka_format = {.name = "kafka", .to_pulsar = kafka_to_pulsar};
 static const struct ox_entry_format pulsar_format = {.name = "pulsar"};
-static const struct ox_entry_format *const formats[] = {&pulsar_format};
+static const struct ox_entry_format *const formats[] = {&pulsar_format, &kafka_format};
 
 static bool span_is(struct ox_span span, const char *text)
 {
@@ -42,6 +55,19 @@ struct ox_buf ox_entry_to_pulsar(const struct ox_entry_view *view)
     if (!ox_entry_is_native(view) && view->format->to_pulsar(view, &converted) == OX_OK)
         return converted;
     return ox_buf_ref(view->parts.entry);
+}
+
+struct ox_buf ox_entry_native(struct ox_buf data)
+{
+    struct ox_entry_view view;
+    return ox_entry_parse(data, &view) && !ox_entry_is_native(&view) ? ox_entry_to_pulsar(&view) : ox_buf_ref(data);
+}
+
+bool ox_entry_is_reserved(struct ox_buf data)
+{
+    struct ox_kentry e;
+    ox_kentry_parse(data, &e);
+    return e.is_batch;
 }
 
 uint32_t ox_entry_messages(struct ox_buf data)

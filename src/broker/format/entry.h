@@ -38,6 +38,10 @@ static inline bool ox_entry_is_native(const struct ox_entry_view *view)
 // The entry as Pulsar clients read it, without broker entry metadata. The caller owns the reference. An entry that cannot
 // be converted is returned as stored, because any producer can set the property.
 struct ox_buf ox_entry_to_pulsar(const struct ox_entry_view *view);
+// The same from an entry's bytes. An entry in Pulsar's format is returned whole.
+struct ox_buf ox_entry_native(struct ox_buf data);
+// True for an entry that only the Kafka front end may write, because it sets its own offsets. It has no checksum.
+bool ox_entry_is_reserved(struct ox_buf data);
 // The number of messages. A malformed entry counts as one.
 uint32_t ox_entry_messages(struct ox_buf data);
 // The batch index of the last message, or -1 if the entry is not a batch.

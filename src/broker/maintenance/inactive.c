@@ -5,6 +5,7 @@
 #include "broker/catalog/partitions.h"
 #include "broker/maintenance/policing.h"
 #include "broker/subscription/subscription_int.h"
+#include "mledger/observer.h"
 
 // ---- topics
 
@@ -26,6 +27,8 @@ static bool topic_is_active(const struct ox_topic *t)
 // Retention by time keeps the topic itself too.
 static bool topic_is_retained(const struct ox_topic *t, uint64_t idle_ns)
 {
+    if (t->ml && t->ml->observer && t->ml->observer->owns_retention)
+        return true;
     return t->policies.retention_ms < 0 || idle_ns / OX_MS < (uint64_t)t->policies.retention_ms;
 }
 

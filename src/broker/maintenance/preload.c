@@ -28,6 +28,7 @@ struct preload_topic {
     struct ox_topic_name name;
     struct ox_meta_children cursors;
     struct ox_topic_get get;
+    bool kafka; // it needs its retention and compaction
 };
 
 // Takes the next step of the walk if there is room, or frees the preload if it is over.
@@ -80,7 +81,7 @@ static void preload_topic_listed(struct ox_op *op)
             subscribed |= !cursor_is_internal(t->cursors.names[i]);
         ox_meta_names_free(t->cursors.names, t->cursors.count);
     }
-    if (!subscribed) {
+    if (!subscribed && !t->kafka) {
         preload_topic_done(t, op->err);
         return;
     }
@@ -102,6 +103,7 @@ static void preload_topic(struct preload *p, const char *log)
     char *path = ox_asprintf("/managed-ledgers/%s", log);
     t->preload = p;
     t->name = name;
+    t->kafka = p->walk.observed;
     p->running++;
     ox_op_init(&t->cursors.op, p->shard->loop, preload_topic_listed, "preload.cursors");
     ox_meta_children(p->shard->meta, &t->cursors, path);

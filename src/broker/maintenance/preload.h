@@ -1,4 +1,4 @@
-// preload.h - loads the topics that have subscriptions, after the start and after a change of owner, in the background.
+// preload.h - loads the topics that have subscriptions or Kafka offsets, after the start and after a change of owner, in the background.
 //
 // Only loaded topics report their backlog in the metrics and expire their messages. Without this, a topic whose
 // consumers are down would do neither after a restart.

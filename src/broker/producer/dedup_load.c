@@ -49,6 +49,8 @@ static void read_note(struct ox_dedup *d, const struct ox_entry *entry)
     if (!ox_entry_parse(entry->data, &view))
         return;
     d->noted++;
+    if (!ox_entry_is_native(&view) && ox_entry_is_reserved(entry->data))
+        return;
     if (meta->has_marker || (meta->is_chunk && meta->chunk_id < meta->num_chunks - 1))
         return;
     struct dedup_name *n = ox_dedup_name(d->topic, meta->producer_name.data, meta->producer_name.len);

@@ -2,6 +2,7 @@
 #include "broker/compaction/compaction.h"
 #include "broker/core/topic_int.h"
 #include "broker/format/entry.h"
+#include "mledger/observer.h"
 
 static void last_id_finish(struct ox_last_id *o, enum ox_err err)
 {
@@ -38,6 +39,8 @@ static void last_id_compacted(struct ox_op *op)
 // The last entry there is: that of the newest ledger that holds one.
 static struct ox_pos last_entry(const struct ox_mledger *ml)
 {
+    if (ml->observer)
+        return ox_ml_ledger(ml, ml->observer->last_visible.ledger) ? ml->observer->last_visible : OX_POS_EARLIEST;
     if (ml->last.entry >= 0)
         return ml->last;
     for (size_t i = ml->ledger_count; i-- > 0;) {

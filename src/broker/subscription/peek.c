@@ -16,12 +16,6 @@ static bool peek_begin(struct ox_topic *t, struct ox_op *op)
     return false;
 }
 
-static struct ox_buf peek_convert(struct ox_buf data)
-{
-    struct ox_entry_view view;
-    return ox_entry_parse(data, &view) && !ox_entry_is_native(&view) ? ox_entry_to_pulsar(&view) : ox_buf_ref(data);
-}
-
 static void peek_read(struct ox_op *op)
 {
     struct ox_peek *o = CONTAINER_OF(op, struct ox_peek, read.op);
@@ -30,7 +24,7 @@ static void peek_read(struct ox_op *op)
         bool there = o->read.count && ox_pos_equal(o->read.entries[0].pos, o->pos);
         o->entry = (struct ox_entry){.pos = o->pos};
         if (there)
-            o->entry.data = peek_convert(o->read.entries[0].data);
+            o->entry.data = ox_entry_native(o->read.entries[0].data);
         err = there ? OX_OK : OX_E_NO_ENTRY;
         ox_ml_read_fini(&o->read);
     }

@@ -15,8 +15,6 @@ enum { PROPERTY = 1, KEY, PAYLOAD_SIZE, COMPACTED_OUT, EVENT_TIME, KEY_IS_BASE64
 struct translation {
     struct ox_str payload;
     struct ox_str pair, text; // scratch
-    struct ox_str first_key;  // the key that Key_Shared subscriptions route the batch by
-    bool first_key_is_base64;
     int32_t messages;
 };
 
@@ -69,22 +67,23 @@ static void translate_headers(struct translation *t, struct ox_span headers)
 static void translate_key(struct translation *t, struct ox_span key)
 {
     struct ox_span text = translate_text(t, key, "");
-    bool base64 = text.len != key.len;
     field_add_bytes(&t->payload, KEY, text);
-    if (base64)
+    if (text.len != key.len)
         field_add_number(&t->payload, KEY_IS_BASE64, 1);
-    if (t->first_key.len == 0) {
-        ox_str_add(&t->first_key, text.data, text.len);
-        t->first_key_is_base64 = base64;
-    }
+}
+
+// Messages that clients skip stand in for the records that compaction has removed.
+static void translate_gap(struct translation *t, int32_t upto)
+{
+    static const uint8_t removed[] = {0, 0, 0, 4, PAYLOAD_SIZE << 3, 0, COMPACTED_OUT << 3, 1};
+    for (; t->messages < upto; t->messages++)
+        ox_str_add(&t->payload, removed, sizeof removed);
 }
 
 static void translate_record(struct translation *t, const struct ox_krecord *r, uint64_t offset)
 {
-    static const uint8_t removed[] = {0, 0, 0, 4, PAYLOAD_SIZE << 3, 0, COMPACTED_OUT << 3, 1};
     struct ox_str *out = &t->payload;
-    for (; t->messages < r->offset_delta; t->messages++)
-        ox_str_add(out, removed, sizeof removed);
+    translate_gap(t, r->offset_delta);
     size_t start = out->len;
     ox_str_add(out, "size", 4);
     translate_headers(t, r->headers);
@@ -105,13 +104,15 @@ static void translate_record(struct translation *t, const struct ox_krecord *r, 
 static bool translate_records(struct translation *t, const struct ox_kbatch *b, struct ox_inflater *z)
 {
     struct ox_span plain;
-    if (ox_kbatch_inflate(b, z, &plain))
+    if (b->last_offset_delta >= OX_KBATCH_RECORDS_MAX || ox_kbatch_inflate(b, z, &plain))
         return false;
     for (struct ox_krecord r; ox_krecord_next(b, &plain, &r);) {
-        if (r.offset_delta >= OX_KBATCH_RECORDS_MAX)
+        if (r.offset_delta < t->messages || r.offset_delta > b->last_offset_delta)
             return false;
         translate_record(t, &r, (uint64_t)b->base_offset + (uint64_t)r.offset_delta);
     }
+    if (t->messages > 0)
+        translate_gap(t, b->last_offset_delta + 1);
     return plain.len == 0;
 }
 
@@ -125,8 +126,6 @@ static struct ox_buf translation_finish(const struct translation *t, const struc
     meta.has_marker_type = t->messages == 0;
     meta.has_num_messages_in_batch = t->messages > 0;
     meta.num_messages_in_batch = t->messages;
-    meta.partition_key = t->first_key.len ? t->first_key.data : NULL;
-    meta.has_partition_key_b64_encoded = meta.partition_key_b64_encoded = t->first_key_is_base64;
     meta.has_uncompressed_size = true;
     meta.uncompressed_size = (uint32_t)t->payload.len;
     OX_CLEANUP(ox_buf_unref)
@@ -146,6 +145,5 @@ struct ox_buf ox_kentry_to_pulsar(const struct ox_kentry *e, struct ox_inflater 
     ox_str_fini(&t.payload);
     ox_str_fini(&t.pair);
     ox_str_fini(&t.text);
-    ox_str_fini(&t.first_key);
     return out;
 }

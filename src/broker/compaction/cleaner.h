@@ -1,0 +1,27 @@
+// cleaner.h - replaces the rules by which a topic's compaction chooses what to keep.
+//
+// The run still reads the entries, writes the compacted ledger and switches to it. Its first pass covers only the entries
+// after the horizon; the second covers the old compacted ledger and those.
+#ifndef BROKER_COMPACTION_CLEANER_H
+#define BROKER_COMPACTION_CLEANER_H
+
+#include "broker/core/topic.h"
+
+struct ox_cleaner {
+    // A run starts. Sets its last entry, which is not before the horizon. False: there is nothing to do.
+    bool (*begin)(struct ox_cleaner *c, struct ox_pos *ret_end);
+    // Handles the entries of a read up to *end, then finishes op. The first pass may lower *end. The second replaces the
+    // data of each entry by what is to be stored, or by an empty slice.
+    void (*sift)(struct ox_cleaner *c, struct ox_op *op, struct ox_ml_read *read, bool second, struct ox_pos *end);
+    // Adds the numbers that are stored atomically with the new horizon, and returns how many messages were removed.
+    uint64_t (*describe)(struct ox_cleaner *c, struct ox_kv *properties);
+    // Called once for each run that began: at the moment of the switch, or after a failure.
+    void (*end)(struct ox_cleaner *c, bool switched);
+};
+
+// Uses the cleaner, which is borrowed until the topic closes, for all runs that start from now on.
+void ox_compaction_set_cleaner(struct ox_topic *t, struct ox_cleaner *c);
+// The numbers stored with the horizon; NULL if compaction has never run or been prepared on this topic.
+const struct ox_kv *ox_compaction_properties(const struct ox_topic *t);
+
+#endif

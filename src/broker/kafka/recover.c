@@ -1,0 +1,171 @@
+// recover.c - reads the snapshot and applies the entries after it. A log without a snapshot is read from its start.
+#include "broker/kafka/partition_int.h"
+
+#define REPLAY_ENTRIES 1024
+#define REPLAY_BYTES (1u << 20)
+#define LOST_OFFSETS (INT64_C(1) << 36) // are skipped where the end of the log is lost: more than any ledger holds
+
+struct recovery {
+    struct ox_seq seq;
+    struct partition *partition;
+    struct ox_op step;
+    struct ox_ml_read read;
+    bool end_unknown; // entries were lost, and no later record batch has shown how many offsets they had
+};
+
+static struct recovery *recovery_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct recovery, seq);
+}
+
+static ox_step recovery_configured(struct ox_seq *s);
+static ox_step recovery_loaded(struct ox_seq *s);
+static ox_step recovery_read(struct ox_seq *s);
+static ox_step recovery_apply(struct ox_seq *s);
+static ox_step recovery_attach(struct ox_seq *s);
+static ox_step recovery_save(struct ox_seq *s);
+static ox_step recovery_saved(struct ox_seq *s);
+
+static void recovery_reset(struct partition *p)
+{
+    log_state_fini(&p->state);
+    log_state_init(&p->state);
+}
+
+static ox_step recovery_start(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct partition *p = r->partition;
+    if (p->pub.topic->ml->observer) // an earlier attempt failed only at the snapshot
+        return OX_GOTO(s, recovery_save);
+    ox_seq_bind(s, &r->step, "partition.config");
+    log_config_read(p->pub.topic, &r->step, &p->config, true);
+    return OX_WAIT(s, recovery_configured);
+}
+
+static ox_step recovery_configured(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    recovery_reset(r->partition);
+    ox_seq_bind(s, &r->step, "partition.snapshot");
+    checkpoint_load(r->partition, &r->step);
+    return OX_WAIT(s, recovery_loaded);
+}
+
+static ox_step recovery_loaded(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct partition *p = r->partition;
+    if (s->err == OX_E_CORRUPT && p->pub.topic->ml->factory->settings.skip_unrecoverable) {
+        recovery_reset(p);
+        r->end_unknown = true;
+    } else if (s->err) {
+        return OX_FINISH(s, s->err);
+    }
+    p->saved.last = p->state.last;
+    r->read.next = (struct ox_pos){p->state.last.ledger, p->state.last.entry + 1};
+    return OX_GOTO(s, recovery_read);
+}
+
+static ox_step recovery_read(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct ox_topic *t = r->partition->pub.topic;
+    struct ox_pos from = r->read.next;
+    if (t->state != OX_TOPIC_LOADING && t->state != OX_TOPIC_OPEN)
+        return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    if (ox_ml_count(t->ml, (struct ox_pos){from.ledger, from.entry - 1}, t->ml->last) == 0)
+        return OX_GOTO(s, recovery_attach);
+    r->read = (struct ox_ml_read){.from = from, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
+    ox_seq_bind(s, &r->read.op, "partition.replay");
+    ox_mledger_read(t->ml, &r->read);
+    return OX_WAIT(s, recovery_apply);
+}
+
+static ox_step recovery_apply(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    r->end_unknown |= r->read.count == 0;
+    for (size_t i = 0; i < r->read.count; i++) {
+        const struct ox_entry *entry = &r->read.entries[i];
+        struct ox_kentry e;
+        ox_kentry_parse(entry->data, &e);
+        log_state_apply(&r->partition->state, &e, entry->pos, entry->data.len);
+        r->end_unknown &= !e.is_batch;
+    }
+    ox_ml_read_fini(&r->read);
+    return OX_GOTO(s, recovery_read);
+}
+
+// The state has caught up with the log, and follows it from this step on.
+static ox_step recovery_attach(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct partition *p = r->partition;
+    struct ox_mledger *ml = p->pub.topic->ml;
+    bool first = !ox_kv_find(&ml->properties, OX_PROPERTY_OBSERVER);
+    bool skips = !first && (r->end_unknown || ml->end_lost);
+    if (skips) {
+        ox_warn(ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q,
+                p->pub.topic->name.full, (long long)p->state.end, "the offsets of lost entries are not used again");
+        p->state.end += LOST_OFFSETS;
+    }
+    if (r->end_unknown)
+        p->state.last = ox_pos_max(p->state.last, ml->last);
+    ml->observer = &p->observer;
+    p->pub.start = p->state.start;
+    p->upkeep.active_since_ms = partition_now_ms(p);
+    partition_configured(p);
+    p->observer.trimmed(&p->observer);
+    return first || skips ? OX_GOTO(s, recovery_save) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step recovery_save(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    ox_seq_bind(s, &r->step, "partition.save");
+    checkpoint_save(r->partition, &r->step);
+    return OX_WAIT(s, recovery_saved);
+}
+
+static ox_step recovery_saved(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
+static void recovery_done(struct ox_seq *s, enum ox_err err)
+{
+    static const char damaged[] = "the topic's Kafka offsets cannot be recovered because stored data is damaged: "
+                                  "restore it, or set autoSkipNonRecoverableData=true";
+    struct partition *p = recovery_of(s)->partition;
+    struct ox_topic *t = p->pub.topic;
+    if (err && err != OX_E_TOPIC_FENCED)
+        ox_warn(t->shard->log, "partition.recover.failed", "topic=%s step=%s error=%s reason=" OX_LOG_Q, t->name.full,
+                s->step, ox_err_name(err), err == OX_E_CORRUPT ? damaged : ox_err_text(err));
+    if (err == OX_E_CORRUPT && t->state == OX_TOPIC_LOADING)
+        ox_topic_load_explain(t, damaged);
+    ox_free(recovery_of(s));
+    p->ready = !err;
+    if (p->ready && p->state.spans.count > 0)
+        retention_check_soon(p);
+    partition_finish_all(&p->openers, err);
+    ox_mledger_release_trim(t->ml);
+    ox_topic_unpin(t);
+}
+
+void partition_recover(struct partition *p, struct ox_op *op)
+{
+    ox_op_begin(op);
+    ox_list_push_back(&p->openers, &op->link);
+    if (p->openers.count > 1)
+        return;
+    struct recovery *r = ox_malloc(sizeof *r);
+    r->partition = p;
+    ox_topic_pin(p->pub.topic);
+    ox_mledger_hold_trim(p->pub.topic->ml);
+    ox_seq_start(&r->seq, partition_loop(p), "partition.recover", recovery_start, recovery_done);
+}

@@ -1,0 +1,40 @@
+// sieve.h - Kafka's rules of compaction, applied entry by entry. It does no I/O and may run in a job.
+//
+// A kept entry gets broker entry metadata: the index is its last offset, and the timestamp says when it was first kept.
+#ifndef BROKER_KAFKA_SIEVE_H
+#define BROKER_KAFKA_SIEVE_H
+
+#include "base/map.h"
+#include "broker/kafka/index.h"
+#include "wire/records/entry.h"
+
+struct sieve_entry {
+    struct ox_kentry parsed; // its slices must not be counted, because the slabs belong to the loop thread
+    struct ox_pos pos;
+    int64_t offset;
+    bool aborted;       // it belongs to a transaction that the partition lists as aborted
+    bool cleaned;       // it comes from the compacted ledger
+    struct ox_buf kept; // result of sieve_filter, with one reference; empty: nothing is left
+};
+
+// Zero it and set the inputs.
+struct sieve {
+    int64_t start;               // in: records below this offset are dropped
+    int64_t now_ms;              // in
+    int64_t expired_ms;          // in: tombstones and spent markers that were first kept up to this time are dropped
+    size_t key_bytes;            // result: the memory that `keys` takes
+    int64_t expiring_ms;         // result: when the oldest remaining tombstone or spent marker was first kept; 0: none
+    uint64_t removed;            // result: records
+    struct spans spans;          // result: the index of what was kept
+    struct ox_map keys;          // private: the last offset of each key
+    struct ox_map transactions;  // private: the producers that have kept records since their last marker
+    struct ox_inflater inflater; // private
+};
+// Frees everything.
+void sieve_fini(struct sieve *s);
+// First pass: notes the entry's records as the last of their keys. Errors: CORRUPT.
+enum ox_err sieve_note(struct sieve *s, const struct sieve_entry *e) OX_CHECKED;
+// Second pass: sets e->kept. Records without a key are kept. Errors: CORRUPT.
+enum ox_err sieve_filter(struct sieve *s, struct sieve_entry *e) OX_CHECKED;
+
+#endif
