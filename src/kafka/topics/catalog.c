@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "broker/catalog/partitions.h"
+#include "broker/kafka/partition.h"
 #include "kafka/topics/properties.h"
 
 #define READS_MAX 64u            // in the background, at once
@@ -127,6 +128,11 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     bool same_configs = now.configs.count == e->topic.configs.count && ox_kv_contains(&now.configs, &e->topic.configs);
     if (!same_configs || now.partitions != e->topic.partitions || !ox_kafka_uuid_equal(now.id, e->topic.id))
         entry_hide(e);
+    if (!same_configs) {
+        OX_CLEANUP(ox_topic_name_fini) struct ox_topic_name base;
+        ox_kafka_name_to_broker(&base, now.name);
+        ox_partition_reconfigure(c->server->shard, &base, (uint32_t)now.partitions);
+    }
     ox_kv_fini(&e->topic.configs);
     e->topic = now;
     if (e->visible)

@@ -1,0 +1,33 @@
+// data.c - the service.
+#include "kafka/data/data.h"
+
+#include "kafka/data/fetch_session.h"
+
+static void data_init(struct ox_kafka *k)
+{
+    k->data = ox_malloc(sizeof *k->data);
+}
+
+static void data_fini(struct ox_kafka *k)
+{
+    OX_ASSERT(ox_map_count(&k->data->loads) == 0 && ox_map_count(&k->data->sessions) == 0);
+    ox_free(k->data);
+    k->data = NULL;
+}
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_PRODUCE, kafka_handle_produce, true},
+    {OX_KAFKA_API_FETCH, kafka_handle_fetch, false},
+    {OX_KAFKA_API_LIST_OFFSETS, kafka_handle_list_offsets, false},
+    {OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, kafka_handle_offset_for_leader_epoch, false},
+    {OX_KAFKA_API_DELETE_RECORDS, kafka_handle_delete_records, false},
+    {OX_KAFKA_API_DESCRIBE_PRODUCERS, kafka_handle_describe_producers, false},
+};
+
+const struct ox_kafka_service ox_kafka_data_service = {
+    .handlers = handlers,
+    .n_handlers = OX_COUNT(handlers),
+    .init = data_init,
+    .stop = fetch_sessions_close,
+    .fini = data_fini,
+};

@@ -1,0 +1,50 @@
+// data_int.h - the service's state and its handlers.
+#ifndef KAFKA_DATA_DATA_INT_H
+#define KAFKA_DATA_DATA_INT_H
+
+#include "kafka/data/target.h"
+#include "kafka/server/request.h"
+
+struct ox_kafka_data {
+    struct ox_map loads;    // partitions that targets wait for, by the broker's name
+    struct ox_map sessions; // of struct fetch_session, by id
+    size_t session_parts;   // partitions in those sessions
+};
+
+// Fills in a partition's current_leader and the response's node_endpoints, for Produce and Fetch (KIP-951).
+#define KAFKA_HINT_LEADER(r, response, out, target)                                                              \
+    do {                                                                                                         \
+        struct ox_kafka_leader hint;                                                                             \
+        if (!ox_kafka_target_hint(target, &hint))                                                                \
+            break;                                                                                               \
+        (out)->current_leader.leader_id = hint.node.id;                                                          \
+        (out)->current_leader.leader_epoch = hint.epoch;                                                         \
+        size_t at = 0;                                                                                           \
+        while (at < (response)->n_node_endpoints && (response)->node_endpoints[at].node_id != hint.node.id)      \
+            at++;                                                                                                \
+        if (at == (response)->n_node_endpoints)                                                                  \
+            *OX_KAFKA_APPEND(&(r)->arena, response, node_endpoints) = (__typeof__(*(response)->node_endpoints)){ \
+                hint.node.id, ox_kafka_strdup(r, hint.node.host), hint.node.port, NULL};                         \
+    } while (0)
+
+// One partition of a request that answers each partition by itself.
+struct kafka_item {
+    struct ox_kafka_target target;
+    struct ox_kafka_request *r;
+    const void *in; // its part of the request
+    void *out;      // its part of the response
+};
+// Allocates `size` bytes that start with a copy of `item`, defers the reply, and opens the target.
+void kafka_item_start(const struct kafka_item *item, size_t size);
+// Releases the target and replies.
+void kafka_item_finish(struct kafka_item *item);
+
+// The handlers.
+void kafka_handle_produce(struct ox_kafka_request *r);
+void kafka_handle_fetch(struct ox_kafka_request *r);
+void kafka_handle_list_offsets(struct ox_kafka_request *r);
+void kafka_handle_offset_for_leader_epoch(struct ox_kafka_request *r);
+void kafka_handle_delete_records(struct ox_kafka_request *r);
+void kafka_handle_describe_producers(struct ox_kafka_request *r);
+
+#endif

@@ -1,0 +1,56 @@
+// fetch_session.h - the partitions that a consumer fetches (KIP-227). A fetch without a session has a temporary one.
+//
+// A session watches its partitions between requests, so a request looks only at those that have changed.
+#ifndef KAFKA_DATA_FETCH_SESSION_H
+#define KAFKA_DATA_FETCH_SESSION_H
+
+#include "kafka/data/data_int.h"
+
+struct fetch_topic {
+    struct ox_map_node by_key; // its name or its id
+    char *name;                // NULL if it is given by id
+    struct ox_kafka_uuid id;
+    struct ox_map parts; // by index
+};
+
+struct fetch_part {
+    struct fetch_session *session;
+    struct fetch_topic *topic;
+    struct ox_map_node by_index;
+    struct ox_link active;
+    struct ox_kafka_target target;
+    struct ox_partition_watch watch;
+    struct oxk_fetch_request_partition wanted;
+    int64_t told_start, told_stable, told_end; // in the last response that listed it
+    // For the running request.
+    struct oxk_fetch_response_diverging_epoch diverging; // end_offset -1: it does not diverge
+    struct ox_partition_read read;
+    uint64_t seen_bytes; // partition->bytes at the last attempt to read
+    int64_t seen_stable; // likewise partition->stable if it held back records, else -1
+};
+#define FETCH_PART_OF(l) CONTAINER_OF(l, struct fetch_part, active)
+
+struct fetch_session {
+    struct ox_kafka *server;
+    struct ox_map_node by_id;
+    int32_t id;    // 0: it is not in the cache, and ends with its request
+    int32_t epoch; // of the next request
+    bool by_topic_id;
+    struct ox_map topics;
+    size_t part_count;
+    struct ox_list active; // the parts that may have something to report; the least recently served is first
+    struct ox_timer expiry;
+    struct ox_kafka_request *request;         // that uses it now, or NULL
+    void (*wake)(struct ox_kafka_request *r); // public: tells that request that a part has changed
+};
+
+// Finds or makes the request's session and applies the request to it. Returns Kafka's error code.
+int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **ret);
+// The request has been answered.
+void fetch_session_leave(struct fetch_session *s);
+// Ends all sessions; one that is in use ends with its request.
+void fetch_sessions_close(struct ox_kafka *k);
+// Stops watching the part's partition and gives it back.
+void fetch_part_release(struct fetch_part *part);
+
+#endif

@@ -1,0 +1,313 @@
+// handle_fetch.c - Fetch: open the partitions, read them in waves that fit the response, then answer or wait.
+#include "kafka/data/fetch_session.h"
+
+#define RESPONSE_BYTES_MAX (16 << 20)
+#define WAVE_READS_MAX 32 // each may return one batch beyond its share
+#define WITH_STORAGE_ERROR 6
+
+struct fetch {
+    struct ox_seq seq;
+    struct ox_kafka_request *r;
+    const struct oxk_fetch_request *request;
+    struct fetch_session *session;
+    struct ox_timer deadline;
+    size_t pending;          // opens or reads
+    struct ox_link *visited; // in session->active: the last part of the finished waves
+    struct ox_link *wave;    // the last part of the running wave
+    size_t bytes, bytes_max;
+    struct ox_buf no_records; // what an empty list points to: some clients cannot read a null one
+    bool urgent;              // answer without waiting for more
+    bool sleeping, changed;   // it waits for a change; one has happened during this attempt
+};
+
+static struct fetch *fetch_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct fetch, seq);
+}
+
+static void fetch_wake(struct ox_kafka_request *r)
+{
+    struct fetch *f = r->state;
+    f->changed = true;
+    if (f->sleeping)
+        ox_seq_resume(&f->seq, OX_OK);
+    f->sleeping = false;
+}
+
+static void fetch_hurry(struct ox_kafka_request *r)
+{
+    struct fetch *f = r->state;
+    f->urgent = true;
+    fetch_wake(r);
+}
+
+static void fetch_deadline(struct ox_timer *timer)
+{
+    fetch_hurry(CONTAINER_OF(timer, struct fetch, deadline)->r);
+}
+
+static void fetch_join(struct fetch *f)
+{
+    if (--f->pending == 0)
+        ox_seq_resume(&f->seq, OX_OK);
+}
+
+// ---- one partition
+
+static int64_t part_limit(const struct fetch *f, const struct fetch_part *part)
+{
+    return f->request->isolation_level ? part->target.partition->stable : part->target.partition->end;
+}
+
+static bool part_is_open(const struct fetch_part *part)
+{
+    return part->target.partition && part->target.partition->topic->state == OX_TOPIC_OPEN;
+}
+
+static void part_opened(struct ox_kafka_target *t)
+{
+    struct fetch_part *part = CONTAINER_OF(t, struct fetch_part, target);
+    if (t->partition)
+        ox_partition_watch(t->partition, &part->watch);
+    fetch_join(part->session->request->state);
+}
+
+// False if the partition has an error or a diverging epoch to report instead of records.
+static bool part_check(struct fetch_part *part)
+{
+    struct ox_kafka_target *t = &part->target;
+    const struct oxk_fetch_request_partition *in = &part->wanted;
+    part->diverging = (struct oxk_fetch_response_diverging_epoch){-1, -1};
+    if (!t->error && !part_is_open(part))
+        t->error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
+    if (!ox_kafka_target_check_epoch(t, in->current_leader_epoch))
+        return false;
+    int32_t epoch = in->last_fetched_epoch;
+    int64_t end = epoch < 0 ? t->partition->end : ox_partition_epoch_end(t->partition, &epoch);
+    if (in->fetch_offset < t->partition->start || end < 0 || (epoch < 0 && in->fetch_offset > end))
+        t->error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
+    else if (epoch < in->last_fetched_epoch || in->fetch_offset > end)
+        part->diverging = (struct oxk_fetch_response_diverging_epoch){epoch, end};
+    return !t->error && part->diverging.end_offset < 0;
+}
+
+static void part_read_done(struct ox_op *op)
+{
+    struct fetch_part *part = CONTAINER_OF(op, struct fetch_part, read.op);
+    part->target.error = ox_kafka_partition_error(op->err);
+    if (op->err == OX_E_NO_ENTRY)
+        part->target.error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
+    fetch_join(part->session->request->state);
+}
+
+// Starts a read if there is something to read, and returns how much of `room` it may take.
+static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
+{
+    if (!part_check(part)) {
+        f->urgent = true;
+        return 0;
+    }
+    struct ox_partition *p = part->target.partition;
+    int64_t limit = part_limit(f, part);
+    size_t share = OX_MIN(room, (size_t)OX_MAX(part->wanted.partition_max_bytes, 0));
+    part->seen_bytes = p->bytes;
+    part->seen_stable = limit < p->end ? limit : -1;
+    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0))
+        return 0;
+    part->read = (struct ox_partition_read){.offset = part->wanted.fetch_offset, .limit = limit, .bytes_max = share};
+    f->pending++;
+    ox_op_init(&part->read.op, f->r->loop, part_read_done, "kafka.fetch");
+    ox_partition_read(p, &part->read);
+    return share;
+}
+
+// Only the first batch of a response may exceed the limits.
+static void part_accept(struct fetch *f, struct fetch_part *part)
+{
+    struct ox_partition_read *read = &part->read;
+    f->urgent |= part->target.error || (read->count && read->next < read->limit);
+    if (read->count == 0)
+        return;
+    bool overflows = f->bytes + read->bytes > f->bytes_max;
+    if (f->bytes > 0 && (overflows || (int64_t)read->bytes > part->wanted.partition_max_bytes)) {
+        ox_partition_read_fini(read);
+        f->urgent = true;
+    }
+    f->bytes += read->bytes;
+    if (overflows)
+        f->bytes_max = 0;
+}
+
+static bool part_has_news(const struct fetch_part *part)
+{
+    const struct ox_partition *p = part->target.partition;
+    return part->target.error || part->read.count || part->diverging.end_offset >= 0 || part->told_end != p->end ||
+           part->told_stable != p->stable || part->told_start != p->start;
+}
+
+static void part_describe(struct fetch *f, struct fetch_part *part, struct oxk_fetch_response_partition *out)
+{
+    struct ox_kafka_request *r = f->r;
+    struct oxk_fetch_response *response = r->response;
+    struct ox_partition *p = part->target.error ? NULL : part->target.partition;
+    out->partition_index = part->target.index;
+    out->error_code = part->target.error;
+    if (out->error_code == OX_KAFKA_KAFKA_STORAGE_ERROR && r->version < WITH_STORAGE_ERROR)
+        out->error_code = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
+    out->high_watermark = part->told_end = p ? p->end : -1;
+    out->last_stable_offset = part->told_stable = p ? p->stable : -1;
+    out->log_start_offset = part->told_start = p ? p->start : -1;
+    out->diverging_epoch = part->diverging;
+    out->records = (struct ox_kafka_records){part->read.count ? part->read.batches : &f->no_records, part->read.count};
+    out->aborted_transactions = NULL;
+    KAFKA_HINT_LEADER(r, response, out, &part->target);
+    if (p)
+        ox_partition_count_sent(p, &part->read);
+    if (p && f->request->isolation_level)
+        OX_KAFKA_ARRAY(&r->arena, out, aborted_transactions, part->read.aborted.count);
+    for (size_t i = 0; out->aborted_transactions && i < out->n_aborted_transactions; i++) {
+        out->aborted_transactions[i].producer_id = part->read.aborted.items[i].producer_id;
+        out->aborted_transactions[i].first_offset = part->read.aborted.items[i].first_offset;
+    }
+}
+
+// ---- the request
+
+static ox_step fetch_read(struct ox_seq *s);
+static ox_step fetch_collect(struct ox_seq *s);
+static ox_step fetch_wait(struct ox_seq *s);
+
+// A partition that has closed is opened again: an unload is invisible, and a transfer ends with the new leader known.
+static ox_step fetch_open(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    f->changed = false;
+    f->bytes = 0;
+    f->bytes_max = (size_t)OX_MIN(OX_MAX(f->request->max_bytes, 0), RESPONSE_BYTES_MAX);
+    f->visited = f->wave = &f->session->active.head;
+    f->pending = 1;
+    OX_LIST_EACH(&f->session->active, l) {
+        struct fetch_part *part = FETCH_PART_OF(l);
+        part->target.error = OX_KAFKA_NONE;
+        if (part_is_open(part))
+            continue;
+        fetch_part_release(part);
+        f->pending++;
+        part->target.ready = part_opened;
+        ox_kafka_target_open(&part->target);
+    }
+    return --f->pending ? OX_WAIT(s, fetch_read) : OX_GOTO(s, fetch_read);
+}
+
+static ox_step fetch_read(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    size_t room = f->bytes < f->bytes_max ? f->bytes_max - f->bytes : 0;
+    while (ox_list_next(&f->session->active, f->wave) && (f->pending == 0 || (room > 0 && f->pending < WAVE_READS_MAX))) {
+        f->wave = f->wave->next;
+        room -= part_read(f, FETCH_PART_OF(f->wave), room);
+    }
+    return f->pending ? OX_WAIT(s, fetch_collect) : OX_GOTO(s, fetch_collect);
+}
+
+static ox_step fetch_collect(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    while (f->visited != f->wave) {
+        f->visited = f->visited->next;
+        part_accept(f, FETCH_PART_OF(f->visited));
+    }
+    if (ox_list_next(&f->session->active, f->wave))
+        return OX_GOTO(s, fetch_read);
+    if (f->urgent || (int64_t)f->bytes >= f->request->min_bytes || (f->bytes && f->bytes >= f->bytes_max))
+        return OX_FINISH(s, OX_OK);
+    OX_LIST_EACH(&f->session->active, l)
+        ox_partition_read_fini(&FETCH_PART_OF(l)->read);
+    return OX_GOTO(s, fetch_wait);
+}
+
+// Estimates without reading whether another attempt would end the request.
+static bool fetch_may_succeed(struct fetch *f)
+{
+    uint64_t bytes = f->bytes;
+    OX_LIST_EACH(&f->session->active, l) {
+        const struct fetch_part *part = FETCH_PART_OF(l);
+        const struct ox_partition *p = part->target.partition;
+        if (!part_is_open(part) || (part->seen_stable >= 0 && p->stable > part->seen_stable))
+            return true;
+        bytes += p->bytes - part->seen_bytes;
+    }
+    return (int64_t)bytes >= OX_MIN(f->request->min_bytes, RESPONSE_BYTES_MAX);
+}
+
+static ox_step fetch_wait(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    if (f->urgent || (f->changed && fetch_may_succeed(f)))
+        return OX_GOTO(s, fetch_open);
+    f->sleeping = true;
+    return OX_WAIT(s, fetch_wait);
+}
+
+static void fetch_respond(struct fetch *f)
+{
+    struct oxk_fetch_response *response = f->r->response;
+    struct oxk_fetch_response_topic *out = NULL;
+    const struct fetch_topic *topic = NULL;
+    response->session_id = f->session->id;
+    OX_LIST_EACH(&f->session->active, l) {
+        struct fetch_part *part = FETCH_PART_OF(l);
+        if (!part_has_news(part))
+            continue;
+        if (!out || part->topic != topic) {
+            topic = part->topic;
+            out = OX_KAFKA_APPEND(&f->r->arena, response, responses);
+            out->topic = topic->name;
+            out->topic_id = topic->id;
+        }
+        part_describe(f, part, OX_KAFKA_APPEND(&f->r->arena, out, partitions));
+    }
+    ox_kafka_reply(f->r);
+}
+
+// Parts that were served move to the end, so that none starves. Those that have caught up rest until they change.
+static void fetch_done(struct ox_seq *s, enum ox_err err)
+{
+    (void)err;
+    struct fetch *f = fetch_of(s);
+    struct ox_list served, *active = &f->session->active;
+    ox_timer_stop(&f->deadline);
+    fetch_respond(f);
+    ox_list_init(&served);
+    OX_LIST_EACH(active, l) {
+        struct fetch_part *part = FETCH_PART_OF(l);
+        bool rests = part_is_open(part) && !part_has_news(part) && part->wanted.fetch_offset == part->told_end;
+        if (rests || part->read.count)
+            ox_list_remove(active, l);
+        if (part->read.count)
+            ox_list_push_back(&served, l);
+        ox_partition_read_fini(&part->read);
+    }
+    ox_list_splice(active, &served);
+    fetch_session_leave(f->session);
+}
+
+void kafka_handle_fetch(struct ox_kafka_request *r)
+{
+    struct oxk_fetch_response *response = r->response;
+    struct fetch *f = r->state = ox_kafka_alloc(r, 1, sizeof *f);
+    f->r = r;
+    f->request = r->body;
+    response->error_code = fetch_session_enter(r, &f->session);
+    if (response->error_code) {
+        ox_kafka_reply(r);
+        return;
+    }
+    f->session->wake = fetch_wake;
+    f->urgent = f->request->max_wait_ms <= 0 || f->session->part_count == 0;
+    r->cancel = fetch_hurry;
+    ox_timer_init(&f->deadline, r->loop, fetch_deadline);
+    if (!f->urgent)
+        ox_timer_start(&f->deadline, (uint64_t)f->request->max_wait_ms * OX_MS);
+    ox_seq_start(&f->seq, r->loop, "kafka.fetch", fetch_open, fetch_done);
+}

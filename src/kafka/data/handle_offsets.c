@@ -1,0 +1,168 @@
+// handle_offsets.c - ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+#include "kafka/data/data_int.h"
+
+// The three requests have the same shape, but name the topic and the partition number differently.
+#define START_ITEMS(r, request, response, topic_member, index_member, on_ready, type)                                     \
+    do {                                                                                                                  \
+        OX_KAFKA_ARRAY(&(r)->arena, response, topics, (request)->n_topics);                                               \
+        for (size_t i = 0; i < (request)->n_topics; i++) {                                                                \
+            __typeof__((request)->topics) in = &(request)->topics[i];                                                     \
+            __typeof__((response)->topics) out = &(response)->topics[i];                                                  \
+            struct ox_kafka_target target = {.name = in->topic_member, .ready = on_ready};                                \
+            out->topic_member = in->topic_member;                                                                         \
+            OX_KAFKA_ARRAY(&(r)->arena, out, partitions, in->n_partitions);                                               \
+            for (size_t j = 0; j < in->n_partitions; j++) {                                                               \
+                out->partitions[j].index_member = target.index = in->partitions[j].index_member;                          \
+                kafka_item_start(&(struct kafka_item){target, r, &in->partitions[j], &out->partitions[j]}, sizeof(type)); \
+            }                                                                                                             \
+        }                                                                                                                 \
+    } while (0)
+
+// ---- ListOffsets
+
+#define SEARCHES_MAX 16 // of one request at a time, because each holds a read buffer
+
+enum { LATEST = -1, EARLIEST = -2, EARLIEST_LOCAL = -4 };
+
+struct listing {
+    struct kafka_item item;
+    struct ox_partition_search search;
+    struct ox_link link;
+};
+
+struct searches {
+    struct ox_list waiting;
+    size_t running;
+};
+
+static void listing_finish(struct listing *l, int64_t offset, int64_t timestamp)
+{
+    struct oxk_list_offsets_response_partition *out = l->item.out;
+    out->error_code = l->item.target.error;
+    out->offset = offset;
+    out->timestamp = timestamp;
+    out->leader_epoch = offset < 0 ? -1 : ox_partition_epoch_at(l->item.target.partition, offset);
+    kafka_item_finish(&l->item);
+}
+
+static void searches_advance(struct searches *all)
+{
+    for (; all->running < SEARCHES_MAX && !ox_list_empty(&all->waiting); all->running++) {
+        struct listing *l = CONTAINER_OF(ox_list_pop_front(&all->waiting), struct listing, link);
+        ox_partition_search(l->item.target.partition, &l->search);
+    }
+}
+
+static void listing_searched(struct ox_op *op)
+{
+    struct listing *l = CONTAINER_OF(op, struct listing, search.op);
+    struct searches *all = l->item.r->state;
+    all->running--;
+    searches_advance(all);
+    l->item.target.error = ox_kafka_partition_error(op->err);
+    listing_finish(l, l->search.offset, l->search.timestamp);
+}
+
+static bool listing_knows(int64_t timestamp, int version)
+{
+    static const int first_version[] = {0, 0, 0, 7, 8, 9, 11}; // of the timestamps 0, -1, -2 and so on
+    return timestamp >= 0 || (timestamp > -(int64_t)OX_COUNT(first_version) && version >= first_version[-timestamp]);
+}
+
+static void listing_ready(struct ox_kafka_target *t)
+{
+    struct listing *l = CONTAINER_OF(t, struct listing, item.target);
+    struct ox_kafka_request *r = l->item.r;
+    const struct oxk_list_offsets_request *request = r->body;
+    const struct oxk_list_offsets_request_partition *in = l->item.in;
+    if (!listing_knows(in->timestamp, r->version))
+        t->error = OX_KAFKA_UNSUPPORTED_VERSION;
+    if (!ox_kafka_target_check_epoch(t, in->current_leader_epoch) || in->timestamp < EARLIEST_LOCAL) {
+        listing_finish(l, -1, -1); // the lower timestamps ask about tiered storage
+        return;
+    }
+    int64_t limit = request->isolation_level ? t->partition->stable : t->partition->end;
+    if (in->timestamp == LATEST || in->timestamp == EARLIEST || in->timestamp == EARLIEST_LOCAL) {
+        listing_finish(l, in->timestamp == LATEST ? limit : t->partition->start, -1);
+        return;
+    }
+    struct searches *all = r->state;
+    l->search = (struct ox_partition_search){.timestamp = in->timestamp, .limit = limit};
+    ox_op_init(&l->search.op, r->loop, listing_searched, "kafka.list_offsets");
+    ox_list_push_back(&all->waiting, &l->link);
+    searches_advance(all);
+}
+
+void kafka_handle_list_offsets(struct ox_kafka_request *r)
+{
+    const struct oxk_list_offsets_request *request = r->body;
+    struct oxk_list_offsets_response *response = r->response;
+    struct searches *all = r->state = ox_kafka_alloc(r, 1, sizeof *all);
+    ox_list_init(&all->waiting);
+    START_ITEMS(r, request, response, name, partition_index, listing_ready, struct listing);
+    ox_kafka_reply(r);
+}
+
+// ---- OffsetForLeaderEpoch
+
+static void epoch_ready(struct ox_kafka_target *t)
+{
+    struct kafka_item *item = CONTAINER_OF(t, struct kafka_item, target);
+    const struct oxk_offset_for_leader_epoch_request_partition *in = item->in;
+    struct oxk_offset_for_leader_epoch_response_partition *out = item->out;
+    if (ox_kafka_target_check_epoch(t, in->current_leader_epoch)) {
+        out->leader_epoch = in->leader_epoch;
+        out->end_offset = ox_partition_epoch_end(t->partition, &out->leader_epoch);
+    }
+    out->error_code = t->error;
+    kafka_item_finish(item);
+}
+
+void kafka_handle_offset_for_leader_epoch(struct ox_kafka_request *r)
+{
+    const struct oxk_offset_for_leader_epoch_request *request = r->body;
+    struct oxk_offset_for_leader_epoch_response *response = r->response;
+    START_ITEMS(r, request, response, topic, partition, epoch_ready, struct kafka_item);
+    ox_kafka_reply(r);
+}
+
+// ---- DeleteRecords
+
+struct deletion {
+    struct kafka_item item;
+    struct ox_op op;
+};
+
+static void deletion_finish(struct deletion *d, int error)
+{
+    struct oxk_delete_records_response_partition *out = d->item.out;
+    out->error_code = (int16_t)error;
+    out->low_watermark = error ? -1 : d->item.target.partition->start;
+    kafka_item_finish(&d->item);
+}
+
+static void deletion_stored(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, op);
+    deletion_finish(d, op->err == OX_E_INVALID ? OX_KAFKA_OFFSET_OUT_OF_RANGE : ox_kafka_partition_error(op->err));
+}
+
+static void deletion_ready(struct ox_kafka_target *t)
+{
+    struct deletion *d = CONTAINER_OF(t, struct deletion, item.target);
+    const struct oxk_delete_records_request_partition *in = d->item.in;
+    if (t->error || !ox_partition_may_delete(t->partition)) {
+        deletion_finish(d, t->error ? t->error : OX_KAFKA_POLICY_VIOLATION);
+        return;
+    }
+    ox_op_init(&d->op, d->item.r->loop, deletion_stored, "kafka.delete_records");
+    ox_partition_delete_before(t->partition, &d->op, in->offset == LATEST ? t->partition->end : in->offset);
+}
+
+void kafka_handle_delete_records(struct ox_kafka_request *r)
+{
+    const struct oxk_delete_records_request *request = r->body;
+    struct oxk_delete_records_response *response = r->response;
+    START_ITEMS(r, request, response, name, partition_index, deletion_ready, struct deletion);
+    ox_kafka_reply(r);
+}

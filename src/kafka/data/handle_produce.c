@@ -1,0 +1,178 @@
+// handle_produce.c - Produce. Every value of acks waits for the same durable write; acks=0 only omits the response.
+#include "broker/producer/append.h"
+#include "kafka/data/data_int.h"
+#include "kafka/server/txn_check.h"
+
+// The first version with each feature.
+enum { WITH_STORAGE_ERROR = 4, WITH_ZSTD = 7, WITH_ABORTABLE = 11, WITH_IMPLICIT_ADD = 12, WITH_TOPIC_IDS = 13 };
+
+struct produce {
+    struct kafka_item item;
+    struct ox_partition_append append;
+};
+
+// A publish rate delays the response, which makes the client wait.
+struct pause {
+    struct ox_append_waiter waiter;
+    struct ox_kafka_request *r;
+    bool waiting;
+};
+
+struct verification {
+    struct ox_kafka_txn_check check;
+    struct produce *produce;
+};
+
+static void produce_fail(struct produce *p, struct ox_kverdict verdict)
+{
+    struct ox_kafka_request *r = p->item.r;
+    struct oxk_produce_response *response = r->response;
+    struct oxk_produce_response_partition *out = p->item.out;
+    if (verdict.code == OX_KAFKA_KAFKA_STORAGE_ERROR && r->version < WITH_STORAGE_ERROR)
+        verdict.code = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
+    out->error_code = p->item.target.error = verdict.code;
+    out->error_message = verdict.why;
+    out->base_offset = -1;
+    if (verdict.of_record)
+        *OX_KAFKA_ARRAY(&r->arena, out, record_errors, 1) =
+            (struct oxk_produce_response_record_error){verdict.record, verdict.why};
+    KAFKA_HINT_LEADER(r, response, out, &p->item.target);
+    r->disconnect |= r->silent; // the only way to make such a client refresh its metadata
+    kafka_item_finish(&p->item);
+}
+
+static void produce_appended(struct ox_op *op)
+{
+    struct produce *p = CONTAINER_OF(op, struct produce, append.op);
+    struct oxk_produce_response_partition *out = p->item.out;
+    out->log_start_offset = p->item.target.partition->start;
+    if (op->err && p->append.verdict.code) {
+        produce_fail(p, p->append.verdict);
+    } else if (op->err) {
+        const char *why =
+            op->err == OX_E_PRODUCER_BUSY ? "the topic has an exclusive Pulsar producer" : ox_err_text(op->err);
+        produce_fail(p, (struct ox_kverdict){.code = ox_kafka_partition_error(op->err), .why = why});
+    } else {
+        out->base_offset = p->append.base_offset;
+        out->log_append_time_ms = p->append.append_time;
+        kafka_item_finish(&p->item);
+    }
+}
+
+static void produce_verified(struct ox_op *op)
+{
+    struct verification *v = CONTAINER_OF(op, struct verification, check.op);
+    enum ox_kafka_error error = v->check.error;
+    if (error == OX_KAFKA_COORDINATOR_NOT_AVAILABLE)
+        error = OX_KAFKA_NOT_ENOUGH_REPLICAS; // which every client retries
+    if (error == OX_KAFKA_TRANSACTION_ABORTABLE && v->produce->item.r->version < WITH_ABORTABLE)
+        error = OX_KAFKA_INVALID_TXN_STATE;
+    ox_partition_verified(&v->produce->append, (int16_t)error, error == OX_KAFKA_NOT_ENOUGH_REPLICAS);
+}
+
+static void produce_verify(struct ox_partition_append *a, int64_t producer_id, int16_t producer_epoch)
+{
+    struct produce *p = CONTAINER_OF(a, struct produce, append);
+    struct ox_kafka_request *r = p->item.r;
+    const struct oxk_produce_request *request = r->body;
+    const struct ox_kafka_topic *topic = ox_kafka_target_topic(&p->item.target);
+    if (!topic || !r->server->txn_check) {
+        ox_partition_verified(a, topic ? OX_KAFKA_INVALID_TXN_STATE : OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, !topic);
+        return;
+    }
+    struct verification *v = ox_kafka_alloc(r, 1, sizeof *v);
+    v->produce = p;
+    v->check = (struct ox_kafka_txn_check){.transactional_id = request->transactional_id,
+                                           .producer_id = producer_id,
+                                           .producer_epoch = producer_epoch,
+                                           .topic = ox_kafka_strdup(r, topic->name),
+                                           .partition = p->item.target.index,
+                                           .add = r->version >= WITH_IMPLICIT_ADD};
+    ox_op_init(&v->check.op, r->loop, produce_verified, "kafka.produce.verify");
+    r->server->txn_check(r->server, &v->check);
+}
+
+static void pause_end(struct ox_append_waiter *w)
+{
+    struct pause *pause = CONTAINER_OF(w, struct pause, waiter);
+    if (pause->waiting)
+        ox_kafka_reply(pause->r);
+    pause->waiting = false;
+}
+
+static void pause_cancel(struct ox_kafka_request *r)
+{
+    struct pause *pause = r->state;
+    ox_append_waiter_cancel(&pause->waiter);
+    pause_end(&pause->waiter);
+}
+
+static void produce_pace(struct produce *p, const struct ox_kbatch *b)
+{
+    struct ox_kafka_request *r = p->item.r;
+    struct pause *pause = r->state;
+    uint32_t records = (uint32_t)OX_MIN((size_t)OX_MAX(b->count, 0), p->append.batch.len); // not yet validated
+    if (r->canceled || ox_topic_append_pace(p->item.target.partition->topic, &pause->waiter, records, p->append.batch.len))
+        return;
+    if (!pause->waiting)
+        ox_kafka_defer(r);
+    pause->waiting = true;
+}
+
+// The rules that depend on the request. The partition checks the rest.
+static struct ox_kverdict produce_check(const struct produce *p, const struct ox_kbatch *b)
+{
+    const struct oxk_produce_request *request = p->item.r->body;
+    if (request->acks < -1 || request->acks > 1)
+        return (struct ox_kverdict){.code = OX_KAFKA_INVALID_REQUIRED_ACKS, .why = "acks must be 0, 1 or -1"};
+    if ((b->attributes & OX_KBATCH_CODEC) == OX_KCODEC_ZSTD && p->item.r->version < WITH_ZSTD)
+        return (struct ox_kverdict){.code = OX_KAFKA_UNSUPPORTED_COMPRESSION_TYPE};
+    if (b->attributes & OX_KBATCH_TRANSACTIONAL && !request->transactional_id)
+        return (struct ox_kverdict){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                                    .why = "a transactional batch needs a transactional id in the request"};
+    return (struct ox_kverdict){.code = p->item.target.error};
+}
+
+static void produce_ready(struct ox_kafka_target *t)
+{
+    struct produce *p = CONTAINER_OF(t, struct produce, item.target);
+    const struct oxk_produce_request_partition *in = p->item.in;
+    struct ox_kbatch b;
+    p->append.batch = in->records.n_parts ? in->records.parts[0] : ox_buf_empty();
+    if (ox_kbatch_parse(ox_span_of_buf(p->append.batch), &b))
+        b = ox_kbatch_blank(0);
+    struct ox_kverdict verdict = produce_check(p, &b);
+    if (verdict.code) {
+        produce_fail(p, verdict);
+        return;
+    }
+    p->append.verify = produce_verify;
+    ox_op_init(&p->append.op, p->item.r->loop, produce_appended, "kafka.produce");
+    ox_partition_append(t->partition, &p->append);
+    produce_pace(p, &b);
+}
+
+void kafka_handle_produce(struct ox_kafka_request *r)
+{
+    const struct oxk_produce_request *request = r->body;
+    struct oxk_produce_response *response = r->response;
+    struct pause *pause = r->state = ox_kafka_alloc(r, 1, sizeof *pause);
+    *pause = (struct pause){.waiter.resume = pause_end, .r = r};
+    r->cancel = pause_cancel;
+    r->silent = request->acks == 0;
+    OX_KAFKA_ARRAY(&r->arena, response, responses, request->n_topic_data);
+    for (size_t i = 0; i < request->n_topic_data; i++) {
+        const struct oxk_produce_request_topic *in = &request->topic_data[i];
+        struct oxk_produce_response_topic *out = &response->responses[i];
+        struct ox_kafka_target target = {.name = r->version < WITH_TOPIC_IDS ? in->name : NULL, .ready = produce_ready};
+        out->name = in->name;
+        out->topic_id = target.id = in->topic_id;
+        OX_KAFKA_ARRAY(&r->arena, out, partition_responses, in->n_partition_data);
+        for (size_t j = 0; j < in->n_partition_data; j++) {
+            out->partition_responses[j].index = target.index = in->partition_data[j].index;
+            struct kafka_item item = {target, r, &in->partition_data[j], &out->partition_responses[j]};
+            kafka_item_start(&item, sizeof(struct produce));
+        }
+    }
+    ox_kafka_reply(r);
+}

@@ -1,0 +1,155 @@
+// target.c - finds partitions, and queues the requests for one that is loading.
+#include <stdio.h>
+
+#include "kafka/data/data_int.h"
+
+#define FULL_NAME_BYTES 320 // the namespace, the longest Kafka name and a partition suffix
+#define LOAD_TRIES 3        // a topic can close again between its load and its first use
+
+struct load {
+    struct ox_map_node by_name;
+    struct ox_kafka *server;
+    struct ox_topic_name name;
+    struct ox_partition_get get;
+    struct ox_list targets;
+    bool create;
+    unsigned tries;
+};
+
+int16_t ox_kafka_partition_error(enum ox_err err)
+{
+    if (err == OX_OK)
+        return OX_KAFKA_NONE;
+    if (err == OX_E_TOPIC_NOT_FOUND || err == OX_E_NAMESPACE_NOT_FOUND)
+        return OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    if (err == OX_E_TOPIC_FENCED || err == OX_E_NOT_OWNER || err == OX_E_SHUTDOWN || ox_err_class(err) == OX_CLASS_FENCED)
+        return OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
+    if (err == OX_E_TOPIC_TERMINATED || err == OX_E_PRODUCER_BUSY || err == OX_E_QUOTA_EXCEPTION ||
+        err == OX_E_ENCRYPTION_REQUIRED)
+        return OX_KAFKA_POLICY_VIOLATION;
+    if (err == OX_E_TOO_BIG)
+        return OX_KAFKA_MESSAGE_TOO_LARGE;
+    return OX_KAFKA_KAFKA_STORAGE_ERROR; // clients retry
+}
+
+const struct ox_kafka_topic *ox_kafka_target_topic(const struct ox_kafka_target *t)
+{
+    return t->name ? ox_kafka_topic_find(t->server, t->name) : ox_kafka_topic_find_id(t->server, t->id);
+}
+
+static void target_ready(struct ox_kafka_target *t, struct ox_partition *p, int16_t error)
+{
+    t->partition = p;
+    t->error = error;
+    if (p)
+        ox_topic_hold(p->topic);
+    t->ready(t);
+}
+
+static void load_done(struct ox_op *op)
+{
+    struct load *load = CONTAINER_OF(op, struct load, get.op);
+    struct ox_kafka *k = load->server;
+    if (op->err == OX_E_TOPIC_FENCED && ++load->tries < LOAD_TRIES) {
+        ox_partition_get(k->shard, &load->get, &load->name, load->create);
+        return;
+    }
+    ox_map_remove(&k->data->loads, &load->by_name);
+    for (struct ox_link *l; (l = ox_list_pop_front(&load->targets));)
+        target_ready(CONTAINER_OF(l, struct ox_kafka_target, link), load->get.partition, ox_kafka_partition_error(op->err));
+    if (load->get.partition)
+        ox_topic_put(load->get.partition->topic);
+    ox_topic_name_fini(&load->name);
+    ox_free(load);
+}
+
+static struct load *load_start(struct ox_kafka *k, const struct ox_kafka_topic *topic, int32_t index)
+{
+    struct load *load = ox_malloc(sizeof *load);
+    load->server = k;
+    load->create = topic->partitioned && !topic->native; // Pulsar creates partitions at their first use
+    ox_list_init(&load->targets);
+    ox_kafka_partition_name(&load->name, topic, index);
+    ox_map_put_str(&k->data->loads, &load->by_name, load->name.full);
+    ox_op_init(&load->get.op, k->shard->loop, load_done, "kafka.partition");
+    ox_partition_get(k->shard, &load->get, &load->name, load->create);
+    return load;
+}
+
+// The usual name is built without an allocation.
+static void target_full_name(const struct ox_kafka_topic *topic, int32_t index, char ret[FULL_NAME_BYTES])
+{
+    if (topic->partitioned && !strstr(topic->name, "-partition-")) {
+        snprintf(ret, FULL_NAME_BYTES, "persistent://" OX_KAFKA_NAMESPACE "/%s-partition-%d", topic->name, index);
+        return;
+    }
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_partition_name(&name, topic, index);
+    snprintf(ret, FULL_NAME_BYTES, "%s", name.full);
+}
+
+void ox_kafka_target_open(struct ox_kafka_target *t)
+{
+    struct ox_kafka *k = t->server;
+    const struct ox_kafka_topic *topic = ox_kafka_target_topic(t);
+    if (!topic || !ox_kafka_topic_has(topic, t->index)) {
+        target_ready(t, NULL, topic || t->name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID);
+        return;
+    }
+    if (topic->internal) { // a state log holds no record batches
+        target_ready(t, NULL, OX_KAFKA_INVALID_TOPIC_EXCEPTION);
+        return;
+    }
+    char name[FULL_NAME_BYTES];
+    target_full_name(topic, t->index, name);
+    struct ox_map_node *loading = ox_map_find_str(&k->data->loads, name);
+    struct ox_partition *p = loading ? NULL : ox_partition_find(ox_topic_find(k->shard, name));
+    if (p) {
+        target_ready(t, p, OX_KAFKA_NONE);
+        return;
+    }
+    struct load *load = loading ? CONTAINER_OF(loading, struct load, by_name) : load_start(k, topic, t->index);
+    ox_list_push_back(&load->targets, &t->link);
+}
+
+void ox_kafka_target_release(struct ox_kafka_target *t)
+{
+    if (t->partition)
+        ox_topic_put(t->partition->topic);
+    t->partition = NULL;
+}
+
+bool ox_kafka_target_check_epoch(struct ox_kafka_target *t, int32_t epoch)
+{
+    int32_t current = t->error || epoch < 0 ? epoch : ox_partition_epoch(t->partition);
+    if (epoch != current)
+        t->error = epoch < current ? OX_KAFKA_FENCED_LEADER_EPOCH : OX_KAFKA_UNKNOWN_LEADER_EPOCH;
+    return !t->error;
+}
+
+bool ox_kafka_target_hint(const struct ox_kafka_target *t, struct ox_kafka_leader *ret)
+{
+    if (t->error != OX_KAFKA_NOT_LEADER_OR_FOLLOWER && t->error != OX_KAFKA_FENCED_LEADER_EPOCH)
+        return false;
+    const struct ox_kafka_topic *topic = ox_kafka_target_topic(t);
+    if (!ox_kafka_topic_has(topic, t->index))
+        return false;
+    *ret = ox_kafka_leader_check(t->server, topic, t->index);
+    return ret->node.id >= 0 && (!ret->local || t->error == OX_KAFKA_FENCED_LEADER_EPOCH);
+}
+
+void kafka_item_start(const struct kafka_item *item, size_t size)
+{
+    struct kafka_item *copy = ox_kafka_alloc(item->r, 1, size);
+    *copy = *item;
+    copy->target.server = item->r->server;
+    ox_kafka_defer(item->r);
+    ox_kafka_target_open(&copy->target);
+}
+
+void kafka_item_finish(struct kafka_item *item)
+{
+    ox_kafka_target_release(&item->target);
+    ox_kafka_reply(item->r);
+}
