@@ -59,6 +59,9 @@ struct ox_partition_append {
     struct ox_op op;
     enum ox_partition_origin origin; // in
     struct ox_buf batch;             // in: borrowed until done
+    // in: the marker's epoch is above that of the transaction it ends (KIP-890). An open transaction with the marker's
+    // own epoch is then a later one, and the marker is refused as a delayed duplicate.
+    bool bumped;
     // in, may be NULL: called for a producer's batch that would open a transaction here. It must lead to one call of
     // ox_partition_verified, which may happen inside it. Later batches of that producer wait.
     void (*verify)(struct ox_partition_append *a, int64_t producer_id, int16_t producer_epoch);

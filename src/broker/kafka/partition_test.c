@@ -131,6 +131,22 @@ static void test_marker_during_verification_leaves_no_hanging_transaction(void *
     assert_int_equal(world_put(&w, &s, "second"), -OX_KREFUSAL_SEQUENCE);
 }
 
+static void test_delayed_markers_do_not_end_a_later_transaction(void **state)
+{
+    WORLD(NATIVE);
+    struct sender s = {.id = 1, .epoch = 1, .attributes = OX_KBATCH_TRANSACTIONAL};
+    world_end(&w, &s, true);
+    world_put(&w, &s, "a");
+    static const struct ox_kmarker markers[] = {{1, 1, 1, true}, {1, 2, 0, true}, {1, 2, 1, true}};
+    static const int64_t results[] = {-OX_KREFUSAL_PRODUCER_EPOCH, -OX_KREFUSAL_COORDINATOR_EPOCH, 2};
+    for (size_t i = 0; i < OX_COUNT(markers); i++) {
+        struct ox_partition_append a = {.origin = OX_FROM_COORDINATOR, .bumped = true};
+        a.batch = ox_kmarker_build(&markers[i], 1);
+        world_send(&w, &a);
+        assert_int_equal(world_wait(&w, &a), results[i]);
+    }
+}
+
 static void test_subscriptions_see_committed_records_only(void **state)
 {
     WORLD(NATIVE);
@@ -437,6 +453,7 @@ int main(void)
         cmocka_unit_test(test_repeat_shares_the_fate_of_its_original),
         cmocka_unit_test(test_batch_on_a_helper_thread_keeps_its_place),
         cmocka_unit_test(test_marker_during_verification_leaves_no_hanging_transaction),
+        cmocka_unit_test(test_delayed_markers_do_not_end_a_later_transaction),
         cmocka_unit_test(test_subscriptions_see_committed_records_only),
         cmocka_unit_test(test_large_snapshot_survives_crashes_and_leaves_no_nodes),
         cmocka_unit_test(test_search_by_time),

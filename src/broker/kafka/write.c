@@ -236,7 +236,7 @@ static void write_reserve_sequence(const struct write *w)
 {
     struct partition *p = w->partition;
     struct ox_partition_producer info = writes_producer(p, w->batch.producer_id);
-    if (info.epoch >= 0 || kproducers_find(&p->state.producers, info.id))
+    if (info.id < 0 || info.epoch >= 0 || kproducers_find(&p->state.producers, info.id))
         return;
     info.epoch = w->batch.producer_epoch;
     info.last_sequence = w->batch.base_sequence - 1;
@@ -261,6 +261,8 @@ static struct ox_kverdict write_check_order(struct write *w)
     const struct ox_kbatch *b = &w->batch;
     if (b->producer_id >= 0)
         w->after = writes_producer(w->partition, b->producer_id);
+    if (w->caller->bumped && w->after.transaction_start >= 0 && w->after.epoch == b->producer_epoch)
+        return ox_krefuse(OX_KREFUSAL_PRODUCER_EPOCH, "the marker belongs to an earlier transaction");
     if (w->caller->origin != OX_FROM_MIRROR)
         return b->producer_id >= 0 ? kproducer_check(&w->after, b) : (struct ox_kverdict){0};
     if (b->base_offset < writes_next_offset(w->partition) || b->base_offset > INT64_MAX / 2 ||
@@ -315,6 +317,8 @@ static void write_advance(struct write *w)
         writes_find_before(&w->partition->writes.waiting, &w->link, w->batch.producer_id))
         return;
     enum ox_err err = write_refused_by(w);
+    if ((err == OX_E_NO_SPACE || err == OX_E_QUOTA_HOLD) && w->caller->origin == OX_FROM_PRODUCER)
+        write_reserve_sequence(w);
     if (err)
         write_refuse(w, err);
     else
