@@ -12,7 +12,7 @@
 
 // What the command line asks for. Times in ns, sizes in bytes.
 struct bench_options {
-    const char *service_url, *topic, *compression, *dir, *host;
+    const char *service_url, *topic, *compression, *avro_schema, *dir, *host;
     int64_t port;
     const char *subscription;
     int64_t messages;

@@ -323,6 +323,7 @@ static void load_open_producer(struct load *l, size_t i, uint32_t compression)
     struct ox_client_producer_config config = {.topic = topic,
                                                .pending_max = o->rate ? 1000000 : (uint32_t)o->window,
                                                .pending_bytes_max = o->rate ? 512u << 20 : SIZE_MAX,
+                                               .avro_schema = strcmp(o->avro_schema, "none") != 0 ? o->avro_schema : NULL,
                                                .batch_messages = (uint32_t)o->batch,
                                                .batch_bytes = o->batch_bytes,
                                                .batch_delay_ns = o->batch_delay_ns,

@@ -32,6 +32,7 @@ struct option {
             {"--batch", OPTION_COUNT, &(o)->batch, "1", "publish: maximum messages per batch"},                               \
             {"--batch-bytes", OPTION_BYTES, &(o)->batch_bytes, "128k", "publish: maximum bytes per batch"},                   \
             {"--batch-delay", OPTION_TIME, &(o)->batch_delay_ns, "1ms", "publish: maximum batching delay"},                   \
+            {"--avro-schema", OPTION_TEXT, &(o)->avro_schema, "none", "publish: the producers' Avro schema, as JSON"},        \
             {"--compression", OPTION_TEXT, &(o)->compression, "none", "publish: none, lz4, zlib, zstd, snappy"},              \
             {"--duration", OPTION_TIME, &(o)->duration_ns, "10s", "how long to measure"},                                     \
             {"--warmup", OPTION_TIME, &(o)->warmup_ns, "2s", "warm-up time before measuring"},                                \

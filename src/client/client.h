@@ -56,6 +56,7 @@ void ox_client_partitions(struct ox_client *client, struct ox_client_partitions 
 struct ox_client_producer_config {
     const char *topic;        // copied
     const char *name;         // copied; NULL: the server makes one
+    const char *avro_schema;  // borrowed while the producer exists; NULL: no schema
     uint32_t pending_max;     // messages without a receipt; 0: 1000
     size_t pending_bytes_max; // bytes of them; 0: 16 MiB
     uint32_t batch_messages;  // most messages of a batch; 0 or 1: no batches

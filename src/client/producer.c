@@ -28,7 +28,8 @@ struct ox_client_producer {
     struct ox_client_producer_config config; // topic and name: NULL
     char *name;
     bool name_given;
-    int64_t last_sequence; // as first told
+    struct ox_str schema_version; // as the broker sent it
+    int64_t last_sequence;        // as first told
     uint64_t next_sequence;
     struct ox_list parcels; // closed ones without a receipt, in order
     struct parcel *filling; // or NULL
@@ -119,6 +120,8 @@ static bool parcel_build(struct ox_client_producer *p, struct parcel *parcel, Ox
     struct ox_buf packed = ox_buf_static(payload, len);
     metadata->producer_name = p->name;
     metadata->sequence_id = parcel->first;
+    metadata->has_schema_version = p->schema_version.len > 0;
+    metadata->schema_version = (ProtobufCBinaryData){p->schema_version.len, (uint8_t *)p->schema_version.data};
     metadata->publish_time = ox_wall_ms(p->attach.client->loop);
     if (p->config.compression != OX_COMPRESSION_NONE) {
         if (ox_compress(p->config.compression, payload, len, &packed) != OX_OK)
@@ -336,6 +339,13 @@ static struct ox_buf producer_command(struct attach *a, uint64_t request_id)
 {
     struct ox_client_producer *p = producer_of(a);
     Oxpb__CommandProducer create = OXPB__COMMAND_PRODUCER__INIT;
+    Oxpb__Schema schema = OXPB__SCHEMA__INIT;
+    if (p->config.avro_schema) {
+        schema.name = a->topic;
+        schema.type = OXPB__SCHEMA__TYPE__Avro;
+        schema.schema_data = (ProtobufCBinaryData){strlen(p->config.avro_schema), (uint8_t *)p->config.avro_schema};
+        create.schema = &schema;
+    }
     create.topic = a->topic;
     create.producer_id = a->id;
     create.request_id = request_id;
@@ -362,6 +372,9 @@ static void producer_on(struct attach *a, void *message)
 {
     struct ox_client_producer *p = producer_of(a);
     const Oxpb__CommandProducerSuccess *m = message;
+    ox_str_fini(&p->schema_version);
+    if (m->schema_version.len > 0)
+        ox_str_add(&p->schema_version, m->schema_version.data, m->schema_version.len);
     if (a->times == 1) {
         ox_free(p->name);
         p->name = ox_strdup(m->producer_name);
@@ -397,6 +410,7 @@ static void producer_closed(struct attach *a)
     ox_turn_end_cancel(a->client->loop, &p->turn_end);
     producer_finish_open(p, p->failed != OX_OK ? p->failed : OX_E_CANCELED);
     ox_client_attach_fini(a);
+    ox_str_fini(&p->schema_version);
     ox_free(p->name);
     ox_free(p);
     if (close)

@@ -217,6 +217,7 @@ static struct decision check_versions(struct history *h, struct ox_schema_reques
     enum ox_err err = check_definition(q, &proposed);
     if (!err)
         err = versions_require(h, first, &q->why);
+    h->work_bytes += history_bytes(h, first);
     for (size_t i = h->count; !err && i > first; i--)
         if (h->versions[i - 1]->loaded)
             err = check_version(h->versions[i - 1], q, proposed, strategy);

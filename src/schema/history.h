@@ -10,6 +10,7 @@ struct history {
     struct ox_schema_version **versions; // one for each item of the locator, as of the last history_update
     size_t count;
     size_t live;        // the index of the first live version; `count` if there is none
+    size_t work_bytes;  // of the stored definitions that checks have parsed since the registry last paused
     struct ox_buf seen; // the node's value at the last history_update
 };
 

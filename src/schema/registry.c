@@ -8,6 +8,7 @@
 
 #define WRITES_MAX 32 // failed attempts of one request
 #define BACKOFF_NS (5 * OX_MS)
+#define WORK_BYTES_MAX (256U << 10) // parsed for one batch of requests before the event loop may do other work
 #define SWEEP_INTERVAL_NS (10 * OX_SEC)
 #define SWEEP_GRACE_MS 60000U // a write that takes longer is assumed to be abandoned
 
@@ -98,6 +99,11 @@ static void subject_answer(struct subject *u, enum ox_err err, const char *what)
 static ox_step subject_next(struct ox_seq *s)
 {
     struct subject *u = subject_of(s);
+    if (u->history.work_bytes > WORK_BYTES_MAX) {
+        u->history.work_bytes = 0;
+        ox_timer_start(&u->pause, OX_MS);
+        return OX_WAIT(s, subject_next);
+    }
     if (!ox_list_empty(&u->batch))
         return u->unedited ? OX_GOTO(s, subject_decide) : OX_GOTO(s, subject_read);
     if (ox_list_empty(&u->waiting))

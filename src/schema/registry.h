@@ -25,7 +25,7 @@ struct ox_schemas_params {
 struct ox_schemas *ox_schemas_new(const struct ox_schemas_params *params);
 // Starts the periodic sweep for unreferenced schema ledgers.
 void ox_schemas_start(struct ox_schemas *r);
-// Fails waiting and later requests with SHUTDOWN, and finishes op once nothing is in flight.
+// Fails later requests, and those that still need the locator, with SHUTDOWN. Finishes op once nothing is in flight.
 void ox_schemas_stop(struct ox_schemas *r, struct ox_op *op);
 // Frees a registry that has been stopped, or never used.
 void ox_schemas_free(struct ox_schemas *r);
