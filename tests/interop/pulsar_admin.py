@@ -240,7 +240,7 @@ MASKS = [(re.compile(pattern), word) for pattern, word in (
     (r"127\.0\.0\.1(:|%3A)\d+", "BROKER"),
     (r"(Publish time: |resetcursor/|timestamp/|messageid/)\d{13}", r"\1TIME"),
     (r'("ledgerId" ?: ?)\d+', r'\1"LEDGER"'),
-    (r'("timestamp" ?: )\d{13}', r'\1"TIME"'),
+    (r'("timestamp" ?: )\d{13}', r"\g<1>0"),
     (r"(Failed to delete .* Exception: [\w.$]+).*", r"\1"),
     (r"(terminated at |messages before )\d+:", r"\1L:"),
 )]
