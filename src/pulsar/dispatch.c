@@ -57,16 +57,20 @@ static bool command_is_in_place(const struct session *s, uint32_t type)
     return (type == TYPE(CONNECT)) == (s->state == SESSION_CONNECTING);
 }
 
+// The address of a field in an unpacked command, or NULL if it has no such field.
+static const void *command_field(const ProtobufCMessage *message, const char *name)
+{
+    const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
+    return field ? (const char *)message + field->offset : NULL;
+}
+
 // A name with a zero byte is legal in protobuf, so only its request fails.
 static enum ox_err command_refuse_zero(struct session *s, const ProtobufCMessage *message, const char *field)
 {
-    const ProtobufCFieldDescriptor *id =
-        protobuf_c_message_descriptor_get_field_by_name(message->descriptor, "request_id");
-    uint64_t request_id;
-    if (!id)
+    const uint64_t *request_id = command_field(message, "request_id");
+    if (!request_id)
         return OX_E_MALFORMED;
-    memcpy(&request_id, (const char *)message + id->offset, sizeof request_id);
-    session_error(s, request_id, OX_E_INVALID, field, "this field must not contain a zero byte");
+    session_error(s, *request_id, OX_E_INVALID, field, "this field must not contain a zero byte");
     return OX_OK;
 }
 
@@ -94,6 +98,28 @@ void session_dispatch_deferred(struct session *s, Oxpb__BaseCommand__Type type, 
     ox_buf_unref(&give_command);
 }
 
+// A large schema fails only its own request. If the connection closed, the client would retry until it timed out.
+static enum ox_err command_refuse_large(struct session *s, uint32_t type, struct ox_buf sub)
+{
+    if (!session_alive(s) || (type != TYPE(PRODUCER) && type != TYPE(SUBSCRIBE) && type != TYPE(GET_OR_CREATE_SCHEMA)))
+        return OX_E_TOO_BIG;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, sub.len + OX_COMMAND_BYTES_MAX);
+    ProtobufCMessage *message = NULL;
+    if (ox_proto_unpack(commands[type].type, &arena, sub.data, sub.len, &message))
+        return OX_E_TOO_BIG;
+    const Oxpb__Schema *const *schema = command_field(message, "schema");
+    const uint64_t *request_id = command_field(message, "request_id");
+    if (!*schema)
+        return OX_E_TOO_BIG;
+    OX_CLEANUP(ox_free_ptr)
+    char *text =
+        ox_asprintf("The request with its schema has %zu bytes, but the limit is %u", sub.len, OX_COMMAND_BYTES_MAX);
+    session_server_error(s, *request_id, OXPB__SERVER_ERROR__IncompatibleSchema, text);
+    return OX_OK;
+}
+
 enum ox_err session_dispatch(struct session *s, struct ox_buf frame)
 {
     struct ox_buf command, body, sub;
@@ -103,6 +129,8 @@ enum ox_err session_dispatch(struct session *s, struct ox_buf frame)
         err = ox_command_peek(command, &type, &sub);
     if (err)
         return err;
+    if (command.len > OX_COMMAND_BYTES_MAX)
+        return command_refuse_large(s, type, sub);
     const struct session_transfer_ops *transfer = s->server->transfer;
     if (s->parked_count && transfer->hold(s, type, sub, frame))
         return OX_OK;

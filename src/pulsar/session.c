@@ -129,7 +129,8 @@ void session_accept(struct ox_pulsar *server, struct ox_stream *give_stream)
     s->closed_id_min = UINT64_MAX;
     s->read_ns = ox_now_ns(loop);
     snprintf(s->peer, sizeof s->peer, "%s", give_stream->peer);
-    ox_frame_reader_init(&s->reader, server->shard->config.message_bytes_max + OX_FRAME_SLACK_BYTES, OX_COMMAND_BYTES_MAX);
+    size_t frame_bytes_max = server->shard->config.message_bytes_max + OX_FRAME_SLACK_BYTES;
+    ox_frame_reader_init(&s->reader, frame_bytes_max, frame_bytes_max); // session_dispatch limits the command
     ox_list_init(&s->probes);
     s->flush.run = session_flush_hook;
     s->turn_over.run = session_turn_over;

@@ -66,10 +66,6 @@ void session_parse(struct session *s)
     while (!err && s->state != SESSION_ENDED && !s->paused) {
         struct ox_buf frame;
         err = ox_frame_reader_next(&s->reader, &frame);
-        if (err == OX_E_TOO_BIG)
-            ox_log_limit(s->server->shard->log, "frameBytes",
-                         s->server->shard->config.message_bytes_max + OX_FRAME_SLACK_BYTES, "peer=%s command_max=%u",
-                         s->peer, OX_COMMAND_BYTES_MAX);
         if (err || frame.len == 0)
             break;
         size_t bytes = frame.len;
@@ -79,6 +75,9 @@ void session_parse(struct session *s)
     }
     if (!err)
         return;
+    if (err == OX_E_TOO_BIG)
+        ox_log_limit(s->server->shard->log, "frameBytes", s->server->shard->config.message_bytes_max + OX_FRAME_SLACK_BYTES,
+                     "peer=%s command_max=%u", s->peer, OX_COMMAND_BYTES_MAX);
     s->server->bad_frames.value++;
     session_end(s, ox_err_name(err));
 }

@@ -171,10 +171,8 @@ static enum ox_err check_definition(struct ox_schema_request *q, struct ox_schem
     OX_CLEANUP(ox_str_fini)
     struct ox_str cause = {0};
     enum ox_err err = definition_new(q->schema, &cause, ret);
-    if (!err && (q->schema->properties.count > OX_SCHEMA_PROPERTIES_MAX ||
-                 ox_schema_bytes(q->schema) - q->schema->data.len > OX_SCHEMA_BYTES_MAX)) {
-        ox_str_addf(&cause, "a schema may have at most %u properties of %u bytes in all", OX_SCHEMA_PROPERTIES_MAX,
-                    OX_SCHEMA_BYTES_MAX);
+    if (!err && q->schema->properties.count > OX_SCHEMA_PROPERTIES_MAX) {
+        ox_str_addf(&cause, "a schema may have at most %u properties", OX_SCHEMA_PROPERTIES_MAX);
         err = OX_E_TOO_BIG;
     }
     if (err)

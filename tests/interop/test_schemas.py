@@ -115,6 +115,9 @@ def test_bad_upload_names_the_cause_and_stores_nothing(orders, case):
 
 
 def test_bad_commands_leave_the_topic_usable(orders):
+    huge = V0 | {"schema": V0["schema"] + " " * 5_000_000}
+    assert "limit is 1048576" in orders.ask("producer", huge, producer_id=1)["message"]
+    assert orders.subscribe(huge) == orders.ask("get_or_create_schema", huge).error() == REFUSED
     assert "type 99" in orders.ask("producer", primitive("UNKNOWN"), producer_id=1)["message"]
     assert orders.produce(V0) == 0
     assert orders.subscribe(V0 | {"schema": "\0é"}) == REFUSED
