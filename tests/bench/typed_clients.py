@@ -78,10 +78,14 @@ def main() -> None:
             cluster = peers.bookkeeper(zookeeper, "bookies", 3)
             settings = quorums(3, 3, 2)
             theirs = creating(args, attached(peers.pulsar(zookeeper, "/pulsar", cluster, **settings)))
-            settings |= {"metadataStoreUrl": f"zk:{zookeeper.address}/oxbow", "bookkeeperMetadataServiceUri": cluster.uri}
+            settings |= {
+                "metadataStoreUrl": f"zk:{zookeeper.address}/oxbow",
+                "bookkeeperMetadataServiceUri": cluster.uri,
+            }
             ours = creating(args, oxbow.start(*(f"{key}={value}" for key, value in settings.items())))
     for case, ms in ours.items():
-        what, sides = f"creating a producer with {case}, {args.versions} versions", f"{ms:.2f} ms, Pulsar {theirs[case]:.2f} ms"
+        what = f"creating a producer with {case}, {args.versions} versions"
+        sides = f"{ms:.2f} ms, Pulsar {theirs[case]:.2f} ms"
         bench.row(what, "<= 1", f"{ms / theirs[case]:.3f}", ms <= theirs[case], sides)
     bench.report()
 

@@ -175,6 +175,6 @@ def test_oxbowctl_reads_definitions_and_its_own_output(orders, tmp_path):
     assert ctl("upload", "-f", file).split() == ["version", "0"]
     file.write_text(json.dumps(BROKEN))
     assert "item" in ctl("compatibility", "-f", file, status=1)
-    orders.upload(V1)
+    orders.upload(V1 | {"type": "avro"})
     assert '"note"' in ctl("get") and '"note"' not in ctl("get", "--version", "0")
     assert ctl("get", "-a").count('"item"') == 2

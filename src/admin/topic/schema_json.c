@@ -4,6 +4,7 @@
 // with "" for an empty part. Versions of this type are compared as bytes, so the parts are copied and never reformatted.
 #include "admin/topic/schema_json.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -59,7 +60,7 @@ static bool key_value_encode(struct ox_str *out, const char *text)
     if (json_object_size(parsed) == 0)
         return false;
     text_compact(&compact, text);
-    return part_encode(out, compact.data, part_names[0]) && part_encode(out, compact.data, part_names[1]);
+    return part_encode(out, ox_str_get(&compact), part_names[0]) && part_encode(out, ox_str_get(&compact), part_names[1]);
 }
 
 // NULL if the bytes are not two parts.
@@ -94,14 +95,16 @@ json_t *admin_schema_json(const struct ox_schema_version *v)
 
 static bool schema_read_type(struct admin_request *r, const char *name, struct ox_schema *schema)
 {
-    if (name && ox_schema_type_find(name, &schema->type))
+    char upper[32] = {0};
+    for (size_t i = 0; name && name[i] && i + 1 < sizeof upper; i++)
+        upper[i] = (char)toupper((unsigned char)name[i]);
+    if (ox_schema_type_find(upper, &schema->type))
         return true;
     OX_CLEANUP(ox_str_fini)
     struct ox_str known = {0};
     for (int type = 0; type < OX_SCHEMA_TYPE_COUNT; type++)
         ox_str_addf(&known, "%s%s", type ? ", " : "", ox_schema_type_name((enum ox_schema_type)type));
-    admin_fail(r, HTTP_BAD_REQUEST, "\"type\" is %.100s, but must be one of %s",
-               name ? name : "missing or not a string", known.data);
+    admin_fail(r, HTTP_BAD_REQUEST, "\"type\" is '%.100s', but must be one of the strings %s", name ? name : "", known.data);
     return false;
 }
 
