@@ -220,16 +220,22 @@ enum ox_err ox_compaction_move(struct ox_topic *t, struct ox_op *op)
     return compaction_begin(t, op, true, false);
 }
 
+// A queued run must not start once the close has stopped waiting for pins. A running one has a pin, and ends by itself.
+static void compaction_closing(struct ox_topic *t)
+{
+    struct compaction_run *run = t->compaction ? t->compaction->run : NULL;
+    if (!run || run == t->shard->compactions->running)
+        return;
+    ox_list_remove(&t->shard->compactions->waiting, &run->link);
+    run_end(run, OX_E_CANCELED);
+}
+
 static void compaction_unload(struct ox_topic *t, struct ox_op *op)
 {
     (void)op;
     struct ox_compaction *c = t->compaction;
     if (!c)
         return;
-    if (c->run) { // it waits for its turn: one that runs has pinned the topic
-        ox_list_remove(&t->shard->compactions->waiting, &c->run->link);
-        run_end(c->run, OX_E_CANCELED);
-    }
     if (c->ledger)
         compacted_retire(c->ledger, false);
     ox_copies_fini(&c->dead);
@@ -238,7 +244,8 @@ static void compaction_unload(struct ox_topic *t, struct ox_op *op)
     t->compaction = NULL;
 }
 
-const struct ox_topic_hooks compaction_hooks = {.load = compaction_load, .close = compaction_unload};
+const struct ox_topic_hooks compaction_hooks = {
+    .load = compaction_load, .closing = compaction_closing, .close = compaction_unload};
 
 // ---- thresholds ------------------------------------------------------------------------------------------------------
 
