@@ -2,10 +2,8 @@
 #ifndef MLEDGER_OBSERVER_H
 #define MLEDGER_OBSERVER_H
 
+#include "mledger/format/observed.h"
 #include "mledger/mledger.h"
-
-// The property of the log in which the observer stores its state. A log that has it is not trimmed without an observer.
-#define OX_PROPERTY_OBSERVER "oxbow.kafka"
 
 // Set ml->observer to attach one. The callbacks run inside the log's own steps and must not call back into it.
 struct ox_ml_observer {

@@ -1,5 +1,5 @@
 ox_module(NAME pulsar LEVEL 7 USES base io wire client metastore mledger broker
     FOLDERS . transfer
     TEST_SOURCES fixture.c ../broker/fixture.c
-    TEST_USES sim sim/place)
+    TEST_USES sim sim/place wire/records)
 ox_fuzz(NAME session SOURCE session_fuzz.c USES pulsar sim sim/place)

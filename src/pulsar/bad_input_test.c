@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "wire/message_build.h"
+#include "wire/records/entry.h"
 
 #define T "persistent://public/default/t"
 
@@ -183,6 +184,20 @@ static void test_broken_metadata_is_refused_and_not_stored(void **state)
     assert_non_null(s->bad.stream);
 }
 
+static void test_entry_that_sets_kafka_offsets_is_refused(void **state)
+{
+    struct scene *s = *state;
+    Oxpb__CommandSend send = OXPB__COMMAND_SEND__INIT;
+    send.producer_id = 2;
+    uint8_t entry[OX_KENTRY_HEAD_BYTES + OX_KBATCH_HEADER_BYTES];
+    struct ox_kbatch batch = ox_kbatch_blank(1000);
+    ox_kentry_put_head(entry, 1, 1);
+    ox_kbatch_put_header(&batch, entry + OX_KENTRY_HEAD_BYTES);
+    peer_frame(&s->bad, ox_send_wrap(&send, ox_buf_static(entry, sizeof entry)));
+    peer_next(&s->bad, OXPB__BASE_COMMAND__TYPE__SEND_ERROR);
+    assert_non_null(s->bad.stream);
+}
+
 static void test_send_without_a_message_closes(void **state)
 {
     struct scene *s = *state;
@@ -292,6 +307,7 @@ int main(void)
         CASE(test_connection_without_connect_is_closed_in_time),
         CASE(test_wrong_checksum_is_refused_and_not_stored),
         CASE(test_broken_metadata_is_refused_and_not_stored),
+        CASE(test_entry_that_sets_kafka_offsets_is_refused),
         CASE(test_send_without_a_message_closes),
         CASE(test_send_for_an_unknown_producer_closes),
         CASE(test_flow_of_nothing_closes),

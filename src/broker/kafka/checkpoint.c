@@ -4,6 +4,7 @@
 // varints (version 1, generation, number of parts, CRC-32C of the snapshot), followed by the snapshot if that is small.
 // A larger one is written first to the nodes /oxbow/kafka/snapshots/<log>/<generation>-<CRC>-<part>. The CRC in the name
 // keeps a former owner from overwriting them. Nodes of lower generations are deleted afterwards.
+// OX_OBSERVER_RETAINS precedes the base64 if the topic has Kafka's retention.
 #include <stdlib.h>
 
 #include "base/encoding/base64.h"
@@ -116,6 +117,8 @@ static ox_step load_start(struct ox_seq *s)
     const char *text = ox_kv_find(&checkpoint_topic(c)->ml->properties, OX_PROPERTY_OBSERVER);
     OX_CLEANUP(ox_str_fini)
     struct ox_str head = {0};
+    if (text && text[0] == OX_OBSERVER_RETAINS)
+        text++;
     if (!text || !ox_base64_decode(&head, text, strlen(text)))
         return OX_FINISH(s, text ? OX_E_CORRUPT : OX_OK);
     struct ox_span in = ox_span_of_str(&head);
@@ -243,6 +246,8 @@ static ox_step save_commit(struct ox_seq *s)
     ox_zigzag_add(&head, c->crc);
     if (c->parts == 0)
         ox_str_add(&head, c->bytes.data, c->bytes.len);
+    if (c->partition->state.managed)
+        ox_str_addf(&text, "%c", OX_OBSERVER_RETAINS);
     ox_base64_encode(&text, head.data, head.len);
     ox_seq_bind(s, &c->property.op, "checkpoint.commit");
     ox_mledger_set_property(checkpoint_topic(c)->ml, &c->property, OX_PROPERTY_OBSERVER, text.data);

@@ -234,11 +234,11 @@ static void test_lookups_read_one_span(void **state)
     }
     world_restart(&w, rig_restart);
     const struct ox_mledger *ml = w.p->topic->ml;
-    uint64_t before = ml->read_entries;
+    assert_int_equal(ml->read_entries, 0);
     assert_string_equal(world_read(&w, 199), "199:k=0000000000000000 ");
-    assert_in_range(ml->read_entries - before, 1, 8);
+    assert_in_range(ml->read_entries, 1, 8);
     assert_int_equal(search(&w, 150), 150);
-    assert_in_range(ml->read_entries - before, 1, 60);
+    assert_in_range(ml->read_entries, 1, 60);
 }
 
 static void test_index_stays_small(void **state)
@@ -342,6 +342,20 @@ static void test_defaults_keep_records_for_a_week_and_the_topic_for_ever(void **
     assert_int_equal(world_put(&w, NULL, "b"), 1);
 }
 
+// Pulsar would apply its own retention, and delete the records at once.
+static void test_only_kafka_topics_are_guarded_against_pulsar(void **state)
+{
+    for (int native = 0; native < 2; native++) {
+        WORLD(native ? NATIVE : "");
+        struct ox_meta_get get = {0};
+        rig_op(&w.rig, &get.op);
+        ox_meta_get(w.rig.meta, &get, w.p->topic->ml->path);
+        assert_int_equal(rig_wait(&w.rig, &get.op), OX_OK);
+        assert_int_equal(ox_get_be16(get.value.data) == 0x4778, native);
+        ox_buf_unref(&get.value);
+    }
+}
+
 static void test_retention_needs_no_client_after_a_restart(void **state)
 {
     WORLD(NATIVE SET("retention.ms", "60000"));
@@ -426,6 +440,29 @@ static void test_compact_and_delete_frees_the_compacted_ledger(void **state)
     assert_true(w.p->start == 3 && info.entries == 0 && w.p->topic->ml->total_entries == 0);
 }
 
+static void slow_metadata(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)f, (void)write, (void)path;
+    fault->before_ns = OX_SEC;
+}
+
+static void test_queued_compaction_does_not_start_while_the_last_snapshot_is_written(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact"));
+    struct ox_topic *other = rig_topic(&w.rig, "persistent://public/default/other");
+    struct ox_op queued;
+    world_put(&w, NULL, "a=1");
+    w.rig.meta_faults.choose = slow_metadata;
+    rig_op(&w.rig, &queued);
+    assert_int_equal(ox_compaction_start(other, NULL), OX_OK);
+    assert_int_equal(ox_compaction_start(w.p->topic, &queued), OX_OK);
+    ox_topic_put(other);
+    ox_sim_run_for(w.rig.sim, OX_SEC / 2);
+    topic_close(w.p->topic, NULL);
+    assert_int_equal(rig_wait(&w.rig, &queued), OX_E_CANCELED);
+    pass(&w, 10);
+}
+
 static void test_compacted_ledger_moves_with_its_offsets(void **state)
 {
     struct ox_sim_store *store = ox_sim_store_new(2);
@@ -463,12 +500,14 @@ int main(void)
         cmocka_unit_test(test_lost_end_gives_no_offset_twice),
         cmocka_unit_test(test_mirrored_batches_keep_offsets_and_epochs),
         cmocka_unit_test(test_defaults_keep_records_for_a_week_and_the_topic_for_ever),
+        cmocka_unit_test(test_only_kafka_topics_are_guarded_against_pulsar),
         cmocka_unit_test(test_retention_needs_no_client_after_a_restart),
         cmocka_unit_test(test_retention_by_size_keeps_at_least_that_much),
         cmocka_unit_test(test_outdated_or_lost_config_deletes_nothing),
         cmocka_unit_test(test_compaction_keeps_offsets_and_expires_tombstones),
         cmocka_unit_test(test_compaction_waits_for_transactions_and_the_lag),
         cmocka_unit_test(test_compact_and_delete_frees_the_compacted_ledger),
+        cmocka_unit_test(test_queued_compaction_does_not_start_while_the_last_snapshot_is_written),
         cmocka_unit_test(test_compacted_ledger_moves_with_its_offsets),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,7 @@
 #include "broker/core/topic_int.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
+#include "mledger/observer.h"
 
 #define PRODUCER_OF(l) CONTAINER_OF(l, struct ox_producer, link)
 
@@ -216,7 +217,7 @@ static void producers_load(struct ox_topic *t, struct ox_op *op)
     l->op = op;
     ox_op_begin(op);
     ox_op_init(&l->scan.op, t->shard->loop, load_scanned, "resend.scan");
-    if (t->handed_over) {
+    if (t->handed_over || ox_kv_find(&t->ml->properties, OX_PROPERTY_OBSERVER)) { // Kafka producers need no scan
         ox_resend_postpone(t);
         load_scanned(&l->scan.op);
     } else {

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/str.h"
+#include "mledger/format/observed.h"
 
 #define RECORD_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
 
@@ -210,6 +211,9 @@ static bool record_ledger_is_foreign(const record_ledger *l, const char *bootstr
 
 bool ox_record_is_foreign(const struct ox_record *r, const char *bootstrap)
 {
+    const char *observer = ox_record_find_property(r, OX_PROPERTY_OBSERVER);
+    if (observer && observer[0] == OX_OBSERVER_RETAINS)
+        return true;
     for (size_t i = 0; i < r->info->n_ledger_info; i++)
         if (record_ledger_is_foreign(r->info->ledger_info[i], bootstrap))
             return true;

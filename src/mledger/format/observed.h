@@ -1,0 +1,10 @@
+// observed.h - how a log's record shows that the log has an observer (mledger/observer.h).
+#ifndef MLEDGER_FORMAT_OBSERVED_H
+#define MLEDGER_FORMAT_OBSERVED_H
+
+// The property of the log in which the observer stores its state. A log that has it is not trimmed without an observer.
+#define OX_PROPERTY_OBSERVER "oxbow.kafka"
+// Its first character if the observer decides about retention. The record is then guarded: Pulsar would trim the log.
+#define OX_OBSERVER_RETAINS '!'
+
+#endif
