@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/encoding/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -165,12 +166,17 @@ void ox_meta_names_free(char **names, size_t count)
     ox_free(names);
 }
 
+static struct ox_list *meta_watches(struct ox_meta *meta, const char *path)
+{
+    return &meta->watches[ox_crc32c(0, path, strlen(path)) % OX_COUNT(meta->watches)];
+}
+
 void ox_meta_watch(struct ox_meta *meta, struct ox_meta_watch *w, const char *path)
 {
     OX_ASSERT(ox_meta_path_valid(path));
     w->path = ox_strdup(path);
     w->meta = meta;
-    ox_list_push_back(&meta->watches, &w->link);
+    ox_list_push_back(meta_watches(meta, path), &w->link);
     meta->body->watch(meta, w);
 }
 
@@ -179,7 +185,7 @@ void ox_meta_unwatch(struct ox_meta_watch *w)
     if (!w->meta)
         return;
     w->meta->body->unwatch(w->meta, w);
-    ox_list_remove(&w->meta->watches, &w->link);
+    ox_list_remove(meta_watches(w->meta, w->path), &w->link);
     ox_free(w->path);
     w->path = NULL;
     w->meta = NULL;
@@ -203,42 +209,44 @@ void ox_meta_init(struct ox_meta *meta, const struct ox_meta_body *body, struct 
     meta->session = OX_META_CONNECTED;
     meta->write_bytes_max = OX_NODE_VALUE_BYTES_MAX;
     ox_list_init(&meta->listeners);
-    ox_list_init(&meta->watches);
+    for (size_t i = 0; i < OX_COUNT(meta->watches); i++)
+        ox_list_init(&meta->watches[i]);
 }
 
 void ox_meta_fini(struct ox_meta *meta)
 {
-    OX_LIST_EACH(&meta->watches, link)
-        ox_meta_unwatch(CONTAINER_OF(link, struct ox_meta_watch, link));
+    for (size_t i = 0; i < OX_COUNT(meta->watches); i++)
+        OX_LIST_EACH(&meta->watches[i], link)
+            ox_meta_unwatch(CONTAINER_OF(link, struct ox_meta_watch, link));
     OX_LIST_EACH(&meta->listeners, link)
         ox_list_remove(&meta->listeners, link);
 }
 
 // Calls fire() once for each watch that was there at the start, whatever watches are started and ended meanwhile: each is moved to the list's end before
 // it is fired, so the walk is over when the marker is met.
-static void meta_fire(struct ox_meta *meta, const char *path, enum ox_meta_event event)
+static void meta_fire(struct ox_list *watches, const char *path, enum ox_meta_event event)
 {
     struct ox_meta_watch marker = {.path = NULL};
-    ox_list_push_back(&meta->watches, &marker.link);
-    for (struct ox_link *link = ox_list_first(&meta->watches); link != &marker.link; link = ox_list_first(&meta->watches)) {
+    ox_list_push_back(watches, &marker.link);
+    for (struct ox_link *link = ox_list_first(watches); link != &marker.link; link = ox_list_first(watches)) {
         struct ox_meta_watch *w = CONTAINER_OF(link, struct ox_meta_watch, link);
-        ox_list_remove(&meta->watches, link);
-        ox_list_push_back(&meta->watches, link);
+        ox_list_remove(watches, link);
+        ox_list_push_back(watches, link);
         if (!path || strcmp(w->path, path) == 0)
             w->fired(w, event);
     }
-    ox_list_remove(&meta->watches, &marker.link);
+    ox_list_remove(watches, &marker.link);
 }
 
 void ox_meta_fire(struct ox_meta *meta, const char *path, enum ox_meta_event event)
 {
-    if (!ox_list_empty(&meta->watches))
-        meta_fire(meta, path, event);
+    meta_fire(meta_watches(meta, path), path, event);
 }
 
 void ox_meta_fire_lost(struct ox_meta *meta)
 {
-    meta_fire(meta, NULL, OX_META_LOST);
+    for (size_t i = 0; i < OX_COUNT(meta->watches); i++)
+        meta_fire(&meta->watches[i], NULL, OX_META_LOST);
 }
 
 void ox_meta_set_session(struct ox_meta *meta, enum ox_meta_session state)

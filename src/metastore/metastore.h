@@ -113,7 +113,7 @@ struct ox_meta {
     uint64_t session_id;          // read-only, never 0
     size_t write_bytes_max;       // read-only: the largest value, and the largest sum of the values of a multi
     struct ox_list listeners;     // private
-    struct ox_list watches;       // private
+    struct ox_list watches[256];  // private: by the hash of their path
 };
 
 // Opens the store that a URL names: "lmdb:DIR" (made if it is not there; one process at a time), "lmdb:DIR?readonly" (for tools: no session, ephemerals
