@@ -71,7 +71,7 @@ def test_it_runs_as_an_ordinary_user(found):
 
 def test_ports_and_data(found):
     last = found[-1]
-    assert last.one("EXPOSE").split() == [str(KEYS[name]["default"]) for name in ("brokerServicePort", "webServicePort")]
+    assert last.one("EXPOSE").split() == [str(KEYS[name]["default"]) for name in ("brokerServicePort", "webServicePort", "kafkaServicePort")]
     start = json.loads(last.one("ENTRYPOINT"))
     assert start[0] == "oxbowd" and start[start.index("--data") + 1] == last.one("VOLUME")
     unit = (TOP / "packaging/systemd/oxbowd.service.in").read_text()
