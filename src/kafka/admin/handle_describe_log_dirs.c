@@ -1,6 +1,6 @@
 // handle_describe_log_dirs.c - DescribeLogDirs: one directory, named after the active bookie cluster, with the stored
 // size of each partition that this broker leads.
-#include "broker/core/topic.h"
+#include "broker/compaction/compaction.h"
 #include "kafka/admin/handlers.h"
 #include "kafka/topics/leader.h"
 
@@ -13,18 +13,23 @@ struct sizing {
 
 static ox_step sizing_load(struct ox_seq *s);
 
+static int64_t partition_bytes(const struct ox_topic *t)
+{
+    struct ox_compaction_info compacted;
+    ox_compaction_info(t, &compacted);
+    return (int64_t)t->ml->total_bytes + OX_MAX(compacted.bytes, 0);
+}
+
 // A partition that has never been used is empty. One that cannot be loaded is left out, like an offline replica.
 static ox_step sizing_measure(struct ox_seq *s)
 {
     struct sizing *z = ox_kafka_each_state(s);
     struct oxk_describe_log_dirs_response_partition *partitions = z->dir->topics[z->each.at].partitions;
-    struct ox_topic_stats stats = {0};
     bool open = !s->err && z->get.topic->state == OX_TOPIC_OPEN;
     if (open)
-        ox_topic_stats(z->get.topic, &stats);
+        partitions[z->next].partition_size = partition_bytes(z->get.topic);
     if (!s->err)
         ox_topic_put(z->get.topic);
-    partitions[z->next].partition_size = (int64_t)stats.storage_bytes;
     if (open || s->err == OX_E_TOPIC_NOT_FOUND)
         partitions[z->kept++] = partitions[z->next];
     z->next++;

@@ -3,7 +3,8 @@
 
 #include <stdio.h>
 
-#define PIPELINE_DEPTH_MAX 1000u     // running requests of one connection
+#define PIPELINE_DEPTH_MAX 1000u // running requests of one connection
+#define SMALL_REQUEST_BYTES 4096u
 #define IDLE_CHECK_NS (30 * OX_SEC)  // a connection that was silent for so long gives its read buffer back
 #define STALLED_NS_MAX (30 * OX_SEC) // of silence in the middle of a large request, which others may be waiting for
 
@@ -64,7 +65,9 @@ static bool session_may_start(struct kafka_session *s)
     if (s->stream->above_high || s->requests.count >= PIPELINE_DEPTH_MAX ||
         s->request_bytes > k->shard->config.topic_inflight_bytes)
         return false;
-    if (session_server_is_ready(k) && (!pipelined || k->pipelined_bytes <= k->shard->config.total_inflight_bytes))
+    // The requests in flight may be waiting for a small one from another broker.
+    bool exempt = !pipelined || (!last && s->next.len <= SMALL_REQUEST_BYTES);
+    if (session_server_is_ready(k) && (exempt || k->pipelined_bytes <= k->shard->config.total_inflight_bytes))
         return true;
     session_starve(s);
     return false;

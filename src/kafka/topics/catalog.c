@@ -49,7 +49,7 @@ static void catalog_advance(struct ox_kafka_catalog *c);
 
 static struct entry *entry_find(const struct ox_kafka_catalog *c, const char *name)
 {
-    struct ox_map_node *node = c ? ox_map_find_str(&c->by_name, name) : NULL;
+    struct ox_map_node *node = ox_map_find_str(&c->by_name, name);
     return node ? CONTAINER_OF(node, struct entry, by_name) : NULL;
 }
 
@@ -129,7 +129,8 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     if (!same_configs || now.partitions != e->topic.partitions || !ox_kafka_uuid_equal(now.id, e->topic.id))
         entry_hide(e);
     if (!same_configs) {
-        OX_CLEANUP(ox_topic_name_fini) struct ox_topic_name base;
+        OX_CLEANUP(ox_topic_name_fini)
+        struct ox_topic_name base;
         ox_kafka_name_to_broker(&base, now.name);
         ox_partition_reconfigure(c->server->shard, &base, (uint32_t)now.partitions);
     }
@@ -168,7 +169,7 @@ static ox_step reading_apply(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     struct entry *e = entry_get(g->catalog, g->name);
     if (s->err && g->log.op.err) {
-        entry_free(e);
+        (ox_kafka_name_is_internal(g->name) ? entry_hide : entry_free)(e);
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     }
     if (s->err)
@@ -320,10 +321,21 @@ static void listing_start(struct ox_kafka_catalog *c, bool partitioned, const ch
 
 // ---- the catalog
 
+// The topics are listed only once Kafka is in use, so that a broker without Kafka clients does not pay for it.
+static void catalog_list(struct ox_kafka_catalog *c)
+{
+    if (c->listings[0].catalog)
+        return;
+    listing_start(c, true, "/admin/partitioned-topics/" OX_KAFKA_NAMESPACE "/persistent");
+    listing_start(c, false, "/managed-ledgers/" OX_KAFKA_NAMESPACE "/persistent");
+}
+
 static void catalog_advance(struct ox_kafka_catalog *c)
 {
     if (c->server->stopping || ox_timer_started(&c->retry))
         return;
+    if (ox_map_count(&c->by_id))
+        catalog_list(c);
     while (c->reads < READS_MAX && !ox_list_empty(&c->stale))
         reading_start(c, NULL, CONTAINER_OF(ox_list_pop_front(&c->stale), struct entry, stale)->topic.name);
     if (c->generation || c->reads || !c->listings[0].known || !c->listings[1].known)
@@ -337,30 +349,31 @@ static void catalog_retry(struct ox_timer *timer)
     catalog_advance(CONTAINER_OF(timer, struct ox_kafka_catalog, retry));
 }
 
-// Created on first use, so that a broker without Kafka clients pays nothing.
-static struct ox_kafka_catalog *catalog_get(struct ox_kafka *k)
+static void catalog_init(struct ox_kafka *k)
 {
-    if (k->catalog)
-        return k->catalog;
     struct ox_kafka_catalog *c = k->catalog = ox_malloc(sizeof *c);
     c->server = k;
     ox_list_init(&c->stale);
     ox_timer_init(&c->retry, k->shard->loop, catalog_retry);
-    listing_start(c, true, "/admin/partitioned-topics/" OX_KAFKA_NAMESPACE "/persistent");
-    listing_start(c, false, "/managed-ledgers/" OX_KAFKA_NAMESPACE "/persistent");
-    return c;
+}
+
+// The coordinators must resume their work even if no client connects to this broker.
+static void catalog_start(struct ox_kafka *k)
+{
+    entry_watch(entry_get(k->catalog, OX_KAFKA_OFFSETS_TOPIC));
+    entry_watch(entry_get(k->catalog, OX_KAFKA_TRANSACTIONS_TOPIC));
+    catalog_advance(k->catalog);
 }
 
 static bool catalog_ready(struct ox_kafka *k)
 {
-    return catalog_get(k)->generation > 0;
+    catalog_list(k->catalog);
+    return k->catalog->generation > 0;
 }
 
 static void catalog_fini(struct ox_kafka *k)
 {
     struct ox_kafka_catalog *c = k->catalog;
-    if (!c)
-        return;
     OX_MAP_EACH(&c->by_name, node)
         entry_free(CONTAINER_OF(node, struct entry, by_name));
     for (size_t i = 0; i < OX_COUNT(c->listings); i++) {
@@ -369,15 +382,19 @@ static void catalog_fini(struct ox_kafka *k)
     }
     ox_timer_stop(&c->retry);
     ox_free(c);
-    k->catalog = NULL;
 }
 
-const struct ox_kafka_service ox_kafka_catalog_service = {.ready = catalog_ready, .fini = catalog_fini};
+const struct ox_kafka_service ox_kafka_catalog_service = {
+    .init = catalog_init,
+    .start = catalog_start,
+    .ready = catalog_ready,
+    .fini = catalog_fini,
+};
 
 void ox_kafka_topic_read(struct ox_kafka *k, struct ox_op *op, const char *name)
 {
     ox_op_begin(op);
-    reading_start(catalog_get(k), op, name);
+    reading_start(k->catalog, op, name);
 }
 
 const struct ox_kafka_topic *ox_kafka_topic_find(const struct ox_kafka *k, const char *name)
@@ -393,14 +410,14 @@ static const struct ox_kafka_topic *topic_of(struct ox_map_node *by_id)
 
 const struct ox_kafka_topic *ox_kafka_topic_find_id(const struct ox_kafka *k, struct ox_kafka_uuid id)
 {
-    return k->catalog ? topic_of(ox_map_find(&k->catalog->by_id, &id, sizeof id)) : NULL;
+    return topic_of(ox_map_find(&k->catalog->by_id, &id, sizeof id));
 }
 
 const struct ox_kafka_topic *ox_kafka_topic_next(const struct ox_kafka *k, const struct ox_kafka_topic *topic)
 {
     if (topic)
         return topic_of(ox_map_next(&CONTAINER_OF(topic, struct entry, topic)->by_id));
-    return k->catalog ? topic_of(ox_map_first(&k->catalog->by_id)) : NULL;
+    return topic_of(ox_map_first(&k->catalog->by_id));
 }
 
 bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition)
@@ -420,5 +437,5 @@ void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_to
 
 uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k)
 {
-    return k->catalog ? k->catalog->generation : 0;
+    return k->catalog->generation;
 }

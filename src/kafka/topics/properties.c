@@ -6,10 +6,8 @@
 #include <string.h>
 
 #include "broker/catalog/partitions.h"
+#include "broker/kafka/partition.h"
 #include "kafka/topics/configs.h"
-
-#define OX_PARTITION_ID_PROPERTY "kafka.topic.id"
-#define OX_PARTITION_CONFIG_PREFIX "kafka."
 
 struct property_name {
     char text[64];
