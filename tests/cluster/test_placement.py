@@ -5,7 +5,7 @@ import re
 import subprocess
 
 import pulsar
-from oxbowd import BUILD, topic_path
+from oxbowd import BUILD, topic_path, wait_for
 
 NAMESPACE = "namespaces/public/default"
 
@@ -67,6 +67,21 @@ def test_topic_persistence_overrides_namespace_overrides_broker(broker, cluster_
     ledgers = cluster_a.ledgers()
     found = [quorums(ledgers[last_ledger(broker, topic)]) for topic in ("by-broker", "by-namespace", "by-topic")]
     assert found == [(2, 2, 2), (3, 3, 2), (3, 2, 1)]
+
+
+def test_precheck_warns_of_policies_that_the_target_cannot_meet(broker, cluster_a, cluster_b):
+    def warnings():
+        checks = broker.rest("GET", "bookie-clusters/precheck/b").json()["checks"]
+        return {check["name"]: check["detail"] for check in checks if check["result"] == "warn"}
+
+    set_rack(broker, cluster_a.bookies[0], "/r", "gold")
+    set_persistence(broker, NAMESPACE, 3, 3, 2)
+    publish(broker, "wide")
+    post(broker, "bookie-clusters/b", name="b", metadataServiceUri=cluster_b.uri)
+    assert "ensemble" not in warnings()
+    assert "gold has no writable bookie" in warnings()["groups"]
+    cluster_b.bookies[0].stop()
+    assert "wide writes to 3 bookies" in wait_for(lambda: warnings().get("ensemble"), "the warning", 90, 0.2)
 
 
 def test_every_ensemble_spans_both_racks(broker, cluster_a):

@@ -312,6 +312,7 @@ static void test_bodies_and_queries_are_checked(void **state)
         {"POST", "/x", "{\"metadataServiceUri\":\"\xff\"}", "no JSON"},
         {"POST", "/x", "{\"metadataServiceUri\":\"embedded:/1\",\"stat\":1}",
          "unknown field \\\"stat\\\" (known: metadataServiceUri, status, name)"},
+        {"POST", "/x", "{\"metadataServiceUri\":\"embedded:/1\",\"name\":\"y\"}", "differs from the name in the path"},
         {"POST", "/switch", "{\"metadataServiceUri\":\"embedded:/1\"}", "no bookie cluster can be named switch"},
         {"POST", "/switch", "{\"target\":null}", "\\\"target\\\" must be a text"},
         {"POST", "/switch", "{\"target\":\"default\",\"supersede\":1}", "\\\"supersede\\\" must be true or false"},

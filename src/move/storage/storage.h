@@ -117,7 +117,8 @@ void ox_storage_rollback(struct ox_storage *st, struct ox_storage_call *c);
 // left, failures, over; but for the first and last: bytes, bytesTotal, bytesPerSecond, etaSeconds (null: not known)}]}, guarded: topics whose records Pulsar refuses (null:
 // not counted yet, the question starts that), openElsewhere: {logs, cursors, failing, lastFailure: {log, reason}}: what still writes outside the active place}. Figures are
 // those of the last look (acks: 10 s old at most; RELEASED, guarded: the last walk). DATA_MOVED is over only if it was asked for.
-// While a cleanup deletes, there is also cleanup: {done, total}.
+// While a cleanup deletes, there is also cleanup: {done, total}. The switch also has phase (the state in the terms of PIP-477)
+// and schemaLedgers: {done, total, failures}. waitingFor names a broker whose report is missing.
 void ox_storage_status(struct ox_storage *st, struct ox_storage_call *c);
 // DUAL_READ, OLD_CLUSTER_ONLY (nothing is read from the active place), NEW_CLUSTER_ONLY (only from it). INVALID otherwise. Of this broker's process: a restart
 // begins with DUAL_READ.
@@ -149,14 +150,15 @@ void ox_storage_target_remove(struct ox_storage *st, struct ox_storage_call *c, 
 void ox_storage_move_data(struct ox_storage *st, struct ox_storage_call *c, const char *target);
 // Bytes and entries a second, 0 = no limit; a negative one stays as it is. Takes effect at once and is kept for restarts. {bytesPerSecond, opsPerSecond}
 void ox_storage_throttle(struct ox_storage *st, struct ox_storage_call *c, int64_t bytes_per_s, int64_t ops_per_s);
-// What moving to target would do: {ledgers, cursors, bytes, seconds (at bytes_per_s, or the measured rate), conflicts: [...], bytesAvailable, fits, topics}
+// What moving to target would do: {ledgers, cursors, bytes, seconds (at bytes_per_s, or the measured rate), conflicts: [...], bytesAvailable, fits, topics,
+// schemas, schemaLedgers}
 void ox_storage_plan(struct ox_storage *st, struct ox_storage_call *c, const char *target, int64_t bytes_per_s);
-// {places: [{name, dataLedgers, cursorLedgers, copies, bytes, copyBytes, topics, pendingDeletes}], unknown: ledgers whose place is not registered}
+// {places: [{name, dataLedgers, cursorLedgers, schemaLedgers, copies, bytes, copyBytes, topics, pendingDeletes}], unknown: ledgers whose place is not registered}
 void ox_storage_inventory(struct ox_storage *st, struct ox_storage_call *c);
 // [{topic, cursor, ledger, entry, place, reason, tries, at}]
 void ox_storage_failures(struct ox_storage *st, struct ox_storage_call *c);
 // Reads every ledger that was moved and compares with the digest on record: {ledgers, entries, bytes, gone, bad: [{topic, ledger, physical, entry, reason}],
-// badCount}. gone: trimmed or cleaned up while it was to be read.
+// badCount, schemaLedgers}. gone: trimmed or cleaned up while it was to be read.
 void ox_storage_verify(struct ox_storage *st, struct ox_storage_call *c, const char *name);
 // {safe, reasons: [...]}: true only if nothing names the place: no ledger, copy, waiting delete, open handle; and it is neither active nor a target.
 void ox_storage_safe_to_release(struct ox_storage *st, struct ox_storage_call *c, const char *name);

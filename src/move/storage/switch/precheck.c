@@ -166,6 +166,55 @@ static ox_step pre_reopened(struct ox_seq *s)
     return OX_WAIT(s, pre_writable);
 }
 
+// What the placement policies in use ask for, and what the target has.
+struct pre_bookies {
+    const struct ox_racks *racks;
+    struct ox_kv groups; // keys: the groups that have a writable bookie in the target
+    uint32_t writable;
+    const struct ox_ledger *widest; // of the ledgers that this broker is writing
+};
+
+static void pre_count_bookie(void *ctx, const struct ox_bookie *bookie)
+{
+    struct pre_bookies *b = ctx;
+    b->writable += bookie->writable;
+    for (size_t i = 0; bookie->writable && i < b->racks->count; i++)
+        if (strcmp(b->racks->rows[i].bookie, bookie->id) == 0)
+            ox_kv_set(&b->groups, b->racks->rows[i].group, "");
+}
+
+static void pre_note_writer(void *ctx, const struct ox_ledger *l)
+{
+    struct pre_bookies *b = ctx;
+    if (l->writer && ox_kv_find(&l->info.custom, "pulsar/managed-ledger") &&
+        (!b->widest || l->info.quorums.ensemble > b->widest->info.quorums.ensemble))
+        b->widest = l;
+}
+
+// These only warn: a policy may have changed since a ledger was created, and a group may be unused.
+static void pre_placement(struct storage_precheck *k, struct ox_place *place)
+{
+    const struct ox_router *router = k->st->p.router;
+    struct pre_bookies b = {.racks = &router->racks};
+    ox_place_bookies(place, pre_count_bookie, &b);
+    if (b.writable == 0) // an embedded store
+        return;
+    (void)ox_router_holders(router, router->active, pre_note_writer, &b);
+    if (b.widest && b.widest->info.quorums.ensemble > b.writable)
+        pre_note(k, "ensemble", "warn",
+                 "%s writes to %u bookies, and %s has %u writable: add bookies, or change its persistence policy",
+                 ox_kv_find(&b.widest->info.custom, "pulsar/managed-ledger"), b.widest->info.quorums.ensemble,
+                 k->target, b.writable);
+    for (size_t i = 0; i < b.racks->count; i++) {
+        const char *group = b.racks->rows[i].group;
+        if (!ox_kv_find(&b.groups, group))
+            pre_note(k, "groups", "warn",
+                     "the bookie group %s has no writable bookie in %s: assign some with set-bookie-rack", group, k->target);
+        ox_kv_set(&b.groups, group, "");
+    }
+    ox_kv_fini(&b.groups);
+}
+
 static ox_step pre_writable(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
@@ -184,6 +233,7 @@ static ox_step pre_writable(struct ox_seq *s)
         return OX_GOTO(s, pre_unfinished);
     }
     pre_note(k, "writable", "pass", "%llu bytes available", (unsigned long long)capacity.available);
+    pre_placement(k, place);
     return OX_GOTO(s, pre_ids); // first, so that the canary does not use up an id that a copy will need
 }
 
