@@ -259,6 +259,7 @@ void settings_broker(const struct ox_config *c, struct ox_broker_config *ret)
     ret->metrics_producers = c->exposeProducerLevelMetricsInPrometheus;
     ret->metrics_logs = c->exposeManagedLedgerMetricsInPrometheus;
     ret->metrics_split = c->splitTopicAndPartitionLabelInPrometheus;
+    ret->transfer_ack_wait_ns = (uint64_t)c->bundleTransferAckWaitMillis * OX_MS;
     ret->failover_delay_ns = (uint64_t)c->activeConsumerFailoverDelayTimeMillis * OX_MS;
     ret->dispatch_entries_max = (uint32_t)c->dispatcherMaxReadBatchSize;
     ret->key_points = (uint32_t)c->subscriptionKeySharedConsistentHashingReplicaPoints;

@@ -30,6 +30,7 @@ void ox_broker_config_init(struct ox_broker_config *c)
         .dispatch_entries_max = 100,
         .failover_delay_ns = OX_SEC,
         .dispatch_bytes_max = 1024u * 1024,
+        .transfer_ack_wait_ns = 150 * OX_MS,
         .key_points = 100,
         .delays_strict = true,
         .probe_ns = 5 * OX_SEC,

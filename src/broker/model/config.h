@@ -40,6 +40,7 @@ struct ox_broker_config {
     uint32_t dispatch_entries_max; // dispatcherMaxReadBatchSize 100
     uint32_t dispatch_bytes_max;   // dispatcherMaxReadSizeBytes, 1 MiB here
     uint64_t failover_delay_ns; // activeConsumerFailoverDelayTimeMillis 1000: a new active consumer of a Failover subscription waits so long for its first message
+    uint64_t transfer_ack_wait_ns; // bundleTransferAckWaitMillis 150
     uint32_t key_points;        // subscriptionKeySharedConsistentHashingReplicaPoints 100
     bool delays_strict;         // isDelayedDeliveryDeliverAtTimeStrict: true here
     uint64_t probe_ns;          // connectionLivenessCheckTimeoutMillis 5000

@@ -4,8 +4,7 @@
 // subscription are closed together, after the acknowledgements for what they had received have arrived there.
 #include "pulsar/transfer/transfer_int.h"
 
-#define ACK_QUIET_NS (150 * OX_MS) // clients group their acknowledgements for 100 ms by default
-#define ACK_WAIT_NS (500 * OX_MS)  // for consumers that keep acknowledging from a long receiver queue
+#define ACK_WAITS_MAX 3U // in all, for consumers that keep acknowledging from a long receiver queue
 #define LINGER_NS (100 * OX_MS)    // for acknowledgements that cross CloseConsumer
 #define COUNTS_MAX 1000U           // in one request
 
@@ -19,12 +18,19 @@ static void entry_returned(struct ox_delivered *entry)
     }
 }
 
+// The acknowledgement of a batch's last message may come with an empty set.
+static bool id_is_whole(const struct ox_message_id *id)
+{
+    uint64_t words[OX_BATCH_WORDS_MAX];
+    return !id->ack_set_words || ox_batch_bits_count(words, ox_message_id_ack_set(id, words, OX_COUNT(words))) == 0;
+}
+
 static void ack_note(struct parked *p, const struct ox_command_ack *ack)
 {
     struct ox_message_id id;
     for (size_t at = 0; ox_command_ack_next(ack, &at, &id);) {
         struct ox_pos pos = {id.ledger, id.entry};
-        if (id.ack_set_words)
+        if (!id_is_whole(&id))
             continue;
         if (p->group->shared)
             entry_returned(ox_deliveries_find(&p->group->deliveries, pos));
@@ -159,7 +165,8 @@ static bool counts_send(struct group *g)
 void relay_consumers(struct group *g)
 {
     uint64_t now_ns = ox_now_ns(g->transfer->loop);
-    uint64_t deadline_ns = g->state_ns + (g->state == GROUP_LOADED ? ACK_WAIT_NS : LINGER_NS);
+    uint64_t wait_ns = g->transfer->server->shard->config.transfer_ack_wait_ns;
+    uint64_t deadline_ns = g->state_ns + (g->state == GROUP_LOADED ? ACK_WAITS_MAX * wait_ns : LINGER_NS);
     bool unanswered = g->request.conn;
     bool unacked = false;
     OX_LIST_EACH(&g->clients, l) {
@@ -169,7 +176,7 @@ void relay_consumers(struct group *g)
         unacked |= g->stored && p->session && p->unacked && !held_first(p);
     }
     if (g->state == GROUP_LOADED)
-        deadline_ns = OX_MIN(deadline_ns, g->acked_ns + ACK_QUIET_NS);
+        deadline_ns = OX_MIN(deadline_ns, g->acked_ns + wait_ns);
     if (unanswered || (unacked && now_ns < deadline_ns) || counts_send(g))
         return;
     OX_LIST_EACH(&g->clients, l)

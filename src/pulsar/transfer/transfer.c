@@ -5,7 +5,7 @@
 
 #define TICK_NS (5 * OX_MS)
 #define WARM_UP_NS (250 * OX_MS) // the fence waits no longer for a destination that has accepted the connection
-#define SILENCE_NS_MIN OX_SEC    // longer than any wait for clients
+#define SILENCE_NS_MIN OX_SEC    // the destination is not asked anything while the clients are awaited
 #define LOADS_MAX 512U           // groups that wait for their topic at once
 
 #define GROUP_OF(l) CONTAINER_OF(l, struct group, link)
@@ -162,8 +162,9 @@ static bool relay_check_link(struct transfer *x)
         x->relink = false;
         link_open(x);
     }
+    uint64_t silence_ns = OX_MAX(x->handover->patience_ns, x->server->shard->config.transfer_ack_wait_ns + SILENCE_NS_MIN);
     bool opening = x->relink || ox_op_pending(&x->link.op);
-    if (!x->err && ox_now_ns(x->loop) - x->heard_ns > OX_MAX(x->handover->patience_ns, SILENCE_NS_MIN))
+    if (!x->err && ox_now_ns(x->loop) - x->heard_ns > silence_ns)
         x->err = OX_E_TIMEOUT;
     if (!x->err && !opening && !link_conn(x))
         x->err = OX_E_DISCONNECTED;

@@ -1,0 +1,205 @@
+"""The pause of a bundle transfer, on two Oxbow brokers and on two Pulsar brokers with the extensible load manager.
+
+Both use the same ZooKeeper, the same two bookies and the stock Go client. Every topic has a subscription and is loaded
+before each move; some have a producer and a consumer. A move transfers all four bundles, one after another. A pause is
+the longest time between two receipts of one producer during a move, so it includes the interval between its sends.
+
+Exits with status 1 if a target is missed.
+"""
+
+import argparse
+import bisect
+import dataclasses
+import json
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "peers", "cluster")]
+from brokers import Brokers, Member, request  # noqa: E402
+from oxbowd import Answer, topic_path, wait_for  # noqa: E402
+from peers import Peers, Pulsar  # noqa: E402
+from rawpulsar import Connection  # noqa: E402
+from report import Report  # noqa: E402
+from workloads import go_program  # noqa: E402
+
+Node = Member | Pulsar
+BOUNDS_MS = (25, 50, 100, 200, 400, 800, 1600, float("inf"))
+BUNDLES = ("0x00000000_0x40000000", "0x40000000_0x80000000", "0x80000000_0xc0000000", "0xc0000000_0xffffffff")
+SETTINGS = {"loadBalancerSheddingEnabled": "false", "loadBalancerAutoBundleSplitEnabled": "false"}
+EXTENSIBLE = "org.apache.pulsar.broker.loadbalance.extensions.ExtensibleLoadManagerImpl"
+LOOKUPS = re.compile(r"^pulsar_broker_lookup_(?:answers|redirects|failures)_total\S* (\S+)", re.MULTILINE)
+
+
+@dataclasses.dataclass
+class Result:
+    publish_ms: list[float] = dataclasses.field(default_factory=list)
+    delivery_ms: list[float] = dataclasses.field(default_factory=list)
+    calm_ms: list[float] = dataclasses.field(default_factory=list)
+    lookups: float = 0
+    redelivered: int = 0
+    failed: int = 0
+
+
+def call(node: Node, method: str, path: str) -> Answer:
+    answer = request(method, node.web_url + path)
+    while answer.status in (301, 302, 307):
+        answer = request(method, answer.headers["Location"])
+    return answer
+
+
+def lookups(nodes: Sequence[Node]) -> float:
+    return sum(float(count) for node in nodes for count in LOOKUPS.findall(call(node, "GET", "/metrics/").text))
+
+
+def move(source: Node, destination: Node) -> list[Answer]:
+    unload = f"unload?destinationBroker=127.0.0.1:{destination.web_port}"
+    return [call(source, "PUT", f"/admin/v2/namespaces/public/default/{bundle}/{unload}") for bundle in BUNDLES]
+
+
+def load_topics(owner: Node, topics: list[str]) -> None:
+    for first in range(0, len(topics), 250):
+        batch = topics[first : first + 250]
+        with Connection("127.0.0.1", owner.port, timeout=120) as client:
+            client.connect()
+            for i, topic in enumerate(batch):
+                client.send("subscribe", topic=topic, subscription="s", sub_type=1, consumer_id=i, request_id=i)
+            for _ in batch:
+                client.expect("success")
+
+
+def window(client: "subprocess.Popen[str]", seconds: float) -> list[dict[str, Any]]:
+    """What each topic's clients have seen from the previous call until that much later."""
+    time.sleep(seconds)
+    print(file=client.stdin, flush=True)
+    assert client.stdout
+    return list(json.loads(client.stdout.readline()))
+
+
+def settle(client: "subprocess.Popen[str]") -> list[tuple[dict[str, Any], ...]]:
+    """Each topic's windows up to the first in which all topics flow again, so that no pause is cut short."""
+    windows = [window(client, 0.5), window(client, 0.5)]
+    while not all(topic["Received"] and topic["Receipts"]["LongestMs"] for topic in windows[-1]):
+        if len(windows) > 120:
+            raise SystemExit("a topic has not recovered for a minute")
+        windows.append(window(client, 0.5))
+    return list(zip(*windows, strict=True))
+
+
+def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], result: Result) -> None:
+    result.lookups -= lookups(nodes)
+    settle(client)
+    result.calm_ms += [topic["Receipts"]["LongestMs"] for topic in window(client, 1)]
+    if refused := [answer.text for answer in move(*nodes) if answer.status != 204]:
+        raise SystemExit(refused[0])
+    for windows in settle(client):
+        result.publish_ms.append(max(seen["Receipts"]["LongestMs"] for seen in windows))
+        result.delivery_ms.append(max(seen["Deliveries"]["LongestMs"] for seen in windows))
+        result.redelivered += sum(seen["Redelivered"] for seen in windows)
+        result.failed += sum(seen["Failed"] for seen in windows)
+    result.lookups += lookups(nodes)
+    nodes.reverse()
+
+
+def measure(nodes: list[Node], topics: list[str], args: argparse.Namespace) -> Result:
+    """Leaves the owner of all bundles first in `nodes`."""
+    for topic in topics[:40]:  # assigns the bundles
+        call(nodes[0], "GET", f"/lookup/v2/topic/{topic_path(topic)}")
+    move(nodes[1], nodes[0])
+    command = [go_program("pauses"), nodes[0].url, str(args.rate), *topics[: args.producers]]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        result = Result()
+        window(client, 0)
+        for number in range(-args.warm_up, args.moves):
+            load_topics(nodes[0], topics[args.producers :])
+            measure_move(client, nodes, result if number >= 0 else Result())
+    return result
+
+
+def takeover_seconds(owner: Node, heir: Node, topics: list[str]) -> float:
+    """From kill -9 until each topic has stored a message again, for a client that retries without a backoff."""
+    with Connection("127.0.0.1", heir.port, timeout=120) as client:
+        client.connect()
+        began = time.monotonic()
+        owner.kill()
+        for i, topic in enumerate(topics):
+            attach = {"topic": topic, "producer_id": i, "request_id": i}
+            wait_for(lambda a=attach: client.ask("producer", **a).name == "producer_success", topic, 120, 0.02)
+            client.send_message(i, 0, bytes(100))
+            client.expect("send_receipt")
+        return time.monotonic() - began
+
+
+def show(results: dict[str, Result]) -> None:
+    print(f"{'pauses up to (ms)':<30}" + "".join(f"{bound:>7g}" for bound in BOUNDS_MS) + "  median     max")
+    for name, result in results.items():
+        rows = {"publish": result.publish_ms, "delivery": result.delivery_ms, "publish, no move": result.calm_ms}
+        for what, pauses in rows.items():
+            buckets = [bisect.bisect_left(BOUNDS_MS, pause) for pause in pauses]
+            counts = "".join(f"{buckets.count(i):>7}" for i in range(len(BOUNDS_MS)))
+            print(f"{name + ', ' + what:<30}{counts}{statistics.median(pauses):>8.0f}{max(pauses):>8.0f}")
+
+
+def judge(results: dict[str, Result], takeover: float, session: int) -> Report:
+    report = Report()
+    for name, result in results.items():
+        none = 1 if name == "Oxbow" else None
+        report.line(f"{name}: lookups during the moves", result.lookups, "", none)
+        report.line(f"{name}: acknowledged messages redelivered", result.redelivered, "", none)
+        report.line(f"{name}: failed sends", result.failed, "", none)
+    longest = max(results["Oxbow"].publish_ms)
+    report.line("Oxbow: longest publish pause", longest, "ms", 200)
+    if "Pulsar" in results:
+        report.line("as a share of Pulsar's", longest / max(results["Pulsar"].publish_ms), "", 0.25)
+    report.line(f"Oxbow: takeover after kill -9, with a session of {session} s", takeover, "s", session + 2)
+    return report
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--topics", type=int, default=1000)
+    parser.add_argument("--producers", type=int, default=50, help="each has a topic and a consumer of its own")
+    parser.add_argument("--rate", type=int, default=5000, help="messages per second, in all")
+    parser.add_argument("--moves", type=int, default=4)
+    parser.add_argument("--warm-up", type=int, default=2, help="moves before the measured ones")
+    parser.add_argument("--session", type=int, default=10, help="Oxbow's ZooKeeper session timeout, in seconds")
+    parser.add_argument("--no-pulsar", action="store_true")
+    parser.add_argument("--steps", action="store_true", help="print Oxbow's own record of each transfer")
+    return parser.parse_args()
+
+
+def main() -> None:
+    args, results = arguments(), {}
+    topics = [f"persistent://public/default/t{number}" for number in range(args.topics)]
+    with tempfile.TemporaryDirectory() as folder, Peers(Path(folder), benchmark=True) as peers:
+        zookeeper = peers.zookeeper()
+        bookies = peers.bookkeeper(zookeeper, "bookies", 2)
+        settings = SETTINGS | {
+            "metadataStoreUrl": f"zk:{zookeeper.address}/oxbow",
+            "bookkeeperMetadataServiceUri": bookies.uri,
+            "metadataStoreSessionTimeoutMillis": str(args.session * 1000),
+        }
+        if not args.no_pulsar:
+            pulsar = SETTINGS | {"loadManagerClassName": EXTENSIBLE}
+            nodes: list[Node] = [peers.pulsar(zookeeper, "/pulsar", bookies, **pulsar) for _ in range(2)]
+            results["Pulsar"] = measure(nodes, topics, args)
+            for node in nodes:
+                node.kill()
+        with Brokers(Path(folder), *(f"{key}={value}" for key, value in settings.items())) as cluster:
+            nodes = list(cluster.start(2))
+            results["Oxbow"] = measure(nodes, topics, args)
+            for record in call(nodes[0], "GET", "/admin/v2/ownership/moves").json() if args.steps else ():
+                print(*(f"{key}={value:g}" for key, value in record.items() if isinstance(value, int | float)))
+            takeover = takeover_seconds(nodes[0], nodes[1], topics[: args.producers])
+    show(results)
+    sys.exit(1 if judge(results, takeover, args.session).missed else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,85 @@
+"""Runs the same workload with the stock Java, Python and Go clients, and checks what they saw.
+
+Each program in workload/ takes a service URL and a topic. It attaches a subscription of each type and a reader, and
+publishes 0, 1, 2 ... with the key `number // 50` until a line arrives on its input. It prints "EVENT NUMBER" lines:
+receipt, failed, total (after the last send), and reader or the subscription's type for each delivery.
+"""
+
+import collections
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import jvm
+from oxbowd import BUILD, wait_for
+
+FOLDER = Path(__file__).with_name("workload")
+DEADLINE = 120  # seconds
+GO_VERSION = (1, 25)  # what the client in go.mod needs
+STREAMS = ("receipt", "reader", "Exclusive", "Shared", "Key_Shared", "Failover")
+
+
+def go_is_recent() -> bool:
+    version = subprocess.check_output(["go", "env", "GOVERSION"], text=True)
+    return tuple(int(part) for part in version.removeprefix("go").split(".")[:2]) >= GO_VERSION
+
+
+def go_program(name: str) -> str:
+    """Builds a program of workload/go and returns its path."""
+    program = str(BUILD.resolve() / "go" / name)
+    subprocess.run(["go", "build", "-o", program, f"./{name}"], cwd=FOLDER / "go", check=True)
+    return program
+
+
+def command(language: str) -> list[str]:
+    if language == "java":
+        return [*jvm.command("pulsar"), str(FOLDER / "Workload.java")]
+    return [go_program("workload")] if language == "go" else [sys.executable, str(FOLDER / "workload.py")]
+
+
+class Workload:
+    """One running program."""
+
+    def __init__(self, language: str, url: str, topic: str) -> None:
+        self.topic = topic
+        self.events: dict[str, list[int]] = collections.defaultdict(list)
+        self.process = subprocess.Popen(
+            [*command(language), url, topic], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        )
+        self.collector = threading.Thread(target=self.collect)
+        self.collector.start()
+
+    def close(self) -> None:
+        with self.process:
+            self.process.kill()
+            self.collector.join()
+
+    def collect(self) -> None:
+        for line in self.process.stdout or ():
+            event, _, number = line.strip().partition(" ")
+            if number.isdigit():
+                self.events[event].append(int(number))
+            else:
+                print(line, end="")
+
+    def reach(self, count: int, streams: tuple[str, ...]) -> None:
+        for stream in streams:
+            wait_for(lambda s=stream: len(set(self.events[s])) >= count, f"{self.topic}: {stream} at {count}", DEADLINE)
+
+    def advance(self) -> None:
+        """Waits until more messages have been published and consumed. Failover pauses after each reconnect."""
+        self.reach(len(self.events["receipt"]) + 20, STREAMS[:-1])
+
+    def finish(self) -> None:
+        """Stops publishing. Every stream must have every message exactly once, and in the order that it promises."""
+        print(file=self.process.stdin, flush=True)
+        [total] = wait_for(lambda: self.events["total"], f"{self.topic}: the last send", DEADLINE)
+        assert not self.events["failed"]
+        self.reach(total, STREAMS)
+        seen = {stream: self.events[stream] for stream in STREAMS}
+        seen["Shared"] = sorted(seen["Shared"])
+        seen["Key_Shared"] = sorted(seen["Key_Shared"], key=lambda number: number // 50)
+        for stream, numbers in seen.items():
+            wrong = next((i for i, number in enumerate(numbers) if number != i), None)
+            assert wrong is None, f"{self.topic}: {stream} has {numbers[wrong : wrong + 20]} at {wrong}"
