@@ -14,7 +14,7 @@ run: build ## ... and start a broker on 127.0.0.1:6650, data in ./data
 demo: build ## ... and watch a broker's storage move while messages flow (half a minute, needs nothing else)
 	@exec build/oxbow-demo
 
-cluster: build ## ... and run ZooKeeper, two bookie clusters and a broker on this machine until Ctrl-C
+cluster: build ## ... and run ZooKeeper, two bookie clusters and two brokers on this machine until Ctrl-C
 	@exec scripts/cluster $(ARGS)
 
 install: ## install the build under PREFIX (/usr/local); honours DESTDIR

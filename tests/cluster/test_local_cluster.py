@@ -6,7 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from oxbowd import wait_for
+from oxbowd import BUILD, wait_for
+from server import free_port
 from toolchain import need
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,6 +36,20 @@ def test_printed_commands_retire_the_first_cluster(tmp_path):
         cluster.send_signal(signal.SIGINT)
         status = cluster.wait(120)
     assert status == 0
-    assert len(servers) == 8
+    assert len(servers) == 9
     assert not [pid for pid in servers if Path("/proc", pid).exists()]
     assert not Path(re.search(r"logs and data +(\S+)", printed)[1]).exists()
+
+
+def test_the_guide_leads_from_an_embedded_broker_to_a_cluster(zookeeper, chroot, cluster_a, tmp_path):
+    guide = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/cluster.md").read_text(), re.S))
+    guide = guide.replace("--data one", "--data one --set brokerServicePort=6650 --set webServicePort=8080")
+    ready = r"until grep -qs oxbowd.ready \1; do kill -0 $! || { cat \1; exit 1; }; sleep 0.05; done; rm \1"
+    guide = "export OXBOWCTL_URL=http://127.0.0.1:8080\n" + re.sub(r"2> (\S+) &", rf"\g<0>\n{ready}", guide)
+    ports = {port: str(free_port()) for port in ("6650", "6651", "8080", "8081")}
+    script = f"""
+        trap 'kill $(jobs -p); wait' EXIT
+        cd {tmp_path}
+        PATH={BUILD}:$PATH ZK=zk:{zookeeper.address}{chroot} BK={cluster_a.uri}
+    """
+    assert last_line_of(script + re.sub("|".join(ports), lambda port: ports[port[0]], guide)) == "2000"

@@ -1,5 +1,9 @@
-"""Runs ZooKeeper, two bookie clusters and Oxbow on this machine until Ctrl-C. Arguments go to oxbowd."""
+"""Runs ZooKeeper, two bookie clusters and two Oxbow brokers on this machine until Ctrl-C.
 
+Arguments go to both brokers. With --no-brokers, only ZooKeeper and one bookie cluster run.
+"""
+
+import contextlib
 import os
 import re
 import signal
@@ -11,19 +15,24 @@ from pathlib import Path
 
 import jvm
 from peers import BookieCluster, Peers
+from server import free_port
 
 BUILD = Path(os.environ.get("OX_BUILD", Path(__file__).resolve().parents[2] / "build"))
 BOOKIES = 3  # one more than the default ensemble, so that a bookie may fail
+PORTS = ("brokerServicePort", "webServicePort")
 READY = re.compile(r" oxbowd\.ready .*?\bpulsar=(\S+) web=(\S+)")
 INSTRUCTIONS = """
 Oxbow is ready: {service_url} and {web_url}
+  second broker           {other_service_url} and {other_web_url}
   bookie cluster in use   {first}
   spare bookie cluster    {second}
   logs and data           {directory}
 
-Follow docs/switching-storage.md step by step, or try this short form in another terminal:
+Follow docs/cluster.md or docs/switching-storage.md, or try this short form in another terminal:
 
   seq 1000 | {ctl} produce numbers
+  {ctl} namespaces unload public/default --destinationBroker {other_id}
+  {ctl} brokers bundles
   {ctl} bookie-clusters register new --metadata-service-uri {uri}
   {ctl} bookie-clusters switch new --wait
   {ctl} bookie-clusters move-data new --wait
@@ -32,6 +41,15 @@ Follow docs/switching-storage.md step by step, or try this short form in another
   {ctl} bookie-clusters unregister default
   kill {pids}
   {ctl} consume numbers | wc -l
+
+Ctrl-C stops everything and deletes the data.
+"""
+STORES_ONLY = """
+ZooKeeper and the bookies are ready. Set these in another terminal, then follow docs/cluster.md:
+
+  PATH={build}:$PATH
+  ZK=zk:{zookeeper}/oxbow
+  BK={uri}
 
 Ctrl-C stops everything and deletes the data.
 """
@@ -45,12 +63,18 @@ def pids(cluster: BookieCluster) -> str:
     return " ".join(str(bookie.process.pid) for bookie in cluster.bookies)
 
 
-def print_instructions(ready: re.Match[str], first: BookieCluster, second: BookieCluster, directory: Path) -> None:
-    service_url, web_url = ready.groups()
+def print_instructions(
+    ready: list[re.Match[str]], first: BookieCluster, second: BookieCluster, directory: Path
+) -> None:
+    service_url, web_url = ready[0].groups()
+    other_service_url, other_web_url = ready[1].groups()
     ctl = os.path.relpath(BUILD / "oxbowctl") + ("" if web_url == "http://127.0.0.1:8080" else f" --url {web_url}")
     text = INSTRUCTIONS.format(
         service_url=service_url,
         web_url=web_url,
+        other_service_url=other_service_url,
+        other_web_url=other_web_url,
+        other_id=other_web_url.removeprefix("http://"),
         first=describe(first),
         second=describe(second),
         directory=directory,
@@ -61,28 +85,36 @@ def print_instructions(ready: re.Match[str], first: BookieCluster, second: Booki
     print(text, flush=True)
 
 
-def run_broker(first: BookieCluster, second: BookieCluster, directory: Path) -> None:
-    """Runs oxbowd until an interrupt. Raises PeerError if it ends before that."""
-    log = directory / "oxbowd.log"
+def start_broker(running: contextlib.ExitStack, bookies: BookieCluster, data: Path, *settings: str) -> re.Match[str]:
+    """Starts oxbowd until `running` closes, and returns its ready line. Raises PeerError if it ends before that."""
+    log = data.with_suffix(".log")
     command = [
-        *("setpriv", "--pdeathsig", "KILL", str(BUILD / "oxbowd"), "--data", str(directory / "oxbow")),
-        *("--set", f"metadataStoreUrl=zk:{first.zookeeper.address}/oxbow"),
-        *("--set", f"bookkeeperMetadataServiceUri={first.uri}"),
+        *("setpriv", "--pdeathsig", "KILL", str(BUILD / "oxbowd"), "--data", str(data)),
+        *("--set", f"metadataStoreUrl=zk:{bookies.zookeeper.address}/oxbow"),
+        *("--set", f"bookkeeperMetadataServiceUri={bookies.uri}"),
         *("--set", "defaultRetentionTimeInMinutes=60", "--set", "defaultRetentionSizeInMB=1024"),
         *sys.argv[1:],
+        *(word for setting in settings for word in ("--set", setting)),
     ]
-    with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output, process_group=0) as broker:
-        try:
-            while broker.poll() is None:
-                if ready := READY.search(log.read_text(errors="replace")):
-                    print_instructions(ready, first, second, directory)
-                    broker.wait()
-                time.sleep(0.1)
-        finally:
-            broker.terminate()
-            broker.wait()
+    with log.open("wb") as output:
+        broker = running.enter_context(subprocess.Popen(command, stdout=output, stderr=output, process_group=0))
+    running.callback(broker.kill)  # the data is deleted, so there is nothing to drain
+    while broker.poll() is None:
+        if ready := READY.search(log.read_text(errors="replace")):
+            print(f"== {data.name} runs with pid {broker.pid}", flush=True)
+            return ready
+        time.sleep(0.1)
     last_lines = "\n".join(log.read_text(errors="replace").splitlines()[-5:])
     raise jvm.PeerError(f"oxbowd ended with status {broker.returncode}:\n{last_lines}")
+
+
+def run_brokers(first: BookieCluster, second: BookieCluster, directory: Path) -> None:
+    """Runs two brokers until an interrupt. The second listens on free ports."""
+    with contextlib.ExitStack() as running:
+        one = start_broker(running, first, directory / "broker-1")
+        two = start_broker(running, first, directory / "broker-2", *(f"{key}={free_port()}" for key in PORTS))
+        print_instructions([one, two], first, second, directory)
+        signal.pause()
 
 
 def main() -> None:
@@ -91,10 +123,14 @@ def main() -> None:
     if program := jvm.missing_program():
         raise jvm.PeerError(f"{program} is not installed")
     with tempfile.TemporaryDirectory(prefix="oxbow-cluster-") as name, Peers(Path(name)) as peers:
-        print(f"== starting ZooKeeper and two clusters of {BOOKIES} bookies", flush=True)
+        print("== starting ZooKeeper and the bookies", flush=True)
         zookeeper = peers.zookeeper()
-        first, second = (peers.bookkeeper(zookeeper, cluster, BOOKIES) for cluster in ("a", "b"))
-        run_broker(first, second, Path(name))
+        first = peers.bookkeeper(zookeeper, "a", BOOKIES)
+        if "--no-brokers" in sys.argv:
+            print(STORES_ONLY.format(build=BUILD, zookeeper=zookeeper.address, uri=first.uri), flush=True)
+            signal.pause()
+        else:
+            run_brokers(first, peers.bookkeeper(zookeeper, "b", BOOKIES), Path(name))
 
 
 if __name__ == "__main__":
