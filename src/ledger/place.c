@@ -170,6 +170,11 @@ void ox_place_capacity(struct ox_place *p, struct ox_capacity *ret)
     p->body->capacity(p, ret);
 }
 
+bool ox_ledger_under_replicated(struct ox_ledger *l)
+{
+    return l->place->body->under_replicated && l->place->body->under_replicated(l);
+}
+
 void ox_place_bookies(struct ox_place *p, ox_bookie_fn visit, void *ctx)
 {
     if (p->body->bookies)

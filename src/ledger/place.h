@@ -179,6 +179,7 @@ struct ox_place_body {
     void (*capacity)(struct ox_place *p, struct ox_capacity *ret);
     void (*close)(struct ox_place *p, struct ox_op *op);
     void (*bookies)(struct ox_place *p, ox_bookie_fn visit, void *ctx); // NULL: the place has none
+    bool (*under_replicated)(struct ox_ledger *l);                       // NULL: never
 };
 
 // An open place; bodies embed it first.
@@ -247,6 +248,8 @@ void ox_place_push_id(struct ox_place *p, struct ox_op *op, int64_t above);
 void ox_place_capacity(struct ox_place *p, struct ox_capacity *ret);
 // Calls visit, before returning, for each registered bookie of the place.
 void ox_place_bookies(struct ox_place *p, ox_bookie_fn visit, void *ctx);
+// True if the ledger's metadata, as this handle has read it, names a bookie that is not registered now.
+bool ox_ledger_under_replicated(struct ox_ledger *l);
 // Closes the place: waits for what is in flight, writes what makes the next start quick, frees it. All handles must have been released (asserted).
 void ox_place_close(struct ox_place *p, struct ox_op *op);
 

@@ -756,11 +756,8 @@ static void internal_add_schemas(struct ox_op *op)
     ox_free(l);
 }
 
-static ox_step internal_run(struct admin_each *e)
+static ox_step internal_schemas(struct admin_each *e)
 {
-    e->result = internal_of(e->topic, !e->count && admin_query_true(e->request, "metadata"));
-    if (!e->topic->ml)
-        return each_ran(e, OX_OK);
     struct schema_ledgers *l = ox_malloc(sizeof *l);
     *l = (struct schema_ledgers){.request.action = OX_SCHEMA_LEDGERS, .each = e};
     each_bind(e, &e->u.op);
@@ -768,6 +765,46 @@ static ox_step internal_run(struct admin_each *e)
     ox_op_init(&l->request.op, e->topic->shard->loop, internal_add_schemas, "admin.topic.schemas");
     ox_topic_schema_submit(e->topic->shard, &l->request, &e->topic->name);
     return each_wait(e);
+}
+
+static ox_step internal_ledger_opened(struct ox_seq *s);
+
+// Reads the metadata of the ledger at index e->number, or of the next one that is on bookies.
+static ox_step internal_check_ledger(struct admin_each *e)
+{
+    const json_t *ledgers = json_object_get(e->result, "ledgers");
+    struct ox_router *router = e->topic->shard->router;
+    while (e->topic->ml && (e->note = json_array_get(ledgers, (size_t)e->number++))) {
+        const struct ox_ml_ledger *l = ox_ml_ledger(e->topic->ml, json_integer_value(json_object_get(e->note, "ledgerId")));
+        const struct ox_place *place = l ? ox_router_place(router, l->where.place) : NULL;
+        if (!place || !place->shared)
+            continue;
+        each_bind(e, &e->u.ledger.op);
+        ox_router_open(router, &e->u.ledger, l->where, OX_OPEN_READ_ONLY, NULL);
+        return OX_WAIT(&e->seq, internal_ledger_opened);
+    }
+    return internal_schemas(e);
+}
+
+static ox_step internal_ledger_opened(struct ox_seq *s)
+{
+    struct admin_each *e = CONTAINER_OF(s, struct admin_each, seq);
+    bool under = s->err ? s->err == OX_E_BOOKIES_UNAVAILABLE : ox_ledger_under_replicated(e->u.ledger.ledger);
+    put(e->note, "underReplicated", json_boolean(under));
+    if (s->err)
+        admin_warn(e->request, "underReplicated may be wrong: a ledger could not be opened");
+    else
+        ox_ledger_release(e->u.ledger.ledger);
+    return internal_check_ledger(e);
+}
+
+static ox_step internal_run(struct admin_each *e)
+{
+    bool metadata = !e->count && admin_query_true(e->request, "metadata");
+    e->result = internal_of(e->topic, metadata);
+    if (!e->topic->ml)
+        return each_ran(e, OX_OK);
+    return metadata ? internal_check_ledger(e) : internal_schemas(e);
 }
 
 static const struct admin_verb internal_verb = {

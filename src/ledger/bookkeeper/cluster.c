@@ -85,6 +85,16 @@ static void cluster_bookies(struct ox_place *p, ox_bookie_fn visit, void *ctx)
     }
 }
 
+static bool cluster_under_replicated(struct ox_ledger *handle)
+{
+    const struct bk_ledger *l = bk_ledger_of(handle);
+    for (size_t i = 0; i < l->metadata.segment_count; i++)
+        for (uint32_t member = 0; member < l->metadata.ensemble; member++)
+            if (bk_bookie_get(l->cluster, l->metadata.segments[i].bookies[member])->registration == BK_UNREGISTERED)
+                return true;
+    return false;
+}
+
 // The outcome of closing the store does not matter: the session holds nothing that must be removed.
 static void cluster_free(struct ox_op *op)
 {
@@ -148,6 +158,7 @@ static const struct ox_place_body cluster_body = {
     .capacity = cluster_capacity,
     .close = cluster_close,
     .bookies = cluster_bookies,
+    .under_replicated = cluster_under_replicated,
 };
 
 static void cluster_register_metrics(struct bk_cluster *c, struct ox_metrics *registry)
