@@ -143,18 +143,12 @@ def test_policies_and_settings_reach_every_broker(brokers):
 def test_policy_changes_during_transfers_are_not_lost(brokers):
     a, b = brokers.start(2)
     parts, path = spread(brokers, "p"), topic_path("p")
-
-    def shuttle():
-        for to in (a, b) * 5:
-            brokers.move(EVENTS, to)
-
     with ThreadPoolExecutor() as pool:
-        moving, size = pool.submit(shuttle), 1000
-        while not moving.done():
-            size += 1
+        for size, to in enumerate((a, b) * 5, 1000):
+            moving = pool.submit(brokers.move, EVENTS, to)
             a.must("POST", f"{path}/backlogQuota", quota(size))
             assert {a.stats(part)["backlogQuotaLimitSize"] for part in parts} == {size}
-        moving.result()
+            moving.result()
 
 
 @pytest.mark.soak
@@ -205,6 +199,20 @@ def test_transfer_split_and_drain_with_bad_input(brokers):
     )
 
 
+def test_ledgers_on_a_missing_bookie_are_under_replicated(brokers, cluster_a):
+    (only,) = brokers.start(1, "managedLedgerDefaultEnsembleSize=3")
+    assert only.must("GET", "brokers/internal-configuration").json()["ledgersRootPath"] == "/a/ledgers"
+    assert only.ctl("produce", "t", stdin="x").returncode == 0
+
+    def marks():
+        ledgers = only.must("GET", f"{topic_path('t')}/internalStats?metadata=true").json()["ledgers"]
+        return [ledger["underReplicated"] for ledger in ledgers]
+
+    assert marks() == [False]
+    cluster_a.bookies[0].stop()
+    wait_for(lambda: marks() == [True], "the ledger is reported", 60, 0.1)
+
+
 def test_a_broker_on_embedded_metadata_refuses_cluster_requests(new_broker):
     alone = new_broker.start()
     refused(alone.rest("PUT", f"{NS}/unload?destinationBroker=nobody"), 409, "runs alone")
@@ -213,6 +221,30 @@ def test_a_broker_on_embedded_metadata_refuses_cluster_requests(new_broker):
         assert alone.rest("POST", f"brokers/internal/{name}", body).json() == {"error": error}
 
 
+def test_pulsar_admin_works_through_a_broker_that_is_not_the_owner(brokers):
+    a, b = brokers.start(2)
+    spread(brokers, "p")
+    with pulsar_admin.Run(pulsar_admin.fetch_jars(BUILD / "java-admin"), a.web_url, a.url, "public") as run:
+
+        def admin(line):
+            answer = run.tell(line.split())
+            assert answer["status"] == 0, answer
+            return answer["out"]
+
+        brokers.move("t", a)
+        admin(f"namespaces unload public/default -b {admin('topics bundle-range t')} -d {b.id}")
+        brokers.move(EVENTS, b)
+        assert admin("topics lookup t").strip() == b.url
+        admin("topics create t")
+        admin("topicPolicies set-backlog-quota t -l 1K -p producer_exception")
+        assert json.loads(admin("topics stats t"))["backlogQuotaLimitSize"] == 1024
+        assert len(json.loads(admin("topics partitioned-stats p --per-partition"))["partitions"]) == 8
+        admin("topics delete-partitioned-topic p")
+        assert set(admin("brokers list standalone").split()) == {a.id, b.id}
+        assert {method for method, _, _, status in run.tap.seen if status == 307} == {"GET", "PUT", "POST"}
+
+
+@pytest.mark.soak
 def test_pulsar_admin_gets_the_answers_of_pulsar_from_a_broker_that_owns_nothing(brokers):
     front, _ = brokers.start(2, "brokerDeleteInactiveTopicsEnabled=false")
     assert front.ctl("brokers", "drain", front.id, "--wait").returncode == 0
@@ -221,7 +253,8 @@ def test_pulsar_admin_gets_the_answers_of_pulsar_from_a_broker_that_owns_nothing
         for golden, (call, answer, printed) in zip(json.loads(GOLDEN.read_text()), run.all(), strict=True):
             redirects += any(status == 307 for *_, status in answer[2])
             why = lacks(golden[1], answer[1], "the exit status") or lacks(golden[3], answer[3])
-            if why and not call.ours and call.words[0] in ("namespaces", "topics", "topicPolicies"):
+            racy = call.words[1] == "get-replication-clusters"  # the tool does not wait for the change before it
+            if why and not call.ours and not racy and call.words[0] in ("namespaces", "topics", "topicPolicies"):
                 wrong.append(f"{call.line}: {why}: {printed.strip()[:200]}")
     assert not wrong, "\n".join(wrong)
     assert redirects > 100

@@ -43,10 +43,11 @@ def test_printed_commands_retire_the_first_cluster(tmp_path):
 
 def test_the_guide_leads_from_an_embedded_broker_to_a_cluster(zookeeper, chroot, cluster_a, tmp_path):
     guide = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/cluster.md").read_text(), re.S))
-    guide = guide.replace("--data one", "--data one --set brokerServicePort=6650 --set webServicePort=8080")
+    defaults = "--set brokerServicePort=6650 --set webServicePort=8080 --set kafkaServicePort=9092"
+    guide = guide.replace("--data one", f"--data one {defaults}")
     ready = r"until grep -qs oxbowd.ready \1; do kill -0 $! || { cat \1; exit 1; }; sleep 0.05; done; rm \1"
     guide = "export OXBOWCTL_URL=http://127.0.0.1:8080\n" + re.sub(r"2> (\S+) &", rf"\g<0>\n{ready}", guide)
-    ports = {port: str(free_port()) for port in ("6650", "6651", "8080", "8081")}
+    ports = {port: str(free_port()) for port in ("6650", "6651", "8080", "8081", "9092", "9093")}
     script = f"""
         trap 'kill $(jobs -p); wait' EXIT
         cd {tmp_path}

@@ -19,7 +19,7 @@ from server import free_port
 
 BUILD = Path(os.environ.get("OX_BUILD", Path(__file__).resolve().parents[2] / "build"))
 BOOKIES = 3  # one more than the default ensemble, so that a bookie may fail
-PORTS = ("brokerServicePort", "webServicePort")
+PORTS = ("brokerServicePort", "webServicePort", "kafkaServicePort")
 READY = re.compile(r" oxbowd\.ready .*?\bpulsar=(\S+) web=(\S+)")
 INSTRUCTIONS = """
 Oxbow is ready: {service_url} and {web_url}
