@@ -7,11 +7,11 @@
 
 // Set ml->observer to attach one. The callbacks run inside the log's own steps and must not call back into it.
 struct ox_ml_observer {
-    // An entry has been acknowledged. Readers and its writer have not been told yet.
+    // An entry has been acknowledged. Readers and its writer have not been told yet. May be NULL.
     void (*stored)(struct ox_ml_observer *o, const struct ox_ml_append *a);
     // False keeps a sealed ledger that would be trimmed. Call ox_mledger_trim when the answer may have changed.
     bool (*may_trim)(struct ox_ml_observer *o, const struct ox_ml_ledger *l);
-    // Ledgers have left the front of the list.
+    // Ledgers have left the front of the list. May be NULL.
     void (*trimmed)(struct ox_ml_observer *o);
     // True for an entry that subscriptions skip.
     bool (*hides)(struct ox_ml_observer *o, struct ox_buf entry);

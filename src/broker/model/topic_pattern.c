@@ -77,7 +77,12 @@ void ox_topic_pattern_free(struct ox_topic_pattern *p)
 bool ox_topic_pattern_matches(struct ox_topic_pattern *p, const char *full_name)
 {
     const char *name = without_domain(full_name);
-    int found = pcre2_match(p->code, (PCRE2_SPTR)name, base_len(name), 0, 0, p->data, p->limits);
+    return ox_topic_pattern_matches_text(p, name, base_len(name));
+}
+
+bool ox_topic_pattern_matches_text(struct ox_topic_pattern *p, const char *text, size_t len)
+{
+    int found = pcre2_match(p->code, (PCRE2_SPTR)text, len, 0, 0, p->data, p->limits);
     p->gave_up |= found == PCRE2_ERROR_MATCHLIMIT || found == PCRE2_ERROR_DEPTHLIMIT || found == PCRE2_ERROR_HEAPLIMIT;
     return found >= 0;
 }

@@ -6,6 +6,7 @@
 #define BROKER_PRODUCER_APPEND_H
 
 #include "broker/core/topic.h"
+#include "mledger/format/observed.h"
 
 struct ox_topic_append {
     struct ox_ml_append entry; // in: body, messages and optionally the tail's checksum; result: pos and index
@@ -16,6 +17,12 @@ struct ox_topic_append {
     uint64_t bytes;         // read-only: the length of the body
     uint64_t since_ns;      // private
 };
+
+// True if the log, which may be NULL, is a state log.
+static inline bool ox_ml_is_state_log(const struct ox_mledger *ml)
+{
+    return ml && ox_kv_find(&ml->properties, OX_PROPERTY_STATE_LOG);
+}
 
 // A writer that has paused. Zero it and set `resume`.
 struct ox_append_waiter {

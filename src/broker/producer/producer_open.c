@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/core/topic_int.h"
+#include "broker/producer/append.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
 #include "broker/subscription/limits.h"
@@ -68,6 +69,10 @@ static enum ox_err opening_refusal(struct ox_producer_open *o)
     struct ox_topic *t = o->topic;
     if (t->ml && t->ml->terminated)
         return OX_E_TOPIC_TERMINATED;
+    if (ox_ml_is_state_log(t->ml)) {
+        o->why = "only the broker may write to this internal topic";
+        return OX_E_NOT_ALLOWED;
+    }
     if (t->policies.encryption_required && !o->encrypted)
         return OX_E_ENCRYPTION_REQUIRED;
     if (client_name_is_too_long(t, o->name)) {

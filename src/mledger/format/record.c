@@ -212,7 +212,7 @@ static bool record_ledger_is_foreign(const record_ledger *l, const char *bootstr
 bool ox_record_is_foreign(const struct ox_record *r, const char *bootstrap)
 {
     const char *observer = ox_record_find_property(r, OX_PROPERTY_OBSERVER);
-    if (observer && observer[0] == OX_OBSERVER_RETAINS)
+    if ((observer && observer[0] == OX_OBSERVER_RETAINS) || ox_record_find_property(r, OX_PROPERTY_STATE_LOG))
         return true;
     for (size_t i = 0; i < r->info->n_ledger_info; i++)
         if (record_ledger_is_foreign(r->info->ledger_info[i], bootstrap))

@@ -74,7 +74,7 @@ static void append_acknowledge(struct mledger_impl *impl, struct ox_ml_append *a
     impl->acked_index = f->settings.broker_entry_metadata ? (int64_t)a->index : impl->acked_index;
     f->appends.value++;
     f->append_bytes.value += (int64_t)bytes;
-    if (ml->observer)
+    if (ml->observer && ml->observer->stored)
         ml->observer->stored(ml->observer, a);
     if (!ox_list_empty(&ml->cursors) || (ml->observer && ml->observer->reads_tail)) // otherwise nobody reads it soon
         ox_tail_cache_put(&f->cache, a->pos, a->append.parts, a->append.part_count);

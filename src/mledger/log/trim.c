@@ -256,7 +256,7 @@ static ox_step trim_recorded(struct ox_seq *s)
         trim_forget(ml, ml->ledgers[0]);
     if (ml->ledger_count > 0 && ml->last.ledger < ml->ledgers[0]->where.id)
         ml->last = (struct ox_pos){ml->ledgers[0]->where.id, -1};
-    if (ml->observer)
+    if (ml->observer && ml->observer->trimmed)
         ml->observer->trimmed(ml->observer);
     return OX_FINISH(s, OX_OK);
 }
