@@ -3,12 +3,16 @@
 
 #include "kafka/admin/admin.h"
 #include "kafka/data/data.h"
+#include "kafka/groups/groups.h"
+#include "kafka/state/coordinator.h"
 #include "kafka/topics/catalog.h"
 
 const struct ox_kafka_service *const ox_kafka_services[] = {
-    &ox_kafka_versions_service, // ApiVersions
-    &ox_kafka_catalog_service,  // topics by name and id
-    &ox_kafka_data_service,     // Produce, Fetch and offsets
-    &ox_kafka_admin_service,    // Metadata and administration
+    &ox_kafka_versions_service,    // ApiVersions
+    &ox_kafka_catalog_service,     // topics by name and id
+    &ox_kafka_data_service,        // Produce, Fetch and offsets
+    &ox_kafka_coordinator_service, // FindCoordinator
+    &ox_kafka_groups_service,      // groups and offsets
+    &ox_kafka_admin_service,       // Metadata and administration
     NULL,
 };

@@ -20,6 +20,13 @@ void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *
     settings->idle_ns = (uint64_t)c->kafkaConnectionMaxIdleMs * OX_MS;
     settings->transaction_timeout_ms_max = (int32_t)c->kafkaTransactionMaxTimeoutMs;
     settings->transaction_expiry_ms = c->kafkaTransactionalIdExpirationMs;
+    settings->groups.initial_delay_ms = (int32_t)c->kafkaGroupInitialRebalanceDelayMs;
+    settings->groups.session_ms_min = (int32_t)c->kafkaGroupMinSessionTimeoutMs;
+    settings->groups.session_ms_max = (int32_t)c->kafkaGroupMaxSessionTimeoutMs;
+    settings->groups.session_ms = (int32_t)c->kafkaGroupConsumerSessionTimeoutMs;
+    settings->groups.heartbeat_ms = (int32_t)c->kafkaGroupConsumerHeartbeatIntervalMs;
+    settings->groups.members_max = (int32_t)c->kafkaGroupMaxSize;
+    settings->groups.retention_minutes = (int32_t)c->kafkaOffsetsRetentionMinutes;
 }
 
 enum ox_err oxbowd_kafka_listen(struct ox_kafka *k, const struct ox_config *c, const char *instance)

@@ -12,6 +12,13 @@ void ox_kafka_settings_init(struct ox_kafka_settings *settings)
         .idle_ns = 600 * OX_SEC,
         .transaction_timeout_ms_max = 15 * 60 * 1000,
         .transaction_expiry_ms = INT64_C(7) * 24 * 3600 * 1000,
+        .groups.initial_delay_ms = 3000,
+        .groups.session_ms_min = 6000,
+        .groups.session_ms_max = 1800000,
+        .groups.session_ms = 45000,
+        .groups.heartbeat_ms = 5000,
+        .groups.members_max = 10000,
+        .groups.retention_minutes = 10080,
     };
 }
 

@@ -20,6 +20,15 @@ struct ox_kafka_settings {
     uint64_t idle_ns;                   // kafkaConnectionMaxIdleMs
     int32_t transaction_timeout_ms_max; // kafkaTransactionMaxTimeoutMs
     int64_t transaction_expiry_ms;      // kafkaTransactionalIdExpirationMs
+    struct ox_kafka_group_settings {
+        int32_t initial_delay_ms;  // kafkaGroupInitialRebalanceDelayMs
+        int32_t session_ms_min;    // kafkaGroupMinSessionTimeoutMs
+        int32_t session_ms_max;    // kafkaGroupMaxSessionTimeoutMs
+        int32_t session_ms;        // kafkaGroupConsumerSessionTimeoutMs
+        int32_t heartbeat_ms;      // kafkaGroupConsumerHeartbeatIntervalMs
+        int32_t members_max;       // kafkaGroupMaxSize
+        int32_t retention_minutes; // kafkaOffsetsRetentionMinutes
+    } groups;
 };
 
 // One API. It is served and advertised in every stable version of its schema.

@@ -1,0 +1,150 @@
+// groups.c - the group coordinator as a state machine and as a service.
+#include "kafka/groups/groups.h"
+
+#include "kafka/groups/handle_admin.h"
+#include "kafka/groups/membership/membership.h"
+#include "kafka/groups/offsets/cleanup.h"
+#include "kafka/groups/offsets/handlers.h"
+#include "kafka/topics/names.h"
+
+#define UPKEEP_NS OX_SEC
+#define EXPIRY_ROUNDS 60 // each table is checked for expiry in one of this many rounds
+
+// ---- the state machine
+
+static void table_init(struct ox_state_log *log)
+{
+    struct ox_kafka *k = CONTAINER_OF(log->logs, struct ox_kafka_coordinator, logs)->server;
+    struct group_table table = {.log = log, .server = k, .settings = &k->settings.groups, .loop = k->shard->loop};
+    log->state = ox_memdup(&table, sizeof table);
+}
+
+static void table_each_group(struct group_table *table, void (*visit)(struct group *g))
+{
+    OX_MAP_EACH(&table->groups, node)
+        visit(GROUP_OF(node));
+}
+
+static void table_start(struct ox_state_log *log)
+{
+    table_each_group(log->state, membership_start);
+}
+
+static void table_snapshot_group(struct group *g)
+{
+    ox_state_write(g->table->log, RECORD_GROUP, &g->r);
+    OX_MAP_EACH(&g->members, node)
+        ox_state_write(g->table->log, RECORD_MEMBER, MEMBER_OF(node)->r);
+    offsets_snapshot(g);
+}
+
+static void table_snapshot(struct ox_state_log *log)
+{
+    struct group_table *table = log->state;
+    OX_MAP_EACH(&table->producers, node)
+        ox_state_write(log, RECORD_OFFSET_PRODUCER, &OFFSET_PRODUCER_OF(node)->r);
+    table_each_group(table, table_snapshot_group);
+}
+
+static void table_stop(struct ox_state_log *log)
+{
+    table_each_group(log->state, membership_stop);
+}
+
+static void table_fini(struct ox_state_log *log)
+{
+    struct group_table *table = log->state;
+    table_each_group(table, group_forget);
+    OX_MAP_EACH(&table->producers, node)
+        offset_producer_free(table, OFFSET_PRODUCER_OF(node));
+    ox_free(table);
+}
+
+static const struct ox_state_record records[] = {
+    [RECORD_GROUP] = {&oxk_group_record_type, 0, group_apply},
+    [RECORD_MEMBER] = {&oxk_member_record_type, 0, member_apply},
+    [RECORD_GROUP_REMOVAL] = {&oxk_group_removal_record_type, 0, group_apply_removal},
+    [RECORD_OFFSETS] = {&oxk_offsets_record_type, 0, offsets_apply},
+    [RECORD_OFFSET_REMOVAL] = {&oxk_offset_removal_record_type, 0, offsets_apply_removal},
+    [RECORD_OFFSET_PRODUCER] = {&oxk_offset_producer_record_type, 0, offsets_apply_producer},
+};
+
+static const struct ox_state_machine machine = {
+    .topic = OX_KAFKA_NAMESPACE "/" OX_KAFKA_OFFSETS_TOPIC,
+    .records = records,
+    .n_records = OX_COUNT(records),
+    .init = table_init,
+    .start = table_start,
+    .snapshot = table_snapshot,
+    .stop = table_stop,
+    .fini = table_fini,
+};
+
+// ---- the service
+
+static void groups_upkeep(struct ox_timer *timer)
+{
+    struct ox_kafka_groups *groups = CONTAINER_OF(timer, struct ox_kafka_groups, upkeep);
+    int32_t expiring = (int32_t)(groups->upkeep_rounds++ % EXPIRY_ROUNDS);
+    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
+        struct ox_state_log *log = ox_state_find(&groups->coordinator.logs, i);
+        if (log)
+            cleanup_prune(log->state, NULL);
+        if (log && i == expiring)
+            cleanup_expire(log->state);
+    }
+    if (!timer->loop->dead)
+        ox_timer_start(timer, UPKEEP_NS);
+}
+
+static void groups_init(struct ox_kafka *k)
+{
+    k->groups = ox_malloc(sizeof *k->groups);
+    ox_kafka_coordinator_init(&k->groups->coordinator, k, &machine);
+    ox_timer_init(&k->groups->upkeep, k->shard->loop, groups_upkeep);
+}
+
+static void groups_start(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_start(&k->groups->coordinator);
+    ox_timer_start(&k->groups->upkeep, UPKEEP_NS);
+}
+
+static void groups_stop(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_stop(&k->groups->coordinator);
+    ox_timer_stop(&k->groups->upkeep);
+}
+
+static void groups_fini(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_fini(&k->groups->coordinator);
+    ox_free(k->groups);
+}
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_JOIN_GROUP, .handle = groups_handle_join},
+    {OX_KAFKA_API_SYNC_GROUP, .handle = groups_handle_sync},
+    {OX_KAFKA_API_HEARTBEAT, .handle = groups_handle_heartbeat},
+    {OX_KAFKA_API_LEAVE_GROUP, .handle = groups_handle_leave},
+    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, .handle = groups_handle_consumer_heartbeat},
+    {OX_KAFKA_API_OFFSET_COMMIT, .handle = groups_handle_offset_commit},
+    {OX_KAFKA_API_TXN_OFFSET_COMMIT, .handle = groups_handle_txn_offset_commit},
+    {OX_KAFKA_API_OFFSET_FETCH, .handle = groups_handle_offset_fetch},
+    {OX_KAFKA_API_OFFSET_DELETE, .handle = groups_handle_offset_delete},
+    {OX_KAFKA_API_LIST_GROUPS, .handle = groups_handle_list},
+    {OX_KAFKA_API_DESCRIBE_GROUPS, .handle = groups_handle_describe},
+    {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, .handle = groups_handle_consumer_describe},
+    {OX_KAFKA_API_DELETE_GROUPS, .handle = groups_handle_delete},
+};
+
+const struct ox_kafka_service ox_kafka_groups_service = {
+    .handlers = handlers,
+    .n_handlers = OX_COUNT(handlers),
+    .feature = "group.version",
+    .feature_level = 1,
+    .init = groups_init,
+    .start = groups_start,
+    .stop = groups_stop,
+    .fini = groups_fini,
+};

@@ -1,0 +1,226 @@
+// handle_admin.c - ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups.
+#include "kafka/groups/handle_admin.h"
+
+#include <strings.h>
+
+#include "kafka/groups/membership/classic.h"
+#include "kafka/groups/model/set.h"
+#include "kafka/topics/catalog.h"
+
+#define GROUP_OPERATIONS (1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11) // read, delete, describe, and both on configs
+#define DESCRIBE_NOT_FOUND_VERSION 6
+
+// ---- ListGroups
+
+struct listing {
+    struct ox_kafka_task task;
+    struct ox_kafka_request *r;
+};
+
+static bool filter_admits(const char *const *filter, size_t count, const char *value)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcasecmp(filter[i], value) == 0)
+            return true;
+    return count == 0;
+}
+
+static void list_run(struct ox_kafka_task *t)
+{
+    struct ox_kafka_request *r = CONTAINER_OF(t, struct listing, task)->r;
+    const struct oxk_list_groups_request *request = r->body;
+    struct oxk_list_groups_response *response = r->response;
+    const struct group_table *table = t->log->state;
+    OX_MAP_EACH(&table->groups, node) {
+        const struct group *g = GROUP_OF(node);
+        const char *state = group_state_name(g), *type = group_type_name(g);
+        if (filter_admits(request->states_filter, request->n_states_filter, state) &&
+            filter_admits(request->types_filter, request->n_types_filter, type))
+            *OX_KAFKA_APPEND(&r->arena, response, groups) = (struct oxk_list_groups_response_group){
+                ox_kafka_strdup(r, g->r.group_id), ox_kafka_strdup(r, g->r.protocol_type), state, type};
+    }
+}
+
+static void list_done(struct ox_kafka_task *t, enum ox_kafka_error error)
+{
+    struct ox_kafka_request *r = CONTAINER_OF(t, struct listing, task)->r;
+    struct oxk_list_groups_response *response = r->response;
+    if (error || response->error_code)
+        *response = (struct oxk_list_groups_response){.error_code = OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS};
+    ox_kafka_reply(r);
+}
+
+void groups_handle_list(struct ox_kafka_request *r)
+{
+    struct listing *listings = ox_kafka_alloc(r, OX_STATE_PARTITIONS, sizeof *listings);
+    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
+        listings[i] = (struct listing){{.run = list_run, .done = list_done, .optional = true}, r};
+        ox_kafka_defer(r);
+        ox_kafka_task_start(&r->server->groups->coordinator, &listings[i].task, i);
+    }
+    ox_kafka_reply(r);
+}
+
+// ---- DescribeGroups
+
+// NULL if the group exists and has the type.
+static const char *describe_refusal(struct group_call *c, enum group_type type)
+{
+    if (!c->group)
+        return ox_kafka_printf(c->r, "Group %s not found.", c->group_id);
+    if (c->group->r.type == (int)type)
+        return NULL;
+    return ox_kafka_printf(c->r, "Group %s is a %s group.", c->group_id, group_type_name(c->group));
+}
+
+static struct oxk_describe_groups_response_member describe_member(struct group_call *c, const struct oxk_member_record *m)
+{
+    const struct oxk_member_record_protocol *protocol = classic_protocol_find(m, c->group->r.protocol);
+    bool stable = protocol && c->group->r.phase == PHASE_STABLE;
+    return (struct oxk_describe_groups_response_member){
+        .member_id = ox_kafka_strdup(c->r, m->member_id),
+        .group_instance_id = ox_kafka_strdup(c->r, m->instance_id),
+        .client_id = ox_kafka_strdup(c->r, m->client_id),
+        .client_host = ox_kafka_strdup(c->r, m->client_host),
+        .member_metadata = stable ? group_call_copy(c, protocol->metadata) : ox_buf_empty(),
+        .member_assignment = stable ? group_call_copy(c, m->assignment) : ox_buf_empty(),
+    };
+}
+
+static enum ox_kafka_error describe_run(struct group_call *c)
+{
+    const struct oxk_describe_groups_request *request = c->r->body;
+    struct oxk_describe_groups_response_group *out = c->out;
+    const struct group *g = c->group;
+    out->error_message = describe_refusal(c, GROUP_CLASSIC);
+    out->group_state = out->error_message ? "Dead" : group_state_name(g);
+    if (out->error_message && c->r->version >= DESCRIBE_NOT_FOUND_VERSION)
+        return OX_KAFKA_GROUP_ID_NOT_FOUND;
+    if (request->include_authorized_operations)
+        out->authorized_operations = GROUP_OPERATIONS;
+    if (!g || out->error_message)
+        return OX_KAFKA_NONE;
+    out->protocol_type = ox_kafka_strdup(c->r, g->r.protocol_type);
+    out->protocol_data = g->r.phase == PHASE_STABLE ? ox_kafka_strdup(c->r, g->r.protocol) : "";
+    OX_MAP_EACH(&g->members, node)
+        *OX_KAFKA_APPEND(&c->r->arena, out, members) = describe_member(c, MEMBER_OF(node)->r);
+    return OX_KAFKA_NONE;
+}
+
+void groups_handle_describe(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_groups_request *request = r->body;
+    struct oxk_describe_groups_response *response = r->response;
+    struct oxk_describe_groups_response_group *out = OX_KAFKA_ARRAY(&r->arena, response, groups, request->n_groups);
+    for (size_t i = 0; i < request->n_groups; i++, out++) {
+        out->group_id = request->groups[i];
+        ox_kafka_defer(r);
+        group_call_start(r, (struct group_call){out->group_id, describe_run, .error_code = &out->error_code, .out = out});
+    }
+    ox_kafka_reply(r);
+}
+
+// ---- ConsumerGroupDescribe
+
+static struct oxk_consumer_group_describe_response_assignment consumer_describe_set(struct ox_kafka_request *r,
+                                                                                    struct oxk_member_record_set set)
+{
+    struct oxk_consumer_group_describe_response_assignment out = {0};
+    for (struct set_topic each = {0}; set_next_topic(&r->arena, set, &each);) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(r->server, each.id);
+        if (topic)
+            *OX_KAFKA_APPEND(&r->arena, &out, topic_partitions) = (struct oxk_consumer_group_describe_response_topic){
+                each.id, ox_kafka_strdup(r, topic->name), each.indexes, each.count};
+    }
+    return out;
+}
+
+static struct oxk_consumer_group_describe_response_member consumer_describe_member(struct ox_kafka_request *r,
+                                                                                   const struct member *m)
+{
+    const char **topics = ox_kafka_alloc(r, m->r->n_topics, sizeof *topics);
+    for (size_t i = 0; i < m->r->n_topics; i++)
+        topics[i] = ox_kafka_strdup(r, m->r->topics[i]);
+    return (struct oxk_consumer_group_describe_response_member){
+        .member_id = ox_kafka_strdup(r, m->id),
+        .instance_id = ox_kafka_strdup(r, m->r->instance_id),
+        .rack_id = ox_kafka_strdup(r, m->r->rack_id),
+        .member_epoch = m->r->epoch,
+        .client_id = ox_kafka_strdup(r, m->r->client_id),
+        .client_host = ox_kafka_strdup(r, m->r->client_host),
+        .subscribed_topic_names = topics,
+        .n_subscribed_topic_names = m->r->n_topics,
+        .subscribed_topic_regex = ox_kafka_strdup(r, m->r->regex),
+        .assignment = consumer_describe_set(r, m->r->assigned),
+        .target_assignment = consumer_describe_set(r, m->r->target),
+        .member_type = member_is_classic(m) ? GROUP_CLASSIC : GROUP_CONSUMER,
+    };
+}
+
+static enum ox_kafka_error consumer_describe_run(struct group_call *c)
+{
+    const struct oxk_consumer_group_describe_request *request = c->r->body;
+    struct oxk_consumer_group_describe_response_group *out = c->out;
+    const struct group *g = c->group;
+    if (!*c->group_id)
+        return OX_KAFKA_INVALID_GROUP_ID;
+    out->error_message = describe_refusal(c, GROUP_CONSUMER);
+    if (!g || out->error_message)
+        return OX_KAFKA_GROUP_ID_NOT_FOUND;
+    out->group_state = group_state_name(g);
+    out->group_epoch = g->r.epoch;
+    out->assignment_epoch = g->r.target_epoch;
+    out->assignor_name = ox_kafka_strdup(c->r, g->r.protocol);
+    OX_MAP_EACH(&g->members, node)
+        *OX_KAFKA_APPEND(&c->r->arena, out, members) = consumer_describe_member(c->r, MEMBER_OF(node));
+    if (request->include_authorized_operations)
+        out->authorized_operations = GROUP_OPERATIONS;
+    return OX_KAFKA_NONE;
+}
+
+void groups_handle_consumer_describe(struct ox_kafka_request *r)
+{
+    const struct oxk_consumer_group_describe_request *request = r->body;
+    struct oxk_consumer_group_describe_response *response = r->response;
+    struct oxk_consumer_group_describe_response_group *out =
+        OX_KAFKA_ARRAY(&r->arena, response, groups, request->n_group_ids);
+    for (size_t i = 0; i < request->n_group_ids; i++, out++) {
+        out->group_id = request->group_ids[i];
+        ox_kafka_defer(r);
+        group_call_start(
+            r, (struct group_call){out->group_id, consumer_describe_run, .error_code = &out->error_code, .out = out});
+    }
+    ox_kafka_reply(r);
+}
+
+// ---- DeleteGroups
+
+enum ox_kafka_error groups_delete(struct group *g)
+{
+    if (!g)
+        return OX_KAFKA_GROUP_ID_NOT_FOUND;
+    if (group_size(g) > 0)
+        return OX_KAFKA_NON_EMPTY_GROUP;
+    membership_log(g, "", "the group was deleted");
+    membership_stop(g);
+    group_delete(g);
+    return OX_KAFKA_NONE;
+}
+
+static enum ox_kafka_error delete_run(struct group_call *c)
+{
+    return groups_delete(c->group);
+}
+
+void groups_handle_delete(struct ox_kafka_request *r)
+{
+    const struct oxk_delete_groups_request *request = r->body;
+    struct oxk_delete_groups_response *response = r->response;
+    struct oxk_delete_groups_response_result *out = OX_KAFKA_ARRAY(&r->arena, response, results, request->n_groups_names);
+    for (size_t i = 0; i < request->n_groups_names; i++, out++) {
+        out->group_id = request->groups_names[i];
+        ox_kafka_defer(r);
+        group_call_start(r, (struct group_call){out->group_id, delete_run, .error_code = &out->error_code});
+    }
+    ox_kafka_reply(r);
+}

@@ -1,0 +1,18 @@
+// handle_admin.h - the requests that list, describe and delete groups.
+#ifndef KAFKA_GROUPS_HANDLE_ADMIN_H
+#define KAFKA_GROUPS_HANDLE_ADMIN_H
+
+#include "kafka/groups/model/group.h"
+
+// ListGroups.
+void groups_handle_list(struct ox_kafka_request *r);
+// DescribeGroups.
+void groups_handle_describe(struct ox_kafka_request *r);
+// ConsumerGroupDescribe.
+void groups_handle_consumer_describe(struct ox_kafka_request *r);
+// DeleteGroups.
+void groups_handle_delete(struct ox_kafka_request *r);
+// Deletes a group, which may be NULL, with its offsets. Errors: GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP.
+enum ox_kafka_error groups_delete(struct group *g);
+
+#endif

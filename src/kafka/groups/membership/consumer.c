@@ -1,0 +1,100 @@
+// consumer.c - moving a member of a consumer group towards its target.
+#include "kafka/groups/membership/consumer.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+void consumer_raise_epoch(struct group *g)
+{
+    struct oxk_group_record next = g->r;
+    next.epoch++;
+    next.empty_since_ms = group_table_now_ms(g->table);
+    if (group_size(g) == 0)
+        next.target_epoch = next.epoch;
+    group_store(g, &next);
+}
+
+static bool text_equal(const char *a, const char *b)
+{
+    return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+static bool subscription_equal(const struct oxk_member_record *a, const struct oxk_member_record *b)
+{
+    for (size_t i = 0; i < a->n_topics && i < b->n_topics; i++)
+        if (strcmp(a->topics[i], b->topics[i]) != 0)
+            return false;
+    return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor);
+}
+
+static int name_compare(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+struct member *consumer_subscribe(struct group *g, const struct member *previous, const struct oxk_member_record *next)
+{
+    if (next->n_topics) // clients send a set, in any order
+        qsort(next->topics, next->n_topics, sizeof *next->topics, name_compare);
+    bool changed = !previous || !subscription_equal(previous->r, next);
+    if (changed)
+        membership_log(g, next->member_id, previous ? "a subscription changed" : "a member joined");
+    struct member *m = member_store(g, next);
+    if (changed)
+        consumer_raise_epoch(g);
+    member_touch(m);
+    return m;
+}
+
+static bool partition_is_held(const struct member *asker, struct oxk_member_record_partition p)
+{
+    OX_MAP_EACH(&asker->group->members, node) {
+        const struct oxk_member_record *m = MEMBER_OF(node)->r;
+        if (m != asker->r && (set_find(m->assigned, p.topic_id, p.index) || set_find(m->revoking, p.topic_id, p.index)))
+            return true;
+    }
+    return false;
+}
+
+static bool may_own_any(const struct oxk_member_record_set *owned, struct oxk_member_record_set set)
+{
+    return owned ? set_count_common(set, *owned) > 0 : set.n_items > 0;
+}
+
+// A member first gives up what it must. Only then does it enter the new epoch and receive partitions that are free.
+struct oxk_member_record consumer_next_step(struct ox_arena *arena, const struct member *m,
+                                            const struct oxk_member_record_set *owned)
+{
+    struct oxk_member_record next = *m->r;
+    if (may_own_any(owned, next.revoking))
+        return next;
+    next.revoking = set_minus(arena, next.assigned, next.target);
+    next.assigned = set_minus(arena, next.assigned, next.revoking);
+    if (may_own_any(owned, next.revoking))
+        return next;
+    next.revoking.n_items = 0;
+    if (next.epoch != m->group->r.target_epoch)
+        next.previous_epoch = next.epoch;
+    next.epoch = m->group->r.target_epoch;
+    struct oxk_member_record_set missing = set_minus(arena, next.target, next.assigned);
+    for (size_t i = 0; i < missing.n_items; i++) {
+        missing.items[i].since_epoch = next.epoch;
+        if (!partition_is_held(m, missing.items[i]))
+            set_add(arena, &next.assigned, missing.items[i]);
+    }
+    set_sort(&next.assigned);
+    return next;
+}
+
+bool consumer_reconcile(struct ox_arena *arena, struct member *m, const struct oxk_member_record_set *owned)
+{
+    consumer_refresh_target(m->group);
+    struct oxk_member_record next = consumer_next_step(arena, m, owned);
+    bool changed = !set_equal(next.assigned, m->r->assigned);
+    member_store(m->group, &next);
+    if (changed || m->r->revoking.n_items == 0)
+        ox_timer_stop(&m->deadline);
+    if (m->r->revoking.n_items > 0)
+        member_set_deadline(m);
+    return changed;
+}

@@ -1,0 +1,26 @@
+// consumer.h - consumer groups (KIP-848). The broker computes a target assignment, and each member converges on it alone.
+#ifndef KAFKA_GROUPS_MEMBERSHIP_CONSUMER_H
+#define KAFKA_GROUPS_MEMBERSHIP_CONSUMER_H
+
+#include "kafka/groups/membership/membership.h"
+#include "kafka/groups/model/set.h"
+
+// Special member epochs.
+enum { EPOCH_AWAY = -2, EPOCH_LEAVE = -1, EPOCH_JOIN = 0 };
+
+// Notes that the target assignment is out of date.
+void consumer_raise_epoch(struct group *g);
+// Stores a member, raises the epoch if its subscription is new, and restarts its session. `previous` is the member
+// itself, the static member that it replaces, or NULL.
+struct member *consumer_subscribe(struct group *g, const struct member *previous, const struct oxk_member_record *next);
+// Computes the target assignment again if members, subscriptions or topics have changed. The group must have a member.
+void consumer_refresh_target(struct group *g);
+// The member's record after its next step towards the target. `owned` is what it reports to own, or NULL if unknown.
+struct oxk_member_record consumer_next_step(struct ox_arena *arena, const struct member *m,
+                                            const struct oxk_member_record_set *owned);
+// Refreshes the target and takes that step. True if the member's assignment changed.
+bool consumer_reconcile(struct ox_arena *arena, struct member *m, const struct oxk_member_record_set *owned);
+// True if a regular expression matches the whole name.
+bool consumer_regex_matches(const char *regex, const char *topic);
+
+#endif

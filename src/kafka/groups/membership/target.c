@@ -1,0 +1,207 @@
+// target.c - the target assignment of a consumer group: resolving subscriptions and running the assignor.
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/encoding/crc32c.h"
+#include "broker/model/topic_pattern.h"
+#include "kafka/groups/membership/assignor.h"
+#include "kafka/groups/membership/consumer.h"
+#include "kafka/topics/catalog.h"
+
+struct plan_topic {
+    struct ox_map_node by_id;
+    struct ox_kafka_uuid id;
+    struct assignor_topic shares;
+    bool matches; // the plan's latest regular expression
+};
+#define PLAN_TOPIC_OF(node) CONTAINER_OF(node, struct plan_topic, by_id)
+
+struct plan {
+    struct group *group;
+    struct ox_arena arena;
+    struct member **members; // in an order that the restart of a static member does not change
+    uint32_t n_members;
+    struct ox_map topics;
+    uint32_t hash;     // of the topics' ids and partition counts
+    const char *regex; // members usually share one, so its matches are kept
+};
+
+// NULL if it is invalid.
+static struct ox_topic_pattern *regex_compile(const char *regex)
+{
+    struct ox_topic_pattern *pattern;
+    return ox_topic_pattern_new(regex, &pattern, NULL, 0) == OX_OK ? pattern : NULL;
+}
+
+bool consumer_regex_matches(const char *regex, const char *topic)
+{
+    struct ox_topic_pattern *pattern = regex_compile(regex);
+    bool matches = pattern && ox_topic_pattern_matches_text(pattern, topic, strlen(topic));
+    ox_topic_pattern_free(pattern);
+    return matches;
+}
+
+static struct plan_topic *plan_find(const struct plan *plan, struct ox_kafka_uuid id)
+{
+    struct ox_map_node *node = ox_map_find(&plan->topics, &id, sizeof id);
+    return node ? PLAN_TOPIC_OF(node) : NULL;
+}
+
+static struct plan_topic *plan_include(struct plan *plan, const struct ox_kafka_topic *topic)
+{
+    struct plan_topic *entry = plan_find(plan, topic->id);
+    if (entry)
+        return entry;
+    entry = ox_kafka_values(&plan->arena, NULL, sizeof *entry, 1);
+    entry->id = topic->id;
+    entry->shares.n_partitions = (size_t)topic->partitions;
+    entry->shares.owners = ox_kafka_values(&plan->arena, NULL, sizeof(uint32_t), entry->shares.n_partitions);
+    for (int32_t i = 0; i < topic->partitions; i++)
+        entry->shares.owners[i] = ASSIGNOR_NOBODY;
+    ox_map_put(&plan->topics, &entry->by_id, &entry->id, sizeof entry->id);
+    uint32_t hash = ox_crc32c((uint32_t)topic->partitions, &topic->id, sizeof topic->id);
+    plan->hash += hash * (hash >> 16 | 1); // not linear, so that equal growth of two topics does not cancel out
+    return entry;
+}
+
+static bool plan_is_subscribed(const struct plan_topic *topic, uint32_t latest_member)
+{
+    return topic->shares.n_subscribers && topic->shares.subscribers[topic->shares.n_subscribers - 1] == latest_member;
+}
+
+static void plan_subscribe(struct plan *plan, struct plan_topic *topic, uint32_t member)
+{
+    struct assignor_topic *shares = &topic->shares;
+    if (plan_is_subscribed(topic, member))
+        return;
+    shares->subscribers =
+        ox_kafka_values_grow(&plan->arena, NULL, sizeof member, shares->subscribers, shares->n_subscribers);
+    shares->subscribers[shares->n_subscribers++] = member;
+}
+
+static void plan_match(struct plan *plan, const char *regex)
+{
+    const struct ox_kafka *k = plan->group->table->server;
+    struct ox_topic_pattern *pattern = regex_compile(regex);
+    plan->regex = regex;
+    OX_MAP_EACH(&plan->topics, node)
+        PLAN_TOPIC_OF(node)->matches = false;
+    for (const struct ox_kafka_topic *topic = NULL; pattern && (topic = ox_kafka_topic_next(k, topic));)
+        if (!topic->internal && ox_topic_pattern_matches_text(pattern, topic->name, strlen(topic->name)))
+            plan_include(plan, topic)->matches = true;
+    if (pattern && ox_topic_pattern_gave_up(pattern))
+        membership_log(plan->group, "", "topics were left out because a regular expression takes too many steps");
+    ox_topic_pattern_free(pattern);
+}
+
+static void plan_add_member(struct plan *plan, uint32_t member)
+{
+    const struct oxk_member_record *m = plan->members[member]->r;
+    for (size_t i = 0; i < m->n_topics; i++) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find(plan->group->table->server, m->topics[i]);
+        if (topic)
+            plan_subscribe(plan, plan_include(plan, topic), member);
+    }
+    if (m->regex && (!plan->regex || strcmp(plan->regex, m->regex) != 0))
+        plan_match(plan, m->regex);
+    if (m->regex)
+        OX_MAP_EACH(&plan->topics, node)
+            if (PLAN_TOPIC_OF(node)->matches)
+                plan_subscribe(plan, PLAN_TOPIC_OF(node), member);
+    for (size_t i = 0; i < m->target.n_items; i++) {
+        struct plan_topic *topic = plan_find(plan, m->target.items[i].topic_id);
+        size_t index = (size_t)m->target.items[i].index;
+        if (topic && plan_is_subscribed(topic, member) && index < topic->shares.n_partitions)
+            topic->shares.owners[index] = member;
+    }
+}
+
+static int member_compare(const void *left, const void *right)
+{
+    const struct oxk_member_record *a = (*(struct member *const *)left)->r, *b = (*(struct member *const *)right)->r;
+    if (!a->instance_id != !b->instance_id)
+        return a->instance_id ? -1 : 1;
+    return a->instance_id ? strcmp(a->instance_id, b->instance_id) : strcmp(a->member_id, b->member_id);
+}
+
+static void plan_init(struct plan *plan, struct group *g)
+{
+    *plan = (struct plan){.group = g};
+    ox_arena_init(&plan->arena, SIZE_MAX);
+    plan->members = ox_kafka_values(&plan->arena, NULL, sizeof(struct member *), group_size(g));
+    OX_MAP_EACH(&g->members, node)
+        plan->members[plan->n_members++] = MEMBER_OF(node);
+    qsort(plan->members, plan->n_members, sizeof(struct member *), member_compare);
+    for (uint32_t i = 0; i < plan->n_members; i++)
+        plan_add_member(plan, i);
+}
+
+static void plan_fini(struct plan *plan)
+{
+    OX_MAP_EACH(&plan->topics, node)
+        ox_map_remove(&plan->topics, node);
+    ox_arena_fini(&plan->arena);
+}
+
+// The one that most members ask for.
+static const struct assignor *plan_elect_assignor(const struct plan *plan)
+{
+    size_t votes[ASSIGNORS] = {0};
+    const struct assignor *best = assignors;
+    for (uint32_t i = 0; i < plan->n_members; i++) {
+        const char *name = plan->members[i]->r->assignor;
+        const struct assignor *choice = name ? assignor_find(name) : NULL;
+        if (!choice)
+            continue;
+        votes[choice - assignors]++;
+        best = votes[choice - assignors] > votes[best - assignors] ? choice : best;
+    }
+    return best;
+}
+
+static void plan_assign(struct plan *plan, const struct assignor *assignor)
+{
+    struct assignor_topic *topics = ox_kafka_values(&plan->arena, NULL, sizeof *topics, ox_map_count(&plan->topics));
+    size_t n_topics = 0;
+    OX_MAP_EACH(&plan->topics, node)
+        topics[n_topics++] = PLAN_TOPIC_OF(node)->shares;
+    assignor->assign(topics, n_topics, plan->n_members);
+
+    struct oxk_member_record_set *targets = ox_kafka_values(&plan->arena, NULL, sizeof *targets, plan->n_members);
+    OX_MAP_EACH(&plan->topics, node) {
+        const struct plan_topic *topic = PLAN_TOPIC_OF(node);
+        for (int32_t i = 0; (size_t)i < topic->shares.n_partitions; i++)
+            set_add(&plan->arena, &targets[topic->shares.owners[i]], (struct oxk_member_record_partition){topic->id, i, 0});
+    }
+    for (uint32_t i = 0; i < plan->n_members; i++) {
+        struct oxk_member_record next = *plan->members[i]->r;
+        set_sort(&targets[i]);
+        next.target = targets[i];
+        if (!set_equal(next.target, plan->members[i]->r->target))
+            member_store(plan->group, &next);
+    }
+}
+
+void consumer_refresh_target(struct group *g)
+{
+    uint64_t generation = ox_kafka_catalog_generation(g->table->server);
+    bool same_members = g->r.target_epoch == g->r.epoch;
+    if (same_members && g->catalog_generation == generation)
+        return;
+    g->catalog_generation = generation;
+    OX_CLEANUP(plan_fini)
+    struct plan plan;
+    plan_init(&plan, g);
+    if (same_members && plan.hash == g->r.topics_hash)
+        return;
+    const struct assignor *assignor = plan_elect_assignor(&plan);
+    plan_assign(&plan, assignor);
+    struct oxk_group_record next = g->r;
+    next.epoch += same_members;
+    next.target_epoch = next.epoch;
+    next.topics_hash = plan.hash;
+    next.protocol = assignor->name;
+    group_store(g, &next);
+    if (same_members)
+        membership_log(g, "", "the subscribed topics changed");
+}

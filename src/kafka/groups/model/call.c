@@ -1,0 +1,79 @@
+// call.c - running a handler on its group's state log.
+#include "kafka/groups/model/call.h"
+
+#include <string.h>
+
+#define RESPONSE_BYTES_MAX (256u << 20) // a small request can name a large group many times
+
+bool group_call_is_too_large(const struct group_call *c)
+{
+    if (c->r->arena.used <= RESPONSE_BYTES_MAX)
+        return false;
+    ox_log_limit(c->r->loop->log, "kafkaGroupResponseBytes", RESPONSE_BYTES_MAX, "peer=%s", c->r->peer);
+    return true;
+}
+
+static void call_run(struct ox_kafka_task *t)
+{
+    struct group_call *c = CONTAINER_OF(t, struct group_call, task);
+    c->table = t->log->state;
+    c->group = group_find(c->table, c->group_id);
+    enum ox_kafka_error error = group_call_is_too_large(c) ? OX_KAFKA_INVALID_REQUEST : c->run(c);
+    if (!t->parked)
+        c->error = error;
+}
+
+static void call_done(struct ox_kafka_task *t, enum ox_kafka_error error)
+{
+    struct group_call *c = CONTAINER_OF(t, struct group_call, task);
+    if (error)
+        c->error = error;
+    if (c->error_code)
+        *c->error_code = c->error;
+    if (c->finish)
+        c->finish(c);
+    ox_kafka_reply(c->r);
+}
+
+void group_call_start(struct ox_kafka_request *r, struct group_call call)
+{
+    struct group_call *c = ox_kafka_alloc(r, 1, sizeof *c);
+    *c = call;
+    c->r = r;
+    c->task = (struct ox_kafka_task){.run = call_run, .done = call_done};
+    ox_kafka_task_start(&r->server->groups->coordinator, &c->task, ox_state_partition(c->group_id));
+}
+
+static void call_cancel(struct ox_kafka_request *r)
+{
+    group_call_answer(r->state, OX_KAFKA_NOT_COORDINATOR);
+}
+
+void group_call_park(struct group_call *c, struct group_call **slot)
+{
+    OX_ASSERT(!*slot);
+    c->task.parked = true;
+    c->slot = slot;
+    c->r->state = *slot = c;
+    c->r->cancel = call_cancel;
+    if (c->r->canceled)
+        call_cancel(c->r);
+}
+
+void group_call_answer(struct group_call *c, enum ox_kafka_error error)
+{
+    if (!c)
+        return;
+    if (c->slot)
+        *c->slot = NULL;
+    c->r->cancel = NULL;
+    c->error = error;
+    ox_kafka_task_resume(&c->task);
+}
+
+struct ox_buf group_call_copy(struct group_call *c, struct ox_buf bytes)
+{
+    if (bytes.len == 0)
+        return ox_buf_empty();
+    return ox_buf_static(memcpy(ox_kafka_alloc(c->r, bytes.len, 1), bytes.data, bytes.len), bytes.len);
+}

@@ -1,0 +1,36 @@
+// call.h - the part of a request that concerns one group.
+//
+// The response is encoded once the log is durable, and the group may have changed by then. A handler must therefore copy
+// whatever it takes from the group into the request's arena.
+#ifndef KAFKA_GROUPS_MODEL_CALL_H
+#define KAFKA_GROUPS_MODEL_CALL_H
+
+#include "kafka/groups/model/group.h"
+
+struct group_call {
+    const char *group_id;                             // in
+    enum ox_kafka_error (*run)(struct group_call *c); // in: its result is ignored if it parks the call
+    void (*finish)(struct group_call *c);             // in, may be NULL: completes the response when `error` is final
+    int16_t *error_code;                              // in, may be NULL: receives `error`
+    const void *in;                                   // in: for the handler
+    void *out;                                        // in: for the handler
+    struct ox_kafka_request *r;                       // read-only
+    struct group_table *table;                        // read-only: from `run` on
+    struct group *group;                              // during `run`: NULL if it does not exist
+    enum ox_kafka_error error;                        // read-only
+    struct ox_kafka_task task; // `run` may set task.parked, and then group_call_answer must follow
+    struct group_call **slot;  // private
+};
+
+// Starts a call with the `in` members of `call`. It ends with one ox_kafka_reply.
+void group_call_start(struct ox_kafka_request *r, struct group_call call);
+// Parks a request's only call in *slot, which is cleared when the call is answered or its connection closes.
+void group_call_park(struct group_call *c, struct group_call **slot);
+// Ends a parked call; NULL is allowed. Store the changes that the answer reveals first.
+void group_call_answer(struct group_call *c, enum ox_kafka_error error);
+// True, with a warning, if the response has become too large to add to.
+bool group_call_is_too_large(const struct group_call *c);
+// A copy that lives as long as the request.
+struct ox_buf group_call_copy(struct group_call *c, struct ox_buf bytes);
+
+#endif

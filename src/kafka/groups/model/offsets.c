@@ -1,0 +1,236 @@
+// offsets.c - offsets in memory, and their records.
+#include "kafka/groups/model/offsets.h"
+
+#include <string.h>
+
+struct commit {
+    struct oxk_offsets_record_commit r;
+    struct offset_partition *partition;
+    struct offset_producer *producer; // NULL once it is committed
+    struct ox_link in_partition, in_producer;
+    char metadata[];
+};
+#define COMMIT_OF(link) CONTAINER_OF(link, struct commit, in_partition)
+
+struct offset_topic *offset_topic_find(const struct group *g, const char *name)
+{
+    struct ox_map_node *node = g ? ox_map_find_str(&g->topics, name) : NULL;
+    return node ? OFFSET_TOPIC_OF(node) : NULL;
+}
+
+struct offset_partition *offset_partition_find(const struct offset_topic *topic, int32_t index)
+{
+    struct ox_map_node *node = topic ? ox_map_find_u64(&topic->partitions, (uint64_t)index) : NULL;
+    return node ? OFFSET_PARTITION_OF(node) : NULL;
+}
+
+struct offset_producer *offset_producer_find(const struct group_table *table, int64_t id)
+{
+    struct ox_map_node *node = ox_map_find_u64(&table->producers, (uint64_t)id);
+    return node ? OFFSET_PRODUCER_OF(node) : NULL;
+}
+
+static struct commit *commit_find(struct offset_partition *p, const struct offset_producer *producer)
+{
+    OX_LIST_EACH(&p->commits, link)
+        if (COMMIT_OF(link)->producer == producer)
+            return COMMIT_OF(link);
+    return NULL;
+}
+
+const struct oxk_offsets_record_commit *offset_committed(struct offset_partition *p)
+{
+    const struct commit *c = p ? commit_find(p, NULL) : NULL;
+    return c ? &c->r : NULL;
+}
+
+bool offset_is_pending(struct offset_partition *p)
+{
+    return p && p->commits.count > (offset_committed(p) ? 1 : 0);
+}
+
+// ---- removing
+
+static void commit_free(struct commit *c)
+{
+    ox_list_remove(&c->partition->commits, &c->in_partition);
+    if (c->producer)
+        ox_list_remove(&c->producer->pending, &c->in_producer);
+    ox_free(c);
+}
+
+static void partition_free(struct offset_partition *p)
+{
+    OX_LIST_EACH(&p->commits, link)
+        commit_free(COMMIT_OF(link));
+    ox_map_remove(&p->topic->partitions, &p->by_index);
+    ox_free(p);
+}
+
+static void topic_free(struct offset_topic *topic)
+{
+    OX_MAP_EACH(&topic->partitions, node)
+        partition_free(OFFSET_PARTITION_OF(node));
+    ox_map_remove(&topic->group->topics, &topic->by_name);
+    ox_free(topic->name);
+    ox_free(topic);
+}
+
+static void partition_remove(struct offset_partition *p)
+{
+    if (ox_map_count(&p->topic->partitions) == 1)
+        topic_free(p->topic);
+    else
+        partition_free(p);
+}
+
+void offsets_free(struct group *g)
+{
+    OX_MAP_EACH(&g->topics, node)
+        topic_free(OFFSET_TOPIC_OF(node));
+}
+
+void offsets_apply_removal(struct ox_state_log *log, const void *record)
+{
+    const struct oxk_offset_removal_record *removal = record;
+    struct offset_topic *topic = offset_topic_find(group_find(log->state, removal->group_id), removal->topic);
+    struct offset_partition *p = offset_partition_find(topic, removal->partition);
+    if (p)
+        partition_remove(p);
+    else if (topic && removal->partition == OFFSET_ALL_PARTITIONS)
+        topic_free(topic);
+}
+
+void offsets_delete(struct offset_topic *topic, int32_t index)
+{
+    struct oxk_offset_removal_record record = {topic->group->r.group_id, topic->name, index};
+    ox_state_change(topic->group->table->log, RECORD_OFFSET_REMOVAL, &record);
+}
+
+// ---- transactions
+
+static struct offset_producer *producer_get(struct group_table *table, int64_t id)
+{
+    struct offset_producer *producer = offset_producer_find(table, id);
+    if (!producer) {
+        producer = ox_malloc(sizeof *producer);
+        producer->r.producer_id = id;
+        ox_list_init(&producer->pending);
+        ox_map_put_u64(&table->producers, &producer->by_id, (uint64_t)id);
+    }
+    return producer;
+}
+
+void offset_producer_free(struct group_table *table, struct offset_producer *producer)
+{
+    OX_ASSERT(ox_list_empty(&producer->pending));
+    ox_map_remove(&table->producers, &producer->by_id);
+    ox_free(producer);
+}
+
+static void commit_abort(struct commit *c)
+{
+    if (c->partition->commits.count == 1)
+        partition_remove(c->partition);
+    else
+        commit_free(c);
+}
+
+// Of two committed offsets, the one that was written first goes.
+static void commit_confirm(struct commit *c)
+{
+    bool has_rival = offset_committed(c->partition) != NULL;
+    ox_list_remove(&c->producer->pending, &c->in_producer);
+    c->producer = NULL;
+    c->r.producer_id = OFFSET_NO_PRODUCER;
+    if (has_rival)
+        commit_free(commit_find(c->partition, NULL));
+}
+
+void offsets_apply_producer(struct ox_state_log *log, const void *record)
+{
+    const struct oxk_offset_producer_record *next = record;
+    struct offset_producer *producer = producer_get(log->state, next->producer_id);
+    producer->r = *next;
+    producer->r.outcome = OUTCOME_NONE;
+    if (next->outcome == OUTCOME_NONE)
+        return;
+    producer->markers++;
+    OX_LIST_EACH(&producer->pending, link)
+        (next->outcome == OUTCOME_COMMIT ? commit_confirm : commit_abort)(CONTAINER_OF(link, struct commit, in_producer));
+}
+
+// ---- adding
+
+static struct offset_topic *topic_get(struct group *g, const char *name, struct ox_kafka_uuid id)
+{
+    struct offset_topic *topic = offset_topic_find(g, name);
+    if (topic && ox_kafka_uuid_equal(topic->id, id))
+        return topic;
+    if (topic)
+        topic_free(topic);
+    topic = ox_malloc_raw(sizeof *topic);
+    *topic = (struct offset_topic){.group = g, .name = ox_strdup(name), .id = id};
+    ox_map_put_str(&g->topics, &topic->by_name, topic->name);
+    return topic;
+}
+
+static struct offset_partition *partition_get(struct offset_topic *topic, int32_t index)
+{
+    struct offset_partition *p = offset_partition_find(topic, index);
+    if (!p) {
+        p = ox_malloc_raw(sizeof *p);
+        *p = (struct offset_partition){.topic = topic, .index = index};
+        ox_list_init(&p->commits);
+        ox_map_put_u64(&topic->partitions, &p->by_index, (uint64_t)index);
+    }
+    return p;
+}
+
+static void commit_add(struct offset_topic *topic, const struct oxk_offsets_record_commit *record)
+{
+    size_t metadata_size = strlen(record->metadata) + 1;
+    struct commit *c = ox_malloc(sizeof *c + metadata_size);
+    c->r = *record;
+    c->r.metadata = memcpy(c->metadata, record->metadata, metadata_size);
+    c->partition = partition_get(topic, record->partition);
+    if (record->producer_id != OFFSET_NO_PRODUCER) {
+        c->producer = producer_get(topic->group->table, record->producer_id);
+        ox_list_push_back(&c->producer->pending, &c->in_producer);
+    }
+    struct commit *earlier = commit_find(c->partition, c->producer);
+    ox_list_push_back(&c->partition->commits, &c->in_partition);
+    if (earlier)
+        commit_free(earlier);
+}
+
+void offsets_apply(struct ox_state_log *log, const void *record)
+{
+    const struct oxk_offsets_record *offsets = record;
+    if (offsets->n_commits == 0)
+        return;
+    struct group *g = group_find(log->state, offsets->group_id);
+    if (!g) // its record was in a lost ledger that the operator chose to skip; writes are ignored during a replay
+        g = group_create(log->state, offsets->group_id);
+    struct offset_topic *topic = topic_get(g, offsets->topic, offsets->topic_id);
+    for (size_t i = 0; i < offsets->n_commits; i++)
+        commit_add(topic, &offsets->commits[i]);
+}
+
+static void topic_snapshot(const struct offset_topic *topic)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct oxk_offsets_record record = {.group_id = topic->group->r.group_id, .topic = topic->name, .topic_id = topic->id};
+    OX_MAP_EACH(&topic->partitions, node)
+        OX_LIST_EACH(&OFFSET_PARTITION_OF(node)->commits, link)
+            *OX_KAFKA_APPEND(&arena, &record, commits) = COMMIT_OF(link)->r;
+    ox_state_write(topic->group->table->log, RECORD_OFFSETS, &record);
+}
+
+void offsets_snapshot(const struct group *g)
+{
+    OX_MAP_EACH(&g->topics, node)
+        topic_snapshot(OFFSET_TOPIC_OF(node));
+}

@@ -1,0 +1,67 @@
+// offsets.h - the offsets of a group, committed or pending in a transaction.
+//
+// A partition keeps its commits in the order in which they were written: at most one that is committed, and one for each
+// producer with an open transaction. A transaction's commit therefore never replaces an offset that was written later.
+#ifndef KAFKA_GROUPS_MODEL_OFFSETS_H
+#define KAFKA_GROUPS_MODEL_OFFSETS_H
+
+#include "kafka/groups/model/group.h"
+
+#define OFFSET_NO_PRODUCER INT64_C(-1)
+#define OFFSET_ALL_PARTITIONS (-1)
+enum offset_outcome { OUTCOME_NONE, OUTCOME_COMMIT, OUTCOME_ABORT }; // stored
+
+// Topics and partitions exist only while they have commits.
+struct offset_topic {
+    struct ox_map_node by_name; // in group->topics
+    struct group *group;
+    char *name;
+    struct ox_kafka_uuid id;
+    struct ox_map partitions;
+};
+
+struct offset_partition {
+    struct ox_map_node by_index;
+    struct offset_topic *topic;
+    int32_t index;
+    struct ox_list commits;
+};
+
+struct offset_producer {
+    struct oxk_offset_producer_record r;
+    struct ox_map_node by_id; // in table->producers
+    struct ox_list pending;
+    uint64_t markers; // since the log was loaded
+};
+
+#define OFFSET_TOPIC_OF(node) CONTAINER_OF(node, struct offset_topic, by_name)
+#define OFFSET_PARTITION_OF(node) CONTAINER_OF(node, struct offset_partition, by_index)
+#define OFFSET_PRODUCER_OF(node) CONTAINER_OF(node, struct offset_producer, by_id)
+
+// A topic of a group, or NULL. The group may be NULL.
+struct offset_topic *offset_topic_find(const struct group *g, const char *name);
+// A partition of a topic, or NULL. The topic may be NULL.
+struct offset_partition *offset_partition_find(const struct offset_topic *topic, int32_t index);
+// The committed offset, or NULL. The partition may be NULL.
+const struct oxk_offsets_record_commit *offset_committed(struct offset_partition *p);
+// True if an open transaction has an offset for the partition, which may be NULL.
+bool offset_is_pending(struct offset_partition *p);
+// Deletes the offsets of one partition or of OFFSET_ALL_PARTITIONS. The topic is freed with its last partition.
+void offsets_delete(struct offset_topic *topic, int32_t index);
+// A producer that has written offsets or a marker, or NULL.
+struct offset_producer *offset_producer_find(const struct group_table *table, int64_t id);
+// Forgets a producer without pending offsets.
+void offset_producer_free(struct group_table *table, struct offset_producer *producer);
+
+// For the state machine: applies a RECORD_OFFSETS.
+void offsets_apply(struct ox_state_log *log, const void *record);
+// Applies a RECORD_OFFSET_REMOVAL.
+void offsets_apply_removal(struct ox_state_log *log, const void *record);
+// Applies a RECORD_OFFSET_PRODUCER.
+void offsets_apply_producer(struct ox_state_log *log, const void *record);
+// Writes the records of all offsets of a group.
+void offsets_snapshot(const struct group *g);
+// Frees them without a record.
+void offsets_free(struct group *g);
+
+#endif

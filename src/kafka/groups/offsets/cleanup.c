@@ -1,0 +1,159 @@
+// cleanup.c - expiry, and the offsets of deleted topics.
+#include "kafka/groups/offsets/cleanup.h"
+
+#include "kafka/groups/membership/membership.h"
+#include "kafka/topics/catalog.h"
+
+#define MINUTE_MS INT64_C(60000)
+#define IDLE_GROUP_MS (10 * MINUTE_MS)
+#define IDLE_PRODUCER_MS (MINUTE_MS * 60 * 24)
+
+// ---- expiry
+
+static bool offset_is_old(struct offset_partition *p)
+{
+    const struct group *g = p->topic->group;
+    const struct oxk_offsets_record_commit *commit = offset_committed(p);
+    if (!commit || offset_is_pending(p))
+        return false;
+    int64_t retention_ms =
+        commit->retention_ms >= 0 ? commit->retention_ms : g->table->settings->retention_minutes * MINUTE_MS;
+    int64_t since_ms = group_size(g) ? commit->time_ms : OX_MAX(commit->time_ms, g->r.empty_since_ms);
+    return group_table_now_ms(g->table) - since_ms >= retention_ms;
+}
+
+static size_t expire_topic(struct offset_topic *topic)
+{
+    size_t expired = 0;
+    OX_MAP_EACH(&topic->partitions, node) {
+        if (!offset_is_old(OFFSET_PARTITION_OF(node)))
+            continue;
+        if (!expired && membership_subscribes(topic->group, topic->name))
+            break;
+        offsets_delete(topic, OFFSET_PARTITION_OF(node)->index);
+        expired++;
+    }
+    return expired;
+}
+
+static void expire_group(struct group *g)
+{
+    if (ox_map_count(&g->invited) || (g->r.type == GROUP_CLASSIC && g->r.phase == PHASE_JOINING))
+        return; // the subscriptions are not known yet
+    size_t expired = 0;
+    OX_MAP_EACH(&g->topics, node)
+        expired += expire_topic(OFFSET_TOPIC_OF(node));
+    if (expired)
+        membership_log(g, "", "offsets expired");
+    if (!group_size(g) && !ox_map_count(&g->topics) && group_table_now_ms(g->table) - g->r.empty_since_ms >= IDLE_GROUP_MS)
+        group_delete(g);
+}
+
+void cleanup_expire(struct group_table *table)
+{
+    OX_MAP_EACH(&table->groups, node)
+        expire_group(GROUP_OF(node));
+    OX_MAP_EACH(&table->producers, node) {
+        struct offset_producer *producer = OFFSET_PRODUCER_OF(node);
+        if (ox_list_empty(&producer->pending) && group_table_now_ms(table) - producer->r.time_ms >= IDLE_PRODUCER_MS)
+            offset_producer_free(table, producer);
+    }
+}
+
+// ---- deleted topics
+
+// A topic that has offsets and that the catalog lacks.
+struct suspect {
+    struct ox_map_node by_id;
+    struct ox_kafka_uuid id;
+    char *name;
+};
+
+struct pruning {
+    struct ox_op read; // of the first suspect
+    struct group_table *table;
+    struct ox_map suspects;
+    struct ox_list waiters;
+};
+
+static struct suspect *pruning_first(const struct pruning *p)
+{
+    return CONTAINER_OF(ox_map_first(&p->suspects), struct suspect, by_id);
+}
+
+static void prune_topic(struct group_table *table, const struct suspect *suspect)
+{
+    OX_MAP_EACH(&table->groups, node) {
+        struct offset_topic *topic = offset_topic_find(GROUP_OF(node), suspect->name);
+        if (topic && ox_kafka_uuid_equal(topic->id, suspect->id))
+            offsets_delete(topic, OFFSET_ALL_PARTITIONS);
+    }
+}
+
+static void pruning_end(struct pruning *p)
+{
+    struct ox_kafka *k = p->table->server;
+    for (struct ox_link *l; (l = ox_list_pop_front(&p->waiters));)
+        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), OX_OK);
+    p->table->pruning = NULL;
+    ox_topic_put(p->table->log->topic);
+    ox_kafka_release(k);
+    ox_free(p);
+}
+
+static void pruning_read(struct ox_op *op)
+{
+    struct pruning *p = CONTAINER_OF(op, struct pruning, read);
+    struct suspect *suspect = pruning_first(p);
+    if (op->err && op->err != OX_E_TOPIC_NOT_FOUND)
+        p->table->pruned_generation = 0;
+    else if (!ox_kafka_topic_find_id(p->table->server, suspect->id))
+        prune_topic(p->table, suspect);
+    ox_map_remove(&p->suspects, &suspect->by_id);
+    ox_free(suspect->name);
+    ox_free(suspect);
+    if (ox_map_count(&p->suspects))
+        ox_kafka_topic_read(p->table->server, op, pruning_first(p)->name);
+    else
+        pruning_end(p);
+}
+
+static void suspects_collect(struct ox_map *suspects, const struct group *g)
+{
+    OX_MAP_EACH(&g->topics, node) {
+        const struct offset_topic *topic = OFFSET_TOPIC_OF(node);
+        if (ox_kafka_topic_find_id(g->table->server, topic->id) || ox_map_find(suspects, &topic->id, sizeof topic->id))
+            continue;
+        struct suspect *suspect = ox_malloc_raw(sizeof *suspect);
+        *suspect = (struct suspect){.id = topic->id, .name = ox_strdup(topic->name)};
+        ox_map_put(suspects, &suspect->by_id, &suspect->id, sizeof suspect->id);
+    }
+}
+
+static void pruning_start(struct group_table *table)
+{
+    struct ox_map suspects = {0};
+    table->pruned_generation = ox_kafka_catalog_generation(table->server);
+    OX_MAP_EACH(&table->groups, node)
+        suspects_collect(&suspects, GROUP_OF(node));
+    if (ox_map_count(&suspects) == 0)
+        return;
+    struct pruning *p = table->pruning = ox_malloc_raw(sizeof *p);
+    *p = (struct pruning){.table = table, .suspects = suspects};
+    ox_list_init(&p->waiters);
+    ox_topic_hold(table->log->topic);
+    ox_kafka_hold(table->server);
+    ox_op_init(&p->read, table->loop, pruning_read, "kafka.offsets.prune");
+    ox_kafka_topic_read(table->server, &p->read, pruning_first(p)->name);
+}
+
+bool cleanup_prune(struct group_table *table, struct ox_op *op)
+{
+    if (!table->pruning && table->pruned_generation != ox_kafka_catalog_generation(table->server))
+        pruning_start(table);
+    if (table->pruning && op) {
+        ox_op_begin(op);
+        ox_list_push_back(&table->pruning->waiters, &op->link);
+    }
+    return table->pruning != NULL;
+}

@@ -1,0 +1,49 @@
+// handle_delete.c - OffsetDelete.
+#include <string.h>
+
+#include "kafka/groups/membership/membership.h"
+#include "kafka/groups/model/offsets.h"
+#include "kafka/groups/offsets/handlers.h"
+#include "kafka/topics/catalog.h"
+
+static void delete_topic(struct group_call *c, const struct oxk_offset_delete_request_topic *in,
+                         struct oxk_offset_delete_response_topic *out)
+{
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(c->r->server, in->name);
+    bool subscribed = topic && membership_subscribes(c->group, in->name);
+    out->name = in->name;
+    OX_KAFKA_ARRAY(&c->r->arena, out, partitions, in->n_partitions);
+    for (size_t i = 0; i < in->n_partitions; i++) {
+        int32_t index = out->partitions[i].partition_index = in->partitions[i].partition_index;
+        struct offset_partition *p = offset_partition_find(offset_topic_find(c->group, in->name), index);
+        if (!ox_kafka_topic_has(topic, index))
+            out->partitions[i].error_code = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+        else if (subscribed)
+            out->partitions[i].error_code = OX_KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
+        else if (p)
+            offsets_delete(p->topic, index);
+    }
+}
+
+static enum ox_kafka_error delete_run(struct group_call *c)
+{
+    const struct oxk_offset_delete_request *request = c->r->body;
+    struct oxk_offset_delete_response *response = c->r->response;
+    if (!*c->group_id)
+        return OX_KAFKA_INVALID_GROUP_ID;
+    if (!c->group)
+        return OX_KAFKA_GROUP_ID_NOT_FOUND;
+    if (group_size(c->group) > 0 && strcmp(c->group->r.protocol_type, GROUP_CONSUMER_PROTOCOL) != 0)
+        return OX_KAFKA_NON_EMPTY_GROUP;
+    OX_KAFKA_ARRAY(&c->r->arena, response, topics, request->n_topics);
+    for (size_t i = 0; i < request->n_topics; i++)
+        delete_topic(c, &request->topics[i], &response->topics[i]);
+    return OX_KAFKA_NONE;
+}
+
+void groups_handle_offset_delete(struct ox_kafka_request *r)
+{
+    const struct oxk_offset_delete_request *request = r->body;
+    struct oxk_offset_delete_response *response = r->response;
+    group_call_start(r, (struct group_call){request->group_id, delete_run, .error_code = &response->error_code});
+}

@@ -1,0 +1,45 @@
+// coordinator.h - what the group and transaction coordinators share: finding a key's state log and answering from it.
+#ifndef KAFKA_STATE_COORDINATOR_H
+#define KAFKA_STATE_COORDINATOR_H
+
+#include "broker/state/state_log.h"
+#include "kafka/server/request.h"
+
+// Embed it in the service's state, which log->logs then leads back to.
+struct ox_kafka_coordinator {
+    struct ox_state_logs logs; // read-only
+    struct ox_kafka *server;   // read-only
+    struct ox_timer loader;    // private
+};
+
+// For the service's `init`. The machine's topic is in OX_KAFKA_NAMESPACE.
+void ox_kafka_coordinator_init(struct ox_kafka_coordinator *c, struct ox_kafka *k, const struct ox_state_machine *machine);
+// For `start`. From now on, the partitions of this broker are loaded within a second, even without a request.
+void ox_kafka_coordinator_start(struct ox_kafka_coordinator *c);
+// For `stop`.
+void ox_kafka_coordinator_stop(struct ox_kafka_coordinator *c);
+// For `fini`.
+void ox_kafka_coordinator_fini(struct ox_kafka_coordinator *c);
+
+// One piece of work on a state log: load the log, call `run`, wait until the log is durable, call `done`.
+struct ox_kafka_task {
+    void (*run)(struct ox_kafka_task *t); // in: the log is open. It is skipped if the log cannot be loaded
+    // in: called once, possibly inside ox_kafka_task_start; it may free the task. After an error (NOT_COORDINATOR,
+    // COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS), what `run` found or changed must not be shown.
+    void (*done)(struct ox_kafka_task *t, enum ox_kafka_error error);
+    bool optional;            // in: succeed without `run` if the topic does not exist or another broker has the log
+    bool parked;              // public: `run` sets it to make the task wait for ox_kafka_task_resume
+    struct ox_state_log *log; // read-only: from `run` until `done` returns; NULL if it could not be loaded
+    struct ox_kafka *server;  // read-only
+    struct ox_state_get get;  // private
+};
+// Starts a task on a partition (ox_state_partition). The server does not close before it is done.
+void ox_kafka_task_start(struct ox_kafka_coordinator *c, struct ox_kafka_task *t, int32_t partition);
+// Continues a parked task, also from inside its `run`. It waits for the records that were written before this call.
+// The machine's `stop` must resume all parked tasks.
+void ox_kafka_task_resume(struct ox_kafka_task *t);
+
+// FindCoordinator.
+extern const struct ox_kafka_service ox_kafka_coordinator_service;
+
+#endif

@@ -1,0 +1,74 @@
+// handle_find_coordinator.c - FindCoordinator. A key's coordinator is the owner of its state log.
+#include "broker/catalog/partitions.h"
+#include "kafka/server/each.h"
+#include "kafka/state/coordinator.h"
+#include "kafka/topics/leader.h"
+
+static const char *const key_type_topics[] = {OX_KAFKA_OFFSETS_TOPIC, OX_KAFKA_TRANSACTIONS_TOPIC};
+
+struct finding {
+    struct ox_kafka_each each;
+    struct ox_owner_lookup lookup;
+};
+
+static ox_step finding_answer(struct finding *f, struct ox_kafka_node node, enum ox_kafka_error error, const char *message)
+{
+    struct oxk_find_coordinator_response *response = f->each.r->response;
+    struct oxk_find_coordinator_response_coordinator *result = &response->coordinators[f->each.at];
+    response->error_code = result->error_code = error;
+    response->error_message = result->error_message = message;
+    response->node_id = result->node_id = node.id;
+    response->host = result->host = ox_kafka_strdup(f->each.r, node.host);
+    response->port = result->port = node.port;
+    return OX_FINISH(&f->each.seq, OX_OK);
+}
+
+static ox_step finding_refuse(struct finding *f, enum ox_kafka_error error, const char *message)
+{
+    return finding_answer(f, (struct ox_kafka_node){.id = -1, .port = -1}, error, message);
+}
+
+static ox_step finding_found(struct ox_seq *s)
+{
+    struct finding *f = ox_kafka_each_state(s);
+    if (s->err)
+        return finding_refuse(f, OX_KAFKA_COORDINATOR_NOT_AVAILABLE, ox_err_text(s->err));
+    struct ox_kafka_node node = ox_kafka_leader_of(&f->lookup.owner).node;
+    ox_owner_lookup_fini(&f->lookup);
+    if (node.id < 0)
+        return finding_refuse(f, OX_KAFKA_COORDINATOR_NOT_AVAILABLE, "The coordinating broker has no Kafka listener.");
+    return finding_answer(f, node, OX_KAFKA_NONE, NULL);
+}
+
+static ox_step finding_look_up(struct ox_seq *s)
+{
+    struct finding *f = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = f->each.r;
+    const struct oxk_find_coordinator_request *request = r->body;
+    struct oxk_find_coordinator_response *response = r->response;
+    const char *key = r->version >= 4 ? request->coordinator_keys[f->each.at] : request->key;
+    response->coordinators[f->each.at].key = key;
+    if (request->key_type < 0 || request->key_type >= (int)OX_COUNT(key_type_topics))
+        return finding_refuse(f, OX_KAFKA_INVALID_REQUEST, "The key type must be 0 (group) or 1 (transaction).");
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name base;
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&base, key_type_topics[request->key_type]);
+    ox_partition_name(&name, &base, (uint32_t)ox_state_partition(key));
+    ox_seq_bind(s, &f->lookup.op, "kafka.coordinator.owner");
+    ox_owner_lookup(&r->server->shard->owners, &f->lookup, &name);
+    return OX_WAIT(s, finding_found);
+}
+
+static void handle_find_coordinator(struct ox_kafka_request *r)
+{
+    const struct oxk_find_coordinator_request *request = r->body;
+    struct oxk_find_coordinator_response *response = r->response;
+    OX_KAFKA_ARRAY(&r->arena, response, coordinators, r->version >= 4 ? request->n_coordinator_keys : 1);
+    ox_kafka_each(r, sizeof(struct finding), response->n_coordinators, finding_look_up);
+}
+
+static const struct ox_kafka_handler handler = {.key = OX_KAFKA_API_FIND_COORDINATOR, .handle = handle_find_coordinator};
+
+const struct ox_kafka_service ox_kafka_coordinator_service = {.handlers = &handler, .n_handlers = 1};
