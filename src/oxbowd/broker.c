@@ -127,7 +127,6 @@ static ox_step start_metadata(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (b->take_meta) {
-        b->meta = b->take_meta;
         if (b->shares_meta)
             return start_cluster(b, (uint64_t)b->config->metadataStoreSessionTimeoutMillis);
         return OX_GOTO(s, start_places);
@@ -526,6 +525,7 @@ void oxbowd_start(struct oxbowd *b)
 {
     b->started_ns = ox_now_ns(b->loop);
     b->starting = true;
+    b->meta = b->take_meta; // closed even if the first step fails
     ox_metrics_init(&b->metrics);
     b->metrics.cluster = b->config->clusterName;
     start_live(b);
