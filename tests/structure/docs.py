@@ -6,6 +6,7 @@ import tree
 LINK = re.compile(r"\]\((?!https?:|#)([^)#]+)")
 PATH = re.compile(r"`((?:src|tests|spec|docs|scripts|cmake|tools)/[\w./-]*\w)`")
 PAIR = re.compile(r"`([\w/]+\.[ch]): (\w+)`")
+TEST = re.compile(r"\[`(test_\w+)`\]\(([^)]+)\)")
 COLUMNS_MAX = 120
 # Matches a fenced block, an indented block, a table row or a generator's mark, or else captures a line of prose.
 BLOCK = re.compile(r"^ *```(?s:.*?)^ *```|(?<=\n\n)(?: {4}.*\n)+|^ *(?:\||<!--).*|^(.+)", re.M)
@@ -31,6 +32,10 @@ def wrong(document, content):
         path = tree.SRC / match.group(1)
         if not path.exists() or not re.search(rf"\b{match.group(2)}\(", path.read_text()):
             yield match, f"no {match.group(2)}() in src/{match.group(1)}"
+    for match in TEST.finditer(content):
+        path = document.parent / match.group(2)
+        if path.exists() and f" {match.group(1)}(" not in path.read_text():
+            yield match, f"no {match.group(1)}() in {match.group(2)}"
     for match in BLOCK.finditer(content):
         if len(match.group(1) or "") > COLUMNS_MAX:
             yield match, f"{len(match.group(1))} columns of prose"
