@@ -206,6 +206,7 @@ static void settings_policies(const struct ox_config *c, struct ox_policies *ret
 
 static void settings_checks(const struct ox_config *c, struct ox_broker_config *ret)
 {
+    ox_schema_checkers_parse(c->schemaRegistryCompatibilityCheckers, &ret->unchecked_schema_types);
     ret->system_schema_strategy = (enum ox_schema_strategy)c->systemTopicSchemaCompatibilityStrategy;
     ret->topic_policies = c->topicLevelPoliciesEnabled && c->systemTopicEnabled;
     ret->ttl_check_ns = (uint64_t)c->messageExpiryCheckIntervalInMinutes * 60 * OX_SEC;
@@ -377,6 +378,12 @@ enum ox_err settings_check(const struct ox_config *c, struct ox_str *error)
     if (!settings_types(c->subscriptionTypesEnabled)) {
         ox_str_addf(error, "subscriptionTypesEnabled: \"%s\" is no list of Exclusive, Shared, Failover, Key_Shared",
                     c->subscriptionTypesEnabled);
+        return OX_E_INVALID;
+    }
+    const char *unknown = ox_schema_checkers_parse(c->schemaRegistryCompatibilityCheckers, &(uint32_t){0});
+    if (unknown) {
+        ox_str_addf(error, "schemaRegistryCompatibilityCheckers: \"%.*s\" is not one of Pulsar's built-in checkers",
+                    (int)strcspn(unknown, ", "), unknown);
         return OX_E_INVALID;
     }
     if (oxbowd_kafka_check(c, error))

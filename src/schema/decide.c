@@ -189,7 +189,7 @@ static enum ox_err check_version(const struct ox_schema_version *v, struct ox_sc
     OX_CLEANUP(ox_str_fini)
     struct ox_str cause = {0};
     enum ox_err err = definition_new(&v->schema, &cause, &existing);
-    if (!err && ox_schema_compatible(existing, proposed, strategy, &cause))
+    if (!err && ox_schema_compatible(existing, proposed, strategy, q->unchecked, &cause))
         return OX_OK;
     ox_str_addf(&q->why, "Incompatible schema: the check against version %lld with strategy %s failed: %s%s",
                 (long long)v->number, ox_schema_strategy_name(q->strategy), err ? "that version is not valid: " : "",

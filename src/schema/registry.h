@@ -52,6 +52,7 @@ struct ox_schema_request {
     enum ox_schema_action action;        // in
     const struct ox_schema *schema;      // in, borrowed until done
     enum ox_schema_strategy strategy;    // in
+    uint32_t unchecked;                  // in: as for ox_schema_compatible
     bool existing_only;                  // in: REGISTER must not add a version
     int64_t number;                      // in for GET, which takes OX_SCHEMA_LATEST too; otherwise a result
     struct ox_schema_version **versions; // result, oldest first

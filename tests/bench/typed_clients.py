@@ -28,8 +28,9 @@ def publishing(bench: Bench, broker: Broker) -> None:
     for turn in range(bench.args.rounds):
         for typed in (turn % 2 == 0, turn % 2 == 1):
             schema = ("--avro-schema", '{"type":"fixed","name":"Block","size":1024}') if typed else ()
-            topic = Topic(broker, f"publish-{turn}-{typed}")
-            rates[typed].append(bench.bench("publish", side, "--topic", topic.name, *load, *schema)["perSecond"])
+            prefix = side.topic()
+            topic = Topic(broker, f"{prefix}-0".removeprefix("persistent://"))
+            rates[typed].append(bench.bench("publish", side, "--topic", prefix, *load, *schema)["perSecond"])
             assert topic.versions() == ([0] if typed else [])
             assert broker.rest("DELETE", f"{topic.path}?force=true").status == 204
             os.sync()

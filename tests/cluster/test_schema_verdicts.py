@@ -8,6 +8,7 @@ from contextlib import closing
 
 import pytest
 from schema_pairs import Generator
+from schemas import ALL_CHECKERS
 
 CHECKING = [direction + reach for direction in ("BACKWARD", "FORWARD", "FULL") for reach in ("", "_TRANSITIVE")]
 STRATEGIES = [*CHECKING, "ALWAYS_INCOMPATIBLE", "ALWAYS_COMPATIBLE"]
@@ -47,8 +48,9 @@ def verdicts(web_url, histories):
 def test_verdicts_equal_those_of_pulsar(peers, new_broker, fresh):
     first, count = (int(time.time()), 3000) if fresh else (0, 500)
     histories = {seed: Generator(seed).history() for seed in range(first, first + count)}
-    ours = verdicts(new_broker.start().web_url, histories)
-    pulsar = peers.standalone()
+    settings = {"schemaRegistryCompatibilityCheckers": ALL_CHECKERS} if fresh else {}
+    ours = verdicts(new_broker.start(*(f"{key}={value}" for key, value in settings.items())).web_url, histories)
+    pulsar = peers.standalone(**settings)
     theirs = verdicts(pulsar.web_url, histories)
     pulsar.kill()
 

@@ -22,6 +22,10 @@ JAVA = Path(__file__).resolve().parent / "java/src/Schemas.java"
 JAVA_SCENARIOS = re.findall(r"public static void (\w+)\(\)", JAVA.read_text())
 WIRE_TYPES = {"NONE": 0, "STRING": 1, "JSON": 2, "AVRO": 4, "INT32": 8, "AUTO_CONSUME": 21, "UNKNOWN": 99}
 RELEASE_SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1048576")
+ALL_CHECKERS = ",".join(
+    f"org.apache.pulsar.broker.service.schema.{name}SchemaCompatibilityCheck"
+    for name in ("Json", "Avro", "Protobuf", "ProtobufNative")
+)
 Body = dict[str, Any]
 
 

@@ -91,6 +91,17 @@ def test_broker_settings_apply_at_once(broker):
     assert system.rest("POST", "schema", V1).status == 409
 
 
+def test_protobuf_is_checked_only_with_its_checker(broker):
+    orders, setting = Topic(broker, "orders"), "schemaRegistryCompatibilityCheckers"
+    orders.upload(V0 | {"type": "PROTOBUF"})
+    assert orders.rest("POST", "compatibility", BROKEN | {"type": "PROTOBUF"}).status == 202
+    broker.stop()
+    with pytest.raises(RuntimeError, match="MyCheck"):
+        broker.start(*SMALL, f"{setting}=MyCheck")
+    broker.start(*SMALL, f"{setting}={schemas.ALL_CHECKERS}")
+    assert orders.rest("POST", "compatibility", BROKEN | {"type": "PROTOBUF"}).status == 409
+
+
 BAD_BODIES = {
     "no body": (None, 400, '"type"'),
     "array": ([], 400, '"type"'),

@@ -37,6 +37,7 @@ void ox_broker_config_init(struct ox_broker_config *c)
         .dedup_names_max = 10000,
         .dedup_entries = 1000,
         .dedup_idle_ns = OX_SEC * 60 * 360,
+        .unchecked_schema_types = 1U << OX_SCHEMA_PROTOBUF,
         .system_schema_strategy = OX_SCHEMA_ALWAYS_COMPATIBLE,
         .topic_policies = true,
         .ttl_check_ns = 300 * OX_SEC,

@@ -41,15 +41,16 @@ struct ox_broker_config {
     uint32_t dispatch_bytes_max;   // dispatcherMaxReadSizeBytes, 1 MiB here
     uint64_t failover_delay_ns; // activeConsumerFailoverDelayTimeMillis 1000: a new active consumer of a Failover subscription waits so long for its first message
     uint64_t transfer_ack_wait_ns; // bundleTransferAckWaitMillis 150
-    uint32_t key_points;        // subscriptionKeySharedConsistentHashingReplicaPoints 100
-    bool delays_strict;         // isDelayedDeliveryDeliverAtTimeStrict: true here
-    uint64_t probe_ns;          // connectionLivenessCheckTimeoutMillis 5000
+    uint32_t key_points;           // subscriptionKeySharedConsistentHashingReplicaPoints 100
+    bool delays_strict;            // isDelayedDeliveryDeliverAtTimeStrict: true here
+    uint64_t probe_ns;             // connectionLivenessCheckTimeoutMillis 5000
     double publish_messages_per_s; // brokerPublisherThrottlingMaxMessageRate 0: all topics together; 0: without limit
     double publish_bytes_per_s;    // brokerPublisherThrottlingMaxByteRate 0
     uint32_t dedup_names_max;      // brokerDeduplicationMaxNumberOfProducers 10000: of a topic
     uint32_t dedup_entries;        // brokerDeduplicationEntriesInterval 1000: messages between two snapshots
     uint64_t dedup_idle_ns;        // brokerDeduplicationProducerInactivityTimeoutMinutes 360
     struct ox_policies policies; // what applies where neither topic nor namespace says otherwise; retention is the log settings', auto_subscription the member above
+    uint32_t unchecked_schema_types;                // those that schemaRegistryCompatibilityCheckers leaves out
     enum ox_schema_strategy system_schema_strategy; // systemTopicSchemaCompatibilityStrategy
 
     bool topic_policies;      // topicLevelPoliciesEnabled and systemTopicEnabled true

@@ -43,6 +43,7 @@ void ox_topic_schema_submit(struct ox_shard *sh, struct ox_schema_request *q, co
 {
     OX_CLEANUP(ox_free_ptr)
     char *id = ox_schema_id(name);
+    q->unchecked = sh->config.unchecked_schema_types;
     ox_schemas_submit(sh->schemas, q, id);
 }
 

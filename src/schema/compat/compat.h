@@ -10,10 +10,11 @@
 #define OX_SCHEMA_FINGERPRINT_BYTES 32
 
 // The values are those of Pulsar's binary protocol. The stored format uses each value plus one.
-#define OX_SCHEMA_TYPES(X)                                                                                         \
-    X(NONE)                                                                                                        \
-    X(STRING) X(JSON) X(PROTOBUF) X(AVRO) X(BOOLEAN) X(INT8) X(INT16) X(INT32) X(INT64) X(FLOAT) X(DOUBLE) X(DATE) \
-        X(TIME) X(TIMESTAMP) X(KEY_VALUE) X(INSTANT) X(LOCAL_DATE) X(LOCAL_TIME) X(LOCAL_DATE_TIME) X(PROTOBUF_NATIVE)
+#define OX_SCHEMA_TYPES(X)                                                                                       \
+    X(NONE)                                                                                                      \
+    X(STRING)                                                                                                    \
+    X(JSON) X(PROTOBUF) X(AVRO) X(BOOLEAN) X(INT8) X(INT16) X(INT32) X(INT64) X(FLOAT) X(DOUBLE) X(DATE) X(TIME) \
+        X(TIMESTAMP) X(KEY_VALUE) X(INSTANT) X(LOCAL_DATE) X(LOCAL_TIME) X(LOCAL_DATE_TIME) X(PROTOBUF_NATIVE)
 #define OX_SCHEMA_TYPE_ENUM(name) OX_SCHEMA_##name,
 enum ox_schema_type { OX_SCHEMA_TYPES(OX_SCHEMA_TYPE_ENUM) OX_SCHEMA_TYPE_COUNT };
 
@@ -54,8 +55,12 @@ void ox_schema_def_free(struct ox_schema_def *def);
 // text, layout, documentation and aliases make no difference. Never store a fingerprint: its recipe may change.
 const uint8_t *ox_schema_def_fingerprint(const struct ox_schema_def *def);
 // True if `proposed` may follow `existing`. Otherwise appends the field and the broken rule to `why`; the caller adds
-// the strategy and the version. A transitive strategy needs one call for each live version.
+// the strategy and the version. A transitive strategy needs one call for each live version. The definitions of
+// types whose bit (1 << type) is in `unchecked` may change freely, unless the strategy is ALWAYS_INCOMPATIBLE.
 bool ox_schema_compatible(const struct ox_schema_def *existing, const struct ox_schema_def *proposed,
-                          enum ox_schema_strategy strategy, struct ox_str *why);
+                          enum ox_schema_strategy strategy, uint32_t unchecked, struct ox_str *why);
+// Reads a comma-separated list of Pulsar's checker classes, and sets *unchecked to the types that it leaves out.
+// Returns NULL, or the rest of the list from the first unknown class on.
+const char *ox_schema_checkers_parse(const char *list, uint32_t *unchecked);
 
 #endif

@@ -23,9 +23,9 @@ static void fuzz_pair(enum ox_schema_type type, const uint8_t *data, size_t size
     struct ox_schema_def *a = fuzz_parse(type, data, cut), *b = fuzz_parse(type, data + cut, size - cut);
     struct ox_str why = {0};
     if (a && b) {
-        bool compatible = ox_schema_compatible(a, b, OX_SCHEMA_BACKWARD, &why);
+        bool compatible = ox_schema_compatible(a, b, OX_SCHEMA_BACKWARD, 0, &why);
         OX_ASSERT(compatible == (why.len == 0));
-        OX_ASSERT(compatible == ox_schema_compatible(b, a, OX_SCHEMA_FORWARD, &why));
+        OX_ASSERT(compatible == ox_schema_compatible(b, a, OX_SCHEMA_FORWARD, 0, &why));
     }
     ox_str_fini(&why);
     ox_schema_def_free(a);

@@ -40,7 +40,7 @@ static bool compare(const char *existing, const char *proposed, const char *refu
 {
     struct ox_schema_def *a = parse(OX_SCHEMA_AVRO, existing, OX_OK, ""), *b = parse(OX_SCHEMA_AVRO, proposed, OX_OK, "");
     struct ox_str why = {0};
-    assert_int_equal(ox_schema_compatible(a, b, OX_SCHEMA_BACKWARD, &why), !*refusal);
+    assert_int_equal(ox_schema_compatible(a, b, OX_SCHEMA_BACKWARD, 0, &why), !*refusal);
     assert_says(&why, refusal);
     bool same = memcmp(ox_schema_def_fingerprint(a), ox_schema_def_fingerprint(b), OX_SCHEMA_FINGERPRINT_BYTES) == 0;
     ox_schema_def_free(a);
