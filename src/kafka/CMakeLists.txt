@@ -1,6 +1,11 @@
 # The Kafka front end.
 ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client/kafka ledger mledger broker
-    FOLDERS server topics data state groups/model groups/membership groups/offsets groups admin .
+    FOLDERS server topics data state groups/model groups/membership groups/offsets groups txn admin .
     PACKAGES jansson
     TEST_SOURCES fixture.c ../broker/fixture.c
     TEST_USES sim sim/place)
+ox_fuzz(NAME kafka_requests SOURCE requests_fuzz.c USES kafka sim sim/place)
+if(TARGET fuzz_kafka_requests)
+    target_sources(fuzz_kafka_requests PRIVATE fixture.c ../broker/fixture.c)
+    target_link_libraries(fuzz_kafka_requests PRIVATE ox_pkg_cmocka)
+endif()

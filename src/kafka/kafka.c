@@ -6,6 +6,7 @@
 #include "kafka/groups/groups.h"
 #include "kafka/state/coordinator.h"
 #include "kafka/topics/catalog.h"
+#include "kafka/txn/txn.h"
 
 const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_versions_service,    // ApiVersions
@@ -13,6 +14,7 @@ const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_data_service,        // Produce, Fetch and offsets
     &ox_kafka_coordinator_service, // FindCoordinator
     &ox_kafka_groups_service,      // groups and offsets
+    &ox_kafka_txn_service,         // producer ids and transactions
     &ox_kafka_admin_service,       // Metadata and administration
     NULL,
 };

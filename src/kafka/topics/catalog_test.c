@@ -1,0 +1,94 @@
+// catalog_test.c - the catalog when the metadata store fails, is damaged or is changed by others.
+#include "kafka/fixture.h"
+#include "kafka/topics/catalog.h"
+
+#define NODES "/admin/partitioned-topics/public/default/persistent/"
+
+static struct ox_kafka_call *ask_for(struct kafka_world *w, size_t client, const char *name, bool create)
+{
+    struct oxk_metadata_request request = {&(struct oxk_metadata_request_topic){.name = name}, 1,
+                                           .allow_auto_topic_creation = create};
+    return kafka_send(w, client, OX_KAFKA_API_METADATA, 12, &request);
+}
+
+static const struct oxk_metadata_response_topic *answer_to(struct kafka_world *w, struct ox_kafka_call *call)
+{
+    return ((const struct oxk_metadata_response *)kafka_wait(w, call))->topics;
+}
+
+static void put_node(struct kafka_world *w, const char *path, const char *value)
+{
+    struct ox_meta_put put;
+    rig_op(&w->rig, &put.op);
+    ox_meta_put(w->rig.meta, &put, path, ox_buf_static(value, strlen(value)), OX_META_ANY, 0);
+    assert_int_equal(rig_wait(&w->rig, &put.op), OX_OK);
+    ox_free(put.path);
+    rig_settle(&w->rig);
+}
+
+static bool is_topic_node(const char *path)
+{
+    return strstr(path, NODES) != NULL;
+}
+
+static void test_a_failed_read_never_says_unknown_topic(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 3, NULL);
+    w->rig.fails = is_topic_node;
+    assert_int_equal(answer_to(w, ask_for(w, 0, "t", false))->n_partitions, 3);
+    assert_int_equal(answer_to(w, ask_for(w, 0, "other", true))->error_code, OX_KAFKA_LEADER_NOT_AVAILABLE);
+    kafka_world_crash(w);
+    struct ox_kafka_call *call = ask_for(w, 0, "t", false);
+    ox_sim_run_for(w->rig.sim, 10 * OX_SEC);
+    assert_true(ox_op_pending(&call->op));
+    w->rig.fails = NULL;
+    assert_int_equal(answer_to(w, call)->n_partitions, 3);
+}
+
+static void test_clients_that_race_to_create_get_one_topic(void **state)
+{
+    struct kafka_world *w = *state;
+    struct ox_kafka_call *calls[KAFKA_CLIENTS];
+    for (size_t i = 0; i < KAFKA_CLIENTS; i++)
+        calls[i] = ask_for(w, i, "t", true);
+    for (size_t i = 0; i < KAFKA_CLIENTS; i++)
+        assert_non_null(ox_kafka_topic_find_id(&w->kafka, answer_to(w, calls[i])->topic_id));
+}
+
+static void test_a_bad_node_hides_only_its_topic(void **state)
+{
+    struct kafka_world *w = *state;
+    struct ox_kafka_uuid id = kafka_create_topic(w, "t", 1, NULL);
+    OX_CLEANUP(ox_free_ptr)
+    char *twin = ox_asprintf("{\"partitions\":1,\"properties\":{\"kafka.topic.id\":\"%s\"}}", ox_kafka_uuid_format(id).text);
+    put_node(w, NODES "twin", twin);
+    put_node(w, NODES "damaged", "{");
+    assert_string_equal(ox_kafka_topic_find_id(&w->kafka, id)->name, "t");
+    assert_null(ox_kafka_topic_find(&w->kafka, "twin"));
+    assert_int_equal(answer_to(w, ask_for(w, 0, "damaged", true))->error_code, OX_KAFKA_LEADER_NOT_AVAILABLE);
+    uint64_t before = ox_kafka_catalog_generation(&w->kafka);
+    put_node(w, NODES "damaged", "{\"partitions\":2}");
+    assert_true(ox_kafka_topic_has(ox_kafka_topic_find(&w->kafka, "damaged"), 1));
+    assert_true(ox_kafka_catalog_generation(&w->kafka) > before);
+}
+
+static void test_topics_are_listed_only_once_kafka_is_in_use(void **state)
+{
+    struct kafka_world *w = *state;
+    put_node(w, NODES "t", "{\"partitions\":1}");
+    assert_int_equal(ox_kafka_catalog_generation(&w->kafka), 0);
+    put_node(w, NODES OX_KAFKA_TRANSACTIONS_TOPIC, "{\"partitions\":16}");
+    assert_non_null(ox_kafka_topic_find(&w->kafka, "t"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        KAFKA_TEST(test_a_failed_read_never_says_unknown_topic),
+        KAFKA_TEST(test_clients_that_race_to_create_get_one_topic),
+        KAFKA_TEST(test_a_bad_node_hides_only_its_topic),
+        KAFKA_TEST(test_topics_are_listed_only_once_kafka_is_in_use),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,276 @@
+// coordinator.c - runs the state machine: applies commands, keeps time, and completes decided transactions.
+#include "kafka/txn/marker.h"
+#include "kafka/txn/txn_int.h"
+
+#define PATIENCE_NS OX_SEC           // of a command that waits for markers
+#define TIMER_MS_MAX INT64_C(600000) // so that a changed clock or setting is noticed
+
+static void txn_advance(struct txn *t);
+
+// ---- commands
+
+static void command_stop_waiting(struct txn *t, struct txn_command *c)
+{
+    ox_list_remove(&t->waiters, &c->link);
+    ox_timer_stop(&c->patience);
+}
+
+static void command_lose_patience(struct ox_timer *timer)
+{
+    struct txn_command *c = CONTAINER_OF(timer, struct txn_command, patience);
+    command_stop_waiting(txn_find(c->task.log, c->id), c);
+    ox_kafka_task_resume(&c->task);
+}
+
+// Returns true if the command adds a partition.
+static bool command_check_partitions(struct txn_command *c, const struct txn *t)
+{
+    bool missing = false;
+    for (size_t i = 0; !c->error && i < c->n_partitions; i++)
+        missing |= !txn_has_partition(t, c->partitions[i]);
+    if (missing && c->input.verb == TXN_VERIFY)
+        c->error = OX_KAFKA_TRANSACTION_ABORTABLE;
+    return missing && !c->error;
+}
+
+static void command_apply(struct txn_command *c)
+{
+    struct ox_kafka_txns *txns = c->task.server->txns;
+    struct txn *t = txn_find(c->task.log, c->id);
+    struct oxk_transaction_record record = {c->id, t ? t->status : txn_status_dead(), c->partitions, c->n_partitions};
+    if (txn_needs_id(&record.status, c->input.verb) && txns->ids.next == txns->ids.end) {
+        producer_ids_refill(&txns->ids, &c->refill);
+        return;
+    }
+    txns->open.value -= txn_is_open(&record.status);
+    struct txn_outcome outcome = txn_apply(&record.status, &c->input, (int64_t)ox_wall_ms(c->refill.loop), &txns->ids.next);
+    txns->open.value += txn_is_open(&record.status);
+    c->error = outcome.error;
+    c->producer = record.status.current;
+    if (command_check_partitions(c, t) || outcome.changed) {
+        t = txn_change(c->task.log, &record);
+        txn_advance(t);
+    }
+    bool awaits_markers = c->error ? c->error == OX_KAFKA_CONCURRENT_TRANSACTIONS : c->input.verb == TXN_END;
+    if (t && t->marking && awaits_markers) {
+        ox_list_push_back(&t->waiters, &c->link);
+        ox_timer_start(&c->patience, PATIENCE_NS);
+    } else {
+        ox_kafka_task_resume(&c->task);
+    }
+}
+
+static void command_refilled(struct ox_op *op)
+{
+    struct txn_command *c = CONTAINER_OF(op, struct txn_command, refill);
+    c->error = OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    if (op->err || !ox_state_is_open(c->task.log))
+        ox_kafka_task_resume(&c->task);
+    else
+        command_apply(c);
+}
+
+static void command_run(struct ox_kafka_task *task)
+{
+    task->parked = true;
+    command_apply(CONTAINER_OF(task, struct txn_command, task));
+}
+
+static void command_done(struct ox_kafka_task *task, enum ox_kafka_error error)
+{
+    struct txn_command *c = CONTAINER_OF(task, struct txn_command, task);
+    if (error)
+        c->error = error;
+    if (c->error)
+        c->producer = OX_KAFKA_DEFAULTS(oxk_transaction_record_producer);
+    c->done(c);
+}
+
+void txn_command_start(struct ox_kafka *k, struct txn_command *c)
+{
+    c->task = (struct ox_kafka_task){.run = command_run, .done = command_done};
+    ox_op_init(&c->refill, k->shard->loop, command_refilled, "kafka.txn.producer_id");
+    ox_timer_init(&c->patience, k->shard->loop, command_lose_patience);
+    if (c->id && *c->id)
+        ox_kafka_task_start(&k->txns->coordinator, &c->task, ox_state_partition(c->id));
+    else
+        command_done(&c->task, OX_KAFKA_INVALID_REQUEST);
+}
+
+// ---- completing a decided transaction
+
+struct ending {
+    struct txn *txn;
+    struct ox_op sync;
+    size_t pending;
+    bool abandoned; // the log has closed; whoever loads it next starts again
+    struct txn_marker markers[];
+};
+
+// The commands that have their answer go first, so that they do not wait for the Complete record.
+static void ending_complete(struct txn *t)
+{
+    struct ox_kafka_txns *txns = t->server->txns;
+    struct ox_list blocked;
+    ox_list_init(&blocked);
+    OX_LIST_EACH(&t->waiters, link) {
+        struct txn_command *c = CONTAINER_OF(link, struct txn_command, link);
+        command_stop_waiting(t, c);
+        if (c->error)
+            ox_list_push_back(&blocked, link);
+        else
+            ox_kafka_task_resume(&c->task);
+    }
+    struct oxk_transaction_record record = {t->id, .status = t->status};
+    txn_complete(&record.status);
+    txns->open.value--;
+    (record.status.state == TXN_COMPLETE_COMMIT ? &txns->committed
+     : t->status.forced                         ? &txns->forced
+                                                : &txns->aborted)
+        ->value++;
+    t->marking = false;
+    txn_advance(txn_change(t->log, &record));
+    while (!ox_list_empty(&blocked))
+        command_apply(CONTAINER_OF(ox_list_pop_front(&blocked), struct txn_command, link));
+}
+
+static void ending_count(struct ending *e, bool failed)
+{
+    struct txn *t = e->txn;
+    e->abandoned |= failed;
+    if (--e->pending)
+        return;
+    OX_CRASHPOINT(e->sync.loop, "kafka.txn.after_markers");
+    if (!e->abandoned && ox_state_is_open(t->log))
+        ending_complete(t);
+    ox_free(e);
+    ox_kafka_release(t->server);
+    ox_topic_put(t->log->topic);
+}
+
+static void ending_marked(struct txn_marker *m)
+{
+    ending_count(m->owner, m->error != OX_KAFKA_NONE);
+}
+
+static void ending_write_markers(struct ox_op *op)
+{
+    struct ending *e = CONTAINER_OF(op, struct ending, sync);
+    const struct txn *t = e->txn;
+    OX_CRASHPOINT(op->loop, "kafka.txn.after_prepare");
+    struct oxk_transaction_record_partition *partitions = txn_dup_partitions(t);
+    for (size_t i = 0; !op->err && i < ox_map_count(&t->partitions); i++) {
+        e->markers[i] = (struct txn_marker){
+            .topic = partitions[i].topic,
+            .partition = partitions[i].index,
+            .marker = {t->status.marker.id, t->status.marker.epoch, t->log->epoch, t->status.state == TXN_PREPARE_COMMIT},
+            .bumped = t->status.bumped,
+            .done = ending_marked,
+            .owner = e,
+        };
+        e->pending++;
+        txn_marker_deliver(t->server, &e->markers[i], t->log);
+    }
+    ox_free(partitions);
+    ending_count(e, op->err != OX_OK);
+}
+
+// No marker is written before the decision is durable.
+static void ending_start(struct txn *t)
+{
+    struct ending *e = ox_malloc(sizeof *e + ox_map_count(&t->partitions) * sizeof e->markers[0]);
+    e->txn = t;
+    e->pending = 1;
+    t->marking = true;
+    ox_kafka_hold(t->server);
+    ox_topic_hold(t->log->topic);
+    ox_op_init(&e->sync, t->server->shard->loop, ending_write_markers, "kafka.txn.prepare");
+    ox_state_sync(t->log, &e->sync);
+}
+
+// ---- time
+
+static int64_t txn_remaining_ms(const struct txn *t)
+{
+    int64_t now_ms = (int64_t)ox_wall_ms(t->server->shard->loop);
+    if (t->status.state == TXN_ONGOING)
+        return t->status.started_ms + t->status.timeout_ms - now_ms;
+    return t->status.updated_ms + t->server->settings.transaction_expiry_ms - now_ms;
+}
+
+static void timeout_done(struct txn_command *c)
+{
+    ox_free(c->owner);
+    ox_free(c);
+}
+
+static void timeout_start(struct txn *t)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str quoted = {0};
+    ox_log_quote(&quoted, t->id);
+    ox_info(t->server->shard->log, "kafka.txn.timeout", "timeout_ms=%d id=%s", t->status.timeout_ms, quoted.data);
+    ox_timer_start(&t->timer, OX_SEC); // in case the command fails
+    struct txn_command *c = ox_malloc(sizeof *c);
+    char *id = ox_strdup(t->id);
+    *c = (struct txn_command){.id = id, .input.verb = TXN_TICK, .done = timeout_done, .owner = id};
+    txn_command_start(t->server, c);
+}
+
+static void txn_timer_fired(struct ox_timer *timer)
+{
+    struct txn *t = CONTAINER_OF(timer, struct txn, timer);
+    if (t->server->stopping || !ox_state_is_open(t->log))
+        return;
+    if (txn_remaining_ms(t) > 0)
+        txn_advance(t);
+    else if (t->status.state == TXN_ONGOING)
+        timeout_start(t);
+    else
+        txn_change(t->log, &(struct oxk_transaction_record){t->id, .status = txn_status_dead()});
+}
+
+// Starts what the state calls for.
+static void txn_advance(struct txn *t)
+{
+    int64_t remaining_ms = txn_remaining_ms(t);
+    ox_timer_stop(&t->timer);
+    ox_timer_init(&t->timer, t->server->shard->loop, txn_timer_fired);
+    if (!txn_is_ending(&t->status))
+        ox_timer_start(&t->timer, (uint64_t)OX_MIN(OX_MAX(remaining_ms, 0), TIMER_MS_MAX) * OX_MS);
+    else if (!t->marking)
+        ending_start(t);
+}
+
+// ---- the log's life cycle
+
+static void log_start(struct ox_state_log *log)
+{
+    OX_MAP_EACH(log->state, node) {
+        struct txn *t = TXN_OF(node);
+        t->server->txns->open.value += txn_is_open(&t->status);
+        txn_advance(t);
+    }
+}
+
+static void log_stop(struct ox_state_log *log)
+{
+    OX_MAP_EACH(log->state, node) {
+        struct txn *t = TXN_OF(node);
+        t->server->txns->open.value -= txn_is_open(&t->status);
+        ox_timer_stop(&t->timer);
+        OX_LIST_EACH(&t->waiters, link)
+            command_lose_patience(&CONTAINER_OF(link, struct txn_command, link)->patience);
+    }
+}
+
+const struct ox_state_machine txn_state_machine = {
+    .topic = OX_KAFKA_NAMESPACE "/" OX_KAFKA_TRANSACTIONS_TOPIC,
+    .records = &txn_record,
+    .n_records = 1,
+    .init = txn_store_init,
+    .start = log_start,
+    .snapshot = txn_store_snapshot,
+    .stop = log_stop,
+    .fini = txn_store_fini,
+};

@@ -1,0 +1,58 @@
+// peers.c - connections to the Kafka ports of the other brokers.
+#include "kafka/txn/peers.h"
+
+#define CALL_TIMEOUT_NS (10 * OX_SEC)
+
+struct peer {
+    struct ox_map_node node;
+    char *key;
+    struct ox_kafka *server;
+    struct ox_kafka_client *client;
+    struct ox_op close;
+};
+
+static void peer_closed(struct ox_op *op)
+{
+    struct peer *peer = CONTAINER_OF(op, struct peer, close);
+    ox_kafka_release(peer->server);
+    ox_free(peer->key);
+    ox_free(peer);
+}
+
+static struct peer *peer_get(struct ox_kafka *k, struct ox_map *peers, const struct ox_kafka_node *node, int api)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf("%s %d %d", node->host, node->port, api);
+    struct ox_map_node *found = ox_map_find_str(peers, key);
+    if (found)
+        return CONTAINER_OF(found, struct peer, node);
+    struct peer *peer = ox_malloc(sizeof *peer);
+    peer->key = ox_strdup(key);
+    peer->server = k;
+    peer->client = ox_kafka_client_new(k->net, node->host, (uint16_t)node->port, "oxbow-broker");
+    ox_op_init(&peer->close, k->shard->loop, peer_closed, "kafka.peer.close");
+    ox_map_put_str(peers, &peer->node, peer->key);
+    ox_kafka_hold(k);
+    return peer;
+}
+
+void txn_peers_call(struct ox_kafka *k, struct ox_map *peers, const struct ox_kafka_node *node,
+                    struct ox_kafka_call *call, const void *request)
+{
+    if (k->stopping || node->id < 0) {
+        ox_op_begin(&call->op);
+        ox_op_finish(&call->op, k->stopping ? OX_E_SHUTDOWN : OX_E_CONNECTION_REFUSED);
+        return;
+    }
+    call->timeout_ns = CALL_TIMEOUT_NS;
+    ox_kafka_call(peer_get(k, peers, node, (int)call->key)->client, call, request);
+}
+
+void txn_peers_close(struct ox_map *peers)
+{
+    OX_MAP_EACH(peers, node) {
+        struct peer *peer = CONTAINER_OF(node, struct peer, node);
+        ox_map_remove(peers, node);
+        ox_kafka_client_close(peer->client, &peer->close);
+    }
+}

@@ -1,0 +1,127 @@
+// store.c - the transactional ids of one state log. Live changes and replayed ones go through the same function.
+#include <stdlib.h>
+
+#include "kafka/txn/txn_int.h"
+
+struct member {
+    struct ox_map_node node;
+    char *key; // "INDEX TOPIC"
+    struct oxk_transaction_record_partition partition;
+};
+
+static char *member_key(struct oxk_transaction_record_partition partition)
+{
+    return ox_asprintf("%d %s", partition.index, partition.topic);
+}
+
+bool txn_has_partition(const struct txn *t, struct oxk_transaction_record_partition partition)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = member_key(partition);
+    return ox_map_find_str(&t->partitions, key) != NULL;
+}
+
+static void txn_add_partition(struct txn *t, struct oxk_transaction_record_partition partition)
+{
+    if (txn_has_partition(t, partition))
+        return;
+    struct member *m = ox_malloc(sizeof *m);
+    m->key = member_key(partition);
+    m->partition = (struct oxk_transaction_record_partition){strchr(m->key, ' ') + 1, partition.index};
+    ox_map_put_str(&t->partitions, &m->node, m->key);
+}
+
+static int partition_compare(const void *left, const void *right)
+{
+    const struct oxk_transaction_record_partition *a = left, *b = right;
+    int order = strcmp(a->topic, b->topic);
+    return order ? order : (a->index > b->index) - (a->index < b->index);
+}
+
+struct oxk_transaction_record_partition *txn_dup_partitions(const struct txn *t)
+{
+    struct oxk_transaction_record_partition *all = ox_calloc(ox_map_count(&t->partitions), sizeof *all);
+    size_t count = 0;
+    OX_MAP_EACH(&t->partitions, node)
+        all[count++] = CONTAINER_OF(node, struct member, node)->partition;
+    qsort(all, count, sizeof *all, partition_compare);
+    return all;
+}
+
+struct txn *txn_find(const struct ox_state_log *log, const char *id)
+{
+    struct ox_map_node *node = ox_map_find_str(log->state, id);
+    return node ? TXN_OF(node) : NULL;
+}
+
+static struct txn *txn_new(struct ox_state_log *log, const char *id)
+{
+    struct txn *t = ox_malloc(sizeof *t);
+    t->id = ox_strdup(id);
+    t->server = CONTAINER_OF(log->logs, struct ox_kafka_coordinator, logs)->server;
+    t->log = log;
+    ox_list_init(&t->waiters);
+    ox_map_put_str(log->state, &t->by_id, t->id);
+    return t;
+}
+
+// Frees the id if the status is Dead.
+static void txn_set_status(struct txn *t, struct oxk_transaction_record_status status)
+{
+    t->status = status;
+    if (txn_is_open(&status))
+        return;
+    OX_MAP_EACH(&t->partitions, node) {
+        struct member *m = CONTAINER_OF(node, struct member, node);
+        ox_map_remove(&t->partitions, node);
+        ox_free(m->key);
+        ox_free(m);
+    }
+    if (status.state >= TXN_EMPTY && status.state < TXN_DEAD)
+        return;
+    ox_timer_stop(&t->timer);
+    ox_map_remove(t->log->state, &t->by_id);
+    ox_free(t->id);
+    ox_free(t);
+}
+
+static void store_apply(struct ox_state_log *log, const void *change)
+{
+    const struct oxk_transaction_record *record = change;
+    struct txn *t = txn_find(log, record->transactional_id);
+    if (!t)
+        t = txn_new(log, record->transactional_id);
+    for (size_t i = 0; i < record->n_partitions; i++)
+        txn_add_partition(t, record->partitions[i]);
+    txn_set_status(t, record->status);
+}
+
+const struct ox_state_record txn_record = {&oxk_transaction_record_type, 0, store_apply};
+
+struct txn *txn_change(struct ox_state_log *log, const struct oxk_transaction_record *record)
+{
+    ox_state_change(log, 0, record);
+    return record->status.state == TXN_DEAD ? NULL : txn_find(log, record->transactional_id);
+}
+
+void txn_store_init(struct ox_state_log *log)
+{
+    log->state = ox_malloc(sizeof(struct ox_map));
+}
+
+void txn_store_snapshot(struct ox_state_log *log)
+{
+    OX_MAP_EACH(log->state, node) {
+        const struct txn *t = TXN_OF(node);
+        struct oxk_transaction_record record = {t->id, t->status, txn_dup_partitions(t), ox_map_count(&t->partitions)};
+        ox_state_write(log, 0, &record);
+        ox_free(record.partitions);
+    }
+}
+
+void txn_store_fini(struct ox_state_log *log)
+{
+    OX_MAP_EACH(log->state, node)
+        txn_set_status(TXN_OF(node), txn_status_dead());
+    ox_free(log->state);
+}

@@ -1,0 +1,52 @@
+// txn.c - the transaction service: its APIs and its life cycle.
+#include "kafka/txn/txn.h"
+
+#include "kafka/txn/peers.h"
+#include "kafka/txn/txn_int.h"
+
+static void service_init(struct ox_kafka *k)
+{
+    struct ox_kafka_txns *txns = k->txns = ox_malloc(sizeof *txns);
+    k->txn_check = txn_check;
+    producer_ids_init(&txns->ids, k);
+    ox_kafka_coordinator_init(&txns->coordinator, k, &txn_state_machine);
+}
+
+static void service_start(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_start(&k->txns->coordinator);
+}
+
+static void service_stop(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_stop(&k->txns->coordinator);
+    txn_peers_close(&k->txns->peers);
+}
+
+static void service_fini(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_fini(&k->txns->coordinator);
+    ox_free(k->txns);
+}
+
+// The two APIs that brokers send each other are pipelined, so that many transactions share one sync.
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_INIT_PRODUCER_ID, .handle = txn_handle_init_producer_id},
+    {OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, .handle = txn_handle_add_partitions, .pipelined = true},
+    {OX_KAFKA_API_ADD_OFFSETS_TO_TXN, .handle = txn_handle_add_offsets},
+    {OX_KAFKA_API_END_TXN, .handle = txn_handle_end},
+    {OX_KAFKA_API_WRITE_TXN_MARKERS, .handle = txn_handle_write_markers, .pipelined = true},
+    {OX_KAFKA_API_DESCRIBE_TRANSACTIONS, .handle = txn_handle_describe},
+    {OX_KAFKA_API_LIST_TRANSACTIONS, .handle = txn_handle_list},
+};
+
+const struct ox_kafka_service ox_kafka_txn_service = {
+    .handlers = handlers,
+    .n_handlers = OX_COUNT(handlers),
+    .feature = "transaction.version",
+    .feature_level = 2,
+    .init = service_init,
+    .start = service_start,
+    .stop = service_stop,
+    .fini = service_fini,
+};

@@ -1,0 +1,85 @@
+// txn_int.h - what the files of this folder share.
+#ifndef KAFKA_TXN_TXN_INT_H
+#define KAFKA_TXN_TXN_INT_H
+
+#include "kafka/state/coordinator.h"
+#include "kafka/txn/machine.h"
+#include "kafka/txn/producer_ids.h"
+
+#define TXN_REQUEST_MEMORY_MAX (8u << 20) // once a request has used this much, its further items are refused
+
+struct ox_kafka_txns {
+    struct ox_kafka_coordinator coordinator;
+    struct producer_ids ids;
+    struct ox_map peers; // see peers.h
+    struct ox_metric open, committed, aborted, forced;
+};
+
+// ---- store.c: the transactional ids of one state log, whose `state` is a map of them
+
+struct txn {
+    struct ox_map_node by_id;
+    char *id;
+    struct ox_kafka *server;
+    struct ox_state_log *log;
+    struct oxk_transaction_record_status status;
+    struct ox_map partitions; // of the open or ending transaction
+    struct ox_timer timer;    // its timeout, or the expiry of the id
+    struct ox_list waiters;   // commands that wait for its markers
+    bool marking;             // its markers are being written
+};
+#define TXN_OF(node) CONTAINER_OF(node, struct txn, by_id)
+
+// The transactional id, or NULL.
+struct txn *txn_find(const struct ox_state_log *log, const char *id);
+// True if the partition is in the transaction.
+bool txn_has_partition(const struct txn *t, struct oxk_transaction_record_partition partition);
+// The t->partitions, sorted by topic. Give the array to ox_free; its names are borrowed until the transaction ends.
+struct oxk_transaction_record_partition *txn_dup_partitions(const struct txn *t);
+// Writes a record and applies it. Returns its id, or NULL if it is Dead.
+struct txn *txn_change(struct ox_state_log *log, const struct oxk_transaction_record *record);
+// The parts of struct ox_state_machine that keep the state.
+extern const struct ox_state_record txn_record;
+void txn_store_init(struct ox_state_log *log);
+void txn_store_snapshot(struct ox_state_log *log);
+void txn_store_fini(struct ox_state_log *log);
+
+// ---- coordinator.c
+
+// One input for a transactional id that this broker coordinates. All pointers are borrowed until it is done, which is
+// when the result is durable. An END also waits for its markers, for a short time.
+struct txn_command {
+    const char *id;                                      // in
+    struct txn_input input;                              // in
+    struct oxk_transaction_record_partition *partitions; // in: for ADD and VERIFY
+    size_t n_partitions;                                 // in
+    void (*done)(struct txn_command *c);                 // in: called once, possibly inside txn_command_start
+    void *owner;                                         // public
+    enum ox_kafka_error error;                           // result
+    struct oxk_transaction_record_producer producer;     // result: the current one; -1 after an error
+
+    struct ox_kafka_task task; // private
+    struct ox_op refill;       // private
+    struct ox_link link;       // private
+    struct ox_timer patience;  // private
+};
+// Starts a command whose other members are zero.
+void txn_command_start(struct ox_kafka *k, struct txn_command *c);
+
+extern const struct ox_state_machine txn_state_machine;
+
+// ---- check.c
+
+// The implementation of ox_kafka.txn_check.
+void txn_check(struct ox_kafka *k, struct ox_kafka_txn_check *check);
+
+// One handler for each API.
+void txn_handle_init_producer_id(struct ox_kafka_request *r);
+void txn_handle_add_partitions(struct ox_kafka_request *r);
+void txn_handle_add_offsets(struct ox_kafka_request *r);
+void txn_handle_end(struct ox_kafka_request *r);
+void txn_handle_write_markers(struct ox_kafka_request *r);
+void txn_handle_describe(struct ox_kafka_request *r);
+void txn_handle_list(struct ox_kafka_request *r);
+
+#endif

@@ -1,0 +1,139 @@
+// txn_test.c - what needs virtual time, failing stores or 32,767 epochs. tests/kafka covers the protocol.
+#include "kafka/fixture.h"
+#include "kafka/txn/txn_int.h"
+
+#define ID "id"
+#define TIMEOUT_MS 60000
+
+static const struct oxk_init_producer_id_response *init(struct kafka_world *w, const char *id)
+{
+    return kafka_ask(w, OX_KAFKA_API_INIT_PRODUCER_ID, 5,
+                     &(struct oxk_init_producer_id_request){id, TIMEOUT_MS, -1, -1, false, false});
+}
+
+static int add(struct kafka_world *w, int64_t id, int16_t epoch)
+{
+    struct oxk_add_partitions_to_txn_request_topic topic = {"t", (int32_t[]){0, 1}, 2};
+    struct oxk_add_partitions_to_txn_request request = {NULL, 0, ID, id, epoch, &topic, 1};
+    const struct oxk_add_partitions_to_txn_response *response =
+        kafka_ask(w, OX_KAFKA_API_ADD_PARTITIONS_TO_TXN, 3, &request);
+    return response->results_by_topic_v3_and_below->results_by_partition->partition_error_code;
+}
+
+static const struct oxk_end_txn_response *commit(struct kafka_world *w, int64_t id, int16_t epoch)
+{
+    return kafka_ask(w, OX_KAFKA_API_END_TXN, 5, &(struct oxk_end_txn_request){ID, id, epoch, true});
+}
+
+static int64_t begin(struct kafka_world *w)
+{
+    kafka_create_topic(w, "t", 2, NULL);
+    int64_t id = init(w, ID)->producer_id;
+    assert_int_equal(add(w, id, 0), OX_KAFKA_NONE);
+    return id;
+}
+
+// Without a request, which would load the log.
+static struct txn *loaded(struct kafka_world *w)
+{
+    return txn_find(ox_state_find(&w->kafka.txns->coordinator.logs, ox_state_partition(ID)), ID);
+}
+
+static void run_for_seconds(struct kafka_world *w, uint64_t seconds)
+{
+    ox_sim_run_for(w->rig.sim, seconds * OX_SEC);
+}
+
+static void test_the_timeout_keeps_running_across_restarts(void **state)
+{
+    struct kafka_world *w = *state;
+    int64_t id = begin(w);
+    run_for_seconds(w, 30);
+    kafka_world_restart(w);
+    run_for_seconds(w, 10);
+    kafka_world_crash(w);
+    run_for_seconds(w, 10);
+    assert_int_equal(ox_map_count(&loaded(w)->partitions), 2);
+    assert_int_equal(w->kafka.txns->open.value, 1);
+    run_for_seconds(w, 11);
+    assert_int_equal(loaded(w)->status.state, TXN_COMPLETE_ABORT);
+    assert_true(w->kafka.txns->open.value == 0 && w->kafka.txns->forced.value == 1);
+    assert_int_equal(commit(w, id, 0)->error_code, OX_KAFKA_PRODUCER_FENCED);
+}
+
+static void test_only_an_idle_id_expires(void **state)
+{
+    struct kafka_world *w = *state;
+    w->kafka.settings.transaction_expiry_ms = 5000;
+    int64_t id = begin(w);
+    run_for_seconds(w, 20);
+    assert_int_equal(commit(w, id, 0)->error_code, OX_KAFKA_NONE);
+    run_for_seconds(w, 6);
+    kafka_world_crash(w);
+    assert_int_equal(add(w, id, 1), OX_KAFKA_INVALID_PRODUCER_ID_MAPPING);
+    assert_true(init(w, ID)->producer_id > id);
+}
+
+static void test_the_last_epoch_leads_to_a_new_producer_id(void **state)
+{
+    struct kafka_world *w = *state;
+    int64_t id = begin(w);
+    loaded(w)->status.current.epoch = INT16_MAX - 1;
+    w->kafka.txns->ids.next = w->kafka.txns->ids.end;
+    const struct oxk_end_txn_response *first = commit(w, id, INT16_MAX - 1);
+    assert_true(first->producer_id > id && first->producer_epoch == 0);
+    assert_true(loaded(w)->status.marker.id == id && loaded(w)->status.marker.epoch == INT16_MAX);
+    kafka_world_crash(w);
+    assert_int_equal(commit(w, id, INT16_MAX - 1)->producer_id, first->producer_id);
+    assert_int_equal(add(w, id, INT16_MAX - 1), OX_KAFKA_PRODUCER_FENCED);
+    assert_int_equal(add(w, first->producer_id, 0), OX_KAFKA_NONE);
+}
+
+static bool is_of_topic(const char *path)
+{
+    return strstr(path, "/default/persistent/t") != NULL;
+}
+
+static void test_an_unreadable_topic_is_not_taken_for_a_deleted_one(void **state)
+{
+    struct kafka_world *w = *state;
+    int64_t id = begin(w);
+    w->rig.fails = is_of_topic;
+    assert_int_equal(commit(w, id, 0)->error_code, OX_KAFKA_NONE);
+    assert_int_equal(add(w, id, 1), OX_KAFKA_CONCURRENT_TRANSACTIONS);
+    assert_int_equal(init(w, ID)->error_code, OX_KAFKA_CONCURRENT_TRANSACTIONS);
+    kafka_world_restart(w);
+    run_for_seconds(w, 100);
+    assert_int_equal(loaded(w)->status.state, TXN_PREPARE_COMMIT);
+    w->rig.fails = NULL;
+    run_for_seconds(w, 60);
+    assert_int_equal(loaded(w)->status.state, TXN_COMPLETE_COMMIT);
+}
+
+static bool is_of_ids(const char *path)
+{
+    return strstr(path, "producer-ids") != NULL;
+}
+
+static void test_no_id_is_given_without_its_block(void **state)
+{
+    struct kafka_world *w = *state;
+    w->rig.fails = is_of_ids;
+    assert_int_equal(init(w, NULL)->error_code, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
+    assert_int_equal(init(w, ID)->error_code, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
+    w->rig.fails = NULL;
+    assert_int_equal(init(w, NULL)->producer_id, 0);
+    assert_int_equal(init(w, ID)->producer_id, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        KAFKA_TEST(test_the_timeout_keeps_running_across_restarts),
+        KAFKA_TEST(test_only_an_idle_id_expires),
+        KAFKA_TEST(test_the_last_epoch_leads_to_a_new_producer_id),
+        KAFKA_TEST(test_an_unreadable_topic_is_not_taken_for_a_deleted_one),
+        KAFKA_TEST(test_no_id_is_given_without_its_block),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
