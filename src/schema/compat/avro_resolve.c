@@ -16,6 +16,7 @@ struct check {
     const struct avro_schema *reader;
     json_t *compared; // the pairs of records that were entered; meeting one again ends a recursion
     long steps;
+    bool of_writer;             // the defaults being checked are the writer's
     struct ox_str rule;         // the latest mismatch
     const char *record, *field; // the innermost field that contains it
 };
@@ -87,7 +88,7 @@ static bool default_parts_fit(struct check *c, const struct avro_type *type, jso
 {
     bool fits = true;
     for (size_t i = 0; fits && i < type->count; i++) {
-        json_t *given = json_object_get(value, type->members[i].name);
+        json_t *given = json_object_get(value, c->of_writer ? alias_of_member(c, type, i) : type->members[i].name);
         fits = default_fits(c, type->members[i].type, given ? given : type->members[i].fallback, depth);
     }
     for (size_t i = 0; fits && type->element && i < json_array_size(value); i++)
@@ -120,13 +121,33 @@ static bool default_fits(struct check *c, const struct avro_type *type, json_t *
     case AVRO_BYTES:
     case AVRO_STRING:
     case AVRO_FIXED: return json_is_string(value);
-    case AVRO_ENUM: return avro_member_find(type, json_string_value(value)) != NULL;
+    case AVRO_ENUM:
+        return c->of_writer ? json_is_string(value) : avro_member_find(type, json_string_value(value)) != NULL;
     case AVRO_UNION: return type->count && default_fits(c, type->members[0].type, value, depth + 1);
     case AVRO_ARRAY:
     case AVRO_MAP:
     case AVRO_RECORD: break;
     }
     return default_parts_fit(c, type, value, depth + 1);
+}
+
+// Java's Avro library applies aliases by rebuilding the writer's schema, and fails if one of its defaults then does not fit.
+static bool defaults_survive_aliases(struct check *c, const struct avro_schema *writer)
+{
+    size_t aliases = json_object_size(c->reader->aliases);
+    for (const struct avro_type *r = c->reader->types; r; r = r->next)
+        aliases += json_object_size(r->aliases);
+    c->of_writer = true;
+    for (const struct avro_type *w = writer->types; aliases > 0 && w; w = w->next) {
+        for (size_t i = 0; i < w->count; i++) {
+            const struct avro_member *field = &w->members[i];
+            if (!field->fallback || default_fits(c, field->type, field->fallback, 0))
+                continue;
+            check_refuse(c, "the writer's default does not fit its type once the reader's aliases are applied");
+            return check_blame(c, w, field);
+        }
+    }
+    return true;
 }
 
 // ---- records
@@ -260,7 +281,7 @@ static bool check_type(struct check *c, const struct avro_type *r, const struct 
 bool avro_can_read(const struct avro_schema *reader, const struct avro_schema *writer, struct ox_str *why)
 {
     struct check c = {.reader = reader, .compared = json_object()};
-    bool readable = check_type(&c, reader->root, writer->root, 0);
+    bool readable = check_type(&c, reader->root, writer->root, 0) && defaults_survive_aliases(&c, writer);
     if (c.steps >= STEPS_MAX)
         readable = check_refuse(&c, "the comparison needs more than %d steps or %d levels", STEPS_MAX, DEPTH_MAX);
     if (!readable && c.field)
