@@ -11,9 +11,14 @@ static struct partition *partition_of_topic(const struct ox_topic *t)
     return ox_topic_attachment(t, &hooks);
 }
 
+struct partition_feature *partition_feature_of(const struct ox_shard *sh)
+{
+    return ox_topic_hooks_ctx(sh, &hooks);
+}
+
 struct ox_inflater *partition_inflater(const struct partition *p)
 {
-    return ox_topic_hooks_ctx(p->pub.topic->shard, &hooks);
+    return &partition_feature_of(p->pub.topic->shard)->inflater;
 }
 
 void partition_finish_all(struct ox_list *ops, enum ox_err err)
@@ -158,8 +163,12 @@ static bool hook_in_use(const struct ox_topic *t)
 static void hook_closing(struct ox_topic *t)
 {
     struct partition *p = partition_of_topic(t);
-    if (p)
-        partition_publish(p);
+    if (!p)
+        return;
+    partition_publish(p);
+    bool has_records = p->ready && p->state.managed && p->state.spans.count > 0;
+    if (has_records && t->state == OX_TOPIC_CLOSING && t->shard->config.preload)
+        partition_load_later(t->shard, &t->name); // an unload must not end its retention
 }
 
 static void hook_close(struct ox_topic *t, struct ox_op *op)
@@ -199,14 +208,18 @@ static const struct ox_topic_hooks hooks = {.load = hook_load,
 
 void partition_feature_init(struct ox_shard *sh)
 {
-    ox_topic_hooks_add(sh, &hooks, ox_malloc(sizeof(struct ox_inflater)));
+    struct partition_feature *f = ox_malloc(sizeof *f);
+    f->shard = sh;
+    late_loads_init(f);
+    ox_topic_hooks_add(sh, &hooks, f);
 }
 
 void partition_feature_fini(struct ox_shard *sh)
 {
-    struct ox_inflater *z = ox_topic_hooks_ctx(sh, &hooks);
-    ox_inflater_fini(z);
-    ox_free(z);
+    struct partition_feature *f = partition_feature_of(sh);
+    late_loads_fini(f);
+    ox_inflater_fini(&f->inflater);
+    ox_free(f);
 }
 
 // ---- getting one

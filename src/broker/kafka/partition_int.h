@@ -16,6 +16,15 @@ struct bookmark {
     struct ox_pos pos;
 };
 
+// What the partitions of a shard share.
+struct partition_feature {
+    struct ox_shard *shard;
+    struct ox_inflater inflater;
+    struct ox_map unloaded; // the queue of partition_load_later
+    struct ox_timer pause;
+    unsigned loading;
+};
+
 struct partition {
     struct ox_partition pub;
     struct ox_ml_observer observer;
@@ -90,6 +99,8 @@ static inline struct ox_pos ledger_last(const struct ox_ml_ledger *l)
 }
 
 // partition.c
+// The shard's shared state.
+struct partition_feature *partition_feature_of(const struct ox_shard *sh);
 // The inflater that the partitions of a shard share on the loop thread.
 struct ox_inflater *partition_inflater(const struct partition *p);
 // Brings the public offsets up to date with the state, and tells the watches.
@@ -98,6 +109,11 @@ void partition_publish(struct partition *p);
 void partition_configured(struct partition *p);
 // Finishes all operations of a list.
 void partition_finish_all(struct ox_list *ops, enum ox_err err);
+
+// late_load.c
+// Set up and free the queue.
+void late_loads_init(struct partition_feature *f);
+void late_loads_fini(struct partition_feature *f);
 
 // recover.c
 // Makes the partition ready. Errors: CORRUPT, UNSUPPORTED (a newer snapshot), TOPIC_FENCED, those of the stores.

@@ -356,7 +356,7 @@ static void test_only_kafka_topics_are_guarded_against_pulsar(void **state)
     }
 }
 
-static void test_retention_needs_no_client_after_a_restart(void **state)
+static void test_retention_needs_no_client_after_a_restart_or_an_unload(void **state)
 {
     WORLD(NATIVE SET("retention.ms", "60000"));
     world_put(&w, NULL, "a");
@@ -364,6 +364,13 @@ static void test_retention_needs_no_client_after_a_restart(void **state)
     w.rig.config.preload = true;
     world_release(&w);
     rig_crash(&w.rig);
+    pass(&w, 600);
+    assert_false(ox_sim_store_has(w.rig.store, ledger));
+
+    assert_int_equal(world_open(&w), OX_OK);
+    world_put(&w, NULL, "b");
+    ledger = w.p->topic->ml->last.ledger;
+    topic_close(w.p->topic, NULL);
     pass(&w, 600);
     assert_false(ox_sim_store_has(w.rig.store, ledger));
 }
@@ -501,7 +508,7 @@ int main(void)
         cmocka_unit_test(test_mirrored_batches_keep_offsets_and_epochs),
         cmocka_unit_test(test_defaults_keep_records_for_a_week_and_the_topic_for_ever),
         cmocka_unit_test(test_only_kafka_topics_are_guarded_against_pulsar),
-        cmocka_unit_test(test_retention_needs_no_client_after_a_restart),
+        cmocka_unit_test(test_retention_needs_no_client_after_a_restart_or_an_unload),
         cmocka_unit_test(test_retention_by_size_keeps_at_least_that_much),
         cmocka_unit_test(test_outdated_or_lost_config_deletes_nothing),
         cmocka_unit_test(test_compaction_keeps_offsets_and_expires_tombstones),

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "broker/core/topic_int.h"
+#include "broker/kafka/partition.h"
 #include "broker/subscription/subscription_int.h"
 #include "mledger/places.h"
 
@@ -28,7 +29,6 @@ struct preload_topic {
     struct ox_topic_name name;
     struct ox_meta_children cursors;
     struct ox_topic_get get;
-    bool kafka; // it needs its retention and compaction
 };
 
 // Takes the next step of the walk if there is room, or frees the preload if it is over.
@@ -81,7 +81,7 @@ static void preload_topic_listed(struct ox_op *op)
             subscribed |= !cursor_is_internal(t->cursors.names[i]);
         ox_meta_names_free(t->cursors.names, t->cursors.count);
     }
-    if (!subscribed && !t->kafka) {
+    if (!subscribed) {
         preload_topic_done(t, op->err);
         return;
     }
@@ -99,11 +99,12 @@ static void preload_topic(struct preload *p, const char *log)
         ox_topic_name_fini(&name);
         return;
     }
+    if (p->walk.observed)
+        partition_load_later(p->shard, &name);
     struct preload_topic *t = ox_malloc(sizeof *t);
     char *path = ox_asprintf("/managed-ledgers/%s", log);
     t->preload = p;
     t->name = name;
-    t->kafka = p->walk.observed;
     p->running++;
     ox_op_init(&t->cursors.op, p->shard->loop, preload_topic_listed, "preload.cursors");
     ox_meta_children(p->shard->meta, &t->cursors, path);

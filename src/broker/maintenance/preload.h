@@ -1,7 +1,7 @@
-// preload.h - loads the topics that have subscriptions or Kafka offsets, after the start and after a change of owner, in the background.
+// preload.h - loads the topics that have subscriptions, after the start and after a change of owner, in the background.
 //
 // Only loaded topics report their backlog in the metrics and expire their messages. Without this, a topic whose
-// consumers are down would do neither after a restart.
+// consumers are down would do neither after a restart. Kafka partitions are queued for a slower load.
 #ifndef BROKER_MAINTENANCE_PRELOAD_H
 #define BROKER_MAINTENANCE_PRELOAD_H
 
