@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "bench/bench.h"
+#include "bench/kafka.h"
 #include "client/client.h"
 #include "io/posix/posix.h"
 
@@ -14,6 +14,7 @@ struct drain_consumer {
     struct drain *drain;
     struct ox_client_consumer_open open;
     struct ox_client_consumer *consumer;
+    struct bench_kafka *kafka; // in its place, with a Kafka URL
     struct ox_turn_hook ack;
     struct ox_message_id last;
     int64_t left;
@@ -46,21 +47,27 @@ static void drain_ack(struct ox_turn_hook *hook)
         ox_client_consumer_ack(c->consumer, NULL, &c->last, true);
 }
 
-static void drain_received(struct ox_client_consumer *consumer, const struct ox_received *m)
+static void drain_consumed(void *consumer, struct ox_buf payload)
 {
-    struct drain_consumer *c = ox_client_consumer_owner(consumer);
+    struct drain_consumer *c = consumer;
     struct drain *d = c->drain;
-    c->last = m->id;
-    ox_turn_end(d->loop, &c->ack);
     if (c->left <= 0)
         return;
     d->last_ns = ox_now_ns(d->loop);
     if (!d->result.done)
         d->first_ns = d->last_ns;
     d->result.done++;
-    d->result.bytes += m->payload.len;
+    d->result.bytes += payload.len;
     if (--c->left == 0 && --d->busy == 0)
         ox_posix_stop(d->loop);
+}
+
+static void drain_received(struct ox_client_consumer *consumer, const struct ox_received *m)
+{
+    struct drain_consumer *c = ox_client_consumer_owner(consumer);
+    c->last = m->id;
+    ox_turn_end(c->drain->loop, &c->ack);
+    drain_consumed(c, m->payload);
 }
 
 static const struct ox_client_consumer_events drain_events = {.message = drain_received};
@@ -73,6 +80,8 @@ static void drain_opened(struct ox_op *op)
     c->consumer = c->open.consumer;
     if (op->err != OX_OK)
         drain_fail(c->drain, "a consumer", call->text);
+    else if (c->kafka)
+        bench_kafka_consume(c->kafka, true, drain_consumed, c);
 }
 
 static void drain_looked(struct ox_timer *timer)
@@ -103,7 +112,10 @@ static void drain_open(struct drain *d, size_t i)
     c->left = o->messages;
     c->ack.run = drain_ack;
     ox_op_init(&c->open.call.op, d->loop, drain_opened, "bench.open");
-    ox_client_consumer_open(d->clients[i % (size_t)o->connections], &c->open, &config);
+    if (bench_is_kafka(o))
+        c->kafka = bench_kafka_open(o, &c->open.call, topic);
+    else
+        ox_client_consumer_open(d->clients[i % (size_t)o->connections], &c->open, &config);
 }
 
 static bool drain_setup(struct drain *d)
@@ -114,8 +126,9 @@ static bool drain_setup(struct drain *d)
     d->clients = ox_calloc((size_t)o->connections, sizeof *d->clients);
     struct ox_client_config config = {.net = ox_posix_net(d->loop), .service_url = o->service_url};
     for (int64_t i = 0; i < o->connections; i++)
-        if (ox_client_new(&config, &d->clients[i]) != OX_OK) {
-            fprintf(stderr, "oxbow-bench: '%s' is no service URL: use pulsar://HOST:PORT\n", o->service_url);
+        if (!bench_is_kafka(o) && ox_client_new(&config, &d->clients[i]) != OX_OK) {
+            fprintf(stderr, "oxbow-bench: '%s' is no service URL: use pulsar://HOST:PORT or kafka://HOST:PORT\n",
+                    o->service_url);
             return false;
         }
     d->count = d->busy = (size_t)(o->topics * (o->consumers ? o->consumers : 1));

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "bench/bench.h"
+#include "bench/kafka.h"
 #include "client/client.h"
 #include "io/posix/posix.h"
 #include "wire/compress.h"
@@ -21,6 +21,7 @@ struct load_producer {
     struct load *load;
     struct ox_client_producer_open open;
     struct ox_client_producer *producer;
+    struct bench_kafka *kafka; // in its place, with a Kafka URL
     struct ox_op close;
 };
 
@@ -28,6 +29,7 @@ struct load_consumer {
     struct load *load;
     struct ox_client_consumer_open open;
     struct ox_client_consumer *consumer;
+    struct bench_kafka *kafka; // in its place, with a Kafka URL
     struct ox_turn_hook ack;
     struct ox_message_id last;
     struct ox_op close;
@@ -126,7 +128,10 @@ static void load_send(struct load *l, struct load_producer *p, uint64_t intended
     m->send.payload = ox_buf_static(l->payload, l->o->size);
     l->in_flight++;
     l->result.sent += m->measured;
-    ox_client_producer_send(p->producer, &m->send);
+    if (p->kafka)
+        bench_kafka_send(p->kafka, &m->send);
+    else
+        ox_client_producer_send(p->producer, &m->send);
 }
 
 static uint64_t load_due(const struct load *l)
@@ -167,20 +172,26 @@ static void load_ack(struct ox_turn_hook *hook)
         ox_client_consumer_ack(c->consumer, NULL, &c->last, true);
 }
 
-static void load_received(struct ox_client_consumer *consumer, const struct ox_received *m)
+static void load_consumed(void *consumer, struct ox_buf payload)
 {
-    struct load_consumer *c = ox_client_consumer_owner(consumer);
+    struct load_consumer *c = consumer;
     struct load *l = c->load;
     uint64_t intended = 0;
-    c->last = m->id;
-    ox_turn_end(l->loop, &c->ack);
-    if (m->payload.len < LOAD_STAMP_BYTES)
+    if (payload.len < LOAD_STAMP_BYTES)
         return;
-    memcpy(&intended, m->payload.data, LOAD_STAMP_BYTES);
+    memcpy(&intended, payload.data, LOAD_STAMP_BYTES);
     if (l->phase == LOAD_OPENING || intended < l->measured_ns || intended >= l->end_ns)
         return;
     l->result.consumed++;
     ox_hist_add(&l->result.end_to_end, ox_now_ns(l->loop) - intended);
+}
+
+static void load_received(struct ox_client_consumer *consumer, const struct ox_received *m)
+{
+    struct load_consumer *c = ox_client_consumer_owner(consumer);
+    c->last = m->id;
+    ox_turn_end(c->load->loop, &c->ack);
+    load_consumed(c, m->payload);
 }
 
 static const struct ox_client_consumer_events load_events = {.message = load_received};
@@ -244,7 +255,8 @@ static void load_ended(struct ox_timer *timer)
     l->phase = LOAD_DRAINING;
     l->result.elapsed_ns = l->o->duration_ns;
     for (size_t i = 0; i < l->producer_count; i++)
-        ox_client_producer_flush(l->producers[i].producer);
+        if (l->producers[i].producer)
+            ox_client_producer_flush(l->producers[i].producer);
     if (l->in_flight == 0)
         load_close(l);
     else
@@ -299,6 +311,8 @@ static void load_consumer_opened(struct ox_op *op)
     c->consumer = c->open.consumer;
     if (op->err != OX_OK)
         load_fail(c->load, "a consumer", op->err, call->text);
+    else if (c->kafka)
+        bench_kafka_consume(c->kafka, false, load_consumed, c);
     load_opened(c->load);
 }
 
@@ -330,7 +344,10 @@ static void load_open_producer(struct load *l, size_t i, uint32_t compression)
                                                .compression = compression};
     p->load = l;
     ox_op_init(&p->open.call.op, l->loop, load_producer_opened, "bench.open");
-    ox_client_producer_open(l->clients[i % l->client_count], &p->open, &config);
+    if (bench_is_kafka(l->o))
+        p->kafka = bench_kafka_open(l->o, &p->open.call, topic);
+    else
+        ox_client_producer_open(l->clients[i % l->client_count], &p->open, &config);
 }
 
 static void load_open_consumer(struct load *l, size_t i)
@@ -345,7 +362,10 @@ static void load_open_consumer(struct load *l, size_t i)
     c->load = l;
     c->ack.run = load_ack;
     ox_op_init(&c->open.call.op, l->loop, load_consumer_opened, "bench.open");
-    ox_client_consumer_open(l->clients[i % l->client_count], &c->open, &config);
+    if (bench_is_kafka(l->o))
+        c->kafka = bench_kafka_open(l->o, &c->open.call, topic);
+    else
+        ox_client_consumer_open(l->clients[i % l->client_count], &c->open, &config);
 }
 
 static bool load_make_clients(struct load *l)
@@ -354,8 +374,9 @@ static bool load_make_clients(struct load *l)
     l->clients = ox_calloc(l->client_count, sizeof *l->clients);
     struct ox_client_config config = {.net = ox_posix_net(l->loop), .service_url = l->o->service_url};
     for (size_t i = 0; i < l->client_count; i++)
-        if (ox_client_new(&config, &l->clients[i]) != OX_OK) {
-            fprintf(stderr, "oxbow-bench: '%s' is no service URL: use pulsar://HOST:PORT\n", l->o->service_url);
+        if (!bench_is_kafka(l->o) && ox_client_new(&config, &l->clients[i]) != OX_OK) {
+            fprintf(stderr, "oxbow-bench: '%s' is no service URL: use pulsar://HOST:PORT or kafka://HOST:PORT\n",
+                    l->o->service_url);
             return false;
         }
     return true;

@@ -17,7 +17,7 @@ struct option {
 
 #define OPTION_ROWS(o)                                                                                                        \
     {                                                                                                                         \
-        {"--service-url", OPTION_TEXT, &(o)->service_url, "pulsar://127.0.0.1:6650", "publish: broker service URL"},          \
+        {"--service-url", OPTION_TEXT, &(o)->service_url, "pulsar://127.0.0.1:6650", "pulsar:// or kafka:// URL"},            \
             {"--topic", OPTION_TEXT, &(o)->topic, "persistent://public/default/bench",                                        \
              "publish: topics are TOPIC-0, TOPIC-1, ..."},                                                                    \
             {"--topics", OPTION_COUNT, &(o)->topics, "1", "publish: number of topics"},                                       \
