@@ -54,6 +54,22 @@ compaction.after_forget: likewise; tests/interop/test_compaction.py
 terminate.after_close: a topic that is terminated; src/mledger/log/terminate_test.c
 terminate.after_record: likewise; src/mledger/log/terminate_test.c
 roll.after_abandon: a next ledger that fails before it is recorded; src/mledger/log/roll_test.c
+checkpoint.after_commit: a checkpoint of Kafka partition state; src/broker/kafka/partition_test.c
+checkpoint.after_part: a checkpoint of Kafka partition state; src/broker/kafka/partition_test.c
+kafka.txn.after_markers: None; tests/cluster/test_metadata_copy.py
+kafka.txn.after_prepare: None; tests/cluster/test_metadata_copy.py
+metadata_copy.copied: a copy of the metadata; tests/cluster/test_metadata_copy.py
+metadata_copy.source_blocked: a copy of the metadata; tests/cluster/test_metadata_copy.py
+ownership.departure.step: several brokers; tests/sim/cluster/transfer_test.c
+ownership.written: several brokers; tests/sim/cluster/bundles_test.c
+schema.after_close: a change of a schema; src/schema/registry_test.c
+schema.after_commit: a change of a schema; src/schema/registry_test.c
+schema.after_create: a change of a schema; src/schema/registry_test.c
+schema.after_delete: a change of a schema; src/schema/registry_test.c
+schema.after_fence: a change of a schema; src/schema/registry_test.c
+schema.after_intent: a change of a schema; src/schema/registry_test.c
+schemas.after_build: a switch with schemas; src/move/storage/copy/schemas_test.c
+schemas.after_promote: a switch with schemas; src/move/storage/copy/schemas_test.c
 """
 BEFORE = {"sweep.after_delete": "roll.after_create:3"}  # an earlier life that must leave something behind
 

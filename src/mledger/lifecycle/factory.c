@@ -63,15 +63,16 @@ void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes)
     ml_follow_init(f);
     ml_journal_init(f);
     ox_timer_init(&f->idle, f->loop, ml_handles_tick);
-    factory_counter(f, &f->appends, "oxbow_ml_appends_total", "Entries acknowledged by all logs");
-    factory_counter(f, &f->append_bytes, "oxbow_ml_append_bytes_total", "Bytes of those entries");
+    factory_counter(f, &f->appends, "oxbow_ml_appends_total", "Entries appended to all managed ledgers");
+    factory_counter(f, &f->append_bytes, "oxbow_ml_append_bytes_total", "Bytes appended to all managed ledgers");
     factory_counter(f, &f->append_failures, "oxbow_ml_append_failures_total", "Appends that ended with an error");
-    factory_counter(f, &f->rollovers, "oxbow_ml_rollovers_total", "Ledgers replaced by a next one");
-    factory_counter(f, &f->trimmed_ledgers, "oxbow_ml_trimmed_ledgers_total", "Ledgers dropped because nobody needed them");
-    factory_counter(f, &f->lost_entries, "oxbow_ml_lost_entries_total", "Entries passed because they could not be read");
-    factory_counter(f, &f->lost_ledgers, "oxbow_ml_lost_ledgers_total", "Ledgers that their place does not have any more");
-    factory_counter(f, &f->orphans, "oxbow_ml_orphans_total", "Ledgers without an owner that the start-up sweep deleted");
-    factory_counter(f, &f->kept_orphans, "oxbow_ml_kept_orphans_total", "Data ledgers whose topic has no node, kept");
+    factory_counter(f, &f->rollovers, "oxbow_ml_rollovers_total", "Ledger rollovers");
+    factory_counter(f, &f->trimmed_ledgers, "oxbow_ml_trimmed_ledgers_total", "Ledgers deleted by trimming");
+    factory_counter(f, &f->lost_entries, "oxbow_ml_lost_entries_total", "Unreadable entries that were skipped");
+    factory_counter(f, &f->lost_ledgers, "oxbow_ml_lost_ledgers_total", "Ledgers missing from their bookie cluster");
+    factory_counter(f, &f->orphans, "oxbow_ml_orphans_total", "Orphan ledgers deleted by the start-up sweep");
+    factory_counter(f, &f->kept_orphans, "oxbow_ml_kept_orphans_total",
+                    "Data ledgers retained although their topic has no metadata");
     factory_counter(f, &f->cursor_flushes, "oxbow_ml_cursor_flushes_total", "Cursor positions written");
 }
 

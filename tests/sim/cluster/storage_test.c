@@ -61,6 +61,9 @@ static void test_clients_of_another_broker_notice_nothing(void **state)
 {
     (void)state;
     struct scenario *s = begin();
+    assert_true(ask(s, "PUT", "persistent/" RIG_NS "/t0/compaction", NULL, ""));
+    await_answer(s, "persistent/" RIG_NS "/t0/compaction", "SUCCESS");
+    assert_true(ask(s, "GET", "bookie-clusters/safe-to-release/default", NULL, "1 compacted ledgers"));
     s->traffic->reattachments = 0;
     order(s, "bookie-clusters/switch");
     order(s, "bookie-clusters/move-data");

@@ -160,6 +160,7 @@ static void test_a_stale_owner_cannot_delete_the_new_owners_next_ledger(void **s
     run_until_write(&r, t->other, NODE);
     broker_collect(t->owner);
     assert_err(await(&r, &roll), OX_OK);
+    assert_true(ox_sim_store_has(t->c.stores[0], ml->ledgers[ml->ledger_count - 1]->where.physical));
     broker_append(t->other, ml, "5");
     rig_check_and_fini(&r, "1 2 3 4 5");
 }
