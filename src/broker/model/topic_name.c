@@ -189,20 +189,6 @@ uint32_t ox_topic_name_hash(const struct ox_topic_name *name)
     return ox_crc32(0, name->full, strlen(name->full));
 }
 
-// The lower boundary of bundle i of count; that of bundle `count` is the end of the ring.
-static uint32_t bundle_boundary(uint32_t i, uint32_t count)
-{
-    return i >= count ? UINT32_MAX : (uint32_t)(((uint64_t)UINT32_MAX + 1) / count * i);
-}
-
-void ox_bundle_name(uint32_t hash, uint32_t count, char *out)
-{
-    uint32_t i = (uint32_t)(hash / (((uint64_t)UINT32_MAX + 1) / count));
-    if (i >= count)
-        i = count - 1;
-    snprintf(out, 32, "0x%08" PRIx32 "_0x%08" PRIx32, bundle_boundary(i, count), bundle_boundary(i + 1, count));
-}
-
 bool ox_namespace_valid(const char *text)
 {
     size_t parts = 0;

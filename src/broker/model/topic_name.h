@@ -40,8 +40,6 @@ enum ox_err ox_topic_name_from_storage(struct ox_topic_name *ret, const char *lo
 char *ox_topic_name_partitions_path(const struct ox_topic_name *name);
 // The place of the name in the hash ring: CRC-32 of the full name.
 uint32_t ox_topic_name_hash(const struct ox_topic_name *name);
-// Writes the name ("0x40000000_0x80000000") of the bundle that holds `hash` when the ring is cut into `count` equal bundles. `out` has room for 32 bytes.
-void ox_bundle_name(uint32_t hash, uint32_t count, char *out);
 // True if `text` is a namespace that may exist: "tenant/ns" or "tenant/cluster/ns" of allowed characters.
 bool ox_namespace_valid(const char *text);
 // True for names that only brokers use (local part begins with "__" or ends in a transaction log's suffix): hidden from lists of topics.

@@ -5,8 +5,11 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include <jansson.h>
 
 #include "base/mem.h"
+#include "broker/model/bundle.h"
+#include "broker/model/setup.h"
 #include "broker/model/topic_name.h"
 
 static void expect_name(const char *text, const char *full, const char *ns, int32_t partition)
@@ -74,17 +77,26 @@ static void test_topic_name_storage_is_encoded_once(void **state)
     ox_topic_name_fini(&n);
 }
 
+static void bundle_name(uint32_t hash, uint32_t count, char *name)
+{
+    struct ox_bundle bundle;
+    json_t *policies = json_pack("{s:o}", "bundles", setup_bundles(count));
+    assert_true(ox_bundles_find(policies, hash, &bundle));
+    ox_bundle_format(bundle, name);
+    json_decref(policies);
+}
+
 static void test_bundles_cover_the_ring(void **state)
 {
     (void)state;
     char name[32];
-    ox_bundle_name(0, 4, name);
+    bundle_name(0, 4, name);
     assert_string_equal(name, "0x00000000_0x40000000");
-    ox_bundle_name(0x40000000, 4, name);
+    bundle_name(0x40000000, 4, name);
     assert_string_equal(name, "0x40000000_0x80000000");
-    ox_bundle_name(UINT32_MAX, 4, name);
+    bundle_name(UINT32_MAX, 4, name);
     assert_string_equal(name, "0xc0000000_0xffffffff");
-    ox_bundle_name(UINT32_MAX, 3, name);
+    bundle_name(UINT32_MAX, 3, name);
     assert_string_equal(name, "0xaaaaaaaa_0xffffffff");
 }
 
