@@ -100,6 +100,7 @@ static ox_step update_appended(struct ox_seq *s)
     if (s->err) {
         ox_topic_fail(u->events.topic, s->err);
         scope_doubt(u->scope.scope, DOUBT_LOG, true); // the event may be in the log all the same
+        topic_events_refresh(u->scope.scope, NULL);
         return OX_FINISH(s, s->err);
     }
     ox_seq_bind(s, &u->applied, "topic.policies.applied");

@@ -127,7 +127,8 @@ static void test_a_change_during_a_transfer_applies_everywhere_or_nowhere(void *
     (void)state;
     struct world w;
     world_start(&w);
-    for (unsigned steps = 0; world_interrupt(&w, steps); steps += STEPS_APART) {
+    // The log has just moved, so the steps include its load.
+    for (unsigned steps = 0; !world_change(&w, steps); steps += STEPS_APART + steps / 8) {
         rig_transfer(w.s->source, &w.s->request, half_of(w.events_hash), steps % 2 ? w.s->entry->id : w.s->destination->id);
         bool changed = rig_wait(w.s->rig, &w.update.op) == OX_OK;
         assert_int_equal(w.topic->policies.retention_ms == (int64_t)w.minutes * MINUTE_MS, changed);
