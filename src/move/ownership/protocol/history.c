@@ -41,7 +41,7 @@ struct history {
 
     json_t *unstored;
     struct ox_list waiting; // readers, for the next round
-    uint64_t due_ns; // of the next round, after a failure or while bundles are moving
+    uint64_t due_ns;        // of the next round, after a failure or while bundles are moving
     bool failed;
 
     // One round: read the node, append, write it.
