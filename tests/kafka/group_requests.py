@@ -71,9 +71,11 @@ class Classic:
     def join(self, version=None, **fields):
         return self.start_join(version, **fields).joined()
 
-    def sync(self, shares=None, **fields):
+    def sync(self, shares=None, version=4, **fields):
         fields["assignments"] = [{"member_id": m.id, "assignment": share} for m, share in (shares or {}).items()]
-        return self.connection.call("SyncGroup", 5, **self.identity() | {"generation_id": self.generation} | fields)
+        return self.connection.call(
+            "SyncGroup", version, **self.identity() | {"generation_id": self.generation} | fields
+        )
 
     def settle(self, share=b"all"):
         """Becomes the only member of a stable group."""

@@ -65,7 +65,10 @@ def test_bad_classic_requests_leave_the_group_alone(group):
         ({"group_id": ""}, Error.INVALID_GROUP_ID),
     ]:
         assert a.heartbeat(**fields) == a.sync(**fields).error_code == error, fields
-    assert a.sync(protocol_name="other").error_code == Error.INCONSISTENT_GROUP_PROTOCOL
+    assert (
+        a.sync(version=5, protocol_type="consumer", protocol_name="other").error_code
+        == Error.INCONSISTENT_GROUP_PROTOCOL
+    )
     assert (group.commit(1), group.commit(1, generation=7, member_id=a.id)) == (
         Error.UNKNOWN_MEMBER_ID,
         Error.ILLEGAL_GENERATION,

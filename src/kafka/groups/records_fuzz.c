@@ -1,0 +1,44 @@
+// records_fuzz.c - any entry of a state log can be replayed into the group coordinator, and any subscription be read.
+#include "broker/state/format.h"
+#include "fuzz.h"
+#include "kafka/groups/groups.h"
+#include "kafka/groups/membership/mixed.h"
+
+static uint64_t fixed_wall_ms(struct ox_loop *loop)
+{
+    (void)loop;
+    return 1;
+}
+
+static void read_subscriptions(const struct group *g)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    OX_MAP_EACH(&g->members, node)
+        if (member_is_classic(MEMBER_OF(node)))
+            mixed_subscription(&arena, MEMBER_OF(node)->r);
+    membership_subscribes(g, "t");
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct state_part part;
+    if (state_part_decode(ox_buf_static(data, size), &part) != OX_OK)
+        return 0;
+    struct ox_loop loop = {.body = &(struct ox_loop_body){.wall_ms = fixed_wall_ms}};
+    struct ox_shard shard = {.loop = &loop};
+    struct ox_kafka k = {.shard = &shard};
+    struct ox_topic topic = {.state = OX_TOPIC_LOADING};
+    ox_kafka_groups_service.init(&k);
+    struct ox_state_log log = {.logs = &k.groups->coordinator.logs, .topic = &topic};
+    log.logs->machine->init(&log);
+    const struct group_table *table = log.state;
+    if (state_batch_apply(part.bytes, &log) == OX_OK)
+        log.logs->machine->snapshot(&log);
+    OX_MAP_EACH(&table->groups, node)
+        read_subscriptions(GROUP_OF(node));
+    log.logs->machine->fini(&log);
+    ox_kafka_groups_service.fini(&k);
+    return 0;
+}
