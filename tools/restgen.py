@@ -21,7 +21,7 @@ TOP = pathlib.Path(__file__).resolve().parents[1]
 SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
 FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "cluster_only", "owner"}
-OWNERS = ("any", "topic", "bundle", "policies", "broker", "leader")
+OWNERS = ("any", "topic", "bundle", "policies", "broker", "leader", "group")
 METHODS = ("GET", "PUT", "POST", "DELETE")
 STATES = {"done": "supported", "kept": "stored only"}
 MARK = re.compile(r"(<!-- routes: ([a-z_ ]+) -->\n)(.*?)(<!-- end of routes -->)", re.S)
@@ -68,7 +68,8 @@ def owner(group, row):
 def scope(group, row):
     """The members scope and scope_at of a route."""
     segments = whole(row["path"]).lstrip("/").split("/")
-    at = next((i for i, segment in enumerate(segments) if segment in ("{bundle}", "{broker}")), 0)
+    names = ("{group}",) if owner(group, row) == "group" else ("{bundle}", "{broker}")
+    at = next((i for i, segment in enumerate(segments) if segment in names), 0)
     return f"ADMIN_SCOPE_{owner(group, row).upper()}", str(at)
 
 

@@ -1,6 +1,7 @@
 ox_module(NAME admin LEVEL 8
     USES base io wire metastore client/http ledger mledger schema broker move/storage move/ownership move/ownership/balance
-    FOLDERS http rest cluster namespace topic stats .
+        kafka
+    FOLDERS http rest cluster namespace topic kafka stats .
     TEST_USES io/posix sim/place
     PACKAGES jansson)
 

@@ -25,6 +25,7 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         .tables = admin_route_tables,
         .shard = sh,
         .storage = config->storage,
+        .kafka = config->kafka,
         .settings = config->settings,
         .process = config->process,
         .started_ms = ox_wall_ms(sh->loop),

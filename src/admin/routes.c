@@ -4,6 +4,7 @@
 #include "gen/rest_routes.h"
 
 const struct admin_route_table *const admin_route_tables[] = {
+    &admin_kafka_groups,
     &admin_peers,
     &admin_ownership,
     &admin_balance,

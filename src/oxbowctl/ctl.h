@@ -221,6 +221,15 @@ void ctl_show_topic_stats(const json_t *stats);
 // Prints one schema version or a list of them, with indented definitions.
 void ctl_show_schemas(const json_t *answer);
 
+// ---- groups.c
+
+// Prints a list of Kafka's consumer groups.
+void ctl_show_groups(const json_t *groups);
+// Prints one group with its partitions and members.
+void ctl_show_group(const json_t *group);
+// Prints the old and new offsets of a reset.
+void ctl_show_group_reset(const json_t *plan);
+
 // ---- the rows' own functions: each returns the exit status
 
 int ctl_produce(struct ctl *ctl);
@@ -240,6 +249,7 @@ int ctl_topics_shadow_create(struct ctl *ctl);
 int ctl_topics_shadow_source(struct ctl *ctl);
 int ctl_topics_task(struct ctl *ctl);
 int ctl_topics_offload(struct ctl *ctl);
+int ctl_groups_reset(struct ctl *ctl);
 int ctl_schemas_get(struct ctl *ctl);
 int ctl_schemas_send(struct ctl *ctl);
 int ctl_tenants_create(struct ctl *ctl);

@@ -382,6 +382,7 @@ static enum ox_err start_admin(struct oxbowd *b)
                                     .port = (uint16_t)c->webServicePort,
                                     .net = b->net,
                                     .storage = b->storage,
+                                    .kafka = &b->kafka,
                                     .settings = dynamic_port(&b->dynamic),
                                     .process = process_usage};
     settings_admin(c, &admin.limits);

@@ -18,6 +18,8 @@ struct ox_admin {
     const struct admin_route_table *const *tables; // in the order in which they are searched; ends with NULL
     struct ox_shard *shard;
     struct ox_storage *storage; // NULL: bookie clusters are not managed here
+    struct ox_kafka *kafka;     // NULL, or with port 0: there is no Kafka listener
+    unsigned lag_collections;   // of group metrics, that are running
     struct ox_admin_settings settings;
     void (*process)(struct ox_admin_process *ret);
     struct admin_sample {

@@ -14,6 +14,7 @@ enum admin_scope {
     ADMIN_SCOPE_POLICIES, // the owner of the namespace's __change_events, which stores the topic policies
     ADMIN_SCOPE_BROKER,   // the broker in the path or in the parameter brokerId, if one is named
     ADMIN_SCOPE_LEADER,   // the leader of the cluster
+    ADMIN_SCOPE_GROUP,    // the coordinator of the Kafka group in the path
 };
 
 // In a path, "*" matches any segment and "D" a domain (persistent, non-persistent). "N/N" is a namespace, which is
@@ -25,7 +26,7 @@ struct admin_route {
     const void *arg;     // for the handler
     const char *members; // that an object in the body may have, for admin_members_check; NULL: not checked
     enum admin_scope scope;
-    uint8_t scope_at;  // the segment of the path that names a bundle or a broker, or 0
+    uint8_t scope_at;  // the segment of the path that names a bundle, a broker or a group, or 0
     bool stored_only;  // it sets a value that is not enforced
     bool bookies_only; // it sets a value that an embedded store ignores
     bool cluster_only; // it sets a value that a broker on embedded metadata ignores

@@ -5,6 +5,7 @@
 
 #include "broker/catalog/partitions.h"
 #include "broker/policy/topic_events.h"
+#include "kafka/groups/manage.h"
 
 struct scope_call {
     struct admin_request *request;
@@ -128,6 +129,16 @@ static void scope_leader(struct admin_request *r)
         scope_redirect(r, &leader);
 }
 
+static void scope_group(struct admin_request *r)
+{
+    if (!r->admin->kafka || !r->admin->kafka->serving) {
+        r->route->handler(r);
+        return;
+    }
+    const struct ox_topic_name *log = ox_kafka_group_log(r->admin->kafka, r->segments[r->route->scope_at]);
+    scope_hash(r, log->ns, ox_topic_name_hash(log));
+}
+
 void admin_scope_enter(struct admin_request *r)
 {
     switch (r->route->scope) {
@@ -137,6 +148,7 @@ void admin_scope_enter(struct admin_request *r)
     case ADMIN_SCOPE_POLICIES: scope_policies(r); break;
     case ADMIN_SCOPE_BROKER: scope_broker(r); break;
     case ADMIN_SCOPE_LEADER: scope_leader(r); break;
+    case ADMIN_SCOPE_GROUP: scope_group(r); break;
     }
 }
 

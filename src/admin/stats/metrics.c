@@ -1,6 +1,7 @@
 // metrics.c - /metrics: one walk over the topics at a time, whose figures all who asked for them meanwhile get, each line made as its client takes it.
 #include <string.h>
 
+#include "admin/kafka/lag.h"
 #include "admin/rest/process.h"
 #include "base/version.h"
 #include "broker/maintenance/preload.h"
@@ -30,6 +31,7 @@ struct metrics_snapshot {
 struct admin_metrics {
     struct ox_admin *admin;
     struct ox_gauges *gauges;
+    struct admin_lag *lag;
     struct admin_request **waiting;
     size_t count, cap;
     struct ox_seq seq;
@@ -153,12 +155,22 @@ static struct admin_metrics *metrics_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct admin_metrics, seq);
 }
 
+static ox_step walk_groups(struct ox_seq *s)
+{
+    struct admin_metrics *m = metrics_of(s);
+    if (admin_lag_is_busy(m->lag))
+        return admin_rest(&m->pause, s, walk_groups, "walk_groups");
+    admin_lag_end(m->lag, &m->gauges->text);
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step walk_topics(struct ox_seq *s)
 {
     struct admin_metrics *m = metrics_of(s);
     if (ox_gauges_collect(m->gauges, METRICS_TURN_NS))
         return admin_rest(&m->pause, s, walk_topics, "walk_topics");
-    return OX_FINISH(s, OX_OK);
+    m->lag = admin_lag_begin(m->admin);
+    return OX_GOTO(s, walk_groups);
 }
 
 static void job_look(struct ox_job *job)

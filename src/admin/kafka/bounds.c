@@ -1,0 +1,173 @@
+// bounds.c - collecting the offsets of partitions, and computing lag from them.
+#include "admin/kafka/bounds.h"
+
+#include "broker/core/peer.h"
+#include "kafka/data/target.h"
+
+#define PROBES 16 // partitions that are loaded or searched at once
+
+struct survey {
+    struct ox_kafka *server;
+    struct admin_bounds *bounds;
+    void *next_topic; // an iterator over bounds->topics
+    int32_t next_index;
+    size_t running;
+    struct ox_peer_call peers;
+    struct probe {
+        struct ox_seq seq;
+        struct survey *survey;
+        struct ox_kafka_target target;
+        struct ox_partition_search search;
+    } probes[PROBES];
+};
+
+void admin_bounds_init(struct admin_bounds *b)
+{
+    *b = (struct admin_bounds){.topics = json_object(), .timestamp = -1, .found = json_object()};
+}
+
+void admin_bounds_fini(struct admin_bounds *b)
+{
+    json_decref(b->topics);
+    json_decref(b->found);
+}
+
+void admin_bounds_want(struct admin_bounds *b, const json_t *rows)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        json_object_set(b->topics, json_string_value(json_object_get(json_array_get(rows, i), "topic")), json_true());
+}
+
+static void survey_release(struct survey *survey)
+{
+    if (--survey->running)
+        return;
+    ox_op_finish(&survey->bounds->op, OX_OK);
+    ox_kafka_release(survey->server);
+    ox_free(survey);
+}
+
+static ox_step probe_next(struct ox_seq *s);
+
+static ox_step probe_record(struct ox_seq *s)
+{
+    struct probe *probe = CONTAINER_OF(s, struct probe, seq);
+    const struct ox_partition *p = probe->target.partition;
+    if (p && !s->err) {
+        OX_CLEANUP(ox_free_ptr)
+        char *key = ox_asprintf("%s:%d", probe->target.name, probe->target.index);
+        json_int_t at_time = probe->search.offset < 0 ? p->end : probe->search.offset;
+        json_object_set_new(probe->survey->bounds->found, key,
+                            json_pack("[III]", (json_int_t)p->start, (json_int_t)p->end, at_time));
+    }
+    ox_kafka_target_release(&probe->target);
+    return OX_GOTO(s, probe_next);
+}
+
+static ox_step probe_search(struct ox_seq *s)
+{
+    struct probe *probe = CONTAINER_OF(s, struct probe, seq);
+    probe->search = (struct ox_partition_search){.timestamp = probe->survey->bounds->timestamp, .offset = -1};
+    if (!probe->target.partition || probe->search.timestamp < 0)
+        return OX_GOTO(s, probe_record);
+    probe->search.limit = probe->target.partition->end;
+    ox_seq_bind(s, &probe->search.op, "admin.bounds.search");
+    ox_partition_search(probe->target.partition, &probe->search);
+    return OX_WAIT(s, probe_record);
+}
+
+static void probe_opened(struct ox_kafka_target *target)
+{
+    ox_seq_resume(&CONTAINER_OF(target, struct probe, target)->seq, OX_OK);
+}
+
+static ox_step probe_next(struct ox_seq *s)
+{
+    struct probe *probe = CONTAINER_OF(s, struct probe, seq);
+    struct survey *survey = probe->survey;
+    while (survey->next_topic && survey->server->serving) {
+        const char *name = json_object_iter_key(survey->next_topic);
+        if (ox_kafka_topic_has(ox_kafka_topic_find(survey->server, name), survey->next_index)) {
+            probe->target =
+                (struct ox_kafka_target){survey->server, name, .index = survey->next_index++, .ready = probe_opened};
+            ox_kafka_target_open(&probe->target);
+            return OX_WAIT(s, probe_search);
+        }
+        survey->next_topic = json_object_iter_next(survey->bounds->topics, survey->next_topic);
+        survey->next_index = 0;
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static void probe_done(struct ox_seq *s, enum ox_err err)
+{
+    (void)err;
+    survey_release(CONTAINER_OF(s, struct probe, seq)->survey);
+}
+
+static void survey_peers_answered(struct ox_op *op)
+{
+    struct survey *survey = CONTAINER_OF(op, struct survey, peers.op);
+    for (size_t i = 0; i < json_array_size(survey->peers.result); i++)
+        json_object_update(survey->bounds->found, json_array_get(survey->peers.result, i));
+    json_decref(survey->peers.result);
+    survey_release(survey);
+}
+
+void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b)
+{
+    ox_op_begin(&b->op);
+    if (!k->serving || json_object_size(b->topics) == 0) {
+        ox_op_finish(&b->op, OX_OK);
+        return;
+    }
+    struct survey *survey = ox_malloc_raw(sizeof *survey);
+    *survey = (struct survey){.server = k, .bounds = b, .next_topic = json_object_iter(b->topics), .running = PROBES};
+    ox_kafka_hold(k);
+    for (size_t i = 0; i < PROBES; i++) {
+        survey->probes[i].survey = survey;
+        ox_seq_start(&survey->probes[i].seq, k->shard->loop, "admin.bounds", probe_next, probe_done);
+    }
+    if (b->only_here)
+        return;
+    survey->running++;
+    ox_op_init(&survey->peers.op, k->shard->loop, survey_peers_answered, "admin.bounds.peers");
+    ox_peer_call_all(k->shard, &survey->peers, "kafka-offsets",
+                     json_pack("{s:O, s:I}", "topics", b->topics, "timestamp", (json_int_t)b->timestamp));
+}
+
+bool admin_bounds_find(const struct admin_bounds *b, const json_t *row, struct admin_bound *ret)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf("%s:%lld", json_string_value(json_object_get(row, "topic")),
+                            json_integer_value(json_object_get(row, "partition")));
+    json_int_t start, end, at_time;
+    if (json_unpack(json_object_get(b->found, key), "[III]", &start, &end, &at_time) != 0)
+        return false;
+    *ret = (struct admin_bound){start, end, at_time};
+    return true;
+}
+
+void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group)
+{
+    json_t *rows = json_object_get(group, "partitions");
+    int64_t total = 0;
+    bool complete = true;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i), *offset = json_object_get(row, "offset");
+        struct admin_bound bound;
+        if (!admin_bounds_find(b, row, &bound)) {
+            complete &= !offset;
+            continue;
+        }
+        json_object_set_new(row, "logStartOffset", json_integer(bound.start));
+        json_object_set_new(row, "logEndOffset", json_integer(bound.end));
+        if (!offset)
+            continue;
+        int64_t lag = OX_MAX(bound.end - json_integer_value(offset), 0);
+        json_object_set_new(row, "lag", json_integer(lag));
+        total += lag;
+    }
+    if (complete)
+        json_object_set_new(group, "lag", json_integer(total));
+}

@@ -1,0 +1,36 @@
+// bounds.h - the start and end offsets of the partitions of some topics, from whichever brokers lead them.
+#ifndef ADMIN_KAFKA_BOUNDS_H
+#define ADMIN_KAFKA_BOUNDS_H
+
+#include <jansson.h>
+
+#include "kafka/server/server.h"
+
+// Loads the partitions if necessary. A partition whose leader does not answer is left out; op.err is always OK.
+struct admin_bounds {
+    struct ox_op op;
+    json_t *topics;    // in: an object whose keys are the topics; it must not change until done
+    int64_t timestamp; // in: also find the first offset at or after this time, unless it is negative
+    bool only_here;    // in: do not ask other brokers
+    json_t *found;     // result, growing while it runs: {"TOPIC:PARTITION": [start, end, at time]}
+};
+
+struct admin_bound {
+    int64_t start, end;
+    int64_t at_time; // `end` if no record is that recent
+};
+
+// Prepares the struct, with no topics and no timestamp.
+void admin_bounds_init(struct admin_bounds *b);
+// Frees `topics` and `found`.
+void admin_bounds_fini(struct admin_bounds *b);
+// Adds the topics of rows, which are objects with "topic" and "partition".
+void admin_bounds_want(struct admin_bounds *b, const json_t *rows);
+// Starts the operation.
+void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b);
+// The offsets of a row's partition; false if they are not known.
+bool admin_bounds_find(const struct admin_bounds *b, const json_t *row, struct admin_bound *ret) OX_CHECKED;
+// Adds offsets and lag to the "partitions" of a reported group, and the total lag to the group if every part is known.
+void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group);
+
+#endif

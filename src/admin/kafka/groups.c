@@ -1,0 +1,337 @@
+// groups.c - /admin/v2/kafka/groups, and the two requests that brokers send to each other for it.
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/kafka/reset.h"
+#include "admin/rest/scope.h"
+#include "broker/core/peer.h"
+#include "gen/rest_routes.h"
+#include "kafka/groups/manage.h"
+#include "kafka/topics/catalog.h"
+
+#define CATALOG_PAUSES_MAX 10000 // of a millisecond each
+
+// A step that ends without an error has answered the request.
+struct job {
+    struct ox_seq seq;
+    struct admin_request *r;
+    struct ox_kafka *server;
+    const char *group_id; // or NULL
+    struct ox_kafka_groups_report report;
+    struct admin_bounds bounds;
+    struct admin_reset reset;
+    struct ox_kafka_group_change change;
+    struct ox_peer_call peers;
+    struct ox_arena arena;
+    ox_step_fn first;
+    struct admin_pause pause;
+    unsigned pauses;
+};
+
+static struct job *job_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct job, seq);
+}
+
+static void job_fail(struct job *job, enum ox_err err)
+{
+    if (!job->change.n_offsets && admin_scope_retry(job->r)) // a shift that may have been stored must not be repeated
+        return;
+    if (err == OX_E_NOT_FOUND)
+        admin_fail(job->r, HTTP_NOT_FOUND, "the group does not exist");
+    else if (err == OX_E_BUSY)
+        admin_fail(job->r, HTTP_CONFLICT, "the group has members; stop its consumers first");
+    else if (*job->peers.broker)
+        admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "broker %s did not list its groups: %s", job->peers.broker,
+                   ox_err_text(err));
+    else
+        admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE,
+                   "a partition of " OX_KAFKA_OFFSETS_TOPIC " is moving or cannot be loaded; %s",
+                   job->change.n_offsets ? "check whether the offsets were changed" : "try again");
+}
+
+static void job_done(struct ox_seq *s, enum ox_err err)
+{
+    struct job *job = job_of(s);
+    if (err)
+        job_fail(job, err);
+    json_decref(job->report.groups);
+    json_decref(job->reset.rows);
+    json_decref(job->peers.result);
+    admin_bounds_fini(&job->bounds);
+    ox_arena_fini(&job->arena);
+    ox_kafka_release(job->server);
+    ox_free(job);
+}
+
+// The catalog is read at its first use.
+static ox_step job_await_catalog(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (job->server->serving && ox_kafka_catalog_service.ready(job->server))
+        return job->first(s);
+    if (job->server->serving && job->pauses++ < CATALOG_PAUSES_MAX)
+        return admin_rest(&job->pause, s, job_await_catalog, "job_await_catalog");
+    admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "the broker has not read the list of topics yet; try again");
+    return OX_FINISH(s, OX_OK);
+}
+
+static void job_start(struct admin_request *r, ox_step_fn first)
+{
+    struct ox_kafka *k = r->admin->kafka;
+    const char *group_id = r->route->scope_at ? r->segments[r->route->scope_at] : NULL;
+    if (!k || !k->port)
+        admin_fail(r, HTTP_NOT_FOUND, "this broker has no Kafka listener; see kafkaServicePort");
+    else if (!k->serving)
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the Kafka listener is starting or stopping; try again");
+    else if (group_id && (strlen(group_id) > OX_KAFKA_STRING_BYTES_MAX || !ox_utf8_valid(group_id, strlen(group_id))))
+        admin_fail(r, HTTP_BAD_REQUEST, "a group id must be UTF-8 of at most %d bytes", OX_KAFKA_STRING_BYTES_MAX);
+    if (!k || r->answered)
+        return;
+    struct job *job = ox_malloc_raw(sizeof *job);
+    *job = (struct job){.r = r, .server = k, .group_id = group_id, .change.group_id = group_id, .first = first};
+    admin_bounds_init(&job->bounds);
+    ox_arena_init(&job->arena, SIZE_MAX);
+    ox_kafka_hold(k);
+    ox_seq_start(&job->seq, k->shard->loop, "admin.groups", job_await_catalog, job_done);
+}
+
+static void job_report(struct job *job)
+{
+    job->report =
+        (struct ox_kafka_groups_report){.group_id = job->group_id, .detailed = job->group_id, .groups = json_array()};
+    ox_seq_bind(&job->seq, &job->report.op, "admin.groups.report");
+    ox_kafka_groups_report(job->server, &job->report);
+}
+
+static void job_find_bounds(struct job *job, const json_t *rows)
+{
+    admin_bounds_want(&job->bounds, rows);
+    ox_seq_bind(&job->seq, &job->bounds.op, "admin.groups.bounds");
+    admin_bounds_start(job->server, &job->bounds);
+}
+
+static void job_change(struct job *job)
+{
+    ox_seq_bind(&job->seq, &job->change.op, "admin.groups.change");
+    ox_kafka_group_change(job->server, &job->change);
+}
+
+// Answers, unless the last operation failed.
+static ox_step job_answer(struct job *job, json_t *take_json)
+{
+    if (job->seq.err)
+        json_decref(take_json);
+    else
+        admin_json(job->r, HTTP_OK, take_json);
+    return OX_FINISH(&job->seq, job->seq.err);
+}
+
+static int row_compare(const void *left, const void *right)
+{
+    const json_t *a = *(json_t *const *)left, *b = *(json_t *const *)right;
+    const char *key = json_object_get(a, "topic") ? "topic" : "group";
+    const char *a_name = json_string_value(json_object_get(a, key)), *b_name = json_string_value(json_object_get(b, key));
+    int order = a_name && b_name ? strcmp(a_name, b_name) : 0;
+    return order ? order
+                 : (int)(json_integer_value(json_object_get(a, "partition")) -
+                         json_integer_value(json_object_get(b, "partition")));
+}
+
+// A sorted copy of a list of groups or partitions. A group that moved and was reported twice is listed once.
+static json_t *rows_sorted(const json_t *rows)
+{
+    size_t count = json_array_size(rows);
+    OX_CLEANUP(ox_free_ptr)
+    json_t **items = ox_calloc(count, sizeof(json_t *));
+    for (size_t i = 0; i < count; i++)
+        items[i] = json_array_get(rows, i);
+    qsort(items, count, sizeof(json_t *), row_compare);
+    json_t *sorted = json_array();
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || row_compare(&items[i - 1], &items[i]) != 0)
+            json_array_append(sorted, items[i]);
+    return sorted;
+}
+
+// ---- list
+
+static ox_step list_answer(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    json_array_extend(job->report.groups, job->peers.result);
+    return job_answer(job, rows_sorted(job->report.groups));
+}
+
+static ox_step list_ask_peers(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &job->peers.op, "admin.groups.peers");
+    ox_peer_call_all(job->server->shard, &job->peers, "kafka-groups", json_object());
+    return OX_WAIT(s, list_answer);
+}
+
+static ox_step list_start(struct ox_seq *s)
+{
+    job_report(job_of(s));
+    return OX_WAIT(s, list_ask_peers);
+}
+
+static void groups_list(struct admin_request *r)
+{
+    job_start(r, list_start);
+}
+
+// ---- describe
+
+static ox_step describe_answer(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    json_t *group = json_array_get(job->report.groups, 0);
+    admin_bounds_add_lag(&job->bounds, group);
+    json_object_set_new(group, "partitions", rows_sorted(json_object_get(group, "partitions")));
+    return job_answer(job, json_incref(group));
+}
+
+static ox_step describe_find_bounds(struct ox_seq *s)
+{
+    const json_t *group = json_array_get(job_of(s)->report.groups, 0);
+    if (!group)
+        return OX_FINISH(s, s->err ? s->err : OX_E_NOT_FOUND);
+    job_find_bounds(job_of(s), json_object_get(group, "partitions"));
+    return OX_WAIT(s, describe_answer);
+}
+
+static ox_step describe_start(struct ox_seq *s)
+{
+    job_report(job_of(s));
+    return OX_WAIT(s, describe_find_bounds);
+}
+
+static void groups_describe(struct admin_request *r)
+{
+    job_start(r, describe_start);
+}
+
+// ---- delete
+
+static ox_step delete_answer(struct ox_seq *s)
+{
+    if (!s->err)
+        admin_empty(job_of(s)->r, HTTP_NO_CONTENT);
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step delete_start(struct ox_seq *s)
+{
+    job_of(s)->change.delete = true;
+    job_change(job_of(s));
+    return OX_WAIT(s, delete_answer);
+}
+
+static void groups_remove(struct admin_request *r)
+{
+    job_start(r, delete_start);
+}
+
+// ---- reset
+
+static ox_step reset_answer(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    return job_answer(job,
+                      json_pack("{s:b, s:o}", "executed", job->reset.execute, "partitions", rows_sorted(job->reset.rows)));
+}
+
+static struct oxk_offsets_record reset_record(struct job *job, const json_t *row)
+{
+    struct oxk_offsets_record record = {.group_id = job->group_id,
+                                        .topic = json_string_value(json_object_get(row, "topic"))};
+    record.topic_id = ox_kafka_topic_find(job->server, record.topic)->id;
+    struct oxk_offsets_record_commit *commit = OX_KAFKA_APPEND(&job->arena, &record, commits);
+    commit->partition = (int32_t)json_integer_value(json_object_get(row, "partition"));
+    commit->offset = json_integer_value(json_object_get(row, "newOffset"));
+    commit->time_ms = (int64_t)ox_wall_ms(job->seq.loop);
+    commit->producer_id = commit->retention_ms = commit->leader_epoch = -1;
+    return record;
+}
+
+static ox_step reset_commit(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (!admin_reset_compute(job->r, &job->reset, &job->bounds))
+        return OX_FINISH(s, OX_OK);
+    if (!job->reset.execute)
+        return OX_GOTO(s, reset_answer);
+    job->change.n_offsets = json_array_size(job->reset.rows);
+    struct oxk_offsets_record *records = ox_kafka_values(&job->arena, NULL, sizeof *records, job->change.n_offsets);
+    for (size_t i = 0; i < job->change.n_offsets; i++)
+        records[i] = reset_record(job, json_array_get(job->reset.rows, i));
+    job->change.offsets = records;
+    job_change(job);
+    return OX_WAIT(s, reset_answer);
+}
+
+static ox_step reset_find_bounds(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (s->err || admin_scope_retry(job->r) ||
+        !admin_reset_select(job->r, &job->reset, json_array_get(job->report.groups, 0)))
+        return OX_FINISH(s, s->err);
+    if (job->reset.kind == RESET_TO_TIME)
+        job->bounds.timestamp = job->reset.value;
+    job_find_bounds(job, job->reset.rows);
+    return OX_WAIT(s, reset_commit);
+}
+
+static ox_step reset_start(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (!admin_reset_parse(job->r, &job->reset))
+        return OX_FINISH(s, OX_OK);
+    job_report(job);
+    return OX_WAIT(s, reset_find_bounds);
+}
+
+static void groups_reset(struct admin_request *r)
+{
+    job_start(r, reset_start);
+}
+
+// ---- for other brokers (broker/core/peer.h)
+
+static ox_step peer_answer(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    json_t *result = job->report.groups ? json_incref(job->report.groups) : json_pack("[O]", job->bounds.found);
+    return job_answer(job, json_pack("{s:s, s:o}", "error", "OK", "result", result));
+}
+
+static ox_step peer_start(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    json_t *args;
+    if (!admin_body(job->r, &args))
+        return OX_FINISH(s, OX_OK);
+    job->bounds.only_here = true;
+    job->bounds.timestamp = json_integer_value(json_object_get(args, "timestamp"));
+    json_object_update(job->bounds.topics, json_object_get(args, "topics"));
+    if (strcmp(job->r->segments[job->r->count - 1], "kafka-groups") == 0)
+        job_report(job);
+    else
+        job_find_bounds(job, NULL);
+    return OX_WAIT(s, peer_answer);
+}
+
+static void groups_serve_peer(struct admin_request *r)
+{
+    if (r->admin->kafka && r->admin->kafka->port)
+        job_start(r, peer_start);
+    else
+        admin_json(r, HTTP_OK, json_pack("{s:s}", "error", "OK"));
+}
+
+static const struct admin_route routes[] = {ADMIN_ROUTES_KAFKA_GROUPS};
+const struct admin_route_table admin_kafka_groups = {routes, OX_COUNT(routes)};

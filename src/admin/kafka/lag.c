@@ -1,0 +1,121 @@
+// lag.c - collecting and printing the metrics of groups.
+#include "admin/kafka/lag.h"
+
+#include "admin/kafka/bounds.h"
+#include "kafka/groups/manage.h"
+#include "kafka/topics/catalog.h"
+
+#define PATIENCE_NS (2 * OX_SEC) // a broker that does not answer must not fail the whole scrape
+#define COLLECTIONS_MAX 8
+
+struct admin_lag {
+    struct ox_admin *admin;
+    struct ox_kafka_groups_report report;
+    struct admin_bounds bounds;
+    uint64_t deadline_ns;
+    bool running, wanted;
+};
+
+static const struct family {
+    const char *name, *help;
+    const char *member; // of a group or of a partition's row
+    bool by_partition;
+} families[] = {
+    {"oxbow_kafka_group_members", "Members of the group.", "memberCount", false},
+    {"oxbow_kafka_group_epoch", "Generation or epoch of the group; it rises with each rebalance.", "epoch", false},
+    {"oxbow_kafka_group_lag", "Sum of the lag of the group's partitions.", "lag", false},
+    {"oxbow_kafka_group_partition_lag", "Log end offset minus committed offset.", "lag", true},
+    {"oxbow_kafka_group_partition_offset", "Committed offset.", "offset", true},
+};
+
+static void lag_release(struct admin_lag *lag)
+{
+    if (lag->running || lag->wanted)
+        return;
+    lag->admin->lag_collections--;
+    json_decref(lag->report.groups);
+    admin_bounds_fini(&lag->bounds);
+    ox_free(lag);
+}
+
+static void lag_bounded(struct ox_op *op)
+{
+    struct admin_lag *lag = CONTAINER_OF(op, struct admin_lag, bounds.op);
+    lag->running = false;
+    ox_kafka_release(lag->admin->kafka);
+    lag_release(lag);
+}
+
+static void lag_reported(struct ox_op *op)
+{
+    struct admin_lag *lag = CONTAINER_OF(op, struct admin_lag, report.op);
+    for (size_t i = 0; i < json_array_size(lag->report.groups); i++)
+        admin_bounds_want(&lag->bounds, json_object_get(json_array_get(lag->report.groups, i), "partitions"));
+    ox_op_init(&lag->bounds.op, op->loop, lag_bounded, "admin.lag.bounds");
+    admin_bounds_start(lag->admin->kafka, &lag->bounds);
+}
+
+struct admin_lag *admin_lag_begin(struct ox_admin *admin)
+{
+    struct ox_kafka *k = admin->kafka;
+    if (!k || !k->serving || !ox_kafka_catalog_generation(k) || !ox_kafka_topic_find(k, OX_KAFKA_OFFSETS_TOPIC))
+        return NULL;
+    if (admin->lag_collections == COLLECTIONS_MAX)
+        return NULL;
+    admin->lag_collections++;
+    struct admin_lag *lag = ox_malloc_raw(sizeof *lag);
+    *lag = (struct admin_lag){
+        .admin = admin,
+        .report = {.detailed = true, .groups = json_array()},
+        .deadline_ns = ox_now_ns(k->shard->loop) + PATIENCE_NS,
+        .running = true,
+        .wanted = true,
+    };
+    admin_bounds_init(&lag->bounds);
+    ox_kafka_hold(k);
+    ox_op_init(&lag->report.op, k->shard->loop, lag_reported, "admin.lag.report");
+    ox_kafka_groups_report(k, &lag->report);
+    return lag;
+}
+
+bool admin_lag_is_busy(const struct admin_lag *lag)
+{
+    return lag && lag->running && ox_now_ns(lag->admin->shard->loop) < lag->deadline_ns;
+}
+
+static void family_print_group(struct ox_str *page, const struct family *f, const json_t *group)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str id = {0};
+    ox_metric_escape(&id, json_string_value(json_object_get(group, "group")));
+    const json_t *rows = json_object_get(group, "partitions");
+    size_t count = f->by_partition ? json_array_size(rows) : 1;
+    for (size_t i = 0; i < count && id.len <= (size_t)OX_METRIC_LABELS_BYTES_MAX; i++) {
+        const json_t *row = f->by_partition ? json_array_get(rows, i) : group, *value = json_object_get(row, f->member);
+        if (!value)
+            continue;
+        ox_str_addf(page, "%s{group=\"%s\"", f->name, ox_str_get(&id));
+        if (f->by_partition)
+            ox_str_addf(page, ",topic=\"%s\",partition=\"%lld\"", json_string_value(json_object_get(row, "topic")),
+                        json_integer_value(json_object_get(row, "partition")));
+        ox_str_addf(page, "} %lld\n", json_integer_value(value));
+    }
+}
+
+void admin_lag_end(struct admin_lag *lag, struct ox_str *page)
+{
+    if (!lag)
+        return;
+    size_t count = json_array_size(lag->report.groups);
+    for (size_t i = 0; i < count; i++)
+        admin_bounds_add_lag(&lag->bounds, json_array_get(lag->report.groups, i));
+    for (const struct family *f = families; count && f < families + OX_COUNT(families); f++) {
+        if (f->by_partition && !lag->admin->shard->config.metrics_topics)
+            continue;
+        ox_str_addf(page, "# HELP %s %s\n# TYPE %s gauge\n", f->name, f->help, f->name);
+        for (size_t i = 0; i < count; i++)
+            family_print_group(page, f, json_array_get(lag->report.groups, i));
+    }
+    lag->wanted = false;
+    lag_release(lag);
+}

@@ -1,0 +1,14 @@
+// lag.h - the metrics of the groups that this broker coordinates.
+#ifndef ADMIN_KAFKA_LAG_H
+#define ADMIN_KAFKA_LAG_H
+
+#include "admin/rest/request.h"
+
+// Starts to collect. NULL, which the other functions accept, if there are no groups or too many collections are stuck.
+struct admin_lag *admin_lag_begin(struct ox_admin *admin);
+// True while the collection is worth waiting for: for two seconds at most.
+bool admin_lag_is_busy(const struct admin_lag *lag);
+// Appends what is known by now, and gives the collection up. A lag that is not known has no line.
+void admin_lag_end(struct admin_lag *lag, struct ox_str *page);
+
+#endif

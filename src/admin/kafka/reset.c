@@ -1,0 +1,158 @@
+// reset.c - validating an offset reset and computing its result.
+#include "admin/kafka/reset.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "kafka/topics/catalog.h"
+
+// "2026-01-31T08:00:00", in UTC unless a zone follows. Negative if it is not such a time.
+static int64_t datetime_ms(const char *text)
+{
+    struct tm time = {0};
+    const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &time) : NULL;
+    int64_t ms = 0;
+    if (rest && *rest == '.')
+        for (int64_t unit = 100; *++rest >= '0' && *rest <= '9'; unit /= 10)
+            ms += (*rest - '0') * unit;
+    if (rest && *rest)
+        rest = strptime(rest, "%z", &time);
+    struct tm normalized = time;
+    int64_t seconds = timegm(&normalized) - time.tm_gmtoff;
+    return !rest || *rest || normalized.tm_mday != time.tm_mday ? -1 : seconds * 1000 + ms;
+}
+
+// NULL if the member is a valid target, else what it must be.
+static const char *target_parse(struct admin_reset *reset, const char *name, const json_t *value)
+{
+    reset->value = json_integer_value(value);
+    if (strcmp(name, "to") == 0) {
+        const char *text = json_is_string(value) ? json_string_value(value) : "";
+        reset->value = strcmp(text, "latest") == 0 ? INT64_MAX : 0;
+        return reset->value || strcmp(text, "earliest") == 0 ? NULL : "must be earliest or latest";
+    }
+    if (strcmp(name, "shiftBy") == 0) {
+        reset->kind = RESET_SHIFT;
+        return json_is_integer(value) ? NULL : "must be an integer";
+    }
+    if (strcmp(name, "datetime") == 0) {
+        reset->kind = RESET_TO_TIME;
+        reset->value = datetime_ms(json_string_value(value));
+        return reset->value >= 0 ? NULL : "must be a time such as 2026-01-31T08:00:00Z";
+    }
+    if (strcmp(name, "timestamp") == 0)
+        reset->kind = RESET_TO_TIME;
+    else if (strcmp(name, "offset") != 0)
+        return "is not a member of this request";
+    return json_is_integer(value) && reset->value >= 0 ? NULL : "must be an integer of at least 0";
+}
+
+bool admin_reset_parse(struct admin_request *r, struct admin_reset *reset)
+{
+    json_t *body, *value;
+    const char *name, *mistake;
+    size_t targets = 0;
+    if (!admin_body(r, &body))
+        return false;
+    json_object_foreach(body, name, value)
+    {
+        if (strcmp(name, "execute") == 0 || strcmp(name, "allTopics") == 0) {
+            mistake = json_is_boolean(value) ? NULL : "must be true or false";
+        } else if (strcmp(name, "topics") == 0) {
+            mistake = json_array_size(value) ? NULL : "must be a list of topics";
+        } else {
+            mistake = target_parse(reset, name, value);
+            targets++;
+        }
+        if (mistake) {
+            admin_fail(r, HTTP_BAD_REQUEST, "%s %s", name, mistake);
+            return false;
+        }
+    }
+    reset->execute = json_is_true(json_object_get(body, "execute"));
+    if (targets != 1)
+        admin_fail(r, HTTP_BAD_REQUEST, "give exactly one of to, offset, shiftBy, timestamp and datetime");
+    else if (json_is_true(json_object_get(body, "allTopics")) == (json_object_get(body, "topics") != NULL))
+        admin_fail(r, HTTP_BAD_REQUEST, "give either topics (--topic) or allTopics (--all-topics)");
+    return !r->answered;
+}
+
+// The row of a partition in an object of rows; NULL if it is missing and may not be added.
+static json_t *selection_row(json_t *selection, const char *topic, json_int_t index, bool add)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf("%s:%lld", topic, index);
+    if (add && !json_object_get(selection, key))
+        json_object_set_new(selection, key, json_pack("{s:s, s:I}", "topic", topic, "partition", index));
+    return json_object_get(selection, key);
+}
+
+// "TOPIC" or "TOPIC:0,1,2".
+static bool selection_add(struct admin_request *r, json_t *selection, const char *text)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *copy = ox_strdup(text ? text : "");
+    char *rest = copy;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->admin->kafka, strsep(&rest, ":"));
+    if (!topic || topic->internal) {
+        admin_fail(r, HTTP_NOT_FOUND, "Kafka topic '%s' does not exist", copy);
+        return false;
+    }
+    for (int32_t i = 0; !rest && i < topic->partitions; i++)
+        selection_row(selection, topic->name, i, true);
+    while (rest) {
+        const char *number = strsep(&rest, ",");
+        int64_t index;
+        if (ox_parse_i64(number, 0, topic->partitions - 1, &index) != OX_OK) {
+            admin_fail(r, HTTP_NOT_FOUND, "topic %s has partitions 0 to %d, not '%s'", copy, topic->partitions - 1, number);
+            return false;
+        }
+        selection_row(selection, topic->name, index, true);
+    }
+    return true;
+}
+
+bool admin_reset_select(struct admin_request *r, struct admin_reset *reset, const json_t *group)
+{
+    json_t *topics = json_object_get(r->json, "topics"), *row;
+    json_auto_t *selection = json_object();
+    for (size_t i = 0; i < json_array_size(topics); i++)
+        if (!selection_add(r, selection, json_string_value(json_array_get(topics, i))))
+            return false;
+    for (size_t i = 0; (row = json_array_get(json_object_get(group, "partitions"), i)); i++) {
+        json_t *selected = selection_row(selection, json_string_value(json_object_get(row, "topic")),
+                                         json_integer_value(json_object_get(row, "partition")), !topics);
+        if (selected && json_object_get(row, "offset"))
+            json_object_set(selected, "offset", json_object_get(row, "offset"));
+    }
+    const char *key;
+    reset->rows = json_array();
+    json_object_foreach(selection, key, row) json_array_append(reset->rows, row);
+    if (json_array_size(reset->rows) == 0)
+        admin_fail(r, HTTP_NOT_FOUND, "the group %s; name the topics to reset", group ? "has no offsets" : "does not exist");
+    return !r->answered;
+}
+
+bool admin_reset_compute(struct admin_request *r, struct admin_reset *reset, const struct admin_bounds *bounds)
+{
+    for (size_t i = 0; i < json_array_size(reset->rows); i++) {
+        json_t *row = json_array_get(reset->rows, i), *current = json_object_get(row, "offset");
+        const char *topic = json_string_value(json_object_get(row, "topic"));
+        json_int_t index = json_integer_value(json_object_get(row, "partition"));
+        struct admin_bound bound;
+        if (!admin_bounds_find(bounds, row, &bound) || !ox_kafka_topic_find(r->admin->kafka, topic)) {
+            admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "partition %lld of %s is unavailable; no offset was changed", index,
+                       topic);
+            return false;
+        }
+        if (reset->kind == RESET_SHIFT && !current) {
+            admin_fail(r, HTTP_CONFLICT, "partition %lld of %s has no committed offset to shift", index, topic);
+            return false;
+        }
+        int64_t offset = reset->kind == RESET_TO_TIME ? bound.at_time : reset->value;
+        if (reset->kind == RESET_SHIFT && __builtin_add_overflow(json_integer_value(current), reset->value, &offset))
+            offset = INT64_MAX;
+        json_object_set_new(row, "newOffset", json_integer(OX_MIN(OX_MAX(offset, bound.start), bound.end)));
+    }
+    return true;
+}

@@ -1,0 +1,164 @@
+// manage.c - reports on groups, and changes by an operator.
+#include "kafka/groups/manage.h"
+
+#include <string.h>
+
+#include "base/printable.h"
+#include "kafka/groups/handle_admin.h"
+#include "kafka/groups/membership/mixed.h"
+#include "kafka/groups/model/offsets.h"
+#include "kafka/topics/catalog.h"
+
+const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const char *group_id)
+{
+    return &k->groups->coordinator.logs.names[ox_state_partition(group_id)];
+}
+
+// ---- reports
+
+// Clients may send any bytes, but JSON must be UTF-8.
+static json_t *report_text(const char *text)
+{
+    if (!text || ox_utf8_valid(text, strlen(text)))
+        return text ? json_string(text) : json_null();
+    OX_CLEANUP(ox_free_ptr)
+    char *escaped = ox_printable_dup(text);
+    return json_string(escaped);
+}
+
+// The row of a partition in {topic: {partition: row}}, which is created if necessary.
+static json_t *report_row(json_t *topics, const char *topic, int32_t index)
+{
+    char key[16];
+    snprintf(key, sizeof key, "%d", index);
+    if (!json_object_get(topics, topic))
+        json_object_set_new(topics, topic, json_object());
+    json_t *rows = json_object_get(topics, topic);
+    if (!json_object_get(rows, key))
+        json_object_set_new(rows, key, json_pack("{s:s, s:i}", "topic", topic, "partition", index));
+    return json_object_get(rows, key);
+}
+
+static void report_offsets(json_t *topics, const struct offset_topic *topic)
+{
+    OX_MAP_EACH(&topic->partitions, node) {
+        const struct oxk_offsets_record_commit *commit = offset_committed(OFFSET_PARTITION_OF(node));
+        if (!commit || commit->offset < 0)
+            continue;
+        json_t *row = report_row(topics, topic->name, commit->partition);
+        json_object_set_new(row, "offset", json_integer(commit->offset));
+        json_object_set_new(row, "committedAt", json_integer(commit->time_ms));
+    }
+}
+
+static json_t *report_member(json_t *topics, const struct member *m)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct oxk_member_record_set set = m->group->r.type == GROUP_CLASSIC ? mixed_assigned(&arena, m) : m->r->assigned;
+    json_t *id = report_text(m->id);
+    for (size_t i = 0; i < set.n_items; i++) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(m->group->table->server, set.items[i].topic_id);
+        if (topic)
+            json_object_set(report_row(topics, topic->name, set.items[i].index), "member", id);
+    }
+    return json_pack("{s:o, s:o, s:o, s:o, s:I}", "member", id, "instance", report_text(m->r->instance_id), "client",
+                     report_text(m->r->client_id), "host", report_text(m->r->client_host), "partitions",
+                     (json_int_t)set.n_items);
+}
+
+static void report_details(json_t *out, const struct group *g)
+{
+    json_auto_t *topics = json_object();
+    json_t *members = json_array(), *partitions = json_array(), *rows, *row;
+    OX_MAP_EACH(&g->topics, node)
+        if (ox_kafka_topic_find_id(g->table->server, OFFSET_TOPIC_OF(node)->id))
+            report_offsets(topics, OFFSET_TOPIC_OF(node));
+    OX_MAP_EACH(&g->members, node)
+        json_array_append_new(members, report_member(topics, MEMBER_OF(node)));
+    const char *topic, *index;
+    json_object_foreach(topics, topic, rows) json_object_foreach(rows, index, row) json_array_append(partitions, row);
+    json_object_set_new(out, "members", members);
+    json_object_set_new(out, "partitions", partitions);
+}
+
+static void report_group(struct ox_kafka_report_part *part, const struct group *g)
+{
+    json_t *out =
+        json_pack("{s:o, s:s, s:s, s:o, s:o, s:i, s:I, s:s}", "group", report_text(g->r.group_id), "type",
+                  group_type_name(g), "state", group_state_name(g), "protocolType", report_text(g->r.protocol_type),
+                  "assignor", report_text(g->r.protocol), "epoch", g->r.epoch, "memberCount", (json_int_t)group_size(g),
+                  "coordinator", ox_owners_self(&g->table->server->shard->owners).id);
+    if (part->report->detailed)
+        report_details(out, g);
+    json_array_append_new(part->groups, out);
+}
+
+static void report_run(struct ox_kafka_task *t)
+{
+    struct ox_kafka_report_part *part = CONTAINER_OF(t, struct ox_kafka_report_part, task);
+    const struct group_table *table = t->log->state;
+    const char *id = part->report->group_id;
+    if (!id)
+        OX_MAP_EACH(&table->groups, node)
+            report_group(part, GROUP_OF(node));
+    else if (group_find(table, id))
+        report_group(part, group_find(table, id));
+}
+
+static void report_done(struct ox_kafka_task *t, enum ox_kafka_error error)
+{
+    struct ox_kafka_report_part *part = CONTAINER_OF(t, struct ox_kafka_report_part, task);
+    struct ox_kafka_groups_report *report = part->report;
+    if (error)
+        report->err = OX_E_TOPIC_FENCED;
+    else
+        json_array_extend(report->groups, part->groups);
+    json_decref(part->groups);
+    if (--report->pending == 0)
+        ox_op_finish(&report->op, report->err);
+}
+
+void ox_kafka_groups_report(struct ox_kafka *k, struct ox_kafka_groups_report *report)
+{
+    int32_t first = report->group_id ? ox_state_partition(report->group_id) : 0;
+    int32_t count = report->pending = report->group_id ? 1 : OX_STATE_PARTITIONS;
+    report->err = OX_OK;
+    ox_op_begin(&report->op);
+    for (int32_t i = first; i < first + count; i++) {
+        report->parts[i] = (struct ox_kafka_report_part){{report_run, report_done, .optional = true}, report, json_array()};
+        ox_kafka_task_start(&k->groups->coordinator, &report->parts[i].task, i);
+    }
+}
+
+// ---- changes
+
+static void change_run(struct ox_kafka_task *t)
+{
+    struct ox_kafka_group_change *change = CONTAINER_OF(t, struct ox_kafka_group_change, task);
+    struct group *g = group_find(t->log->state, change->group_id);
+    if (g && group_size(g) > 0) {
+        change->err = OX_E_BUSY;
+    } else if (change->delete) {
+        change->err = groups_delete(g) ? OX_E_NOT_FOUND : OX_OK;
+    } else {
+        membership_log(g ? g : group_create(t->log->state, change->group_id), "", "the offsets were reset");
+        for (size_t i = 0; i < change->n_offsets; i++)
+            ox_state_change(t->log, RECORD_OFFSETS, &change->offsets[i]);
+    }
+}
+
+static void change_done(struct ox_kafka_task *t, enum ox_kafka_error error)
+{
+    struct ox_kafka_group_change *change = CONTAINER_OF(t, struct ox_kafka_group_change, task);
+    ox_op_finish(&change->op, error ? OX_E_TOPIC_FENCED : change->err);
+}
+
+void ox_kafka_group_change(struct ox_kafka *k, struct ox_kafka_group_change *change)
+{
+    ox_op_begin(&change->op);
+    change->err = OX_OK;
+    change->task = (struct ox_kafka_task){.run = change_run, .done = change_done};
+    ox_kafka_task_start(&k->groups->coordinator, &change->task, ox_state_partition(change->group_id));
+}

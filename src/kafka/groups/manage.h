@@ -1,0 +1,45 @@
+// manage.h - groups as an operator sees and changes them. Each operation works on the groups of this broker.
+#ifndef KAFKA_GROUPS_MANAGE_H
+#define KAFKA_GROUPS_MANAGE_H
+
+#include <jansson.h>
+
+#include "kafka/state/coordinator.h"
+
+// The topic whose owner coordinates a group.
+const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const char *group_id);
+
+// Describes groups as JSON objects (docs/kafka-groups.md), without log end offsets and lag. Errors: TOPIC_FENCED (a
+// state log is moving or cannot be loaded; the groups of the other logs are still reported).
+struct ox_kafka_groups_report {
+    struct ox_op op;
+    const char *group_id; // in: borrowed until done; NULL for all groups
+    bool detailed;        // in: with "members" and "partitions"
+    json_t *groups;       // in: the array to append to
+    struct ox_kafka_report_part {
+        struct ox_kafka_task task;
+        struct ox_kafka_groups_report *report;
+        json_t *groups;
+    } parts[OX_STATE_PARTITIONS]; // private
+    int32_t pending;              // private
+    enum ox_err err;              // private
+};
+// Starts the operation.
+void ox_kafka_groups_report(struct ox_kafka *k, struct ox_kafka_groups_report *report);
+
+// Changes a group that has no members, completely or not at all.
+// Errors: BUSY (it has members), NOT_FOUND (no group to delete), TOPIC_FENCED (the coordinator is unavailable).
+struct ox_kafka_group_change {
+    struct ox_op op;
+    const char *group_id; // in: borrowed until done
+    bool delete;          // in: delete the group
+    // in, borrowed until done: otherwise commit these offsets of the group, which is created if necessary
+    const struct oxk_offsets_record *offsets;
+    size_t n_offsets;
+    struct ox_kafka_task task; // private
+    enum ox_err err;           // private
+};
+// Starts the operation.
+void ox_kafka_group_change(struct ox_kafka *k, struct ox_kafka_group_change *change);
+
+#endif

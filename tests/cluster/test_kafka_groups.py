@@ -1,0 +1,51 @@
+"""Kafka groups with several brokers: the coordinator follows its bundle, and lag is right on every broker."""
+
+import json
+
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+from group_clients import DEADLINE, Readers, produce
+from oxbowd import wait_for
+
+PARTITIONS = 8
+LOG = f"__consumer_offsets-partition-{ord('t') % 16}"  # of the group "t"
+LAG = 'oxbow_kafka_group_lag{group="t"}'
+
+
+def describe(broker):
+    return json.loads(broker.ctl("groups", "describe", "t", "-o", "json").stdout)
+
+
+@pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
+def test_a_group_survives_a_transfer_and_kill_9_without_a_rebalance(brokers, protocol):
+    a, b = brokers.start(
+        2, "kafkaGroupInitialRebalanceDelayMs=0", "loadBalancerEnabled=false", "metadataStoreSessionTimeoutMillis=8000"
+    )
+    admin = AdminClient({"bootstrap.servers": a.bootstrap, "log_level": 0})
+    admin.create_topics([NewTopic("t", PARTITIONS)])["t"].result(DEADLINE)
+    with Readers(a.bootstrap, "t", PARTITIONS) as readers:
+        readers.add(protocol)
+        readers.add(protocol)
+        epoch = describe(a)["epoch"]
+        elsewhere = next(t for i in range(PARTITIONS) if brokers.bundle(t := f"t-partition-{i}") != brokers.bundle(LOG))
+        for end, coordinator, other in [(10, a, b), (20, b, a)]:
+            brokers.move(LOG, coordinator)
+            brokers.move(elsewhere, other)
+            produce(a.bootstrap, "t", PARTITIONS, 10)
+            readers.read_to(end)
+            assert [(g["group"], g["coordinator"]) for g in other.must("GET", "kafka/groups").json()] == [
+                ("t", coordinator.id)
+            ]
+
+        produce(a.bootstrap, "t", PARTITIONS, 10)
+        assert describe(a)["lag"] == describe(b)["lag"] == 10 * PARTITIONS
+        wait_for(lambda: b.metrics().get(LAG) == 10 * PARTITIONS, "the lag metric", DEADLINE)
+        assert LAG not in a.metrics()
+        assert [g.group_id for g in admin.list_consumer_groups().result(DEADLINE).valid] == ["t"]
+        plan = a.must("POST", "kafka/groups/t/reset-offsets", '{"allTopics": true, "to": "latest"}').json()
+        assert [(p["offset"], p["newOffset"]) for p in plan["partitions"]] == [(20, 30)] * PARTITIONS
+
+        b.kill()
+        wait_for(lambda: a.metrics().get(LAG) == 10 * PARTITIONS, "the takeover", DEADLINE, 0.2)
+        readers.read_to(30)
+        assert (describe(a)["epoch"], describe(a)["lag"]) == (epoch, 0)
