@@ -63,7 +63,7 @@ struct ox_ml_walk {
     struct ox_ml_found *found; // result: ledgers of the log, its compacted ones, then cursors that have a ledger; valid until the next step
     size_t count; // result: may be 0
     bool loaded;  // result: the log is open in this process
-    bool observed; // result: its record has the state of an observer (observer.h)
+    bool observed; // result: an observer decides about its retention (observer.h)
     enum ox_err log_err; // result: not OK: the log's record (or, with `cursor` set, that cursor's) cannot be understood; count is 0 then
     const char *cursor; // result: see log_err
     void *private_;     // private

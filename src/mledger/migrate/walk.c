@@ -119,7 +119,8 @@ static void walk_step_done(struct ox_seq *s, enum ox_err err)
     w->log = k->level < 0 ? NULL : k->log;
     w->found = k->found;
     w->count = k->count;
-    w->observed = w->log && ox_record_find_property(k->record, OX_PROPERTY_OBSERVER);
+    const char *observer = w->log ? ox_record_find_property(k->record, OX_PROPERTY_OBSERVER) : NULL;
+    w->observed = observer && observer[0] == OX_OBSERVER_RETAINS;
     w->loaded = w->log && ml_presence(k->factory, w->log, &ml) == ML_HERE;
     ox_op_finish(&w->op, err);
 }
