@@ -56,8 +56,8 @@ terminate.after_record: likewise; src/mledger/log/terminate_test.c
 roll.after_abandon: a next ledger that fails before it is recorded; src/mledger/log/roll_test.c
 checkpoint.after_commit: a checkpoint of Kafka partition state; src/broker/kafka/partition_test.c
 checkpoint.after_part: a checkpoint of Kafka partition state; src/broker/kafka/partition_test.c
-kafka.txn.after_markers: None; tests/cluster/test_metadata_copy.py
-kafka.txn.after_prepare: None; tests/cluster/test_metadata_copy.py
+kafka.txn.after_markers: a Kafka transaction; tests/kafka/test_transactions.py
+kafka.txn.after_prepare: a Kafka transaction; tests/kafka/test_transactions.py
 metadata_copy.copied: a copy of the metadata; tests/cluster/test_metadata_copy.py
 metadata_copy.source_blocked: a copy of the metadata; tests/cluster/test_metadata_copy.py
 ownership.departure.step: several brokers; tests/sim/cluster/transfer_test.c
