@@ -5,7 +5,7 @@
 #include "mledger/nodes/named.h"
 #include "mledger/pulsar.h"
 
-#define RECOVERY_WORKERS_MAX 16u // cursors of one log that are opened at the same time
+#define RECOVERY_WORKERS_MAX 16u // cursors of one log that are opened or closed at the same time
 
 // The cursors of one log, which the workers take in turn.
 struct recovery_list {
@@ -239,37 +239,48 @@ void ox_cursors_recover(struct ox_mledger *ml, struct ox_op *op)
 
 // ---- the end of all cursors -----------------------------------------------------------------------------------------
 
+// Cursors close side by side, because a transfer's clients wait for it. They are removed one at a time.
 struct cursor_ending {
     struct ox_mledger *ml;
     struct ox_op *op;
-    struct ox_op one;
     enum ox_err err; // the first error
     bool remove;
+    size_t running;
+    struct ending_worker {
+        struct ox_op op;
+        struct cursor_ending *all;
+    } workers[RECOVERY_WORKERS_MAX];
 };
 
-static void ending_next(struct cursor_ending *e)
+// False if every cursor has ended or is ending.
+static bool ending_next(struct cursor_ending *e, struct ox_op *op)
 {
-    struct ox_link *link = ox_list_first(&e->ml->cursors);
-    if (!link) {
-        struct ox_op *op = e->op;
-        enum ox_err err = e->err;
-        ox_free(e);
-        ox_op_finish(op, err);
-        return;
+    OX_LIST_EACH(&e->ml->cursors, link) {
+        struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+        const struct ox_op *ending = cursor_impl(c)->ending;
+        if (ending && ending->done == op->done)
+            continue;
+        (e->remove ? ox_cursor_remove : ox_cursor_close)(c, op);
+        return true;
     }
-    struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
-    if (e->remove)
-        ox_cursor_remove(c, &e->one);
-    else
-        ox_cursor_close(c, &e->one);
+    return false;
+}
+
+static void ending_finish_if_idle(struct cursor_ending *e)
+{
+    if (e->running)
+        return;
+    ox_op_finish(e->op, e->err);
+    ox_free(e);
 }
 
 static void ending_one_done(struct ox_op *op)
 {
-    struct cursor_ending *e = CONTAINER_OF(op, struct cursor_ending, one);
+    struct cursor_ending *e = CONTAINER_OF(op, struct ending_worker, op)->all;
     if (e->err == OX_OK)
         e->err = op->err;
-    ending_next(e);
+    e->running -= !ending_next(e, op);
+    ending_finish_if_idle(e);
 }
 
 static void cursors_end(struct ox_mledger *ml, struct ox_op *op, bool remove)
@@ -279,8 +290,12 @@ static void cursors_end(struct ox_mledger *ml, struct ox_op *op, bool remove)
     e->ml = ml;
     e->op = op;
     e->remove = remove;
-    ox_op_init(&e->one, ml->factory->loop, ending_one_done, "cursors.end");
-    ending_next(e);
+    for (size_t i = 0; i < (remove ? 1 : OX_COUNT(e->workers)); i++) {
+        e->workers[i].all = e;
+        ox_op_init(&e->workers[i].op, ml->factory->loop, ending_one_done, "cursors.end");
+        e->running += ending_next(e, &e->workers[i].op);
+    }
+    ending_finish_if_idle(e);
 }
 
 void ox_cursors_close(struct ox_mledger *ml, struct ox_op *op)
