@@ -1,8 +1,8 @@
-// session_fuzz.c - a broker in the simulator whose client sends the input: once as it is, once behind a proper beginning.
+// session_fuzz.c - a broker in the simulator whose client sends the input: as it is, behind a proper beginning, and during a transfer.
 #include "fuzz.h"
 
 #include "metastore/memory.h"
-#include "pulsar/pulsar.h"
+#include "pulsar/transfer/transfer.h"
 #include "sim/place/sim_place.h"
 #include "sim/sim.h"
 #include "wire/pulsar_command.h"
@@ -52,6 +52,7 @@ static void world_start(struct world *w)
     w->pulsar = (struct ox_pulsar){.shard = &w->shard, .net = ox_sim_net(w->broker)};
     ox_pulsar_config_init(&w->pulsar.config);
     w->pulsar.config.port = PORT;
+    ox_pulsar_transfers_enable(&w->pulsar);
     OX_ASSERT(ox_pulsar_listen(&w->pulsar) == OX_OK);
 }
 
@@ -146,15 +147,33 @@ static void client_begin(struct world *w)
     client_write(w, ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__FLOW, &flow.base));
 }
 
-static void client_run(struct world *w, bool begun, const uint8_t *data, size_t size)
+typedef void (*step_fn)(struct ox_handover *h);
+
+static void world_step(struct world *w, struct ox_handover *h, step_fn step)
 {
+    world_op(&h->op, w->shard.loop);
+    step(h);
+    (void)ox_sim_wait(w->sim, &h->op);
+}
+
+// With an `outcome`, the input arrives during a transfer from this broker to itself.
+static void client_run(struct world *w, bool begun, step_fn outcome, const uint8_t *data, size_t size)
+{
+    struct ox_handover h = {.shard = &w->shard,
+                            .ns = "public/default",
+                            .bundle = OX_BUNDLE_ALL,
+                            .destination.service_url = "pulsar://broker:6650"};
     struct opening o = {.world = w};
     ox_op_init(&o.op, ox_sim_loop(w->client), client_opened, "connect");
     ox_net_connect(ox_sim_net(w->client), &o.op, "broker", PORT, &w->stream);
     OX_ASSERT(ox_sim_wait(w->sim, &o.op) == OX_OK);
     if (begun)
         client_begin(w);
+    if (outcome)
+        world_step(w, &h, ox_pulsar_handover.release);
     client_write(w, ox_buf_copy(data, size));
+    if (outcome)
+        world_step(w, &h, outcome);
     ox_sim_run_for(w->sim, OX_SEC);
     if (w->stream)
         ox_stream_abort(w->stream, OX_E_DISCONNECTED);
@@ -169,8 +188,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     w.broker = ox_sim_node_new(w.sim, "broker");
     w.client = ox_sim_node_new(w.sim, "client");
     world_start(&w);
-    client_run(&w, true, data, size);
-    client_run(&w, false, data, size);
+    client_run(&w, true, NULL, data, size);
+    client_run(&w, false, NULL, data, size);
+    client_run(&w, true, ox_pulsar_handover.complete, data, size);
+    client_run(&w, true, ox_pulsar_handover.resume, data, size);
     world_stop(&w);
     ox_meta_memory_tree_free(w.tree);
     ox_sim_store_free(w.store);

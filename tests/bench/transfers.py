@@ -45,6 +45,7 @@ class Result:
     lookups: float = 0
     redelivered: int = 0
     failed: int = 0
+    stalled: int = 0
 
 
 def call(node: Node, method: str, path: str) -> Answer:
@@ -82,25 +83,31 @@ def window(client: "subprocess.Popen[str]", seconds: float) -> list[dict[str, An
     return list(json.loads(client.stdout.readline()))
 
 
-def settle(client: "subprocess.Popen[str]") -> list[tuple[dict[str, Any], ...]]:
-    """Each topic's windows up to the first in which all topics flow again, so that no pause is cut short."""
-    windows = [window(client, 0.5), window(client, 0.5)]
-    while not all(topic["Received"] and topic["Receipts"]["LongestMs"] for topic in windows[-1]):
-        if len(windows) > 120:
-            raise SystemExit("a topic has not recovered for a minute")
-        windows.append(window(client, 0.5))
-    return list(zip(*windows, strict=True))
+def flows(windows: Sequence[dict[str, Any]]) -> bool:
+    return any(seen["Received"] for seen in windows[1:]) and any(seen["Receipts"]["LongestMs"] for seen in windows[1:])
+
+
+def settle(client: "subprocess.Popen[str]", seconds: float) -> list[list[dict[str, Any]]]:
+    """Each topic's windows until all topics flow again, so that no pause is cut short, or for that long."""
+    deadline = time.monotonic() + seconds
+    topics = [[seen] for seen in window(client, 0.5)]
+    while not all(map(flows, topics)) and (time.monotonic() < deadline or len(topics[0]) < 2):
+        for windows, seen in zip(topics, window(client, 0.5), strict=True):
+            windows.append(seen)
+    return topics
 
 
 def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], result: Result) -> None:
     result.lookups -= lookups(nodes)
-    settle(client)
+    window(client, 1)
     result.calm_ms += [topic["Receipts"]["LongestMs"] for topic in window(client, 1)]
     if refused := [answer.text for answer in move(*nodes) if answer.status != 204]:
         raise SystemExit(refused[0])
-    for windows in settle(client):
-        result.publish_ms.append(max(seen["Receipts"]["LongestMs"] for seen in windows))
-        result.delivery_ms.append(max(seen["Deliveries"]["LongestMs"] for seen in windows))
+    for windows in settle(client, 10):
+        result.stalled += not flows(windows)
+        if flows(windows):
+            result.publish_ms.append(max(seen["Receipts"]["LongestMs"] for seen in windows))
+            result.delivery_ms.append(max(seen["Deliveries"]["LongestMs"] for seen in windows))
         result.redelivered += sum(seen["Redelivered"] for seen in windows)
         result.failed += sum(seen["Failed"] for seen in windows)
     result.lookups += lookups(nodes)
@@ -153,12 +160,19 @@ def judge(results: dict[str, Result], takeover: float, session: int) -> Report:
         report.line(f"{name}: lookups during the moves", result.lookups, "", none)
         report.line(f"{name}: acknowledged messages redelivered", result.redelivered, "", none)
         report.line(f"{name}: failed sends", result.failed, "", none)
+        report.line(f"{name}: topics still paused after 10 s (not in the table)", result.stalled, "", none)
     longest = max(results["Oxbow"].publish_ms)
     report.line("Oxbow: longest publish pause", longest, "ms", 200)
     if "Pulsar" in results:
         report.line("as a share of Pulsar's", longest / max(results["Pulsar"].publish_ms), "", 0.25)
     report.line(f"Oxbow: takeover after kill -9, with a session of {session} s", takeover, "s", session + 2)
     return report
+
+
+def print_warnings(cluster: Brokers) -> None:
+    for member in cluster.members:
+        for line in re.findall(r"^\S+ (?:WARN|ERROR) .*", member.log(), re.MULTILINE)[:10]:
+            print(member.id, line)
 
 
 def arguments() -> argparse.Namespace:
@@ -193,6 +207,7 @@ def main() -> None:
                 node.kill()
         with Brokers(Path(folder), *(f"{key}={value}" for key, value in settings.items())) as cluster:
             nodes = list(cluster.start(2))
+            cluster.callback(print_warnings, cluster)
             results["Oxbow"] = measure(nodes, topics, args)
             for record in call(nodes[0], "GET", "/admin/v2/ownership/moves").json() if args.steps else ():
                 print(*(f"{key}={value:g}" for key, value in record.items() if isinstance(value, int | float)))

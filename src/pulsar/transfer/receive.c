@@ -93,7 +93,7 @@ enum ox_err receive_command(struct session *s, const void *command)
         return OX_OK;
     s->is_relay = true;
     if (c->action == ACTION(WARM_UP)) {
-        warm_up_start(s, r->request.name.ns, c);
+        warm_up_start(s, &r->request.name, c);
         request_free(&r->request);
     } else if (c->action == ACTION(LOAD)) {
         receive_load(r, sh);

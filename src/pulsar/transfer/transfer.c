@@ -139,9 +139,12 @@ static bool prepare_advance(struct transfer *x)
         x->err = OX_E_TIMEOUT;
     if (!x->err && !link_conn(x))
         x->err = x->link.op.err ? x->link.op.err : OX_E_DISCONNECTED;
+    bool hurry = x->err || spent_ns > x->handover->patience_ns / 2;
+    if (!hurry && !x->warm_up_sent && warm_up_is_in_use(x))
+        return false; // a fence now would refuse the acknowledgements that are being relayed to this broker
     if (!x->err && !x->warm_up_sent)
         prepare_warm_up(x);
-    if (x->err || spent_ns > x->handover->patience_ns / 2)
+    if (hurry)
         ox_op_cancel(&x->close.op);
     return !ox_op_pending(&x->close.op) && (x->err || !x->warm_up.conn || spent_ns > WARM_UP_NS);
 }

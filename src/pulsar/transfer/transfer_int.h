@@ -202,8 +202,10 @@ void resume_advance(struct group *g);
 
 // session_transfer_ops.handle.
 enum ox_err receive_command(struct session *s, const void *command) OX_CHECKED;
-// Handles WARM_UP for a namespace.
-void warm_up_start(struct session *s, const char *ns, const Oxpb__CommandOxbowTransfer *c);
+// Handles WARM_UP. `first` is the first of its topics.
+void warm_up_start(struct session *s, const struct ox_topic_name *first, const Oxpb__CommandOxbowTransfer *c);
+// True while the previous owner of the bundle is still connected to hand its clients over.
+bool warm_up_is_in_use(const struct transfer *x);
 // Releases what was kept ready for the session.
 void warm_up_end(struct session *s);
 

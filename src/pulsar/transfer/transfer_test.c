@@ -416,6 +416,26 @@ static void test_grouped_acks_are_awaited_and_late_ones_relayed(void **state)
     expect_backlog(w, 3, 4);
 }
 
+static void test_a_transfer_back_waits_for_the_relay(void **state)
+{
+    struct world *w = *state;
+    struct ox_handover back = w->handover;
+    back.shard = &w->to.rig.shard;
+    back.destination = ox_owners_self(&w->from.rig.shard.owners);
+    rig_op(&w->to.rig, &back.op);
+    consume_four(w, SUB(Exclusive), true);
+    fence(w);
+    w->owner = &w->to;
+    ox_pulsar_handover.complete(&w->handover);
+    ox_sim_run_for(w->from.rig.sim, 50 * OX_MS);
+    ox_pulsar_handover.prepare(&back);
+    ox_sim_run_for(w->from.rig.sim, 50 * OX_MS);
+    peer_ack(&w->consumer, 1, w->ids[2], true, 0);
+    rig_settle(&w->to.rig);
+    ox_pulsar_handover.resume(&back);
+    expect_backlog(w, 3, 4);
+}
+
 static void test_redelivery_counts_carry_over(void **state)
 {
     struct world *w = *state;
@@ -635,6 +655,7 @@ int main(void)
         TEST(test_unused_topics_close_before_the_fence),
         TEST(test_held_acks_and_holes_carry_over),
         TEST(test_grouped_acks_are_awaited_and_late_ones_relayed),
+        TEST(test_a_transfer_back_waits_for_the_relay),
         TEST(test_redelivery_counts_carry_over),
         TEST(test_acks_of_a_consumer_that_left_are_relayed),
         TEST(test_acks_of_a_consumer_that_left_survive_a_resume),

@@ -1,6 +1,8 @@
 // warm_up.c - the new owner reads, before the fence, what it will need to load the topics.
 //
 // It reads the namespace's and the topics' policies and fills the metadata cache. It creates nothing and opens no log.
+#include <string.h>
+
 #include "broker/core/policy_scope.h"
 #include "pulsar/transfer/transfer_int.h"
 
@@ -9,6 +11,7 @@
 struct warm_up {
     struct session *session; // NULL once the warm-up is no longer wanted
     uint64_t request_id;
+    uint32_t hash; // of one topic
     size_t pending; // reads
     struct scope_get policies;
     struct ox_timer check;
@@ -68,8 +71,9 @@ static void warm_up_check(struct ox_timer *timer)
         warm_up_end(s);
 }
 
-void warm_up_start(struct session *s, const char *ns, const Oxpb__CommandOxbowTransfer *c)
+void warm_up_start(struct session *s, const struct ox_topic_name *first, const Oxpb__CommandOxbowTransfer *c)
 {
+    const char *ns = first->ns;
     struct ox_shard *sh = s->server->shard;
     if (s->warm_up || sh->state != OX_SHARD_RUNNING) {
         session_error(s, c->request_id, s->warm_up ? OX_E_BUSY : OX_E_SHUTDOWN, ns, NULL);
@@ -78,6 +82,7 @@ void warm_up_start(struct session *s, const char *ns, const Oxpb__CommandOxbowTr
     size_t count = OX_MIN(c->n_topics, (size_t)WARM_UP_TOPICS_MAX);
     struct warm_up *w = s->warm_up = ox_malloc(sizeof *w + (count + 1) * sizeof w->nodes[0]);
     w->session = s;
+    w->hash = ox_topic_name_hash(first);
     w->request_id = c->request_id;
     warm_up_read(w, ox_asprintf("/admin/policies/%s", ns));
     for (size_t i = 0; i < count; i++) {
@@ -92,6 +97,17 @@ void warm_up_start(struct session *s, const char *ns, const Oxpb__CommandOxbowTr
     scope_get(sh, &w->policies, ns);
     ox_timer_init(&w->check, sh->loop, warm_up_check);
     ox_timer_start(&w->check, STOP_CHECK_NS);
+}
+
+bool warm_up_is_in_use(const struct transfer *x)
+{
+    OX_LIST_EACH(&x->server->sessions, l) {
+        const struct warm_up *w = CONTAINER_OF(l, struct session, link)->warm_up;
+        if (w && w->policies.scope && ox_bundle_holds(x->handover->bundle, w->hash) &&
+            strcmp(w->policies.scope->ns, x->handover->ns) == 0)
+            return true;
+    }
+    return false;
 }
 
 void warm_up_end(struct session *s)
