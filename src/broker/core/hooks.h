@@ -19,11 +19,11 @@ typedef void (*ox_topic_step_fn)(struct ox_topic *t, struct ox_op *op);
 typedef void (*ox_topic_event_fn)(struct ox_topic *t);
 
 struct ox_topic_hooks {
-    ox_topic_event_fn created;          // the struct exists; only its name and shard are valid
-    ox_topic_step_fn admit;             // the load is allowed to create a missing log; an error fails the load
-    ox_topic_event_fn policies_changed; // t->policies was computed again, in any state
-    ox_topic_step_fn load;              // the log is open and nothing is served yet; an error fails the load
-    ox_topic_event_fn opened;           // the state is OPEN
+    ox_topic_event_fn created;                // the struct exists; only its name and shard are valid
+    ox_topic_step_fn admit;                   // the load is allowed to create a missing log; an error fails the load
+    ox_topic_event_fn policies_changed;       // t->policies was computed again, in any state
+    ox_topic_step_fn load;                    // the log is open and nothing is served yet; an error fails the load
+    ox_topic_event_fn opened;                 // the state is OPEN
     bool (*in_use)(const struct ox_topic *t); // true prevents deletion for inactivity, and deletion without force
     ox_topic_event_fn closing; // the state is CLOSING or DELETING: cancel whatever would keep a pin for long
     ox_topic_step_fn close;    // the log is still open; an error is logged, and the close continues

@@ -19,7 +19,7 @@ struct ox_subscription;
 struct topic_subscription_part {
     struct dispatch_limits *dispatch_limits;   // the dispatch rate of all subscriptions together, or NULL
     struct subscribe_limits *subscribe_limits; // recent subscribe requests by consumer, or NULL
-    struct ox_op *close; // the `close` hook, while it waits for the dispatchers
+    struct ox_op *close;                       // the `close` hook, while it waits for the dispatchers
 };
 
 struct shard_subscription_part {

@@ -12,7 +12,8 @@ static enum ox_err kafka_to_pulsar(const struct ox_entry_view *view, struct ox_b
     ox_kentry_parse(view->parts.entry, &e);
     if (!e.is_batch)
         return OX_E_MALFORMED;
-    OX_CLEANUP(ox_inflater_fini) struct ox_inflater z = {0};
+    OX_CLEANUP(ox_inflater_fini)
+    struct ox_inflater z = {0};
     *ret = ox_kentry_to_pulsar(&e, &z);
     return OX_OK;
 }

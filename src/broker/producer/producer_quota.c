@@ -27,7 +27,8 @@ static enum ox_quota_state quota_state(enum ox_quota_policy policy)
 void quota_refresh(struct ox_topic *t)
 {
     bool watched = t->shard->config.quota_check_ns && t->ml && !ox_topic_name_is_system(&t->name);
-    t->producer.is_backlog_old &= watched && t->policies.quota_s > 0 && topic_oldest(t, NULL, true).ledger != OX_POS_LATEST.ledger;
+    t->producer.is_backlog_old &=
+        watched && t->policies.quota_s > 0 && topic_oldest(t, NULL, true).ledger != OX_POS_LATEST.ledger;
     t->producer.quota_exceeded = OX_QUOTA_OK;
     if (watched && quota_is_large(t))
         t->producer.quota_exceeded = quota_state(t->policies.quota_bytes_policy);

@@ -4,9 +4,9 @@
 // subscription are closed together, after the acknowledgements for what they had received have arrived there.
 #include "pulsar/transfer/transfer_int.h"
 
-#define ACK_WAITS_MAX 3U // in all, for consumers that keep acknowledging from a long receiver queue
-#define LINGER_NS (100 * OX_MS)    // for acknowledgements that cross CloseConsumer
-#define COUNTS_MAX 1000U           // in one request
+#define ACK_WAITS_MAX 3U        // in all, for consumers that keep acknowledging from a long receiver queue
+#define LINGER_NS (100 * OX_MS) // for acknowledgements that cross CloseConsumer
+#define COUNTS_MAX 1000U        // in one request
 
 // ---- what the consumers still have
 

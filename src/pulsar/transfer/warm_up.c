@@ -11,7 +11,7 @@
 struct warm_up {
     struct session *session; // NULL once the warm-up is no longer wanted
     uint64_t request_id;
-    uint32_t hash; // of one topic
+    uint32_t hash;  // of one topic
     size_t pending; // reads
     struct scope_get policies;
     struct ox_timer check;
