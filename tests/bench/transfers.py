@@ -135,10 +135,19 @@ def takeover_seconds(owner: Node, heir: Node, topics: list[str]) -> float:
         client.connect()
         began = time.monotonic()
         owner.kill()
-        for i, topic in enumerate(topics):
-            attach = {"topic": topic, "producer_id": i, "request_id": i}
-            wait_for(lambda a=attach: client.ask("producer", **a).name == "producer_success", topic, 120, 0.02)
+        waiting = set(range(len(topics)))
+
+        def attach() -> bool:
+            for i in waiting:
+                client.send("producer", topic=topics[i], producer_id=i, request_id=i)
+            answers = [client.receive() for _ in waiting]
+            waiting.difference_update(answer["request_id"] for answer in answers if not answer.error())
+            return not waiting
+
+        wait_for(attach, "the takeover", 120, 0.02)
+        for i in range(len(topics)):
             client.send_message(i, 0, bytes(100))
+        for _ in topics:
             client.expect("send_receipt")
         return time.monotonic() - began
 

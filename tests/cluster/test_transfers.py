@@ -7,12 +7,11 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import jvm
 import pulsar
 import pytest
 from oxbowd import topic_path, wait_for
+from proxy import Proxy
 from rawpulsar import Connection
-from server import Server, free_port
 from toolchain import missing, need
 from workloads import DEADLINE, Workload, go_is_recent
 
@@ -37,6 +36,10 @@ def stored(member, topic=TOPIC):
     done = member.ctl("--service-url", member.url, "consume", topic)
     assert done.returncode == 0, done.stderr
     return [int(line) for line in done.stdout.split()]
+
+
+def addresses(member):
+    return {publisher["address"].lstrip("/") for publisher in member.stats(TOPIC)["publishers"]}
 
 
 def move_all(destination):
@@ -190,47 +193,16 @@ def test_a_held_send_that_times_out_may_still_be_stored(brokers, stalled_transfe
         wait_for(lambda: stored(destination) == [0], "the held send", DEADLINE)
 
 
-class Proxy(Server):
-    """Pulsar's proxy, which knows one broker."""
-
-    def __init__(self, directory, broker):
-        super().__init__(directory, benchmark=False)
-        self.url = f"pulsar://{self.address}"
-        self.settings = {
-            "clusterName": "standalone",
-            "bindAddress": "127.0.0.1",
-            "advertisedAddress": "127.0.0.1",
-            "servicePort": self.port,
-            "webServicePort": free_port(),
-            "brokerServiceURL": broker.url,
-            "brokerWebServiceURL": broker.web_url,
-            "brokerProxyAllowedTargetPorts": "1024-65535",
-        }
-
-    def command(self, settings_file):
-        main = "org.apache.pulsar.proxy.server.ProxyServiceStarter"
-        return [*jvm.command("pulsar", "proxy"), "-Xmx256m", main, "--config", settings_file]
-
-    def ready(self):
-        with Connection("127.0.0.1", self.port) as raw:
-            return raw.connect().name == "connected"
-
-
-@pytest.mark.soak
-def test_clients_behind_a_proxy_reconnect_through_it(brokers, tmp_path, request):
+def test_clients_behind_a_proxy_reconnect_through_it(brokers):
     members = brokers.start(2, *PATIENT)
-    proxy = Proxy(tmp_path / "proxy", members[0])
-    request.addfinalizer(proxy.kill)
-    with contextlib.closing(Workload("java", proxy.start().url, TOPIC)) as workload:
-        workload.advance()
+    with Proxy([member.port for member in members]) as proxy, connect(proxy) as client:
+        producer = client.create_producer(TOPIC)
         before = lookups(*members)
         for destination in members * 2:
             brokers.move(TOPIC, destination)
-            workload.advance()
-        workload.finish()
+            producer.send(b"0")
+            wait_for(lambda d=destination: addresses(d) & proxy.tunnels, "the producer is in a tunnel", DEADLINE)
         assert lookups(*members) == before
-        proxy.kill()
-        wait_for(lambda: not members[1].stats(TOPIC)["publishers"], "the producer ends with the proxy", DEADLINE)
 
 
 def test_clients_that_ignore_the_address_look_the_new_owner_up(brokers):
