@@ -202,13 +202,13 @@ def test_a_group_changes_its_protocol_in_both_directions(group):
     def rejoin(owned):
         assert old.join(owned=owned).leader == ""
         assignment = Codec("ConsumerProtocolAssignment", 0).read(io.BytesIO(old.sync().assignment[2:]))
-        return set(assignment.assigned_partitions[0].partitions)
+        return {index for topic in assignment.assigned_partitions for index in topic.partitions}
 
     everything = [{"topic": group.name, "partitions": [0, 1, 2, 3]}]
     old = Classic(group).settle(payload("ConsumerProtocolAssignment", assigned_partitions=everything))
     new = Modern(group).await_count(0)
     assert (old.heartbeat(), old.commit(5)) == (Error.REBALANCE_IN_PROGRESS, Error.NONE)
-    wait_for(lambda: len(rejoin(range(4))) == 2, "the new target", 60)
+    wait_for(lambda: len(rejoin(range(4))) == 2, "the new target", 60, 0.2)
     kept = rejoin(range(4))
     assert (new.heartbeat(), new.partitions) == (Error.NONE, set())
     assert rejoin(kept) | new.await_count(2).partitions == {0, 1, 2, 3}
