@@ -19,6 +19,8 @@ EXCEPTIONS = {
     r"GET /metrics": "for Prometheus, not for people",
     r"GET /admin/v2/brokers/ready": "for probes, which look at the status alone",
     r"POST /admin/v2/(bookie-clusters|brokers)/internal/.*": "asked by brokers among themselves",
+    r"GET /admin/v2/ownership/balance": "`brokers balance --plan` requests it",
+    r"POST /admin/v2/schemas/.*/version": NO_VERB,
     r"GET /admin/namespaces/.*": "the old path of a route that has its verb",
     r"GET /admin/v2/broker-stats/(bookieops|broker-resource-availability/.*)": NO_VERB,
     r"POST /admin/v2/namespaces/(grant|revoke)PermissionsOnTopics": NO_VERB,

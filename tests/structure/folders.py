@@ -12,17 +12,12 @@ import sys
 import tree
 
 FILES_MAX = 45
-UNORDERED = {
-    #
-    #
-    #
-}
 
 
 def against_order(user, used, modules):
     """Returns why the file `user` may not depend on the file `used`, or None if it may."""
     module = tree.owner(user, modules)
-    if module is None or module != tree.owner(used, modules) or (module in UNORDERED and module not in sys.argv):
+    if module is None or module != tree.owner(used, modules):
         return None
     order = modules[module]["folders"]
     lower, upper = (str(pathlib.PurePath(path).parent.relative_to(module)) for path in (user, used))

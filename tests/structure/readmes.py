@@ -5,7 +5,7 @@ import tree
 
 def main():
     findings = []
-    for folder in sorted(tree.modules()):
+    for folder in sorted({p.parent for p in tree.files(".c", ".h")}):
         readme = tree.SRC / folder / "README.md"
         if not readme.exists():
             findings.append(f"src/{folder}: no README.md")
