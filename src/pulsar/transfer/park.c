@@ -78,7 +78,8 @@ static void park_producer(struct group *g, struct ox_producer *producer)
     p->draining = producer;
     p->name = ox_strdup(producer->name);
     p->topic_epoch = producer->topic->producer.epoch;
-    p->resending = producer->resending;
+    // A broker that relays for a producer may fail to pass a receipt on, so its pong proves nothing about the client.
+    p->resending = producer->resending || p->session->is_relay;
     p->broken = producer->failed || sp->told;
     producer->events = &draining_events;
     producer->owner = p;

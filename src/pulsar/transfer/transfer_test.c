@@ -283,6 +283,24 @@ static void test_lost_receipts_do_not_duplicate_messages(void **state)
     expect_backlog(w, 0, 6);
 }
 
+// The producer's connection is that of a previous owner, which gets the receipts but does not pass them on.
+static void test_a_relayed_producer_may_resend_after_a_second_transfer(void **state)
+{
+    struct world *w = *state;
+    Oxpb__CommandOxbowTransfer load = OXPB__COMMAND_OXBOW_TRANSFER__INIT;
+    load.action = OXPB__COMMAND_OXBOW_TRANSFER__ACTION__LOAD;
+    load.topics = (char *[]){TEXT(TOPIC)};
+    load.n_topics = 1;
+    peer_command(&w->producer, TYPE(OXBOW_TRANSFER), &load.base);
+    peer_next(&w->producer, TYPE(SUCCESS));
+    publish(&w->producer, 0, 3);
+    fence(w);
+    complete(w);
+    reconnect(w);
+    publish(&w->next, 0, 4);
+    expect_backlog(w, 0, 4);
+}
+
 static void test_deduplication_state_carries_over(void **state)
 {
     struct world *w = *state;
@@ -646,6 +664,7 @@ int main(void)
         TEST(test_held_sends_are_answered_in_order_before_the_close),
         TEST(test_sends_in_flight_get_receipts_only_if_stored_and_never_an_error),
         TEST(test_lost_receipts_do_not_duplicate_messages),
+        TEST(test_a_relayed_producer_may_resend_after_a_second_transfer),
         TEST(test_deduplication_state_carries_over),
         TEST(test_the_bound_stops_reading_and_loses_nothing),
         TEST(test_a_producer_that_closes_gets_its_receipts_first),
