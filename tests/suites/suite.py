@@ -1,9 +1,10 @@
 """suite.py - runs a client's own test suite against oxbowd, and holds what passed against what should pass.
 
-    suite.py go|go_admin|rust|python [--build DIR] [--work DIR] [--source DIR] [--only REGEX] [--soak] [--table]
+    suite.py go|go_admin|rust|python|franz_go|sarama [--build DIR] [--work DIR] [--source DIR]
+             [--only REGEX] [--soak] [--table]
 
 Sources are fetched where the suite runs (a Go module, a crate, a git repository) and kept outside the project, in --work
-(default BUILD/suites). The suites have 127.0.0.1:6650 and :8080 written in: those ports must be free. `<suite>.json` beside
+(default BUILD/suites). Pulsar suites have 127.0.0.1:6650 and :8080 written in: those ports must be free. `<suite>.json` beside
 this file names what is left out and why, and what fails on a real Pulsar too; everything else must pass. Exit status: 0 all
 as expected, 1 a test failed (or one named as failing passed) or the broker died, 77 the suite cannot run here, with a sentence why.
 """
@@ -23,12 +24,16 @@ import threading
 import time
 import urllib.request
 
+import kafka_brokers
+
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 TRIES = 6
 GO_VERSION = (1, 26, 8)
+QUICK_GO_BUILD = ("-ldflags=-s -w", "-gcflags=github.com/...=-l -dwarf=false")  # no inlining, no debug data
 SKIPPED = 77  # CTest's SKIP_RETURN_CODE
 PORTS = (6650, 8080)
+REFUSING_PORT = 29090
 PLAIN = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -50,16 +55,23 @@ def need(program):
         raise CannotRun(f"{program} is not installed")
 
 
+def need_ports(ports):
+    for port in ports:
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                raise CannotRun(f"port {port} is taken") from None
+
+
 class Broker:
     """oxbowd on the ports that the suites expect, on a folder that goes with it."""
 
     def __init__(self, build, settings):
         self.folder = tempfile.mkdtemp(prefix="oxbow-suite-")
         self.log = open(pathlib.Path(self.folder) / "log", "w")
-        for port in PORTS:
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", port)) == 0:
-                    raise CannotRun(f"port {port} is taken")
+        need_ports(PORTS)
         sets = [x for pair in (("--set", f"{k}={v}") for k, v in settings.items()) for x in pair]
         self.process = subprocess.Popen([build / "oxbowd", "--data", f"{self.folder}/data", *sets], stdout=self.log, stderr=self.log)
 
@@ -99,11 +111,20 @@ class Broker:
 
 # ---- the suites: prepare() makes it ready and returns the tests' names, run() yields (name, PASS|FAIL|SKIP, output, seconds)
 
-class Go:
-    """A package of github.com/apache/pulsar-client-go; the module brings its tests."""
+class Suite:
+    def broker(self, build):
+        """What the suite runs against."""
+        return Broker(build, self.plan["settings"])
+
+
+class Go(Suite):
+    """A package of a Go module; the module brings its tests."""
+
+    name, module = "go", "github.com/apache/pulsar-client-go"
+    build_flags = run_flags = ()
 
     def __init__(self, plan, args):
-        self.plan, self.work = plan, args.work / "go"
+        self.plan, self.work = plan, args.work.resolve() / self.name
         self.source = self.work / "source"
         self.folder = self.source / plan["package"]
 
@@ -113,8 +134,11 @@ class Go:
         self.upgrade()
         self.binary = self.work / f"{self.folder.name}-{self.plan['version']}.test"
         if not self.binary.exists():
-            self.download(f"github.com/apache/pulsar-client-go@{self.plan['version']}", self.source)
-            command("go", "test", "-c", "-o", str(self.binary), f"./{self.plan['package']}", cwd=self.source)
+            self.download(f"{self.module}@{self.plan['version']}", self.source)
+            command("go", "test", "-c", "-vet=off", *self.build_flags, "-o", str(self.binary), cwd=self.folder)
+        return self.names()
+
+    def names(self):
         out = command(str(self.binary), "-test.list", ".*", cwd=self.folder)
         return [line for line in out.split() if line.startswith("Test")]
 
@@ -157,32 +181,83 @@ class Go:
 
     def once(self, tests):
         pattern = "^(" + "|".join(tests) + ")$"
-        process = subprocess.Popen([str(self.binary), "-test.v", f"-test.timeout={self.plan['minutes']}m", f"-test.run={pattern}"],
+        process = subprocess.Popen([str(self.binary), "-test.v", f"-test.timeout={self.plan['minutes']}m", f"-test.run={pattern}",
+                                    *self.run_flags],
                                    cwd=self.folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
-        done, running, output, watch = set(), None, [], self.watch(process)
+        # Parallel tests interleave their output. Go names the test each time that another one writes.
+        outputs = collections.defaultdict(lambda: collections.deque(maxlen=200))
+        done, running, current, watch = set(), set(), tests[0], self.watch(process)
         for line in process.stdout:
-            began = re.match(r"=== RUN   (Test\w+)$", line)
-            ended = re.match(r"--- (PASS|FAIL|SKIP): (Test\w+) \(([\d.]+)s\)", line)
-            if began:
-                running, output = began.group(1), []
-                watch.cancel()
-                watch = self.watch(process)
-            output.append(line)
-            del output[:-200]
-            if ended:
-                done.add(ended.group(2))
-                yield ended.group(2), ended.group(1), "".join(output), float(ended.group(3))
-                running = None
+            if named := re.match(r"=== (RUN|CONT|PAUSE|NAME) +(Test\w+)(/?)", line):
+                event, current, subtest = named.groups()
+                if event != "NAME" and not subtest:
+                    (running.discard if event == "PAUSE" else running.add)(current)
+                    watch.cancel()
+                    watch = self.watch(process)
+            outputs[current].append(line)
+            if ended := re.match(r"--- (PASS|FAIL|SKIP): (Test\w+) \(([\d.]+)s\)", line):
+                how, name, seconds = ended.groups()
+                done.add(name)
+                yield name, how, "".join(outputs[name]), float(seconds)
         watch.cancel()
         process.wait()
-        if running or not done:
-            name = running or tests[0]
+        for name in sorted(running - done) if running else tests[:1]:
             done.add(name)
-            yield name, "FAIL", "the test ended its process:\n" + "".join(output), 0.0
+            yield name, "FAIL", "the process ended during the test:\n" + "".join(outputs[current]), 0.0
         return done
 
 
-class Rust:
+class FranzGo(Go):
+    name, module = "franz_go", "github.com/twmb/franz-go"
+    build_flags, run_flags = QUICK_GO_BUILD, ("-test.parallel=8",)
+
+    def __init__(self, plan, args):
+        super().__init__(plan, args)
+        self.records = plan["soak_records" if args.soak else "records"]
+
+    def download(self, module, folder):
+        """Some tests assume that nothing listens on port 1. They get a port that is reserved for them instead."""
+        super().download(module, folder)
+        for path in folder.glob("pkg/kgo/*_test.go"):
+            path.write_text(path.read_text().replace('"127.0.0.1:1"', f'"127.0.0.1:{REFUSING_PORT}"'))
+
+    def broker(self, build):
+        need_ports([REFUSING_PORT])
+        self.refusing = socket.socket()
+        self.refusing.bind(("127.0.0.1", REFUSING_PORT))
+        brokers = kafka_brokers.Single(build, self.plan["settings"])
+        os.environ.update(KGO_SEEDS=brokers.bootstrap, KGO_TEST_RECORDS=str(self.records), KGO_TEST_UNSAFE="1")
+        os.environ.setdefault("KGO_LOG_LEVEL", "none")
+        return brokers
+
+
+class Sarama(Go):
+    name, module = "sarama", "github.com/IBM/sarama"
+    build_flags, run_flags = (*QUICK_GO_BUILD, "-tags=functional"), ("-test.parallel=4",)
+
+    def prepare(self):
+        need("java")
+        need("mvn")
+        tests = super().prepare()
+        self.toxiproxy = self.work / "server"
+        if not self.toxiproxy.exists():
+            package = f"github.com/Shopify/toxiproxy/v2/cmd/server@{self.plan['toxiproxy']}"
+            command("go", "install", *QUICK_GO_BUILD, package, cwd=self.work, env={**os.environ, "GOBIN": self.work})
+        return tests
+
+    def names(self):
+        """Read from the source, because the test binary sets up a cluster even to list its tests."""
+        source = "".join(path.read_text() for path in sorted(self.folder.glob("functional*_test.go")))
+        return re.findall(r"^func (Test\w+)\(t ", source, re.M)
+
+    def broker(self, build):
+        need_ports(kafka_brokers.PROXY_PORTS)
+        brokers = kafka_brokers.Proxied(build, self.plan["settings"], self.toxiproxy)
+        os.environ.update(TOXIPROXY_ADDR=brokers.proxy.url, KAFKA_VERSION=self.plan["kafka"])
+        return brokers
+
+
+class Rust(Suite):
     """The crate pulsar: unit tests in its sources."""
 
     def __init__(self, plan, args):
@@ -220,7 +295,7 @@ class Rust:
             yield name, {"ok": "PASS", "ignored": "SKIP"}.get(said.get(name), "FAIL"), text[where:where + 3000] if where >= 0 else text[-3000:], 0.0
 
 
-class Python:
+class Python(Suite):
     """apache/pulsar-client-python, tests/: not in the wheel, so from --source or a clone."""
 
     def __init__(self, plan, args):
@@ -259,7 +334,7 @@ class Python:
             yield name, *said.get((file.removesuffix(".py"), test), ("FAIL", "it did not run", 0.0))
 
 
-SUITES = {"go": Go, "go_admin": Go, "rust": Rust, "python": Python}
+SUITES = {"go": Go, "go_admin": Go, "rust": Rust, "python": Python, "franz_go": FranzGo, "sarama": Sarama}
 
 
 def reason_of(name, table):
@@ -273,9 +348,11 @@ def outcomes(suite, tests, plan):
     again, doubtful = [], []
     for one in suite.run(tests):
         known = reason_of(one[0], plan["fails"]) or ""
-        if one[1] != "FAIL" or (known and not known.startswith("sometimes")):
+        final = reason_of(one[0], plan.get("never_retry", {}))
+        if one[1] != "FAIL" or final or (known and not known.startswith("sometimes")):
             yield one
         else:
+            print(f"{one[0]} failed and will be tried again:\n{one[2][-1500:]}", flush=True)
             (again if known else doubtful).append(one)
     for name, how, output, seconds in doubtful:
         if all(list(suite.run([name]))[-1][1] == "PASS" for _ in range(2)):
@@ -333,7 +410,7 @@ def run(suite, plan, args):
     tests = [name for name in suite.prepare() if re.search(args.only, name)]
     skipped = left_out(tests, plan, args.soak)
     count, wrong, began = {"PASS": 0, "FAIL": 0, "SKIP": 0}, [], time.monotonic()
-    with Broker(args.build, plan["settings"]) as broker:
+    with suite.broker(args.build) as broker:
         for namespace in plan.get("namespaces", []):
             broker.make_namespace(namespace)
         for name, how, output, seconds in outcomes(suite, [name for name in tests if name not in skipped], plan):

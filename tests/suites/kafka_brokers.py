@@ -1,0 +1,94 @@
+"""The brokers that the Kafka clients' suites run against. They have the interface of suite.py's Broker."""
+
+import contextlib
+import json
+import shutil
+import sys
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Self
+
+sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("cluster", "interop", "peers")]
+
+import oxbowd
+from brokers import Brokers, request
+from peers import Peers
+from server import HOST, Server, free_port
+
+PROXY_PORTS = range(29091, 29096)  # hard-coded in sarama's suite
+
+
+class Toxiproxy(Server):
+    def __init__(self, directory: Path, program: Path) -> None:
+        super().__init__(directory, benchmark=False)
+        self.program, self.url = program, f"http://{self.address}"
+
+    def command(self, settings_file: str) -> list[str]:
+        return [str(self.program), "-host", HOST, "-port", str(self.port)]
+
+    def ready(self) -> bool:
+        return request("GET", f"{self.url}/version").status == 200
+
+    def forward(self, name: str, listen: str, upstream: str) -> None:
+        route = {"name": name, "listen": listen, "upstream": upstream}
+        answer = request("POST", f"{self.url}/proxies", json.dumps(route))
+        assert answer.status == 201, answer.text
+
+
+class Single:
+    """One broker on the embedded store."""
+
+    def __init__(self, build: Path, settings: Mapping[str, object]) -> None:
+        oxbowd.BUILD = build
+        self.folder = Path(tempfile.mkdtemp(prefix="oxbow-suite-"))
+        self.brokers = Brokers(self.folder, *(f"{name}={value}" for name, value in settings.items()))
+        self.port = free_port()
+        self.bootstrap = f"{HOST}:{self.port}"
+        self.trouble = False  # an unclean end raises instead
+
+    def start(self, stack: contextlib.ExitStack) -> None:
+        self.brokers.start(1, f"kafkaServicePort={self.port}")
+
+    def __enter__(self) -> Self:
+        with contextlib.ExitStack() as stack:
+            stack.callback(shutil.rmtree, self.folder)
+            stack.enter_context(self.brokers)
+            self.start(stack)
+            self.serving = self.brokers.running()
+            self.cleanup = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with self.cleanup:
+            self.brokers.stop()
+
+    def alive(self) -> bool:
+        return all(broker.alive() for broker in self.serving)
+
+    def text(self) -> str:
+        """The logs of the brokers that have died."""
+        return "".join(broker.log() for broker in self.serving if not broker.alive())
+
+
+class Proxied(Single):
+    """Brokers with the node ids 1 to 5 on one ZooKeeper and one bookie, each behind a proxy named kafkaID."""
+
+    def __init__(self, build: Path, settings: Mapping[str, object], toxiproxy: Path) -> None:
+        super().__init__(build, settings)
+        self.proxy = Toxiproxy(self.folder / "toxiproxy", toxiproxy)
+
+    def start(self, stack: contextlib.ExitStack) -> None:
+        stack.callback(self.proxy.start().kill)
+        peers = stack.enter_context(Peers(self.folder / "peers"))
+        zookeeper = peers.zookeeper()
+        storage = (
+            f"metadataStoreUrl=zk:{zookeeper.address}/oxbow",
+            f"bookkeeperMetadataServiceUri={peers.bookkeeper(zookeeper, 'a', 1).uri}",
+            *(f"managedLedgerDefault{size}=1" for size in ("EnsembleSize", "WriteQuorum", "AckQuorum")),
+        )
+        # Node ids are assigned from 0 in the order of joining, so one broker has to come and go first.
+        self.brokers.start(1, *storage)[0].stop()
+        for node, port in enumerate(PROXY_PORTS, 1):
+            (broker,) = self.brokers.start(1, *storage, f"kafkaAdvertisedAddress={HOST}:{port}")
+            self.proxy.forward(f"kafka{node}", f"{HOST}:{port}", broker.bootstrap)
