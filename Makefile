@@ -8,7 +8,7 @@ PREFIX = /usr/local
 build: ## set up what is missing, build Release into build/
 	@scripts/build
 
-run: build ## ... and start a broker on 127.0.0.1:6650, data in ./data
+run: build ## ... and start a broker on 127.0.0.1:6650 and :9092, data in ./data
 	@exec build/oxbowd $(ARGS)
 
 demo: build ## ... and watch a broker's storage move while messages flow (half a minute, needs nothing else)

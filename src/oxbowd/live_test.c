@@ -134,6 +134,7 @@ struct snapshot {
     struct ox_storage_config storage;
     struct ox_store_config store;
     struct ox_pulsar_config pulsar;
+    struct ox_kafka_settings kafka;
     struct ox_ownership_settings ownership;
     uint64_t cache_bytes;
     int64_t shutdown_ms;
@@ -149,6 +150,7 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     memcpy(&s->storage, &b->storage->p.config, sizeof s->storage);
     memcpy(&s->store, &store_of(ox_router_place(&b->router, 0))->cfg, sizeof s->store);
     memcpy(&s->pulsar, &b->pulsar.config, sizeof s->pulsar);
+    memcpy(&s->kafka, &b->kafka.settings, sizeof s->kafka);
     s->ownership = b->ownership_settings;
     s->cache_bytes = b->mledgers.cache_bytes;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;

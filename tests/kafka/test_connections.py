@@ -1,11 +1,15 @@
 """The listener, version negotiation and requests that cannot be answered."""
 
 import contextlib
+import mmap
 import socket
 import struct
+from pathlib import Path
+from random import Random
 
 import pytest
-from protocol import Connection, Error
+from protocol import MESSAGES, Connection, Error
+from samples import sample
 from server import free_port
 
 SOFTWARE = {"client_software_name": "test", "client_software_version": "1.0"}
@@ -20,6 +24,19 @@ def test_api_versions_from_a_newer_client(connection):
     assert connection.receive(20) == struct.pack(">iihihhh", 16, 1, Error.UNSUPPORTED_VERSION, 1, 18, 0, 4)
     answers = [connection.call("ApiVersions", version, **SOFTWARE) for version in range(5)]
     assert all(answer.error_code == Error.NONE and answer.api_keys == answers[0].api_keys for answer in answers)
+
+
+def test_every_advertised_version_is_answered(broker):
+    random, names = Random(1), {message.api_key: message.api for message in MESSAGES.values()}
+    prompt = {"Produce": {"acks": -1}, "Fetch": {"max_wait_ms": 0}, "JoinGroup": {"group_id": ""}}
+    with Connection(broker.bootstrap) as connection:
+        connection.create_topic("a", 2)
+        for api in connection.call("ApiVersions", 0).api_keys:
+            name = names[api.api_key]
+            for version in [*range(3 if name == "Produce" else api.min_version, api.max_version + 1)] * 5:
+                fields = sample(random, MESSAGES[f"{name}Request"], version) | prompt.get(name, {})
+                connection.call(name, version, **fields)
+    assert not broker.events("kafka.request.rejected")
 
 
 @pytest.mark.parametrize("name", ["", "-a", "a.", "a b"])
@@ -38,6 +55,7 @@ def test_sasl_on_a_plain_listener(connection):
     [
         (frame(200, 0), "API key 200 is not supported"),
         (frame(-1, 0), "API key -1 is not supported"),
+        (frame(0, 2, bytes(10)), "Produce version 2"),
         (frame(3, 99), "Metadata version 99"),
         (frame(19, 1, bytes(9)), "CreateTopics version 1"),
         (frame(3, 1, b"\0\0\0\1\0\5ab"), "Metadata version 1"),
@@ -57,6 +75,20 @@ def test_an_unreadable_request_closes_only_its_connection(server, connection, da
     assert connection.call("ApiVersions", 0).error_code == Error.NONE
     if hasattr(server, "events"):
         assert reason in server.events("kafka.request.rejected")[-1]
+
+
+def test_announced_bytes_take_no_memory(broker):
+    def resident_pages():
+        return int(Path(f"/proc/{broker.process.pid}/statm").read_text().split()[1])
+
+    before = resident_pages()
+    with contextlib.ExitStack() as stack:
+        *slow, other = (stack.enter_context(Connection(broker.bootstrap)) for _ in range(9))
+        for data in (struct.pack(">i", 96 << 20), bytes(100)):
+            for connection in slow:
+                connection.sendall(data)
+            assert other.call("ApiVersions", 0).error_code == Error.NONE
+        assert (resident_pages() - before) * mmap.PAGESIZE < 192 << 20  # a sanitizer takes an eighth of the 768 MiB
 
 
 def test_the_listener_can_be_turned_off(new_broker):

@@ -194,6 +194,8 @@ static void session_check_idle(struct ox_timer *timer)
     ox_timer_start(timer, OX_MIN(IDLE_CHECK_NS, idle_ns));
     if (silent_ns >= IDLE_CHECK_NS)
         ox_frame_reader_idle(&s->reader);
+    if (s->paused && ox_stream_peer_ended(s->stream)) // a paused stream does not report its end
+        kafka_session_cancel(s);
     if (waits_for_server)
         return;
     if (ox_link_linked(&s->receiving) && silent_ns >= STALLED_NS_MAX)

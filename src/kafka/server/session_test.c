@@ -159,6 +159,19 @@ static void test_a_lost_connection_and_a_stop_cancel_once(void **state)
     assert_non_null(kafka_wait(&t->w, call));
 }
 
+static void test_a_client_that_leaves_is_noticed_while_its_connection_is_not_read(void **state)
+{
+    struct world *t = *state;
+    struct ox_op close;
+    send_heartbeat(t, 0);
+    send_heartbeat(t, 0);
+    ox_op_init(&close, ox_sim_loop(t->w.client_node), ox_sim_done, "close");
+    ox_kafka_client_close(t->w.clients[0], &close);
+    t->w.clients[0] = ox_kafka_client_new(ox_sim_net(t->w.client_node), "broker", 9092, "test");
+    ox_sim_run_for(t->w.rig.sim, 60 * OX_SEC);
+    assert_true(ox_list_empty(&t->w.kafka.sessions));
+}
+
 static void test_only_idle_connections_expire(void **state)
 {
     struct world *t = *state;
@@ -193,6 +206,7 @@ int main(void)
         TEST(test_one_connection_cannot_take_all_memory),
         TEST(test_unread_responses_stop_further_requests),
         TEST(test_a_lost_connection_and_a_stop_cancel_once),
+        TEST(test_a_client_that_leaves_is_noticed_while_its_connection_is_not_read),
         TEST(test_only_idle_connections_expire),
         TEST(test_connections_beyond_the_limit_are_closed),
     };

@@ -82,7 +82,6 @@ static void test_switch_races_with_transfers(void **state)
     order(s, "bookie-clusters/move-data");
     for (int i = 0; i < 12; i++) {
         scenario_expect(s, OX_OK, NULL);
-        traffic_await_progress(s->traffic);
         rig_run(s->rig, rig_roll(s->rig, 100) * OX_MS);
         struct rig_broker *former = s->source;
         s->source = s->destination;

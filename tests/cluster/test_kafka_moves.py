@@ -1,0 +1,27 @@
+"""Kafka clients on BookKeeper, while partitions change their owner and their bookie cluster and a broker is killed."""
+
+from protocol import Connection, Error
+from records import Load
+from test_switch import move, register
+
+PARTITION = "load-partition-0"
+
+
+def test_load_survives_transfers_a_switch_and_a_kill(brokers, cluster_b):
+    first, second = brokers.start(2, "metadataStoreSessionTimeoutMillis=6000")
+    with Load(f"{first.bootstrap},{second.bootstrap}", "load") as load:
+        for destination in (first, second, first):
+            load.advance()
+            brokers.move(PARTITION, destination)
+        load.advance()
+        with Connection(second.bootstrap) as connection:
+            response = connection.call("Produce", 10, acks=1, topic_data=[{"name": "load", "partition_data": [{}]}])
+        result, (leader,) = response.responses[0].partition_responses[0], response.node_endpoints
+        assert (result.error_code, f"{leader.host}:{leader.port}") == (Error.NOT_LEADER_OR_FOLLOWER, first.bootstrap)
+        register(first, "b", cluster_b.uri)
+        move(first, "b")
+        load.advance()
+        first.kill()
+        load.advance()
+    epochs = [m.leader_epoch() for m in load.consumed if m.partition() == 0]
+    assert epochs == sorted(epochs) and len(set(epochs)) >= 4
