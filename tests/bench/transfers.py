@@ -120,11 +120,13 @@ def measure(nodes: list[Node], topics: list[str], args: argparse.Namespace) -> R
         call(nodes[0], "GET", f"/lookup/v2/topic/{topic_path(topic)}")
     move(nodes[1], nodes[0])
     command = [go_program("pauses"), nodes[0].url, str(args.rate), *topics[: args.producers]]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
-        result = Result()
-        window(client, 0)
-        for number in range(-args.warm_up, args.moves):
-            load_topics(nodes[0], topics[args.producers :])
+    result = Result()
+    for number in range(-args.warm_up, args.moves):
+        load_topics(nodes[0], topics[args.producers :])
+        # A new client for each move, so that one that stays paused does not spoil the later moves.
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+            window(client, 0)
+            window(client, 15 if number == -args.warm_up else 1)
             measure_move(client, nodes, result if number >= 0 else Result())
     return result
 
@@ -159,7 +161,7 @@ def show(results: dict[str, Result]) -> None:
         for what, pauses in rows.items():
             buckets = [bisect.bisect_left(BOUNDS_MS, pause) for pause in pauses]
             counts = "".join(f"{buckets.count(i):>7}" for i in range(len(BOUNDS_MS)))
-            print(f"{name + ', ' + what:<30}{counts}{statistics.median(pauses):>8.0f}{max(pauses):>8.0f}")
+            print(f"{name + ', ' + what:<30}{counts}{statistics.median(pauses or [0]):>8.0f}{max(pauses or [0]):>8.0f}")
 
 
 def judge(results: dict[str, Result], takeover: float, session: int) -> Report:
@@ -172,7 +174,7 @@ def judge(results: dict[str, Result], takeover: float, session: int) -> Report:
         report.line(f"{name}: topics still paused after 10 s (not in the table)", result.stalled, "", none)
     longest = max(results["Oxbow"].publish_ms)
     report.line("Oxbow: longest publish pause", longest, "ms", 200)
-    if "Pulsar" in results:
+    if "Pulsar" in results and results["Pulsar"].publish_ms:
         report.line("as a share of Pulsar's", longest / max(results["Pulsar"].publish_ms), "", 0.25)
     report.line(f"Oxbow: takeover after kill -9, with a session of {session} s", takeover, "s", session + 2)
     return report

@@ -77,7 +77,7 @@ func (s *stream) publish(start time.Time, interval time.Duration) {
 	for number := 0; ; number++ {
 		time.Sleep(time.Until(start.Add(time.Duration(number) * interval)))
 		payload := make([]byte, 100)
-		binary.BigEndian.PutUint64(payload, uint64(number))
+		binary.BigEndian.PutUint64(payload, uint64(start.UnixNano())+uint64(number)) // unique across runs
 		s.producer.SendAsync(context.Background(), &pulsar.ProducerMessage{Payload: payload}, s.answered)
 	}
 }
