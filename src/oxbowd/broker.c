@@ -438,7 +438,8 @@ static ox_step start_balancer(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     if (s->err != OX_OK)
         return OX_GOTO(s, start_registered);
-    struct ox_balancer_config config = {&b->shard, settings_balance(b->config), b->take_meta ? NULL : ox_posix_thread_cpu_ns};
+    settings_balance(b->config, &b->balance_settings);
+    struct ox_balancer_config config = {&b->shard, b->balance_settings, b->take_meta ? NULL : ox_posix_thread_cpu_ns};
     ox_seq_bind(s, &b->op, "oxbowd.balancer.open");
     ox_balancer_open(&config, &b->op, &b->balancer);
     return OX_WAIT(s, start_registered);

@@ -6,7 +6,7 @@
 #include "io/file.h"
 #include "io/seq.h"
 #include "io/stream.h"
-#include "move/ownership/ownership.h"
+#include "move/ownership/balance/balance.h"
 #include "move/storage/storage.h"
 #include "oxbowd/config/config.h"
 #include "oxbowd/dynamic.h"
@@ -59,6 +59,7 @@ struct oxbowd {
     struct ox_ownership *ownership; // NULL on embedded metadata
     struct ox_balancer *balancer;   // NULL on embedded metadata
     struct ox_ownership_settings ownership_settings;
+    struct ox_balance_settings balance_settings;
     struct opener opener;
     struct guard guard;
     struct owner generations; // its meta is set once it has started

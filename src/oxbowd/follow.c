@@ -54,9 +54,9 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
     if (b->config->logLevel != before->logLevel)
         b->log->level = (enum ox_log_level)b->config->logLevel;
     b->ownership_settings = settings_ownership(b->config);
-    struct ox_balance_settings balance = settings_balance(b->config);
+    settings_balance(b->config, &b->balance_settings);
     if (b->balancer)
-        ox_balancer_configure(b->balancer, &balance);
+        ox_balancer_configure(b->balancer, &b->balance_settings);
     if (b->router_made)
         follow_places(b);
     if (b->storage)

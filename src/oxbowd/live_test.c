@@ -136,6 +136,7 @@ struct snapshot {
     struct ox_pulsar_config pulsar;
     struct ox_kafka_settings kafka;
     struct ox_ownership_settings ownership;
+    struct ox_balance_settings balance;
     uint64_t cache_bytes;
     int64_t shutdown_ms;
     int level;
@@ -152,6 +153,7 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     memcpy(&s->pulsar, &b->pulsar.config, sizeof s->pulsar);
     memcpy(&s->kafka, &b->kafka.settings, sizeof s->kafka);
     s->ownership = b->ownership_settings;
+    memcpy(&s->balance, &b->balance_settings, sizeof s->balance);
     s->cache_bytes = b->mledgers.cache_bytes;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
     s->level = (int)b->log->level;

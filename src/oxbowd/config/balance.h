@@ -5,7 +5,7 @@
 #include "move/ownership/balance/balance.h"
 #include "oxbowd/config/config.h"
 
-// The values of the loadBalancer keys, in the balancer's units.
-struct ox_balance_settings settings_balance(const struct ox_config *c);
+// Fills in the values of the loadBalancer keys, in the balancer's units.
+void settings_balance(const struct ox_config *c, struct ox_balance_settings *s);
 
 #endif

@@ -64,7 +64,8 @@ static void test_config_everything_wrong_is_said_at_once(void **state)
         ox_str_get(&trouble.errors),
         "f:2: unknown key \"maxTopicPerNamespace\"; did you mean maxTopicsPerNamespace? (oxbowd --help-config lists "
         "all keys)\n"
-        "f:3: webServicePort: \"x\" is not a whole number from 0 to 65535; port of REST and metrics; 0: any free one\n"
+        "f:3: webServicePort: \"x\" is not a whole number from 0 to 65535; HTTP port for the REST API and metrics; 0: "
+        "any free port\n"
         "f: 2 keys of Pulsar's that Oxbow does not have: zookeeperServers, numIOThreads; take them out, or pass over "
         "them with --lenient");
     assert_int_equal(c.maxProducersPerTopic, 3);
@@ -122,6 +123,8 @@ static void test_config_values_as_text_and_one_by_one(void **state)
     for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++) {
         const struct ox_config_key *key = &ox_config_keys[i];
         struct ox_str text = {0};
+        if (key->optional) // "not set" has no text of its own
+            assert_int_equal(ox_config_set(&a, key->name, "", &error), OX_OK);
         ox_config_text(&a, key, &text);
         assert_int_equal(ox_config_set(&b, key->name, ox_str_get(&text), &error), OX_OK);
         assert_true(ox_config_same(&a, &b, key));
