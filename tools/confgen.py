@@ -187,7 +187,7 @@ def roff(text):
 
 
 def man(spec):
-    yield (".\\\" generated from spec/config.json by tools/confgen.py\n.TH OXBOWD.CONF 5 \"\" Oxbow \"Oxbow settings\"\n.SH NAME\noxbowd.conf \\- settings of the broker oxbowd\n"
+    yield (".\\\" generated from spec/config.json by tools/confgen.py\n.TH OXBOWD.CONF 5 \"\" Oxbow \"Oxbow settings\"\n.ad l\n.SH NAME\noxbowd.conf \\- settings of the broker oxbowd\n"
            ".SH DESCRIPTION\nEach line has the form\n.IR KEY = VALUE ,\nas in Pulsar\\(aqs broker.conf; lines that begin with\n.B #\nare comments, and so is the rest of a line after white space and\n.BR # .\nQuotes around a value are removed. An empty value is the default. "
            "An unknown key or an invalid value prevents start-up; the error gives the line and the closest known key.\n.PP\n"
            "The file is overridden by the environment\n.RB ( OXBOW_KEY ,\nupper or lower case, with or without underscores), then by\n.BR \\-\\-set ,\n"
@@ -197,8 +197,8 @@ def man(spec):
         yield f".SH {roff(title).upper()}\n"
         for key in keys:
             live = " Live." if key.get("live") else ""
-            default = default_text(key) or "(empty)"
-            yield f".TP\n.B {roff(key['name'])}\n{roff(key['help'])}. Allowed: {roff(allowed(key))}. Default: {roff(default)}.{live}\n"
+            default = roff(default_text(key) or "(empty)").replace(".", ".\\:")  # class names may break at a dot
+            yield f".TP\n.B {roff(key['name'])}\n{roff(key['help'])}. Allowed: {roff(allowed(key))}. Default: {default}.{live}\n"
     yield ".SH SEE ALSO\n.BR oxbowd (8),\n.BR oxbowctl (1)\n"
 
 

@@ -44,7 +44,8 @@ def test_what_is_copied_exists_and_is_not_ignored(found):
 
 def test_all_folders_of_the_build_are_copied(found):
     copied = {source for rest in found[0].all("COPY") for source in rest.split()[:-1]}
-    folders = re.search(r"foreach\(folder(.*?)\)", (TOP / "CMakeLists.txt").read_text(), re.S).group(1).split()
+    folders = re.findall(r"(\S+)/CMakeLists.txt", (TOP / "CMakeLists.txt").read_text())
+    assert "src" in folders
     wanted = {folder.split("/")[0] for folder in folders} - {"tests"} | {"cmake", "CMakeLists.txt", "CMakePresets.json"}
     scripts = {word.split("/")[0] for path in (TOP / "src").rglob("CMakeLists.txt") for word in re.findall(r"\b(?:tools|spec)/[\w./-]+", path.read_text())}
     installed = {word.split("/")[0] for word in re.findall(r"\$\{source\}/([\w./-]+)", (TOP / "packaging/install.cmake").read_text())}
