@@ -2,6 +2,7 @@
 #ifndef CLIENT_KAFKA_CLIENT_H
 #define CLIENT_KAFKA_CLIENT_H
 
+#include "client/kafka/security.h"
 #include "io/stream.h"
 #include "wire/kafka/codec.h"
 
@@ -9,7 +10,8 @@ struct ox_kafka_client;
 
 // One request and its response. Zero it before its first use; it must not move afterwards.
 // Errors: UNSUPPORTED or TOO_BIG (the request cannot be encoded). These fail every call on the connection, whether or
-// not it took effect: those of ox_net_connect, DISCONNECTED, TIMEOUT, MALFORMED, TOO_BIG, SHUTDOWN.
+// not it took effect: those of ox_net_connect, DISCONNECTED, TIMEOUT, MALFORMED, TOO_BIG, SHUTDOWN, and ACCESS (a
+// certificate, the credentials or the security protocol is wrong).
 struct ox_kafka_call {
     struct ox_op op;
     enum ox_kafka_api_key key; // in
@@ -26,6 +28,12 @@ struct ox_kafka_call {
 
 // A client that connects with its first call, and again with the first call after a failure. Strings are copied.
 struct ox_kafka_client *ox_kafka_client_new(struct ox_net *net, const char *host, uint16_t port, const char *client_id);
+// Makes every connection use TLS and SASL as `security` says, and takes a reference to it. Call it before the first
+// call. The client logs in again before its SASL session expires.
+void ox_kafka_client_secure(struct ox_kafka_client *c, struct ox_kafka_security *security);
+// Why the connection last failed, for the user: it names the broker, and says whether the address, a certificate or
+// the password is wrong. It is empty before any failure. Borrowed until control returns to the loop.
+const char *ox_kafka_client_error(const struct ox_kafka_client *c);
 // Fails the pending calls with SHUTDOWN, closes the connection and frees the client; then op finishes.
 void ox_kafka_client_close(struct ox_kafka_client *c, struct ox_op *op);
 // Starts a call. The request is encoded before this returns. The caller bounds the number of calls in flight.

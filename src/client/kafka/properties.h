@@ -1,0 +1,28 @@
+// properties.h - the client.properties files of Kafka's clients, without I/O.
+// Every `why` receives one sentence for the user after an error. It never contains a secret.
+#ifndef CLIENT_KAFKA_PROPERTIES_H
+#define CLIENT_KAFKA_PROPERTIES_H
+
+#include "base/kv.h"
+#include "base/str.h"
+
+// Sets the properties of a file in `properties`. The syntax is that of java.util.Properties. Like Kafka, it trims
+// values. It also accepts a byte order mark and UTF-16. Errors: INVALID (`why` names the line).
+enum ox_err ox_kafka_properties_parse(const char *text, size_t len, struct ox_kv *properties,
+                                      struct ox_str *why) OX_CHECKED;
+
+// Appends the contents of a file to `contents`.
+typedef enum ox_err (*ox_kafka_read_fn)(void *context, const char *path, struct ox_str *contents);
+// Replaces each property that names a key or certificate file (ssl.truststore.location, ...) with one that holds the
+// file in base64 (ssl.truststore.base64, ...), so that the properties work on any machine.
+// Errors: those of `read`; INVALID (a JKS store, for which `why` gives the command that converts it).
+enum ox_err ox_kafka_properties_embed(struct ox_kv *properties, ox_kafka_read_fn read, void *context,
+                                      struct ox_str *why) OX_CHECKED;
+
+// True if the value of a property must not appear in logs or responses.
+bool ox_kafka_property_is_secret(const char *key);
+
+// Sets the options of the login module in a sasl.jaas.config value in `options`. Errors: INVALID.
+enum ox_err ox_kafka_jaas_parse(const char *text, struct ox_kv *options, struct ox_str *why) OX_CHECKED;
+
+#endif
