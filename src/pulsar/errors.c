@@ -12,6 +12,7 @@ Oxpb__ServerError server_error(enum ox_err err)
     case OX_E_BUSY:
     case OX_E_TIMEOUT:
     case OX_E_DISCONNECTED:
+    case OX_E_TLS:
     case OX_E_CONNECTION_REFUSED:
     case OX_E_TOPIC_FENCED:
     case OX_E_FENCED:
