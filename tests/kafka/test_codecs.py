@@ -1,6 +1,7 @@
 """The generated C codecs in every version: round trips, and byte equality with Kafka's Java codecs."""
 
 import base64
+import copy
 import io
 import subprocess
 import zipfile
@@ -24,15 +25,26 @@ def transcode(command, cases):
     return list(zip(cases, output.splitlines(), strict=True))
 
 
-@pytest.fixture(scope="module")
-def cases():
+def sample_cases(messages):
     random = Random(1)
     return [
         (name, version, version, Codec(name, version).write(sample(random, message, version, chance)))
-        for name, message in MESSAGES.items()
+        for name, message in messages.items()
         for version in message.valid
         for chance in (0, 0.3, 0.5, 0.8, 0.8, 1, 1, 1, 1, 1)
     ]
+
+
+def stock_messages():
+    """Our messages without the one field that Kafka's lack: the caller's topic id in CreateTopics."""
+    messages = copy.deepcopy(MESSAGES)
+    assert messages["CreateTopicsRequest"].fields[0].struct.fields.pop().name == "TopicId"
+    return messages
+
+
+@pytest.fixture(scope="module")
+def cases():
+    return sample_cases(MESSAGES)
 
 
 @pytest.fixture(scope="module")
@@ -58,10 +70,10 @@ def test_truncated_messages_are_refused(cases):
     assert {text for _, text in transcode(OXBOW, cut)} == {"invalid"}
 
 
-def test_bytes_equal_those_of_the_java_codecs(cases, kafka_schemas):
+def test_bytes_equal_those_of_the_java_codecs(kafka_schemas):
     """Writing in another version than was read also compares the defaults and the ignorable fields."""
     random = Random(3)
-    shared = [case for case in cases if case[0] in kafka_schemas]
+    shared = [case for case in sample_cases(stock_messages()) if case[0] in kafka_schemas]
     shared += [(name, old, random.choice(list(MESSAGES[name].valid)), data) for name, old, _, data in shared]
     java = [*jvm.command("kafka"), TOP / "tests/kafka/codecs/Transcode.java"]
     assert len(shared) > 5000
@@ -71,7 +83,7 @@ def test_bytes_equal_those_of_the_java_codecs(cases, kafka_schemas):
 
 def test_layouts_equal_those_of_kafka(kafka_schemas):
     theirs = [message for name, text in kafka_schemas.items() for message in parse(name, text)]
-    ours = [MESSAGES[name] for name in kafka_schemas]
+    ours = [message for name, message in stock_messages().items() if name in kafka_schemas]
     assert [message.valid for message in ours] == [message.valid for message in theirs]
     evolution.check(theirs, ours)
     evolution.check(ours, theirs)

@@ -7,7 +7,7 @@ import sys
 import pytest
 from kafkagen import evolution, rules
 from kafkagen.model import PRIMITIVES, SchemaError
-from kafkagen.parse import parse
+from kafkagen.parse import parse, provisional_keys
 from protocol import MESSAGES, TOP
 
 ENTITIES = dict.fromkeys(["topicName", "groupId", "transactionalId", "mirrorName"], "string")
@@ -197,7 +197,8 @@ def test_the_schemas_are_compatible_with_the_last_release():
         if files := [
             name for name in git("ls-tree", "-r", "--name-only", commit, "spec/kafka").split() if ".json" in name
         ]:
-            previous = [each for name in files for each in parse(name, git("show", f"{commit}:{name}"))]
+            keys = provisional_keys(TOP / "spec/kafka")
+            previous = [each for name in files for each in parse(name, git("show", f"{commit}:{name}"), keys)]
             return evolution.check(previous, list(MESSAGES.values()))
     pytest.skip("not a Git checkout")
 

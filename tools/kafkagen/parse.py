@@ -4,6 +4,7 @@ import base64
 import json
 import math
 import re
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -126,18 +127,19 @@ class MessageParser:
         node.finish()
         return field
 
-    def message(self) -> Message:
+    def message(self, keys: Mapping[str, int]) -> Message:
         node = self.node
         for value in node.take("commonStructs", list, []):
             common = Node(node.where, value)
             self.declare(common.where, common.name)
             self.unparsed[common.name] = common
+        key = node.optional("apiKey", int)
         message = Message(
             where=node.where,
             name=node.name,
             fields=self.fields(node),
             kind=node.take("type", str),
-            api_key=node.optional("apiKey", int),
+            api_key=keys.get(re.sub(r"(Request|Response)$", "", node.name)) if key is None else key,
             valid=node.versions("validVersions"),
             flexible=node.versions("flexibleVersions"),
             latest_unstable=node.take("latestVersionUnstable", bool, False),
@@ -150,18 +152,27 @@ class MessageParser:
         return message
 
 
-def parse(file: str, text: str) -> list[Message]:
+def provisional_keys(folder: Path) -> dict[str, int]:
+    """The keys of the APIs whose schemas have no apiKey, by API name."""
+    file = folder / "provisional-keys.txt"
+    rows = re.findall(r"(?m)^(\d+) (\w+)$", file.read_text(encoding="utf-8")) if file.exists() else []
+    return {name: int(key) for key, name in rows}
+
+
+def parse(file: str, text: str, keys: Mapping[str, int] | None = None) -> list[Message]:
     """The messages of one file, which holds a message or a list of them. Lines that start with // are comments."""
     where = Location(file)
     try:
         value = json.loads(re.sub(r"(?m)^[ \t]*//.*$", "", text))
     except json.JSONDecodeError as error:
         raise SchemaError(where, "syntax", str(error)) from None
-    return [MessageParser(Node(where, each)).message() for each in (value if isinstance(value, list) else [value])]
+    values = value if isinstance(value, list) else [value]
+    return [MessageParser(Node(where, each)).message(keys or {}) for each in values]
 
 
 def load(folder: Path) -> list[Message]:
     """The messages of all files in and below a folder."""
     files = sorted(folder.rglob("*.json"))
     Location(str(folder)).require(files, "syntax", "no schema files found")
-    return [message for file in files for message in parse(str(file), file.read_text(encoding="utf-8"))]
+    keys = provisional_keys(folder)
+    return [message for file in files for message in parse(str(file), file.read_text(encoding="utf-8"), keys)]
