@@ -28,6 +28,8 @@ def wrong_range(key):
         return None if not {"min", "max", "unit"} & set(key) else "a range or a unit, but it is no number"
     if "min" not in key or "max" not in key:
         return "a number without min and max"
+    if key.get("optional") and key["default"] == "":
+        return None
     return None if key["min"] <= key["default"] <= key["max"] else "the default is outside the range"
 
 
@@ -41,8 +43,8 @@ def wrong(key):
     missing = {"name", "type", "default", "help"} - set(key)
     if missing:
         return f"without {', '.join(sorted(missing))}"
-    if not re.fullmatch(r"[a-z][A-Za-z0-9]*(\.[a-z][A-Za-z0-9]*)?", key["name"]):
-        return "not a key's name (letters and digits, at most one dot)"
+    if not re.fullmatch(r"[a-z][A-Za-z0-9]*([._][a-z][A-Za-z0-9]*)?", key["name"]):
+        return "not a key's name (letters and digits, at most one dot or underscore)"
     if set(key) - FIELDS:
         return f"unknown fields {sorted(set(key) - FIELDS)}"
     if key["type"] not in C_TYPES:

@@ -22,11 +22,9 @@ void ox_config_init(struct ox_config *c)
 {
     struct ox_str error = {0};
     memset(c, 0, sizeof *c);
-    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++) {
+    for (size_t i = 0; i < OX_CONFIG_KEY_COUNT; i++)
         OX_ASSERT(ox_config_set(c, ox_config_keys[i].name, ox_config_keys[i].default_text, &error) == OX_OK);
-        if (ox_config_keys[i].optional)
-            *(int64_t *)config_member(c, &ox_config_keys[i]) = OX_CONFIG_UNSET;
-    }
+    c->kafkaServicePort = OX_CONFIG_UNSET;
     ox_str_fini(&error);
 }
 
@@ -244,7 +242,7 @@ static bool config_same_name(const char *env, size_t env_len, const char *key)
     for (size_t i = 0; i < env_len; i++) {
         if (env[i] == '_')
             continue;
-        key += *key == '.';
+        key += *key == '.' || *key == '_';
         if (!*key || tolower((unsigned char)env[i]) != tolower((unsigned char)*key))
             return false;
         key++;
