@@ -1,0 +1,20 @@
+// pattern.h - comma-separated lists of POSIX extended regular expressions, each of which must match a whole name.
+#ifndef MOVE_MIRROR_SOURCE_PATTERN_H
+#define MOVE_MIRROR_SOURCE_PATTERN_H
+
+#include <regex.h>
+#include <stdbool.h>
+
+struct ox_patterns {
+    regex_t regex; // private
+    bool any;      // read-only: the list is valid and not empty
+};
+
+// Compiles a list, which may be NULL. False if it is invalid; it then matches nothing.
+bool ox_patterns_init(struct ox_patterns *p, const char *list);
+// True if a pattern of the list matches.
+bool ox_patterns_match(const struct ox_patterns *p, const char *name);
+// Frees the list.
+void ox_patterns_fini(struct ox_patterns *p);
+
+#endif
