@@ -154,6 +154,9 @@ void ox_mledger_unwait(struct ox_mledger *ml, struct ox_ml_waiter *w);
 void ox_mledger_close(struct ox_mledger *ml, struct ox_op *op);
 // Deletes cursors, ledgers and the node (order: facts 11), frees the log.
 void ox_mledger_delete(struct ox_mledger *ml, struct ox_op *op);
+// The first part of a deletion: everything but the node. After an error the log is freed. Otherwise only two calls may
+// follow: ox_mledger_delete, or ox_mledger_close, which leaves an empty log.
+void ox_mledger_empty(struct ox_mledger *ml, struct ox_op *op);
 // Looks what may be trimmed (slowest durable cursor, retention) and starts it if it is not running. Called by itself a little after the opening, on rollover, cursor moves and a timer.
 void ox_mledger_trim(struct ox_mledger *ml);
 // While on, consumed ledgers are kept unless their disk is full.

@@ -14,6 +14,9 @@ char *ox_ml_topic_dup(const char *log);
 struct ox_ml_admit {
     struct ox_op op;     // Errors: UNSUPPORTED (refused), and those of the stores (not known: try again)
     const char *refusal; // result, static: with UNSUPPORTED, the reason as a sentence for users; else NULL
+
+    struct ox_meta_get *node; // in, or NULL: gets the value and stat of the log's node, which saves the caller a read
+    bool has_node;            // result: `node` was filled in, and the caller owns its value
 };
 // Starts the check; log is borrowed until op is done.
 void ox_ml_admit(struct ox_ml_factory *f, struct ox_ml_admit *a, const char *log);

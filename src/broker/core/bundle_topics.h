@@ -14,6 +14,7 @@ struct ox_bundle_close {
     struct ox_op op;
     bool unused_only; // in: close only topics without clients, a few at a time, to leave the others undisturbed
     uint32_t closed;  // incremented for each topic
+    enum ox_err unclean; // set to the error of the first such log
     struct bundle_closing *closing; // private
 };
 void ox_bundle_close(struct ox_shard *sh, struct ox_bundle_close *op, const char *ns, struct ox_bundle bundle);

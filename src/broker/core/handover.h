@@ -28,6 +28,8 @@ struct ox_handover {
     uint32_t topics, producers, consumers;
     uint64_t relayed;  // publishes and acknowledgements passed on to the new owner
     uint64_t pause_ns; // the longest wait of a client; if left 0, the time from `release` to the end is recorded
+
+    enum ox_err close_err; // of the first topic that did not close cleanly
 };
 
 // Each step begins h->op and finishes it. It is canceled when the outcome no longer matters; a step may ignore that.

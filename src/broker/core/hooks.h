@@ -1,7 +1,9 @@
 // hooks.h - the topic life cycle, as seen by the features that attach to a topic.
 //
 //     created > admit > (the log opens) > policies_changed > load > opened > (serving)
-//     closing > (appends and pins end) > close > delete > (the log closes or is deleted) > gone > freed
+//     closing > (appends and pins end) > close > (the log closes) > gone > freed
+//
+// In a deletion, `close` is followed by: delete > (the messages are deleted) > purge > (the log's node is deleted)
 //
 // Hooks run in order of registration, except for `close` and `delete`, which run in reverse. Any hook may be NULL. They
 // also run for system topics and for non-persistent topics, whose `ml` is NULL.
@@ -28,6 +30,7 @@ struct ox_topic_hooks {
     ox_topic_event_fn closing; // the state is CLOSING or DELETING: cancel whatever would keep a pin for long
     ox_topic_step_fn close;    // the log is still open; an error is logged, and the close continues
     ox_topic_step_fn delete;   // only for a deletion; after an error the log is kept, so the deletion can be repeated
+    ox_topic_step_fn purge;    // likewise, for what messages depend on: they are gone by now, and `ml` is NULL
     ox_topic_event_fn gone;    // the topic is about to leave shard->topics
     ox_topic_event_fn freed;   // the last hold was released: free the attachment
 };

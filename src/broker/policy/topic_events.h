@@ -23,6 +23,7 @@ struct topic_events {
 
     // With several brokers (replica.h).
     struct ox_meta_watch signal;
+    struct ox_pos signalled; // the other brokers have been told about the events up to here
     struct ox_meta_get log_node;
     struct ox_peer_call fetch;
     bool again;                         // another reading must follow the one in progress
@@ -46,7 +47,7 @@ struct topic_events *topic_events_of(struct policy_scope *scope);
 extern const struct scope_source topic_events_source;
 // Follows the events while their topic is open, and removes the policies of a deleted topic.
 extern const struct ox_topic_hooks policy_hooks;
-// The `delete` hook.
+// The `purge` hook.
 void topic_policies_forget(struct ox_topic *t, struct ox_op *op);
 // A topic has been opened: if it holds its namespace's events, they are followed.
 void topic_events_opened(struct ox_topic *t);

@@ -41,6 +41,7 @@ struct ox_topic_policies_update {
     bool stored;               // result: it is in the log, so an error means that peers.broker has not confirmed it
     struct ox_peer_call peers; // read-only
     struct ox_meta_put signal; // private
+    bool signalled;            // private
     const json_t *request;     // private: of topic_policies_export
     json_t **ret_export;       // private
 };

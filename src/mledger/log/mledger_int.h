@@ -113,6 +113,7 @@ struct ml_ending {
     struct ox_seq seq;
     struct ox_op *op;
     bool remove;
+    bool keep_node;    // it pauses before the node is deleted
     bool waiting;      // for the log to be quiet
     enum ox_err first; // first error on the way
     struct ox_op step;

@@ -104,6 +104,8 @@ struct ox_broker_view {
 };
 // Returns the live brokers. The caller frees the array with ox_free.
 struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t *ret_count);
+// Likewise without the counts of bundles, which take a walk over all bundles.
+struct ox_broker_view *ox_ownership_members(const struct ox_ownership *o, size_t *ret_count);
 // True while this broker is the leader.
 bool ox_ownership_leads(const struct ox_ownership *o);
 

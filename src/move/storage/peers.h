@@ -42,5 +42,8 @@ enum ox_err ox_storage_peer_error(const char *name);
 // Checks that another broker could serve every topic: no embedded store takes new ledgers or holds any. It may be called
 // before ox_storage_start. Errors: CONFLICT (c->why says what to do), and those of the metadata store.
 void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, struct ox_ml_factory *f);
+// Completes that check once this broker has registered, after which no switch to an embedded store can begin: none may
+// have begun since the directive was read. Errors: as above.
+void ox_storage_confirm_shared(struct ox_storage *st, struct ox_storage_call *c);
 
 #endif

@@ -7,6 +7,7 @@
 
 #define OX_SCHEMA_BYTES_MAX (1u << 20) // of one definition
 #define OX_SCHEMA_DEPTH_MAX 128        // types nested in each other
+#define OX_SCHEMA_ALIASES_MAX 10000    // in one Avro definition
 #define OX_SCHEMA_FINGERPRINT_BYTES 32
 
 // The values are those of Pulsar's binary protocol. The stored format uses each value plus one.

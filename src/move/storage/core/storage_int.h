@@ -7,6 +7,7 @@
 
 #define STORAGE_NAME_MAX 64
 #define STORAGE_LIVE_BROKERS "/loadbalance/brokers"
+#define STORAGE_JOINS "/oxbow/node-ids" // each broker that joins writes this node
 #define STORAGE_REREAD_NS (10 * OX_SEC) // a watch is a hint: the directive is read again so often
 #define STORAGE_RETRY_NS (1 * OX_SEC)   // after something that may pass
 #define STORAGE_KEEP_FREE \
@@ -208,7 +209,11 @@ uint64_t storage_failures_count(const struct ox_storage *st);
 struct storage_put {
     struct ox_op op;
     int64_t version; // result
+    // In, if it has a path: a check that is atomic with the write. If it fails, the error is CONFLICT.
+    struct ox_meta_step guard;
     // private
+    struct ox_meta_step steps[2];
+    struct ox_meta_multi multi;
     struct ox_storage *st;
     char *path;
     struct ox_buf value;
