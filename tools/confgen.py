@@ -14,7 +14,7 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parent.parent
 SPEC, PULSAR, PAGE = TOP / "spec/config.json", TOP / "spec/pulsar_keys.json", TOP / "docs/configuration.md"
 MARK = re.compile(r"(<!-- keys: (\w+) -->\n)(.*?)(<!-- end -->)", re.S)
-FIELDS = {"name", "type", "default", "min", "max", "unit", "help", "values", "live", "optional", "own", "pulsar"}
+FIELDS = {"name", "type", "default", "min", "max", "unit", "help", "values", "live", "optional", "secret", "own", "pulsar"}
 C_TYPES = {"string": "char *", "bool": "bool ", "int": "int64_t ", "float": "double ", "enum": "int "}
 # How a key's name ends, and the unit that it promises; the first that fits counts.
 UNITS = (("RateMBPerSecond", "MiB/s"), ("BytesPerSecond", "bytes/s"), ("OpsPerSecond", "entries/s"), ("InSeconds", "s"), ("InSecs", "s"), ("Seconds", "s"), ("Second", "s"),
@@ -94,7 +94,8 @@ def header(keys, pulsar):
             "// One key.", "struct ox_config_key {", "    const char *name;", "    enum ox_config_type type;", "    size_t offset;",
             "    const char *default_text;", "    int64_t min, max;", "    const char *unit;", "    const char *help;",
             "    const char *const *values; // of an enum, NULL-terminated", "    bool live; // may change while the broker runs",
-            "    bool optional; // an int that may be OX_CONFIG_OFF or OX_CONFIG_UNSET", "};",
+            "    bool optional; // an int that may be OX_CONFIG_OFF or OX_CONFIG_UNSET",
+            "    bool secret; // its value is never shown", "};",
             f"#define OX_CONFIG_KEY_COUNT {len(keys)}", "extern const struct ox_config_key ox_config_keys[OX_CONFIG_KEY_COUNT];",
             "// Pulsar's keys that are not among them, sorted bytewise.",
             "struct ox_config_pulsar_key {", "    const char *name, *default_text;", "};",
@@ -113,7 +114,7 @@ def body(keys, pulsar):
         out.append(f"    {{{quote(key['name'])}, OX_CONFIG_{key['type'].upper()}, offsetof(struct ox_config, {member(key)}), "
                    f"{quote(default_text(key))}, {key.get('min', 0)}, {key.get('max', 0)}, {quote(key.get('unit', ''))}, "
                    f"{quote(key['help'])}, {values}, {'true' if key.get('live') else 'false'}, "
-                   f"{'true' if key.get('optional') else 'false'}}},")
+                   f"{'true' if key.get('optional') else 'false'}, {'true' if key.get('secret') else 'false'}}},")
     out += ["};", "", "const struct ox_config_pulsar_key ox_config_pulsar[OX_CONFIG_PULSAR_COUNT] = {"]
     out += [f"    {{{quote(name)}, {quote(default)}}}," for name, default in pulsar] + ["};", ""]
     return "\n".join(out)

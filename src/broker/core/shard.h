@@ -37,6 +37,7 @@ struct ox_shard {
     struct ox_meta *meta;           // public
     struct ox_router *router;       // public
     struct ox_ml_factory *mledgers; // public
+    struct ox_auth *auth;           // public: NULL without authentication
     struct ox_broker_config config; // public
     struct ox_owners owners;        // public after ox_shard_init
     void *handover_ctx;             // public: for the implementation of handover.h

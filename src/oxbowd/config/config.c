@@ -173,6 +173,10 @@ enum ox_err ox_config_set_pair(struct ox_config *c, const char *pair, struct ox_
 void ox_config_text(const struct ox_config *c, const struct ox_config_key *key, struct ox_str *out)
 {
     const void *value = config_value(c, key);
+    if (key->secret && **(char *const *)value) {
+        ox_str_adds(out, "********");
+        return;
+    }
     if (key->optional && *(const int64_t *)value < 0) {
         ox_str_adds(out, *(const int64_t *)value == OX_CONFIG_UNSET ? key->default_text : "");
         return;

@@ -27,7 +27,7 @@ const struct ox_config_key *ox_config_find(const char *name);
 enum ox_err ox_config_set(struct ox_config *c, const char *key, const char *value, struct ox_str *error) OX_CHECKED;
 // Sets "KEY=VALUE". Errors: as ox_config_set.
 enum ox_err ox_config_set_pair(struct ox_config *c, const char *pair, struct ox_str *error) OX_CHECKED;
-// Appends a key's value as it is written in a file.
+// Appends a key's value as it is written in a file, or asterisks for a secret.
 void ox_config_text(const struct ox_config *c, const struct ox_config_key *key, struct ox_str *out);
 // True if both have the same value of a key.
 bool ox_config_same(const struct ox_config *a, const struct ox_config *b, const struct ox_config_key *key);

@@ -5,8 +5,8 @@
 #ifndef TESTS_SIM_CLUSTER_RIG_H
 #define TESTS_SIM_CLUSTER_RIG_H
 
+#include "metastore/subtree.h"
 #include "move/ownership/records/bundle_record.h"
-#include "move/ownership/view/subtree.h"
 #include "oxbowd/broker.h"
 #include "sim/bookie/sim_bookie.h"
 

@@ -3,9 +3,9 @@
 #define MOVE_OWNERSHIP_BALANCE_BALANCE_INT_H
 
 #include "broker/core/topic_round.h"
+#include "metastore/subtree.h"
 #include "move/ownership/balance/balance.h"
 #include "move/ownership/records/json.h"
-#include "move/ownership/view/subtree.h"
 
 #define REPORTS_PATH "/oxbow/load"
 

@@ -2,9 +2,9 @@
 #ifndef MOVE_OWNERSHIP_VIEW_VIEW_H
 #define MOVE_OWNERSHIP_VIEW_VIEW_H
 
+#include "metastore/subtree.h"
 #include "move/ownership/records/bundle_record.h"
 #include "move/ownership/records/registration.h"
-#include "move/ownership/view/subtree.h"
 
 #define CHANNEL_PATH "/service_unit_state"
 #define LEADER_PATH "/loadbalance/extension/leader"

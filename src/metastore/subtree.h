@@ -1,8 +1,8 @@
 // subtree.h - follows the nodes at a fixed depth below a metadata path.
 //
 // Every node is watched. Watches are only hints, so failed reads are repeated and all nodes are read again in rotation.
-#ifndef MOVE_OWNERSHIP_VIEW_SUBTREE_H
-#define MOVE_OWNERSHIP_VIEW_SUBTREE_H
+#ifndef METASTORE_SUBTREE_H
+#define METASTORE_SUBTREE_H
 
 #include "metastore/metastore.h"
 

@@ -1,5 +1,5 @@
 // subtree.c - keeps a watch, and at most one read in flight, for each node of a metadata subtree.
-#include "move/ownership/view/subtree.h"
+#include "metastore/subtree.h"
 
 #include <string.h>
 
@@ -179,10 +179,10 @@ static void node_read(struct subtree_node *n)
     for (struct subtree_node *above = n; above; above = above->parent)
         above->reads++;
     if (n->depth == t->depth) {
-        ox_op_init(&n->get.op, t->meta->loop, node_got, "ownership.read");
+        ox_op_init(&n->get.op, t->meta->loop, node_got, "subtree.read");
         ox_meta_get(t->meta, &n->get, n->path);
     } else {
-        ox_op_init(&n->list.op, t->meta->loop, node_listed, "ownership.list");
+        ox_op_init(&n->list.op, t->meta->loop, node_listed, "subtree.list");
         ox_meta_children(t->meta, &n->list, n->path);
     }
 }

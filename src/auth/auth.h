@@ -1,0 +1,115 @@
+// auth.h - who a client is, and what it may do. The Pulsar, Kafka and HTTP ports all ask here.
+//
+// A broker without authentication has no struct ox_auth. The calls that accept NULL for it say so.
+#ifndef AUTH_AUTH_H
+#define AUTH_AUTH_H
+
+#include "base/list.h"
+#include "base/str.h"
+
+#define OX_AUTH_LOGIN_BYTES_MAX 65536U // the largest frame that a client may send before it has logged in
+#define OX_AUTH_LOGIN_SECONDS 10U      // how long a connection may take to log in
+
+struct ox_auth;
+struct ox_op;
+
+// ---- Authentication
+
+enum ox_auth_method { OX_AUTH_ANONYMOUS, OX_AUTH_TOKEN, OX_AUTH_BASIC, OX_AUTH_CERTIFICATE };
+
+// A client that has logged in. It owns its strings. Zeroed memory is a client that has not, and that may do nothing.
+struct ox_principal {
+    char *role;          // Kafka calls it "User:ROLE"
+    char *proxy;         // the role of the proxy that acts for it, or NULL; both must have a permission
+    uint64_t expires_ms; // wall time; 0: never
+    char peer[64];       // "127.0.0.1:43210"
+};
+// Frees the strings and zeroes the struct.
+void ox_principal_fini(struct ox_principal *who);
+
+// True if authenticationProviders includes the method. ANONYMOUS needs anonymousUserRole.
+bool ox_auth_offers(const struct ox_auth *auth, enum ox_auth_method method);
+// Checks credentials: a JWT, "USER:PASSWORD", the common name of a certificate that TLS has verified, or nothing.
+// Returns NULL and sets *ret, or logs the refusal and returns its reason, a static sentence that the client may see.
+const char *ox_auth_login(struct ox_auth *auth, enum ox_auth_method method, const void *data, size_t len,
+                          const char *peer, struct ox_principal *ret) OX_CHECKED;
+// Logs a failed login that the caller has detected itself, and returns `why`.
+const char *ox_auth_login_failed(struct ox_auth *auth, const char *method, const char *peer, const char *why);
+// Applies proxyRoles after a login. `original` is the role for which the client claims to act, or NULL. If the client
+// is a proxy, that role becomes who->role. Returns NULL, or logs and returns why the combination is refused.
+const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, const char *original) OX_CHECKED;
+
+// ---- Authorization
+
+// What a request needs. A superuser may do all of these, and a tenant's admin all but the first within the tenant.
+enum ox_auth_action {
+    OX_AUTH_SUPERUSER,
+    OX_AUTH_ADMIN,
+    OX_AUTH_PRODUCE,
+    OX_AUTH_CONSUME,
+    OX_AUTH_LOOKUP,        // either of the two above
+    OX_AUTH_AUTHENTICATED, // any role
+    OX_AUTH_PUBLIC,        // not even a login
+};
+// The action's name in spec/ and in logs.
+const char *ox_auth_action_name(enum ox_auth_action action);
+
+// All strings are borrowed.
+struct ox_auth_request {
+    enum ox_auth_action action;
+    const char *ns;           // "tenant/namespace", a tenant, or NULL for the cluster
+    const char *topic;        // a full name in `ns`, or NULL for the whole namespace
+    const char *subscription; // for CONSUME: a subscription or Kafka group, or NULL
+    bool any_topic;           // without `topic`: a grant on one topic is enough (Kafka groups and transactional ids)
+    const void *kafka;        // for the ACLs: the request in Kafka's terms; NULL if it came through another port
+};
+
+// The decision. The first of these rules that applies decides:
+//
+//   1. Without authentication (`auth` is NULL) everything is allowed, and without a login nothing.
+//   2. Everything is allowed to a superuser, and to any role if authorization is off.
+//   3. An ACL denies.
+//   4. The role is an admin of the tenant.
+//   5. The subscription is reserved for other roles, or the topic is one that only brokers use.
+//   6. The role has a grant on the namespace or the topic, or an ACL allows.
+//   7. Everything else is denied.
+//
+// If `rule` is not NULL, a sentence that names the deciding rule is appended to it. Nothing is logged.
+bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
+                    struct ox_str *rule) OX_CHECKED;
+// Decides, and logs a refusal. `operation` names the command, API or route. `auth` may be NULL.
+bool ox_auth_check(struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
+                   const char *operation) OX_CHECKED;
+// Logs an administrative change with its principal. `auth` may be NULL.
+void ox_auth_audit(struct ox_auth *auth, const struct ox_principal *who, const char *operation, const char *object,
+                   const char *outcome);
+// True if authorizationEnabled is set. `auth` may be NULL.
+bool ox_auth_authorizes(const struct ox_auth *auth);
+
+// Kafka's ACLs, which are consulted for the requests of every port.
+enum ox_auth_acl_verdict { OX_AUTH_ACL_NONE, OX_AUTH_ACL_ALLOW, OX_AUTH_ACL_DENY };
+struct ox_auth_acls {
+    // If an ACL applies and `rule` is not NULL, a sentence that names it is appended.
+    enum ox_auth_acl_verdict (*match)(const struct ox_auth_acls *acls, const char *role, const char *peer,
+                                      const struct ox_auth_request *request, struct ox_str *rule);
+};
+// Sets the ACLs (borrowed), or removes them (NULL).
+void ox_auth_set_acls(struct ox_auth *auth, const struct ox_auth_acls *acls);
+
+// ---- Changes
+
+// For a port whose clients keep what they were once allowed: it must decide again for each of them.
+struct ox_auth_listener {
+    void (*changed)(struct ox_auth_listener *listener); // public: called from the loop
+    struct ox_link link;                                // private
+};
+// Adds a listener. `auth` may be NULL.
+void ox_auth_listen(struct ox_auth *auth, struct ox_auth_listener *listener);
+// Removes it, if it was added.
+void ox_auth_unlisten(struct ox_auth *auth, struct ox_auth_listener *listener);
+// Reports that the rules have changed. The listeners are called at the end of the loop iteration.
+void ox_auth_changed(struct ox_auth *auth);
+// Finishes once decisions reflect what is stored for a tenant or "tenant/namespace". Errors: the metadata store's.
+void ox_auth_sync(struct ox_auth *auth, struct ox_op *op, const char *name);
+
+#endif

@@ -1,0 +1,35 @@
+// service.h - creating and ending a broker's struct ox_auth.
+#ifndef AUTH_SERVICE_H
+#define AUTH_SERVICE_H
+
+#include "auth/auth.h"
+#include "auth/credentials/passwords.h"
+#include "auth/credentials/token.h"
+#include "metastore/metastore.h"
+
+struct ox_auth_config {
+    struct ox_token_rules tokens;   // without a key, tokens are not accepted
+    struct ox_passwords *passwords; // NULL: basic authentication is not accepted
+    bool certificates;
+    char *anonymous_role;       // or NULL
+    bool authorize;             // authorizationEnabled
+    bool wildcards;             // authorizationAllowWildcardsMatching
+    bool protect_metrics;       // authenticateMetricsEndpoint
+    bool authenticate_original; // authenticateOriginalAuthData
+    uint64_t refresh_ns;        // authenticationRefreshCheckSeconds; 0: connections outlive their tokens
+};
+// Frees what the members point to. Zeroed memory is allowed.
+void ox_auth_config_fini(struct ox_auth_config *config);
+
+// Takes over what the members of `give_config` point to. No role has a permission yet.
+struct ox_auth *ox_auth_new(struct ox_loop *loop, const struct ox_auth_config *give_config);
+// The configuration, borrowed.
+const struct ox_auth_config *ox_auth_config_get(const struct ox_auth *auth);
+// Sets superUserRoles and proxyRoles, which are comma-separated lists.
+void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char *proxies);
+// Reads the permissions of all tenants and namespaces, and follows them from then on. Errors: the metadata store's.
+void ox_auth_start(struct ox_auth *auth, struct ox_meta *meta, struct ox_op *op);
+// Waits for the reads in flight and frees `auth`. No start or sync may be pending, and no listener left.
+void ox_auth_close(struct ox_auth *auth, struct ox_op *op);
+
+#endif
