@@ -19,7 +19,14 @@ struct ox_ml_observer {
     struct ox_pos last_visible; // the last entry before that which is not hidden
     bool owns_retention;        // may_trim replaces the log's retention; cursors still keep their backlog
     bool reads_tail;            // new entries go into the tail cache even if the log has no cursor
+    bool mirrored;              // the log is a copy of another cluster's, which clients must not change
 };
+
+// True if the log, which may be NULL, is being mirrored.
+static inline bool ox_ml_is_mirrored(const struct ox_mledger *ml)
+{
+    return ml && ml->observer && ml->observer->mirrored;
+}
 
 // True if cursors must not read the entry at `pos` yet.
 static inline bool ox_ml_is_undecided(const struct ox_mledger *ml, struct ox_pos pos)

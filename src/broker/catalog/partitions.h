@@ -58,6 +58,7 @@ void ox_partitions_create(struct ox_shard *sh, struct ox_partitions_create *op, 
 struct ox_partitions_update {
     struct ox_op op;
     uint32_t partitions;        // in: the new count; 0: the present one
+    bool by_mirror;             // in: a topic that is being mirrored may grow too
     uint32_t had;               // result: the count before
     const char *why;            // result on errors: static sentence or NULL
     struct ox_shard *shard;     // private
@@ -76,6 +77,7 @@ void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *op, 
 // Deletes a partitioned topic: it is marked first (nobody loads a partition any more; who came until then is reason to keep all of it), then its partitions go, then its own
 // policies and its node. Repeating it completes one that was cut off.
 // Errors: TOPIC_NOT_FOUND (not partitioned), BUSY (producers or consumers are connected and force is false; a partition is there and only_empty is true), those of the stores.
+// A topic that is being mirrored is refused with NOT_ALLOWED.
 // It works on any broker of a cluster. If a live broker does not say whether it has clients, the error is TIMEOUT.
 struct ox_partitions_delete {
     struct ox_op op;

@@ -12,4 +12,9 @@ struct ox_peer_request {
 // Starts to serve a request. `args` is borrowed until the operation finishes.
 void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const char *name, const struct json_t *args);
 
+// A request that a higher module serves, with the contract of ox_peer_serve.
+struct ox_peer_service {
+    void (*serve)(struct ox_peer_service *service, struct ox_peer_request *request, const struct json_t *args);
+};
+
 #endif

@@ -41,6 +41,7 @@ struct ox_shard {
     struct ox_broker_config config; // public
     struct ox_owners owners;        // public after ox_shard_init
     void *handover_ctx;             // public: for the implementation of handover.h
+    struct ox_peer_service *mirror_service; // public: serves the request "mirror" of other brokers, or NULL
 
     enum ox_shard_state state; // read-only
     struct ox_map topics;      // read-only: loaded (and loading) topics by full name: struct ox_topic.by_name

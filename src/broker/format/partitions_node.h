@@ -12,4 +12,18 @@ enum ox_err ox_partitions_decode(struct ox_buf node, uint32_t *ret_count, bool *
 // The node with that count and mark; all else that `before` has (empty: there is none) stays. The caller's.
 struct ox_buf ox_partitions_encode(struct ox_buf before, uint32_t count, bool deleted);
 
+#define OX_MIRRORED_TEXT "the topic is read-only while it is mirrored; `oxbowctl mirrors remove` fails it over"
+#define OX_MIRROR_MARK_PROPERTY "oxbow.mirror" // "RUN READ_ONLY EPOCH", in decimal
+
+// All members are zero in a topic that has never been mirrored.
+struct ox_mirror_mark {
+    int64_t run;    // identifies the time from one `add` to its failover; a later run has a higher number
+    bool read_only; // that run has not ended, so only the mirror appends
+    int32_t epoch;  // is added to the ownership epoch, so that the leader epoch is above that of every copied batch
+};
+// The mark in the property's value, which may be NULL. A value that cannot be read makes the topic read-only.
+struct ox_mirror_mark ox_mirror_mark_parse(const char *text);
+// The mark in a node.
+struct ox_mirror_mark ox_partitions_mark(struct ox_buf node);
+
 #endif

@@ -61,6 +61,8 @@ struct ox_partition_append {
     struct ox_op op;
     enum ox_partition_origin origin; // in
     struct ox_buf batch;             // in: borrowed until done
+    // in, for a mirror: the end of the log after the earlier appends. If one of them was refused, so is this one.
+    int64_t follows;
     // in: the marker's epoch is above that of the transaction it ends (KIP-890). An open transaction with the marker's
     // own epoch is then a later one, and the marker is refused as a delayed duplicate.
     bool bumped;
@@ -79,7 +81,7 @@ void ox_partition_verified(struct ox_partition_append *a, int16_t code, bool ret
 
 // Raises the log start offset durably. Errors: INVALID (negative or beyond the end), TOPIC_FENCED, those of the store.
 void ox_partition_delete_before(struct ox_partition *p, struct ox_op *op, int64_t offset);
-// False if the topic's cleanup.policy lacks "delete".
+// False if the topic's cleanup.policy lacks "delete", or the topic is being mirrored.
 bool ox_partition_may_delete(const struct ox_partition *p);
 
 // ---- reading

@@ -7,6 +7,7 @@
 #define KAFKA_TOPICS_CATALOG_H
 
 #include "base/kv.h"
+#include "broker/format/partitions_node.h"
 #include "kafka/server/server.h"
 #include "kafka/topics/names.h"
 
@@ -19,6 +20,7 @@ struct ox_kafka_topic {
     bool native;          // created through Kafka: it has Kafka's defaults rather than Pulsar's policies
     bool internal;        // a coordinator's state log, which clients may not change
     struct ox_kv configs; // those that were set, by Kafka's names
+    struct ox_mirror_mark mirror;
 };
 
 // The topic of a name, or NULL.

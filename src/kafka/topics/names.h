@@ -11,6 +11,7 @@
 #define OX_KAFKA_NAMESPACE "public/default"
 #define OX_KAFKA_OFFSETS_TOPIC "__consumer_offsets"
 #define OX_KAFKA_TRANSACTIONS_TOPIC "__transaction_state"
+#define OX_KAFKA_MIRRORS_TOPIC "__mirror_state"
 
 // NULL if Kafka clients may use this topic name, else a static sentence that says why not.
 const char *ox_kafka_name_check(const char *name);

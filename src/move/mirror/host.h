@@ -61,6 +61,7 @@ struct ox_mirror_topic_edit {
     // in, may be NULL: changes `mark`, again after each conflict. False leaves the whole topic unchanged.
     bool (*edit)(struct ox_mirror_topic_edit *e);
     struct ox_mirror_mark mark; // result
+    bool existed;               // result, also for `edit`
 };
 
 // `ctx` is passed to every function.

@@ -27,7 +27,7 @@ enum ox_mirror_state {
 // The name of a state, or NULL if the number is none.
 const char *ox_mirror_state_name(int state);
 
-// The properties of a mirror, besides those of client/kafka/security.h. A pattern is a POSIX extended regular
+// The properties of a mirror, besides those of client/kafka/security.h. A pattern is a regular
 // expression that must match the whole name, and a list of them is separated by commas.
 #define OX_MIRROR_BOOTSTRAP "bootstrap.servers"
 #define OX_MIRROR_TOPICS_INCLUDE "mirror.topics.include"             // patterns; default: none

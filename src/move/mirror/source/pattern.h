@@ -1,12 +1,11 @@
-// pattern.h - comma-separated lists of POSIX extended regular expressions, each of which must match a whole name.
+// pattern.h - comma-separated lists of regular expressions, each of which must match a whole name.
 #ifndef MOVE_MIRROR_SOURCE_PATTERN_H
 #define MOVE_MIRROR_SOURCE_PATTERN_H
 
-#include <regex.h>
 #include <stdbool.h>
 
 struct ox_patterns {
-    regex_t regex; // private
+    struct ox_topic_pattern *all; // private
     bool any;      // read-only: the list is valid and not empty
 };
 

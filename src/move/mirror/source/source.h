@@ -38,6 +38,8 @@ enum ox_err ox_source_new(const struct ox_mirror_host *host, const struct ox_kv 
 struct ox_source *ox_source_ref(struct ox_source *s);
 // Releases a reference; NULL is allowed. A pending call has its own.
 void ox_source_unref(struct ox_source *s);
+// When the source last answered a call, by the loop's clock.
+uint64_t ox_source_answered_ns(const struct ox_source *s);
 // Fails the pending calls and all later ones.
 void ox_source_close(struct ox_source *s);
 
