@@ -16,6 +16,10 @@ struct ox_op;
 // ---- Authentication
 
 enum ox_auth_method { OX_AUTH_ANONYMOUS, OX_AUTH_TOKEN, OX_AUTH_BASIC, OX_AUTH_CERTIFICATE };
+// The method's name in Pulsar's protocol.
+const char *ox_auth_method_name(enum ox_auth_method method);
+// The reverse, in any letter case. ANONYMOUS for NULL and for an unknown name.
+enum ox_auth_method ox_auth_method_find(const char *name);
 
 // A client that has logged in. It owns its strings. Zeroed memory is a client that has not, and that may do nothing.
 struct ox_principal {
@@ -80,6 +84,8 @@ bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, 
 // Decides, and logs a refusal. `operation` names the command, API or route. `auth` may be NULL.
 bool ox_auth_check(struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
                    const char *operation) OX_CHECKED;
+// What to tell the client about a request that was just denied. The caller frees it.
+char *ox_auth_refusal_dup(const struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request);
 // Logs an administrative change with its principal. `auth` may be NULL.
 void ox_auth_audit(struct ox_auth *auth, const struct ox_principal *who, const char *operation, const char *object,
                    const char *outcome);

@@ -2,6 +2,7 @@
 #ifndef PULSAR_PULSAR_H
 #define PULSAR_PULSAR_H
 
+#include "auth/auth.h"
 #include "broker/core/shard.h"
 #include "io/stream.h"
 #include "wire/proto.h"
@@ -31,6 +32,7 @@ struct ox_pulsar {
     struct ox_list closing;       // private: sessions that have ended and whose stream or requests have not
     struct ox_arena arena;        // private: of the command at work
     struct ox_op *close_op;       // private
+    struct ox_auth_listener permissions;         // private
     const struct session_transfer_ops *transfer; // private: NULL unless transfers are enabled
     uint64_t held_bytes;                         // private: commands held by all transfers
     struct ox_metric connections, connections_total, connections_accepted, connections_refused, connections_closed,

@@ -35,7 +35,7 @@
 struct ox_frame_reader {
     struct ox_slab *slab;     // private: being filled, or NULL
     size_t start, end;        // private: bytes read and not yet cut are slab->data[start..end)
-    size_t frame_bytes_max;   // read-only: limit of `total`
+    size_t frame_bytes_max;   // public: limit of `total`
     size_t command_bytes_max; // read-only: limit of the command's size
 };
 

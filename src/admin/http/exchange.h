@@ -6,6 +6,7 @@
 
 #include "admin/http/http.h"
 #include "admin/http/limits.h"
+#include "auth/auth.h"
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/mem.h"
@@ -38,6 +39,11 @@ struct admin_request {
     size_t count;
     enum ox_err path_err; // INVALID: a segment could not be decoded; TOO_BIG: too many
     struct ox_str body;
+
+    // Filled in by server->identify.
+    struct ox_principal principal;
+    const char *login_error; // static: why its credentials were refused, or NULL
+    bool stranger;           // authentication is on and it has not logged in, so its body must be small
 
     // Filled in by the REST layer. The server only frees these.
     struct ox_admin *admin;

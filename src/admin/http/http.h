@@ -49,6 +49,7 @@ struct http_head {
     const char *query;         // behind the question mark, NULL without one
     int minor;                 // of the version: 0 or 1
     const char *host, *origin; // those headers, or NULL
+    const char *authorization, *original_principal; // Authorization and X-Original-Principal, or NULL
     bool metadata_in_body;     // "Prefer: metadata-in-body", for the routes that return a message
     bool has_length;
     bool chunked;
