@@ -63,19 +63,37 @@ enum ox_err ox_net_listen(struct ox_net *net, const char *host, uint16_t port, s
     return net->body->listen(net, host, port, ret);
 }
 
+static void listener_accept_merged(struct ox_listener *second, struct ox_stream *give_s)
+{
+    struct ox_listener *l = second->owner;
+    l->accept(l, give_s);
+}
+
+void ox_listener_merge(struct ox_listener *l, struct ox_listener *give_second)
+{
+    OX_ASSERT(!l->merged && !give_second->merged);
+    l->merged = give_second;
+    give_second->owner = l;
+    give_second->accept = listener_accept_merged;
+}
+
 void ox_net_unlisten(struct ox_listener *l)
 {
+    if (l->merged)
+        l->merged->net->body->unlisten(l->merged);
     l->net->body->unlisten(l);
 }
 
 void ox_listener_pause(struct ox_listener *l)
 {
-    l->net->body->hold(l, true);
+    for (; l; l = l->merged)
+        l->net->body->hold(l, true);
 }
 
 void ox_listener_resume(struct ox_listener *l)
 {
-    l->net->body->hold(l, false);
+    for (; l; l = l->merged)
+        l->net->body->hold(l, false);
 }
 
 void ox_net_connect(struct ox_net *net, struct ox_op *op, const char *host, uint16_t port, struct ox_stream **ret)

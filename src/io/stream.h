@@ -1,4 +1,4 @@
-// stream.h - the stream port: byte streams (TCP; TLS later) with bounded queues, vectored writes and back-pressure, and listeners.
+// stream.h - the stream port: byte streams (TCP, or io/tls) with bounded queues, vectored writes and back-pressure, and listeners.
 #ifndef IO_STREAM_H
 #define IO_STREAM_H
 
@@ -44,6 +44,7 @@ struct ox_stream {
     size_t queued_bytes;                   // read-only: bytes written by the owner that the kernel hasn't taken
     size_t high_bytes, low_bytes;          // public: marks for `writable`; defaults OX_CONN_OUT_BYTES_HIGH and _LOW
     bool above_high;                       // read-only
+    bool secure;                           // read-only: it is a stream of io/tls
     char peer[64];                         // read-only: "127.0.0.1:43210"
 };
 
@@ -86,9 +87,12 @@ struct ox_listener {
     void (*accept)(struct ox_listener *l,
                    struct ox_stream *give_s); // set by the owner right after ox_net_listen; must set give_s->events
     void *owner;                              // public
+    struct ox_listener *merged;               // private
 };
 // Listens on host:port (port 0: any). Errors: ADDRESS_IN_USE, ACCESS, INVALID (host). The listener accepts from the next turn on.
 enum ox_err ox_net_listen(struct ox_net *net, const char *host, uint16_t port, struct ox_listener **ret) OX_CHECKED;
+// Makes `l` accept the connections of a second listener too. That one is then paused, resumed and closed with `l`.
+void ox_listener_merge(struct ox_listener *l, struct ox_listener *give_second);
 // Stops listening and frees the listener; accepted streams live on.
 void ox_net_unlisten(struct ox_listener *l);
 // Accepts nothing until ox_listener_resume: connections that come wait with the kernel, as many as it keeps. Neither call may be made before `accept` is set.

@@ -5,11 +5,11 @@ import tree
 # Third-party header (prefix) -> the folders that may include it. Test frameworks are for tests only.
 LIBRARIES = {
     "uv.h": {"io/posix"},
-    "openssl/": {"schema", "schema/compat", "metastore", "wire/bookkeeper"},  # digests of long names; ledger keys and HMAC digests
+    "openssl/": {"io/tls", "schema", "schema/compat", "metastore", "wire/bookkeeper"},  # digests of long names; ledger keys and HMAC digests
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "curl/": {"oxbowctl"},
-    "jansson.h": {"move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "move/mirror", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
+    "jansson.h": {"client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "move/mirror", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "pcre2.h": {"broker"},  # patterns of topic names
     "protobuf-c/": {"wire"},
     "zlib.h": {"base", "wire", "wire/records"},  # a checksum; compression

@@ -1,11 +1,13 @@
 // lanes.c - helper threads: each takes one job at a time from its lane; finished jobs come back to the loop in batches.
 #include <sched.h>
+#include <sys/resource.h>
 
 #include "base/assert.h"
 #include "io/posix/posix_int.h"
 
 #define LOOP_LOOK_NS (300 * OX_MS / 1000) // the loop looks so long for the end of a journal job before it sleeps
 #define LANE_LOOK_NS (50 * OX_MS / 1000)  // a journal lane so long for its next job
+#define LANE_TLS_NICE 5                   // handshakes give way to the traffic of connected clients
 
 // Looks for the next job for a while: who answers an append at once wakes no sleeping thread. Whoever else can run on this processor goes first.
 static void lane_look(struct posix_lane *lane)
@@ -43,6 +45,8 @@ static void lane_thread(void *arg)
 {
     struct posix_lane *lane = arg;
     void *stack = posix_crash_stack_new();
+    if (lane == &lane->owner->lanes[OX_LANE_TLS]) // on Linux, this affects only the calling thread
+        (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + LANE_TLS_NICE);
     for (struct ox_job *job; (job = lane_take(lane));) {
         job->run(job);
         lane_give_back(lane->owner, job);

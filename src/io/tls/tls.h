@@ -6,6 +6,7 @@
 #ifndef IO_TLS_TLS_H
 #define IO_TLS_TLS_H
 
+#include "base/stats/metrics.h"
 #include "base/str.h"
 #include "io/stream.h"
 
@@ -53,8 +54,8 @@ void ox_tls_upgrade(struct ox_tls *tls, struct ox_op *op, struct ox_stream *give
                     struct ox_stream **ret);
 // The reason for the latest TLS error of a connect or stream of this endpoint, or "". Valid until the next error.
 const char *ox_tls_failure(const struct ox_tls *tls);
-// When our certificate expires, in seconds since 1970, or 0 if there is none.
-int64_t ox_tls_expiry_s(const struct ox_tls *tls);
+// Publishes the metrics of a new endpoint until ox_tls_free, with `endpoint` as the value of the label of that name.
+void ox_tls_register_metrics(struct ox_tls *tls, struct ox_metrics *registry, const char *endpoint);
 
 // True if the stream is encrypted. This function and the next two take any stream.
 bool ox_tls_is_secure(const struct ox_stream *s);
@@ -62,5 +63,12 @@ bool ox_tls_is_secure(const struct ox_stream *s);
 const char *ox_tls_peer_name(const struct ox_stream *s);
 // The same for the whole subject, in the form of RFC 2253: "CN=app,O=Example".
 const char *ox_tls_peer_subject(const struct ox_stream *s);
+
+// Appends a small file of keys or credentials to `contents`. The call blocks.
+// Errors: INVALID, with a sentence appended to `why`.
+enum ox_err ox_tls_read_file(const char *path, struct ox_str *contents, struct ox_str *why) OX_CHECKED;
+// Converts the key, or else the certificates, of a file to unencrypted PEM, for libraries that do their own TLS.
+// False: a sentence was appended to `why`.
+bool ox_tls_read_as_pem(const struct ox_tls_source *file, bool key, struct ox_str *pem, struct ox_str *why) OX_CHECKED;
 
 #endif
