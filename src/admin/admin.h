@@ -17,6 +17,7 @@ struct ox_admin_config {
     const char *host;           // address to listen on, borrowed for the call
     uint16_t port;              // 0: any
     struct ox_net *net;
+    struct ox_listener *give_listener; // replaces the three members above, unless it is NULL
     struct ox_admin_limits limits;
     struct ox_admin_settings settings;
     void (*process)(struct ox_admin_process *ret); // tells of the process; NULL: nothing is known

@@ -174,7 +174,8 @@ static void attach_take_assignment(struct attach *a, struct ox_buf close)
     char *host;
     if (ox_proto_unpack(&oxpb__command_close_producer__descriptor, &attach_conn(a)->arena, close.data, close.len, &m))
         return;
-    const char *url = m->assigned_broker_service_url;
+    bool secure = ox_credentials_secure(a->client->credentials);
+    const char *url = secure ? m->assigned_broker_service_url_tls : m->assigned_broker_service_url;
     if (!url || ox_client_parse_url(url, &host, &a->lookup.port) != OX_OK)
         return;
     ox_free(a->lookup.host);

@@ -5,19 +5,30 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "client/client_int.h"
+#include "io/tls/tls.h"
 
 #define CLIENT_PORT 6650
+#define CLIENT_TLS_PORT 6651
+#define CLIENT_TLS_SCHEME "pulsar+ssl://"
 #define CLIENT_TIMEOUT_NS (30 * OX_SEC)
+
+bool ox_client_url_is_secure(const char *url)
+{
+    return strncmp(url, CLIENT_TLS_SCHEME, strlen(CLIENT_TLS_SCHEME)) == 0;
+}
 
 enum ox_err ox_client_parse_url(const char *url, char **ret_host, uint16_t *ret_port)
 {
-    if (strncmp(url, "pulsar://", 9) == 0)
+    bool secure = ox_client_url_is_secure(url);
+    if (secure)
+        url += strlen(CLIENT_TLS_SCHEME);
+    else if (strncmp(url, "pulsar://", 9) == 0)
         url += 9;
     bool bracket = url[0] == '[';
     const char *host = url + bracket;
     size_t len = strcspn(host, bracket ? "]" : ":/");
     const char *rest = host + len + (bracket && host[len] == ']');
-    int64_t port = CLIENT_PORT;
+    int64_t port = secure ? CLIENT_TLS_PORT : CLIENT_PORT;
     if (len == 0 || (bracket && host[len] != ']'))
         return OX_E_INVALID;
     if (*rest == ':') {
@@ -36,19 +47,29 @@ enum ox_err ox_client_parse_url(const char *url, char **ret_host, uint16_t *ret_
 
 enum ox_err ox_client_new(const struct ox_client_config *config, struct ox_client **ret)
 {
+    if (ox_client_url_is_secure(config->service_url) != ox_credentials_secure(config->credentials))
+        return OX_E_INVALID;
     struct ox_client *client = ox_malloc(sizeof *client);
     enum ox_err err = ox_client_parse_url(config->service_url, &client->host, &client->port);
     if (err != OX_OK) {
         ox_free(client);
         return err;
     }
-    client->net = config->net;
+    client->net = ox_credentials_net(config->credentials, config->net);
+    client->credentials = config->credentials;
     client->loop = config->net->loop;
     client->timeout_ns = config->timeout_ns ? config->timeout_ns : CLIENT_TIMEOUT_NS;
     client->patient = config->patient;
     ox_list_init(&client->conns);
     *ret = client;
     return OX_OK;
+}
+
+const char *ox_client_refusal(const struct ox_client *client, enum ox_err err)
+{
+    if (err == OX_E_TLS)
+        return ox_tls_failure(client->credentials->tls);
+    return err == OX_E_ACCESS ? client->refusal : "";
 }
 
 void ox_client_break(struct ox_client *client)

@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 #include "base/kv.h"
+#include "client/credentials.h"
 #include "io/loop.h"
 #include "io/stream.h"
 #include "wire/message_meta.h"
@@ -28,9 +29,10 @@ struct ox_client_call {
 };
 
 struct ox_client_config {
-    struct ox_net *net;      // borrowed for the client's life
-    const char *service_url; // "pulsar://host:port" or "host:port"; copied
-    uint64_t timeout_ns;     // of one request; 0: 30 s
+    struct ox_net *net;                 // borrowed for the client's life
+    const char *service_url;            // "pulsar://host:port" or "host:port"; copied
+    struct ox_credentials *credentials; // borrowed, or NULL; it has TLS exactly if the URL is "pulsar+ssl://host:port"
+    uint64_t timeout_ns;                // of one request; 0: 30 s
     bool patient; // keep trying to open producers and consumers where trying again may help, instead of answering the first error
 };
 
@@ -40,7 +42,11 @@ enum ox_err ox_client_new(const struct ox_client_config *config, struct ox_clien
 void ox_client_close(struct ox_client *client, struct ox_op *op);
 // Breaks all connections now, as a network failure would: producers and consumers attach again.
 void ox_client_break(struct ox_client *client);
-// Splits "pulsar://host:port", "host:port" or "host" (port 6650). *ret_host: to be given to ox_free. Errors: INVALID.
+// The cause of a call's TLS or ACCESS error that came without a text, or "". Borrowed until the loop runs again.
+const char *ox_client_refusal(const struct ox_client *client, enum ox_err err);
+// True for a pulsar+ssl:// URL.
+bool ox_client_url_is_secure(const char *url);
+// Splits "pulsar[+ssl]://host:port", "host:port" or "host" (port 6650, or 6651 with TLS). *ret_host: to be given to ox_free. Errors: INVALID.
 enum ox_err ox_client_parse_url(const char *url, char **ret_host, uint16_t *ret_port) OX_CHECKED;
 
 // How many partitions a topic has; 0: it is not partitioned.

@@ -13,11 +13,13 @@ struct attach;
 struct ox_client {
     struct ox_loop *loop;
     struct ox_net *net;
-    char *host; // of the service URL
+    struct ox_credentials *credentials; // or NULL
+    char *host;                         // of the service URL
     uint16_t port;
     uint64_t timeout_ns;
     bool patient;
-    uint64_t last_id; // of requests, producers and consumers
+    char refusal[OX_CLIENT_TEXT_BYTES]; // why a broker last refused to connect
+    uint64_t last_id;                   // of requests, producers and consumers
     struct ox_list conns;
     uint32_t attached; // producers and consumers that exist
     struct ox_op *closing;

@@ -17,7 +17,7 @@ static void test_url_forms(void **state)
         uint16_t port;
     } good[] = {{"pulsar://a:1", "a", 1},       {"a:65535", "a", 65535}, {"a", "a", 6650},
                 {"pulsar://a.b/", "a.b", 6650}, {"[::1]:7", "::1", 7},   {"pulsar://[::1]", "::1", 6650}};
-    const char *bad[] = {"", "pulsar://", "a:", "a:0", "a:65536", "a:1x", "a:1/x", "[::1", ":1", "pulsar+ssl://a"};
+    const char *bad[] = {"", "pulsar://", "a:", "a:0", "a:65536", "a:1x", "a:1/x", "[::1", ":1", "https://a"};
     char *host;
     uint16_t port;
     for (size_t i = 0; i < OX_COUNT(good); i++) {

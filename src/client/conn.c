@@ -170,6 +170,28 @@ static void conn_tick(struct ox_timer *timer)
     conn_expire_requests(conn, now);
 }
 
+// The result borrows from the credentials.
+static Oxpb__AuthData conn_login(const struct conn *conn)
+{
+    struct ox_credentials *c = conn->client->credentials;
+    Oxpb__AuthData login = OXPB__AUTH_DATA__INIT;
+    if (c && c->method) {
+        const char *data = ox_credentials_data(c);
+        login.auth_method_name = (char *)(uintptr_t)c->method;
+        login.has_auth_data = 1;
+        login.auth_data = (ProtobufCBinaryData){strlen(data), (uint8_t *)(uintptr_t)data};
+    }
+    return login;
+}
+
+static void conn_answer_challenge(struct conn *conn)
+{
+    Oxpb__AuthData login = conn_login(conn);
+    Oxpb__CommandAuthResponse response = OXPB__COMMAND_AUTH_RESPONSE__INIT;
+    response.response = &login;
+    ox_client_conn_write(conn, ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__AUTH_RESPONSE, &response.base));
+}
+
 static void conn_send_connect(struct conn *conn)
 {
     Oxpb__FeatureFlags flags = OXPB__FEATURE_FLAGS__INIT;
@@ -180,6 +202,10 @@ static void conn_send_connect(struct conn *conn)
     connect.has_protocol_version = 1;
     connect.protocol_version = CONN_PROTOCOL_VERSION;
     connect.feature_flags = &flags;
+    Oxpb__AuthData login = conn_login(conn);
+    flags.has_supports_auth_refresh = flags.supports_auth_refresh = connect.has_auth_data = login.has_auth_data;
+    connect.auth_method_name = login.auth_method_name;
+    connect.auth_data = login.auth_data;
     ox_client_conn_write(conn, ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__CONNECT, &connect.base));
 }
 
@@ -191,6 +217,7 @@ static enum ox_err conn_handshake(struct conn *conn, uint32_t type, struct ox_bu
         if (err != OX_OK)
             return err;
         ox_client_text(conn->text, error->message);
+        ox_client_text(conn->client->refusal, error->message);
         return ox_client_err_of_server(error->error);
     }
     if (type != OXPB__BASE_COMMAND__TYPE__CONNECTED)
@@ -277,6 +304,7 @@ static enum ox_err conn_command(struct conn *conn, uint32_t type, struct ox_buf 
         return conn_answered(conn, answer, type, sub);
     switch (type) {
     case OXPB__BASE_COMMAND__TYPE__PING: ox_client_conn_write(conn, ox_encode_pong(&conn->encoder)); return OX_OK;
+    case OXPB__BASE_COMMAND__TYPE__AUTH_CHALLENGE: conn_answer_challenge(conn); return OX_OK;
     case OXPB__BASE_COMMAND__TYPE__SEND_RECEIPT:
     case OXPB__BASE_COMMAND__TYPE__SEND_ERROR:
     case OXPB__BASE_COMMAND__TYPE__CLOSE_PRODUCER: return conn_to_peer(&conn->producers, type, sub, body);

@@ -42,14 +42,15 @@ static ox_step lookup_ask(struct ox_seq *s)
 // Takes the broker's address from an answer.
 static enum ox_err lookup_read(struct client_lookup *l, const Oxpb__CommandLookupTopicResponse *m)
 {
-    if (m->response == OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Failed || !m->broker_service_url) {
+    const char *url = ox_credentials_secure(l->client->credentials) ? m->broker_service_url_tls : m->broker_service_url;
+    if (m->response == OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Failed || !url) {
         ox_client_text(l->call.text, m->message ? m->message : "");
         return m->has_error ? ox_client_err_of_server(m->error) : OX_E_MALFORMED;
     }
     l->redirected = m->response == OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Redirect;
     l->authoritative = m->authoritative;
     char *host;
-    if (ox_client_parse_url(m->broker_service_url, &host, &l->port) != OX_OK)
+    if (ox_client_parse_url(url, &host, &l->port) != OX_OK)
         return OX_E_MALFORMED;
     ox_free(l->host);
     l->host = host;

@@ -25,14 +25,14 @@ struct ox_pulsar {
     struct ox_shard *shard;         // public
     struct ox_net *net;             // public
     struct ox_pulsar_config config; // public
+    struct ox_listener *listener;   // public: an open listener to take over, or NULL to open the configured port
     uint16_t port;                  // read-only: the real one
 
-    struct ox_listener *listener; // private
-    struct ox_list sessions;      // private
-    struct ox_list closing;       // private: sessions that have ended and whose stream or requests have not
-    struct ox_arena arena;        // private: of the command at work
-    struct ox_op *close_op;       // private
-    struct ox_auth_listener permissions;         // private
+    struct ox_list sessions;             // private
+    struct ox_list closing;              // private: sessions that have ended and whose stream or requests have not
+    struct ox_arena arena;               // private: of the command at work
+    struct ox_op *close_op;              // private
+    struct ox_auth_listener permissions; // private
     const struct session_transfer_ops *transfer; // private: NULL unless transfers are enabled
     uint64_t held_bytes;                         // private: commands held by all transfers
     struct ox_metric connections, connections_total, connections_accepted, connections_refused, connections_closed,

@@ -86,7 +86,7 @@ def test_lookups_answer_by_listener_name(new_broker, internal, default):
         ("advertisedListeners=pulsar://h:1", "NAME:pulsar://HOST:PORT"),
         ("advertisedListeners=a:pulsar://h", "NAME:pulsar://HOST:PORT"),
         ("advertisedListeners=a:pulsar://[::1:1", "NAME:pulsar://HOST:PORT"),
-        ("advertisedListeners=a:pulsar+ssl://h:1", "TLS"),
+        ("advertisedListeners=a:https://h:1", "has no pulsar:// URL"),
         ("advertisedListeners=a:pulsar://h:1,a:pulsar://h:2", "twice"),
         ("advertisedListeners=a:http://h:1", "no pulsar:// URL"),
         ("internalListenerName=a", "not in advertisedListeners"),

@@ -31,6 +31,7 @@ struct admin_request {
     struct http_connection *connection; // NULL once the client is gone
     struct ox_link link;                // in server->requests or server->answered
     bool dispatched;                    // a handler has it
+    bool secure;                        // it came over TLS
 
     // What the client sent.
     char *head_text; // holds the strings of `head`

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "broker/core/shard.h"
+#include "client/http/call.h"
 
 // ---- a broker that runs alone
 
@@ -62,6 +63,7 @@ struct ox_broker_info ox_owners_self(const struct ox_owners *o)
         .listeners = o->config->listeners,
         .kafka_address = o->kafka_address,
         .kafka_node_id = o->kafka_node_id,
+        .tls = o->tls,
     };
 }
 
@@ -83,10 +85,41 @@ bool ox_owners_leader(const struct ox_owners *o, struct ox_broker_info *ret)
     return o->ops->leader(o, ret);
 }
 
+void ox_owners_http_call(const struct ox_owners *o, const struct ox_broker_info *to, struct ox_http_call *call,
+                         const char *method, const char *target, const char *json)
+{
+    bool secure = ox_credentials_secure(o->credentials) && to->tls.web_url;
+    char *url = ox_asprintf("%s%s", secure ? to->tls.web_url : to->web_url, target);
+    call->credentials = o->credentials;
+    ox_http_call(o->net, call, method, url, json);
+    ox_free(url);
+}
+
+const char *ox_broker_address(const char *address, const char *tls_address, bool secure)
+{
+    if (secure)
+        return tls_address;
+    return address && tls_address && strcmp(address, tls_address) == 0 ? NULL : address;
+}
+
+char *ox_broker_dup_service_url(const struct ox_broker_info *broker, const char *listener, bool secure)
+{
+    char *url = ox_listeners_dup_url(&broker->listeners, listener, secure ? "pulsar+ssl://" : "pulsar://");
+    const char *own = ox_broker_address(broker->service_url, broker->tls.service_url, secure);
+    return url || (listener && *listener) || !own ? url : ox_strdup(own);
+}
+
 static void info_each_string(struct ox_broker_info *b, void (*visit)(const char **text))
 {
-    const char **strings[] = {
-        &b->id, &b->service_url, &b->web_url, &b->kafka_address, &b->listeners.list, &b->listeners.internal};
+    const char **strings[] = {&b->id,
+                              &b->service_url,
+                              &b->web_url,
+                              &b->kafka_address,
+                              &b->listeners.list,
+                              &b->listeners.internal,
+                              &b->tls.service_url,
+                              &b->tls.web_url,
+                              &b->tls.kafka_address};
     for (size_t i = 0; i < sizeof strings / sizeof *strings; i++)
         if (*strings[i])
             visit(strings[i]);

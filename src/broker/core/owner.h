@@ -11,8 +11,17 @@
 #include "io/op.h"
 
 struct ox_broker_config;
+struct ox_credentials;
+struct ox_http_call;
 struct ox_net;
 struct ox_owners;
+
+// The addresses of a broker's TLS ports. Each is NULL if that port is off.
+struct ox_tls_addresses {
+    const char *service_url;   // "pulsar+ssl://HOST:PORT"
+    const char *web_url;       // "https://HOST:PORT"
+    const char *kafka_address; // "HOST:PORT"
+};
 
 // A broker and its addresses. The strings are borrowed until the caller returns to the loop, unless stated otherwise.
 struct ox_broker_info {
@@ -22,6 +31,7 @@ struct ox_broker_info {
     struct ox_listeners listeners; // its advertised listeners
     const char *kafka_address;     // "HOST:PORT", or NULL if it has no Kafka listener
     int32_t kafka_node_id;         // valid with kafka_address
+    struct ox_tls_addresses tls;   // where a plain port is off, the address above repeats this one
 };
 
 enum ox_owner_state {
@@ -61,6 +71,8 @@ struct ox_owners {
     struct ox_net *net;                    // public: for calls to other brokers (client/http/call.h)
     const char *kafka_address;             // public: of this broker, borrowed; NULL without a Kafka listener
     int32_t kafka_node_id;                 // public: of this broker
+    struct ox_tls_addresses tls;           // public: of this broker, borrowed
+    struct ox_credentials *credentials;    // public: for calls to other brokers (client/credentials.h), or NULL
     const struct ox_broker_config *config; // private
 };
 
@@ -76,6 +88,10 @@ bool ox_owners_broker_at(const struct ox_owners *o, size_t index, struct ox_brok
 bool ox_owners_find_broker(const struct ox_owners *o, const char *id, struct ox_broker_info *ret) OX_CHECKED;
 // The leader. False while there is none.
 bool ox_owners_leader(const struct ox_owners *o, struct ox_broker_info *ret) OX_CHECKED;
+// Sends a request to a broker's HTTP or HTTPS port with this broker's credentials, like ox_http_call. `target` is the
+// percent-encoded path and query.
+void ox_owners_http_call(const struct ox_owners *o, const struct ox_broker_info *to, struct ox_http_call *call,
+                         const char *method, const char *target, const char *json);
 
 // What this broker knows now about a topic's owner, without I/O. NONE is no proof that the topic has no owner.
 struct ox_owner ox_owner_check(const struct ox_owners *o, const struct ox_topic_name *topic);
@@ -92,6 +108,12 @@ void ox_owner_lookup_hash(struct ox_owners *o, struct ox_owner_lookup *lookup, c
 void ox_owner_lookup_fini(struct ox_owner_lookup *lookup);
 // For implementations: finishes a lookup successfully with a copy of `owner`.
 void ox_owner_lookup_finish(struct ox_owner_lookup *lookup, const struct ox_owner *owner);
+
+// Chooses between a member of ox_broker_info and its counterpart in `tls`. NULL if that port is off.
+const char *ox_broker_address(const char *address, const char *tls_address, bool secure);
+// A broker's plain or TLS service URL for an advertised listener, or NULL if it has none. A NULL or empty name means
+// the internal listener. The caller frees the result.
+char *ox_broker_dup_service_url(const struct ox_broker_info *broker, const char *listener, bool secure);
 
 // A copy that owns its strings. Free it with ox_broker_info_fini.
 struct ox_broker_info ox_broker_info_dup(const struct ox_broker_info *broker);

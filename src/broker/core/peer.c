@@ -106,10 +106,10 @@ static ox_step peer_send(struct ox_seq *s)
                 ox_err_name(p->http.op.err));
         return OX_FINISH(s, OX_E_TIMEOUT);
     }
-    char *url = ox_asprintf("%s" OX_PEER_PATH "/%s", p->broker.web_url, p->name);
+    char *url = ox_asprintf(OX_PEER_PATH "/%s", p->name);
     p->http.timeout_ns = p->deadline_ns - now;
     ox_op_init(&p->http.op, s->loop, peer_http_done, p->name);
-    ox_http_call(p->shard->owners.net, &p->http, "POST", url, p->args);
+    ox_owners_http_call(&p->shard->owners, &p->broker, &p->http, "POST", url, p->args);
     ox_free(url);
     ox_timer_start(&p->tick, PEER_TICK_NS);
     return OX_WAIT(s, peer_answered);

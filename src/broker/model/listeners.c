@@ -57,14 +57,16 @@ static bool address_is_valid(const char *address)
 static const char *listener_fault(const struct listener *l, const char *list, const char *rest)
 {
     struct listener other;
-    const char *scheme = listener_has_scheme(l, "http://") ? "http://" : "pulsar://";
-    if (listener_has_scheme(l, "pulsar+ssl://") || listener_has_scheme(l, "https://"))
-        return "needs TLS, which this version does not support";
+    static const char *const schemes[] = {"pulsar+ssl://", "http://", "https://"};
+    const char *scheme = "pulsar://";
+    for (size_t i = 0; i < OX_COUNT(schemes); i++)
+        if (listener_has_scheme(l, schemes[i]))
+            scheme = schemes[i];
     if (!listener_has_scheme(l, scheme) || !address_is_valid(l->url + strlen(scheme)))
         return "is not of the form NAME:pulsar://HOST:PORT";
     if (listener_find(rest, l->name, scheme, &other))
         return "is listed twice";
-    return listener_find(list, l->name, "pulsar://", &other) ? NULL : "has no pulsar:// URL";
+    return listener_find(list, l->name, "pulsar", &other) ? NULL : "has no pulsar:// URL and no pulsar+ssl:// URL";
 }
 
 enum ox_err ox_listeners_check(const struct ox_listeners *l, struct ox_str *error)

@@ -1,7 +1,7 @@
 // listeners.h - advertised listeners: the addresses by which clients in different networks reach the broker.
 //
-// A list has the form "NAME:pulsar://HOST:PORT,NAME:http://HOST:PORT,...". Each name has one pulsar:// URL and at most
-// one http:// URL.
+// A list has the form "NAME:pulsar://HOST:PORT,NAME:http://HOST:PORT,...". Each name has a pulsar:// or pulsar+ssl://
+// URL, or both, and may have an http:// and an https:// URL.
 #ifndef BROKER_MODEL_LISTENERS_H
 #define BROKER_MODEL_LISTENERS_H
 
@@ -16,7 +16,7 @@ struct ox_listeners {
 
 // Checks the settings. Errors: INVALID, with a sentence added to `error`.
 enum ox_err ox_listeners_check(const struct ox_listeners *l, struct ox_str *error) OX_CHECKED;
-// The URL of a listener that begins with `scheme` ("pulsar://" or "http://"), or NULL if there is none. A NULL or empty
+// The URL of a listener that begins with `scheme` (such as "pulsar://"), or NULL if there is none. A NULL or empty
 // name means the internal listener. The caller frees the result with ox_free.
 char *ox_listeners_dup_url(const struct ox_listeners *l, const char *name, const char *scheme);
 // The name of the listener whose URL is `scheme` followed by `address` ("HOST:PORT", may be NULL), or NULL if there is

@@ -104,10 +104,12 @@ static const struct ox_stream_events call_events = {
 
 static void call_send(struct ox_http_call *c, const struct http_url *url)
 {
-    char *text = ox_asprintf("%s %s HTTP/1.0\r\nHost: %.*s\r\n"
+    OX_CLEANUP(ox_free_ptr)
+    char *login = ox_credentials_dup_header(c->credentials);
+    char *text = ox_asprintf("%s %s HTTP/1.0\r\nHost: %.*s\r\n%s%s"
                              "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
                              c->method, url->target, (int)(url->target - url->authority), url->authority,
-                             strlen(c->content), c->content);
+                             login ? login : "", login ? "\r\n" : "", strlen(c->content), c->content);
     struct ox_buf request = ox_buf_copy(text, strlen(text));
     ox_stream_write(c->stream, &request, 1);
     ox_buf_unref(&request);
@@ -138,6 +140,13 @@ static void call_connect(struct ox_http_call *c)
         call_finish(c, OX_E_INVALID);
         return;
     }
+    if (url.secure != ox_credentials_secure(c->credentials)) {
+        ox_warn(c->op.loop->log, "http.call.wrong_scheme", "host=%s port=%u hint=" OX_LOG_Q, url.host, url.port,
+                url.secure ? "that broker has only TLS ports: set brokerClientTlsEnabled"
+                           : "that broker needs webServicePortTls");
+        call_finish(c, OX_E_CONNECTION_REFUSED);
+        return;
+    }
     ox_op_init(&c->connect, c->op.loop, call_connected, "http.connect");
     ox_net_connect(c->net, &c->connect, url.host, url.port, &c->stream);
 }
@@ -146,7 +155,7 @@ void ox_http_call(struct ox_net *net, struct ox_http_call *call, const char *met
 {
     ox_op_begin(&call->op);
     call->op.cancel = call_cancel;
-    call->net = net;
+    call->net = ox_credentials_net(call->credentials, net);
     call->method = method;
     call->url = ox_strdup(url);
     call->content = ox_strdup(json ? json : "");

@@ -3,6 +3,7 @@
 #define CLIENT_HTTP_CALL_H
 
 #include "base/str.h"
+#include "client/credentials.h"
 #include "io/stream.h"
 
 #define OX_HTTP_RESPONSE_BYTES_MAX (64U << 20)
@@ -13,9 +14,10 @@
 // NOT_OWNER (too many redirects). Errors after which it may have: TIMEOUT, CANCELED, DISCONNECTED, MALFORMED, TOO_BIG.
 struct ox_http_call {
     struct ox_op op;
-    uint64_t timeout_ns; // in: for the whole call; 0 means 30 seconds
-    unsigned status;     // result
-    struct ox_str body;  // result: lives until ox_http_call_fini or the next call
+    uint64_t timeout_ns;                // in: for the whole call; 0 means 30 seconds
+    struct ox_credentials *credentials; // in: borrowed, or NULL. With TLS every URL must be https://, without it none
+    unsigned status;                    // result
+    struct ox_str body;                 // result: lives until ox_http_call_fini or the next call
 
     // Private.
     struct ox_net *net;

@@ -18,7 +18,8 @@ bool http_url_parse(const char *text, struct http_url *ret)
     for (const char *c = text; *c; c++)
         if ((unsigned char)*c <= ' ' || *c == 0x7f)
             return false;
-    const char *authority = text_after(text, "http://");
+    bool secure = text_after(text, "https://") != NULL;
+    const char *authority = text_after(text, secure ? "https://" : "http://");
     if (!authority)
         return false;
     bool bracket = *authority == '[';
@@ -29,6 +30,7 @@ bool http_url_parse(const char *text, struct http_url *ret)
         return false;
     unsigned long port = strtoul(digits, NULL, 10);
     *ret = (struct http_url){.port = (uint16_t)port, .authority = authority, .target = digits + strspn(digits, DIGITS)};
+    ret->secure = secure;
     memcpy(ret->host, host, len);
     return port > 0 && port <= UINT16_MAX && *ret->target == '/';
 }

@@ -7,9 +7,10 @@
 struct http_url {
     char host[256]; // without the brackets of an IPv6 address
     uint16_t port;
+    bool secure;                    // https
     const char *authority, *target; // in the parsed text; the authority ends where the target begins
 };
-// Parses "http://HOST:PORT/TARGET". False for any other form, and for spaces and control characters.
+// Parses "http[s]://HOST:PORT/TARGET". False for any other form, and for spaces and control characters.
 bool http_url_parse(const char *text, struct http_url *ret) OX_CHECKED;
 
 struct http_response {

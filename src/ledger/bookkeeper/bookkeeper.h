@@ -3,7 +3,7 @@
 #define LEDGER_BOOKKEEPER_BOOKKEEPER_H
 
 #include "base/stats/metrics.h"
-#include "io/stream.h"
+#include "io/tls/tls.h"
 #include "ledger/place.h"
 #include "metastore/metastore.h"
 
@@ -46,6 +46,7 @@ struct ox_bk_config {
     bool racks_enforced;          // bookkeeperClientEnforceMinNumRacksPerWriteQuorum
     uint32_t frame_bytes_max; // maxMessageSize + OX_FRAME_SLACK_BYTES; the bookies' nettyMaxFrameSizeBytes must match
     uint64_t lag_bytes_max;   // memory for the adds that one bookie has not answered; then writers wait
+    struct ox_tls *tls;       // bookkeeperTLSClientAuthentication; borrowed, or NULL for plain connections
 };
 // Pulsar's defaults, except that speculative reads are on.
 struct ox_bk_config ox_bk_config_default(void);

@@ -25,6 +25,7 @@ struct bk_channel {
     struct ox_op connect;
     struct ox_stream *stream; // usable once connect is over
     enum ox_err ended;        // why we ended it, or OK
+    bool negotiating;         // it has asked for TLS, and holds all requests back
 
     struct ox_list requests; // without a reply, oldest first
     struct request **buckets;
@@ -149,7 +150,7 @@ static void channel_drop_out(struct bk_channel *ch)
 static void channel_flush(struct ox_turn_hook *hook)
 {
     struct bk_channel *ch = CONTAINER_OF(hook, struct bk_channel, flush);
-    if (ox_op_pending(&ch->connect) || ch->ended != OX_OK)
+    if (ox_op_pending(&ch->connect) || ch->negotiating || ch->ended != OX_OK)
         return;
     ox_stream_write(ch->stream, ch->out, ch->out_count);
     channel_drop_out(ch);
@@ -250,6 +251,20 @@ static void channel_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_l
     *ret_len = ch->in->size - ch->in->used;
 }
 
+// Nothing may follow the reply in plain text: it would pass for something that was received over TLS.
+static void channel_start_tls(struct bk_channel *ch, struct ox_buf body)
+{
+    struct ox_bk_reply reply;
+    if (ox_bk_info_parse(body, &reply) != OX_OK || reply.err != OX_OK || ch->in->used != 4 + body.len) {
+        ox_warn(ch->loop->log, "bookkeeper.tls.refused", "bookie=%s hint=" OX_LOG_Q, ch->stream->peer,
+                "the bookie does not offer TLS; check its tlsProviderFactoryClass");
+        channel_end(ch, OX_E_TLS);
+        return;
+    }
+    ch->parsed = ch->in->used;
+    ox_tls_upgrade(ch->bookie->cluster->config.tls, &ch->connect, ch->stream, ch->bookie->host, &ch->stream);
+}
+
 static void channel_filled(struct ox_stream *s, size_t n)
 {
     struct bk_channel *ch = s->owner;
@@ -258,6 +273,10 @@ static void channel_filled(struct ox_stream *s, size_t n)
     ch->heard_ns = ox_now_ns(ch->loop);
     while ((bytes = channel_frame_bytes(ch)) <= ch->in->used - ch->parsed && ch->ended == OX_OK) {
         struct ox_buf body = {ch->in, ch->in->data + ch->parsed + 4, bytes - 4};
+        if (ch->negotiating) {
+            channel_start_tls(ch, body);
+            return;
+        }
         struct ox_bk_reply reply;
         enum ox_err err = ch->use == BK_USE_INFO ? ox_bk_info_parse(body, &reply) : ox_bk_reply_parse(body, &reply);
         ch->parsed += bytes;
@@ -292,8 +311,12 @@ static void channel_connected(struct ox_op *op)
     }
     ch->stream->owner = ch;
     ch->stream->events = &events;
+    ch->negotiating = ch->bookie->cluster->config.tls && !ch->stream->secure;
+    struct ox_buf start_tls = ox_bk_start_tls_request();
     if (ch->ended != OX_OK)
         ox_stream_abort(ch->stream, ch->ended);
+    else if (ch->negotiating)
+        ox_stream_write(ch->stream, &start_tls, 1);
     channel_flush(&ch->flush);
 }
 

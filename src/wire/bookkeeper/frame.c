@@ -106,6 +106,13 @@ static bool frame_field(const uint8_t *p, size_t len, uint32_t number, uint32_t 
     return false;
 }
 
+struct ox_buf ox_bk_start_tls_request(void)
+{
+    // The length, a header {version 3, operation 9, transaction 1}, and an empty field 106.
+    static const uint8_t frame[] = {0, 0, 0, 11, 0x0a, 6, 0x08, 3, 0x10, 9, 0x18, 1, 0xd2, 0x06, 0};
+    return ox_buf_static(frame, sizeof frame);
+}
+
 enum ox_err ox_bk_info_parse(struct ox_buf body, struct ox_bk_reply *ret)
 {
     struct ox_pb_field status, info, total, available;

@@ -48,6 +48,8 @@ size_t ox_bk_put_read(uint8_t *to, const struct ox_bk_subject *subject, const st
 size_t ox_bk_put_batch_read(uint8_t *to, const struct ox_bk_subject *subject, uint32_t count_max, uint64_t bytes_max);
 // The request for a bookie's disk space; static.
 struct ox_buf ox_bk_info_request(void);
+// The request to start TLS, which must be the first on its connection; static.
+struct ox_buf ox_bk_start_tls_request(void);
 
 // A parsed reply.
 struct ox_bk_reply {
@@ -60,7 +62,7 @@ struct ox_bk_reply {
 };
 // Parses the body of a version 2 reply. Errors: MALFORMED.
 enum ox_err ox_bk_reply_parse(struct ox_buf body, struct ox_bk_reply *ret) OX_CHECKED;
-// Parses the body of the reply to ox_bk_info_request. Errors: MALFORMED.
+// Parses the body of the reply to ox_bk_info_request or ox_bk_start_tls_request. Errors: MALFORMED.
 enum ox_err ox_bk_info_parse(struct ox_buf body, struct ox_bk_reply *ret) OX_CHECKED;
 // Takes the next stored entry out of a reply, as a slice without a reference. Empty when no whole one is left.
 struct ox_buf ox_bk_reply_next(struct ox_bk_reply *reply);

@@ -32,6 +32,9 @@ struct ox_buf registration_encode(const struct ox_broker_info *broker, const cha
     json_object_set_new(own, "internalListenerName", json_string(broker->listeners.internal));
     json_object_set_new(json, "webServiceUrl", json_string(broker->web_url));
     json_object_set_new(json, "pulsarServiceUrl", json_string(broker->service_url));
+    json_object_set_new(json, "webServiceUrlTls", json_string(broker->tls.web_url));
+    json_object_set_new(json, "pulsarServiceUrlTls", json_string(broker->tls.service_url));
+    json_object_set_new(json_object_get(json, "protocols"), "kafkaTls", json_string(broker->tls.kafka_address));
     json_object_set_new(json, "brokerVersionString", json_string("Oxbow " OX_VERSION));
     json_object_set_new(json, "startTimestamp", json_integer((json_int_t)started_ms));
     json_object_set_new(json, "loadManagerClassName", json_string("oxbow"));
@@ -50,7 +53,10 @@ bool registration_decode(const char *id, const json_t *json, struct ox_broker_vi
                  .web_url = node_json_text(json, "webServiceUrl"),
                  .listeners = {node_json_text(own, "advertisedListeners"), node_json_text(own, "internalListenerName")},
                  .kafka_address = node_json_text(json_object_get(json, "protocols"), "kafka"),
-                 .kafka_node_id = (int32_t)node_id},
+                 .kafka_node_id = (int32_t)node_id,
+                 .tls = {.service_url = node_json_text(json, "pulsarServiceUrlTls"),
+                         .web_url = node_json_text(json, "webServiceUrlTls"),
+                         .kafka_address = node_json_text(json_object_get(json, "protocols"), "kafkaTls")}},
         .version = node_json_text(json, "brokerVersionString"),
         .storage = json_string_value(json_object_get(own, "storage")),
         .started_ms = (uint64_t)json_integer_value(json_object_get(json, "startTimestamp")),
