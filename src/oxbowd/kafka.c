@@ -18,6 +18,7 @@ void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *
     settings->connections_max = c->brokerMaxConnections ? (uint32_t)c->brokerMaxConnections : UINT32_MAX;
     settings->request_bytes_max = (uint32_t)c->kafkaMaxRequestSize;
     settings->idle_ns = (uint64_t)c->kafkaConnectionMaxIdleMs * OX_MS;
+    settings->reauth_ms = (uint32_t)c->kafkaConnectionMaxReauthMs;
     settings->transaction_timeout_ms_max = (int32_t)c->kafkaTransactionMaxTimeoutMs;
     settings->transaction_expiry_ms = c->kafkaTransactionalIdExpirationMs;
     settings->groups.initial_delay_ms = (int32_t)c->kafkaGroupInitialRebalanceDelayMs;

@@ -1,6 +1,9 @@
 // client.c - a connection to one Kafka broker.
 #include "client/kafka/client.h"
 
+#include <stdio.h>
+
+#include "client/kafka/login.h"
 #include "wire/pulsar_frame.h"
 
 #define RESPONSE_BYTES_MAX (128u << 20) // on the wire, and again decoded
@@ -19,6 +22,11 @@ struct ox_kafka_client {
     struct ox_list unsent, sent; // of calls, by op.link
     struct ox_timer timeout;     // of the first sent call
     uint32_t calls;
+    struct ox_kafka_security *security; // or NULL
+    struct kafka_login login;
+    enum { HEARD_NOTHING, HEARD_VERSIONS, HEARD_MORE } heard; // on this connection
+    bool failed;                                              // this connection's calls have been failed
+    char error[640];
 };
 
 static struct ox_kafka_call *call_of(struct ox_link *link)
@@ -26,8 +34,42 @@ static struct ox_kafka_call *call_of(struct ox_link *link)
     return CONTAINER_OF(link, struct ox_kafka_call, op.link);
 }
 
-static void client_fail(struct ox_kafka_client *c, enum ox_err err)
+// A broker gives no reason when it expects another security protocol, but the moment at which it gives up is a hint.
+static const char *client_advice(const struct ox_kafka_client *c, enum ox_err err)
 {
+    bool tls = c->security && c->security->tls, sasl = c->security && c->security->user;
+    if (err == OX_E_SHUTDOWN || c->heard == HEARD_MORE)
+        return "";
+    if (c->heard == HEARD_VERSIONS)
+        return sasl ? "" : ". If this port requires SASL authentication, set security.protocol and sasl.jaas.config";
+    return tls ? ". Check the address, and whether the broker requires a client certificate"
+               : ". Check the address. If this port uses TLS, set security.protocol to SSL or SASL_SSL";
+}
+
+// Sets the text of a failure, and returns the error that the calls get.
+static enum ox_err client_explain(struct ox_kafka_client *c, enum ox_err err)
+{
+    const char *what = ox_err_text(err), *more = client_advice(c, err);
+    if (err == OX_E_TLS && c->security && c->security->tls) {
+        what = "TLS failed: ";
+        more = ox_tls_failure(c->security->tls);
+    } else if (c->connect.err) {
+        what = "cannot connect to this address: ";
+        more = err == OX_E_INVALID ? "the host name is unknown" : ox_err_text(err);
+    } else if (err == OX_E_ACCESS) {
+        what = c->login.why;
+        more = "";
+    } else if (c->heard == HEARD_NOTHING && (err == OX_E_TOO_BIG || err == OX_E_MALFORMED)) {
+        what = "the answer is not in Kafka's protocol";
+    }
+    snprintf(c->error, sizeof c->error, "%.255s:%u: %s%s", c->host, c->port, what, more);
+    return err == OX_E_TLS && c->heard == HEARD_NOTHING ? OX_E_ACCESS : err;
+}
+
+static void client_fail(struct ox_kafka_client *c, enum ox_err cause)
+{
+    enum ox_err err = client_explain(c, cause);
+    c->failed = true;
     ox_timer_stop(&c->timeout);
     ox_list_splice(&c->sent, &c->unsent);
     while (!ox_list_empty(&c->sent))
@@ -51,18 +93,25 @@ static void client_watch_first(struct ox_kafka_client *c)
     ox_timer_start(&c->timeout, timeout_ns ? timeout_ns : DEFAULT_TIMEOUT_NS);
 }
 
+static void client_write(struct ox_kafka_client *c, struct ox_kafka_call *call)
+{
+    ox_stream_write(c->stream, call->frame.parts, call->frame.n_parts);
+    ox_kafka_frame_fini(&call->frame);
+    if (call->one_way)
+        ox_op_finish(&call->op, OX_OK);
+    else
+        ox_list_push_back(&c->sent, &call->op.link);
+    client_watch_first(c);
+}
+
 static void client_send(struct ox_kafka_client *c)
 {
-    while (!ox_list_empty(&c->unsent)) {
-        struct ox_kafka_call *call = call_of(ox_list_pop_front(&c->unsent));
-        ox_stream_write(c->stream, call->frame.parts, call->frame.n_parts);
-        ox_kafka_frame_fini(&call->frame);
-        if (call->one_way)
-            ox_op_finish(&call->op, OX_OK);
-        else
-            ox_list_push_back(&c->sent, &call->op.link);
+    if (c->security && c->security->user && ox_now_ns(c->net->loop) >= c->login.renew_ns) {
+        kafka_login_start(&c->login, c->login.renew_ns > 0);
+        return;
     }
-    client_watch_first(c);
+    while (!ox_list_empty(&c->unsent))
+        client_write(c, call_of(ox_list_pop_front(&c->unsent)));
 }
 
 // Does what the state allows. It may free the client.
@@ -70,15 +119,21 @@ static void client_advance(struct ox_kafka_client *c)
 {
     if (c->close_op)
         client_fail(c, OX_E_SHUTDOWN);
+    if (ox_op_pending(&c->login.op))
+        return;
     if (c->state == CLIENT_OPEN) {
         client_send(c);
     } else if (c->state == CLIENT_IDLE && c->close_op) {
         ox_op_finish(c->close_op, OX_OK);
+        ox_kafka_security_unref(c->security);
         ox_free(c->host);
         ox_free(c->id);
         ox_free(c);
     } else if (c->state == CLIENT_IDLE && !ox_list_empty(&c->unsent)) {
         c->state = CLIENT_CONNECTING;
+        c->heard = HEARD_NOTHING;
+        c->failed = false;
+        c->login.renew_ns = 0;
         ox_net_connect(c->net, &c->connect, c->host, c->port, &c->stream);
     }
 }
@@ -108,7 +163,9 @@ static enum ox_err client_receive(struct ox_kafka_client *c)
         ox_buf_unref(&bytes);
         if (err)
             return err;
-        ox_op_finish(&call_of(ox_list_pop_front(&c->sent))->op, OX_OK);
+        struct ox_kafka_call *call = call_of(ox_list_pop_front(&c->sent));
+        c->heard = call->key == OX_KAFKA_API_API_VERSIONS ? HEARD_VERSIONS : HEARD_MORE;
+        ox_op_finish(&call->op, OX_OK);
         ox_timer_stop(&c->timeout);
     }
 }
@@ -140,8 +197,18 @@ static void client_closed(struct ox_stream *stream, enum ox_err err)
     bool expected = c->state == CLIENT_ABORTING;
     c->state = CLIENT_IDLE;
     ox_frame_reader_fini(&c->reader);
-    if (!expected)
-        client_fail(c, err == OX_E_SHUTDOWN ? err : OX_E_DISCONNECTED);
+    // A broker closes the connection right after it refuses a login, and that answer is the better explanation.
+    bool answered = ox_op_pending(&c->login.op) && ox_list_empty(&c->sent);
+    if (!expected && !answered)
+        client_fail(c, err == OX_E_SHUTDOWN || err == OX_E_TLS ? err : OX_E_DISCONNECTED);
+    client_advance(c);
+}
+
+static void client_logged_in(struct ox_op *op)
+{
+    struct ox_kafka_client *c = CONTAINER_OF(op, struct ox_kafka_client, login.op);
+    if (!c->failed && (op->err || c->state != CLIENT_OPEN))
+        client_fail(c, op->err ? op->err : OX_E_DISCONNECTED);
     client_advance(c);
 }
 
@@ -171,6 +238,24 @@ struct ox_kafka_client *ox_kafka_client_new(struct ox_net *net, const char *host
     return c;
 }
 
+void ox_kafka_client_secure(struct ox_kafka_client *c, struct ox_kafka_security *security)
+{
+    OX_ASSERT(!c->calls && !c->security);
+    if (!security)
+        return;
+    security->refs++;
+    c->security = security;
+    c->login = (struct kafka_login){.client = c, .security = security};
+    ox_op_init(&c->login.op, c->net->loop, client_logged_in, "kafka.login");
+    if (security->tls)
+        c->net = ox_tls_net(security->tls);
+}
+
+const char *ox_kafka_client_error(const struct ox_kafka_client *c)
+{
+    return c->error;
+}
+
 void ox_kafka_client_close(struct ox_kafka_client *c, struct ox_op *op)
 {
     ox_op_begin(op);
@@ -191,10 +276,14 @@ void ox_kafka_call(struct ox_kafka_client *c, struct ox_kafka_call *call, const 
     call->frame = frame;
     if (err) {
         ox_op_finish(&call->op, err);
-        return;
+    } else if (call != &c->login.call) {
+        ox_list_push_back(&c->unsent, &call->op.link);
+        client_advance(c);
+    } else if (c->state == CLIENT_OPEN) {
+        client_write(c, call);
+    } else {
+        ox_op_finish(&call->op, OX_E_DISCONNECTED);
     }
-    ox_list_push_back(&c->unsent, &call->op.link);
-    client_advance(c);
 }
 
 void ox_kafka_call_fini(struct ox_kafka_call *call)

@@ -8,14 +8,13 @@
 
 // Sets the properties of a file in `properties`. The syntax is that of java.util.Properties. Like Kafka, it trims
 // values. It also accepts a byte order mark and UTF-16. Errors: INVALID (`why` names the line).
-enum ox_err ox_kafka_properties_parse(const char *text, size_t len, struct ox_kv *properties,
-                                      struct ox_str *why) OX_CHECKED;
+enum ox_err ox_kafka_properties_parse(const char *text, size_t len, struct ox_kv *properties, struct ox_str *why) OX_CHECKED;
 
 // Appends the contents of a file to `contents`.
 typedef enum ox_err (*ox_kafka_read_fn)(void *context, const char *path, struct ox_str *contents);
 // Replaces each property that names a key or certificate file (ssl.truststore.location, ...) with one that holds the
 // file in base64 (ssl.truststore.base64, ...), so that the properties work on any machine.
-// Errors: those of `read`; INVALID (a JKS store, for which `why` gives the command that converts it).
+// Errors: INVALID (an unreadable file, or a JKS store, for which `why` gives the command that converts it).
 enum ox_err ox_kafka_properties_embed(struct ox_kv *properties, ox_kafka_read_fn read, void *context,
                                       struct ox_str *why) OX_CHECKED;
 

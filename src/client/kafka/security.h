@@ -3,15 +3,25 @@
 #define CLIENT_KAFKA_SECURITY_H
 
 #include "client/kafka/properties.h"
+#include "io/tls/tls.h"
+#include "wire/sasl/sasl.h"
 
-// Reference-counted, and shared by all connections to one cluster. NULL stands for PLAINTEXT in every function.
-struct ox_kafka_security;
+// Read-only, and shared by all connections to one cluster. NULL stands for PLAINTEXT in every function.
+struct ox_kafka_security {
+    size_t refs;
+    struct ox_tls *tls; // or NULL
+    enum ox_sasl_mechanism mechanism;
+    char *user, *password; // NULL without SASL
+    bool delegated;        // they are the id and the HMAC of a delegation token
+};
 
 // Reads security.protocol, sasl.* and ssl.*, under their Java or librdkafka names, and ignores other properties. Files
-// must have been embedded (ox_kafka_properties_embed). *ret has one reference, or is NULL for PLAINTEXT.
+// must have been embedded (ox_kafka_properties_embed). *ret has one reference.
 // Errors: INVALID, with a sentence in `why` that names the property and contains no secret.
-enum ox_err ox_kafka_security_new(const struct ox_kv *properties, struct ox_kafka_security **ret,
+enum ox_err ox_kafka_security_new(struct ox_net *net, const struct ox_kv *properties, struct ox_kafka_security **ret,
                                   struct ox_str *why) OX_CHECKED;
+// SASL PLAIN on the client's own network, with one reference. The strings are copied.
+struct ox_kafka_security *ox_kafka_security_new_plain(const char *user, const char *password);
 // Releases a reference.
 void ox_kafka_security_unref(struct ox_kafka_security *security);
 

@@ -18,6 +18,7 @@ struct ox_kafka_settings {
     uint32_t connections_max;           // brokerMaxConnections
     uint32_t request_bytes_max;         // kafkaMaxRequestSize
     uint64_t idle_ns;                   // kafkaConnectionMaxIdleMs
+    uint32_t reauth_ms;                 // kafkaConnectionMaxReauthMs
     int32_t transaction_timeout_ms_max; // kafkaTransactionMaxTimeoutMs
     int64_t transaction_expiry_ms;      // kafkaTransactionalIdExpirationMs
     struct ox_kafka_group_settings {

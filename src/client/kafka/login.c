@@ -1,0 +1,154 @@
+// login.c - SaslHandshake, then the messages of PLAIN or SCRAM in SaslAuthenticate.
+#include "client/kafka/login.h"
+
+#include <stdio.h>
+
+#define TIMEOUT_NS (10 * OX_SEC)
+#define RENEW_PERCENT 80 // of the session's lifetime
+
+static struct kafka_login *login_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct kafka_login, seq);
+}
+
+__attribute__((format(printf, 2, 3))) static ox_step login_refused(struct kafka_login *l, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(l->why, sizeof l->why, format, args);
+    va_end(args);
+    return OX_FINISH(&l->seq, OX_E_ACCESS);
+}
+
+static void login_call(struct kafka_login *l, enum ox_kafka_api_key key, int16_t version, const void *request)
+{
+    l->call.key = key;
+    l->call.version = version;
+    l->call.timeout_ns = TIMEOUT_NS;
+    ox_seq_bind(&l->seq, &l->call.op, "kafka.login");
+    ox_kafka_call(l->client, &l->call, request);
+}
+
+static void login_send(struct kafka_login *l)
+{
+    struct oxk_sasl_authenticate_request request = {ox_buf_static(l->message.data, l->message.len)};
+    login_call(l, OX_KAFKA_API_SASL_AUTHENTICATE, l->version, &request);
+    ox_str_fini(&l->message);
+}
+
+static ox_step login_finish(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    const struct oxk_sasl_authenticate_response *response = l->call.response;
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (response->error_code) // the broker's own text could repeat what was sent
+        return login_refused(l, "authentication with %s failed: the user name or password is wrong",
+                             ox_sasl_name(l->security->mechanism));
+    if (l->security->mechanism != OX_SASL_PLAIN && !ox_scram_client_read_final(&l->scram, response->auth_bytes))
+        return login_refused(l, "the broker could not prove that it knows this user. Check the address");
+    int64_t lifetime_ms = OX_MIN(response->session_lifetime_ms, INT32_MAX);
+    l->renew_ns = UINT64_MAX;
+    if (lifetime_ms > 0) // Kafka refuses more than one login a second
+        l->renew_ns = ox_now_ns(s->loop) + OX_MAX((uint64_t)lifetime_ms * OX_MS / 100 * RENEW_PERCENT, OX_SEC);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step login_send_last(struct ox_seq *s)
+{
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    login_send(login_of(s));
+    return OX_WAIT(s, login_finish);
+}
+
+static void login_compute_proof(struct ox_job *job)
+{
+    struct kafka_login *l = CONTAINER_OF(job, struct kafka_login, proof);
+    ox_scram_client_write_final(&l->scram, l->security->password, &l->message);
+}
+
+static ox_step login_prove(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    const struct oxk_sasl_authenticate_response *response = l->call.response;
+    if (s->err || response->error_code)
+        return OX_GOTO(s, login_finish);
+    if (!ox_scram_client_read_first(&l->scram, response->auth_bytes))
+        return login_refused(l, "the broker's SCRAM challenge is invalid");
+    l->proof = (struct ox_job){.run = login_compute_proof, .lane = OX_LANE_POOL};
+    ox_seq_bind(s, &l->proof.op, "kafka.login.proof");
+    ox_job_submit(s->loop, &l->proof);
+    return OX_WAIT(s, login_send_last);
+}
+
+static ox_step login_wrong_mechanism(struct kafka_login *l, const struct oxk_sasl_handshake_response *response)
+{
+    if (response->error_code != OX_KAFKA_UNSUPPORTED_SASL_MECHANISM)
+        return login_refused(l, "this port does not use SASL. Check the port and security.protocol");
+    for (size_t i = 0; i < response->n_mechanisms; i++)
+        ox_str_addf(&l->message, "%s%s", i ? ", " : "", response->mechanisms[i]);
+    return login_refused(l, "sasl.mechanism is %s, but the broker offers only %s", ox_sasl_name(l->security->mechanism),
+                         ox_str_get(&l->message));
+}
+
+static ox_step login_send_first(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    const struct oxk_sasl_handshake_response *response = l->call.response;
+    if (s->err || response->error_code)
+        return s->err ? OX_FINISH(s, s->err) : login_wrong_mechanism(l, response);
+    if (l->security->mechanism == OX_SASL_PLAIN) {
+        ox_sasl_plain_write(&l->message, l->security->user, l->security->password);
+        return OX_GOTO(s, login_send_last);
+    }
+    ox_scram_init(&l->scram, l->security->mechanism, ox_loop_random(s->loop), ox_loop_random(s->loop));
+    ox_scram_client_write_first(&l->scram, l->security->user, l->security->delegated, &l->message);
+    login_send(l);
+    return OX_WAIT(s, login_prove);
+}
+
+static ox_step login_handshake(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    struct oxk_sasl_handshake_request request = {ox_sasl_name(l->security->mechanism)};
+    login_call(l, OX_KAFKA_API_SASL_HANDSHAKE, 1, &request);
+    return OX_WAIT(s, login_send_first);
+}
+
+static ox_step login_choose_version(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    const struct oxk_api_versions_response *response = l->call.response;
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    for (size_t i = 0; i < response->n_api_keys; i++) {
+        if (response->api_keys[i].api_key == OX_KAFKA_API_SASL_AUTHENTICATE) {
+            l->version = (int16_t)(response->api_keys[i].max_version > 0);
+            return OX_GOTO(s, login_handshake);
+        }
+    }
+    return login_refused(l, "the broker is too old: it does not support SaslAuthenticate");
+}
+
+static ox_step login_ask_versions(struct ox_seq *s)
+{
+    login_call(login_of(s), OX_KAFKA_API_API_VERSIONS, 0, oxk_api_versions_request_type.defaults);
+    return OX_WAIT(s, login_choose_version);
+}
+
+static void login_done(struct ox_seq *s, enum ox_err err)
+{
+    struct kafka_login *l = login_of(s);
+    ox_kafka_call_fini(&l->call);
+    ox_scram_fini(&l->scram);
+    ox_str_fini(&l->message);
+    ox_op_finish(&l->op, err);
+}
+
+void kafka_login_start(struct kafka_login *login, bool again)
+{
+    ox_op_begin(&login->op);
+    login->why[0] = 0;
+    ox_seq_start(&login->seq, login->op.loop, "kafka.login", again ? login_handshake : login_ask_versions, login_done);
+}

@@ -1,0 +1,29 @@
+// login.h - the SASL exchange on an open connection. Private to this folder.
+#ifndef CLIENT_KAFKA_LOGIN_H
+#define CLIENT_KAFKA_LOGIN_H
+
+#include "client/kafka/client.h"
+#include "io/seq.h"
+#include "wire/sasl/scram.h"
+
+// Errors: ACCESS, with the reason in `why`; those of ox_kafka_call.
+struct kafka_login {
+    struct ox_op op;
+    struct ox_kafka_client *client;           // in: it must let `call` overtake the calls that wait for the login
+    const struct ox_kafka_security *security; // in
+    uint64_t renew_ns;                        // result: when to log in again
+    char why[256];                            // result
+    struct ox_kafka_call call;                // read-only
+
+    // private
+    struct ox_seq seq;
+    struct ox_job proof;
+    struct ox_scram scram;
+    struct ox_str message;
+    int16_t version; // of SaslAuthenticate
+};
+
+// Logs in. With `again`, it renews the session of a connection that has logged in before.
+void kafka_login_start(struct kafka_login *login, bool again);
+
+#endif

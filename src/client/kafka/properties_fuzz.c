@@ -1,0 +1,31 @@
+// properties_fuzz.c - reads the input as a client.properties file, with its JAAS entry, keys and certificates.
+#include "base/mem.h"
+#include "client/kafka/security.h"
+#include "fuzz.h"
+#include "sim/sim.h"
+
+static enum ox_err read_own_name(void *context, const char *path, struct ox_str *contents)
+{
+    (void)context;
+    ox_str_adds(contents, path);
+    return OX_OK;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv properties = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    struct ox_sim *sim = ox_sim_new(1, NULL);
+    struct ox_kafka_security *security = NULL;
+    enum ox_err err = ox_kafka_properties_parse((const char *)data, size, &properties, &why);
+    if (!err)
+        err = ox_kafka_properties_embed(&properties, read_own_name, NULL, &why);
+    if (!err)
+        err = ox_kafka_security_new(ox_sim_net(ox_sim_node_new(sim, "client")), &properties, &security, &why);
+    OX_ASSERT(!err == !why.len);
+    ox_kafka_security_unref(security);
+    ox_sim_free(sim);
+    return 0;
+}

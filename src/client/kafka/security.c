@@ -1,0 +1,217 @@
+// security.c - from a client's properties to its TLS endpoint and SASL credentials.
+#include "client/kafka/security.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "base/encoding/base64.h"
+#include "base/mem.h"
+
+enum material { TRUST, CERTIFICATE, KEY, MATERIALS };
+
+// The properties that supply each material: as a file, as an embedded file, or as PEM text.
+static const struct store {
+    enum material material;
+    const char *location, *embedded, *pem;
+} stores[] = {
+    {TRUST, "ssl.truststore.location", "ssl.truststore.base64", "ssl.truststore.certificates"},
+    {TRUST, "ssl.ca.location", "ssl.ca.base64", "ssl.ca.pem"},
+    {CERTIFICATE, "ssl.keystore.location", "ssl.keystore.base64", "ssl.keystore.certificate.chain"},
+    {CERTIFICATE, "ssl.certificate.location", "ssl.certificate.base64", "ssl.certificate.pem"},
+    {KEY, "ssl.key.location", "ssl.key.base64", "ssl.key.pem"},
+    {KEY, .pem = "ssl.keystore.key"},
+};
+
+// An empty value counts as none. `key` may be NULL.
+static const char *property_find(const struct ox_kv *properties, const char *key, const char *otherwise)
+{
+    const char *value = key ? ox_kv_find(properties, key) : NULL;
+    return value && *value ? value : otherwise;
+}
+
+static bool property_is(const struct ox_kv *properties, const char *key, const char *expected)
+{
+    const char *value = ox_kv_find(properties, key);
+    return value && strcasecmp(value, expected) == 0;
+}
+
+static bool protocol_has_tls(const struct ox_kv *p)
+{
+    return property_is(p, "security.protocol", "SSL") || property_is(p, "security.protocol", "SASL_SSL");
+}
+
+static bool protocol_has_sasl(const struct ox_kv *p)
+{
+    return property_is(p, "security.protocol", "SASL_PLAINTEXT") || property_is(p, "security.protocol", "SASL_SSL");
+}
+
+__attribute__((format(printf, 2, 3))) static enum ox_err security_refuse(struct ox_str *why, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(why, format, args);
+    va_end(args);
+    return OX_E_INVALID;
+}
+
+// The contents decide: keytool has long written PKCS12, even to a file whose name ends in .jks.
+static bool store_is_jks(const struct ox_str *file)
+{
+    return file->len >= 4 &&
+           (memcmp(file->data, "\xFE\xED\xFE\xED", 4) == 0 || memcmp(file->data, "\xCE\xCE\xCE\xCE", 4) == 0);
+}
+
+enum ox_err ox_kafka_properties_embed(struct ox_kv *properties, ox_kafka_read_fn read, void *context, struct ox_str *why)
+{
+    for (const struct store *s = stores; protocol_has_tls(properties) && s < stores + OX_COUNT(stores); s++) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str file = {0};
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str encoded = {0};
+        const char *path = property_find(properties, s->location, NULL);
+        if (!path)
+            continue;
+        enum ox_err err = read(context, path, &file);
+        if (err || !file.len)
+            return security_refuse(why, "%s: cannot read %s: %s", s->location, path, err ? ox_err_text(err) : "it is empty");
+        if (store_is_jks(&file))
+            return security_refuse(why,
+                                   "%s is a JKS store. Convert it, and name the new file: keytool -importkeystore "
+                                   "-srckeystore '%s' -destkeystore '%s.p12' -deststoretype PKCS12",
+                                   s->location, path, path);
+        ox_base64_encode(&encoded, file.data, file.len);
+        ox_kv_set(properties, s->embedded, encoded.data);
+        ox_kv_remove(properties, s->location);
+    }
+    return OX_OK;
+}
+
+// Continuation lines leave PEM text on one line. Java accepts that, but OpenSSL needs the line breaks back.
+static void pem_unfold(const char *p, struct ox_str *out)
+{
+    if (strstr(p, "Proc-Type:")) { // it has headers, so it comes with its line breaks
+        ox_str_adds(out, p);
+        return;
+    }
+    for (size_t column = 0; *p; p++) {
+        const char *end = strncmp(p, "-----", 5) == 0 ? strstr(p + 5, "-----") : NULL;
+        if (end) {
+            ox_str_addf(out, "%s%.*s-----\n", column ? "\n" : "", (int)(end - p), p);
+            column = 0;
+            p = end + 4;
+        } else if (!strchr(" \t\r\n", *p)) {
+            column = (column + 1) % 64;
+            ox_str_addf(out, "%c%s", *p, column ? "" : "\n");
+        }
+    }
+}
+
+static enum ox_err store_load(const struct store *s, const struct ox_kv *properties, struct ox_str *contents,
+                              struct ox_str *why)
+{
+    const char *embedded = property_find(properties, s->embedded, NULL), *pem = property_find(properties, s->pem, NULL);
+    if (property_find(properties, s->location, NULL))
+        return security_refuse(why, "%s: the broker does not read its callers' files. Send the contents as %s or %s",
+                               s->location, s->pem, s->embedded);
+    if (!!embedded + !!pem + !!contents->len > 1)
+        return security_refuse(why, "%s: another ssl.* property already supplies this", pem ? s->pem : s->location);
+    if (embedded && !ox_base64_decode(contents, embedded, strlen(embedded)))
+        return security_refuse(why, "%s is not base64", s->embedded);
+    if (pem)
+        pem_unfold(pem, contents);
+    return OX_OK;
+}
+
+// Many files also list obsolete versions, which are never used.
+static const char *tls_protocols(const struct ox_kv *properties)
+{
+    const char *list = property_find(properties, "ssl.enabled.protocols", "");
+    if (strstr(list, "TLSv1.2"))
+        return strstr(list, "TLSv1.3") ? NULL : "TLSv1.2";
+    return list;
+}
+
+static enum ox_err security_set_tls(struct ox_kafka_security *security, struct ox_net *net, const struct ox_kv *p,
+                                    struct ox_str *why)
+{
+    struct ox_str contents[MATERIALS] = {0};
+    enum ox_err err = OX_OK;
+    for (size_t i = 0; i < OX_COUNT(stores) && !err; i++)
+        err = store_load(&stores[i], p, &contents[stores[i].material], why);
+    const char *key_password = property_find(p, "ssl.key.password", NULL);
+    struct ox_tls_config config = {
+        .trust = {NULL, contents[TRUST].data, contents[TRUST].len, property_find(p, "ssl.truststore.password", NULL)},
+        .certificate = {NULL, contents[CERTIFICATE].data, contents[CERTIFICATE].len,
+                        property_find(p, "ssl.keystore.password", key_password)},
+        .key = {NULL, contents[KEY].data, contents[KEY].len, key_password},
+        .allow_untrusted = property_is(p, "enable.ssl.certificate.verification", "false"),
+        .skip_hostname = property_is(p, "ssl.endpoint.identification.algorithm", "") ||
+                         property_is(p, "ssl.endpoint.identification.algorithm", "none"),
+        .protocols = tls_protocols(p),
+        .ciphers = ox_kv_find(p, "ssl.cipher.suites"),
+    };
+    if (!err)
+        err = ox_tls_new(net, &config, why, &security->tls);
+    for (size_t i = 0; i < MATERIALS; i++)
+        ox_str_fini(&contents[i]);
+    return err;
+}
+
+static enum ox_err security_set_sasl(struct ox_kafka_security *security, const struct ox_kv *p, struct ox_str *why)
+{
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv options = {0};
+    const char *mechanism = property_find(p, "sasl.mechanism", property_find(p, "sasl.mechanisms", "PLAIN"));
+    const char *jaas = property_find(p, "sasl.jaas.config", NULL);
+    security->mechanism = ox_sasl_find(mechanism);
+    if (security->mechanism > OX_SASL_SCRAM_512)
+        return security_refuse(why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, not '%.20s'", mechanism);
+    if (jaas && ox_kafka_jaas_parse(jaas, &options, why) != OX_OK)
+        return OX_E_INVALID;
+    const char *user = property_find(&options, "username", property_find(p, "sasl.username", NULL));
+    const char *password = property_find(&options, "password", property_find(p, "sasl.password", NULL));
+    if (!user || !password)
+        return security_refuse(why, "SASL needs a %s in sasl.jaas.config", user ? "password" : "username");
+    if (ox_kv_find(p, "config.providers") && (strstr(user, "${") || strstr(password, "${")))
+        return security_refuse(why, "config.providers is not supported: replace each ${...} with its value");
+    security->user = ox_strdup(user);
+    security->password = ox_strdup(password);
+    security->delegated = property_is(&options, "tokenauth", "true");
+    return OX_OK;
+}
+
+enum ox_err ox_kafka_security_new(struct ox_net *net, const struct ox_kv *properties, struct ox_kafka_security **ret,
+                                  struct ox_str *why)
+{
+    const char *protocol = property_find(properties, "security.protocol", "PLAINTEXT");
+    bool tls = protocol_has_tls(properties), sasl = protocol_has_sasl(properties);
+    if (!tls && !sasl && strcasecmp(protocol, "PLAINTEXT") != 0)
+        return security_refuse(why, "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, not '%.20s'",
+                               protocol);
+    struct ox_kafka_security *security = ox_malloc(sizeof *security);
+    security->refs = 1;
+    enum ox_err err = sasl ? security_set_sasl(security, properties, why) : OX_OK;
+    if (!err && tls)
+        err = security_set_tls(security, net, properties, why);
+    if (err)
+        ox_kafka_security_unref(security);
+    else
+        *ret = security;
+    return err;
+}
+
+struct ox_kafka_security *ox_kafka_security_new_plain(const char *user, const char *password)
+{
+    struct ox_kafka_security security = {.refs = 1, .user = ox_strdup(user), .password = ox_strdup(password)};
+    return ox_memdup(&security, sizeof security);
+}
+
+void ox_kafka_security_unref(struct ox_kafka_security *security)
+{
+    if (!security || --security->refs)
+        return;
+    ox_tls_free(security->tls);
+    ox_free(security->user);
+    ox_free(security->password);
+    ox_free(security);
+}
