@@ -4,6 +4,12 @@
 
 #define COMPACT_CHUNK (256u * 1024u)
 
+// An entry that was read and waits to be written. It holds references to its payload and its ledger.
+struct move {
+    struct jrecord record;
+    struct sledger *sl;
+};
+
 struct compaction {
     struct ox_seq seq;
     struct ox_op op;
@@ -19,8 +25,8 @@ struct compaction {
     struct sledger *sl;
     struct ox_table_extent extent;
     struct ox_read read;
-    struct jrecord *moves;
-    size_t moves_left;
+    struct move *moves;
+    size_t move_count, moves_left;
     enum ox_err move_err;
     uint64_t bytes;
     struct ox_timer timer;
@@ -34,6 +40,7 @@ static ox_step compact_ledger_found(struct ox_seq *q);
 static ox_step compact_next_extent(struct ox_seq *q);
 static ox_step compact_extent_found(struct ox_seq *q);
 static ox_step compact_entries_read(struct ox_seq *q);
+static ox_step compact_write(struct ox_seq *q);
 static ox_step compact_moved(struct ox_seq *q);
 static ox_step compact_paced(struct ox_seq *q);
 static void compact_done(struct ox_seq *q, enum ox_err err);
@@ -153,6 +160,8 @@ static ox_step compact_next_run(struct ox_seq *q)
     if (c->store->closing)
         return OX_FINISH(q, OX_E_SHUTDOWN);
     if (c->run_index == c->seg->runs) {
+        if (c->move_count > 0)
+            return OX_GOTO(q, compact_write);
         c->seg->moved = true;
         OX_CRASHPOINT(q->loop, "store.compact.done");
         return OX_FINISH(q, OX_OK);
@@ -187,7 +196,7 @@ static ox_step compact_next_extent(struct ox_seq *q)
     struct compaction *c = compact_of(q);
     if (c->store->closing)
         return OX_FINISH(q, OX_E_SHUTDOWN);
-    if (c->entry > compact_run_last(c))
+    if (!c->sl || c->entry > compact_run_last(c))
         return OX_GOTO(q, compact_next_run);
     ox_seq_bind(q, &c->op, "find extent");
     ox_table_extent(c->store->table, &c->op, c->run.ledger, c->entry, &c->extent);
@@ -226,6 +235,8 @@ static void compact_move_done(struct jrecord *r, enum ox_err err)
         ox_seq_resume(&c->seq, c->move_err);
 }
 
+// Entries of small ledgers are gathered. In a batch each they would be padded to a block, so the new segment would be
+// sparse too and be compacted again.
 static ox_step compact_entries_read(struct ox_seq *q)
 {
     struct compaction *c = compact_of(q);
@@ -235,27 +246,48 @@ static ox_step compact_entries_read(struct ox_seq *q)
         c->seg->keep = true; // damage stays where it is, to be reported, not dropped
     if (q->err != OX_OK)
         return OX_FINISH(q, q->err);
-    if (c->store->failed || c->store->closing)
-        return OX_FINISH(q, OX_E_SHUTDOWN);
-    c->moves = ox_realloc(c->moves, c->read.count, sizeof *c->moves);
-    c->moves_left = c->read.count;
-    c->move_err = OX_OK;
-    c->bytes = 0;
-    OX_CRASHPOINT(q->loop, "store.compact.before_move");
+    c->moves = ox_realloc(c->moves, c->move_count + c->read.count, sizeof *c->moves);
     for (size_t i = 0; i < c->read.count; i++) {
-        c->bytes += c->read.entries[i].len + OX_RECORD_HEADER_BYTES;
-        c->moves[i] = (struct jrecord){
+        struct ox_buf entry = c->read.entries[i]; // copied, because it shares a buffer with the gaps around it
+        struct move *m = &c->moves[c->move_count++];
+        m->record = (struct jrecord){
             .type = OX_REC_MOVED,
             .ledger = c->run.ledger,
-            .entry = c->entry + (int64_t)i,
-            .payload = c->read.entries[i],
+            .entry = c->entry++,
+            .payload = ox_buf_copy(entry.data, entry.len),
             .done = compact_move_done,
             .owner = c,
         };
+        m->sl = c->sl;
+        m->sl->refs++;
+        c->bytes += entry.len + OX_RECORD_HEADER_BYTES;
     }
-    for (size_t i = 0, n = c->read.count; i < n; i++)
-        journal_record(c->store, &c->moves[i]);
+    return c->bytes >= COMPACT_CHUNK ? OX_GOTO(q, compact_write) : OX_GOTO(q, compact_next_extent);
+}
+
+static ox_step compact_write(struct ox_seq *q)
+{
+    struct compaction *c = compact_of(q);
+    if (c->store->failed || c->store->closing)
+        return OX_FINISH(q, OX_E_SHUTDOWN);
+    OX_CRASHPOINT(q->loop, "store.compact.before_move");
+    c->moves_left = c->move_count;
+    for (size_t i = 0; i < c->move_count; i++) {
+        if (c->moves[i].sl->deleted)
+            compact_move_done(&c->moves[i].record, OX_OK);
+        else
+            journal_record(c->store, &c->moves[i].record);
+    }
     return OX_WAIT(q, compact_moved);
+}
+
+static void compact_drop_moves(struct compaction *c)
+{
+    for (size_t i = 0; i < c->move_count; i++) {
+        ox_buf_unref(&c->moves[i].record.payload);
+        sledger_unref(c->moves[i].sl);
+    }
+    c->move_count = c->bytes = 0;
 }
 
 static ox_step compact_moved(struct ox_seq *q)
@@ -265,9 +297,9 @@ static ox_step compact_moved(struct ox_seq *q)
         return OX_FINISH(q, q->err);
     OX_CRASHPOINT(q->loop, "store.compact.moved");
     c->store->m_compacted.value += (int64_t)c->bytes;
-    c->entry += (int64_t)c->read.count;
     c->timer_waits = true;
     ox_timer_start(&c->timer, c->bytes * OX_SEC / OX_MAX(c->store->cfg.compaction_bytes_per_s, UINT64_C(1)));
+    compact_drop_moves(c);
     return OX_WAIT(q, compact_paced);
 }
 
@@ -284,6 +316,7 @@ static void compact_done(struct ox_seq *q, enum ox_err err)
         sledger_unref(c->sl);
     ox_table_row_fini(&c->row);
     ox_read_fini(&c->read);
+    compact_drop_moves(c);
     ox_free(c->moves);
     ox_free(c->blocks);
     struct segment *seg = c->seg;

@@ -237,6 +237,30 @@ static void test_sparse_segments_are_compacted_and_lose_nothing(void **state)
     store_rig_fini(&rig);
 }
 
+static void test_compaction_of_many_small_ledgers_comes_to_an_end(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_ledger *l;
+    rig_start(&rig);
+    for (int64_t id = 1; id <= 300; id++) {
+        assert_int_equal(store_rig_create(&rig, id, &l), OX_OK);
+        assert_int_equal(store_rig_append(&rig, l, 0, 100), OX_OK);
+        ox_ledger_release(l);
+    }
+    ox_sim_run_for(rig.sim, 10 * OX_SEC);
+    int64_t copied = store_rig_metric(&rig, "oxbow_store_compaction_bytes_total");
+    assert_true(copied > 0);
+    ox_sim_run_for(rig.sim, 10 * OX_SEC);
+    assert_int_equal(store_rig_metric(&rig, "oxbow_store_compaction_bytes_total"), copied);
+    for (int64_t id = 1; id <= 300; id++) {
+        assert_int_equal(store_rig_open_ledger(&rig, id, OX_OPEN_RECOVER, &l), OX_OK);
+        assert_int_equal(store_rig_read(&rig, l, 0, 100), OX_OK);
+        ox_ledger_release(l);
+    }
+    store_rig_fini(&rig);
+}
+
 // fault: H4
 static void test_directory_in_use_is_refused(void **state)
 {
@@ -636,6 +660,7 @@ int main(void)
         cmocka_unit_test(test_full_disk_refuses_appends_and_recovers_by_deletes),
         cmocka_unit_test(test_deleted_ledgers_give_their_files_back),
         cmocka_unit_test(test_sparse_segments_are_compacted_and_lose_nothing),
+        cmocka_unit_test(test_compaction_of_many_small_ledgers_comes_to_an_end),
         cmocka_unit_test(test_directory_in_use_is_refused),
         cmocka_unit_test(test_lost_table_is_refused_with_the_segments_untouched),
         cmocka_unit_test(test_table_that_cannot_commit_stops_nothing_that_is_durable),
