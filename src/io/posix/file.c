@@ -15,13 +15,13 @@
 
 #define FILE_SPARE_MAX 256
 #define FILE_ZERO_BYTES (1u << 20) // of one write of zeros
-#define FILE_DIRECT_MIN 16384u     // smaller writes that nobody syncs stay in the page cache
+#define FILE_WRITE_BEHIND (1u << 20)
 #define FILE_IOV_KEEP 64           // a spare job keeps its array of parts up to this size
 
 struct posix_file {
     struct ox_file file;
     int fd;
-    int direct; // a second descriptor for large writes, or -1
+    int direct; // a second descriptor for synced writes, or -1
     size_t pending;
     bool closed;
 };
@@ -430,12 +430,18 @@ static enum ox_err fd_write(int fd, struct iovec *iov, int count, uint64_t offse
 
 static bool write_is_direct(const struct file_job *j)
 {
-    size_t bytes = 0, odd = (size_t)(j->offset % OX_DIRECT_ALIGN);
-    for (int i = 0; j->file->direct >= 0 && i < j->iov_count; i++) {
+    size_t odd = (size_t)(j->offset % OX_DIRECT_ALIGN);
+    for (int i = 0; i < j->iov_count; i++)
         odd |= ((uintptr_t)j->iov[i].iov_base | j->iov[i].iov_len) % OX_DIRECT_ALIGN;
-        bytes += j->iov[i].iov_len;
-    }
-    return (bytes >= FILE_DIRECT_MIN || (j->sync && bytes > 0)) && odd == 0;
+    return j->file->direct >= 0 && j->sync && odd == 0;
+}
+
+// Starts the write-back of each completed MiB, so that a later sync has little left to do. That sync reports errors.
+static void write_behind(const struct file_job *j)
+{
+    uint64_t from = j->offset - j->offset % FILE_WRITE_BEHIND, len = j->offset + j->len - from;
+    if (len >= FILE_WRITE_BEHIND)
+        (void)sync_file_range(j->file->fd, (off_t)from, (off_t)(len - len % FILE_WRITE_BEHIND), SYNC_FILE_RANGE_WRITE);
 }
 
 static void write_run(struct ox_job *job)
@@ -447,6 +453,8 @@ static void write_run(struct ox_job *job)
         j->err = fd_write(j->file->fd, j->iov, j->iov_count, j->offset);
     if (!j->err && j->sync)
         j->err = fd_sync(j->file->fd);
+    else if (!j->err)
+        write_behind(j);
 }
 
 static void file_write(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync)
@@ -458,6 +466,8 @@ static void file_write(struct ox_file *f, struct ox_op *op, const struct iovec *
     }
     if (iov_count)
         memcpy(j->iov, iov, (size_t)iov_count * sizeof(*iov));
+    for (int i = 0; i < iov_count; i++)
+        j->len += iov[i].iov_len;
     j->iov_count = iov_count;
     j->offset = offset;
     j->sync = sync;

@@ -142,7 +142,7 @@ static ox_step prepare_opened(struct ox_seq *q)
     t->capacity = s->plan.bytes;
     t->seg->overflow = s->plan.source == SPACE_OVERFLOW;
     t->zeroed = whole ? t->capacity : OX_SEG_BLOCK;
-    t->filling = !whole && !t->seg->overflow;
+    t->filling = !whole && !t->seg->overflow && s->cfg.sync == OX_STORE_SYNC; // zeros only speed up syncs
     t->seg->file_bytes = OX_MAX(s->prepare_size, t->capacity);
     if (whole)
         return OX_GOTO(q, prepare_header);
