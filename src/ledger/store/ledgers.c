@@ -97,7 +97,7 @@ static struct handle *handle_new(struct sledger *sl, bool writer)
     struct handle *h = ox_malloc(sizeof *h);
     ox_ledger_attach(&h->base, &sl->store->place, writer);
     h->base.info = (struct ox_ledger_info){.id = sl->id, .state = sl->state, .last_entry = sl->last, .length = sl->length};
-    ox_kv_copy(&h->base.info.custom, &sl->custom);
+    h->base.info.custom = sl->custom; // borrowed until handle_free
     h->sl = sl;
     sl->refs++;
     ox_list_push_back(&sl->handles, &h->link);
@@ -115,6 +115,7 @@ static void handle_free(struct handle *h)
     ox_list_remove(&sl->handles, &h->link);
     if (sl->writer == h)
         sl->writer = NULL;
+    h->base.info.custom = (struct ox_kv){0};
     ox_ledger_detach(&h->base);
     ox_free(h);
     sledger_unref(sl);

@@ -15,7 +15,6 @@ static void writer_pause_over(struct ox_timer *t)
 void ml_writer_init(struct ox_mledger *ml)
 {
     struct ml_writer *w = &ml_impl(ml)->writer;
-    w->draft = ox_record_new();
     ox_list_init(&w->queue);
     ox_timer_init(&w->pause, ml->factory->loop, writer_pause_over);
 }
@@ -75,6 +74,8 @@ static ox_step writer_tell(struct ox_seq *s, enum ox_err err)
     struct mledger_impl *impl = writer_impl(s);
     struct ml_edit *e = impl->writer.edit;
     impl->writer.edit = NULL;
+    ox_record_free(impl->writer.draft);
+    impl->writer.draft = NULL;
     ox_buf_unref(&impl->writer.value);
     ox_op_finish(&e->op, err);
     if (err == OX_E_FENCED)
@@ -100,6 +101,7 @@ static ox_step writer_next(struct ox_seq *s)
     w->tries = 0;
     if (impl->fail_err == OX_E_FENCED)
         return writer_tell(s, OX_E_FENCED);
+    w->draft = ox_record_new();
     ox_record_copy(w->draft, impl->record);
     w->edit->apply(w->edit, w->draft);
     w->value = ml_record_bytes(f, w->draft);
