@@ -261,6 +261,8 @@ void ml_trim_init(struct ox_mledger *ml);
 // Looks a little later what may be trimmed.
 void ml_trim_soon(struct ox_mledger *ml);
 void ml_trim_fini(struct ox_mledger *ml);
+// A ledger that the node does not name any more leaves memory, then its place.
+void ml_trim_forget(struct ox_mledger *ml, struct ox_ml_ledger *l);
 
 // terminate.c
 // Goes on if it waits for the log to be quiet.

@@ -227,8 +227,7 @@ static ox_step trim_record(struct ox_seq *s)
     return OX_WAIT(s, trim_recorded);
 }
 
-// A ledger that the node does not name any more leaves memory, then its place.
-static void trim_forget(struct ox_mledger *ml, struct ox_ml_ledger *l)
+void ml_trim_forget(struct ox_mledger *ml, struct ox_ml_ledger *l)
 {
     struct mledger_impl *impl = ml_impl(ml);
     struct ox_location where = l->where;
@@ -253,7 +252,7 @@ static ox_step trim_recorded(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     OX_CRASHPOINT(s->loop, "trim.after_record");
     while (ml->ledger_count > 0 && ml->ledgers[0]->where.id <= impl->trim.upto)
-        trim_forget(ml, ml->ledgers[0]);
+        ml_trim_forget(ml, ml->ledgers[0]);
     if (ml->ledger_count > 0 && ml->last.ledger < ml->ledgers[0]->where.id)
         ml->last = (struct ox_pos){ml->ledgers[0]->where.id, -1};
     if (ml->observer && ml->observer->trimmed)

@@ -1,0 +1,62 @@
+// truncate.c - drops the end of a log. The ledger at the cut keeps its entries, but its record counts fewer.
+//
+// An opening trusts the place about the last ledger's length, so an empty ledger must follow the cut.
+#include "mledger/log/mledger_int.h"
+
+struct truncation {
+    struct ml_edit edit;
+    struct ox_op *op;
+    struct ox_pos last;
+    int64_t empty; // the ledger that took appends at the start
+    char *key, *value;
+};
+
+static void truncation_apply(struct ml_edit *e, struct ox_record *draft)
+{
+    const struct truncation *t = CONTAINER_OF(e, struct truncation, edit);
+    for (size_t i = ox_record_count(draft); i-- > 0;) {
+        struct ox_record_ledger l = ox_record_get(draft, i);
+        int64_t kept = t->last.entry + 1;
+        if (l.id > t->last.ledger && l.id < t->empty) {
+            ox_record_drop(draft, l.id);
+        } else if (l.id == t->last.ledger && kept < l.entries) {
+            ox_record_seal(draft, l.id, kept, l.bytes / (uint64_t)l.entries * (uint64_t)kept, l.closed_ms);
+            ox_record_set_ledger_property(draft, l.id, OX_STAMP_TRUNCATED, "true");
+        }
+    }
+    ox_record_set_property(draft, t->key, t->value);
+    ml_edit_index(e->ml, draft);
+}
+
+static void truncation_written(struct ox_op *op)
+{
+    struct truncation *t = CONTAINER_OF(op, struct truncation, edit.op);
+    struct ox_mledger *ml = t->edit.ml;
+    for (size_t i = ml->ledger_count; !op->err && i-- > 0;)
+        if (ml->ledgers[i]->where.id > t->last.ledger && ml->ledgers[i]->where.id < t->empty)
+            ml_trim_forget(ml, ml->ledgers[i]);
+    ox_op_finish(t->op, op->err);
+    ox_free(t->key);
+    ox_free(t->value);
+    ox_free(t);
+    ml_impl(ml)->moves--;
+    ml_poke(ml);
+}
+
+void ox_mledger_truncate(struct ox_mledger *ml, struct ox_ml_property *p, struct ox_pos last, const char *key,
+                         const char *value)
+{
+    struct mledger_impl *impl = ml_impl(ml);
+    ox_op_begin(&p->op);
+    if (impl->fail_err || ml->state != OX_ML_OPEN || !impl->current || impl->current->given > 0) {
+        ox_op_finish(&p->op, impl->fail_err ? impl->fail_err : OX_E_BUSY);
+        return;
+    }
+    struct truncation *t = ox_malloc(sizeof *t);
+    *t = (struct truncation){.edit.apply = truncation_apply, .op = &p->op, .last = last, .empty = impl->current->where.id};
+    t->key = ox_strdup(key);
+    t->value = ox_strdup(value);
+    impl->moves++;
+    ox_op_init(&t->edit.op, ml->factory->loop, truncation_written, "mledger.truncate");
+    ml_edit_start(ml, &t->edit);
+}
