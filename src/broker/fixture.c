@@ -148,19 +148,30 @@ void rig_crash(struct rig *r)
     rig_restart(r);
 }
 
-void rig_join(struct rig *r, const struct rig *first, const char *host)
+static void rig_enter(struct rig *r, const struct rig *first, const char *host, bool own_stores)
 {
     *r = (struct rig){.faults.choose = rig_choose, .meta_faults.choose = rig_choose_meta};
     r->log = (struct ox_log){.level = OX_LOG_DEBUG, .write = rig_log, .wall_ms = rig_log_time, .ctx = r};
     r->joined = first;
     r->sim = first ? first->sim : ox_sim_new(7, NULL);
     r->node = ox_sim_node_new(r->sim, host);
-    r->tree = first ? first->tree : ox_meta_memory_tree_new();
-    r->store = first ? first->store : ox_sim_store_new(1);
+    r->own_stores = own_stores;
+    r->tree = !own_stores ? first->tree : ox_meta_memory_tree_new();
+    r->store = !own_stores ? first->store : ox_sim_store_new(1);
     ox_ml_settings_init(&r->settings);
     ox_broker_config_init(&r->config);
     r->config.policies.inactive_delete = false; // tests let time pass without using their topics
     rig_start(r);
+}
+
+void rig_join(struct rig *r, const struct rig *first, const char *host)
+{
+    rig_enter(r, first, host, !first);
+}
+
+void rig_beside(struct rig *r, const struct rig *first, const char *host)
+{
+    rig_enter(r, first, host, true);
 }
 
 void rig_init(struct rig *r)
@@ -173,11 +184,12 @@ void rig_fini(struct rig *r)
     r->on_place = NULL;
     r->fails = NULL;
     rig_stop(r);
-    if (r->joined)
+    if (!r->own_stores)
         return;
     ox_meta_memory_tree_free(r->tree);
     ox_sim_store_free(r->store);
-    ox_sim_free(r->sim);
+    if (!r->joined)
+        ox_sim_free(r->sim);
 }
 
 void rig_policies(struct rig *r, const char *json)

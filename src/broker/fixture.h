@@ -23,6 +23,7 @@ struct rig {
     struct ox_sim *sim;
     struct ox_sim_node *node;
     bool joined; // the world belongs to another rig
+    bool own_stores;
     struct ox_log log;
     struct ox_meta_memory_tree *tree;
     struct ox_sim_store *store;
@@ -50,6 +51,8 @@ struct rig {
 void rig_init(struct rig *r);
 // A second broker in the world of `first`, on the same stores. It must be ended before the first.
 void rig_join(struct rig *r, const struct rig *first, const char *host);
+// Likewise on stores of its own: another cluster.
+void rig_beside(struct rig *r, const struct rig *first, const char *host);
 // Stops broker and world.
 void rig_fini(struct rig *r);
 // Stops the broker, the world goes on.

@@ -240,6 +240,8 @@ static void partitions_complete(struct admin_request *r)
 
 static const char *delete_why(enum ox_err err)
 {
+    if (err == OX_E_NOT_ALLOWED)
+        return OX_MIRRORED_TEXT;
     if (err == OX_E_TIMEOUT)
         return "a broker or a store did not answer in time (see the log); repeat the deletion";
     return err == OX_E_BUSY ? "it has connected producers or consumers; use force=true to close them" : NULL;

@@ -364,6 +364,8 @@ static ox_step update_got(struct ox_seq *s)
         return update_fail(p, OX_E_TOPIC_NOT_FOUND, "the topic is being deleted");
     if (p->partitions && p->partitions < p->had)
         return update_fail(p, OX_E_INVALID, "the number of partitions cannot be less than the present one");
+    if (p->partitions > p->had && !p->by_mirror && ox_partitions_mark(p->get.value).read_only)
+        return update_fail(p, OX_E_NOT_ALLOWED, OX_MIRRORED_TEXT);
     return p->partitions > p->had ? update_room(p) : update_seed(p);
 }
 
@@ -626,6 +628,8 @@ static ox_step delete_got(struct ox_seq *s)
     enum ox_err err = ox_partitions_decode(p->get.value, &p->count, &p->marked);
     if (err)
         return OX_FINISH(s, err);
+    if (ox_partitions_mark(p->get.value).read_only)
+        return OX_FINISH(s, OX_E_NOT_ALLOWED);
     p->version = p->get.stat.version;
     return delete_check(p);
 }

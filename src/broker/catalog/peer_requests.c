@@ -219,6 +219,10 @@ static enum ox_err serve_prepare(struct serve *v, const char *name)
 
 void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const char *name, const json_t *args)
 {
+    if (sh->mirror_service && strcmp(name, "mirror") == 0) {
+        sh->mirror_service->serve(sh->mirror_service, request, args);
+        return;
+    }
     struct serve *v = ox_malloc(sizeof *v);
     *v = (struct serve){.shard = sh, .request = request, .args = args};
     request->result = NULL;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/core/peer.h"
 #include "broker/core/topic_int.h"
+#include "mledger/observer.h"
 
 struct deletion {
     struct ox_shard *shard;
@@ -56,6 +57,8 @@ static void deletion_got(struct ox_op *op)
         deletion_finish(d, op->err ? op->err : OX_E_TOPIC_FENCED);
     } else if (d->request->absent || (!d->request->force && ox_topic_is_used(t))) {
         deletion_finish(d, OX_E_BUSY);
+    } else if (!d->request->marked && ox_ml_is_mirrored(t->ml)) {
+        deletion_finish(d, OX_E_NOT_ALLOWED);
     } else {
         ox_op_init(&d->close, d->shard->loop, deletion_closed, "topic.delete");
         topic_delete(t, &d->close);

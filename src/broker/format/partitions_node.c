@@ -35,3 +35,23 @@ struct ox_buf ox_partitions_encode(struct ox_buf before, uint32_t count, bool de
     free(text);
     return node;
 }
+
+struct ox_mirror_mark ox_mirror_mark_parse(const char *text)
+{
+    if (!text)
+        return (struct ox_mirror_mark){0};
+    char *at;
+    int64_t run = strtoll(text, &at, 10), read_only = strtoll(at, &at, 10), epoch = strtoll(at, &at, 10);
+    if (*at || run <= 0 || epoch <= 0 || epoch > INT32_MAX / 2)
+        return (struct ox_mirror_mark){.read_only = true};
+    return (struct ox_mirror_mark){run, read_only != 0, (int32_t)epoch};
+}
+
+struct ox_mirror_mark ox_partitions_mark(struct ox_buf node)
+{
+    json_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
+    const json_t *text = json_object_get(json_object_get(root, "properties"), OX_MIRROR_MARK_PROPERTY);
+    struct ox_mirror_mark mark = ox_mirror_mark_parse(json_string_value(text));
+    json_decref(root);
+    return mark;
+}

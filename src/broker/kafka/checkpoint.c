@@ -25,6 +25,7 @@ struct checkpoint {
     int64_t generation, parts, crc, at;
     struct ox_pos last; // of the state that is being saved
     int64_t start;      // likewise
+    bool truncates;
     struct ox_meta_get get;
     struct ox_meta_put put;
     struct ox_meta_children children;
@@ -204,6 +205,7 @@ static ox_step save_start(struct ox_seq *s)
     checkpoint_set_due(c);
     c->last = p->state.last;
     c->start = p->state.start;
+    c->truncates = p->saved.truncates;
     c->generation = ++p->saved.generation;
     c->crc = ox_crc32c(0, c->bytes.data, c->bytes.len);
     c->parts = c->bytes.len <= INLINE_BYTES_MAX ? 0 : (int64_t)((c->bytes.len - 1) / PART_BYTES + 1);
@@ -250,7 +252,10 @@ static ox_step save_commit(struct ox_seq *s)
         ox_str_addf(&text, "%c", OX_OBSERVER_RETAINS);
     ox_base64_encode(&text, head.data, head.len);
     ox_seq_bind(s, &c->property.op, "checkpoint.commit");
-    ox_mledger_set_property(checkpoint_topic(c)->ml, &c->property, OX_PROPERTY_OBSERVER, text.data);
+    if (c->truncates)
+        ox_mledger_truncate(checkpoint_topic(c)->ml, &c->property, c->last, OX_PROPERTY_OBSERVER, text.data);
+    else
+        ox_mledger_set_property(checkpoint_topic(c)->ml, &c->property, OX_PROPERTY_OBSERVER, text.data);
     return OX_WAIT(s, save_committed);
 }
 
@@ -296,6 +301,18 @@ void checkpoint_save(struct partition *p, struct ox_op *op)
         return;
     p->saved.running = true;
     ox_seq_start(&checkpoint_new(p, NULL)->seq, partition_loop(p), "checkpoint.save", save_start, save_done);
+}
+
+void ox_partition_forget_producers(struct ox_partition *pub, struct ox_op *op)
+{
+    struct partition *p = PARTITION_OF(pub);
+    if (!partition_is_open(p)) {
+        ox_op_begin(op);
+        ox_op_finish(op, OX_E_TOPIC_FENCED);
+        return;
+    }
+    kproducers_clear(&p->state.producers);
+    checkpoint_save(p, op);
 }
 
 // A deletion can be interrupted, and the topic must then load again. So the parts are not simply removed: a snapshot

@@ -35,6 +35,7 @@ struct log_config log_config_parse(const struct ox_kv *properties)
     const char *ratio = CONFIG("min.cleanable.dirty.ratio");
     return (struct log_config){
         .managed = created,
+        .mirror = ox_mirror_mark_parse(ox_kv_find(properties, OX_MIRROR_MARK_PROPERTY)),
         .deletes = !policy || strstr(policy, "delete"),
         .compacts = policy && strstr(policy, "compact"),
         .append_time = time_type && strcmp(time_type, "LogAppendTime") == 0,

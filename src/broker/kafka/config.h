@@ -3,6 +3,7 @@
 #define BROKER_KAFKA_CONFIG_H
 
 #include "broker/core/topic.h"
+#include "broker/kafka/mirrored.h"
 
 struct log_config {
     bool managed;                          // Kafka created the topic
@@ -15,6 +16,7 @@ struct log_config {
     int64_t before_ms_max, after_ms_max; // how far a timestamp may be from the broker's clock
     int64_t delete_retention_ms, lag_ms_min, lag_ms_max;
     double dirty_ratio_min;
+    struct ox_mirror_mark mirror;
 };
 
 // The configs in a topic's properties. A value that cannot be read is replaced by one that deletes nothing.

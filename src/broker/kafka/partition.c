@@ -74,6 +74,7 @@ void partition_configured(struct partition *p)
     p->state.managed |= p->config.managed;
     cleaner_attach(p);
     p->observer.owns_retention = p->state.managed;
+    p->observer.mirrored = p->config.mirror.read_only;
 }
 
 // A read of the configs of a topic that may have no partition yet.
@@ -81,7 +82,7 @@ struct probe {
     struct ox_op op;
     struct ox_topic *topic;
     struct partition *paused; // or NULL
-    struct ox_op *load;       // the load hook's operation, or NULL
+    struct ox_op *load;       // the operation that waits for it, or NULL
     struct log_config config;
 };
 
@@ -125,7 +126,21 @@ static void probe_start(struct ox_topic *t, struct ox_op *load)
         probe->paused->writes.paused++;
     ox_topic_pin(t);
     ox_op_init(&probe->op, t->shard->loop, probe_read, "partition.probe");
-    log_config_read(t, &probe->op, &probe->config, load != NULL);
+    log_config_read(t, &probe->op, &probe->config, load && t->state == OX_TOPIC_LOADING);
+}
+
+void ox_partition_refresh(struct ox_partition *p, struct ox_op *op)
+{
+    ox_op_begin(op);
+    if (partition_is_open(PARTITION_OF(p)))
+        probe_start(p->topic, op);
+    else
+        ox_op_finish(op, OX_E_TOPIC_FENCED);
+}
+
+struct ox_mirror_mark ox_partition_mark(const struct ox_partition *p)
+{
+    return PARTITION_OF(p)->config.mirror;
 }
 
 void ox_partition_reconfigure(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t partitions)
@@ -178,7 +193,9 @@ static void hook_close(struct ox_topic *t, struct ox_op *op)
         return;
     ox_timer_stop(&p->upkeep.timer);
     bool unsaved = p->ready && !t->failed && t->state != OX_TOPIC_DELETING && !ox_pos_equal(p->saved.last, p->state.last);
-    if (unsaved || p->saved.running)
+    if (p->truncation)
+        truncation_commit(p, op);
+    else if (unsaved || p->saved.running)
         checkpoint_save(p, op);
 }
 
@@ -284,7 +301,8 @@ void ox_partition_unwatch(struct ox_partition *pub, struct ox_partition_watch *w
 int32_t ox_partition_epoch(const struct ox_partition *p)
 {
     const struct ox_owners *owners = &p->topic->shard->owners;
-    return ox_owners_clustered(owners) ? ox_owner_check(owners, &p->topic->name).epoch : 0;
+    int32_t owned = ox_owners_clustered(owners) ? ox_owner_check(owners, &p->topic->name).epoch : 0;
+    return owned + ox_partition_mark(p).epoch;
 }
 
 int32_t ox_partition_epoch_at(const struct ox_partition *p, int64_t offset)

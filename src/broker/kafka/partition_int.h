@@ -33,7 +33,8 @@ struct partition {
     bool ready;             // it is recovered, and the log has a snapshot
     struct ox_list openers; // operations that wait for that
     struct ox_list watches;
-    uint64_t used_ns; // when a client last used it; 0: never
+    uint64_t used_ns;              // when a client last used it; 0: never
+    struct truncation *truncation; // that has closed the topic, or NULL
 
     struct {
         struct ox_list waiting; // of struct write: not yet handed to the log
@@ -53,6 +54,7 @@ struct partition {
         uint64_t due_bytes;     // pub.bytes at which the next one is due
         struct ox_list waiters; // operations that wait for the next one
         bool has_parts;         // there may be nodes with parts of a snapshot
+        bool truncates;         // the next one also drops the entries after state.last
         bool running, wanted;
     } saved;
     struct {
@@ -147,6 +149,10 @@ void retention_init(struct partition *p);
 void retention_check_soon(struct partition *p);
 // Call for each stored entry.
 void retention_note_stored(struct partition *p, struct ox_pos pos, size_t bytes);
+
+// truncate.c
+// For the `close` hook: completes p->truncation.
+void truncation_commit(struct partition *p, struct ox_op *op);
 
 // cleaner.c
 // Reads how far the topic is compacted, and takes over its compaction if cleanup.policy asks for that.

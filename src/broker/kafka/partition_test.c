@@ -301,6 +301,7 @@ static void test_lost_end_gives_no_offset_twice(void **state)
 static int64_t mirror(struct world *w, int64_t offset, uint32_t epoch)
 {
     struct ox_partition_append a = {.origin = OX_FROM_MIRROR, .batch = batch_of(&w->rig, NULL, "m")};
+    a.follows = w->p->end;
     ox_put_be64(a.batch.slab->data, (uint64_t)offset);
     ox_put_be32(a.batch.slab->data + 12, epoch);
     world_send(w, &a);

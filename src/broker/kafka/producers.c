@@ -88,10 +88,15 @@ void kproducers_init(struct kproducers *all)
     ox_list_init(&all->idle);
 }
 
-void kproducers_fini(struct kproducers *all)
+void kproducers_clear(struct kproducers *all)
 {
     OX_MAP_EACH(&all->by_id, n)
         kproducers_remove(all, CONTAINER_OF(n, struct kproducer, by_id));
+}
+
+void kproducers_fini(struct kproducers *all)
+{
+    kproducers_clear(all);
     ox_free(all->aborted.items);
 }
 

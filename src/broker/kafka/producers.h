@@ -42,6 +42,8 @@ struct kproducers {
 
 // Makes an empty set, which must not be moved.
 void kproducers_init(struct kproducers *all);
+// Forgets the producers, but not the aborted transactions.
+void kproducers_clear(struct kproducers *all);
 // Frees everything.
 void kproducers_fini(struct kproducers *all);
 // The producer with this id, or NULL.

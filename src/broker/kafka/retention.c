@@ -50,7 +50,7 @@ static void retention_trimmed(struct ox_ml_observer *o)
 bool ox_partition_may_delete(const struct ox_partition *p)
 {
     const struct log_config *c = &PARTITION_OF(p)->config;
-    return c->deletes || !c->compacts;
+    return (c->deletes || !c->compacts) && !c->mirror.read_only;
 }
 
 void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int64_t offset)
@@ -77,7 +77,7 @@ static int64_t retention_wanted_start(const struct partition *p)
     const struct log_config *c = &p->config;
     const struct spans *spans = &p->state.spans;
     int64_t start = p->state.start, left = 0, newest = -1, now = partition_now_ms(p);
-    if (!c->deletes)
+    if (!c->deletes || c->mirror.read_only) // a copy follows the log start of its source
         return start;
     for (size_t i = 0; i < spans->count; i++)
         left += spans->items[i].bytes;

@@ -265,7 +265,8 @@ static struct ox_kverdict write_check_order(struct write *w)
         return ox_krefuse(OX_KREFUSAL_PRODUCER_EPOCH, "the marker belongs to an earlier transaction");
     if (w->caller->origin != OX_FROM_MIRROR)
         return b->producer_id >= 0 ? kproducer_check(&w->after, b) : (struct ox_kverdict){0};
-    if (b->base_offset < writes_next_offset(w->partition) || b->base_offset > INT64_MAX / 2 ||
+    int64_t next = writes_next_offset(w->partition);
+    if (w->caller->follows != next || b->base_offset < next || b->base_offset > INT64_MAX / 2 ||
         b->last_offset_delta < 0 || b->last_offset_delta == INT32_MAX)
         return ox_krefuse(OX_KREFUSAL_INVALID, "the offsets of the batch do not follow the end of the log");
     return (struct ox_kverdict){0};
@@ -301,9 +302,18 @@ static enum ox_err write_refused_by(const struct write *w)
 {
     struct ox_topic *t = w->partition->pub.topic;
     enum ox_err err = w->caller->verdict.code ? OX_E_INVALID : ox_topic_append_check(t);
-    if (w->caller->origin == OX_FROM_COORDINATOR)
+    if (w->batch.attributes & OX_KBATCH_CONTROL)
         return err == OX_E_PRODUCER_BUSY || err == OX_E_QUOTA_HOLD || err == OX_E_QUOTA_EXCEPTION ? OX_OK : err;
     return !err && t->policies.encryption_required ? OX_E_ENCRYPTION_REQUIRED : err;
+}
+
+// A local coordinator's marker is dropped: it would take an offset that belongs to the source.
+static void write_refuse_read_only(struct write *w)
+{
+    bool produced = w->caller->origin == OX_FROM_PRODUCER;
+    if (produced)
+        w->caller->verdict = ox_krefuse(OX_KREFUSAL_POLICY, OX_MIRRORED_TEXT);
+    write_refuse(w, produced ? OX_E_INVALID : OX_OK);
 }
 
 // A marker does not wait for its producer's batches, because their verification may be waiting for the marker.
@@ -316,6 +326,10 @@ static void write_advance(struct write *w)
     if (w->caller->origin == OX_FROM_PRODUCER &&
         writes_find_before(&w->partition->writes.waiting, &w->link, w->batch.producer_id))
         return;
+    if (w->partition->config.mirror.read_only && w->caller->origin != OX_FROM_MIRROR) {
+        write_refuse_read_only(w);
+        return;
+    }
     enum ox_err err = write_refused_by(w);
     if ((err == OX_E_NO_SPACE || err == OX_E_QUOTA_HOLD) && w->caller->origin == OX_FROM_PRODUCER)
         write_reserve_sequence(w);

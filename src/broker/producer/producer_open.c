@@ -4,12 +4,14 @@
 
 #include "base/mem.h"
 #include "broker/core/topic_int.h"
+#include "broker/format/partitions_node.h"
 #include "broker/producer/append.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
 #include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 #include "mledger/cursor.h"
+#include "mledger/observer.h"
 
 static ox_step opening_access(struct ox_seq *s);
 static ox_step opening_name(struct ox_seq *s);
@@ -71,6 +73,10 @@ static enum ox_err opening_refusal(struct ox_producer_open *o)
         return OX_E_TOPIC_TERMINATED;
     if (ox_ml_is_state_log(t->ml)) {
         o->why = "only the broker may write to this internal topic";
+        return OX_E_NOT_ALLOWED;
+    }
+    if (ox_ml_is_mirrored(t->ml)) {
+        o->why = OX_MIRRORED_TEXT;
         return OX_E_NOT_ALLOWED;
     }
     if (t->policies.encryption_required && !o->encrypted)

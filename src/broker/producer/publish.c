@@ -5,8 +5,10 @@
 #include "base/mem.h"
 #include "broker/core/topic_int.h"
 #include "broker/dispatch/nonpersistent.h"
+#include "broker/format/partitions_node.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
+#include "mledger/observer.h"
 #include "wire/message_meta.h"
 
 #define POOL_MAX 4096u
@@ -287,6 +289,11 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
     if (p->resending && publish_is_resend(p, send))
         return true;
     struct publish *pub = publish_new(p, send);
+    if (ox_ml_is_mirrored(t->ml)) {
+        pub->receipt.why = OX_MIRRORED_TEXT;
+        publish_answer(pub, OX_E_NOT_ALLOWED);
+        return true;
+    }
     if (t->producer.looks && send->meta && publish_is_forbidden(p, send, pub))
         return true;
     if ((p->dedup || (p->replicator && ox_dedup_is_on(t))) && publish_is_duplicate(p, send, pub))

@@ -3,6 +3,7 @@
 #include "broker/producer/append.h"
 #include "broker/producer/producer_int.h"
 #include "broker/subscription/subscription_int.h"
+#include "mledger/observer.h"
 
 static void terminate_finish(struct ox_topic_terminate *o, enum ox_err err)
 {
@@ -34,7 +35,7 @@ static void terminate_done(struct ox_op *op)
 void ox_topic_terminate(struct ox_topic *t, struct ox_topic_terminate *o)
 {
     ox_op_begin(&o->op);
-    if (!t->ml || ox_ml_is_state_log(t->ml) || t->state != OX_TOPIC_OPEN) {
+    if (!t->ml || ox_ml_is_state_log(t->ml) || ox_ml_is_mirrored(t->ml) || t->state != OX_TOPIC_OPEN) {
         ox_op_finish(&o->op, t->state == OX_TOPIC_OPEN ? OX_E_UNSUPPORTED : OX_E_TOPIC_FENCED);
         return;
     }
