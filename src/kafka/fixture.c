@@ -14,7 +14,7 @@ static void world_start(struct kafka_world *w)
         .settings = w->settings,
         .services = w->services,
     };
-    w->rig.shard.owners.kafka_address = "broker:9092";
+    w->rig.shard.owners.kafka_address = w->address;
     w->rig.shard.owners.kafka_node_id = 1;
     assert_int_equal(ox_kafka_listen(&w->kafka), OX_OK);
     ox_kafka_serve(&w->kafka);
@@ -34,13 +34,21 @@ static void world_stop(struct kafka_world *w)
 
 void kafka_world_init(struct kafka_world *w)
 {
-    rig_init(&w->rig);
+    kafka_world_beside(w, NULL, "broker");
+}
+
+void kafka_world_beside(struct kafka_world *w, const struct kafka_world *first, const char *host)
+{
+    rig_beside(&w->rig, first ? &first->rig : NULL, host);
     ox_kafka_settings_init(&w->settings);
+    snprintf(w->address, sizeof w->address, "%s:9092", host);
+    if (first)
+        w->settings.instance = host;
     ox_list_init(&w->calls);
     w->services = ox_kafka_services;
-    w->client_node = ox_sim_node_new(w->rig.sim, "clients");
+    w->client_node = first ? first->client_node : ox_sim_node_new(w->rig.sim, "clients");
     for (size_t i = 0; i < KAFKA_CLIENTS; i++)
-        w->clients[i] = ox_kafka_client_new(ox_sim_net(w->client_node), "broker", w->settings.port, "test");
+        w->clients[i] = ox_kafka_client_new(ox_sim_net(w->client_node), host, w->settings.port, "test");
     world_start(w);
 }
 

@@ -14,6 +14,7 @@
 struct kafka_world {
     struct rig rig;
     struct ox_kafka kafka;
+    char address[64];
     struct ox_kafka_settings settings;              // for the next start
     const struct ox_kafka_service *const *services; // for the next start
     struct ox_sim_node *client_node;
@@ -23,6 +24,8 @@ struct kafka_world {
 
 // A world with a running broker.
 void kafka_world_init(struct kafka_world *w);
+// Another cluster in the world of `first`, which must be ended after it. `host` is static.
+void kafka_world_beside(struct kafka_world *w, const struct kafka_world *first, const char *host);
 // Stops the broker cleanly and frees the world.
 void kafka_world_fini(struct kafka_world *w);
 // Stops the broker, or cleans up after its crash, and starts a new process.

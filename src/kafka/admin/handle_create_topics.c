@@ -165,6 +165,8 @@ struct growth {
 static struct verdict growth_check(struct ox_kafka_request *r, const struct ox_kafka_topic *topic,
                                    const struct oxk_create_partitions_request_topic *t)
 {
+    if (topic->mirror.read_only)
+        return (struct verdict){OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT};
     if (!topic->partitioned)
         return (struct verdict){OX_KAFKA_INVALID_PARTITIONS,
                                 "This is a non-partitioned Pulsar topic, which cannot grow."};

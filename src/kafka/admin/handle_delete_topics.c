@@ -36,6 +36,8 @@ static ox_step deletion_delete(struct ox_seq *s)
         return deletion_refuse_id(d);
     if (s->err && s->err != OX_E_TOPIC_FENCED)
         return OX_FINISH(s, s->err == OX_E_INVALID_TOPIC_NAME ? OX_E_TOPIC_NOT_FOUND : s->err);
+    if (topic && topic->mirror.read_only)
+        return kafka_admin_refuse(&d->job, OX_KAFKA_POLICY_VIOLATION, OX_MIRRORED_TEXT);
     struct ox_topic_name name;
     ox_kafka_name_to_broker(&name, d->job.name);
     if (topic)

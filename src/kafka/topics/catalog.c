@@ -126,6 +126,7 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     if (!now.native)
         now.id = ox_kafka_name_id(now.name);
     bool same_configs = now.configs.count == e->topic.configs.count && ox_kv_contains(&now.configs, &e->topic.configs);
+    same_configs &= now.mirror.epoch == e->topic.mirror.epoch; // every change of the mark raises it
     if (!same_configs || now.partitions != e->topic.partitions || !ox_kafka_uuid_equal(now.id, e->topic.id))
         entry_hide(e);
     if (!same_configs) {

@@ -53,9 +53,10 @@ static ox_step create_write(struct ox_seq *s)
         uint64_t high = ox_loop_random(s->loop);
         c->id = ox_kafka_uuid_make(high, ox_loop_random(s->loop));
     }
+    struct ox_kafka_topic topic = {.id = c->id, .configs = c->configs, .mirror = c->mirror};
     c->create = (struct ox_partitions_create){
         .partitions = (uint32_t)c->partitions,
-        .node = kafka_properties_encode(ox_buf_empty(), c->id, &c->configs),
+        .node = kafka_properties_encode(ox_buf_empty(), &topic),
     };
     struct ox_topic_name name;
     ox_kafka_name_to_broker(&name, c->name);
@@ -133,13 +134,13 @@ static ox_step configure_refresh(struct ox_seq *s)
 
 static enum ox_err configure_edit(struct ox_kafka_topic_configure *c, struct ox_buf *ret_node)
 {
-    struct ox_kafka_topic topic = {0};
-    enum ox_err err = kafka_properties_decode(c->get.value, &topic);
+    c->topic = (struct ox_kafka_topic){0};
+    enum ox_err err = kafka_properties_decode(c->get.value, &c->topic);
     if (!err)
-        err = !topic.native ? OX_E_UNSUPPORTED : c->edit(c, &topic.configs) ? OX_OK : OX_E_CANCELED;
+        err = !c->topic.native ? OX_E_UNSUPPORTED : c->edit(c, &c->topic.configs) ? OX_OK : OX_E_CANCELED;
     if (!err)
-        *ret_node = kafka_properties_encode(c->get.value, topic.id, &topic.configs);
-    ox_kv_fini(&topic.configs);
+        *ret_node = kafka_properties_encode(c->get.value, &c->topic);
+    ox_kv_fini(&c->topic.configs);
     ox_buf_unref(&c->get.value);
     return err;
 }

@@ -9,11 +9,12 @@
 // Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), those of ox_partitions_create.
 struct ox_kafka_topic_create {
     struct ox_op op;
-    const char *name;        // in: borrowed until done
-    int32_t partitions;      // in: 0 for the default. Result: the count
-    struct ox_kv configs;    // in: validated (configs.h); stays the caller's
-    struct ox_kafka_uuid id; // in: zero for a random id. Result: the id
-    bool automatic;          // in: only if the namespace or the broker allows automatic creation
+    const char *name;             // in: borrowed until done
+    int32_t partitions;           // in: 0 for the default. Result: the count
+    struct ox_kv configs;         // in: validated (configs.h); stays the caller's
+    struct ox_kafka_uuid id;      // in: zero for a random id. Result: the id
+    bool automatic;               // in: only if the namespace or the broker allows automatic creation
+    struct ox_mirror_mark mirror; // in
 
     struct ox_kafka *server;            // private
     struct ox_seq seq;                  // private
@@ -31,6 +32,7 @@ struct ox_kafka_topic_configure {
     const char *name; // in: valid; borrowed until done
     // in: edits the stored configs, again after each conflict. False leaves the topic unchanged.
     bool (*edit)(struct ox_kafka_topic_configure *c, struct ox_kv *configs);
+    struct ox_kafka_topic topic; // for `edit`, which may also change its mirror mark: the stored topic, without a name
 
     struct ox_kafka *server; // private
     struct ox_seq seq;       // private

@@ -43,6 +43,7 @@ struct ox_kafka_leader ox_kafka_leader_check(const struct ox_kafka *k, const str
 {
     uint32_t hash = ox_owners_clustered(&k->shard->owners) ? ox_kafka_partition_hash(topic, partition) : 0;
     struct ox_owner owner = ox_owner_check_hash(&k->shard->owners, OX_KAFKA_NAMESPACE, hash);
+    owner.epoch += topic->mirror.epoch;
     return ox_kafka_leader_of(&owner);
 }
 

@@ -28,7 +28,8 @@ const char *ox_kafka_name_check(const char *name)
 
 bool ox_kafka_name_is_internal(const char *name)
 {
-    return strcmp(name, OX_KAFKA_OFFSETS_TOPIC) == 0 || strcmp(name, OX_KAFKA_TRANSACTIONS_TOPIC) == 0;
+    return strcmp(name, OX_KAFKA_OFFSETS_TOPIC) == 0 || strcmp(name, OX_KAFKA_TRANSACTIONS_TOPIC) == 0 ||
+           strcmp(name, OX_KAFKA_MIRRORS_TOPIC) == 0;
 }
 
 static void name_parse(struct ox_topic_name *ret, const char *name, const char *suffix)

@@ -33,6 +33,7 @@ enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *t
     const char *id = json_string_value(json_object_get(properties, OX_PARTITION_ID_PROPERTY));
     topic->partitions = (int32_t)partitions;
     topic->partitioned = true;
+    topic->mirror = ox_mirror_mark_parse(json_string_value(json_object_get(properties, OX_MIRROR_MARK_PROPERTY)));
     topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
     for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
         const char *value = json_string_value(json_object_get(properties, property_name(config).text));
@@ -43,15 +44,19 @@ enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *t
     return OX_OK;
 }
 
-struct ox_buf kafka_properties_encode(struct ox_buf before, struct ox_kafka_uuid id, const struct ox_kv *configs)
+struct ox_buf kafka_properties_encode(struct ox_buf before, const struct ox_kafka_topic *topic)
 {
     json_t *root = before.len ? json_loadb((const char *)before.data, before.len, 0, NULL) : json_object();
     if (!json_is_object(json_object_get(root, "properties")))
         json_object_set_new(root, "properties", json_object());
     json_t *properties = json_object_get(root, "properties");
-    json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, json_string(ox_kafka_uuid_format(id).text));
+    json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, json_string(ox_kafka_uuid_format(topic->id).text));
+    const struct ox_mirror_mark *mark = &topic->mirror;
+    if (mark->run)
+        json_object_set_new(properties, OX_MIRROR_MARK_PROPERTY,
+                            json_sprintf("%lld %d %d", (long long)mark->run, mark->read_only, mark->epoch));
     for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
-        const char *value = ox_kv_find(configs, config->name);
+        const char *value = ox_kv_find(&topic->configs, config->name);
         if (value)
             json_object_set_new(properties, property_name(config).text, json_string(value));
         else

@@ -9,7 +9,7 @@
 // Fills in a zeroed topic but for its name; the id stays zero unless the topic is native. The caller frees `configs`.
 // Errors: CORRUPT, TOPIC_FENCED (marked for deletion), TOPIC_NOT_FOUND (no partitions).
 enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *topic) OX_CHECKED;
-// The node `before`, which may be empty, with this id and exactly these configs. The caller owns a reference.
-struct ox_buf kafka_properties_encode(struct ox_buf before, struct ox_kafka_uuid id, const struct ox_kv *configs);
+// The node `before`, which may be empty, with the id, mark and configs of `topic`. The caller owns a reference.
+struct ox_buf kafka_properties_encode(struct ox_buf before, const struct ox_kafka_topic *topic);
 
 #endif

@@ -15,11 +15,12 @@ struct ox_mirror_sync {
     struct ox_mirror_sync_topic {
         char *name;
         struct ox_kafka_uuid id; // of the local topic
+        int64_t added_ms;        // the wall time of the `add` that began this run
         int32_t n_partitions;
         struct ox_mirror_range {
             int64_t start, end; // of the copy; both are -1 for a partition that must be left alone
-        } *partitions;
-    } *topics;
+        } * partitions;
+    } * topics;
     size_t n_topics;
     // The topics fail over when this run is finished. If the source is slow, its calls fail after a few seconds.
     bool final;
@@ -44,7 +45,7 @@ struct ox_mirror_lineage {
         // result, preset to -1: the largest last mirrored offsets of the source's stopped mirrors from this cluster
         int64_t *offsets;
         bool mirrored; // result: the source still mirrors the topic from any cluster
-    } *topics;
+    } * topics;
     size_t n_topics;
 };
 
@@ -70,12 +71,12 @@ struct ox_mirror_host {
     struct ox_shard *shard;
     struct ox_net *net;
     struct ox_kafka_uuid_text cluster_id;
-    const char *(*name_check)(const char *topic);                       // NULL, or why the name is not valid
+    const char *(*name_check)(const char *topic);                         // NULL, or why the name is not valid
     void (*name_to_broker)(struct ox_topic_name *ret, const char *topic); // of a valid name
-    void (*topic_edit)(void *ctx, struct ox_mirror_topic_edit *edit);   // begins the operation
-    void (*lineage)(void *ctx, struct ox_mirror_lineage *lineage);      // may be NULL
-    const struct ox_mirror_syncer *syncers;                             // the name is NULL after the last
-    void (*hold)(void *ctx);                                            // keeps ox_mirrors_free from being called
+    void (*topic_edit)(void *ctx, struct ox_mirror_topic_edit *edit);     // begins the operation
+    void (*lineage)(void *ctx, struct ox_mirror_lineage *lineage);        // may be NULL
+    const struct ox_mirror_syncer *syncers;                               // the name is NULL after the last
+    void (*hold)(void *ctx);                                              // keeps ox_mirrors_free from being called
     void (*release)(void *ctx);
 };
 

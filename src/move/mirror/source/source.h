@@ -40,7 +40,7 @@ struct ox_source *ox_source_ref(struct ox_source *s);
 void ox_source_unref(struct ox_source *s);
 // When the source last answered a call, by the loop's clock.
 uint64_t ox_source_answered_ns(const struct ox_source *s);
-// Fails the pending calls and all later ones.
+// Fails the pending calls and all later ones; NULL is allowed.
 void ox_source_close(struct ox_source *s);
 
 #endif

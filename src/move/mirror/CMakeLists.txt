@@ -1,0 +1,5 @@
+# Cluster mirroring. Its simulated scenarios need the Kafka front end, and are in src/kafka/mirror.
+ox_module(NAME move/mirror LEVEL 6
+    USES base io wire wire/kafka wire/records metastore client/kafka broker
+    FOLDERS . source state copy control
+    PACKAGES jansson)
