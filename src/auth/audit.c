@@ -1,0 +1,65 @@
+// audit.c - logs failed logins, refusals and administrative changes. Credentials are never logged.
+#include <string.h>
+
+#include "auth/auth_int.h"
+
+#define VALUE_BYTES_MAX 300U
+
+static void audit_add(struct ox_str *line, const char *key, const char *value)
+{
+    if (!value)
+        return;
+    char *cut = ox_strndup(value, strnlen(value, VALUE_BYTES_MAX));
+    ox_str_addf(line, " %s=", key);
+    ox_log_quote(line, cut);
+    ox_free(cut);
+}
+
+static struct ox_str audit_begin(const struct ox_principal *who, const char *operation, const char *object)
+{
+    struct ox_str line = {0};
+    ox_str_addf(&line, "peer=%s", who->peer);
+    audit_add(&line, "role", who->role);
+    audit_add(&line, "proxy", who->proxy);
+    audit_add(&line, "operation", operation);
+    audit_add(&line, "object", object);
+    return line;
+}
+
+const char *ox_auth_login_failed(struct ox_auth *auth, const char *method, const char *peer, const char *why)
+{
+    struct ox_str line = {0};
+    audit_add(&line, "method", method);
+    audit_add(&line, "reason", why);
+    ox_warn(auth->loop->log, "auth.login.failed", "peer=%s%s", peer, ox_str_get(&line));
+    ox_str_fini(&line);
+    return why;
+}
+
+// The rule is put into words only for a refusal, so that an allowed request allocates nothing.
+bool ox_auth_check(struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
+                   const char *operation)
+{
+    if (!auth || ox_auth_decide(auth, who, request, NULL))
+        return true;
+    struct ox_str rule = {0};
+    bool allowed = ox_auth_decide(auth, who, request, &rule);
+    OX_ASSERT(!allowed);
+    struct ox_str line = audit_begin(who, operation, request->topic ? request->topic : request->ns);
+    audit_add(&line, "reason", ox_str_get(&rule));
+    ox_warn(auth->loop->log, "auth.denied", "%s", line.data);
+    ox_str_fini(&line);
+    ox_str_fini(&rule);
+    return false;
+}
+
+void ox_auth_audit(struct ox_auth *auth, const struct ox_principal *who, const char *operation, const char *object,
+                   const char *outcome)
+{
+    if (!auth)
+        return;
+    struct ox_str line = audit_begin(who, operation, object);
+    audit_add(&line, "outcome", outcome);
+    ox_info(auth->loop->log, "auth.audit", "%s", line.data);
+    ox_str_fini(&line);
+}

@@ -1,0 +1,29 @@
+// auth_int.h - the state behind struct ox_auth.
+#ifndef AUTH_AUTH_INT_H
+#define AUTH_AUTH_INT_H
+
+#include <jansson.h>
+
+#include "auth/service.h"
+#include "io/seq.h"
+#include "metastore/subtree.h"
+
+struct ox_auth {
+    struct ox_loop *loop;
+    struct ox_auth_config config;
+    json_t *superusers, *proxies; // objects with a member for each role
+    const struct ox_auth_acls *acls;
+
+    // By tenant: {adminRoles}. By "tenant/namespace": {auth_policies, subscription_auth_mode}. All as Pulsar stores it.
+    json_t *permissions;
+    struct subtree tenants, namespaces; // followed only if authorization is on
+
+    struct ox_list listeners;
+    struct ox_turn_hook announce;
+
+    struct ox_seq seq; // start or close
+    struct ox_op step;
+    struct ox_op *user_op;
+};
+
+#endif

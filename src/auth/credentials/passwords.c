@@ -1,0 +1,89 @@
+// passwords.c - parses an htpasswd file. Apache's own library checks the hashes.
+#include "auth/credentials/passwords.h"
+
+#include <apr_md5.h>
+#include <string.h>
+
+#include "base/map.h"
+#include "base/mem.h"
+
+#define CREDENTIALS_BYTES_MAX 512U // the cost of a hash grows with the password
+#define HASH_ALPHABET "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789./"
+#define DES_HASH_BYTES 13U
+#define USER_OF(node) CONTAINER_OF(node, struct user, by_name)
+
+struct user {
+    struct ox_map_node by_name;
+    const char *name, *hash;
+};
+
+struct ox_passwords {
+    char *text;          // holds the users' strings
+    struct ox_map users; // never empty
+};
+
+static const char *passwords_add(struct ox_passwords *passwords, char *line)
+{
+    char *hash = strchr(line, ':');
+    if (!hash || hash == line)
+        return "it is not USER:HASH";
+    *hash++ = 0;
+    if (strncmp(hash, "$apr1$", 6) != 0 && (strspn(hash, HASH_ALPHABET) != DES_HASH_BYTES || hash[DES_HASH_BYTES]))
+        return "the hash is neither Apache MD5 (htpasswd -m) nor crypt (htpasswd -d)";
+    if (ox_map_find_str(&passwords->users, line))
+        return "the user is listed twice";
+    struct user *user = ox_malloc(sizeof *user);
+    user->name = line;
+    user->hash = hash;
+    ox_map_put_str(&passwords->users, &user->by_name, user->name);
+    return NULL;
+}
+
+struct ox_passwords *ox_passwords_new(const char *text, size_t len, struct ox_str *error)
+{
+    struct ox_passwords *passwords = ox_malloc(sizeof *passwords);
+    char *rest = passwords->text = ox_strndup(text, len);
+    const char *why = NULL;
+    size_t number = 0;
+    for (; rest && !why; number++) {
+        char *line = strsep(&rest, "\n");
+        line[strcspn(line, "\r")] = 0;
+        if (*line && *line != '#')
+            why = passwords_add(passwords, line);
+    }
+    if (why)
+        ox_str_addf(error, "line %zu: %s", number, why);
+    else if (ox_map_count(&passwords->users) == 0)
+        ox_str_adds(error, "it lists no user");
+    else
+        return passwords;
+    ox_passwords_free(passwords);
+    return NULL;
+}
+
+void ox_passwords_free(struct ox_passwords *passwords)
+{
+    if (!passwords)
+        return;
+    OX_MAP_EACH(&passwords->users, node) {
+        ox_map_remove(&passwords->users, node);
+        ox_free(USER_OF(node));
+    }
+    ox_free(passwords->text);
+    ox_free(passwords);
+}
+
+// An unknown user costs a hash too, so that the time of a refusal does not tell which users exist.
+const char *ox_passwords_check(const struct ox_passwords *passwords, const char *credentials, size_t len)
+{
+    const char *colon = len && len <= CREDENTIALS_BYTES_MAX ? memchr(credentials, ':', len) : NULL;
+    if (!colon || memchr(credentials, 0, len))
+        return NULL;
+    size_t name_len = (size_t)(colon - credentials);
+    struct ox_map_node *found = ox_map_find(&passwords->users, credentials, name_len);
+    const struct user *user = USER_OF(found ? found : ox_map_first(&passwords->users));
+    char *password = ox_strndup(colon + 1, len - name_len - 1);
+    bool matches = apr_password_validate(password, user->hash) == APR_SUCCESS;
+    ox_free(password);
+    return found && matches ? user->name : NULL;
+}

@@ -1,0 +1,232 @@
+// decide.c - the decision function. auth.h lists its rules.
+#include <stdarg.h>
+#include <string.h>
+
+#include "auth/auth_int.h"
+
+#define PARTITION_MARK "-partition-"
+
+// One role's request.
+struct question {
+    const struct ox_auth *auth;
+    const struct ox_auth_request *request;
+    const char *role, *peer;
+    const json_t *policies; // of the namespace, or NULL
+    struct ox_str *rule;    // or NULL
+};
+
+const char *ox_auth_action_name(enum ox_auth_action action)
+{
+    static const char *const names[] = {
+        [OX_AUTH_SUPERUSER] = "superuser", [OX_AUTH_ADMIN] = "admin",   [OX_AUTH_PRODUCE] = "produce",
+        [OX_AUTH_CONSUME] = "consume",     [OX_AUTH_LOOKUP] = "lookup", [OX_AUTH_AUTHENTICATED] = "authenticated",
+        [OX_AUTH_PUBLIC] = "public",
+    };
+    return names[action];
+}
+
+bool ox_auth_authorizes(const struct ox_auth *auth)
+{
+    return auth && auth->config.authorize;
+}
+
+// Names the rule that applies, and returns `result`.
+__attribute__((format(printf, 3, 4))) static bool because(const struct question *q, bool result, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    if (q->rule)
+        ox_str_addv(q->rule, format, args);
+    va_end(args);
+    return result;
+}
+
+static bool list_has(const json_t *list, const char *text)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *item = json_string_value(json_array_get(list, i));
+        if (item && strcmp(item, text) == 0)
+            return true;
+    }
+    return false;
+}
+
+// The length of a topic's name without its partition suffix.
+static size_t topic_base_len(const char *topic)
+{
+    const char *dash = strrchr(topic, '-');
+    const char *digits = dash ? dash + 1 : topic;
+    size_t before = (size_t)(digits - topic);
+    size_t mark = strlen(PARTITION_MARK);
+    int64_t partition = 0;
+    bool canonical = (*digits >= '1' && *digits <= '9') || strcmp(digits, "0") == 0;
+    if (canonical && before >= mark && memcmp(digits - mark, PARTITION_MARK, mark) == 0 &&
+        ox_parse_i64(digits, 0, INT32_MAX, &partition) == OX_OK)
+        return before - mark;
+    return strlen(topic);
+}
+
+static json_t *policies_part(const struct question *q, const char *name)
+{
+    return json_object_get(json_object_get(q->policies, "auth_policies"), name);
+}
+
+// ---- Grants
+
+static bool wildcard_matches(const char *pattern, const char *role)
+{
+    size_t fixed = strlen(pattern) - 1;
+    size_t len = strlen(role);
+    if (!*pattern || fixed > len)
+        return false;
+    return (pattern[fixed] == '*' && memcmp(pattern, role, fixed) == 0) ||
+           (pattern[0] == '*' && strcmp(pattern + 1, role + len - fixed) == 0);
+}
+
+static bool grant_suffices(const struct question *q, const json_t *roles, const char *role, const char *on, size_t on_len)
+{
+    static const enum ox_auth_action grantable[] = {OX_AUTH_PRODUCE, OX_AUTH_CONSUME};
+    const json_t *actions = json_object_get(roles, role);
+    for (size_t i = 0; i < OX_COUNT(grantable); i++) {
+        const char *name = ox_auth_action_name(grantable[i]);
+        if ((q->request->action == grantable[i] || q->request->action == OX_AUTH_LOOKUP) && list_has(actions, name))
+            return because(q, true, "%s is granted %s on %.*s", role, name, (int)on_len, on);
+    }
+    return false;
+}
+
+static bool roles_grant(const struct question *q, json_t *roles, const char *on, size_t on_len)
+{
+    if (grant_suffices(q, roles, q->role, on, on_len))
+        return true;
+    for (void *i = q->auth->config.wildcards ? json_object_iter(roles) : NULL; i; i = json_object_iter_next(roles, i)) {
+        const char *pattern = json_object_iter_key(i);
+        if (wildcard_matches(pattern, q->role) && grant_suffices(q, roles, pattern, on, on_len))
+            return true;
+    }
+    return false;
+}
+
+static bool topic_grants(const struct question *q, const char *topic, size_t len)
+{
+    return roles_grant(q, json_object_getn(policies_part(q, "destination_auth"), topic, len), topic, len);
+}
+
+static bool role_is_granted(const struct question *q)
+{
+    const struct ox_auth_request *r = q->request;
+    if (r->ns && roles_grant(q, policies_part(q, "namespace_auth"), r->ns, strlen(r->ns)))
+        return true;
+    if (r->topic)
+        return topic_grants(q, r->topic, strlen(r->topic)) || topic_grants(q, r->topic, topic_base_len(r->topic));
+    json_t *topics = r->any_topic ? policies_part(q, "destination_auth") : NULL;
+    for (void *i = json_object_iter(topics); i; i = json_object_iter_next(topics, i))
+        if (topic_grants(q, json_object_iter_key(i), json_object_iter_key_len(i)))
+            return true;
+    return false;
+}
+
+// ---- The other rules
+
+static bool role_is_tenant_admin(const struct question *q)
+{
+    const char *ns = q->request->ns;
+    if (!ns || q->request->action == OX_AUTH_SUPERUSER)
+        return false;
+    size_t len = strcspn(ns, "/");
+    return list_has(json_object_get(json_object_getn(q->auth->permissions, ns, len), "adminRoles"), q->role) &&
+           because(q, true, "%s is an admin of tenant %.*s", q->role, (int)len, ns);
+}
+
+static bool subscription_is_reserved(const struct question *q)
+{
+    const char *name = q->request->subscription;
+    if (!name || q->request->action != OX_AUTH_CONSUME)
+        return false;
+    const json_t *roles = json_object_get(policies_part(q, "subscription_auth_roles"), name);
+    if (json_array_size(roles) > 0 && !list_has(roles, q->role))
+        return because(q, true, "subscription %s is reserved for other roles", name);
+    const char *mode = json_string_value(json_object_get(q->policies, "subscription_auth_mode"));
+    return mode && strcmp(mode, "Prefix") == 0 && strncmp(name, q->role, strlen(q->role)) != 0 &&
+           because(q, true, "the subscription's name must begin with the role, %s", q->role);
+}
+
+// Writing to one of these would change topic policies, or other clients' offsets and transactions.
+static bool topic_is_reserved(const struct question *q)
+{
+    static const char *const endings[] = {"/__change_events", "/__consumer_offsets", "/__transaction_state"};
+    const struct ox_auth_request *r = q->request;
+    if (!r->topic || r->action == OX_AUTH_LOOKUP)
+        return false;
+    size_t len = topic_base_len(r->topic);
+    for (size_t i = 0; i < OX_COUNT(endings); i++) {
+        size_t n = strlen(endings[i]);
+        if (len >= n && memcmp(r->topic + len - n, endings[i], n) == 0)
+            return because(q, true, "%s is reserved for brokers and admins", r->topic);
+    }
+    return false;
+}
+
+static enum ox_auth_acl_verdict acls_match(const struct question *q, struct ox_str *rule)
+{
+    const struct ox_auth_acls *acls = q->auth->acls;
+    return acls ? acls->match(acls, q->role, q->peer, q->request, rule) : OX_AUTH_ACL_NONE;
+}
+
+static bool acls_decide(const struct question *q, enum ox_auth_acl_verdict verdict)
+{
+    if (q->rule)
+        acls_match(q, q->rule);
+    return verdict == OX_AUTH_ACL_ALLOW;
+}
+
+static bool deny_by_default(const struct question *q)
+{
+    const struct ox_auth_request *r = q->request;
+    if (!r->ns || r->action == OX_AUTH_SUPERUSER)
+        return because(q, false, "%s is not in superUserRoles", q->role);
+    if (r->action == OX_AUTH_ADMIN)
+        return because(q, false, "%s is not an admin of tenant %.*s", q->role, (int)strcspn(r->ns, "/"), r->ns);
+    return because(q, false, "%s has no %s permission on %s", q->role,
+                   r->action == OX_AUTH_LOOKUP ? "produce or consume" : ox_auth_action_name(r->action),
+                   r->topic ? r->topic : r->ns);
+}
+
+static bool role_decide(const struct question *q)
+{
+    if (json_object_get(q->auth->superusers, q->role))
+        return because(q, true, "%s is in superUserRoles", q->role);
+    enum ox_auth_acl_verdict acl = acls_match(q, NULL);
+    if (acl == OX_AUTH_ACL_DENY)
+        return acls_decide(q, acl);
+    if (role_is_tenant_admin(q))
+        return true;
+    if (subscription_is_reserved(q) || topic_is_reserved(q))
+        return false;
+    if (role_is_granted(q))
+        return true;
+    return acl == OX_AUTH_ACL_ALLOW ? acls_decide(q, acl) : deny_by_default(q);
+}
+
+bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
+                    struct ox_str *rule)
+{
+    struct question q = {.auth = auth, .request = request, .rule = rule};
+    if (!auth)
+        return because(&q, true, "authenticationEnabled is false");
+    if (request->action == OX_AUTH_PUBLIC)
+        return because(&q, true, "no login is needed");
+    if (!who->role)
+        return because(&q, false, "the client has not logged in");
+    if (!auth->config.authorize)
+        return because(&q, true, "authorizationEnabled is false");
+    if (request->action == OX_AUTH_AUTHENTICATED)
+        return because(&q, true, "every role may do this");
+    q.role = who->role;
+    q.peer = who->peer;
+    q.policies = request->ns ? json_object_get(auth->permissions, request->ns) : NULL;
+    if (!role_decide(&q))
+        return false;
+    q.role = who->proxy;
+    return !q.role || (because(&q, true, "; the proxy: ") && role_decide(&q));
+}

@@ -1,0 +1,79 @@
+// login.c - turns credentials into a principal.
+#include <stdio.h>
+#include <string.h>
+
+#include "auth/auth_int.h"
+
+void ox_principal_fini(struct ox_principal *who)
+{
+    ox_free(who->role);
+    ox_free(who->proxy);
+    *who = (struct ox_principal){0};
+}
+
+const char *ox_auth_method_name(enum ox_auth_method method)
+{
+    static const char *const names[] = {
+        [OX_AUTH_ANONYMOUS] = "none",
+        [OX_AUTH_TOKEN] = "token",
+        [OX_AUTH_BASIC] = "basic",
+        [OX_AUTH_CERTIFICATE] = "tls",
+    };
+    return names[method];
+}
+
+bool ox_auth_offers(const struct ox_auth *auth, enum ox_auth_method method)
+{
+    switch (method) {
+    case OX_AUTH_ANONYMOUS: return auth->config.anonymous_role;
+    case OX_AUTH_TOKEN: return auth->config.tokens.key.algorithm;
+    case OX_AUTH_BASIC: return auth->config.passwords;
+    case OX_AUTH_CERTIFICATE: return auth->config.certificates;
+    }
+    return false;
+}
+
+static const char *login_verify(const struct ox_auth *auth, enum ox_auth_method method, const char *data, size_t len,
+                                struct ox_principal *who)
+{
+    const struct ox_auth_config *config = &auth->config;
+    if (!ox_auth_offers(auth, method))
+        return method == OX_AUTH_ANONYMOUS ? "the client sent no credentials"
+                                           : "this method is not among the broker's authenticationProviders";
+    if (method == OX_AUTH_TOKEN)
+        return ox_token_verify(&config->tokens, data, len, ox_wall_ms(auth->loop), &who->role, &who->expires_ms);
+    if (method == OX_AUTH_CERTIFICATE) {
+        who->role = len ? ox_strndup(data, len) : NULL;
+        return who->role ? NULL : "the client has no trusted certificate with a common name";
+    }
+    const char *role = method == OX_AUTH_BASIC ? ox_passwords_check(config->passwords, data, len) : config->anonymous_role;
+    who->role = role ? ox_strdup(role) : NULL;
+    return role ? NULL : "unknown user or wrong password";
+}
+
+const char *ox_auth_login(struct ox_auth *auth, enum ox_auth_method method, const void *data, size_t len,
+                          const char *peer, struct ox_principal *ret)
+{
+    struct ox_principal who = {0};
+    const char *why = login_verify(auth, method, data, len, &who);
+    if (why)
+        return ox_auth_login_failed(auth, ox_auth_method_name(method), peer, why);
+    snprintf(who.peer, sizeof who.peer, "%s", peer);
+    *ret = who;
+    return NULL;
+}
+
+const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, const char *original)
+{
+    bool is_proxy = json_object_get(auth->proxies, who->role);
+    bool for_another = original && *original && strcmp(original, who->role) != 0;
+    if (!auth->config.authorize || (!is_proxy && !for_another))
+        return NULL;
+    if (!is_proxy)
+        return ox_auth_login_failed(auth, "proxy", who->peer, "only proxyRoles may name an original principal");
+    if (!for_another || json_object_get(auth->proxies, original))
+        return ox_auth_login_failed(auth, "proxy", who->peer, "a proxy must name an original principal that is not a proxy");
+    who->proxy = who->role;
+    who->role = ox_strdup(original);
+    return NULL;
+}

@@ -1,0 +1,203 @@
+// service.c - keeps the permissions of all tenants and namespaces in memory, so that no decision has to wait.
+#include <string.h>
+
+#include "auth/auth_int.h"
+
+#define POLICIES_PATH "/admin/policies"
+#define AUTH_OF(s) CONTAINER_OF(s, struct ox_auth, seq)
+
+// ---- Listeners
+
+static void auth_announce(struct ox_turn_hook *hook)
+{
+    OX_LIST_EACH(&CONTAINER_OF(hook, struct ox_auth, announce)->listeners, l) {
+        struct ox_auth_listener *listener = CONTAINER_OF(l, struct ox_auth_listener, link);
+        listener->changed(listener);
+    }
+}
+
+void ox_auth_changed(struct ox_auth *auth)
+{
+    ox_turn_end(auth->loop, &auth->announce);
+}
+
+void ox_auth_listen(struct ox_auth *auth, struct ox_auth_listener *listener)
+{
+    if (auth)
+        ox_list_push_back(&auth->listeners, &listener->link);
+}
+
+void ox_auth_unlisten(struct ox_auth *auth, struct ox_auth_listener *listener)
+{
+    if (ox_link_linked(&listener->link))
+        ox_list_remove(&auth->listeners, &listener->link);
+}
+
+// ---- Rules
+
+void ox_auth_set_acls(struct ox_auth *auth, const struct ox_auth_acls *acls)
+{
+    auth->acls = acls;
+}
+
+static void roles_parse(json_t *roles, const char *list)
+{
+    json_object_clear(roles);
+    for (; *(list += strspn(list, ", \t")); list += strcspn(list, ",")) {
+        size_t len = strcspn(list, ",");
+        while (list[len - 1] == ' ' || list[len - 1] == '\t')
+            len--;
+        json_object_setn_new(roles, list, len, json_true());
+    }
+}
+
+void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char *proxies)
+{
+    roles_parse(auth->superusers, superusers);
+    roles_parse(auth->proxies, proxies);
+    ox_auth_changed(auth);
+}
+
+// A node that cannot be parsed grants nothing.
+static void permissions_update(struct ox_auth *auth, const char *name, const struct ox_meta_get *node)
+{
+    static const char *const members[] = {"adminRoles", "auth_policies", "subscription_auth_mode"};
+    json_auto_t *stored = node ? json_loadb((const char *)node->value.data, node->value.len, 0, NULL) : NULL;
+    json_auto_t *kept = json_object();
+    for (size_t i = 0; i < OX_COUNT(members); i++)
+        json_object_set(kept, members[i], json_object_get(stored, members[i]));
+    if (!json_equal(kept, json_object_get(auth->permissions, name)))
+        ox_auth_changed(auth);
+    if (stored)
+        json_object_set(auth->permissions, name, kept);
+    else
+        json_object_del(auth->permissions, name);
+}
+
+static void tenant_changed(struct subtree *tree, const char *key, const struct ox_meta_get *node)
+{
+    permissions_update(CONTAINER_OF(tree, struct ox_auth, tenants), key, node);
+}
+
+static void namespace_changed(struct subtree *tree, const char *key, const struct ox_meta_get *node)
+{
+    permissions_update(CONTAINER_OF(tree, struct ox_auth, namespaces), key, node);
+}
+
+static void permissions_sync(struct ox_auth *auth, struct subtree *tree, struct ox_op *op, const char *key)
+{
+    if (auth->config.authorize && strchr(key, '/') == strrchr(key, '/')) { // v1 namespaces are not followed
+        subtree_sync(tree, op, key);
+    } else {
+        ox_op_begin(op);
+        ox_op_finish(op, OX_OK);
+    }
+}
+
+void ox_auth_sync(struct ox_auth *auth, struct ox_op *op, const char *name)
+{
+    permissions_sync(auth, strchr(name, '/') ? &auth->namespaces : &auth->tenants, op, name);
+}
+
+// ---- Start
+
+void ox_auth_config_fini(struct ox_auth_config *config)
+{
+    ox_token_rules_fini(&config->tokens);
+    ox_passwords_free(config->passwords);
+    ox_free(config->anonymous_role);
+}
+
+struct ox_auth *ox_auth_new(struct ox_loop *loop, const struct ox_auth_config *give_config)
+{
+    struct ox_auth *auth = ox_malloc(sizeof *auth);
+    *auth = (struct ox_auth){
+        .loop = loop,
+        .config = *give_config,
+        .superusers = json_object(),
+        .proxies = json_object(),
+        .permissions = json_object(),
+        .tenants = {.path = POLICIES_PATH, .depth = 1, .changed = tenant_changed},
+        .namespaces = {.path = POLICIES_PATH, .depth = 2, .changed = namespace_changed},
+        .announce.run = auth_announce,
+    };
+    ox_list_init(&auth->listeners);
+    return auth;
+}
+
+const struct ox_auth_config *ox_auth_config_get(const struct ox_auth *auth)
+{
+    return &auth->config;
+}
+
+static ox_step auth_finish(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step start_namespaces(struct ox_seq *s)
+{
+    struct ox_auth *auth = AUTH_OF(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &auth->step, "auth.namespaces.read");
+    permissions_sync(auth, &auth->namespaces, &auth->step, "");
+    return OX_WAIT(s, auth_finish);
+}
+
+static ox_step start_tenants(struct ox_seq *s)
+{
+    struct ox_auth *auth = AUTH_OF(s);
+    ox_seq_bind(s, &auth->step, "auth.tenants.read");
+    permissions_sync(auth, &auth->tenants, &auth->step, "");
+    return OX_WAIT(s, start_namespaces);
+}
+
+static void start_done(struct ox_seq *s, enum ox_err err)
+{
+    ox_op_finish(AUTH_OF(s)->user_op, err);
+}
+
+void ox_auth_start(struct ox_auth *auth, struct ox_meta *meta, struct ox_op *op)
+{
+    ox_op_begin(op);
+    auth->user_op = op;
+    auth->tenants.meta = auth->namespaces.meta = meta;
+    ox_seq_start(&auth->seq, auth->loop, "auth.start", start_tenants, start_done);
+}
+
+// ---- Close
+
+static ox_step close_namespaces(struct ox_seq *s)
+{
+    ox_seq_bind(s, &AUTH_OF(s)->step, "auth.namespaces.close");
+    subtree_close(&AUTH_OF(s)->namespaces, &AUTH_OF(s)->step);
+    return OX_WAIT(s, auth_finish);
+}
+
+static ox_step close_tenants(struct ox_seq *s)
+{
+    ox_seq_bind(s, &AUTH_OF(s)->step, "auth.tenants.close");
+    subtree_close(&AUTH_OF(s)->tenants, &AUTH_OF(s)->step);
+    return OX_WAIT(s, close_namespaces);
+}
+
+static void close_done(struct ox_seq *s, enum ox_err err)
+{
+    struct ox_auth *auth = AUTH_OF(s);
+    ox_op_finish(auth->user_op, err);
+    ox_turn_end_cancel(auth->loop, &auth->announce);
+    ox_auth_config_fini(&auth->config);
+    json_decref(auth->superusers);
+    json_decref(auth->proxies);
+    json_decref(auth->permissions);
+    ox_free(auth);
+}
+
+void ox_auth_close(struct ox_auth *auth, struct ox_op *op)
+{
+    OX_ASSERT(ox_list_empty(&auth->listeners));
+    ox_op_begin(op);
+    auth->user_op = op;
+    ox_seq_start(&auth->seq, auth->loop, "auth.close", close_tenants, close_done);
+}

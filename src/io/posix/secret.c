@@ -1,0 +1,58 @@
+// secret.c - reads a key from a file or a data URL.
+#include "io/posix/secret.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/encoding/base64.h"
+
+#define SECRET_BYTES_MAX (4U << 20)
+
+static bool secret_read_file(const char *path, struct ox_str *out, struct ox_str *error)
+{
+    FILE *file = fopen(path, "re");
+    int failure = file ? 0 : errno;
+    while (file && !failure && !feof(file)) {
+        ox_str_grew(out, fread(ox_str_reserve(out, BUFSIZ), 1, BUFSIZ, file));
+        if (ferror(file) || out->len > SECRET_BYTES_MAX)
+            failure = ferror(file) ? errno : EFBIG;
+    }
+    if (file)
+        fclose(file);
+    if (failure)
+        ox_str_addf(error, "cannot read %s: %s", path, strerror(failure));
+    return !failure;
+}
+
+static bool secret_read_data(const char *url, struct ox_str *out, struct ox_str *error)
+{
+    const char *comma = strchr(url, ',');
+    bool encoded = comma && memmem(url, (size_t)(comma - url), ";base64", 7);
+    if (comma && !encoded)
+        ox_str_adds(out, comma + 1);
+    if (comma && (!encoded || ox_base64_decode(out, comma + 1, strlen(comma + 1))))
+        return true;
+    ox_str_adds(error, "the value is not of the form data:;base64,BYTES");
+    return false;
+}
+
+// Many paths are valid base64. The name of a missing file must not become a key that anyone can guess.
+static bool secret_may_be_base64(const char *source)
+{
+    size_t len = strlen(source);
+    return len > 0 && (source[len - 1] == '=' || strchr(source, '+') || (len >= 64 && !strchr(source, '/'))) &&
+           access(source, F_OK) != 0;
+}
+
+bool ox_posix_secret_read(const char *source, struct ox_str *out, struct ox_str *error)
+{
+    if (strncmp(source, "data:", 5) == 0)
+        return secret_read_data(source, out, error);
+    if (strncmp(source, "file:", 5) == 0)
+        return secret_read_file(source + (strncmp(source, "file://", 7) == 0 ? 7 : 5), out, error);
+    if (secret_may_be_base64(source) && ox_base64_decode(out, source, strlen(source)))
+        return true;
+    return secret_read_file(source, out, error);
+}

@@ -1,0 +1,11 @@
+// secret.h - reads a key or a password file, in the forms that Pulsar's settings accept.
+#ifndef IO_POSIX_SECRET_H
+#define IO_POSIX_SECRET_H
+
+#include "base/str.h"
+
+// Appends the bytes of "file:///PATH", a path, "data:;base64,BYTES", "data:,TEXT" or bare base64 to `out`. It blocks.
+// On failure it appends the reason to `error`, without repeating inline data.
+bool ox_posix_secret_read(const char *source, struct ox_str *out, struct ox_str *error) OX_CHECKED;
+
+#endif

@@ -1,0 +1,131 @@
+// auth.c - builds the login providers that the settings name.
+#include "oxbowd/config/auth.h"
+
+#include <string.h>
+
+#include "io/posix/secret.h"
+
+#define PROVIDER_CLASS "org.apache.pulsar.broker.authentication.AuthenticationProvider"
+
+static char *setting_dup(const char *value)
+{
+    return *value ? ox_strdup(value) : NULL;
+}
+
+static void provider_token_key(const struct ox_config *c, struct ox_token_key *key, struct ox_str *errors)
+{
+    bool secret = *c->tokenSecretKey;
+    struct ox_str bytes = {0};
+    struct ox_str error = {0};
+    const char *why = ox_posix_secret_read(secret ? c->tokenSecretKey : c->tokenPublicKey, &bytes, &error)
+                          ? ox_token_key_init(key, secret ? OX_TOKEN_SECRET : OX_TOKEN_PUBLIC, ox_str_get(&bytes), bytes.len)
+                          : error.data;
+    if (why)
+        ox_config_complain(errors, "%s: %s", secret ? "tokenSecretKey" : "tokenPublicKey", why);
+    else if (!secret && *c->tokenPublicAlg && !ox_token_key_fits(key, c->tokenPublicAlg))
+        ox_config_complain(errors, "tokenPublicAlg: %s is not supported with this key; use %s", c->tokenPublicAlg, key->algorithm);
+    ox_str_fini(&bytes);
+    ox_str_fini(&error);
+}
+
+static void provider_token(const struct ox_config *c, struct ox_token_rules *rules, struct ox_str *errors)
+{
+    if (*c->tokenSecretKey || *c->tokenPublicKey)
+        provider_token_key(c, &rules->key, errors);
+    else
+        ox_config_complain(errors, "tokens need tokenSecretKey or tokenPublicKey; see oxbowctl tokens --help");
+    if (*c->tokenAudienceClaim && !*c->tokenAudience)
+        ox_config_complain(errors, "tokenAudienceClaim needs tokenAudience");
+    rules->role_claim = setting_dup(c->tokenAuthClaim);
+    rules->audience_claim = setting_dup(c->tokenAudienceClaim);
+    rules->audience = setting_dup(c->tokenAudience);
+    rules->skew_ms = (uint64_t)c->tokenAllowedClockSkewSeconds * 1000;
+}
+
+static struct ox_passwords *provider_basic(const struct ox_config *c, struct ox_str *errors)
+{
+    struct ox_str text = {0};
+    struct ox_str error = {0};
+    struct ox_passwords *passwords = NULL;
+    if (*c->basicAuthConf && ox_posix_secret_read(c->basicAuthConf, &text, &error))
+        passwords = ox_passwords_new(ox_str_get(&text), text.len, &error);
+    if (!passwords)
+        ox_config_complain(errors, "basicAuthConf: %s", error.len ? error.data : "set it to an htpasswd file");
+    ox_str_fini(&text);
+    ox_str_fini(&error);
+    return passwords;
+}
+
+// Returns a bit for each enum ox_auth_method in the list.
+static unsigned providers_parse(const char *list, struct ox_str *errors)
+{
+    unsigned methods = 0;
+    if (!list[strspn(list, ", ")])
+        ox_config_complain(errors, "authenticationEnabled needs authenticationProviders: token, tls or basic");
+    for (; *(list += strspn(list, ", ")); list += strcspn(list, ", ")) {
+        char *name = ox_strndup(list, strcspn(list, ", "));
+        size_t skip = strncmp(name, PROVIDER_CLASS, strlen(PROVIDER_CLASS)) == 0 ? strlen(PROVIDER_CLASS) : 0;
+        enum ox_auth_method method = ox_auth_method_find(name + skip);
+        if (method == OX_AUTH_ANONYMOUS)
+            ox_config_complain(errors, "authenticationProviders: %s is not supported; use token, tls or basic", name);
+        methods |= 1U << method;
+        ox_free(name);
+    }
+    return methods;
+}
+
+enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret, struct ox_str *errors)
+{
+    size_t before = errors->len;
+    unsigned methods = providers_parse(c->authenticationProviders, errors);
+    struct ox_auth_config config = {
+        .certificates = methods & (1U << OX_AUTH_CERTIFICATE),
+        .anonymous_role = setting_dup(c->anonymousUserRole),
+        .authorize = c->authorizationEnabled,
+        .wildcards = c->authorizationAllowWildcardsMatching,
+        .protect_metrics = c->authenticateMetricsEndpoint,
+        .authenticate_original = c->authenticateOriginalAuthData,
+        .refresh_ns = (uint64_t)c->authenticationRefreshCheckSeconds * OX_SEC,
+    };
+    if (methods & (1U << OX_AUTH_TOKEN))
+        provider_token(c, &config.tokens, errors);
+    if (methods & (1U << OX_AUTH_BASIC))
+        config.passwords = provider_basic(c, errors);
+    const char *supported = ox_config_find("authorizationProvider")->default_text;
+    if (config.authorize && strcmp(c->authorizationProvider, supported) != 0)
+        ox_config_complain(errors, "authorizationProvider: %s is not supported; use %s", c->authorizationProvider, supported);
+    if (errors->len > before) {
+        ox_auth_config_fini(&config);
+        return OX_E_INVALID;
+    }
+    *ret = config;
+    return OX_OK;
+}
+
+static void settings_auth_warn(const struct ox_config *c, struct ox_str *warnings)
+{
+    if (!c->authenticationEnabled && *c->authenticationProviders)
+        ox_config_complain(warnings, "authenticationProviders has no effect without authenticationEnabled=true");
+    if (c->authenticationEnabled && !c->authorizationEnabled && *c->superUserRoles)
+        ox_config_complain(warnings, "without authorizationEnabled=true, every role may do what superUserRoles may");
+    if (c->authorizationEnabled && !*c->superUserRoles)
+        ox_config_complain(warnings, "superUserRoles is empty, so no role can manage tenants or brokers");
+    if (*c->tokenAudience && !*c->tokenAudienceClaim)
+        ox_config_complain(warnings, "tokenAudience is not checked without tokenAudienceClaim, which is usually aud");
+    if (*c->tokenSecretKey && *c->tokenPublicKey)
+        ox_config_complain(warnings, "tokenPublicKey is not used, because tokenSecretKey is set");
+}
+
+enum ox_err settings_auth_check(const struct ox_config *c, struct ox_config_trouble *t)
+{
+    if (!c->authenticationEnabled && (c->authorizationEnabled || c->authenticateMetricsEndpoint)) {
+        ox_config_complain(&t->errors, "%s needs authenticationEnabled=true",
+                           c->authorizationEnabled ? "authorizationEnabled" : "authenticateMetricsEndpoint");
+        return OX_E_INVALID;
+    }
+    settings_auth_warn(c, &t->warnings);
+    struct ox_auth_config config = {0};
+    enum ox_err err = c->authenticationEnabled ? settings_auth(c, &config, &t->errors) : OX_OK;
+    ox_auth_config_fini(&config);
+    return err;
+}

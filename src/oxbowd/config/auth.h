@@ -1,0 +1,14 @@
+// auth.h - the settings of authentication and authorization.
+#ifndef OXBOWD_CONFIG_AUTH_H
+#define OXBOWD_CONFIG_AUTH_H
+
+#include "auth/service.h"
+#include "oxbowd/config/config.h"
+
+// Reads the keys and passwords that the settings name; authentication must be enabled. It blocks.
+// Errors: INVALID, with a line in `errors` for each mistake.
+enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret, struct ox_str *errors) OX_CHECKED;
+// Reports what would stop settings_auth, and settings that do not protect as they seem to. Errors: INVALID.
+enum ox_err settings_auth_check(const struct ox_config *c, struct ox_config_trouble *t) OX_CHECKED;
+
+#endif
