@@ -10,6 +10,9 @@ state (done, or kept: stored and shown, nothing follows it); note (what differs 
 path stands before one with a name. `body` names one of the group's `bodies`: the members that the request's object may have.
 `bookies_only` marks a value that has no effect on an embedded store, `cluster_only` one that has none on embedded metadata.
 `owner` says which broker serves the route (enum admin_scope in src/admin/rest/route.h); the group's `owner` is the default.
+`permission` is required of every route, or of the whole group if that is for superusers or tenant admins. It applies to the
+topic, namespace or tenant in the path, unless `on` says otherwise (struct admin_permission). `authorization_only` marks a
+value that has no effect without authorization.
 """
 import json
 import pathlib
@@ -20,7 +23,10 @@ import tablegen
 TOP = pathlib.Path(__file__).resolve().parents[1]
 SPEC, PAGE = TOP / "spec" / "rest", TOP / "docs" / "admin.md"
 PREFIXES = {"{topic}": "/admin/v2/{domain}/{tenant}/{namespace}/{topic}", "{namespace}": "/admin/v2/namespaces/{tenant}/{namespace}"}
-FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "cluster_only", "owner"}
+FIELDS = {"method", "path", "handler", "arg", "state", "note", "help", "body", "bookies_only", "cluster_only", "owner",
+          "permission", "on", "authorization_only"}
+TENANT_PERMISSIONS = ("admin", "produce", "consume", "lookup")
+PERMISSIONS = ("superuser", *TENANT_PERMISSIONS, "authenticated", "public")
 OWNERS = ("any", "topic", "bundle", "policies", "broker", "leader", "group")
 METHODS = ("GET", "PUT", "POST", "DELETE")
 STATES = {"done": "supported", "kept": "stored only"}
@@ -73,6 +79,33 @@ def scope(group, row):
     return f"ADMIN_SCOPE_{owner(group, row).upper()}", str(at)
 
 
+def permission(group, row):
+    return row.get("permission", group.get("permission"))
+
+
+def permission_on(group, row):
+    """What the permission applies to, or None if the route names nothing suitable."""
+    if "on" in row or permission(group, row) not in TENANT_PERMISSIONS:
+        return row.get("on", "cluster")
+    matched = checked_pattern(row["path"])
+    return "topic" if "T/T/T" in matched else "namespace" if "N/N" in matched else "tenant" if row["path"].endswith("{tenant}") else None
+
+
+def permission_member(group, row):
+    segments = whole(row["path"]).lstrip("/").split("/")
+    at = segments.index("{subscription}") if "{subscription}" in segments else 0
+    return f"{{OX_AUTH_{permission(group, row).upper()}, ADMIN_ON_{permission_on(group, row).upper()}, {at}}}"
+
+
+def wrong_permission(group, row):
+    if permission(group, row) not in PERMISSIONS:
+        yield f"it declares no permission among {', '.join(PERMISSIONS)}"
+    elif "permission" in group and ("permission" in row or group["permission"] not in ("superuser", "admin")):
+        yield "a group's permission must be superuser or admin, and hold for all of its routes"
+    elif not permission_on(group, row):
+        yield "the path names no topic, namespace or tenant for its permission"
+
+
 def check(group):
     """What is wrong with a group's rows."""
     seen = []
@@ -91,6 +124,7 @@ def check(group):
         needed = {"topic": "T/T/T", "policies": "T/T/T", "bundle": "N/N/*"}.get(owner(group, row), "")
         if needed not in checked_pattern(row["path"]):
             yield f"{name}: the path does not name what its owner scope needs"
+        yield from (f"{name}: {why}" for why in wrong_permission(group, row))
         for earlier in seen:
             if earlier["method"] == row["method"] and covers(pattern(earlier["path"]), pattern(row["path"])):
                 yield f"{name}: {earlier['path']} stands before it and takes its requests"
@@ -105,8 +139,8 @@ def stored_only(row):
 def initializer(group, row):
     members = json.dumps(", ".join(group["bodies"][row["body"]])) if "body" in row else "NULL"
     fields = [json.dumps(row["method"]), json.dumps(checked_pattern(row["path"])), row["handler"], row.get("arg", "NULL")]
-    flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False), row.get("cluster_only", False)))
-    return f"    {{{', '.join([*fields, members, *scope(group, row), *flags])}}},"
+    flags = map(json.dumps, (stored_only(row), row.get("bookies_only", False), row.get("cluster_only", False), row.get("authorization_only", False)))
+    return f"    {{{', '.join([*fields, members, *scope(group, row), *flags, permission_member(group, row)])}}},"
 
 
 def header(found):
@@ -127,14 +161,16 @@ def table(group):
         states = sorted({STATES[row["state"]] for row in rows})
         notes = list(dict.fromkeys(row["note"] for row in rows if row.get("note")))
         shown = path.replace("{topic}", "TOPIC", 1) if path.startswith("{topic}") else path.replace("{namespace}", "NS", 1) if path.startswith("{namespace}") else path
-        yield f"| `{shown}` | {' '.join(row['method'] for row in rows)} | {'; '.join([', '.join(states), *notes])} |"
+        needs = [permission(group, row) for row in rows]
+        needs = needs[0] if len(set(needs)) == 1 else ", ".join(needs)
+        yield f"| `{shown}` | {' '.join(row['method'] for row in rows)} | {needs} | {'; '.join([', '.join(states), *notes])} |"
 
 
 def page(text, found):
     """docs/admin.md with its tables made anew."""
     def fill(match):
         rows = [line for name in match.group(2).split() for line in table(found[name])]
-        return match.group(1) + "\n".join(["| route | methods | state |", "|---|---|---|", *rows]) + "\n" + match.group(4)
+        return match.group(1) + "\n".join(["| route | methods | permission | state |", "|---|---|---|---|", *rows]) + "\n" + match.group(4)
     return MARK.sub(fill, text)
 
 

@@ -1,8 +1,15 @@
 // admin.c - connects the HTTP server to the REST routes.
 #include "admin/admin.h"
 
+#include "admin/rest/access.h"
 #include "admin/rest/warning.h"
 #include "admin/routes.h"
+
+static void admin_finish(struct admin_request *r)
+{
+    admin_warnings_finish(r);
+    admin_audit(r);
+}
 
 static void admin_register_metrics(struct ox_admin *admin, struct ox_metrics *m)
 {
@@ -21,7 +28,7 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         return err;
     struct ox_admin *admin = ox_malloc(sizeof *admin);
     *admin = (struct ox_admin){
-        .http = {.loop = sh->loop, .log = sh->log, .limits = config->limits, .dispatch = admin_dispatch, .finish = admin_warnings_finish},
+        .http = {.loop = sh->loop, .log = sh->log, .limits = config->limits, .dispatch = admin_dispatch, .finish = admin_finish, .identify = admin_identify},
         .tables = admin_route_tables,
         .shard = sh,
         .storage = config->storage,

@@ -36,20 +36,27 @@ const char *ox_auth_login_failed(struct ox_auth *auth, const char *method, const
     return why;
 }
 
+char *ox_auth_refusal_dup(const struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request)
+{
+    struct ox_str text = {0};
+    ox_str_adds(&text, "Client is not authorized: ");
+    bool allowed = ox_auth_decide(auth, who, request, &text);
+    OX_ASSERT(!allowed);
+    return ox_str_take(&text);
+}
+
 // The rule is put into words only for a refusal, so that an allowed request allocates nothing.
 bool ox_auth_check(struct ox_auth *auth, const struct ox_principal *who, const struct ox_auth_request *request,
                    const char *operation)
 {
     if (!auth || ox_auth_decide(auth, who, request, NULL))
         return true;
-    struct ox_str rule = {0};
-    bool allowed = ox_auth_decide(auth, who, request, &rule);
-    OX_ASSERT(!allowed);
+    char *reason = ox_auth_refusal_dup(auth, who, request);
     struct ox_str line = audit_begin(who, operation, request->topic ? request->topic : request->ns);
-    audit_add(&line, "reason", ox_str_get(&rule));
+    audit_add(&line, "reason", reason);
     ox_warn(auth->loop->log, "auth.denied", "%s", line.data);
     ox_str_fini(&line);
-    ox_str_fini(&rule);
+    ox_free(reason);
     return false;
 }
 

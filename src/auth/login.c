@@ -22,6 +22,14 @@ const char *ox_auth_method_name(enum ox_auth_method method)
     return names[method];
 }
 
+enum ox_auth_method ox_auth_method_find(const char *name)
+{
+    for (enum ox_auth_method method = OX_AUTH_TOKEN; name && method <= OX_AUTH_CERTIFICATE; method++)
+        if (strcasecmp(name, ox_auth_method_name(method)) == 0)
+            return method;
+    return OX_AUTH_ANONYMOUS;
+}
+
 bool ox_auth_offers(const struct ox_auth *auth, enum ox_auth_method method)
 {
     switch (method) {

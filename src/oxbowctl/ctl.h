@@ -221,6 +221,11 @@ void ctl_show_topic_stats(const json_t *stats);
 // Prints one schema version or a list of them, with indented definitions.
 void ctl_show_schemas(const json_t *answer);
 
+// ---- tokens.c
+
+// Prints whether an action is allowed, and by which rule.
+void ctl_show_decision(const json_t *decision);
+
 // ---- groups.c
 
 // Prints a list of Kafka's consumer groups.
@@ -253,6 +258,11 @@ int ctl_groups_reset(struct ctl *ctl);
 int ctl_schemas_get(struct ctl *ctl);
 int ctl_schemas_send(struct ctl *ctl);
 int ctl_tenants_create(struct ctl *ctl);
+int ctl_tokens_create_secret(struct ctl *ctl);
+int ctl_tokens_create_pair(struct ctl *ctl);
+int ctl_tokens_create(struct ctl *ctl);
+int ctl_tokens_show(struct ctl *ctl);
+int ctl_tokens_validate(struct ctl *ctl);
 int ctl_message_show(struct ctl *ctl);
 int ctl_message_peek(struct ctl *ctl);
 int ctl_clusters_unregister(struct ctl *ctl);

@@ -9,6 +9,7 @@
 #include "io/posix/posix.h"
 #include "metastore/settle.h"
 #include "oxbowd/cluster.h"
+#include "oxbowd/config/auth.h"
 #include "oxbowd/config/balance.h"
 #include "oxbowd/first_start.h"
 #include "oxbowd/follow.h"
@@ -32,6 +33,7 @@ static ox_step start_instance(struct ox_seq *s);
 static ox_step start_instance_read(struct ox_seq *s);
 static ox_step start_instance_written(struct ox_seq *s);
 static ox_step start_settings(struct ox_seq *s);
+static ox_step start_auth(struct ox_seq *s);
 static ox_step start_generations(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
 static ox_step start_register(struct ox_seq *s);
@@ -289,6 +291,24 @@ static ox_step start_settings(struct ox_seq *s)
     b->dynamic.live = &b->live;
     ox_seq_bind(s, &b->op, "oxbowd.settings.read");
     dynamic_open(&b->dynamic, &b->op);
+    return OX_WAIT(s, start_auth);
+}
+
+// The permissions are known before any port opens.
+static ox_step start_auth(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    struct ox_auth_config config;
+    if (s->err != OX_OK)
+        return start_failed(s, s->err, DYNAMIC_PATH, "start again");
+    if (!b->config->authenticationEnabled)
+        return OX_GOTO(s, start_generations);
+    if (settings_auth(b->config, &config, &b->trouble) != OX_OK)
+        return OX_FINISH(s, OX_E_INVALID);
+    b->shard.auth = ox_auth_new(b->loop, &config);
+    ox_auth_set_roles(b->shard.auth, b->config->superUserRoles, b->config->proxyRoles);
+    ox_seq_bind(s, &b->op, "oxbowd.auth.start");
+    ox_auth_start(b->shard.auth, b->meta, &b->op);
     return OX_WAIT(s, start_generations);
 }
 
@@ -297,7 +317,7 @@ static ox_step start_generations(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (s->err != OX_OK)
-        return start_failed(s, s->err, DYNAMIC_PATH, "start again");
+        return start_failed(s, s->err, "cannot read the permissions", "start again");
     b->guard.started = true;
     if (!metadata_lasts(b))
         return OX_GOTO(s, start_shard);
@@ -545,6 +565,7 @@ static ox_step stop_kafka(struct ox_seq *s);
 static ox_step stop_admin(struct ox_seq *s);
 static ox_step stop_mledgers(struct ox_seq *s);
 static ox_step stop_doors(struct ox_seq *s);
+static ox_step stop_auth(struct ox_seq *s);
 static ox_step stop_ownership(struct ox_seq *s);
 static ox_step stop_places(struct ox_seq *s);
 static ox_step stop_metadata(struct ox_seq *s);
@@ -670,9 +691,20 @@ static ox_step stop_doors(struct ox_seq *s)
         ox_storage_free(b->storage);
     b->storage = NULL;
     if (!b->generations.meta)
-        return OX_GOTO(s, stop_ownership);
+        return OX_GOTO(s, stop_auth);
     ox_seq_bind(s, &b->op, "oxbowd.generations.stop");
     owner_stop(&b->generations, &b->op);
+    return OX_WAIT(s, stop_auth);
+}
+
+static ox_step stop_auth(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->shard.auth)
+        return OX_GOTO(s, stop_ownership);
+    ox_seq_bind(s, &b->op, "oxbowd.auth.close");
+    ox_auth_close(b->shard.auth, &b->op);
+    b->shard.auth = NULL;
     return OX_WAIT(s, stop_ownership);
 }
 

@@ -1,6 +1,7 @@
 // follow.c - the running parts take changed settings: each one's struct is filled anew, as at the start, and what only the start knows is kept.
 #include "oxbowd/follow.h"
 
+#include "auth/service.h"
 #include "oxbowd/config/balance.h"
 #include "oxbowd/settings.h"
 
@@ -57,6 +58,8 @@ void follow_settings(struct oxbowd *b, const struct ox_config *before)
     settings_balance(b->config, &b->balance_settings);
     if (b->balancer)
         ox_balancer_configure(b->balancer, &b->balance_settings);
+    if (b->shard.auth)
+        ox_auth_set_roles(b->shard.auth, b->config->superUserRoles, b->config->proxyRoles);
     if (b->router_made)
         follow_places(b);
     if (b->storage)

@@ -86,6 +86,8 @@ static void rig_init(struct rig *r)
     r->tree = ox_meta_memory_tree_new();
     r->table = ox_memory_table_new();
     ox_config_init(&r->config);
+    r->config.authenticationEnabled = r->config.authorizationEnabled = true;
+    assert_int_equal(ox_config_set(&r->config, "authenticationProviders", "tls", NULL), OX_OK);
     rig_start(r);
 }
 
@@ -140,6 +142,7 @@ struct snapshot {
     uint64_t cache_bytes;
     int64_t shutdown_ms;
     int level;
+    bool superuser;
 };
 
 static void snapshot_take(struct rig *r, struct snapshot *s)
@@ -157,6 +160,9 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     s->cache_bytes = b->mledgers.cache_bytes;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
     s->level = (int)b->log->level;
+    char role[] = "Shared";
+    const struct ox_auth_request everything = {.action = OX_AUTH_SUPERUSER};
+    s->superuser = ox_auth_decide(b->shard.auth, &(struct ox_principal){.role = role}, &everything, NULL);
 }
 
 // Another value than the default: one that is a candidate in that turn; NULL: there are no more.

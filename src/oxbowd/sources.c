@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "oxbowd/config/auth.h"
 #include "oxbowd/settings.h"
 
 static void sources_note(enum ox_err *err, enum ox_err next)
@@ -53,6 +54,7 @@ enum ox_err sources_read(const struct sources *s, struct ox_config *c, struct ox
     sources_note(&err, ox_config_environment(c, s->environment, t));
     for (int i = 0; i < s->set_count; i++)
         sources_note(&err, sources_set(c, s->sets[i], t));
+    sources_note(&err, settings_auth_check(c, t));
     sources_note(&err, sources_check_advertised(c->advertisedAddress, t));
     sources_note(&err, sources_check(c, t));
     return err;

@@ -1,6 +1,7 @@
 // dispatch.c - the table of commands: which handler, decoded how, allowed when.
 #include <string.h>
 
+#include "gen/pulsar_permissions.h"
 #include "pulsar/handlers.h"
 
 #define COMMAND_TYPES 80
@@ -10,15 +11,17 @@ struct command {
     enum ox_err (*raw)(struct session *s, struct ox_buf sub, struct ox_buf body);
     enum ox_err (*handle)(struct session *s, const void *command);
     const ProtobufCMessageDescriptor *type;
+    struct command_permission permission; // a raw command is public, or for an open producer or consumer
 };
 
 #define TYPE(name) OXPB__BASE_COMMAND__TYPE__##name
-#define RAW(NAME, fn) [TYPE(NAME)] = {.name = #NAME, .raw = (fn)}
+#define RAW(NAME, fn) [TYPE(NAME)] = {.name = #NAME, .raw = (fn), .permission = PERMISSION_##NAME}
 #define COMMAND(NAME, fn, message) \
-    [TYPE(NAME)] = {.name = #NAME, .handle = (fn), .type = &oxpb__command_##message##__descriptor}
+    [TYPE(NAME)] = {.name = #NAME, .handle = (fn), .type = &oxpb__command_##message##__descriptor, .permission = PERMISSION_##NAME}
 
 static const struct command commands[COMMAND_TYPES] = {
     COMMAND(CONNECT, handle_connect, connect),
+    COMMAND(AUTH_RESPONSE, handle_auth_response, auth_response),
     RAW(SEND, handle_send),
     RAW(ACK, handle_ack),
     RAW(FLOW, handle_flow),
@@ -57,8 +60,7 @@ static bool command_is_in_place(const struct session *s, uint32_t type)
     return (type == TYPE(CONNECT)) == (s->state == SESSION_CONNECTING);
 }
 
-// The address of a field in an unpacked command, or NULL if it has no such field.
-static const void *command_field(const ProtobufCMessage *message, const char *name)
+const void *command_field(const ProtobufCMessage *message, const char *name)
 {
     const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
     return field ? (const char *)message + field->offset : NULL;
@@ -82,7 +84,9 @@ static enum ox_err command_unpack(struct session *s, const struct command *c, st
     enum ox_err err = ox_proto_unpack_command(c->type, arena, sub, &message, &zero_field);
     if (err)
         return err;
-    return zero_field ? command_refuse_zero(s, message, zero_field) : c->handle(s, message);
+    if (zero_field)
+        return command_refuse_zero(s, message, zero_field);
+    return access_admit(s, message, c->permission, c->name) ? c->handle(s, message) : OX_OK;
 }
 
 void session_dispatch_deferred(struct session *s, Oxpb__BaseCommand__Type type, struct ox_buf give_command)
@@ -129,13 +133,21 @@ enum ox_err session_dispatch(struct session *s, struct ox_buf frame)
         err = ox_command_peek(command, &type, &sub);
     if (err)
         return err;
+    if (s->state == SESSION_CONNECTING && s->server->shard->auth) {
+        s->login.bytes += frame.len;
+        if (s->login.bytes > OX_AUTH_LOGIN_BYTES_MAX)
+            return OX_E_TOO_BIG;
+    }
     if (command.len > OX_COMMAND_BYTES_MAX)
         return command_refuse_large(s, type, sub);
     const struct session_transfer_ops *transfer = s->server->transfer;
     if (s->parked_count && transfer->hold(s, type, sub, frame))
         return OX_OK;
     if (type == TYPE(OXBOW_TRANSFER) && transfer && session_alive(s)) {
-        struct command own = {.handle = transfer->handle, .type = &oxpb__command_oxbow_transfer__descriptor};
+        struct command own = {.name = "OXBOW_TRANSFER",
+                              .handle = transfer->handle,
+                              .type = &oxpb__command_oxbow_transfer__descriptor,
+                              .permission = PERMISSION_OXBOW_TRANSFER};
         return command_unpack(s, &own, sub, &s->server->arena);
     }
     const struct command *c = type < COMMAND_TYPES ? &commands[type] : NULL;

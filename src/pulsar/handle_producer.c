@@ -86,6 +86,7 @@ static void producing_opened(struct ox_op *op)
         sp->producer = p->open.producer;
         if (!session_reattached(&sp->reattach, OX_OK))
             producing_answer(sp->session, p->request.id, sp);
+        access_review_producer(sp);
     }
     producing_free(p);
 }

@@ -51,6 +51,7 @@ static void subscribing_attached(struct ox_op *op)
         sc->consumer = b->open.consumer;
         if (!session_reattached(&sc->reattach, OX_OK))
             session_success(sc->session, b->request.id);
+        access_review_consumer(sc);
     }
     subscribing_free(b);
 }

@@ -7,6 +7,7 @@
 static void watcher_free(struct session_watcher *w)
 {
     ox_topic_pattern_free(w->pattern);
+    ox_free(w->ns);
     ox_free(w);
 }
 
@@ -31,6 +32,9 @@ static void watcher_changed(struct ox_topics_watch *watch, char *const *added, s
                             size_t removed_count)
 {
     struct session_watcher *w = watch->owner;
+    const struct ox_auth_request list = {.action = OX_AUTH_LOOKUP, .ns = w->ns};
+    if (!ox_auth_decide(w->session->server->shard->auth, &w->session->login.principal, &list, NULL))
+        return;
     Oxpb__CommandWatchTopicUpdate update = OXPB__COMMAND_WATCH_TOPIC_UPDATE__INIT;
     char hash[9];
     ox_topics_hash(watch->names, watch->count, hash);
@@ -98,6 +102,7 @@ static struct session_watcher *watcher_new(struct session *s, const Oxpb__Comman
     struct session_watcher *w = ox_malloc(sizeof *w);
     w->session = s;
     w->id = c->watcher_id;
+    w->ns = ox_strdup(c->namespace_);
     w->pattern = w->watch.pattern = take_pattern;
     w->watch.changed = watcher_changed;
     w->watch.owner = w;

@@ -14,6 +14,7 @@ enum ox_err handle_pong(struct session *s, struct ox_buf sub, struct ox_buf body
 
 // The others get the unpacked command, which lives until they return.
 enum ox_err handle_connect(struct session *s, const void *command) OX_CHECKED;
+enum ox_err handle_auth_response(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_partition_metadata(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_lookup(struct session *s, const void *command) OX_CHECKED;
 enum ox_err handle_producer(struct session *s, const void *command) OX_CHECKED;

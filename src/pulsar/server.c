@@ -119,6 +119,8 @@ enum ox_err ox_pulsar_listen(struct ox_pulsar *p)
     ox_list_init(&p->closing);
     ox_arena_init(&p->arena, ARENA_BYTES);
     server_metrics_init(p);
+    p->permissions.changed = access_changed;
+    ox_auth_listen(p->shard->auth, &p->permissions);
     p->port = p->listener->port;
     p->listener->owner = p;
     p->listener->accept = server_accept;
@@ -155,5 +157,6 @@ void ox_pulsar_fini(struct ox_pulsar *p)
 {
     OX_ASSERT(!p->listener && ox_list_empty(&p->sessions) && ox_list_empty(&p->closing));
     ox_arena_fini(&p->arena);
+    ox_auth_unlisten(p->shard->auth, &p->permissions);
     server_metrics_fini(p);
 }

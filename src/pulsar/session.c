@@ -34,6 +34,7 @@ void session_put(struct session *s)
     ox_encoder_fini(&s->encoder);
     ox_free(s->client_version);
     ox_free(s->listener);
+    ox_principal_fini(&s->login.principal);
     s->magic = 0;
     ox_free(s);
     if (server->close_op && ox_list_empty(&server->closing)) {
@@ -138,6 +139,8 @@ void session_accept(struct ox_pulsar *server, struct ox_stream *give_stream)
     ox_timer_init(&s->keep_alive, loop, session_keep_alive);
     ox_timer_init(&s->probe, loop, session_probe_failed);
     ox_timer_start(&s->keep_alive, server->config.keep_alive_ns);
+    if (server->shard->auth)
+        login_await(s);
     ox_list_push_back(&server->sessions, &s->link);
     server->connections.value++;
     server->connections_accepted.value++;
@@ -164,6 +167,7 @@ static void session_leave(struct session *s, const char *why)
     session_set_ended(s, why);
     ox_timer_stop(&s->keep_alive);
     ox_timer_stop(&s->probe);
+    ox_timer_stop(&s->login.timer);
     session_detach_all(s);
     session_watchers_close(s);
     if (s->server->transfer)

@@ -26,6 +26,16 @@ enum session_state {
 #undef OX_X
 };
 
+// Unused without authentication.
+struct session_login {
+    struct ox_principal principal;
+    enum ox_auth_method method; // of the credentials that can expire
+    bool renewable;             // the client answers AUTH_CHALLENGE
+    bool challenged;            // and has yet to
+    size_t bytes;               // received before the login
+    struct ox_timer timer;      // for the login, then for the expiry, then for the answer to the challenge
+};
+
 struct session {
     uint32_t magic;
     struct ox_pulsar *server;
@@ -40,6 +50,7 @@ struct session {
     struct ox_map consumers;         // struct session_consumer by id
     struct ox_map watchers;          // struct session_watcher by id (session_watch.h)
     char peer[64];
+    struct session_login login;
     char *client_version;
     char *listener;           // named in its last lookup, "" for none; NULL before the first lookup
     int32_t protocol_version; // the smaller of both
@@ -85,6 +96,8 @@ struct session_transfer_ops {
     enum ox_err (*handle)(struct session *s, const void *command);
     // The session has ended.
     void (*ended)(struct session *s);
+    // False if a parked producer or consumer has lost its permission.
+    bool (*permitted)(struct session *s);
 };
 
 // A producer of the connection. OPENING: producer is NULL.
@@ -205,8 +218,30 @@ Oxpb__ServerError server_error(enum ox_err err);
 // "<text>: <what>" into `out` of n bytes; why replaces the text where it is given.
 void error_text(char *out, size_t n, enum ox_err err, const char *what, const char *why);
 
+// ---- logins (handle_connect.c) and permissions (access.c)
+
+// Limits the time and the frames of a new connection until it has logged in.
+void login_await(struct session *s);
+
+// A row of spec/pulsar_commands.json.
+struct command_permission {
+    enum ox_auth_action action;
+    enum { ON_CONNECTION, ON_NAMESPACE, ON_TOPIC, ON_PRODUCER, ON_CONSUMER } on;
+};
+// True if the command may be handled. Otherwise the refusal has been logged and sent.
+bool access_admit(struct session *s, const ProtobufCMessage *command, struct command_permission permission, const char *name);
+// True if the session may still consume from a subscription, or (NULL) produce. Logs a refusal.
+bool access_remains(const struct session *s, const struct ox_topic_name *topic, const char *subscription);
+// Close and free an open producer or consumer if it has lost its permission. That can happen while it is opened.
+void access_review_producer(struct session_producer *sp);
+void access_review_consumer(struct session_consumer *sc);
+// Reviews all sessions: the callback of ox_pulsar.permissions.
+void access_changed(struct ox_auth_listener *listener);
+
 // ---- commands (dispatch.c)
 
+// The address of a field in an unpacked command, or NULL if it has no such field.
+const void *command_field(const ProtobufCMessage *message, const char *name);
 // One frame: finds the handler and calls it. Errors: MALFORMED or UNSUPPORTED: the connection ends.
 enum ox_err session_dispatch(struct session *s, struct ox_buf frame) OX_CHECKED;
 // Handles a command that was packed to wait for its id. No effect if it is empty or the session has ended.

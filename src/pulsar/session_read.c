@@ -9,7 +9,7 @@ static struct session *session_of(struct ox_stream *stream)
 static bool session_must_pause(const struct session *s)
 {
     return s->blocked || s->clogged || s->yielded || s->requests >= s->server->config.requests_max ||
-           s->server->shard->state == OX_SHARD_STARTING;
+           s->server->shard->state <= OX_SHARD_STARTING;
 }
 
 static void session_schedule(struct session *s)
@@ -75,7 +75,11 @@ void session_parse(struct session *s)
     }
     if (!err)
         return;
-    if (err == OX_E_TOO_BIG)
+    if (s->state == SESSION_CONNECTING && s->server->shard->auth)
+        ox_auth_login_failed(s->server->shard->auth, "none", s->peer,
+                             err == OX_E_TOO_BIG ? "the client sent too many bytes before its login"
+                                                 : "the client sent something other than CONNECT before its login");
+    else if (err == OX_E_TOO_BIG)
         ox_log_limit(s->server->shard->log, "frameBytes", s->server->shard->config.message_bytes_max + OX_FRAME_SLACK_BYTES,
                      "peer=%s command_max=%u", s->peer, OX_COMMAND_BYTES_MAX);
     s->server->bad_frames.value++;

@@ -11,6 +11,7 @@ struct session_watcher {
     struct ox_map_node node; // in session->watchers
     struct session *session;
     uint64_t id;
+    char *ns;
     struct ox_topics_watch watch;
     struct ox_topic_pattern *pattern;
     char hash[16];           // what the client knows when it asks

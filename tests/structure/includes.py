@@ -5,11 +5,13 @@ import tree
 # Third-party header (prefix) -> the folders that may include it. Test frameworks are for tests only.
 LIBRARIES = {
     "uv.h": {"io/posix"},
-    "openssl/": {"io/tls", "schema", "schema/compat", "metastore", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
+    "openssl/": {"auth", "io/tls", "schema", "schema/compat", "metastore", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "curl/": {"oxbowctl"},
-    "jansson.h": {"client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "move/mirror", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
+    "jansson.h": {"auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "move/mirror", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
+    "jwt.h": {"auth"},
+    "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"broker"},  # patterns of topic names
     "protobuf-c/": {"wire"},
     "zlib.h": {"base", "wire", "wire/records"},  # a checksum; compression

@@ -113,9 +113,19 @@ static void connection_log_limit(const struct http_connection *c, const char *li
     ox_log_limit(c->server->log, limit, max, "peer=%s", c->stream->peer);
 }
 
+static size_t connection_body_max(const struct http_connection *c)
+{
+    return c->request->stranger ? OX_AUTH_LOGIN_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
+}
+
 static void connection_body_too_long(struct http_connection *c)
 {
     char why[64];
+    if (c->request->stranger) {
+        connection_log_limit(c, "loginBytes", OX_AUTH_LOGIN_BYTES_MAX);
+        http_connection_refuse(c, HTTP_UNAUTHORIZED, "Authentication required");
+        return;
+    }
     snprintf(why, sizeof why, "the body is larger than %u bytes", ADMIN_BODY_BYTES_MAX);
     connection_log_limit(c, "httpBodyBytes", ADMIN_BODY_BYTES_MAX);
     http_connection_refuse(c, HTTP_CONTENT_TOO_LARGE, why);
@@ -147,7 +157,9 @@ static bool connection_head_sound(struct http_connection *c)
         http_connection_refuse(c, head->status, head->why);
         return false;
     }
-    if (head->length > ADMIN_BODY_BYTES_MAX) {
+    if (c->server->identify)
+        c->server->identify(c->request, c->stream);
+    if (head->length > connection_body_max(c)) {
         connection_body_too_long(c);
         return false;
     }
@@ -195,7 +207,7 @@ static bool connection_take_body(struct http_connection *c)
     struct admin_request *r = c->request;
     size_t used = 0, had = r->body.len;
     enum http_part part = r->head.chunked
-                              ? http_chunks_take(&c->chunks, c->in.data, c->in.len, &used, &r->body, ADMIN_BODY_BYTES_MAX)
+                              ? http_chunks_take(&c->chunks, c->in.data, c->in.len, &used, &r->body, connection_body_max(c))
                               : connection_take_length(c, &used);
     c->server->body_bytes += r->body.len - had;
     if (part == HTTP_PART_BAD) {

@@ -223,6 +223,15 @@ static bool header_host(struct http_head *h, const char *value)
     return true;
 }
 
+// A client could add its own header to the one that a proxy sets.
+static bool header_identity(struct http_head *h, const char **member, const char *value)
+{
+    if (*member && strcmp(*member, value) != 0)
+        return head_fail(h, HTTP_BAD_REQUEST, "Authorization or X-Original-Principal has two different values");
+    *member = value;
+    return true;
+}
+
 static bool head_header(struct http_head *h, const char *name, const char *value)
 {
     if (strcasecmp(name, "Content-Length") == 0)
@@ -231,6 +240,10 @@ static bool head_header(struct http_head *h, const char *name, const char *value
         return header_encoding(h, value);
     if (strcasecmp(name, "Expect") == 0)
         return header_expect(h, value);
+    if (strcasecmp(name, "Authorization") == 0)
+        return header_identity(h, &h->authorization, value);
+    if (strcasecmp(name, "X-Original-Principal") == 0)
+        return header_identity(h, &h->original_principal, value);
     if (strcasecmp(name, "Accept-Encoding") == 0)
         h->accepts_gzip |= header_accepts_gzip(value);
     if (strcasecmp(name, "Origin") == 0)

@@ -1,4 +1,4 @@
-// permissions.c - which roles may do what in a namespace, with a topic, with a subscription: kept for when there is authorization. Roles are decoded once only.
+// permissions.c - which roles may do what in a namespace, with a topic, with a subscription. Roles are decoded once only.
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
@@ -187,7 +187,13 @@ static void topic_show_read(struct admin_node *n)
 {
     json_t *auth = json_object_get(n->value, "auth_policies"), *all = json_object();
     json_object_update(all, json_object_get(auth, "namespace_auth"));
-    json_object_update(all, json_object_get(json_object_get(auth, "destination_auth"), n->request->topic.full));
+    const char *role;
+    json_t *own;
+    json_object_foreach(json_object_get(json_object_get(auth, "destination_auth"), n->request->topic.full), role, own)
+    {
+        json_array_extend(own, json_object_get(all, role)); // a topic's grants add to the namespace's
+        json_object_set_new(all, role, actions_of(own));
+    }
     admin_json(n->request, HTTP_OK, all);
 }
 
@@ -282,13 +288,14 @@ static ox_step many_looked(struct ox_seq *s)
 static ox_step many_next(struct ox_seq *s)
 {
     struct many_permissions *m = CONTAINER_OF(s, struct many_permissions, seq);
-    const json_t *one = json_array_get(m->request->json, m->at);
+    json_t *one = json_array_get(m->request->json, m->at);
     if (!one)
         return OX_FINISH(s, OX_OK);
     ox_topic_name_fini(&m->name);
     m->name = (struct ox_topic_name){0};
     if (ox_topic_name_parse(&m->name, json_string_value(json_object_get(one, "topic"))) != OX_OK)
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
+    json_object_set_new(one, "topic", json_string(m->name.full)); // decisions look a topic up by its full name
     memset(&m->look, 0, sizeof m->look);
     ox_seq_bind(s, &m->look.op, "partitions.get");
     ox_partitions_get(m->request->admin->shard, &m->look, &m->name);

@@ -101,7 +101,7 @@ static json_t *tenant_info(json_t *body)
                      json_object_get(body, "allowedClusters"));
 }
 
-static void tenant_put(struct ox_op *op)
+static void tenant_created(struct ox_op *op)
 {
     struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, put.op);
     struct admin_request *r = c->request;
@@ -109,9 +109,22 @@ static void tenant_put(struct ox_op *op)
         admin_fail(r, HTTP_CONFLICT, "Tenant already exist: %s", r->segments[TENANT_AT]);
     else
         admin_done(r, op->err, r->segments[TENANT_AT], NULL);
+    ox_free(c);
+}
+
+// The tenant's admins can act as soon as the request is answered.
+static void tenant_put(struct ox_op *op)
+{
+    struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, put.op);
+    struct ox_auth *auth = c->request->admin->shard->auth;
     if (op->err == OX_OK)
         ox_free(c->put.path);
-    ox_free(c);
+    if (op->err || !auth) {
+        tenant_created(op);
+        return;
+    }
+    ox_op_init(op, op->loop, tenant_created, "tenant.permissions");
+    ox_auth_sync(auth, op, c->request->segments[TENANT_AT]);
 }
 
 static bool tenant_change(struct admin_node *n)

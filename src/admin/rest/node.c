@@ -5,6 +5,7 @@
 
 #include "metastore/settle.h"
 
+#define POLICIES_PREFIX "/admin/policies/"
 #define NODE_TRIES_MAX 16 // lost races, one after the other
 
 static ox_step node_get(struct ox_seq *s);
@@ -32,6 +33,12 @@ static void node_done(struct ox_seq *s, enum ox_err err)
     ox_free(n);
 }
 
+// A changed permission applies on this broker before the request is answered.
+static ox_step node_in_force(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
 static ox_step node_put(struct ox_seq *s)
 {
     struct admin_node *n = node_of(s);
@@ -41,7 +48,12 @@ static ox_step node_put(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     ox_free(n->put.path);
     n->version = n->put.stat.version;
-    return OX_FINISH(s, OX_OK);
+    struct ox_auth *auth = n->request->admin->shard->auth;
+    if (!auth || strncmp(n->path, POLICIES_PREFIX, strlen(POLICIES_PREFIX)) != 0)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &n->get.op, "node.permissions");
+    ox_auth_sync(auth, &n->get.op, n->path + strlen(POLICIES_PREFIX));
+    return OX_WAIT(s, node_in_force);
 }
 
 static ox_step node_write(struct ox_seq *s)
@@ -93,7 +105,7 @@ static void node_take(struct admin_node *n)
 
 char *admin_namespace_path(const char *ns)
 {
-    return ox_asprintf("/admin/policies/%s", ns);
+    return ox_asprintf(POLICIES_PREFIX "%s", ns);
 }
 
 char *admin_local_path(const char *ns)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "admin/http/origin.h"
+#include "admin/rest/access.h"
 #include "admin/rest/request.h"
 #include "admin/rest/scope.h"
 #include "admin/rest/warning.h"
@@ -74,7 +75,8 @@ static void route_call(struct admin_request *r, const struct admin_route *route,
     admin_warn_if_not_enforced(r);
     if (strncmp(ox_str_get(&r->body), "\xef\xbb\xbf", 3) == 0)
         memset(r->body.data, ' ', 3); // the byte order mark of a JSON file that was saved on Windows
-    admin_scope_enter(r);
+    if (admin_require_permission(r))
+        admin_scope_enter(r);
 }
 
 // The route of a method and a path; NULL: none, and *ret_path_known tells whether another method has that path.
@@ -169,13 +171,13 @@ void admin_dispatch(struct admin_request *r)
         return;
     if (strcmp(method, "HEAD") == 0)
         method = "GET"; // the server leaves the body out
-    if (strcmp(method, "OPTIONS") == 0) {
-        route_options(r);
-        return;
-    }
     const struct admin_route *route = route_find(r, method, &match, &path_known);
+    if (!admin_require_login(r, route))
+        return;
     if (route)
         route_call(r, route, &match);
+    else if (strcmp(method, "OPTIONS") == 0)
+        route_options(r);
     else if (path_known)
         route_refuse_method(r, method, "this resource");
     else

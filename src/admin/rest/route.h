@@ -17,6 +17,21 @@ enum admin_scope {
     ADMIN_SCOPE_GROUP,    // the coordinator of the Kafka group in the path
 };
 
+// What a route requires of the caller (access.h).
+struct admin_permission {
+    enum ox_auth_action action;
+    enum {
+        ADMIN_ON_CLUSTER,
+        ADMIN_ON_METRICS,      // public, unless authenticateMetricsEndpoint is set
+        ADMIN_ON_TENANT,       // the last segment of the path
+        ADMIN_ON_NAMESPACE,    // in the path
+        ADMIN_ON_TOPIC,        // in the path
+        ADMIN_ON_QUERY_TENANT, // the parameter `tenant`, or else `property`
+        ADMIN_ON_BODY_TOPICS,  // the namespace of the topics that the body lists
+    } on;
+    uint8_t subscription_at; // the segment of the path that names a subscription, or 0
+};
+
 // In a path, "*" matches any segment and "D" a domain (persistent, non-persistent). "N/N" is a namespace, which is
 // checked and stored in request->ns. "T/T/T" after a domain is a topic, which is parsed into request->topic.
 struct admin_route {
@@ -30,6 +45,8 @@ struct admin_route {
     bool stored_only;  // it sets a value that is not enforced
     bool bookies_only; // it sets a value that an embedded store ignores
     bool cluster_only; // it sets a value that a broker on embedded metadata ignores
+    bool authorization_only; // it sets a value that has no effect without authorizationEnabled
+    struct admin_permission permission;
 };
 
 // The routes of one file. The first that matches is used.
@@ -38,7 +55,7 @@ struct admin_route_table {
     size_t count;
 };
 
-// Finds the request's route, checks the names in its path and has its handler run. Answers 404, 405 and 412 itself.
+// Finds the request's route, checks the names in its path and has its handler run. Answers 401, 403, 404, 405 and 412 itself.
 void admin_dispatch(struct admin_request *r);
 // For a handler that finds `word` in place of a name: answers 405 if another method has that path, otherwise 404.
 void admin_unknown(struct admin_request *r, const char *word);

@@ -25,6 +25,8 @@ void admin_warn_if_not_enforced(struct admin_request *r)
     const struct ox_place *active = router && r->route->bookies_only ? ox_router_place(router, router->active) : NULL;
     if (r->route->stored_only)
         admin_warn(r, "this setting is stored but not enforced by this version of Oxbow");
+    else if (r->route->authorization_only && !ox_auth_authorizes(r->admin->shard->auth))
+        admin_warn(r, "this setting is stored but not enforced: authorizationEnabled is false");
     else if (r->route->cluster_only && !ox_owners_clustered(&r->admin->shard->owners))
         admin_warn(r, "this setting is stored but not enforced: a broker on embedded metadata owns every bundle");
     else if (active && !active->shared)

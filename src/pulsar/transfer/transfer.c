@@ -331,9 +331,21 @@ static void transfer_session_ended(struct session *s)
     warm_up_end(s);
 }
 
+static bool transfer_session_permitted(struct session *s)
+{
+    for (size_t i = 0; i < OX_COUNT(s->parked); i++) {
+        OX_MAP_EACH(&s->parked[i], node) {
+            const struct group *g = CONTAINER_OF(node, struct parked, by_id)->group;
+            if (!access_remains(s, &g->topic, g->subscription))
+                return false;
+        }
+    }
+    return true;
+}
+
 void ox_pulsar_transfers_enable(struct ox_pulsar *p)
 {
-    static const struct session_transfer_ops ops = {hold_command, receive_command, transfer_session_ended};
+    static const struct session_transfer_ops ops = {hold_command, receive_command, transfer_session_ended, transfer_session_permitted};
     p->transfer = &ops;
     p->shard->handover_ctx = p;
 }

@@ -1,0 +1,16 @@
+// access.h - who has sent a request, and whether its route allows that role.
+#ifndef ADMIN_REST_ACCESS_H
+#define ADMIN_REST_ACCESS_H
+
+#include "admin/rest/request.h"
+
+// For http_server.identify: checks the credentials in the head, and sets r->principal or r->stranger.
+void admin_identify(struct admin_request *r, const struct ox_stream *stream);
+// True if the client has logged in, or `route` (which may be NULL) needs no login. Otherwise it answers 401.
+bool admin_require_login(struct admin_request *r, const struct admin_route *route) OX_CHECKED;
+// True if the client has the permission of r->route, whose names have been parsed. Otherwise it answers.
+bool admin_require_permission(struct admin_request *r) OX_CHECKED;
+// Logs an answered request if it asked for a change.
+void admin_audit(struct admin_request *r);
+
+#endif
