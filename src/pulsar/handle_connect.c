@@ -42,7 +42,7 @@ static void login_watch_expiry(struct session *s)
 static void login_challenge(struct session *s)
 {
     char method[] = "token";
-    uint8_t refresh[] = "refresh";
+    uint8_t refresh[] = "PulsarAuthRefresh";
     Oxpb__AuthData data = OXPB__AUTH_DATA__INIT;
     data.auth_method_name = method;
     data.has_auth_data = 1;

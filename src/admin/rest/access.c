@@ -21,7 +21,8 @@ static const char *login_by_header(struct admin_request *r, const char *peer)
     struct ox_str credentials = {0};
     enum ox_auth_scheme scheme = ox_auth_header_parse(r->head.authorization, &credentials);
     if (scheme == OX_AUTH_SCHEME_INVALID)
-        return ox_auth_login_failed(auth_of(r), "unknown", peer, "the Authorization header is not a valid Bearer or Basic one");
+        return ox_auth_login_failed(auth_of(r), "unknown", peer,
+                                    "the Authorization header is not a valid Bearer or Basic one");
     return ox_auth_login(auth_of(r), scheme == OX_AUTH_SCHEME_BEARER ? OX_AUTH_TOKEN : OX_AUTH_BASIC,
                          ox_str_get(&credentials), credentials.len, peer, &r->principal);
 }

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "broker/catalog/partition_seed.h"
+#include "broker/core/grants.h"
 #include "broker/core/topic_int.h"
 #include "broker/policy/topic_policies.h"
 #include "broker/schema/schemas.h"
@@ -493,12 +494,23 @@ static ox_step delete_node(struct ox_seq *s)
     return OX_WAIT(s, delete_node_gone);
 }
 
+// A topic that was merely inactive keeps its permissions for when its clients return.
+static ox_step delete_grants(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    if (s->err || !p->shard->auth || p->only_empty)
+        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_policies);
+    ox_seq_bind(s, &p->del.op, "partitions.revoke");
+    grants_remove(p->shard, &p->del.op, &p->name);
+    return OX_WAIT(s, delete_policies);
+}
+
 static ox_step delete_schema(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     ox_seq_bind(s, &p->del.op, "partitions.schema");
     schemas_delete_topic(p->shard, &p->del.op, &p->name);
-    return OX_WAIT(s, delete_policies);
+    return OX_WAIT(s, delete_grants);
 }
 
 static ox_step delete_part(struct ox_seq *s)

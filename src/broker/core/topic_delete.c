@@ -2,6 +2,7 @@
 #include <jansson.h>
 
 #include "base/mem.h"
+#include "broker/core/grants.h"
 #include "broker/core/peer.h"
 #include "broker/core/topic_int.h"
 #include "mledger/observer.h"
@@ -24,9 +25,20 @@ static void deletion_finish(struct deletion *d, enum ox_err err)
     ox_free(d);
 }
 
-static void deletion_closed(struct ox_op *op)
+static void deletion_revoked(struct ox_op *op)
 {
     deletion_finish(CONTAINER_OF(op, struct deletion, close), op->err);
+}
+
+static void deletion_closed(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, close);
+    if (op->err || !d->shard->auth) {
+        deletion_finish(d, op->err);
+        return;
+    }
+    ox_op_init(op, op->loop, deletion_revoked, "topic.revoke");
+    grants_remove(d->shard, op, &d->name);
 }
 
 static void deletion_forwarded(struct ox_op *op)

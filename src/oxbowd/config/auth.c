@@ -23,7 +23,8 @@ static void provider_token_key(const struct ox_config *c, struct ox_token_key *k
     if (why)
         ox_config_complain(errors, "%s: %s", secret ? "tokenSecretKey" : "tokenPublicKey", why);
     else if (!secret && *c->tokenPublicAlg && !ox_token_key_fits(key, c->tokenPublicAlg))
-        ox_config_complain(errors, "tokenPublicAlg: %s is not supported with this key; use %s", c->tokenPublicAlg, key->algorithm);
+        ox_config_complain(errors, "tokenPublicAlg: %s is not supported with this key; use %s", c->tokenPublicAlg,
+                           key->algorithm);
     ox_str_fini(&bytes);
     ox_str_fini(&error);
 }
