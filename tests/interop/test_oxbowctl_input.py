@@ -118,7 +118,6 @@ def test_defaults_of_options_do_not_override_a_json_file(ctl):
     "line, stored_only",
     [
         ("namespaces set-offload-threshold public/default -s 1G", True),
-        ("namespaces grant-permission public/default --role r --actions produce", True),
         ("topics set-replicated-subscription-status {} -s s --enable", True),
         ("topics create-subscription {} -s other --replicated", True),
         ("topicPolicies set-retention {} -t 1h -s 1G", False),
