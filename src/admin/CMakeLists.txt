@@ -1,5 +1,5 @@
 ox_module(NAME admin LEVEL 8
-    USES base io wire metastore client/http auth ledger mledger schema broker move/storage move/ownership move/ownership/balance
+    USES base io io/tls wire metastore client/http auth ledger mledger schema broker move/storage move/ownership move/ownership/balance
         kafka
     FOLDERS http rest cluster namespace topic kafka stats .
     TEST_USES io/posix sim/place
