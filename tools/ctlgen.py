@@ -36,6 +36,13 @@ GLOBAL = [
 ]
 
 
+def connection_options() -> list[dict[str, object]]:
+    """The options that oxbowctl shares with oxbow-bench, read from their table in the C source."""
+    source = (pathlib.Path(__file__).resolve().parents[1] / "src/client/options/options.c").read_text()
+    rows = re.findall(r'\{"(--[\w-]+)",\s+(?:"(\w+)"|NULL),\s+"([^"]+)"', source)
+    return [{"names": [name], "help": text} | ({"value": value} if value else {}) for name, value, text in rows]
+
+
 def listed(value):
     return value if isinstance(value, list) else [] if value is None else [value]
 
@@ -285,7 +292,7 @@ def main():
     elif len(sys.argv) == 3:
         out, build = map(pathlib.Path, sys.argv[1:])
         write(out / "ctl_commands.h", table(found))
-        for name, content in ctlpages.pages(found, GLOBAL).items():
+        for name, content in ctlpages.pages(found, GLOBAL + connection_options()).items():
             write(build / name, content)
     elif sys.argv[1:] != ["--check"]:
         sys.exit(__doc__)

@@ -7,6 +7,8 @@
 
 #include "base/stats/hist.h"
 #include "base/str.h"
+#include "client/client.h"
+#include "client/options/options.h"
 #include "io/loop.h"
 #include "io/stream.h"
 
@@ -21,10 +23,13 @@ struct bench_options {
     uint64_t size, batch_bytes, file_bytes;
     int64_t batch, window;
     uint64_t batch_delay_ns, duration_ns, warmup_ns, pause_window_ns;
+    struct ox_client_options *connection; // tokens and certificates
     bool json;
 };
 // Reads the options of a mode ("publish", "null", "disk"). False: a message was printed.
-bool bench_options_parse(struct bench_options *o, int argc, char **argv);
+bool bench_options_parse(struct bench_options *o, struct ox_client_options *connection, int argc, char **argv);
+// Creates `count` Pulsar clients, or none for a kafka:// URL. False: a message was printed.
+bool bench_clients_new(const struct bench_options *o, struct ox_net *net, struct ox_client **clients, size_t count);
 // Prints what there is.
 void bench_usage(void);
 

@@ -121,16 +121,11 @@ static void drain_open(struct drain *d, size_t i)
 static bool drain_setup(struct drain *d)
 {
     const struct bench_options *o = d->o;
-    ox_posix_log_init(&d->log, OX_LOG_ERROR);
+    ox_posix_log_init(&d->log, OX_LOG_WARN);
     d->loop = ox_posix_loop_new(&d->log);
     d->clients = ox_calloc((size_t)o->connections, sizeof *d->clients);
-    struct ox_client_config config = {.net = ox_posix_net(d->loop), .service_url = o->service_url};
-    for (int64_t i = 0; i < o->connections; i++)
-        if (!bench_is_kafka(o) && ox_client_new(&config, &d->clients[i]) != OX_OK) {
-            fprintf(stderr, "oxbow-bench: '%s' is no service URL: use pulsar://HOST:PORT or kafka://HOST:PORT\n",
-                    o->service_url);
-            return false;
-        }
+    if (!bench_clients_new(o, ox_posix_net(d->loop), d->clients, (size_t)o->connections))
+        return false;
     d->count = d->busy = (size_t)(o->topics * (o->consumers ? o->consumers : 1));
     d->consumers = ox_calloc(d->count, sizeof *d->consumers);
     ox_timer_init(&d->idle, d->loop, drain_looked);

@@ -372,13 +372,8 @@ static bool load_make_clients(struct load *l)
 {
     l->client_count = (size_t)l->o->connections;
     l->clients = ox_calloc(l->client_count, sizeof *l->clients);
-    struct ox_client_config config = {.net = ox_posix_net(l->loop), .service_url = l->o->service_url};
-    for (size_t i = 0; i < l->client_count; i++)
-        if (!bench_is_kafka(l->o) && ox_client_new(&config, &l->clients[i]) != OX_OK) {
-            fprintf(stderr, "oxbow-bench: '%s' is no service URL: use pulsar://HOST:PORT or kafka://HOST:PORT\n",
-                    l->o->service_url);
-            return false;
-        }
+    if (!bench_clients_new(l->o, ox_posix_net(l->loop), l->clients, l->client_count))
+        return false;
     return true;
 }
 
@@ -398,7 +393,7 @@ static void load_open_all(struct load *l, uint32_t compression)
 static bool load_setup(struct load *l)
 {
     uint32_t compression;
-    ox_posix_log_init(&l->log, OX_LOG_ERROR);
+    ox_posix_log_init(&l->log, OX_LOG_WARN);
     l->loop = ox_posix_loop_new(&l->log);
     l->payload = ox_malloc(l->o->size);
     ox_list_init(&l->spare);

@@ -2,7 +2,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "bench/bench.h"
+#include "bench/kafka.h"
 
 enum option_kind { OPTION_TEXT, OPTION_COUNT, OPTION_BYTES, OPTION_TIME, OPTION_FORMAT };
 
@@ -17,7 +19,7 @@ struct option {
 
 #define OPTION_ROWS(o)                                                                                                        \
     {                                                                                                                         \
-        {"--service-url", OPTION_TEXT, &(o)->service_url, "pulsar://127.0.0.1:6650", "pulsar:// or kafka:// URL"},            \
+        {"--service-url", OPTION_TEXT, &(o)->service_url, "pulsar://127.0.0.1:6650", "pulsar[+ssl]:// or kafka:// URL"},      \
             {"--topic", OPTION_TEXT, &(o)->topic, "persistent://public/default/bench",                                        \
              "publish: topics are TOPIC-0, TOPIC-1, ..."},                                                                    \
             {"--topics", OPTION_COUNT, &(o)->topics, "1", "publish: number of topics"},                                       \
@@ -60,6 +62,8 @@ void bench_usage(void)
           stdout);
     for (size_t i = 0; i < OX_COUNT(rows); i++)
         printf("  %-16s %s (%s)\n", rows[i].name, rows[i].help, rows[i].standard);
+    puts("\nFor the Pulsar protocol:");
+    ox_client_options_print(stdout);
 }
 
 static enum ox_err option_set(const struct option *row, const char *value)
@@ -95,20 +99,53 @@ static bool options_make_sense(const struct bench_options *o)
     return false;
 }
 
-bool bench_options_parse(struct bench_options *o, int argc, char **argv)
+static bool options_load_connection(struct bench_options *o, bool has_url)
 {
-    *o = (struct bench_options){0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    const struct ox_client_options *c = o->connection;
+    if (ox_client_options_load(o->connection, &why) && bench_is_kafka(o) && (c->credentials.method || c->tls.trust.path))
+        ox_str_adds(&why, "tokens and certificates are not supported with a kafka:// URL");
+    if (why.len)
+        fprintf(stderr, "oxbow-bench: %s\n", why.data);
+    if (!has_url && c->service_url)
+        o->service_url = c->service_url;
+    return !why.len;
+}
+
+bool bench_clients_new(const struct bench_options *o, struct ox_net *net, struct ox_client **clients, size_t count)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    struct ox_client_config config = {.net = net, .service_url = o->service_url, .credentials = &o->connection->credentials};
+    if (!bench_is_kafka(o) && ox_client_options_attach(o->connection, net, o->service_url, &why))
+        for (size_t i = 0; i < count && !why.len; i++)
+            if (ox_client_new(&config, &clients[i]) != OX_OK)
+                ox_str_addf(&why, "'%s' is no service URL: use pulsar://HOST:PORT or kafka://HOST:PORT", o->service_url);
+    if (why.len)
+        fprintf(stderr, "oxbow-bench: %s\n", why.data);
+    return !why.len;
+}
+
+bool bench_options_parse(struct bench_options *o, struct ox_client_options *connection, int argc, char **argv)
+{
+    *o = (struct bench_options){.connection = connection};
     const struct option rows[] = OPTION_ROWS(o);
     for (size_t i = 0; i < OX_COUNT(rows); i++)
         if (option_set(&rows[i], rows[i].standard) != OX_OK)
             OX_UNREACHABLE("a standard value is not valid");
-    for (int i = 0; i < argc; i += 2) {
-        const struct option *row = option_find(rows, OX_COUNT(rows), argv[i]);
-        if (!row || i + 1 >= argc || option_set(row, argv[i + 1]) != OX_OK) {
+    const char *standard_url = o->service_url;
+    for (int i = 0; i < argc;) {
+        const char *name = argv[i++];
+        const struct option *row = option_find(rows, OX_COUNT(rows), name);
+        const struct ox_client_option *shared = ox_client_option_find(name, strlen(name));
+        if (shared && (!shared->value || i < argc)) {
+            ox_client_options_set(connection, shared, shared->value ? argv[i++] : "");
+        } else if (!row || i >= argc || option_set(row, argv[i++]) != OX_OK) {
             fprintf(stderr, "oxbow-bench: %s %s (see oxbow-bench --help)\n",
-                    row ? "no good value after" : "unknown option", argv[i]);
+                    row || shared ? "no good value after" : "unknown option", name);
             return false;
         }
     }
-    return options_make_sense(o);
+    return options_make_sense(o) && options_load_connection(o, o->service_url != standard_url);
 }

@@ -5,3 +5,4 @@ ox_module(NAME client LEVEL 2
     TESTS client_test.c producer_test.c consumer_test.c
     TEST_USES sim
     TEST_SOURCES fake_broker.c client_fixture.c)
+ox_fuzz(NAME client_credentials SOURCE credentials_fuzz.c USES client)

@@ -54,6 +54,8 @@ static bool unknown_option(const struct parser *p, const char *word)
         ctl_nearest_look(&nearest, p->ctl->row->words[i].names, ' ');
     for (size_t i = 0; i < OX_COUNT(globals); i++)
         ctl_nearest_look(&nearest, globals[i], ' ');
+    for (const struct ox_client_option *option = ox_client_option_table; option->name; option++)
+        ctl_nearest_look(&nearest, option->name, ' ');
     OX_CLEANUP(ox_free_ptr)
     char *hint = ctl_nearest_hint(&nearest);
     ctl_misuse(p->ctl, "unknown option %s%s", name, hint);
@@ -119,6 +121,19 @@ static bool global_option(struct parser *p, enum global which, const char *word)
     OX_UNREACHABLE("global option");
 }
 
+static bool connection_option(struct parser *p, const struct ox_client_option *option, const char *word)
+{
+    const char *value = "";
+    if (!option->value && strchr(word, '='))
+        return misuse(p, "", option->name, " takes no value");
+    if (option->value && !option_value(p, word, &value))
+        return false;
+    if (option->value && !*value) // an unset shell variable must not select a default broker or identity
+        return misuse(p, "the value of ", option->name, " is empty");
+    ox_client_options_set(p->ctl->connection, option, value);
+    return true;
+}
+
 // A verb's own options come first: "clusters create --url" is the cluster's.
 static bool parse_option(struct parser *p, const char *word)
 {
@@ -129,7 +144,8 @@ static bool parse_option(struct parser *p, const char *word)
     for (size_t i = 0; i < OX_COUNT(globals); i++)
         if (ctl_names_have(globals[i], ' ', word, len))
             return global_option(p, (enum global)i, word);
-    return unknown_option(p, word);
+    const struct ox_client_option *option = ox_client_option_find(word, len);
+    return option ? connection_option(p, option, word) : unknown_option(p, word);
 }
 
 // ---- words ----------------------------------------------------------------------------------------------------------
@@ -302,6 +318,22 @@ static void names_fill(struct ctl *ctl)
     }
 }
 
+// An explicit URL replaces both URLs of client.conf, so that one command cannot reach two clusters.
+static bool connection_load(struct ctl *ctl)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    if (!ox_client_options_load(ctl->connection, &why)) {
+        ctl_fail("%s", why.data);
+        return false;
+    }
+    if (!ctl->url && !ctl->service_url)
+        ctl->service_url = ctl->connection->service_url;
+    if (!ctl->url)
+        ctl->url = ctl->connection->web_url;
+    return true;
+}
+
 static bool parse_whole(struct parser *p)
 {
     if (!parse_all(p))
@@ -313,7 +345,7 @@ static bool parse_whole(struct parser *p)
     if (!store_all(p) || !choices_fit(p))
         return false;
     names_fill(p->ctl);
-    return true;
+    return connection_load(p->ctl);
 }
 
 bool ctl_parse(struct ctl *ctl, int count, char *const *words)
@@ -321,6 +353,7 @@ bool ctl_parse(struct ctl *ctl, int count, char *const *words)
     const char *url = getenv("OXBOWCTL_URL");
     struct parser p = {.ctl = ctl, .count = count, .words = words};
     ctl->url = url && *url ? url : NULL;
+    ctl->connection = ox_malloc(sizeof *ctl->connection);
     ctl->warned = json_object();
     ctl->names = json_object();
     bool good = parse_whole(&p);
@@ -342,6 +375,9 @@ void ctl_fini(struct ctl *ctl)
     ox_free(ctl->given);
     json_decref(ctl->names);
     json_decref(ctl->warned);
+    if (ctl->connection)
+        ox_client_options_fini(ctl->connection);
+    ox_free(ctl->connection);
     ox_free(ctl->found_url);
     ox_free(ctl->raw);
     *ctl = (struct ctl){0};

@@ -8,6 +8,7 @@
 
 #include "base/str.h"
 #include "client/client.h"
+#include "client/options/options.h"
 #include "io/posix/posix.h"
 #include "oxbowctl/table.h"
 
@@ -17,11 +18,12 @@
 
 // Everything about this run. Zero it and give it to ctl_parse.
 struct ctl {
-    const char *url;         // of the REST door
-    const char *service_url; // of the Pulsar protocol; NULL: the broker at `url` is asked for it
-    char *found_url;         // its answer. Private
-    json_t *warned;          // the broker's warnings that were shown, as member names. Private
-    int64_t timeout_ms;      // for an answer; 0: a minute, or a day for patient verbs
+    const char *url;                      // of the REST door
+    const char *service_url;              // of the Pulsar protocol; NULL: the broker at `url` is asked for it
+    char *found_url;                      // its answer. Private
+    json_t *warned;                       // the broker's warnings that were shown, as member names. Private
+    int64_t timeout_ms;                   // for an answer; 0: a minute, or a day for patient verbs
+    struct ox_client_options *connection; // tokens and certificates
     bool json;
     bool print_request; // requests are shown, not made
     bool help, version; // asked for; the rest may be missing then

@@ -181,7 +181,10 @@ static void program_help(void)
           "  --request-timeout SECONDS  how long to wait for a response (default: 60)\n"
           "  --print-request            print the HTTP request instead of sending it\n"
           "  --version, -h, --help\n"
-          "\n"
+          "\n",
+          stdout);
+    ox_client_options_print(stdout);
+    fputs("\n"
           "'oxbowctl NOUN --help' lists the verbs. 'oxbowctl NOUN VERB --help' shows the options and an example.\n"
           "Example: oxbowctl topics stats persistent://public/default/orders\n"
           "Exit status: 0 success, 1 failure, 2 usage error.\n",

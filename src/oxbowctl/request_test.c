@@ -127,9 +127,8 @@ static void test_failures_say_what_to_do(void **state)
     says(ARGS("brokers", "health"), 503, "oops",
          "oxbowctl: brokers health: the broker answered 503 oops; try again in a moment\n");
     says(ARGS("brokers", "health"), 401, "",
-         "oxbowctl: brokers health: the broker answered 401 ; the broker wants to know who asks, and oxbowctl has no "
-         "way to say "
-         "it yet\n");
+         "oxbowctl: brokers health: the broker answered 401 ; log in with --token, --token-file, "
+         "--tls-cert-file or --client-conf\n");
 }
 
 static void test_nobody_listens(void **state)

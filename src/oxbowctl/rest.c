@@ -32,7 +32,7 @@ static size_t rest_header(char *data, size_t size, size_t count, void *ctx)
     return size * count;
 }
 
-static char *rest_trouble(const struct ctl *ctl, CURLcode code)
+static char *rest_trouble(const struct ctl *ctl, CURLcode code, const char *detail)
 {
     OX_CLEANUP(ox_free_ptr)
     char *proxy = ctl_proxy_note(ctl->url);
@@ -41,6 +41,12 @@ static char *rest_trouble(const struct ctl *ctl, CURLcode code)
     if (code == CURLE_OPERATION_TIMEDOUT)
         return ox_asprintf("%s: no answer in time; the broker may still be at it (--request-timeout waits longer)%s",
                            ctl->url, proxy);
+    if (code == CURLE_PEER_FAILED_VERIFICATION)
+        return ox_asprintf("%s: %s; check --tls-trust-cert-path and the host name%s", ctl->url, detail, proxy);
+    if (strncasecmp(ctl->url, "https:", 6) == 0 && *detail)
+        return ox_asprintf("%s: %s%s", ctl->url, detail, proxy);
+    if (code == CURLE_GOT_NOTHING)
+        return ox_asprintf("%s: %s; a TLS port needs https://%s", ctl->url, curl_easy_strerror(code), proxy);
     return ox_asprintf("%s: %s%s", ctl->url, curl_easy_strerror(code), proxy);
 }
 
@@ -88,6 +94,36 @@ static CURL *rest_curl(const char *url)
     return curl;
 }
 
+static bool rest_set_pem(CURL *curl, CURLoption option, const struct ox_tls_source *file, struct ox_str *why)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str pem = {0};
+    if (!file->path)
+        return true;
+    if (!ox_tls_read_as_pem(file, option == CURLOPT_SSLKEY_BLOB, &pem, why))
+        return false;
+    struct curl_blob blob = {pem.data, pem.len, CURL_BLOB_COPY};
+    curl_easy_setopt(curl, option, &blob);
+    return true;
+}
+
+// The login follows redirects, which lead to a topic's owner, but never from HTTPS to plain HTTP.
+static bool rest_secure(CURL *curl, const struct ctl *ctl, struct ox_str *why)
+{
+    const struct ox_tls_config *tls = &ctl->connection->tls;
+    bool login = ctl->connection->credentials.method != NULL;
+    curl_easy_setopt(curl, CURLOPT_UNRESTRICTED_AUTH, (long)login);
+    if (login && strncasecmp(ctl->url, "https:", 6) == 0)
+        curl_easy_setopt(curl, CURLOPT_REDIR_PROTOCOLS_STR, "https");
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, (long)!tls->allow_untrusted);
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, tls->allow_untrusted || tls->skip_hostname ? 0L : 2L);
+    if (tls->trust.path)
+        curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+    return rest_set_pem(curl, CURLOPT_CAINFO_BLOB, &tls->trust, why) &&
+           rest_set_pem(curl, CURLOPT_SSLCERT_BLOB, &tls->certificate, why) &&
+           rest_set_pem(curl, CURLOPT_SSLKEY_BLOB, tls->key.path ? &tls->key : &tls->certificate, why);
+}
+
 struct rest_wait {
     const struct ctl *ctl;
     time_t due;
@@ -131,6 +167,12 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     struct curl_slist *headers = ask->body ? curl_slist_append(NULL, media) : NULL;
     if (ask->wants_message)
         headers = curl_slist_append(headers, "Prefer: metadata-in-body");
+    OX_CLEANUP(ox_free_ptr)
+    char *login = ox_credentials_dup_header(&ctl->connection->credentials);
+    if (login)
+        headers = curl_slist_append(headers, login);
+    char detail[CURL_ERROR_SIZE] = "";
+    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
     curl_easy_setopt(curl, CURLOPT_URL, url);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
     rest_prepare(curl, ctl, ask, ret);
@@ -138,13 +180,14 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, rest_waiting);
     curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &wait);
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, ctl->waiting ? 0L : 1L);
-    CURLcode code = curl_easy_perform(curl);
+    struct ox_str why = {0};
+    CURLcode code = rest_secure(curl, ctl, &why) ? curl_easy_perform(curl) : CURLE_SSL_CERTPROBLEM;
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &ret->status);
     rest_show_warning(ctl, curl);
     curl_easy_cleanup(curl);
     curl_slist_free_all(headers);
     if (code != CURLE_OK)
-        ret->trouble = rest_trouble(ctl, code);
+        ret->trouble = why.len ? ox_str_take(&why) : rest_trouble(ctl, code, detail);
     return code == CURLE_OK;
 }
 
@@ -230,8 +273,8 @@ static bool is_in_use(const char *reason)
 
 static void advise(const struct ctl *ctl, long status, const char *reason, struct ox_str *out)
 {
-    if (status == 401)
-        ox_str_adds(out, "; the broker wants to know who asks, and oxbowctl has no way to say it yet");
+    if (status == 401 && !ctl->connection->credentials.method)
+        ox_str_adds(out, "; log in with --token, --token-file, --tls-cert-file or --client-conf");
     else if (status == 403 && !*reason)
         ox_str_adds(out, "; it is not allowed: ask whoever gave you the right to be here");
     else if (status == 404 && !strcasestr(reason, "polic"))

@@ -7,6 +7,8 @@
 void ctl_session_fail(struct ctl_session *s, const char *what, enum ox_err err, const char *text)
 {
     const char *url = s->ctl->service_url;
+    if (!*text && !s->ending)
+        text = ox_client_refusal(s->client, err);
     if (err == OX_E_CONNECTION_REFUSED || err == OX_E_DISCONNECTED)
         ctl_fail("%s: no broker answers at %s: is it running? (--service-url names another one)", what, url);
     else
@@ -68,10 +70,17 @@ int ctl_session_run(struct ctl_session *s, struct ctl *ctl, const char *topic, v
     if (!ctl->service_url)
         return status;
     s->loop = ox_posix_loop_new(&s->log);
-    struct ox_client_config config = {.net = ox_posix_net(s->loop), .service_url = ctl->service_url};
+    struct ox_client_config config = {
+        .net = ox_posix_net(s->loop), .service_url = ctl->service_url, .credentials = &ctl->connection->credentials};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    if (!ox_client_options_attach(ctl->connection, config.net, ctl->service_url, &why)) {
+        ox_posix_loop_free(s->loop);
+        return ctl_fail("%s", why.data);
+    }
     if (ox_client_new(&config, &s->client) != OX_OK) {
         ox_posix_loop_free(s->loop);
-        ctl_fail("'%s' is no service URL: use pulsar://HOST:PORT", ctl->service_url);
+        ctl_fail("'%s' is no service URL: use pulsar://HOST:PORT or pulsar+ssl://HOST:PORT", ctl->service_url);
         return CTL_USAGE;
     }
     ox_op_init(&s->partitions.call.op, s->loop, session_checked, "ctl.partitions");

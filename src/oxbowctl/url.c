@@ -70,7 +70,9 @@ static char *url_from_lookup(const struct ctl *ctl, const char *broker_url, cons
     struct url_parts asked = url_parse(ctl->url), broker = url_parse(broker_url), http = url_parse(http_url);
     if (!url_is_loopback(broker.host) || !*broker.port)
         return ox_strdup(broker_url);
-    char *url = ox_asprintf("pulsar://%s:%s", strcasecmp(asked.host, "localhost") ? asked.host : broker.host, broker.port);
+    bool secure = ox_client_url_is_secure(broker_url); // the certificate has the name that was asked
+    char *url = ox_asprintf("pulsar%s://%s:%s", secure ? "+ssl" : "",
+                            secure || strcasecmp(asked.host, "localhost") ? asked.host : broker.host, broker.port);
     if (*http.port && strcmp(http.port, asked.port) != 0)
         ctl_warn("the broker's HTTP port %s is mapped to %s; if %s is mapped too, give --service-url", http.port,
                  asked.port, url);
@@ -83,11 +85,15 @@ int ctl_service_url_find(struct ctl *ctl, const char *topic)
     OX_CLEANUP(ox_free_ptr)
     char *path = ctl_path_make(ctl, "/lookup/v2/topic/{domain}/{tenant}/{namespace}/{topic}");
     int status = path ? ctl_get(ctl, path, topic, &answer) : CTL_USAGE;
-    const char *broker_url = json_string_value(json_object_get(answer, "brokerUrl"));
+    // A login that was protected by HTTPS is not repeated on a plain port.
+    bool secure = strncasecmp(ctl->url, "https:", 6) == 0 &&
+                  (ctl->connection->credentials.method || json_object_get(answer, "brokerUrlTls"));
+    const char *broker_url = json_string_value(json_object_get(answer, secure ? "brokerUrlTls" : "brokerUrl"));
+    const char *http_url = json_string_value(json_object_get(answer, secure ? "httpUrlTls" : "httpUrl"));
     if (broker_url)
-        ctl->found_url = url_from_lookup(ctl, broker_url, json_string_value(json_object_get(answer, "httpUrl")));
+        ctl->found_url = url_from_lookup(ctl, broker_url, http_url);
     else if (answer)
-        status = ctl_fail("%s names no broker for %s: give --service-url", ctl->url, topic);
+        status = ctl_fail("%s names no %s for %s: give --service-url", ctl->url, secure ? "TLS port" : "broker", topic);
     ctl->service_url = ctl->found_url;
     json_decref(answer);
     return status;

@@ -10,8 +10,8 @@
 #include <strings.h>
 
 #include "base/assert.h"
+#include "base/encoding/properties.h"
 #include "base/mem.h"
-#include "oxbowd/config/properties.h"
 
 static void *config_member(struct ox_config *c, const struct ox_config_key *key)
 {
@@ -165,7 +165,7 @@ enum ox_err ox_config_set_pair(struct ox_config *c, const char *pair, struct ox_
         return OX_E_INVALID;
     }
     *equals = 0;
-    return ox_config_set(c, properties_trim(copy), properties_unquote(equals + 1), error);
+    return ox_config_set(c, ox_properties_trim(copy), ox_properties_unquote(equals + 1), error);
 }
 
 // ---- values
@@ -290,7 +290,7 @@ static enum ox_err config_set_env(struct ox_config *c, const char *name, size_t 
     const struct ox_config_key *key = config_env_key(name, name_len);
     OX_CLEANUP(ox_free_ptr)
     char *copy = key ? ox_strdup(value) : ox_strndup(name, name_len);
-    return key ? ox_config_set(c, key->name, properties_unquote(copy), error) : config_unknown(copy, error);
+    return key ? ox_config_set(c, key->name, ox_properties_unquote(copy), error) : config_unknown(copy, error);
 }
 
 enum ox_err ox_config_environment(struct ox_config *c, char *const *envp, struct ox_config_trouble *t)

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/encoding/properties.h"
 #include "base/mem.h"
 #include "oxbowd/config/config.h"
-#include "oxbowd/config/properties.h"
 
 #define FILE_BYTES_MAX (4u << 20)
 #define FILE_TYPO_DISTANCE 3u // a name within this many edits of a key is taken for a typo
@@ -17,7 +17,7 @@ struct config_file {
     struct ox_config *config;
     struct ox_config_trouble *trouble;
     const char *name;
-    struct properties line;
+    struct ox_properties line;
     size_t pulsar_count;   // keys that only Pulsar has
     struct ox_str pulsar;  // the names of the first few
     struct ox_str changed; // the names of all that differ from Pulsar's default
@@ -55,19 +55,10 @@ static bool file_sounds_protective(const char *name, const char *value)
 // The reason why a line must not be ignored, or NULL. An operator who sets one of these believes it protects the data.
 static const char *file_protection(const char *name, const char *value, bool is_pulsars)
 {
-    static const char no_security[] = "this version has neither TLS nor authentication; take the line out, and let "
-                                      "only trusted hosts reach the broker";
+    static const char no_security[] =
+        "this security setting is not supported; oxbowd --help-config lists those that are";
     static const char *const protections[][2] = {
-        {"authenticationEnabled", no_security},
-        {"authorizationEnabled", no_security},
-        {"authenticateMetricsEndpoint", no_security},
-        {"brokerServicePortTls", no_security},
-        {"webServicePortTls", no_security},
-        {"tlsEnabled", no_security},
-        {"tlsEnabledWithKeyStore", no_security},
-        {"tlsRequireTrustedClientCertOnConnect", no_security},
-        {"bookkeeperTLSClientAuthentication", no_security},
-        {"bookkeeperClientAuthenticationPlugin", no_security},
+        {"bookkeeperClientAuthenticationPlugin", "this version authenticates to bookies only with a TLS certificate"},
         {"managedLedgerPassword", "this version cannot protect ledgers with a password; take the line out"},
         {"brokerEntryPayloadProcessors", "this version stores payloads as they arrive; take the line out"},
     };
@@ -148,7 +139,7 @@ enum ox_err ox_config_parse(struct ox_config *c, const char *name, const char *t
 {
     struct config_file f = {.config = c, .trouble = t, .name = name, .line.text = text};
     size_t before = t->errors.len;
-    while (properties_next(&f.line)) {
+    while (ox_properties_next(&f.line)) {
         if (f.line.value && !strpbrk(f.line.key, " \t"))
             file_setting(&f);
         else

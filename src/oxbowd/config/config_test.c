@@ -65,7 +65,7 @@ static void test_config_everything_wrong_is_said_at_once(void **state)
         "f:2: unknown key \"maxTopicPerNamespace\"; did you mean maxTopicsPerNamespace? (oxbowd --help-config lists "
         "all keys)\n"
         "f:3: webServicePort: \"x\" is not a whole number from 0 to 65535; HTTP port for the REST API and metrics; 0: "
-        "any free port\n"
+        "any free port; empty: only webServicePortTls\n"
         "f: 2 keys of Pulsar's that Oxbow does not have: zookeeperServers, numIOThreads; take them out, or pass over "
         "them with --lenient");
     assert_int_equal(c.maxProducersPerTopic, 3);
@@ -81,18 +81,19 @@ static void test_config_lenient_passes_over_pulsars_keys_but_no_slips_and_no_pro
     ox_config_init(&c);
     assert_int_equal(
         ox_config_parse(&c, "f",
-                        "zookeeperServers=a\nauthenticationEnabled=false\nwebServicePortTls=\nqqqqqqqqqqqqqq=1", &good),
+                        "zookeeperServers=a\ntransactionCoordinatorEnabled=false\ntlsProvider=\nqqqqqqqqqqqqqq=1", &good),
         OX_OK);
     assert_string_equal(ox_str_get(&good.warnings),
                         "f:4: unknown key \"qqqqqqqqqqqqqq\" (oxbowd --help-config lists all keys)\n"
                         "f: 3 keys of Pulsar's do nothing here; these differ from Pulsar's defaults: "
                         "zookeeperServers (use metadataStoreUrl)");
-    assert_int_equal(ox_config_parse(&c, "f", "maxTopicPerNamespace=1\nauthenticationEnabled=true", &bad), OX_E_INVALID);
+    assert_int_equal(ox_config_parse(&c, "f", "maxTopicPerNamespace=1\nbookkeeperClientAuthenticationPlugin=a", &bad),
+                     OX_E_INVALID);
     assert_string_equal(ox_str_get(&bad.errors),
                         "f:1: unknown key \"maxTopicPerNamespace\"; did you mean maxTopicsPerNamespace? (oxbowd "
                         "--help-config lists all keys)\n"
-                        "f:2: authenticationEnabled: this version has neither TLS nor authentication; take the line "
-                        "out, and let only trusted hosts reach the broker");
+                        "f:2: bookkeeperClientAuthenticationPlugin: this version authenticates to bookies only with "
+                        "a TLS certificate");
     ox_config_trouble_fini(&good);
     ox_config_trouble_fini(&bad);
     ox_config_fini(&c);
@@ -105,9 +106,10 @@ static void test_config_an_empty_value_is_the_default(void **state)
     struct ox_config_trouble trouble = {0};
     ox_config_init(&c);
     assert_int_equal(
-        ox_config_parse(&c, "f", "webServicePort=1\nclusterName=x\nwebServicePort=\nclusterName=\nlogLevel=", &trouble),
+        ox_config_parse(
+            &c, "f", "keepAliveIntervalSeconds=1\nclusterName=x\nkeepAliveIntervalSeconds=\nclusterName=\nlogLevel=", &trouble),
         OX_OK);
-    assert_int_equal(c.webServicePort, 8080);
+    assert_int_equal(c.keepAliveIntervalSeconds, 30);
     assert_string_equal(c.clusterName, "standalone");
     ox_config_fini(&c);
 }

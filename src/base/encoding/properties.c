@@ -1,5 +1,5 @@
 // properties.c - splits the text of a settings file into keys and values.
-#include "oxbowd/config/properties.h"
+#include "base/encoding/properties.h"
 
 #include <ctype.h>
 #include <string.h>
@@ -12,7 +12,7 @@ static size_t properties_blank(const char *text)
     return strncmp(text, "\xc2\xa0", 2) == 0 ? 2 : isspace((unsigned char)*text) != 0;
 }
 
-char *properties_trim(char *text)
+char *ox_properties_trim(char *text)
 {
     while (properties_blank(text))
         text += properties_blank(text);
@@ -31,9 +31,9 @@ static char *properties_closing_quote(char *text)
     return *text == '"' || *text == '\'' ? strchr(text + 1, *text) : NULL;
 }
 
-char *properties_unquote(char *text)
+char *ox_properties_unquote(char *text)
 {
-    text = properties_trim(text);
+    text = ox_properties_trim(text);
     char *closing = properties_closing_quote(text);
     if (!closing || closing[1])
         return text;
@@ -60,11 +60,11 @@ static char *properties_value(char *text)
         if (blank && at[blank] == '#')
             at[blank] = 0;
     }
-    return properties_unescape(properties_unquote(text));
+    return properties_unescape(ox_properties_unquote(text));
 }
 
 // The next line of the text, trimmed.
-static const char *properties_line(struct properties *p)
+static const char *properties_line(struct ox_properties *p)
 {
     size_t len = strcspn(p->text, "\r\n");
     ox_str_fini(&p->plain);
@@ -73,10 +73,10 @@ static const char *properties_line(struct properties *p)
     p->text += *p->text == '\r';
     p->text += *p->text == '\n';
     p->lines++;
-    return properties_trim(p->plain.data);
+    return ox_properties_trim(p->plain.data);
 }
 
-static void properties_split(struct properties *p)
+static void properties_split(struct ox_properties *p)
 {
     char *separator = strpbrk(p->line.data, "=:");
     p->value = p->literal = NULL;
@@ -85,9 +85,9 @@ static void properties_split(struct properties *p)
         ox_str_adds(&p->plain, separator + 1);
         *separator = 0;
         p->value = properties_value(p->plain.data);
-        p->literal = properties_trim(separator + 1);
+        p->literal = ox_properties_trim(separator + 1);
     }
-    p->key = properties_trim(p->line.data);
+    p->key = ox_properties_trim(p->line.data);
 }
 
 // A backslash at the end of a comment does not continue the line.
@@ -96,7 +96,7 @@ static bool properties_continues(const struct ox_str *line)
     return line->len && line->data[line->len - 1] == '\\' && !strstr(line->data, " #") && !strstr(line->data, "\t#");
 }
 
-bool properties_next(struct properties *p)
+bool ox_properties_next(struct ox_properties *p)
 {
     ox_str_fini(&p->line);
     while (*p->text) {

@@ -1,0 +1,1 @@
+ox_module(NAME client/options LEVEL 2 USES base io io/tls client FOLDERS .)
