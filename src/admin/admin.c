@@ -22,8 +22,8 @@ static void admin_register_metrics(struct ox_admin *admin, struct ox_metrics *m)
 enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin **ret)
 {
     struct ox_shard *sh = config->shard;
-    struct ox_listener *listener;
-    enum ox_err err = ox_net_listen(config->net, config->host, config->port, &listener);
+    struct ox_listener *listener = config->give_listener;
+    enum ox_err err = listener ? OX_OK : ox_net_listen(config->net, config->host, config->port, &listener);
     if (err)
         return err;
     struct ox_admin *admin = ox_malloc(sizeof *admin);

@@ -1,5 +1,5 @@
 # The Kafka front end.
-ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client/kafka ledger mledger broker move/mirror
+ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client client/kafka ledger mledger broker move/mirror
     FOLDERS server topics data state groups/model groups/membership groups/offsets groups txn admin mirror .
     PACKAGES jansson
     TEST_SOURCES fixture.c ../broker/fixture.c

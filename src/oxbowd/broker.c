@@ -79,6 +79,16 @@ static void start_names(struct oxbowd *b)
     b->opener.data = b->data_path = opener_absolute(b->cwd, b->data_dir); // from now on nothing is made around it
 }
 
+static ox_step start_network(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    b->network = (struct network){.net = b->net, .config = b->config, .metrics = &b->metrics};
+    if (!network_open(&b->network, &b->trouble))
+        return OX_FINISH(s, OX_E_INVALID);
+    b->opener.tls = b->network.bookies;
+    return OX_GOTO(s, start_folder);
+}
+
 // Makes the data folder and those above it, one a step.
 static ox_step start_folder(struct ox_seq *s)
 {
@@ -156,26 +166,9 @@ static const char *start_advice(const struct oxbowd *b, enum ox_err err)
     return "see the log above";
 }
 
-// The host that clients are told.
-static const char *advertised_host(const struct ox_config *c)
-{
-    if (*c->advertisedAddress)
-        return c->advertisedAddress;
-    if (strcmp(c->bindAddress, "::") == 0)
-        return "::1";
-    return strcmp(c->bindAddress, "0.0.0.0") == 0 ? "127.0.0.1" : c->bindAddress;
-}
-
-// HOST:PORT after a prefix, with an IPv6 address in brackets. The caller frees it.
-static char *advertised_dup(const struct ox_config *c, const char *prefix, uint16_t port)
-{
-    const char *host = advertised_host(c);
-    return ox_asprintf(strchr(host, ':') && *host != '[' ? "%s[%s]:%u" : "%s%s:%u", prefix, host, port);
-}
-
 static void start_broker_id(struct oxbowd *b, uint16_t port)
 {
-    char *id = advertised_dup(b->config, "", port);
+    char *id = network_dup_address(b->config, "", port);
     snprintf(b->broker_id, sizeof b->broker_id, "%s", id);
     ox_free(id);
 }
@@ -341,39 +334,29 @@ static void start_mledgers(struct oxbowd *b)
     b->mledgers_made = true;
 }
 
-static enum ox_err listen_failed(struct oxbowd *b, enum ox_err err, int64_t port, const char *key)
-{
-    ox_str_addf(&b->trouble, "cannot listen on %s:%lld: %s; stop what uses the port, or choose another one with --set %s=PORT (bindAddress: the address)",
-                b->config->bindAddress, (long long)port, ox_err_text(err), key);
-    return err;
-}
-
 static enum ox_err start_pulsar(struct oxbowd *b)
 {
     const struct ox_config *c = b->config;
     b->pulsar.shard = &b->shard;
     b->pulsar.net = b->net;
     settings_pulsar(c, &b->pulsar.config);
-    b->pulsar.config.advertised = advertised_host(c);
-    enum ox_err err = ox_pulsar_listen(&b->pulsar);
-    if (err != OX_OK)
-        return listen_failed(b, err, c->brokerServicePort, "brokerServicePort");
-    b->pulsar_made = true;
-    return OX_OK;
+    b->pulsar.config.advertised = network_host(c);
+    enum ox_err err = network_listen(&b->network, NETWORK_PULSAR, &b->trouble, &b->pulsar.listener);
+    if (err == OX_OK)
+        err = ox_pulsar_listen(&b->pulsar);
+    b->pulsar_made = err == OX_OK;
+    return err;
 }
 
 static enum ox_err start_kafka(struct oxbowd *b)
 {
     const struct ox_config *c = b->config;
     b->kafka = (struct ox_kafka){.shard = &b->shard, .net = b->net};
-    enum ox_err err = oxbowd_kafka_listen(&b->kafka, c, b->instance);
-    if (err != OX_OK)
-        return listen_failed(b, err, c->kafkaServicePort, "kafkaServicePort");
-    if (b->kafka.port)
-        b->kafka_address =
-            *c->kafkaAdvertisedAddress ? ox_strdup(c->kafkaAdvertisedAddress) : advertised_dup(c, "", b->kafka.port);
-    b->shard.owners.kafka_address = b->kafka_address;
-    return OX_OK;
+    enum ox_err err = network_listen(&b->network, NETWORK_KAFKA, &b->trouble, &b->kafka.listener);
+    if (!b->kafka.listener)
+        return err;
+    b->kafka_address = b->shard.owners.kafka_address = b->network.addresses[NETWORK_KAFKA].main;
+    return oxbowd_kafka_listen(&b->kafka, c, b->instance);
 }
 
 static void process_usage(struct ox_admin_process *ret)
@@ -398,16 +381,26 @@ static enum ox_err start_admin(struct oxbowd *b)
     if (!b->rest)
         return OX_OK;
     struct ox_admin_config admin = {.shard = &b->shard,
-                                    .host = c->bindAddress,
-                                    .port = (uint16_t)c->webServicePort,
-                                    .net = b->net,
                                     .storage = b->storage,
                                     .kafka = &b->kafka,
                                     .settings = dynamic_port(&b->dynamic),
                                     .process = process_usage};
     settings_admin(c, &admin.limits);
-    enum ox_err err = ox_admin_open(&admin, &b->admin);
-    return err == OX_OK ? OX_OK : listen_failed(b, err, c->webServicePort, "webServicePort");
+    enum ox_err err = network_listen(&b->network, NETWORK_WEB, &b->trouble, &admin.give_listener);
+    return err == OX_OK ? ox_admin_open(&admin, &b->admin) : err;
+}
+
+static void start_addresses(struct oxbowd *b)
+{
+    const struct network_address *at = b->network.addresses;
+    start_broker_id(b, b->admin ? ox_admin_port(b->admin) : network_id_port(b->config));
+    b->service_url = at[NETWORK_PULSAR].main;
+    b->web_url = b->admin ? ox_strdup(at[NETWORK_WEB].main) : ox_asprintf("http://%s", b->broker_id);
+    b->shard.owners.tls = (struct ox_tls_addresses){at[NETWORK_PULSAR].tls, at[NETWORK_WEB].tls, at[NETWORK_KAFKA].tls};
+    const struct ox_tls_addresses *tls = &b->shard.owners.tls;
+    if (tls->service_url || tls->web_url || tls->kafka_address)
+        ox_info(b->log, "oxbowd.tls", "pulsar=%s web=%s kafka=%s", tls->service_url ? tls->service_url : "off",
+                tls->web_url ? tls->web_url : "off", tls->kafka_address ? tls->kafka_address : "off");
 }
 
 static ox_step start_shard(struct ox_seq *s)
@@ -423,6 +416,7 @@ static ox_step start_shard(struct ox_seq *s)
     settings_broker(b->config, &b->shard.config);
     ox_shard_init(&b->shard);
     b->shard.owners.net = b->net;
+    b->shard.owners.credentials = &b->network.credentials;
     b->shard_made = true;
     enum ox_err err = start_pulsar(b);
     if (err == OX_OK)
@@ -431,9 +425,7 @@ static ox_step start_shard(struct ox_seq *s)
         err = start_kafka(b);
     if (err != OX_OK)
         return OX_FINISH(s, err);
-    b->service_url = advertised_dup(b->config, "pulsar://", b->pulsar.port);
-    start_broker_id(b, b->admin ? ox_admin_port(b->admin) : (uint16_t)b->config->webServicePort);
-    b->web_url = ox_asprintf("http://%s", b->broker_id);
+    start_addresses(b);
     b->shard.config.service_url = b->service_url;
     b->shard.config.web_url = b->web_url;
     b->shard.config.metadata_url = b->metadata_url;
@@ -552,8 +544,8 @@ void oxbowd_start(struct oxbowd *b)
     b->metrics.cluster = b->config->clusterName;
     start_live(b);
     start_names(b);
-    start_broker_id(b, (uint16_t)b->config->webServicePort);
-    ox_seq_start(&b->seq, b->loop, "oxbowd.start", start_folder, start_over);
+    start_broker_id(b, network_id_port(b->config));
+    ox_seq_start(&b->seq, b->loop, "oxbowd.start", start_network, start_over);
 }
 
 // ---- stopping -------------------------------------------------------------------------------------------------------
@@ -757,9 +749,8 @@ static void stop_over(struct ox_seq *s, enum ox_err err)
     ox_free(b->metadata_url);
     ox_free(b->data_path);
     ox_free(b->store_uri);
-    ox_free(b->service_url);
     ox_free(b->web_url);
-    ox_free(b->kafka_address);
+    network_close(&b->network);
     ox_free(b->instance);
     ox_free(b->folder);
     membership_fini(&b->membership);

@@ -14,6 +14,7 @@
 #include "oxbowd/kafka.h"
 #include "oxbowd/live.h"
 #include "oxbowd/membership.h"
+#include "oxbowd/network/network.h"
 #include "oxbowd/opener.h"
 #include "oxbowd/owner.h"
 #include "oxbowd/storage_peers.h"
@@ -51,7 +52,9 @@ struct oxbowd {
     uint64_t started_ns;
     bool stop_wanted, starting;
     enum ox_err outcome;
-    char *data_path, *metadata_url, *store_uri, *service_url, *web_url, *instance;
+    char *data_path, *metadata_url, *store_uri, *web_url, *instance;
+    const char *service_url;
+    struct network network;
     char broker_id[OX_BROKER_ID_BYTES]; // "host:port" of REST, as this broker is known to others
     struct ox_metrics metrics;
     struct ox_meta *meta;
@@ -71,7 +74,7 @@ struct oxbowd {
     struct ox_shard shard;
     struct ox_pulsar pulsar;
     struct ox_kafka kafka;
-    char *kafka_address; // NULL without a Kafka listener
+    const char *kafka_address; // NULL without a Kafka listener
     struct ox_admin *admin;
     bool router_made, storage_started, mledgers_made, shard_made, pulsar_made;
     size_t path_done; // of data_dir, while its folders are made

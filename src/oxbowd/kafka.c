@@ -6,10 +6,15 @@
 enum ox_err oxbowd_kafka_check(const struct ox_config *c, struct ox_str *error)
 {
     struct ox_kafka_node node;
-    if (!*c->kafkaAdvertisedAddress || ox_kafka_address_parse(c->kafkaAdvertisedAddress, &node))
-        return OX_OK;
-    ox_str_addf(error, "kafkaAdvertisedAddress: \"%s\" is not HOST:PORT or [IPV6]:PORT", c->kafkaAdvertisedAddress);
-    return OX_E_INVALID;
+    const char *addresses[] = {c->kafkaAdvertisedAddress, c->kafkaAdvertisedAddressTls};
+    for (size_t i = 0; i < OX_COUNT(addresses); i++) {
+        if (*addresses[i] && !ox_kafka_address_parse(addresses[i], &node)) {
+            ox_str_addf(error, "kafkaAdvertisedAddress%s: \"%s\" is not HOST:PORT or [IPV6]:PORT", i ? "Tls" : "",
+                        addresses[i]);
+            return OX_E_INVALID;
+        }
+    }
+    return OX_OK;
 }
 
 void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *settings)
@@ -32,19 +37,9 @@ void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *
 
 enum ox_err oxbowd_kafka_listen(struct ox_kafka *k, const struct ox_config *c, const char *instance)
 {
-    if (c->kafkaServicePort == OX_CONFIG_OFF)
-        return OX_OK;
-    bool configured = c->kafkaServicePort != OX_CONFIG_UNSET;
     k->services = ox_kafka_services;
     ox_kafka_settings_init(&k->settings);
     oxbowd_kafka_settings(c, &k->settings);
     k->settings.instance = instance;
-    if (configured || c->brokerServicePort == 0) // a broker on arbitrary ports must not claim the well-known one
-        k->settings.port = configured ? (uint16_t)c->kafkaServicePort : 0;
-    enum ox_err err = ox_kafka_listen(k);
-    if (!err || configured)
-        return err;
-    ox_warn(k->shard->log, "kafka.not_listening", "port=%u error=%s advice=" OX_LOG_Q, k->settings.port, ox_err_name(err),
-            "Kafka clients cannot connect: set kafkaServicePort to a free port, or to an empty value to turn it off");
-    return OX_OK;
+    return ox_kafka_listen(k);
 }

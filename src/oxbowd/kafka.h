@@ -1,4 +1,4 @@
-// kafka.h - the Kafka listener: its settings, and what happens when its port is taken.
+// kafka.h - the Kafka listener's settings.
 #ifndef OXBOWD_KAFKA_H
 #define OXBOWD_KAFKA_H
 
@@ -9,8 +9,7 @@
 enum ox_err oxbowd_kafka_check(const struct ox_config *c, struct ox_str *error) OX_CHECKED;
 // Copies the settings that the configuration determines.
 void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *settings);
-// Opens the listener of a server that has its shard and network. k->port stays 0 if the listener is turned off, or if
-// the default port is taken. `instance` is borrowed. Errors: those of ox_kafka_listen, for a configured port.
+// Sets up a server that has its shard, its network and an open listener. `instance` is borrowed.
 enum ox_err oxbowd_kafka_listen(struct ox_kafka *k, const struct ox_config *c, const char *instance) OX_CHECKED;
 
 #endif

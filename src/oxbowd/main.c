@@ -43,7 +43,7 @@ static const char usage[] =
     "  --data DIR        directory for metadata and ledgers (default: data)\n"
     "  --set KEY=VALUE   set one key; overrides the environment (OXBOW_KEY), which overrides the file\n"
     "  --lenient         ignore unsupported keys in the file with a warning, to reuse a Pulsar broker.conf;\n"
-    "                    likely typos and keys that enable TLS or authentication are still errors\n"
+    "                    likely typos and unsupported security settings are still errors\n"
     "  --check-config    validate the configuration, report every error and exit (0 valid, 2 invalid)\n"
     "  --copy-metadata-to URL\n"
     "                    copy the stopped broker's embedded metadata to ZooKeeper, verify it and exit\n"
@@ -159,6 +159,7 @@ static void reload_over(struct reload *r)
 static void reload_settings(struct program *p)
 {
     service_reloading(&p->service);
+    network_reload(&p->broker.network);
     reload_start(&p->reload);
 }
 
@@ -287,6 +288,20 @@ static void print_lines(const char *priority, const char *kind, const struct ox_
     }
 }
 
+// Loads the certificates and credentials as a start would.
+static int check_network(const struct ox_config *c)
+{
+    struct ox_str why = {0};
+    struct ox_loop *loop = ox_posix_loop_new(NULL);
+    struct network network = {.net = ox_posix_net(loop), .config = c};
+    bool good = network_open(&network, &why);
+    print_lines("<3>", "", &why);
+    ox_str_fini(&why);
+    network_close(&network);
+    ox_posix_loop_free(loop);
+    return good ? EXIT_SUCCESS : EXIT_USAGE;
+}
+
 static int configured(const struct options *o)
 {
     struct ox_config c;
@@ -297,7 +312,9 @@ static int configured(const struct options *o)
     print_lines("<3>", "", &trouble.errors);
     ox_config_trouble_fini(&trouble);
     int status = err != OX_OK ? EXIT_USAGE : EXIT_SUCCESS;
-    if (err == OX_OK && !o->check_only)
+    if (err == OX_OK && o->check_only)
+        status = check_network(&c);
+    else if (err == OX_OK)
         status = o->copy_to ? metadata_copy_run(&c, o->data_dir, o->copy_to) : run(&c, o);
     ox_config_fini(&c);
     return status;

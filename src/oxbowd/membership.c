@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "move/ownership/ownership.h"
 #include "oxbowd/metadata_copy.h"
+#include "oxbowd/network/network.h"
 
 #define CLUSTERS_PATH "/admin/clusters"
 #define EXPIRY_POLL_NS (200 * OX_MS)
@@ -171,7 +172,7 @@ static ox_step open_brokers(struct ox_seq *s)
 static bool open_port_is_free(const struct membership *m)
 {
     struct ox_listener *listener;
-    if (ox_net_listen(m->net, m->config->bindAddress, (uint16_t)m->config->webServicePort, &listener) != OX_OK)
+    if (ox_net_listen(m->net, m->config->bindAddress, network_id_port(m->config), &listener) != OX_OK)
         return false;
     ox_net_unlisten(listener);
     return true;

@@ -21,6 +21,7 @@ struct opener {
     struct ox_loop *loop;           // public
     struct ox_fs *fs;               // public
     struct ox_net *net;             // public
+    struct ox_tls *tls;             // public: for bookies, or NULL
     const struct ox_config *config; // public
     struct ox_metrics *metrics;     // public
     struct zookeeper_source zk;     // public: zeroed: real servers

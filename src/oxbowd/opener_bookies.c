@@ -58,6 +58,7 @@ static ox_step join_connected(struct ox_seq *s)
         .layout = j->uri.layout,
         .config = settings_bookkeeper(j->opener->config),
     };
+    params.config.tls = j->opener->tls;
     ox_seq_bind(s, &j->open.op, "opener.bookkeeper");
     ox_bk_open(&j->open, &params);
     return OX_WAIT(s, join_opened);

@@ -279,7 +279,6 @@ void settings_pulsar(const struct ox_config *c, struct ox_pulsar_config *ret)
 {
     ox_pulsar_config_init(ret);
     ret->host = c->bindAddress;
-    ret->port = (uint16_t)c->brokerServicePort;
     ret->connections_max = c->brokerMaxConnections ? (uint32_t)c->brokerMaxConnections : UINT32_MAX;
     ret->keep_alive_ns = (uint64_t)c->keepAliveIntervalSeconds * OX_SEC;
 }

@@ -87,10 +87,10 @@ static void request_answered(struct ox_op *op)
 
 static void request_post(struct request *r, const struct ox_broker_info *to)
 {
-    char *url = ox_asprintf("%s/admin/v2/bookie-clusters/internal/%s", to->web_url, r->verb);
+    char *url = ox_asprintf("/admin/v2/bookie-clusters/internal/%s", r->verb);
     char *body = json_dumps(r->body, JSON_COMPACT);
     ox_op_init(&r->http.op, r->peers->shard->loop, request_answered, "storage.peer.http");
-    ox_http_call(r->peers->shard->owners.net, &r->http, "POST", url, body);
+    ox_owners_http_call(&r->peers->shard->owners, to, &r->http, "POST", url, body);
     free(body);
     ox_free(url);
 }

@@ -31,8 +31,10 @@ static void lookup_answer(struct lookup *l)
     struct session *s = l->request.session;
     Oxpb__CommandLookupTopicResponse answer = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__INIT;
     OX_CLEANUP(ox_free_ptr)
-    char *url = address_dup(&l->owner.owner.broker, l->listener);
-    if (!url) {
+    char *url = ox_broker_dup_service_url(&l->owner.owner.broker, l->listener, false);
+    OX_CLEANUP(ox_free_ptr)
+    char *tls_url = ox_broker_dup_service_url(&l->owner.owner.broker, l->listener, true);
+    if (!url && !tls_url) {
         lookup_refuse(s, l->request.id, OX_E_NOT_OWNER, l->listener, "the broker does not have this listener");
         return;
     }
@@ -42,6 +44,7 @@ static void lookup_answer(struct lookup *l)
     answer.response = redirect ? OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Redirect
                                : OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Connect;
     answer.broker_service_url = url;
+    answer.broker_service_url_tls = tls_url;
     answer.proxy_through_service_url = address_is_the_clients(s) && !s->is_first_oxbowctl;
     s->server->lookup_redirects.value += redirect;
     s->server->lookup_answers.value += !redirect;

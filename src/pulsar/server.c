@@ -112,7 +112,7 @@ static void server_metrics_fini(struct ox_pulsar *p)
 
 enum ox_err ox_pulsar_listen(struct ox_pulsar *p)
 {
-    enum ox_err err = ox_net_listen(p->net, p->config.host, p->config.port, &p->listener);
+    enum ox_err err = p->listener ? OX_OK : ox_net_listen(p->net, p->config.host, p->config.port, &p->listener);
     if (err)
         return err;
     ox_list_init(&p->sessions);

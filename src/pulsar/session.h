@@ -124,8 +124,8 @@ struct session_consumer {
     struct ox_consumer *consumer;
     int32_t partition; // of its topic, -1: none
     bool canceled;
-    bool has_epoch;       // the client gave a consumer epoch: every message carries one, 0 too
-    struct ox_buf reopen; // a packed SUBSCRIBE with the same id that waits until this one is gone
+    bool has_epoch;         // the client gave a consumer epoch: every message carries one, 0 too
+    struct ox_buf reopen;   // a packed SUBSCRIBE with the same id that waits until this one is gone
     struct ox_buf command;  // its own SUBSCRIBE, as for a producer
     struct ox_op *reattach; // as for a producer
 };
@@ -204,12 +204,10 @@ void request_free(struct request *r);
 
 // ---- addresses (address.c); the caller frees the results
 
-// A broker's URL on a listener (NULL or "": the default), or NULL if it lacks that listener.
-char *address_dup(const struct ox_broker_info *broker, const char *listener);
 // True if the client should keep the address that it connected to. Only a lone broker can ask for that.
 bool address_is_the_clients(const struct session *s);
 // Where the client finds the topic next, or NULL if it has to look that up.
-char *address_dup_assigned(const struct session *s, const struct ox_topic_name *topic);
+char *address_dup_assigned(const struct session *s, const struct ox_topic_name *topic, bool secure);
 
 // ---- errors (errors.c)
 

@@ -180,9 +180,11 @@ void session_dismiss_producer(struct session *s, uint64_t id, const struct ox_to
     Oxpb__CommandCloseProducer close = OXPB__COMMAND_CLOSE_PRODUCER__INIT;
     close.producer_id = id;
     close.request_id = SESSION_NO_REQUEST;
-    close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved) : NULL;
+    close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved, false) : NULL;
+    close.assigned_broker_service_url_tls = moved ? address_dup_assigned(s, moved, true) : NULL;
     session_command(s, OXPB__BASE_COMMAND__TYPE__CLOSE_PRODUCER, &close.base);
     ox_free(close.assigned_broker_service_url);
+    ox_free(close.assigned_broker_service_url_tls);
     s->closed_id_min = OX_MIN(s->closed_id_min, id);
     s->closed_id_max = OX_MAX(s->closed_id_max, id);
 }
@@ -241,9 +243,11 @@ void session_dismiss_consumer(struct session *s, uint64_t id, const struct ox_to
     Oxpb__CommandCloseConsumer close = OXPB__COMMAND_CLOSE_CONSUMER__INIT;
     close.consumer_id = id;
     close.request_id = SESSION_NO_REQUEST;
-    close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved) : NULL;
+    close.assigned_broker_service_url = moved ? address_dup_assigned(s, moved, false) : NULL;
+    close.assigned_broker_service_url_tls = moved ? address_dup_assigned(s, moved, true) : NULL;
     session_command(s, OXPB__BASE_COMMAND__TYPE__CLOSE_CONSUMER, &close.base);
     ox_free(close.assigned_broker_service_url);
+    ox_free(close.assigned_broker_service_url_tls);
 }
 
 // OK: the client asked for it by unsubscribing.

@@ -62,9 +62,9 @@ def test_a_broker_conf_of_pulsars_is_taken_leniently(tmp_path):
     text = "zookeeperServers=\nbrokerServicePort=6650\nclusterName=\nnumIOThreads=\nmaxMessagePublishBufferSizeInMB=\nauthenticationEnabled=false\n"
     assert check(tmp_path, text).returncode == 2
     done = check(tmp_path, text, "--lenient")
-    assert done.returncode == 0 and "warning:" in done.stderr and "3 keys of Pulsar's do nothing here" in done.stderr, done.stderr
-    done = check(tmp_path, text + "authenticationEnabled=true\n", "--lenient")
-    assert done.returncode == 2 and "neither TLS nor authentication" in done.stderr
+    assert done.returncode == 0 and "warning:" in done.stderr and "2 keys of Pulsar's do nothing here" in done.stderr, done.stderr
+    done = check(tmp_path, text + "bookkeeperClientAuthenticationPlugin=sasl\n", "--lenient")
+    assert done.returncode == 2 and "only with a TLS certificate" in done.stderr
     done = check(tmp_path, text + "maxTopicPerNamespace=1\n", "--lenient")
     assert done.returncode == 2 and "did you mean maxTopicsPerNamespace?" in done.stderr
 

@@ -102,7 +102,7 @@ def test_pulsar_settings_start_and_only_changed_keys_are_listed(new_broker):
         "enableAuthorization=yes",
         "PULSAR_PREFIX_authenticationEnabled=true",
         "tls_enabled=1",
-        "bookkeeperTLSClientAuthentication=true",
+        "bookkeeperClientAuthenticationPlugin=sasl",
         "tlsRequireTrustedClientCertOnConnect=true",
         "bindAddresses=outside:pulsar+ssl://127.0.0.1:6651",
         "encryptionRequiredOnProducer=true",

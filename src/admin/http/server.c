@@ -42,6 +42,7 @@ struct admin_request *admin_request_new(struct http_connection *c, const char *h
     struct admin_request *r = ox_malloc(sizeof *r);
     r->server = c->server;
     r->connection = c;
+    r->secure = c->stream->secure;
     ox_list_push_back(&c->server->requests, &r->link);
     if (!len)
         return r;

@@ -10,7 +10,7 @@ void admin_forward(struct admin_request *r, struct ox_http_call *call, const str
     const struct ox_owners *owners = &r->admin->shard->owners;
     struct ox_owner owner = ox_owner_check_hash(owners, part->ns, part->hash);
     struct ox_str url = {0};
-    ox_str_adds(&url, owner.state == OX_OWNER_REMOTE ? owner.broker.web_url : ox_owners_self(owners).web_url);
+    struct ox_broker_info to = owner.state == OX_OWNER_REMOTE ? owner.broker : ox_owners_self(owners);
     for (size_t i = 0; i < part->count; i++) {
         ox_str_adds(&url, "/");
         ox_http_escape(&url, part->segments[i]);
@@ -18,7 +18,7 @@ void admin_forward(struct admin_request *r, struct ox_http_call *call, const str
     if (r->head.query)
         ox_str_addf(&url, "?%s", r->head.query);
     call->timeout_ns = r->topic.full ? FORWARD_PARTITION_NS : FORWARD_BUNDLE_NS;
-    ox_http_call(owners->net, call, r->route->method, url.data, ox_str_get(&r->body));
+    ox_owners_http_call(owners, &to, call, r->route->method, url.data, ox_str_get(&r->body));
     ox_str_fini(&url);
 }
 

@@ -16,11 +16,17 @@ struct scope_call {
 // The client stays on its advertised listener: the one that it names, or the one whose address it has used.
 static void scope_redirect(struct admin_request *r, const struct ox_broker_info *to)
 {
-    char *used = ox_listeners_dup_name(&r->admin->shard->config.listeners, "http://", r->head.host);
+    const char *scheme = r->secure ? "https://" : "http://";
+    const char *own = r->secure ? to->tls.web_url : to->web_url;
+    if (!own) { // the client would repeat its credentials in plain text
+        admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "broker %s serves this request, but has no webServicePortTls", to->id);
+        return;
+    }
+    char *used = ox_listeners_dup_name(&r->admin->shard->config.listeners, scheme, r->head.host);
     const char *listener = used ? used : admin_query(r, "listenerName");
-    char *url = listener ? ox_listeners_dup_url(&to->listeners, listener, "http://") : NULL;
+    char *url = listener ? ox_listeners_dup_url(&to->listeners, listener, scheme) : NULL;
     const char *query = r->head.query;
-    char *location = ox_asprintf("%s%s%s%s", url ? url : to->web_url, r->head.path, query ? "?" : "", query ? query : "");
+    char *location = ox_asprintf("%s%s%s%s", url ? url : own, r->head.path, query ? "?" : "", query ? query : "");
     ox_kv_set(&r->headers, "Location", location);
     admin_fail(r, HTTP_TEMPORARY_REDIRECT, "broker %s serves this request: follow the redirect (curl -L)", to->id);
     ox_free(location);

@@ -331,6 +331,8 @@ static void load_done(struct admin_walk *w)
                           "nonPersistentTopicsEnabled", c->non_persistent_topics, "brokerVersionString", OX_VERSION,
                           "protocols", "advertisedListeners", "lastBundleGains", "lastBundleLosses", "loadManagerClassName",
                           balancer ? "oxbow" : "none: one broker", "loadReportType", "LocalBrokerData");
+    json_object_set_new(o, "webServiceUrlTls", json_string(r->admin->shard->owners.tls.web_url));
+    json_object_set_new(o, "pulsarServiceUrlTls", json_string(r->admin->shard->owners.tls.service_url));
     put_sums(o, &all);
     put_count(o, "numTopics", all.topics);
     put_count(o, "numConsumers", all.consumers);

@@ -16,17 +16,22 @@ struct lookup_call {
 static void lookup_answer(struct admin_request *r, const struct ox_broker_info *c)
 {
     const char *listener = admin_query(r, "listenerName");
-    char *native = ox_listeners_dup_url(&c->listeners, listener, "pulsar://");
+    OX_CLEANUP(ox_free_ptr)
+    char *plain = ox_broker_dup_service_url(c, listener, false);
+    OX_CLEANUP(ox_free_ptr)
+    char *secure = ox_broker_dup_service_url(c, listener, true);
+    OX_CLEANUP(ox_free_ptr)
     char *http = ox_listeners_dup_url(&c->listeners, listener, "http://");
-    const char *url = native ? native : c->service_url;
-    if (!native && listener && *listener)
+    OX_CLEANUP(ox_free_ptr)
+    char *https = ox_listeners_dup_url(&c->listeners, listener, "https://");
+    const char *url = plain ? plain : secure; // the C++ client requires brokerUrl even when it uses TLS
+    if (!url)
         admin_fail(r, HTTP_BAD_REQUEST, "broker %s owns the topic and does not have the listener %s", c->id, listener);
     else
         admin_json(r, HTTP_OK,
-                   json_pack("{s:s, s:s, s:s, s:s}", "brokerUrl", url, "httpUrl", http ? http : c->web_url, "nativeUrl",
-                             url, "brokerUrlSsl", ""));
-    ox_free(native);
-    ox_free(http);
+                   json_pack("{s:s, s:s*, s:s, s:s*, s:s, s:s}", "brokerUrl", url, "brokerUrlTls", secure, "httpUrl",
+                             http ? http : c->web_url, "httpUrlTls", https ? https : c->tls.web_url, "nativeUrl", url,
+                             "brokerUrlSsl", ""));
 }
 
 // The bundle is that of the namespace's own policies.
@@ -133,7 +138,7 @@ static bool lookup_listener_known(struct admin_request *r)
 {
     const char *name = admin_query(r, "listenerName");
     OX_CLEANUP(ox_free_ptr)
-    char *url = ox_listeners_dup_url(&r->admin->shard->config.listeners, name, "pulsar://");
+    char *url = ox_listeners_dup_url(&r->admin->shard->config.listeners, name, "pulsar");
     if (url || !name || !*name)
         return true;
     admin_fail(r, HTTP_BAD_REQUEST, "the broker does not have the listener %s", name);

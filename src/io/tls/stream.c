@@ -230,6 +230,10 @@ static void inner_filled(struct ox_stream *inner, size_t n)
         stream_deliver(s);
     else
         tls_handshake_received(s);
+    if (s->paused && !s->ending) {
+        s->inner_paused = true;
+        ox_stream_pause(inner);
+    }
 }
 
 static void inner_writable(struct ox_stream *inner)

@@ -81,7 +81,7 @@ struct tls_stream {
     bool open;         // it has been handed to its owner
     bool ending;       // `inner` has been closed or aborted
     bool paused;       // the owner does not read, or the handshake needs no bytes now
-    bool inner_paused; // the socket was given no space
+    bool inner_paused; // the socket is not being read
     bool peer_closed;  // close_notify has arrived
     enum ox_err err;   // why it ends
     uint8_t *in;       // received ciphertext; OpenSSL has yet to take the bytes from in_at to in_end

@@ -151,6 +151,7 @@ static void metadata_add_cluster(struct ox_kafka_request *r, struct oxk_metadata
 {
     struct ox_broker_info broker;
     for (size_t i = 0; ox_owners_broker_at(&r->server->shard->owners, i, &broker); i++) {
+        broker.kafka_address = ox_broker_address(broker.kafka_address, broker.tls.kafka_address, r->secure);
         struct ox_kafka_node node = ox_kafka_node_of(&broker);
         if (node.id < 0)
             continue;

@@ -17,6 +17,9 @@ struct ox_kafka_data {
         struct ox_kafka_leader hint;                                                                             \
         if (!ox_kafka_target_hint(target, &hint))                                                                \
             break;                                                                                               \
+        hint.node = ox_kafka_node_find((r)->server, hint.node.id, (r)->secure);                                  \
+        if (hint.node.id < 0)                                                                                    \
+            break;                                                                                               \
         (out)->current_leader.leader_id = hint.node.id;                                                          \
         (out)->current_leader.leader_epoch = hint.epoch;                                                         \
         size_t at = 0;                                                                                           \

@@ -38,6 +38,7 @@ static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_k
         .version = (int16_t)ox_get_be16(bytes.data + 2),
         .correlation_id = (int32_t)ox_get_be32(bytes.data + 4),
         .peer = s->peer,
+        .secure = s->stream->secure,
         .session = s,
         .bytes = bytes,
         .replies_due = 1,

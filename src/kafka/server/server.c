@@ -53,7 +53,7 @@ static size_t server_count_services(const struct ox_kafka *k)
 
 enum ox_err ox_kafka_listen(struct ox_kafka *k)
 {
-    enum ox_err err = ox_net_listen(k->net, k->settings.host, k->settings.port, &k->listener);
+    enum ox_err err = k->listener ? OX_OK : ox_net_listen(k->net, k->settings.host, k->settings.port, &k->listener);
     if (err)
         return err;
     k->port = k->listener->port;

@@ -60,6 +60,7 @@ struct ox_kafka {
     struct ox_net *net;                             // public
     struct ox_kafka_settings settings;              // public
     const struct ox_kafka_service *const *services; // public: lowest first, NULL after the last
+    struct ox_listener *listener;                   // public: an open listener to take over, or NULL
     uint16_t port;                                  // read-only: the real port
     bool serving, stopping;                         // read-only
 
@@ -76,7 +77,6 @@ struct ox_kafka {
         const struct ox_kafka_handler *handler; // NULL: not served
         struct ox_metric requests;              // registered with the first request
     } routes[OX_KAFKA_APIS];                    // in the order of ox_kafka_apis
-    struct ox_listener *listener;
     struct ox_list sessions;
     struct ox_list starved;   // sessions that wait for ox_kafka_wake
     struct ox_list receiving; // sessions that buffer a large request, oldest first

@@ -33,7 +33,8 @@ static ox_step finding_found(struct ox_seq *s)
     struct finding *f = ox_kafka_each_state(s);
     if (s->err)
         return finding_refuse(f, OX_KAFKA_COORDINATOR_NOT_AVAILABLE, ox_err_text(s->err));
-    struct ox_kafka_node node = ox_kafka_leader_of(&f->lookup.owner).node;
+    const struct ox_kafka_request *r = f->each.r;
+    struct ox_kafka_node node = ox_kafka_node_find(r->server, ox_kafka_leader_of(&f->lookup.owner).node.id, r->secure);
     ox_owner_lookup_fini(&f->lookup);
     if (node.id < 0)
         return finding_refuse(f, OX_KAFKA_COORDINATOR_NOT_AVAILABLE, "The coordinating broker has no Kafka listener.");

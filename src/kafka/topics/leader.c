@@ -28,6 +28,17 @@ struct ox_kafka_node ox_kafka_node_of(const struct ox_broker_info *broker)
     return node;
 }
 
+struct ox_kafka_node ox_kafka_node_find(const struct ox_kafka *k, int32_t id, bool secure)
+{
+    struct ox_broker_info broker;
+    for (size_t i = 0; ox_owners_broker_at(&k->shard->owners, i, &broker); i++) {
+        broker.kafka_address = ox_broker_address(broker.kafka_address, broker.tls.kafka_address, secure);
+        if (broker.kafka_address && broker.kafka_node_id == id)
+            return ox_kafka_node_of(&broker);
+    }
+    return (struct ox_kafka_node){.id = -1, .port = -1};
+}
+
 struct ox_kafka_leader ox_kafka_leader_of(const struct ox_owner *owner)
 {
     struct ox_kafka_leader leader = {.node = {.id = -1, .port = -1}, .epoch = -1};

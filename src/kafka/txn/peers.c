@@ -1,6 +1,8 @@
 // peers.c - connections to the Kafka ports of the other brokers.
 #include "kafka/txn/peers.h"
 
+#include "client/credentials.h"
+
 #define CALL_TIMEOUT_NS (10 * OX_SEC)
 
 struct peer {
@@ -29,7 +31,8 @@ static struct peer *peer_get(struct ox_kafka *k, struct ox_map *peers, const str
     struct peer *peer = ox_malloc(sizeof *peer);
     peer->key = ox_strdup(key);
     peer->server = k;
-    peer->client = ox_kafka_client_new(k->net, node->host, (uint16_t)node->port, "oxbow-broker");
+    peer->client = ox_kafka_client_new(ox_credentials_net(k->shard->owners.credentials, k->net), node->host,
+                                       (uint16_t)node->port, "oxbow-broker");
     ox_op_init(&peer->close, k->shard->loop, peer_closed, "kafka.peer.close");
     ox_map_put_str(peers, &peer->node, peer->key);
     ox_kafka_hold(k);
@@ -39,13 +42,14 @@ static struct peer *peer_get(struct ox_kafka *k, struct ox_map *peers, const str
 void txn_peers_call(struct ox_kafka *k, struct ox_map *peers, const struct ox_kafka_node *node,
                     struct ox_kafka_call *call, const void *request)
 {
-    if (k->stopping || node->id < 0) {
+    struct ox_kafka_node to = ox_kafka_node_find(k, node->id, ox_credentials_secure(k->shard->owners.credentials));
+    if (k->stopping || to.id < 0) {
         ox_op_begin(&call->op);
         ox_op_finish(&call->op, k->stopping ? OX_E_SHUTDOWN : OX_E_CONNECTION_REFUSED);
         return;
     }
     call->timeout_ns = CALL_TIMEOUT_NS;
-    ox_kafka_call(peer_get(k, peers, node, (int)call->key)->client, call, request);
+    ox_kafka_call(peer_get(k, peers, &to, (int)call->key)->client, call, request);
 }
 
 void txn_peers_close(struct ox_map *peers)

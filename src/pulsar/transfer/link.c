@@ -8,18 +8,26 @@ static void link_changed(struct ox_op *op)
     transfer_wake(CONTAINER_OF(op, struct transfer, link.op));
 }
 
+static char *destination_dup_url(const struct transfer *x)
+{
+    bool secure = ox_credentials_secure(x->server->shard->owners.credentials);
+    return ox_broker_dup_service_url(&x->handover->destination, NULL, secure);
+}
+
 static enum ox_err destination_address(const struct transfer *x, char **ret_host, uint16_t *ret_port)
 {
-    const struct ox_broker_info *to = &x->handover->destination;
     OX_CLEANUP(ox_free_ptr)
-    char *url = to->service_url ? address_dup(to, NULL) : NULL;
+    char *url = destination_dup_url(x);
     return url ? ox_client_parse_url(url, ret_host, ret_port) : OX_E_INVALID;
 }
 
 void link_open(struct transfer *x)
 {
     struct link *l = &x->link;
-    struct ox_client_config config = {.net = x->server->net, .service_url = x->handover->destination.service_url};
+    OX_CLEANUP(ox_free_ptr)
+    char *url = destination_dup_url(x);
+    struct ox_client_config config = {
+        .net = x->server->net, .service_url = url, .credentials = x->server->shard->owners.credentials};
     ox_op_init(&l->op, x->loop, link_changed, "transfer.link");
     if (destination_address(x, &l->host, &l->port) == OX_OK && ox_client_new(&config, &l->client) == OX_OK)
         ox_client_conn_get(l->client, &l->op, l->host, l->port);
