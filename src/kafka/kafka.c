@@ -4,6 +4,7 @@
 #include "kafka/admin/admin.h"
 #include "kafka/data/data.h"
 #include "kafka/groups/groups.h"
+#include "kafka/mirror/handlers.h"
 #include "kafka/mirror/host.h"
 #include "kafka/state/coordinator.h"
 #include "kafka/topics/catalog.h"
@@ -18,5 +19,6 @@ const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_txn_service,         // producer ids and transactions
     &ox_kafka_admin_service,       // Metadata and administration
     &ox_kafka_mirror_host_service, // runs src/move/mirror
+    &ox_kafka_mirror_service,      // the APIs of KIP-1279
     NULL,
 };

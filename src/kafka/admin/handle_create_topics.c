@@ -2,11 +2,16 @@
 //
 // A replication factor or a replica assignment is validated, but places nothing: the storage keeps the copies, and the
 // load balancer chooses the leaders.
+#include <string.h>
+
 #include "kafka/admin/handlers.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 
 #define TOPICS_PER_REQUEST_MAX 20000u // each result lists all configs
+// An id that a caller chose has a node here, which holds the topic's name for good. The catalog alone would let two
+// concurrent requests take the same id.
+#define ID_CLAIMS_PATH "/oxbow/kafka/topic-ids/"
 
 static bool replica_is_live(const struct ox_kafka *k, int32_t id)
 {
@@ -37,6 +42,9 @@ struct creation {
     const bool *duplicate;
     const struct oxk_create_topics_request_topic *topic;
     struct ox_kafka_topic_create create;
+    const char *claim_path;
+    struct ox_meta_get claim;
+    struct ox_meta_put put;
 };
 
 static const char *creation_check_assignments(struct ox_kafka_request *r, const struct oxk_create_topics_request_topic *t)
@@ -94,6 +102,57 @@ static ox_step creation_write(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
     const struct oxk_create_topics_request *request = c->job.each.r->body;
+    if (request->validate_only)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &c->create.op, "kafka.topic.create");
+    ox_kafka_topic_create(c->job.each.r->server, &c->create);
+    return OX_WAIT(s, creation_finish);
+}
+
+static ox_step creation_read_claim(struct ox_seq *s);
+
+static ox_step creation_claimed(struct ox_seq *s)
+{
+    struct creation *c = ox_kafka_each_state(s);
+    if (s->err)
+        return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, creation_read_claim) : OX_FINISH(s, s->err);
+    ox_free(c->put.path);
+    return OX_GOTO(s, creation_write);
+}
+
+static ox_step creation_claim(struct ox_seq *s)
+{
+    struct creation *c = ox_kafka_each_state(s);
+    const struct oxk_create_topics_request *request = c->job.each.r->body;
+    struct ox_kafka *k = c->job.each.r->server;
+    size_t len = strlen(c->topic->name);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    bool taken = !s->err && (c->claim.value.len != len || memcmp(c->claim.value.data, c->topic->name, len) != 0);
+    ox_buf_unref(&c->claim.value);
+    if (taken || ox_kafka_topic_find_id(k, c->create.id))
+        return kafka_admin_refuse(&c->job, OX_KAFKA_TOPIC_ALREADY_EXISTS, "The topic id belongs to another topic.");
+    if (!s->err || request->validate_only)
+        return OX_GOTO(s, creation_write);
+    struct ox_buf name = ox_buf_copy(c->topic->name, len);
+    ox_seq_bind(s, &c->put.op, "kafka.topic.claim");
+    ox_meta_put(k->shard->meta, &c->put, c->claim_path, name, OX_META_ABSENT, 0);
+    ox_buf_unref(&name);
+    return OX_WAIT(s, creation_claimed);
+}
+
+static ox_step creation_read_claim(struct ox_seq *s)
+{
+    struct creation *c = ox_kafka_each_state(s);
+    c->claim_path = ox_kafka_printf(c->job.each.r, ID_CLAIMS_PATH "%s", ox_kafka_uuid_format(c->create.id).text);
+    ox_seq_bind(s, &c->claim.op, "kafka.topic.read_claim");
+    ox_meta_get(c->job.each.r->server->shard->meta, &c->claim, c->claim_path);
+    return OX_WAIT(s, creation_claim);
+}
+
+static ox_step creation_check(struct ox_seq *s)
+{
+    struct creation *c = ox_kafka_each_state(s);
     if (s->err == OX_E_TOPIC_FENCED)
         return kafka_admin_refuse(
             &c->job, OX_KAFKA_TOPIC_ALREADY_EXISTS,
@@ -101,11 +160,9 @@ static ox_step creation_write(struct ox_seq *s)
     if (s->err != OX_E_TOPIC_NOT_FOUND)
         return OX_FINISH(s, s->err ? s->err : OX_E_EXISTS);
     c->job.refusal = creation_prepare(c);
-    if (c->job.refusal.code || request->validate_only)
+    if (c->job.refusal.code)
         return OX_FINISH(s, OX_OK);
-    ox_seq_bind(s, &c->create.op, "kafka.topic.create");
-    ox_kafka_topic_create(c->job.each.r->server, &c->create);
-    return OX_WAIT(s, creation_finish);
+    return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_read_claim);
 }
 
 static ox_step creation_begin(struct ox_seq *s)
@@ -113,10 +170,10 @@ static ox_step creation_begin(struct ox_seq *s)
     struct creation *c = ox_kafka_each_state(s);
     const struct oxk_create_topics_request *request = c->job.each.r->body;
     c->topic = &request->topics[c->job.each.at];
-    c->create = (struct ox_kafka_topic_create){.name = c->topic->name};
+    c->create = (struct ox_kafka_topic_create){.name = c->topic->name, .id = c->topic->topic_id};
     if (request->n_topics > TOPICS_PER_REQUEST_MAX)
         return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, "A request may create at most 20,000 topics.");
-    return kafka_admin_begin(&c->job, c->topic->name, c->duplicate[c->job.each.at], creation_write);
+    return kafka_admin_begin(&c->job, c->topic->name, c->duplicate[c->job.each.at], creation_check);
 }
 
 static void creation_describe(struct ox_kafka_request *r, const struct ox_kafka_topic_create *create,

@@ -1,12 +1,15 @@
 // host.c - the implementation of move/mirror/host.h.
 #include "kafka/mirror/host.h"
 
+#include "kafka/mirror/group_sync.h"
+#include "kafka/mirror/lineage.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 #include "move/mirror/host.h"
 #include "move/mirror/source/pattern.h"
 
 static const struct ox_mirror_syncer syncers[] = {
+    {"groups", ox_kafka_sync_groups},
     {NULL, NULL},
 };
 
@@ -166,6 +169,7 @@ static void host_init(struct ox_kafka *k)
         .name_check = host_name_check,
         .name_to_broker = ox_kafka_name_to_broker,
         .topic_edit = host_topic_edit,
+        .lineage = ox_kafka_mirror_lineage,
         .syncers = syncers,
         .hold = host_hold,
         .release = host_release,

@@ -49,6 +49,9 @@ static ox_step create_refresh(struct ox_seq *s)
 static ox_step create_write(struct ox_seq *s)
 {
     struct ox_kafka_topic_create *c = create_of(s);
+    const struct ox_kafka_topic *same_id = ox_kafka_topic_find_id(c->server, c->id);
+    if (same_id && strcmp(same_id->name, c->name) != 0)
+        return OX_FINISH(s, OX_E_CONFLICT);
     if (ox_kafka_uuid_is_zero(c->id)) {
         uint64_t high = ox_loop_random(s->loop);
         c->id = ox_kafka_uuid_make(high, ox_loop_random(s->loop));

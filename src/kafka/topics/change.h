@@ -6,7 +6,8 @@
 #include "kafka/topics/catalog.h"
 
 // Creates a topic with Kafka's defaults. Its partition count, id and configs are stored in one write.
-// Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), those of ox_partitions_create.
+// Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), CONFLICT (another topic has the id), those
+// of ox_partitions_create.
 struct ox_kafka_topic_create {
     struct ox_op op;
     const char *name;             // in: borrowed until done

@@ -1,0 +1,63 @@
+// compare_test.c - what `mirrors verify` takes for equal, for compacted and for different.
+#include "kafka/mirror/compare.h"
+
+#include "kafka/fixture.h"
+
+// Each letter is a record with that value, '.' is a removed record, '_' an offset outside any batch. ' ' ends a batch.
+static struct ox_str log_of(const char *text)
+{
+    struct ox_str log = {0};
+    for (int64_t offset = 0; *text; text += *text == ' ') {
+        for (; *text == '_'; text++)
+            offset++;
+        struct ox_kbatch batch = ox_kbatch_blank(offset);
+        struct ox_str plain = {0};
+        batch.attributes = OX_KCODEC_LZ4;
+        for (int32_t delta = 0; *text && *text != ' '; text++, offset++, delta++) {
+            struct ox_krecord record = {.timestamp = offset, .offset_delta = delta, .value = {(const uint8_t *)text, 1}};
+            if (*text != '.')
+                ox_krecord_add(&batch, &plain, &record);
+            batch.last_offset_delta = delta;
+        }
+        struct ox_buf bytes = ox_kbatch_build(&batch, ox_span_of_str(&plain));
+        ox_str_add(&log, bytes.data, bytes.len);
+        ox_buf_unref(&bytes);
+        ox_str_fini(&plain);
+    }
+    return log;
+}
+
+static void test_each_pair_of_logs_is_judged_alike_from_both_sides(void **state)
+{
+    static const struct {
+        const char *logs[2];
+        bool compacted, differs;
+        int64_t next, identical, cleaned;
+    } cases[] = {
+        {{"ab cd e", "ab cd e"}, false, false, 5, 3, 0},     {{"ab cd e", "ab cd"}, false, false, 4, 2, 0},
+        {{"ab cd e x", "ab cd e y"}, false, false, 5, 3, 0}, // beyond the limit
+        {{"ab cd e", "ab cX e"}, false, true, 2, 1, 0},      {{"ab cd e", "ab c de"}, false, true, 2, 1, 0},
+        {{"ab cd e", "ab __e"}, false, true, 2, 1, 0},       {{"ab cd e", "ab .. e"}, false, true, 2, 1, 0},
+        {{"ab .. e", "ab __e"}, false, false, 5, 2, 0},      {{"ab cd e", ".b __e"}, true, false, 5, 1, 2},
+        {{"a.cd e", ".bcd e"}, true, false, 5, 1, 1},        {{"a.cd e", ".bcX e"}, true, true, 0, 0, 0},
+    };
+    (void)state;
+    for (size_t n = 0; n < 2 * OX_COUNT(cases); n++) {
+        size_t i = n / 2;
+        struct ox_str local = log_of(cases[i].logs[n % 2]), source = log_of(cases[i].logs[1 - n % 2]);
+        struct ox_mirror_comparison c = {.limit = 5, .compacted = cases[i].compacted};
+        ox_mirror_compare(&c, ox_span_of_str(&local), ox_span_of_str(&source));
+        assert_int_equal(c.difference != NULL, cases[i].differs);
+        assert_int_equal(c.next, cases[i].next);
+        assert_int_equal(c.identical, cases[i].identical);
+        assert_int_equal(c.cleaned, cases[i].cleaned);
+        ox_str_fini(&local);
+        ox_str_fini(&source);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_each_pair_of_logs_is_judged_alike_from_both_sides)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

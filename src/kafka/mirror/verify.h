@@ -1,0 +1,13 @@
+// verify.h - compares a copied partition with its source, one slice at a time.
+#ifndef KAFKA_MIRROR_VERIFY_H
+#define KAFKA_MIRROR_VERIFY_H
+
+#include "kafka/mirror/task.h"
+
+// Runs on the partition's owner. The arguments are mirror, topic, partition, `next` (the first offset) and `to` (-1 for
+// the log end). The result has `from`, `next` and `to`, the slice's identicalBatches, compactedBatches and bytes, and
+// one of `difference` and `error` (the source could not be read) if the comparison ends at `next`.
+// Errors: INVALID, NOT_OWNER, NOT_FOUND (the mirror), those of reading the partition.
+extern const struct ox_mirror_task_kind ox_mirror_verify_slice;
+
+#endif
