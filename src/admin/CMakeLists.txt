@@ -1,7 +1,7 @@
 ox_module(NAME admin LEVEL 8
     USES base io io/tls wire metastore client/http auth ledger mledger schema broker move/storage move/ownership move/ownership/balance
-        kafka
-    FOLDERS http rest cluster namespace topic kafka stats .
+        move/mirror kafka
+    FOLDERS http rest cluster namespace topic kafka mirror stats .
     TEST_USES io/posix sim/place
     PACKAGES jansson)
 

@@ -1,7 +1,7 @@
 ox_module(NAME oxbowctl LEVEL 9
-    USES base io io/posix io/tls wire client client/options auth
+    USES base io io/posix io/tls wire client client/kafka client/options auth
     SOURCES table.c args.c value.c topic.c request.c rest.c show.c help.c figures.c topics.c several.c each.c messages.c clusters_show.c progress.c bookie_clusters.c session.c
-            brokers.c url.c produce.c chunks.c consume.c schemas.c groups.c tokens.c
+            brokers.c url.c produce.c chunks.c consume.c schemas.c groups.c tokens.c mirrors.c mirrors_show.c
     TESTS args_test.c value_test.c request_test.c show_test.c table_test.c topic_test.c figures_test.c progress_test.c
     MAIN main.c OUTPUT oxbowctl
     PACKAGES libcurl jansson)
@@ -14,7 +14,7 @@ find_program(OX_PYTHON python3 REQUIRED)
 add_custom_command(OUTPUT ${OX_GEN}/gen/ctl_commands.h BYPRODUCTS ${pages}
     COMMAND ${OX_PYTHON} -B ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${OX_GEN}/gen ${CMAKE_BINARY_DIR}
     DEPENDS ${commands} ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${CMAKE_SOURCE_DIR}/tools/ctlpages.py ${CMAKE_SOURCE_DIR}/tools/restgen.py
-        ${CMAKE_SOURCE_DIR}/src/client/options/options.c
+        ${CMAKE_SOURCE_DIR}/src/client/kafka client/options/options.c
     COMMENT "tools/ctlgen.py spec/commands" VERBATIM)
 add_custom_target(ox_oxbowctl_commands DEPENDS ${OX_GEN}/gen/ctl_commands.h)
 add_dependencies(ox_oxbowctl ox_oxbowctl_commands)

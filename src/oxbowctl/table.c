@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "oxbowctl/bookie_clusters.h"
 #include "oxbowctl/ctl.h"
+#include "oxbowctl/mirrors.h"
 
 #include "gen/ctl_commands.h"
 

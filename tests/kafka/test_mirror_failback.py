@@ -1,0 +1,97 @@
+"""Mirroring between Oxbow clusters: failback, loops and chains."""
+
+import contextlib
+
+import pytest
+from conftest import checked_broker
+from mirroring import Log, Mirror, converge, until
+from records import read
+
+
+@pytest.fixture
+def sites(tmp_path):
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(checked_broker(tmp_path / name)).start() for name in "abc"]
+
+
+def values(log):
+    return [int(message.value()) for message in read(log.bootstrap, log.name)]
+
+
+def mirrored(sites):
+    """A topic with 15 records on the first site, its copy on the second, and the mirrors of both directions."""
+    a, b, _ = sites
+    original = Log(a, "t").create().write(range(15), enable_idempotence=True)
+    forward, back = Mirror(b, "forward").create(a), Mirror(a, "back").create(b)
+    return original, forward.add(original), forward, back
+
+
+def test_a_failback_sets_divergent_records_aside(sites):
+    original, copy, forward, back = mirrored(sites)
+    forward.fail_over()
+    original.write(range(100, 105)).commit(20)
+    copy.write(range(15, 25)).commit(17)
+    converge(copy, back.add(copy))
+    aside = back.wait(original, divergentRecords=5)["divergentTopic"]
+    assert f"5 divergent records, offsets 15 to 19, were moved to topic {aside}" in back.ctl("describe")
+    assert values(Log(sites[0], aside)) == [*range(100, 105)]
+    until(lambda: original.committed() == 17, "the offset that refers to divergent records is replaced")
+    sites[0].restart("kill")
+    back.fail_over()
+    assert values(original.write([25])) == [*range(26)]
+
+
+def test_a_topic_moves_back_and_forth(sites):
+    idle, active, stopping, starting = mirrored(sites)
+    for n in range(15, 20):
+        stopping.fail_over()
+        converge(active.write([n], enable_idempotence=True), starting.add(active))
+        assert starting.wait(idle, lag=0)["divergentRecords"] == 0
+        idle, active, stopping, starting = active, idle, starting, stopping
+    epochs = [message.leader_epoch() for message in read(idle.bootstrap, "t")][14:]
+    assert values(idle) == [*range(20)] and epochs == sorted(set(epochs))
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_a_new_producer_with_a_mirrored_id_is_no_duplicate(sites, restart):
+    _, copy, forward, _ = mirrored(sites)
+    forward.fail_over()
+    if restart:
+        sites[1].restart("kill")
+    assert values(copy.write(range(15, 30), enable_idempotence=True)) == [*range(30)]
+    assert len({batch[43:53] for batch in copy.batches()}) == 1, "both clusters gave out the same producer id"
+
+
+def test_a_failback_without_the_peers_mirror_needs_consent(sites):
+    original, copy, forward, back = mirrored(sites)
+    forward.fail_over()
+    forward.ctl("delete")
+    assert "truncate" in back.ctl("add", "--topics", "t", status=1)
+    assert values(original.write([100])) == [*range(15), 100]
+    converge(copy.write([15]), back.add(copy, "--truncate"))
+    assert values(Log(sites[0], back.wait(original, divergentRecords=16)["divergentTopic"])) == [*range(15), 100]
+
+
+def test_loops_are_refused_and_a_chain_survives_a_failover_in_its_middle(sites):
+    a, b, c = sites
+    original, copy, forward, back = mirrored(sites)
+    third = Mirror(c).create(b).add(copy)
+    assert "loop" in Mirror(a, "self").ctl("create", "--bootstrap-servers", a.bootstrap, status=1)
+    assert "loop: the source's mirror 'forward'" in back.ctl("add", "--topics", "t", status=1)
+    assert "loop" in Mirror(a, "round").create(c).ctl("add", "--topics", "t", "--truncate", status=1)
+    converge(original.write([15]), third)
+    forward.fail_over()
+    converge(copy.write([16], enable_idempotence=True), third)
+    converge(third, back.add(copy))
+
+
+def test_another_cluster_at_the_sources_address_is_not_copied(sites):
+    a, _, c = sites
+    _, copy, forward, _ = mirrored(sites)
+    Log(c, "t").create().write(range(100, 130), batch_num_messages=1)
+    assert "cluster" in forward.ctl("update", "--bootstrap-servers", c.bootstrap, status=1)
+    c.stop()
+    a.data = c.data
+    a.restart()
+    assert "cluster" in forward.wait(copy, state="FAILED", retrying=False)["error"]
+    assert values(copy) == [*range(15)]
