@@ -640,7 +640,7 @@ static ox_step delete_got(struct ox_seq *s)
     enum ox_err err = ox_partitions_decode(p->get.value, &p->count, &p->marked);
     if (err)
         return OX_FINISH(s, err);
-    if (ox_partitions_mark(p->get.value).read_only)
+    if (!p->force && ox_partitions_mark(p->get.value).read_only)
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
     p->version = p->get.stat.version;
     return delete_check(p);

@@ -77,7 +77,7 @@ void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *op, 
 // Deletes a partitioned topic: it is marked first (nobody loads a partition any more; who came until then is reason to keep all of it), then its partitions go, then its own
 // policies and its node. Repeating it completes one that was cut off.
 // Errors: TOPIC_NOT_FOUND (not partitioned), BUSY (producers or consumers are connected and force is false; a partition is there and only_empty is true), those of the stores.
-// A topic that is being mirrored is refused with NOT_ALLOWED.
+// A topic that is being mirrored is refused with NOT_ALLOWED, unless force is true.
 // It works on any broker of a cluster. If a live broker does not say whether it has clients, the error is TIMEOUT.
 struct ox_partitions_delete {
     struct ox_op op;

@@ -53,6 +53,29 @@ static void test_a_copy_is_identical_and_read_only(void **state)
     assert_int_equal(delete_topic(b), OX_KAFKA_NONE);
 }
 
+// The forced deletion of a namespace depends on this.
+static void test_a_copy_that_was_deleted_by_force_can_be_added_again(void **state)
+{
+    PAIR;
+    start(a, b, 1, 3);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, "t");
+    for (int force = 0; force < 2; force++) {
+        struct ox_partitions_delete deletion = {.force = force};
+        rig_op(&b->rig, &deletion.op);
+        ox_partitions_delete(&b->rig.shard, &deletion, &name);
+        assert_int_equal(rig_wait(&b->rig, &deletion.op), force ? OX_OK : OX_E_NOT_ALLOWED);
+    }
+    kafka_create_topic(b, "t", 1, NULL);
+    await_state(b, "FAILED");
+    fail_over(b);
+    assert_int_equal(PART(b, 0)->end, 0);
+    assert_int_equal(delete_topic(b), OX_KAFKA_NONE);
+    DO(b, ADD);
+    assert_copied(a, b, 0);
+}
+
 // Scenario 8.
 static void test_patterns_add_and_stop_topics(void **state)
 {
@@ -398,6 +421,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_a_copy_is_identical_and_read_only),
+        PAIR_TEST(test_a_copy_that_was_deleted_by_force_can_be_added_again),
         PAIR_TEST(test_patterns_add_and_stop_topics),
         PAIR_TEST(test_the_leader_epoch_stays_above_the_sources),
         PAIR_TEST(test_divergence_at_equal_length_is_found),
