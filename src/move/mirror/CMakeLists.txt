@@ -3,3 +3,4 @@ ox_module(NAME move/mirror LEVEL 6
     USES base io wire wire/kafka wire/records metastore client/kafka broker
     FOLDERS . source state copy control
     PACKAGES jansson)
+ox_fuzz(NAME mirror_plan SOURCE state/plan_fuzz.c USES move/mirror)
