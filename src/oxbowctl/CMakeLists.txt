@@ -14,7 +14,7 @@ find_program(OX_PYTHON python3 REQUIRED)
 add_custom_command(OUTPUT ${OX_GEN}/gen/ctl_commands.h BYPRODUCTS ${pages}
     COMMAND ${OX_PYTHON} -B ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${OX_GEN}/gen ${CMAKE_BINARY_DIR}
     DEPENDS ${commands} ${CMAKE_SOURCE_DIR}/tools/ctlgen.py ${CMAKE_SOURCE_DIR}/tools/ctlpages.py ${CMAKE_SOURCE_DIR}/tools/restgen.py
-        ${CMAKE_SOURCE_DIR}/src/client/kafka client/options/options.c
+        ${CMAKE_SOURCE_DIR}/src/client/options/options.c
     COMMENT "tools/ctlgen.py spec/commands" VERBATIM)
 add_custom_target(ox_oxbowctl_commands DEPENDS ${OX_GEN}/gen/ctl_commands.h)
 add_dependencies(ox_oxbowctl ox_oxbowctl_commands)
