@@ -17,6 +17,7 @@ struct ox_ml_observer {
     bool (*hides)(struct ox_ml_observer *o, struct ox_buf entry);
     struct ox_pos undecided;    // cursors stop before this entry; OX_POS_LATEST: nowhere. It moves only in `stored`
     struct ox_pos last_visible; // the last entry before that which is not hidden
+    size_t undecided_appends;   // appends in flight whose entries may be undecided
     bool owns_retention;        // may_trim replaces the log's retention; cursors still keep their backlog
     bool reads_tail;            // new entries go into the tail cache even if the log has no cursor
     bool mirrored;              // the log is a copy of another cluster's, which clients must not change
@@ -32,6 +33,11 @@ static inline bool ox_ml_is_mirrored(const struct ox_mledger *ml)
 static inline bool ox_ml_is_undecided(const struct ox_mledger *ml, struct ox_pos pos)
 {
     return ml->observer && ox_pos_cmp(pos, ml->observer->undecided) >= 0;
+}
+// True if an entry, stored or in flight, needs a later entry before cursors can pass it.
+static inline bool ox_ml_awaits_decision(const struct ox_mledger *ml)
+{
+    return ml->observer && !ml->terminated && (ml->observer->undecided_appends || ox_ml_is_undecided(ml, ml->last));
 }
 // True if subscriptions skip the entry.
 static inline bool ox_ml_hides(const struct ox_mledger *ml, struct ox_buf entry)

@@ -4,6 +4,7 @@
 #include "admin/rest/each.h"
 #include "admin/rest/node.h"
 #include "admin/topic/topic_properties.h"
+#include "broker/kafka/partition.h"
 #include "gen/rest_routes.h"
 
 // Properties of the log that are not the user's.
@@ -62,10 +63,26 @@ static bool set_again(struct admin_each *e)
     return (size_t)++e->number < e->properties.count && e->topic->ml;
 }
 
+// The id and the configs of a Kafka topic decide which records and committed offsets are deleted. False: answered.
+static bool whole_may_edit(struct admin_node *n, const char *key)
+{
+    bool of_kafka = json_object_get(json_object_get(n->value, "properties"), OX_PARTITION_ID_PROPERTY);
+    bool reserved = of_kafka ? strncmp(key, OX_PARTITION_CONFIG_PREFIX, strlen(OX_PARTITION_CONFIG_PREFIX)) == 0
+                             : strcmp(key, OX_PARTITION_ID_PROPERTY) == 0;
+    if (reserved)
+        admin_fail(n->request, HTTP_BAD_REQUEST,
+                   "the property %s is reserved; use kafka-configs.sh to change the configs of a Kafka topic", key);
+    return !reserved;
+}
+
 static bool whole_change(struct admin_node *n)
 {
     json_t *body = n->request->json, *inner = json_object_get(body, "properties");
-    json_object_update(admin_object_under(n->value, "properties"), json_is_object(inner) ? inner : body);
+    json_t *changes = json_is_object(inner) ? inner : body;
+    for (void *at = json_object_iter(changes); at; at = json_object_iter_next(changes, at))
+        if (!whole_may_edit(n, json_object_iter_key(at)))
+            return false;
+    json_object_update(admin_object_under(n->value, "properties"), changes);
     return true;
 }
 
@@ -76,6 +93,8 @@ static void whole_set(struct admin_request *r)
 
 static bool whole_drop(struct admin_node *n)
 {
+    if (!whole_may_edit(n, admin_query(n->request, "key")))
+        return false;
     json_object_del(admin_object_under(n->value, "properties"), admin_query(n->request, "key"));
     return true;
 }

@@ -7,6 +7,7 @@
 #include "admin/topic/topic_properties.h"
 #include "broker/compaction/compaction.h"
 #include "gen/rest_routes.h"
+#include "mledger/observer.h"
 
 // What a topic's request waits for; one at a time.
 struct topic_call {
@@ -325,6 +326,8 @@ static ox_step terminate_run(struct admin_each *e)
 {
     if (!e->topic->ml)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "Termination of a non-persistent topic is not allowed");
+    if (ox_ml_awaits_decision(e->topic->ml))
+        return each_refuse(e, HTTP_CONFLICT, "The topic has an open Kafka transaction. Try again once it has ended.");
     each_bind(e, &e->u.terminate.op);
     ox_topic_terminate(e->topic, &e->u.terminate);
     return each_wait(e);

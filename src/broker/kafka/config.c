@@ -31,6 +31,9 @@ static int config_codec(const char *text)
 struct log_config log_config_parse(const struct ox_kv *properties)
 {
     bool created = ox_kv_find(properties, OX_PARTITION_ID_PROPERTY);
+    const struct ox_kv none = {0};
+    if (!created) // the properties of a Pulsar topic are its user's, whatever their names
+        properties = &none;
     const char *policy = CONFIG("cleanup.policy"), *time_type = CONFIG("message.timestamp.type");
     const char *ratio = CONFIG("min.cleanable.dirty.ratio");
     return (struct log_config){

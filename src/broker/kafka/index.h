@@ -24,10 +24,10 @@ struct span {
     bool counted; // it has Pulsar entries, whose offsets are found by counting from the start of the span
     bool apart;   // it cannot be merged with the span before it
 };
-// The time by which a span ages.
+// The time by which a span ages. A Pulsar event time does not count: it is not validated and may have any unit.
 static inline int64_t span_time_ms(const struct span *s)
 {
-    return s->max_timestamp >= 0 ? s->max_timestamp : s->written_ms;
+    return s->max_timestamp >= 0 && !s->counted ? s->max_timestamp : s->written_ms;
 }
 
 // Zeroed memory is an empty index; free `items`.

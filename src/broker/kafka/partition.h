@@ -66,6 +66,8 @@ struct ox_partition_append {
     // in: the marker's epoch is above that of the transaction it ends (KIP-890). An open transaction with the marker's
     // own epoch is then a later one, and the marker is refused as a delayed duplicate.
     bool bumped;
+    bool from_zero;   // in: if the partition does not know the producer, its sequence must start at 0
+    uint64_t request; // in: unless it is 0, the append is refused if the one before it had the same number
     // in, may be NULL: called for a producer's batch that would open a transaction here. It must lead to one call of
     // ox_partition_verified, which may happen inside it. Later batches of that producer wait.
     void (*verify)(struct ox_partition_append *a, int64_t producer_id, int16_t producer_epoch);

@@ -40,6 +40,7 @@ struct partition {
         struct ox_list waiting; // of struct write: not yet handed to the log
         struct ox_list sent;    // of struct write: not yet acknowledged
         int64_t gap;            // offsets that those skip
+        uint64_t last_request;  // of the latest append
         unsigned paused;        // reads of the config that appends wait for
         bool pumping, again;
     } writes;

@@ -44,6 +44,7 @@ static struct ox_buf large_batch(struct world *w, struct sender *from, int bytes
 
 // ---- producers
 
+// fault: K01
 static void test_sequence_wraps_and_survives_restarts(void **state)
 {
     WORLD(NATIVE);
@@ -96,6 +97,67 @@ static void test_batch_on_a_helper_thread_keeps_its_place(void **state)
     world_send(&w, &large);
     assert_int_equal(world_put(&w, &s, "small"), 1);
     assert_int_equal(world_wait(&w, &large), 0);
+}
+
+static void test_a_stored_batch_is_never_reported_as_refused(void **state)
+{
+    WORLD(NATIVE);
+    struct sender s = {.id = 1}, again = s;
+    assert_int_equal(world_put(&w, &s, "a"), 0);
+    w.p->topic->policies.encryption_required = true;
+    assert_int_equal(world_put(&w, &again, "a"), 0);
+    assert_int_equal(world_put(&w, &s, "b"), -1);
+}
+
+static void test_batch_size_follows_the_brokers_setting(void **state)
+{
+    WORLD(NATIVE SET("max.message.bytes", "9000000"));
+    for (uint32_t mib = 5; mib <= 6; mib++) {
+        struct ox_partition_append a = {.batch = large_batch(&w, NULL, 5 << 20, 1)};
+        w.rig.shard.config.message_bytes_max = mib << 20;
+        world_send(&w, &a);
+        assert_int_equal(world_wait(&w, &a), mib == 5 ? -OX_KREFUSAL_TOO_LARGE : 0);
+    }
+}
+
+static enum ox_err terminate(struct world *w)
+{
+    struct ox_topic_terminate t = {0};
+    rig_op(&w->rig, &t.op);
+    ox_topic_terminate(w->p->topic, &t);
+    return rig_wait(&w->rig, &t.op);
+}
+
+static void test_an_open_transaction_prevents_termination(void **state)
+{
+    WORLD(NATIVE);
+    struct sender s = {.id = 1, .attributes = OX_KBATCH_TRANSACTIONAL};
+    struct ox_partition_append a = {.batch = batch_of(&w.rig, &s, "a")};
+    world_send(&w, &a);
+    assert_int_equal(terminate(&w), OX_E_BUSY);
+    assert_int_equal(world_wait(&w, &a), 0);
+    assert_int_equal(terminate(&w), OX_E_BUSY);
+    world_end(&w, &s, true);
+    assert_int_equal(terminate(&w), OX_OK);
+    assert_string_equal(world_read(&w, 0), "0:a ");
+}
+
+static void test_a_long_aborted_transaction_is_found_in_one_step(void **state)
+{
+    WORLD(NATIVE);
+    struct sender slow = {.id = 1, .attributes = OX_KBATCH_TRANSACTIONAL}, fast = slow;
+    fast.id = 2;
+    for (int i = 0; i <= 50; i++) {
+        world_put(&w, &slow, "slow");
+        world_put(&w, &fast, "fast");
+        world_end(&w, &fast, i == 1);
+    }
+    world_end(&w, &slow, false);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(PARTITION_OF(w.p)->state.producers.aborted.items[0].to_earlier, 50);
+        assert_string_equal(world_read(&w, 0), "4:fast ");
+        world_restart(&w, rig_restart);
+    }
 }
 
 struct verified {
@@ -207,6 +269,7 @@ static void test_large_snapshot_survives_crashes_and_leaves_no_nodes(void **stat
 
 // ---- offsets
 
+// fault: K06
 static void test_search_by_time(void **state)
 {
     WORLD(NATIVE SET("retention.ms", "-1"));
@@ -397,6 +460,42 @@ static void test_outdated_or_lost_config_deletes_nothing(void **state)
     assert_string_equal(world_read(&w, 0), "0:a ");
 }
 
+static void test_inactivity_does_not_restart_the_offsets_of_a_pulsar_topic(void **state)
+{
+    WORLD("");
+    w.rig.config.policies.inactive_delete = true;
+    world_put(&w, NULL, "a");
+    world_restart(&w, rig_restart);
+    world_release(&w);
+    pass(&w, 600);
+    assert_int_equal(world_open(&w), OX_OK);
+    assert_int_equal(world_put(&w, NULL, "b"), 1);
+}
+
+static void test_properties_of_a_pulsar_topic_are_not_configs(void **state)
+{
+    WORLD("\"kafka.retention.ms\":\"1\"");
+    rig_policies(&w.rig, "{\"retention_policies\":{\"retentionTimeInMinutes\":-1,\"retentionSizeInMB\":-1}}");
+    world_put(&w, NULL, "a");
+    pass(&w, 700);
+    assert_int_equal(w.p->start, 0);
+}
+
+static void test_pulsar_messages_expire_by_their_publish_time(void **state)
+{
+    static const char *const seconds_and_microseconds[] = {"a=1@1700000000", "a=1@1700000000000000"};
+    for (size_t i = 0; i < 4; i++) {
+        WORLD(i < 2 ? NATIVE SET("retention.ms", "60000")
+                    : NATIVE SET("retention.ms", "60000") SET("cleanup.policy", "compact,delete"));
+        pulsar_send(&w.rig, w.p->topic, seconds_and_microseconds[i % 2]);
+        roll(&w);
+        pass(&w, 50);
+        assert_true(w.p->start == 0 && PARTITION_OF(w.p)->cleaned.end == (i >= 2));
+        pass(&w, 50);
+        assert_int_equal(w.p->start, 1);
+    }
+}
+
 // ---- compaction
 
 static void test_compaction_keeps_offsets_and_expires_tombstones(void **state)
@@ -517,6 +616,13 @@ int main(void)
         cmocka_unit_test(test_compact_and_delete_frees_the_compacted_ledger),
         cmocka_unit_test(test_queued_compaction_does_not_start_while_the_last_snapshot_is_written),
         cmocka_unit_test(test_compacted_ledger_moves_with_its_offsets),
+        cmocka_unit_test(test_a_stored_batch_is_never_reported_as_refused),
+        cmocka_unit_test(test_batch_size_follows_the_brokers_setting),
+        cmocka_unit_test(test_an_open_transaction_prevents_termination),
+        cmocka_unit_test(test_a_long_aborted_transaction_is_found_in_one_step),
+        cmocka_unit_test(test_inactivity_does_not_restart_the_offsets_of_a_pulsar_topic),
+        cmocka_unit_test(test_properties_of_a_pulsar_topic_are_not_configs),
+        cmocka_unit_test(test_pulsar_messages_expire_by_their_publish_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

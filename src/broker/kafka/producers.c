@@ -151,7 +151,8 @@ void kproducers_apply(struct kproducers *all, const struct ox_kbatch *b, struct 
     if (first >= 0 && ox_kmarker_parse(b, &marker) && !marker.commit) {
         const struct kproducer *oldest = kproducers_oldest_open(all);
         int64_t stable = oldest ? oldest->info.transaction_start : ox_kbatch_end(b);
-        *ARRAY_PUSH(&all->aborted) = (struct aborted){{b->producer_id, first}, b->base_offset, pos.ledger, stable};
+        *ARRAY_PUSH(&all->aborted) = (struct aborted){{b->producer_id, first}, b->base_offset, pos.ledger, stable, 0};
+        aborted_link(all, all->aborted.count - 1);
     }
 }
 
@@ -166,13 +167,26 @@ static size_t aborted_count_before(const struct kproducers *all, int64_t offset)
     return low;
 }
 
+void aborted_link(struct kproducers *all, size_t i)
+{
+    struct aborted *items = all->aborted.items;
+    items[i].to_earlier = 0;
+    for (size_t j = i; j-- > 0 && items[j].marker > items[i].id.first_offset;)
+        if (!items[j].to_earlier && items[j].id.first_offset > items[i].id.first_offset)
+            items[j].to_earlier = i - j;
+}
+
+// Each step leads to an enclosing transaction, so there are at most as many as were open at one time.
 const struct aborted *aborted_next(const struct kproducers *all, int64_t from, int64_t to, const struct aborted *after)
 {
     const struct aborted *items = all->aborted.items;
     size_t i = after ? (size_t)(after - items) + 1 : aborted_count_before(all, from);
-    for (; i < all->aborted.count && (i == 0 || items[i - 1].stable < to); i++)
+    for (; i < all->aborted.count && (i == 0 || items[i - 1].stable < to); i += items[i].to_earlier) {
         if (items[i].id.first_offset < to)
             return &items[i];
+        if (!items[i].to_earlier)
+            break;
+    }
     return NULL;
 }
 

@@ -28,6 +28,7 @@ struct aborted {
     struct ox_aborted id;
     int64_t marker, ledger; // the offset of its marker, and the ledger that holds it
     int64_t stable;         // every transaction that ends later starts at or after this offset
+    size_t to_earlier;      // the distance to the next one in the list that starts earlier; 0: there is none
 };
 
 struct kproducers {
@@ -66,6 +67,8 @@ void kproducer_advance(struct ox_partition_producer *info, const struct ox_kbatc
 // The stored batch that b repeats, or NULL.
 const struct stored_batch *kproducer_find_repeated(const struct kproducer *p, const struct ox_kbatch *b);
 
+// Updates `to_earlier` for item i, which has just been added.
+void aborted_link(struct kproducers *all, size_t i);
 // Iterates over the aborted transactions that overlap the offsets [from, to), from `after` NULL.
 const struct aborted *aborted_next(const struct kproducers *all, int64_t from, int64_t to, const struct aborted *after);
 // True if the batch or marker belongs to a transaction in the list of aborted ones.

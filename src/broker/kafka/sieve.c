@@ -112,7 +112,8 @@ static void sieve_keep(struct sieve *s, struct sieve_entry *e, struct ox_buf hea
     struct ox_buf parts[] = {ox_buf_static(stamp, ox_broker_entry_put(stamp, &meta)), head, rest};
     e->kept = ox_buf_join(parts, rest.len ? 3 : 2);
     int64_t written_ms = (int64_t)(e->parsed.published_ms & INT64_MAX);
-    spans_add(&s->spans, &(struct span){e->pos, e->offset, timestamp, written_ms, (int64_t)e->kept.len, true, false});
+    struct span span = {e->pos, e->offset, timestamp, written_ms, (int64_t)e->kept.len, !e->parsed.is_batch, false};
+    spans_add(&s->spans, &span);
 }
 
 // While a transaction is listed as aborted, consumers need its marker to see where it ends.

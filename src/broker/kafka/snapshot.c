@@ -133,5 +133,7 @@ enum ox_err snapshot_decode(struct log_state *s, struct ox_span bytes)
             return OX_E_CORRUPT;
         code_producer_history(&c, kproducers_add(&s->producers, &info), s);
     }
+    for (size_t i = 0; i < s->producers.aborted.count; i++)
+        aborted_link(&s->producers, i);
     return c.failed || c.in.len > 0 || s->start < 0 || s->start > s->end ? OX_E_CORRUPT : OX_OK;
 }

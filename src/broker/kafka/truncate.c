@@ -135,8 +135,10 @@ static ox_step replay_start(struct truncation *t, bool whole)
         *ARRAY_PUSH(&new->spans) = old->spans.items[i];
     for (size_t i = 0; i < old->epochs.count && old->epochs.items[i].offset < new->end; i++)
         *ARRAY_PUSH(&new->epochs) = old->epochs.items[i];
-    for (size_t i = 0; i < old->producers.aborted.count && old->producers.aborted.items[i].marker < new->end; i++)
+    for (size_t i = 0; i < old->producers.aborted.count && old->producers.aborted.items[i].marker < new->end; i++) {
         *ARRAY_PUSH(&new->producers.aborted) = old->producers.aborted.items[i];
+        aborted_link(&new->producers, new->producers.aborted.count - 1);
+    }
     return OX_GOTO(&t->seq, replay_read);
 }
 

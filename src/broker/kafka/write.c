@@ -61,9 +61,11 @@ static void write_refuse(struct write *w, enum ox_err err)
 static struct ox_krules write_rules(const struct partition *p)
 {
     const struct log_config *c = &p->config;
-    uint32_t policy = p->pub.topic->policies.message_bytes_max;
+    const struct ox_topic *t = p->pub.topic;
+    uint32_t policy = t->policies.message_bytes_max ? t->policies.message_bytes_max : UINT32_MAX;
+    size_t allowed = OX_MIN(policy, t->shard->config.message_bytes_max);
     int64_t now = partition_now_ms(p);
-    return (struct ox_krules){.bytes_max = OX_MIN((size_t)c->message_bytes_max, policy ? policy : OX_MESSAGE_BYTES_MAX),
+    return (struct ox_krules){.bytes_max = OX_MIN((size_t)c->message_bytes_max, allowed),
                               .plain_bytes_max = INLINE_PLAIN_BYTES,
                               .timestamp_min = now - c->before_ms_max,
                               .timestamp_max = now + c->after_ms_max,
@@ -95,8 +97,8 @@ static void write_check(struct write *w)
     bool produced = a->origin == OX_FROM_PRODUCER;
     w->stage = WRITE_CHECKED;
     w->rules = write_rules(w->partition);
-    a->verdict =
-        ox_kbatch_check_frame(ox_span_of_buf(a->batch), produced ? w->rules.bytes_max : OX_MESSAGE_BYTES_MAX, &w->batch);
+    size_t bytes_max = produced ? w->rules.bytes_max : w->partition->pub.topic->shard->config.message_bytes_max;
+    a->verdict = ox_kbatch_check_frame(ox_span_of_buf(a->batch), bytes_max, &w->batch);
     if (a->verdict.code || !produced)
         return;
     int codec = w->batch.attributes & OX_KBATCH_CODEC;
@@ -136,6 +138,7 @@ void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry)
 static void write_done(struct ox_topic_append *append, enum ox_err err)
 {
     struct write *w = CONTAINER_OF(append, struct write, append);
+    w->partition->observer.undecided_appends -= (w->batch.attributes & OX_KBATCH_TRANSACTIONAL) != 0;
     if (err)
         ox_list_remove(&w->partition->writes.sent, &w->link);
     OX_LIST_EACH(&w->repeats, l)
@@ -163,6 +166,7 @@ static void write_send(struct write *w)
     }
     kproducer_advance(&w->after, b);
     p->writes.gap += w->gap;
+    p->observer.undecided_appends += (b->attributes & OX_KBATCH_TRANSACTIONAL) != 0;
     ox_list_remove(&p->writes.waiting, &w->link);
     ox_list_push_back(&p->writes.sent, &w->link);
 
@@ -239,7 +243,7 @@ static void write_reserve_sequence(const struct write *w)
     if (info.id < 0 || info.epoch >= 0 || kproducers_find(&p->state.producers, info.id))
         return;
     info.epoch = w->batch.producer_epoch;
-    info.last_sequence = w->batch.base_sequence - 1;
+    info.last_sequence = w->caller->from_zero ? -1 : w->batch.base_sequence - 1;
     kproducers_expire(&p->state.producers, partition_now_ms(p));
     kproducers_add(&p->state.producers, &info)->written_ms = partition_now_ms(p);
 }
@@ -275,8 +279,8 @@ static struct ox_kverdict write_check_order(struct write *w)
 static void write_admit(struct write *w)
 {
     struct ox_partition_append *a = w->caller;
-    if (w->rewritten.len)
-        OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(w->rewritten), &w->batch) == OX_OK);
+    if (a->from_zero)
+        write_reserve_sequence(w);
     struct ox_kverdict verdict = write_check_order(w);
     if (verdict.code == OX_KREFUSAL_SEQUENCE && write_join_original(w))
         return;
@@ -330,7 +334,12 @@ static void write_advance(struct write *w)
         write_refuse_read_only(w);
         return;
     }
+    if (w->rewritten.len)
+        OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(w->rewritten), &w->batch) == OX_OK);
     enum ox_err err = write_refused_by(w);
+    bool may_repeat = w->caller->origin == OX_FROM_PRODUCER && !w->caller->verdict.code && w->batch.producer_id >= 0;
+    if (err && may_repeat && partition_is_open(w->partition) && write_join_original(w))
+        return; // a refusal would tell the producer that the batch is not stored
     if ((err == OX_E_NO_SPACE || err == OX_E_QUOTA_HOLD) && w->caller->origin == OX_FROM_PRODUCER)
         write_reserve_sequence(w);
     if (err)
@@ -339,13 +348,16 @@ static void write_advance(struct write *w)
         write_admit(w);
 }
 
-void writes_pump(struct partition *p)
+// A new write cannot unblock an earlier one, so only `added` is advanced. With NULL, all are.
+static void writes_advance(struct partition *p, struct write *added)
 {
-    p->writes.again = true;
+    p->writes.again |= !added || p->writes.pumping || p->writes.paused;
     if (p->writes.pumping)
         return;
     p->writes.pumping = true;
     ox_topic_hold(p->pub.topic);
+    if (added && !p->writes.again)
+        write_advance(added);
     while (p->writes.again && !p->writes.paused) {
         p->writes.again = false;
         OX_LIST_EACH(&p->writes.waiting, l)
@@ -353,6 +365,11 @@ void writes_pump(struct partition *p)
     }
     p->writes.pumping = false;
     ox_topic_put(p->pub.topic);
+}
+
+void writes_pump(struct partition *p)
+{
+    writes_advance(p, NULL);
 }
 
 void ox_partition_append(struct ox_partition *pub, struct ox_partition_append *a)
@@ -365,6 +382,12 @@ void ox_partition_append(struct ox_partition *pub, struct ox_partition_append *a
     ox_list_init(&w->repeats);
     ox_topic_hold(pub->topic);
     p->used_ns = shard_turn_ns(pub->topic->shard);
+    if (a->request && a->request == p->writes.last_request) {
+        a->verdict = ox_krefuse(OX_KREFUSAL_INVALID, "the request has more than one batch for this partition");
+        write_answer(w, OX_E_INVALID, -1, -1);
+        return;
+    }
+    p->writes.last_request = a->request;
     ox_list_push_back(&p->writes.waiting, &w->link);
-    writes_pump(p);
+    writes_advance(p, w);
 }

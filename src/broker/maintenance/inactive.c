@@ -5,7 +5,6 @@
 #include "broker/catalog/partitions.h"
 #include "broker/maintenance/policing.h"
 #include "broker/subscription/subscription_int.h"
-#include "mledger/observer.h"
 
 // ---- topics
 
@@ -24,10 +23,11 @@ static bool topic_is_active(const struct ox_topic *t)
     return topic_has_backlog(t);
 }
 
-// Retention by time keeps the topic itself too.
+// Retention by time keeps the topic itself too. So does use through Kafka: a new log would start again at offset 0,
+// and consumer groups would skip its records up to their committed offsets.
 static bool topic_is_retained(const struct ox_topic *t, uint64_t idle_ns)
 {
-    if (t->ml && t->ml->observer && t->ml->observer->owns_retention)
+    if (t->ml && t->ml->observer)
         return true;
     return t->policies.retention_ms < 0 || idle_ns / OX_MS < (uint64_t)t->policies.retention_ms;
 }

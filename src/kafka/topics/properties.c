@@ -35,7 +35,7 @@ enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *t
     topic->partitioned = true;
     topic->mirror = ox_mirror_mark_parse(json_string_value(json_object_get(properties, OX_MIRROR_MARK_PROPERTY)));
     topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
-    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
+    for (const struct ox_kafka_config *config = ox_kafka_configs; id && config->name; config++) {
         const char *value = json_string_value(json_object_get(properties, property_name(config).text));
         if (value)
             ox_kv_add(&topic->configs, config->name, value);
