@@ -5,6 +5,7 @@
 
 #define HEADER_BYTES_MIN 8u           // key, version and correlation id
 #define DECODED_BYTES_MAX (16u << 20) // of a request's structs and strings; record batches do not count
+#define WAITING_BYTES_MAX (128u << 20)
 
 static struct ox_kafka_route *request_find_route(struct ox_kafka *k, struct ox_buf bytes)
 {
@@ -57,6 +58,7 @@ void kafka_request_free(struct ox_kafka_request *r)
 {
     ox_list_remove(&r->session->requests, &r->link);
     r->session->request_bytes -= r->bytes.len;
+    r->server->waiting_bytes -= r->waiting_bytes;
     if (r->pipelined) {
         r->server->pipelined_bytes -= r->bytes.len;
         ox_kafka_wake(r->server);
@@ -82,6 +84,22 @@ static enum ox_err request_decode(struct ox_kafka_request *r)
     return ox_kafka_decode(r->api->request, r->version, &r->arena, &input, &r->body);
 }
 
+// The client decides how long a request such as Fetch waits, so large ones may do so only within a budget.
+static void request_limit_waiting(struct ox_kafka_request *r)
+{
+    struct ox_kafka *k = r->server;
+    size_t bytes = r->bytes.len + r->arena.used + r->state_bytes;
+    if (r->pipelined || !r->replies_due || bytes <= OX_SLAB_BYTES)
+        return;
+    if (k->waiting_bytes + bytes > WAITING_BYTES_MAX) {
+        ox_log_limit(k->shard->log, "kafkaWaitingRequestBytes", WAITING_BYTES_MAX, "peer=%s", r->peer);
+        kafka_session_cancel(r->session);
+    } else {
+        r->waiting_bytes = bytes;
+        k->waiting_bytes += bytes;
+    }
+}
+
 void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
 {
     struct ox_kafka_route *route = request_find_route(s->server, give_bytes);
@@ -96,6 +114,7 @@ void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
     r->arena.limit = SIZE_MAX;
     if (!err) {
         route->handler->handle(r);
+        request_limit_waiting(r);
     } else if (err == OX_E_UNSUPPORTED && r->api->key == OX_KAFKA_API_API_VERSIONS) {
         kafka_versions_unsupported(r);
     } else {

@@ -26,8 +26,9 @@ struct ox_kafka_request {
     void *response;                 // the struct oxk_..._response, with every field at its default
     struct ox_arena arena;          // for the response and the handler's state; it has no limit
     void *state;                    // public: for the handler
-    // public: called at most once, before the reply, when the connection closes or the server stops. A handler that
-    // can wait for long must set it, and then reply soon. Check `canceled` when setting it late.
+    size_t state_bytes;             // public: what the handler has allocated outside the arena when it returns
+    // public: called at most once, before the reply, when the connection closes, the server stops or memory is short.
+    // A handler that can wait for long must set it, and then reply soon. Check `canceled` when setting it late.
     void (*cancel)(struct ox_kafka_request *r);
     bool canceled;   // read-only
     bool silent;     // public: send no response (acks=0)
@@ -40,6 +41,7 @@ struct ox_kafka_request {
     struct ox_kafka_frame frame;
     int32_t correlation_id;
     size_t replies_due;
+    size_t waiting_bytes; // its share of the server's
     bool pipelined;
 };
 

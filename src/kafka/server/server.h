@@ -82,6 +82,7 @@ struct ox_kafka {
     struct ox_list receiving; // sessions that buffer a large request, oldest first
     uint64_t buffered_bytes;  // received for requests that have not started
     uint64_t pipelined_bytes; // of running pipelined requests
+    uint64_t waiting_bytes;   // of the other large requests that may wait
     size_t holds;
     struct ox_op *close_op;
     struct ox_metric connections, bad_requests;

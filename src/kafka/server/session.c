@@ -33,6 +33,15 @@ static void session_set_receiving(struct kafka_session *s, bool receiving)
     }
 }
 
+// Other large requests are waiting for the oldest one, so that must not wait behind a long poll of its connection.
+static void session_hurry_oldest(struct ox_kafka *k)
+{
+    struct kafka_session *oldest = CONTAINER_OF(ox_list_first(&k->receiving), struct kafka_session, receiving);
+    struct ox_link *running = ox_list_last(&oldest->requests);
+    if (running && !CONTAINER_OF(running, struct ox_kafka_request, link)->pipelined)
+        kafka_session_cancel(oldest);
+}
+
 // When memory is short, large requests are received one at a time. Small ones, such as heartbeats, always pass.
 static bool session_may_read(struct kafka_session *s)
 {
@@ -43,6 +52,7 @@ static bool session_may_read(struct kafka_session *s)
     if (!ox_link_linked(&s->receiving) || ox_list_first(&k->receiving) == &s->receiving ||
         k->buffered_bytes < k->shard->config.total_inflight_bytes)
         return true;
+    session_hurry_oldest(k);
     session_starve(s);
     return false;
 }

@@ -9,6 +9,7 @@ struct world {
     struct kafka_world w;
     struct ox_kafka_request *started[64]; // NULL once answered
     size_t count, canceled;
+    size_t state_bytes; // that each request claims
 };
 
 static void answer(struct world *t, size_t index)
@@ -29,6 +30,7 @@ static void handle_later(struct ox_kafka_request *r)
     struct world *t = CONTAINER_OF(r->server, struct world, w.kafka);
     t->started[t->count++] = r;
     r->cancel = held_canceled;
+    r->state_bytes = t->state_bytes;
 }
 
 static void handle_with_200_kib(struct ox_kafka_request *r)
@@ -117,6 +119,27 @@ static void test_memory_is_bounded_and_small_requests_pass(void **state)
     for (size_t i = 0; i < t->count; i++)
         answer(t, i);
     assert_int_equal(t->count, KAFKA_CLIENTS);
+}
+
+static void test_large_requests_wait_only_within_a_budget(void **state)
+{
+    struct world *t = *state;
+    t->state_bytes = 50 * KIB * KIB;
+    for (size_t client = 0; client < 3; client++)
+        assert_int_equal(ox_op_pending(&send_heartbeat(t, client)->op), client < 2);
+    answer(t, 0);
+    assert_true(ox_op_pending(&send_heartbeat(t, 2)->op));
+}
+
+static void test_a_long_poll_does_not_hold_up_the_large_requests_of_others(void **state)
+{
+    struct world *t = *state;
+    t->w.rig.shard.config.total_inflight_bytes = 1000 * KIB;
+    send_heartbeat(t, 0);
+    send_produce(t, 0, 800 * KIB);
+    assert_int_equal(t->canceled, 0);
+    send_produce(t, 1, 800 * KIB);
+    assert_true(t->canceled == 1 && t->count == 3);
 }
 
 static void test_one_connection_cannot_take_all_memory(void **state)
@@ -209,6 +232,8 @@ int main(void)
         TEST(test_a_client_that_leaves_is_noticed_while_its_connection_is_not_read),
         TEST(test_only_idle_connections_expire),
         TEST(test_connections_beyond_the_limit_are_closed),
+        TEST(test_large_requests_wait_only_within_a_budget),
+        TEST(test_a_long_poll_does_not_hold_up_the_large_requests_of_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
