@@ -131,6 +131,7 @@ def test_pages_of_partitions_cover_each_once(connection, topic, limit):
         (with_config("remote.storage.enable", "true"), Error.INVALID_CONFIG),
     ],
 )
+# fault: K11
 def test_a_bad_topic_does_not_fail_the_others(connection, topic, fields, error):
     bad = new(topic + "-bad") | fields
     results = {result.name: result for result in connection.call("CreateTopics", 7, topics=[bad, new(topic)]).topics}
@@ -139,6 +140,7 @@ def test_a_bad_topic_does_not_fail_the_others(connection, topic, fields, error):
     assert bad["name"] not in all_topics(connection)
 
 
+# fault: K11
 def test_create_validates_and_refuses_repetition(connection, topic):
     def create(*topics, **options):
         return connection.call("CreateTopics", 7, topics=topics, **options).topics[0]
@@ -300,3 +302,26 @@ def test_pulsar_topics_appear_and_keep_their_policies(broker):
         assert grow(connection, "plain", 2) == Error.INVALID_PARTITIONS
         change("DELETE", "plain", "", None, {"parts": 3})
         change("DELETE", "parts", "/partitions", None, {})
+
+
+def test_pulsar_properties_cannot_change_the_id_or_the_configs(shared_broker, topic):
+    def edit(name, key):
+        path = f"{topic_path(name)}/properties"
+        answers = shared_broker.rest("PUT", path, f'{{"{key}":"1"}}'), shared_broker.rest("DELETE", f"{path}?key={key}")
+        return {answer.status for answer in answers}
+
+    other = f"{topic}-of-pulsar"
+    assert shared_broker.rest("PUT", f"{topic_path(other)}/partitions", b"1").status == 204
+    with Connection(shared_broker.bootstrap) as connection:
+        connection.create_topic(topic, 1, {"cleanup.policy": "compact"})
+    before = shared_broker.rest("GET", f"{topic_path(topic)}/properties").json()
+    assert edit(topic, "kafka.topic.id") == edit(topic, "kafka.cleanup.policy") == {400}
+    assert edit(other, "kafka.topic.id") == {400}
+    assert edit(topic, "owner") == edit(other, "kafka.retention.ms") == {204}
+    assert shared_broker.rest("GET", f"{topic_path(topic)}/properties").json() == before
+
+
+def test_looking_for_a_coordinator_creates_its_topic(broker):
+    with Connection(broker.bootstrap) as connection:
+        assert connection.call("FindCoordinator", 3, key="g").error_code == Error.NONE
+        assert connection.metadata("__consumer_offsets").is_internal

@@ -19,6 +19,7 @@ def frame(key, version, body=b""):
     return struct.pack(">ihhih", 10 + len(body), key, version, 1, -1) + body
 
 
+# fault: K07
 def test_api_versions_from_a_newer_client(connection):
     connection.sendall(frame(18, 99, b"\0whatever follows"))
     assert connection.receive(20) == struct.pack(">iihihhh", 16, 1, Error.UNSUPPORTED_VERSION, 1, 18, 0, 4)
@@ -26,6 +27,7 @@ def test_api_versions_from_a_newer_client(connection):
     assert all(answer.error_code == Error.NONE and answer.api_keys == answers[0].api_keys for answer in answers)
 
 
+# fault: K07
 def test_every_advertised_version_is_answered(broker):
     random, names = Random(1), {message.api_key: message.api for message in MESSAGES.values()}
     prompt = {"Produce": {"acks": -1}, "Fetch": {"max_wait_ms": 0}, "JoinGroup": {"group_id": ""}}
@@ -68,6 +70,7 @@ def test_sasl_on_a_plain_listener(connection):
         (b"\x16\x03\x01\x02\x00", "TLS"),
     ],
 )
+# fault: K07
 def test_an_unreadable_request_closes_only_its_connection(server, connection, data, reason):
     with Connection(server.bootstrap) as bad, pytest.raises(ConnectionError):
         bad.sendall(data)

@@ -81,6 +81,7 @@ def assert_fenced(member):
     assert errors == (Error.FENCED_INSTANCE_ID,) * 4
 
 
+# fault: K03
 def test_the_newer_of_two_members_with_one_instance_id_wins(group):
     other, first = Classic(group).settle(), Classic(group, "i1").start_join()
     group.await_state("PreparingRebalance", 2)
@@ -95,6 +96,7 @@ def test_the_newer_of_two_members_with_one_instance_id_wins(group):
 
 
 @pytest.mark.parametrize("version", [5, 9])
+# fault: K03
 def test_a_static_leader_returns_without_a_rebalance(group, version):
     old, new = Classic(group, "i1").settle(), Classic(group, "i1")
     response = new.join(version)
@@ -104,6 +106,7 @@ def test_a_static_leader_returns_without_a_rebalance(group, version):
     assert Classic(group, "i1", ("sticky", "range")).join().generation_id == old.generation + 1
 
 
+# fault: K03
 def test_members_and_fences_survive_kill_9(new_broker, topic):
     with Group(new_broker.start(NO_DELAY), topic) as group:
         old, new = Classic(group, "i1").settle(), Classic(group, "i1")
@@ -116,6 +119,7 @@ def test_members_and_fences_survive_kill_9(new_broker, topic):
         group.await_state("Stable", 1)
 
 
+# fault: K05
 def test_join_version_0_waits_for_the_other_members(group):
     members = []
     for count in (1, 2, 3):
@@ -188,6 +192,14 @@ def test_a_regular_expression_follows_the_topics(group):
     a.await_count(9)
     group.admin.call("DeleteTopics", 5, topic_names=[group.name], timeout_ms=60000)
     a.await_count(3)
+
+
+def test_the_regular_expression_of_any_member_protects_offsets(group):
+    for regex, count in (("none", 0), ("none", 0), (group.name, 4)):
+        Modern(group, subscribed_topic_names=[], subscribed_topic_regex=regex).await_count(count)
+        topics = [{"name": group.name, "partitions": [{"partition_index": 0}]}]
+        result = group.admin.call("OffsetDelete", 0, group_id=group.name, topics=topics).topics[0].partitions[0]
+        assert result.error_code == (Error.GROUP_SUBSCRIBED_TO_TOPIC if count else Error.NONE)
 
 
 def test_the_range_assignor_gives_equal_ranges_of_all_topics(group):

@@ -122,6 +122,7 @@ def end_offset(connection, topic, isolation):
     return response.topics[0].partitions[0].offset
 
 
+# fault: K08
 def test_end_is_reachable_in_an_empty_topic_and_after_an_aborted_transaction(server, connection, topic):
     connection.create_topic(topic)
     assert (pairs(server, topic), end_offset(connection, topic, 0)) == ([], 0)
@@ -130,6 +131,7 @@ def test_end_is_reachable_in_an_empty_topic_and_after_an_aborted_transaction(ser
     assert pairs(server, topic, isolation_level="read_uncommitted") == [(0, b"a")]
 
 
+# fault: K10
 def test_end_is_reachable_after_compaction_removed_the_last_transaction(shared_broker, client, topic):
     create(shared_broker, topic, COMPACTED)
     write(shared_broker.bootstrap, topic, [{"key": key, "value": str(n)} for n in range(100) for key in ("a", "b")])

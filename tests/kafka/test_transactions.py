@@ -1,10 +1,11 @@
 """Producer ids and transactions. tests/sim/cluster/transactions_test.c covers several brokers and faults."""
 
+import re
 from copy import copy
 
 import pytest
 from confluent_kafka import KafkaException, Producer, TopicPartition
-from oxbowd import wait_for
+from oxbowd import topic_path, wait_for
 from protocol import Connection, Error
 from records import DEADLINE, assigned, client_config, read
 from transactor import RETRIABLE, Transactor
@@ -141,6 +142,38 @@ def test_every_listed_topic_describes_its_producers(connection, producer):
     topics = [{"name": t.name, "partition_indexes": [0]} for t in connection.call("Metadata", 12, topics=None).topics]
     results = connection.call("DescribeProducers", 0, topics=topics).topics
     assert {result.partitions[0].error_code for result in results} <= {Error.NONE, *RETRIABLE}
+
+
+def test_internal_topics_are_listed_and_have_offsets(connection, producer):
+    """kafka-get-offsets asks every listed topic."""
+
+    def internal():
+        return [t.name for t in connection.call("Metadata", 12, topics=None).topics if t.is_internal]
+
+    wait_for(lambda: "__transaction_state" in internal(), "the internal topic", DEADLINE)
+    topics = [{"name": "__transaction_state", "partitions": [{"timestamp": -2}]}]
+    result = connection.call("ListOffsets", 7, replica_id=-1, topics=topics).topics[0].partitions[0]
+    assert (result.error_code, result.offset) == (Error.NONE, 0)
+
+
+def test_an_open_transaction_is_counted_and_prevents_termination(broker):
+    def metric(series):
+        return float(
+            re.search(rf"^oxbow_kafka_transactions_{series}\S* (\S+)", broker.http("GET", "/metrics/").text, re.M)[1]
+        )
+
+    terminate = f"{topic_path('t')}/terminate/partitions"
+    with Connection(broker.bootstrap) as connection:
+        connection.create_topic("t")
+        producer = Transactor(connection, "t", 2)
+        assert producer.init() == producer.write(b"a") == Error.NONE
+        refusal = broker.rest("POST", terminate)
+        assert refusal.status == 409 and "open Kafka transaction" in refusal.text
+        assert metric("open") == 1
+        assert producer.end(COMMIT) == Error.NONE
+        producer.wait_for_state("CompleteCommit")
+    wait_for(lambda: (metric("open"), metric("total.*committed")) == (0, 1), "the metrics", DEADLINE)
+    assert broker.rest("POST", terminate).status == 200
 
 
 def test_a_deleted_topic_does_not_block_the_end(connection, producer, topic):

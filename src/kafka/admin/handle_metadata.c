@@ -118,8 +118,7 @@ static void wanted_complete(struct ox_kafka_request *r, struct wanted_list *list
 {
     const struct ox_kafka_topic *topic = ox_kafka_topic_next(r->server, NULL);
     for (; list->all && topic; topic = ox_kafka_topic_next(r->server, topic))
-        if (!topic->internal) // tools would go on to ask for its offsets or producers, and fail
-            OX_KAFKA_APPEND(&r->arena, list, topics)->name = ox_kafka_strdup(r, topic->name);
+        OX_KAFKA_APPEND(&r->arena, list, topics)->name = ox_kafka_strdup(r, topic->name);
     if (!list->topics)
         return;
     qsort(list->topics, list->n_topics, sizeof *list->topics, wanted_by_name);

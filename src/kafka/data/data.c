@@ -2,6 +2,7 @@
 #include "kafka/data/data.h"
 
 #include "kafka/data/fetch_session.h"
+#include "kafka/data/refusals.h"
 
 static void data_init(struct ox_kafka *k)
 {
@@ -11,6 +12,7 @@ static void data_init(struct ox_kafka *k)
 static void data_fini(struct ox_kafka *k)
 {
     OX_ASSERT(ox_map_count(&k->data->loads) == 0 && ox_map_count(&k->data->sessions) == 0);
+    refusals_clear(k);
     ox_free(k->data);
     k->data = NULL;
 }

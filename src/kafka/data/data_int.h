@@ -9,6 +9,8 @@ struct ox_kafka_data {
     struct ox_map loads;    // partitions that targets wait for, by the broker's name
     struct ox_map sessions; // of struct fetch_session, by id
     size_t session_parts;   // partitions in those sessions
+    struct ox_map refusals; // see refusals.h
+    uint64_t produces;      // Produce requests so far
 };
 
 // Fills in a partition's current_leader and the response's node_endpoints, for Produce and Fetch (KIP-951).

@@ -148,6 +148,7 @@ static struct ox_buf keyless_batch(enum ox_kcodec codec, size_t bytes)
     return ox_kbatch_build(&b, ox_span_of_str(&plain));
 }
 
+// fault: K10
 static void test_refused_requests_store_nothing(void **state)
 {
     struct kafka_world *w = *state;
@@ -212,8 +213,37 @@ static void test_publish_rate_slows_the_producer(void **state)
     assert_in_range(ox_sim_now(w->rig.sim) - start, 8 * OX_SEC, 12 * OX_SEC);
 }
 
+static void test_a_second_batch_does_not_overtake_a_refused_first_one(void **state)
+{
+    struct kafka_world *w = *state;
+    struct sender s = {.id = 1}, retry = s;
+    assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "a")), OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
+    kafka_create_topic(w, "t", 2, NULL);
+    assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "b")), OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_int_equal(produce_error(w, batch_of(&w->rig, &retry, "a")), OX_KAFKA_NONE);
+    assert_int_equal(produce_error(w, batch_of(&w->rig, &retry, "b")), OX_KAFKA_NONE);
+    assert_int_equal(produce_wait(w, produce_send(w, 12, -1, 1, batch_of(&w->rig, &s, "c")))->error_code, 0);
+}
+
+static void test_a_request_has_one_batch_for_a_partition(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 2, NULL);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf batch = batch_of(&w->rig, NULL, "a");
+    struct oxk_produce_request_partition partitions[] = {{0, {&batch, 1}}, {1, {&batch, 1}}, {0, {&batch, 1}}};
+    struct oxk_produce_request_topic topic = {.name = "t", .partition_data = partitions, .n_partition_data = 3};
+    struct oxk_produce_request request = {.acks = 1, .topic_data = &topic, .n_topic_data = 1};
+    for (int64_t i = 0; i < 2; i++) {
+        const struct oxk_produce_response_partition *p =
+            produce_wait(w, kafka_send(w, 1, OX_KAFKA_API_PRODUCE, 12, &request));
+        assert_true(p[0].base_offset == i && p[1].base_offset == i && p[2].error_code == OX_KAFKA_INVALID_RECORD);
+    }
+}
+
 // ---- offsets
 
+// fault: K06
 static void test_list_offsets_in_every_version(void **state)
 {
     struct kafka_world *w = *state;
@@ -237,6 +267,7 @@ static void test_list_offsets_in_every_version(void **state)
     assert_true(p[0].end_offset == 4 && p[1].end_offset == -1 && p[2].error_code == OX_KAFKA_UNKNOWN_LEADER_EPOCH);
 }
 
+// fault: K06
 static void test_log_append_time(void **state)
 {
     struct kafka_world *w = *state;
@@ -370,6 +401,8 @@ int main(void)
         KAFKA_TEST(test_long_poll_waits_for_min_bytes_across_an_unload),
         KAFKA_TEST(test_session_reports_changes_fairly),
         KAFKA_TEST(test_former_leader_names_the_new_one),
+        KAFKA_TEST(test_a_second_batch_does_not_overtake_a_refused_first_one),
+        KAFKA_TEST(test_a_request_has_one_batch_for_a_partition),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,8 @@ static void describe_ready(struct ox_kafka_target *t)
         t->error = OX_KAFKA_INVALID_REQUEST;
         out->error_message = "the response would list too many producers: ask for fewer partitions";
     }
-    out->error_code = t->error;
+    if (!ox_kafka_target_is_internal(t))
+        out->error_code = t->error;
     for (const struct ox_partition_producer *p = NULL; !t->error && (p = ox_partition_next_producer(t->partition, p));)
         *OX_KAFKA_APPEND(&item->r->arena, out, active_producers) = (struct oxk_describe_producers_response_active_producer){
             p->id, p->epoch, p->last_sequence, p->last_timestamp, p->coordinator_epoch, p->transaction_start};

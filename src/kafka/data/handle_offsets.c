@@ -41,7 +41,8 @@ static void listing_finish(struct listing *l, int64_t offset, int64_t timestamp)
     out->error_code = l->item.target.error;
     out->offset = offset;
     out->timestamp = timestamp;
-    out->leader_epoch = offset < 0 ? -1 : ox_partition_epoch_at(l->item.target.partition, offset);
+    const struct ox_partition *p = l->item.target.partition;
+    out->leader_epoch = offset < 0 || !p ? -1 : ox_partition_epoch_at(p, offset);
     kafka_item_finish(&l->item);
 }
 
@@ -77,12 +78,18 @@ static void listing_ready(struct ox_kafka_target *t)
     const struct oxk_list_offsets_request_partition *in = l->item.in;
     if (!listing_knows(in->timestamp, r->version))
         t->error = OX_KAFKA_UNSUPPORTED_VERSION;
+    bool wants_bound = in->timestamp == LATEST || in->timestamp == EARLIEST || in->timestamp == EARLIEST_LOCAL;
+    if (ox_kafka_target_is_internal(t)) {
+        t->error = OX_KAFKA_NONE;
+        listing_finish(l, wants_bound ? 0 : -1, -1);
+        return;
+    }
     if (!ox_kafka_target_check_epoch(t, in->current_leader_epoch) || in->timestamp < EARLIEST_LOCAL) {
         listing_finish(l, -1, -1); // the lower timestamps ask about tiered storage
         return;
     }
     int64_t limit = request->isolation_level ? t->partition->stable : t->partition->end;
-    if (in->timestamp == LATEST || in->timestamp == EARLIEST || in->timestamp == EARLIEST_LOCAL) {
+    if (wants_bound) {
         listing_finish(l, in->timestamp == LATEST ? limit : t->partition->start, -1);
         return;
     }

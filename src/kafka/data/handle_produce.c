@@ -1,6 +1,7 @@
 // handle_produce.c - Produce. Every value of acks waits for the same durable write; acks=0 only omits the response.
 #include "broker/producer/append.h"
 #include "kafka/data/data_int.h"
+#include "kafka/data/refusals.h"
 #include "kafka/server/txn_check.h"
 
 // The first version with each feature.
@@ -11,10 +12,11 @@ struct produce {
     struct ox_partition_append append;
 };
 
-// A publish rate delays the response, which makes the client wait.
+// The state of a request. A publish rate delays the response, which makes the client wait.
 struct pause {
     struct ox_append_waiter waiter;
     struct ox_kafka_request *r;
+    uint64_t number; // of the request
     bool waiting;
 };
 
@@ -36,6 +38,9 @@ static void produce_fail(struct produce *p, struct ox_kverdict verdict)
     if (verdict.of_record)
         *OX_KAFKA_ARRAY(&r->arena, out, record_errors, 1) =
             (struct oxk_produce_response_record_error){verdict.record, verdict.why};
+    struct ox_kbatch b;
+    if (ox_kbatch_parse(ox_span_of_buf(p->append.batch), &b) == OX_OK)
+        refusals_note(&p->item.target, &b);
     KAFKA_HINT_LEADER(r, response, out, &p->item.target);
     r->disconnect |= r->silent; // the only way to make such a client refresh its metadata
     kafka_item_finish(&p->item);
@@ -146,6 +151,9 @@ static void produce_ready(struct ox_kafka_target *t)
         produce_fail(p, verdict);
         return;
     }
+    const struct pause *pause = p->item.r->state;
+    p->append.request = pause->number;
+    p->append.from_zero = refusals_have(t, &b);
     p->append.verify = produce_verify;
     ox_op_init(&p->append.op, p->item.r->loop, produce_appended, "kafka.produce");
     ox_partition_append(t->partition, &p->append);
@@ -157,7 +165,7 @@ void kafka_handle_produce(struct ox_kafka_request *r)
     const struct oxk_produce_request *request = r->body;
     struct oxk_produce_response *response = r->response;
     struct pause *pause = r->state = ox_kafka_alloc(r, 1, sizeof *pause);
-    *pause = (struct pause){.waiter.resume = pause_end, .r = r};
+    *pause = (struct pause){.waiter.resume = pause_end, .r = r, .number = ++r->server->data->produces};
     r->cancel = pause_cancel;
     r->silent = request->acks == 0;
     OX_KAFKA_ARRAY(&r->arena, response, responses, request->n_topic_data);

@@ -24,6 +24,12 @@ void ox_kafka_target_open(struct ox_kafka_target *t);
 void ox_kafka_target_release(struct ox_kafka_target *t);
 // Its topic in the catalog, or NULL.
 const struct ox_kafka_topic *ox_kafka_target_topic(const struct ox_kafka_target *t);
+// True if the target was refused because its topic is internal. Tools ask every listed topic for its offsets and its
+// producers and give up at an error, so these two APIs describe it as a partition without records.
+static inline bool ox_kafka_target_is_internal(const struct ox_kafka_target *t)
+{
+    return t->error == OX_KAFKA_INVALID_TOPIC_EXCEPTION;
+}
 // Sets the error unless the client's leader epoch is the partition's or -1. True if the target then has no error.
 bool ox_kafka_target_check_epoch(struct ox_kafka_target *t, int32_t epoch);
 // True if the error sends the client to a leader that is known.

@@ -59,6 +59,7 @@ static int64_t fetch(struct kafka_world *w, const char *topic, bool stable)
 
 // ---- members
 
+// fault: K05
 static void test_members_that_start_together_get_one_generation_even_in_version_0(void **state)
 {
     struct kafka_world *w = *state;

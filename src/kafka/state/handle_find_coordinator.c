@@ -9,6 +9,7 @@ static const char *const key_type_topics[] = {OX_KAFKA_OFFSETS_TOPIC, OX_KAFKA_T
 struct finding {
     struct ox_kafka_each each;
     struct ox_owner_lookup lookup;
+    struct ox_partitions_create create;
 };
 
 static ox_step finding_answer(struct finding *f, struct ox_kafka_node node, enum ox_kafka_error error, const char *message)
@@ -57,6 +58,13 @@ static ox_step finding_look_up(struct ox_seq *s)
     struct ox_topic_name name;
     ox_kafka_name_to_broker(&base, key_type_topics[request->key_type]);
     ox_partition_name(&name, &base, (uint32_t)ox_state_partition(key));
+    if (!f->create.partitions && !ox_kafka_topic_find(r->server, base.local)) {
+        // Clients expect the topic to exist afterwards. If this fails, the coordinator tries again and reports it.
+        f->create.partitions = OX_STATE_PARTITIONS;
+        ox_seq_bind(s, &f->create.op, "kafka.coordinator.create");
+        ox_partitions_create(r->server->shard, &f->create, &base);
+        return OX_WAIT(s, finding_look_up);
+    }
     ox_seq_bind(s, &f->lookup.op, "kafka.coordinator.owner");
     ox_owner_lookup(&r->server->shard->owners, &f->lookup, &name);
     return OX_WAIT(s, finding_found);

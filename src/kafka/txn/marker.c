@@ -36,7 +36,7 @@ static ox_step marker_finish(struct txn_marker *m, enum ox_kafka_error error)
 }
 
 // Two refusals are final. A newer producer epoch shows that the transaction has ended in this partition already, and a
-// terminated topic never takes another entry.
+// topic can be terminated only while it has no records of an open transaction.
 static ox_step marker_judge(struct txn_marker *m, enum ox_kafka_error error)
 {
     if (!m->log || !error)

@@ -4,12 +4,23 @@
 #include "kafka/txn/peers.h"
 #include "kafka/txn/txn_int.h"
 
+static void service_init_counter(struct ox_kafka *k, struct ox_metric *counter, const char *labels)
+{
+    ox_metric_init(counter, k->shard->metrics, OX_METRIC_COUNTER, "oxbow_kafka_transactions_total",
+                   "Kafka transactions completed.", labels);
+}
+
 static void service_init(struct ox_kafka *k)
 {
     struct ox_kafka_txns *txns = k->txns = ox_malloc(sizeof *txns);
     k->txn_check = txn_check;
     producer_ids_init(&txns->ids, k);
     ox_kafka_coordinator_init(&txns->coordinator, k, &txn_state_machine);
+    ox_metric_init(&txns->open, k->shard->metrics, OX_METRIC_GAUGE, "oxbow_kafka_transactions_open",
+                   "Kafka transactions that this broker coordinates and that have not completed.", NULL);
+    service_init_counter(k, &txns->committed, "result=\"committed\"");
+    service_init_counter(k, &txns->aborted, "result=\"aborted\"");
+    service_init_counter(k, &txns->forced, "result=\"forced\"");
 }
 
 static void service_start(struct ox_kafka *k)
@@ -26,6 +37,10 @@ static void service_stop(struct ox_kafka *k)
 static void service_fini(struct ox_kafka *k)
 {
     ox_kafka_coordinator_fini(&k->txns->coordinator);
+    ox_metric_fini(&k->txns->open);
+    ox_metric_fini(&k->txns->committed);
+    ox_metric_fini(&k->txns->aborted);
+    ox_metric_fini(&k->txns->forced);
     ox_free(k->txns);
 }
 

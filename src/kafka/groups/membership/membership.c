@@ -123,10 +123,13 @@ bool membership_is_full(const struct group *g)
 
 bool membership_subscribes(const struct group *g, const char *topic)
 {
+    const char *tried = ""; // members usually share one regular expression, and compiling it is costly
     OX_MAP_EACH(&g->members, node) {
         const struct member *m = MEMBER_OF(node);
-        if ((member_is_classic(m) && !m->r->topics) || (m->r->regex && consumer_regex_matches(m->r->regex, topic)))
+        bool untried = m->r->regex && strcmp(m->r->regex, tried) != 0;
+        if ((member_is_classic(m) && !m->r->topics) || (untried && consumer_regex_matches(m->r->regex, topic)))
             return true;
+        tried = untried ? m->r->regex : tried;
         for (size_t i = 0; m->r->topics && i < m->r->n_topics; i++)
             if (strcmp(m->r->topics[i], topic) == 0)
                 return true;

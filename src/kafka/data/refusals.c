@@ -1,0 +1,79 @@
+// refusals.c - a bounded set of producers and partitions, the oldest first.
+#include "kafka/data/refusals.h"
+
+#include <string.h>
+
+#include "base/encoding/crc32c.h"
+#include "kafka/data/data_int.h"
+
+#define REFUSALS_MAX 50000u
+#define KEEP_NS (300 * OX_SEC)
+
+struct refusal_key {
+    int64_t producer_id, producer_epoch;
+    uint32_t topic; // a checksum of its name or id
+    int32_t partition;
+};
+
+struct refusal {
+    struct ox_map_node node;
+    struct refusal_key key;
+    uint64_t expires_ns;
+};
+
+static struct refusal_key refusal_key(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+{
+    uint32_t topic = t->name ? ox_crc32c(0, t->name, strlen(t->name)) : ox_crc32c(0, &t->id, sizeof t->id);
+    return (struct refusal_key){b->producer_id, b->producer_epoch, topic, t->index};
+}
+
+static void refusal_remove(struct ox_map *all, struct ox_map_node *node)
+{
+    ox_map_remove(all, node);
+    ox_free(CONTAINER_OF(node, struct refusal, node));
+}
+
+static void refusals_expire(struct ox_map *all, uint64_t now_ns)
+{
+    OX_MAP_EACH(all, node) {
+        if (ox_map_count(all) < REFUSALS_MAX && CONTAINER_OF(node, struct refusal, node)->expires_ns > now_ns)
+            break;
+        refusal_remove(all, node);
+    }
+}
+
+static struct ox_map_node *refusals_find(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+{
+    struct ox_map *all = &t->server->data->refusals;
+    if (ox_map_count(all) == 0)
+        return NULL;
+    struct refusal_key key = refusal_key(t, b);
+    refusals_expire(all, ox_now_ns(t->server->shard->loop));
+    return ox_map_find(all, &key, sizeof key);
+}
+
+void refusals_note(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+{
+    bool retriable = t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION || t->error == OX_KAFKA_UNKNOWN_TOPIC_ID ||
+                     t->error == OX_KAFKA_NOT_LEADER_OR_FOLLOWER || t->error == OX_KAFKA_KAFKA_STORAGE_ERROR;
+    if (!retriable || b->producer_id < 0 || b->base_sequence != 0)
+        return;
+    struct ox_map *all = &t->server->data->refusals;
+    struct ox_map_node *earlier = refusals_find(t, b);
+    if (earlier)
+        refusal_remove(all, earlier);
+    struct refusal *refusal = ox_malloc(sizeof *refusal);
+    refusal->key = refusal_key(t, b);
+    refusal->expires_ns = ox_now_ns(t->server->shard->loop) + KEEP_NS;
+    ox_map_put(all, &refusal->node, &refusal->key, sizeof refusal->key);
+}
+
+bool refusals_have(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+{
+    return refusals_find(t, b) != NULL;
+}
+
+void refusals_clear(struct ox_kafka *k)
+{
+    refusals_expire(&k->data->refusals, UINT64_MAX);
+}
