@@ -68,6 +68,7 @@ class Load:
         self.bootstrap, self.topic = bootstrap, topic
         self.acked: list[Message] = []
         self.consumed: list[Message] = []
+        self.round = 0  # the number in the records that are being sent
         self.stop_writing, self.stop_reading = threading.Event(), threading.Event()
 
     def __enter__(self) -> "Load":
@@ -81,6 +82,7 @@ class Load:
         options = {"enable_idempotence": True, "on_delivery": lambda _, message: self.acked.append(message)}
         producers = {c: Producer(client_config(self.bootstrap, compression_type=c, **options)) for c in CODECS}
         for n in itertools.takewhile(lambda _: not self.stop_writing.is_set(), itertools.count()):
+            self.round = n
             for codec, producer in producers.items():
                 producer.produce(self.topic, f"{n:0200}", codec, n % self.PARTITIONS)
                 producer.poll(0)
@@ -93,9 +95,13 @@ class Load:
                 self.consumed += [m for m in consumer.consume(1000, 0.05) if not m.error()]
 
     def advance(self) -> None:
-        """Waits until the consumer has new records from every producer in every partition."""
-        seen, pairs = len(self.consumed), len(CODECS) * self.PARTITIONS
-        wait_for(lambda: len({(m.key(), m.partition()) for m in self.consumed[seen:]}) == pairs, "progress", DEADLINE)
+        """Waits until the consumer has records that were sent after this call, of every producer and partition."""
+        seen, sent = len(self.consumed), self.round
+
+        def streams() -> set[tuple[bytes, int]]:
+            return {(m.key(), m.partition()) for m in self.consumed[seen:] if int(m.value()) > sent}
+
+        wait_for(lambda: len(streams()) == len(CODECS) * self.PARTITIONS, "progress", DEADLINE)
 
     def __exit__(self, failure: object, *_: object) -> None:
         with self.pool, contextlib.ExitStack() as stack:
