@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "broker/fixture.h"
 #include "broker/format/compaction_entry.h"
+#include "mledger/compacted.h"
 #include "mledger/mledger.h"
 #include "mledger/places.h"
 #include "wire/compress.h"
@@ -814,6 +815,67 @@ static void test_compacted_entry_bytes_are_pulsars(void **state) // as a standal
         assert_int_equal(compaction_stored_parse(ox_buf_static(stored, n), &pos, &entry), OX_E_CORRUPT);
 }
 
+static void slow_storage(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                         struct ox_sim_place_fault *fault)
+{
+    (void)r, (void)call, (void)ledger, (void)entry;
+    fault->before_ns = 10 * OX_MS;
+}
+
+// The record must name one compacted ledger, and the store that has it. Returns true if that is `other`.
+static bool compacted_is_in(struct world *w, struct ox_sim_store *other)
+{
+    struct ox_copies all = {0};
+    assert_int_equal(ox_ml_compacted(w->t->ml, &all), OX_OK);
+    assert_int_equal(all.count, 1);
+    bool moved = strcmp(all.items[0].place, "other") == 0;
+    assert_true(ox_sim_store_has(moved ? other : w->r.store, all.items[0].physical));
+    assert_int_equal(ledgers_of(w, "compacted-ledger"), !moved);
+    ox_copies_fini(&all);
+    return moved;
+}
+
+// fault: E15
+static void test_a_switch_at_any_moment_of_a_compaction(void **state)
+{
+    (void)state;
+    unsigned finished_in[2] = {0};
+    for (uint64_t ms = 0, running = true; running; ms += 5) {
+        struct world w;
+        struct reader d;
+        struct ox_op op;
+        struct ox_sim_store *store = ox_sim_store_new(2);
+        world_init(&w);
+        w.r.factory.settings.stamps = true;
+        uint32_t other = ox_router_add(&w.r.router, ox_sim_place_new(w.r.loop, store, "other", &w.r.faults));
+        put(&w, "k1=a");
+        put(&w, "k2=b");
+        assert_int_equal(compact(&w), OX_OK);
+        put(&w, "k1=c");
+        read_open(&w, &d, "early", OX_POS_EARLIEST, false);
+        read_some(&w, &d, 1);
+        w.r.on_place = slow_storage;
+        rig_op(&w.r, &op);
+        assert_int_equal(ox_compaction_start(w.t, &op), OX_OK);
+        ox_sim_run_for(w.r.sim, ms * OX_MS);
+        running = ox_op_pending(&op);
+        ox_router_activate(&w.r.router, other);
+        ox_ml_follow(&w.r.factory);
+        assert_int_equal(rig_wait(&w.r, &op), OX_OK);
+        put(&w, "k3=d");
+        read_some(&w, &d, 100);
+        assert_string_equal(ox_str_get(&d.got), "k1=a k2=b k1=c k3=d ");
+        read_close(&w, &d);
+        finished_in[compacted_is_in(&w, store)]++;
+        ox_sim_run_for(w.r.sim, 70 * OX_SEC);
+        assert_true(compacted_is_in(&w, store));
+        assert_reads(&w, "k2=b k1=c k3=d ");
+        world_fini(&w);
+        ox_sim_store_free(store);
+    }
+    assert_true(finished_in[0] > 1 && finished_in[1] > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -837,6 +899,7 @@ int main(void)
         cmocka_unit_test(test_compacted_ledger_goes_with_its_topic),
         cmocka_unit_test(test_compacted_ledger_follows_the_active_place),
         cmocka_unit_test(test_compacted_entry_bytes_are_pulsars),
+        cmocka_unit_test(test_a_switch_at_any_moment_of_a_compaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

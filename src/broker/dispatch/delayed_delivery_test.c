@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "broker/dispatch/shared.h"
+#include "mledger/places.h"
 #include "wire/pulsar_frame.h"
 
 #define MANY 3000
@@ -408,6 +409,39 @@ static void test_delayed_spilled_entries_that_are_trimmed_are_dropped(void **sta
     world_fini(&w);
 }
 
+static void slow_storage(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                         struct ox_sim_place_fault *fault)
+{
+    (void)r, (void)ledger, (void)entry;
+    fault->before_ns = call == OX_SIM_CALL_CREATE ? 3 * OX_SEC : 10 * OX_MS;
+}
+
+// fault: E16
+static void test_delayed_come_once_and_on_time_during_a_switch(void **state)
+{
+    (void)state;
+    struct world w;
+    struct ox_sim_store *store = ox_sim_store_new(2);
+    world_init(&w, OX_SUB_SHARED);
+    w.acks = w.r.factory.settings.stamps = true;
+    for (uint64_t i = 1; i <= 50; i++)
+        send(&w, i * 200);
+    run(&w, 2000);
+    w.r.on_place = slow_storage;
+    ox_router_activate(&w.r.router, ox_router_add(&w.r.router, ox_sim_place_new(w.r.loop, store, "new", &w.r.faults)));
+    ox_ml_follow(&w.r.factory);
+    for (int i = 0; i < 50; i++) {
+        send(&w, 4000);
+        run(&w, 200);
+    }
+    run(&w, 6000);
+    for (uint64_t n = 0; n < w.sent; n++)
+        expect_in_time(&w, n);
+    assert_true(ox_sim_store_has(store, w.at[w.sent - 1].ledger) && w.at[0].ledger != w.at[w.sent - 1].ledger);
+    world_fini(&w);
+    ox_sim_store_free(store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -423,6 +457,7 @@ int main(void)
         cmocka_unit_test(test_delayed_what_is_skipped_does_not_come),
         cmocka_unit_test(test_delayed_thousands_at_random_with_unloads),
         cmocka_unit_test(test_delayed_spilled_entries_that_are_trimmed_are_dropped),
+        cmocka_unit_test(test_delayed_come_once_and_on_time_during_a_switch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
