@@ -1,11 +1,14 @@
 """Kafka groups with several brokers: the coordinator follows its bundle, and lag is right on every broker."""
 
+import contextlib
 import json
 
 import pytest
+from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 from group_clients import DEADLINE, Readers, produce
 from oxbowd import wait_for
+from records import client_config, write
 
 PARTITIONS = 8
 LOG = f"__consumer_offsets-partition-{ord('t') % 16}"  # of the group "t"
@@ -49,3 +52,15 @@ def test_a_group_survives_a_transfer_and_kill_9_without_a_rebalance(brokers, pro
         wait_for(lambda: a.metrics().get(LAG) == 10 * PARTITIONS, "the takeover", DEADLINE, 0.2)
         readers.read_to(30)
         assert (describe(a)["epoch"], describe(a)["lag"]) == (epoch, 0)
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_consumer_starts_if_its_coordinator_moves_before_it_has_read_its_offsets(brokers, protocol):
+    a, b = brokers.start(2, "kafkaGroupInitialRebalanceDelayMs=0", "loadBalancerEnabled=false")
+    write(a.bootstrap, "t", [{"value": b"first"}])
+    brokers.move(LOG, a)
+    config = client_config(a.bootstrap, group_id="t", group_protocol=protocol, auto_offset_reset="earliest")
+    with contextlib.closing(Consumer(config)) as consumer:
+        consumer.subscribe(["t"], on_assign=lambda *_: brokers.move(LOG, b))
+        message = consumer.poll(DEADLINE)
+        assert (message.error(), message.value(), brokers.owner(LOG)) == (None, b"first", b)

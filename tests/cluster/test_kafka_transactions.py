@@ -1,6 +1,6 @@
 """Kafka transactions and administration on two brokers and BookKeeper."""
 
-from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from oxbowd import wait_for
 from protocol import Connection, Error
 from records import DEADLINE, assigned, client_config, read, write
@@ -14,16 +14,6 @@ def spread(brokers, topic, members):
     by_bundle = {brokers.bundle(name): name for name in (f"{topic}-partition-{i}" for i in range(PARTITIONS))}
     for number, name in enumerate(by_bundle.values()):
         brokers.move(name, members[number % len(members)])
-
-
-def committed(consumer):
-    """None until the consumer has found a coordinator that moved: librdkafka reports that error to its caller."""
-    try:
-        return consumer.committed([TopicPartition("t", 0)], DEADLINE)
-    except KafkaException as error:
-        if error.args[0].code() != KafkaError.NOT_COORDINATOR:
-            raise
-        return None
 
 
 # fault: E21
@@ -52,7 +42,7 @@ def test_open_transactions_survive_transfers_a_switch_and_a_kill(brokers, cluste
             assert producer.flush(DEADLINE) == 0
             disturb()
             end(DEADLINE)
-            offsets.append(wait_for(lambda: committed(consumer), "the coordinator", DEADLINE, 0.1)[0].offset)
+            offsets.append(consumer.committed([TopicPartition("t", 0)], DEADLINE)[0].offset)
     assert offsets == [0, 0, 2, 3]
     Producer(client_config(second.bootstrap, transactional_id="id")).init_transactions(DEADLINE)  # awaits the markers
     found = sorted((m.partition(), m.offset(), int(m.value())) for m in read(second.bootstrap, "t", PARTITIONS))

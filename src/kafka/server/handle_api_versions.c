@@ -1,5 +1,6 @@
 // handle_api_versions.c - ApiVersions, from the registered handlers, and the answer to clients that expect SASL.
 #include <ctype.h>
+#include <string.h>
 
 #include "kafka/server/session.h"
 
@@ -33,6 +34,11 @@ static bool versions_software_is_valid(const char *text)
     return *text != 0;
 }
 
+bool ox_kafka_is_librdkafka(const struct ox_kafka_request *r)
+{
+    return r->session->librdkafka;
+}
+
 static void handle_api_versions(struct ox_kafka_request *r)
 {
     const struct oxk_api_versions_request *request = r->body;
@@ -44,6 +50,8 @@ static void handle_api_versions(struct ox_kafka_request *r)
         ox_kafka_reply(r);
         return;
     }
+    const char *software = r->version >= 3 ? request->client_software_name : "";
+    r->session->librdkafka = strstr(software, "rdkafka") || strstr(software, "confluent-kafka");
     for (size_t i = 0; i < OX_KAFKA_APIS; i++)
         if (k->routes[i].handler)
             versions_add_api(r, &ox_kafka_apis[i]);

@@ -49,6 +49,8 @@ struct ox_kafka_request {
 void ox_kafka_reply(struct ox_kafka_request *r);
 // Requires one more ox_kafka_reply before the response is encoded: call it once for each part that runs in parallel.
 void ox_kafka_defer(struct ox_kafka_request *r);
+// True if the client has introduced itself as librdkafka or as one of its bindings.
+bool ox_kafka_is_librdkafka(const struct ox_kafka_request *r);
 // count * size zeroed bytes that live as long as the request.
 void *ox_kafka_alloc(struct ox_kafka_request *r, size_t count, size_t size) __attribute__((returns_nonnull));
 // A copy of a string that lives as long as the request; NULL for NULL.

@@ -17,6 +17,7 @@ struct kafka_session {
     size_t buffered_bytes;   // in `reader` and `next`
     size_t request_bytes;    // in `requests`
     bool paused, ended;
+    bool librdkafka; // according to its ApiVersions request
     struct ox_op resume;
     struct ox_timer idle;
     uint64_t active_ns;

@@ -148,10 +148,21 @@ static void single_respond(struct ox_kafka_request *r, const struct oxk_offset_f
     }
 }
 
+// librdkafka does not repeat an OffsetFetch after these two errors, and a consumer that has just got its partitions
+// then reads nothing until the next rebalance. After a lost connection, it finds the coordinator and asks again.
+static void fetch_make_librdkafka_retry(struct group_call *c)
+{
+    c->r->disconnect |= c->error == OX_KAFKA_NOT_COORDINATOR;
+    if (c->error == OX_KAFKA_COORDINATOR_NOT_AVAILABLE)
+        c->error = OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+}
+
 static void fetch_finish(struct group_call *c)
 {
     const struct oxk_offset_fetch_request_group *in = c->in;
     struct oxk_offset_fetch_response_group *out = c->out;
+    if (ox_kafka_is_librdkafka(c->r))
+        fetch_make_librdkafka_retry(c);
     if (c->error)
         *out = (struct oxk_offset_fetch_response_group){.error_code = c->error};
     out->group_id = c->group_id;
