@@ -368,6 +368,12 @@ static void owner_lookup(struct ox_owners *o, struct ox_owner_lookup *lookup, co
     ox_owner_lookup_finish(lookup, &owner);
 }
 
+static bool owner_broker_at(const struct ox_owners *o, size_t index, struct ox_broker_info *ret)
+{
+    *ret = owner_elsewhere(o, NULL, 0).broker;
+    return index == 0;
+}
+
 static void test_former_leader_names_the_new_one(void **state)
 {
     struct kafka_world *w = *state;
@@ -376,7 +382,8 @@ static void test_former_leader_names_the_new_one(void **state)
     struct ox_kafka_call *call = kafka_send(w, 2, OX_KAFKA_API_FETCH, 16, &f.request);
     rig_settle(&w->rig);
     const struct ox_owners_ops *alone = w->rig.shard.owners.ops;
-    w->rig.shard.owners.ops = &(struct ox_owners_ops){.check = owner_elsewhere, .lookup = owner_lookup};
+    w->rig.shard.owners.ops =
+        &(struct ox_owners_ops){.check = owner_elsewhere, .lookup = owner_lookup, .broker_at = owner_broker_at};
     topic_close(ox_topic_find(&w->rig.shard, TOPIC), NULL);
     const struct oxk_fetch_response *fetched = kafka_wait(w, call);
     const struct oxk_produce_response *produced = kafka_wait(w, produce_send(w, 10, 1, 0, batch_of(&w->rig, NULL, "a")));
