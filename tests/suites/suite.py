@@ -25,6 +25,7 @@ import time
 import urllib.request
 
 import kafka_brokers
+import secured_broker
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -109,6 +110,20 @@ class Broker:
         shutil.rmtree(self.folder, ignore_errors=True)
 
 
+class SecuredBroker(Broker):
+    """The same with TLS, authentication and authorization, for the tests that a plan lists under "secured"."""
+
+    def __init__(self, build, settings):
+        need_ports(secured_broker.PORTS)
+        super().__init__(build, settings)
+
+    def grant(self):
+        headers = secured_broker.ADMIN_LOGIN | {"Content-Type": "application/json"}
+        for method, path, body in secured_broker.SETUP_CALLS:
+            url = f"http://127.0.0.1:8080/admin/v2/{path}"
+            PLAIN.open(urllib.request.Request(url, json.dumps(body).encode(), headers, method=method), timeout=30).read()
+
+
 # ---- the suites: prepare() makes it ready and returns the tests' names, run() yields (name, PASS|FAIL|SKIP, output, seconds)
 
 class Suite:
@@ -141,6 +156,10 @@ class Go(Suite):
     def names(self):
         out = command(str(self.binary), "-test.list", ".*", cwd=self.folder)
         return [line for line in out.split() if line.startswith("Test")]
+
+    def secured_settings(self, _build):
+        files = self.source / "integration-tests"
+        return secured_broker.settings(files / "certs", files / "conf/.htpasswd", files / "tokens/secret.key")
 
     def upgrade(self):
         """Debian 12's Go is too old for the client, but it can download a newer toolchain, which is a Go module."""
@@ -319,6 +338,13 @@ class Python(Suite):
         out = command(self.python, "-m", "pytest", "-q", "--collect-only", *self.plan["files"], cwd=self.tests)
         return [line for line in out.split("\n") if "::" in line]
 
+    def secured_settings(self, build):
+        key, tokens = self.work / "secret.key", (build / "oxbowctl", "tokens")
+        key.write_bytes(os.urandom(32))
+        token = command(*tokens, "create", "--secret-key", key, "--subject", "token-principal")
+        (self.tests / ".test-token.txt").write_text(token)
+        return secured_broker.settings(self.tests / "test-conf", self.tests / "test-conf/.htpasswd", key)
+
     def run(self, tests):
         report = self.work / "report.xml"
         subprocess.run([self.python, "-m", "pytest", "-q", "--timeout", "60", "--junitxml", str(report), *tests], cwd=self.tests,
@@ -406,14 +432,28 @@ def left_out(tests, plan, soak):
     return {name: why for name in tests if (why := reason_of(name, table))}
 
 
+def brokers(suite, tests, plan, build):
+    """Yields each running broker with its share of the tests."""
+    secured = [name for name in tests if re.fullmatch(plan.get("secured", ""), name)]
+    if others := [name for name in tests if name not in secured]:
+        with suite.broker(build) as broker:
+            for namespace in plan.get("namespaces", []):
+                broker.make_namespace(namespace)
+            yield broker, others
+    if secured:
+        with SecuredBroker(build, plan["settings"] | suite.secured_settings(build)) as broker:
+            broker.grant()
+            yield broker, secured
+
+
 def run(suite, plan, args):
     tests = [name for name in suite.prepare() if re.search(args.only, name)]
     skipped = left_out(tests, plan, args.soak)
     count, wrong, began = {"PASS": 0, "FAIL": 0, "SKIP": 0}, [], time.monotonic()
-    with suite.broker(args.build) as broker:
-        for namespace in plan.get("namespaces", []):
-            broker.make_namespace(namespace)
-        for name, how, output, seconds in outcomes(suite, [name for name in tests if name not in skipped], plan):
+    used = []
+    for broker, share in brokers(suite, [name for name in tests if name not in skipped], plan, args.build):
+        used.append(broker)
+        for name, how, output, seconds in outcomes(suite, share, plan):
             count[how] += 1
             bad = judge(name, how, plan)
             if args.table:
@@ -430,7 +470,7 @@ def run(suite, plan, args):
         print(f"left out {number}: {why}")
     for name in wrong:
         print(f"unexpected: {name}")
-    return bool(wrong) or broker.trouble
+    return bool(wrong) or any(broker.trouble for broker in used)
 
 
 if __name__ == "__main__":
