@@ -338,11 +338,6 @@ void tls_stream_open(struct tls_stream *s)
     stream_resume(&s->stream);
 }
 
-bool ox_tls_is_secure(const struct ox_stream *s)
-{
-    return s->secure;
-}
-
 const char *ox_tls_peer_name(const struct ox_stream *s)
 {
     return s->secure ? ((const struct tls_stream *)s)->peer_name : NULL;

@@ -57,9 +57,8 @@ const char *ox_tls_failure(const struct ox_tls *tls);
 // Publishes the metrics of a new endpoint until ox_tls_free, with `endpoint` as the value of the label of that name.
 void ox_tls_register_metrics(struct ox_tls *tls, struct ox_metrics *registry, const char *endpoint);
 
-// True if the stream is encrypted. This function and the next two take any stream.
-bool ox_tls_is_secure(const struct ox_stream *s);
-// The common name in the peer's certificate, or NULL unless that certificate was verified. Valid as long as the stream.
+// The common name in the peer's certificate, or NULL unless that certificate was verified. Valid as long as the stream,
+// which may be a plain one.
 const char *ox_tls_peer_name(const struct ox_stream *s);
 // The same for the whole subject, in the form of RFC 2253: "CN=app,O=Example".
 const char *ox_tls_peer_subject(const struct ox_stream *s);

@@ -116,7 +116,11 @@ static bool open_brokers(struct network *n, struct ox_str *why)
                      (network_plain_port(c, NETWORK_KAFKA) < 0 && c->kafkaServicePortTls >= 0);
     if (!c->brokerClientTlsEnabled && !by_certificate && !plain_off)
         return true;
-    if (strncmp(c->metadataStoreUrl, "zk:", 3) == 0 && (c->brokerServicePortTls < 0 || c->webServicePortTls < 0))
+    bool clustered = strncmp(c->metadataStoreUrl, "zk:", 3) == 0;
+    if (clustered && c->kafkaServicePortTls < 0 && network_plain_port(c, NETWORK_KAFKA) >= 0)
+        ox_warn(n->net->loop->log, "oxbowd.tls.no_kafka_port", "hint=" OX_LOG_Q,
+                "brokers call each other over TLS, so Kafka transactions across brokers need kafkaServicePortTls");
+    if (clustered && (c->brokerServicePortTls < 0 || c->webServicePortTls < 0))
         return endpoint_refuse(why, "with these settings brokers call each other over TLS, which needs both "
                                     "brokerServicePortTls and webServicePortTls");
     struct ox_tls_config config = brokers_config(c, login, by_certificate);
