@@ -4,6 +4,7 @@
 #include <string.h>
 
 static const struct decision decision_load = {.kind = DECISION_LOAD};
+static const struct decision decision_pause = {.kind = DECISION_PAUSE};
 
 static struct decision decision_answer(enum ox_err err)
 {
@@ -166,11 +167,14 @@ static struct decision decide_find(struct history *h, struct ox_schema_request *
 
 // ---- checking
 
-static enum ox_err check_definition(struct ox_schema_request *q, struct ox_schema_def **ret)
+static enum ox_err check_definition(struct history *h, struct ox_schema_request *q)
 {
+    if (h->proposed)
+        return OX_OK;
+    h->work_bytes += q->schema->data.len;
     OX_CLEANUP(ox_str_fini)
     struct ox_str cause = {0};
-    enum ox_err err = definition_new(q->schema, &cause, ret);
+    enum ox_err err = definition_new(q->schema, &cause, &h->proposed);
     if (!err && q->schema->properties.count > OX_SCHEMA_PROPERTIES_MAX) {
         ox_str_addf(&cause, "a schema may have at most %u properties", OX_SCHEMA_PROPERTIES_MAX);
         err = OX_E_TOO_BIG;
@@ -210,16 +214,17 @@ static struct decision check_versions(struct history *h, struct ox_schema_reques
         return decision_load;
     if (!all && first < h->count && version_is_identical(h->versions[first], q->schema))
         return decision_answer(OX_OK);
-    OX_CLEANUP(definition_free)
-    struct ox_schema_def *proposed = NULL;
-    enum ox_err err = check_definition(q, &proposed);
+    enum ox_err err = check_definition(h, q);
     if (!err)
         err = versions_require(h, first, &q->why);
-    h->work_bytes += history_bytes(h, first);
-    for (size_t i = h->count; !err && i > first; i--)
-        if (h->versions[i - 1]->loaded)
-            err = check_version(h->versions[i - 1], q, proposed, strategy);
-    return decision_answer(err);
+    if (err || first == h->count)
+        return decision_answer(err);
+    // Even small definitions can take a million steps to compare, so there is a pause after each pair.
+    size_t at = h->count - ++h->compared;
+    h->work_bytes = HISTORY_WORK_BYTES_MAX;
+    if (h->versions[at]->loaded)
+        err = check_version(h->versions[at], q, h->proposed, strategy);
+    return err || at == first ? decision_answer(err) : decision_pause;
 }
 
 static struct decision decide_test(struct history *h, struct ox_schema_request *q)
@@ -264,9 +269,7 @@ static struct decision decide_register(struct history *h, struct ox_schema_reque
     size_t lost = h->count;
     if (!versions_find_identical(h, q, &lost))
         return decision_load;
-    OX_CLEANUP(definition_free)
-    struct ox_schema_def *proposed = NULL;
-    enum ox_err err = q->number < 0 ? check_definition(q, &proposed) : OX_OK;
+    enum ox_err err = q->number < 0 ? check_definition(h, q) : OX_OK;
     if (err || q->number >= 0)
         return decision_answer(err);
     if (versions_want(h, h->live, h->count))
@@ -274,17 +277,20 @@ static struct decision decide_register(struct history *h, struct ox_schema_reque
     if (lost < h->count && decide_may_restore(h, q->schema))
         return (struct decision){.kind = DECISION_RESTORE, .lost = lost};
     for (size_t i = h->live; i < h->count; i++) {
-        if (h->versions[i]->loaded && version_has_fingerprint(h->versions[i], ox_schema_def_fingerprint(proposed))) {
-            q->number = h->versions[i]->number;
+        struct ox_schema_version *v = h->versions[i];
+        if (h->work_bytes >= HISTORY_WORK_BYTES_MAX)
+            return decision_pause;
+        h->work_bytes += v->loaded && !v->fingerprinted ? v->schema.data.len : 0;
+        if (v->loaded && version_has_fingerprint(v, ox_schema_def_fingerprint(h->proposed))) {
+            q->number = v->number;
             return decision_answer(OX_OK);
         }
     }
     err = versions_require(h, h->live, &q->why);
     if (!err && q->existing_only)
         return decision_refuse(q, OX_E_CONFLICT, "Schema not found and schema auto updating is disabled.");
-    if (!err)
-        err = decide_test(h, q).err;
-    return err ? decision_answer(err) : decide_append(h, q, lost);
+    struct decision test = err ? decision_answer(err) : decide_test(h, q);
+    return test.kind != DECISION_ANSWER || test.err ? test : decide_append(h, q, lost);
 }
 
 // After a failed attempt, a marker at the end is either this request's own or serves as well.

@@ -8,6 +8,7 @@ struct decision {
     enum {
         DECISION_ANSWER,  // finish the request with `err`; its results are filled in
         DECISION_LOAD,    // read the versions that are now wanted, then decide again
+        DECISION_PAUSE,   // let the event loop run, then decide again
         DECISION_APPEND,  // add a version or a deletion marker
         DECISION_RESTORE, // give the lost version at index `lost` a new ledger
         DECISION_REPLACE, // add a version and remove the lost one at index `lost`

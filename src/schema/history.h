@@ -4,6 +4,8 @@
 
 #include "schema/registry.h"
 
+#define HISTORY_WORK_BYTES_MAX (256U << 10) // parsed before the event loop may do other work
+
 // Zeroed memory is an empty history.
 struct history {
     struct ox_schema_txn txn;
@@ -12,6 +14,10 @@ struct history {
     size_t live;        // the index of the first live version; `count` if there is none
     size_t work_bytes;  // of the stored definitions that checks have parsed since the registry last paused
     struct ox_buf seen; // the node's value at the last history_update
+
+    // The progress of the running request.
+    struct ox_schema_def *proposed; // its schema, once parsed
+    size_t compared;                // the versions, from the latest back, that have passed its check
 };
 
 // Frees everything.

@@ -8,7 +8,6 @@
 
 #define WRITES_MAX 32 // failed attempts of one request
 #define BACKOFF_NS (5 * OX_MS)
-#define WORK_BYTES_MAX (256U << 10) // parsed for one batch of requests before the event loop may do other work
 #define SWEEP_INTERVAL_NS (10 * OX_SEC)
 #define SWEEP_GRACE_MS 60000U // a write that takes longer is assumed to be abandoned
 
@@ -92,6 +91,9 @@ static void subject_answer(struct subject *u, enum ox_err err, const char *what)
     struct ox_schema_request *q = subject_request(u);
     if (err && q->why.len == 0)
         ox_str_addf(&q->why, "Cannot %s schema %s: %s", what, u->id, ox_err_text(err));
+    ox_schema_def_free(u->history.proposed);
+    u->history.proposed = NULL;
+    u->history.compared = 0;
     ox_list_remove(&u->batch, &q->op.link);
     ox_op_finish(&q->op, err);
 }
@@ -99,9 +101,9 @@ static void subject_answer(struct subject *u, enum ox_err err, const char *what)
 static ox_step subject_next(struct ox_seq *s)
 {
     struct subject *u = subject_of(s);
-    if (u->history.work_bytes > WORK_BYTES_MAX) {
+    if (u->history.work_bytes >= HISTORY_WORK_BYTES_MAX) {
         u->history.work_bytes = 0;
-        ox_timer_start(&u->pause, OX_MS);
+        ox_timer_start(&u->pause, 0);
         return OX_WAIT(s, subject_next);
     }
     if (!ox_list_empty(&u->batch))
@@ -142,6 +144,7 @@ static ox_step subject_update(struct ox_seq *s)
     if (s->err)
         return subject_fail_batch(s, s->err);
     history_update(&u->history);
+    u->history.compared = 0;
     return OX_GOTO(s, subject_decide);
 }
 
@@ -153,6 +156,8 @@ static ox_step subject_decide(struct ox_seq *s)
         subject_answer(u, u->decision.err, "use");
         return OX_GOTO(s, subject_next);
     }
+    if (u->decision.kind == DECISION_PAUSE)
+        return u->registry->stopping ? subject_fail_batch(s, OX_E_SHUTDOWN) : OX_GOTO(s, subject_next);
     if (u->decision.kind != DECISION_LOAD)
         return u->decision.kind == DECISION_PURGE ? OX_GOTO(s, subject_purge) : OX_GOTO(s, subject_write);
     ox_seq_bind(s, &u->op, "schema.load");

@@ -492,6 +492,29 @@ static void test_random_faults_lose_and_leak_nothing(void **state)
     }
 }
 
+static void test_transitive_check_lets_the_loop_run_between_versions(void **state)
+{
+    struct world *w = ((struct broker *)*state)->world;
+    enum { COUNT = 40 };
+    for (int n = 0; n < COUNT; n++)
+        assert_int_equal(call(w->brokers, OX_SCHEMA_REGISTER, n), n);
+    struct call *c = call_start(w->brokers, OX_SCHEMA_REGISTER, 0);
+    c->q.strategy = OX_SCHEMA_FULL_TRANSITIVE;
+    static const char clash[] = // with the oldest version only
+        "{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"f0\",\"type\":\"long\",\"default\":0}]}";
+    ox_buf_unref(&c->schema.data);
+    c->schema.data = ox_buf_copy(clash, strlen(clash));
+    int turns = 0;
+    for (; ox_op_pending(&c->q.op); turns++)
+        assert_true(ox_sim_step(w->sim));
+    assert_true(turns >= COUNT);
+    assert_non_null(strstr(ox_str_get(&c->q.why), "against version 0 "));
+    assert_int_equal(call_end(w, c), FAILED(OX_E_CONFLICT));
+    c = call_start(w->brokers, OX_SCHEMA_REGISTER, COUNT);
+    c->q.strategy = OX_SCHEMA_FULL_TRANSITIVE;
+    assert_int_equal(call_end(w, c), COUNT);
+}
+
 #define WORLD_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -512,6 +535,7 @@ int main(void)
         WORLD_TEST(test_long_history_costs_one_read_and_is_purged_whole),
         WORLD_TEST(test_corrupt_locator_is_an_error_until_purged),
         cmocka_unit_test(test_random_faults_lose_and_leak_nothing),
+        WORLD_TEST(test_transitive_check_lets_the_loop_run_between_versions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "schema/compat/avro_int.h"
 
@@ -14,6 +15,7 @@ struct parser {
     struct avro_schema *schema;
     struct ox_str *why;
     enum ox_err err;
+    size_t aliases;
 };
 
 // Where in the definition the parser is.
@@ -30,7 +32,7 @@ __attribute__((format(printf, 3, 4))) static void parse_fail(struct parser *p, s
 {
     if (p->err != OX_OK)
         return;
-    p->err = at.depth > OX_SCHEMA_DEPTH_MAX ? OX_E_TOO_BIG : OX_E_INVALID;
+    p->err = at.depth > OX_SCHEMA_DEPTH_MAX || p->aliases > OX_SCHEMA_ALIASES_MAX ? OX_E_TOO_BIG : OX_E_INVALID;
     if (at.field)
         ox_str_addf(p->why, "field '%s' of %s: ", at.field, at.record);
     va_list args;
@@ -78,10 +80,14 @@ static void name_add_aliases(struct parser *p, struct scope at, const json_t *js
     json_t *aliases = json_object_get(json, "aliases");
     if (aliases && !json_is_array(aliases))
         parse_fail(p, at, "the aliases of '%s' are not an array", name);
-    for (size_t i = 0; i < json_array_size(aliases); i++) {
+    p->aliases += json_array_size(aliases);
+    if (p->aliases > OX_SCHEMA_ALIASES_MAX)
+        parse_fail(p, at, "the definition has more than %d aliases", OX_SCHEMA_ALIASES_MAX);
+    json_auto_t *shared = aliases ? json_string(name) : NULL;
+    for (size_t i = 0; p->err == OX_OK && i < json_array_size(aliases); i++) {
         OX_CLEANUP(ox_free_ptr)
         char *alias = name_beside(name, name_text(p, at, json_array_get(aliases, i), "an alias"));
-        json_object_set_new(table, alias, json_string(name));
+        json_object_set(table, alias, shared);
     }
 }
 
@@ -156,6 +162,7 @@ static void parse_members(struct parser *p, struct scope at, struct avro_type *t
         if (avro_member_find(type, member.name))
             parse_fail(p, at, "'%s' appears twice in the %s of %s", member.name, key, type->name);
         json_object_set_new(type->index, member.name, json_integer((json_int_t)type->count));
+        OX_ASSERT(type->members);
         type->members[type->count++] = member;
     }
 }

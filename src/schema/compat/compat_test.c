@@ -97,6 +97,21 @@ static void test_size_and_depth_are_limited(void **state)
     compare(ORDER(""), ITEM("'Order','default':{}"), "the comparison needs more than");
 }
 
+static void test_aliases_are_limited(void **state)
+{
+    (void)state;
+    for (int extra = 0; extra < 2; extra++) {
+        struct ox_str text = {0};
+        ox_str_adds(&text,
+                    "{'type':'record','name':'R','fields':[{'name':'f','type':'int','aliases':['g']}],'aliases':['a'");
+        for (int n = 2; n < OX_SCHEMA_ALIASES_MAX + extra; n++)
+            ox_str_addf(&text, ",'a%d'", n);
+        ox_str_adds(&text, "]}");
+        ox_schema_def_free(parse(OX_SCHEMA_AVRO, text.data, extra ? OX_E_TOO_BIG : OX_OK, extra ? "10000 aliases" : ""));
+        ox_str_fini(&text);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -104,6 +119,7 @@ int main(void)
         cmocka_unit_test(test_layout_and_documentation_make_no_new_version),
         cmocka_unit_test(test_invalid_definition_names_the_cause),
         cmocka_unit_test(test_size_and_depth_are_limited),
+        cmocka_unit_test(test_aliases_are_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -162,9 +162,13 @@ static void commit_plan_adoptions(struct commit *c)
     }
 }
 
-static void commit_plan_drop(struct commit *c, const char *place, int64_t physical)
+// Most ledgers are still referenced by the item at `hint`, which saves a search of the whole locator.
+static void commit_plan_drop(struct commit *c, size_t hint, const char *place, int64_t physical)
 {
-    if (txn_references(c->txn, place, physical))
+    const struct ox_locator *l = &c->txn->locator;
+    struct ox_locator near = {.items = hint < l->count ? &l->items[hint] : NULL, .count = hint < l->count};
+    if (ox_locator_references(&near, ox_router_name(c->txn->store->router, 0), place, physical) ||
+        txn_references(c->txn, place, physical))
         return;
     struct intent *i = intent_new(c->txn->id, place, physical, NULL);
     ox_list_push_back(&c->dropped, &i->link);
@@ -176,14 +180,16 @@ static void commit_plan_drops(struct commit *c)
     OX_CLEANUP(ox_locator_fini)
     struct ox_locator before = {0};
     enum ox_err err = ox_locator_decode(&before, c->txn->stored);
-    for (size_t i = 0; !err && i < before.count; i++) {
+    for (size_t i = 0, at = 0; !err && i < before.count; i++) {
         const struct ox_locator_item *item = &before.items[i];
-        commit_plan_drop(c, item->place ? item->place : ox_router_name(c->txn->store->router, 0), item->physical);
+        while (at < c->txn->locator.count && c->txn->locator.items[at].version < item->version)
+            at++;
+        commit_plan_drop(c, at, item->place ? item->place : ox_router_name(c->txn->store->router, 0), item->physical);
         for (size_t k = 0; k < item->copies.count; k++)
-            commit_plan_drop(c, item->copies.items[k].place, item->copies.items[k].physical);
+            commit_plan_drop(c, at, item->copies.items[k].place, item->copies.items[k].physical);
     }
     for (size_t i = 0; i < c->txn->abandoned.count; i++)
-        commit_plan_drop(c, c->txn->abandoned.items[i].place, c->txn->abandoned.items[i].physical);
+        commit_plan_drop(c, 0, c->txn->abandoned.items[i].place, c->txn->abandoned.items[i].physical);
 }
 
 static ox_step commit_store(struct ox_seq *s)
