@@ -430,6 +430,7 @@ static void router_close_next(struct router_closing *c)
     if (c->index < r->count) {
         ox_op_init(&c->place_op, r->loop, router_place_closed, "close place");
         ox_place_close(r->slots[c->index].place, &c->place_op);
+        r->slots[c->index].place = NULL; // its last calls may complete after it has been freed
         return;
     }
     router_free_slots(r);

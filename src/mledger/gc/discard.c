@@ -4,6 +4,8 @@
 
 #include "mledger/gc/journal.h"
 
+#define DISCARD_MOVING_NS (2 * OX_SEC) // and up to as much again
+
 struct ml_discard {
     struct ox_ml_factory *factory;
     char *place;              // name
@@ -43,17 +45,21 @@ static void discard_drained(struct ox_ml_factory *f)
         ox_op_finish(op, OX_OK);
 }
 
+static void discard_try(struct ml_discard *d)
+{
+    d->tries++;
+    ox_timer_stop(&d->pause);
+    ml_ledger_delete(d->factory, &d->del, d->where, &d->owner);
+}
+
 void ox_ml_factory_drain(struct ox_ml_factory *f, struct ox_op *op)
 {
     ox_op_begin(op);
     f->drain = op;
+    OX_LIST_EACH(&f->discards, link)
+        if (CONTAINER_OF(link, struct ml_discard, link)->tries == 0)
+            discard_try(CONTAINER_OF(link, struct ml_discard, link));
     discard_drained(f);
-}
-
-static void discard_try(struct ml_discard *d)
-{
-    d->tries++;
-    ml_ledger_delete(d->factory, &d->del, d->where, &d->owner);
 }
 
 static void discard_again(struct ox_timer *t)
@@ -112,7 +118,12 @@ static void discard_start(struct ox_ml_factory *f, const char *place, struct ox_
     ox_op_init(&d->intent.op, f->loop, discard_kept, "mledger.discard.keep");
     ox_timer_init(&d->pause, f->loop, discard_again);
     ox_list_push_back(&f->discards, &d->link);
-    discard_try(d);
+    // A delete takes several metadata writes. They must not queue ahead of those that a transfer's clients wait for.
+    const char *log = ox_kv_find(owner, "pulsar/managed-ledger");
+    if (log && !f->drain && ox_map_find_str(&f->open, log) && !ox_ml_owns(f, log))
+        ox_timer_start(&d->pause, DISCARD_MOVING_NS + ox_loop_random(f->loop) % DISCARD_MOVING_NS);
+    else
+        discard_try(d);
 }
 
 void ml_discard(struct ox_ml_factory *f, struct ox_location where, const struct ox_kv *owner)

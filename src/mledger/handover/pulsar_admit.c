@@ -45,7 +45,7 @@ static ox_step admit_start(struct ox_seq *s)
     return OX_WAIT(s, admit_record_read);
 }
 
-// A record that cannot be decoded is reported by the caller, which reads it next.
+// A record that cannot be decoded is reported by the caller, which decodes it next.
 static ox_step admit_record_read(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
@@ -54,7 +54,6 @@ static ox_step admit_record_read(struct ox_seq *s)
     struct ox_record *record = ox_record_new();
     bool offloaded = ox_record_decode(record, a->get.value) == OX_OK && ox_record_is_offloaded(record);
     ox_record_free(record);
-    ox_buf_unref(&a->get.value);
     if (offloaded)
         return admit_refuse(a, REFUSAL("the topic has ledgers offloaded to tiered storage"));
     ox_seq_bind(s, &a->load, "mledger.admit.transactions");
@@ -85,6 +84,12 @@ static ox_step admit_cursors_listed(struct ox_seq *s)
 static void admit_done(struct ox_seq *s, enum ox_err err)
 {
     struct admit *a = admit_of(s);
+    a->result->has_node = err == OX_OK && a->result->node;
+    if (a->result->has_node) {
+        a->result->node->value = ox_buf_ref(a->get.value);
+        a->result->node->stat = a->get.stat;
+    }
+    ox_buf_unref(&a->get.value);
     ox_op_finish(&a->result->op, err == OX_E_NOT_FOUND ? OX_OK : err);
     ox_free(a->path);
     ox_free(a);
@@ -94,6 +99,7 @@ void ox_ml_admit(struct ox_ml_factory *f, struct ox_ml_admit *a, const char *log
 {
     ox_op_begin(&a->op);
     a->refusal = NULL;
+    a->has_node = false;
     if (!ox_ml_may_inherit(f) || !strchr(log, '/')) {
         ox_op_finish(&a->op, OX_OK);
         return;

@@ -18,16 +18,16 @@ static void ending_done(struct ox_seq *s, enum ox_err err)
 {
     struct mledger_impl *impl = ending_impl(s);
     struct ox_op *op = impl->ending->op;
-    ml_set_state(impl->ml, OX_ML_CLOSED, ox_err_name(err));
-    ml_free(impl->ml);
+    if (err != OX_OK || !impl->ending->keep_node) {
+        ml_set_state(impl->ml, OX_ML_CLOSED, ox_err_name(err));
+        ml_free(impl->ml);
+    }
     ox_op_finish(op, err);
 }
 
 static ox_step ending_quiet(struct ox_seq *s);
 static ox_step ending_cursors(struct ox_seq *s);
 static ox_step ending_cursors_over(struct ox_seq *s);
-static ox_step ending_ledger(struct ox_seq *s);
-static ox_step ending_ledger_closed(struct ox_seq *s);
 static ox_step ending_reads(struct ox_seq *s);
 static ox_step removal_record(struct ox_seq *s);
 static ox_step removal_recorded(struct ox_seq *s);
@@ -54,10 +54,16 @@ static void ending_drop_next(struct mledger_impl *impl)
 
 static void ending_start(struct ox_mledger *ml, struct ox_op *op, bool remove)
 {
-    struct ml_ending *e = ox_malloc(sizeof *e);
+    struct ml_ending *e = ml_impl(ml)->ending;
     ox_op_begin(op);
-    OX_ASSERT(!ml_impl(ml)->ending);
-    ml_impl(ml)->ending = e;
+    if (e) {
+        OX_ASSERT(e->keep_node && !e->seq.active);
+        e->keep_node = false;
+        e->op = op;
+        ox_seq_start(&e->seq, ml->factory->loop, "mledger.emptied", remove ? removal_node : ending_last, ending_done);
+        return;
+    }
+    ml_impl(ml)->ending = e = ox_malloc(sizeof *e);
     e->impl = ml_impl(ml);
     e->op = op;
     e->remove = remove;
@@ -76,12 +82,18 @@ void ox_mledger_delete(struct ox_mledger *ml, struct ox_op *op)
     ending_start(ml, op, true);
 }
 
+void ox_mledger_empty(struct ox_mledger *ml, struct ox_op *op)
+{
+    ending_start(ml, op, true);
+    ml_impl(ml)->ending->keep_node = true;
+}
+
 // True while something of the log is under way.
 static bool ending_is_busy(const struct mledger_impl *impl)
 {
     return impl->roll.seq.active || impl->trim.seq.active || (impl->term && impl->term->seq.active) ||
            impl->writer.seq.active || !ox_list_empty(&impl->pending) || !ox_list_empty(&impl->parked) ||
-           ox_op_pending(&impl->wake) || impl->reads > 0 || impl->moves > 0;
+           ox_op_pending(&impl->wake) || impl->reads > 0 || impl->moves > 0 || ox_op_pending(&impl->ending->close.op);
 }
 
 static ox_step ending_wait(struct ox_seq *s, ox_step_fn fn, const char *name)
@@ -98,9 +110,29 @@ static ox_step ending_quiet(struct ox_seq *s)
     return OX_GOTO(s, ending_cursors);
 }
 
+static void ending_ledger_closed(struct ox_op *op)
+{
+    struct ml_ending *e = CONTAINER_OF(op, struct ml_ending, close.op);
+    OX_CRASHPOINT(op->loop, "end.after_ledger");
+    if (op->err != OX_E_UNKNOWN_OUTCOME) // recovery at the next opening finds out
+        ending_note(e, op->err);
+    ml_poke(e->impl->ml);
+}
+
+// The current ledger is closed so that the next opening finds its end without recovery. As in Pulsar, the record is not
+// written. The cursors do not depend on this, so they end meanwhile.
+static void ending_close_ledger(struct mledger_impl *impl)
+{
+    if (!impl->current || impl->fail_err != OX_OK)
+        return;
+    ox_op_init(&impl->ending->close.op, impl->ml->factory->loop, ending_ledger_closed, "mledger.end.ledger");
+    ox_ledger_close(impl->current->handle, &impl->ending->close);
+}
+
 static ox_step ending_cursors(struct ox_seq *s)
 {
     struct mledger_impl *impl = ending_impl(s);
+    ending_close_ledger(impl);
     ox_seq_bind(s, &impl->ending->step, "mledger.end.cursors");
     if (impl->ending->remove)
         ox_cursors_remove(impl->ml, &impl->ending->step);
@@ -113,29 +145,7 @@ static ox_step ending_cursors_over(struct ox_seq *s)
 {
     struct mledger_impl *impl = ending_impl(s);
     ending_note(impl->ending, s->err);
-    if (impl->ending->remove && s->err != OX_OK)
-        return OX_GOTO(s, ending_reads);
     OX_CRASHPOINT(s->loop, "end.after_cursors");
-    return OX_GOTO(s, ending_ledger);
-}
-
-// The current ledger is closed so that the next opening finds its end without recovery. The record is not written: as Pulsar does.
-static ox_step ending_ledger(struct ox_seq *s)
-{
-    struct mledger_impl *impl = ending_impl(s);
-    if (!impl->current || impl->fail_err != OX_OK)
-        return OX_GOTO(s, ending_reads);
-    ox_seq_bind(s, &impl->ending->close.op, "mledger.end.ledger");
-    ox_ledger_close(impl->current->handle, &impl->ending->close);
-    return OX_WAIT(s, ending_ledger_closed);
-}
-
-static ox_step ending_ledger_closed(struct ox_seq *s)
-{
-    struct mledger_impl *impl = ending_impl(s);
-    OX_CRASHPOINT(s->loop, "end.after_ledger");
-    if (s->err != OX_E_UNKNOWN_OUTCOME) // recovery at the next opening finds out
-        ending_note(impl->ending, s->err);
     return OX_GOTO(s, ending_reads);
 }
 
@@ -347,7 +357,7 @@ static ox_step removal_compacted_kept(struct ox_seq *s)
 static ox_step removal_node(struct ox_seq *s)
 {
     struct mledger_impl *impl = ending_impl(s);
-    if (impl->ending->first != OX_OK)
+    if (impl->ending->first != OX_OK || impl->ending->keep_node)
         return OX_GOTO(s, ending_last);
     ox_seq_bind(s, &impl->ending->del_node.op, "mledger.remove.node");
     ox_meta_del(impl->ml->factory->meta, &impl->ending->del_node, impl->ml->path, impl->ml->node_version);

@@ -97,6 +97,8 @@ static ox_step opening_admitted(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
     o->op->refusal = o->admit.refusal;
+    if (o->admit.has_node)
+        return OX_GOTO(s, opening_node_read);
     return s->err == OX_OK ? OX_GOTO(s, opening_node) : opening_fail(s, s->err);
 }
 
@@ -104,6 +106,7 @@ static ox_step opening_admit(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
     ox_seq_bind(s, &o->admit.op, "mledger.open.admit");
+    o->admit.node = &o->get;
     ox_ml_admit(opening_factory(o), &o->admit, o->ml->name);
     return OX_WAIT(s, opening_admitted);
 }

@@ -144,8 +144,12 @@ static char *walk_path(const struct walk *k, int level)
 {
     struct ox_str path = {0};
     ox_str_adds(&path, "/managed-ledgers");
-    for (int i = 0; i <= level; i++)
-        ox_str_addf(&path, "/%s", k->levels[i].list.names[k->levels[i].at]);
+    for (int i = 0; i <= level; i++) {
+        const char *name = k->levels[i].list.names[k->levels[i].at];
+        // In place of the domain, a v1 name has the third part of tenant/cluster/namespace.
+        bool v1 = i == WALK_TOPICS - 1 && strcmp(name, "persistent") != 0 && strcmp(name, "non-persistent") != 0;
+        ox_str_addf(&path, "/%s%s", name, v1 ? "/persistent" : "");
+    }
     return ox_str_take(&path);
 }
 
