@@ -75,3 +75,35 @@ def test_owner_frozen_past_its_session_acknowledges_nothing_on_waking(brokers, s
     wait_for(lambda: len(old.events("oxbowd.ready")) == 2, "the old owner joins again", 60)
     assert stored(record)["dstBroker"] == new.id
     assert payloads(new)[0] == b"before"
+
+
+@pytest.mark.parametrize("resent, epoch, closed", [(990, 1, False), (5, 1, True), (5, 0, False)])
+def test_resends_are_recognised_within_and_beyond_the_brief_scan(brokers, resent, epoch, closed):
+    """After a crash, only the last seconds of a topic are read at first. This topic has ten."""
+
+    def attach(client, epoch):
+        client.send("producer", topic=TOPIC, producer_id=1, request_id=epoch, producer_name="raw", epoch=epoch)
+        client.expect("producer_success")
+
+    def send(client, numbers):
+        for n in numbers:
+            client.send_message(1, n, b"%d" % n, metadata={"publish_time": 10**12 + 10 * n})
+
+    (owner,) = brokers.start(1, *KEEP)
+    with Connection("127.0.0.1", owner.port, timeout=60) as client:
+        client.connect()
+        attach(client, 0)
+        send(client, range(1000))
+        ids = [client.expect("send_receipt")["message_id"] for _ in range(1000)]
+    owner.kill()
+    owner.start(*brokers.settings, *KEEP)
+    with Connection("127.0.0.1", owner.port, timeout=60) as client:
+        client.connect()
+        attach(client, epoch)
+        if closed:
+            send(client, range(resent, resent + 3))
+            client.expect("close_producer")
+            attach(client, epoch + 1)
+        send(client, range(resent, 1001))
+        assert [client.expect("send_receipt")["message_id"] for _ in range(resent, 1001)][:-1] == ids[resent:]
+    assert payloads(owner) == [b"%d" % n for n in range(1001)]

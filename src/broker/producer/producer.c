@@ -220,6 +220,8 @@ static void producers_load(struct ox_topic *t, struct ox_op *op)
     if (t->handed_over || ox_kv_find(&t->ml->properties, OX_PROPERTY_OBSERVER)) { // Kafka producers need no scan
         ox_resend_postpone(t);
         load_scanned(&l->scan.op);
+    } else if (ox_owners_clustered(&t->shard->owners)) {
+        ox_resend_scan_briefly(t, &l->scan);
     } else {
         ox_resend_scan(t, &l->scan);
     }

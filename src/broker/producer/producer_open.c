@@ -257,6 +257,7 @@ static ox_step opening_drained(struct ox_seq *s)
         return OX_FINISH(s, err);
     struct ox_resend_scan *scan = o->scan;
     scan->producer = o->own_name;
+    scan->returning = o->epoch > 0;
     ox_seq_bind(s, &scan->op, "resend.scan");
     ox_resend_scan(o->topic, scan);
     return OX_WAIT(s, opening_scanned);

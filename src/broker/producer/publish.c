@@ -153,7 +153,10 @@ static void publish_done(struct publish *pub, enum ox_err err)
 
 static void publish_answered(struct ox_op *op)
 {
-    publish_done(CONTAINER_OF(op, struct publish, answer), op->err);
+    struct publish *pub = CONTAINER_OF(op, struct publish, answer);
+    if (op->err == OX_E_CANCELED && pub->producer) // the client reconnects and sends it again
+        producer_throw_out(pub->producer, OX_E_TOPIC_FENCED);
+    publish_done(pub, op->err);
 }
 
 static void publish_appended(struct ox_topic_append *a, enum ox_err err)
@@ -192,6 +195,11 @@ static bool publish_is_resend(struct ox_producer *p, const struct ox_send *send)
     key.name = p->name; // a copy that another producer forwards is not a re-send
     key.name_len = strlen(p->name);
     key.sequence_id = send->sequence_id;
+    if (!ox_resend_covers(t, &key)) {
+        p->failed = true;
+        publish_answer(publish_new(p, send), OX_E_CANCELED);
+        return true;
+    }
     if (!ox_resend_find(t->producer.resend, &key, &pos) || ox_pos_cmp(pos, p->resent) <= 0)
         return false;
     p->resent = pos;

@@ -58,8 +58,8 @@ void ox_resend_free(struct ox_resend *r)
 {
     if (!r)
         return;
-    OX_MAP_EACH(&r->vouched, n) {
-        ox_map_remove(&r->vouched, n);
+    OX_MAP_EACH(&r->names, n) {
+        ox_map_remove(&r->names, n);
         ox_free(CONTAINER_OF(n, struct resend_name, node));
     }
     ox_free(r->slots);
@@ -111,5 +111,5 @@ size_t ox_resend_count(const struct ox_resend *r)
 
 uint64_t ox_resend_bytes(const struct ox_resend *r)
 {
-    return r->cap * sizeof *r->slots;
+    return r->cap * sizeof *r->slots + r->name_bytes;
 }

@@ -50,6 +50,7 @@ uint64_t ox_resend_bytes(const struct ox_resend *r);
 struct ox_resend_scan {
     struct ox_op op;
     const char *producer;             // in: the one that may resend, or NULL for any
+    bool returning;                   // in: it has reconnected, so its sequence ids and its clock go on
     struct ox_topic *topic;           // private
     struct ox_ml_read read;           // private
     struct ox_pos end, stop;          // private: the newest entry to look at; the newest one not to look at
@@ -58,11 +59,19 @@ struct ox_resend_scan {
     uint64_t newest_ms, chunk_ms;     // private: publish times, of all and of the entries being read
     uint64_t entries, bytes;          // private: read so far
     uint64_t damaged;                 // private
+    uint64_t oldest_ms;               // private: publish time
+    bool brief, inherited;            // private: only the last seconds; now reading from before the load
+    struct ox_list followers;         // private: scans that wait for this one
 };
 void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *op);
 // Replaces the scan at the load of a topic that was handed over. The previous owner's entries are read only if a
 // producer attaches that it did not vouch for.
 void ox_resend_postpone(struct ox_topic *t);
+// Replaces the scan at a load in a cluster, where a takeover would flood the bookies with reads. It reads the last few
+// seconds, which is enough for a busy producer that returns. Any other causes the rest to be read when it attaches.
+void ox_resend_scan_briefly(struct ox_topic *t, struct ox_resend_scan *op);
+// False if the send may be stored in entries that the brief scan has not read. The producer must then attach again.
+bool ox_resend_covers(struct ox_topic *t, const struct ox_resend_key *key);
 // The previous owner has seen this producer receive all its receipts, so it will not resend any of those entries.
 void ox_resend_vouch(struct ox_topic *t, const char *producer);
 // Drops a table that is too old to be of use; called now and then.

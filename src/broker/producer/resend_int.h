@@ -16,6 +16,10 @@ struct resend_slot {
 
 struct resend_name {
     struct ox_map_node node;
+    bool vouched; // it has the receipts for all of the previous owner's entries
+    // Otherwise, its first entry and its latest publish time in the brief scan.
+    struct ox_pos first;
+    uint64_t first_sequence_id, first_ms, latest_ms;
     char name[];
 };
 
@@ -25,7 +29,10 @@ struct ox_resend {
     struct ox_pos upto;  // the log's end has been read up to here
     uint64_t scanned_ns; // when
     bool partial;        // the previous owner's entries have not been read
-    struct ox_map vouched; // while partial: the producers that have the receipts for all of those
+    struct ox_pos inherited;           // while partial: the last of those
+    struct ox_map names;               // while partial: the producers that may do without them
+    struct ox_resend_scan *completing; // the scan that reads them, or NULL
+    uint64_t name_bytes;
     uint64_t charged;    // bytes counted in shard->producer.resend_bytes
 };
 

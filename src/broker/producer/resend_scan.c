@@ -5,12 +5,48 @@
 #include "broker/format/entry.h"
 #include "broker/producer/resend_int.h"
 
-#define VOUCHED_MAX 10000u // producers of one topic; the others cause a scan
+#define NAMES_MAX 10000u // producers of one topic; the others cause a scan
+#define BRIEF_MS 2500u   // of publish time
+#define BRIEF_PRODUCER_MS (2 * (uint64_t)OX_RESEND_REPEAT_MS) // a producer whose entries in it span less causes a scan
 #define CHUNK_ENTRIES 256u
 #define CHUNK_BYTES (1024u * 1024)
 
+static void scan_start(struct ox_resend_scan *scan);
 static void scan_chunk(struct ox_resend_scan *scan);
 static void scan_read(struct ox_resend_scan *scan);
+
+static struct resend_name *name_find(const struct ox_resend *r, const void *name, size_t len)
+{
+    struct ox_map_node *node = len ? ox_map_find(&r->names, name, len) : NULL;
+    return node ? CONTAINER_OF(node, struct resend_name, node) : NULL;
+}
+
+// NULL at a limit.
+static struct resend_name *name_add(struct ox_resend *r, const void *name, size_t len)
+{
+    struct resend_name *n = name_find(r, name, len);
+    if (n || len == 0 || len > OX_CLIENT_NAME_BYTES_MAX || ox_map_count(&r->names) == NAMES_MAX)
+        return n;
+    n = ox_malloc(sizeof *n + len);
+    n->first = (struct ox_pos){INT64_MAX, 0};
+    memcpy(n->name, name, len);
+    ox_map_put(&r->names, &n->node, n->name, len);
+    r->name_bytes += sizeof *n + len;
+    return n;
+}
+
+static void name_note(struct ox_resend *r, const struct ox_resend_key *key, struct ox_pos pos)
+{
+    struct resend_name *n = name_add(r, key->name, key->name_len);
+    if (!n)
+        return;
+    n->latest_ms = OX_MAX(n->latest_ms, key->publish_ms);
+    if (ox_pos_cmp(pos, n->first) < 0) {
+        n->first = pos;
+        n->first_sequence_id = key->sequence_id;
+        n->first_ms = key->publish_ms;
+    }
+}
 
 static bool scan_topic_serves(const struct ox_topic *t)
 {
@@ -29,10 +65,21 @@ static void scan_finish(struct ox_resend_scan *scan, enum ox_err err)
         r->charged = ox_resend_bytes(r);
         r->scanned_ns = ox_now_ns(t->shard->loop);
         r->upto = err ? r->upto : scan->end;
-        r->partial &= err || !ox_pos_equal(scan->stop, OX_POS_EARLIEST);
+        r->partial &= err || scan->brief || !(scan->inherited || r->completing == scan);
+        r->completing = r->completing == scan ? NULL : r->completing;
     }
+    if (r && err && scan->brief) // what it has read may have a gap
+        OX_MAP_EACH(&r->names, node)
+            CONTAINER_OF(node, struct resend_name, node)->latest_ms = 0;
     if (r && r->count == 0 && !r->partial && err == OX_OK)
         ox_resend_drop(t); // after a failure the log's end must stay: the next producer's scan reads it
+    for (struct ox_link *l; (l = ox_list_pop_front(&scan->followers));) {
+        struct ox_resend_scan *follower = CONTAINER_OF(l, struct ox_resend_scan, op.link);
+        if (err)
+            ox_op_finish(&follower->op, err);
+        else
+            scan_start(follower);
+    }
     ox_op_finish(&scan->op, err);
 }
 
@@ -62,6 +109,9 @@ static void scan_note(struct ox_resend_scan *scan, const struct ox_entry *entry)
         return;
     ox_resend_add(scan->topic->producer.resend, &key, entry->pos);
     scan->chunk_ms = OX_MAX(scan->chunk_ms, key.publish_ms);
+    scan->oldest_ms = OX_MIN(scan->oldest_ms, key.publish_ms);
+    if (scan->brief)
+        name_note(scan->topic->producer.resend, &key, entry->pos);
 }
 
 // A bookie cluster that the topic has left may be gone for good. Producers wait for it as long as trimming waits for them.
@@ -150,6 +200,30 @@ static bool scan_is_enough(const struct ox_resend_scan *scan)
     return old || scan->entries >= OX_RESEND_ENTRIES_MAX || scan->bytes >= OX_RESEND_BYTES_MAX;
 }
 
+// Reads from the end of a ledger back to `stop`.
+static void scan_range(struct ox_resend_scan *scan, int64_t ledger, struct ox_pos stop)
+{
+    scan->entries = scan->bytes = scan->newest_ms = scan->chunk_ms = 0;
+    scan->oldest_ms = UINT64_MAX;
+    scan->ledger = ledger + 1;
+    scan->first = 0;
+    scan->stop = stop;
+    scan_chunk(scan);
+}
+
+// The entries from before the load have limits of their own, so that later ones cannot push them out of reach.
+static void scan_range_over(struct ox_resend_scan *scan)
+{
+    const struct ox_resend *r = scan->topic->producer.resend;
+    scan->brief = false; // it has read all that a full scan would
+    if (r->completing != scan || scan->inherited) {
+        scan_finish(scan, OX_OK);
+        return;
+    }
+    scan->inherited = true;
+    scan_range(scan, r->inherited.ledger, OX_POS_EARLIEST);
+}
+
 // The next chunk: what stands before the one that was read.
 static void scan_chunk(struct ox_resend_scan *scan)
 {
@@ -163,6 +237,10 @@ static void scan_chunk(struct ox_resend_scan *scan)
     }
     int64_t stop = l && l->where.id == scan->stop.ledger ? scan->stop.entry + 1 : 0;
     if (!l || l->where.id < scan->stop.ledger || end <= stop || scan_is_enough(scan)) {
+        scan_range_over(scan);
+        return;
+    }
+    if (scan->brief && scan->newest_ms > scan->oldest_ms && scan->newest_ms - scan->oldest_ms >= BRIEF_MS) {
         scan_finish(scan, OX_OK);
         return;
     }
@@ -196,29 +274,39 @@ void ox_resend_postpone(struct ox_topic *t)
         return;
     resend_begin(t);
     t->producer.resend->partial = true;
-    t->producer.resend->upto = t->ml->last;
+    t->producer.resend->upto = t->producer.resend->inherited = t->ml->last;
 }
 
 void ox_resend_vouch(struct ox_topic *t, const char *producer)
 {
     struct ox_resend *r = t->producer.resend;
-    size_t len = strlen(producer);
-    if (!r || !r->partial || len > OX_CLIENT_NAME_BYTES_MAX || ox_map_count(&r->vouched) == VOUCHED_MAX ||
-        ox_map_find_str(&r->vouched, producer))
-        return;
-    struct resend_name *n = ox_malloc(sizeof *n + len + 1);
-    memcpy(n->name, producer, len + 1);
-    ox_map_put_str(&r->vouched, &n->node, n->name);
+    struct resend_name *n = r && r->partial ? name_add(r, producer, strlen(producer)) : NULL;
+    if (n)
+        n->vouched = true;
 }
 
-void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *scan)
+// A producer's entries are stored in order. If an earlier one has been read, so has this one, and so has any repeat.
+bool ox_resend_covers(struct ox_topic *t, const struct ox_resend_key *key)
 {
-    ox_op_begin(&scan->op);
-    scan->topic = t;
-    scan->damaged = scan->entries = scan->bytes = scan->newest_ms = scan->chunk_ms = 0;
+    const struct ox_resend *r = t->producer.resend;
+    struct resend_name *n = r->partial ? name_find(r, key->name, key->name_len) : NULL;
+    if (!n || n->vouched || (n->first_sequence_id < key->sequence_id && n->first_ms + OX_RESEND_REPEAT_MS < key->publish_ms))
+        return true;
+    n->latest_ms = 0;
+    return false;
+}
+
+static bool scan_needs_inherited(const struct ox_resend_scan *scan, const struct ox_resend *r)
+{
+    const struct resend_name *n = scan->producer ? name_find(r, scan->producer, strlen(scan->producer)) : NULL;
+    bool busy = n && scan->returning && n->latest_ms > n->first_ms + BRIEF_PRODUCER_MS;
+    return r->partial && !busy && !(n && n->vouched);
+}
+
+static void scan_start(struct ox_resend_scan *scan)
+{
+    struct ox_topic *t = scan->topic;
     scan->end = t->ml->last;
-    scan->ledger = scan->end.ledger + 1;
-    scan->first = 0;
     if (t->shard->config.resend_ns == 0) {
         ox_op_finish(&scan->op, OX_OK);
         return;
@@ -234,10 +322,39 @@ void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *scan)
     if (!t->producer.resend)
         resend_begin(t);
     t->producer.resend->scanned_ns = ox_now_ns(t->shard->loop); // it does not expire under the scan
-    const struct ox_resend *r = t->producer.resend;
-    bool vouched = scan->producer && ox_map_find_str(&r->vouched, scan->producer);
-    scan->stop = r->partial && !vouched ? OX_POS_EARLIEST : r->upto;
-    scan_chunk(scan);
+    struct ox_resend *r = t->producer.resend;
+    if (scan->brief) {
+        r->partial = scan->inherited = true;
+        r->inherited = r->upto = scan->end;
+    } else if (scan_needs_inherited(scan, r)) {
+        if (r->completing) {
+            ox_list_push_back(&r->completing->followers, &scan->op.link);
+            return;
+        }
+        r->completing = scan;
+    }
+    scan_range(scan, scan->end.ledger, scan->brief ? OX_POS_EARLIEST : r->upto);
+}
+
+static void scan_begin(struct ox_topic *t, struct ox_resend_scan *scan, bool brief)
+{
+    ox_op_begin(&scan->op);
+    ox_list_init(&scan->followers);
+    scan->topic = t;
+    scan->damaged = 0;
+    scan->brief = brief;
+    scan->inherited = false;
+    scan_start(scan);
+}
+
+void ox_resend_scan(struct ox_topic *t, struct ox_resend_scan *scan)
+{
+    scan_begin(t, scan, false);
+}
+
+void ox_resend_scan_briefly(struct ox_topic *t, struct ox_resend_scan *scan)
+{
+    scan_begin(t, scan, true);
 }
 
 void ox_resend_drop(struct ox_topic *t)
