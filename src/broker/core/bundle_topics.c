@@ -56,6 +56,8 @@ static void closing_advance(struct bundle_closing *all)
 static void closing_topic_closed(struct ox_op *op)
 {
     struct bundle_closing *all = CONTAINER_OF(op, struct topic_closing, op)->all;
+    if (all->caller && !all->caller->unclean && op->err != OX_E_NOT_OWNER) // that is a deletion that gave way
+        all->caller->unclean = op->err;
     all->running--;
     closing_advance(all);
 }

@@ -29,6 +29,7 @@ struct topic_impl {
     bool close_wanted;                               // close as soon as it is loaded
     bool waiting;                                    // the close waits for appends and pins
     enum ox_err close_err;
+    struct ox_mledger *emptied; // the log, once a deletion has taken it from the topic
 };
 
 // Changes the state; the transition is asserted.

@@ -14,7 +14,7 @@ static ox_step close_log_closed(struct ox_seq *s)
 
 static ox_step close_log(struct topic_impl *impl)
 {
-    struct ox_mledger *ml = impl->topic->ml;
+    struct ox_mledger *ml = impl->emptied ? impl->emptied : impl->topic->ml;
     if (!ml)
         return OX_FINISH(&impl->seq, impl->close_err);
     impl->topic->ml = NULL;
@@ -27,11 +27,32 @@ static ox_step close_log(struct topic_impl *impl)
     return OX_WAIT(&impl->seq, close_log_closed);
 }
 
-static ox_step close_features_deleted(struct ox_seq *s)
+static ox_step close_purge(struct ox_seq *s)
 {
     struct topic_impl *impl = close_of(s);
     impl->close_err = s->err;
-    return !s->err && hooks_wait(impl, HOOK(delete)) ? OX_WAIT(s, close_features_deleted) : close_log(impl);
+    return !s->err && hooks_wait(impl, HOOK(purge)) ? OX_WAIT(s, close_purge) : close_log(impl);
+}
+
+static ox_step close_emptied(struct ox_seq *s)
+{
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, close_purge);
+}
+
+// No message may outlive its schema or its policies, and no new topic may inherit them. They are therefore purged after
+// the messages, and before the node that makes the topic exist.
+static ox_step close_delete(struct ox_seq *s)
+{
+    struct topic_impl *impl = close_of(s);
+    if (!s->err && hooks_wait(impl, HOOK(delete)))
+        return OX_WAIT(s, close_delete);
+    if (s->err || !impl->topic->ml)
+        return OX_GOTO(s, close_purge);
+    impl->emptied = impl->topic->ml;
+    impl->topic->ml = NULL;
+    ox_seq_bind(s, &impl->op, "mledger.empty");
+    ox_mledger_empty(impl->emptied, &impl->op);
+    return OX_WAIT(s, close_emptied);
 }
 
 static ox_step close_features(struct ox_seq *s)
@@ -42,9 +63,8 @@ static ox_step close_features(struct ox_seq *s)
         ox_warn(t->shard->log, "topic.close.hook.failed", "topic=%s error=%s", t->name.full, ox_err_name(s->err));
     if (hooks_wait(impl, HOOK(close)))
         return OX_WAIT(s, close_features);
-    if (t->state == OX_TOPIC_DELETING && hooks_wait(impl, HOOK(delete)))
-        return OX_WAIT(s, close_features_deleted);
-    return close_log(impl);
+    s->err = OX_OK;
+    return t->state == OX_TOPIC_DELETING ? OX_GOTO(s, close_delete) : close_log(impl);
 }
 
 // Attaching clients see the state and give up. The receipts of appends in flight leave before producers are closed.

@@ -33,6 +33,10 @@ static void deletion_revoked(struct ox_op *op)
 static void deletion_closed(struct ox_op *op)
 {
     struct deletion *d = CONTAINER_OF(op, struct deletion, close);
+    if (op->err == OX_E_NOT_OWNER) { // the bundle is moving, and its next owner finishes the deletion
+        deletion_start(d);
+        return;
+    }
     if (op->err || !d->shard->auth) {
         deletion_finish(d, op->err);
         return;

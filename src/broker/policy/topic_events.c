@@ -119,9 +119,21 @@ static ox_step events_read_done(struct ox_seq *s)
     return OX_GOTO(s, events_read);
 }
 
+// Tells the other brokers about events that a client wrote. If the running update has signalled, their fetches are
+// queued behind it and will see these events too.
+static void events_announce(struct topic_events *e)
+{
+    struct ox_link *head = ox_list_first(&e->updates);
+    bool covered = e->loading || (head && CONTAINER_OF(head, struct ox_topic_policies_update, link)->signalled);
+    if (!covered && ox_pos_cmp(e->topic->ml->last, e->signalled) > 0 && ox_peers_exist(e->scope->shard))
+        replica_signal_late(e->scope);
+    e->signalled = e->topic->ml->last;
+}
+
 static ox_step events_read(struct ox_seq *s)
 {
     struct topic_events *e = events_of(s);
+    events_announce(e);
     if (ox_pos_cmp(e->next, e->topic->ml->last) > 0)
         return OX_FINISH(s, OX_OK);
     e->read_view = events_view(e);
@@ -186,8 +198,7 @@ static void events_follow(struct topic_events *e, struct ox_topic *t)
 static void events_woken(struct ox_ml_waiter *w)
 {
     struct topic_events *e = CONTAINER_OF(w, struct topic_events, waiter);
-    if (ox_list_empty(&e->updates) && ox_peers_exist(e->scope->shard)) // a client has written the event
-        replica_signal_late(e->scope);
+    events_announce(e);
     if (e->topic->state == OX_TOPIC_OPEN)
         events_follow(e, e->topic);
 }
@@ -387,5 +398,5 @@ const struct scope_source topic_events_source = {topic_events_load, topic_events
 const struct ox_topic_hooks policy_hooks = {
     .opened = topic_events_opened,
     .closing = topic_events_closing,
-    .delete = topic_policies_forget,
+    .purge = topic_policies_forget,
 };

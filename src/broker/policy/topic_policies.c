@@ -8,6 +8,9 @@
 #include "broker/policy/topic_events.h"
 #include "broker/schema/schemas.h"
 
+#define FORGET_CHECK_NS (5 * OX_MS)
+#define FORGET_TRIES 5U
+
 // ---- reading
 
 static void get_done(struct ox_op *op)
@@ -173,6 +176,7 @@ static ox_step update_signalled(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     ox_free(u->signal.path);
+    u->signalled = true;
     return OX_GOTO(s, update_register_schema);
 }
 
@@ -272,7 +276,7 @@ void ox_topic_policies_update(struct ox_shard *sh, struct ox_topic_policies_upda
     char *base = ox_topic_name_base(name);
     u->shard = sh;
     u->scope.scope = NULL;
-    u->pinned = u->stored = false;
+    u->pinned = u->stored = u->signalled = false;
     u->link = (struct ox_link){0};
     if (ox_topic_name_parse(&u->name, base) != OX_OK)
         ox_topic_name_copy(&u->name, name);
@@ -297,18 +301,44 @@ void topic_policies_export(struct ox_shard *sh, struct ox_topic_policies_update 
 
 struct forget {
     struct ox_topic_policies_update update;
-    struct ox_topic *topic;
-    struct ox_op *op;
+    struct ox_topic *topic; // held
+    struct ox_op *op;       // NULL once the deletion no longer waits
+    struct ox_timer check;
+    unsigned tries;
 };
 
 static void forget_done(struct ox_op *op)
 {
     struct forget *f = CONTAINER_OF(op, struct forget, update.op);
-    const struct ox_topic *t = f->topic;
-    if (op->err)
+    struct ox_topic *t = f->topic;
+    if (op->err == OX_E_TOPIC_FENCED && !f->update.only_here && ++f->tries < FORGET_TRIES) { // the events' log closed
+        ox_topic_policies_update(t->shard, &f->update, &t->name);
+        return;
+    }
+    if (op->err && !f->update.only_here)
         ox_warn(t->shard->log, "topic.policies.kept", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
-    ox_op_finish(f->op, OX_OK);
+    bool moving = op->err && t->name.domain == OX_DOMAIN_PERSISTENT && !ox_owner_is_local(&t->shard->owners, &t->name);
+    if (f->op)
+        ox_op_finish(f->op, moving ? OX_E_NOT_OWNER : OX_OK);
+    ox_timer_stop(&f->check);
+    shard_work_end(t->shard);
+    ox_topic_put(t);
     ox_free(f);
+}
+
+// A transfer waits for the topic, and the removal may wait for that transfer. The next owner repeats the deletion of a
+// persistent topic. It knows nothing of a non-persistent one, whose removal therefore goes on in the background.
+static void forget_check(struct ox_timer *timer)
+{
+    struct forget *f = CONTAINER_OF(timer, struct forget, check);
+    const struct ox_topic *t = f->topic;
+    if (ox_owner_is_local(&t->shard->owners, &t->name)) {
+        ox_timer_start(timer, FORGET_CHECK_NS);
+        return;
+    }
+    f->update.only_here = t->name.domain == OX_DOMAIN_PERSISTENT;
+    ox_op_finish(f->op, f->update.only_here ? OX_E_NOT_OWNER : OX_OK);
+    f->op = NULL;
 }
 
 // A topic that is created again starts without policies. Those of a partition belong to its partitioned topic.
@@ -319,6 +349,10 @@ void topic_policies_forget(struct ox_topic *t, struct ox_op *op)
     struct forget *f = ox_malloc(sizeof *f);
     f->topic = t;
     f->op = op;
+    ox_topic_hold(t);
+    shard_work_begin(t->shard);
+    ox_timer_init(&f->check, t->shard->loop, forget_check);
+    ox_timer_start(&f->check, FORGET_CHECK_NS);
     ox_op_begin(op);
     ox_op_init(&f->update.op, t->shard->loop, forget_done, "topic.policies.remove");
     ox_topic_policies_update(t->shard, &f->update, &t->name);
