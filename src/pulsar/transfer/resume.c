@@ -110,7 +110,8 @@ void resume_advance(struct group *g)
     OX_LIST_EACH(&g->clients, l)
         if (ox_op_pending(&PARKED_OF(l)->reattach))
             return;
-    struct ox_subscription *sub = g->subscription ? ox_subscription_find(g->get.topic, g->subscription) : NULL;
+    bool open = g->get.topic->state == OX_TOPIC_OPEN;
+    struct ox_subscription *sub = open && g->subscription ? ox_subscription_find(g->get.topic, g->subscription) : NULL;
     if (sub)
         resume_deliveries(g, sub);
     OX_LIST_EACH(&g->clients, l)

@@ -208,6 +208,7 @@ static void transfer_advance(struct ox_op *op)
         return;
     ox_timer_stop(&x->tick);
     x->handover->topics = x->close.closed;
+    x->handover->close_err = x->close.unclean;
     ox_op_finish(x->step, x->err);
     x->step = NULL;
     if (x->phase > TRANSFER_HOLDING) {
@@ -300,9 +301,17 @@ static void step_complete(struct ox_handover *h)
     x->relink = !link_conn(x) || !link_is_current(x);
 }
 
+// The bundle is leaving after all. Topics that have reopened must not serve until the slowest load has ended.
+static void step_cancel_resume(struct ox_op *op)
+{
+    op->cancel = NULL;
+    step_close_topics(CONTAINER_OF(op, struct ox_handover, op)->state);
+}
+
 static void step_resume(struct ox_handover *h)
 {
     step_begin(h, TRANSFER_RESUMING);
+    h->op.cancel = step_cancel_resume;
 }
 
 // Parked clients are dismissed at once. The others first get the receipts of their sends in flight.
@@ -345,7 +354,8 @@ static bool transfer_session_permitted(struct session *s)
 
 void ox_pulsar_transfers_enable(struct ox_pulsar *p)
 {
-    static const struct session_transfer_ops ops = {hold_command, receive_command, transfer_session_ended, transfer_session_permitted};
+    static const struct session_transfer_ops ops = {hold_command, receive_command, transfer_session_ended,
+                                                    transfer_session_permitted};
     p->transfer = &ops;
     p->shard->handover_ctx = p;
 }

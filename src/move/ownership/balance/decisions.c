@@ -29,7 +29,7 @@ static bool bundle_can_leave(struct ox_balancer *b, const struct ox_bundle_view 
 {
     size_t count;
     OX_CLEANUP(ox_free_ptr)
-    struct ox_broker_view *brokers = ox_ownership_brokers(b->ownership, &count);
+    struct ox_broker_view *brokers = ox_ownership_members(b->ownership, &count);
     for (size_t i = 0; i < count; i++)
         if (!brokers[i].draining && strcmp(brokers[i].info.id, bundle->owner) != 0 &&
             !b->placer.forbids(&b->placer, bundle->ns, bundle->range, brokers[i].info.id))
@@ -173,6 +173,20 @@ static void shed_cycle(struct ox_timer *timer)
 
 // ---- isolation
 
+// The verdict is the same for all bundles of a namespace on one broker, so `verdicts` remembers it.
+static bool isolation_evicts(struct ox_balancer *b, const struct ox_bundle_view *bundle, json_t *verdicts)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *key = ox_asprintf("%s/%s", bundle->ns, bundle->owner);
+    if (!json_object_get(verdicts, key)) {
+        const char *scope = node_json_text(placement_isolation(b, bundle->ns), "unload_scope");
+        bool evicts = (!scope || strcmp(scope, "none") != 0) && !placement_admits(b, bundle->ns, bundle->owner) &&
+                      bundle_can_leave(b, bundle);
+        json_object_set_new_nocheck(verdicts, key, json_boolean(evicts));
+    }
+    return json_is_true(json_object_get(verdicts, key));
+}
+
 static void isolation_enforce(struct ox_timer *timer)
 {
     struct ox_balancer *b = CONTAINER_OF(timer, struct ox_balancer, isolation_timer);
@@ -181,13 +195,10 @@ static void isolation_enforce(struct ox_timer *timer)
     size_t count;
     OX_CLEANUP(ox_free_ptr)
     struct ox_bundle_view *bundles = ox_ownership_bundles(b->ownership, NULL, &count);
-    for (const struct ox_bundle_view *bundle = bundles; bundle < bundles + count; bundle++) {
-        if (bundle->state != OX_BUNDLE_OWNED || placement_admits(b, bundle->ns, bundle->owner))
-            continue;
-        const char *scope = node_json_text(placement_isolation(b, bundle->ns), "unload_scope");
-        if ((!scope || strcmp(scope, "none") != 0) && bundle_can_leave(b, bundle))
+    json_auto_t *verdicts = json_object();
+    for (const struct ox_bundle_view *bundle = bundles; bundle < bundles + count; bundle++)
+        if (bundle->state == OX_BUNDLE_OWNED && isolation_evicts(b, bundle, verdicts))
             actions_add(b, bundle, "Isolation");
-    }
     actions_run(b);
 }
 

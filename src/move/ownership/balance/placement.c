@@ -77,7 +77,7 @@ static bool isolation_fails_over(const struct ox_balancer *b, const json_t *poli
     size_t count;
     double available = 0, usage_max = isolation_parameter(policy, "usage_threshold") / 100;
     OX_CLEANUP(ox_free_ptr)
-    struct ox_broker_view *brokers = ox_ownership_brokers(b->ownership, &count);
+    struct ox_broker_view *brokers = ox_ownership_members(b->ownership, &count);
     for (size_t i = 0; i < count; i++)
         available += !brokers[i].draining && broker_usage(b, brokers[i].info.id) < usage_max &&
                      ox_isolation_names_broker(json_object_get(policy, "primary"), brokers[i].info.id);
@@ -178,6 +178,7 @@ static size_t placement_choose(struct ox_bundle_placer *p, const char *ns, struc
 {
     (void)range;
     struct ox_balancer *b = CONTAINER_OF(p, struct ox_balancer, placer);
+    OX_ASSERT(count > 0);
     double average = 0;
     for (size_t i = 0; i < count; i++)
         average += broker_usage(b, candidates[i].info.id) / (double)count;
@@ -209,7 +210,7 @@ static const char *placement_forbids(struct ox_bundle_placer *p, const char *ns,
     size_t count;
     struct rank rank = rank_by_group(b, ns, broker);
     OX_CLEANUP(ox_free_ptr)
-    struct ox_broker_view *others = ox_ownership_brokers(b->ownership, &count);
+    struct ox_broker_view *others = ox_ownership_members(b->ownership, &count);
     for (size_t i = 0; i < count; i++)
         if (!others[i].draining && rank_is_better(rank_by_group(b, ns, others[i].info.id), rank, RIVALS_ON_BROKER) &&
             placement_admits(b, ns, others[i].info.id))

@@ -108,6 +108,9 @@ static void departure_record(struct departure *d)
         outcome = MOVE_INTERRUPTED;
     times_ns[MOVE_TOTAL] = d->lap_ns - d->began_ns;
     times_ns[MOVE_PAUSE] = d->handover.pause_ns ? d->handover.pause_ns : times_ns[MOVE_TOTAL] - times_ns[MOVE_WARM_UP];
+    if (!d->error && d->handover.close_err)
+        d->error = ox_asprintf("a topic did not close cleanly, so messages may be redelivered: %s",
+                               ox_err_text(d->handover.close_err));
     bundle_move_end(d->move, outcome, &d->handover, d->error);
 }
 
@@ -173,6 +176,11 @@ static void transfer_advance(struct departure *d)
     }
 }
 
+bool departure_resumes_in_vain(const struct channel_bundle *b)
+{
+    return b->departure && b->departure->step == DEPARTURE_RESUME && !channel_bundle_is_mine(b);
+}
+
 void departure_advance(struct channel_bundle *b)
 {
     const struct ox_ownership *o = b->ns->ownership;
@@ -188,4 +196,6 @@ void departure_advance(struct channel_bundle *b)
     }
     if (b->departure && b->departure->step <= DEPARTURE_RELEASE)
         transfer_advance(b->departure);
+    else if (departure_resumes_in_vain(b))
+        ox_op_cancel(&b->departure->handover.op);
 }

@@ -72,7 +72,7 @@ static enum ox_err waiter_advance(struct waiter *w, struct ox_owner *owner)
         return OX_OK;
     if (o->phase == OWNERSHIP_LEFT)
         return OX_E_SHUTDOWN;
-    if (o->suspended)
+    if (o->suspended || (b && departure_resumes_in_vain(b)))
         return OX_E_NOT_OWNER;
     if (b && b->damaged)
         return OX_E_CORRUPT;

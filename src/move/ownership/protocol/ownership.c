@@ -21,9 +21,9 @@ static void namespace_advance(struct channel_ns *ns)
         return;
     }
     if (o->leads && ns->had_records && ns->err == OX_E_NAMESPACE_NOT_FOUND) {
-        struct view_write *w = view_write_new(o, &o->channel, ns->name, NULL);
+        struct view_write *w = view_write_new(o, &o->channel, ns->key, NULL);
         view_write_add(w, (struct ox_meta_step){.kind = OX_META_DELETE, .expected = OX_META_ANY}, CHANNEL_PATH "/%s",
-                       ns->name);
+                       ns->key);
         view_write_commit(w, NULL, NULL);
     }
     channel_ns_free(ns);

@@ -24,6 +24,9 @@ const char *bundle_destination_failure(const struct channel_bundle *b);
 
 // Starts, continues or ends the departure of a bundle from this broker.
 void departure_advance(struct channel_bundle *b);
+// True if the bundle was taken away while its topics reopen after a rollback. It cannot move on before those loads have
+// ended, so they must not wait for its next owner.
+bool departure_resumes_in_vain(const struct channel_bundle *b);
 
 // ---- split.c
 

@@ -26,7 +26,7 @@ static void split_add_parts(struct view_write *w, const struct channel_bundle *b
                                  .epoch = b->record.epoch};
     for (void *at = json_object_iter(parts); at; at = json_object_iter_next(parts, at)) {
         struct ox_meta_step put = {.kind = OX_META_PUT, .value = bundle_record_encode(&part), .expected = OX_META_ABSENT};
-        view_write_add(w, put, CHANNEL_PATH "/%s/%s", b->ns->name, json_object_iter_key(at));
+        view_write_add(w, put, CHANNEL_PATH "/%s/%s", b->ns->key, json_object_iter_key(at));
     }
 }
 

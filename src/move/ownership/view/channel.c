@@ -4,6 +4,8 @@
 
 #include "move/ownership/view/view.h"
 
+#define ESCAPED_SLASH "%2F"
+
 struct channel_ns *channel_ns_find(const struct ox_ownership *o, const char *name)
 {
     struct ox_map_node *node = ox_map_find_str(&o->namespaces, name);
@@ -15,7 +17,17 @@ static bool channel_ns_name_valid(const char *name)
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("/%s", name);
     const char *slash = strchr(name, '/');
-    return slash && !strchr(slash + 1, '/') && ox_meta_path_valid(path);
+    if (slash != strrchr(name, '/'))
+        return ox_namespace_valid(name) && ox_meta_path_valid(path);
+    return slash && !strstr(name, ESCAPED_SLASH) && ox_meta_path_valid(path);
+}
+
+// A copy in which the first `from` after the tenant's slash is replaced. It converts between the name of a v1 namespace,
+// "tenant/cluster/namespace", and its key, because the channel has only two levels for it.
+static char *channel_ns_convert(const char *text, const char *from, const char *to)
+{
+    const char *at = strstr(text + strcspn(text, "/") + 1, from);
+    return at ? ox_asprintf("%.*s%s%s", (int)(at - text), text, to, at + strlen(from)) : ox_strdup(text);
 }
 
 struct channel_ns *channel_ns_add(struct ox_ownership *o, const char *name)
@@ -26,6 +38,7 @@ struct channel_ns *channel_ns_add(struct ox_ownership *o, const char *name)
     ns = ox_malloc(sizeof *ns);
     ns->ownership = o;
     ns->name = ox_strdup(name);
+    ns->key = channel_ns_convert(name, "/", ESCAPED_SLASH);
     ox_list_init(&ns->bundles);
     ox_map_put_str(&o->namespaces, &ns->by_name, ns->name);
     layout_init(ns);
@@ -39,13 +52,14 @@ void channel_ns_free(struct channel_ns *ns)
     layout_fini(ns);
     ox_map_remove(&ns->ownership->namespaces, &ns->by_name);
     ox_free(ns->name);
+    ox_free(ns->key);
     ox_free(ns);
 }
 
 struct channel_bundle *channel_bundle_get(struct channel_ns *ns, struct ox_bundle range)
 {
     char name[OX_BUNDLE_NAME_BYTES];
-    char *key = ox_asprintf("%s/%s", ns->name, ox_bundle_format(range, name));
+    char *key = ox_asprintf("%s/%s", ns->key, ox_bundle_format(range, name));
     struct ox_map_node *node = ox_map_find_str(&ns->ownership->bundles, key);
     if (node) {
         ox_free(key);
@@ -95,8 +109,12 @@ static void channel_apply(struct channel_bundle *b, const struct ox_meta_get *no
 {
     struct ox_ownership *o = b->ns->ownership;
     struct bundle_record r = {0};
-    if (b->node_version == OX_META_ABSENT)
+    if (b->node_version == OX_META_ABSENT) {
+        // A part of a split inherits the loaded topics, in whatever state it is first seen.
+        const struct channel_bundle *whole = channel_bundle_find(b->ns, b->range.low);
+        b->held |= node && whole && whole->held;
         b->born = b->ns->started;
+    }
     b->node_version = node ? node->stat.version : OX_META_ABSENT;
     b->damaged = node && bundle_record_decode(node->value, &r) != OX_OK;
     if (b->damaged) {
@@ -122,9 +140,12 @@ void channel_changed(struct subtree *t, const char *key, const struct ox_meta_ge
     if (!ox_bundle_parse(slash + 1, &range))
         return;
     OX_CLEANUP(ox_free_ptr)
-    char *name = ox_strndup(key, (size_t)(slash - key));
+    char *ns_key = ox_strndup(key, (size_t)(slash - key));
+    OX_CLEANUP(ox_free_ptr)
+    char *name = channel_ns_convert(ns_key, ESCAPED_SLASH, "/");
     struct channel_ns *ns = channel_ns_add(o, name);
-    OX_ASSERT(ns);
+    if (!ns)
+        return;
     ns->had_records = true;
     channel_apply(channel_bundle_get(ns, range), node);
     ownership_wake(o);

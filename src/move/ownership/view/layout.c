@@ -37,7 +37,7 @@ static ox_step layout_local_read(struct ox_seq *s)
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return OX_FINISH(s, err);
     ox_seq_bind(s, &ns->sync, "ownership.layout.records");
-    subtree_sync(&ns->ownership->channel, &ns->sync, ns->name);
+    subtree_sync(&ns->ownership->channel, &ns->sync, ns->key);
     return OX_WAIT(s, layout_records_read);
 }
 

@@ -86,7 +86,7 @@ static void census_add(struct ox_broker_view *views, size_t count, const struct 
         last->leaving++;
 }
 
-struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t *ret_count)
+struct ox_broker_view *ox_ownership_members(const struct ox_ownership *o, size_t *ret_count)
 {
     struct ox_broker_view *views = ox_calloc(ox_map_count(&o->members), sizeof *views);
     size_t count = 0;
@@ -94,9 +94,15 @@ struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t
         views[count] = MEMBER_OF(node)->view;
         views[count++].leader = broker_id_equal(MEMBER_OF(node)->id, o->leader);
     }
-    OX_MAP_EACH(&o->bundles, node)
-        census_add(views, count, BUNDLE_OF(node));
     *ret_count = count;
+    return views;
+}
+
+struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t *ret_count)
+{
+    struct ox_broker_view *views = ox_ownership_members(o, ret_count);
+    OX_MAP_EACH(&o->bundles, node)
+        census_add(views, *ret_count, BUNDLE_OF(node));
     return views;
 }
 

@@ -61,16 +61,24 @@ static struct ox_bundle_view view_of(const struct channel_bundle *b)
                                    .seen_ns = b->seen_ns};
 }
 
+static void views_add(struct ox_bundle_view *views, size_t *count, const struct channel_bundle *b)
+{
+    if (b->record.state != OX_BUNDLE_INIT)
+        views[(*count)++] = view_of(b);
+}
+
 struct ox_bundle_view *ox_ownership_bundles(const struct ox_ownership *o, const char *ns, size_t *ret_count)
 {
-    struct ox_bundle_view *views = ox_calloc(ox_map_count(&o->bundles), sizeof *views);
-    const struct channel_ns *only = ns ? channel_ns_find(o, ns) : NULL;
+    struct channel_ns *only = ns ? channel_ns_find(o, ns) : NULL;
+    size_t in_namespace = only ? only->bundles.count : 0;
+    struct ox_bundle_view *views = ox_calloc(ns ? in_namespace : ox_map_count(&o->bundles), sizeof *views);
     *ret_count = 0;
-    OX_MAP_EACH(&o->bundles, node) {
-        const struct channel_bundle *b = BUNDLE_OF(node);
-        if (b->record.state != OX_BUNDLE_INIT && (!ns || b->ns == only))
-            views[(*ret_count)++] = view_of(b);
-    }
+    if (only)
+        OX_LIST_EACH(&only->bundles, link)
+            views_add(views, ret_count, CONTAINER_OF(link, struct channel_bundle, link));
+    if (!ns)
+        OX_MAP_EACH(&o->bundles, node)
+            views_add(views, ret_count, BUNDLE_OF(node));
     return views;
 }
 

@@ -39,6 +39,7 @@ struct channel_ns {
     struct ox_ownership *ownership;
     struct ox_map_node by_name;
     char *name;
+    char *key; // in the channel: the name, with the second slash of a v1 name escaped
     struct ox_list bundles;
     size_t users; // waiting lookups and requests
     bool had_records;
