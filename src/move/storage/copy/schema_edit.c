@@ -9,6 +9,7 @@ struct edit {
     const char *place; // of the copy; the router's
     int64_t physical;
     bool recorded;
+    const struct ox_copies *batch;
 };
 
 static void edit_finish(struct edit *e, enum ox_err err)
@@ -64,6 +65,22 @@ void schema_drop(struct ox_storage *st, struct ox_op *op, const char *log, struc
     const char *place = ox_router_name(st->p.router, where.place);
     struct edit drop = {.op = op, .apply = edit_drop, .place = place, .physical = where.physical, .recorded = recorded};
     edit_start(st, log, &drop);
+}
+
+static enum ox_err edit_drop_batch(struct edit *e)
+{
+    enum ox_err err = OX_OK;
+    for (size_t i = 0; err == OX_OK && i < e->batch->count; i++) {
+        e->place = e->batch->items[i].place;
+        e->physical = e->batch->items[i].physical;
+        err = edit_drop(e);
+    }
+    return err;
+}
+
+void schema_drop_batch(struct ox_storage *st, struct ox_op *op, const char *log, const struct ox_copies *batch)
+{
+    edit_start(st, log, &(struct edit){.op = op, .apply = edit_drop_batch, .recorded = true, .batch = batch});
 }
 
 static enum ox_err edit_unguard(struct edit *e)

@@ -15,6 +15,8 @@ size_t schema_move_start(struct ox_storage *st, struct schema_move *m, const str
 
 // data_drop for a schema.
 void schema_drop(struct ox_storage *st, struct ox_op *op, const char *log, struct ox_location where, bool recorded);
+// Likewise for several recorded copies (borrowed until op is done) in one write. If one is refused, none is dropped.
+void schema_drop_batch(struct ox_storage *st, struct ox_op *op, const char *log, const struct ox_copies *batch);
 // Rewrites a locator for Pulsar, like ox_ml_unguard. No message refers to the id of a schema ledger, so one that is stored
 // under another physical id simply takes that id. Errors: BUSY (try again), CORRUPT, and those of the metadata store.
 void schema_unguard(struct ox_storage *st, struct ox_op *op, const char *log);

@@ -160,6 +160,7 @@ static void test_a_switch_promotes_all_versions_at_once_and_every_report_counts_
     assert_answer(b, broker_call_on(b, ox_storage_safe_to_release, "default"), "3 copies");
     assert_err(broker_unregister(b, "default"), OX_E_CONFLICT);
     assert_only_in(&r, 1, VERSIONS);
+    assert_int_equal(r.promotions, 2); // the cleanup too writes the locator once
     assert_answer(b, broker_call_on(b, ox_storage_safe_to_release, "default"), "\"safe\":true");
     ox_sim_store_damage(r.t.c.stores[1], first, 0);
     assert_answer(b, broker_call_on(b, ox_storage_verify, "b"), "\"badCount\":1");

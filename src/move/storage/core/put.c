@@ -55,6 +55,14 @@ void storage_put(struct ox_storage *st, struct storage_put *p, const char *path,
 static ox_step put_write(struct ox_seq *s)
 {
     struct storage_put *p = put_of(s);
+    if (p->guard.path) {
+        p->steps[0] = (struct ox_meta_step){.kind = OX_META_PUT, .path = p->path, .value = p->value, .expected = p->expected};
+        p->steps[1] = p->guard;
+        p->multi = (struct ox_meta_multi){.steps = p->steps, .count = 2};
+        ox_seq_bind(s, &p->multi.op, "storage.put.guarded");
+        ox_meta_multi(p->st->p.meta, &p->multi);
+        return OX_WAIT(s, put_written);
+    }
     ox_seq_bind(s, &p->put.op, "storage.put.write");
     ox_meta_put(p->st->p.meta, &p->put, p->path, p->value, p->expected, 0);
     return OX_WAIT(s, put_written);
@@ -90,11 +98,11 @@ static ox_step put_written(struct ox_seq *s)
     struct storage_put *p = put_of(s);
     if (s->err == OX_OK) {
         ox_free(p->put.path);
-        p->version = p->put.stat.version;
+        p->version = p->guard.path ? p->steps[0].ret_version : p->put.stat.version;
         return OX_FINISH(s, OX_OK);
     }
     if (s->err == OX_E_BAD_VERSION)
-        return OX_GOTO(s, put_again);
+        return p->multi.failed == 1 ? OX_FINISH(s, OX_E_CONFLICT) : OX_GOTO(s, put_again);
     return put_may_pass(s->err) ? put_later(s, s->err) : OX_FINISH(s, s->err);
 }
 

@@ -8,6 +8,7 @@
 #define STORAGE_NAME_MAX 64
 #define STORAGE_LIVE_BROKERS "/loadbalance/brokers"
 #define STORAGE_JOINS "/oxbow/node-ids" // each broker that joins writes this node
+#define STORAGE_JOINED_WHY "another broker has just joined, and it cannot use an embedded store; nothing has changed"
 #define STORAGE_REREAD_NS (10 * OX_SEC) // a watch is a hint: the directive is read again so often
 #define STORAGE_RETRY_NS (1 * OX_SEC)   // after something that may pass
 #define STORAGE_KEEP_FREE \

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "move/storage/copy/data_int.h"
+#include "move/storage/copy/schemas.h"
 #include "move/storage/switch/control_int.h"
 
 #define CLEANUP_WORKERS 32u // for each unit of migrationConcurrency: a delete moves no data, and many share one sync
@@ -62,6 +62,8 @@ struct cleanup_worker {
     struct ox_op drop;
     struct ox_timer pause;
     int tries;
+    struct ox_copies batch; // of a schema: the targets from `at` on whose primaries have been checked
+    size_t singly_until;    // the targets before this one were in a batch that failed
 };
 
 static ox_step cleanup_place(struct ox_seq *q);
@@ -512,7 +514,7 @@ static ox_step cleanup_next(struct ox_seq *q)
 }
 
 // One target is over, deleted or not.
-static ox_step cleanup_over(struct cleanup_worker *w, enum ox_err err)
+static void cleanup_count(struct cleanup_worker *w, enum ox_err err)
 {
     struct cleanup *k = w->cleanup;
     struct cleanup_target *t = &k->targets[w->at++];
@@ -528,7 +530,38 @@ static ox_step cleanup_over(struct cleanup_worker *w, enum ox_err err)
         ox_warn(k->st->p.log, "storage.cleanup.kept", "place=%s log=\"%s\" ledger=%lld physical=%lld error=%s",
                 ox_router_name(k->st->p.router, t->where.place), t->log, (long long)t->where.id,
                 (long long)t->where.physical, ox_err_name(err));
+}
+
+static ox_step cleanup_over(struct cleanup_worker *w, enum ox_err err)
+{
+    cleanup_count(w, err);
     return OX_GOTO(&w->seq, cleanup_next);
+}
+
+// After a failure the targets are repeated one by one, so that each gets its own outcome.
+static ox_step cleanup_batch_over(struct cleanup_worker *w, bool dropped)
+{
+    size_t count = w->batch.count;
+    ox_copies_fini(&w->batch);
+    w->singly_until = w->at + count;
+    while (dropped && w->at < w->singly_until)
+        cleanup_count(w, OX_OK);
+    return OX_GOTO(&w->seq, cleanup_next);
+}
+
+// Each drop rewrites the schema's whole locator, so its copies are dropped in batches.
+static ox_step cleanup_batch_add(struct cleanup_worker *w, const struct cleanup_target *t)
+{
+    struct ox_storage *st = w->cleanup->st;
+    const char *place = ox_router_name(st->p.router, t->where.place);
+    if (ox_copies_find(&w->batch, place, t->where.physical)) // two versions cite the same copy
+        return cleanup_batch_over(w, false);
+    ox_copies_add(&w->batch, place, t->where.physical, 0);
+    if (w->at + w->batch.count < w->end && w->batch.count < OX_SCHEMA_TXN_LEDGERS && !t[1].leftover)
+        return OX_GOTO(&w->seq, cleanup_check_primary);
+    ox_seq_bind(&w->seq, &w->drop, "storage.cleanup.drop_batch");
+    schema_drop_batch(st, &w->drop, t->log, &w->batch);
+    return OX_WAIT(&w->seq, cleanup_dropped);
 }
 
 // Unlike an embedded store, a bookie cluster does not reveal that the metadata comes from a backup. The copy may have
@@ -537,7 +570,7 @@ static ox_step cleanup_check_primary(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
     const struct ox_storage *st = w->cleanup->st;
-    const struct cleanup_target *t = &w->cleanup->targets[w->at];
+    const struct cleanup_target *t = &w->cleanup->targets[w->at + w->batch.count];
     if (t->primary.place == UINT32_MAX)
         return OX_GOTO(q, cleanup_drop);
     struct ox_place *place = ox_router_place(st->p.router, t->primary.place);
@@ -566,6 +599,8 @@ static ox_step cleanup_primary_missing(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
     const struct cleanup_target *t = &w->cleanup->targets[w->at];
+    if (w->batch.count > 0)
+        return cleanup_batch_over(w, false);
     w->named = (struct ox_ml_named){.log = t->log, .where = t->primary};
     ox_seq_bind(q, &w->named.op, "storage.cleanup.named");
     storage_named(w->cleanup->st->factory, &w->named);
@@ -585,7 +620,9 @@ static ox_step cleanup_drop(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
     struct cleanup *k = w->cleanup;
-    const struct cleanup_target *t = &k->targets[w->at];
+    const struct cleanup_target *t = &k->targets[w->at + w->batch.count];
+    if (storage_schema_id(t->log) && !t->leftover && w->at >= w->singly_until)
+        return cleanup_batch_add(w, t);
     ox_seq_bind(q, &w->drop, "storage.cleanup.drop");
     data_drop(k->st, &w->drop, t->log, t->where, t->of);
     return OX_WAIT(q, cleanup_dropped);
@@ -595,7 +632,7 @@ static ox_step cleanup_drop(struct ox_seq *q)
 static ox_step cleanup_dropped(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
-    if (q->err == OX_E_BUSY && ++w->tries < DATA_BUSY_TRIES) {
+    if (q->err == OX_E_BUSY && w->batch.count == 0 && ++w->tries < DATA_BUSY_TRIES) {
         ox_timer_start(&w->pause, DATA_BUSY_NS);
         return OX_WAIT(q, cleanup_next);
     }
@@ -603,6 +640,8 @@ static ox_step cleanup_dropped(struct ox_seq *q)
         OX_CRASHPOINT(q->loop, "cleanup.after_leftover");
     else if (q->err == OX_OK)
         OX_CRASHPOINT(q->loop, "cleanup.after_delete");
+    if (w->batch.count > 0)
+        return cleanup_batch_over(w, q->err == OX_OK);
     return cleanup_over(w, q->err == OX_E_NOT_FOUND ? OX_E_NO_LEDGER : q->err);
 }
 

@@ -1,4 +1,5 @@
 // shared.c - whether a second broker may join: it cannot reach the embedded stores of the first.
+#include "move/storage/core/records.h"
 #include "move/storage/registry/registry_int.h"
 
 struct sharing {
@@ -56,4 +57,71 @@ void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, s
     storage_walk_begin(f, &s->walk, true);
     ox_op_init(&s->walk.op, f->loop, sharing_walked, "storage.sharing");
     storage_walk_next(&s->walk);
+}
+
+// ---- after the registration
+
+struct confirmation {
+    struct ox_storage *st;
+    struct ox_storage_call *call;
+    struct ox_meta_get directive;
+    struct storage_targets_load targets;
+};
+
+static void confirmation_finish(struct confirmation *k, enum ox_err err)
+{
+    if (err == OX_E_CONFLICT)
+        ox_str_adds(&k->call->why, "while this broker started, the storage was switched to an embedded store or to a "
+                                   "newly registered cluster");
+    ox_op_finish(&k->call->op, err);
+    ox_str_fini(&k->targets.why);
+    ox_free(k);
+}
+
+static void confirmation_targets_read(struct ox_op *op)
+{
+    struct confirmation *k = CONTAINER_OF(op, struct confirmation, targets.op);
+    bool embedded = false;
+    OX_MAP_EACH(&k->st->places, node) {
+        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+        embedded |= storage_is_embedded(k->st, p) && storage_is_home(k->st, p->index);
+    }
+    confirmation_finish(k, embedded ? OX_E_CONFLICT : op->err);
+}
+
+static enum ox_err confirmation_check_directive(const struct confirmation *k)
+{
+    struct storage_directive now = {0};
+    if (k->directive.stat.version == k->st->directive.version)
+        return OX_OK;
+    enum ox_err err = storage_directive_read(k->directive.value, k->directive.stat.version, &now);
+    if (err != OX_OK)
+        return err;
+    const struct storage_place *p = storage_place_find(k->st, now.target);
+    storage_directive_fini(&now);
+    return p && !storage_is_embedded(k->st, p) ? OX_OK : OX_E_CONFLICT;
+}
+
+static void confirmation_directive_read(struct ox_op *op)
+{
+    struct confirmation *k = CONTAINER_OF(op, struct confirmation, directive.op);
+    enum ox_err err = op->err == OX_OK ? confirmation_check_directive(k) : op->err;
+    ox_buf_unref(&k->directive.value);
+    if (err != OX_OK && err != OX_E_NOT_FOUND) {
+        confirmation_finish(k, err);
+        return;
+    }
+    ox_op_init(&k->targets.op, op->loop, confirmation_targets_read, "storage.sharing.targets");
+    storage_targets_load(k->st, &k->targets);
+}
+
+void ox_storage_confirm_shared(struct ox_storage *st, struct ox_storage_call *c)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = storage_path(st, "switch-target");
+    struct confirmation *k = ox_malloc(sizeof *k);
+    *k = (struct confirmation){.st = st, .call = c};
+    ox_op_begin(&c->op);
+    ox_op_init(&k->directive.op, st->p.loop, confirmation_directive_read, "storage.sharing.directive");
+    ox_meta_get(st->p.meta, &k->directive, path);
 }

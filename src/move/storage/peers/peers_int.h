@@ -23,7 +23,10 @@ struct storage_poll {
     size_t brokers;         // result: how many others are alive
     struct ox_ml_left left; // result: their logs and cursors that still write elsewhere
     char why[512];          // result
+    // Result, if `writable` is an embedded store: the guard for a storage_put that fails once another broker has joined.
+    struct ox_meta_step alone;
     // Private.
+    struct ox_meta_get joins;
     struct ox_storage *st;
     struct ox_meta_children live;
     size_t pending;

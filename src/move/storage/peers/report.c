@@ -170,14 +170,34 @@ static void poll_listed(struct ox_op *op)
     poll_settle(p);
 }
 
+static void poll_list(struct storage_poll *p)
+{
+    ox_op_init(&p->live.op, p->st->p.loop, poll_listed, "storage.poll");
+    ox_meta_children(p->st->p.meta, &p->live, STORAGE_LIVE_BROKERS);
+}
+
+static void poll_joins_read(struct ox_op *op)
+{
+    struct storage_poll *p = CONTAINER_OF(op, struct storage_poll, joins.op);
+    int64_t version = op->err == OX_OK ? p->joins.stat.version : OX_META_ABSENT;
+    p->alone = (struct ox_meta_step){.kind = OX_META_CHECK, .path = STORAGE_JOINS, .expected = version};
+    ox_buf_unref(&p->joins.value);
+    if (op->err != OX_OK && op->err != OX_E_NOT_FOUND)
+        poll_fail(p, STORAGE_JOINS " cannot be read: %s", ox_err_text(op->err));
+    poll_list(p);
+}
+
 void storage_poll(struct ox_storage *st, struct storage_poll *p)
 {
+    const struct storage_place *target = p->writable ? storage_place_find(st, p->writable) : NULL;
     ox_op_begin(&p->op);
     p->st = st;
     if (!st->peers) {
         poll_settle(p);
-        return;
+    } else if (target && storage_is_embedded(st, target)) {
+        ox_op_init(&p->joins.op, st->p.loop, poll_joins_read, "storage.poll.joins");
+        ox_meta_get(st->p.meta, &p->joins, STORAGE_JOINS);
+    } else {
+        poll_list(p);
     }
-    ox_op_init(&p->live.op, st->p.loop, poll_listed, "storage.poll");
-    ox_meta_children(st->p.meta, &p->live, STORAGE_LIVE_BROKERS);
 }

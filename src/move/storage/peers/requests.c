@@ -178,10 +178,12 @@ static char *serve_log_name(const char *topic)
 // The nodes above and below a log must never be opened as one.
 static bool serve_is_log(const char *log)
 {
-    size_t slashes = 0;
+    static const char domain[] = "persistent/";
+    size_t slashes = 0, domain_at = 0;
     for (const char *at = log; *at; at++)
-        slashes += *at == '/';
-    return slashes == 3;
+        if (*at == '/' && ++slashes >= 2 && !domain_at && strncmp(at + 1, domain, strlen(domain)) == 0)
+            domain_at = slashes;
+    return domain_at && domain_at <= 3 && slashes == domain_at + 1; // a v1 namespace has three parts
 }
 
 void ox_storage_serve(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *body)

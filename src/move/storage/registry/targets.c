@@ -374,7 +374,7 @@ static void targeting_done(struct ox_seq *s, enum ox_err err)
     if (err == OX_OK) {
         storage_call_answer(st, t->call, t->place ? target_json(st, t->name, t->key) : NULL);
     } else if (err == OX_E_CONFLICT) {
-        storage_call_fail(st, t->call, err, "%s", t->poll.why);
+        storage_call_fail(st, t->call, err, "%s", *t->poll.why ? t->poll.why : STORAGE_JOINED_WHY);
     } else if (err == OX_E_BAD_VERSION) {
         storage_call_fail(st, t->call, OX_E_CONFLICT,
                           "somebody else has just changed the target of %s: look, then ask again", t->name);
@@ -453,6 +453,7 @@ static ox_step targeting_put(struct ox_seq *s)
     free(text);
     json_decref(record);
     ox_seq_bind(s, &t->put.op, "storage.target.put");
+    t->put.guard = t->poll.alone;
     storage_put(t->st, &t->put, t->path, value, now ? now->version : OX_META_ABSENT);
     return OX_WAIT(s, targeting_written);
 }

@@ -151,6 +151,7 @@ static ox_step switch_write(struct ox_seq *s)
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(st, "switch-target");
     ox_seq_bind(s, &w->put.op, "storage.switch.write");
+    w->put.guard = w->check.poll.alone;
     storage_put(st, &w->put, path, storage_directive_text(&w->next),
                 st->directive.version >= 0 ? st->directive.version : OX_META_ABSENT);
     return OX_WAIT(s, switch_written);
@@ -160,6 +161,8 @@ static ox_step switch_unwritten(struct ox_seq *s)
 {
     struct switching *w = switch_of(s);
     w->st->control->switch_lost.value++;
+    if (s->err == OX_E_CONFLICT)
+        return switch_refuse(s, s->err, STORAGE_JOINED_WHY);
     if (s->err == OX_E_BAD_VERSION)
         return switch_refuse(
             s, OX_E_CONFLICT,
