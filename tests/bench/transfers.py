@@ -4,13 +4,16 @@ Both use the same ZooKeeper, the same two bookies and the stock Go client. Every
 before each move; some have a producer and a consumer. A move transfers all four bundles, one after another. A pause is
 the longest time between two receipts of one producer during a move, so it includes the interval between its sends.
 
+A move starts once the broker keeps up with the load. The default run takes about five minutes on two cores.
 Exits with status 1 if a target is missed.
 """
 
 import argparse
 import bisect
 import dataclasses
+import functools
 import json
+import os
 import re
 import statistics
 import subprocess
@@ -48,6 +51,10 @@ class Result:
     stalled: int = 0
 
 
+def progress(text: str) -> None:
+    print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)
+
+
 def call(node: Node, method: str, path: str) -> Answer:
     answer = request(method, node.web_url + path)
     while answer.status in (301, 302, 307):
@@ -75,6 +82,16 @@ def load_topics(owner: Node, topics: list[str]) -> None:
                 client.expect("success")
 
 
+def start_client(node: Node, topics: list[str], rate: int) -> "subprocess.Popen[str]":
+    command = [client_program(), node.url, str(rate), *topics]
+    return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+
+@functools.cache
+def client_program() -> str:
+    return go_program("pauses")
+
+
 def window(client: "subprocess.Popen[str]", seconds: float) -> list[dict[str, Any]]:
     """What each topic's clients have seen from the previous call until that much later."""
     time.sleep(seconds)
@@ -97,10 +114,23 @@ def settle(client: "subprocess.Popen[str]", seconds: float) -> list[list[dict[st
     return topics
 
 
-def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], result: Result) -> None:
+def await_calm(client: "subprocess.Popen[str]", rate: int) -> list[float]:
+    """Waits for a second in which the broker keeps up with the load, so that no pause includes a backlog."""
+    window(client, 0)
+    for _ in range(30):
+        topics = window(client, 1)
+        received, gaps = sum(t["Received"] for t in topics), [t["Receipts"]["LongestMs"] for t in topics]
+        if abs(received - rate) < rate / 20 and max(gaps) < 100 + 1000 * len(topics) / rate:
+            return gaps
+    progress(f"the broker does not keep up: {received} messages/s, gaps of {max(gaps):.0f} ms; try a lower --rate")
+    return gaps
+
+
+def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], rate: int, result: Result) -> None:
     result.lookups -= lookups(nodes)
-    window(client, 1)
-    result.calm_ms += [topic["Receipts"]["LongestMs"] for topic in window(client, 1)]
+    calm = await_calm(client, rate)
+    result.calm_ms += calm
+    began, first = time.monotonic(), len(result.publish_ms)
     if refused := [answer.text for answer in move(*nodes) if answer.status != 204]:
         raise SystemExit(refused[0])
     for windows in settle(client, 10):
@@ -111,44 +141,55 @@ def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], result: Res
         result.redelivered += sum(seen["Redelivered"] for seen in windows)
         result.failed += sum(seen["Failed"] for seen in windows)
     result.lookups += lookups(nodes)
+    pauses = result.publish_ms[first:]
+    progress(
+        f"moved in {time.monotonic() - began:.1f} s; {len(pauses)} topics paused for up to {max(pauses or [0]):.0f} ms"
+    )
     nodes.reverse()
 
 
 def measure(nodes: list[Node], topics: list[str], args: argparse.Namespace) -> Result:
     """Leaves the owner of all bundles first in `nodes`."""
+    progress(f"loading {len(topics)} topics")
     for topic in topics[:40]:  # assigns the bundles
         call(nodes[0], "GET", f"/lookup/v2/topic/{topic_path(topic)}")
     move(nodes[1], nodes[0])
-    command = [go_program("pauses"), nodes[0].url, str(args.rate), *topics[: args.producers]]
     result = Result()
     for number in range(-args.warm_up, args.moves):
         load_topics(nodes[0], topics[args.producers :])
         # A new client for each move, so that one that stays paused does not spoil the later moves.
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        with start_client(nodes[0], topics[: args.producers], args.rate) as client:
             window(client, 0)
-            window(client, 15 if number == -args.warm_up else 1)
-            measure_move(client, nodes, result if number >= 0 else Result())
+            progress(f"move {number + 1}" if number >= 0 else "warm-up move")
+            window(client, 10 if number == -args.warm_up else 0)
+            measure_move(client, nodes, args.rate, result if number >= 0 else Result())
     return result
 
 
-def takeover_seconds(owner: Node, heir: Node, topics: list[str]) -> float:
-    """From kill -9 until each topic has stored a message again, for a client that retries without a backoff."""
-    with Connection("127.0.0.1", heir.port, timeout=120) as client:
-        client.connect()
+def takeover_seconds(owner: Node, heir: Node, topics: list[str], rate: int) -> float:
+    """From kill -9 until each topic has stored a message again, if its producer reconnects without a backoff."""
+    with start_client(owner, topics, rate) as load:
+        window(load, 0)
+        window(load, 5)
+        stats = [call(owner, "GET", f"/admin/v2/{topic_path(topic)}/stats").json() for topic in topics]
+        names = [topic["publishers"][0]["producerName"] for topic in stats]
         began = time.monotonic()
         owner.kill()
+        load.kill()
+    with Connection("127.0.0.1", heir.port, timeout=120) as client:
+        client.connect()
         waiting = set(range(len(topics)))
 
         def attach() -> bool:
             for i in waiting:
-                client.send("producer", topic=topics[i], producer_id=i, request_id=i)
+                client.send("producer", topic=topics[i], producer_id=i, request_id=i, producer_name=names[i], epoch=1)
             answers = [client.receive() for _ in waiting]
             waiting.difference_update(answer["request_id"] for answer in answers if not answer.error())
             return not waiting
 
         wait_for(attach, "the takeover", 120, 0.02)
         for i in range(len(topics)):
-            client.send_message(i, 0, bytes(100))
+            client.send_message(i, 10**9, bytes(100))
         for _ in topics:
             client.expect("send_receipt")
         return time.monotonic() - began
@@ -211,18 +252,22 @@ def main() -> None:
             "metadataStoreSessionTimeoutMillis": str(args.session * 1000),
         }
         if not args.no_pulsar:
+            progress("starting Pulsar")
+            os.environ["_JAVA_OPTIONS"] = "-Xms1g -Xmx2g"  # so that its pauses are not those of a small heap
             pulsar = SETTINGS | {"loadManagerClassName": EXTENSIBLE}
             nodes: list[Node] = [peers.pulsar(zookeeper, "/pulsar", bookies, **pulsar) for _ in range(2)]
             results["Pulsar"] = measure(nodes, topics, args)
             for node in nodes:
                 node.kill()
         with Brokers(Path(folder), *(f"{key}={value}" for key, value in settings.items())) as cluster:
+            progress("starting Oxbow")
             nodes = list(cluster.start(2))
             cluster.callback(print_warnings, cluster)
             results["Oxbow"] = measure(nodes, topics, args)
             for record in call(nodes[0], "GET", "/admin/v2/ownership/moves").json() if args.steps else ():
                 print(*(f"{key}={value:g}" for key, value in record.items() if isinstance(value, int | float)))
-            takeover = takeover_seconds(nodes[0], nodes[1], topics[: args.producers])
+            progress("killing the owner")
+            takeover = takeover_seconds(nodes[0], nodes[1], topics[: args.producers], args.rate)
     show(results)
     sys.exit(1 if judge(results, takeover, args.session).missed else 0)
 
