@@ -29,7 +29,7 @@ def tables():
 def sources():
     """The files in which marks may stand."""
     yield from sorted((TOP / "src").rglob("*_test.c"))
-    for folder, pattern in (("interop", "*.py"), ("cluster", "*.py"), ("kafka", "*.py"), ("sim", "*.c")):
+    for folder, pattern in (("interop", "*.py"), ("cluster", "*.py"), ("kafka", "*.py"), ("sim", "**/*.c")):
         yield from sorted((TOP / "tests" / folder).glob(pattern))
 
 

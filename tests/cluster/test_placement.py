@@ -126,5 +126,6 @@ def test_copies_of_an_unloaded_topic_follow_its_policy(cluster_a, new_broker):
         command = [BUILD / "oxbowctl", "--url", broker.web_url, "bookie-clusters", *verb.split()]
         subprocess.run(command, check=True, timeout=120)
     created = [metadata for ledger, metadata in cluster_a.ledgers().items() if ledger not in before]
-    copies = sorted(quorums(metadata) for metadata in created if "oxbow/copy-of" in metadata)
-    assert copies == [(2, 2, 2), (3, 3, 3)]  # the first is of the topic that stores the policies
+    copies = sorted((quorums(text), "pulsar/schemaId" in text) for text in created if "oxbow/copy-of" in text)
+    # The first two are the log and the schema of the topic that stores the policies.
+    assert copies == [((2, 2, 2), False), ((2, 2, 2), True), ((3, 3, 3), False)]

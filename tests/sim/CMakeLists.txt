@@ -6,7 +6,7 @@ set(names ${CMAKE_CURRENT_BINARY_DIR}/crash_names.h)
 add_custom_command(OUTPUT ${names} COMMAND ${OX_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/crash_names.py ${names} ${sources}
     DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/crash_names.py ${sources} COMMENT "crash points of moves" VERBATIM)
 add_subdirectory(cluster)
-add_executable(oxsim oxsim.c world.c bookies.c operator.c audit.c workload.c churn.c group.c group_check.c group_lies.c ${names} ${CMAKE_SOURCE_DIR}/src/ledger/store/table_memory.c)
+add_executable(oxsim oxsim.c world.c bookies.c operator.c audit.c workload.c churn.c group.c group_check.c group_lies.c ${names})
 target_include_directories(oxsim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(oxsim PRIVATE sim_cluster ox_oxbowd ox_client ox_sim ox_sim_bookie ox_strict)
 ox_test(NAME sim.seeds LABELS release TIMEOUT 300 SERIAL COMMAND oxsim --seeds 1-1000 --jobs 2)

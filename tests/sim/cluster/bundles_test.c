@@ -200,6 +200,25 @@ static void test_damaged_record_is_reported_and_no_owner_is_guessed(void **state
     scenario_end(s);
 }
 
+static void test_parts_unloaded_before_their_owner_has_seen_them_are_closed(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    traffic_finish(s->traffic);
+    s->traffic = NULL;
+    assert_int_equal(scenario_count_topics(s->source, OX_TOPIC_OPEN), 4);
+    rig_split(s->entry, &s->request, OX_BUNDLE_ALL, MIDDLE);
+    AWAIT(s, ox_map_count(&s->rig->records) == 3);
+    rig_freeze(s->source, true);
+    scenario_unload(s, 0);
+    scenario_unload(s, MIDDLE);
+    rig_freeze(s->source, false);
+    AWAIT(s, rig_record(s->rig, 0, NULL)->state == OX_BUNDLE_FREE &&
+                 rig_record(s->rig, MIDDLE, NULL)->state == OX_BUNDLE_FREE);
+    assert_int_equal(scenario_count_topics(s->source, OX_TOPIC_OPEN), 0);
+    scenario_end(s);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +231,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_namespace_deleted_during_a_transfer_leaves_no_record),
         cmocka_unit_test(test_record_from_an_older_layout_is_replaced),
         cmocka_unit_test(test_damaged_record_is_reported_and_no_owner_is_guessed),
+        cmocka_unit_test(test_parts_unloaded_before_their_owner_has_seen_them_are_closed),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -1,4 +1,7 @@
-// policies_test.c - a topic's retention is extended while the owner of __change_events fails or hands its bundle over.
+// policies_test.c - topic policies change, and topics are deleted, while the owner of __change_events fails or moves.
+#include <stdio.h>
+
+#include "broker/format/policy_event.h"
 #include "broker/policy/topic_events.h"
 #include "broker/policy/topic_policies.h"
 #include "scenario.h"
@@ -12,6 +15,7 @@ struct world {
     struct ox_topic *topic; // on the entry broker
     uint32_t events_hash;
     int minutes;
+    char schema_path[64];
     struct ox_topic_policies_update update;
 };
 
@@ -139,11 +143,129 @@ static void test_a_change_during_a_transfer_applies_everywhere_or_nowhere(void *
     world_end(&w);
 }
 
-int main(void)
+static void world_unload(struct world *w)
+{
+    ox_topic_put(w->topic);
+    w->topic = NULL;
+}
+
+static enum ox_err world_load(struct world *w, struct rig_broker *b, bool create)
+{
+    struct ox_topic_get get = {.create = create};
+    rig_op(b, &get.op);
+    ox_topic_get(&rig_serving(b)->shard, &get, &w->name);
+    rig_wait(w->s->rig, &get.op);
+    w->topic = get.topic;
+    return get.op.err;
+}
+
+// Starts to delete a topic that has a message, a schema and a policy. It shares its bundle with __change_events.
+static void world_delete(struct world *w, struct ox_topic_delete *deletion)
+{
+    struct scenario *s = w->s;
+    world_unload(w);
+    for (char local[] = "a"; !ox_bundle_holds(half_of(w->events_hash), ox_topic_name_hash(&w->name)); local[0]++) {
+        ox_topic_name_fini(&w->name);
+        assert_int_equal(ox_topic_name_parse(&w->name, local), OX_OK);
+    }
+    world_place(w, w->events_hash, s->source);
+    assert_int_equal(world_load(w, s->source, true), OX_OK);
+    assert_true(world_change(w, UINT32_MAX));
+    snprintf(w->schema_path, sizeof w->schema_path, "schemas/" RIG_NS "/%s/schema", w->name.local);
+    assert_true(scenario_ask(s, "POST", w->schema_path, "{\"type\":\"STRING\",\"schema\":\"\"}", "version"));
+    struct ox_ml_append append = {.messages = 1, .body = ox_buf_static("x", 1)};
+    rig_op(s->source, &append.op);
+    ox_mledger_append(w->topic->ml, &append);
+    assert_int_equal(rig_wait(s->rig, &append.op), OX_OK);
+    world_unload(w);
+    rig_op(s->source, &deletion->op);
+    ox_topic_delete(&rig_serving(s->source)->shard, deletion, &w->name);
+}
+
+static void world_expect_no_inheritance(struct world *w, struct rig_broker *owner)
+{
+    assert_int_equal(world_load(w, owner, true), OX_OK);
+    assert_false(w->topic->own_policies);
+    assert_false(scenario_ask(w->s, "GET", w->schema_path, NULL, "STRING"));
+}
+
+static void test_a_deletion_does_not_stall_a_transfer(void **state)
+{
+    (void)state;
+    struct world w;
+    world_start(&w);
+    for (uint64_t lead_ns = 0; lead_ns < 90 * OX_MS; lead_ns += 3 * OX_MS) {
+        struct ox_topic_delete deletion = {0};
+        world_delete(&w, &deletion);
+        uint64_t began_ns = ox_sim_now(w.s->rig->sim);
+        AWAIT(w.s, ox_sim_now(w.s->rig->sim) >= began_ns + lead_ns);
+        world_place(&w, w.events_hash, w.s->destination);
+        assert_int_equal(rig_wait(w.s->rig, &deletion.op), OX_OK);
+        assert_in_range(ox_sim_now(w.s->rig->sim) - began_ns, 0, OX_SEC);
+        assert_int_equal(world_load(&w, w.s->destination, false), OX_E_TOPIC_NOT_FOUND);
+        world_expect_no_inheritance(&w, w.s->destination);
+    }
+    world_end(&w);
+}
+
+static void test_no_message_outlives_its_schema_or_policy_in_a_crashed_deletion(void **state)
+{
+    (void)state;
+    static const char *const points[] = {"end.after_cursors", "delete.after_record", "schema.after_commit",
+                                         "delete.after_node"};
+    struct world w;
+    world_start(&w);
+    for (size_t i = 0; i < OX_COUNT(points); i++) {
+        struct ox_topic_delete deletion = {0};
+        world_delete(&w, &deletion);
+        ox_sim_arm(w.s->source->node, points[i], 1, OX_SIM_CRASH_PROCESS);
+        AWAIT(w.s, !w.s->source->process);
+        rig_start_all(w.s->rig);
+        scenario_settle(w.s);
+        struct rig_broker *owner = rig_owner(w.s->rig, w.events_hash);
+        if (world_load(&w, owner, false) != OX_OK)
+            world_expect_no_inheritance(&w, owner);
+        assert_int_equal(w.topic->ml->total_entries, i == 0);
+        if (i == 0)
+            assert_true(w.topic->own_policies && scenario_ask(w.s, "GET", w.schema_path, NULL, "STRING"));
+    }
+    world_end(&w);
+}
+
+static void test_an_event_of_a_client_spreads_while_another_update_waits(void **state)
+{
+    (void)state;
+    struct world w;
+    world_start(&w);
+    assert_true(world_change(&w, UINT32_MAX));
+    rig_run(w.s->rig, OX_SEC);
+    struct topic_events *e = scope_find(&rig_serving(w.s->source)->shard, RIG_NS)->events;
+    struct ox_topic_policies_update silent = {0}; // like an export, it never signals
+    struct ox_ml_append append = {.messages = 1};
+    struct policy_event_from from = {.producer = "client", .cluster = "standalone"};
+    assert_int_equal(policy_event_build(&w.name, NULL, &from, &append.body), OX_OK);
+    struct ox_buf body = append.body;
+    ox_list_push_back(&e->updates, &silent.link);
+    rig_op(w.s->source, &append.op);
+    ox_mledger_append(e->topic->ml, &append);
+    AWAIT(w.s, !scope_own(e->scope, w.name.full));
+    ox_list_remove(&e->updates, &silent.link);
+    ox_buf_unref(&body);
+    rig_run(w.s->rig, OX_SEC);
+    assert_false(w.topic->own_policies);
+    world_end(&w);
+}
+
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_broker_trims_under_a_stale_policy_when_the_writer_dies),
         cmocka_unit_test(test_a_change_during_a_transfer_applies_everywhere_or_nowhere),
+        cmocka_unit_test(test_a_deletion_does_not_stall_a_transfer),
+        cmocka_unit_test(test_no_message_outlives_its_schema_or_policy_in_a_crashed_deletion),
+        cmocka_unit_test(test_an_event_of_a_client_spreads_while_another_update_waits),
     };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

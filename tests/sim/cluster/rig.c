@@ -70,7 +70,7 @@ const struct bundle_record *rig_record(const struct rig *r, uint32_t hash, struc
     static const struct bundle_record none;
     OX_MAP_EACH(&r->records, node) {
         const struct observed *seen = OBSERVED_OF(node);
-        if (!ox_bundle_holds(seen->range, hash))
+        if (!ox_bundle_holds(seen->range, hash) || seen->record.state == OX_BUNDLE_DELETED)
             continue;
         if (range)
             *range = seen->range;
@@ -232,6 +232,7 @@ void rig_start(struct rig_broker *b)
                                 .fs = ox_sim_fs(b->node),
                                 .net = ox_sim_net(b->node),
                                 .rest = true,
+                                .table = ox_memory_table_source(b->table),
                                 .take_meta = ox_meta_memory_new(ox_sim_loop(b->node), r->tree, &b->faults),
                                 .shares_meta = true,
                                 .zk = {broker_connect_bookies, b},
@@ -427,6 +428,7 @@ struct rig *rig_new(uint64_t seed, size_t brokers)
         b->rig = r;
         b->node = ox_sim_node_new(r->sim, name);
         b->log = (struct ox_log){.write = broker_log, .wall_ms = broker_log_ms, .ctx = b};
+        b->table = ox_memory_table_new();
         b->faults.choose = broker_meta_fault;
         snprintf(b->id, sizeof b->id, "%s:8080", name);
     }
@@ -460,8 +462,10 @@ void rig_free(struct rig *r)
     ox_sim_wait(r->sim, &op);
     OX_MAP_EACH(&r->records, node)
         observed_free(r, OBSERVED_OF(node));
-    for (size_t i = 0; i < r->count; i++)
+    for (size_t i = 0; i < r->count; i++) {
         ox_str_fini(&r->brokers[i].trouble);
+        ox_memory_table_free(r->brokers[i].table);
+    }
     ox_sim_cluster_free(r->bookies[0]);
     ox_sim_cluster_free(r->bookies[1]);
     ox_meta_memory_tree_free(r->tree);

@@ -5,6 +5,7 @@
 #ifndef TESTS_SIM_CLUSTER_RIG_H
 #define TESTS_SIM_CLUSTER_RIG_H
 
+#include "ledger/store/table_memory.h"
 #include "metastore/subtree.h"
 #include "move/ownership/records/bundle_record.h"
 #include "oxbowd/broker.h"
@@ -35,7 +36,8 @@ struct rig_broker {
     struct rig_process *process; // NULL while it is down
     struct ox_log log;
     struct ox_meta_memory_faults faults;
-    struct ox_str trouble; // the last words of its last process
+    struct ox_str trouble;         // the last words of its last process
+    struct ox_memory_table *table; // of the one embedded store that it may open
     unsigned starts;
     bool frozen, cut;
 };

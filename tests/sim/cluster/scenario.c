@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/http/call.h"
+
 void scenario_check(const struct scenario *s)
 {
     if (s->rig->violation[0])
@@ -122,4 +124,41 @@ struct ox_broker_view scenario_view(struct scenario *s, const struct rig_broker 
     ox_free(views);
     assert_non_null(found.info.id);
     return found;
+}
+
+bool scenario_ask(struct scenario *s, const char *method, const char *path, const char *body, const char *words)
+{
+    struct ox_http_call call = {0};
+    char *url = ox_asprintf("http://%s/admin/v2/%s", s->entry->id, path);
+    ox_op_init(&call.op, ox_sim_loop(s->rig->outside), ox_sim_done, "test");
+    ox_http_call(ox_sim_net(s->rig->outside), &call, method, url, body);
+    bool good = rig_wait(s->rig, &call.op) == OX_OK && call.status / 100 == 2 && strstr(ox_str_get(&call.body), words);
+    scenario_check(s);
+    ox_http_call_fini(&call);
+    ox_free(url);
+    return good;
+}
+
+void scenario_unload(struct scenario *s, uint32_t hash)
+{
+    struct ox_bundle range;
+    char name[OX_BUNDLE_NAME_BYTES];
+    const struct bundle_record *now = rig_record(s->rig, hash, &range);
+    struct bundle_record next =
+        bundle_record_after(now, (struct bundle_record){.state = OX_BUNDLE_RELEASING, .source = now->destination});
+    struct ox_buf value = bundle_record_encode(&next);
+    char *text = ox_strndup((const char *)value.data, value.len);
+    char *path = ox_asprintf("/service_unit_state/" RIG_NS "/%s", ox_bundle_format(range, name));
+    rig_put(s->rig, path, text);
+    ox_free(path);
+    ox_free(text);
+    ox_buf_unref(&value);
+}
+
+size_t scenario_count_topics(const struct rig_broker *b, enum ox_topic_state state)
+{
+    size_t count = 0;
+    OX_MAP_EACH(&b->process->oxbowd.shard.topics, node)
+        count += CONTAINER_OF(node, struct ox_topic, by_name)->state == state;
+    return count;
 }

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "broker/core/topic.h"
 #include "traffic.h"
 
 struct scenario {
@@ -54,5 +55,11 @@ json_t *scenario_moves(struct scenario *s, const char *member, const char *value
 size_t scenario_count_moves(struct scenario *s, const char *member, const char *value);
 // A broker as the entry broker sees it.
 struct ox_broker_view scenario_view(struct scenario *s, const struct rig_broker *b);
+// Sends a REST request to the entry broker. True if it succeeds and its answer contains `words`.
+bool scenario_ask(struct scenario *s, const char *method, const char *path, const char *body, const char *words);
+// Writes Releasing without a destination for an Owned bundle, as a broker does that finds no other owner for it.
+void scenario_unload(struct scenario *s, uint32_t hash);
+// How many of a running broker's topics are in a state.
+size_t scenario_count_topics(const struct rig_broker *b, enum ox_topic_state state);
 
 #endif

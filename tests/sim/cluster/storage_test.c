@@ -1,27 +1,12 @@
 // storage_test.c - a storage switch over REST, under traffic, while owners and leaders change.
 #include <string.h>
 
-#include "client/http/call.h"
 #include "mledger/mledger.h"
 #include "scenario.h"
 
-// Sends a request to the entry broker, which does not lead. True if it succeeds and its answer contains `words`.
-static bool ask(struct scenario *s, const char *method, const char *path, const char *body, const char *words)
-{
-    struct ox_http_call call = {0};
-    char *url = ox_asprintf("http://%s/admin/v2/%s", s->entry->id, path);
-    ox_op_init(&call.op, ox_sim_loop(s->rig->outside), ox_sim_done, "test");
-    ox_http_call(ox_sim_net(s->rig->outside), &call, method, url, body);
-    bool good = rig_wait(s->rig, &call.op) == OX_OK && call.status / 100 == 2 && strstr(ox_str_get(&call.body), words);
-    scenario_check(s);
-    ox_http_call_fini(&call);
-    ox_free(url);
-    return good;
-}
-
 static void await_answer(struct scenario *s, const char *path, const char *words)
 {
-    for (int tries = 0; !ask(s, "GET", path, NULL, words); tries++) {
+    for (int tries = 0; !scenario_ask(s, "GET", path, NULL, words); tries++) {
         assert_true(tries < 600);
         rig_run(s->rig, 200 * OX_MS);
     }
@@ -34,36 +19,36 @@ static void await_done(struct scenario *s)
 
 static void order(struct scenario *s, const char *path)
 {
-    assert_true(ask(s, "POST", path, "{\"target\":\"two\"}", "switchId"));
+    assert_true(scenario_ask(s, "POST", path, "{\"target\":\"two\"}", "switchId"));
 }
 
 // Besides the busy topics there are a schema and an unloaded topic.
 static struct scenario *begin(void)
 {
     struct scenario *s = scenario_begin();
-    assert_true(ask(s, "PUT", "persistent/" RIG_NS "/idle", NULL, ""));
-    assert_true(ask(s, "POST", "schemas/" RIG_NS "/idle/schema", "{\"type\":\"STRING\",\"schema\":\"\"}", "version"));
-    assert_true(ask(s, "PUT", "persistent/" RIG_NS "/idle/unload", NULL, ""));
-    assert_true(ask(s, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}", ""));
+    assert_true(scenario_ask(s, "PUT", "persistent/" RIG_NS "/idle", NULL, ""));
+    assert_true(scenario_ask(s, "POST", "schemas/" RIG_NS "/idle/schema", "{\"type\":\"STRING\",\"schema\":\"\"}", "version"));
+    assert_true(scenario_ask(s, "PUT", "persistent/" RIG_NS "/idle/unload", NULL, ""));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}", ""));
     return s;
 }
 
 static void release(struct scenario *s)
 {
     await_done(s);
-    assert_true(ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
     await_answer(s, "bookie-clusters/safe-to-release/default", "\"safe\":true");
-    assert_true(ask(s, "DELETE", "bookie-clusters/default", NULL, ""));
-    assert_true(ask(s, "GET", "schemas/" RIG_NS "/idle/schema", NULL, "STRING"));
+    assert_true(scenario_ask(s, "DELETE", "bookie-clusters/default", NULL, ""));
+    assert_true(scenario_ask(s, "GET", "schemas/" RIG_NS "/idle/schema", NULL, "STRING"));
 }
 
 static void test_clients_of_another_broker_notice_nothing(void **state)
 {
     (void)state;
     struct scenario *s = begin();
-    assert_true(ask(s, "PUT", "persistent/" RIG_NS "/t0/compaction", NULL, ""));
+    assert_true(scenario_ask(s, "PUT", "persistent/" RIG_NS "/t0/compaction", NULL, ""));
     await_answer(s, "persistent/" RIG_NS "/t0/compaction", "SUCCESS");
-    assert_true(ask(s, "GET", "bookie-clusters/safe-to-release/default", NULL, "1 compacted ledgers"));
+    assert_true(scenario_ask(s, "GET", "bookie-clusters/safe-to-release/default", NULL, "1 compacted ledgers"));
     s->traffic->reattachments = 0;
     order(s, "bookie-clusters/switch");
     order(s, "bookie-clusters/move-data");
@@ -101,7 +86,7 @@ static void test_the_next_leader_resumes_each_stage(void **state)
     for (size_t i = 0; i < OX_COUNT(points); i++) {
         struct scenario *s = begin();
         ox_sim_arm(s->leader->node, points[i], 1, OX_SIM_CRASH_PROCESS);
-        ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", "");
+        scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"two\"}", "");
         await_done(s);
         order(s, "bookie-clusters/move-data");
         release(s);
@@ -158,7 +143,109 @@ static void test_a_topic_that_no_broker_can_own_moves_too(void **state)
     scenario_end(s);
 }
 
-int main(void)
+static void test_a_v1_namespace_is_served_and_moves_too(void **state)
+{
+    (void)state;
+    struct scenario *s = begin();
+    struct ox_topic_name name;
+    struct ox_topic_get get = {.create = true};
+    rig_put(s->rig, "/admin/policies/public/west/old", "{}");
+    assert_int_equal(ox_topic_name_parse(&name, "persistent://public/west/old/t"), OX_OK);
+    for (struct rig_broker *b = s->source; b <= s->destination; b++) {
+        rig_op(b, &s->request.op);
+        ox_ownership_transfer(rig_serving(b)->ownership, &s->request, name.ns, OX_BUNDLE_ALL, b->id, "Admin");
+        scenario_expect(s, OX_OK, NULL);
+        rig_op(b, &get.op);
+        ox_topic_get(&rig_serving(b)->shard, &get, &name);
+        assert_int_equal(rig_wait(s->rig, &get.op), OX_OK);
+        struct ox_ml_append append = {.messages = 1, .body = ox_buf_static("x", 1)};
+        rig_op(b, &append.op);
+        ox_mledger_append(get.topic->ml, &append);
+        assert_int_equal(rig_wait(s->rig, &append.op), OX_OK);
+        ox_topic_put(get.topic);
+    }
+    order(s, "bookie-clusters/switch");
+    order(s, "bookie-clusters/move-data");
+    release(s);
+    const struct ox_mledger *ml = ox_topic_find(&rig_serving(s->destination)->shard, name.full)->ml;
+    assert_int_equal(ml->total_entries, 2);
+    for (size_t i = 0; i < ml->ledger_count; i++)
+        assert_int_equal(ml->ledgers[i]->where.place, 1);
+    ox_topic_name_fini(&name);
+    scenario_end(s);
+}
+
+// fault: D8
+static void test_data_moves_out_of_a_read_only_cluster(void **state)
+{
+    (void)state;
+    struct scenario *s = begin();
+    order(s, "bookie-clusters/switch");
+    await_done(s);
+    for (size_t i = 0; i < s->rig->bookies[0]->count; i++)
+        ox_sim_bookie_start(&s->rig->bookies[0]->bookies[i], true);
+    order(s, "bookie-clusters/move-data");
+    release(s);
+    scenario_end(s);
+}
+
+static void delay_directive(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (!write || !strstr(path, "/switch-target"))
+        return;
+    fault->before_ns = 2 * OX_SEC;
+    b->rig->meta_hook = NULL;
+}
+
+static void delay_registration(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (!write || strcmp(path, "/oxbow/node-ids") != 0)
+        return;
+    fault->before_ns = 2 * OX_SEC;
+    b->rig->meta_hook = NULL;
+}
+
+// Only the entry broker runs, and an embedded store is registered.
+static struct scenario *begin_alone(void)
+{
+    struct scenario *s = scenario_new();
+    rig_start(s->entry);
+    AWAIT(s, rig_serving(s->entry) && ox_ownership_leads(rig_serving(s->entry)->ownership));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"embedded:/local\"}", ""));
+    return s;
+}
+
+static void test_a_switch_to_an_embedded_store_fails_if_a_broker_joins_after_its_precheck(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_alone();
+    struct ox_storage_call call = {0};
+    s->rig->meta_hook = delay_directive;
+    rig_op(s->entry, &call.op);
+    ox_storage_switch(rig_serving(s->entry)->storage, &call, "two", false);
+    AWAIT(s, !s->rig->meta_hook);
+    rig_start(s->source);
+    assert_int_equal(rig_wait(s->rig, &call.op), OX_E_CONFLICT);
+    assert_non_null(strstr(ox_str_get(&call.why), "has just joined"));
+    ox_storage_call_fini(&call);
+    AWAIT(s, rig_serving(s->source));
+    scenario_end(s);
+}
+
+static void test_a_broker_cannot_join_if_such_a_switch_overtakes_its_start(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_alone();
+    s->rig->meta_hook = delay_registration;
+    rig_start(s->source);
+    AWAIT(s, !s->rig->meta_hook);
+    order(s, "bookie-clusters/switch");
+    AWAIT(s, !s->source->process);
+    assert_non_null(strstr(ox_str_get(&s->source->trouble), "switched to an embedded store"));
+    scenario_end(s);
+}
+
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_clients_of_another_broker_notice_nothing),
@@ -167,6 +254,12 @@ int main(void)
         cmocka_unit_test(test_an_owner_that_freezes_in_its_rollover_is_replaced),
         cmocka_unit_test(test_all_brokers_restart_in_the_switch),
         cmocka_unit_test(test_a_topic_that_no_broker_can_own_moves_too),
+        cmocka_unit_test(test_a_v1_namespace_is_served_and_moves_too),
+        cmocka_unit_test(test_data_moves_out_of_a_read_only_cluster),
+        cmocka_unit_test(test_a_switch_to_an_embedded_store_fails_if_a_broker_joins_after_its_precheck),
+        cmocka_unit_test(test_a_broker_cannot_join_if_such_a_switch_overtakes_its_start),
     };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -311,6 +311,68 @@ static void test_clock_skew_moves_no_bundle(void **state)
     scenario_end(s);
 }
 
+// Returns when the source has begun to reopen its topics.
+static struct scenario *begin_resume(void)
+{
+    struct scenario *s = scenario_begin();
+    scenario_transfer_until(s, OX_BUNDLE_ASSIGNING);
+    rig_kill(s->destination);
+    AWAIT(s, scenario_count_topics(s->source, OX_TOPIC_LOADING) > 0);
+    return s;
+}
+
+static void test_unload_during_a_resume_does_not_wait_for_itself(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_resume();
+    uint64_t began_ns = ox_sim_now(s->rig->sim);
+    scenario_unload(s, 0);
+    scenario_await_state(s, OX_BUNDLE_FREE);
+    assert_in_range(ox_sim_now(s->rig->sim) - began_ns, 0, OX_SEC);
+    scenario_end(s);
+}
+
+static void stall_topic_load(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (write || !strstr(path, "/persistent/t3/"))
+        return;
+    fault->before_ns = RIG_SESSION_NS;
+    b->rig->meta_hook = NULL;
+}
+
+static void test_suspension_during_a_resume_closes_the_reopened_topics(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_resume();
+    s->rig->meta_hook = stall_topic_load;
+    AWAIT(s, scenario_count_topics(s->source, OX_TOPIC_OPEN) > 0);
+    AWAIT(s, ox_owner_check_hash(&rig_serving(s->source)->shard.owners, RIG_NS, 0).state != OX_OWNER_LOCAL);
+    assert_int_not_equal(scenario_count_topics(s->source, OX_TOPIC_LOADING), 0);
+    assert_int_equal(scenario_count_topics(s->source, OX_TOPIC_OPEN), 0);
+    scenario_end(s);
+}
+
+static void refuse_cursor_writes(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    if (b == &b->rig->brokers[1] && write && strstr(path, "/persistent/t0/"))
+        fault->outcome = OX_META_FAIL_BEFORE;
+}
+
+static void test_a_failed_close_is_recorded_with_the_move(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    rig_run(s->rig, 200 * OX_MS);
+    s->rig->meta_hook = refuse_cursor_writes;
+    scenario_transfer_until(s, OX_BUNDLE_OWNED);
+    json_t *moves = scenario_moves(s, "outcome", "completed");
+    const char *error = node_json_text(json_array_get(moves, 0), "error");
+    assert_true(error && strstr(error, "did not close cleanly"));
+    json_decref(moves);
+    s->rig->meta_hook = NULL;
+    scenario_end(s);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -330,6 +392,9 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_no_assigning_while_ledgers_cannot_be_closed),
         cmocka_unit_test(test_sends_in_flight_on_failing_bookies_get_no_error),
         cmocka_unit_test(test_clock_skew_moves_no_bundle),
+        cmocka_unit_test(test_unload_during_a_resume_does_not_wait_for_itself),
+        cmocka_unit_test(test_suspension_during_a_resume_closes_the_reopened_topics),
+        cmocka_unit_test(test_a_failed_close_is_recorded_with_the_move),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
