@@ -164,9 +164,11 @@ static void park_subscription(struct transfer *x, struct ox_subscription *sub)
 
 void park_topic(struct transfer *x, struct ox_topic *t)
 {
-    struct group *g = ox_list_empty(&t->producers) ? NULL : group_new(x, t);
-    OX_LIST_EACH(&t->producers, l)
-        park_producer(g, CONTAINER_OF(l, struct ox_producer, link));
+    if (!ox_list_empty(&t->producers)) {
+        struct group *g = group_new(x, t);
+        OX_LIST_EACH(&t->producers, l)
+            park_producer(g, CONTAINER_OF(l, struct ox_producer, link));
+    }
     OX_MAP_EACH(&t->subscriptions, n) {
         struct ox_subscription *sub = CONTAINER_OF(n, struct ox_subscription, by_name);
         if (!ox_list_empty(&sub->consumers))
