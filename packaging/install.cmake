@@ -50,6 +50,8 @@ put(${share}/fish/vendor_completions.d ${build}/completion/oxbowctl.fish)
 configure_file(${source}/packaging/systemd/oxbowd.service.in ${made}/oxbowd.service @ONLY)
 put(${unitdir} ${made}/oxbowd.service)
 
+put(${share}/oxbow ${source}/packaging/monitoring/alerts.yml ${source}/packaging/monitoring/dashboard.json)
+
 put(${doc} ${source}/README.md)
 file(GLOB documents ${source}/docs/*.md)
 put(${doc}/docs ${documents})

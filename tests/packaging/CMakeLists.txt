@@ -9,7 +9,7 @@ function(packaging_test name timeout)
 endfunction()
 
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
-foreach(name install deb deb_scripts container)
+foreach(name install deb deb_scripts container monitoring)
     packaging_test(${name} 300 COMMAND -m pytest -q -p no:cacheprovider --rootdir ${here} ${here}/test_${name}.py)
 endforeach()
 packaging_test(first_hour 600 COMMAND ${here}/first_hour.py ${CMAKE_BINARY_DIR}/tests/run/packaging.deb)
