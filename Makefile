@@ -1,7 +1,7 @@
 # Thin front of the scripts and the CMake presets; `make help` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := build
-.PHONY: build run demo cluster install uninstall deb check test soak mutants format lint clean help
+.PHONY: build run demo demo-all bench cluster install uninstall deb check test soak mutants format lint clean help
 BUILD = build
 PREFIX = /usr/local
 
@@ -13,6 +13,12 @@ run: build ## ... and start a broker on 127.0.0.1:6650 and :9092, data in ./data
 
 demo: build ## ... and watch a broker's storage move while messages flow (half a minute, needs nothing else)
 	@exec build/oxbow-demo
+
+demo-all: build ## ... and watch a stream move from Kafka, to another broker and to other bookies (installs Java)
+	@exec scripts/demo-all $(ARGS)
+
+bench: ## every benchmark of docs/performance.md, into build/bench (about two hours; ARGS=NAME selects some)
+	@exec scripts/bench all $(ARGS)
 
 cluster: build ## ... and run ZooKeeper, two bookie clusters and two brokers on this machine until Ctrl-C
 	@exec scripts/cluster $(ARGS)

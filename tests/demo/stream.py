@@ -1,0 +1,116 @@
+"""An application that emits numbered records on a fixed schedule, and notes when each one reaches its consumer.
+
+The schedule goes on while the clients are stopped, so a record's latency includes the time that it waited for them.
+"""
+
+import contextlib
+import itertools
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pulsar
+from confluent_kafka import Consumer, Producer
+from oxbowd import wait_for
+from records import DEADLINE, client_config
+
+RATE = 500  # records per second
+
+
+@contextlib.contextmanager
+def repeating(step: Callable[[], None]) -> Iterator[None]:
+    """Calls `step` over and over in a thread. Leaving the context raises its exception, if any."""
+    stop = threading.Event()
+
+    def run() -> None:
+        while not stop.is_set():
+            step()
+
+    with ThreadPoolExecutor(1) as pool:
+        thread = pool.submit(run)
+        try:
+            yield
+        finally:
+            stop.set()
+        thread.result()
+
+
+class Stream:
+    """The topic has one partition. Times are seconds since the stream was created."""
+
+    def __init__(self, topic: str) -> None:
+        self.topic, self.origin, self.sent = topic, time.monotonic(), 0
+        self.arrivals: list[tuple[int, float]] = []
+
+    def now(self) -> float:
+        return time.monotonic() - self.origin
+
+    def next_record(self) -> bytes:
+        time.sleep(max(0, self.sent / RATE - self.now()))
+        self.sent += 1
+        return b"%0100d" % (self.sent - 1)
+
+    def arrived(self, record: bytes) -> None:
+        self.arrivals.append((int(record), self.now()))
+
+    def wait_for_record(self, number: float) -> None:
+        wait_for(lambda: self.arrivals and self.arrivals[-1][0] >= number, f"record {number:.0f}", DEADLINE)
+
+    def flow(self, seconds: float) -> None:
+        """Waits until the consumer has caught up, and then that long."""
+        self.wait_for_record(self.now() * RATE)
+        time.sleep(seconds)
+
+    @contextlib.contextmanager
+    def kafka_clients(self, bootstrap: str) -> Iterator[None]:
+        """An idempotent producer and a consumer group, which commits its offset when it stops."""
+        config = client_config(bootstrap, retry_backoff_ms=10) | {"log_level": 0}
+        producer = Producer(config | {"enable.idempotence": True})
+        producer.list_topics(self.topic, DEADLINE)
+        group = {"group.id": self.topic, "auto.offset.reset": "earliest", "fetch.error.backoff.ms": 10}
+
+        def receive() -> None:
+            if (message := consumer.poll(0.02)) and not message.error():
+                self.arrived(message.value())
+
+        with contextlib.closing(Consumer(config | group | {"fetch.wait.max.ms": 100})) as consumer:
+            consumer.subscribe([self.topic])
+            with repeating(receive):
+                with repeating(lambda: producer.produce(self.topic, self.next_record())):
+                    yield
+                producer.flush(DEADLINE)
+                self.wait_for_record(self.sent - 1)
+
+    @contextlib.contextmanager
+    def pulsar_clients(self, url: str) -> Iterator[None]:
+        def receive() -> None:
+            with contextlib.suppress(pulsar.Timeout):
+                self.arrived((message := consumer.receive(20)).data())
+                consumer.acknowledge(message)
+
+        with contextlib.closing(pulsar.Client(url, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))) as client:
+            consumer = client.subscribe(self.topic, "stream")
+            producer = client.create_producer(self.topic, block_if_queue_full=True)
+            with repeating(receive):
+                with repeating(lambda: producer.send_async(self.next_record(), lambda *_: None)):
+                    yield
+                self.wait_for_record(self.sent - 1)
+
+    def first_arrivals(self) -> dict[int, float]:
+        first: dict[int, float] = {}
+        for number, at in self.arrivals:
+            first.setdefault(number, at)
+        return first
+
+    def faults(self) -> dict[str, int]:
+        first = self.first_arrivals()
+        return {
+            "lost": self.sent - len(first),
+            "duplicated": len(self.arrivals) - len(first),
+            "reordered": sum(a > b for a, b in itertools.pairwise(first)),
+        }
+
+    def pause_ms(self, start: float, end: float) -> float:
+        """The longest time without a new record that overlaps this period."""
+        return 1000 * max(b - a for a, b in itertools.pairwise(self.first_arrivals().values()) if b > start and a < end)
