@@ -1,4 +1,5 @@
 // copying_test.c - a copy follows its source through the source's changes and through faults on both sides.
+#include "kafka/groups/manage.h"
 #include "kafka/mirror/pair_test.h"
 #include "kafka/server/request.h"
 #include "move/mirror/state/request.h"
@@ -48,7 +49,9 @@ static void test_a_copy_is_identical_and_read_only(void **state)
     SEND(a, 2, NULL, "k=v");
     assert_copied(a, b, 2);
     assert_copied(a, b, 0);
+    assert_int_equal(shown(b, -1, "failedOverAt").number, -1);
     fail_over(b);
+    assert_in_range(shown(b, -1, "failedOverAt").number, ox_wall_ms(b->rig.loop) - 1000, ox_wall_ms(b->rig.loop));
     assert_int_equal(SEND(b, 0, NULL, "k=v"), 10);
     assert_int_equal(delete_topic(b), OX_KAFKA_NONE);
 }
@@ -91,6 +94,34 @@ static void test_patterns_add_and_stop_topics(void **state)
     configure(b, OX_MIRROR_TOPICS_EXCLUDE, "");
     pass(b, 10000);
     assert_string_equal(shown(b, -1, "state").text, "STOPPED");
+}
+
+static int64_t committed_offset(struct kafka_world *w)
+{
+    struct oxk_offset_fetch_request request = OX_KAFKA_DEFAULTS(oxk_offset_fetch_request);
+    request.group_id = "g";
+    request.topics = NULL;
+    const struct oxk_offset_fetch_response *response = kafka_ask(w, OX_KAFKA_API_OFFSET_FETCH, 7, &request);
+    return response->n_topics ? response->topics[0].partitions[0].committed_offset : -1;
+}
+
+// The stored row has the end that the copy had at its last durable change.
+static void test_a_new_coordinator_does_not_rewind_groups(void **state)
+{
+    PAIR;
+    start(a, b, 1, 1);
+    fill(a, 9);
+    struct oxk_offsets_record_commit commit = {.offset = 8, .metadata = "", .retention_ms = -1, .producer_id = -1};
+    commit.time_ms = (int64_t)ox_wall_ms(a->rig.loop);
+    struct oxk_offsets_record offsets = {"g", "t", ox_kafka_topic_find(&a->kafka, "t")->id, &commit, 1};
+    struct ox_kafka_group_change group = {.group_id = "g", .offsets = &offsets, .n_offsets = 1};
+    rig_op(&a->rig, &group.op);
+    ox_kafka_group_change(&a->kafka, &group);
+    pass(b, 8000);
+    assert_int_equal(committed_offset(b), 8);
+    kafka_world_crash(b);
+    pass(b, 1000);
+    assert_int_equal(committed_offset(b), 8);
 }
 
 // Scenario 28.
@@ -423,6 +454,7 @@ int main(void)
         PAIR_TEST(test_a_copy_is_identical_and_read_only),
         PAIR_TEST(test_a_copy_that_was_deleted_by_force_can_be_added_again),
         PAIR_TEST(test_patterns_add_and_stop_topics),
+        PAIR_TEST(test_a_new_coordinator_does_not_rewind_groups),
         PAIR_TEST(test_the_leader_epoch_stays_above_the_sources),
         PAIR_TEST(test_divergence_at_equal_length_is_found),
         PAIR_TEST(test_an_old_source_is_copied_and_checked),

@@ -30,16 +30,16 @@ const char *ox_mirror_state_name(int state);
 // The properties of a mirror, besides those of client/kafka/security.h. A pattern is a regular
 // expression that must match the whole name, and a list of them is separated by commas.
 #define OX_MIRROR_BOOTSTRAP "bootstrap.servers"
-#define OX_MIRROR_TOPICS_INCLUDE "mirror.topics.include"             // patterns; default: none
-#define OX_MIRROR_TOPICS_EXCLUDE "mirror.topics.exclude"             // patterns; "__.*" is always excluded
-#define OX_MIRROR_CONFIGS_EXCLUDE "mirror.topic.properties.exclude"  // patterns of topic configs that are not copied
-#define OX_MIRROR_GROUPS_INCLUDE "mirror.groups.include"             // patterns; default: ".*"
-#define OX_MIRROR_GROUPS_EXCLUDE "mirror.groups.exclude"             // patterns
-#define OX_MIRROR_ACLS_INCLUDE "mirror.acl.include"                  // for the host's ACL sync
-#define OX_MIRROR_THROTTLE "mirror.replication.throttled.rate"       // bytes per second on each broker; 0: no limit
-#define OX_MIRROR_REFRESH_MS "mirror.metadata.refresh.interval.ms"   // of topics, configs and groups; default: 3000
-#define OX_MIRROR_UNCLEAN "mirror.unclean.leader.election.enable"    // true: truncate with the source instead of failing
-#define OX_MIRROR_FAIL_ON_GAP "mirror.fail.on.gap"                   // true: fail if retention overtakes the copy
+#define OX_MIRROR_TOPICS_INCLUDE "mirror.topics.include"            // patterns; default: none
+#define OX_MIRROR_TOPICS_EXCLUDE "mirror.topics.exclude"            // patterns; "__.*" is always excluded
+#define OX_MIRROR_CONFIGS_EXCLUDE "mirror.topic.properties.exclude" // patterns of topic configs that are not copied
+#define OX_MIRROR_GROUPS_INCLUDE "mirror.groups.include"            // patterns; default: ".*"
+#define OX_MIRROR_GROUPS_EXCLUDE "mirror.groups.exclude"            // patterns
+#define OX_MIRROR_ACLS_INCLUDE "mirror.acl.include"                 // for the host's ACL sync
+#define OX_MIRROR_THROTTLE "mirror.replication.throttled.rate"      // bytes per second on each broker; 0: no limit
+#define OX_MIRROR_REFRESH_MS "mirror.metadata.refresh.interval.ms"  // of topics, configs and groups; default: 3000
+#define OX_MIRROR_UNCLEAN "mirror.unclean.leader.election.enable"   // true: truncate with the source instead of failing
+#define OX_MIRROR_FAIL_ON_GAP "mirror.fail.on.gap"                  // true: fail if retention overtakes the copy
 
 // Every verb but CREATE fails with NOT_FOUND for an unknown mirror. All can fail with SHUTDOWN and the errors of the
 // metadata store. CREATE, ADD and a CONFIGURE of connection properties also have the errors of source/source.h, and
@@ -86,7 +86,7 @@ void ox_mirror_change(struct ox_mirrors *m, struct ox_mirror_change *change);
 //     mirror:    name, bootstrapServers, sourceClusterId, config {secrets are "[hidden]"}, topicCount (not STOPPED),
 //                topics [], and unless `brief`: sourceReachable, error, skippedTopics {name: why}, and one member
 //                for each of the host's syncers that has run
-//     topic:     name, id, partitionCount, state, paused, error, and unless `brief`: partitions []
+//     topic:     name, id, partitionCount, state, paused, error, failedOverAt, and unless `brief`: partitions []
 //     partition: partition, state, stateCode, error, retrying, leaderEpoch, stateEpoch, sourceOffset, startOffset,
 //                destinationOffset, lag, lagMs, openTransactions, abortedTransactions, lastMirroredOffset,
 //                lastMirroredEpoch, gaps, gapRecords, gapFrom, gapTo, divergentRecords, divergentFrom, divergentTo,

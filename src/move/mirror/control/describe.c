@@ -98,9 +98,10 @@ static json_t *topic_json(const struct mirror *mirror, const struct mirror_reque
             state = own;
         json_array_append_new(partitions, partition_json(&row, own, (int64_t)ox_wall_ms(mirror->all->loop)));
     }
-    return json_pack("{s:s, s:s, s:i, s:s, s:b, s:o, s:o*}", "name", t->name, "id", ox_kafka_uuid_format(t->id).text,
-                     "partitionCount", t->partitions, "state", ox_mirror_state_name(state), "paused", t->paused,
-                     "error", mirror_json_text(error), "partitions", partitions);
+    return json_pack("{s:s, s:s, s:i, s:s, s:b, s:o, s:I, s:o*}", "name", t->name, "id",
+                     ox_kafka_uuid_format(t->id).text, "partitionCount", t->partitions, "state",
+                     ox_mirror_state_name(state), "paused", t->paused, "error", mirror_json_text(error), "failedOverAt",
+                     (json_int_t)(t->failed_over_ms ? t->failed_over_ms : -1), "partitions", partitions);
 }
 
 static json_t *mirror_json(const struct mirror *mirror, const struct mirror_request *rows)

@@ -68,8 +68,10 @@ static void task_set_phase(struct task *k, enum topic_phase phase)
     k->round->advanced = true;
     if (phase == PHASE_COPYING)
         c->refresh_ns = OX_MIN(c->refresh_ns, now + FIRST_SYNC_NS);
-    if (phase == PHASE_RELEASED)
+    if (phase == PHASE_RELEASED) {
         c->released_ns = now;
+        k->planned->failed_over_ms = (int64_t)ox_wall_ms(c->round.loop);
+    }
 }
 
 static void task_init(struct task *k, struct round *r, struct planned_topic *t, const struct ox_patterns *excluded)
@@ -204,6 +206,8 @@ static enum ox_err round_merge(struct registry_update *u, struct plan *plan)
             continue;
         if (t->phase == PHASE_COPYING)
             t->partitions = OX_MAX(t->partitions, ours->partitions);
+        if (!t->failed_over_ms)
+            t->failed_over_ms = ours->failed_over_ms;
         t->phase = OX_MAX(t->phase, ours->phase);
     }
     return OX_OK;

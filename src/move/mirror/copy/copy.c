@@ -31,6 +31,8 @@ void copy_measure(struct copy *c)
         return;
     c->row.start = p->start;
     c->row.end = p->end;
+    if (c->row.stage == STAGE_COPYING && !c->row.failed) // the stored one may be older than the log
+        c->row.source_end = OX_MAX(c->row.source_end, p->end);
     c->row.open_transactions = p->stable < p->end ? copy_open_transactions(c) : 0;
     if (c->fetcher && p->end == c->row.source_end)
         c->row.current_ms = OX_MAX(c->row.current_ms, fetcher_answered_ms(c->fetcher));

@@ -29,6 +29,7 @@ struct worker {
     struct ox_timer flush; // starts the next report and the next survey
     struct mirror_request report;
     uint64_t report_all_ns, report_after_ns;
+    unsigned stocktakings;
     struct survey survey;
     bool legacy;                     // the source cannot report a diverging epoch
     uint64_t buffered;               // bytes that are fetched and not yet stored
@@ -60,6 +61,7 @@ struct copy {
     int32_t stored_epoch;         // the state epoch that is durable
     bool fenced;                  // another leader has claimed the row
     bool report_due, in_report;
+    uint64_t reported; // row_digest at the last report
     int64_t cut;       // the offset to truncate to, or -1
     int64_t kept_from; // the truncation point from which the records have been set aside, or -1
 

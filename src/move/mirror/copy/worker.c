@@ -2,7 +2,8 @@
 #include "move/mirror/copy/copy.h"
 
 #define REPORT_NS (500 * OX_MS)
-#define QUIET_MS 5000 // a source that has not answered for longer may have records that are not known here
+#define IDLE_REPORT_EVERY 5u // an idle partition is in every fifth periodic report
+#define QUIET_MS 5000        // a source that has not answered for longer may have records that are not known here
 
 static const struct {
     const char *name, *help;
@@ -78,6 +79,12 @@ void worker_flush(struct worker *w)
 
 // ---- reports
 
+// Changes when the partition makes progress, falls behind or fails.
+static uint64_t row_digest(const struct oxk_mirror_record_row *row)
+{
+    return (uint64_t)row->start + (uint64_t)row->end + (uint64_t)row->source_end + strlen(row->error);
+}
+
 static void report_take(struct worker *w, const struct oxk_mirror_record_row *row)
 {
     const struct planned_topic *t = plan_find(&w->mirror->plan, row->topic);
@@ -86,6 +93,7 @@ static void report_take(struct worker *w, const struct oxk_mirror_record_row *ro
         return;
     c->stored_epoch = row->state_epoch;
     c->fenced = row->fenced;
+    c->reported = row_digest(row);
     if (row->fenced)
         copy_trouble(c, "another broker has claimed the partition");
     else if (!c->row.claim)
@@ -240,13 +248,14 @@ static void worker_take_stock(struct worker *w)
 {
     struct ox_metric *all = w->metrics;
     int64_t now_ms = (int64_t)ox_wall_ms(w->all->loop);
+    bool idle_too = ++w->stocktakings % IDLE_REPORT_EVERY == 0;
     for (size_t i = METRIC_PARTITIONS; i < WORKER_METRICS; i++)
         all[i].value = 0;
     OX_MAP_EACH(&w->copies, n) {
         struct copy *c = COPY_OF(n);
         if (!c->planned || !worker_row(w->mirror, c->planned, c->key.partition))
             continue;
-        c->report_due |= c->row.claim != 0;
+        c->report_due |= c->row.claim && (idle_too || c->reported != row_digest(&c->row));
         all[METRIC_PARTITIONS].value++;
         all[METRIC_FAILED].value += row_state(&c->row, c->planned) == OX_MIRROR_FAILED;
         all[METRIC_LAG].value += OX_MIN(OX_MAX(row_lag(&c->row), 0), INT64_MAX - all[METRIC_LAG].value);

@@ -23,6 +23,7 @@ struct planned_topic {
     int32_t partitions;
     int64_t run;
     enum topic_phase phase;
+    int64_t failed_over_ms; // when it became writable; 0 before
     bool paused;
     bool truncates;  // records that the first fetch finds to be divergent are set aside
     int64_t attempt; // counts the recoveries

@@ -201,8 +201,11 @@ void table_sweep(struct ox_state_log *log)
 static void machine_apply_rows(struct ox_state_log *log, const void *record)
 {
     const struct oxk_mirror_record *r = record;
-    for (size_t i = 0; i < r->n_rows; i++)
-        entry_set(log, r->mirror_name, &r->rows[i]);
+    for (size_t i = 0; i < r->n_rows; i++) {
+        struct oxk_mirror_record_row *row = &entry_set(log, r->mirror_name, &r->rows[i])->row;
+        if (row->stage < STAGE_STOPPING) // they are outdated, and group offsets would be clamped to them
+            row->start = row->end = -1;
+    }
 }
 
 static void machine_apply_removal(struct ox_state_log *log, const void *record)
