@@ -1,9 +1,13 @@
 # The Kafka front end.
-ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client client/kafka ledger mledger broker move/mirror
-    FOLDERS server topics data state groups/model groups/membership groups/offsets groups txn admin mirror .
+ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore client/kafka ledger mledger broker
+        io/tls wire/sasl auth client move/mirror
+    FOLDERS acl server topics security data state groups/model groups/membership groups/offsets groups txn admin mirror .
     PACKAGES jansson
     TEST_SOURCES fixture.c ../broker/fixture.c
     TEST_USES sim sim/place)
+file(GLOB_RECURSE schemas RELATIVE ${CMAKE_SOURCE_DIR} CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/kafka/*)
+ox_generate(ox_kafka SCRIPT tools/kafka_permissions.py INPUT spec/kafka_permissions.json OUTPUTS kafka_permissions.h
+    DEPENDS ${schemas})
 ox_fuzz(NAME kafka_requests SOURCE requests_fuzz.c USES kafka sim sim/place)
 if(TARGET fuzz_kafka_requests)
     target_sources(fuzz_kafka_requests PRIVATE fixture.c ../broker/fixture.c)

@@ -6,12 +6,16 @@
 #include "kafka/groups/groups.h"
 #include "kafka/mirror/handlers.h"
 #include "kafka/mirror/host.h"
+#include "kafka/security/security.h"
 #include "kafka/state/coordinator.h"
 #include "kafka/topics/catalog.h"
 #include "kafka/txn/txn.h"
 
 const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_versions_service,    // ApiVersions
+    &ox_kafka_login_service,       // SASL
+    &ox_kafka_acls_service,        // ACLs
+    &ox_kafka_credentials_service, // SCRAM users
     &ox_kafka_catalog_service,     // topics by name and id
     &ox_kafka_data_service,        // Produce, Fetch and offsets
     &ox_kafka_coordinator_service, // FindCoordinator

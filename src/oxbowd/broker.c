@@ -34,6 +34,7 @@ static ox_step start_instance_read(struct ox_seq *s);
 static ox_step start_instance_written(struct ox_seq *s);
 static ox_step start_settings(struct ox_seq *s);
 static ox_step start_auth(struct ox_seq *s);
+static ox_step start_acls(struct ox_seq *s);
 static ox_step start_generations(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
 static ox_step start_register(struct ox_seq *s);
@@ -302,6 +303,17 @@ static ox_step start_auth(struct ox_seq *s)
     ox_auth_set_roles(b->shard.auth, b->config->superUserRoles, b->config->proxyRoles);
     ox_seq_bind(s, &b->op, "oxbowd.auth.start");
     ox_auth_start(b->shard.auth, b->meta, &b->op);
+    return OX_WAIT(s, start_acls);
+}
+
+static ox_step start_acls(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (s->err != OX_OK)
+        return OX_GOTO(s, start_generations);
+    b->access.acls.match = ox_kafka_acls_match;
+    ox_seq_bind(s, &b->op, "oxbowd.acls.open");
+    ox_access_open(&b->access, &b->op, b->meta, b->shard.auth);
     return OX_WAIT(s, start_generations);
 }
 
@@ -352,6 +364,7 @@ static enum ox_err start_kafka(struct oxbowd *b)
 {
     const struct ox_config *c = b->config;
     b->kafka = (struct ox_kafka){.shard = &b->shard, .net = b->net};
+    b->kafka.access = b->shard.auth ? &b->access : NULL;
     enum ox_err err = network_listen(&b->network, NETWORK_KAFKA, &b->trouble, &b->kafka.listener);
     if (!b->kafka.listener)
         return err;
@@ -557,6 +570,7 @@ static ox_step stop_kafka(struct ox_seq *s);
 static ox_step stop_admin(struct ox_seq *s);
 static ox_step stop_mledgers(struct ox_seq *s);
 static ox_step stop_doors(struct ox_seq *s);
+static ox_step stop_acls(struct ox_seq *s);
 static ox_step stop_auth(struct ox_seq *s);
 static ox_step stop_ownership(struct ox_seq *s);
 static ox_step stop_places(struct ox_seq *s);
@@ -683,9 +697,19 @@ static ox_step stop_doors(struct ox_seq *s)
         ox_storage_free(b->storage);
     b->storage = NULL;
     if (!b->generations.meta)
-        return OX_GOTO(s, stop_auth);
+        return OX_GOTO(s, stop_acls);
     ox_seq_bind(s, &b->op, "oxbowd.generations.stop");
     owner_stop(&b->generations, &b->op);
+    return OX_WAIT(s, stop_acls);
+}
+
+static ox_step stop_acls(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    if (!b->access.acls.match)
+        return OX_GOTO(s, stop_auth);
+    ox_seq_bind(s, &b->op, "oxbowd.acls.close");
+    ox_access_close(&b->access, &b->op);
     return OX_WAIT(s, stop_auth);
 }
 

@@ -6,6 +6,7 @@
 #include "io/file.h"
 #include "io/seq.h"
 #include "io/stream.h"
+#include "kafka/security/security.h"
 #include "move/ownership/balance/balance.h"
 #include "move/storage/storage.h"
 #include "oxbowd/config/config.h"
@@ -73,6 +74,7 @@ struct oxbowd {
     struct ox_ml_factory mledgers;
     struct ox_shard shard;
     struct ox_pulsar pulsar;
+    struct ox_access access; // open if the shard has `auth`
     struct ox_kafka kafka;
     const char *kafka_address; // NULL without a Kafka listener
     struct ox_admin *admin;

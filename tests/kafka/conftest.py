@@ -8,6 +8,7 @@ import pytest
 from oxbowd import Broker
 from peers import Peers
 from protocol import Connection
+from kafka_security import SecuredKafka, SecuredOxbow
 from toolchain import need
 
 numbers = itertools.count(1)
@@ -63,6 +64,34 @@ def server(request):
 def connection(server):
     with Connection(server.bootstrap) as opened:
         yield opened
+
+
+@pytest.fixture(scope="module")
+def secured_oxbow(tmp_path_factory):
+    """The user "outsider" is the admin of another tenant."""
+    with checked_broker(tmp_path_factory.mktemp("secured")) as broker:
+        server = SecuredOxbow(broker)
+        server.rest("PUT", "tenants/other", {"adminRoles": ["outsider"], "allowedClusters": ["standalone"]})
+        yield server
+
+
+@pytest.fixture(scope="session")
+def secured_kafka(peers, tmp_path_factory):
+    return SecuredKafka(peers, tmp_path_factory.mktemp("secured"))
+
+
+@pytest.fixture(params=["secured_oxbow", pytest.param("secured_kafka", marks=pytest.mark.soak)])
+def secured(request):
+    """Like `server`, with TLS, SASL and ACLs."""
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def admin(secured):
+    """A superuser's connection to `secured`, which has no ACLs yet."""
+    with secured.connect("admin") as client:
+        client.set_acls()
+        yield client
 
 
 @pytest.fixture

@@ -9,10 +9,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Self
 
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("cluster", "interop", "peers")]
+sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("cluster", "interop", "peers", "kafka", "../tools")]
 
 import oxbowd
 from brokers import Brokers, request
+from kafka_security import PASSWORD, connect, oxbow_settings
 from peers import Peers
 from server import HOST, Server, free_port
 
@@ -69,6 +70,22 @@ class Single:
     def text(self) -> str:
         """The logs of the brokers that have died."""
         return "".join(broker.log() for broker in self.serving if not broker.alive())
+
+
+class WithScram(Single):
+    """Beside it, a separate broker that requires a login and has one SCRAM user."""
+
+    def __init__(self, build: Path, settings: Mapping[str, object]) -> None:
+        super().__init__(build, settings)
+        self.secured = oxbowd.Broker(self.folder / "secured")
+        self.secured.port, self.secured.kafka_port = free_port(), free_port()
+        self.scram_bootstrap, self.scram_login = self.secured.bootstrap, f"app:{PASSWORD}"
+
+    def start(self, stack: contextlib.ExitStack) -> None:
+        super().start(stack)
+        stack.enter_context(self.secured).start(*oxbowd.SMALL, *oxbow_settings(self.folder))
+        with connect(self.scram_bootstrap, "admin") as admin:
+            admin.add_scram_user("app")
 
 
 class Proxied(Single):

@@ -244,7 +244,8 @@ class FranzGo(Go):
         need_ports([REFUSING_PORT])
         self.refusing = socket.socket()
         self.refusing.bind(("127.0.0.1", REFUSING_PORT))
-        brokers = kafka_brokers.Single(build, self.plan["settings"])
+        brokers = kafka_brokers.WithScram(build, self.plan["settings"])
+        os.environ.update(KGO_TEST_SCRAM_SEEDS=brokers.scram_bootstrap, KGO_TEST_SCRAM=brokers.scram_login)
         os.environ.update(KGO_SEEDS=brokers.bootstrap, KGO_TEST_RECORDS=str(self.records), KGO_TEST_UNSAFE="1")
         os.environ.setdefault("KGO_LOG_LEVEL", "none")
         return brokers

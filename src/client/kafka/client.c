@@ -41,7 +41,7 @@ static const char *client_advice(const struct ox_kafka_client *c, enum ox_err er
     if (err == OX_E_SHUTDOWN || c->heard == HEARD_MORE)
         return "";
     if (c->heard == HEARD_VERSIONS)
-        return sasl ? "" : ". If this port requires SASL authentication, set security.protocol and sasl.jaas.config";
+        return sasl ? "" : ". If this port requires SASL or a client certificate, set security.protocol and the credentials";
     return tls ? ". Check the address, and whether the broker requires a client certificate"
                : ". Check the address. If this port uses TLS, set security.protocol to SSL or SASL_SSL";
 }

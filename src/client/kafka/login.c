@@ -2,6 +2,7 @@
 #include "client/kafka/login.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #define TIMEOUT_NS (10 * OX_SEC)
 #define RENEW_PERCENT 80 // of the session's lifetime
@@ -92,6 +93,15 @@ static ox_step login_wrong_mechanism(struct kafka_login *l, const struct oxk_sas
                          ox_str_get(&l->message));
 }
 
+// Credentials hold "USER:PASSWORD", or a token, which has no colon and goes with the user name "token".
+static void login_write_plain(const struct ox_kafka_security *security, struct ox_str *message)
+{
+    const char *secret = security->credentials ? ox_credentials_data(security->credentials) : security->password;
+    const char *colon = security->credentials ? strchr(secret, ':') : NULL;
+    OX_CLEANUP(ox_free_ptr) char *user = colon ? ox_strndup(secret, (size_t)(colon - secret)) : ox_strdup(security->user);
+    ox_sasl_plain_write(message, user, colon ? colon + 1 : secret);
+}
+
 static ox_step login_send_first(struct ox_seq *s)
 {
     struct kafka_login *l = login_of(s);
@@ -99,7 +109,7 @@ static ox_step login_send_first(struct ox_seq *s)
     if (s->err || response->error_code)
         return s->err ? OX_FINISH(s, s->err) : login_wrong_mechanism(l, response);
     if (l->security->mechanism == OX_SASL_PLAIN) {
-        ox_sasl_plain_write(&l->message, l->security->user, l->security->password);
+        login_write_plain(l->security, &l->message);
         return OX_GOTO(s, login_send_last);
     }
     ox_scram_init(&l->scram, l->security->mechanism, ox_loop_random(s->loop), ox_loop_random(s->loop));

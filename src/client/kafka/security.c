@@ -200,9 +200,11 @@ enum ox_err ox_kafka_security_new(struct ox_net *net, const struct ox_kv *proper
     return err;
 }
 
-struct ox_kafka_security *ox_kafka_security_new_plain(const char *user, const char *password)
+struct ox_kafka_security *ox_kafka_security_of(struct ox_credentials *credentials)
 {
-    struct ox_kafka_security security = {.refs = 1, .user = ox_strdup(user), .password = ox_strdup(password)};
+    if (!credentials || !credentials->method || strcmp(credentials->method, "tls") == 0)
+        return NULL;
+    struct ox_kafka_security security = {.refs = 1, .user = ox_strdup(credentials->method), .credentials = credentials};
     return ox_memdup(&security, sizeof security);
 }
 

@@ -2,6 +2,7 @@
 #ifndef CLIENT_KAFKA_SECURITY_H
 #define CLIENT_KAFKA_SECURITY_H
 
+#include "client/credentials.h"
 #include "client/kafka/properties.h"
 #include "io/tls/tls.h"
 #include "wire/sasl/sasl.h"
@@ -13,6 +14,7 @@ struct ox_kafka_security {
     enum ox_sasl_mechanism mechanism;
     char *user, *password; // NULL without SASL
     bool delegated;        // they are the id and the HMAC of a delegation token
+    struct ox_credentials *credentials; // or NULL; it replaces the user and the password
 };
 
 // Reads security.protocol, sasl.* and ssl.*, under their Java or librdkafka names, and ignores other properties. Files
@@ -20,8 +22,9 @@ struct ox_kafka_security {
 // Errors: INVALID, with a sentence in `why` that names the property and contains no secret.
 enum ox_err ox_kafka_security_new(struct ox_net *net, const struct ox_kv *properties, struct ox_kafka_security **ret,
                                   struct ox_str *why) OX_CHECKED;
-// SASL PLAIN on the client's own network, with one reference. The strings are copied.
-struct ox_kafka_security *ox_kafka_security_new_plain(const char *user, const char *password);
+// SASL PLAIN with a Pulsar client's token or password, with one reference; NULL if there is neither. The credentials
+// are borrowed, and read at each login. TLS is left to the client's network (ox_credentials_net).
+struct ox_kafka_security *ox_kafka_security_of(struct ox_credentials *credentials);
 // Releases a reference.
 void ox_kafka_security_unref(struct ox_kafka_security *security);
 

@@ -18,9 +18,6 @@ static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_ELECT_LEADERS, .handle = kafka_handle_elect_leaders},
     {OX_KAFKA_API_ALTER_PARTITION_REASSIGNMENTS, .handle = kafka_handle_alter_partition_reassignments},
     {OX_KAFKA_API_LIST_PARTITION_REASSIGNMENTS, .handle = kafka_handle_list_partition_reassignments},
-    {OX_KAFKA_API_DESCRIBE_ACLS, .handle = kafka_handle_describe_acls},
-    {OX_KAFKA_API_CREATE_ACLS, .handle = kafka_handle_create_acls},
-    {OX_KAFKA_API_DELETE_ACLS, .handle = kafka_handle_delete_acls},
     {OX_KAFKA_API_DESCRIBE_CLIENT_QUOTAS, .handle = kafka_handle_describe_client_quotas},
     {OX_KAFKA_API_ALTER_CLIENT_QUOTAS, .handle = kafka_handle_alter_client_quotas},
 };
@@ -53,16 +50,23 @@ ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, cons
     return OX_FINISH(&job->each.seq, OX_E_INVALID);
 }
 
+static ox_step admin_read(struct topic_job *job, ox_step_fn next)
+{
+    ox_seq_bind(&job->each.seq, &job->each.op, "kafka.topic.read");
+    ox_kafka_topic_read(job->each.r->server, &job->each.op, job->name);
+    return OX_WAIT(&job->each.seq, next);
+}
+
 ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next)
 {
     job->name = name;
+    if (ox_kafka_permit(job->each.r, OX_ACL_TOPIC, name))
+        return kafka_admin_refuse(job, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, NULL);
     if (duplicate)
         return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "The request names this topic more than once.");
     if (ox_kafka_name_is_internal(name))
         return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "This is an internal topic, which the broker manages.");
-    ox_seq_bind(&job->each.seq, &job->each.op, "kafka.topic.read");
-    ox_kafka_topic_read(job->each.r->server, &job->each.op, name);
-    return OX_WAIT(&job->each.seq, next);
+    return admin_read(job, next);
 }
 
 void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message)
@@ -81,5 +85,5 @@ static ox_step admin_refreshed(struct ox_seq *s)
 ox_step kafka_admin_refresh(struct ox_seq *s)
 {
     struct topic_job *job = ox_kafka_each_state(s);
-    return s->err ? OX_FINISH(s, s->err) : kafka_admin_begin(job, job->name, false, admin_refreshed);
+    return s->err ? OX_FINISH(s, s->err) : admin_read(job, admin_refreshed);
 }

@@ -76,6 +76,8 @@ static ox_step alteration_begin(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
     a->resource = &a->request.resources[a->job.each.at];
+    if (a->resource->resource_type != RESOURCE_TOPIC && ox_kafka_permit(a->job.each.r, OX_ACL_CLUSTER, NULL))
+        return kafka_admin_refuse(&a->job, OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED, NULL);
     const char *wrong = alteration_check(a);
     if (a->resource->resource_type != RESOURCE_TOPIC)
         wrong =

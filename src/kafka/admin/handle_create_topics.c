@@ -180,6 +180,10 @@ static void creation_describe(struct ox_kafka_request *r, const struct ox_kafka_
                               struct oxk_create_topics_response_topic *result)
 {
     result->topic_id = create->id;
+    if (!ox_kafka_may(r, OX_ACL_DESCRIBE_CONFIGS, OX_ACL_TOPIC, create->name)) {
+        result->topic_config_error_code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        return;
+    }
     result->num_partitions = create->partitions;
     result->replication_factor = 1;
     OX_KAFKA_ARRAY(&r->arena, result, configs, OX_KAFKA_CONFIGS);

@@ -68,6 +68,8 @@ static ox_step deletion_begin(struct ox_seq *s)
         const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(r->server, d->result->topic_id);
         if (!topic)
             return deletion_refuse_id(d);
+        if (!ox_kafka_may(r, OX_ACL_DESCRIBE, OX_ACL_TOPIC, topic->name) && ox_kafka_permit(r, OX_ACL_TOPIC, topic->name))
+            return kafka_admin_refuse(&d->job, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, NULL); // without its name
         d->result->name = ox_kafka_strdup(r, topic->name);
     }
     return kafka_admin_begin(&d->job, d->result->name, by_name && d->duplicate[d->job.each.at], deletion_delete);

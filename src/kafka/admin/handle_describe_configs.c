@@ -128,6 +128,10 @@ static ox_step description_begin(struct ox_seq *s)
     d->result->resource_name = d->resource->resource_name;
     if (r->arena.used > RESPONSE_BYTES_MAX)
         return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST, "Describe fewer resources at once."});
+    enum ox_acl_resource type = d->resource->resource_type == RESOURCE_TOPIC ? OX_ACL_TOPIC : OX_ACL_CLUSTER;
+    int16_t refusal = ox_kafka_permit(r, type, d->resource->resource_name);
+    if (refusal)
+        return description_finish(d, (struct verdict){refusal, NULL});
     if (d->resource->resource_type == RESOURCE_BROKER)
         return description_of_broker(d);
     if (d->resource->resource_type != RESOURCE_TOPIC)

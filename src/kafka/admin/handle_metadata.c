@@ -7,9 +7,6 @@
 #include "kafka/topics/change.h"
 #include "kafka/topics/leader.h"
 
-// Bit sets of ACL operations. Without authorization, every operation that applies is allowed.
-#define TOPIC_OPERATIONS 0x0DF8
-#define CLUSTER_OPERATIONS 0x1FA0
 #define ENDPOINT_BROKERS 1
 #define ENDPOINT_CONTROLLERS 2
 #define PAGE_PARTITIONS_MAX 2000
@@ -18,6 +15,7 @@ struct wanted {
     const char *name; // NULL for an unknown id
     struct ox_kafka_uuid id;
     enum ox_err err; // why it is not in the catalog
+    bool refused;    // the client may not describe it, or not create it
     size_t position; // in the request
 };
 
@@ -64,6 +62,10 @@ static ox_step survey_create(struct ox_seq *s)
     const char *name = survey->wanted.topics[survey->each.at].name;
     if (s->err != OX_E_TOPIC_NOT_FOUND || !survey->may_create || ox_kafka_name_is_internal(name))
         return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, survey_assign);
+    if (!ox_kafka_may_create_implicitly(survey->each.r, name)) {
+        survey->wanted.topics[survey->each.at].refused = survey->each.r->server->shard->config.auto_topic_creation;
+        return OX_FINISH(s, s->err);
+    }
     survey->create = (struct ox_kafka_topic_create){.name = name, .automatic = true};
     ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
     ox_kafka_topic_create(survey->each.r->server, &survey->create);
@@ -77,6 +79,11 @@ static ox_step survey_find(struct ox_seq *s)
     survey->partition = 0;
     if (!name)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
+    if (survey->wanted.all ? !ox_kafka_permits(survey->each.r, OX_ACL_TOPIC, name)
+                           : ox_kafka_permit(survey->each.r, OX_ACL_TOPIC, name) != OX_KAFKA_NONE) {
+        survey->wanted.topics[survey->each.at].refused = true;
+        return OX_FINISH(s, OX_OK);
+    }
     if (ox_kafka_topic_find(survey->each.r->server, name))
         return OX_GOTO(s, survey_assign);
     ox_seq_bind(s, &survey->each.op, "kafka.metadata.read");
@@ -129,10 +136,17 @@ static void wanted_complete(struct ox_kafka_request *r, struct wanted_list *list
     list->n_topics = kept;
 }
 
+static const struct ox_kafka_topic *wanted_find(const struct ox_kafka *k, const struct wanted *wanted)
+{
+    return wanted->name && !wanted->refused ? ox_kafka_topic_find(k, wanted->name) : NULL;
+}
+
 // Why a topic is missing. A failed read must not pass for a deleted topic.
 static enum ox_kafka_error wanted_error(const struct wanted *wanted)
 {
     enum ox_err err = wanted->err;
+    if (wanted->refused)
+        return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
     if (!wanted->name)
         return OX_KAFKA_UNKNOWN_TOPIC_ID;
     if (err == OX_E_INVALID_TOPIC_NAME)
@@ -184,18 +198,18 @@ static void metadata_respond(struct ox_kafka_request *r)
     const struct survey *survey = r->state;
     metadata_add_cluster(r, response);
     if (request->include_cluster_authorized_operations)
-        response->cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response->cluster_authorized_operations = ox_kafka_operations(r, OX_ACL_CLUSTER, NULL);
     for (size_t i = 0; i < survey->wanted.n_topics; i++) {
         const struct wanted *wanted = &survey->wanted.topics[i];
-        const struct ox_kafka_topic *topic = wanted->name ? ox_kafka_topic_find(r->server, wanted->name) : NULL;
+        const struct ox_kafka_topic *topic = wanted_find(r->server, wanted);
         if (!topic && survey->wanted.all)
             continue;
         struct oxk_metadata_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, topics);
-        result->name = wanted->name;
+        result->name = wanted->refused && !ox_kafka_uuid_is_zero(wanted->id) ? NULL : wanted->name;
         result->topic_id = topic ? topic->id : wanted->id;
         result->is_internal = topic && topic->internal;
-        if (request->include_topic_authorized_operations)
-            result->topic_authorized_operations = TOPIC_OPERATIONS;
+        if (request->include_topic_authorized_operations && wanted->name && !wanted->refused)
+            result->topic_authorized_operations = ox_kafka_operations(r, OX_ACL_TOPIC, wanted->name);
         if (topic)
             metadata_add_partitions(r, topic, result);
         else
@@ -249,7 +263,7 @@ static void page_respond(struct ox_kafka_request *r)
     int32_t room = OX_MIN(OX_MAX(request->response_partition_limit, 1), PAGE_PARTITIONS_MAX);
     for (size_t i = 0; i < survey->wanted.n_topics && !response->next_cursor; i++) {
         const struct wanted *wanted = &survey->wanted.topics[i];
-        const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->server, wanted->name);
+        const struct ox_kafka_topic *topic = wanted_find(r->server, wanted);
         bool resumed = request->cursor && strcmp(request->cursor->topic_name, wanted->name) == 0;
         int32_t from = resumed ? OX_MAX(request->cursor->partition_index, 0) : 0;
         int32_t left = ox_kafka_topic_has(topic, from) ? topic->partitions - from : 0;
@@ -261,7 +275,7 @@ static void page_respond(struct ox_kafka_request *r)
             continue;
         struct oxk_describe_topic_partitions_response_topic *result = OX_KAFKA_APPEND(&r->arena, response, topics);
         result->name = wanted->name;
-        result->topic_authorized_operations = TOPIC_OPERATIONS;
+        result->topic_authorized_operations = ox_kafka_operations(r, OX_ACL_TOPIC, wanted->name);
         if (topic)
             page_add_partitions(r, topic, from, OX_MIN(left, room), result);
         else
@@ -303,6 +317,6 @@ void kafka_handle_describe_cluster(struct ox_kafka_request *r)
             (struct oxk_describe_cluster_response_broker){b->node_id, b->host, b->port, b->rack, false};
     }
     if (request->include_cluster_authorized_operations)
-        response->cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response->cluster_authorized_operations = ox_kafka_operations(r, OX_ACL_CLUSTER, NULL);
     ox_kafka_reply(r);
 }

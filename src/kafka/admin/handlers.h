@@ -2,6 +2,7 @@
 #ifndef KAFKA_ADMIN_HANDLERS_H
 #define KAFKA_ADMIN_HANDLERS_H
 
+#include "kafka/security/permit.h"
 #include "kafka/server/each.h"
 #include "kafka/topics/catalog.h"
 
@@ -26,7 +27,8 @@ struct topic_job {
 };
 // Ends the current topic's sequence with a refusal.
 ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message);
-// Refuses an internal topic or one that the request names twice. Otherwise reads it into the catalog and runs `next`.
+// Refuses a topic that is internal, that the request names twice or that the client may not change.
+// Otherwise reads it into the catalog and runs `next`.
 ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next);
 // The last step after a change: the catalog shows it before the client gets its answer.
 ox_step kafka_admin_refresh(struct ox_seq *s);
@@ -48,9 +50,6 @@ void kafka_handle_describe_log_dirs(struct ox_kafka_request *r);
 void kafka_handle_elect_leaders(struct ox_kafka_request *r);
 void kafka_handle_alter_partition_reassignments(struct ox_kafka_request *r);
 void kafka_handle_list_partition_reassignments(struct ox_kafka_request *r);
-void kafka_handle_describe_acls(struct ox_kafka_request *r);
-void kafka_handle_create_acls(struct ox_kafka_request *r);
-void kafka_handle_delete_acls(struct ox_kafka_request *r);
 void kafka_handle_describe_client_quotas(struct ox_kafka_request *r);
 void kafka_handle_alter_client_quotas(struct ox_kafka_request *r);
 

@@ -1,6 +1,8 @@
 // fetch_session.c - the cache of fetch sessions. When it is full, new consumers fetch without a session.
 #include "kafka/data/fetch_session.h"
 
+#include "kafka/security/permit.h"
+
 #define SESSIONS_MAX 10000u
 #define PARTS_MAX 200000u // in the cache, and in one request
 #define IDLE_NS (120 * OX_SEC)
@@ -159,6 +161,17 @@ static void session_update(struct fetch_session *s, const struct oxk_fetch_reque
     s->epoch = s->epoch == INT32_MAX ? 1 : s->epoch + 1;
 }
 
+// A resting part would not notice that the permission to read it has been revoked.
+static void session_follow_permissions(struct fetch_session *s)
+{
+    if (s->permit_generation == ox_kafka_permit_generation(s->server))
+        return;
+    s->permit_generation = ox_kafka_permit_generation(s->server);
+    OX_MAP_EACH(&s->topics, topic)
+        OX_MAP_EACH(&CONTAINER_OF(topic, struct fetch_topic, by_key)->parts, part)
+            part_activate(CONTAINER_OF(part, struct fetch_part, by_index));
+}
+
 int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **ret)
 {
     const struct oxk_fetch_request *request = r->body;
@@ -184,6 +197,7 @@ int16_t fetch_session_enter(struct ox_kafka_request *r, struct fetch_session **r
     else if (s->by_topic_id != (r->version >= WITH_TOPIC_IDS))
         return OX_KAFKA_FETCH_SESSION_TOPIC_ID_ERROR;
     ox_timer_stop(&s->expiry);
+    session_follow_permissions(s);
     session_update(s, request);
     s->request = r;
     *ret = s;

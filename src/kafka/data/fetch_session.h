@@ -36,6 +36,7 @@ struct fetch_session {
     int32_t id;    // 0: it is not in the cache, and ends with its request
     int32_t epoch; // of the next request
     bool by_topic_id;
+    uint64_t permit_generation; // at which all parts were last checked
     struct ox_map topics;
     size_t part_count;
     struct ox_list active; // the parts that may have something to report; the least recently served is first

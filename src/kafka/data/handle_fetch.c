@@ -1,5 +1,6 @@
 // handle_fetch.c - Fetch: open the partitions, read them in waves that fit the response, then answer or wait.
 #include "kafka/data/fetch_session.h"
+#include "kafka/security/permit.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
 #define WAVE_READS_MAX 32 // each may return one batch beyond its share
@@ -188,8 +189,8 @@ static ox_step fetch_open(struct ox_seq *s)
     f->pending = 1;
     OX_LIST_EACH(&f->session->active, l) {
         struct fetch_part *part = FETCH_PART_OF(l);
-        part->target.error = OX_KAFKA_NONE;
-        if (part_is_open(part))
+        part->target.error = ox_kafka_permit_topic(f->r, part->target.name, part->target.id);
+        if (part->target.error || part_is_open(part))
             continue;
         fetch_part_release(part);
         f->pending++;

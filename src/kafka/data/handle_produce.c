@@ -2,6 +2,7 @@
 #include "broker/producer/append.h"
 #include "kafka/data/data_int.h"
 #include "kafka/data/refusals.h"
+#include "kafka/security/permit.h"
 #include "kafka/server/txn_check.h"
 
 // The first version with each feature.
@@ -135,6 +136,9 @@ static struct ox_kverdict produce_check(const struct produce *p, const struct ox
     if (b->attributes & OX_KBATCH_TRANSACTIONAL && !request->transactional_id)
         return (struct ox_kverdict){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
                                     .why = "a transactional batch needs a transactional id in the request"};
+    if (b->attributes & OX_KBATCH_TRANSACTIONAL &&
+        ox_kafka_permit(p->item.r, OX_ACL_TRANSACTIONAL_ID, request->transactional_id))
+        return (struct ox_kverdict){.code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
     return (struct ox_kverdict){.code = p->item.target.error};
 }
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "kafka/data/data_int.h"
+#include "kafka/security/permit.h"
 
 #define FULL_NAME_BYTES 320 // the namespace, the longest Kafka name and a partition suffix
 #define LOAD_TRIES 3        // a topic can close again between its load and its first use
@@ -145,7 +146,11 @@ void kafka_item_start(const struct kafka_item *item, size_t size)
     *copy = *item;
     copy->target.server = item->r->server;
     ox_kafka_defer(item->r);
-    ox_kafka_target_open(&copy->target);
+    int16_t refusal = ox_kafka_permit_topic(item->r, item->target.name, item->target.id);
+    if (refusal)
+        target_ready(&copy->target, NULL, refusal);
+    else
+        ox_kafka_target_open(&copy->target);
 }
 
 void kafka_item_finish(struct kafka_item *item)

@@ -5,9 +5,9 @@
 
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/model/set.h"
+#include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
-#define GROUP_OPERATIONS (1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11) // read, delete, describe, and both on configs
 #define DESCRIBE_NOT_FOUND_VERSION 6
 
 // ---- ListGroups
@@ -35,7 +35,8 @@ static void list_run(struct ox_kafka_task *t)
         const struct group *g = GROUP_OF(node);
         const char *state = group_state_name(g), *type = group_type_name(g);
         if (filter_admits(request->states_filter, request->n_states_filter, state) &&
-            filter_admits(request->types_filter, request->n_types_filter, type))
+            filter_admits(request->types_filter, request->n_types_filter, type) &&
+            ox_kafka_permits(r, OX_ACL_GROUP, g->r.group_id))
             *OX_KAFKA_APPEND(&r->arena, response, groups) = (struct oxk_list_groups_response_group){
                 ox_kafka_strdup(r, g->r.group_id), ox_kafka_strdup(r, g->r.protocol_type), state, type};
     }
@@ -97,7 +98,7 @@ static enum ox_kafka_error describe_run(struct group_call *c)
     if (out->error_message && c->r->version >= DESCRIBE_NOT_FOUND_VERSION)
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
     if (request->include_authorized_operations)
-        out->authorized_operations = GROUP_OPERATIONS;
+        out->authorized_operations = ox_kafka_operations(c->r, OX_ACL_GROUP, c->group_id);
     if (!g || out->error_message)
         return OX_KAFKA_NONE;
     out->protocol_type = ox_kafka_strdup(c->r, g->r.protocol_type);
@@ -157,6 +158,14 @@ static struct oxk_consumer_group_describe_response_member consumer_describe_memb
     };
 }
 
+static bool consumer_set_is_hidden(struct ox_kafka_request *r, struct oxk_member_record_set set)
+{
+    for (size_t i = 0; i < set.n_items; i++)
+        if (ox_kafka_permit_topic(r, NULL, set.items[i].topic_id) == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED)
+            return true;
+    return false;
+}
+
 static enum ox_kafka_error consumer_describe_run(struct group_call *c)
 {
     const struct oxk_consumer_group_describe_request *request = c->r->body;
@@ -167,6 +176,11 @@ static enum ox_kafka_error consumer_describe_run(struct group_call *c)
     out->error_message = describe_refusal(c, GROUP_CONSUMER);
     if (!g || out->error_message)
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
+    OX_MAP_EACH(&g->members, node) {
+        const struct oxk_member_record *m = MEMBER_OF(node)->r;
+        if (consumer_set_is_hidden(c->r, m->assigned) || consumer_set_is_hidden(c->r, m->target))
+            return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    }
     out->group_state = group_state_name(g);
     out->group_epoch = g->r.epoch;
     out->assignment_epoch = g->r.target_epoch;
@@ -174,7 +188,7 @@ static enum ox_kafka_error consumer_describe_run(struct group_call *c)
     OX_MAP_EACH(&g->members, node)
         *OX_KAFKA_APPEND(&c->r->arena, out, members) = consumer_describe_member(c->r, MEMBER_OF(node));
     if (request->include_authorized_operations)
-        out->authorized_operations = GROUP_OPERATIONS;
+        out->authorized_operations = ox_kafka_operations(c->r, OX_ACL_GROUP, c->group_id);
     return OX_KAFKA_NONE;
 }
 

@@ -1,4 +1,4 @@
-// handle_api_versions.c - ApiVersions, from the registered handlers, and the answer to clients that expect SASL.
+// handle_api_versions.c - ApiVersions, from the registered handlers.
 #include <ctype.h>
 #include <string.h>
 
@@ -70,25 +70,8 @@ void kafka_versions_unsupported(struct ox_kafka_request *r)
     ox_kafka_reply(r);
 }
 
-static void handle_sasl_handshake(struct ox_kafka_request *r)
-{
-    struct oxk_sasl_handshake_response *response = r->response;
-    response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
-    ox_kafka_reply(r);
-}
-
-static void handle_sasl_authenticate(struct ox_kafka_request *r)
-{
-    struct oxk_sasl_authenticate_response *response = r->response;
-    response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
-    response->error_message = "This listener does not use SASL. Set security.protocol=PLAINTEXT.";
-    ox_kafka_reply(r);
-}
-
 static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_API_VERSIONS, .handle = handle_api_versions},
-    {OX_KAFKA_API_SASL_HANDSHAKE, .handle = handle_sasl_handshake},
-    {OX_KAFKA_API_SASL_AUTHENTICATE, .handle = handle_sasl_authenticate},
 };
 
 const struct ox_kafka_service ox_kafka_versions_service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};

@@ -35,6 +35,7 @@ static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_k
     *r = (struct ox_kafka_request){
         .server = k,
         .loop = k->shard->loop,
+        .who = &s->who,
         .api = &ox_kafka_apis[route - k->routes],
         .version = (int16_t)ox_get_be16(bytes.data + 2),
         .correlation_id = (int32_t)ox_get_be32(bytes.data + 4),
@@ -109,10 +110,18 @@ void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes)
         ox_buf_unref(&give_bytes);
         return;
     }
+    const char *why = kafka_login_check(s, (int)route->handler->key);
+    if (why) {
+        kafka_session_reject(s, "%s: %s", ox_kafka_apis[route - s->server->routes].name, why);
+        ox_buf_unref(&give_bytes);
+        return;
+    }
     struct ox_kafka_request *r = request_new(s, route, give_bytes);
     enum ox_err err = request_decode(r);
     r->arena.limit = SIZE_MAX;
-    if (!err) {
+    if (!err && s->server->shard->auth && !s->server->admit(r)) {
+        ox_kafka_reply(r);
+    } else if (!err) {
         route->handler->handle(r);
         request_limit_waiting(r);
     } else if (err == OX_E_UNSUPPORTED && r->api->key == OX_KAFKA_API_API_VERSIONS) {

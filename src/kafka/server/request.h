@@ -17,6 +17,7 @@
 struct ox_kafka_request {
     struct ox_kafka *server;        // read-only
     struct ox_loop *loop;           // read-only
+    const struct ox_principal *who; // read-only: the client; its role is NULL without authentication
     const struct ox_kafka_api *api; // read-only
     int16_t version;                // read-only
     const char *client_id;          // read-only: never NULL
@@ -33,6 +34,8 @@ struct ox_kafka_request {
     bool canceled;   // read-only
     bool silent;     // public: send no response (acks=0)
     bool disconnect; // public: close the connection instead of responding
+    bool last;       // public: close the connection after responding
+    bool refused;    // public: a missing permission has been logged
 
     // private
     struct kafka_session *session;

@@ -58,6 +58,7 @@ struct ox_kafka_service {
 struct ox_kafka {
     struct ox_shard *shard;                         // public
     struct ox_net *net;                             // public
+    struct ox_access *access;                       // public: open if the shard has `auth`, else NULL
     struct ox_kafka_settings settings;              // public
     const struct ox_kafka_service *const *services; // public: lowest first, NULL after the last
     struct ox_listener *listener;                   // public: an open listener to take over, or NULL
@@ -71,6 +72,7 @@ struct ox_kafka {
     struct ox_kafka_txns *txns;
     struct ox_mirrors *mirrors;
     void (*txn_check)(struct ox_kafka *k, struct ox_kafka_txn_check *check); // see txn_check.h
+    bool (*admit)(struct ox_kafka_request *r); // false: the response is a refusal, and the handler must not run
 
     // private
     struct ox_kafka_route {
@@ -111,5 +113,7 @@ void ox_kafka_wake(struct ox_kafka *k);
 
 // ApiVersions.
 extern const struct ox_kafka_service ox_kafka_versions_service;
+// SaslHandshake and SaslAuthenticate.
+extern const struct ox_kafka_service ox_kafka_login_service;
 
 #endif

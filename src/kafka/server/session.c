@@ -85,10 +85,12 @@ static bool session_may_start(struct kafka_session *s)
 
 static bool session_has_next(struct kafka_session *s)
 {
+    bool early = kafka_login_is_due(s);
+    s->reader.frame_bytes_max = early ? OX_AUTH_LOGIN_BYTES_MAX : s->server->settings.request_bytes_max;
     enum ox_err err = s->next.len ? OX_OK : ox_frame_reader_next(&s->reader, &s->next);
     if (err == OX_E_TOO_BIG)
-        kafka_session_reject(s, "the request exceeds kafkaMaxRequestSize (%zu), or the client uses TLS or another protocol",
-                             s->reader.frame_bytes_max);
+        kafka_session_reject(s, "the request exceeds %s (%zu), or the client uses TLS or another protocol",
+                             early ? "the limit before login" : "kafkaMaxRequestSize", s->reader.frame_bytes_max);
     else if (err)
         kafka_session_reject(s, "the request is shorter than a header");
     return s->next.len > 0;
@@ -101,7 +103,7 @@ static void session_start_requests(struct kafka_session *s)
         s->next = ox_buf_empty();
         session_set_buffered(s, s->buffered_bytes - sizeof(int32_t) - bytes.len);
         session_set_receiving(s, false);
-        kafka_request_start(s, bytes);
+        kafka_request_start(s, kafka_login_wrap(s, bytes));
     }
     if (s->ended || s->paused == !session_may_read(s))
         return;
@@ -123,6 +125,8 @@ static void session_write_responses(struct kafka_session *s)
             kafka_session_end(s);
         if (!s->ended && !r->silent)
             ox_stream_write(s->stream, r->frame.parts, r->frame.n_parts);
+        if (r->last)
+            kafka_session_end(s);
         s->active_ns = ox_now_ns(s->idle.loop);
         kafka_request_free(r);
     }
@@ -132,6 +136,8 @@ static void session_free(struct kafka_session *s)
 {
     struct ox_kafka *k = s->server;
     ox_list_remove(&k->sessions, &s->link);
+    ox_principal_fini(&s->who);
+    ox_scram_fini(&s->login.scram);
     ox_free(s);
     ox_kafka_release(k);
 }
@@ -201,6 +207,10 @@ static void session_check_idle(struct ox_timer *timer)
     struct kafka_session *s = CONTAINER_OF(timer, struct kafka_session, idle);
     uint64_t silent_ns = ox_now_ns(timer->loop) - s->active_ns, idle_ns = s->server->settings.idle_ns;
     bool waits_for_server = !ox_list_empty(&s->requests) || ox_link_linked(&s->starved);
+    if (kafka_login_is_due(s)) {
+        kafka_session_reject(s, "the client did not log in in time");
+        return;
+    }
     ox_timer_start(timer, OX_MIN(IDLE_CHECK_NS, idle_ns));
     if (silent_ns >= IDLE_CHECK_NS)
         ox_frame_reader_idle(&s->reader);
@@ -257,7 +267,9 @@ struct kafka_session *kafka_session_new(struct ox_kafka *k, struct ox_stream *gi
     ox_list_init(&s->requests);
     ox_op_init(&s->resume, give_stream->loop, session_resume, "kafka.session");
     ox_timer_init(&s->idle, give_stream->loop, session_check_idle);
-    ox_timer_start(&s->idle, OX_MIN(IDLE_CHECK_NS, k->settings.idle_ns));
+    kafka_login_init(s);
+    ox_timer_start(&s->idle,
+                   kafka_login_is_due(s) ? OX_AUTH_LOGIN_SECONDS * OX_SEC : OX_MIN(IDLE_CHECK_NS, k->settings.idle_ns));
     ox_list_push_back(&k->sessions, &s->link);
     k->connections.value++;
     ox_kafka_hold(k);

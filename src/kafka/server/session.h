@@ -2,8 +2,19 @@
 #ifndef KAFKA_SERVER_SESSION_H
 #define KAFKA_SERVER_SESSION_H
 
+#include "auth/auth.h"
 #include "kafka/server/request.h"
 #include "wire/pulsar_frame.h"
+#include "wire/sasl/scram.h"
+
+struct kafka_session_login {
+    enum { LOGIN_IDLE, LOGIN_STARTED, LOGIN_CHALLENGED } stage; // of the SASL exchange
+    enum ox_sasl_mechanism mechanism;
+    bool bare;     // its messages have no request headers
+    bool repeated; // an earlier exchange has succeeded
+    unsigned early_requests;
+    struct ox_scram scram;
+};
 
 // Freed once its stream is gone and its requests are answered.
 struct kafka_session {
@@ -11,6 +22,8 @@ struct kafka_session {
     struct ox_stream *stream; // NULL once it has closed
     struct ox_link link, starved, receiving;
     char peer[64];
+    struct ox_principal who;
+    struct kafka_session_login login;
     struct ox_frame_reader reader;
     struct ox_buf next;      // a whole request that has not started
     struct ox_list requests; // started and not yet written, in arrival order
@@ -42,5 +55,14 @@ void kafka_request_start(struct kafka_session *s, struct ox_buf give_bytes);
 void kafka_request_free(struct ox_kafka_request *r);
 // Answers an ApiVersions request of an unknown version.
 void kafka_versions_unsupported(struct ox_kafka_request *r);
+
+// Gives a new connection the role of its certificate or the anonymous role, if there is one. SASL can replace it.
+void kafka_login_init(struct kafka_session *s);
+// True if the client has yet to log in.
+bool kafka_login_is_due(const struct kafka_session *s);
+// NULL if the state of the login allows a request of this API, else a static sentence that says why not.
+const char *kafka_login_check(struct kafka_session *s, int key);
+// Turns a bare SASL message into a SaslAuthenticate request, and returns any other frame as it is.
+struct ox_buf kafka_login_wrap(const struct kafka_session *s, struct ox_buf give_bytes);
 
 #endif

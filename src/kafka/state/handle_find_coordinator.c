@@ -1,5 +1,6 @@
 // handle_find_coordinator.c - FindCoordinator. A key's coordinator is the owner of its state log.
 #include "broker/catalog/partitions.h"
+#include "kafka/security/permit.h"
 #include "kafka/server/each.h"
 #include "kafka/state/coordinator.h"
 #include "kafka/topics/leader.h"
@@ -52,6 +53,9 @@ static ox_step finding_look_up(struct ox_seq *s)
     response->coordinators[f->each.at].key = key;
     if (request->key_type < 0 || request->key_type >= (int)OX_COUNT(key_type_topics))
         return finding_refuse(f, OX_KAFKA_INVALID_REQUEST, "The key type must be 0 (group) or 1 (transaction).");
+    int16_t refusal = ox_kafka_permit(r, request->key_type ? OX_ACL_TRANSACTIONAL_ID : OX_ACL_GROUP, key);
+    if (refusal)
+        return finding_refuse(f, refusal, NULL);
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name base;
     OX_CLEANUP(ox_topic_name_fini)

@@ -1,6 +1,7 @@
 // names.c - Kafka's topic names and the broker's.
 #include "kafka/topics/names.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -54,6 +55,11 @@ static bool name_needs_escape(const char *name)
 void ox_kafka_name_to_broker(struct ox_topic_name *ret, const char *name)
 {
     name_parse(ret, name, name_needs_escape(name) ? ESCAPE : "");
+}
+
+void ox_kafka_name_format(char *ret, size_t size, const char *name)
+{
+    snprintf(ret, size, "persistent://" OX_KAFKA_NAMESPACE "/%s%s", name, name_needs_escape(name) ? ESCAPE : "");
 }
 
 char *ox_kafka_name_from_node(const char *node)

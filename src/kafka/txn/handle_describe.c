@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "broker/model/topic_pattern.h"
+#include "kafka/security/permit.h"
 #include "kafka/txn/txn_int.h"
 
 struct inquiry {
@@ -25,6 +26,8 @@ static void describe_partitions(struct inquiry *q, const struct txn *t)
     struct oxk_transaction_record_partition *partitions = txn_dup_partitions(t);
     struct oxk_describe_transactions_response_topic *topic = NULL;
     for (size_t i = 0; i < ox_map_count(&t->partitions); i++) {
+        if (!ox_kafka_permits(q->r, OX_ACL_TOPIC, partitions[i].topic))
+            continue;
         if (!topic || strcmp(topic->topic, partitions[i].topic) != 0) {
             topic = OX_KAFKA_APPEND(&q->r->arena, q->result, topics);
             topic->topic = ox_kafka_strdup(q->r, partitions[i].topic);
@@ -67,7 +70,9 @@ void txn_handle_describe(struct ox_kafka_request *r)
     for (size_t i = 0; i < request->n_transactional_ids; i++) {
         struct inquiry q = {{.run = describe_run, .done = describe_done}, r, &response->transaction_states[i]};
         const char *id = q.result->transactional_id = request->transactional_ids[i];
-        if (*id && r->arena.used <= TXN_REQUEST_MEMORY_MAX)
+        if (ox_kafka_permit(r, OX_ACL_TRANSACTIONAL_ID, id))
+            q.result->error_code = OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+        else if (*id && r->arena.used <= TXN_REQUEST_MEMORY_MAX)
             inquiry_start(q, ox_state_partition(id));
         else
             q.result->error_code = OX_KAFKA_INVALID_REQUEST;
@@ -118,7 +123,7 @@ static void list_run(struct ox_kafka_task *task)
     struct oxk_list_transactions_response *response = r->response;
     OX_MAP_EACH(task->log->state, node) {
         const struct txn *t = TXN_OF(node);
-        if (filter_admits(r, t))
+        if (ox_kafka_permits(r, OX_ACL_TRANSACTIONAL_ID, t->id) && filter_admits(r, t))
             *OX_KAFKA_APPEND(&r->arena, response, transaction_states) =
                 (struct oxk_list_transactions_response_transaction){ox_kafka_strdup(r, t->id), t->status.current.id,
                                                                     txn_state_name(t->status.state)};

@@ -1,4 +1,5 @@
 // handle_producer.c - what producers send: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn.
+#include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 #include "kafka/txn/txn_int.h"
 
@@ -12,6 +13,21 @@ static struct txn_command *command_new(struct ox_kafka_request *r, const char *i
     struct txn_command *c = ox_kafka_alloc(r, 1, sizeof *c);
     *c = (struct txn_command){.id = id, .input = input, .done = done, .owner = r};
     return c;
+}
+
+// Runs the command if the client may use its transactional id, and the group if there is one.
+static void command_start(struct txn_command *c, const char *group)
+{
+    struct ox_kafka_request *r = c->owner;
+    c->error = ox_kafka_permit(r, OX_ACL_TRANSACTIONAL_ID, c->id);
+    if (!c->error && group)
+        c->error = ox_kafka_permit(r, OX_ACL_GROUP, group);
+    if (!c->error) {
+        txn_command_start(r->server, c);
+        return;
+    }
+    c->producer.id = c->producer.epoch = -1;
+    c->done(c);
 }
 
 // Older versions do not know PRODUCER_FENCED.
@@ -62,7 +78,11 @@ void txn_handle_init_producer_id(struct ox_kafka_request *r)
     const char *id = request->transactional_id;
     struct txn_input input = {
         TXN_INIT, {request->producer_id, request->producer_epoch}, .timeout_ms = request->transaction_timeout_ms};
-    if ((input.producer.id < 0) != (input.producer.epoch < 0) || (id && !*id)) {
+    if (id && ox_kafka_permit(r, OX_ACL_TRANSACTIONAL_ID, id)) {
+        init_reply(r, OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, -1, -1);
+    } else if (!id && !ox_kafka_may(r, OX_ACL_WRITE, OX_ACL_TOPIC, NULL) && ox_kafka_permit(r, OX_ACL_CLUSTER, NULL)) {
+        init_reply(r, OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
+    } else if ((input.producer.id < 0) != (input.producer.epoch < 0) || (id && !*id)) {
         init_reply(r, OX_KAFKA_INVALID_REQUEST, -1, -1);
     } else if (!id) {
         struct fresh_id *fresh = ox_kafka_alloc(r, 1, sizeof *fresh);
@@ -102,17 +122,23 @@ static void addition_done(struct txn_command *c)
     ox_kafka_reply(c->owner);
 }
 
-// One unknown partition keeps all the others out.
+// One unknown or forbidden partition keeps all the others out.
 static void addition_add_topic(struct txn_command *c, const struct oxk_add_partitions_to_txn_request_topic *topic,
                                struct oxk_add_partitions_to_txn_response_topic *result)
 {
     struct ox_kafka_request *r = c->owner;
+    int16_t refusal = OX_KAFKA_NONE;
+    if (r->version < ADD_BATCHED_FROM)
+        refusal = ox_kafka_permit(r, OX_ACL_TOPIC, topic->name);
     result->name = topic->name;
     OX_KAFKA_ARRAY(&r->arena, result, results_by_partition, topic->n_partitions);
     for (size_t i = 0; i < topic->n_partitions; i++) {
         result->results_by_partition[i].partition_index = topic->partitions[i];
-        if (!addition_partition_exists(r->server, topic->name, topic->partitions[i])) {
-            result->results_by_partition[i].partition_error_code = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+        if (c->error == OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+            continue;
+        if (refusal || !addition_partition_exists(r->server, topic->name, topic->partitions[i])) {
+            result->results_by_partition[i].partition_error_code =
+                (int16_t)(refusal ? refusal : OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
             c->error = OX_KAFKA_OPERATION_NOT_ATTEMPTED;
         } else if (r->arena.used > TXN_REQUEST_MEMORY_MAX) {
             c->error = OX_KAFKA_INVALID_REQUEST;
@@ -129,6 +155,8 @@ static void addition_start(struct ox_kafka_request *r, const struct oxk_add_part
     struct addition *a = ox_kafka_alloc(r, 1, sizeof *a);
     struct txn_input input = {t->verify_only ? TXN_VERIFY : TXN_ADD, .producer = {t->producer_id, t->producer_epoch}};
     *a = (struct addition){{.id = t->transactional_id, .input = input, .done = addition_done, .owner = r}, result};
+    if (r->version < ADD_BATCHED_FROM)
+        a->command.error = ox_kafka_permit(r, OX_ACL_TRANSACTIONAL_ID, t->transactional_id);
     result->transactional_id = t->transactional_id;
     OX_KAFKA_ARRAY(&r->arena, result, topic_results, t->n_topics);
     for (size_t i = 0; i < t->n_topics; i++)
@@ -155,6 +183,8 @@ void txn_handle_add_partitions(struct ox_kafka_request *r)
         addition_start(r, &only, OX_KAFKA_ARRAY(&r->arena, response, results_by_transaction, 1));
         response->results_by_topic_v3_and_below = response->results_by_transaction->topic_results;
         response->n_results_by_topic_v3_and_below = only.n_topics;
+    } else if (ox_kafka_permit(r, OX_ACL_CLUSTER, NULL)) {
+        response->error_code = OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED;
     } else if (request->n_transactions > ADD_TRANSACTIONS_MAX) {
         response->error_code = OX_KAFKA_INVALID_REQUEST;
     } else {
@@ -182,7 +212,7 @@ void txn_handle_add_offsets(struct ox_kafka_request *r)
     struct txn_command *c = command_new(r, request->transactional_id, input, add_offsets_done);
     *OX_KAFKA_ARRAY(&r->arena, c, partitions, 1) =
         (struct oxk_transaction_record_partition){OX_KAFKA_OFFSETS_TOPIC, ox_state_partition(request->group_id)};
-    txn_command_start(r->server, c);
+    command_start(c, request->group_id);
 }
 
 static void end_done(struct txn_command *c)
@@ -204,5 +234,5 @@ void txn_handle_end(struct ox_kafka_request *r)
         .commit = request->committed,
         .bump = r->version >= END_BUMPS_FROM,
     };
-    txn_command_start(r->server, command_new(r, request->transactional_id, input, end_done));
+    command_start(command_new(r, request->transactional_id, input, end_done), NULL);
 }

@@ -1,4 +1,5 @@
 // handle_write_markers.c - WriteTxnMarkers, from other coordinators and from `kafka-transactions abort`.
+#include "kafka/security/permit.h"
 #include "kafka/txn/marker.h"
 #include "kafka/txn/txn_int.h"
 
@@ -22,6 +23,10 @@ static void markers_write_topic(struct ox_kafka_request *r, const struct oxk_wri
     for (size_t i = 0; i < topic->n_partition_indexes; i++) {
         result->partitions[i] =
             (struct oxk_write_txn_markers_response_partition){topic->partition_indexes[i], OX_KAFKA_INVALID_REQUEST};
+        if (ox_kafka_permit(r, OX_ACL_CLUSTER, NULL)) {
+            result->partitions[i].error_code = OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+            continue;
+        }
         if (marker->producer_id < 0 || marker->producer_epoch < 0 || r->arena.used > TXN_REQUEST_MEMORY_MAX)
             continue;
         struct requested_marker *m = ox_kafka_alloc(r, 1, sizeof *m);

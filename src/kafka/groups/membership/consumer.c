@@ -24,7 +24,8 @@ static bool subscription_equal(const struct oxk_member_record *a, const struct o
     for (size_t i = 0; i < a->n_topics && i < b->n_topics; i++)
         if (strcmp(a->topics[i], b->topics[i]) != 0)
             return false;
-    return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor);
+    return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor) &&
+           text_equal(a->role, b->role);
 }
 
 static int name_compare(const void *a, const void *b)

@@ -1,10 +1,12 @@
 // handle_consumer.c - ConsumerGroupHeartbeat. A null field of the request means that it has not changed.
 #include <string.h>
 
+#include "auth/auth.h"
 #include "broker/model/topic_pattern.h"
 #include "kafka/groups/membership/assignor.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/membership/mixed.h"
+#include "kafka/security/permit.h"
 
 #define WAITING_INTERVAL_MS \
     500 // a member that waits for partitions asks more often, so that they lie idle only briefly
@@ -40,6 +42,9 @@ static const char *beat_find_mistake(const struct oxk_consumer_group_heartbeat_r
 static enum ox_kafka_error beat_validate(struct group_call *c, const struct oxk_consumer_group_heartbeat_request *request)
 {
     const char *mistake = beat_find_mistake(request, c->r->version), *regex = request->subscribed_topic_regex;
+    for (size_t i = 0; i < request->n_subscribed_topic_names; i++)
+        if (ox_kafka_permit(c->r, OX_ACL_TOPIC, request->subscribed_topic_names[i]))
+            return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
     if (mistake)
         return beat_refuse(c, OX_KAFKA_INVALID_REQUEST, mistake);
     if (request->server_assignor && !assignor_find(request->server_assignor))
@@ -121,6 +126,7 @@ static struct oxk_member_record beat_draft(struct group_call *c, const struct me
         next.assignor = request->server_assignor;
     if (joins || regex)
         next.regex = regex && *regex ? regex : NULL;
+    next.role = next.regex ? c->r->who->role : NULL;
     if (joins || request->subscribed_topic_names) {
         next.topics = request->subscribed_topic_names;
         next.n_topics = request->n_subscribed_topic_names;

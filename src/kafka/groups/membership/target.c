@@ -6,6 +6,7 @@
 #include "broker/model/topic_pattern.h"
 #include "kafka/groups/membership/assignor.h"
 #include "kafka/groups/membership/consumer.h"
+#include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
 struct plan_topic {
@@ -22,8 +23,8 @@ struct plan {
     struct member **members; // in an order that the restart of a static member does not change
     uint32_t n_members;
     struct ox_map topics;
-    uint32_t hash;     // of the topics' ids and partition counts
-    const char *regex; // members usually share one, so its matches are kept
+    uint32_t hash;                           // of the topics' ids and partition counts
+    const struct oxk_member_record *matched; // members usually share a regular expression, so its matches are kept
 };
 
 // NULL if it is invalid.
@@ -79,15 +80,27 @@ static void plan_subscribe(struct plan *plan, struct plan_topic *topic, uint32_t
     shares->subscribers[shares->n_subscribers++] = member;
 }
 
-static void plan_match(struct plan *plan, const char *regex)
+static bool plan_has_matches_of(const struct plan *plan, const struct oxk_member_record *m)
+{
+    const struct oxk_member_record *last = plan->matched;
+    if (!last || strcmp(last->regex, m->regex) != 0)
+        return false;
+    if (!last->role || !m->role)
+        return last->role == m->role;
+    return strcmp(last->role, m->role) == 0 && strcmp(last->client_host, m->client_host) == 0;
+}
+
+static void plan_match(struct plan *plan, const struct oxk_member_record *m)
 {
     const struct ox_kafka *k = plan->group->table->server;
-    struct ox_topic_pattern *pattern = regex_compile(regex);
-    plan->regex = regex;
+    struct ox_topic_pattern *pattern = regex_compile(m->regex);
+    const char *host = m->client_host + strspn(m->client_host, "/");
+    plan->matched = m;
     OX_MAP_EACH(&plan->topics, node)
         PLAN_TOPIC_OF(node)->matches = false;
     for (const struct ox_kafka_topic *topic = NULL; pattern && (topic = ox_kafka_topic_next(k, topic));)
-        if (!topic->internal && ox_topic_pattern_matches_text(pattern, topic->name, strlen(topic->name)))
+        if (!topic->internal && ox_topic_pattern_matches_text(pattern, topic->name, strlen(topic->name)) &&
+            ox_kafka_role_may_describe(k, m->role, host, topic->name))
             plan_include(plan, topic)->matches = true;
     if (pattern && ox_topic_pattern_gave_up(pattern))
         membership_log(plan->group, "", "topics were left out because a regular expression takes too many steps");
@@ -102,8 +115,8 @@ static void plan_add_member(struct plan *plan, uint32_t member)
         if (topic)
             plan_subscribe(plan, plan_include(plan, topic), member);
     }
-    if (m->regex && (!plan->regex || strcmp(plan->regex, m->regex) != 0))
-        plan_match(plan, m->regex);
+    if (m->regex && !plan_has_matches_of(plan, m))
+        plan_match(plan, m);
     if (m->regex)
         OX_MAP_EACH(&plan->topics, node)
             if (PLAN_TOPIC_OF(node)->matches)
@@ -184,7 +197,7 @@ static void plan_assign(struct plan *plan, const struct assignor *assignor)
 
 void consumer_refresh_target(struct group *g)
 {
-    uint64_t generation = ox_kafka_catalog_generation(g->table->server);
+    uint64_t generation = ox_kafka_catalog_generation(g->table->server) + ox_kafka_permit_generation(g->table->server);
     bool same_members = g->r.target_epoch == g->r.epoch;
     if (same_members && g->catalog_generation == generation)
         return;

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "kafka/security/permit.h"
+
 #define RESPONSE_BYTES_MAX (256u << 20) // a small request can name a large group many times
 
 bool group_call_is_too_large(const struct group_call *c)
@@ -41,7 +43,12 @@ void group_call_start(struct ox_kafka_request *r, struct group_call call)
     *c = call;
     c->r = r;
     c->task = (struct ox_kafka_task){.run = call_run, .done = call_done};
-    ox_kafka_task_start(&r->server->groups->coordinator, &c->task, ox_state_partition(c->group_id));
+    if (!c->error)
+        c->error = ox_kafka_permit(r, OX_ACL_GROUP, c->group_id);
+    if (c->error)
+        call_done(&c->task, c->error);
+    else
+        ox_kafka_task_start(&r->server->groups->coordinator, &c->task, ox_state_partition(c->group_id));
 }
 
 static void call_cancel(struct ox_kafka_request *r)

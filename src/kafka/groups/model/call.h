@@ -17,12 +17,13 @@ struct group_call {
     struct ox_kafka_request *r;                       // read-only
     struct group_table *table;                        // read-only: from `run` on
     struct group *group;                              // during `run`: NULL if it does not exist
-    enum ox_kafka_error error;                        // read-only
+    enum ox_kafka_error error;                        // in: a refusal that skips `run`; then read-only
     struct ox_kafka_task task; // `run` may set task.parked, and then group_call_answer must follow
     struct group_call **slot;  // private
 };
 
-// Starts a call with the `in` members of `call`. It ends with one ox_kafka_reply.
+// Starts a call with the `in` members of `call`, if the client is permitted to use the group.
+// It ends with one ox_kafka_reply.
 void group_call_start(struct ox_kafka_request *r, struct group_call call);
 // Parks a request's only call in *slot, which is cleared when the call is answered or its connection closes.
 void group_call_park(struct group_call *c, struct group_call **slot);

@@ -4,6 +4,7 @@
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/model/offsets.h"
 #include "kafka/groups/offsets/handlers.h"
+#include "kafka/security/permit.h"
 #include "kafka/server/txn_check.h"
 #include "kafka/topics/catalog.h"
 
@@ -28,14 +29,20 @@ struct committing {
     size_t n_records;
     int16_t **error_codes; // in the response, of the partitions that passed their own checks
     size_t n_error_codes;
+    int16_t refusal;       // of the transactional id or the group
+    int16_t topic_refusal; // of the current topic
 
     struct group_call *call;
     struct ox_kafka_txn_check check;
     uint64_t markers; // of the producer, when the check began
 };
 
-static void commit_add_topic(struct committing *job, const char *group_id, const struct ox_kafka_topic *topic)
+static void commit_add_topic(struct committing *job, const char *group_id, const struct ox_kafka_topic *topic,
+                             const char *name)
 {
+    job->topic_refusal = job->refusal;
+    if (!job->refusal && (topic || *name))
+        job->topic_refusal = ox_kafka_permit(job->r, OX_ACL_TOPIC, topic ? topic->name : name);
     struct oxk_offsets_record *record = &job->records[job->n_records++];
     if (topic)
         *record = (struct oxk_offsets_record){group_id, ox_kafka_strdup(job->r, topic->name), .topic_id = topic->id};
@@ -49,7 +56,9 @@ static void commit_add(struct committing *job, const struct ox_kafka_topic *topi
     commit.time_ms = (int64_t)ox_wall_ms(r->loop);
     commit.retention_ms = job->retention_ms;
     commit.producer_id = job->producer_id;
-    if (!topic && r->api->key == OX_KAFKA_API_OFFSET_COMMIT && r->version >= OFFSETS_TOPIC_ID_VERSION)
+    if (job->topic_refusal)
+        *error_code = job->topic_refusal;
+    else if (!topic && r->api->key == OX_KAFKA_API_OFFSET_COMMIT && r->version >= OFFSETS_TOPIC_ID_VERSION)
         *error_code = OX_KAFKA_UNKNOWN_TOPIC_ID;
     else if (!ox_kafka_topic_has(topic, commit.partition))
         *error_code = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
@@ -137,6 +146,7 @@ void groups_handle_offset_commit(struct ox_kafka_request *r)
         .generation = request->generation_id_or_member_epoch,
         .producer_id = OFFSET_NO_PRODUCER,
         .retention_ms = request->retention_time_ms,
+        .refusal = ox_kafka_permit(r, OX_ACL_GROUP, request->group_id),
         .records = ox_kafka_alloc(r, request->n_topics, sizeof *job->records),
     };
     OX_KAFKA_ARRAY(&r->arena, response, topics, request->n_topics);
@@ -148,7 +158,7 @@ void groups_handle_offset_commit(struct ox_kafka_request *r)
                                                  : ox_kafka_topic_find(r->server, in->name);
         out->name = in->name;
         out->topic_id = in->topic_id;
-        commit_add_topic(job, request->group_id, topic);
+        commit_add_topic(job, request->group_id, topic, in->name);
         OX_KAFKA_ARRAY(&r->arena, out, partitions, in->n_partitions);
         for (size_t i = 0; i < in->n_partitions; i++) {
             const struct oxk_offset_commit_request_partition *p = &in->partitions[i];
@@ -234,15 +244,18 @@ void groups_handle_txn_offset_commit(struct ox_kafka_request *r)
         .generation = request->generation_id,
         .producer_id = request->producer_id,
         .retention_ms = -1,
+        .refusal = ox_kafka_permit(r, OX_ACL_TRANSACTIONAL_ID, request->transactional_id),
         .records = ox_kafka_alloc(r, request->n_topics, sizeof *job->records),
     };
+    if (!job->refusal)
+        job->refusal = ox_kafka_permit(r, OX_ACL_GROUP, request->group_id);
     OX_KAFKA_ARRAY(&r->arena, response, topics, request->n_topics);
     for (size_t t = 0; t < request->n_topics; t++) {
         const struct oxk_txn_offset_commit_request_topic *in = &request->topics[t];
         struct oxk_txn_offset_commit_response_topic *out = &response->topics[t];
         const struct ox_kafka_topic *topic = ox_kafka_topic_find(r->server, in->name);
         out->name = in->name;
-        commit_add_topic(job, request->group_id, topic);
+        commit_add_topic(job, request->group_id, topic, in->name);
         OX_KAFKA_ARRAY(&r->arena, out, partitions, in->n_partitions);
         for (size_t i = 0; i < in->n_partitions; i++) {
             const struct oxk_txn_offset_commit_request_partition *p = &in->partitions[i];
@@ -250,5 +263,5 @@ void groups_handle_txn_offset_commit(struct ox_kafka_request *r)
             commit_add(job, topic, COMMIT_FROM(p), &out->partitions[i].error_code);
         }
     }
-    group_call_start(r, (struct group_call){request->group_id, txn_run, commit_finish, .out = job});
+    group_call_start(r, (struct group_call){request->group_id, txn_run, commit_finish, .out = job, .error = job->refusal});
 }

@@ -4,6 +4,7 @@
 #include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/offsets.h"
 #include "kafka/groups/offsets/handlers.h"
+#include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
 static void delete_topic(struct group_call *c, const struct oxk_offset_delete_request_topic *in,
@@ -11,12 +12,15 @@ static void delete_topic(struct group_call *c, const struct oxk_offset_delete_re
 {
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(c->r->server, in->name);
     bool subscribed = topic && membership_subscribes(c->group, in->name);
+    int16_t refusal = ox_kafka_permit(c->r, OX_ACL_TOPIC, in->name);
     out->name = in->name;
     OX_KAFKA_ARRAY(&c->r->arena, out, partitions, in->n_partitions);
     for (size_t i = 0; i < in->n_partitions; i++) {
         int32_t index = out->partitions[i].partition_index = in->partitions[i].partition_index;
         struct offset_partition *p = offset_partition_find(offset_topic_find(c->group, in->name), index);
-        if (!ox_kafka_topic_has(topic, index))
+        if (refusal)
+            out->partitions[i].error_code = refusal;
+        else if (!ox_kafka_topic_has(topic, index))
             out->partitions[i].error_code = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
         else if (subscribed)
             out->partitions[i].error_code = OX_KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;

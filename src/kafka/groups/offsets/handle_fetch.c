@@ -2,6 +2,7 @@
 #include "kafka/groups/model/call.h"
 #include "kafka/groups/offsets/cleanup.h"
 #include "kafka/groups/offsets/handlers.h"
+#include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
 #define GROUP_ERROR_VERSION 2
@@ -35,7 +36,7 @@ static void fetch_whole_topic(struct group_call *c, const struct offset_topic *t
         if (offset_committed(p) || result.error_code)
             *OX_KAFKA_APPEND(&c->r->arena, &out, partitions) = result;
     }
-    if (out.n_partitions)
+    if (out.n_partitions && ox_kafka_permits(c->r, OX_ACL_TOPIC, topic->name))
         *OX_KAFKA_APPEND(&c->r->arena, group, topics) = out;
 }
 
@@ -53,7 +54,9 @@ static void fetch_named_topic(struct group_call *c, const struct group *g,
         name = known ? known->name : "";
         error = known ? error : OX_KAFKA_UNKNOWN_TOPIC_ID;
     }
-    const struct offset_topic *topic = offset_topic_find(g, name);
+    if (!error)
+        error = ox_kafka_permit(c->r, OX_ACL_TOPIC, name);
+    const struct offset_topic *topic = error ? NULL : offset_topic_find(g, name);
     OX_KAFKA_ARRAY(&c->r->arena, out, partitions, in->n_partition_indexes);
     for (size_t i = 0; i < in->n_partition_indexes; i++) {
         out->partitions[i] =

@@ -1,0 +1,226 @@
+// acl.c - validating, filtering, ordering and searching ACLs.
+#include "kafka/acl/acl.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+#define IPV6_GROUPS 8
+#define IPV4_IN_IPV6 "[::ffff:"
+
+const char *ox_acl_resource_name(int resource)
+{
+    static const char *const names[OX_ACL_RESOURCES] = {
+        [OX_ACL_TOPIC] = "TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID", "DELEGATION_TOKEN", "USER"};
+    return names[resource];
+}
+
+const char *ox_acl_operation_name(int operation)
+{
+    static const char *const names[OX_ACL_OPERATIONS] = {"UNKNOWN",
+                                                         "ANY",
+                                                         "ALL",
+                                                         "READ",
+                                                         "WRITE",
+                                                         "CREATE",
+                                                         "DELETE",
+                                                         "ALTER",
+                                                         "DESCRIBE",
+                                                         "CLUSTER_ACTION",
+                                                         "DESCRIBE_CONFIGS",
+                                                         "ALTER_CONFIGS",
+                                                         "IDEMPOTENT_WRITE",
+                                                         "CREATE_TOKENS",
+                                                         "DESCRIBE_TOKENS",
+                                                         "TWO_PHASE_COMMIT"};
+    return names[operation];
+}
+
+void ox_acl_format(const struct oxk_access_record_acl *acl, struct ox_str *out)
+{
+    ox_str_addf(out, "%s %s from host %s to %s %s %s%s", acl->permission == OX_ACL_DENY ? "DENY" : "ALLOW",
+                acl->principal, acl->host, ox_acl_operation_name(acl->operation), ox_acl_resource_name(acl->resource),
+                acl->pattern == OX_ACL_PREFIXED ? "with prefix " : "", acl->name);
+    if (*acl->origin)
+        ox_str_addf(out, " (copied by mirror %s)", acl->origin);
+}
+
+const char *ox_acl_filter_check(const struct oxk_access_record_acl *filter)
+{
+    if (filter->resource < OX_ACL_ANY || filter->resource >= OX_ACL_RESOURCES)
+        return "The resource type is unknown.";
+    if (filter->pattern < OX_ACL_ANY || filter->pattern > OX_ACL_PREFIXED)
+        return "The pattern type is unknown.";
+    if (filter->operation < OX_ACL_ANY || filter->operation >= OX_ACL_OPERATIONS)
+        return "The operation is unknown.";
+    return filter->permission < OX_ACL_ANY || filter->permission > OX_ACL_ALLOW ? "The permission is unknown." : NULL;
+}
+
+const char *ox_acl_check(const struct oxk_access_record_acl *acl)
+{
+    if (acl->resource == OX_ACL_ANY || acl->operation == OX_ACL_ANY || acl->permission == OX_ACL_ANY ||
+        acl->pattern == OX_ACL_ANY || acl->pattern == OX_ACL_MATCH)
+        return "Only a filter can use ANY or MATCH.";
+    if (!*acl->name)
+        return "The resource name is empty.";
+    if (acl->resource == OX_ACL_CLUSTER && strcmp(acl->name, OX_ACL_CLUSTER_NAME) != 0)
+        return "The name of the cluster resource must be " OX_ACL_CLUSTER_NAME ".";
+    return strchr(acl->principal, ':') ? ox_acl_filter_check(acl) : "Write the principal as User:NAME.";
+}
+
+bool ox_acl_covers(const struct oxk_access_record_acl *acl, const char *name)
+{
+    if (acl->pattern == OX_ACL_PREFIXED)
+        return strncmp(acl->name, name, strlen(acl->name)) == 0;
+    return strcmp(acl->name, name) == 0 || strcmp(acl->name, OX_ACL_WILDCARD) == 0;
+}
+
+static bool filter_number(int wanted, int value)
+{
+    return wanted == OX_ACL_ANY || wanted == value;
+}
+
+static bool filter_text(const char *wanted, const char *value)
+{
+    return !wanted || strcmp(wanted, value) == 0;
+}
+
+bool ox_acl_filter_selects(const struct oxk_access_record_acl *filter, const struct oxk_access_record_acl *acl)
+{
+    if (!filter_number(filter->resource, acl->resource) || !filter_number(filter->operation, acl->operation) ||
+        !filter_number(filter->permission, acl->permission) || !filter_text(filter->principal, acl->principal) ||
+        !filter_text(filter->host, acl->host))
+        return false;
+    if (filter->pattern == OX_ACL_MATCH)
+        return !filter->name || ox_acl_covers(acl, filter->name);
+    return filter_number(filter->pattern, acl->pattern) && filter_text(filter->name, acl->name);
+}
+
+// ---- the order
+
+int ox_acl_compare_resource(const struct oxk_access_record_acl *acl, const struct oxk_access_record_acl *key)
+{
+    int order = acl->resource != key->resource ? acl->resource - key->resource : acl->pattern - key->pattern;
+    return order || !key->name ? order : strcmp(acl->name, key->name);
+}
+
+int ox_acl_compare(const struct oxk_access_record_acl *a, const struct oxk_access_record_acl *b)
+{
+    int order = strcmp(a->principal, b->principal);
+    order = order ? order : ox_acl_compare_resource(a, b);
+    order = order ? order : a->operation - b->operation;
+    order = order ? order : a->permission - b->permission;
+    return order ? order : strcmp(a->host, b->host);
+}
+
+static int acl_compare_stored(const void *left, const void *right)
+{
+    const struct oxk_access_record_acl *a = left, *b = right;
+    int order = ox_acl_compare(a, b);
+    return order ? order : strcmp(a->origin, b->origin);
+}
+
+void ox_acls_sort(struct oxk_access_record *record)
+{
+    if (!record->n_acls)
+        return;
+    qsort(record->acls, record->n_acls, sizeof *record->acls, acl_compare_stored);
+    size_t kept = 1;
+    for (size_t i = 1; i < record->n_acls; i++)
+        if (acl_compare_stored(&record->acls[i], &record->acls[kept - 1]))
+            record->acls[kept++] = record->acls[i];
+    record->n_acls = kept;
+}
+
+// ---- the search
+
+// Reads an IPv6 address with or without "::". Java writes it without, and the system with.
+static void host_parse_ipv6(const char *p, unsigned long groups[IPV6_GROUPS])
+{
+    size_t count = 0, gap = IPV6_GROUPS;
+    for (char *end; count < IPV6_GROUPS; p = end + (end[0] == ':' && end[1] != ':')) {
+        if (strncmp(p, "::", 2) == 0) {
+            gap = count;
+            p += 2;
+        }
+        groups[count] = strtoul(p, &end, 16);
+        if (end == p)
+            break;
+        count++;
+    }
+    for (size_t to = IPV6_GROUPS; count > gap && count < to;) {
+        groups[--to] = groups[--count];
+        groups[count] = 0;
+    }
+}
+
+static bool host_matches(const char *host, const char *peer)
+{
+    if (strcmp(host, OX_ACL_WILDCARD) == 0)
+        return true;
+    if (strncmp(peer, IPV4_IN_IPV6, strlen(IPV4_IN_IPV6)) == 0 && strchr(peer, '.'))
+        peer += strlen(IPV4_IN_IPV6);
+    if (*peer != '[')
+        return strlen(host) == strcspn(peer, ":]") && strncmp(host, peer, strlen(host)) == 0;
+    unsigned long wanted[IPV6_GROUPS] = {0}, actual[IPV6_GROUPS] = {0};
+    host_parse_ipv6(host, wanted);
+    host_parse_ipv6(peer + 1, actual);
+    return strchr(host, ':') && memcmp(wanted, actual, sizeof wanted) == 0;
+}
+
+// Permission to use or change a resource implies permission to describe it. A denial implies nothing.
+static bool operation_matches(const struct oxk_access_record_acl *acl, int wanted)
+{
+    int8_t given = acl->operation;
+    if (given == wanted || given == OX_ACL_ALL)
+        return true;
+    if (acl->permission == OX_ACL_DENY)
+        return false;
+    if (wanted == OX_ACL_DESCRIBE)
+        return given == OX_ACL_READ || given == OX_ACL_WRITE || given == OX_ACL_DELETE || given == OX_ACL_ALTER;
+    return wanted == OX_ACL_DESCRIBE_CONFIGS && given == OX_ACL_ALTER_CONFIGS;
+}
+
+static bool acl_applies(const struct oxk_access_record_acl *acl, const char *peer, struct ox_acl_action action)
+{
+    bool covers = action.name ? ox_acl_covers(acl, action.name) : acl->permission == OX_ACL_ALLOW || ox_acl_covers(acl, "");
+    return covers && operation_matches(acl, (int)action.operation) && host_matches(acl->host, peer);
+}
+
+// The key's principal is a role, without the prefix.
+static int acl_compare_key(const struct oxk_access_record_acl *acl, const struct oxk_access_record_acl *key)
+{
+    int order = strncmp(acl->principal, OX_ACL_USER_PREFIX, strlen(OX_ACL_USER_PREFIX));
+    order = order ? order : strcmp(acl->principal + strlen(OX_ACL_USER_PREFIX), key->principal);
+    return order ? order : ox_acl_compare_resource(acl, key);
+}
+
+static size_t acls_lower_bound(const struct oxk_access_record *record, const struct oxk_access_record_acl *key)
+{
+    size_t low = 0, high = record->n_acls;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (acl_compare_key(&record->acls[middle], key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+const struct oxk_access_record_acl *ox_acls_find(const struct oxk_access_record *record, const char *role,
+                                                 const char *peer, struct ox_acl_action action)
+{
+    const struct oxk_access_record_acl *found = NULL;
+    const struct oxk_access_record_acl keys[] = {
+        {role, .resource = (int8_t)action.resource, .pattern = OX_ACL_LITERAL, .name = action.name},
+        {role, .resource = (int8_t)action.resource, .pattern = OX_ACL_LITERAL, .name = OX_ACL_WILDCARD},
+        {role, .resource = (int8_t)action.resource, .pattern = OX_ACL_PREFIXED},
+    };
+    for (const struct oxk_access_record_acl *key = keys; key < keys + OX_COUNT(keys); key++)
+        for (size_t i = acls_lower_bound(record, key); i < record->n_acls && !acl_compare_key(&record->acls[i], key); i++)
+            if ((!found || record->acls[i].permission == OX_ACL_DENY) && acl_applies(&record->acls[i], peer, action))
+                found = &record->acls[i];
+    return found;
+}

@@ -1,0 +1,208 @@
+// store.c - follows and changes the metadata nodes of ACLs and SCRAM credentials.
+#include "kafka/acl/store.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/encoding/crc32c.h"
+#include "base/mem.h"
+#include "metastore/settle.h"
+#include "wire/sasl/scram.h"
+
+#define ACCESS_PATH "/oxbow/kafka-access"
+#define CONFLICTS_MAX 50u
+
+unsigned ox_access_node_of(const char *user)
+{
+    return ox_crc32c(0, user, strlen(user)) % OX_ACCESS_NODES;
+}
+
+unsigned ox_access_node_of_acl(const struct oxk_access_record_acl *acl)
+{
+    return ox_access_node_of(strchr(acl->principal, ':') + 1);
+}
+
+struct oxk_access_record_credential *ox_access_credential_find(const struct oxk_access_record *record, const char *user,
+                                                               int mechanism)
+{
+    for (size_t i = 0; i < record->n_credentials; i++)
+        if (record->credentials[i].mechanism == mechanism && strcmp(record->credentials[i].user, user) == 0)
+            return &record->credentials[i];
+    return NULL;
+}
+
+static bool credential_is_valid(const struct oxk_access_record_credential *c)
+{
+    size_t size = ox_scram_key_bytes((enum ox_sasl_mechanism)c->mechanism);
+    return ox_sasl_is_scram(c->mechanism) && c->stored_key.len == size && c->server_key.len == size;
+}
+
+// The result's arrays can grow. Its credentials point into `bytes`.
+static bool record_decode(struct ox_arena *arena, struct ox_buf bytes, struct oxk_access_record *ret)
+{
+    const struct oxk_access_record *stored;
+    struct oxk_access_record record = {0};
+    if (!bytes.len || ox_kafka_decode(&oxk_access_record_type, bytes.data[0], arena, &bytes, &stored) || bytes.len)
+        return false;
+    for (size_t i = 0; i < stored->n_acls; i++) {
+        if (ox_acl_check(&stored->acls[i]))
+            return false;
+        *OX_KAFKA_APPEND(arena, &record, acls) = stored->acls[i];
+    }
+    for (size_t i = 0; i < stored->n_credentials; i++) {
+        if (!credential_is_valid(&stored->credentials[i]))
+            return false;
+        *OX_KAFKA_APPEND(arena, &record, credentials) = stored->credentials[i];
+    }
+    *ret = record;
+    return true;
+}
+
+// ---- the copy in memory
+
+static void node_clear(struct ox_access_node *node)
+{
+    ox_arena_fini(&node->arena);
+    ox_buf_unref(&node->bytes);
+    *node = (struct ox_access_node){0};
+}
+
+static void access_node_changed(struct subtree *tree, const char *key, const struct ox_meta_get *stored)
+{
+    struct ox_access *a = CONTAINER_OF(tree, struct ox_access, tree);
+    int64_t index;
+    if (ox_parse_i64(key, 0, OX_ACCESS_NODES - 1, &index) != OX_OK)
+        return;
+    struct ox_access_node *node = &a->nodes[index];
+    node_clear(node);
+    ox_auth_changed(a->auth);
+    if (!stored)
+        return;
+    ox_arena_init(&node->arena, SIZE_MAX);
+    node->bytes = ox_buf_ref(stored->value);
+    node->damaged = !record_decode(&node->arena, node->bytes, &node->record);
+    if (node->damaged)
+        ox_warn(tree->meta->loop->log, "kafka.access.damaged", "node=" ACCESS_PATH "/%s advice=" OX_LOG_Q, key,
+                "its users are refused until the node is restored or deleted");
+}
+
+static void access_rules_changed(struct ox_auth_listener *listener)
+{
+    CONTAINER_OF(listener, struct ox_access, listener)->generation++;
+}
+
+void ox_access_open(struct ox_access *a, struct ox_op *op, struct ox_meta *meta, struct ox_auth *auth)
+{
+    a->auth = auth;
+    a->listener.changed = access_rules_changed;
+    a->tree = (struct subtree){.meta = meta, .path = ACCESS_PATH, .depth = 1, .changed = access_node_changed};
+    ox_list_init(&a->edits);
+    ox_auth_listen(auth, &a->listener);
+    ox_auth_set_acls(auth, &a->acls);
+    subtree_sync(&a->tree, op, "");
+}
+
+void ox_access_close(struct ox_access *a, struct ox_op *op)
+{
+    OX_ASSERT(ox_list_empty(&a->edits));
+    ox_auth_set_acls(a->auth, NULL);
+    ox_auth_unlisten(a->auth, &a->listener);
+    subtree_close(&a->tree, op);
+    for (size_t i = 0; i < OX_ACCESS_NODES; i++)
+        node_clear(&a->nodes[i]);
+}
+
+// ---- changes
+
+static ox_step edit_read(struct ox_seq *s);
+
+static struct ox_access_edit *edit_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct ox_access_edit, seq);
+}
+
+static ox_step edit_finish(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step edit_next(struct ox_seq *s)
+{
+    struct ox_access_edit *e = edit_of(s);
+    if (++e->node < OX_ACCESS_NODES)
+        return OX_GOTO(s, edit_read);
+    ox_seq_bind(s, &e->get.op, "kafka.access.sync");
+    subtree_sync(&e->access->tree, &e->get.op, "");
+    return OX_WAIT(s, edit_finish);
+}
+
+static ox_step edit_written(struct ox_seq *s)
+{
+    struct ox_access_edit *e = edit_of(s);
+    if (s->err == OX_E_BAD_VERSION && ++e->conflicts < CONFLICTS_MAX)
+        return OX_GOTO(s, edit_read);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    ox_free(e->put.path);
+    return OX_GOTO(s, edit_next);
+}
+
+static ox_step edit_write(struct ox_seq *s)
+{
+    struct ox_access_edit *e = edit_of(s);
+    bool exists = s->err == OX_OK;
+    if (!exists && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf before = exists ? e->get.value : ox_buf_empty();
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf after = {0};
+    struct oxk_access_record record = {0};
+    if (exists && !record_decode(e->arena, before, &record))
+        return OX_FINISH(s, OX_E_CORRUPT);
+    e->change(e, &record);
+    ox_acls_sort(&record);
+    if (ox_kafka_encode(&oxk_access_record_type, 0, &record, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
+        return OX_FINISH(s, OX_E_TOO_BIG);
+    if (exists ? ox_buf_equal(before, after) : !record.n_acls && !record.n_credentials)
+        return OX_GOTO(s, edit_next);
+    e->put = (struct ox_meta_put){0};
+    ox_seq_bind(s, &e->put.op, "kafka.access.write");
+    ox_meta_put_settled(e->access->tree.meta, &e->put, e->path, after, exists ? e->get.stat.version : OX_META_ABSENT, 0);
+    return OX_WAIT(s, edit_written);
+}
+
+static ox_step edit_read(struct ox_seq *s)
+{
+    struct ox_access_edit *e = edit_of(s);
+    snprintf(e->path, sizeof e->path, ACCESS_PATH "/%u", e->node);
+    ox_seq_bind(s, &e->get.op, "kafka.access.read");
+    ox_meta_get(e->access->tree.meta, &e->get, e->path);
+    return OX_WAIT(s, edit_write);
+}
+
+static void edit_done(struct ox_seq *s, enum ox_err err)
+{
+    struct ox_list *edits = &edit_of(s)->access->edits;
+    ox_op_finish(CONTAINER_OF(ox_list_pop_front(edits), struct ox_op, link), err);
+    if (ox_list_empty(edits))
+        return;
+    struct ox_access_edit *next = CONTAINER_OF(ox_list_first(edits), struct ox_access_edit, op.link);
+    ox_seq_start(&next->seq, s->loop, s->name, edit_read, edit_done);
+}
+
+void ox_access_edit(struct ox_access *a, struct ox_access_edit *e)
+{
+    ox_op_begin(&e->op);
+    e->access = a;
+    if (ox_list_empty(&a->edits))
+        ox_seq_start(&e->seq, e->op.loop, "kafka.access.edit", edit_read, edit_done);
+    ox_list_push_back(&a->edits, &e->op.link);
+}
+
+const char *ox_access_error_text(enum ox_err err)
+{
+    if (err == OX_E_TOO_BIG)
+        return "A user's metadata node is full (1 MB). Replace literal ACLs with prefixed ones.";
+    return err == OX_E_CORRUPT ? "A node below " ACCESS_PATH " is damaged. The broker's log names it." : ox_err_text(err);
+}

@@ -1,0 +1,70 @@
+// store.h - the cluster's ACLs and SCRAM credentials.
+//
+// They are in the metadata nodes /oxbow/kafka-access/0 to 15. A user's node is the CRC-32C of its name modulo 16, and
+// holds an AccessRecord (spec/kafka/state). To change the format, add a version to that schema and write it in the
+// record's first byte.
+#ifndef KAFKA_ACL_STORE_H
+#define KAFKA_ACL_STORE_H
+
+#include "auth/auth.h"
+#include "io/seq.h"
+#include "kafka/acl/acl.h"
+#include "metastore/subtree.h"
+
+#define OX_ACCESS_NODES 16u
+
+struct ox_access {
+    struct ox_auth_acls acls; // public: set it before ox_access_open
+    uint64_t generation;      // read-only: rises when any permission changes, also one of Pulsar's
+    struct ox_access_node {
+        struct oxk_access_record record; // read-only: sorted; borrowed until control returns to the loop
+        bool damaged;                    // read-only: the record is empty, and its real contents are unknown
+        struct ox_arena arena;           // private
+        struct ox_buf bytes;             // private
+    } nodes[OX_ACCESS_NODES];
+
+    // private
+    struct ox_auth *auth;
+    struct ox_auth_listener listener;
+    struct subtree tree;
+    struct ox_list edits; // the first one is running
+};
+
+// Reads the nodes into zeroed memory, follows them, and adds the ACLs to the decisions of `auth`. The store must be
+// closed even after an error. Errors: those of the metadata store.
+void ox_access_open(struct ox_access *a, struct ox_op *op, struct ox_meta *meta, struct ox_auth *auth);
+// Frees a store that has no pending edit. The ports must be closed.
+void ox_access_close(struct ox_access *a, struct ox_op *op);
+
+// The index of a user's node.
+unsigned ox_access_node_of(const char *user);
+// The index of a valid ACL's node.
+unsigned ox_access_node_of_acl(const struct oxk_access_record_acl *acl);
+// A user's credential in a record, or NULL.
+struct oxk_access_record_credential *ox_access_credential_find(const struct oxk_access_record *record, const char *user,
+                                                               int mechanism);
+
+// A change. When it is done, this broker's decisions reflect it. It is atomic only within a node.
+// Errors: CORRUPT, TOO_BIG (a node is full), BAD_VERSION (other brokers kept writing), those of the metadata store.
+struct ox_access_edit {
+    struct ox_op op;
+    struct ox_arena *arena; // in: without a limit. It receives the records and their strings
+    // in: changes the record of each node in turn, and of the same node again after a conflict. OX_KAFKA_APPEND works
+    // on the record's arrays, also after their counts have been lowered.
+    void (*change)(struct ox_access_edit *e, struct oxk_access_record *record);
+    unsigned node; // read-only: the current node
+
+    // private
+    struct ox_access *access;
+    struct ox_seq seq;
+    struct ox_meta_get get;
+    struct ox_meta_put put;
+    char path[32];
+    unsigned conflicts;
+};
+// Starts a change in zeroed memory with its inputs set. One broker's changes run one after another.
+void ox_access_edit(struct ox_access *a, struct ox_access_edit *e);
+// A static sentence for the client about the error of a change.
+const char *ox_access_error_text(enum ox_err err);
+
+#endif

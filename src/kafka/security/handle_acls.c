@@ -1,0 +1,251 @@
+// handle_acls.c - DescribeAcls, CreateAcls and DeleteAcls. Clients see an ACL once, however many origins it has.
+#include <stdlib.h>
+
+#include "kafka/security/permit.h"
+#include "kafka/security/security.h"
+
+#define DISABLED "Authorization is not enabled on this broker."
+#define ITEMS_MAX 10000u                // ACLs or filters in one request, as in Kafka
+#define RESPONSE_BYTES_MAX (256u << 20) // every filter may match every ACL
+
+// The filter in DescribeAcls or DeleteAcls.
+#define FILTER_FROM(f)                                                                                   \
+    ((struct oxk_access_record_acl){(f)->principal_filter, (f)->host_filter, (f)->resource_name_filter,  \
+                                    (f)->resource_type_filter, (f)->pattern_type_filter, (f)->operation, \
+                                    (f)->permission_type, NULL})
+
+static bool acl_is_listed(const struct oxk_access_record_acl *filter, const struct oxk_access_record *record, size_t i)
+{
+    return ox_acl_filter_selects(filter, &record->acls[i]) &&
+           (!i || ox_acl_compare(&record->acls[i], &record->acls[i - 1]));
+}
+
+// ---- DescribeAcls
+
+static int acl_by_resource(const void *left, const void *right)
+{
+    return ox_acl_compare_resource(left, right);
+}
+
+static void describe_select(struct ox_kafka_request *r, const struct oxk_access_record_acl *filter,
+                            struct oxk_access_record *found)
+{
+    struct oxk_describe_acls_response *response = r->response;
+    for (size_t n = 0; n < OX_ACCESS_NODES; n++) {
+        const struct ox_access_node *node = &r->server->access->nodes[n];
+        if (node->damaged) { // a mirror would take an incomplete list for deletions
+            response->error_code = OX_KAFKA_UNKNOWN_SERVER_ERROR;
+            response->error_message = ox_access_error_text(OX_E_CORRUPT);
+        }
+        for (size_t i = 0; i < node->record.n_acls; i++)
+            if (acl_is_listed(filter, &node->record, i))
+                *OX_KAFKA_APPEND(&r->arena, found, acls) = node->record.acls[i];
+    }
+    if (found->n_acls)
+        qsort(found->acls, found->n_acls, sizeof *found->acls, acl_by_resource);
+}
+
+static void handle_describe_acls(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_acls_request *request = r->body;
+    struct oxk_describe_acls_response *response = r->response;
+    struct oxk_describe_acls_response_resource *out = NULL;
+    struct oxk_access_record found = {0};
+    bool enabled = ox_auth_authorizes(r->server->shard->auth);
+    response->error_message = enabled ? ox_acl_filter_check(&FILTER_FROM(request)) : DISABLED;
+    if (response->error_message)
+        response->error_code = enabled ? OX_KAFKA_INVALID_REQUEST : OX_KAFKA_SECURITY_DISABLED;
+    else
+        describe_select(r, &FILTER_FROM(request), &found);
+    for (size_t i = 0; i < found.n_acls; i++) {
+        const struct oxk_access_record_acl *acl = &found.acls[i];
+        if (!out || ox_acl_compare_resource(acl, acl - 1)) {
+            out = OX_KAFKA_APPEND(&r->arena, response, resources);
+            *out = (struct oxk_describe_acls_response_resource){acl->resource, acl->name, .pattern_type = acl->pattern};
+        }
+        *OX_KAFKA_APPEND(&r->arena, out, acls) =
+            (struct oxk_describe_acls_response_acl){acl->principal, acl->host, acl->operation, acl->permission};
+    }
+    ox_kafka_reply(r);
+}
+
+// ---- what CreateAcls and DeleteAcls share
+
+struct change {
+    struct ox_access_edit edit;
+    struct ox_kafka_request *r;
+    struct change_item {
+        struct oxk_access_record_acl acl; // or a filter
+        const char *mistake;              // or NULL
+    } * items;
+    size_t n_items;
+    int16_t refusal; // of the whole request
+    const char *message;
+    struct oxk_access_record removed[OX_ACCESS_NODES];
+};
+
+static struct change *change_new(struct ox_kafka_request *r, size_t count)
+{
+    struct change *c = ox_kafka_alloc(r, 1, sizeof *c);
+    c->r = r;
+    c->edit.arena = &r->arena;
+    OX_KAFKA_ARRAY(&r->arena, c, items, count);
+    c->refusal = ox_kafka_permit(r, OX_ACL_CLUSTER, NULL);
+    if (!ox_auth_authorizes(r->server->shard->auth)) {
+        c->refusal = OX_KAFKA_SECURITY_DISABLED;
+        c->message = DISABLED;
+    } else if (!c->refusal && count > ITEMS_MAX) {
+        c->refusal = OX_KAFKA_POLICY_VIOLATION;
+        c->message = "A request may have at most 10,000 ACLs or filters.";
+    }
+    return c;
+}
+
+static void change_start(struct change *c, ox_op_fn respond)
+{
+    ox_op_init(&c->edit.op, c->r->loop, respond, "kafka.acls");
+    if (c->refusal)
+        respond(&c->edit.op);
+    else
+        ox_access_edit(c->r->server->access, &c->edit);
+}
+
+static int16_t change_result(const struct change *c, size_t i, const char **ret_message)
+{
+    *ret_message = c->refusal ? c->message : c->items[i].mistake;
+    if (c->refusal)
+        return c->refusal;
+    if (c->items[i].mistake)
+        return OX_KAFKA_INVALID_REQUEST;
+    if (!c->edit.op.err)
+        return OX_KAFKA_NONE;
+    *ret_message = ox_access_error_text(c->edit.op.err);
+    return OX_KAFKA_UNKNOWN_SERVER_ERROR;
+}
+
+static void change_log(const struct change *c, const struct oxk_access_record_acl *acl)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_acl_format(acl, &text);
+    ox_auth_audit(c->r->server->shard->auth, c->r->who, c->r->api->name, text.data, "done");
+}
+
+// ---- CreateAcls
+
+static void create_apply(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    const struct change *c = CONTAINER_OF(e, struct change, edit);
+    for (size_t i = 0; i < c->n_items; i++)
+        if (!c->items[i].mistake && ox_access_node_of_acl(&c->items[i].acl) == e->node)
+            *OX_KAFKA_APPEND(e->arena, record, acls) = c->items[i].acl;
+}
+
+static void create_respond(struct ox_op *op)
+{
+    const struct change *c = CONTAINER_OF(op, struct change, edit.op);
+    struct oxk_create_acls_response *response = c->r->response;
+    struct oxk_create_acls_response_result *out = OX_KAFKA_ARRAY(&c->r->arena, response, results, c->n_items);
+    for (size_t i = 0; i < c->n_items; i++, out++) {
+        out->error_code = change_result(c, i, &out->error_message);
+        if (!out->error_code)
+            change_log(c, &c->items[i].acl);
+    }
+    ox_kafka_reply(c->r);
+}
+
+static void handle_create_acls(struct ox_kafka_request *r)
+{
+    const struct oxk_create_acls_request *request = r->body;
+    struct change *c = change_new(r, request->n_creations);
+    for (size_t i = 0; i < request->n_creations; i++) {
+        const struct oxk_create_acls_request_creation *in = &request->creations[i];
+        c->items[i].acl = (struct oxk_access_record_acl){in->principal,
+                                                         in->host,
+                                                         in->resource_name,
+                                                         in->resource_type,
+                                                         in->resource_pattern_type,
+                                                         in->operation,
+                                                         in->permission_type,
+                                                         ""};
+        c->items[i].mistake = ox_acl_check(&c->items[i].acl);
+    }
+    c->edit.change = create_apply;
+    change_start(c, create_respond);
+}
+
+// ---- DeleteAcls
+
+static bool delete_selects(const struct change *c, const struct oxk_access_record_acl *acl)
+{
+    for (size_t i = 0; i < c->n_items; i++)
+        if (!c->items[i].mistake && ox_acl_filter_selects(&c->items[i].acl, acl))
+            return true;
+    return false;
+}
+
+static void delete_apply(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    struct change *c = CONTAINER_OF(e, struct change, edit);
+    struct oxk_access_record removed = {0};
+    for (size_t i = 0; i < record->n_acls; i++) {
+        if (delete_selects(c, &record->acls[i]))
+            *OX_KAFKA_APPEND(e->arena, &removed, acls) = record->acls[i];
+        else
+            record->acls[i - removed.n_acls] = record->acls[i];
+    }
+    record->n_acls -= removed.n_acls;
+    c->removed[e->node] = removed;
+}
+
+static void delete_report(const struct change *c, const struct oxk_access_record_acl *filter,
+                          const struct oxk_access_record *removed, struct oxk_delete_acls_response_filter_result *out)
+{
+    for (size_t i = 0; i < removed->n_acls; i++) {
+        const struct oxk_access_record_acl *acl = &removed->acls[i];
+        if (!acl_is_listed(filter, removed, i))
+            continue;
+        change_log(c, acl);
+        *OX_KAFKA_APPEND(&c->r->arena, out, matching_acls) = (struct oxk_delete_acls_response_matching_acl){
+            OX_KAFKA_NONE,  NULL,      acl->resource,  acl->name,      acl->pattern,
+            acl->principal, acl->host, acl->operation, acl->permission};
+    }
+}
+
+static void delete_respond(struct ox_op *op)
+{
+    const struct change *c = CONTAINER_OF(op, struct change, edit.op);
+    struct oxk_delete_acls_response *response = c->r->response;
+    struct oxk_delete_acls_response_filter_result *out = OX_KAFKA_ARRAY(&c->r->arena, response, filter_results, c->n_items);
+    for (size_t i = 0; i < c->n_items; i++, out++) {
+        out->error_code = change_result(c, i, &out->error_message);
+        for (size_t node = 0; !out->error_code && node < OX_ACCESS_NODES && c->r->arena.used < RESPONSE_BYTES_MAX; node++)
+            delete_report(c, &c->items[i].acl, &c->removed[node], out);
+    }
+    ox_kafka_reply(c->r);
+}
+
+static void handle_delete_acls(struct ox_kafka_request *r)
+{
+    const struct oxk_delete_acls_request *request = r->body;
+    struct change *c = change_new(r, request->n_filters);
+    for (size_t i = 0; i < request->n_filters; i++) {
+        c->items[i].acl = FILTER_FROM(&request->filters[i]);
+        c->items[i].mistake = ox_acl_filter_check(&c->items[i].acl);
+    }
+    c->edit.change = delete_apply;
+    change_start(c, delete_respond);
+}
+
+static void acls_init(struct ox_kafka *k)
+{
+    k->admit = ox_kafka_permit_request;
+}
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_DESCRIBE_ACLS, .handle = handle_describe_acls},
+    {OX_KAFKA_API_CREATE_ACLS, .handle = handle_create_acls},
+    {OX_KAFKA_API_DELETE_ACLS, .handle = handle_delete_acls},
+};
+
+const struct ox_kafka_service ox_kafka_acls_service = {handlers, OX_COUNT(handlers), .init = acls_init};

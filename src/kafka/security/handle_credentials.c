@@ -1,0 +1,185 @@
+// handle_credentials.c - DescribeUserScramCredentials and AlterUserScramCredentials. Both give one result for each user.
+#include <stdlib.h>
+#include <string.h>
+
+#include "kafka/security/permit.h"
+#include "kafka/security/security.h"
+#include "wire/sasl/scram.h"
+
+#define ITERATIONS_MAX 16384 // as in Kafka
+#define SALT_BYTES_MAX 1024u
+#define NO_CREDENTIAL "This user has no such SCRAM credential."
+#define REPEATED "The request names this user more than once."
+
+// One user of either request.
+struct item {
+    const char *user;
+    bool repeated;
+    int8_t mechanism;
+    const struct oxk_alter_user_scram_credentials_request_upsertion *upsertion; // NULL for a deletion
+    bool missing;                                                               // there was nothing to delete
+};
+
+struct users {
+    struct ox_access_edit edit;
+    struct ox_kafka_request *r;
+    struct item *items;
+    size_t n_items;
+};
+
+static int item_compare(const void *left, const void *right)
+{
+    return strcmp(((const struct item *)left)->user, ((const struct item *)right)->user);
+}
+
+static void users_merge(struct users *u)
+{
+    size_t kept = 0;
+    if (u->n_items)
+        qsort(u->items, u->n_items, sizeof *u->items, item_compare);
+    for (size_t i = 0; i < u->n_items; i++) {
+        if (kept && item_compare(&u->items[kept - 1], &u->items[i]) == 0)
+            u->items[kept - 1].repeated = true;
+        else
+            u->items[kept++] = u->items[i];
+    }
+    u->n_items = kept;
+}
+
+// ---- DescribeUserScramCredentials
+
+static void describe_user(struct ox_kafka_request *r, const char *user, bool repeated)
+{
+    struct oxk_describe_user_scram_credentials_response *response = r->response;
+    struct oxk_describe_user_scram_credentials_response_result *out = OX_KAFKA_APPEND(&r->arena, response, results);
+    const struct ox_access *access = r->server->access;
+    *out = (struct oxk_describe_user_scram_credentials_response_result){.user = user};
+    for (int mechanism = OX_SASL_SCRAM_256; access && !repeated && mechanism <= OX_SASL_SCRAM_512; mechanism++) {
+        const struct oxk_access_record_credential *c =
+            ox_access_credential_find(&access->nodes[ox_access_node_of(user)].record, user, mechanism);
+        if (c)
+            *OX_KAFKA_APPEND(&r->arena, out, credential_infos) =
+                (struct oxk_describe_user_scram_credentials_response_info){c->mechanism, c->iterations};
+    }
+    if (out->n_credential_infos)
+        return;
+    out->error_code = repeated ? OX_KAFKA_DUPLICATE_RESOURCE : OX_KAFKA_RESOURCE_NOT_FOUND;
+    out->error_message = repeated ? REPEATED : NO_CREDENTIAL;
+}
+
+static void handle_describe_credentials(struct ox_kafka_request *r)
+{
+    const struct oxk_describe_user_scram_credentials_request *request = r->body;
+    const struct ox_access *access = r->server->access;
+    struct users users = {0};
+    for (size_t i = 0; i < request->n_users; i++)
+        OX_KAFKA_APPEND(&r->arena, &users, items)->user = request->users[i].name;
+    for (size_t node = 0; access && !request->n_users && node < OX_ACCESS_NODES; node++)
+        for (size_t i = 0; i < access->nodes[node].record.n_credentials; i++)
+            OX_KAFKA_APPEND(&r->arena, &users, items)->user = access->nodes[node].record.credentials[i].user;
+    users_merge(&users);
+    for (size_t i = 0; i < users.n_items; i++)
+        describe_user(r, users.items[i].user, request->n_users && users.items[i].repeated);
+    ox_kafka_reply(r);
+}
+
+// ---- AlterUserScramCredentials
+
+#define RESULT(item, code, message) \
+    ((struct oxk_alter_user_scram_credentials_response_result){(item)->user, (code), (message)})
+
+static struct oxk_alter_user_scram_credentials_response_result alter_check(const struct ox_kafka *k, const struct item *item)
+{
+    const struct oxk_alter_user_scram_credentials_request_upsertion *in = item->upsertion;
+    if (!k->access)
+        return RESULT(item, OX_KAFKA_SECURITY_DISABLED, "Authentication is not enabled on this broker.");
+    if (item->repeated)
+        return RESULT(item, OX_KAFKA_DUPLICATE_RESOURCE, REPEATED);
+    if (!*item->user)
+        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The user name is empty.");
+    if (!ox_sasl_is_scram(item->mechanism))
+        return RESULT(item, OX_KAFKA_UNSUPPORTED_SASL_MECHANISM, "Use SCRAM-SHA-256 or SCRAM-SHA-512.");
+    if (in && (in->iterations < OX_SCRAM_ITERATIONS_MIN || in->iterations > ITERATIONS_MAX))
+        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The number of iterations must be from 4096 to 16384.");
+    if (in && (!in->salt.len || in->salt.len > SALT_BYTES_MAX ||
+               in->salted_password.len != ox_scram_key_bytes((enum ox_sasl_mechanism)in->mechanism)))
+        return RESULT(item, OX_KAFKA_UNACCEPTABLE_CREDENTIAL, "The salt or the salted password has a wrong size.");
+    return RESULT(item, OX_KAFKA_NONE, NULL);
+}
+
+// The salted password is enough to log in, so only the keys that derive from it are stored.
+static void alter_user(struct ox_kafka_request *r, struct item *item, struct oxk_access_record *record)
+{
+    const struct oxk_alter_user_scram_credentials_request_upsertion *in = item->upsertion;
+    struct oxk_access_record_credential *old = ox_access_credential_find(record, item->user, item->mechanism);
+    item->missing = !old && !in;
+    if (old)
+        *old = record->credentials[--record->n_credentials];
+    if (!in)
+        return;
+    size_t size = in->salted_password.len;
+    struct ox_scram_keys *keys = ox_kafka_alloc(r, 1, sizeof *keys);
+    *keys = ox_scram_derive((enum ox_sasl_mechanism)in->mechanism, in->salted_password.data);
+    *OX_KAFKA_APPEND(&r->arena, record, credentials) = (struct oxk_access_record_credential){
+        in->name, in->mechanism, in->iterations, in->salt, ox_buf_static(keys->stored, size), ox_buf_static(keys->server, size)};
+}
+
+static void alter_apply(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    struct users *u = CONTAINER_OF(e, struct users, edit);
+    const struct oxk_alter_user_scram_credentials_response *response = u->r->response;
+    for (size_t i = 0; i < u->n_items; i++)
+        if (!response->results[i].error_code && ox_access_node_of(u->items[i].user) == e->node)
+            alter_user(u->r, &u->items[i], record);
+}
+
+static void alter_respond(struct ox_op *op)
+{
+    const struct users *u = CONTAINER_OF(op, struct users, edit.op);
+    struct oxk_alter_user_scram_credentials_response *response = u->r->response;
+    for (size_t i = 0; i < u->n_items; i++) {
+        const struct item *item = &u->items[i];
+        if (response->results[i].error_code)
+            continue;
+        if (op->err)
+            response->results[i] = RESULT(item, OX_KAFKA_UNKNOWN_SERVER_ERROR, ox_access_error_text(op->err));
+        else if (item->missing)
+            response->results[i] = RESULT(item, OX_KAFKA_RESOURCE_NOT_FOUND, NO_CREDENTIAL);
+        else
+            ox_auth_audit(u->r->server->shard->auth, u->r->who, u->r->api->name, item->user,
+                          item->upsertion ? "set" : "deleted");
+    }
+    ox_kafka_reply(u->r);
+}
+
+static void handle_alter_credentials(struct ox_kafka_request *r)
+{
+    const struct oxk_alter_user_scram_credentials_request *request = r->body;
+    struct oxk_alter_user_scram_credentials_response *response = r->response;
+    struct users *u = ox_kafka_alloc(r, 1, sizeof *u);
+    *u = (struct users){{.arena = &r->arena, .change = alter_apply}, .r = r};
+    struct item *item = OX_KAFKA_ARRAY(&r->arena, u, items, request->n_deletions + request->n_upsertions);
+    for (size_t i = 0; i < request->n_deletions; i++)
+        *item++ = (struct item){request->deletions[i].name, .mechanism = request->deletions[i].mechanism};
+    for (size_t i = 0; i < request->n_upsertions; i++) {
+        const struct oxk_alter_user_scram_credentials_request_upsertion *in = &request->upsertions[i];
+        *item++ = (struct item){in->name, .mechanism = in->mechanism, .upsertion = in};
+    }
+    users_merge(u);
+    int16_t refusal = ox_kafka_permit(r, OX_ACL_CLUSTER, NULL);
+    OX_KAFKA_ARRAY(&r->arena, response, results, u->n_items);
+    for (size_t i = 0; i < u->n_items; i++)
+        response->results[i] = refusal ? RESULT(&u->items[i], refusal, NULL) : alter_check(r->server, &u->items[i]);
+    ox_op_init(&u->edit.op, r->loop, alter_respond, "kafka.credentials");
+    if (refusal || !r->server->access)
+        ox_kafka_reply(r);
+    else
+        ox_access_edit(r->server->access, &u->edit);
+}
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_DESCRIBE_USER_SCRAM_CREDENTIALS, .handle = handle_describe_credentials},
+    {OX_KAFKA_API_ALTER_USER_SCRAM_CREDENTIALS, .handle = handle_alter_credentials},
+};
+
+const struct ox_kafka_service ox_kafka_credentials_service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};

@@ -1,0 +1,185 @@
+// permit.c - from Kafka's operations and resources to the questions of ox_auth_decide.
+#include "kafka/security/permit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "kafka/acl/store.h"
+#include "kafka/topics/catalog.h"
+
+#define BIT(operation) (1 << OX_ACL_##operation)
+#define COMMON_OPERATIONS (BIT(DESCRIBE) | BIT(DESCRIBE_CONFIGS) | BIT(ALTER_CONFIGS))
+#define CHANGES (BIT(CREATE) | BIT(DELETE) | BIT(ALTER) | BIT(ALTER_CONFIGS))
+
+// In the order of ox_kafka_apis. tools/kafka_permissions.py explains the members.
+static const struct permission {
+    enum ox_acl_operation whole, instead, on[OX_ACL_RESOURCES];
+} permissions[OX_KAFKA_APIS] = {
+#include "gen/kafka_permissions.h"
+};
+
+static const struct {
+    int16_t refusal;
+    int32_t operations;
+} resources[OX_ACL_RESOURCES] = {
+    [OX_ACL_TOPIC] = {OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, COMMON_OPERATIONS | CHANGES | BIT(READ) | BIT(WRITE)},
+    [OX_ACL_GROUP] = {OX_KAFKA_GROUP_AUTHORIZATION_FAILED, COMMON_OPERATIONS | BIT(READ) | BIT(DELETE)},
+    [OX_ACL_CLUSTER] = {OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED,
+                        COMMON_OPERATIONS | BIT(CREATE) | BIT(ALTER) | BIT(CLUSTER_ACTION) | BIT(IDEMPOTENT_WRITE)},
+    [OX_ACL_TRANSACTIONAL_ID] = {OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, 0},
+};
+
+// It points into itself.
+struct question {
+    struct ox_auth_request request;
+    struct ox_acl_action action;
+    char topic[320];
+};
+
+// The Pulsar permission that is as good as an ACL.
+static enum ox_auth_action action_in_pulsar(struct ox_acl_action action)
+{
+    bool describes = action.operation == OX_ACL_DESCRIBE || action.operation == OX_ACL_DESCRIBE_CONFIGS;
+    if (action.resource == OX_ACL_CLUSTER)
+        return OX_AUTH_SUPERUSER;
+    if (action.operation == OX_ACL_WRITE || action.resource == OX_ACL_TRANSACTIONAL_ID)
+        return OX_AUTH_PRODUCE;
+    if (action.operation == OX_ACL_READ || (describes && action.resource == OX_ACL_GROUP))
+        return OX_AUTH_CONSUME;
+    return describes ? OX_AUTH_LOOKUP : OX_AUTH_ADMIN;
+}
+
+static void question_init(struct question *q, struct ox_acl_action action)
+{
+    q->action = action;
+    q->request = (struct ox_auth_request){action_in_pulsar(action), .kafka = &q->action};
+    if (action.resource == OX_ACL_CLUSTER) {
+        q->action.name = OX_ACL_CLUSTER_NAME;
+        return;
+    }
+    q->request.ns = OX_KAFKA_NAMESPACE;
+    q->request.subscription = action.resource == OX_ACL_GROUP ? action.name : NULL;
+    q->request.any_topic = action.resource != OX_ACL_TOPIC || !action.name;
+    if (!q->request.any_topic && !ox_kafka_name_check(action.name)) {
+        ox_kafka_name_format(q->topic, sizeof q->topic, action.name);
+        q->request.topic = q->topic;
+    }
+}
+
+static bool permit_decide(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action)
+{
+    if (!ox_auth_authorizes(k->shard->auth))
+        return true;
+    struct question q;
+    question_init(&q, action);
+    return ox_auth_decide(k->shard->auth, who, &q.request, NULL);
+}
+
+// Decides and logs. Only the first refusal of a request is logged: it may name thousands of resources.
+static bool permit_check(struct ox_kafka_request *r, const struct question *q)
+{
+    struct ox_auth *auth = r->server->shard->auth;
+    if (ox_auth_decide(auth, r->who, &q->request, NULL))
+        return true;
+    if (r->refused)
+        return false;
+    r->refused = true;
+    return ox_auth_check(auth, r->who, &q->request,
+                         ox_kafka_printf(r, "%s: %s %s %.255s", r->api->name, ox_acl_operation_name((int)q->action.operation),
+                                         ox_acl_resource_name((int)q->action.resource), q->action.name));
+}
+
+static bool permit_is_waived(const struct ox_kafka_request *r)
+{
+    enum ox_acl_operation instead = permissions[r->api - ox_kafka_apis].instead;
+    return instead && ox_kafka_may(r, instead, OX_ACL_CLUSTER, NULL);
+}
+
+static int16_t permit_action(struct ox_kafka_request *r, struct ox_acl_action action)
+{
+    if (!r->server->shard->auth)
+        return OX_KAFKA_NONE;
+    struct question q;
+    question_init(&q, action);
+    if (!permit_is_waived(r) && !permit_check(r, &q))
+        return resources[action.resource].refusal;
+    if (1 << action.operation & CHANGES)
+        ox_auth_audit(r->server->shard->auth, r->who, r->api->name, q.action.name, "permitted");
+    return OX_KAFKA_NONE;
+}
+
+static struct ox_acl_action action_declared(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name)
+{
+    enum ox_acl_operation operation = permissions[r->api - ox_kafka_apis].on[resource];
+    OX_ASSERT(operation != OX_ACL_NONE);
+    return (struct ox_acl_action){operation, resource, name};
+}
+
+int16_t ox_kafka_permit(struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name)
+{
+    return permit_action(r, action_declared(r, resource, name ? name : ""));
+}
+
+int16_t ox_kafka_permit_topic(struct ox_kafka_request *r, const char *name, struct ox_kafka_uuid id)
+{
+    if (name || !r->server->shard->auth)
+        return ox_kafka_permit(r, OX_ACL_TOPIC, name);
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(r->server, id);
+    if (!topic)
+        return OX_KAFKA_UNKNOWN_TOPIC_ID;
+    return ox_kafka_permit(r, OX_ACL_TOPIC, topic->name);
+}
+
+bool ox_kafka_permits(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name)
+{
+    return permit_is_waived(r) || permit_decide(r->server, r->who, action_declared(r, resource, name));
+}
+
+bool ox_kafka_may(const struct ox_kafka_request *r, enum ox_acl_operation operation, enum ox_acl_resource resource,
+                  const char *name)
+{
+    return permit_decide(r->server, r->who, (struct ox_acl_action){operation, resource, name});
+}
+
+bool ox_kafka_may_create_implicitly(struct ox_kafka_request *r, const char *topic)
+{
+    struct question q;
+    question_init(&q, (struct ox_acl_action){OX_ACL_CREATE, OX_ACL_TOPIC, topic});
+    q.request.action = OX_AUTH_LOOKUP; // as for a Pulsar client
+    return ox_kafka_may(r, OX_ACL_CREATE, OX_ACL_CLUSTER, NULL) || permit_check(r, &q);
+}
+
+bool ox_kafka_role_may_describe(const struct ox_kafka *k, const char *role, const char *host, const char *topic)
+{
+    if (!k->shard->auth)
+        return true;
+    struct ox_principal who = {.role = (char *)role};
+    snprintf(who.peer, sizeof who.peer, "%s:0", host);
+    return permit_decide(k, &who, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_TOPIC, topic});
+}
+
+int32_t ox_kafka_operations(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name)
+{
+    int32_t operations = 0;
+    for (enum ox_acl_operation operation = OX_ACL_READ; operation < OX_ACL_OPERATIONS; operation++)
+        if (resources[resource].operations & 1 << operation && ox_kafka_may(r, operation, resource, name))
+            operations |= 1 << operation;
+    return operations & BIT(DESCRIBE) ? operations : 0;
+}
+
+uint64_t ox_kafka_permit_generation(const struct ox_kafka *k)
+{
+    return k->access ? k->access->generation : 0;
+}
+
+bool ox_kafka_permit_request(struct ox_kafka_request *r)
+{
+    struct ox_acl_action action = {permissions[r->api - ox_kafka_apis].whole, OX_ACL_CLUSTER, NULL};
+    if (!action.operation || !permit_action(r, action))
+        return true;
+    const struct ox_kafka_field *field = r->api->response->fields;
+    while (strcmp(field->name, "ErrorCode") != 0) // the generator has checked that there is one
+        field++;
+    memcpy((char *)r->response + field->offset, &resources[OX_ACL_CLUSTER].refusal, sizeof(int16_t));
+    return false;
+}

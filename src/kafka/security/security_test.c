@@ -1,0 +1,241 @@
+// security_test.c - logins over time, and the stored ACLs under faults. tests/kafka compares the verdicts with Kafka's.
+#include "kafka/security/security.h"
+
+#include "auth/service.h"
+#include "kafka/fixture.h"
+
+#define USERS "me:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\nyou:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\n" // the password is "pw"
+
+struct secured {
+    struct kafka_world w;
+    struct ox_access access;
+};
+
+static void access_open(struct rig *rig, struct ox_access *access)
+{
+    struct ox_op op;
+    *access = (struct ox_access){.acls.match = ox_kafka_acls_match};
+    rig_op(rig, &op);
+    ox_access_open(access, &op, rig->meta, rig->shard.auth);
+    assert_int_equal(rig_wait(rig, &op), OX_OK);
+}
+
+static void access_close(struct rig *rig, struct ox_access *access)
+{
+    struct ox_op op;
+    rig_op(rig, &op);
+    ox_access_close(access, &op);
+    rig_wait(rig, &op);
+}
+
+static int setup(void **state)
+{
+    struct secured *t = *state = ox_malloc(sizeof *t);
+    struct ox_auth_config config = {.passwords = ox_passwords_new(USERS, strlen(USERS), NULL), .authorize = true};
+    kafka_world_init(&t->w);
+    t->w.rig.shard.auth = ox_auth_new(t->w.rig.loop, &config);
+    t->w.kafka.access = &t->access;
+    t->w.kafka.settings.reauth_ms = 60000;
+    access_open(&t->w.rig, &t->access);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct secured *t = *state;
+    struct ox_op op;
+    access_close(&t->w.rig, &t->access);
+    rig_op(&t->w.rig, &op);
+    ox_auth_close(t->w.rig.shard.auth, &op);
+    t->w.rig.shard.auth = NULL;
+    rig_wait(&t->w.rig, &op);
+    return kafka_world_teardown(state);
+}
+
+// ---- logins
+
+static bool is_served(struct kafka_world *w)
+{
+    return kafka_wait(w, kafka_send(w, 0, OX_KAFKA_API_METADATA, 12, oxk_metadata_request_type.defaults)) != NULL;
+}
+
+static void handshake(struct kafka_world *w)
+{
+    kafka_ask(w, OX_KAFKA_API_SASL_HANDSHAKE, 1, &(struct oxk_sasl_handshake_request){"PLAIN"});
+}
+
+static const struct oxk_sasl_authenticate_response *log_in(struct kafka_world *w, const char *user)
+{
+    OX_CLEANUP(ox_str_fini) struct ox_str message = {0};
+    ox_sasl_plain_write(&message, user, "pw");
+    handshake(w);
+    struct oxk_sasl_authenticate_request request = {ox_buf_static(message.data, message.len)};
+    return kafka_ask(w, OX_KAFKA_API_SASL_AUTHENTICATE, 2, &request);
+}
+
+static void secure(struct kafka_world *w, const char *password)
+{
+    OX_CLEANUP(ox_kv_fini) struct ox_kv properties = {0};
+    struct ox_kafka_security *security;
+    ox_kv_set(&properties, "security.protocol", "SASL_PLAINTEXT");
+    ox_kv_set(&properties, "sasl.username", "me");
+    ox_kv_set(&properties, "sasl.password", password);
+    assert_int_equal(ox_kafka_security_new(NULL, &properties, &security, NULL), OX_OK);
+    ox_kafka_client_secure(w->clients[0], security);
+    ox_kafka_security_unref(security);
+}
+
+static void test_a_session_expires_and_keeps_its_user(void **state)
+{
+    struct kafka_world *w = *state;
+    assert_int_equal(log_in(w, "me")->session_lifetime_ms, 60000);
+    assert_true(is_served(w));
+    ox_sim_run_for(w->rig.sim, 61 * OX_SEC);
+    assert_false(is_served(w));
+    assert_int_equal(log_in(w, "me")->error_code, OX_KAFKA_NONE);
+    handshake(w);
+    assert_false(is_served(w));
+    assert_int_equal(log_in(w, "me")->error_code, OX_KAFKA_NONE);
+    assert_int_equal(log_in(w, "you")->error_code, OX_KAFKA_SASL_AUTHENTICATION_FAILED);
+}
+
+static void test_our_client_renews_its_session(void **state)
+{
+    struct kafka_world *w = *state;
+    secure(w, "pw");
+    for (uint64_t pause_s = 10; pause_s < 100; pause_s += 10) {
+        assert_true(is_served(w));
+        ox_sim_run_for(w->rig.sim, pause_s * OX_SEC);
+    }
+    assert_string_equal(ox_kafka_client_error(w->clients[0]), "");
+}
+
+static void test_our_client_names_a_wrong_password(void **state)
+{
+    struct kafka_world *w = *state;
+    secure(w, "wrong");
+    for (int attempt = 0; attempt < 2; attempt++) {
+        assert_false(is_served(w));
+        assert_non_null(strstr(ox_kafka_client_error(w->clients[0]), "password is wrong"));
+    }
+}
+
+static void test_limits_before_login(void **state)
+{
+    static const uint8_t large[OX_AUTH_LOGIN_BYTES_MAX];
+    struct kafka_world *w = *state;
+    struct oxk_sasl_authenticate_request request = {ox_buf_static(large, sizeof large)};
+    handshake(w);
+    assert_null(kafka_wait(w, kafka_send(w, 0, OX_KAFKA_API_SASL_AUTHENTICATE, 2, &request)));
+    handshake(w);
+    ox_sim_run_for(w->rig.sim, (OX_AUTH_LOGIN_SECONDS + 1) * OX_SEC);
+    assert_int_equal(w->kafka.connections.value, 0);
+    for (int i = 0; i <= 8; i++) {
+        const void *versions = oxk_api_versions_request_type.defaults;
+        assert_int_equal(kafka_wait(w, kafka_send(w, 0, OX_KAFKA_API_API_VERSIONS, 0, versions)) != NULL, i < 8);
+    }
+}
+
+// ---- the store
+
+struct addition {
+    struct ox_access_edit edit;
+    struct ox_arena arena;
+    struct oxk_access_record_acl acl;
+};
+
+static void addition_apply(struct ox_access_edit *e, struct oxk_access_record *record)
+{
+    const struct addition *a = CONTAINER_OF(e, struct addition, edit);
+    if (ox_access_node_of_acl(&a->acl) == e->node)
+        *OX_KAFKA_APPEND(e->arena, record, acls) = a->acl;
+}
+
+static void addition_start(struct rig *rig, struct ox_access *access, struct addition *a, const char *host)
+{
+    *a = (struct addition){{.arena = &a->arena, .change = addition_apply},
+                           .acl = {"User:me", host, "t", OX_ACL_TOPIC, OX_ACL_LITERAL, OX_ACL_WRITE, OX_ACL_ALLOW, ""}};
+    ox_arena_init(&a->arena, SIZE_MAX);
+    rig_op(rig, &a->edit.op);
+    ox_access_edit(access, &a->edit);
+}
+
+static enum ox_err addition_wait(struct rig *rig, struct addition *a)
+{
+    enum ox_err err = rig_wait(rig, &a->edit.op);
+    ox_arena_fini(&a->arena);
+    return err;
+}
+
+static enum ox_auth_acl_verdict verdict(const struct ox_access *access, const char *peer)
+{
+    struct ox_auth_request request = {OX_AUTH_PRODUCE, .topic = "persistent://public/default/t-partition-3"};
+    return ox_kafka_acls_match(&access->acls, "me", peer, &request, NULL);
+}
+
+static void lose_some_answers(struct ox_meta_memory_faults *faults, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)path;
+    static const enum ox_meta_outcome outcomes[] = {OX_META_FAIL_AFTER, OX_META_FAIL_UNKNOWN, OX_META_DO};
+    size_t *writes = CONTAINER_OF(faults, struct rig, meta_faults)->ctx;
+    if (write && writes)
+        fault->outcome = outcomes[(*writes)++ % OX_COUNT(outcomes)];
+}
+
+static void test_two_writers_lose_no_acl_and_hosts_match_in_any_form(void **state)
+{
+    static const char *const hosts[][2] = {{"10.0.0.1", "10.0.0.1:5"}, {"10.0.0.2", "[::ffff:10.0.0.2]:5"},
+                                           {"0:0:0:0:0:0:0:1", "[::1]:5"}, {"2001:DB8:0::7:1", "[2001:db8::7:1]:5"}};
+    struct secured *t = *state;
+    struct rig *rig = &t->w.rig;
+    struct ox_access second;
+    struct addition additions[OX_COUNT(hosts)];
+    size_t writes = 0;
+    access_open(rig, &second);
+    rig->ctx = &writes;
+    rig->meta_faults.choose = lose_some_answers;
+    for (size_t i = 0; i < OX_COUNT(hosts); i++)
+        addition_start(rig, i % 2 ? &second : &t->access, &additions[i], hosts[i][0]);
+    for (size_t i = 0; i < OX_COUNT(hosts); i++)
+        assert_int_equal(addition_wait(rig, &additions[i]), OX_OK);
+    rig->ctx = NULL;
+    rig_settle(rig);
+    assert_true(writes > OX_COUNT(hosts));
+    for (size_t i = 0; i < OX_COUNT(hosts); i++)
+        assert_int_equal(verdict(i % 2 ? &t->access : &second, hosts[i][1]), OX_AUTH_ACL_ALLOW);
+    assert_int_equal(verdict(&second, "[1::]:5"), OX_AUTH_ACL_NONE);
+    assert_int_equal(verdict(&second, "10.0.0.11:5"), OX_AUTH_ACL_NONE);
+    access_close(rig, &second);
+}
+
+static void test_a_damaged_node_denies_and_is_not_overwritten(void **state)
+{
+    struct secured *t = *state;
+    struct rig *rig = &t->w.rig;
+    struct ox_meta_put put = {0};
+    struct addition addition;
+    OX_CLEANUP(ox_free_ptr) char *path = ox_asprintf("/oxbow/kafka-access/%u", ox_access_node_of("me"));
+    rig_op(rig, &put.op);
+    ox_meta_put(rig->meta, &put, path, ox_buf_static("\0\5", 2), OX_META_ANY, 0);
+    assert_int_equal(rig_wait(rig, &put.op), OX_OK);
+    ox_free(put.path);
+    addition_start(rig, &t->access, &addition, "*");
+    assert_int_equal(addition_wait(rig, &addition), OX_E_CORRUPT);
+    rig_settle(rig);
+    assert_int_equal(verdict(&t->access, "10.0.0.1:5"), OX_AUTH_ACL_DENY);
+}
+
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_session_expires_and_keeps_its_user),
+        TEST(test_our_client_renews_its_session),
+        TEST(test_our_client_names_a_wrong_password),
+        TEST(test_limits_before_login),
+        TEST(test_two_writers_lose_no_acl_and_hosts_match_in_any_form),
+        TEST(test_a_damaged_node_denies_and_is_not_overwritten),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

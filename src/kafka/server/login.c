@@ -1,0 +1,234 @@
+// login.c - who a connection's client is: its certificate, SaslHandshake, SaslAuthenticate and the session's lifetime.
+#include <stdio.h>
+
+#include "io/tls/tls.h"
+#include "kafka/acl/store.h"
+#include "kafka/server/session.h"
+
+#define TOKEN_PREFIX "token:"
+#define WRONG_PASSWORD "the user name or password is wrong"
+#define MALFORMED "the SASL message is malformed, or asks to act as another user"
+#define NO_SASL "This listener does not use SASL. Set security.protocol to PLAINTEXT or SSL."
+#define EARLY_REQUESTS_MAX 8u // before the login
+
+void kafka_login_init(struct kafka_session *s)
+{
+    struct ox_auth *auth = s->server->shard->auth;
+    if (!auth)
+        return;
+    const char *name = ox_auth_offers(auth, OX_AUTH_CERTIFICATE) ? ox_tls_peer_name(s->stream) : NULL;
+    enum ox_auth_method method = name ? OX_AUTH_CERTIFICATE : OX_AUTH_ANONYMOUS;
+    if (ox_auth_offers(auth, method) && !ox_auth_login(auth, method, name, name ? strlen(name) : 0, s->peer, &s->who) &&
+        ox_auth_act_for(auth, &s->who, NULL))
+        ox_principal_fini(&s->who);
+}
+
+bool kafka_login_is_due(const struct kafka_session *s)
+{
+    return s->server->shard->auth && !s->who.role;
+}
+
+const char *kafka_login_check(struct kafka_session *s, int key)
+{
+    if (s->login.stage != LOGIN_IDLE)
+        return key == OX_KAFKA_API_SASL_AUTHENTICATE ? NULL : "the SASL exchange is not finished";
+    if (kafka_login_is_due(s) && ++s->login.early_requests > EARLY_REQUESTS_MAX)
+        return "the client sent too many requests without logging in";
+    if (key == OX_KAFKA_API_API_VERSIONS || key == OX_KAFKA_API_SASL_HANDSHAKE)
+        return NULL;
+    if (kafka_login_is_due(s))
+        return "the client has not logged in: set its security.protocol to SASL_SSL or SASL_PLAINTEXT";
+    bool expired = s->who.expires_ms && ox_wall_ms(s->server->shard->loop) >= s->who.expires_ms;
+    return expired ? "the session has expired, and the client has not logged in again" : NULL;
+}
+
+// ---- the mechanisms. Each returns why it refuses, having logged that, or NULL. It sets *who once it has finished.
+
+static const char *login_refuse(struct kafka_session *s, const char *why)
+{
+    return ox_auth_login_failed(s->server->shard->auth, ox_sasl_name(s->login.mechanism), s->peer, why);
+}
+
+// A token names its own role, so the user name beside it is ignored.
+static const char *login_plain(struct kafka_session *s, struct ox_buf message, struct ox_principal *who)
+{
+    struct ox_auth *auth = s->server->shard->auth;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str user = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str password = {0};
+    if (!ox_sasl_plain_parse(message, &user, &password))
+        return login_refuse(s, MALFORMED);
+    size_t skip = strncmp(password.data, TOKEN_PREFIX, strlen(TOKEN_PREFIX)) == 0 ? strlen(TOKEN_PREFIX) : 0;
+    bool is_token = skip || strcmp(user.data, "token") == 0 || !ox_auth_offers(auth, OX_AUTH_BASIC);
+    if (is_token && ox_auth_offers(auth, OX_AUTH_TOKEN))
+        return ox_auth_login(auth, OX_AUTH_TOKEN, password.data + skip, password.len - skip, s->peer, who);
+    ox_str_addf(&user, ":%s", password.data);
+    return ox_auth_login(auth, OX_AUTH_BASIC, user.data, user.len, s->peer, who);
+}
+
+static const char *login_bearer(struct kafka_session *s, struct ox_buf message, struct ox_principal *who)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str acts_as = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str token = {0};
+    if (!ox_sasl_bearer_parse(message, &acts_as, &token))
+        return login_refuse(s, MALFORMED);
+    const char *why = ox_auth_login(s->server->shard->auth, OX_AUTH_TOKEN, token.data, token.len, s->peer, who);
+    return who->role && acts_as.len && strcmp(acts_as.data, who->role) != 0 ? login_refuse(s, MALFORMED) : why;
+}
+
+// The credential is looked up for both messages, so an exchange cannot outlast its deletion.
+static const char *login_scram(struct kafka_session *s, struct ox_buf message, struct ox_principal *who, struct ox_str *answer)
+{
+    struct ox_scram *scram = &s->login.scram;
+    struct ox_loop *loop = s->server->shard->loop;
+    if (s->login.stage == LOGIN_STARTED) {
+        ox_scram_init(scram, s->login.mechanism, ox_loop_random(loop), ox_loop_random(loop));
+        if (!ox_scram_server_read_first(scram, message))
+            return login_refuse(s, MALFORMED);
+    }
+    const struct oxk_access_record *record = &s->server->access->nodes[ox_access_node_of(scram->user.data)].record;
+    const struct oxk_access_record_credential *c =
+        ox_access_credential_find(record, scram->user.data, (int)scram->mechanism);
+    if (!c)
+        return login_refuse(s, WRONG_PASSWORD);
+    if (s->login.stage == LOGIN_STARTED) {
+        s->login.stage = LOGIN_CHALLENGED;
+        ox_scram_server_write_first(scram, c->salt, c->iterations, answer);
+        return NULL;
+    }
+    struct ox_scram_keys keys = {0};
+    memcpy(keys.stored, c->stored_key.data, c->stored_key.len);
+    memcpy(keys.server, c->server_key.data, c->server_key.len);
+    if (!ox_scram_server_finish(scram, &keys, message, answer))
+        return login_refuse(s, WRONG_PASSWORD);
+    who->role = ox_strdup(c->user);
+    snprintf(who->peer, sizeof who->peer, "%s", s->peer);
+    return NULL;
+}
+
+// ---- the requests
+
+// Makes *who the connection's client, and leaves the previous one in *who.
+static const char *login_finish(struct ox_kafka_request *r, struct ox_principal *who)
+{
+    struct oxk_sasl_authenticate_response *response = r->response;
+    struct kafka_session *s = r->session;
+    if (s->login.repeated && strcmp(s->who.role, who->role) != 0)
+        return login_refuse(s, "a connection cannot change its user");
+    const char *why = ox_auth_act_for(r->server->shard->auth, who, NULL);
+    if (why)
+        return why;
+    uint64_t now_ms = ox_wall_ms(r->loop), limit_ms = r->server->settings.reauth_ms;
+    if (limit_ms && (!who->expires_ms || who->expires_ms > now_ms + limit_ms))
+        who->expires_ms = now_ms + limit_ms;
+    if (who->expires_ms) // clients overflow on lifetimes of centuries
+        response->session_lifetime_ms = who->expires_ms > now_ms ? (int64_t)OX_MIN(who->expires_ms - now_ms, INT32_MAX) : 1;
+    struct ox_principal previous = s->who;
+    s->who = *who;
+    *who = previous;
+    ox_scram_fini(&s->login.scram);
+    s->login = (struct kafka_session_login){.repeated = true};
+    return NULL;
+}
+
+static const char *login_step(struct ox_kafka_request *r, struct ox_str *answer)
+{
+    const struct oxk_sasl_authenticate_request *request = r->body;
+    struct kafka_session *s = r->session;
+    OX_CLEANUP(ox_principal_fini)
+    struct ox_principal who = {0};
+    const char *why;
+    if (request->auth_bytes.len > OX_AUTH_LOGIN_BYTES_MAX)
+        why = login_refuse(s, MALFORMED);
+    else if (s->login.mechanism == OX_SASL_PLAIN)
+        why = login_plain(s, request->auth_bytes, &who);
+    else if (s->login.mechanism == OX_SASL_OAUTHBEARER)
+        why = login_bearer(s, request->auth_bytes, &who);
+    else
+        why = login_scram(s, request->auth_bytes, &who, answer);
+    return why || !who.role ? why : login_finish(r, &who);
+}
+
+// After version 0 of the handshake, the messages travel with only their length, and an error cannot be reported.
+static void login_answer_bare(struct ox_kafka_request *r, const struct ox_str *answer)
+{
+    uint8_t *data;
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf frame = ox_buf_new(sizeof(uint32_t) + answer->len, &data);
+    ox_put_be32(data, (uint32_t)answer->len);
+    memcpy(data + sizeof(uint32_t), ox_str_get(answer), answer->len);
+    if (!r->last)
+        ox_stream_write(r->session->stream, &frame, 1);
+}
+
+struct ox_buf kafka_login_wrap(const struct kafka_session *s, struct ox_buf give_bytes)
+{
+    if (!s->login.bare)
+        return give_bytes;
+    uint8_t head[14] = {0, OX_KAFKA_API_SASL_AUTHENTICATE}; // then version, correlation id, client id and length
+    ox_put_be32(head + sizeof head - sizeof(uint32_t), (uint32_t)give_bytes.len);
+    struct ox_buf request = ox_buf_join((struct ox_buf[]){ox_buf_static(head, sizeof head), give_bytes}, 2);
+    ox_buf_unref(&give_bytes);
+    return request;
+}
+
+static void handle_sasl_authenticate(struct ox_kafka_request *r)
+{
+    struct oxk_sasl_authenticate_response *response = r->response;
+    if (r->session->login.stage == LOGIN_IDLE) {
+        response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
+        response->error_message = r->server->shard->auth ? "SaslHandshake must come first." : NO_SASL;
+        ox_kafka_reply(r);
+        return;
+    }
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str answer = {0};
+    r->silent = r->session->login.bare;
+    const char *why = login_step(r, &answer);
+    r->last = why != NULL;
+    response->error_code = why ? OX_KAFKA_SASL_AUTHENTICATION_FAILED : OX_KAFKA_NONE;
+    response->error_message = why ? ox_kafka_printf(r, "Authentication failed: %s", why) : NULL;
+    response->auth_bytes = ox_buf_static(answer.data, why ? 0 : answer.len);
+    if (r->silent)
+        login_answer_bare(r, &answer);
+    ox_kafka_reply(r);
+}
+
+static bool login_offers(const struct ox_auth *auth, enum ox_sasl_mechanism mechanism)
+{
+    return ox_sasl_is_scram((int)mechanism) || ox_auth_offers(auth, OX_AUTH_TOKEN) ||
+           (mechanism == OX_SASL_PLAIN && ox_auth_offers(auth, OX_AUTH_BASIC));
+}
+
+static void handle_sasl_handshake(struct ox_kafka_request *r)
+{
+    const struct oxk_sasl_handshake_request *request = r->body;
+    struct oxk_sasl_handshake_response *response = r->response;
+    struct kafka_session_login *login = &r->session->login;
+    struct ox_auth *auth = r->server->shard->auth;
+    for (enum ox_sasl_mechanism m = 0; auth && m < OX_SASL_MECHANISMS; m++)
+        if (login_offers(auth, m))
+            *OX_KAFKA_APPEND(&r->arena, response, mechanisms) = ox_sasl_name(m);
+    login->mechanism = ox_sasl_find(request->mechanism);
+    if (!auth) {
+        response->error_code = OX_KAFKA_ILLEGAL_SASL_STATE;
+    } else if (login->mechanism == OX_SASL_MECHANISMS || !login_offers(auth, login->mechanism)) {
+        ox_auth_login_failed(auth, "SASL", r->peer, "the client's sasl.mechanism is not offered");
+        response->error_code = OX_KAFKA_UNSUPPORTED_SASL_MECHANISM;
+        r->last = true;
+    } else {
+        login->stage = LOGIN_STARTED;
+        login->bare = r->version == 0;
+    }
+    ox_kafka_reply(r);
+}
+
+static const struct ox_kafka_handler handlers[] = {
+    {OX_KAFKA_API_SASL_HANDSHAKE, .handle = handle_sasl_handshake},
+    {OX_KAFKA_API_SASL_AUTHENTICATE, .handle = handle_sasl_authenticate},
+};
+
+const struct ox_kafka_service ox_kafka_login_service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};
