@@ -31,7 +31,9 @@ def row(api: str, entry: object, response: Message) -> str:
     if "whole" in entry and all(field.name != "ErrorCode" for field in response.fields):
         sys.exit(f'spec/kafka_permissions.json: {response.name} has no ErrorCode: use "cluster" instead of "whole"')
     members = {key if key in ("whole", "instead") else f"on[OX_ACL_{key.upper()}]": entry[key] for key in entry}
-    return "{" + ", ".join(f".{member} = OX_ACL_{operation}" for member, operation in members.items()) + f"}}, // {api}\n"
+    return (
+        "{" + ", ".join(f".{member} = OX_ACL_{operation}" for member, operation in members.items()) + f"}}, // {api}\n"
+    )
 
 
 def main() -> None:

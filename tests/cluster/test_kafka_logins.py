@@ -6,16 +6,19 @@ import pytest
 from brokers import Member
 from confluent_kafka import Producer
 from kafka_security import PASSWORD, acl, connect, oxbow_settings, sasl
-from oxbowd import wait_for
 from records import DEADLINE, client_config, read
 from secured import Caller, token
+
+from oxbowd import wait_for
 
 PARTITIONS = 8
 
 
 @pytest.mark.parametrize("plugin", ["token", pytest.param("basic", marks=pytest.mark.soak)])
 def test_brokers_share_users_and_log_in_to_each_other(brokers, tmp_path, plugin):
-    parameters = f"token:{token('admin')}" if plugin == "token" else json.dumps({"userId": "admin", "password": PASSWORD})
+    parameters = (
+        f"token:{token('admin')}" if plugin == "token" else json.dumps({"userId": "admin", "password": PASSWORD})
+    )
     login = f"brokerClientAuthenticationPlugin={plugin}", f"brokerClientAuthenticationParameters={parameters}"
     for name in "ab":
         brokers.members.append(brokers.enter_context(Member(tmp_path / name)))

@@ -5,11 +5,12 @@ import itertools
 
 import kafka_server
 import pytest
-from oxbowd import Broker
+from kafka_security import SecuredKafka, SecuredOxbow
 from peers import Peers
 from protocol import Connection
-from kafka_security import SecuredKafka, SecuredOxbow
 from toolchain import need
+
+from oxbowd import Broker
 
 numbers = itertools.count(1)
 

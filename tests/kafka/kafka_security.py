@@ -7,17 +7,20 @@ from pathlib import Path
 from typing import Any
 
 import certificates
-from oxbowd import Broker, wait_for
 from peers import Peers
 from protocol import Connection, Error
 from secured import Caller, settings, token
 from server import HOST, free_port
 
+from oxbowd import Broker, wait_for
+
 PASSWORD = "correct horse=;"
 USERS = ("admin", "alice", "bob", "nobody", "outsider")
 ANY, MATCH, LITERAL, PREFIXED, DENY, ALLOW = 1, 2, 3, 4, 2, 3
 RESOURCES = {"topic": 2, "group": 3, "cluster": 4, "transactional_id": 5}
-OPERATIONS = "ALL READ WRITE CREATE DELETE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE"
+OPERATIONS = (
+    "ALL READ WRITE CREATE DELETE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE"
+)
 Operation = enum.IntEnum("Operation", OPERATIONS, start=2)
 EVERYTHING = dict.fromkeys(("resource_type_filter", "pattern_type_filter", "operation", "permission_type"), ANY)
 EVERYTHING |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
@@ -37,7 +40,9 @@ def credential(user: str, bits: int = 256, password: str = PASSWORD) -> dict[str
 
 def sasl(user: str, mechanism: str = "PLAIN", password: str = PASSWORD) -> dict[str, object]:
     """Options for records.client_config."""
-    return dict(security_protocol="SASL_PLAINTEXT", sasl_mechanism=mechanism, sasl_username=user, sasl_password=password)
+    return dict(
+        security_protocol="SASL_PLAINTEXT", sasl_mechanism=mechanism, sasl_username=user, sasl_password=password
+    )
 
 
 def jaas(user: str, mechanism: str = "PLAIN", password: str = PASSWORD) -> str:
@@ -58,7 +63,12 @@ class Client(Connection):
         response = self.call("DescribeAcls", 3, **EVERYTHING | narrowing)
         assert response.error_code == Error.NONE, response
         return [
-            dict(vars(entry), resource_type=r.resource_type, resource_name=r.resource_name, resource_pattern_type=r.pattern_type)
+            dict(
+                vars(entry),
+                resource_type=r.resource_type,
+                resource_name=r.resource_name,
+                resource_pattern_type=r.pattern_type,
+            )
             for r in response.resources
             for entry in r.acls
         ]
@@ -103,7 +113,9 @@ def oxbow_settings(folder: Path) -> list[str]:
     """Authentication and authorization, without TLS."""
     hashed = subprocess.run(["openssl", "passwd", "-apr1", PASSWORD], capture_output=True, text=True, check=True).stdout
     (folder / "htpasswd").write_text("".join(f"{user}:{hashed}" for user in USERS))
-    return settings(authenticationProviders="token,basic,tls", basicAuthConf=folder / "htpasswd", superUserRoles="admin")
+    return settings(
+        authenticationProviders="token,basic,tls", basicAuthConf=folder / "htpasswd", superUserRoles="admin"
+    )
 
 
 class Secured:
@@ -151,6 +163,7 @@ class SecuredKafka(Secured):
             "ssl.truststore.location": self.authority.certificate,
             "ssl.client.auth": "required",
             "ssl.principal.mapping.rules": "RULE:^CN=(.*)$/$1/",
-            "listener.name.sasl_ssl.scram-sha-512.connections.max.reauth.ms": 5000,
+            "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,"
+            "SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
         }
         peers.kafka(properties, f",SASL_PLAINTEXT://{self.bootstrap},SASL_SSL://{self.sasl_ssl},SSL://{self.ssl}")

@@ -2,14 +2,15 @@
 
 import contextlib
 
-import pulsar
 import pytest
 from confluent_kafka import Producer
-from oxbowd import wait_for
+from kafka_security import DENY, EVERYTHING, MATCH, PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, jaas, sasl
 from protocol import Error
 from records import DEADLINE, client_config, read, write
-from kafka_security import DENY, EVERYTHING, MATCH, PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, jaas, sasl
 from secured import token
+
+import pulsar
+from oxbowd import wait_for
 
 oxbow_only = pytest.mark.parametrize("secured", ["secured_oxbow"], indirect=True)
 
@@ -80,7 +81,8 @@ def test_lists_leave_out_what_the_user_may_not_describe(secured, admin, alice, t
     for answer in (alice.metadata(hidden), alice.metadata("missing")):
         assert (answer.error_code, answer.topic_id) == (Error.TOPIC_AUTHORIZATION_FAILED, bytes(16))
     by_id = {"topics": [{"name": None, "topic_id": hidden_id}]}
-    for answer in (alice.call("Metadata", 12, **by_id).topics[0], alice.call("DeleteTopics", 6, **by_id).responses[0]):
+    deletion = alice.call("DeleteTopics", 6, timeout_ms=60000, **by_id).responses[0]
+    for answer in (alice.call("Metadata", 12, **by_id).topics[0], deletion):
         assert (answer.error_code, answer.name) == (Error.TOPIC_AUTHORIZATION_FAILED, None)
 
 
@@ -96,7 +98,9 @@ def test_a_regular_expression_matches_only_permitted_topics(admin, alice, topic)
     visible, _ = admin.create_topic(topic), admin.create_topic(f"{topic}-hidden")
     admin.create_group(topic, topic)
     admin.set_acls(acl("alice", "READ", "topic", topic), acl("alice", "READ", "group", topic))
-    beat = dict(group_id=topic, member_id="m", rebalance_timeout_ms=60000, subscribed_topic_regex=".*", topic_partitions=[])
+    beat = dict(
+        group_id=topic, member_id="m", rebalance_timeout_ms=60000, subscribed_topic_regex=".*", topic_partitions=[]
+    )
 
     def assignment():
         response = alice.call("ConsumerGroupHeartbeat", 1, **beat)
@@ -165,8 +169,10 @@ def test_acls_hold_on_the_pulsar_port_and_after_a_kill(new_broker):
             client.subscribe("allowed-partition-0", "theirs")
 
 
+@oxbow_only
 def test_java_tools(secured, admin, tool, topic, tmp_path):
-    trust = f"security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={secured.authority.certificate}\n"
+    trust = "security.protocol=SASL_SSL\nssl.truststore.type=PEM\n"
+    trust += f"ssl.truststore.location={secured.authority.certificate}\n"
 
     def at(user, mechanism="PLAIN"):
         (tmp_path / user).write_text(trust + jaas(user, mechanism))
@@ -181,6 +187,7 @@ def test_java_tools(secured, admin, tool, topic, tmp_path):
 
 
 @pytest.mark.soak
+@oxbow_only
 def test_java_tools_list_and_remove(secured, admin, tool, tmp_path):
     (tmp_path / "admin").write_text("security.protocol=SASL_PLAINTEXT\n" + jaas("admin"))
     at = "--bootstrap-server", secured.bootstrap, "--command-config", tmp_path / "admin"

@@ -6,12 +6,13 @@ import time
 
 import pytest
 from confluent_kafka import KafkaError, Producer
-from oxbowd import wait_for
+from kafka_security import PASSWORD, Client, SecuredOxbow, acl, credential, jaas, sasl
 from protocol import Error
 from records import client_config, read, write
-from kafka_security import PASSWORD, Client, SecuredOxbow, acl, credential, jaas, sasl
 from secured import token
 from toolchain import need
+
+from oxbowd import wait_for
 
 oxbow_only = pytest.mark.parametrize("secured", ["secured_oxbow"], indirect=True)
 
@@ -37,7 +38,9 @@ def refusal(address, options):
 
 
 def bearer(text):
-    return dict(security_protocol="SASL_PLAINTEXT", sasl_mechanism="OAUTHBEARER", oauth_cb=lambda _: (text, time.time() + 3600))
+    return dict(
+        security_protocol="SASL_PLAINTEXT", sasl_mechanism="OAUTHBEARER", oauth_cb=lambda _: (text, time.time() + 3600)
+    )
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
@@ -66,7 +69,9 @@ def test_tokens(secured, bobs, carry):
 @oxbow_only
 def test_scram_with_an_older_librdkafka(secured, bobs):
     need("kcat")
-    options = [f"-X{key}={value}" for key, value in client_config(secured.bootstrap, **sasl("bob", "SCRAM-SHA-256")).items()]
+    options = [
+        f"-X{key}={value}" for key, value in client_config(secured.bootstrap, **sasl("bob", "SCRAM-SHA-256")).items()
+    ]
     assert bobs in subprocess.run(["kcat", "-L", "-m", "60", *options], capture_output=True, text=True).stdout
 
 

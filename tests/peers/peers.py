@@ -267,7 +267,9 @@ class Peers:
     def kafka(self, settings: dict[str, object] | None = None, more_listeners: str = "") -> Kafka:
         """A Kafka cluster of one node. `more_listeners` begins with a comma."""
         node = Kafka(self._directory("kafka"), self.benchmark)
-        return self._add(node, {"listeners": f"{node.settings['listeners']}{more_listeners}", **(settings or {})}).start()
+        return self._add(
+            node, {"listeners": f"{node.settings['listeners']}{more_listeners}", **(settings or {})}
+        ).start()
 
     def standalone(self, **settings: object) -> Pulsar:
         """A Pulsar standalone. Its bookie syncs the journal only in benchmarks."""

@@ -9,13 +9,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Self
 
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("cluster", "interop", "peers", "kafka", "../tools")]
+sys.path += [
+    str(Path(__file__).resolve().parents[1] / folder) for folder in ("cluster", "interop", "peers", "kafka", "../tools")
+]
 
-import oxbowd
 from brokers import Brokers, request
 from kafka_security import PASSWORD, connect, oxbow_settings
 from peers import Peers
 from server import HOST, Server, free_port
+
+import oxbowd
 
 PROXY_PORTS = range(29091, 29096)  # hard-coded in sarama's suite
 

@@ -98,7 +98,8 @@ static void login_write_plain(const struct ox_kafka_security *security, struct o
 {
     const char *secret = security->credentials ? ox_credentials_data(security->credentials) : security->password;
     const char *colon = security->credentials ? strchr(secret, ':') : NULL;
-    OX_CLEANUP(ox_free_ptr) char *user = colon ? ox_strndup(secret, (size_t)(colon - secret)) : ox_strdup(security->user);
+    OX_CLEANUP(ox_free_ptr)
+    char *user = colon ? ox_strndup(secret, (size_t)(colon - secret)) : ox_strdup(security->user);
     ox_sasl_plain_write(message, user, colon ? colon + 1 : secret);
 }
 

@@ -12,8 +12,8 @@ struct ox_kafka_security {
     size_t refs;
     struct ox_tls *tls; // or NULL
     enum ox_sasl_mechanism mechanism;
-    char *user, *password; // NULL without SASL
-    bool delegated;        // they are the id and the HMAC of a delegation token
+    char *user, *password;              // NULL without SASL
+    bool delegated;                     // they are the id and the HMAC of a delegation token
     struct ox_credentials *credentials; // or NULL; it replaces the user and the password
 };
 

@@ -1,6 +1,7 @@
 // handle_change.c - the APIs that create and delete mirrors and change their topics.
 #include "kafka/mirror/handlers.h"
 #include "kafka/mirror/member.h"
+#include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
 #define PROPERTIES_MAX 1000u
@@ -136,6 +137,18 @@ static ox_step topics_change(struct ox_seq *s)
     return OX_WAIT(s, topics_changed);
 }
 
+// Answers the topics that the client may not change, and drops them.
+static void topics_permit(struct changing *c, enum ox_acl_resource resource)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < c->count; i++) {
+        *c->entries[i].code = ox_kafka_permit(c->each.r, resource, c->entries[i].name);
+        if (!*c->entries[i].code)
+            c->entries[kept++] = c->entries[i];
+    }
+    c->count = kept;
+}
+
 // Fills in a missing topic name from the id, and a missing mirror name from the topic.
 static ox_step topics_complete(struct ox_seq *s)
 {
@@ -156,6 +169,7 @@ static ox_step topics_complete(struct ox_seq *s)
         if (!e->mirror || !*e->mirror)
             e->mirror = ox_kafka_strdup(r, member_text(copying, e->name));
     }
+    topics_permit(c, OX_ACL_TOPIC);
     c->items = ox_kafka_alloc(r, OX_MIN(c->count, TOPICS_PER_CHANGE_MAX), sizeof *c->items);
     return OX_GOTO(s, topics_change);
 }
@@ -163,6 +177,9 @@ static ox_step topics_complete(struct ox_seq *s)
 static ox_step topics_list_mirrors(struct ox_seq *s)
 {
     struct changing *c = ox_kafka_each_state(s);
+    topics_permit(c, OX_ACL_CLUSTER);
+    if (!c->count)
+        return OX_FINISH(s, OX_OK);
     c->describe.brief = true;
     ox_seq_bind(s, &c->describe.op, "kafka.mirror.list");
     ox_mirror_describe(c->each.r->server->mirrors, &c->describe);

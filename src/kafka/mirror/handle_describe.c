@@ -1,9 +1,10 @@
 // handle_describe.c - ListMirrors and DescribeMirrors.
 #include "kafka/mirror/handlers.h"
 #include "kafka/mirror/member.h"
+#include "kafka/security/permit.h"
 
-// Bits by the numbers of Kafka's ACL operations: CREATE, DELETE, ALTER and DESCRIBE.
-#define MIRROR_OPERATIONS (1 << 5 | 1 << 6 | 1 << 7 | 1 << 8)
+// What ALTER on the cluster allows on every mirror.
+#define MIRROR_CHANGES (1 << OX_ACL_CREATE | 1 << OX_ACL_DELETE | 1 << OX_ACL_ALTER)
 
 struct describing {
     struct ox_kafka_each each;
@@ -65,7 +66,8 @@ static ox_step describe_answer(struct ox_seq *s)
     if (mirror)
         out->source_cluster_id = text_of(r, mirror, "sourceClusterId");
     if (mirror && request->include_authorized_operations)
-        out->authorized_operations = MIRROR_OPERATIONS;
+        out->authorized_operations =
+            1 << OX_ACL_DESCRIBE | (ox_kafka_may(r, OX_ACL_ALTER, OX_ACL_CLUSTER, NULL) ? MIRROR_CHANGES : 0);
     for (size_t i = 0; (topic = member_at(mirror, "topics", i)); i++)
         describe_topic(r, topic, OX_KAFKA_APPEND(&r->arena, out, topics));
     json_decref(d->describe.mirrors);
@@ -119,5 +121,13 @@ void kafka_handle_list_mirrors(struct ox_kafka_request *r)
 
 void kafka_handle_describe_mirrors(struct ox_kafka_request *r)
 {
-    ox_kafka_each(r, sizeof(struct describing), 1, list_start);
+    const struct oxk_describe_mirrors_request *request = r->body;
+    struct oxk_describe_mirrors_response *response = r->response;
+    int16_t refusal = ox_kafka_permit(r, OX_ACL_CLUSTER, NULL);
+    OX_KAFKA_ARRAY(&r->arena, response, mirrors, refusal ? request->n_mirror_names : 0);
+    for (size_t i = 0; i < response->n_mirrors; i++) {
+        response->mirrors[i].mirror_name = request->mirror_names[i];
+        response->mirrors[i].error_code = refusal;
+    }
+    ox_kafka_each(r, sizeof(struct describing), refusal ? 0 : 1, list_start);
 }

@@ -1,6 +1,7 @@
 // host.c - the implementation of move/mirror/host.h.
 #include "kafka/mirror/host.h"
 
+#include "kafka/mirror/acl_sync.h"
 #include "kafka/mirror/group_sync.h"
 #include "kafka/mirror/lineage.h"
 #include "kafka/topics/change.h"
@@ -10,6 +11,7 @@
 
 static const struct ox_mirror_syncer syncers[] = {
     {"groups", ox_kafka_sync_groups},
+    {"acls", ox_kafka_sync_acls},
     {NULL, NULL},
 };
 

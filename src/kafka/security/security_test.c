@@ -66,7 +66,8 @@ static void handshake(struct kafka_world *w)
 
 static const struct oxk_sasl_authenticate_response *log_in(struct kafka_world *w, const char *user)
 {
-    OX_CLEANUP(ox_str_fini) struct ox_str message = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str message = {0};
     ox_sasl_plain_write(&message, user, "pw");
     handshake(w);
     struct oxk_sasl_authenticate_request request = {ox_buf_static(message.data, message.len)};
@@ -75,7 +76,8 @@ static const struct oxk_sasl_authenticate_response *log_in(struct kafka_world *w
 
 static void secure(struct kafka_world *w, const char *password)
 {
-    OX_CLEANUP(ox_kv_fini) struct ox_kv properties = {0};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv properties = {0};
     struct ox_kafka_security *security;
     ox_kv_set(&properties, "security.protocol", "SASL_PLAINTEXT");
     ox_kv_set(&properties, "sasl.username", "me");
@@ -184,8 +186,10 @@ static void lose_some_answers(struct ox_meta_memory_faults *faults, bool write, 
 
 static void test_two_writers_lose_no_acl_and_hosts_match_in_any_form(void **state)
 {
-    static const char *const hosts[][2] = {{"10.0.0.1", "10.0.0.1:5"}, {"10.0.0.2", "[::ffff:10.0.0.2]:5"},
-                                           {"0:0:0:0:0:0:0:1", "[::1]:5"}, {"2001:DB8:0::7:1", "[2001:db8::7:1]:5"}};
+    static const char *const hosts[][2] = {{"10.0.0.1", "10.0.0.1:5"},
+                                           {"10.0.0.2", "[::ffff:10.0.0.2]:5"},
+                                           {"0:0:0:0:0:0:0:1", "[::1]:5"},
+                                           {"2001:DB8:0::7:1", "[2001:db8::7:1]:5"}};
     struct secured *t = *state;
     struct rig *rig = &t->w.rig;
     struct ox_access second;
@@ -214,7 +218,8 @@ static void test_a_damaged_node_denies_and_is_not_overwritten(void **state)
     struct rig *rig = &t->w.rig;
     struct ox_meta_put put = {0};
     struct addition addition;
-    OX_CLEANUP(ox_free_ptr) char *path = ox_asprintf("/oxbow/kafka-access/%u", ox_access_node_of("me"));
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/oxbow/kafka-access/%u", ox_access_node_of("me"));
     rig_op(rig, &put.op);
     ox_meta_put(rig->meta, &put, path, ox_buf_static("\0\5", 2), OX_META_ANY, 0);
     assert_int_equal(rig_wait(rig, &put.op), OX_OK);

@@ -201,7 +201,7 @@ static void test_only_idle_connections_expire(void **state)
     struct ox_kafka_call *waiting = send_heartbeat(t, 1);
     const struct oxk_api_versions_response *versions =
         kafka_ask(&t->w, OX_KAFKA_API_API_VERSIONS, 0, &(struct oxk_api_versions_request){0});
-    assert_int_equal(versions->n_api_keys, 6);
+    assert_int_equal(versions->n_api_keys, 4);
     ox_sim_run_for(t->w.rig.sim, 590 * OX_SEC);
     assert_int_equal(t->w.kafka.connections.value, 2);
     ox_sim_run_for(t->w.rig.sim, 60 * OX_SEC);

@@ -33,6 +33,9 @@ static struct peer *peer_get(struct ox_kafka *k, struct ox_map *peers, const str
     peer->server = k;
     peer->client = ox_kafka_client_new(ox_credentials_net(k->shard->owners.credentials, k->net), node->host,
                                        (uint16_t)node->port, "oxbow-broker");
+    struct ox_kafka_security *login = k->shard->auth ? ox_kafka_security_of(k->shard->owners.credentials) : NULL;
+    ox_kafka_client_secure(peer->client, login);
+    ox_kafka_security_unref(login);
     ox_op_init(&peer->close, k->shard->loop, peer_closed, "kafka.peer.close");
     ox_map_put_str(peers, &peer->node, peer->key);
     ox_kafka_hold(k);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "broker/catalog/partitions.h"
+#include "move/mirror/source/acl_rules.h"
 #include "move/mirror/source/pattern.h"
 
 #define FORMAT 1
@@ -95,6 +96,12 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
             struct ox_patterns patterns;
             return ox_patterns_init(&patterns, value) ? NULL : "must be a list of regular expressions, such as a.*,b";
         }
+    if (strcmp(key, OX_MIRROR_ACLS_INCLUDE) == 0) {
+        OX_CLEANUP(ox_acl_rules_fini)
+        struct ox_acl_rules rules;
+        return ox_acl_rules_init(&rules, value) ? NULL
+                                                : "must be none, or a list of TYPE;NAME;OPERATION;PERMISSION;PRINCIPAL";
+    }
     if (strcmp(key, OX_MIRROR_THROTTLE) == 0)
         return ox_parse_bytes(value, &p->throttle) ? "must be bytes per second, such as 1048576 or 50M" : NULL;
     if (strcmp(key, OX_MIRROR_UNCLEAN) == 0)
@@ -108,7 +115,7 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
         p->refresh_ns = (uint64_t)ms * OX_MS;
         return NULL;
     }
-    return property_is_ours(key) && strcmp(key, OX_MIRROR_ACLS_INCLUDE) != 0 ? "is not a property of mirrors" : NULL;
+    return property_is_ours(key) ? "is not a property of mirrors" : NULL;
 }
 
 enum ox_err plan_configure(struct plan *p, struct ox_str *why)

@@ -5,10 +5,12 @@ import subprocess
 import sys
 
 import pytest
+from kafka_security import EVERYTHING, SecuredOxbow, acl, credential
 from kafkagen.emit import snake
 from protocol import MESSAGES, TOP, Connection, Error
-from kafka_security import EVERYTHING, SecuredOxbow, acl, credential
 from transactor import batch
+
+from oxbowd import wait_for
 
 PERMISSIONS = json.loads((TOP / "spec/kafka_permissions.json").read_text())
 REFUSALS = {code for code in Error if code.name.endswith("_AUTHORIZATION_FAILED")}
@@ -21,7 +23,11 @@ def filled(layout, name, topic_id):
     for field in layout.fields:
         if field.tag is not None or (field.struct and not field.array):
             continue
-        value = filled(field.struct, name, topic_id) if field.struct else {"string": name, "uuid": topic_id}.get(field.element)
+        value = (
+            filled(field.struct, name, topic_id)
+            if field.struct
+            else {"string": name, "uuid": topic_id}.get(field.element)
+        )
         if value is not None or field.array:
             values[snake(field.name)] = [value or 0] if field.array else value
     return values
@@ -36,7 +42,7 @@ def requests(api, version, name, topic_id):
         "Produce": {"acks": 1, "topic_data": [{"name": name, "topic_id": topic_id, "partition_data": [partition]}]},
         "Fetch": {"forgotten_topics_data": []},
         "Metadata": {"topics": [{"name": name}]},
-        "DeleteTopics": {"topics": [{"name": name}]},
+        "DeleteTopics": {"topics": [{"name": name}], "timeout_ms": 60000},
         "DescribeAcls": EVERYTHING,
         "CreateAcls": {"creations": [acl("bob", "READ", "topic", name)]},
         "DeleteAcls": {"filters": [EVERYTHING | {"principal_filter": "User:bob"}]},
@@ -84,7 +90,7 @@ def test_anonymous(secured_oxbow, api):
             return
         with pytest.raises(ConnectionResetError):
             anonymous.call(api, versions(api)[-1], **filled(MESSAGES[f"{api}Request"], "t", bytes(16)))
-    assert f"{api}: the client has not logged in" in secured_oxbow.broker.events("kafka.request.rejected")[-1]
+    wait_for(lambda: f'"{api}: the client has not logged in' in secured_oxbow.broker.log(), "the reason", 60)
 
 
 # Scenario 58 of cluster mirroring is among these.

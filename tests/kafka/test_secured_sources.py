@@ -1,0 +1,155 @@
+"""Mirrors from a source with TLS, SASL and ACLs: real Kafka in `make soak`."""
+
+import json
+import subprocess
+
+import certificates
+import pytest
+from kafka_security import PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, credential, jaas, sasl
+from mirroring import Mirror, until
+from records import read, write
+from secured import token
+
+from oxbowd import BUILD
+
+
+class Destination(SecuredOxbow):
+    def mirrors(self, *words):
+        command = [BUILD / "oxbowctl", "--url", self.broker.web_url, "--token", token("admin"), "mirrors", *words]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+    def wait_for_acl_sync(self, mirror):
+        """Returns the report of a run that began after this call."""
+        reports = {}
+
+        def third():
+            report = json.loads(self.rest("GET", f"mirrors/{mirror}")).get("acls", {})
+            reports[report.get("at")] = report
+            return len(reports) > 2 and report
+
+        return until(third, "two runs")
+
+
+@pytest.fixture
+def file(tmp_path):
+    def save(text):
+        (tmp_path / "client.properties").write_text(text + "mirror.metadata.refresh.interval.ms=100\n", newline="\r\n")
+        return "--config-file", tmp_path / "client.properties"
+
+    return save
+
+
+def reader(topic):
+    return acl("bob", "READ", "topic", topic), acl("bob", "DESCRIBE_CONFIGS", "topic", topic)
+
+
+def tls(protocol, authority):
+    return f"security.protocol={protocol}\nssl.truststore.location={authority.certificate}\n"
+
+
+def inline(key, path):
+    return f"{key}=" + " \\\n  ".join(path.read_text().splitlines()) + "\n"
+
+
+@pytest.mark.parametrize("way", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "PKCS12", "PEM"])
+def test_each_way_to_log_in(secured, admin, broker, file, topic, way):
+    """Scenario 25 too: without permissions on groups or the cluster, the records still flow."""
+    admin.add_scram_user("bob")
+    admin.create_topic(topic)
+    admin.set_acls(*reader(topic))
+    write(secured.bootstrap, topic, [{"value": b"v"}], **sasl("admin"))
+    bob = secured.authority.issue("bob")
+    store = {
+        "PKCS12": f"ssl.keystore.location={bob.pkcs12()}\nssl.keystore.password={certificates.PASSWORD}\n",
+        "PEM": inline("ssl.keystore.certificate.chain", bob.certificate) + inline("ssl.keystore.key", bob.key),
+    }.get(way)
+    text = tls("SSL" if store else "SASL_SSL", secured.authority) + (store or jaas("bob", way))
+    mirror = Mirror(broker)
+    mirror.ctl("create", "--bootstrap-servers", secured.ssl if store else secured.sasl_ssl, *file(text))
+    mirror.ctl("add", "--topics", topic, "--wait")
+    assert [message.value() for message in read(broker.bootstrap, topic)] == [b"v"]
+    shown = broker.log() + json.dumps(mirror.describe())
+    assert not any(secret in shown for secret in (PASSWORD, certificates.PASSWORD, bob.key.read_text().splitlines()[2]))
+
+
+def test_errors_say_what_is_wrong(secured, admin, broker, file, topic, tmp_path):
+    """Scenario 24."""
+    admin.add_scram_user("bob")
+    admin.create_topic(topic)
+    mirror, trusted = Mirror(broker), tls("SASL_SSL", secured.authority)
+    for address, text, words in [
+        (secured.sasl_ssl, trusted + jaas("bob", password="hunter2"), "password is wrong"),
+        (secured.sasl_ssl, trusted + jaas("bob", "SCRAM-SHA-256", "hunter2"), "password is wrong"),
+        (secured.sasl_ssl, tls("SASL_SSL", certificates.Authority(tmp_path, "other")) + jaas("bob"), "certificate"),
+        (secured.sasl_ssl, "", "If this port uses TLS"),
+        (secured.ssl, tls("SSL", secured.authority), "certificate"),
+        (secured.bootstrap, "", "If this port requires SASL"),
+        (secured.bootstrap, trusted + jaas("bob"), "TLS"),
+        (broker.bootstrap, "security.protocol=SASL_PLAINTEXT\n" + jaas("bob"), "does not use SASL"),
+    ]:
+        output = mirror.ctl("create", "--bootstrap-servers", address, *file(text), status=1)
+        assert words in output and address in output and "hunter2" not in output
+    creation = "create", "--bootstrap-servers", secured.sasl_ssl, *file(trusted + jaas("bob"))
+    assert "TYPE;NAME" in mirror.ctl(*creation, "--config", "mirror.acl.include=orders", status=1)
+    mirror.ctl(*creation)
+    assert "DESCRIBE" in mirror.ctl("add", "--topics", topic, status=1).upper()
+    admin.set_acls(acl("bob", "DESCRIBE", "topic", topic), reader(topic)[1])
+    assert "READ" in mirror.ctl("add", "--topics", topic, status=1).upper()
+
+
+def test_host_names_are_checked_unless_that_is_turned_off(new_broker, shared_broker, file, tmp_path):
+    authority = certificates.Authority(tmp_path)
+    wrong = authority.issue("wrong", "DNS:elsewhere.invalid")
+    source = SecuredOxbow(new_broker, f"tlsCertificateFilePath={wrong.certificate}", f"tlsKeyFilePath={wrong.key}")
+    text = f"bootstrap.servers={source.sasl_ssl}\n" + tls("SASL_SSL", authority) + jaas("admin")
+    assert "certificate" in Mirror(shared_broker).ctl("create", *file(text), status=1)
+    Mirror(shared_broker).ctl("create", *file(text + "ssl.endpoint.identification.algorithm=\n"))
+
+
+def test_a_mirror_continues_after_its_password_is_replaced(secured, admin, broker, file, topic):
+    """Scenario 24."""
+    admin.add_scram_user("bob")
+    admin.create_topic(topic)
+    admin.set_acls(*reader(topic))
+    mirror, text = Mirror(broker), f"bootstrap.servers={secured.bootstrap}\nsecurity.protocol=SASL_PLAINTEXT\n"
+    mirror.ctl("create", *file(text + jaas("bob", "SCRAM-SHA-256")))
+    mirror.ctl("add", "--topics", topic, "--wait")
+    broker.stop()
+    admin.call("AlterUserScramCredentials", 0, upsertions=[credential("bob", password="new")])
+    admin.set_acls(*reader(topic))  # Kafka applies its changes in order
+    write(secured.bootstrap, topic, [{"value": b"v"}], **sasl("admin"))
+    broker.start()
+    until(lambda: "password is wrong" in json.dumps(mirror.describe()), "the error")
+    mirror.ctl("update", *file(text + jaas("bob", "SCRAM-SHA-256", "new")))
+    until(lambda: read(broker.bootstrap, topic), "the record")
+
+
+def test_mirrors_copy_acls_and_delete_only_their_own(secured, admin, new_broker, file, topic):
+    """Scenarios 53 and 58."""
+    here, topics = Destination(new_broker), {name: f"{topic}-{name}" for name in "ab"}
+    access = *reader("*"), acl("bob", "DESCRIBE", "cluster")
+    on_a, on_b, unrelated = (acl("alice", "WRITE", "topic", name) for name in (*topics.values(), "unrelated"))
+    shared = acl("alice", "READ", "topic", topic, resource_pattern_type=PREFIXED)
+    group, local = acl("alice", "READ", "group", "g"), acl("alice", "DESCRIBE", "cluster")
+    admin.set_acls(*access, on_a, on_b, unrelated, shared, group, acl("alice", "ALTER", "cluster"))
+    text = "security.protocol=SASL_PLAINTEXT\nmirror.acl.include=*;*;*;*;User:alice\n" + jaas("bob")
+    with here.connect("admin") as operator, here.connect("alice") as alice:
+        operator.set_acls(local, group)
+        for name in topics:
+            admin.create_topic(topics[name])
+            here.mirrors("create", name, "--bootstrap-servers", secured.bootstrap, *file(text))
+            here.mirrors("add", name, "--topics", topics[name], "--wait")
+        until(lambda: operator.has_acls(local, group, on_a, on_b, shared), "the copies")
+        described = alice.call("DescribeMirrors", 0, include_authorized_operations=True).mirrors
+        assert [mirror.authorized_operations for mirror in described] == [1 << Operation.DESCRIBE] * 2
+        with here.connect("nobody") as nobody:
+            assert nobody.call("DescribeMirrors", 0).mirrors == []
+
+        here.mirrors("remove", "b", "--all-topics", "--wait")
+        admin.delete_acls(resource_name_filter="kafka-cluster")
+        admin.delete_acls(principal_filter="User:alice")
+        assert "DESCRIBE on the source cluster" in here.wait_for_acl_sync("a")["error"]
+        assert operator.has_acls(local, group, on_a, on_b, shared)
+        admin.call("CreateAcls", 3, creations=access)
+        until(lambda: operator.has_acls(local, group, on_b, shared), "the deletion of only what mirror a copied")
