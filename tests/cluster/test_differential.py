@@ -11,6 +11,7 @@ import pytest
 SOURCES = sorted(Path(__file__).with_name("differential").glob("*.java"))
 SCENARIOS = [source.stem for source in SOURCES if " extends Scenario " in source.read_text()]
 SETTINGS = {"activeConsumerFailoverDelayTimeMillis": 0, "brokerDeleteInactiveTopicsEnabled": "false"}
+PULSAR_SETTINGS = SETTINGS | {"acknowledgmentAtBatchIndexLevelEnabled": True, "defaultNumberOfNamespaceBundles": 1}
 
 
 def transcripts(directory, cases, **brokers):
@@ -33,16 +34,18 @@ def difference(directory, case):
 
 
 @pytest.fixture
-def compare(standalone, new_broker, tmp_path):
+def compare(peers, new_broker, tmp_path):
     oxbow = new_broker.start(*(f"{key}={value}" for key, value in SETTINGS.items()))
+    pulsar = peers.standalone(**PULSAR_SETTINGS)
 
     def run(seeds):
         cases = os.environ.get("OX_CASES", "").split() or [f"{name}-{seed}" for seed in seeds for name in SCENARIOS]
-        transcripts(tmp_path, cases, pulsar=standalone, oxbow=oxbow)
+        transcripts(tmp_path, cases, pulsar=pulsar, oxbow=oxbow)
         if differences := [text for case in cases if (text := difference(tmp_path, case))]:
             pytest.fail("\n\n".join(differences), pytrace=False)
 
-    return run
+    yield run
+    pulsar.kill()
 
 
 def test_applications_see_the_same_as_on_pulsar(compare):
