@@ -1,6 +1,5 @@
 ox_module(NAME auth LEVEL 3
     USES base io metastore
     FOLDERS credentials .
-    TEST_USES sim
     PACKAGES jansson openssl jwt apr-util)
 ox_fuzz(NAME credentials SOURCE credentials/credentials_fuzz.c USES auth)
