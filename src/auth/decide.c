@@ -151,20 +151,22 @@ static bool subscription_is_reserved(const struct question *q)
            because(q, true, "the subscription's name must begin with the role, %s", q->role);
 }
 
+// True if the request does more than look up a topic whose name, or that of its partitioned topic, has this ending.
+static bool request_uses(const struct ox_auth_request *r, const char *ending)
+{
+    if (!r->topic || r->action == OX_AUTH_LOOKUP || !strstr(r->topic, ending))
+        return false;
+    size_t len = topic_base_len(r->topic);
+    return memcmp(r->topic + len - strlen(ending), ending, strlen(ending)) == 0;
+}
+
 // Writing to one of these would change topic policies, or other clients' offsets and transactions.
 static bool topic_is_reserved(const struct question *q)
 {
-    static const char *const endings[] = {"/__change_events", "/__consumer_offsets", "/__transaction_state"};
     const struct ox_auth_request *r = q->request;
-    if (!r->topic || r->action == OX_AUTH_LOOKUP)
-        return false;
-    size_t len = topic_base_len(r->topic);
-    for (size_t i = 0; i < OX_COUNT(endings); i++) {
-        size_t n = strlen(endings[i]);
-        if (len >= n && memcmp(r->topic + len - n, endings[i], n) == 0)
-            return because(q, true, "%s is reserved for brokers and admins", r->topic);
-    }
-    return false;
+    return (request_uses(r, "/__change_events") || request_uses(r, "/__consumer_offsets") ||
+            request_uses(r, "/__transaction_state")) &&
+           because(q, true, "%s is reserved for brokers and admins", r->topic);
 }
 
 static enum ox_auth_acl_verdict acls_match(const struct question *q, struct ox_str *rule)
@@ -196,6 +198,8 @@ static bool role_decide(const struct question *q)
 {
     if (json_object_get(q->auth->superusers, q->role))
         return because(q, true, "%s is in superUserRoles", q->role);
+    if (request_uses(q->request, "/__mirror_state"))
+        return because(q, false, "%s holds other clusters' credentials, and is for superusers", q->request->topic);
     enum ox_auth_acl_verdict acl = acls_match(q, NULL);
     if (acl == OX_AUTH_ACL_DENY)
         return acls_decide(q, acl);

@@ -110,7 +110,14 @@ def test_keys_and_tokens_are_interchangeable_with_pulsars(new_broker, tmp_path, 
 OWN_GROUPS = {"auth", "balance", "bookie_clusters", "kafka_groups", "mirrors", "ownership", "peers"}
 # Where Oxbow differs on purpose: the permission that Pulsar requires. docs/security.md gives the reasons.
 IN_PULSAR = {
+    "GET /admin/v2/brokers/health": "superuser",
+    "GET /admin/v2/brokers/ready": "authenticated",
+    "GET_SCHEMA": "authenticated",
+    "GET_OR_CREATE_SCHEMA": "authenticated",
 }
+# Pulsar fails these sample calls with 500 or 404, which hides its verdict.
+NO_VERDICT = ("/antiAffinity/{group}", "/scanOffloadedLedgers", "/createMissedPartitions")
+COMPARED = [row[1:] for row in verdicts.routes() if row[0] not in OWN_GROUPS and not row[1].endswith(NO_VERDICT)]
 
 
 @pytest.fixture(scope="module")
@@ -139,7 +146,7 @@ def test_pulsar_serves_a_command_to_the_same_roles(real, name):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize(("route", "permission"), [row[1:] for row in verdicts.routes() if row[0] not in OWN_GROUPS])
+@pytest.mark.parametrize(("route", "permission"), COMPARED)
 def test_pulsar_serves_a_route_to_the_same_roles(real, route, permission):
     statuses = verdicts.route_statuses(real, route)
     served = {role for role, status in statuses.items() if status not in (401, 403)}

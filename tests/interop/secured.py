@@ -62,7 +62,7 @@ class Caller:
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
                 connection.request(method, path, None if body is None else json.dumps(body), self.headers)
                 response = connection.getresponse()
-                if response.status != 307:
+                if response.status not in (302, 307):
                     return Answer(response.status, response.headers, response.read())
                 location = urllib.parse.urlsplit(response.headers["Location"])
                 port, path = location.port, f"{location.path}?{location.query}"

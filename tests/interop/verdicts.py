@@ -49,7 +49,13 @@ NAMES |= {"cluster": "standalone", "bundle": "0x00000000_0x40000000"}
 BODIES: dict[str, object] = {
     "grantPermissionsOnTopics": [{"topic": TOPIC, "role": "guest", "actions": ["produce"]}],
     "revokePermissionsOnTopics": [{"topic": TOPIC, "role": "guest"}],
+    "properties": {"a": "b"},
+    **dict.fromkeys(("offload", "resetcursor", "expireMessages"), {"ledgerId": 0, "entryId": 0}),
+    **dict.fromkeys(("migration", "deduplication", "encryptionRequired", "isAllowAutoUpdateSchema"), False),
+    **dict.fromkeys(("schemaValidationEnforced", "replicatedSubscriptionStatus"), False),
 }
+TAKES_A_NUMBER = re.compile(r"^max|Threshold|LagMs|TTL|Time$|^partitions")
+QUERIES = {"/antiAffinity/": "?tenant=shop&property=shop", "/properties": "?key=a"}
 
 
 def routes() -> Iterator[tuple[str, str, str]]:
@@ -65,8 +71,9 @@ def route_statuses(server: Server, route: str) -> dict[str, int]:
     method, path = route.split()
     path = re.sub(r"^\{namespace\}", NAMESPACE_PATH, re.sub(r"^\{topic\}", TOPIC_PATH, path))
     path = re.sub(r"\{(\w+)\}", lambda name: NAMES.get(name[1], "1"), path)
-    body = BODIES.get(path.rpartition("/")[2]) if method in ("PUT", "POST") else None
-    path += "?tenant=shop&property=shop" if "/antiAffinity/" in path else ""
+    last = path.rpartition("/")[2]
+    body = BODIES.get(last, 100 if TAKES_A_NUMBER.search(last) else None) if method in ("PUT", "POST") else None
+    path += "".join(query for part, query in QUERIES.items() if part in path)
     statuses = {role: caller(server, role).call(method, path, body).status for role in ROLES}
     if method == "DELETE" and route.endswith("}"):
         prepare(server)
