@@ -199,7 +199,7 @@ static bool role_decide(const struct question *q)
     if (json_object_get(q->auth->superusers, q->role))
         return because(q, true, "%s is in superUserRoles", q->role);
     if (request_uses(q->request, "/__mirror_state"))
-        return because(q, false, "%s holds other clusters' credentials, and is for superusers", q->request->topic);
+        return because(q, false, "%s controls mirrors, which are for superusers", q->request->topic);
     enum ox_auth_acl_verdict acl = acls_match(q, NULL);
     if (acl == OX_AUTH_ACL_DENY)
         return acls_decide(q, acl);

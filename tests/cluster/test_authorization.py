@@ -23,7 +23,7 @@ def pair(brokers, monkeypatch):
     """Two brokers. The first owns TOPIC, and the cluster's own REST calls are a superuser's."""
     plain, login = Member.http, {"Authorization": f"Bearer {token('root')}"}
     monkeypatch.setattr(Member, "http", lambda self, method, path, body=None, _=None: plain(self, method, path, body, login))
-    first, second = brokers.start(2, *settings(**BROKER_LOGIN, loadBalancerEnabled=False))
+    first, second = brokers.start(2, *settings(loadBalancerEnabled=False))
     verdicts.prepare(first)
     wait_for(lambda: caller(second, "reader").call("GET", f"{NAMESPACE_PATH}/topics").status == 200, "the grants", 60)
     brokers.move(TOPIC, first)

@@ -1,9 +1,11 @@
 // auth.c - builds the login providers that the settings name.
 #include "oxbowd/config/auth.h"
 
+#include <jansson.h>
 #include <string.h>
 
 #include "io/posix/secret.h"
+#include "oxbowd/config/properties.h"
 
 #define PROVIDER_CLASS "org.apache.pulsar.broker.authentication.AuthenticationProvider"
 
@@ -103,6 +105,25 @@ enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret,
     return OX_OK;
 }
 
+char *settings_auth_dup_own_token(const struct ox_config *c)
+{
+    OX_CLEANUP(ox_auth_config_fini)
+    struct ox_auth_config config = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    if (!c->authenticationEnabled || !*c->tokenSecretKey || *c->brokerClientAuthenticationPlugin ||
+        settings_auth(c, &config, &text))
+        return NULL;
+    const struct ox_token_rules *rules = &config.tokens;
+    OX_CLEANUP(ox_free_ptr)
+    char *first = ox_strndup(c->superUserRoles, strcspn(c->superUserRoles, ","));
+    json_auto_t *claims =
+        json_pack("{s:s}", rules->role_claim ? rules->role_claim : "sub", *first ? properties_trim(first) : "broker");
+    if (rules->audience_claim)
+        json_object_set_new(claims, rules->audience_claim, json_string(rules->audience));
+    return ox_token_sign(&rules->key, NULL, claims, &text) ? NULL : ox_str_take(&text);
+}
+
 static void settings_auth_warn(const struct ox_config *c, struct ox_str *warnings)
 {
     if (!c->authenticationEnabled && *c->authenticationProviders)
@@ -111,6 +132,9 @@ static void settings_auth_warn(const struct ox_config *c, struct ox_str *warning
         ox_config_complain(warnings, "without authorizationEnabled=true, every role may do what superUserRoles may");
     if (c->authorizationEnabled && !*c->superUserRoles)
         ox_config_complain(warnings, "superUserRoles is empty, so no role can manage tenants or brokers");
+    if (c->authenticationEnabled && strncmp(c->metadataStoreUrl, "zk:", 3) == 0 && !*c->tokenSecretKey &&
+        !*c->brokerClientAuthenticationPlugin)
+        ox_config_complain(warnings, "without brokerClientAuthenticationPlugin, calls between brokers will be refused");
     if (*c->tokenAudience && !*c->tokenAudienceClaim)
         ox_config_complain(warnings, "tokenAudience is not checked without tokenAudienceClaim, which is usually aud");
     if (*c->tokenSecretKey && *c->tokenPublicKey)

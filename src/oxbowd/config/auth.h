@@ -10,5 +10,8 @@
 enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret, struct ox_str *errors) OX_CHECKED;
 // Reports what would stop settings_auth, and settings that do not protect as they seem to. Errors: INVALID.
 enum ox_err settings_auth_check(const struct ox_config *c, struct ox_config_trouble *t) OX_CHECKED;
+// A token for the first superuser, with which a broker that has no brokerClientAuthenticationPlugin calls its peers and
+// itself. NULL if it has a plugin, or no secret key to sign with. The caller frees it.
+char *settings_auth_dup_own_token(const struct ox_config *c);
 
 #endif

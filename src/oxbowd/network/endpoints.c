@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "oxbowd/config/auth.h"
 #include "oxbowd/network/network.h"
 
 static bool endpoint_refuse(struct ox_str *why, const char *sentence)
@@ -107,7 +108,10 @@ static bool open_brokers(struct network *n, struct ox_str *why)
     struct ox_credentials *login = &n->credentials;
     OX_CLEANUP(ox_str_fini)
     struct ox_str reason = {0};
-    if (!ox_credentials_parse(login, c->brokerClientAuthenticationPlugin, c->brokerClientAuthenticationParameters, &reason)) {
+    OX_CLEANUP(ox_free_ptr)
+    char *own = settings_auth_dup_own_token(c);
+    if (!ox_credentials_parse(login, own ? "token" : c->brokerClientAuthenticationPlugin,
+                              own ? own : c->brokerClientAuthenticationParameters, &reason)) {
         ox_str_addf(why, "brokerClientAuthenticationPlugin and its parameters: %s", reason.data);
         return false;
     }
