@@ -28,7 +28,12 @@ enum ox_err ox_admin_open(const struct ox_admin_config *config, struct ox_admin 
         return err;
     struct ox_admin *admin = ox_malloc(sizeof *admin);
     *admin = (struct ox_admin){
-        .http = {.loop = sh->loop, .log = sh->log, .limits = config->limits, .dispatch = admin_dispatch, .finish = admin_finish, .identify = admin_identify},
+        .http = {.loop = sh->loop,
+                 .log = sh->log,
+                 .limits = config->limits,
+                 .dispatch = admin_dispatch,
+                 .finish = admin_finish,
+                 .identify = admin_identify},
         .tables = admin_route_tables,
         .shard = sh,
         .storage = config->storage,

@@ -22,7 +22,9 @@ PROVIDER = "org.apache.pulsar.broker.authentication.AuthenticationProvider"
 def pair(brokers, monkeypatch):
     """Two brokers. The first owns TOPIC, and the cluster's own REST calls are a superuser's."""
     plain, login = Member.http, {"Authorization": f"Bearer {token('root')}"}
-    monkeypatch.setattr(Member, "http", lambda self, method, path, body=None, _=None: plain(self, method, path, body, login))
+    monkeypatch.setattr(
+        Member, "http", lambda self, method, path, body=None, _=None: plain(self, method, path, body, login)
+    )
     first, second = brokers.start(2, *settings(loadBalancerEnabled=False))
     verdicts.prepare(first)
     wait_for(lambda: caller(second, "reader").call("GET", f"{NAMESPACE_PATH}/topics").status == 200, "the grants", 60)
@@ -56,6 +58,14 @@ def test_brokers_act_for_each_other_but_not_for_strangers(brokers, pair):
         reader.expect("close_consumer")
 
 
+@pytest.mark.soak
+def test_a_broker_whose_role_is_no_superuser_says_so(brokers, pair):
+    (third,) = brokers.start(1, *settings(**BROKER_LOGIN | {"brokerClientAuthenticationParameters": token("nobody")}))
+    answer = caller(third, "root").call("POST", f"{NAMESPACE_PATH}/permissions/guest", ["produce"])
+    assert (answer.status, "access is denied" in answer.reason()) == (503, True)
+    wait_for(lambda: third.events("peer.login.refused"), "the hint is in the log")
+
+
 # ---- The Java client
 
 
@@ -77,7 +87,10 @@ def every_login(authority):
 
 
 def run_java_client(authority, config):
-    urls = f"pulsar+ssl://127.0.0.1:{config['brokerServicePortTls']}", f"https://127.0.0.1:{config['webServicePortTls']}"
+    urls = (
+        f"pulsar+ssl://127.0.0.1:{config['brokerServicePortTls']}",
+        f"https://127.0.0.1:{config['webServicePortTls']}",
+    )
     source = Path(__file__).with_name("SecuredClient.java")
     jvm.run([*jvm.command("pulsar"), str(source), *urls, SECRET.decode(), str(authority.directory)], source.name)
 
@@ -99,9 +112,15 @@ def test_keys_and_tokens_are_interchangeable_with_pulsars(new_broker, tmp_path, 
         private, public = tmp_path / f"{name}.key", tmp_path / f"{name}.pub"
         files = ["--output-private-key", private, "--output-public-key", public]
         subprocess.run([*maker, "create-key-pair", "-a", algorithm, *files], check=True)
-        jwt = subprocess.check_output([*signer, "create", "-a", algorithm, "-pk", private, "-s", "root"], text=True).strip()
-        subprocess.run([*maker, "validate", "-pk", public, *(["-a", algorithm] if maker is theirs else []), jwt], check=True)
-        Caller(new_broker.start(*SMALL, *settings(tokenSecretKey="", tokenPublicKey=public)), jwt).must("GET", "tenants")
+        jwt = subprocess.check_output(
+            [*signer, "create", "-a", algorithm, "-pk", private, "-s", "root"], text=True
+        ).strip()
+        subprocess.run(
+            [*maker, "validate", "-pk", public, *(["-a", algorithm] if maker is theirs else []), jwt], check=True
+        )
+        Caller(new_broker.start(*SMALL, *settings(tokenSecretKey="", tokenPublicKey=public)), jwt).must(
+            "GET", "tenants"
+        )
         assert new_broker.stop() == 0
 
 

@@ -49,7 +49,9 @@ def may(broker, role, action, *arguments, **fields):
 
 def test_a_topic_grant_covers_its_partitions_and_nothing_else(broker, root, ns):
     root.must("PUT", f"persistent/{ns}/p/partitions", 2)
-    root.must("POST", "namespaces/grantPermissionsOnTopics", [{"topic": f"{ns}/p", "role": "a", "actions": ["produce"]}])
+    root.must(
+        "POST", "namespaces/grantPermissionsOnTopics", [{"topic": f"{ns}/p", "role": "a", "actions": ["produce"]}]
+    )
     names = ["p-partition-1", "p-partition-01", "p-partition-", "p2", "t"]
     assert [name for name in names if may(broker, "a", produce, f"{ns}/{name}")] == ["p-partition-1"]
     assert not may(broker, "a", produce, f"{ns}/p-partition-1", initial_subscription_name="s")

@@ -26,8 +26,8 @@ struct http_server {
     void (*finish)(struct admin_request *r);   // public: its response is about to be sent
     // Public: the head of a request has arrived. May be NULL.
     void (*identify)(struct admin_request *r, const struct ox_stream *stream);
-    struct ox_listener *listener;              // read-only; NULL while closing
-    bool draining;                             // read-only: `dispatch` should refuse new requests
+    struct ox_listener *listener; // read-only; NULL while closing
+    bool draining;                // read-only: `dispatch` should refuse new requests
 
     // Private.
     bool full; // the listener is paused

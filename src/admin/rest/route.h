@@ -41,10 +41,10 @@ struct admin_route {
     const void *arg;     // for the handler
     const char *members; // that an object in the body may have, for admin_members_check; NULL: not checked
     enum admin_scope scope;
-    uint8_t scope_at;  // the segment of the path that names a bundle, a broker or a group, or 0
-    bool stored_only;  // it sets a value that is not enforced
-    bool bookies_only; // it sets a value that an embedded store ignores
-    bool cluster_only; // it sets a value that a broker on embedded metadata ignores
+    uint8_t scope_at;        // the segment of the path that names a bundle, a broker or a group, or 0
+    bool stored_only;        // it sets a value that is not enforced
+    bool bookies_only;       // it sets a value that an embedded store ignores
+    bool cluster_only;       // it sets a value that a broker on embedded metadata ignores
     bool authorization_only; // it sets a value that has no effect without authorizationEnabled
     struct admin_permission permission;
 };

@@ -18,8 +18,7 @@ struct ox_token_key {
     struct ox_str bytes;   // private: the secret, or PEM text
 };
 // Reads a secret of at least 32 bytes, or an RSA or EC key in DER or PEM.
-const char *ox_token_key_init(struct ox_token_key *ret, enum ox_token_key_kind kind, const void *data,
-                              size_t len) OX_CHECKED;
+const char *ox_token_key_init(struct ox_token_key *ret, enum ox_token_key_kind kind, const void *data, size_t len) OX_CHECKED;
 // Erases and frees the key.
 void ox_token_key_fini(struct ox_token_key *key);
 // True if the key can be used with the algorithm.
@@ -27,8 +26,7 @@ bool ox_token_key_fits(const struct ox_token_key *key, const char *algorithm);
 // Appends a random secret for HS256, HS384 or HS512.
 const char *ox_token_secret_generate(const char *algorithm, struct ox_str *secret) OX_CHECKED;
 // Appends the halves of a new key pair in DER (PKCS #8 and X.509), for RS256 to RS512 or ES256 to ES512.
-const char *ox_token_pair_generate(const char *algorithm, struct ox_str *private_key,
-                                   struct ox_str *public_key) OX_CHECKED;
+const char *ox_token_pair_generate(const char *algorithm, struct ox_str *private_key, struct ox_str *public_key) OX_CHECKED;
 
 // What a valid token looks like. It owns its members.
 struct ox_token_rules {

@@ -68,6 +68,11 @@ static enum ox_err peer_take_response(struct peer *p)
 {
     if (p->http.status == 503)
         return OX_E_SHUTDOWN;
+    if (p->http.status == 401 || p->http.status == 403) {
+        ox_warn(p->shard->log, "peer.login.refused", "status=%u hint=" OX_LOG_Q, p->http.status,
+                "brokerClientAuthenticationParameters must log in as one of superUserRoles");
+        return OX_E_ACCESS;
+    }
     json_t *response = json_loadb(ox_str_get(&p->http.body), p->http.body.len, JSON_ALLOW_NUL, NULL);
     json_t *result = json_object_get(response, "result");
     enum ox_err err = error_named(json_string_value(json_object_get(response, "error")));

@@ -4,8 +4,8 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "base/encoding/properties.h"
 #include "io/posix/secret.h"
-#include "oxbowd/config/properties.h"
 
 #define PROVIDER_CLASS "org.apache.pulsar.broker.authentication.AuthenticationProvider"
 
@@ -118,7 +118,7 @@ char *settings_auth_dup_own_token(const struct ox_config *c)
     OX_CLEANUP(ox_free_ptr)
     char *first = ox_strndup(c->superUserRoles, strcspn(c->superUserRoles, ","));
     json_auto_t *claims =
-        json_pack("{s:s}", rules->role_claim ? rules->role_claim : "sub", *first ? properties_trim(first) : "broker");
+        json_pack("{s:s}", rules->role_claim ? rules->role_claim : "sub", *first ? ox_properties_trim(first) : "broker");
     if (rules->audience_claim)
         json_object_set_new(claims, rules->audience_claim, json_string(rules->audience));
     return ox_token_sign(&rules->key, NULL, claims, &text) ? NULL : ox_str_take(&text);
