@@ -134,8 +134,8 @@ IN_PULSAR = {
     "GET_SCHEMA": "authenticated",
     "GET_OR_CREATE_SCHEMA": "authenticated",
 }
-# Pulsar fails these sample calls with 500 or 404, which hides its verdict.
-NO_VERDICT = ("/antiAffinity/{group}", "/scanOffloadedLedgers", "/createMissedPartitions")
+# Pulsar fails these sample calls with 500 or 404, or may never answer, which hides its verdict.
+NO_VERDICT = ("/antiAffinity/{group}", "/scanOffloadedLedgers", "/createMissedPartitions", "/backlog")
 COMPARED = [row[1:] for row in verdicts.routes() if row[0] not in OWN_GROUPS and not row[1].endswith(NO_VERDICT)]
 
 
