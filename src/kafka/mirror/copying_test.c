@@ -106,21 +106,23 @@ static int64_t committed_offset(struct kafka_world *w)
 }
 
 // The stored row has the end that the copy had at its last durable change.
-static void test_a_new_coordinator_does_not_rewind_groups(void **state)
+static void test_groups_are_synced_after_add_and_not_rewound_by_a_restart(void **state)
 {
     PAIR;
-    start(a, b, 1, 1);
-    fill(a, 9);
+    configure(b, OX_MIRROR_REFRESH_MS, "3600000");
+    kafka_create_topic(a, "t", 1, NULL);
+    fill(a, 10);
     struct oxk_offsets_record_commit commit = {.offset = 8, .metadata = "", .retention_ms = -1, .producer_id = -1};
     commit.time_ms = (int64_t)ox_wall_ms(a->rig.loop);
     struct oxk_offsets_record offsets = {"g", "t", ox_kafka_topic_find(&a->kafka, "t")->id, &commit, 1};
     struct ox_kafka_group_change group = {.group_id = "g", .offsets = &offsets, .n_offsets = 1};
     rig_op(&a->rig, &group.op);
     ox_kafka_group_change(&a->kafka, &group);
-    pass(b, 8000);
+    DO(b, ADD);
+    pass(b, 2000);
     assert_int_equal(committed_offset(b), 8);
     kafka_world_crash(b);
-    pass(b, 1000);
+    pass(b, 300);
     assert_int_equal(committed_offset(b), 8);
 }
 
@@ -454,7 +456,7 @@ int main(void)
         PAIR_TEST(test_a_copy_is_identical_and_read_only),
         PAIR_TEST(test_a_copy_that_was_deleted_by_force_can_be_added_again),
         PAIR_TEST(test_patterns_add_and_stop_topics),
-        PAIR_TEST(test_a_new_coordinator_does_not_rewind_groups),
+        PAIR_TEST(test_groups_are_synced_after_add_and_not_rewound_by_a_restart),
         PAIR_TEST(test_the_leader_epoch_stays_above_the_sources),
         PAIR_TEST(test_divergence_at_equal_length_is_found),
         PAIR_TEST(test_an_old_source_is_copied_and_checked),

@@ -11,6 +11,7 @@ struct coordinator {
     struct ox_op round;
     bool changed; // the plan or a row has changed since the round began
     bool discovering;
+    size_t copying;           // topics of the last round that had fetched in all partitions
     uint64_t refresh_ns;      // when the source is to be surveyed next
     uint64_t after_ns;        // no round starts before this time
     uint64_t released_ns;     // when a topic last became writable

@@ -5,7 +5,7 @@
 
 #define EPOCH_MARGIN 10             // so that not every election at the source changes the leader epoch here
 #define NOTICE_NS (5 * OX_SEC)      // how long the leaders get to confirm that a topic is writable
-#define FIRST_SYNC_NS (300 * OX_MS) // after a topic has been added
+#define FIRST_SYNC_NS (700 * OX_MS) // after the first fetches of a topic, so that its leaders have reported
 #define EDITS_AT_ONCE 64u
 
 // A topic that is not stopped.
@@ -61,15 +61,12 @@ static void task_set_phase(struct task *k, enum topic_phase phase)
 {
     static const char *const names[] = {"ADDING", "COPYING", "STOPPING", "RELEASED", "STOPPED"};
     struct coordinator *c = k->round->coordinator;
-    uint64_t now = ox_now_ns(c->round.loop);
     ox_info(k->round->all->log, "mirror.topic.phase", "mirror=%s topic=%s from=%s to=%s", c->mirror->name,
             k->planned->name, names[k->planned->phase], names[phase]);
     k->planned->phase = phase;
     k->round->advanced = true;
-    if (phase == PHASE_COPYING)
-        c->refresh_ns = OX_MIN(c->refresh_ns, now + FIRST_SYNC_NS);
     if (phase == PHASE_RELEASED) {
-        c->released_ns = now;
+        c->released_ns = ox_now_ns(c->round.loop);
         k->planned->failed_over_ms = (int64_t)ox_wall_ms(c->round.loop);
     }
 }
@@ -295,9 +292,15 @@ static ox_step round_survey(struct ox_seq *s)
     bool due = now >= c->refresh_ns;
     if (s->err)
         return OX_FINISH(s, s->err);
-    for (size_t i = 0; i < r->n_tasks; i++)
+    size_t copying = 0;
+    for (size_t i = 0; i < r->n_tasks; i++) {
         due |= r->tasks[i].planned->phase == PHASE_ADDING || task_is_sealed(&r->tasks[i]);
+        copying += r->tasks[i].stage == STAGE_COPYING;
+    }
     c->refresh_ns = OX_MIN(due ? UINT64_MAX : c->refresh_ns, now + r->plan.refresh_ns);
+    if (copying > c->copying)
+        c->refresh_ns = OX_MIN(c->refresh_ns, now + FIRST_SYNC_NS);
+    c->copying = copying;
     if (!due || !r->sync.source)
         return OX_GOTO(s, round_edit_topics);
     for (size_t i = 0; i < r->n_tasks; i++)

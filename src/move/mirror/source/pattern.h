@@ -6,7 +6,7 @@
 
 struct ox_patterns {
     struct ox_topic_pattern *all; // private
-    bool any;      // read-only: the list is valid and not empty
+    bool any;                     // read-only: the list is valid and not empty
 };
 
 // Compiles a list, which may be NULL. False if it is invalid; it then matches nothing.

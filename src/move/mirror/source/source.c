@@ -204,6 +204,7 @@ static struct source_conn *conn_get(struct ox_source *s, const struct address *a
 static void call_attempt(struct ox_source_call *c)
 {
     struct ox_source *s = c->source;
+    OX_ASSERT(s->addresses);
     const struct address *a = c->node == OX_SOURCE_ANY ? &s->addresses[c->position % s->n_addresses] : NULL;
     for (size_t i = s->n_bootstrap; !a && i < s->n_addresses; i++)
         if (s->addresses[i].node == c->node)
