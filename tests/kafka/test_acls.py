@@ -1,6 +1,7 @@
 """What ACLs mean, how they combine with Pulsar's permissions, and Kafka's tools for them."""
 
 import contextlib
+import subprocess
 
 import pytest
 from confluent_kafka import Producer
@@ -10,7 +11,7 @@ from records import DEADLINE, client_config, read, write
 from secured import token
 
 import pulsar
-from oxbowd import wait_for
+from oxbowd import BUILD, wait_for
 
 oxbow_only = pytest.mark.parametrize("secured", ["secured_oxbow"], indirect=True)
 
@@ -159,6 +160,9 @@ def test_acls_hold_on_the_pulsar_port_and_after_a_kill(new_broker):
         )
     server.rest("POST", "namespaces/public/default/permissions/alice", ["produce"])
     new_broker.kill().start(*new_broker.settings, "kafkaServicePort=", "kafkaServicePortTls=")
+    ctl = [BUILD / "oxbowctl", "--url", new_broker.web_url, "--token", token("admin")]
+    explained = subprocess.run([*ctl, "auth", "explain", "alice", "produce", "denied"], capture_output=True, text=True)
+    assert "DENY User:alice from host * to WRITE TOPIC denied" in explained.stdout, explained
     with contextlib.closing(pulsar.Client(new_broker.url, pulsar.AuthenticationToken(token("alice")))) as client:
         consumer = client.subscribe("allowed", "mine")
         client.create_producer("allowed").send(b"v")

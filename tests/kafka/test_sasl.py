@@ -7,9 +7,10 @@ import time
 import pytest
 from confluent_kafka import KafkaError, Producer
 from kafka_security import PASSWORD, Client, SecuredOxbow, acl, credential, jaas, sasl
+from kafka_server import tool_command
 from protocol import Error
 from records import client_config, read, write
-from secured import token
+from secured import Caller, token
 from toolchain import need
 
 from oxbowd import wait_for
@@ -111,10 +112,25 @@ def test_managing_scram_users(secured, admin):
 
 
 @pytest.mark.soak
-def test_java_logs_in_again_without_losing_its_connection(new_broker, tool, tmp_path):
+def test_java_logs_in_again_without_losing_its_connection(new_broker, tmp_path):
+    need("java", "mvn")
     server = SecuredOxbow(new_broker, "kafkaConnectionMaxReauthMs=4000")
     (tmp_path / "client").write_text("security.protocol=SASL_PLAINTEXT\n" + jaas("admin"))
     at = "--bootstrap-server", server.bootstrap, "--command-config", tmp_path / "client"
-    load = "--topic", "t", "--num-records", 100, "--record-size", 1, "--throughput", 8
-    output = tool("producer-perf-test", *at, *load, "--print-metrics")
-    assert "100 records sent" in output and re.search(r"successful-reauthentication-total\S* *: [1-9]", output)
+    command = tool_command(
+        "console-consumer", *at, "--topic", "t", "--partition", 0, "--offset", 0, "--max-messages", 1
+    )
+
+    def renewals():
+        """A new connection sends two ApiVersions requests with its handshake, and a renewal sends none."""
+        page = Caller(new_broker, token("admin")).must("GET", "/metrics").text
+        counts = dict(re.findall(r'oxbow_kafka_requests_total.*api="(\w+)".* (\d+)', page))
+        return int(counts.get("SaslHandshake", 0)) - int(counts.get("ApiVersions", 0)) / 2
+
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as consumer:
+        try:
+            wait_for(lambda: renewals() >= 3, "three renewals", 180, 0.5)
+            write(server.bootstrap, "t", [{"value": b"hello"}], **sasl("admin"))
+            assert "hello" in consumer.communicate(timeout=120)[0].splitlines()
+        finally:
+            consumer.kill()
