@@ -72,7 +72,7 @@ static char *url_from_lookup(const struct ctl *ctl, const char *broker_url, cons
         return ox_strdup(broker_url);
     bool secure = ox_client_url_is_secure(broker_url); // the certificate has the name that was asked
     char *url = ox_asprintf("pulsar%s://%s:%s", secure ? "+ssl" : "",
-                            secure || strcasecmp(asked.host, "localhost") ? asked.host : broker.host, broker.port);
+                            secure || strcasecmp(asked.host, "localhost") != 0 ? asked.host : broker.host, broker.port);
     if (*http.port && strcmp(http.port, asked.port) != 0)
         ctl_warn("the broker's HTTP port %s is mapped to %s; if %s is mapped too, give --service-url", http.port,
                  asked.port, url);

@@ -35,7 +35,7 @@ static const char *material_pem(struct tls_material *m, const struct ox_str *tex
     const char *fault = NULL;
     if (want_key) {
         m->key = PEM_read_bio_PrivateKey(bio, NULL, NULL, secret);
-        if (!m->key && strstr(text->data, "ENCRYPTED"))
+        if (!m->key && strstr(ox_str_get(text), "ENCRYPTED"))
             fault = "is encrypted, and the password is wrong or missing";
     } else {
         for (X509 *certificate; (certificate = PEM_read_bio_X509_AUX(bio, NULL, NULL, secret));)
