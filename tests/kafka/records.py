@@ -101,7 +101,7 @@ class Load:
         def streams() -> set[tuple[bytes, int]]:
             return {(m.key(), m.partition()) for m in self.consumed[seen:] if int(m.value()) > sent}
 
-        wait_for(lambda: len(streams()) == len(CODECS) * self.PARTITIONS, "progress", DEADLINE)
+        wait_for(lambda: len(streams()) == len(CODECS) * self.PARTITIONS, "progress", DEADLINE, 0.05)
 
     def __exit__(self, failure: object, *_: object) -> None:
         with self.pool, contextlib.ExitStack() as stack:
