@@ -485,15 +485,25 @@ static void test_pulsar_messages_expire_by_their_publish_time(void **state)
 {
     static const char *const seconds_and_microseconds[] = {"a=1@1700000000", "a=1@1700000000000000"};
     for (size_t i = 0; i < 4; i++) {
-        WORLD(i < 2 ? NATIVE SET("retention.ms", "60000")
-                    : NATIVE SET("retention.ms", "60000") SET("cleanup.policy", "compact,delete"));
+        WORLD(i < 2 ? NATIVE SET("retention.ms", "900000")
+                    : NATIVE SET("retention.ms", "900000") SET("cleanup.policy", "compact,delete"));
         pulsar_send(&w.rig, w.p->topic, seconds_and_microseconds[i % 2]);
         roll(&w);
-        pass(&w, 50);
+        pass(&w, 800);
         assert_true(w.p->start == 0 && PARTITION_OF(w.p)->cleaned.end == (i >= 2));
-        pass(&w, 50);
+        pass(&w, 800);
         assert_int_equal(w.p->start, 1);
     }
+}
+
+static void test_a_record_with_an_old_timestamp_stays_for_five_minutes(void **state)
+{
+    WORLD(NATIVE);
+    world_put(&w, NULL, "a@1");
+    pass(&w, 290);
+    assert_int_equal(w.p->start, 0);
+    pass(&w, 320);
+    assert_int_equal(w.p->start, 1);
 }
 
 // ---- compaction
@@ -623,6 +633,7 @@ int main(void)
         cmocka_unit_test(test_inactivity_does_not_restart_the_offsets_of_a_pulsar_topic),
         cmocka_unit_test(test_properties_of_a_pulsar_topic_are_not_configs),
         cmocka_unit_test(test_pulsar_messages_expire_by_their_publish_time),
+        cmocka_unit_test(test_a_record_with_an_old_timestamp_stays_for_five_minutes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -71,6 +71,13 @@ void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int6
 
 // ---- what is due
 
+// Kafka checks only every few minutes, so applications can read back records whose timestamps were already too old.
+static int64_t retention_span_time_ms(const struct log_config *c, const struct span *s)
+{
+    int64_t earliest_ms = s->written_ms - OX_MAX(c->retention_ms - CHECK_MS_MAX, 0);
+    return OX_MAX(span_time_ms(s), earliest_ms);
+}
+
 // The log start offset that retention.ms and retention.bytes ask for. In the compacted ledger each span is a segment.
 static int64_t retention_wanted_start(const struct partition *p)
 {
@@ -83,7 +90,7 @@ static int64_t retention_wanted_start(const struct partition *p)
         left += spans->items[i].bytes;
     for (size_t i = 0; i < spans->count; i++) {
         const struct span *s = &spans->items[i];
-        newest = OX_MAX(newest, span_time_ms(s));
+        newest = OX_MAX(newest, retention_span_time_ms(c, s));
         left -= s->bytes;
         if (i + 1 < spans->count && s[1].pos.ledger == s->pos.ledger && !partition_is_cleaned(p, s->pos))
             continue;
