@@ -5,7 +5,7 @@ import http.client
 import signal
 import subprocess
 import urllib.parse
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from oxbowd import BUILD, Answer, Broker, topic_path, wait_for
@@ -63,11 +63,12 @@ class Brokers(contextlib.ExitStack):
         super().__init__()
         self.folder, self.settings = folder, settings
         self.members: list[Member] = []
+        self.new_member: Callable[[Path], Member] = Member
 
     def start(self, count: int, *settings: str) -> list[Member]:
         """Adds brokers, and waits until all running brokers know each other."""
         for _ in range(count):
-            self.members.append(self.enter_context(Member(self.folder / f"broker-{len(self.members)}")))
+            self.members.append(self.enter_context(self.new_member(self.folder / f"broker-{len(self.members)}")))
             self.members[-1].start(*self.settings, *settings)
         ids = {member.id for member in self.running()}
         wait_for(

@@ -39,13 +39,13 @@ def command(language: str) -> list[str]:
 
 
 class Workload:
-    """One running program."""
+    """One running program. For Java and Python, `login` can be a file of trusted certificates and a token."""
 
-    def __init__(self, language: str, url: str, topic: str) -> None:
+    def __init__(self, language: str, url: str, topic: str, *login: str | Path) -> None:
         self.topic = topic
         self.events: dict[str, list[int]] = collections.defaultdict(list)
         self.process = subprocess.Popen(
-            [*command(language), url, topic], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [*command(language), url, topic, *login], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         self.collector = threading.Thread(target=self.collect)
         self.collector.start()

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 from oxbowd import wait_for
-from protocol import Connection
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 DEADLINE = 120  # seconds
@@ -20,6 +20,13 @@ def client_config(bootstrap: str, **options: Any) -> dict[str, Any]:
     """Underscores in the names of options stand for dots, except in those of callbacks."""
     options = {"bootstrap_servers": bootstrap, "reconnect_backoff_max_ms": 200} | options
     return {name if callable(value) else name.replace("_", "."): value for name, value in options.items()}
+
+
+def create(bootstrap: str, topic: str, partitions: int, **options: Any) -> None:
+    """Returns once Metadata shows the topic."""
+    admin = AdminClient(client_config(bootstrap, **options))
+    admin.create_topics([NewTopic(topic, partitions, 1)])[topic].result(DEADLINE)
+    wait_for(lambda: topic in admin.list_topics(timeout=DEADLINE).topics, f"{topic} in Metadata", DEADLINE)
 
 
 def write(bootstrap: str, topic: str, records: Iterable[dict[str, Any]], **options: Any) -> None:
@@ -64,22 +71,22 @@ class Load:
 
     PARTITIONS = 3
 
-    def __init__(self, bootstrap: str, topic: str) -> None:
-        self.bootstrap, self.topic = bootstrap, topic
+    def __init__(self, bootstrap: str, topic: str, **security: Any) -> None:
+        self.bootstrap, self.topic, self.security = bootstrap, topic, security
         self.acked: list[Message] = []
         self.consumed: list[Message] = []
         self.round = 0  # the number in the records that are being sent
         self.stop_writing, self.stop_reading = threading.Event(), threading.Event()
 
     def __enter__(self) -> "Load":
-        with Connection(self.bootstrap.split(",")[0]) as connection:
-            connection.create_topic(self.topic, self.PARTITIONS)
+        create(self.bootstrap, self.topic, self.PARTITIONS, **self.security)
         self.pool = ThreadPoolExecutor()
         self.writer, self.reader = self.pool.submit(self.produce), self.pool.submit(self.consume)
         return self
 
     def produce(self) -> None:
         options = {"enable_idempotence": True, "on_delivery": lambda _, message: self.acked.append(message)}
+        options |= self.security
         producers = {c: Producer(client_config(self.bootstrap, compression_type=c, **options)) for c in CODECS}
         for n in itertools.takewhile(lambda _: not self.stop_writing.is_set(), itertools.count()):
             self.round = n
@@ -90,7 +97,7 @@ class Load:
         assert not any(producer.flush(DEADLINE) for producer in producers.values())
 
     def consume(self) -> None:
-        with assigned(self.bootstrap, self.topic, self.PARTITIONS) as consumer:
+        with assigned(self.bootstrap, self.topic, self.PARTITIONS, **self.security) as consumer:
             while not self.stop_reading.is_set():
                 self.consumed += [m for m in consumer.consume(1000, 0.05) if not m.error()]
 
@@ -114,7 +121,8 @@ class Load:
             wait_for(lambda: len(self.consumed) >= len(self.acked), "all records consumed", DEADLINE)
         self.reader.result()
         acked = sorted(self.streams(self.acked))
-        assert acked == self.streams(self.consumed) == self.streams(read(self.bootstrap, self.topic, self.PARTITIONS))
+        stored = read(self.bootstrap, self.topic, self.PARTITIONS, **self.security)
+        assert acked == self.streams(self.consumed) == self.streams(stored)
 
     @staticmethod
     def streams(messages: list[Message]) -> list[tuple[int, bytes, int, int]]:

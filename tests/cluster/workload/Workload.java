@@ -1,4 +1,5 @@
 import java.util.concurrent.TimeUnit;
+import org.apache.pulsar.client.api.AuthenticationFactory;
 import org.apache.pulsar.client.api.BatcherBuilder;
 import org.apache.pulsar.client.api.MessageId;
 import org.apache.pulsar.client.api.PulsarClient;
@@ -9,7 +10,12 @@ import org.apache.pulsar.client.api.SubscriptionType;
 public class Workload {
     public static void main(String[] arguments) throws Exception {
         String topic = arguments[1];
-        var client = PulsarClient.builder().serviceUrl(arguments[0]).operationTimeout(2, TimeUnit.MINUTES).build();
+        var builder = PulsarClient.builder().serviceUrl(arguments[0]).operationTimeout(2, TimeUnit.MINUTES);
+        if (arguments.length > 2) {
+            builder.tlsTrustCertsFilePath(arguments[2]).enableTlsHostnameVerification(true);
+            builder.authentication(AuthenticationFactory.token(arguments[3]));
+        }
+        var client = builder.build();
         for (var type : SubscriptionType.values()) {
             for (int i = 0; i < (type == SubscriptionType.Exclusive ? 1 : 2); i++) {
                 client.newConsumer(Schema.STRING).topic(topic).subscriptionName(type.name()).subscriptionType(type)

@@ -28,8 +28,14 @@ def answered(number: int, result: pulsar.Result, _: object) -> None:
     report("receipt" if result == pulsar.Result.Ok else "failed", number)
 
 
-def main(url: str, topic: str) -> None:
-    client = pulsar.Client(url, operation_timeout_seconds=120, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
+def main(url: str, topic: str, trusted: str | None = None, token: str | None = None) -> None:
+    client = pulsar.Client(
+        url,
+        authentication=pulsar.AuthenticationToken(token) if token else None,
+        tls_trust_certs_file_path=trusted,
+        operation_timeout_seconds=120,
+        logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error),
+    )
     for name, kind in TYPES.items():
         client.subscribe(topic, name, kind, message_listener=functools.partial(received, name))
     client.create_reader(topic, pulsar.MessageId.earliest, reader_listener=lambda _, m: report("reader", int(m.data())))
