@@ -33,6 +33,22 @@ def shared_b(peers):
     return peers.bookkeeper(peers.zookeeper(), "b", 3)
 
 
+@pytest.fixture(scope="session")
+def shared_standalone(peers):
+    return peers.standalone(
+        activeConsumerFailoverDelayTimeMillis=0,
+        brokerDeleteInactiveTopicsEnabled=False,
+        acknowledgmentAtBatchIndexLevelEnabled=True,
+        defaultNumberOfNamespaceBundles=1,
+    )
+
+
+@pytest.fixture
+def standalone(shared_standalone):
+    """A Pulsar standalone to compare with. It holds the namespaces of earlier tests too."""
+    return shared_standalone.start()
+
+
 @pytest.fixture
 def zookeeper(shared_zookeeper):
     """The ZooKeeper of the brokers and of cluster A. Like the clusters, it is restarted if a test left it down."""

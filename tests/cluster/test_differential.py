@@ -11,7 +11,6 @@ import pytest
 SOURCES = sorted(Path(__file__).with_name("differential").glob("*.java"))
 SCENARIOS = [source.stem for source in SOURCES if " extends Scenario " in source.read_text()]
 SETTINGS = {"activeConsumerFailoverDelayTimeMillis": 0, "brokerDeleteInactiveTopicsEnabled": "false"}
-PULSAR_SETTINGS = SETTINGS | {"acknowledgmentAtBatchIndexLevelEnabled": True, "defaultNumberOfNamespaceBundles": 1}
 
 
 def transcripts(directory, cases, **brokers):
@@ -34,18 +33,16 @@ def difference(directory, case):
 
 
 @pytest.fixture
-def compare(peers, new_broker, tmp_path):
+def compare(standalone, new_broker, tmp_path):
     oxbow = new_broker.start(*(f"{key}={value}" for key, value in SETTINGS.items()))
-    pulsar = peers.standalone(**PULSAR_SETTINGS)
 
     def run(seeds):
         cases = os.environ.get("OX_CASES", "").split() or [f"{name}-{seed}" for seed in seeds for name in SCENARIOS]
-        transcripts(tmp_path, cases, pulsar=pulsar, oxbow=oxbow)
+        transcripts(tmp_path, cases, pulsar=standalone, oxbow=oxbow)
         if differences := [text for case in cases if (text := difference(tmp_path, case))]:
             pytest.fail("\n\n".join(differences), pytrace=False)
 
-    yield run
-    pulsar.kill()
+    return run
 
 
 def test_applications_see_the_same_as_on_pulsar(compare):

@@ -44,15 +44,9 @@ def verdicts(web_url, histories):
         return found
 
 
-@pytest.mark.parametrize("fresh", [False, pytest.param(True, marks=pytest.mark.soak)])
-def test_verdicts_equal_those_of_pulsar(peers, new_broker, fresh):
-    first, count = (int(time.time()), 3000) if fresh else (0, 500)
+def compare(oxbow, pulsar, first, count):
     histories = {seed: Generator(seed).history() for seed in range(first, first + count)}
-    settings = {"schemaRegistryCompatibilityCheckers": ALL_CHECKERS} if fresh else {}
-    ours = verdicts(new_broker.start(*(f"{key}={value}" for key, value in settings.items())).web_url, histories)
-    pulsar = peers.standalone(**settings)
-    theirs = verdicts(pulsar.web_url, histories)
-    pulsar.kill()
+    ours, theirs = verdicts(oxbow.web_url, histories), verdicts(pulsar.web_url, histories)
 
     # None: Pulsar stores no second version that has a wrong default, even an unused one. Oxbow does.
     different = {key: verdict for key, verdict in theirs.items() if verdict not in (ours[key], None)}
@@ -60,3 +54,14 @@ def test_verdicts_equal_those_of_pulsar(peers, new_broker, fresh):
     accepted = collections.Counter(strategy for (_, strategy), verdict in theirs.items() if verdict)
     assert all(0.2 < accepted[strategy] / count < 0.8 for strategy in CHECKING), accepted
     assert accepted["version"] > 0.8 * count
+
+
+def test_verdicts_equal_those_of_pulsar(standalone, new_broker):
+    compare(new_broker.start(), standalone, 0, 500)
+
+
+@pytest.mark.soak
+def test_verdicts_with_new_seeds_and_all_checkers(peers, new_broker):
+    pulsar = peers.standalone(schemaRegistryCompatibilityCheckers=ALL_CHECKERS)
+    compare(new_broker.start(f"schemaRegistryCompatibilityCheckers={ALL_CHECKERS}"), pulsar, int(time.time()), 3000)
+    pulsar.kill()
