@@ -115,6 +115,7 @@ struct follower {
     json_t *wanted; // the set of topics; empty for all
     json_t *states; // of the topics, as last shown
     time_t started, heard, shown;
+    bool silent; // the last request failed
 };
 
 static bool state_is(const json_t *object, const char *state)
@@ -196,6 +197,9 @@ static int follower_poll(struct follower *f)
         status = follower_take(f, &answer);
     else if ((answered && answer.status < 500) || time(NULL) - f->heard > PATIENCE_SECONDS)
         status = ctl_answer_failed(f->ctl, &answer, f->name);
+    else if (!f->silent)
+        ctl_warn("the mirror's state is not available; trying again for %d s", PATIENCE_SECONDS);
+    f->silent = !answered || answer.status != 200;
     ctl_answer_fini(&answer);
     if (status == GOES_ON && timeout_s >= 0 && time(NULL) - f->started > timeout_s)
         return ctl_fail("%s: not finished after %lld s; the broker continues, see `oxbowctl mirrors describe`", f->name,

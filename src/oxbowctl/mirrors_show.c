@@ -110,7 +110,7 @@ static void mirror_print_notes(const json_t *mirror)
     const char *name;
     json_t *item;
     if (text_find(mirror, "error"))
-        ctl_print_line("source: %s", text_find(mirror, "error"));
+        ctl_print_line("source: %s (retrying)", text_find(mirror, "error"));
     for (size_t i = 0; (item = ctl_item_of(mirror, "topics", i)); i++)
         topic_print_notes(mirror, item);
     json_object_foreach(json_object_get(mirror, "skippedTopics"), name, item)

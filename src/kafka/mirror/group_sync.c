@@ -3,6 +3,7 @@
 // There is one worker for each state log of the group coordinator, so the offsets of many groups share one write.
 #include "kafka/mirror/group_sync.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/printable.h"
@@ -23,6 +24,7 @@ struct worker {
     json_t *groups; // [[id, source node, has members]]
     json_t *chunks; // the arguments of imports
     size_t at, chunk_bytes;
+    char what[200]; // the current group, for errors
     struct oxk_offset_fetch_request request;
     struct ox_source_call call;
     struct ox_mirror_task import;
@@ -142,7 +144,7 @@ static void worker_take(struct worker *w, const struct ox_mirror_sync_topic *top
                         const struct oxk_offset_fetch_response_partition *p)
 {
     const char *group = w->request.group_id;
-    report_code(w->run, group, p->error_code);
+    report_code(w->run, w->what, p->error_code);
     if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
         return;
     struct ox_mirror_range range = topic->partitions[p->partition_index];
@@ -164,7 +166,7 @@ static ox_step worker_fetched(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
     if (s->err) {
-        report_error(w->run, w->request.group_id, w->call.why);
+        report_error(w->run, w->what, w->call.why);
         w->run->retriable |= s->err == OX_E_DISCONNECTED;
         while (w->at < json_array_size(w->groups) &&
                json_integer_value(json_array_get(json_array_get(w->groups, w->at), 1)) == w->call.node)
@@ -172,7 +174,7 @@ static ox_step worker_fetched(struct ox_seq *s)
         return OX_GOTO(s, worker_fetch);
     }
     const struct oxk_offset_fetch_response *response = w->call.call.response;
-    report_code(w->run, w->request.group_id, response->error_code);
+    report_code(w->run, w->what, response->error_code);
     for (size_t t = 0; t < response->n_topics; t++) {
         const json_t *index = json_object_get(w->run->topics, response->topics[t].name);
         for (size_t p = 0; index && p < response->topics[t].n_partitions; p++)
@@ -195,6 +197,7 @@ static ox_step worker_fetch(struct ox_seq *s)
     w->request = OX_KAFKA_DEFAULTS(oxk_offset_fetch_request);
     w->request.group_id = row_group(w->groups, w->at);
     w->request.topics = NULL;
+    snprintf(w->what, sizeof w->what, "group '%.180s'", w->request.group_id);
     w->call.node = (int32_t)json_integer_value(json_array_get(group, 1));
     ox_seq_bind(s, &w->call.op, "mirror.groups.fetch");
     ox_source_call(w->run->sync->source, &w->call, &w->request);
