@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from confluent_kafka import Consumer, Message, TopicPartition
+from confluent_kafka import Consumer, Message
 from oxbowd import BUILD, Broker, wait_for
 from protocol import Connection, Error
 from records import DEADLINE, client_config, write
@@ -106,20 +106,31 @@ class Log:
         write(self.bootstrap, self.name, ({"value": str(value)} for value in values), **options)
         return self
 
-    def consumer(self, group: str | None = None, **options: Any) -> contextlib.closing[Consumer]:
-        """The group has the topic's name by default."""
+    def consumer(self, **options: Any) -> contextlib.closing[Consumer]:
+        """The group has the topic's name."""
         options = {"enable_auto_commit": False, "auto_offset_reset": "error", "fetch_wait_max_ms": 20} | options
-        return contextlib.closing(Consumer(client_config(self.bootstrap, group_id=group or self.name, **options)))
+        return contextlib.closing(Consumer(client_config(self.bootstrap, group_id=self.name, **options)))
 
-    def commit(self, offset: int, group: str | None = None) -> None:
-        with self.consumer(group) as consumer:
-            consumer.committed([TopicPartition(self.name, 0)], DEADLINE)  # waits for the coordinator
-            consumer.commit(offsets=[TopicPartition(self.name, 0, offset)], asynchronous=False)
+    def ask_coordinator(self, api: str, group: str | None, **topic: Any) -> Any:
+        """Waits until the group has a coordinator that answers for the partition without an error."""
+        fields = {"group_id": group or self.name, "topics": [{"name": self.name} | topic]}
 
-    def committed(self, group: str | None = None) -> int:
+        def attempt() -> Any:
+            if (node := self.call("FindCoordinator", 2, key=fields["group_id"])).error_code:
+                return None
+            with Connection(f"{node.host}:{node.port}") as connection:
+                topics = connection.call(api, 5, **fields).topics
+            return next((p for t in topics for p in t.partitions if not p.error_code), None)
+
+        return until(attempt, api)
+
+    def commit(self, offset: int, group: str | None = None, partition: int = 0) -> None:
+        partitions = [{"partition_index": partition, "committed_offset": offset}]
+        self.ask_coordinator("OffsetCommit", group, partitions=partitions)
+
+    def committed(self, group: str | None = None, partition: int = 0) -> int:
         """Negative if there is no offset."""
-        with self.consumer(group) as consumer:
-            return consumer.committed([TopicPartition(self.name, 0)], DEADLINE)[0].offset
+        return self.ask_coordinator("OffsetFetch", group, partition_indexes=[partition]).committed_offset
 
     def consume(self, count: int, **options: Any) -> list[Message]:
         """Joins the group, reads, commits and leaves."""

@@ -82,7 +82,7 @@ class Kafka(Server):
         return [*jvm.command("kafka", benchmark=self.benchmark), *heap, "kafka.Kafka", settings_file]
 
     def ready(self) -> bool:
-        """Whether the node lists itself in its answer to Metadata version 1."""
+        """Whether the node lists a broker in its answer to Metadata version 1."""
         with socket.create_connection((HOST, self.port), timeout=5) as connection:
             connection.sendall(struct.pack(">ihhihi", 14, 3, 1, 0, -1, 0))
-            return connection.recv(12, socket.MSG_WAITALL)[8:] == struct.pack(">i", 1)
+            return int.from_bytes(connection.recv(12, socket.MSG_WAITALL)[8:]) > 0
