@@ -154,6 +154,8 @@ static ox_step replay_apply(struct ox_seq *s)
         struct ox_kentry e;
         ox_kentry_parse(entry->data, &e);
         transactional |= e.is_batch && e.batch.attributes & OX_KBATCH_TRANSACTIONAL;
+        if (!t->passed && e.is_batch && e.batch.base_offset > t->state.end && t->state.end < t->partition->pub.start)
+            kproducers_clear(&t->state.producers); // as the mirror did at this gap, which may have held their markers
         t->passed |= (e.is_batch ? ox_kbatch_end(&e.batch) : t->state.end + e.offsets) > t->offset;
         if (!t->passed)
             log_state_apply(&t->state, &e, entry->pos, entry->data.len);

@@ -105,6 +105,31 @@ static int64_t committed_offset(struct kafka_world *w)
     return response->n_topics ? response->topics[0].partitions[0].committed_offset : -1;
 }
 
+static void commit_offset(struct kafka_world *w, int64_t offset)
+{
+    struct oxk_offsets_record_commit commit = {.offset = offset, .metadata = "", .retention_ms = -1, .producer_id = -1};
+    commit.time_ms = (int64_t)ox_wall_ms(w->rig.loop);
+    struct oxk_offsets_record offsets = {"g", "t", ox_kafka_topic_find(&w->kafka, "t")->id, &commit, 1};
+    struct ox_kafka_group_change group = {.group_id = "g", .offsets = &offsets, .n_offsets = 1};
+    rig_op(&w->rig, &group.op);
+    ox_kafka_group_change(&w->kafka, &group);
+    assert_err(rig_wait(&w->rig, &group.op), OK);
+}
+
+static void test_one_silent_address_does_not_cancel_the_final_sync(void **state)
+{
+    PAIR;
+    struct ox_sim_node *silent = ox_sim_node_new(a->rig.sim, "silent");
+    DO(b, DELETE);
+    configure(b, OX_MIRROR_BOOTSTRAP, "silent:9092,broker:9092");
+    start(a, b, 1, 10);
+    ox_sim_net_partition(silent, b->rig.node, true);
+    kafka_world_restart(b);
+    commit_offset(a, 8);
+    fail_over(b);
+    assert_int_equal(committed_offset(b), 8);
+}
+
 // The stored row has the end that the copy had at its last durable change.
 static void test_groups_are_synced_after_add_and_not_rewound_by_a_restart(void **state)
 {
@@ -112,12 +137,7 @@ static void test_groups_are_synced_after_add_and_not_rewound_by_a_restart(void *
     configure(b, OX_MIRROR_REFRESH_MS, "3600000");
     kafka_create_topic(a, "t", 1, NULL);
     fill(a, 10);
-    struct oxk_offsets_record_commit commit = {.offset = 8, .metadata = "", .retention_ms = -1, .producer_id = -1};
-    commit.time_ms = (int64_t)ox_wall_ms(a->rig.loop);
-    struct oxk_offsets_record offsets = {"g", "t", ox_kafka_topic_find(&a->kafka, "t")->id, &commit, 1};
-    struct ox_kafka_group_change group = {.group_id = "g", .offsets = &offsets, .n_offsets = 1};
-    rig_op(&a->rig, &group.op);
-    ox_kafka_group_change(&a->kafka, &group);
+    commit_offset(a, 8);
     DO(b, ADD);
     pass(b, 2000);
     assert_int_equal(committed_offset(b), 8);
@@ -273,6 +293,26 @@ static void test_retention_that_overtakes_the_copy_is_a_gap(void **state)
     assert_copied(a, b, 0);
     assert_int_equal(shown(b, 0, "gapRecords").number, 6);
     assert_int_equal(shown(b, 0, "gapFrom").number, 4);
+}
+
+static void test_a_truncation_does_not_reopen_a_transaction_from_before_a_gap(void **state)
+{
+    PAIR;
+    struct rig_consumer keeps_ledgers;
+    start(a, b, 1, 0);
+    assert_err(rig_subscribe(&b->rig, &keeps_ledgers, PART(b, 0)->topic, "s", true), OK);
+    SEND(a, 0, (&(struct sender){.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL}), "open");
+    assert_copied(a, b, 0);
+    DO(b, PAUSE);
+    COMMIT(a, 0, 7);
+    fill(a, 3);
+    delete_before(a, 3);
+    DO(b, RESUME);
+    assert_copied(a, b, 0);
+    fail_over(b);
+    SEND(b, 0, (&(struct sender){.id = 8, .attributes = OX_KBATCH_TRANSACTIONAL}), "local");
+    DO(b, ADD, .truncate = true);
+    assert_copied(a, b, 0);
 }
 
 static struct oxk_mirror_record_row report(struct kafka_world *w, struct oxk_mirror_record_row row)
@@ -457,6 +497,8 @@ int main(void)
         PAIR_TEST(test_a_copy_that_was_deleted_by_force_can_be_added_again),
         PAIR_TEST(test_patterns_add_and_stop_topics),
         PAIR_TEST(test_groups_are_synced_after_add_and_not_rewound_by_a_restart),
+        PAIR_TEST(test_one_silent_address_does_not_cancel_the_final_sync),
+        PAIR_TEST(test_a_truncation_does_not_reopen_a_transaction_from_before_a_gap),
         PAIR_TEST(test_the_leader_epoch_stays_above_the_sources),
         PAIR_TEST(test_divergence_at_equal_length_is_found),
         PAIR_TEST(test_an_old_source_is_copied_and_checked),

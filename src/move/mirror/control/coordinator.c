@@ -6,6 +6,8 @@
 #define RETRY_NS OX_SEC
 #define PATIENCE_NS (5 * OX_SEC)         // how long a failover waits for each answer of the source
 #define SILENT_PATIENCE_NS (300 * OX_MS) // likewise, if the source has failed before
+#define DETOUR_PATIENCE_NS OX_SEC        // likewise at each further address
+#define DETOURS_MAX 2u
 
 // ---- discovery
 
@@ -86,12 +88,24 @@ static bool coordinator_is_impatient(const struct coordinator *c, uint64_t now)
 {
     if (!c->source || !c->asked_ns)
         return false;
-    if (now - OX_MAX(c->asked_ns, ox_source_answered_ns(c->source)) < (c->silent ? SILENT_PATIENCE_NS : PATIENCE_NS))
+    uint64_t patience = c->detour ? DETOUR_PATIENCE_NS : c->silent ? SILENT_PATIENCE_NS : PATIENCE_NS;
+    if (now - OX_MAX(c->asked_ns, ox_source_answered_ns(c->source)) < patience)
         return false;
     PLAN_EACH(&c->mirror->plan, t)
         if (t->phase == PHASE_STOPPING || t->phase == PHASE_RELEASED)
             return true;
     return false;
+}
+
+// One silent broker must not cancel the final sync.
+static void coordinator_interrupt(struct coordinator *c)
+{
+    struct ox_source *former = ox_source_ref(c->source);
+    coordinator_disconnect(c);
+    coordinator_connect(c);
+    c->asked_ns = 0;
+    c->detour = c->source && ox_source_take_over(c->source, former) && c->detours++ < DETOURS_MAX;
+    ox_source_unref(former);
 }
 
 static void coordinator_resume(struct coordinator *c, enum ox_err err)
@@ -138,8 +152,10 @@ void coordinator_tick(struct mirror *mirror)
     struct coordinator *c = mirror->coordinator ? mirror->coordinator : coordinator_new(mirror);
     struct ox_state_log *log = ours ? ox_state_find(&m->logs, partition) : NULL;
     uint64_t now = ox_now_ns(m->loop);
-    if (!log || c->model != mirror->source || coordinator_is_impatient(c, now))
+    if (!log || c->model != mirror->source)
         coordinator_disconnect(c);
+    else if (coordinator_is_impatient(c, now))
+        coordinator_interrupt(c);
     if (ox_op_pending(&c->round) || ox_op_pending(&c->state.op))
         return;
     if (!ours && !c->discovering) {

@@ -11,6 +11,8 @@ struct coordinator {
     struct ox_op round;
     bool changed; // the plan or a row has changed since the round began
     bool discovering;
+    bool detour;              // the survey was interrupted, and is to be repeated at another address
+    unsigned detours;         // since the last survey that succeeded
     size_t copying;           // topics of the last round that had fetched in all partitions
     uint64_t refresh_ns;      // when the source is to be surveyed next
     uint64_t after_ns;        // no round starts before this time

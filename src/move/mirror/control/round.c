@@ -273,6 +273,12 @@ static ox_step round_surveyed(struct ox_seq *s)
     struct coordinator *c = r->coordinator;
     const char *why = s->err == OX_E_SHUTDOWN ? "the source did not answer in time" : r->survey.why;
     c->asked_ns = 0;
+    if (s->err == OX_E_SHUTDOWN && c->detour && !s->loop->dead) {
+        c->changed = true;
+        return OX_FINISH(s, OX_OK);
+    }
+    c->detour = false;
+    c->detours = s->err ? c->detours : 0;
     c->silent = s->err != OX_OK;
     r->surveyed = true;
     json_object_set_new(c->mirror->status, "sourceReachable", json_boolean(!s->err));

@@ -255,6 +255,21 @@ enum ox_err ox_source_new(const struct ox_mirror_host *host, const struct ox_kv 
     return err;
 }
 
+bool ox_source_take_over(struct ox_source *s, const struct ox_source *former)
+{
+    size_t count = s->n_addresses = former->n_addresses;
+    const struct address *last = &former->addresses[former->preferred % count];
+    ox_free(s->addresses);
+    s->addresses = ox_memdup(former->addresses, count * sizeof *s->addresses);
+    for (size_t i = 1; i <= count; i++) {
+        s->preferred = (former->preferred + i) % count;
+        const struct address *next = &s->addresses[s->preferred];
+        if (next->port != last->port || strcmp(next->host, last->host) != 0)
+            return true;
+    }
+    return false;
+}
+
 struct ox_source *ox_source_ref(struct ox_source *s)
 {
     s->refs++;

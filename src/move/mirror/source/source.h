@@ -34,6 +34,9 @@ void ox_source_call(struct ox_source *s, struct ox_source_call *call, const void
 // Errors: INVALID, with a sentence in `why`.
 enum ox_err ox_source_new(const struct ox_mirror_host *host, const struct ox_kv *config, const char *cluster_id,
                           struct ox_source **ret, struct ox_str *why) OX_CHECKED;
+// Gives a new source the addresses of one with the same properties, and makes it start at another address than that
+// one last used. False if there is no other.
+bool ox_source_take_over(struct ox_source *s, const struct ox_source *former);
 // Takes a reference and returns `s`.
 struct ox_source *ox_source_ref(struct ox_source *s);
 // Releases a reference; NULL is allowed. A pending call has its own.
