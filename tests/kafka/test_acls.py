@@ -8,7 +8,7 @@ from confluent_kafka import Producer
 from kafka_security import DENY, EVERYTHING, MATCH, PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, jaas, sasl
 from protocol import Error
 from records import DEADLINE, client_config, read, write
-from secured import token
+from secured import Caller, token
 
 import pulsar
 from oxbowd import BUILD, wait_for
@@ -160,6 +160,8 @@ def test_acls_hold_on_the_pulsar_port_and_after_a_kill(new_broker):
         )
     server.rest("POST", "namespaces/public/default/permissions/alice", ["produce"])
     new_broker.kill().start(*new_broker.settings, "kafkaServicePort=", "kafkaServicePortTls=")
+    expire_all = "persistent/public/default/allowed/all_subscription/expireMessages/1"
+    assert Caller(new_broker, token("alice")).call("POST", expire_all).status == 403
     ctl = [BUILD / "oxbowctl", "--url", new_broker.web_url, "--token", token("admin")]
     explained = subprocess.run([*ctl, "auth", "explain", "alice", "produce", "denied"], capture_output=True, text=True)
     assert "DENY User:alice from host * to WRITE TOPIC denied" in explained.stdout, explained

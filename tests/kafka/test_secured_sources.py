@@ -5,7 +5,7 @@ import subprocess
 
 import certificates
 import pytest
-from kafka_security import PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, credential, jaas, sasl
+from kafka_security import DENY, PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, credential, jaas, sasl
 from mirroring import Mirror, until
 from records import read, write
 from secured import token
@@ -123,6 +123,20 @@ def test_a_mirror_continues_after_its_password_is_replaced(secured, admin, broke
     until(lambda: "password is wrong" in json.dumps(mirror.describe()), "the error")
     mirror.ctl("update", *file(text + jaas("bob", "SCRAM-SHA-256", "new")))
     until(lambda: read(broker.bootstrap, topic), "the record")
+
+
+def test_a_copied_allow_keeps_the_denials_that_limit_it(secured_oxbow, new_broker, file, topic):
+    here, everyone = Destination(new_broker), acl("*", "READ", "topic", "*")
+    denial = acl("O=Example,CN=a\\,b,C=DE", "READ", "topic", "not-mirrored", permission_type=DENY)
+    text = "security.protocol=SASL_PLAINTEXT\n" + jaas("admin")
+    with secured_oxbow.connect("admin") as source, here.connect("admin") as operator:
+        source.create_topic(topic)
+        source.set_acls(everyone, denial)
+        here.mirrors("create", "a", "--bootstrap-servers", secured_oxbow.bootstrap, *file(text))
+        here.mirrors("add", "a", "--topics", topic)
+        until(lambda: operator.has_acls(everyone, denial, denial | {"principal": "User:a,b"}), "the copies")
+        source.delete_acls(permission_type=DENY)
+        until(lambda: operator.has_acls(everyone), "the deletion")
 
 
 def test_mirrors_copy_acls_and_delete_only_their_own(secured, admin, new_broker, file, topic):

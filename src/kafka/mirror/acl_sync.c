@@ -2,6 +2,7 @@
 #include "kafka/mirror/acl_sync.h"
 
 #include <jansson.h>
+#include <string.h>
 
 #include "kafka/acl/store.h"
 #include "kafka/server/server.h"
@@ -17,16 +18,21 @@ struct acl_sync {
     struct ox_source_call describe;
     struct ox_arena arena;
     struct oxk_access_record wanted;
+    struct oxk_access_record broad; // those of `wanted` that allow something on a prefix of topics or on all
     struct ox_access_edit edit;
 };
 
-// The ACLs of a topic that is paused or has failed over are left as they are.
+// The ACLs of a topic that is paused or has failed over are left as they are, except for a DENY that limits a
+// copied ALLOW.
 static bool acl_is_in_scope(const struct acl_sync *a, const struct oxk_access_record_acl *acl)
 {
     if (acl->resource != OX_ACL_TOPIC)
         return acl->resource == OX_ACL_GROUP || acl->resource == OX_ACL_TRANSACTIONAL_ID;
     for (size_t i = 0; acl->pattern == OX_ACL_PREFIXED && i < a->sync->n_topics; i++)
         if (ox_acl_covers(acl, a->sync->topics[i].name))
+            return true;
+    for (size_t i = 0; acl->permission == OX_ACL_DENY && i < a->broad.n_acls; i++)
+        if (ox_acl_covers(&a->broad.acls[i], acl->name))
             return true;
     return ox_acl_covers(acl, "") || json_object_get(a->topics, acl->name);
 }
@@ -38,6 +44,48 @@ static bool acl_is_wanted(const struct acl_sync *a, const struct oxk_access_reco
     const char *fields[] = {ox_acl_resource_name(acl->resource), acl->name, ox_acl_operation_name(acl->operation),
                             acl->permission == OX_ACL_DENY ? "DENY" : "ALLOW", acl->principal};
     return ox_acl_rules_match(&a->rules, fields);
+}
+
+// "User:app" for "User:CN=app,O=Example". NULL if the principal is not a certificate's subject.
+static const char *principal_of_subject(struct ox_arena *arena, const char *principal)
+{
+    const char *p = strstr(principal, ":CN=");
+    p = p ? p : strstr(principal, ",CN=");
+    if (!p)
+        return NULL;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str name = {0};
+    ox_str_adds(&name, OX_ACL_USER_PREFIX);
+    for (p += strlen(",CN="); !strchr(",+", *p); p++) {
+        p += *p == '\\' && p[1];
+        ox_str_add(&name, p, 1);
+    }
+    return strcmp(name.data, OX_ACL_USER_PREFIX OX_ACL_WILDCARD) != 0 ? ox_arena_strndup(arena, name.data, name.len) : NULL;
+}
+
+// A certificate's role here is its common name, which a DENY must reach too.
+static void sync_want(struct acl_sync *a, struct oxk_access_record_acl acl)
+{
+    bool denies = acl.permission == OX_ACL_DENY;
+    *OX_KAFKA_APPEND(&a->arena, &a->wanted, acls) = acl;
+    if (!denies && acl.resource == OX_ACL_TOPIC && (acl.pattern == OX_ACL_PREFIXED || ox_acl_covers(&acl, "")))
+        *OX_KAFKA_APPEND(&a->arena, &a->broad, acls) = acl;
+    acl.principal = denies ? principal_of_subject(&a->arena, acl.principal) : NULL;
+    if (acl.principal)
+        *OX_KAFKA_APPEND(&a->arena, &a->wanted, acls) = acl;
+}
+
+static void sync_select(struct acl_sync *a, const struct oxk_describe_acls_response *response, int permission)
+{
+    for (size_t i = 0; i < response->n_resources; i++) {
+        const struct oxk_describe_acls_response_resource *on = &response->resources[i];
+        for (const struct oxk_describe_acls_response_acl *in = on->acls; in < on->acls + on->n_acls; in++) {
+            struct oxk_access_record_acl acl = {in->principal,    in->host,      on->resource_name,   on->resource_type,
+                                                on->pattern_type, in->operation, in->permission_type, a->sync->mirror};
+            if (acl.permission == permission && acl_is_wanted(a, &acl))
+                sync_want(a, acl);
+        }
+    }
 }
 
 static void sync_replace(struct ox_access_edit *e, struct oxk_access_record *record)
@@ -77,15 +125,8 @@ static ox_step sync_store(struct ox_seq *s)
         return sync_report(a, "the mirror's user needs DESCRIBE on the source cluster", NULL);
     if (response->error_code)
         return sync_report(a, ox_kafka_error_name(response->error_code), NULL);
-    for (size_t i = 0; i < response->n_resources; i++) {
-        const struct oxk_describe_acls_response_resource *on = &response->resources[i];
-        for (const struct oxk_describe_acls_response_acl *in = on->acls; in < on->acls + on->n_acls; in++) {
-            struct oxk_access_record_acl acl = {in->principal,    in->host,      on->resource_name,   on->resource_type,
-                                                on->pattern_type, in->operation, in->permission_type, a->sync->mirror};
-            if (acl_is_wanted(a, &acl))
-                *OX_KAFKA_APPEND(&a->arena, &a->wanted, acls) = acl;
-        }
-    }
+    sync_select(a, response, OX_ACL_ALLOW);
+    sync_select(a, response, OX_ACL_DENY);
     a->edit = (struct ox_access_edit){.arena = &a->arena, .change = sync_replace};
     ox_seq_bind(s, &a->edit.op, "mirror.acls.store");
     ox_access_edit(a->server->access, &a->edit);

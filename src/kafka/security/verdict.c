@@ -51,8 +51,8 @@ static const struct oxk_access_record_acl *inquiry_translate(const struct inquir
     if (request->action != OX_AUTH_CONSUME)
         return inquiry_find_any(q, OX_ACL_DENY, topic, changes);
     const struct oxk_access_record_acl *read = inquiry_find(q, (struct ox_acl_action){OX_ACL_READ, OX_ACL_TOPIC, topic});
-    if (!request->subscription || acl_denies(read))
-        return read;
+    if (!request->subscription || acl_denies(read)) // without a name, the request may be about all subscriptions
+        return acl_denies(read) ? read : NULL;
     const struct oxk_access_record_acl *group =
         inquiry_find(q, (struct ox_acl_action){OX_ACL_READ, OX_ACL_GROUP, request->subscription});
     return !group || acl_denies(group) ? group : read;
