@@ -212,6 +212,21 @@ static void test_two_writers_lose_no_acl_and_hosts_match_in_any_form(void **stat
     access_close(rig, &second);
 }
 
+static void test_divergent_records_inherit_only_denials(void **state)
+{
+    struct secured *t = *state;
+    struct ox_auth_request request = {OX_AUTH_PRODUCE, .topic = "persistent://public/default/t.diverged-0-1a2b3c4d"};
+    for (int denies = 0; denies < 2; denies++) {
+        struct addition addition;
+        addition_start(&t->w.rig, &t->access, &addition, "*");
+        addition.acl.permission = denies ? OX_ACL_DENY : OX_ACL_ALLOW;
+        assert_int_equal(addition_wait(&t->w.rig, &addition), OX_OK);
+        rig_settle(&t->w.rig);
+        assert_int_equal(ox_kafka_acls_match(&t->access.acls, "me", "10.0.0.1:5", &request, NULL),
+                         denies ? OX_AUTH_ACL_DENY : OX_AUTH_ACL_NONE);
+    }
+}
+
 static void test_a_damaged_node_denies_and_is_not_overwritten(void **state)
 {
     struct secured *t = *state;
@@ -240,6 +255,7 @@ int main(void)
         TEST(test_our_client_names_a_wrong_password),
         TEST(test_limits_before_login),
         TEST(test_two_writers_lose_no_acl_and_hosts_match_in_any_form),
+        TEST(test_divergent_records_inherit_only_denials),
         TEST(test_a_damaged_node_denies_and_is_not_overwritten),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,11 +14,26 @@ static bool acl_denies(const struct oxk_access_record_acl *acl)
     return acl && acl->permission == OX_ACL_DENY;
 }
 
-static const struct oxk_access_record_acl *inquiry_find(const struct inquiry *q, struct ox_acl_action action)
+static const struct oxk_access_record_acl *inquiry_find_named(const struct inquiry *q, struct ox_acl_action action)
 {
     const struct oxk_access_record_acl *own = ox_acls_find(&q->own->record, q->role, q->peer, action);
     const struct oxk_access_record_acl *common = ox_acls_find(&q->everyone->record, OX_ACL_WILDCARD, q->peer, action);
     return !own || acl_denies(common) ? common : own;
+}
+
+// The records that a mirror sets aside in TOPIC.diverged-* stay under the denials of TOPIC.
+static const struct oxk_access_record_acl *inquiry_find(const struct inquiry *q, struct ox_acl_action action)
+{
+    const char *at = action.resource == OX_ACL_TOPIC ? action.name : NULL;
+    for (; at && (at = strstr(at, ".diverged-")) && at - action.name < OX_NODE_NAME_BYTES_MAX; at++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *origin = ox_strndup(action.name, (size_t)(at - action.name));
+        const struct oxk_access_record_acl *acl =
+            inquiry_find_named(q, (struct ox_acl_action){action.operation, OX_ACL_TOPIC, origin});
+        if (acl_denies(acl))
+            return acl;
+    }
+    return inquiry_find_named(q, action);
 }
 
 // The first ACL with a permission that decides one of the operations on a topic. The list ends with OX_ACL_NONE.

@@ -122,7 +122,7 @@ static bool aside_choose_name(struct aside *a)
     for (uint32_t i = 0; i < NAMES_MAX; i++) {
         ox_free(a->name);
         ox_topic_name_fini(&a->stored);
-        a->name = ox_asprintf("%.180s.diverged-%d-%08x", c->row.topic, c->row.partition, first + i);
+        a->name = ox_asprintf("%.225s.diverged-%d-%08x", c->row.topic, c->row.partition, first + i);
         mirror_partition_name(m, &a->stored, a->name, 0);
         if (ox_owner_is_local(&m->host.shard->owners, &a->stored))
             return true;
