@@ -150,7 +150,8 @@ static ox_step each_forward(struct admin_each *e)
     const char *segments[ADMIN_SEGMENTS_MAX];
     struct admin_part part = {e->name.ns, ox_topic_name_hash(&e->name), segments, e->request->count};
     memcpy(segments, e->request->segments, sizeof segments);
-    segments[TOPIC_AT] = e->name.local;
+    // The owner must parse the same name, whose permission was checked here, even if a segment has an encoded slash.
+    segments[TOPIC_AT] = e->name.full + strlen(e->request->topic.full) - strlen(segments[TOPIC_AT]);
     if (e->verb->remote_path) {
         segments[TOPIC_AT + 1] = e->verb->remote_path;
         part.count = TOPIC_AT + 2;
