@@ -107,13 +107,13 @@ static bool rest_set_pem(CURL *curl, CURLoption option, const struct ox_tls_sour
     return true;
 }
 
-// The login follows redirects, which lead to a topic's owner, but never from HTTPS to plain HTTP.
+// The login follows redirects, which lead to a topic's owner. No request goes from HTTPS to plain HTTP.
 static bool rest_secure(CURL *curl, const struct ctl *ctl, struct ox_str *why)
 {
     const struct ox_tls_config *tls = &ctl->connection->tls;
     bool login = ctl->connection->credentials.method != NULL;
     curl_easy_setopt(curl, CURLOPT_UNRESTRICTED_AUTH, (long)login);
-    if (login && strncasecmp(ctl->url, "https:", 6) == 0)
+    if (strncasecmp(ctl->url, "https:", 6) == 0)
         curl_easy_setopt(curl, CURLOPT_REDIR_PROTOCOLS_STR, "https");
     curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, (long)!tls->allow_untrusted);
     curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, tls->allow_untrusted || tls->skip_hostname ? 0L : 2L);

@@ -167,6 +167,8 @@ def test_certificates_reload_without_dropping_clients(own_broker, authority, int
         address = own_broker.stats("t")["publishers"][0]["address"]
         replace("tlsCertificateFilePath", renewed.certificate)
         logged(own_broker, "tls.reload.failed", "key mismatch", 2)
+        own_broker.process.send_signal(signal.SIGHUP)
+        logged(own_broker, "tls.reload.failed", "key mismatch", 4)
         assert names() == before
         replace("tlsKeyFilePath", renewed.key)
         logged(own_broker, "tls.reloaded", "side=server", 2)

@@ -69,7 +69,8 @@ static void endpoint_use(struct ox_tls *tls, SSL_CTX *give_context)
 static void reload_run(struct ox_job *job)
 {
     struct ox_tls *tls = CONTAINER_OF(job, struct ox_tls, reload);
-    bool changed = false;
+    bool changed = tls->reload_error.len > 0; // unusable files are reported until they are repaired
+    ox_str_fini(&tls->reload_error);
     if (recipe_read(&tls->recipe, &changed, &tls->reload_error) && changed)
         tls->reloaded = tls_context_new(&tls->recipe, &tls->reload_error);
 }
@@ -86,7 +87,6 @@ static void reload_done(struct ox_op *op)
                 "the previous certificates stay in use");
     }
     tls->reloaded = NULL;
-    ox_str_fini(&tls->reload_error);
     if (tls->reload_again)
         ox_tls_reload(tls);
     tls_unref(tls);
@@ -151,6 +151,7 @@ void tls_unref(struct ox_tls *tls)
         ox_free(tls->recipe.inputs[i].password);
         bytes_erase(&tls->recipe.inputs[i].bytes);
     }
+    ox_str_fini(&tls->reload_error);
     ox_free(tls->recipe.protocols);
     ox_free(tls->recipe.ciphers);
     SSL_CTX_free(tls->context);
