@@ -186,7 +186,7 @@ def test_secrets_are_not_shown(broker):
     ("wrong", "message"),
     [
         ({"tokenSecretKey": "file:///no/such.key"}, "cannot read /no/such.key"),
-        ({"tokenSecretKey": "/a/missing/file/whose/name/happens/to/be/base64/text"}, "cannot read /a/missing"),
+        ({"tokenSecretKey": "/a/missing/file/whose/name/happens/to/be/base64/text"}, "Key: the value names no file"),
         ({"tokenSecretKey": inline("short")}, "at least 32 bytes"),
         ({"tokenSecretKey": ""}, "tokens need tokenSecretKey"),
         ({"tokenSecretKey": "", "tokenPublicKey": inline("junk")}, "not a public key"),

@@ -54,5 +54,9 @@ bool ox_posix_secret_read(const char *source, struct ox_str *out, struct ox_str 
         return secret_read_file(source + (strncmp(source, "file://", 7) == 0 ? 7 : 5), out, error);
     if (secret_may_be_base64(source) && ox_base64_decode(out, source, strlen(source)))
         return true;
+    if (strlen(source) >= 40 && !strchr(source, '.') && access(source, F_OK) != 0) { // it may be a key, so do not log it
+        ox_str_adds(error, "the value names no file; write an inline key as data:;base64,BYTES");
+        return false;
+    }
     return secret_read_file(source, out, error);
 }
