@@ -12,8 +12,8 @@ struct ox_topic *ox_bundle_next_topic(struct ox_shard *sh, const char *ns, struc
 // because its next owner recovers it. Canceling ends the wait (CANCELED), but not the closes that have begun.
 struct ox_bundle_close {
     struct ox_op op;
-    bool unused_only; // in: close only topics without clients, a few at a time, to leave the others undisturbed
-    uint32_t closed;  // incremented for each topic
+    bool unused_only;    // in: close only topics without clients, a few at a time, to leave the others undisturbed
+    uint32_t closed;     // incremented for each topic
     enum ox_err unclean; // set to the error of the first such log
     struct bundle_closing *closing; // private
 };
