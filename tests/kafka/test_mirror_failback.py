@@ -1,10 +1,14 @@
-"""Mirroring between Oxbow clusters: failback, loops and chains."""
+"""Mirroring between Oxbow clusters: failback, loops and chains. Also a source with a silent broker."""
 
 import contextlib
+import io
+import socket
+import struct
 
 import pytest
 from conftest import checked_broker
-from mirroring import Log, Mirror, converge, until
+from mirroring import Forwarder, Link, Log, Mirror, converge, until
+from protocol import Codec, Connection
 from records import read
 
 
@@ -95,3 +99,34 @@ def test_another_cluster_at_the_sources_address_is_not_copied(sites):
     a.restart()
     assert "cluster" in forward.wait(copy, state="FAILED", retrying=False)["error"]
     assert values(copy) == [*range(15)]
+
+
+class SilentBrokerLister(Forwarder):
+    """Adds a broker that never answers to the Metadata responses without topics, which the group sync asks for."""
+
+    def handle(self):
+        requests = self.request.makefile("rb")
+        with contextlib.suppress(OSError), requests, Connection(f"127.0.0.1:{self.server.port}") as target:
+            while request := requests.read(int.from_bytes(requests.read(4))):
+                target.send_frame(request)
+                response = bytes(target.receive(int.from_bytes(target.receive(4))))
+                key, version = struct.unpack_from(">hh", request)
+                codec = Codec("MetadataResponse", version)
+                if key == codec.message.api_key and not (body := codec.read(io.BytesIO(response[5:]))).topics:
+                    brokers = [self.server.silent, *map(vars, body.brokers)]
+                    response = response[:5] + codec.write(vars(body) | {"brokers": brokers})
+                self.request.sendall(struct.pack(">i", len(response)) + response)
+
+
+@pytest.mark.soak
+def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites):
+    source = Log(sites[0], "t").create().write(range(15))
+    with socket.create_server(("127.0.0.1", 0)) as silent, Link(sites[0].kafka_port) as link:
+        link.RequestHandlerClass = SilentBrokerLister
+        link.silent = {"node_id": 99, "host": "127.0.0.1", "port": silent.getsockname()[1]}
+        mirror = Mirror(sites[1]).create(link, refresh_ms=3600000)
+        copy = mirror.add(source)
+        until(lambda: mirror.describe().get("groups"), "the first sync")
+        source.commit(7)
+        assert "listing the groups" in mirror.fail_over()
+    assert copy.committed() == 7

@@ -1,6 +1,7 @@
 // group_sync.c - lists the groups of each source broker, fetches their offsets and hands them to the local coordinators.
 //
-// There is one worker for each state log of the group coordinator, so the offsets of many groups share one write.
+// Each source broker is read independently, so a silent one delays only its own groups. It has one worker for each
+// state log of the group coordinator, so the offsets of many groups share one write.
 #include "kafka/mirror/group_sync.h"
 
 #include <stdio.h>
@@ -16,18 +17,28 @@
 #define ESCAPE_BYTES 6u              // of JSON for one byte of a string, at most
 #define NAMED_MAX 100u               // groups in one list of the report
 #define FINAL_ATTEMPTS 10            // no later run follows the one at failover, so it outlasts a coordinator's move
+#define BROKERS_MAX 1000u
 #define RETRY_NS (200 * OX_MS)
 
 struct worker {
     struct ox_seq seq;
     struct run *run;
-    json_t *groups; // [[id, source node, has members]]
+    struct lister *lister;
+    json_t *groups; // [[id, has members]]
     json_t *chunks; // the arguments of imports
     size_t at, chunk_bytes;
     char what[200]; // the current group, for errors
     struct oxk_offset_fetch_request request;
     struct ox_source_call call;
     struct ox_mirror_task import;
+};
+
+// One source broker.
+struct lister {
+    struct run *run;
+    struct ox_source_call listing;
+    size_t working;
+    struct worker workers[OX_STATE_PARTITIONS];
 };
 
 struct run {
@@ -37,12 +48,11 @@ struct run {
     struct ox_patterns include, exclude;
     json_t *topics; // {name: index in sync->topics}
     json_t *synced; // a set of group ids
-    struct ox_source_call metadata, listing;
-    size_t broker, working;
+    struct ox_source_call metadata;
+    size_t listers;
     int attempts;
     bool retriable;
     struct ox_timer pause;
-    struct worker workers[OX_STATE_PARTITIONS];
 };
 
 // ---- the report
@@ -156,7 +166,7 @@ static void worker_take(struct worker *w, const struct ox_mirror_sync_topic *top
         json_pack("[ssiIs]", group, topic->name, p->partition_index, (json_int_t)OX_MAX(offset, range.start), metadata);
     if (p->committed_offset > range.end)
         report_group(w->run, "ahead", row);
-    if (json_is_true(json_array_get(json_array_get(w->groups, w->at), 2)))
+    if (json_is_true(json_array_get(json_array_get(w->groups, w->at), 1)))
         report_group(w->run, "activeAtSource", row);
     worker_queue(w, topic, row, ROW_BYTES + 2 * strlen(topic->name) + ESCAPE_BYTES * (strlen(group) + strlen(metadata)));
 }
@@ -168,9 +178,7 @@ static ox_step worker_fetched(struct ox_seq *s)
     if (s->err) {
         report_error(w->run, w->what, w->call.why);
         w->run->retriable |= s->err == OX_E_DISCONNECTED;
-        while (w->at < json_array_size(w->groups) &&
-               json_integer_value(json_array_get(json_array_get(w->groups, w->at), 1)) == w->call.node)
-            w->at++;
+        w->at = json_array_size(w->groups);
         return OX_GOTO(s, worker_fetch);
     }
     const struct oxk_offset_fetch_response *response = w->call.call.response;
@@ -198,7 +206,7 @@ static ox_step worker_fetch(struct ox_seq *s)
     w->request.group_id = row_group(w->groups, w->at);
     w->request.topics = NULL;
     snprintf(w->what, sizeof w->what, "group '%.180s'", w->request.group_id);
-    w->call.node = (int32_t)json_integer_value(json_array_get(group, 1));
+    w->call.node = w->lister->listing.node;
     ox_seq_bind(s, &w->call.op, "mirror.groups.fetch");
     ox_source_call(w->run->sync->source, &w->call, &w->request);
     return OX_WAIT(s, worker_fetched);
@@ -210,8 +218,55 @@ static void worker_done(struct ox_seq *s, enum ox_err err)
     (void)err;
     json_decref(w->groups);
     json_decref(w->chunks);
-    if (--w->run->working == 0)
+    if (--w->lister->working > 0)
+        return;
+    if (--w->run->listers == 0)
         ox_seq_resume(&w->run->seq, OX_OK);
+    ox_free(w->lister);
+}
+
+// ---- source brokers
+
+// Share groups and the groups of Connect workers have no committed offsets.
+static void lister_assign(struct lister *l, const struct oxk_list_groups_response_group *g)
+{
+    struct run *run = l->run;
+    if (strcmp(g->protocol_type, "share") == 0 || strcmp(g->protocol_type, "connect") == 0 ||
+        !ox_patterns_match(&run->include, g->group_id) || ox_patterns_match(&run->exclude, g->group_id))
+        return;
+    bool active = *g->group_state && strcmp(g->group_state, "Empty") != 0 && strcmp(g->group_state, "Dead") != 0;
+    json_t *group = json_pack("[sb]", g->group_id, active);
+    if (group)
+        json_array_append_new(l->workers[ox_state_partition(g->group_id)].groups, group);
+    else
+        report_error(run, g->group_id, "the group id is not UTF-8");
+}
+
+static void lister_answered(struct ox_op *op)
+{
+    struct lister *l = CONTAINER_OF(op, struct lister, listing.op);
+    const struct oxk_list_groups_response *response = l->listing.call.response;
+    if (op->err) {
+        l->run->retriable |= op->err == OX_E_DISCONNECTED;
+        report_error(l->run, "listing the groups", l->listing.why);
+    } else {
+        report_code(l->run, "listing the groups", response->error_code);
+        for (size_t i = 0; i < response->n_groups; i++)
+            lister_assign(l, &response->groups[i]);
+    }
+    ox_kafka_call_fini(&l->listing.call);
+    for (; l->working < OX_STATE_PARTITIONS; l->working++)
+        ox_seq_start(&l->workers[l->working].seq, op->loop, "mirror.groups.worker", worker_fetch, worker_done);
+}
+
+static void lister_start(struct run *run, int32_t node)
+{
+    struct lister *l = ox_malloc_raw(sizeof *l);
+    *l = (struct lister){.run = run, .listing = {.key = OX_KAFKA_API_LIST_GROUPS, .version_max = 5, .node = node}};
+    for (size_t i = 0; i < OX_STATE_PARTITIONS; i++)
+        l->workers[i] = (struct worker){.run = run, .lister = l, .groups = json_array(), .chunks = json_array()};
+    ox_op_init(&l->listing.op, run->seq.loop, lister_answered, "mirror.groups.list");
+    ox_source_call(run->sync->source, &l->listing, &OX_KAFKA_DEFAULTS(oxk_list_groups_request));
 }
 
 // ---- one run
@@ -222,7 +277,6 @@ static struct run *run_of(struct ox_seq *s)
 }
 
 static ox_step run_begin(struct ox_seq *s);
-static ox_step run_list(struct ox_seq *s);
 
 static void run_paused(struct ox_timer *timer)
 {
@@ -239,62 +293,18 @@ static ox_step run_end(struct ox_seq *s)
     return OX_WAIT(s, run_begin);
 }
 
-// Share groups and the groups of Connect workers have no committed offsets.
-static void run_assign(struct run *run, const struct oxk_list_groups_response_group *g)
-{
-    if (strcmp(g->protocol_type, "share") == 0 || strcmp(g->protocol_type, "connect") == 0 ||
-        !ox_patterns_match(&run->include, g->group_id) || ox_patterns_match(&run->exclude, g->group_id))
-        return;
-    bool active = *g->group_state && strcmp(g->group_state, "Empty") != 0 && strcmp(g->group_state, "Dead") != 0;
-    json_t *group = json_pack("[sib]", g->group_id, run->listing.node, active);
-    if (group)
-        json_array_append_new(run->workers[ox_state_partition(g->group_id)].groups, group);
-    else
-        report_error(run, g->group_id, "the group id is not UTF-8");
-}
-
-static ox_step run_listed(struct ox_seq *s)
-{
-    struct run *run = run_of(s);
-    const struct oxk_list_groups_response *response = run->listing.call.response;
-    if (s->err) {
-        run->retriable |= s->err == OX_E_DISCONNECTED;
-        report_error(run, "listing the groups", run->listing.why);
-    } else {
-        report_code(run, "listing the groups", response->error_code);
-        for (size_t i = 0; i < response->n_groups; i++)
-            run_assign(run, &response->groups[i]);
-    }
-    ox_kafka_call_fini(&run->listing.call);
-    return OX_GOTO(s, run_list);
-}
-
-static ox_step run_list(struct ox_seq *s)
-{
-    struct run *run = run_of(s);
-    const struct oxk_metadata_response *metadata = run->metadata.call.response;
-    if (run->broker == metadata->n_brokers) {
-        for (; run->working < OX_STATE_PARTITIONS; run->working++)
-            ox_seq_start(&run->workers[run->working].seq, s->loop, "mirror.groups.worker", worker_fetch, worker_done);
-        return OX_WAIT(s, run_end);
-    }
-    run->listing = (struct ox_source_call){.key = OX_KAFKA_API_LIST_GROUPS, .version_max = 5};
-    run->listing.node = metadata->brokers[run->broker++].node_id;
-    ox_seq_bind(s, &run->listing.op, "mirror.groups.list");
-    ox_source_call(run->sync->source, &run->listing, &OX_KAFKA_DEFAULTS(oxk_list_groups_request));
-    return OX_WAIT(s, run_listed);
-}
-
 static ox_step run_found_brokers(struct ox_seq *s)
 {
     struct run *run = run_of(s);
-    if (s->err) {
-        report_error(run, "finding the source's brokers", run->metadata.why);
+    const struct oxk_metadata_response *metadata = run->metadata.call.response;
+    if (s->err || metadata->n_brokers == 0 || metadata->n_brokers > BROKERS_MAX) {
+        run->retriable = s->err == OX_E_DISCONNECTED;
+        report_error(run, "finding the source's brokers", s->err ? run->metadata.why : "it lists none, or too many");
         return OX_GOTO(s, run_end);
     }
-    for (size_t i = 0; i < OX_STATE_PARTITIONS; i++)
-        run->workers[i] = (struct worker){.run = run, .groups = json_array(), .chunks = json_array()};
-    return OX_GOTO(s, run_list);
+    for (; run->listers < metadata->n_brokers; run->listers++)
+        lister_start(run, metadata->brokers[run->listers].node_id);
+    return OX_WAIT(s, run_end);
 }
 
 static ox_step run_begin(struct ox_seq *s)
@@ -304,7 +314,6 @@ static ox_step run_begin(struct ox_seq *s)
     run->sync->report = json_pack("{s:I, s:n, s:{}, s:{}, s:{}}", "at", (json_int_t)ox_wall_ms(s->loop), "error",
                                   "skipped", "ahead", "activeAtSource");
     run->retriable = false;
-    run->broker = 0;
     run->metadata = OX_MIRROR_METADATA_CALL;
     ox_seq_bind(s, &run->metadata.op, "mirror.groups.brokers");
     ox_source_call(run->sync->source, &run->metadata, &OX_KAFKA_DEFAULTS(oxk_metadata_request));
