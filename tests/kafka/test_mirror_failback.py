@@ -1,4 +1,4 @@
-"""Mirroring between Oxbow clusters: failback, loops and chains. Also a source with a silent broker."""
+"""Mirroring between Oxbow clusters: failback, loops and chains. Also sources that change at a bad moment."""
 
 import contextlib
 import io
@@ -101,8 +101,8 @@ def test_another_cluster_at_the_sources_address_is_not_copied(sites):
     assert values(copy) == [*range(15)]
 
 
-class SilentBrokerLister(Forwarder):
-    """Adds a broker that never answers to the Metadata responses without topics, which the group sync asks for."""
+class MetadataEditor(Forwarder):
+    """Shows each Metadata response to the link's `edit`, which may return fields to replace."""
 
     def handle(self):
         requests = self.request.makefile("rb")
@@ -112,18 +112,32 @@ class SilentBrokerLister(Forwarder):
                 response = bytes(target.receive(int.from_bytes(target.receive(4))))
                 key, version = struct.unpack_from(">hh", request)
                 codec = Codec("MetadataResponse", version)
-                if key == codec.message.api_key and not (body := codec.read(io.BytesIO(response[5:]))).topics:
-                    brokers = [self.server.silent, *map(vars, body.brokers)]
-                    response = response[:5] + codec.write(vars(body) | {"brokers": brokers})
+                if key == codec.message.api_key:
+                    body = codec.read(io.BytesIO(response[5:]))
+                    if fields := self.server.edit(body):
+                        response = response[:5] + codec.write(vars(body) | fields)
                 self.request.sendall(struct.pack(">i", len(response)) + response)
+
+
+def test_verify_skips_what_the_source_deletes_meanwhile(sites):
+    source, starts = Log(sites[0], "t").create().write(range(15), batch_num_messages=1), iter([0])
+    with Link(sites[0].kafka_port) as link:
+        link.RequestHandlerClass, link.edit = MetadataEditor, lambda _: None
+        mirror = Mirror(sites[1]).create(link, refresh_ms=3600000)
+        mirror.add(source)
+        mirror.fail_over()
+        link.edit = lambda body: body.topics and source.trim(next(starts, 5))  # after verify has read the log start
+        (row,) = mirror.json("verify")["partitions"]
+    assert (row["from"], row["identicalBatches"]) == (5, 10)
 
 
 @pytest.mark.soak
 def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites):
     source = Log(sites[0], "t").create().write(range(15))
     with socket.create_server(("127.0.0.1", 0)) as silent, Link(sites[0].kafka_port) as link:
-        link.RequestHandlerClass = SilentBrokerLister
-        link.silent = {"node_id": 99, "host": "127.0.0.1", "port": silent.getsockname()[1]}
+        link.RequestHandlerClass = MetadataEditor
+        node = {"node_id": 99, "host": "127.0.0.1", "port": silent.getsockname()[1]}
+        link.edit = lambda body: not body.topics and {"brokers": [node, *map(vars, body.brokers)]}
         mirror = Mirror(sites[1]).create(link, refresh_ms=3600000)
         copy = mirror.add(source)
         until(lambda: mirror.describe().get("groups"), "the first sync")

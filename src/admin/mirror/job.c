@@ -105,6 +105,7 @@ ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next)
 ox_step mirror_job_survey(struct mirror_job *job, bool starts, ox_step_fn next)
 {
     const json_t *topics = json_object_get(mirror_job_mirror(job), "topics");
+    json_decref(job->survey.offsets);
     job->survey = (struct ox_mirror_survey){.mirror = job->name, .topics = topics, .starts = starts};
     ox_seq_bind(&job->seq, &job->survey.op, "admin.mirror.survey");
     ox_mirror_survey(job->server, &job->survey);

@@ -21,6 +21,22 @@ static ox_step verify_answer(struct mirror_job *job)
 
 static ox_step verify_next(struct ox_seq *s);
 
+// Retention at the source may have passed the next offset since the comparison began.
+static ox_step verify_skip_deleted(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    json_t *row = job->task.args;
+    json_t *start = member_at(job->survey.offsets, member_text(row, "topic"), (size_t)member_number(row, "partition"));
+    if (json_integer_value(start) > member_number(row, "next")) {
+        json_object_set(row, "next", start);
+        json_object_del(row, "from");
+        json_object_del(row, "error");
+    } else {
+        job->at++;
+    }
+    return OX_GOTO(s, verify_next);
+}
+
 static ox_step verify_merge(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
@@ -32,6 +48,9 @@ static ox_step verify_merge(struct ox_seq *s)
     if (json_object_get(row, "from"))
         json_object_del(slice, "from");
     json_object_update(row, slice);
+    const char *error = member_text(row, "error");
+    if (error && strcmp(error, ox_kafka_error_name(OX_KAFKA_OFFSET_OUT_OF_RANGE)) == 0)
+        return mirror_job_survey(job, true, verify_skip_deleted);
     job->at += row_has_failed(row) || member_number(row, "next") >= member_number(row, "to");
     return OX_GOTO(s, verify_next);
 }
