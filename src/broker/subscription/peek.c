@@ -1,6 +1,7 @@
 // peek.c - single entries by position, by number and by time.
 #include "broker/subscription/peek.h"
 
+#include "broker/compaction/compaction.h"
 #include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
 
@@ -40,6 +41,75 @@ void ox_topic_peek(struct ox_topic *t, struct ox_peek *o)
     o->read = (struct ox_ml_read){.from = o->pos, .entries_max = 1, .bytes_max = 1};
     ox_op_init(&o->read.op, t->shard->loop, peek_read, "peek.read");
     ox_mledger_read(t->ml, &o->read);
+}
+
+// A log can only be read forwards. Where compaction has left gaps, the entry is found by bisection between o->entry.pos,
+// the best so far, and o->pos, the last position that it can have. Otherwise the first read finds it.
+static void before_read(struct ox_op *op);
+
+static struct ox_pos pos_minus_one(struct ox_pos p)
+{
+    return p.entry > 0 ? (struct ox_pos){p.ledger, p.entry - 1} : (struct ox_pos){p.ledger - 1, INT32_MAX};
+}
+
+static struct ox_pos pos_middle(struct ox_pos low, struct ox_pos high)
+{
+    if (low.ledger < high.ledger)
+        return (struct ox_pos){high.ledger - (high.ledger - low.ledger) / 2, 0};
+    return (struct ox_pos){high.ledger, high.entry - (high.entry - low.entry) / 2};
+}
+
+// What the log has trimmed may survive in the compacted ledger.
+static void before_read_from(struct ox_peek *o, struct ox_pos probe)
+{
+    struct ox_cursor_view *view = ox_compaction_view(o->topic);
+    o->probe = probe;
+    o->read = (struct ox_ml_read){.from = probe, .entries_max = 1, .bytes_max = 1};
+    ox_op_init(&o->read.op, o->topic->shard->loop, before_read, "peek.before");
+    if (view && probe.ledger < ox_ml_first(o->topic->ml).ledger && ox_pos_cmp(probe, view->upto) <= 0)
+        view->read(view, &o->read);
+    else
+        ox_mledger_read(o->topic->ml, &o->read);
+}
+
+static void before_probe(struct ox_peek *o, struct ox_pos probe, enum ox_err err)
+{
+    if (!err && o->pos.ledger >= 0 && ox_pos_cmp(o->entry.pos, o->pos) < 0) {
+        before_read_from(o, probe);
+        return;
+    }
+    if (err)
+        ox_buf_unref(&o->entry.data);
+    ox_topic_unpin(o->topic);
+    ox_op_finish(&o->op, !err && o->entry.pos.ledger < 0 ? OX_E_NO_ENTRY : err);
+}
+
+static void before_read(struct ox_op *op)
+{
+    struct ox_peek *o = CONTAINER_OF(op, struct ox_peek, read.op);
+    const struct ox_entry *found = !op->err && o->read.count ? o->read.entries : NULL;
+    if (found && ox_pos_cmp(found->pos, o->pos) <= 0) {
+        ox_buf_unref(&o->entry.data);
+        o->entry = (struct ox_entry){.pos = found->pos, .data = ox_buf_ref(found->data)};
+    } else {
+        o->pos = pos_minus_one(o->probe);
+    }
+    if (!op->err)
+        ox_ml_read_fini(&o->read);
+    before_probe(o, pos_middle(o->entry.pos, o->pos), op->err == OX_E_NO_ENTRY ? OX_OK : op->err);
+}
+
+void ox_topic_peek_before(struct ox_topic *t, struct ox_peek *o)
+{
+    if (!peek_begin(t, &o->op))
+        return;
+    struct ox_pos previous = ox_ml_prev(t->ml, o->pos);
+    if (previous.entry < 0 && ox_compaction_view(t))
+        previous = pos_minus_one((struct ox_pos){OX_MIN(previous.ledger, o->pos.ledger), 0});
+    o->topic = t;
+    o->entry = (struct ox_entry){.pos = OX_POS_EARLIEST};
+    o->pos = previous;
+    before_probe(o, previous, previous.entry < 0 ? OX_E_NO_ENTRY : OX_OK);
 }
 
 struct ox_pos ox_topic_nth(const struct ox_topic *t, bool from_last, uint64_t n)
@@ -98,6 +168,30 @@ struct ox_pos ox_subscription_nth(const struct ox_subscription *s, uint64_t n)
         n -= there;
     }
     return OX_POS_EARLIEST;
+}
+
+static int64_t entries_before(const struct ox_ml_ledger *l, struct ox_pos pos)
+{
+    if (l->where.id == pos.ledger)
+        return OX_MIN(pos.entry, l->entries);
+    return l->where.id < pos.ledger ? l->entries : 0;
+}
+
+struct ox_reset_effect ox_subscription_reset_effect(const struct ox_subscription *s, struct ox_pos pos)
+{
+    const struct ox_cursor *c = s->cursor;
+    const struct ox_mledger *ml = s->topic->ml;
+    struct ox_reset_effect effect = {0};
+    for (size_t i = 0; c && i < ml->ledger_count; i++) {
+        const struct ox_ml_ledger *l = ml->ledgers[i];
+        int64_t now = entries_before(l, (struct ox_pos){c->mark_delete.ledger, c->mark_delete.entry + 1});
+        int64_t then = entries_before(l, pos);
+        uint64_t backlog = (uint64_t)(l->entries - then), kept = unacked_in(c, l, OX_MAX(now, then));
+        effect.skipped += unacked_in(c, l, now) - kept;
+        effect.replayed += backlog - kept;
+        effect.backlog += backlog;
+    }
+    return effect;
 }
 
 static bool entry_is_older(void *ctx, const struct ox_entry *entry)

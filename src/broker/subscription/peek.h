@@ -11,12 +11,24 @@ struct ox_peek {
     struct ox_entry entry;  // result: the caller's, entry.data to be given back
     struct ox_topic *topic; // private
     struct ox_ml_read read; // private
+    struct ox_pos probe;    // private
 };
 void ox_topic_peek(struct ox_topic *t, struct ox_peek *op);
+// Likewise reads the last entry before `pos`, which it changes. The entry is returned as stored, in any format.
+void ox_topic_peek_before(struct ox_topic *t, struct ox_peek *o);
 // The position of a topic's nth entry (from 1), counted from its first or back from its last one; the nearest that there is. {-1, -1}: there is none.
 struct ox_pos ox_topic_nth(const struct ox_topic *t, bool from_last, uint64_t n);
 // The position of the nth entry (from 1) that a subscription has not acknowledged; {-1, -1}: there are fewer.
 struct ox_pos ox_subscription_nth(const struct ox_subscription *s, uint64_t n);
+
+// In entries.
+struct ox_reset_effect {
+    uint64_t skipped;  // unacknowledged, and would not be delivered
+    uint64_t replayed; // acknowledged, and would be delivered again
+    uint64_t backlog;  // afterwards
+};
+// What would happen if a subscription of a persistent topic were reset to deliver `pos` next.
+struct ox_reset_effect ox_subscription_reset_effect(const struct ox_subscription *s, struct ox_pos pos);
 
 // Finds the first entry that was published at or after a time; where there is none, the position that the next one will have. Errors: NO_ENTRY (a topic without a log),
 // TOPIC_FENCED, those of the log.
