@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Checks source files: clang-format and clang-tidy for C, ruff for Python, mypy for tools/, shellcheck for scripts.
 
+The web console is checked as a whole, by Biome and the TypeScript compiler.
 Files listed in scripts/lint-exempt.txt are left out. Run it as scripts/lint, which installs the linters first.
 """
 
@@ -15,8 +16,9 @@ from pathlib import Path
 
 EXEMPT = Path("scripts/lint-exempt.txt")
 BUILD = "build/dev"
-FOLDERS = (".ci", "docs", "packaging", "scripts", "src", "tests", "tools")
-SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell"}
+FOLDERS = (".ci", "console", "docs", "packaging", "scripts", "src", "tests", "tools")
+SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell", ".ts": "web", ".tsx": "web", ".css": "web"}
+CONSOLE = [sys.executable, "tools/consolegen.py", "--run"]
 RUFF = [sys.executable, "-m", "ruff", "--quiet"]
 MYPY = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "--cache-dir=build/lint/mypy"]
 TIDY = ["clang-tidy", "--quiet", "-p", BUILD, "--warnings-as-errors=*"]
@@ -89,6 +91,8 @@ def checks(files: list[str]) -> Iterator[list[str]]:
         yield [*RUFF, "check", "--output-format=concise", *python]
     if tools := [name for name in python if name.startswith("tools/")]:
         yield [*MYPY, *tools]
+    if "web" in map(language, files):
+        yield [*CONSOLE, "lint"]
     if shell:
         yield ["shellcheck", "--external-sources", "--format=gcc", *shell]
     if c:
@@ -104,6 +108,8 @@ def formatters(files: list[str]) -> Iterator[list[str]]:
     for kind, command in (("c", ["clang-format", "-i"]), ("python", [*RUFF, "format"])):
         if names := [name for name in files if language(name) == kind]:
             yield command + names
+    if "web" in map(language, files):
+        yield [*CONSOLE, "format"]
 
 
 def passes(command: list[str]) -> bool:

@@ -1,0 +1,142 @@
+// Brokers, their traffic and their bundles.
+import { get, hasStatus, path, ping } from "./client";
+
+export interface Identity {
+  role: string | null;
+  superuser: boolean;
+}
+
+export interface Broker {
+  id: string;
+  health: "up" | "unreachable" | "gone";
+  leader?: boolean;
+  draining?: boolean;
+  bundles?: number;
+  leaving?: number;
+  topics?: number;
+}
+
+export interface Cluster {
+  clustered: boolean;
+  kafka: boolean;
+  brokers: Broker[];
+}
+
+export interface Rates {
+  messagesIn: number;
+  messagesOut: number;
+  bytesIn: number;
+  bytesOut: number;
+}
+
+export interface Sample extends Rates {
+  at: number;
+  latencyMs: { p50: number; p99: number; max: number } | null;
+}
+
+export interface Load extends Rates {
+  topics: number;
+  backlog: number;
+  storageBytes: number;
+}
+
+export interface Bundle {
+  state: string;
+  owner: string | null;
+  destination: string | null;
+}
+
+export interface BundleMove {
+  bundle: string;
+  kind: string;
+  reason: string;
+  source: string;
+  destination: string | null;
+  startedAt: number;
+  outcome: string;
+  error: string | null;
+  totalMs?: number;
+  pauseMs?: number;
+}
+
+interface Traffic extends Omit<Cluster, "brokers"> {
+  broker: string;
+  topics: number;
+  samples: Sample[];
+}
+
+interface LoadSummary {
+  bundles: Record<string, Load>;
+  busiest: (Load & { name: string })[];
+}
+
+export const HISTORY_MS = 15 * 60_000;
+
+export const getIdentity = () => ping<Identity>("auth/whoami");
+
+function getTraffic(brokerId?: string, after = Number.MAX_SAFE_INTEGER) {
+  return ping<Traffic>("broker-stats/traffic", { brokerId, after });
+}
+
+/** This also keeps the broker sampling its traffic while another view is open. */
+async function probe(id: string): Promise<Broker> {
+  try {
+    return { id, health: "up", topics: (await getTraffic(id)).topics };
+  } catch (error) {
+    return { id, health: hasStatus(error, 404) ? "gone" : "unreachable" };
+  }
+}
+
+/** A broker that has left stays in the list until the page is reloaded. */
+export async function getCluster(before?: Cluster): Promise<Cluster> {
+  const { broker, clustered, kafka, topics } = await getTraffic();
+  if (!clustered) return { clustered, kafka, brokers: [{ id: broker, health: "up", topics }] };
+  const members = await ping<Record<string, Partial<Broker>>>("ownership/brokers");
+  const ids = new Set([...Object.keys(members), ...(before?.brokers.map((known) => known.id) ?? [])]);
+  const brokers = await Promise.all([...ids].sort().map(async (id) => ({ ...members[id], ...(await probe(id)) })));
+  return { clustered, kafka, brokers };
+}
+
+/** Leaves out the brokers that fail, which the page reports in its banner. */
+async function askEach<T>(cluster: Cluster, ask: (id: string) => Promise<T>): Promise<T[]> {
+  const results = await Promise.allSettled(cluster.brokers.filter((b) => b.health === "up").map((b) => ask(b.id)));
+  return results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
+}
+
+export type History = Record<string, Sample[]>;
+
+export async function extendHistory(cluster: Cluster, history: History = {}): Promise<History> {
+  const extended = await askEach(cluster, async (id) => {
+    const known = history[id] ?? [];
+    const { samples } = await getTraffic(id, known.at(-1)?.at ?? 0);
+    return [id, [...known, ...samples].slice(-HISTORY_MS / 1000)];
+  });
+  return { ...history, ...Object.fromEntries(extended) };
+}
+
+export async function getLoad(cluster: Cluster): Promise<LoadSummary> {
+  const parts = await askEach(cluster, (brokerId) => get<LoadSummary>("broker-stats/load", { brokerId }));
+  return {
+    bundles: Object.assign({}, ...parts.map((part) => part.bundles)),
+    busiest: parts.flatMap((part) => part.busiest).sort((a, b) => throughput(b) - throughput(a)),
+  };
+}
+
+/** Each topic is "NAME:PARTITIONS". The result has one part per broker and per request, since URLs must be short. */
+export async function getTopicLoads(cluster: Cluster, topics: string[]): Promise<Record<string, Load>[]> {
+  const queries: string[] = [];
+  for (const topic of topics) {
+    const start = (queries.at(-1)?.length ?? Infinity) < 3000 ? queries.pop() : "";
+    queries.push(start + path`&topic=${topic}`);
+  }
+  const ask = (id: string, query: string) =>
+    get<Record<string, Load>>(path`broker-stats/topic-load?brokerId=${id}` + query);
+  return (await askEach(cluster, (id) => Promise.all(queries.map((query) => ask(id, query))))).flat();
+}
+
+export async function getBundleMoves(cluster: Cluster): Promise<BundleMove[]> {
+  const moves = cluster.clustered ? await get<BundleMove[]>("ownership/moves") : [];
+  return moves.sort((a, b) => b.startedAt - a.startedAt);
+}
+
+export const throughput = (rates?: Rates) => (rates ? rates.bytesIn + rates.bytesOut : 0);

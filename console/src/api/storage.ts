@@ -1,0 +1,68 @@
+// Bookie clusters and the switch between them.
+import { get, path } from "./client";
+
+export interface BookieCluster {
+  name: string;
+  metadataServiceUri: string;
+  status: string;
+  state: string;
+  writable: boolean;
+  bytesAvailable: number | null;
+}
+
+export interface Holdings {
+  name: string;
+  bytes: number;
+  copies: number;
+  copyBytes: number;
+}
+
+export interface Stage {
+  name: string;
+  over: boolean;
+  done: number;
+  total: number;
+  bytes?: number;
+  bytesTotal?: number;
+  bytesPerSecond?: number;
+  etaSeconds?: number | null;
+}
+
+export interface Switch {
+  state: string;
+  startedAt: number;
+  stages: Stage[];
+  moveData: boolean;
+  failures: number;
+  throttle: { bytesPerSecond: number };
+}
+
+export interface StorageStatus {
+  active: string;
+  previous: string | null;
+  switch: Switch | null;
+  waitingFor?: string;
+}
+
+export interface Precheck {
+  ready: boolean;
+  checks: { name: string; result: string; detail: string }[];
+}
+
+/** The start and target of each switch seen by this page. The broker reports only the latest. */
+export const seenSwitches = new Map<number, string>();
+
+export async function getStorageStatus(): Promise<StorageStatus> {
+  const status = await get<StorageStatus>("bookie-clusters/status");
+  if (status.switch) seenSwitches.set(status.switch.startedAt, status.active);
+  return status;
+}
+
+export const getBookieClusters = () => get<BookieCluster[]>("bookie-clusters");
+export const getHoldings = async () => (await get<{ places: Holdings[] }>("bookie-clusters/inventory")).places;
+export const getPrecheck = (name: string) => get<Precheck>(path`bookie-clusters/precheck/${name}`);
+export const getFailures = () => get<{ topic: string; ledger: number; reason: string }[]>("bookie-clusters/failures");
+export const getRelease = (name: string) =>
+  get<{ safe: boolean; reasons: string[] }>(path`bookie-clusters/safe-to-release/${name}`);
+
+export const isUnderWay = (move: Switch | null) => move?.state === "RUNNING" || move?.state === "PAUSED";

@@ -1,0 +1,83 @@
+// Turns the bytes of a message into text.
+import type { Field, Schema } from "../api/topics";
+import { decodeAvro, hex } from "./avro";
+
+export const FORMATS = ["Auto", "Text", "JSON", "Avro", "Hex"];
+
+export interface Rendered {
+  kind: string;
+  text: string;
+  /** Why the format that was asked for does not apply. */
+  problem?: string;
+}
+
+export const bytesOf = (field: Field) => Uint8Array.from(atob(field.base64), (character) => character.charCodeAt(0));
+
+/** Undefined for binary data. A field that was cut may end within a character. */
+function asText(bytes: Uint8Array, size: number): string | undefined {
+  try {
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: bytes.length < size });
+    return /[^\P{Cc}\t\n\r]/u.test(text) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Works on the tokens, because parsing and printing would round large numbers. */
+function indentJson(text: string): string {
+  JSON.parse(text);
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+    const step = { "{": 1, "[": 1, ",": 0, "}": -1, "]": -1 }[token];
+    if (step === undefined) return token === ":" ? ": " : token.trim();
+    depth += step;
+    return step < 0 ? line() + token : token + line();
+  });
+}
+
+function hexDump(bytes: Uint8Array): string {
+  const lines = [];
+  for (let at = 0; at < bytes.length; at += 16) {
+    const row = bytes.subarray(at, at + 16);
+    const ascii = String.fromCharCode(...row).replace(/[^ -~]/g, ".");
+    lines.push(`${at.toString(16).padStart(4, "0")}  ${hex(row, " ").padEnd(47)}  ${ascii}`);
+  }
+  return lines.join("\n");
+}
+
+function renderAs(format: string, bytes: Uint8Array, size: number, schema?: Schema): string {
+  if (format === "Hex") return hexDump(bytes);
+  if (format === "Text") return new TextDecoder().decode(bytes);
+  if (bytes.length < size) throw new Error("only its start was read");
+  if (format === "JSON") return indentJson(new TextDecoder().decode(bytes));
+  if (schema?.type !== "AVRO") throw new Error("it has no Avro schema");
+  return JSON.stringify(decodeAvro(schema.data, bytes), null, 2);
+}
+
+export function renderValue(value: Field | null, format: string, schema?: Schema): Rendered {
+  if (!value?.size) return { kind: value ? "Empty" : "Null", text: "" };
+  const bytes = bytesOf(value);
+  const text = asText(bytes, value.size);
+  const plain = () => (text === undefined ? { kind: "Binary", text: hexDump(bytes) } : { kind: "Text", text });
+  const guess = schema?.type === "AVRO" ? "Avro" : /^\s*[{[]/.test(text ?? "") && "JSON";
+  const kind = format === "Auto" ? guess : format;
+  try {
+    return kind ? { kind, text: renderAs(kind, bytes, value.size, schema) } : plain();
+  } catch (error) {
+    return { ...plain(), problem: `Not shown as ${kind}: ${(error as Error).message}.` };
+  }
+}
+
+/** For keys, headers and names. */
+export function fieldText(field?: Field | null): string {
+  if (!field) return "–";
+  const bytes = bytesOf(field);
+  return (asText(bytes, field.size) ?? `0x${hex(bytes)}`) + (bytes.length < field.size ? "…" : "");
+}
+
+/** The start of a value. Of a hex dump, only the bytes are kept. */
+export function firstLine({ kind, text }: Rendered): string {
+  const start = text.slice(0, 4 * 72);
+  return kind === "Hex" || kind === "Binary" ? start.replace(/^\w+ +(.{47}).*/gm, "$1") : start;
+}

@@ -1,0 +1,157 @@
+// The page's frame: login, navigation, theme, and the banners for lost brokers.
+import { type FunctionComponent, render } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { type Cluster, getCluster, getIdentity, type Identity } from "./api/brokers";
+import { hasStatus, token } from "./api/client";
+import { words } from "./lib/format";
+import { FAST, NORMAL, type Polled, usePoll } from "./lib/poll";
+import { link, type Params, useRoute } from "./lib/route";
+import { Dialogs } from "./ui/action";
+import { Empty, Input, Loaded, Notice, Select } from "./ui/parts";
+import { Brokers } from "./views/brokers";
+import { Mirrors } from "./views/mirrors";
+import { Overview } from "./views/overview";
+import { Storage } from "./views/storage";
+import { TopicView } from "./views/topic/topic";
+import { Topics } from "./views/topics";
+import "./style.css";
+
+const THEME_KEY = "oxbow.theme";
+const NAVIGATION = ["overview", "topics", "storage", "brokers", "mirrors"];
+const CLUSTER_VIEWS = new Map<string, FunctionComponent<{ cluster: Cluster; params: Params }>>([
+  ["overview", Overview],
+  ["storage", Storage],
+  ["brokers", Brokers],
+  ["mirrors", Mirrors],
+]);
+
+function Theme() {
+  const [theme, setTheme] = useState(localStorage.getItem(THEME_KEY) ?? "System");
+  useLayoutEffect(() => {
+    const system = matchMedia("(prefers-color-scheme: dark)");
+    const apply = () =>
+      document.documentElement.classList.toggle("dark", theme === "System" ? system.matches : theme === "Dark");
+    localStorage.setItem(THEME_KEY, theme);
+    apply();
+    system.addEventListener("change", apply);
+    return () => system.removeEventListener("change", apply);
+  }, [theme]);
+  return <Select label="Theme" value={theme} onChange={setTheme} options={["System", "Light", "Dark"]} />;
+}
+
+function Login({ refusal, onLogin }: { refusal?: Error; onLogin: (token: string) => void }) {
+  const [text, setText] = useState("");
+  function submit(event: Event) {
+    event.preventDefault();
+    onLogin(text.trim());
+  }
+  return (
+    <form class="card login" onSubmit={submit}>
+      <h1>Log in</h1>
+      {token.get() && <Notice tone="bad">{refusal?.message}</Notice>}
+      <p class="muted">
+        Paste a token from <code>oxbowctl tokens create</code>. It is kept until you close this tab.
+      </p>
+      <Input label="Token" type="password" required pattern="\s*[!-~]+\s*" value={text} onChange={setText} />
+      <button type="submit" class="primary">
+        Log in
+      </button>
+    </form>
+  );
+}
+
+function View({ view, params, cluster }: { view: string; params: Params; cluster: Polled<Cluster | null> }) {
+  if (view === "topics") return <Topics params={params} cluster={cluster.data} />;
+  if (view === "topic") return <TopicView params={params} cluster={cluster.data} />;
+  const Chosen = CLUSTER_VIEWS.get(view);
+  if (!Chosen) return <Empty>There is no such view.</Empty>;
+  const refusal = (
+    <Empty>
+      This view needs a superuser. Your role can use <a href={link("topics")}>Topics</a>.
+    </Empty>
+  );
+  return <Loaded from={cluster}>{(data) => (data ? <Chosen cluster={data} params={params} /> : refusal)}</Loaded>;
+}
+
+function Workspace({ identity, view, params }: { identity: Identity; view: string; params: Params }) {
+  const cluster = usePoll<Cluster | null>(
+    async (before) => (identity.superuser ? getCluster(before ?? undefined) : null),
+    NORMAL,
+  );
+  const lost = cluster.data?.brokers.filter((broker) => broker.health !== "up") ?? [];
+  return (
+    <Dialogs key={view}>
+      {lost.map(({ id, health }) => (
+        <Notice key={id} tone="warn">
+          Broker {id} {health === "gone" ? "has left the cluster." : "does not answer. The figures leave it out."}
+        </Notice>
+      ))}
+      <View view={view} params={params} cluster={cluster} />
+    </Dialogs>
+  );
+}
+
+/** A refusal ends the polling until the next login, because the broker logs each one. */
+function useSession() {
+  const [logins, setLogins] = useState(0);
+  const session = usePoll<{ identity?: Identity; refusal?: Error }>(
+    async (before) => {
+      try {
+        return before?.refusal ? before : { identity: await getIdentity() };
+      } catch (error) {
+        if (!hasStatus(error, 401)) throw error;
+        return { refusal: error as Error };
+      }
+    },
+    FAST,
+    [logins],
+  );
+  function logIn(value: string) {
+    token.set(value);
+    setLogins(logins + 1);
+  }
+  return { ...session.data, outage: session.error, logIn };
+}
+
+function App() {
+  const { view, params } = useRoute();
+  const { identity, refusal, outage, logIn } = useSession();
+  useLayoutEffect(() => {
+    document.title = `${params.name ?? words(view)} · Oxbow`;
+  });
+  return (
+    <>
+      <aside>
+        <div class="brand">
+          <img src="/console/icon.svg" alt="" /> Oxbow
+        </div>
+        <nav aria-label="Views">
+          {identity &&
+            NAVIGATION.map((name) => (
+              <a key={name} href={link(name)} aria-current={name.startsWith(view) && "page"}>
+                {words(name)}
+              </a>
+            ))}
+        </nav>
+        {identity?.role && <span class="muted">Logged in as {identity.role}</span>}
+        {identity && token.get() && (
+          <button type="button" onClick={() => logIn("")}>
+            Log out
+          </button>
+        )}
+        <Theme />
+      </aside>
+      <main class={outage ? "stack stale" : "stack"}>
+        {outage && (
+          <Notice tone="bad">
+            <strong>Connection lost.</strong> {outage.message} What you see may be out of date. Retrying…
+          </Notice>
+        )}
+        {refusal && <Login refusal={refusal} onLogin={logIn} />}
+        {identity && <Workspace identity={identity} view={view} params={params} />}
+      </main>
+    </>
+  );
+}
+
+render(<App />, document.body);

@@ -1,0 +1,274 @@
+// Overview: traffic and latency with each move marked, and a summary of the other views.
+import {
+  type BundleMove,
+  type Cluster,
+  extendHistory,
+  getBundleMoves,
+  getLoad,
+  HISTORY_MS,
+  type History,
+  type Rates,
+  type Sample,
+  throughput,
+} from "../api/brokers";
+import { getMirrors, type Mirror } from "../api/mirrors";
+import {
+  getBookieClusters,
+  getHoldings,
+  getStorageStatus,
+  isUnderWay,
+  type StorageStatus,
+  seenSwitches,
+} from "../api/storage";
+import { byteRate, bytes, clock, count, duration, plural, rate, sum, words } from "../lib/format";
+import { FAST, NORMAL, SLOW, usePoll } from "../lib/poll";
+import { link } from "../lib/route";
+import { Chart, type Mark } from "../ui/chart";
+import { Card, Empty, Figure, Heading, Loaded, Notice, State } from "../ui/parts";
+import { Table } from "../ui/table";
+import { BrokerState } from "./brokers";
+import { ClusterState, StageProgress } from "./storage";
+
+/** All brokers' samples for each second of at least a minute. The newest second may be incomplete and is left out. */
+function timeline(history: History = {}): Map<number, Sample[]> {
+  const series = Object.values(history).filter((samples) => samples.length > 0);
+  const end = series.length ? Math.max(...series.map((samples) => samples.at(-1)?.at ?? 0)) : Date.now();
+  const start = Math.min(end - 60_000, ...series.map((samples) => samples[0]?.at ?? end));
+  const seconds = new Map<number, Sample[]>();
+  for (let at = Math.max(start, end - HISTORY_MS); at < end; at += 1000) seconds.set(at, []);
+  for (const sample of series.flat()) seconds.get(sample.at)?.push(sample);
+  return seconds;
+}
+
+function total(samples: Sample[], figure: keyof Rates): number | null {
+  return samples.length ? sum(samples, (sample) => sample[figure]) : null;
+}
+
+/** Percentiles cannot be added up, so this is the slowest broker's. */
+function latency(samples: Sample[], figure: "p50" | "p99" | "max"): number | null {
+  const values = samples.flatMap((sample) => sample.latencyMs?.[figure] ?? []);
+  return values.length ? Math.max(...values) : null;
+}
+
+/** The moves of one drain or takeover share a mark. */
+function bundleMarks(moves: BundleMove[]): Mark[] {
+  const bursts: [BundleMove, ...BundleMove[]][] = [];
+  for (const move of [...moves].reverse()) {
+    const burst = bursts.find(
+      ([first]) => first.kind === move.kind && first.source === move.source && move.startedAt - first.startedAt < 3000,
+    );
+    if (burst) burst.push(move);
+    else bursts.push([move]);
+  }
+  return bursts.map((burst) => {
+    const { kind, source, startedAt } = burst[0];
+    const pause = Math.max(...burst.map((move) => move.pauseMs ?? 0));
+    const label = `${words(kind)} of ${plural(burst.length, "bundle")} from ${source}`;
+    return { at: startedAt, label: pause ? `${label}, pause ${duration(pause)}` : label };
+  });
+}
+
+function failoverMarks({ name, topics }: Mirror): Mark[] {
+  return [...new Set(topics.map((topic) => topic.failedOverAt))].map((at) => ({ at, label: `Failover from ${name}` }));
+}
+
+function RunningMoves({ cluster, storage, mirrors }: { cluster: Cluster; storage: StorageStatus; mirrors: Mirror[] }) {
+  const stage = isUnderWay(storage.switch) && storage.switch?.stages.find((candidate) => !candidate.over);
+  const shedding = cluster.brokers.filter((broker) => broker.leaving || (broker.draining && broker.bundles));
+  const copying = mirrors.filter((mirror) => mirror.topicCount > 0);
+  if (!stage && !shedding.length && !copying.length) return <Empty>Nothing is moving.</Empty>;
+  return (
+    <>
+      {stage && storage.switch && (
+        <div>
+          <div class="heading">
+            <a href={link("storage")}>
+              Storage: {storage.previous} → {storage.active}
+            </a>
+            <State name={storage.switch.state} />
+          </div>
+          <StageProgress stage={stage} move={storage.switch} />
+        </div>
+      )}
+      {shedding.map(({ id, draining, bundles = 0, leaving = 0 }) => (
+        <div key={id} class="heading">
+          <a href={link("brokers")}>Broker {id}</a>
+          {plural(draining ? bundles : leaving, "bundle")} left to transfer
+        </div>
+      ))}
+      {copying.map((mirror) => (
+        <div key={mirror.name} class="heading">
+          <a href={link("mirrors")}>Mirror: {mirror.name}</a>
+          {mirror.sourceReachable ? (
+            <span class="muted">
+              {plural(mirror.topicCount, "topic")}, {plural(mirror.lag, "record")} behind
+            </span>
+          ) : (
+            <State name="unreachable" />
+          )}
+        </div>
+      ))}
+    </>
+  );
+}
+
+function TopicLink({ name }: { name: string }) {
+  const [, namespace, local, partition] =
+    /^persistent:\/\/([^/]+\/[^/]+)\/(.*?)(?:-partition-(\d+))?$/s.exec(name) ?? [];
+  if (!local) return <>{name}</>;
+  return (
+    <>
+      <a href={link("topic", { namespace, name: local })} title={name}>
+        {local}
+      </a>{" "}
+      <span class="muted">{partition && `partition ${partition}`}</span>
+    </>
+  );
+}
+
+function BusiestTopics({ cluster }: { cluster: Cluster }) {
+  const load = usePoll(() => getLoad(cluster), NORMAL);
+  return (
+    <Card title="Busiest topics">
+      <Loaded from={load}>
+        {({ busiest }) => (
+          <Table
+            rows={busiest}
+            id={(topic) => topic.name}
+            limit={6}
+            empty={
+              <>
+                No traffic. Try <code>oxbowctl produce orders -m hello</code>.
+              </>
+            }
+            columns={[
+              ["Topic", (topic) => <TopicLink name={topic.name} />],
+              ["In", (topic) => rate(topic.messagesIn), "number"],
+              ["Out", (topic) => rate(topic.messagesOut), "number"],
+              ["Traffic", (topic) => byteRate(throughput(topic)), "number"],
+              ["Backlog", (topic) => count(topic.backlog), "number"],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function StorageSummary() {
+  const clusters = usePoll(getBookieClusters, NORMAL);
+  const holdings = usePoll(getHoldings, SLOW).data;
+  return (
+    <Card title="Storage">
+      <Loaded from={clusters}>
+        {(rows) => (
+          <Table
+            rows={rows}
+            id={(row) => row.name}
+            columns={[
+              ["Bookie cluster", (row) => <a href={link("storage")}>{row.name}</a>],
+              ["State", (row) => <ClusterState cluster={row} />],
+              ["Data", (row) => bytes(holdings?.find((held) => held.name === row.name)?.bytes), "number"],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Traffic({ cluster, marks }: { cluster: Cluster; marks: Mark[] }) {
+  const seconds = timeline(usePoll<History>((before) => extendHistory(cluster, before), FAST).data);
+  const times = [...seconds.keys()];
+  const samples = [...seconds.values()];
+  const now = samples.filter((second) => second.length).at(-1) ?? [];
+  const shown = marks.filter((mark) => mark.at >= (times[0] ?? 0)).sort((a, b) => a.at - b.at);
+  const up = cluster.brokers.filter((broker) => broker.health === "up");
+  return (
+    <>
+      <div class="figures">
+        <Figure label="Messages in" value={rate(total(now, "messagesIn"))}>
+          {byteRate(total(now, "bytesIn"))}
+        </Figure>
+        <Figure label="Messages out" value={rate(total(now, "messagesOut"))}>
+          {byteRate(total(now, "bytesOut"))}
+        </Figure>
+        <Figure label="Publish p99" value={duration(latency(now, "p99"))}>
+          longest {duration(latency(now, "max"))}
+        </Figure>
+        <Figure label="Brokers up" value={`${up.length} of ${cluster.brokers.length}`}>
+          {plural(
+            sum(up, (broker) => broker.topics ?? 0),
+            "topic",
+          )}{" "}
+          loaded
+        </Figure>
+      </div>
+      <div class="columns">
+        <Card
+          title="Publish latency"
+          aside={cluster.clustered ? "until stored, on the slowest broker" : "until stored"}
+        >
+          <Chart
+            times={times}
+            format={duration}
+            marks={shown}
+            lines={{ p99: samples.map((s) => latency(s, "p99")), p50: samples.map((s) => latency(s, "p50")) }}
+          />
+          <ol class="marks">
+            {shown.map((mark) => (
+              <li key={mark.at + mark.label}>
+                <span class="muted">{clock(mark.at)}</span> {mark.label}
+              </li>
+            ))}
+          </ol>
+        </Card>
+        <Card title="Messages per second">
+          <Chart
+            times={times}
+            format={count}
+            lines={{ In: samples.map((s) => total(s, "messagesIn")), Out: samples.map((s) => total(s, "messagesOut")) }}
+          />
+        </Card>
+      </div>
+    </>
+  );
+}
+
+export function Overview({ cluster }: { cluster: Cluster }) {
+  const storage = usePoll(getStorageStatus, NORMAL);
+  const mirrors = usePoll(() => getMirrors(cluster), NORMAL);
+  const moves = usePoll(() => getBundleMoves(cluster), NORMAL);
+  const marks = [
+    ...[...seenSwitches].map(([at, target]) => ({ at, label: `Storage switch to ${target}` })),
+    ...bundleMarks(moves.data ?? []),
+    ...(mirrors.data ?? []).flatMap(failoverMarks),
+  ];
+  return (
+    <>
+      <Heading title="Overview" />
+      <Traffic cluster={cluster} marks={marks} />
+      <div class="columns">
+        <BusiestTopics cluster={cluster} />
+        <Card title="Running moves">
+          {mirrors.error && !storage.error && <Notice tone="warn">Mirrors: {mirrors.error.message}</Notice>}
+          <Loaded from={storage}>
+            {(status) => <RunningMoves cluster={cluster} storage={status} mirrors={mirrors.data ?? []} />}
+          </Loaded>
+        </Card>
+        <Card title="Brokers">
+          <Table
+            rows={cluster.brokers}
+            id={(broker) => broker.id}
+            columns={[
+              ["Broker", (broker) => <a href={link("brokers")}>{broker.id}</a>],
+              ["State", (broker) => <BrokerState broker={broker} />],
+              ["Topics", (broker) => count(broker.topics), "number"],
+            ]}
+          />
+        </Card>
+        <StorageSummary />
+      </div>
+    </>
+  );
+}

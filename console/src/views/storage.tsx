@@ -1,0 +1,196 @@
+// Storage: the bookie clusters, the progress of a switch, and what keeps an old cluster in use.
+import {
+  type BookieCluster,
+  getBookieClusters,
+  getFailures,
+  getHoldings,
+  getRelease,
+  getStorageStatus,
+  type Holdings,
+  isUnderWay,
+  type Stage,
+  type StorageStatus,
+  type Switch,
+} from "../api/storage";
+import { byteRate, bytes, count, dateTime, duration, plural, words } from "../lib/format";
+import { FAST, NORMAL, SLOW, usePoll } from "../lib/poll";
+import { Opens } from "../ui/action";
+import { Card, Empty, Heading, List, Loaded, Notice, State } from "../ui/parts";
+import { Table } from "../ui/table";
+import {
+  CleanUp,
+  MoveData,
+  PauseOrResume,
+  Register,
+  RollBack,
+  RunPrecheck,
+  SwitchTo,
+  Throttle,
+  Unregister,
+} from "./storage-actions";
+
+const STAGE_TITLES: Record<string, string> = {
+  SWAPPED: "Switch the brokers",
+  WRITES_MOVED: "Move open ledgers",
+  METADATA_MOVED: "Move subscriptions and schemas",
+  DATA_MOVED: "Copy older data",
+  RELEASED: "Delete the old copies",
+};
+
+export function ClusterState({ cluster }: { cluster: BookieCluster }) {
+  const trouble = cluster.state === "OPEN" ? !cluster.writable && "not writable" : "unreachable";
+  return (
+    <>
+      <State name={cluster.status} /> {trouble && <State name={trouble} />}
+    </>
+  );
+}
+
+function stageDetail(stage: Stage, move: Switch): string {
+  if (stage.over) return "Complete";
+  if (!stage.bytesTotal) return stage.total ? `${count(stage.done)} of ${count(stage.total)}` : "Not started";
+  const copied = `${bytes(stage.bytes)} of ${bytes(stage.bytesTotal)}`;
+  if (move.state !== "RUNNING" || !stage.etaSeconds) return copied;
+  return `${copied} · ${byteRate(stage.bytesPerSecond)} · ${duration(stage.etaSeconds * 1000)} left`;
+}
+
+export function StageProgress({ stage, move }: { stage: Stage; move: Switch }) {
+  const share = stage.bytesTotal ? (stage.bytes ?? 0) / stage.bytesTotal : stage.done / (stage.total || 1);
+  return (
+    <label class="heading stage">
+      <span>{STAGE_TITLES[stage.name] ?? words(stage.name)}</span>
+      <span class="muted">{stageDetail(stage, move)}</span>
+      <progress class={stage.over ? "good" : ""} value={stage.over ? 1 : share} max={1} />
+    </label>
+  );
+}
+
+function Failures({ total }: { total: number }) {
+  const failures = usePoll(getFailures, SLOW).data ?? [];
+  return (
+    <Notice tone="bad">
+      {plural(total, "item")} could not be moved. Fix the cause, then retry.
+      <List items={failures.slice(0, 20).map((item) => `${item.topic}, ledger ${item.ledger}: ${item.reason}`)} />
+    </Notice>
+  );
+}
+
+function Progress({ status: { active, previous, waitingFor }, move }: { status: StorageStatus; move: Switch }) {
+  const verb = move.state === "PAUSED" ? "resume" : "pause";
+  const limit = move.throttle.bytesPerSecond;
+  return (
+    <Card
+      title={`Switch to ${active}`}
+      aside={
+        <>
+          started {dateTime(move.startedAt)} <State name={move.state} />
+        </>
+      }
+    >
+      {waitingFor && <Notice tone="warn">Waiting: {waitingFor}</Notice>}
+      {move.failures > 0 && <Failures total={move.failures} />}
+      {move.stages.map((stage) => (
+        <StageProgress key={stage.name} stage={stage} move={move} />
+      ))}
+      <div class="row">
+        {!(move.moveData && isUnderWay(move)) && (
+          <Opens primary={!move.moveData} dialog={<MoveData name={active} />}>
+            Move data
+          </Opens>
+        )}
+        {move.failures > 0 && <Opens dialog={<SwitchTo name={active} />}>Retry</Opens>}
+        {isUnderWay(move) && <Opens dialog={<PauseOrResume verb={verb} />}>{words(verb)}</Opens>}
+        <Opens dialog={<Throttle bytesPerSecond={limit} />}>Throttle</Opens>
+        {previous && <Opens dialog={<RollBack name={previous} />}>Roll back</Opens>}
+        <span class="muted">{limit ? `Copying is limited to ${byteRate(limit)}.` : "The copy rate has no limit."}</span>
+      </div>
+    </Card>
+  );
+}
+
+function Release({ name, held }: { name: string; held?: Holdings }) {
+  const release = usePoll(() => getRelease(name), NORMAL);
+  const actions = (
+    <>
+      {Boolean(held?.copies) && <Opens dialog={<CleanUp name={name} />}>Delete copies</Opens>}
+      {release.data?.safe && <Opens dialog={<Unregister name={name} />}>Unregister</Opens>}
+    </>
+  );
+  return (
+    <Card title={`Release ${name}`} aside={actions}>
+      <Loaded from={release}>
+        {({ safe, reasons }) =>
+          safe ? (
+            <Notice tone="good">Safe to release: nothing needs this cluster.</Notice>
+          ) : (
+            <Notice tone="warn">
+              Keep this cluster running:
+              <List items={reasons} />
+            </Notice>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
+function ClusterActions({ name }: { name: string }) {
+  return (
+    <>
+      <Opens dialog={<RunPrecheck name={name} />}>Precheck</Opens>{" "}
+      <Opens dialog={<SwitchTo name={name} />}>Switch</Opens>
+    </>
+  );
+}
+
+export function Storage() {
+  const status = usePoll(getStorageStatus, FAST);
+  const clusters = usePoll(getBookieClusters, NORMAL);
+  const holdings = usePoll(getHoldings, NORMAL).data;
+  const held = (name: string) => holdings?.find((candidate) => candidate.name === name);
+  return (
+    <>
+      <Heading title="Storage" about="Move to another bookie cluster or disk while clients keep running.">
+        <Opens dialog={<Register />}>Register</Opens>
+      </Heading>
+      <Card title="Bookie clusters">
+        <Loaded from={clusters}>
+          {(rows) => (
+            <Table
+              rows={rows}
+              id={(row) => row.name}
+              columns={[
+                [
+                  "Name",
+                  (row) => (
+                    <>
+                      <strong>{row.name}</strong>
+                      <p class="muted">{row.metadataServiceUri}</p>
+                    </>
+                  ),
+                ],
+                ["State", (row) => <ClusterState cluster={row} />],
+                ["Data", (row) => bytes(held(row.name)?.bytes), "number"],
+                ["Old copies", (row) => bytes(held(row.name)?.copyBytes), "number"],
+                ["Free", (row) => bytes(row.bytesAvailable || null), "number"],
+                ["", (row) => row.status !== "ACTIVE" && <ClusterActions name={row.name} />, "actions"],
+              ]}
+            />
+          )}
+        </Loaded>
+      </Card>
+      <Loaded from={status}>
+        {(data) =>
+          data.switch ? (
+            <Progress status={data} move={data.switch} />
+          ) : (
+            <Empty>No switch yet. Register a second cluster, then switch to it.</Empty>
+          )
+        }
+      </Loaded>
+      {clusters.data?.map(
+        ({ name, status }) => status === "DEPRECATED" && <Release key={name} name={name} held={held(name)} />,
+      )}
+    </>
+  );
+}

@@ -1,0 +1,145 @@
+// The dialogs of a topic: publishing, and resets with their preview.
+import { useState } from "preact/hooks";
+import { get, path, send } from "../../api/client";
+import {
+  fullName,
+  getSchema,
+  kafkaName,
+  partitionNumbers,
+  partitionOf,
+  subscriptionPath,
+  type Topic,
+  topicPath,
+} from "../../api/topics";
+import { dateTime, plural, sum } from "../../lib/format";
+import { ONCE, usePoll } from "../../lib/poll";
+import { Action } from "../../ui/action";
+import { type Children, Input, Loaded, Notice, Select } from "../../ui/parts";
+
+export function Publish({ topic }: { topic: Topic }) {
+  const [value, setValue] = useState("");
+  const [key, setKey] = useState("");
+  const [headers, setHeaders] = useState("");
+  const [partition, setPartition] = useState("0");
+  const schema = usePoll(() => getSchema(topic), ONCE).data;
+  const target = partitionOf(topic, Number(partition));
+  const lines = headers.split("\n").filter(Boolean);
+  const options = [...(key ? ["--key", key] : []), ...lines.flatMap((line) => ["--property", line])];
+
+  async function publish() {
+    const wrong = lines.find((line) => line.indexOf("=") < 1);
+    if (wrong) throw new Error(`The header “${wrong}” is not of the form NAME=VALUE.`);
+    const properties = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s)));
+    await send("POST", `${topicPath(target)}/messages`, { value, key: key || undefined, properties });
+  }
+
+  return (
+    <Action
+      title={`Publish to ${topic.name}`}
+      verb="Publish"
+      command={["produce", fullName(target), "-m", value, ...options]}
+      run={publish}
+    >
+      {schema && (
+        <Notice tone="warn">
+          This topic has a schema ({schema.type}). The text is sent as it is, so consumers may fail to decode it.
+        </Notice>
+      )}
+      <Input label="Value" rows={5} value={value} onChange={setValue} />
+      <Input label="Key" placeholder="Optional" value={key} onChange={setKey} />
+      <Input label="Headers" rows={2} placeholder="NAME=VALUE, one per line" value={headers} onChange={setHeaders} />
+      {topic.partitions > 1 && (
+        <Select
+          label="Partition"
+          value={partition}
+          onChange={setPartition}
+          options={partitionNumbers(topic).map(String)}
+        />
+      )}
+    </Action>
+  );
+}
+
+interface ResetProps extends Children {
+  name: string;
+  amount: (count: number) => string;
+  preview: (time: number) => Promise<{ skipped: number; replayed: number }>;
+  command: (time: number) => string[];
+  run: (time: number) => Promise<unknown>;
+}
+
+function Reset({ name, amount, preview, command, run, children }: ResetProps) {
+  const [text, setText] = useState(dateTime(Date.now() - 3_600_000).replace(" ", "T"));
+  const time = Math.max(Date.parse(text) || 0, 0);
+  const effect = usePoll(() => preview(time), ONCE, [time]);
+  return (
+    <Action
+      title={`Reset ${name}`}
+      verb="Reset"
+      confirm={name}
+      disabled={!effect.data}
+      command={command(time)}
+      run={() => run(time)}
+    >
+      <p>{children}</p>
+      <Input
+        label="Continue from (local time)"
+        type="datetime-local"
+        step={1}
+        required
+        value={text}
+        onChange={setText}
+      />
+      <Loaded from={effect}>
+        {({ skipped, replayed }) => (
+          <Notice tone={skipped ? "warn" : "plain"}>
+            This skips <strong>{amount(skipped)}</strong> and replays <strong>{amount(replayed)}</strong>.
+          </Notice>
+        )}
+      </Loaded>
+    </Action>
+  );
+}
+
+export function ResetSubscription({ topic, name }: { topic: Topic; name: string }) {
+  const base = subscriptionPath(topic, name);
+  const age = (time: number) => `${Math.max(Math.round((Date.now() - time) / 1000), 0)}s`;
+  return (
+    <Reset
+      name={name}
+      amount={(count) => plural(count, "entry", "entries")}
+      preview={(time) => get(`${base}/reset-preview/${time}`)}
+      command={(time) => ["topics", "reset-cursor", fullName(topic), "--subscription", name, "--time", age(time)]}
+      run={(time) => send("POST", `${base}/resetcursor/${time}`)}
+    >
+      Its consumers reconnect and continue from this time. An entry is one message or one batch.
+    </Reset>
+  );
+}
+
+export function ResetGroup({ topic, name }: { topic: Topic; name: string }) {
+  type Plan = { partitions: { offset?: number | null; newOffset: number }[] };
+  const reset = (timestamp: number, execute: boolean) =>
+    send<Plan>("POST", path`kafka/groups/${name}/reset-offsets`, { topics: [kafkaName(topic)], timestamp, execute });
+
+  async function preview(time: number) {
+    const shifts = (await reset(time, false)).partitions.map((row) => row.newOffset - (row.offset ?? row.newOffset));
+    return {
+      skipped: sum(shifts, (shift) => Math.max(shift, 0)),
+      replayed: sum(shifts, (shift) => Math.max(-shift, 0)),
+    };
+  }
+
+  const command = ["groups", "reset-offsets", name, "--topic", kafkaName(topic), "--execute", "--to-datetime"];
+  return (
+    <Reset
+      name={name}
+      amount={(count) => plural(count, "record")}
+      preview={preview}
+      command={(time) => [...command, new Date(time).toISOString()]}
+      run={(time) => reset(time, true)}
+    >
+      Stop the group's consumers first. Partitions without a committed offset are reset too, but not counted below.
+    </Reset>
+  );
+}
