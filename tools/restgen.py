@@ -64,7 +64,7 @@ def checked_pattern(path):
 def covers(first, second):
     """True if whatever matches the second pattern matches the first."""
     a, b = first.split("/"), second.split("/")
-    return len(a) == len(b) and all(x == y or x in "*NT" or (x == "D" and y in ("persistent", "non-persistent")) for x, y in zip(a, b))
+    return len(a) == len(b) and all(x == y or x in ("*", "N", "T") or (x == "D" and y in ("persistent", "non-persistent")) for x, y in zip(a, b))
 
 
 def owner(group, row):

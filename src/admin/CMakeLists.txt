@@ -1,7 +1,7 @@
 ox_module(NAME admin LEVEL 8
-    USES base io io/tls wire metastore client/http auth ledger mledger schema broker move/storage move/ownership move/ownership/balance
+    USES base io io/tls wire wire/records metastore client/http auth ledger mledger schema broker move/storage move/ownership move/ownership/balance
         move/mirror kafka
-    FOLDERS http rest cluster namespace topic kafka mirror stats .
+    FOLDERS http rest cluster namespace topic kafka mirror stats console .
     TEST_USES io/posix sim/place
     PACKAGES jansson)
 
@@ -9,3 +9,13 @@ ox_fuzz(NAME http SOURCE http/http_fuzz.c USES admin)
 
 file(GLOB routes RELATIVE ${CMAKE_SOURCE_DIR} CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/rest/*.json)
 ox_generate(ox_admin SCRIPT tools/restgen.py INPUT spec/rest OUTPUTS rest_routes.h DEPENDS ${routes} tools/tablegen.py)
+
+# Runs on every build, so that a console that was left out appears once Node is there. Unchanged files keep their times.
+set(console_files ${OX_GEN}/gen/console_files.c ${OX_GEN}/gen/console_files.h)
+add_custom_command(OUTPUT console_check BYPRODUCTS ${console_files}
+    COMMAND ${OX_PYTHON} ${CMAKE_SOURCE_DIR}/tools/consolegen.py --embed ${OX_GEN}/gen
+    COMMENT "web console" VERBATIM)
+set_source_files_properties(console_check PROPERTIES SYMBOLIC ON)
+add_custom_target(ox_admin_console DEPENDS console_check)
+add_dependencies(ox_admin ox_admin_console)
+target_sources(ox_admin PRIVATE ${console_files})

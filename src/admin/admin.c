@@ -1,6 +1,7 @@
 // admin.c - connects the HTTP server to the REST routes.
 #include "admin/admin.h"
 
+#include "admin/console/handlers.h"
 #include "admin/rest/access.h"
 #include "admin/rest/warning.h"
 #include "admin/routes.h"
@@ -63,6 +64,7 @@ void ox_admin_drain(struct ox_admin *admin, struct ox_op *op)
 void ox_admin_close(struct ox_admin *admin)
 {
     http_server_close(&admin->http);
+    admin_traffic_stop(admin);
     ox_metric_fini(&admin->turn_longest);
     ox_metric_fini(&admin->turns_slow);
     ox_free(admin);

@@ -4,6 +4,7 @@
 #include "gen/rest_routes.h"
 
 const struct admin_route_table *const admin_route_tables[] = {
+    &admin_console,
     &admin_kafka_groups,
     &admin_auth,
     &admin_mirrors,

@@ -512,6 +512,7 @@ static ox_step start_ready(struct ox_seq *s)
     ox_pulsar_serve(&b->pulsar);
     if (b->kafka_address)
         ox_kafka_serve(&b->kafka);
+    ox_info(b->log, "oxbowd.console", "url=%s/console/", b->web_url);
     ox_info(b->log, "oxbowd.ready", "version=%s pulsar=%s web=%s data=%s ms=%llu kafka=%s", OX_VERSION, b->service_url,
             b->web_url, b->data_dir, (unsigned long long)((ox_now_ns(b->loop) - b->started_ns) / OX_MS),
             b->kafka_address ? b->kafka_address : "off");

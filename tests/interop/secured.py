@@ -65,7 +65,7 @@ class Caller:
                 if response.status not in (302, 307):
                     return Answer(response.status, response.headers, response.read())
                 location = urllib.parse.urlsplit(response.headers["Location"])
-                port, path = location.port, f"{location.path}?{location.query}"
+                port, path = location.port or port, f"{location.path}?{location.query}"
         raise AssertionError(f"{method} {path}: too many redirects")
 
     def must(self, method: str, path: str, body: object = None) -> Answer:

@@ -163,7 +163,7 @@ def test_partitions_by_rest(shared_broker, topic):
 
 
 @pytest.mark.parametrize("method, path, status", [
-    ("GET", "/", 404), ("GET", "/admin/v2/nothing", 404), ("POST", "/metrics", 405), ("GET", "/admin/v2/persistent/public/default/nobody/stats", 404),
+    ("GET", "/nothing", 404), ("GET", "/admin/v2/nothing", 404), ("POST", "/metrics", 405), ("GET", "/admin/v2/persistent/public/default/nobody/stats", 404),
     ("GET", "/admin/v2/persistent/public/default/bad%zz/stats", 400), ("GET", "/" + "a/" * 100, 404), ("GET", "/admin/v2/persistent/public/none", 404),
     ("PUT", "/admin/v2/persistent/public/none/t", 404), ("GET", "/admin/v2/persistent/public/default/%00/stats", 400),
 ])

@@ -32,10 +32,11 @@ def test_route(broker, route, permission):
     assert refused == {role: 401 if role == "anonymous" else 403 for role in set(ROLES) - ENTITLED[permission]}
 
 
-def test_only_probes_are_public_and_routes_between_brokers_are_for_superusers():
+def test_only_probes_and_the_page_are_public_and_routes_between_brokers_are_for_superusers():
     routes = list(verdicts.routes())
     public = {route for _, route, permission in routes if permission == "public"}
-    assert public == {"GET /admin/v2/brokers/health", "GET /admin/v2/brokers/ready"}
+    page = {"GET /", "GET /console", "GET /console/{file}"}
+    assert public == page | {"GET /admin/v2/brokers/health", "GET /admin/v2/brokers/ready"}
     guarded = ("/internal/", "/bookie-clusters", "/ownership", "/mirrors")
     assert {permission for _, route, permission in routes if any(part in route for part in guarded)} == {"superuser"}
 

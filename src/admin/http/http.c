@@ -248,8 +248,10 @@ static bool head_header(struct http_head *h, const char *name, const char *value
         h->accepts_gzip |= header_accepts_gzip(value);
     if (strcasecmp(name, "Origin") == 0)
         h->origin = h->origin ? "null" : value; // two origins count as an unknown one
-    if (strcasecmp(name, "Prefer") == 0)
+    if (strcasecmp(name, "Prefer") == 0) {
         h->metadata_in_body |= strcasecmp(value, "metadata-in-body") == 0;
+        h->no_redirect |= strcasecmp(value, "no-redirect") == 0;
+    }
     if (strcasecmp(name, "Connection") == 0)
         header_connection(h, value);
     return strcasecmp(name, "Host") != 0 || header_host(h, value);

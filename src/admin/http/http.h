@@ -51,6 +51,7 @@ struct http_head {
     const char *host, *origin; // those headers, or NULL
     const char *authorization, *original_principal; // Authorization and X-Original-Principal, or NULL
     bool metadata_in_body;     // "Prefer: metadata-in-body", for the routes that return a message
+    bool no_redirect;          // "Prefer: no-redirect": relay the request to the broker that serves it
     bool has_length;
     bool chunked;
     bool accepts_gzip;

@@ -1,6 +1,8 @@
 // forward.c - sends a part of a request to its owner.
 #include "admin/rest/forward.h"
 
+#include <string.h>
+
 #define FORWARD_PARTITION_NS (30 * OX_SEC)
 #define FORWARD_BUNDLE_NS (300 * OX_SEC) // it may have to load all topics of a bundle
 
@@ -34,4 +36,45 @@ bool admin_forwarded(struct admin_request *r, const struct ox_http_call *call, c
         json_decref(body);
     }
     return !r->answered;
+}
+
+// ---- whole requests
+
+struct relay {
+    struct admin_request *request;
+    struct ox_http_call call;
+    char *broker;
+};
+
+char *admin_dup_target(const struct admin_request *r)
+{
+    return r->head.query ? ox_asprintf("%s?%s", r->head.path, r->head.query) : ox_strdup(r->head.path);
+}
+
+static void relay_done(struct ox_op *op)
+{
+    struct relay *relay = CONTAINER_OF(op, struct relay, call.op);
+    const struct ox_http_call *call = &relay->call;
+    if (op->err || call->status == HTTP_UNAUTHORIZED)
+        admin_fail(relay->request, HTTP_SERVICE_UNAVAILABLE, "broker %s does not answer: %s", relay->broker,
+                   op->err ? ox_err_text(op->err) : "it refuses this broker's credentials");
+    else if (call->body.len)
+        admin_bytes(relay->request, call->status, call->body.data, call->body.len);
+    else
+        admin_empty(relay->request, call->status);
+    ox_http_call_fini(&relay->call);
+    ox_free(relay->broker);
+    ox_free(relay);
+}
+
+void admin_relay(struct admin_request *r, const struct ox_broker_info *to)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *target = admin_dup_target(r);
+    struct relay *relay = ox_malloc(sizeof *relay);
+    relay->request = r;
+    relay->broker = ox_strdup(to->id);
+    relay->call.timeout_ns = strcmp(r->route->method, "GET") == 0 ? FORWARD_PARTITION_NS : FORWARD_BUNDLE_NS;
+    ox_op_init(&relay->call.op, r->admin->shard->loop, relay_done, "admin.relay");
+    ox_owners_http_call(&r->admin->shard->owners, to, &relay->call, r->route->method, target, ox_str_get(&r->body));
 }

@@ -17,5 +17,9 @@ struct admin_part {
 void admin_forward(struct admin_request *r, struct ox_http_call *call, const struct admin_part *part);
 // True if a finished call has succeeded. Otherwise it answers the request with the call's error, naming `what`.
 bool admin_forwarded(struct admin_request *r, const struct ox_http_call *call, const char *what);
+// Has another broker serve a whole request that was authorized here, and answers with its status and body.
+void admin_relay(struct admin_request *r, const struct ox_broker_info *to);
+// The request's path and query, as they were sent. The caller frees the result.
+char *admin_dup_target(const struct admin_request *r);
 
 #endif

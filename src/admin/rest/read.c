@@ -53,6 +53,15 @@ const char *admin_query(struct admin_request *r, const char *name)
     return ox_kv_find(&r->query, name);
 }
 
+bool admin_query_number(struct admin_request *r, const char *name, int64_t min, int64_t max, int64_t *value)
+{
+    const char *text = admin_query(r, name);
+    if (!text || ox_parse_i64(text, min, max, value) == OX_OK)
+        return true;
+    admin_fail(r, HTTP_BAD_REQUEST, "%s must be a whole number from %lld to %lld", name, (long long)min, (long long)max);
+    return false;
+}
+
 bool admin_query_true(struct admin_request *r, const char *name)
 {
     const char *value = admin_query(r, name);

@@ -29,6 +29,7 @@ struct ox_admin {
     uint64_t started_ms; // wall time
     struct ox_metric turn_longest, turns_slow;
     struct admin_metrics *metrics; // a walk for the metrics page, or NULL
+    struct admin_traffic *traffic; // the samples for the console, or NULL
     struct ox_list walks;          // of struct admin_walk: the first one goes on, the others wait
     struct ox_list snapshots;      // of struct metrics_snapshot: pages on their way
 };
@@ -45,6 +46,8 @@ bool admin_query_true(struct admin_request *r, const char *name);
 const char *admin_query(struct admin_request *r, const char *name);
 // Likewise as it was sent, *ret_len bytes; NULL if it has no value.
 const char *admin_query_raw(const struct admin_request *r, const char *name, size_t *ret_len);
+// Reads a whole number from the query, and leaves *value alone if it is absent. False: that was answered with 400.
+bool admin_query_number(struct admin_request *r, const char *name, int64_t min, int64_t max, int64_t *value) OX_CHECKED;
 // Text of a client, decoded as of a form ('+' is a space); as it is where that cannot be. The caller's.
 char *admin_decoded(const char *sent, size_t len);
 // All values of a parameter that may be sent many times, decoded, as members of an object: finding one takes no time. NULL: it was not sent. What is not UTF-8 is left out.

@@ -42,7 +42,7 @@ static bool route_matches(const struct admin_route *route, const struct admin_re
         p += len;
         p += *p == '/';
     }
-    return *p == 0 && r->count > 0;
+    return *p == 0 && *r->head.path == '/';
 }
 
 static bool route_parse_topic(struct admin_request *r, size_t at)
@@ -191,7 +191,7 @@ void admin_unknown(struct admin_request *r, const char *word)
         for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
             const struct admin_route *route = &r->admin->tables[t]->routes[i];
             size_t len = strlen(route->path);
-            if (route->path[len - 1] == '*' || !route_matches(route, r, &match))
+            if (!route_matches(route, r, &match) || route->path[len - 1] == '*')
                 continue;
             route_refuse_method(r, r->route->method, word);
             return;

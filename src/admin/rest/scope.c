@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "admin/rest/forward.h"
 #include "broker/catalog/partitions.h"
 #include "broker/policy/topic_events.h"
 #include "kafka/groups/manage.h"
@@ -25,13 +26,23 @@ static void scope_redirect(struct admin_request *r, const struct ox_broker_info 
     char *used = ox_listeners_dup_name(&r->admin->shard->config.listeners, scheme, r->head.host);
     const char *listener = used ? used : admin_query(r, "listenerName");
     char *url = listener ? ox_listeners_dup_url(&to->listeners, listener, scheme) : NULL;
-    const char *query = r->head.query;
-    char *location = ox_asprintf("%s%s%s%s", url ? url : own, r->head.path, query ? "?" : "", query ? query : "");
+    OX_CLEANUP(ox_free_ptr)
+    char *target = admin_dup_target(r);
+    // A client that cannot reach other brokers repeats its request here.
+    char *location = r->head.no_redirect ? ox_strdup(target) : ox_asprintf("%s%s", url ? url : own, target);
     ox_kv_set(&r->headers, "Location", location);
     admin_fail(r, HTTP_TEMPORARY_REDIRECT, "broker %s serves this request: follow the redirect (curl -L)", to->id);
     ox_free(location);
     ox_free(url);
     ox_free(used);
+}
+
+static void scope_pass_on(struct admin_request *r, const struct ox_broker_info *to)
+{
+    if (r->head.no_redirect)
+        admin_relay(r, to);
+    else
+        scope_redirect(r, to);
 }
 
 // The handler reports a missing namespace, in the words that clients expect of its route.
@@ -43,7 +54,7 @@ static void scope_found(struct ox_op *op)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "no owner was found in namespace %s: %s", r->owned_ns,
                    op->err == OX_E_NOT_OWNER ? "no live broker may take the bundle" : ox_err_text(op->err));
     else if (c->lookup.owner.state == OX_OWNER_REMOTE)
-        scope_redirect(r, &c->lookup.owner.broker);
+        scope_pass_on(r, &c->lookup.owner.broker);
     else
         r->route->handler(r);
     ox_owner_lookup_fini(&c->lookup);
@@ -118,7 +129,7 @@ static void scope_broker(struct admin_request *r)
     if (!id || !*id || strcmp(id, ox_owners_self(owners).id) == 0)
         r->route->handler(r);
     else if (ox_owners_find_broker(owners, id, &broker))
-        scope_redirect(r, &broker);
+        scope_pass_on(r, &broker);
     else
         admin_fail(r, HTTP_NOT_FOUND, "Broker id '%s' not found in available brokers.", id);
 }
@@ -132,7 +143,7 @@ static void scope_leader(struct admin_request *r)
     else if (strcmp(leader.id, ox_owners_self(owners).id) == 0)
         r->route->handler(r);
     else
-        scope_redirect(r, &leader);
+        scope_pass_on(r, &leader);
 }
 
 static void scope_group(struct admin_request *r)

@@ -1,0 +1,24 @@
+// handlers.h - the handlers of spec/rest/console.json. docs/console.md describes their parameters and responses.
+#ifndef ADMIN_CONSOLE_HANDLERS_H
+#define ADMIN_CONSOLE_HANDLERS_H
+
+#include "admin/rest/request.h"
+
+// Answers with a page of a namespace's topics.
+void admin_search_topics(struct admin_request *r);
+// Answers with a page of a topic's messages.
+void admin_browse(struct admin_request *r);
+// Publishes the message in the body, and answers when it is stored.
+void admin_publish(struct admin_request *r);
+// Answers with the effect that a reset to a time would have.
+void admin_preview_reset(struct admin_request *r);
+// Answers with the load of this broker's bundles and of its busiest topics.
+void admin_load_summary(struct admin_request *r);
+// Answers with this broker's share of the load of the topics in the query.
+void admin_load_of_topics(struct admin_request *r);
+// Answers with this broker's traffic samples, and starts or prolongs the sampling.
+void admin_traffic_samples(struct admin_request *r);
+// Ends the sampling, if it runs, and frees the samples.
+void admin_traffic_stop(struct ox_admin *admin);
+
+#endif

@@ -1,0 +1,128 @@
+// load.c - the current load of topics and bundles on this broker. No topic is loaded for it.
+#include <string.h>
+
+#include "admin/console/handlers.h"
+#include "admin/rest/walk.h"
+
+#define LOAD_BUSIEST 20u
+#define LOAD_PARTITIONS_MAX 20000
+#define LOAD_SECONDS_MIN 5.0
+
+// Topic statistics give the rate of the last whole interval, which is 0 during a topic's first minute. This is the rate
+// of the current interval, filled up from the last one while it is short.
+static double load_rate(const struct ox_topic *t, uint64_t current, double last_per_s)
+{
+    uint64_t since_ns = OX_MAX(t->shard->stats.tick_ns, t->loaded_ns);
+    double seconds = (double)(ox_now_ns(t->shard->loop) - since_ns) / OX_SEC;
+    double span = OX_MAX(seconds, LOAD_SECONDS_MIN);
+    return ((double)current + last_per_s * (span - seconds)) / span;
+}
+
+static double load_member(const json_t *load, const char *name)
+{
+    return json_number_value(json_object_get(load, name));
+}
+
+static void load_add(json_t *load, const struct ox_topic *t)
+{
+    struct ox_topic_stats stats;
+    ox_topic_stats(t, &stats);
+    const struct {
+        const char *name;
+        double value;
+    } figures[] = {
+        {"topics", 1},
+        {"messagesIn", load_rate(t, t->in.messages - t->in.mark_messages, t->in.messages_per_s)},
+        {"messagesOut", load_rate(t, t->out.messages - t->out.mark_messages, t->out.messages_per_s)},
+        {"bytesIn", load_rate(t, t->in.bytes - t->in.mark_bytes, t->in.bytes_per_s)},
+        {"bytesOut", load_rate(t, t->out.bytes - t->out.mark_bytes, t->out.bytes_per_s)},
+        {"backlog", (double)stats.backlog_entries},
+        {"storageBytes", (double)stats.storage_bytes},
+    };
+    for (size_t i = 0; i < OX_COUNT(figures); i++)
+        json_object_set_new(load, figures[i].name, json_real(load_member(load, figures[i].name) + figures[i].value));
+}
+
+// ---- bundles and the busiest topics
+
+static double load_weight(const json_t *load)
+{
+    return load_member(load, "bytesIn") + load_member(load, "bytesOut");
+}
+
+static void load_rank(json_t *busiest, const struct ox_topic *t)
+{
+    json_auto_t *load = json_pack("{s:s}", "name", t->name.full);
+    load_add(load, t);
+    size_t at = json_array_size(busiest);
+    while (at > 0 && load_weight(load) > load_weight(json_array_get(busiest, at - 1)))
+        at--;
+    if (load_weight(load) > 0)
+        json_array_insert(busiest, at, load);
+    json_array_remove(busiest, LOAD_BUSIEST);
+}
+
+static void load_visit(struct admin_walk *w, struct walk_bundle *bundle, const struct ox_topic *t)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("%s/%s", t->name.ns, bundle->name);
+    load_add(admin_object_under(json_object_get(w->result, "bundles"), name), t);
+    if (!t->is_system && (t->in.entries || t->out.entries))
+        load_rank(json_object_get(w->result, "busiest"), t);
+}
+
+static void load_answer(struct admin_walk *w)
+{
+    admin_json(w->request, HTTP_OK, json_incref(w->result));
+}
+
+void admin_load_summary(struct admin_request *r)
+{
+    struct admin_walk *w = walk_new(r, load_answer);
+    json_decref(w->result);
+    w->result = json_pack("{s:{}, s:[]}", "bundles", "busiest");
+    w->visit = load_visit;
+    walk_start(w);
+}
+
+// ---- named topics
+
+static void load_add_partitions(struct ox_shard *sh, json_t *loads, const char *topic, json_int_t partitions)
+{
+    for (json_int_t i = 0; i < OX_MAX(partitions, 1); i++) {
+        OX_CLEANUP(ox_free_ptr)
+        char *name = partitions ? ox_asprintf("%s-partition-%lld", topic, i) : ox_strdup(topic);
+        const struct ox_topic *t = ox_topic_find(sh, name);
+        if (t && t->state == OX_TOPIC_OPEN)
+            load_add(admin_object_under(loads, topic), t);
+    }
+}
+
+// Adds "NAME:PARTITIONS", and takes its partitions from *room. False if it is malformed or does not fit.
+static bool load_add_named(struct ox_shard *sh, json_t *loads, const char *text, int64_t *room)
+{
+    const char *colon = strrchr(text, ':');
+    int64_t partitions;
+    if (!colon || ox_parse_i64(colon + 1, 0, *room, &partitions) != OX_OK)
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = ox_strndup(text, (size_t)(colon - text));
+    load_add_partitions(sh, loads, topic, partitions);
+    *room -= partitions;
+    return true;
+}
+
+void admin_load_of_topics(struct admin_request *r)
+{
+    json_auto_t *topics = admin_query_set(r, "topic");
+    json_auto_t *loads = json_object();
+    int64_t room = LOAD_PARTITIONS_MAX;
+    for (void *it = json_object_iter(topics); it; it = json_object_iter_next(topics, it)) {
+        if (!load_add_named(r->admin->shard, loads, json_object_iter_key(it), &room)) {
+            admin_fail(r, HTTP_BAD_REQUEST, "topic must be NAME:PARTITIONS, with at most %d partitions in total",
+                       LOAD_PARTITIONS_MAX);
+            return;
+        }
+    }
+    admin_json(r, HTTP_OK, json_incref(loads));
+}

@@ -1,0 +1,118 @@
+// message.c - reads every entry as a Kafka record batch, since Pulsar entries already have a translation to that.
+#include "admin/console/message.h"
+
+#include <string.h>
+
+#include "base/encoding/base64.h"
+#include "base/mem.h"
+#include "wire/records/entry.h"
+
+#define MESSAGE_FIELD_BYTES_MAX 1024u // of a key, and of a header's name and value
+#define MESSAGE_HEADERS_MAX 64u
+
+struct decoded {
+    struct ox_pos pos;
+    struct ox_kentry entry;
+    struct ox_kbatch batch;
+    struct ox_span records;
+};
+
+static bool span_contains(struct ox_span span, const char *text)
+{
+    return span.data && memmem(span.data, span.len, text, strlen(text));
+}
+
+static bool message_matches(const struct ox_krecord *record, const char *filter)
+{
+    if (!filter || !*filter || span_contains(record->key, filter) || span_contains(record->value, filter))
+        return true;
+    for (struct ox_span rest = record->headers, name, value; ox_krecord_next_header(&rest, &name, &value);)
+        if (span_contains(name, filter) || span_contains(value, filter))
+            return true;
+    return false;
+}
+
+static json_t *span_json(struct ox_span span, size_t bytes_max)
+{
+    if (!span.data)
+        return json_null();
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_base64_encode(&text, span.data, OX_MIN(span.len, bytes_max));
+    return json_pack("{s:s, s:I}", "base64", ox_str_get(&text), "size", (json_int_t)span.len);
+}
+
+static json_t *message_headers(struct ox_span rest)
+{
+    json_t *list = json_array();
+    struct ox_span name, value;
+    while (json_array_size(list) < MESSAGE_HEADERS_MAX && ox_krecord_next_header(&rest, &name, &value))
+        json_array_append_new(list, json_pack("{s:o, s:o}", "name", span_json(name, MESSAGE_FIELD_BYTES_MAX), "value",
+                                              span_json(value, MESSAGE_FIELD_BYTES_MAX)));
+    return list;
+}
+
+static void message_add_origin(json_t *message, const struct ox_message_meta *meta)
+{
+    json_object_set_new(message, "producer", span_json(meta->producer_name, MESSAGE_FIELD_BYTES_MAX));
+    uint64_t version = 0;
+    if (meta->schema_version.len != sizeof version)
+        return;
+    for (size_t i = 0; i < sizeof version; i++)
+        version = version << 8 | meta->schema_version.data[i];
+    json_object_set_new(message, "schemaVersion", json_integer((json_int_t)version));
+}
+
+static int64_t message_offset(const struct decoded *d, const struct ox_krecord *record)
+{
+    return (int64_t)((uint64_t)d->batch.base_offset + (uint64_t)record->offset_delta);
+}
+
+static json_t *message_json(const struct decoded *d, const struct ox_krecord *record, size_t value_bytes)
+{
+    json_t *message =
+        json_pack("{s:o, s:I, s:I, s:o, s:o, s:o, s:i}", "id",
+                  json_sprintf("%lld:%lld:%d", OX_POS_ARG(d->pos), record->offset_delta), "publishedAt",
+                  (json_int_t)d->entry.published_ms, "timestamp", (json_int_t)record->timestamp, "key",
+                  span_json(record->key, MESSAGE_FIELD_BYTES_MAX), "value", span_json(record->value, value_bytes),
+                  "headers", message_headers(record->headers), "headerCount", record->header_count);
+    if (d->entry.is_batch) {
+        json_object_set_new(message, "offset", json_integer(message_offset(d, record)));
+        json_object_set_new(message, "transactional", json_boolean(d->batch.attributes & OX_KBATCH_TRANSACTIONAL));
+    } else if (d->entry.is_readable) {
+        message_add_origin(message, &d->entry.meta);
+    }
+    return message;
+}
+
+// Records can only be read forwards, so a ring keeps the last matches.
+static void messages_select(json_t *list, const struct decoded *d, const struct admin_selection *selection)
+{
+    struct ox_krecord ring[ADMIN_MESSAGES_MAX], record;
+    size_t matches = 0;
+    for (struct ox_span rest = d->records; ox_krecord_next(&d->batch, &rest, &record);) {
+        bool deleted = d->entry.is_batch && message_offset(d, &record) < selection->start_offset;
+        if (!deleted && record.offset_delta < selection->below && message_matches(&record, selection->filter))
+            ring[matches++ % OX_COUNT(ring)] = record;
+    }
+    for (size_t i = 1; i <= OX_MIN(matches, selection->limit); i++)
+        json_array_append_new(list, message_json(d, &ring[(matches - i) % OX_COUNT(ring)], selection->value_bytes));
+}
+
+size_t admin_messages_add(json_t *list, const struct ox_entry *entry, const struct admin_selection *selection)
+{
+    struct decoded d = {.pos = entry->pos};
+    struct ox_inflater inflater = {0};
+    ox_kentry_parse(entry->data, &d.entry);
+    struct ox_buf bytes = ox_kentry_to_kafka(&d.entry, 0);
+    if (ox_kbatch_parse(ox_span_of_buf(bytes), &d.batch) || ox_kbatch_inflate(&d.batch, &inflater, &d.records)) {
+        struct ox_krecord raw = {.value = ox_span_of_buf(bytes)}; // shown as stored, rather than hidden
+        if (selection->below > 0 && message_matches(&raw, selection->filter))
+            json_array_append_new(list, message_json(&d, &raw, selection->value_bytes));
+    } else if (!(d.batch.attributes & OX_KBATCH_CONTROL)) {
+        messages_select(list, &d, selection);
+    }
+    ox_inflater_fini(&inflater);
+    ox_buf_unref(&bytes);
+    return OX_MAX(d.records.len, (size_t)entry->data.len);
+}

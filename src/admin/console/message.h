@@ -1,0 +1,23 @@
+// message.h - the messages of one entry as JSON, whichever protocol wrote it.
+#ifndef ADMIN_CONSOLE_MESSAGE_H
+#define ADMIN_CONSOLE_MESSAGE_H
+
+#include <jansson.h>
+
+#include "broker/core/topic.h"
+
+#define ADMIN_MESSAGES_MAX 200
+
+// Which messages of an entry are wanted.
+struct admin_selection {
+    const char *filter;   // bytes that the key, the value or a header must contain, or NULL
+    int64_t below;        // only batch indexes below this one
+    int64_t start_offset; // Kafka records below this offset have been deleted
+    size_t limit;         // only the last ones, from 1 to ADMIN_MESSAGES_MAX
+    size_t value_bytes;   // longer values are cut
+};
+
+// Appends the selected messages to `list`, the last first. Markers hold none. Returns the number of bytes decoded.
+size_t admin_messages_add(json_t *list, const struct ox_entry *entry, const struct admin_selection *selection);
+
+#endif

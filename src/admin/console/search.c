@@ -1,0 +1,169 @@
+// search.c - a page of a namespace's persistent topics. One pass over the metadata keeps the first matches after a
+// name, so no topic is loaded and the whole list is never sorted.
+#include <string.h>
+
+#include "admin/console/handlers.h"
+#include "broker/catalog/partitions.h"
+#include "broker/core/namespaces.h"
+
+#define SEARCH_LIMIT_DEFAULT 50
+#define SEARCH_LIMIT_MAX 500
+#define SEARCH_NAMES_A_TURN 2048u
+
+struct search {
+    struct ox_seq seq;
+    struct admin_pause pause;
+    struct admin_request *request;
+    const char *text, *after;
+    size_t limit;
+    bool partitioned; // the pass over the partitioned topics, which is the second
+    struct ox_namespace_get namespace;
+    struct ox_meta_children children;
+    struct ox_partitions_get partitions;
+    struct ox_topic_name name;
+    size_t at;                        // in `children`
+    size_t total, offset;             // all matches, and those before the page
+    char *page[SEARCH_LIMIT_MAX + 1]; // local names, sorted
+    size_t count;
+    json_t *rows;
+};
+
+static ox_step search_list(struct ox_seq *s);
+static ox_step search_next_row(struct ox_seq *s);
+
+static struct search *search_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct search, seq);
+}
+
+static bool search_parse(struct search *q, const char *local)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *full = ox_asprintf("persistent://%s/%s", q->request->ns, local);
+    ox_topic_name_fini(&q->name);
+    q->name = (struct ox_topic_name){0};
+    return ox_topic_name_parse(&q->name, full) == OX_OK;
+}
+
+// Partitions and system topics are not listed. Parsing is slow, and most names need none.
+static bool search_hides(struct search *q, const char *local)
+{
+    if (!strstr(local, "-partition-") && !strstr(local, "__"))
+        return false;
+    return !search_parse(q, local) || q->name.partition >= 0 || ox_topic_name_is_system(&q->name);
+}
+
+static void search_keep(struct search *q, const char *local)
+{
+    q->total++;
+    if (q->after && strcmp(local, q->after) <= 0) {
+        q->offset++;
+        return;
+    }
+    size_t at = q->count++;
+    for (; at > 0 && strcmp(local, q->page[at - 1]) < 0; at--)
+        q->page[at] = q->page[at - 1];
+    q->page[at] = ox_strdup(local);
+    if (q->count > q->limit)
+        ox_free(q->page[--q->count]);
+}
+
+static ox_step search_add_row(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    const char *local = q->page[json_array_size(q->rows)];
+    json_array_append_new(q->rows, json_pack("{s:o, s:I}", "name", admin_string(local, strlen(local)), "partitions",
+                                             (json_int_t)q->partitions.partitions));
+    return OX_GOTO(s, search_next_row);
+}
+
+static ox_step search_next_row(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    size_t row = json_array_size(q->rows);
+    if (row == q->count)
+        return OX_FINISH(s, OX_OK);
+    q->partitions = (struct ox_partitions_get){0};
+    if (!search_parse(q, q->page[row]))
+        return OX_GOTO(s, search_add_row);
+    ox_seq_bind(s, &q->partitions.op, "partitions.get");
+    ox_partitions_get(q->request->admin->shard, &q->partitions, &q->name);
+    return OX_WAIT(s, search_add_row);
+}
+
+static ox_step search_scan(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    struct ox_str local = {0};
+    for (size_t end = OX_MIN(q->children.count, q->at + SEARCH_NAMES_A_TURN); q->at < end; q->at++) {
+        ox_str_truncate(&local, 0);
+        if (ox_name_decode(&local, q->children.names[q->at]) == OX_OK &&
+            (!q->text || strcasestr(ox_str_get(&local), q->text)) && !search_hides(q, ox_str_get(&local)))
+            search_keep(q, ox_str_get(&local));
+    }
+    ox_str_fini(&local);
+    if (q->at < q->children.count)
+        return admin_rest(&q->pause, s, search_scan, "search_scan");
+    ox_meta_names_free(q->children.names, q->children.count);
+    if (q->partitioned)
+        return admin_rest(&q->pause, s, search_next_row, "search_next_row");
+    q->partitioned = true;
+    return admin_rest(&q->pause, s, search_list, "search_list");
+}
+
+static ox_step search_list(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    OX_CLEANUP(ox_free_ptr)
+    char *path =
+        ox_asprintf("%s/%s/persistent", q->partitioned ? "/admin/partitioned-topics" : "/managed-ledgers", q->request->ns);
+    q->at = 0;
+    q->children = (struct ox_meta_children){0};
+    ox_seq_bind(s, &q->children.op, "topics.children");
+    ox_meta_children(q->request->admin->shard->meta, &q->children, path);
+    return OX_WAIT(s, search_scan);
+}
+
+static ox_step search_start(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    ox_seq_bind(s, &q->namespace.op, "namespace.get");
+    ox_namespace_get(q->request->admin->shard, &q->namespace, q->request->ns);
+    return OX_WAIT(s, search_list);
+}
+
+static void search_done(struct ox_seq *s, enum ox_err err)
+{
+    struct search *q = search_of(s);
+    if (err)
+        admin_error(q->request, err, q->request->ns, NULL);
+    else
+        admin_json(q->request, HTTP_OK,
+                   json_pack("{s:I, s:I, s:O}", "total", (json_int_t)q->total, "offset", (json_int_t)q->offset,
+                             "topics", q->rows));
+    for (size_t i = 0; i < q->count; i++)
+        ox_free(q->page[i]);
+    ox_topic_name_fini(&q->name);
+    json_decref(q->rows);
+    ox_free(q);
+}
+
+void admin_search_topics(struct admin_request *r)
+{
+    int64_t limit = SEARCH_LIMIT_DEFAULT;
+    if (!admin_query_number(r, "limit", 1, SEARCH_LIMIT_MAX, &limit))
+        return;
+    struct search *q = ox_malloc(sizeof *q);
+    q->request = r;
+    q->text = admin_query(r, "search");
+    q->after = admin_query(r, "after");
+    q->limit = (size_t)limit;
+    q->rows = json_array();
+    ox_seq_start(&q->seq, r->admin->shard->loop, "admin.search", search_start, search_done);
+}
