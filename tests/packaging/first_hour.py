@@ -80,6 +80,11 @@ class Hour:
         self.check("stat -c %U /proc/$(systemctl show -P MainPID oxbowd)", r"^oxbow")
         self.check("stat -c '%a %U:%G' /var/lib/oxbow /etc/oxbow /etc/oxbow/oxbowd.conf", r"750 oxbow:oxbow\n750 root:oxbow\n640 root:oxbow")
 
+    def console(self):
+        """The installed broker serves the web console on a machine without the checkout or Node."""
+        self.check("curl -fsSL http://127.0.0.1:8080/", "/console/console.js")
+        self.check("curl -fsS --compressed http://127.0.0.1:8080/console/console.js | grep -o 'Busiest topics'", "Busiest")
+
     def another_disk(self):
         """As docs/operating.md says: a folder elsewhere is refused until the unit allows it."""
         register = "oxbowctl bookie-clusters register big --metadata-service-uri embedded:/disk2/oxbow"
@@ -121,6 +126,7 @@ def main():
         for command in commands(section("Install")):
             hour.type(command)
         hour.service()
+        hour.console()
         hour.another_disk()
         hour.crash()
         hour.upgrade()
