@@ -160,6 +160,7 @@ static void test_ago_is_a_point_in_time(void **state)
     assert_true(then >= before && then <= (int64_t)time(NULL));
     json_decref(value);
     EXPECT(((const struct sent[]){{ago, "-1", NULL}, {ago, "soon", NULL}, {ago, "3000y", NULL}}));
+    EXPECT(((const struct sent[]){{ago, "@1700000000", "1700000000000"}, {ago, "@1700000000000", NULL}}));
 }
 
 static void test_places_fill_names(void **state)
