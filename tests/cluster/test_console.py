@@ -204,6 +204,7 @@ def test_topics_are_searched_browsed_and_reset(alone, console):
     console.press("Reset", console.card("Kafka groups"))
     console.shows("skips 0 records and replays 30 records", console.dialog)
     console.snapshot("topic-reset")
+    shell(console.command().replace(" --execute", ""))
     console.submit("billing")
     assert log.committed("billing") == 0
     backlog = alone.stats("orders-partition-0")["subscriptions"]["audit"]["msgBacklog"]

@@ -4,7 +4,6 @@ import base64
 import contextlib
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import urllib.parse
@@ -73,6 +72,12 @@ def test_a_long_search_continues_where_it_stopped(api):
     bulk.publish(api.server.port, "long", 2500)
     assert api.must("GET", f"{topic_path('long')}/messages?filter=needle").json()["entriesRead"] == 2000
     assert browse(api, "long", filter="needle") == ["needle"]
+
+
+def test_entries_that_fail_to_decompress_count_against_the_limit(api):
+    api.must("PUT", f"{topic_path('bomb')}/subscription/s")
+    bulk.publish(api.server.port, "bomb", 10, compression=3, uncompressed_size=8 << 20)
+    assert api.must("GET", f"{topic_path('bomb')}/messages").json()["entriesRead"] == 2
 
 
 def test_deleted_records_are_hidden(api):
@@ -172,8 +177,7 @@ def test_a_running_publish_keeps_its_producer_name(broker, cluster_a):
     with ThreadPoolExecutor(1) as pool, api.connect() as rival:
         with contextlib.ExitStack() as frozen:
             for bookie in cluster_a.bookies:
-                bookie.process.send_signal(signal.SIGSTOP)
-                frozen.callback(bookie.process.send_signal, signal.SIGCONT)
+                frozen.callback(bookie.freeze().thaw)
             publish = pool.submit(api.must, "POST", f"{PLAIN_TOPIC}/messages", {"value": "1"})
             name = until(lambda: broker.stats("plain")["publishers"], "its producer")[0]["producerName"]
             rival.send("producer", topic="plain", producer_name=name, producer_id=0, request_id=1)

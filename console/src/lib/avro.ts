@@ -15,6 +15,7 @@ interface Definition {
 
 /** A few bytes can describe billions of nulls, or endless nesting. */
 const VALUES_MAX = 50_000;
+const NAME_CHARACTERS_PER_VALUE = 20;
 const DEPTH_MAX = 100;
 
 const qualify = (name: string, scope: string) => (name.includes(".") || !scope ? name : `${scope}.${name}`);
@@ -48,9 +49,9 @@ class Decoder {
     switch (type.type) {
       case "record":
       case "error":
-        return Object.fromEntries((type.fields ?? []).map((field) => [field.name, next(field.type)]));
+        return Object.fromEntries((type.fields ?? []).map((field) => [this.counted(field.name), next(field.type)]));
       case "enum":
-        return type.symbols?.[this.int()] ?? next(undefined);
+        return this.counted(type.symbols?.[this.int()]) ?? next(undefined);
       case "array":
         return this.blocks(() => next(type.items));
       case "map":
@@ -60,6 +61,12 @@ class Decoder {
       default:
         return next(type.type);
     }
+  }
+
+  /** The schema's names are repeated in the result, so long ones count against its limit. */
+  private counted(name?: string) {
+    this.values += (name?.length ?? 0) / NAME_CHARACTERS_PER_VALUE;
+    return name;
   }
 
   private primitive(name: string): unknown {

@@ -41,7 +41,7 @@ export function shellLine(command: string[]): string {
   const escaped = (character: string) => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
   const quote = (word: string) =>
     /[^ -~\u0080-\uffff]|'/.test(word) ? `$'${word.replace(/[^ -~\u0080-\uffff]|['\\]/g, escaped)}'` : `'${word}'`;
-  return command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : quote(word))).join(" ");
+  return command.map((word) => (/^(?!=)[\w@%+=:,./-]+$/.test(word) ? word : quote(word))).join(" ");
 }
 
 export function sum<T>(items: T[], figure: (item: T) => number): number {

@@ -1,7 +1,7 @@
 // The dialogs of the storage view.
 import { useState } from "preact/hooks";
 import { path, send } from "../api/client";
-import { getPrecheck, type Precheck } from "../api/storage";
+import { getPrecheck, getStorageStatus, type Precheck } from "../api/storage";
 import { words } from "../lib/format";
 import { ONCE, type Polled, usePoll } from "../lib/poll";
 import { Action } from "../ui/action";
@@ -134,14 +134,12 @@ export function PauseOrResume({ verb }: { verb: "pause" | "resume" }) {
 }
 
 export function RollBack({ name }: Named) {
+  async function rollBack() {
+    if ((await getStorageStatus()).previous !== name) throw new Error("Another switch has started in the meantime.");
+    await send("POST", `${NOUN}/rollback`);
+  }
   return (
-    <Action
-      title={`Roll back to ${name}`}
-      verb="Roll back"
-      confirm={name}
-      command={[NOUN, "rollback"]}
-      run={post("rollback")}
-    >
+    <Action title={`Roll back to ${name}`} verb="Roll back" confirm={name} command={[NOUN, "rollback"]} run={rollBack}>
       <p>It becomes the active cluster again. Messages written since the switch stay readable.</p>
     </Action>
   );

@@ -105,8 +105,11 @@ size_t admin_messages_add(json_t *list, const struct ox_entry *entry, const stru
     struct ox_inflater inflater = {0};
     ox_kentry_parse(entry->data, &d.entry);
     struct ox_buf bytes = ox_kentry_to_kafka(&d.entry, 0);
+    // Decompression is work even if its result turns out to be unreadable.
+    size_t work = !d.entry.is_batch && d.entry.is_readable ? d.entry.meta.uncompressed_size : 0;
     if (ox_kbatch_parse(ox_span_of_buf(bytes), &d.batch) || ox_kbatch_inflate(&d.batch, &inflater, &d.records)) {
         struct ox_krecord raw = {.value = ox_span_of_buf(bytes)}; // shown as stored, rather than hidden
+        work = OX_KBATCH_PLAIN_BYTES_MAX;
         if (selection->below > 0 && message_matches(&raw, selection->filter))
             json_array_append_new(list, message_json(&d, &raw, selection->value_bytes));
     } else if (!(d.batch.attributes & OX_KBATCH_CONTROL)) {
@@ -114,5 +117,6 @@ size_t admin_messages_add(json_t *list, const struct ox_entry *entry, const stru
     }
     ox_inflater_fini(&inflater);
     ox_buf_unref(&bytes);
-    return OX_MAX(d.records.len, (size_t)entry->data.len);
+    work = OX_MAX(work, d.records.len);
+    return OX_MAX(work, (size_t)entry->data.len);
 }

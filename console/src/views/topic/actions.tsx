@@ -103,13 +103,20 @@ function Reset({ name, amount, preview, command, run, children }: ResetProps) {
 
 export function ResetSubscription({ topic, name }: { topic: Topic; name: string }) {
   const base = subscriptionPath(topic, name);
-  const age = (time: number) => `${Math.max(Math.round((Date.now() - time) / 1000), 0)}s`;
   return (
     <Reset
       name={name}
       amount={(count) => plural(count, "entry", "entries")}
       preview={(time) => get(`${base}/reset-preview/${time}`)}
-      command={(time) => ["topics", "reset-cursor", fullName(topic), "--subscription", name, "--time", age(time)]}
+      command={(time) => [
+        "topics",
+        "reset-cursor",
+        fullName(topic),
+        "--subscription",
+        name,
+        "--time",
+        `@${time / 1000}`,
+      ]}
       run={(time) => send("POST", `${base}/resetcursor/${time}`)}
     >
       Its consumers reconnect and continue from this time. An entry is one message or one batch.
@@ -130,7 +137,16 @@ export function ResetGroup({ topic, name }: { topic: Topic; name: string }) {
     };
   }
 
-  const command = ["groups", "reset-offsets", name, "--topic", kafkaName(topic), "--execute", "--to-datetime"];
+  const command = [
+    "groups",
+    "reset-offsets",
+    "--group",
+    name,
+    "--topic",
+    kafkaName(topic),
+    "--execute",
+    "--to-datetime",
+  ];
   return (
     <Reset
       name={name}
