@@ -50,7 +50,7 @@ static json_t *partition_json(const struct oxk_mirror_record_row *row, enum ox_m
         {"divergentFrom", row->divergent_from},
         {"divergentTo", row->divergent_to},
     };
-    json_t *out = json_pack("{s:i, s:s, s:o, s:b}", "partition", row->partition, "state", ox_mirror_state_name(state),
+    json_t *out = json_pack("{s:i, s:s, s:o, s:b}", "partition", row->partition, "state", ox_mirror_state_name((int)state),
                             "error", mirror_json_text(row->error), "retrying", *row->error && !row->failed);
     for (size_t i = 0; i < OX_COUNT(numbers); i++)
         json_object_set_new(out, numbers[i].name, json_integer(numbers[i].value));
@@ -100,8 +100,8 @@ static json_t *topic_json(const struct mirror *mirror, const struct mirror_reque
     }
     return json_pack("{s:s, s:s, s:i, s:s, s:b, s:o, s:I, s:o*}", "name", t->name, "id",
                      ox_kafka_uuid_format(t->id).text, "partitionCount", t->partitions, "state",
-                     ox_mirror_state_name(state), "paused", t->paused, "error", mirror_json_text(error), "failedOverAt",
-                     (json_int_t)(t->failed_over_ms ? t->failed_over_ms : -1), "partitions", partitions);
+                     ox_mirror_state_name((int)state), "paused", t->paused, "error", mirror_json_text(error),
+                     "failedOverAt", (json_int_t)(t->failed_over_ms ? t->failed_over_ms : -1), "partitions", partitions);
 }
 
 static json_t *mirror_json(const struct mirror *mirror, const struct mirror_request *rows)
