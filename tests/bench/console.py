@@ -1,6 +1,6 @@
 """The web console's size, its effect on publish p99, and the time to list and search many topics.
 
-The console runs in Chromium at the lowest priority, since an operator's browser does not share the broker's CPU.
+The console runs in Chromium at a lower priority, since an operator's browser does not share the broker's CPU.
 """
 
 import argparse
@@ -46,7 +46,7 @@ def latency(report: Report, broker: Broker, rounds: int, seconds: int) -> None:
     broker.rest("PUT", f"{topic_path('load')}/subscription/keep")
     with ThreadPoolExecutor(1) as publisher:
         publisher.submit(publish_p99, broker, 1).result()  # this thread keeps the normal priority
-        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+        os.nice(5)
         with chromium() as browser:
             console = Console(browser)
             for _ in range(rounds):
