@@ -25,7 +25,7 @@ from report import Report  # noqa: E402
 CONNECTIONS = 32
 VIEWS = {
     "overview": ("overview", {}, "Busiest topics"),
-    "live tail": ("topic", {"name": "load", "live": 1}, "Published"),
+    "live tail": ("topic", {"name": "load-0", "live": 1}, "Published"),
 }
 
 
@@ -43,7 +43,7 @@ def publish_p99(broker: Broker, seconds: int) -> float:
 
 def latency(report: Report, broker: Broker, rounds: int, seconds: int) -> None:
     results: dict[str, list[float]] = {name: [] for name in ("closed", *VIEWS)}
-    broker.rest("PUT", f"{topic_path('load')}/subscription/keep")
+    broker.rest("PUT", f"{topic_path('load-0')}/subscription/keep")
     with ThreadPoolExecutor(1) as publisher:
         publisher.submit(publish_p99, broker, 1).result()  # this thread keeps the normal priority
         os.nice(5)
