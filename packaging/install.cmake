@@ -55,6 +55,8 @@ put(${share}/oxbow ${source}/packaging/monitoring/alerts.yml ${source}/packaging
 put(${doc} ${source}/README.md)
 file(GLOB documents ${source}/docs/*.md)
 put(${doc}/docs ${documents})
+file(GLOB images ${source}/docs/images/*)
+put(${doc}/docs/images ${images})
 
 # The configuration is the operator's: one that is there stays, and what it began as lies in share for comparison.
 put(${share}/oxbow ${build}/oxbowd.conf)
