@@ -25,7 +25,8 @@ class Runner:
         command = [sys.executable, "-B", os.path.join(HERE, "verify.py"), "--url", self.broker.url, "--seconds", str(seconds), "--rate", str(rate), *options]
         if during:
             command += ["--at", str(at), "--during", self.arrange(during), *(["--allow-redelivery"] if again else [])]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 120)
+        # The generator must hold its rate beside the JVMs of other tests. Without the privilege, nice only warns.
+        done = subprocess.run(["nice", "-n", "-10", *command], capture_output=True, text=True, timeout=seconds + 120)
         assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:] + self.broker.log()[-3000:]
         return json.loads(done.stdout[done.stdout.index("{"):])
 

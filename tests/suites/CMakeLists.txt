@@ -1,4 +1,4 @@
-# The clients' own suites against oxbowd. What registries serve runs with the other tests; the Python client's suite comes from a repository, and
+# The clients' own suites against oxbowd. The Rust client takes minutes to compile, the Python client's suite comes from a repository, and
 # some tests of the Go client's wait for minutes: soak.
 function(suite_test name timeout)
     cmake_parse_arguments(arg "SOAK" "SUITE;LOCK" "" ${ARGN})
@@ -21,12 +21,12 @@ function(suite_test name timeout)
 endfunction()
 suite_test(go 1500)
 suite_test(go_admin 900)
-suite_test(rust 600)
+suite_test(rust 900 SOAK)
 suite_test(python 1500 SOAK)
 suite_test(go_long 1800 SOAK SUITE go)
 suite_test(franz_go 1500 LOCK kafka_suite_ports)
 suite_test(franz_go_long 1800 SOAK SUITE franz_go LOCK kafka_suite_ports)
 suite_test(sarama 2400 SOAK LOCK kafka_suite_ports)
 if(TEST suites.go) # they run one after another and mostly wait, so they start early
-    set_tests_properties(suites.go suites.go_admin suites.rust PROPERTIES COST 500)
+    set_tests_properties(suites.go suites.go_admin PROPERTIES COST 500)
 endif()
