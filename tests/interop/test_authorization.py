@@ -168,6 +168,11 @@ def test_changes_and_refusals_are_logged_with_the_role(broker, ns):
     assert f'role="owner" operation="PUT" object="/admin/v2/namespaces/{ns}" outcome="204"' in broker.log()
 
 
+def test_whoami_names_the_role(broker):
+    words = [BUILD / "oxbowctl", "--url", broker.web_url, "--token", token("alice"), "auth", "whoami"]
+    assert "alice" in subprocess.check_output(words, text=True)
+
+
 def test_explain_names_the_rule(broker, root, ns):
     def explain(*words):
         ctl = [BUILD / "oxbowctl", "--url", broker.web_url, "--token", token("root")]

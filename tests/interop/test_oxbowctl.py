@@ -231,8 +231,19 @@ FRUITLESS = {
 }
 
 
+# These nouns need a source cluster or a secured broker, so other tests call their verbs.
+ELSEWHERE = {"mirrors": "kafka/*mirror*.py", "tokens": "interop/test_auth*.py", "auth": "interop/test_auth*.py"}
+
+
+@pytest.mark.parametrize("name", ELSEWHERE)
+def test_verbs_that_need_more_than_a_broker_have_tests(name):
+    text = "".join(file.read_text() for file in pathlib.Path(__file__).parents[1].glob(ELSEWHERE[name]))
+    (noun,) = (noun for noun in ctlgen.nouns() if noun["noun"] == name)
+    assert [row["verb"] for row in noun["verbs"] if f'"{row["verb"]}"' not in text] == []
+
+
 def test_every_verb_is_called_and_does_it(recorded, own):
-    verbs = {(noun["noun"], row["verb"]) for noun in ctlgen.nouns() for row in noun["verbs"]}
+    verbs = {(noun["noun"], row["verb"]) for noun in ctlgen.nouns() for row in noun["verbs"] if noun["noun"] not in ELSEWHERE}
     done = {}
     for call, status, *_ in [*recorded, *own]:
         name = (call.words[0], call.words[1] if (call.words[0], "") not in verbs else "")

@@ -5,12 +5,14 @@ import json
 import re
 import socketserver
 import struct
+import subprocess
 import threading
 import uuid
 
 import pytest
 from kafkagen.parse import provisional_keys
 from mirroring import Log, Mirror, converge, until
+from oxbowd import BUILD
 from protocol import MESSAGES, TOP, Codec, Connection, Error
 from server import free_port
 
@@ -199,6 +201,15 @@ def test_a_malformed_body_never_means_all_topics(broker, source):
         assert "no mirror has this name" in Mirror(broker, "other").ctl(verb, "--topics", source.name, status=1)
     mirror.ctl("remove", status=2)
     assert broker.rest("GET", "mirrors?details=true").json()[0]["topics"][0]["state"] == "MIRRORING"
+
+
+def test_a_mirror_is_listed_and_counted(broker, source):
+    mirror = Mirror(broker).create(source)
+    mirror.add(Log(source, "counted").create().write(range(7)))
+    listed = subprocess.check_output([BUILD / "oxbowctl", "--url", broker.web_url, "mirrors", "list"], text=True)
+    assert source.bootstrap in listed
+    assert "counted" in mirror.ctl("watch", "--until-caught-up")
+    assert broker.metrics()['oxbow_mirror_records_total{mirror="old"}'] == 7
 
 
 def test_secrets_are_never_shown(admin, broker, source, tmp_path):

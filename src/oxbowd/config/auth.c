@@ -128,6 +128,8 @@ static void settings_auth_warn(const struct ox_config *c, struct ox_str *warning
 {
     if (!c->authenticationEnabled && *c->authenticationProviders)
         ox_config_complain(warnings, "authenticationProviders has no effect without authenticationEnabled=true");
+    else if (!c->authenticationEnabled && (*c->tokenSecretKey || *c->tokenPublicKey || *c->basicAuthConf))
+        ox_config_complain(warnings, "token keys and basicAuthConf have no effect without authenticationEnabled=true");
     if (c->authenticationEnabled && !c->authorizationEnabled && *c->superUserRoles)
         ox_config_complain(warnings, "without authorizationEnabled=true, every role may do what superUserRoles may");
     if (c->authorizationEnabled && !*c->superUserRoles)
