@@ -82,7 +82,8 @@ def test_large_bundles_are_split_up_to_the_maximum(brokers):
 def test_isolation_policy_reserves_brokers_and_fails_over(brokers):
     shared, primary, secondary = brokers.start(3, *QUICK)
     shared.must("PUT", "namespaces/public/vip")
-    assert len(owners(brokers, "public/vip")) == len(owners(brokers, "public/default")) == 3
+    assert len(owners(brokers, "public/default")) == 3
+    assert len(owners(brokers, "public/vip")) > 1  # ties are broken at random, so it may miss a broker
     failover = {"policy_type": "min_available", "parameters": {"min_limit": "1", "usage_threshold": "80"}}
     policy = {"namespaces": ["public/v.*"], "primary": [primary.id], "secondary": [secondary.id]}
     shared.must(

@@ -116,8 +116,8 @@ class Broker:
     def wait_ready(self):
         """True when it is ready, False if it has ended before."""
         def known():
-            found = READY.search(self.log())
-            return found or self.process.poll() is not None
+            ended = self.process.poll() is not None  # asked first: a crash point may follow the ready line at once
+            return READY.search(self.log()) or ended
         found = wait_for(known, f"oxbowd ready, its log: {self.log_file}", READY_SECONDS, 0.005)
         if found is True:
             return False

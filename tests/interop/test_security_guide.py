@@ -1,13 +1,12 @@
 """Runs the commands of docs/security.md as a new user would, but on free ports."""
 
-import contextlib
 import os
 import re
-import socket
 import subprocess
 from pathlib import Path
 
 from oxbowd import BUILD
+from server import free_port
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs" / "security.md"
 AWAIT_BROKER = """
@@ -18,11 +17,7 @@ until grep -qs oxbowd.ready oxbowd.log; do kill -0 $! || exit 1; sleep 0.05; don
 
 def test_the_guide_secures_a_broker(tmp_path):
     keys, start, use = re.findall(r"```sh\n(.*?)```", GUIDE.read_text(), re.S)
-    with contextlib.ExitStack() as held:
-        sockets = {
-            port: held.enter_context(socket.create_server(("127.0.0.1", 0))) for port in ("6651", "8443", "9093")
-        }
-        ports = {port: str(listener.getsockname()[1]) for port, listener in sockets.items()}
+    ports = {port: str(free_port()) for port in ("6651", "8443", "9093")}
     script = re.sub("|".join(ports), lambda port: ports[port[0]], keys + start + AWAIT_BROKER + use)
     environment = os.environ | {"PATH": f"{BUILD}:{os.environ['PATH']}"}
     done = subprocess.run(["bash", "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True)
