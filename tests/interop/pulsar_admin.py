@@ -3,6 +3,7 @@
 One JVM runs them all (java/admin/Admin.java), and a tap between it and the broker sees the requests it makes. Names, ids, addresses and times have the
 same words in the summaries of any two brokers.
 """
+import fcntl
 import http.client
 import http.server
 import json
@@ -58,13 +59,16 @@ def spread(line):
     return asked
 
 
-def fetch_jars(lib):
-    """The tool's jars, fetched once a folder."""
-    if not (lib / "done").exists():
-        done = subprocess.run(["mvn", "-q", "-B", "-f", str(PROGRAM.with_name("pom.xml")), "dependency:copy-dependencies", f"-DoutputDirectory={lib}"],
-                              capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout[-2000:]
-        (lib / "done").touch()
+def fetch_jars(lib, project=PROGRAM.parent):
+    """A Maven project's jars, fetched once a folder. Tests that run in parallel share the folder."""
+    lib.mkdir(parents=True, exist_ok=True)
+    with (lib / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (lib / "done").exists():
+            goal = "dependency:copy-dependencies", f"-DoutputDirectory={lib}"
+            done = subprocess.run(["mvn", "-q", "-B", "-f", project / "pom.xml", *goal], capture_output=True, text=True)
+            assert done.returncode == 0, done.stdout[-2000:]
+            (lib / "done").touch()
     return lib
 
 

@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 from oxbowd import BUILD, Broker
+from pulsar_admin import fetch_jars
 from toolchain import need
 
 HERE = pathlib.Path(__file__).resolve().parent / "java"
@@ -16,13 +17,7 @@ NAMES = [name for name in re.findall(r"^    public static void (\w+)\(\)", SOURC
 def jars():
     """The client's jars, fetched once a build folder."""
     need("java", "mvn")
-    lib = BUILD / "java"
-    if not (lib / "done").exists():
-        done = subprocess.run(["mvn", "-q", "-B", "-f", str(HERE / "pom.xml"), "dependency:copy-dependencies", f"-DoutputDirectory={lib}"],
-                              capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout[-2000:]
-        (lib / "done").touch()
-    return lib
+    return fetch_jars(BUILD / "java", HERE)
 
 
 @pytest.fixture(scope="module")
