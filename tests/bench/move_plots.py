@@ -1,0 +1,152 @@
+"""Plots end-to-end latency through each of the three moves, beside the peer's nearest equivalent, as SVG files.
+
+transfer  a bundle moves to a second broker; Pulsar uses the extensible load manager
+storage   new entries go to other bookies; Pulsar cannot change clusters, so it changes affinity groups and unloads
+failover  clients restart on the copy of a Kafka topic; the peer is MirrorMaker 2 with a second Kafka broker
+"""
+
+import argparse
+import itertools
+import json
+import sys
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parents[1]
+sys.path[:0] = [str(TESTS / folder) for folder in ("interop", "peers", "kafka", "cluster", "demo", "../tools")]
+from brokers import Brokers, request  # noqa: E402
+from kafka_variants import MirrorMaker, start  # noqa: E402
+from matplotlib import pyplot  # noqa: E402
+from mirroring import Log, Mirror, until  # noqa: E402
+from oxbowd import BUILD, Broker, topic_path  # noqa: E402
+from peers import BookieCluster, Peers  # noqa: E402
+from stream import RATE, Stream  # noqa: E402
+from transfers import EXTENSIBLE, SETTINGS, Node, call  # noqa: E402
+
+BEFORE, AFTER, WARM_UP = 2, 4, 8  # seconds
+NAMESPACE = "/admin/v2/namespaces/public/default"
+Trace = tuple[Stream, float]  # and the time at which its move began
+
+
+def plot(file: Path, title: str, traces: dict[str, Trace]) -> None:
+    figure, axes = pyplot.subplots(figsize=(8, 3.2), layout="constrained")
+    for name, (stream, began) in traces.items():
+        worst: dict[float, float] = {}
+        for number, at in stream.first_arrivals().items():
+            if -BEFORE <= (x := round((number / RATE - began) * 50) / 50) <= AFTER:
+                worst[x] = max(worst.get(x, 0), 1000 * (at - number / RATE))
+        axes.plot(worst.keys(), worst.values(), label=name, linewidth=1.2)
+        print(f"{title}, {name}: highest latency {max(worst.values()):.0f} ms; whole run: {stream.faults()}")
+    axes.axvline(0, color="gray", linestyle=":")
+    axes.set(title=title, xlabel="seconds since the move began", ylabel="end-to-end latency (ms)", ylim=(0, None))
+    axes.spines[["top", "right"]].set_visible(False)
+    axes.legend(frameon=False)
+    figure.savefig(file, metadata=dict.fromkeys(("Date", "Creator", "Format", "Type")))
+
+
+def third_move(node: Node, topic: str, move: Callable[[], object]) -> Trace:
+    """The first two moves warm the JVMs up."""
+    stream = Stream(topic)
+    with stream.pulsar_clients(node.url):
+        for rest in (WARM_UP, BEFORE, BEFORE + 1):
+            stream.flow(rest)
+            began = stream.now()
+            move()
+        stream.flow(AFTER)
+    return stream, began
+
+
+def transfer(nodes: Sequence[Node]) -> Trace:
+    lookup = f"/lookup/v2/topic/{topic_path('transfer')}"
+    owner, bundle = call(nodes[0], "GET", lookup).json()["httpUrl"], call(nodes[0], "GET", f"{lookup}/bundle").text
+    destinations = itertools.cycle(sorted(nodes, key=lambda node: node.web_url == owner))
+
+    def move() -> None:
+        path = f"{NAMESPACE}/{bundle}/unload?destinationBroker=127.0.0.1:{next(destinations).web_port}"
+        assert (answer := call(nodes[0], "PUT", path)).status == 204, answer.text
+
+    return third_move(nodes[0], "transfer", move)
+
+
+def change_affinity(node: Node, bookies: BookieCluster) -> Trace:
+    groups = itertools.cycle(("g0", "g1"))
+
+    def post(path: str, **body: str) -> None:
+        answer = request("POST", node.web_url + path, json.dumps(body), {"Content-Type": "application/json"})
+        assert answer.status == 204, answer.text
+
+    def move() -> None:
+        post(f"{NAMESPACE}/persistence/bookieAffinity", bookkeeperAffinityGroupPrimary=next(groups))
+        assert call(node, "PUT", f"/admin/v2/{topic_path('storage')}/unload").status == 204
+
+    for n, bookie in enumerate(bookies.bookies):
+        post(f"/admin/v2/bookies/racks-info/{bookie.address}?group=g{n // 2}", rack="/rack")
+    return third_move(node, "storage", move)
+
+
+def plot_beside_pulsar(peers: Peers, folder: Path) -> None:
+    zookeeper = peers.zookeeper()
+    bookies, spare = peers.bookkeeper(zookeeper, "a", 4), peers.bookkeeper(zookeeper, "b", 2)
+    nodes = [peers.pulsar(zookeeper, "/pulsar", bookies, **SETTINGS, loadManagerClassName=EXTENSIBLE) for _ in range(2)]
+    transferred, reloaded = transfer(nodes), change_affinity(nodes[0], bookies)
+    for node in nodes:
+        node.kill()
+    stores = f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", f"bookkeeperMetadataServiceUri={bookies.uri}"
+    with Brokers(peers.directory, *stores, *map("=".join, SETTINGS.items())) as cluster:
+        plot(
+            folder / "transfer.svg", "Ownership transfer", {"Oxbow": transfer(cluster.start(2)), "Pulsar": transferred}
+        )
+        broker, targets = cluster.members[0], itertools.cycle(("b", "default"))
+        broker.ctl("bookie-clusters", "register", "b", "--metadata-service-uri", spare.uri).check_returncode()
+        switched = third_move(
+            broker,
+            "storage",
+            lambda: broker.ctl("bookie-clusters", "switch", next(targets), "--wait").check_returncode(),
+        )
+    plot(folder / "storage.svg", "Storage switch", {"Oxbow": switched, "Pulsar, affinity change and unload": reloaded})
+
+
+def failover(source: Log, copy: Log, stop_copying: Callable[[], object]) -> Trace:
+    stream = Stream(source.name)
+    with stream.kafka_clients(source.bootstrap):
+        stream.flow(WARM_UP)
+        until(lambda: copy.committed() > 0, "the group's offset has been synced")
+        stream.flow(BEFORE)
+        began = stream.now()
+    until(lambda: copy.offset() >= stream.sent, "the copy has caught up")
+    stop_copying()
+    with stream.kafka_clients(copy.bootstrap):
+        stream.flow(AFTER)
+    return stream, began
+
+
+def plot_beside_mirrormaker(peers: Peers, folder: Path) -> None:
+    kafka = peers.kafka()
+    source, target = Log(kafka, "theirs").create(), peers.kafka({"group.initial.rebalance.delay.ms": 0})
+    copy = Log(target, source.name).create()
+    maker = start(peers, MirrorMaker(peers.directory / "maker", kafka.bootstrap, target.bootstrap, source.name, True))
+    theirs = failover(source, copy, maker.kill)
+    target.kill()
+    with Broker(peers.directory) as oxbow:
+        source = Log(kafka, "ours").create()
+        mirror = Mirror(oxbow.start("kafkaGroupInitialRebalanceDelayMs=0")).create(kafka, refresh_ms=3000)
+        ours = failover(source, mirror.add(source), mirror.fail_over)
+    traces = {"Oxbow": ours, "MirrorMaker 2": theirs}
+    labelled = {f"{name}: {t[0].faults()['duplicated']:,} records repeated": t for name, t in traces.items()}
+    plot(folder / "failover.svg", "Failover from Kafka", labelled)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--folder", type=Path, default=BUILD / "bench", help="where the SVG files go")
+    folder = parser.parse_args().folder
+    folder.mkdir(parents=True, exist_ok=True)
+    pyplot.rcParams["svg.fonttype"] = "none"
+    for draw in (plot_beside_pulsar, plot_beside_mirrormaker):
+        with tempfile.TemporaryDirectory() as work, Peers(Path(work), benchmark=True) as peers:
+            draw(peers, folder)
+
+
+if __name__ == "__main__":
+    main()
