@@ -11,12 +11,12 @@
 #define OX_SCHEMA_FINGERPRINT_BYTES 32
 
 // The values are those of Pulsar's binary protocol. The stored format uses each value plus one.
-#define OX_SCHEMA_TYPES(X)                                                                                            \
-    X(NONE)                                                                                                           \
-    X(STRING)                                                                                                         \
-    X(JSON)                                                                                                           \
-    X(PROTOBUF) X(AVRO) X(BOOLEAN) X(INT8) X(INT16) X(INT32) X(INT64) X(FLOAT) X(DOUBLE) X(DATE) X(TIME) X(TIMESTAMP) \
-        X(KEY_VALUE) X(INSTANT) X(LOCAL_DATE) X(LOCAL_TIME) X(LOCAL_DATE_TIME) X(PROTOBUF_NATIVE)
+// clang-format off
+#define OX_SCHEMA_TYPES(X) \
+    X(NONE) X(STRING) X(JSON) X(PROTOBUF) X(AVRO) X(BOOLEAN) X(INT8) X(INT16) X(INT32) X(INT64) X(FLOAT) X(DOUBLE) \
+    X(DATE) X(TIME) X(TIMESTAMP) X(KEY_VALUE) X(INSTANT) X(LOCAL_DATE) X(LOCAL_TIME) X(LOCAL_DATE_TIME) \
+    X(PROTOBUF_NATIVE)
+// clang-format on
 #define OX_SCHEMA_TYPE_ENUM(name) OX_SCHEMA_##name,
 enum ox_schema_type { OX_SCHEMA_TYPES(OX_SCHEMA_TYPE_ENUM) OX_SCHEMA_TYPE_COUNT };
 
