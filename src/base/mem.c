@@ -37,6 +37,14 @@ void *ox_realloc(void *p, size_t count, size_t size)
     return mem_checked(realloc(p, bytes ? bytes : 1));
 }
 
+void *ox_grow(void *items, size_t *cap, size_t need, size_t size)
+{
+    if (need <= *cap)
+        return items;
+    *cap = OX_MAX(need, *cap * 2);
+    return ox_realloc(items, *cap, size);
+}
+
 void ox_free(void *p)
 {
     free(p);

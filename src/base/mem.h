@@ -13,6 +13,16 @@ void *ox_malloc_raw(size_t n) __attribute__((malloc, returns_nonnull));
 void *ox_calloc(size_t count, size_t size) __attribute__((returns_nonnull));
 // p resized to count * size bytes; new bytes are not zeroed.
 void *ox_realloc(void *p, size_t count, size_t size) __attribute__((returns_nonnull));
+// The array `items` of *cap elements, with room for at least `need`. It at least doubles if it must grow.
+void *ox_grow(void *items, size_t *cap, size_t need, size_t size);
+// Makes room for `need` elements in an array that is a pointer and a size_t capacity. Both start as zero, and the owner
+// gives the pointer to ox_free. New elements are not zeroed. The arguments must have no side effects.
+#define OX_RESERVE(items, cap, need)                                                                                     \
+    ((void)((need) > (cap) ? (items) = (__typeof__(items))ox_grow((items), &(cap), (need), sizeof(__typeof__(*(items)))) \
+                           : NULL))
+// Adds an element to such an array and returns a pointer to it: `*OX_APPEND(a->items, a->count, a->cap) = item`. The
+// assigned value must not read the array or its count, because C leaves the order of the two sides open.
+#define OX_APPEND(items, count, cap) (OX_RESERVE((items), (cap), (size_t)(count) + 1), &(items)[(count)++])
 // Gives memory back; NULL is allowed.
 void ox_free(void *p);
 // A copy of a string, to be given to ox_free.

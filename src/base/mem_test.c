@@ -41,11 +41,27 @@ static void test_mem_strings_are_copies(void **state)
     assert_string_equal(d, "xyz");
 }
 
+static void test_mem_arrays_keep_their_elements_as_they_grow(void **state)
+{
+    (void)state;
+    OX_CLEANUP(ox_free_ptr)
+    size_t *items = NULL;
+    size_t count = 0, cap = 0;
+    for (size_t i = 0; i < 100; i++)
+        *OX_APPEND(items, count, cap) = i;
+    assert_int_equal(cap, 128);
+    OX_RESERVE(items, cap, 1000);
+    assert_int_equal(cap, 1000);
+    for (size_t i = 0; i < count; i++)
+        assert_int_equal(items[i], i);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_mem_is_zeroed_and_never_null),
         cmocka_unit_test(test_mem_strings_are_copies),
+        cmocka_unit_test(test_mem_arrays_keep_their_elements_as_they_grow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@ LIBRARIES = {
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "curl/": {"oxbowctl"},
-    "jansson.h": {"auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
+    "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "jwt.h": {"auth"},
     "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"broker"},  # patterns of topic names
