@@ -65,10 +65,7 @@ void ox_timer_start(struct ox_timer *t, uint64_t delay_ns)
     ox_timer_stop(t);
     t->due_ns = delay_ns > UINT64_MAX - 1 - now ? UINT64_MAX - 1 : now + delay_ns;
     t->seq = loop->timer_seq++;
-    if (loop->heap_count == loop->heap_cap) {
-        loop->heap_cap = loop->heap_cap ? loop->heap_cap * 2 : 16;
-        loop->heap = ox_realloc(loop->heap, loop->heap_cap, sizeof(*loop->heap));
-    }
+    OX_RESERVE(loop->heap, loop->heap_cap, loop->heap_count + 1);
     heap_up(loop, loop->heap_count++, t);
 }
 

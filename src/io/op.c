@@ -27,6 +27,18 @@ void ox_op_finish(struct ox_op *op, enum ox_err err)
     ox_list_push_back(&op->loop->ready, &op->link);
 }
 
+void ox_op_finish_all(struct ox_list *waiters, enum ox_err err)
+{
+    while (!ox_list_empty(waiters))
+        ox_op_finish(CONTAINER_OF(ox_list_pop_front(waiters), struct ox_op, link), err);
+}
+
+void ox_op_complete(struct ox_op *op, enum ox_err err)
+{
+    ox_op_begin(op);
+    ox_op_finish(op, err);
+}
+
 void ox_op_cancel(struct ox_op *op)
 {
     if (op->state == OX_OP_PENDING && op->cancel)

@@ -34,6 +34,10 @@ void ox_op_init(struct ox_op *op, struct ox_loop *loop, ox_op_fn done, const cha
 void ox_op_begin(struct ox_op *op);
 // For callees: the outcome is known. `done` runs from the loop's ready queue, never inside this call. Takes it off no queue: unlink it first.
 void ox_op_finish(struct ox_op *op, enum ox_err err);
+// For callees: takes every operation off a list of waiters (linked by `link`) and finishes it, in order.
+void ox_op_finish_all(struct ox_list *waiters, enum ox_err err);
+// For callees that know the outcome at once: begins an idle operation and finishes it.
+void ox_op_complete(struct ox_op *op, enum ox_err err);
 // For owners: asks that it ends soon, with CANCELED if it had not taken effect. `done` still comes, exactly once. No effect when idle or where the callee cannot.
 void ox_op_cancel(struct ox_op *op);
 // True between begin and the call of done.

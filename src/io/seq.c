@@ -8,7 +8,7 @@ static void seq_run(struct ox_seq *s, enum ox_err err)
 {
     OX_ASSERT(s->active && s->next);
     ox_step how = OX_STEP_NEXT;
-    s->err = err;
+    s->err = ox_deadline_end(&s->deadline, err);
     while (how == OX_STEP_NEXT) {
         ox_step_fn step = s->next;
         OX_ASSERT(step);
@@ -30,8 +30,7 @@ void ox_seq_start(struct ox_seq *s, struct ox_loop *loop, const char *name, ox_s
     OX_ASSERT(first && done);
     *s = (struct ox_seq){.loop = loop, .name = name, .step = name, .next = first, .done = done, .active = true};
     ox_op_init(&s->kick, loop, seq_kicked, name);
-    ox_op_begin(&s->kick);
-    ox_op_finish(&s->kick, OX_OK);
+    ox_op_complete(&s->kick, OX_OK);
 }
 
 static void seq_op_done(struct ox_op *op)
@@ -48,8 +47,37 @@ void ox_seq_bind(struct ox_seq *s, struct ox_op *op, const char *what)
 void ox_seq_resume(struct ox_seq *s, enum ox_err err)
 {
     OX_ASSERT(s->active);
-    ox_op_begin(&s->kick);
+    ox_op_complete(&s->kick, err);
+}
+
+bool ox_seq_sleeping(const struct ox_seq *s)
+{
+    return s->kick.state == OX_OP_PENDING;
+}
+
+void ox_seq_wake(struct ox_seq *s, enum ox_err err)
+{
+    if (!ox_seq_sleeping(s))
+        return;
+    if (s->parked)
+        ox_list_remove(s->parked, &s->kick.link);
     ox_op_finish(&s->kick, err);
+}
+
+static void seq_time_over(struct ox_op *kick)
+{
+    struct ox_seq *s = CONTAINER_OF(kick, struct ox_seq, kick);
+    ox_seq_wake(s, s->parked ? OX_E_TIMEOUT : OX_OK);
+}
+
+void ox_seq_suspend(struct ox_seq *s, struct ox_list *waiters, uint64_t timeout_ns)
+{
+    ox_op_begin(&s->kick);
+    s->kick.cancel = seq_time_over;
+    s->parked = waiters;
+    if (waiters)
+        ox_list_push_back(waiters, &s->kick.link);
+    ox_deadline_start(&s->deadline, &s->kick, timeout_ns);
 }
 
 ox_step ox_seq_goto(struct ox_seq *s, ox_step_fn fn, const char *step, ox_step how)

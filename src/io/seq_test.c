@@ -95,11 +95,118 @@ static void test_seq_resume_by_hand_goes_through_the_loop(void **state)
     ox_loop_fini(&t.loop);
 }
 
+struct nap {
+    struct work w;
+    struct test_loop t;
+    struct ox_list waiters;
+};
+
+static ox_step nap_sleep(struct ox_seq *s)
+{
+    return OX_SLEEP(s, OX_SEC, work_last);
+}
+
+static ox_step nap_park(struct ox_seq *s)
+{
+    return OX_PARK(s, &CONTAINER_OF(s, struct nap, w.seq)->waiters, OX_SEC, work_last);
+}
+
+static void nap_cancel(struct ox_op *op)
+{
+    ox_op_finish(op, OX_E_CANCELED);
+}
+
+static ox_step nap_wait(struct ox_seq *s)
+{
+    struct ox_op *op = &CONTAINER_OF(s, struct work, seq)->wait;
+    ox_seq_bind(s, op, "slow");
+    ox_op_begin(op);
+    op->cancel = nap_cancel;
+    return OX_WAIT_WITHIN(s, op, OX_SEC, work_last);
+}
+
+// Runs a step that waits for a second, until just before that second is over.
+static void nap_start(struct nap *n, ox_step_fn step)
+{
+    *n = (struct nap){0};
+    test_loop_init(&n->t);
+    ox_list_init(&n->waiters);
+    ox_seq_wake(&n->w.seq, OX_E_BUSY);
+    ox_seq_start(&n->w.seq, &n->t.loop, "nap", step, work_done);
+    ox_loop_turn(&n->t.loop);
+    n->t.now_ns = OX_SEC - 1;
+    ox_loop_turn(&n->t.loop);
+    assert_int_equal(n->w.done_count, 0);
+}
+
+static void nap_expect(struct nap *n, uint64_t pass_ns, enum ox_err err)
+{
+    n->t.now_ns += pass_ns;
+    ox_loop_turn(&n->t.loop);
+    assert_true(ox_loop_turn(&n->t.loop) == UINT64_MAX);
+    assert_int_equal(n->w.done_count, 1);
+    assert_int_equal(n->w.err, err);
+    assert_true(ox_list_empty(&n->waiters));
+    ox_loop_fini(&n->t.loop);
+}
+
+static void test_seq_sleep_ends_on_time_or_when_woken(void **state)
+{
+    (void)state;
+    struct nap n;
+    nap_start(&n, nap_sleep);
+    nap_expect(&n, 1, OX_OK);
+    nap_start(&n, nap_sleep);
+    ox_seq_wake(&n.w.seq, OX_E_CANCELED);
+    ox_seq_wake(&n.w.seq, OX_E_BUSY);
+    nap_expect(&n, 1, OX_E_CANCELED);
+}
+
+static void test_seq_park_leaves_the_list_however_it_ends(void **state)
+{
+    (void)state;
+    struct nap n;
+    nap_start(&n, nap_park);
+    nap_expect(&n, 1, OX_E_TIMEOUT);
+    nap_start(&n, nap_park);
+    ox_op_finish_all(&n.waiters, OX_OK);
+    nap_expect(&n, 0, OX_OK);
+    nap_start(&n, nap_park);
+    ox_seq_wake(&n.w.seq, OX_E_SHUTDOWN);
+    nap_expect(&n, 0, OX_E_SHUTDOWN);
+}
+
+static void test_seq_deadline_cancels_only_a_late_operation(void **state)
+{
+    (void)state;
+    struct nap n;
+    nap_start(&n, nap_wait);
+    nap_expect(&n, 1, OX_E_TIMEOUT);
+    nap_start(&n, nap_wait);
+    ox_op_cancel(&n.w.wait);
+    nap_expect(&n, 1, OX_E_CANCELED);
+}
+
+static void test_backoff_doubles_up_to_its_limit(void **state)
+{
+    (void)state;
+    struct test_loop t;
+    test_loop_init(&t);
+    struct ox_backoff b = {0};
+    for (unsigned i = 0; i < 100; i++)
+        assert_int_equal(ox_backoff_next(&b, &t.loop, 10, 50), i < 3 ? 10u << i : 50);
+    ox_loop_fini(&t.loop);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_seq_steps_run_in_order_and_see_the_outcome),
         cmocka_unit_test(test_seq_resume_by_hand_goes_through_the_loop),
+        cmocka_unit_test(test_seq_sleep_ends_on_time_or_when_woken),
+        cmocka_unit_test(test_seq_park_leaves_the_list_however_it_ends),
+        cmocka_unit_test(test_seq_deadline_cancels_only_a_late_operation),
+        cmocka_unit_test(test_backoff_doubles_up_to_its_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
