@@ -37,7 +37,8 @@ struct ox_kafka_catalog {
     struct ox_kafka *server;
     struct ox_map by_name, by_id;
     struct listing listings[2];
-    struct ox_list stale; // of entries
+    struct ox_list stale;   // of entries
+    struct ox_list waiters; // until the generation is 1
     struct ox_timer retry;
     size_t reads;
     uint64_t generation;
@@ -345,6 +346,7 @@ static void catalog_advance(struct ox_kafka_catalog *c)
         return;
     c->generation = 1;
     ox_kafka_wake(c->server);
+    ox_op_finish_all(&c->waiters, OX_OK);
 }
 
 static void catalog_retry(struct ox_timer *timer)
@@ -357,6 +359,7 @@ static void catalog_init(struct ox_kafka *k)
     struct ox_kafka_catalog *c = k->catalog = ox_malloc(sizeof *c);
     c->server = k;
     ox_list_init(&c->stale);
+    ox_list_init(&c->waiters);
     ox_timer_init(&c->retry, k->shard->loop, catalog_retry);
 }
 
@@ -372,6 +375,11 @@ static bool catalog_ready(struct ox_kafka *k)
 {
     catalog_list(k->catalog);
     return k->catalog->generation > 0;
+}
+
+static void catalog_stop(struct ox_kafka *k)
+{
+    ox_op_finish_all(&k->catalog->waiters, OX_E_SHUTDOWN);
 }
 
 static void catalog_fini(struct ox_kafka *k)
@@ -391,6 +399,7 @@ const struct ox_kafka_service ox_kafka_catalog_service = {
     .init = catalog_init,
     .start = catalog_start,
     .ready = catalog_ready,
+    .stop = catalog_stop,
     .fini = catalog_fini,
 };
 
@@ -436,6 +445,12 @@ void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_to
     struct ox_topic_name base = *ret;
     ox_partition_name(ret, &base, (uint32_t)partition);
     ox_topic_name_fini(&base);
+}
+
+struct ox_list *ox_kafka_catalog_waiters(struct ox_kafka *k)
+{
+    OX_ASSERT(k->serving);
+    return catalog_ready(k) ? NULL : &k->catalog->waiters;
 }
 
 uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k)
