@@ -13,6 +13,7 @@
 #define RETRY_NS (200 * OX_MS)
 #define ROTATION_SECONDS 10U
 #define ROTATION_READS_MAX 100U // a second, so that a large tree does not delay other metadata calls
+#define PAUSE_NS_PER_NAME 20000U
 
 struct subtree_waiter {
     struct ox_link link;
@@ -22,7 +23,7 @@ struct subtree_waiter {
 };
 
 struct subtree_node {
-    struct subtree *tree;
+    struct subtree *tree; // NULL if the tree was closed during the read in flight
     struct subtree_node *parent;
     struct ox_map children;
     struct ox_map_node by_name;
@@ -30,7 +31,8 @@ struct subtree_node {
     char *path;
     unsigned depth;
     struct ox_meta_watch watch;
-    struct ox_timer retry;
+    struct ox_timer delay;        // before a failed read is repeated, or the pause after a read
+    bool stale;                   // a read is due when the delay ends
     struct ox_meta_get get;       // of a leaf
     struct ox_meta_children list; // of any other node
     bool reading, read_again;
@@ -80,13 +82,19 @@ static struct subtree_node *node_of(struct ox_map_node *mapped)
 
 static void node_watch_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
 {
+    struct subtree_node *n = CONTAINER_OF(watch, struct subtree_node, watch);
     (void)event;
-    node_read(CONTAINER_OF(watch, struct subtree_node, watch));
+    if (n->tree->pause_ns && (n->reading || ox_timer_started(&n->delay)))
+        n->stale = true;
+    else
+        node_read(n);
 }
 
-static void node_retry(struct ox_timer *timer)
+static void node_delay_ended(struct ox_timer *timer)
 {
-    node_read(CONTAINER_OF(timer, struct subtree_node, retry));
+    struct subtree_node *n = CONTAINER_OF(timer, struct subtree_node, delay);
+    if (n->stale)
+        node_read(n);
 }
 
 static struct subtree_node *node_new(struct subtree *t, char *give_path)
@@ -96,7 +104,7 @@ static struct subtree_node *node_new(struct subtree *t, char *give_path)
     n->path = give_path;
     n->watch.fired = node_watch_fired;
     ox_list_init(&n->waiters);
-    ox_timer_init(&n->retry, t->meta->loop, node_retry);
+    ox_timer_init(&n->delay, t->meta->loop, node_delay_ended);
     ox_list_push_back(&t->nodes, &n->link);
     ox_meta_watch(t->meta, &n->watch, n->path);
     return n;
@@ -117,13 +125,20 @@ static struct subtree_node *node_child(struct subtree_node *parent, const char *
     return n;
 }
 
+// A node with a read in flight is freed when that ends.
 static void node_free(struct subtree_node *n)
 {
-    if (n->parent)
-        ox_map_remove(&n->parent->children, &n->by_name);
-    ox_list_remove(&n->tree->nodes, &n->link);
-    ox_meta_unwatch(&n->watch);
-    ox_timer_stop(&n->retry);
+    if (n->tree) {
+        if (n->parent)
+            ox_map_remove(&n->parent->children, &n->by_name);
+        ox_list_remove(&n->tree->nodes, &n->link);
+        ox_meta_unwatch(&n->watch);
+        ox_timer_stop(&n->delay);
+        node_answer(n, OX_E_SHUTDOWN);
+        n->tree = NULL;
+    }
+    if (n->reading)
+        return;
     ox_buf_unref(&n->value);
     ox_free(n->path);
     ox_free(n);
@@ -150,10 +165,8 @@ static int64_t node_read_all(struct subtree_node *top, uint64_t ticket)
     return count;
 }
 
-static void subtree_close_if_idle(struct subtree *t)
+static void subtree_free_nodes(struct subtree *t)
 {
-    if (!t->closing || (t->root && t->root->reads))
-        return;
     for (struct subtree_node *n = t->root, *next; n; n = next) {
         next = node_of(ox_map_first(&n->children));
         if (next)
@@ -162,18 +175,46 @@ static void subtree_close_if_idle(struct subtree *t)
         node_free(n);
     }
     t->root = NULL;
+}
+
+static void subtree_close_if_idle(struct subtree *t)
+{
+    if (!t->closing || (t->root && t->root->reads))
+        return;
+    subtree_free_nodes(t);
     ox_op_finish(t->closing, OX_OK);
+}
+
+static bool node_is_followed(const struct subtree_node *n)
+{
+    return n->tree && !n->tree->closing;
+}
+
+static void node_start_delay(struct subtree_node *n, enum ox_err err)
+{
+    const struct subtree *t = n->tree;
+    if (err != OX_OK && err != OX_E_INVALID) { // a name that the store rejects cannot exist
+        n->stale = true;
+        ox_timer_start(&n->delay, t->retry_ns ? t->retry_ns : RETRY_NS);
+    } else if (t->pause_ns || n->stale) {
+        ox_timer_start(&n->delay, t->pause_ns);
+    }
 }
 
 static void node_read_done(struct subtree_node *n, enum ox_err outcome)
 {
+    if (node_is_followed(n) && n->tree->read_done)
+        n->tree->read_done(n->tree, outcome);
     struct subtree *t = n->tree;
     enum ox_err err = outcome == OX_E_NOT_FOUND ? OX_OK : outcome;
     n->reading = false;
+    if (!t) {
+        node_free(n);
+        return;
+    }
     if (err == OX_OK)
         n->exists = outcome == OX_OK;
-    else if (err != OX_E_INVALID) // a name that the store rejects cannot exist
-        ox_timer_start(&n->retry, RETRY_NS);
+    node_start_delay(n, err);
     node_owe(n, n->ticket, -1);
     if (n->read_again) {
         n->read_again = false;
@@ -184,7 +225,7 @@ static void node_read_done(struct subtree_node *n, enum ox_err outcome)
         parent = n->parent;
         n->reads--;
         node_answer(n, err);
-        if (parent && !n->exists && !n->reads && !ox_map_count(&n->children) && !ox_timer_started(&n->retry))
+        if (parent && !n->exists && !n->reads && !ox_map_count(&n->children) && !ox_timer_started(&n->delay))
             node_free(n);
     }
     subtree_close_if_idle(t);
@@ -192,8 +233,8 @@ static void node_read_done(struct subtree_node *n, enum ox_err outcome)
 
 static void node_report(const struct subtree_node *n, const struct ox_meta_get *found)
 {
-    if (!n->tree->closing)
-        n->tree->changed(n->tree, n->parent ? n->path + strlen(n->tree->path) + 1 : "", found);
+    if (node_is_followed(n))
+        n->tree->changed(n->tree, n->parent ? n->path + strlen(n->tree->root->path) + 1 : "", found);
 }
 
 static void node_got(struct ox_op *op)
@@ -223,13 +264,23 @@ static void node_found(struct subtree_node *n, const char *name)
 static void node_listed(struct ox_op *op)
 {
     struct subtree_node *n = CONTAINER_OF(op, struct subtree_node, list.op);
-    if (op->err == OX_OK) {
-        for (size_t i = 0; i < n->list.count; i++)
+    size_t count = op->err == OX_OK ? n->list.count : 0;
+    if (n->tree && !n->tree->listed) {
+        for (size_t i = 0; i < count; i++)
             if (strlen(n->list.names[i]) <= OX_NODE_NAME_BYTES_MAX)
                 node_found(n, n->list.names[i]);
-        ox_meta_names_free(n->list.names, n->list.count);
+    } else if (node_is_followed(n) && (op->err == OX_OK || op->err == OX_E_NOT_FOUND)) {
+        subtree_pace(n->tree, count);
+        n->tree->listed(n->tree, n->list.names, count);
     }
+    if (op->err == OX_OK)
+        ox_meta_names_free(n->list.names, count);
     node_read_done(n, op->err);
+}
+
+static void node_read_by_owner(struct ox_op *op)
+{
+    node_read_done(CONTAINER_OF(op, struct subtree_node, get.op), op->err);
 }
 
 static void node_repeat(struct subtree_node *n, uint64_t ticket)
@@ -251,16 +302,26 @@ static void node_read_for(struct subtree_node *n, uint64_t ticket)
     n->reading = true;
     n->ticket = ticket;
     node_owe(n, ticket, 1);
-    ox_timer_stop(&n->retry);
+    n->stale = false;
+    ox_timer_stop(&n->delay);
     for (struct subtree_node *above = n; above; above = above->parent)
         above->reads++;
-    if (n->depth == t->depth) {
+    if (t->read) {
+        ox_op_init(&n->get.op, t->meta->loop, node_read_by_owner, "subtree.owner");
+        t->read(t, &n->get.op);
+    } else if (n->depth == t->depth && t->changed) {
         ox_op_init(&n->get.op, t->meta->loop, node_got, "subtree.read");
         ox_meta_get(t->meta, &n->get, n->path);
     } else {
         ox_op_init(&n->list.op, t->meta->loop, node_listed, "subtree.list");
         ox_meta_children(t->meta, &n->list, n->path);
     }
+}
+
+static void subtree_start_rotation(struct subtree *t)
+{
+    if (t->rotate_ns != OX_FOREVER)
+        ox_timer_start(&t->rotate, t->rotate_ns ? t->rotate_ns : OX_SEC);
 }
 
 static void subtree_rotate(struct ox_timer *timer)
@@ -271,17 +332,17 @@ static void subtree_rotate(struct ox_timer *timer)
         ox_list_push_back(&t->nodes, link);
         node_read(CONTAINER_OF(link, struct subtree_node, link));
     }
-    ox_timer_start(timer, OX_SEC);
+    subtree_start_rotation(t);
 }
 
 void subtree_sync(struct subtree *t, struct ox_op *op, const char *key)
 {
-    OX_ASSERT(!t->closing);
+    OX_ASSERT(!t->closing && (t->changed || (t->depth == 0 && !*key)));
     if (!t->root) {
         ox_list_init(&t->nodes);
         t->root = node_new(t, ox_strdup(t->path));
         ox_timer_init(&t->rotate, t->meta->loop, subtree_rotate);
-        ox_timer_start(&t->rotate, OX_SEC);
+        subtree_start_rotation(t);
     }
     uint64_t number = t->syncs++;
     struct subtree_node *top = t->root;
@@ -299,10 +360,19 @@ void subtree_sync(struct subtree *t, struct ox_op *op, const char *key)
     ox_list_push_back(&top->waiters, &w->link);
 }
 
+void subtree_pace(struct subtree *t, size_t count)
+{
+    t->pause_ns = OX_MIN(count * PAUSE_NS_PER_NAME, OX_SEC);
+}
+
 void subtree_close(struct subtree *t, struct ox_op *op)
 {
+    ox_timer_stop(&t->rotate);
+    if (!op) {
+        subtree_free_nodes(t);
+        return;
+    }
     ox_op_begin(op);
     t->closing = op;
-    ox_timer_stop(&t->rotate);
     subtree_close_if_idle(t);
 }
