@@ -17,8 +17,7 @@ static bool file_refused(struct ox_fs *fs, struct ox_op *op)
 {
     if (!fs->loop->dead)
         return false;
-    ox_op_begin(op);
-    ox_op_finish(op, OX_E_SHUTDOWN);
+    ox_op_complete(op, OX_E_SHUTDOWN);
     return true;
 }
 

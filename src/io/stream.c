@@ -102,6 +102,5 @@ void ox_net_connect(struct ox_net *net, struct ox_op *op, const char *host, uint
         net->body->connect(net, op, host, port, ret);
         return;
     }
-    ox_op_begin(op);
-    ox_op_finish(op, OX_E_SHUTDOWN);
+    ox_op_complete(op, OX_E_SHUTDOWN);
 }

@@ -6,14 +6,15 @@ import tree
 CALLS = re.compile(
     r"(?<![\w.>])(time|clock|clock_gettime|gettimeofday|rand|srand|random|srandom|getrandom|arc4random|open|openat|creat|fopen|fdopen|"
     r"pread|pwrite|pwritev|preadv|fsync|fdatasync|unlink|rename|mkdir|opendir|socket|bind|listen|accept|connect|sendmsg|"
-    r"recvmsg|pthread_\w+|thrd_\w+|sleep|usleep|nanosleep|fork|mmap)\s*\(")
+    r"recvmsg|pthread_\w+|thrd_\w+|sleep|usleep|nanosleep|fork|mmap|ox_whole_file_read)\s*\(")
 # The ports' bodies, and the programs that people run.
 FREE = ("io/posix/", "oxbowd/", "oxbowctl/", "bench/")
 # LMDB opens its own files, so the job that opens it makes and syncs their folder as well.
 LMDB = {"metastore/lmdb.c": {"mkdir", "open", "fsync"}, "ledger/store/table.c": {"mkdir", "open", "fsync"},
         "io/lmdb/verify.c": {"open", "pread", "pwrite", "fsync"},
         "io/tls/confined.c": {"open"},  # a job reads a mirror's secrets; it needs real paths, which the file port lacks
-        "io/tls/material.c": {"fopen"}}  # keys and tokens are read before a loop runs; simulations give them in memory
+        "io/whole_file.c": {"fopen", "ox_whole_file_read"}, "io/whole_file.h": {"ox_whole_file_read"},
+        "io/tls/material.c": {"ox_whole_file_read"}}  # keys and tokens are read before a loop runs; simulations give them in memory
 ATTRIBUTE_LINES = re.compile(r"^\s*#")
 
 

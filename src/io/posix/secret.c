@@ -1,13 +1,12 @@
 // secret.c - reads a key from a file or a data URL.
 #include "io/posix/secret.h"
 
-#include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/encoding/base64.h"
 #include "base/mem.h"
+#include "io/whole_file.h"
 
 #define SECRET_BYTES_MAX (4U << 20)
 
@@ -28,15 +27,7 @@ static bool secret_is_path(const char *name)
 
 static bool secret_read_file(const char *path, struct ox_str *out, struct ox_str *error)
 {
-    FILE *file = fopen(path, "re");
-    int failure = file ? 0 : errno;
-    while (file && !failure && !feof(file)) {
-        ox_str_grew(out, fread(ox_str_reserve(out, BUFSIZ), 1, BUFSIZ, file));
-        if (ferror(file) || out->len > SECRET_BYTES_MAX)
-            failure = ferror(file) ? errno : EFBIG;
-    }
-    if (file)
-        fclose(file);
+    int failure = ox_whole_file_read(path, SECRET_BYTES_MAX, out);
     if (failure && secret_is_path(path))
         ox_str_addf(error, "cannot read %s: %s", path, strerror(failure));
     else if (failure)

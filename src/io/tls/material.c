@@ -1,27 +1,15 @@
 // material.c - reads certificates and keys in the formats that operators have: PEM, PKCS12 and DER.
-#include <errno.h>
 #include <openssl/pkcs12.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "io/tls/tls_int.h"
+#include "io/whole_file.h"
 
 #define FILE_BYTES_MAX (4U << 20)
-#define FILE_READ_BYTES 4096U
 
 enum ox_err ox_tls_read_file(const char *path, struct ox_str *contents, struct ox_str *why)
 {
-    FILE *file = fopen(path, "rbe");
-    int error = file ? 0 : errno;
-    while (file && !error && !feof(file)) {
-        ox_str_grew(contents, fread(ox_str_reserve(contents, FILE_READ_BYTES), 1, FILE_READ_BYTES, file));
-        if (ferror(file))
-            error = errno;
-        else if (contents->len > FILE_BYTES_MAX)
-            error = EFBIG;
-    }
-    if (file)
-        (void)fclose(file);
+    int error = ox_whole_file_read(path, FILE_BYTES_MAX, contents);
     if (error)
         ox_str_addf(why, "cannot read %s: %s", path, strerror(error));
     return error ? OX_E_INVALID : OX_OK;
