@@ -25,11 +25,7 @@ void ox_kv_fini(struct ox_kv *kv)
 
 void ox_kv_add(struct ox_kv *kv, const char *key, const char *value)
 {
-    if (kv->count == kv->cap) {
-        kv->cap = kv->cap ? kv->cap * 2 : 4;
-        kv->pairs = (struct ox_kv_pair *)ox_realloc(kv->pairs, kv->cap, sizeof *kv->pairs);
-    }
-    kv->pairs[kv->count++] = (struct ox_kv_pair){ox_strdup(key), ox_strdup(value)};
+    *OX_APPEND(kv->pairs, kv->count, kv->cap) = (struct ox_kv_pair){ox_strdup(key), ox_strdup(value)};
 }
 
 void ox_kv_set(struct ox_kv *kv, const char *key, const char *value)

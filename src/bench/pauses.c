@@ -11,11 +11,7 @@ void bench_pauses_init(struct bench_pauses *p, uint64_t window_ns, uint64_t now_
 
 static void pauses_close_window(struct bench_pauses *p)
 {
-    if (p->count == p->cap) {
-        p->cap = p->cap ? p->cap * 2 : 64;
-        p->windows = ox_realloc(p->windows, p->cap, sizeof *p->windows);
-    }
-    p->windows[p->count++] = p->longest_ns;
+    *OX_APPEND(p->windows, p->count, p->cap) = p->longest_ns;
     p->longest_ns = 0;
     p->window_end_ns += p->window_ns;
 }

@@ -24,11 +24,7 @@ static ox_step nodes_closed(struct ox_seq *s);
 
 static void nodes_push(struct inspect_nodes *n, char *give_path)
 {
-    if (n->count == n->cap) {
-        n->cap = n->cap ? 2 * n->cap : 16;
-        n->stack = ox_realloc(n->stack, n->cap, sizeof *n->stack);
-    }
-    n->stack[n->count++] = give_path;
+    *OX_APPEND(n->stack, n->count, n->cap) = give_path;
 }
 
 // "/a/" is "/a".

@@ -45,10 +45,7 @@ static struct ox_pos_chunk *set_find(const struct ox_pos_set *s, struct ox_pos p
 
 static struct ox_pos_chunk *set_make(struct ox_pos_set *s, size_t at, struct ox_pos p)
 {
-    if (s->chunk_count == s->chunk_cap) {
-        s->chunk_cap = s->chunk_cap ? 2 * s->chunk_cap : 4;
-        s->chunks = ox_realloc(s->chunks, s->chunk_cap, sizeof *s->chunks);
-    }
+    OX_RESERVE(s->chunks, s->chunk_cap, s->chunk_count + 1);
     memmove(s->chunks + at + 1, s->chunks + at, (s->chunk_count - at) * sizeof *s->chunks);
     s->chunks[at] = (struct ox_pos_chunk){.ledger = p.ledger, .number = p.entry / CHUNK_BITS};
     s->chunk_count++;

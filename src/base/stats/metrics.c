@@ -247,10 +247,7 @@ static struct ox_metric_block *block_new(struct ox_metric_table *t)
     size_t at = t->row_count / BLOCK_ROWS;
     if (at)
         block_seal(t, t->blocks[at - 1]);
-    if (at == t->block_cap) {
-        t->block_cap = at ? at * 2 : 1;
-        t->blocks = ox_realloc(t->blocks, t->block_cap, sizeof *t->blocks);
-    }
+    OX_RESERVE(t->blocks, t->block_cap, at + 1);
     struct ox_metric_block *block = ox_malloc_raw(sizeof *block + BLOCK_ROWS * t->column_count * sizeof block->values[0]);
     block->labels = (struct ox_str){0};
     block->rows = 0;
