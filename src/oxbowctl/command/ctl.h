@@ -2,11 +2,10 @@
 #ifndef OXBOWCTL_COMMAND_CTL_H
 #define OXBOWCTL_COMMAND_CTL_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/str.h"
+#include "base/encoding/json.h"
 #include "client/client.h"
 #include "client/options/options.h"
 #include "io/posix/posix.h"

@@ -1,5 +1,4 @@
 // value.c - what is typed for an option or argument, and what is sent for it.
-#include <errno.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
@@ -9,10 +8,12 @@
 
 #include "base/encoding/json_comments.h"
 #include "base/mem.h"
+#include "io/whole_file.h"
 #include "oxbowctl/command/ctl.h"
 
 #define MIB (INT64_C(1) << 20)
 #define FILE_BYTES_MAX (64U << 20)
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static json_t *value_text(const char *text, char **ret_wants)
 {
@@ -164,14 +165,7 @@ static json_t *value_file(const char *path, char **ret_wants)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
-    FILE *file = fopen(path, "re");
-    if (file)
-        (void)!fscanf(file, "\xef\xbb\xbf"); // skips a byte order mark
-    while (file && !feof(file) && !ferror(file) && text.len <= FILE_BYTES_MAX)
-        ox_str_grew(&text, fread(ox_str_reserve(&text, BUFSIZ), 1, BUFSIZ, file));
-    int failure = !file || ferror(file) ? errno : text.len > FILE_BYTES_MAX ? EFBIG : 0;
-    if (file)
-        fclose(file);
+    int failure = ox_whole_file_read(path, FILE_BYTES_MAX, &text);
     if (failure) {
         *ret_wants = ox_asprintf("a file with JSON (unable to open %s: %s)", path, strerror(failure));
         return NULL;
@@ -180,8 +174,9 @@ static json_t *value_file(const char *path, char **ret_wants)
         return value_wants(ret_wants, "a file with JSON in UTF-8 (this one contains zero bytes, as UTF-16 does)");
     if (text.len)
         ox_json_blank_comments(text.data);
+    size_t mark = strncmp(ox_str_get(&text), BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0 ? strlen(BYTE_ORDER_MARK) : 0;
     json_error_t error;
-    json_t *value = json_loads(ox_str_get(&text), JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    json_t *value = json_loads(ox_str_get(&text) + mark, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
     if (!value)
         *ret_wants = ox_asprintf("a file with JSON in UTF-8 (line %d: %s)", error.line, error.text);
     return value;
@@ -336,12 +331,10 @@ char *ctl_value_text(const json_t *value)
         return ox_strdup(json_string_value(value));
     struct ox_str text = {0};
     if (json_is_array(value)) {
-        for (size_t i = 0; i < json_array_size(value); i++)
-            ox_str_addf(&text, "%s%s", i ? "," : "", json_string_value(json_array_get(value, i)));
+        OX_JSON_EACH(value, item)
+            ox_str_addf(&text, "%s%s", item_index ? "," : "", json_string_value(item));
     } else {
-        char *dumped = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
-        ox_str_adds(&text, dumped);
-        free(dumped);
+        ox_json_append(&text, value, JSON_REAL_PRECISION(15));
     }
     return ox_str_take(&text);
 }

@@ -70,8 +70,7 @@ void ctl_add_date(struct ox_str *out, int64_t ms)
 
 static void table_give(struct ctl_table *t, char *give_text)
 {
-    t->cells = ox_realloc(t->cells, t->count + 1, sizeof *t->cells);
-    t->cells[t->count++] = ox_printable_dup(give_text);
+    *OX_APPEND(t->cells, t->count, t->cap) = ox_printable_dup(give_text);
     ox_free(give_text);
 }
 
@@ -88,6 +87,25 @@ void ctl_table_add(struct ctl_table *t, const char *format, ...)
 void ctl_table_take(struct ctl_table *t, struct ox_str *text)
 {
     table_give(t, ox_str_take(text));
+}
+
+void ctl_table_head(struct ctl_table *t, const char *const *names)
+{
+    for (; names[t->columns]; t->columns++)
+        ctl_table_add(t, "%s", names[t->columns]);
+}
+
+void ctl_table_members(struct ctl_table *t, const json_t *object, const char *names)
+{
+    for (size_t len; *names; names += len + (names[len] == ' ')) {
+        len = strcspn(names, " ");
+        OX_CLEANUP(ox_free_ptr)
+        char *name = ox_strndup(names, len);
+        if (json_is_integer(json_object_get(object, name)))
+            ctl_table_add(t, "%lld", ox_json_int(object, name));
+        else
+            ctl_table_add(t, "%s", ctl_text_of(object, name));
+    }
 }
 
 // Characters, not bytes.
@@ -122,17 +140,7 @@ void ctl_table_print(struct ctl_table *t, FILE *to)
     ox_free(widths);
     ox_free(t->cells);
     t->cells = NULL;
-    t->count = 0;
-}
-
-int64_t ctl_integer_of(const json_t *o, const char *name)
-{
-    return json_integer_value(json_object_get(o, name));
-}
-
-double ctl_number_of(const json_t *o, const char *name)
-{
-    return json_number_value(json_object_get(o, name));
+    t->count = t->cap = 0;
 }
 
 const char *ctl_text_of(const json_t *o, const char *name)

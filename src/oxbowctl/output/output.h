@@ -27,6 +27,8 @@ void ctl_synopsis(struct ox_str *out, const struct ctl_noun *noun, const struct 
 
 // Prints an answer as one line of JSON.
 void ctl_print_json(const json_t *answer);
+// Prints an answer as JSON if the command asked for that, and otherwise with `show`.
+void ctl_print(const struct ctl *ctl, const json_t *answer, void (*show)(const json_t *answer));
 // Prints an answer for people: names one a line, an object as lines of name and value, objects of objects as a table.
 void ctl_show_auto(const json_t *answer);
 // Prints a text. Control characters other than line feeds are escaped.
@@ -44,13 +46,20 @@ void ctl_add_size_of(struct ox_str *out, double bytes, double total);
 void ctl_add_time(struct ox_str *out, double seconds);
 // Appends a point in time, ms since 1970, as "2026-01-31 12:00:00 UTC"; "-" for 0.
 void ctl_add_date(struct ox_str *out, int64_t ms);
-// A table for people. Zero it, set columns and right, add the heading, then the rows cell by cell.
+// A table for people. Zero it, set `right`, add the heading, then the rows cell by cell.
 struct ctl_table {
     size_t columns;
-    unsigned right; // bit n: column n holds numbers
-    char **cells;   // private
-    size_t count;   // private
+    unsigned right;    // bit n: column n holds numbers
+    char **cells;      // private
+    size_t count, cap; // private
 };
+// Adds the heading, and sets the number of columns.
+#define CTL_TABLE_HEAD(t, ...) ctl_table_head((t), (const char *const[]){__VA_ARGS__, NULL})
+// For CTL_TABLE_HEAD: `names` ends with NULL.
+void ctl_table_head(struct ctl_table *t, const char *const *names);
+// Adds a cell for each member of an object. `names` are separated by spaces. An integer is shown as such, and anything
+// else as by ctl_text_of.
+void ctl_table_members(struct ctl_table *t, const json_t *object, const char *names);
 // Adds the next cell.
 void ctl_table_add(struct ctl_table *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
 // Adds a cell that is taken from text, which is empty then.
@@ -58,9 +67,7 @@ void ctl_table_take(struct ctl_table *t, struct ox_str *text);
 // Prints it with columns as wide as their widest cell, and frees it.
 void ctl_table_print(struct ctl_table *t, FILE *to);
 
-// A member of an answer: 0, "-", or "no" where there is none.
-int64_t ctl_integer_of(const json_t *o, const char *name);
-double ctl_number_of(const json_t *o, const char *name);
+// A member of an answer for people: its text, "yes" or "no", or "-" if it is empty or of another type.
 const char *ctl_text_of(const json_t *o, const char *name);
 
 #endif

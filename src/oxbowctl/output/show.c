@@ -17,6 +17,11 @@ void ctl_print_json(const json_t *answer)
     fflush(stdout);
 }
 
+void ctl_print(const struct ctl *ctl, const json_t *answer, void (*show)(const json_t *answer))
+{
+    (ctl->json ? ctl_print_json : show)(answer);
+}
+
 void ctl_show_none(const json_t *answer)
 {
     (void)answer;
@@ -29,8 +34,8 @@ static bool is_plain(const json_t *value)
 
 static bool all_plain(const json_t *array)
 {
-    for (size_t i = 0; i < json_array_size(array); i++)
-        if (!is_plain(json_array_get(array, i)))
+    OX_JSON_EACH(array, item)
+        if (!is_plain(item))
             return false;
     return true;
 }
@@ -45,10 +50,10 @@ static char *cell(const json_t *value)
     if (json_is_string(value)) {
         ox_printable_add(&text, json_string_value(value), json_string_length(value));
     } else if (json_is_array(value) && all_plain(value)) {
-        for (size_t i = 0; i < json_array_size(value); i++) {
+        OX_JSON_EACH(value, item) {
             OX_CLEANUP(ox_free_ptr)
-            char *item = cell(json_array_get(value, i));
-            ox_str_addf(&text, "%s%s", i ? ", " : "", item);
+            char *shown = cell(item);
+            ox_str_addf(&text, "%s%s", item_index ? ", " : "", shown);
         }
     } else {
         char *dumped = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(6));
@@ -82,10 +87,7 @@ static void lines_add(struct ctl_table *t, const char *name, const json_t *value
 
 static void lines_members(struct ctl_table *t, const char *prefix, const json_t *object)
 {
-    const char *name;
-    json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)object, name, value)
-    {
+    OX_JSON_MEMBERS(object, name, value) {
         OX_CLEANUP(ox_free_ptr)
         char *whole = ox_asprintf("%s%s%s", prefix, *prefix ? "." : "", name);
         lines_add(t, whole, value);
@@ -94,10 +96,10 @@ static void lines_members(struct ctl_table *t, const char *prefix, const json_t 
 
 static void lines_items(struct ctl_table *t, const char *prefix, const json_t *array)
 {
-    for (size_t i = 0; i < json_array_size(array); i++) {
+    OX_JSON_EACH(array, item) {
         OX_CLEANUP(ox_free_ptr)
-        char *whole = ox_asprintf("%s%s%zu", prefix, *prefix ? "." : "", i);
-        lines_add(t, whole, json_array_get(array, i));
+        char *whole = ox_asprintf("%s%s%zu", prefix, *prefix ? "." : "", item_index);
+        lines_add(t, whole, item);
     }
 }
 
@@ -132,10 +134,7 @@ static json_t *columns_of(const json_t *const *items, size_t count)
 {
     json_t *columns = json_object();
     for (size_t i = 0; i < count; i++) {
-        const char *name;
-        json_t *value;
-        json_object_foreach((json_t *)(uintptr_t)items[i], name, value)
-        {
+        OX_JSON_MEMBERS(items[i], name, value) {
             const json_t *before = json_object_get(columns, name);
             json_object_set_new(columns, name, json_boolean(json_is_number(value) && (!before || json_is_true(before))));
         }
@@ -145,14 +144,11 @@ static json_t *columns_of(const json_t *const *items, size_t count)
 
 static void table_head(struct ctl_table *t, bool named, const json_t *columns)
 {
-    const char *name;
-    json_t *number;
     t->columns = json_object_size(columns) + named;
     if (named)
         ctl_table_add(t, "NAME");
     size_t at = named;
-    json_object_foreach((json_t *)(uintptr_t)columns, name, number)
-    {
+    OX_JSON_MEMBERS(columns, name, number) {
         t->right |= json_is_true(number) ? 1u << at : 0;
         at++;
         ctl_table_add(t, "%s", name);
@@ -161,12 +157,9 @@ static void table_head(struct ctl_table *t, bool named, const json_t *columns)
 
 static void table_row(struct ctl_table *t, const char *name, const json_t *item, const json_t *columns)
 {
-    const char *column;
-    json_t *number;
     if (name)
         ctl_table_add(t, "%s", name);
-    json_object_foreach((json_t *)(uintptr_t)columns, column, number)
-    {
+    OX_JSON_MEMBERS(columns, column, number) {
         OX_CLEANUP(ox_free_ptr)
         char *text = cell(json_object_get(item, column));
         ctl_table_add(t, "%s", text);
@@ -192,31 +185,26 @@ static bool show_table(const char *const *names, const json_t *const *items, siz
 // An object that holds nothing but texts, numbers and lists of them.
 static bool is_flat(const json_t *value)
 {
-    const char *name;
-    json_t *member;
     if (!json_is_object(value))
         return false;
-    json_object_foreach((json_t *)(uintptr_t)value, name,
-                        member) if (!is_plain(member) && !(json_is_array(member) && all_plain(member))) return false;
+    OX_JSON_MEMBERS(value, name, member)
+        if (!is_plain(member) && !(json_is_array(member) && all_plain(member)))
+            return false;
     return true;
 }
 
 static bool show_objects(const json_t *answer)
 {
     size_t size = json_is_array(answer) ? json_array_size(answer) : json_object_size(answer), count = 0;
-    const char **names = ox_calloc(size + 1, sizeof *names), *name;
+    const char **names = ox_calloc(size + 1, sizeof *names);
     const json_t **items = ox_calloc(size + 1, sizeof *items);
-    json_t *value;
     bool flat = true;
-    if (json_is_array(answer))
-        for (; count < size; count++)
-            items[count] = json_array_get(answer, count);
-    else
-        json_object_foreach((json_t *)(uintptr_t)answer, name, value)
-        {
-            names[count] = name;
-            items[count++] = value;
-        }
+    OX_JSON_EACH(answer, value)
+        items[count++] = value;
+    OX_JSON_MEMBERS(answer, name, value) {
+        names[count] = name;
+        items[count++] = value;
+    }
     for (size_t i = 0; i < count; i++)
         flat = flat && is_flat(items[i]);
     bool shown = flat && show_table(json_is_array(answer) ? NULL : names, items, count);
@@ -227,8 +215,8 @@ static bool show_objects(const json_t *answer)
 
 static void show_names(const json_t *array)
 {
-    for (size_t i = 0; i < json_array_size(array); i++)
-        show_cell(json_array_get(array, i));
+    OX_JSON_EACH(array, name)
+        show_cell(name);
 }
 
 void ctl_show_auto(const json_t *answer)

@@ -19,7 +19,7 @@ static bool path_fill(struct ox_str *out, const char *path, const json_t *names,
             break;
         size_t len = strcspn(path, "}") - 1;
         char *name = ox_strndup(path + 1, len);
-        const char *value = json_string_value(json_object_get(names, name));
+        const char *value = ox_json_text(names, name);
         if (!value) {
             *ret_missing = name;
             return false;
@@ -62,16 +62,10 @@ static void body_set(json_t *body, const char *member, json_t *value)
     const char *dot = strchr(member, '.');
     OX_CLEANUP(ox_free_ptr)
     char *name = ox_strndup(member, dot ? (size_t)(dot - member) : strlen(member));
-    if (!dot) {
+    if (dot)
+        body_set(ox_json_object_at(body, name), dot + 1, value);
+    else
         json_object_set(body, name, value);
-        return;
-    }
-    json_t *inner = json_object_get(body, name);
-    if (!json_is_object(inner)) {
-        json_object_set_new(body, name, json_object());
-        inner = json_object_get(body, name);
-    }
-    body_set(inner, dot + 1, value);
 }
 
 // Puts a value where it goes; `whole` tells whether whole bodies are placed now, or members.
@@ -126,14 +120,14 @@ char *ctl_path_make(const struct ctl *ctl, const char *path)
     return NULL;
 }
 
-// The body that is changed: what the broker has now.
-static int body_load(struct ctl *ctl, struct ctl_request *r)
+int ctl_route_get(struct ctl *ctl, const char *route, json_t **ret)
 {
     OX_CLEANUP(ox_free_ptr)
     char *what = ctl_subject(ctl);
     OX_CLEANUP(ox_free_ptr)
-    char *path = ctl_path_make(ctl, ctl->row->update_of);
-    return path ? ctl_get(ctl, path, what, &r->body) : CTL_USAGE;
+    char *path = ctl_path_make(ctl, route);
+    *ret = NULL;
+    return path ? ctl_get(ctl, path, what, ret) : CTL_USAGE;
 }
 
 int ctl_request_make(struct ctl *ctl, struct ctl_request *r)
@@ -141,7 +135,7 @@ int ctl_request_make(struct ctl *ctl, struct ctl_request *r)
     *r = (struct ctl_request){0};
     int status = route_choose(ctl, r);
     if (status == CTL_DONE && ctl->row->update_of && !ctl->print_request)
-        status = body_load(ctl, r);
+        status = ctl_route_get(ctl, ctl->row->update_of, &r->body); // the body that is changed: what the broker has now
     if (status != CTL_DONE)
         return status;
     values_place(ctl, r, true);
@@ -225,7 +219,7 @@ static int answer_status(const struct ctl *ctl, const json_t *answer)
     if (!good)
         return CTL_DONE;
     if (*good != '!')
-        return json_is_true(json_object_get(answer, good)) ? CTL_DONE : CTL_FAILED;
+        return ox_json_true(answer, good) ? CTL_DONE : CTL_FAILED;
     const json_t *member = json_object_get(answer, good + 1);
     return json_array_size(member) == 0 && json_object_size(member) == 0 ? CTL_DONE : CTL_FAILED;
 }
@@ -261,6 +255,13 @@ static void print_raw(const struct ctl *ctl, const json_t *answer)
         ctl_print_json(answer);
     else if (len)
         printf("%s%s", ctl->raw, ctl->raw[len - 1] == '\n' ? "" : "\n");
+}
+
+int ctl_request_run(struct ctl *ctl, const struct ctl_request *request)
+{
+    json_auto_t *answer = NULL;
+    int status = ctl_request_send(ctl, request, &answer);
+    return answer ? ctl_row_show(ctl, answer) : status;
 }
 
 int ctl_row_run(struct ctl *ctl)

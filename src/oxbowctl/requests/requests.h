@@ -23,6 +23,10 @@ struct ctl_answer {
 };
 // Asks the REST door; with --print-request only shows what it would ask. False: ret->trouble says why there is no answer ("": none was wanted). *ret is to be given to ctl_answer_fini in any case.
 bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_answer *ret);
+// Like ctl_rest_send, for a GET of a path.
+bool ctl_rest_get(const struct ctl *ctl, const char *path, struct ctl_answer *ret);
+// The JSON object or array in an answer's body, or NULL. The caller owns it.
+json_t *ctl_answer_json(const struct ctl_answer *answer);
 // Frees an answer.
 void ctl_answer_fini(struct ctl_answer *answer);
 // The first value of a header of an answer, to be freed; NULL: there is none.
@@ -64,12 +68,16 @@ int ctl_request_make(struct ctl *ctl, struct ctl_request *ret);
 void ctl_request_fini(struct ctl_request *request);
 // Sends it. CTL_DONE: *ret is the answer, to be decref'ed: JSON, a text if it is no JSON, null if it is empty. Else a message is printed, *ret is NULL.
 int ctl_request_send(struct ctl *ctl, const struct ctl_request *request, json_t **ret);
+// Sends it and shows the answer as ctl_row_show does. Returns the exit status.
+int ctl_request_run(struct ctl *ctl, const struct ctl_request *request);
 // Makes and sends the row's request; as ctl_request_send.
 int ctl_row_ask(struct ctl *ctl, json_t **ret);
 // A route's path with its {names} filled in, to be freed. NULL: a message is printed, the status is CTL_USAGE.
 char *ctl_path_make(const struct ctl *ctl, const char *path);
 // Asks for any path; as ctl_request_send.
 int ctl_get(struct ctl *ctl, const char *path, const char *what, json_t **ret);
+// Asks for a route, with its {names} filled in; as ctl_request_send.
+int ctl_route_get(struct ctl *ctl, const char *route, json_t **ret);
 // Shows an answer as the row says, or as JSON; returns the exit status.
 int ctl_row_show(const struct ctl *ctl, const json_t *answer);
 // Does what the row says: runs its function, or asks and shows.

@@ -195,6 +195,16 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     return code == CURLE_OK;
 }
 
+bool ctl_rest_get(const struct ctl *ctl, const char *path, struct ctl_answer *ret)
+{
+    return ctl_rest_send(ctl, &(struct ctl_ask){.method = "GET", .path = path}, ret);
+}
+
+json_t *ctl_answer_json(const struct ctl_answer *answer)
+{
+    return ox_json_parse(ox_buf_static(answer->body.data, answer->body.len));
+}
+
 void ctl_answer_fini(struct ctl_answer *answer)
 {
     ox_str_fini(&answer->body);
@@ -232,25 +242,21 @@ void ctl_path_add(struct ox_str *path, const char *segment)
 
 // ---- failures -------------------------------------------------------------------------------------------------------
 
-static const char *name_of(const struct ctl *ctl, const char *name)
-{
-    return json_string_value(json_object_get(ctl->names, name));
-}
-
 // What is not there, and the command that shows what is. Appends nothing if that cannot be told.
 static void advise_missing(const struct ctl *ctl, const char *reason, struct ox_str *out)
 {
-    const char *topic = name_of(ctl, "topic"), *space = name_of(ctl, "namespace"), *tenant = name_of(ctl, "tenant");
+    const char *topic = ox_json_text(ctl->names, "topic"), *space = ox_json_text(ctl->names, "namespace"),
+               *tenant = ox_json_text(ctl->names, "tenant");
     if (topic && strcasestr(reason, "subscription"))
         ox_str_addf(out, "; 'oxbowctl topics subscriptions %s://%s/%s/%s' lists the subscriptions",
-                    name_of(ctl, "domain"), tenant, space, topic);
+                    ox_json_text(ctl->names, "domain"), tenant, space, topic);
     else if (topic && space && strcasestr(reason, "topic") && !strcasestr(reason, "namespace"))
         ox_str_addf(out, "; 'oxbowctl topics list %s/%s' lists the topics", tenant, space);
     else if (space && strcasestr(reason, "namespace") && ctl->has_verb("namespaces", "list"))
         ox_str_addf(out, "; 'oxbowctl namespaces list %s' lists the namespaces", tenant);
     else if (tenant && strcasestr(reason, "tenant") && ctl->has_verb("tenants", "list"))
         ox_str_adds(out, "; 'oxbowctl tenants list' lists the tenants");
-    else if (name_of(ctl, "cluster") && ctl->has_verb("clusters", "list"))
+    else if (ox_json_text(ctl->names, "cluster") && ctl->has_verb("clusters", "list"))
         ox_str_adds(out, "; 'oxbowctl clusters list' lists the clusters");
 }
 
@@ -299,8 +305,8 @@ static void rest_failed_plainly(const struct ctl *ctl, const struct ctl_answer *
 
 int ctl_rest_failed(const struct ctl *ctl, const struct ctl_answer *answer, const char *what)
 {
-    json_t *body = json_loadb(ox_str_get(&answer->body), answer->body.len, 0, NULL);
-    const char *reason = json_string_value(json_object_get(body, "reason"));
+    json_auto_t *body = ctl_answer_json(answer);
+    const char *reason = ox_json_text(body, "reason");
     struct ox_str advice = {0};
     advise(ctl, answer->status, reason ? reason : "", &advice);
     size_t len = reason ? strlen(reason) : 0;
@@ -313,7 +319,6 @@ int ctl_rest_failed(const struct ctl *ctl, const struct ctl_answer *answer, cons
     else
         rest_failed_plainly(ctl, answer, what, ox_str_get(&advice));
     ox_str_fini(&advice);
-    json_decref(body);
     return CTL_FAILED;
 }
 

@@ -172,8 +172,8 @@ int ctl_service_url_find(struct ctl *ctl, const char *topic)
     // A login that was protected by HTTPS is not repeated on a plain port.
     bool secure = strncasecmp(ctl->url, "https:", 6) == 0 &&
                   (ctl->connection->credentials.method || json_object_get(answer, "brokerUrlTls"));
-    const char *broker_url = json_string_value(json_object_get(answer, secure ? "brokerUrlTls" : "brokerUrl"));
-    const char *http_url = json_string_value(json_object_get(answer, secure ? "httpUrlTls" : "httpUrl"));
+    const char *broker_url = ox_json_text(answer, secure ? "brokerUrlTls" : "brokerUrl");
+    const char *http_url = ox_json_text(answer, secure ? "httpUrlTls" : "httpUrl");
     if (broker_url)
         ctl->found_url = url_from_lookup(ctl, broker_url, http_url);
     else if (answer)

@@ -1,7 +1,6 @@
 // bookie_clusters.c - oxbowctl bookie-clusters: the verbs that are more than one request.
 #include "oxbowctl/verbs/bookie_clusters.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -24,7 +23,7 @@ int ctl_clusters_unregister(struct ctl *ctl)
         status = ctl_clusters_ask(ctl, ox_str_get(&path), name, &entry);
     if (status == CTL_DONE)
         status = ctl_flag(ctl, "--accept-loss") ? ctl_clusters_accept_loss(ctl, true, &answer) : ctl_row_ask(ctl, &answer);
-    const char *uri = json_string_value(json_object_get(entry, "metadataServiceUri"));
+    const char *uri = ox_json_text(entry, "metadataServiceUri");
     if (answer && !ctl->json)
         ctl_print_line("%s: unregistered; the broker no longer uses %s: %s", name, uri ? uri : "its storage",
                        uri && strncmp(uri, "zk", 2) == 0 ? "its bookies can be stopped, unless other systems use them"
@@ -42,13 +41,10 @@ static int order_run(struct ctl *ctl, const char *until)
     int status = ctl_row_ask(ctl, &answer);
     if (!answer)
         return status;
-    if (ctl->json)
-        ctl_print_json(answer);
-    else
-        ctl_show_order(answer);
+    ctl_print(ctl, answer, ctl_show_order);
     fflush(stdout);
     if (ctl_flag(ctl, "--wait"))
-        status = ctl_progress_run(ctl, until, json_string_value(json_object_get(answer, "switchId")));
+        status = ctl_progress_run(ctl, until, ox_json_text(answer, "switchId"));
     else if (!ctl->json)
         printf("'oxbowctl bookie-clusters watch' shows the progress\n");
     json_decref(answer);
@@ -78,18 +74,18 @@ static void reading_waiting(const struct ctl *ctl)
     struct ctl plain = *ctl;
     struct ctl_answer answer;
     plain.waiting = NULL;
-    json_t *status = ctl_rest_send(&plain, &ask, &answer) ? json_loads(ox_str_get(&answer.body), 0, NULL) : NULL;
+    json_t *status = ctl_rest_send(&plain, &ask, &answer) ? ctl_answer_json(&answer) : NULL;
     const json_t *cleanup = json_object_get(status, "cleanup"), *reading = json_object_get(status, "reading");
     const double mib = 1024 * 1024;
-    double done = ctl_number_of(cleanup, "done"), total = ctl_number_of(cleanup, "total");
-    if (ctl_number_of(cleanup, "bytesTotal") >= mib)
+    double done = ox_json_number(cleanup, "done"), total = ox_json_number(cleanup, "total");
+    if (ox_json_number(cleanup, "bytesTotal") >= mib)
         fprintf(stderr, "cleanup: %.0f of %.0f copies, %.0f of %.0f MiB\n", done, total,
-                ctl_number_of(cleanup, "bytes") / mib, ctl_number_of(cleanup, "bytesTotal") / mib);
+                ox_json_number(cleanup, "bytes") / mib, ox_json_number(cleanup, "bytesTotal") / mib);
     else if (cleanup)
         fprintf(stderr, "cleanup: %.0f of %.0f copies\n", done, total);
     else if (reading)
-        fprintf(stderr, "read %.0f ledgers, %.0f MiB\n", ctl_number_of(reading, "ledgers"),
-                ctl_number_of(reading, "bytes") / mib);
+        fprintf(stderr, "read %.0f ledgers, %.0f MiB\n", ox_json_number(reading, "ledgers"),
+                ox_json_number(reading, "bytes") / mib);
     json_decref(status);
     ctl_answer_fini(&answer);
 }
@@ -106,22 +102,20 @@ int ctl_clusters_read(struct ctl *ctl)
 static void cleanup_print_copies(const struct ctl *ctl, const json_t *answer, const char *list, const char *count)
 {
     const json_t *items = json_object_get(answer, list);
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        const json_t *item = json_array_get(items, i);
-        (ctl->json ? ctl_warn : ctl_print_line)(
-            "  %s, ledger %" PRId64 ", copy in %s: %s", json_string_value(json_object_get(item, "topic")),
-            ctl_integer_of(item, "ledger"), json_string_value(json_object_get(item, "place")),
-            json_string_value(json_object_get(item, "reason")));
+    OX_JSON_EACH(items, item) {
+        (ctl->json ? ctl_warn : ctl_print_line)("  %s, ledger %lld, copy in %s: %s", ox_json_text(item, "topic"),
+                                                ox_json_int(item, "ledger"), ox_json_text(item, "place"),
+                                                ox_json_text(item, "reason"));
     }
-    int64_t more = ctl_integer_of(answer, count) - (int64_t)json_array_size(items);
+    json_int_t more = ox_json_int(answer, count) - (int64_t)json_array_size(items);
     if (more > 0)
-        (ctl->json ? ctl_warn : ctl_print_line)("  and %" PRId64 " more", more);
+        (ctl->json ? ctl_warn : ctl_print_line)("  and %lld more", more);
     fflush(stdout);
 }
 
 static void cleanup_print_losses(const struct ctl *ctl, const json_t *answer)
 {
-    if (ctl_integer_of(answer, "lostCount") == 0)
+    if (ox_json_int(answer, "lostCount") == 0)
         return;
     (ctl->json ? ctl_warn
                : ctl_print_line)("--accept-loss gives up these ledgers, whose copies may be all that is left of them:");
@@ -136,7 +130,7 @@ static int cleanup_list_losses(struct ctl *ctl, struct ctl_request *request)
     int status = ctl_request_send(ctl, request, &listing);
     if (status != CTL_DONE)
         return status;
-    int64_t count = ctl_integer_of(listing, "lostCount");
+    int64_t count = ox_json_int(listing, "lostCount");
     cleanup_print_losses(ctl, listing);
     json_object_set_new(request->body, "dryRun", json_false());
     json_object_set_new(request->body, "acceptLoss", json_boolean(count > 0));
@@ -150,19 +144,19 @@ static int cleanup_show_failures(const struct ctl *ctl, const json_t *answer)
     if (!ctl->json)
         ctl_print_line("could not be deleted:");
     cleanup_print_copies(ctl, answer, "failed", "failedCount");
-    ctl_fail("cleanup: %" PRId64 " copies are due but could not be deleted. Remove the causes listed above, and run "
+    ctl_fail("cleanup: %lld copies are due but could not be deleted. Remove the causes listed above, and run "
              "the command again",
-             ctl_integer_of(answer, "failedCount"));
+             ox_json_int(answer, "failedCount"));
     return CTL_FAILED;
 }
 
 static int cleanup_show(const struct ctl *ctl, const json_t *answer)
 {
-    int64_t refused = ctl_integer_of(answer, "refusedCount");
+    json_int_t refused = ox_json_int(answer, "refusedCount");
     int status = ctl_row_show(ctl, answer);
-    if (!ctl->json && json_is_true(json_object_get(answer, "dryRun")))
+    if (!ctl->json && ox_json_true(answer, "dryRun"))
         cleanup_print_losses(ctl, answer);
-    if (ctl_integer_of(answer, "failedCount") > 0)
+    if (ox_json_int(answer, "failedCount") > 0)
         status = cleanup_show_failures(ctl, answer);
     if (refused == 0)
         return status;
@@ -171,7 +165,7 @@ static int cleanup_show(const struct ctl *ctl, const json_t *answer)
         cleanup_print_copies(ctl, answer, "refused", "refusedCount");
     }
     ctl_fail(
-        "cleanup: %" PRId64 " copies were kept, since they may be the only ones. Bring their primaries back, or "
+        "cleanup: %lld copies were kept, since they may be the only ones. Bring their primaries back, or "
         "make the copies primary with 'rollback' and 'move-data'. --accept-loss deletes them and gives the data up",
         refused);
     return CTL_FAILED;

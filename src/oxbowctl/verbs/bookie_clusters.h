@@ -2,10 +2,6 @@
 #ifndef OXBOWCTL_VERBS_BOOKIE_CLUSTERS_H
 #define OXBOWCTL_VERBS_BOOKIE_CLUSTERS_H
 
-#include <jansson.h>
-#include <stdio.h>
-
-#include "base/str.h"
 #include "oxbowctl/verbs/verbs.h"
 
 // ---- bookie_clusters.c

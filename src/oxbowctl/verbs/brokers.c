@@ -8,10 +8,10 @@
 // Returns an exit status, or DRAIN_GOES_ON. *left is the number of bundles that was last printed.
 static int drain_judge(const struct ctl *ctl, const char *id, const json_t *broker, int64_t *left)
 {
-    int64_t now_left = ctl_integer_of(broker, "bundles") + ctl_integer_of(broker, "leaving");
+    int64_t now_left = ox_json_int(broker, "bundles") + ox_json_int(broker, "leaving");
     if (!broker)
         return ctl_fail("%s left the cluster before it was drained; `oxbowctl brokers moves` shows its bundles", id);
-    if (!json_is_true(json_object_get(broker, "draining")))
+    if (!ox_json_true(broker, "draining"))
         return ctl_fail("%s is no longer draining: it was restarted or undrained", id);
     if (now_left == 0 && ctl->json)
         ctl_print_json(broker);
@@ -59,15 +59,13 @@ int ctl_brokers_drain(struct ctl *ctl)
 
 static void moves_add_row(struct ctl_table *table, const json_t *move)
 {
-    static const char *const texts[] = {"bundle", "kind", "reason", "source", "destination"};
-    const char *error = json_string_value(json_object_get(move, "error"));
+    const char *error = ox_json_text(move, "error");
     struct ox_str started = {0};
-    ctl_add_date(&started, ctl_integer_of(move, "startedAt"));
+    ctl_add_date(&started, ox_json_int(move, "startedAt"));
     ctl_table_take(table, &started);
-    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
-        ctl_table_add(table, "%s", ctl_text_of(move, texts[i]));
+    ctl_table_members(table, move, "bundle kind reason source destination");
     if (json_object_get(move, "pauseMs"))
-        ctl_table_add(table, "%.0f ms", ctl_number_of(move, "pauseMs"));
+        ctl_table_add(table, "%.0f ms", ox_json_number(move, "pauseMs"));
     else
         ctl_table_add(table, "-");
     ctl_table_add(table, "%s%s%s", ctl_text_of(move, "outcome"), error ? ": " : "", error ? error : "");
@@ -75,12 +73,10 @@ static void moves_add_row(struct ctl_table *table, const json_t *move)
 
 void ctl_show_moves(const json_t *moves)
 {
-    static const char *const heading[] = {"STARTED", "BUNDLE", "KIND", "REASON", "FROM", "TO", "PAUSE", "OUTCOME"};
-    struct ctl_table table = {.columns = sizeof heading / sizeof *heading};
-    for (size_t i = 0; i < table.columns; i++)
-        ctl_table_add(&table, "%s", heading[i]);
-    for (size_t i = 0; i < json_array_size(moves); i++)
-        moves_add_row(&table, json_array_get(moves, i));
+    struct ctl_table table = {0};
+    CTL_TABLE_HEAD(&table, "STARTED", "BUNDLE", "KIND", "REASON", "FROM", "TO", "PAUSE", "OUTCOME");
+    OX_JSON_EACH(moves, move)
+        moves_add_row(&table, move);
     ctl_table_print(&table, stdout);
 }
 
@@ -95,22 +91,20 @@ int ctl_brokers_balance(struct ctl *ctl)
 
 void ctl_show_balance(const json_t *plan)
 {
-    static const char *const heading[] = {"BROKER", "BUNDLES", "MB/S", "USAGE", "AFTER", "SKIPPED"};
-    struct ctl_table table = {.columns = sizeof heading / sizeof *heading};
-    const json_t *item, *moves = json_object_get(plan, "moves");
-    for (size_t i = 0; i < table.columns; i++)
-        ctl_table_add(&table, "%s", heading[i]);
-    for (size_t i = 0; (item = json_array_get(json_object_get(plan, "brokers"), i)); i++) {
+    struct ctl_table table = {0};
+    const json_t *moves = json_object_get(plan, "moves");
+    CTL_TABLE_HEAD(&table, "BROKER", "BUNDLES", "MB/S", "USAGE", "AFTER", "SKIPPED");
+    OX_JSON_EACH(json_object_get(plan, "brokers"), item) {
         ctl_table_add(&table, "%s", ctl_text_of(item, "broker"));
-        ctl_table_add(&table, "%.0f", ctl_number_of(item, "bundles"));
-        ctl_table_add(&table, "%.2f", ctl_number_of(item, "bytesPerSecond") / 1e6);
-        ctl_table_add(&table, "%.0f %%", ctl_number_of(item, "usage") * 100);
-        ctl_table_add(&table, "%.0f %%", ctl_number_of(item, "usageAfter") * 100);
+        ctl_table_add(&table, "%.0f", ox_json_number(item, "bundles"));
+        ctl_table_add(&table, "%.2f", ox_json_number(item, "bytesPerSecond") / 1e6);
+        ctl_table_add(&table, "%.0f %%", ox_json_number(item, "usage") * 100);
+        ctl_table_add(&table, "%.0f %%", ox_json_number(item, "usageAfter") * 100);
         ctl_table_add(&table, "%s", ctl_text_of(item, "skipped"));
     }
     ctl_table_print(&table, stdout);
     ctl_print_line("%s; bundles to move: %zu", ctl_text_of(plan, "decision"), json_array_size(moves));
-    for (size_t i = 0; (item = json_array_get(moves, i)); i++)
+    OX_JSON_EACH(moves, item)
         ctl_print_line("  %s from %s to %s", ctl_text_of(item, "bundle"), ctl_text_of(item, "source"),
                        ctl_text_of(item, "destination"));
 }

@@ -1,5 +1,4 @@
 // clusters_loss.c - oxbowctl bookie-clusters give-up, and unregister --accept-loss. Both list the losses first.
-#include <inttypes.h>
 
 #include "base/mem.h"
 #include "oxbowctl/verbs/bookie_clusters.h"
@@ -9,17 +8,17 @@
 static void loss_row(struct ctl_table *t, const json_t *item)
 {
     const json_t *entries = json_object_get(item, "entries"), *ranges = json_object_get(item, "ranges");
-    const char *cursor = json_string_value(json_object_get(item, "cursor"));
+    const char *cursor = ox_json_text(item, "cursor");
     struct ox_str text = {0};
     ctl_table_add(t, "%s%s%s", ctl_text_of(item, "topic"), cursor ? " " : "", cursor ? cursor : "");
     ctl_table_add(t, "%s", ctl_text_of(item, "kind"));
-    ctl_table_add(t, "%" PRId64 "%s", ctl_integer_of(item, "ledger"), ranges ? " (part)" : "");
+    ctl_table_add(t, "%lld%s", ox_json_int(item, "ledger"), ranges ? " (part)" : "");
     if (json_is_integer(entries))
-        ctl_table_add(t, "%" PRId64, ctl_integer_of(item, "entries"));
+        ctl_table_add(t, "%lld", ox_json_int(item, "entries"));
     else
         ctl_table_add(t, "unknown");
     if (json_is_integer(json_object_get(item, "bytes")))
-        ctl_add_size(&text, ctl_number_of(item, "bytes"));
+        ctl_add_size(&text, ox_json_number(item, "bytes"));
     else
         ox_str_adds(&text, "unknown");
     ctl_table_take(t, &text);
@@ -28,51 +27,44 @@ static void loss_row(struct ctl_table *t, const json_t *item)
 
 static void loss_show_table(const json_t *lost)
 {
-    static const char *const heading[] = {"TOPIC", "KIND", "LEDGER", "ENTRIES", "BYTES", "CAUSE"};
-    struct ctl_table t = {.columns = OX_COUNT(heading), .right = 1U << 2 | 1U << 3 | 1U << 4};
+    struct ctl_table t = {.right = 1U << 2 | 1U << 3 | 1U << 4};
     if (json_array_size(lost) == 0)
         return;
-    for (size_t i = 0; i < OX_COUNT(heading); i++)
-        ctl_table_add(&t, "%s", heading[i]);
-    for (size_t i = 0; i < json_array_size(lost); i++)
-        loss_row(&t, json_array_get(lost, i));
+    CTL_TABLE_HEAD(&t, "TOPIC", "KIND", "LEDGER", "ENTRIES", "BYTES", "CAUSE");
+    OX_JSON_EACH(lost, item)
+        loss_row(&t, item);
     ctl_table_print(&t, stdout);
 }
 
 static void loss_show_left(const json_t *answer)
 {
-    const json_t *left = json_object_get(answer, "left");
-    for (size_t i = 0; i < json_array_size(left); i++) {
-        const json_t *item = json_array_get(left, i);
-        ctl_print_line("unchanged: ledger %" PRId64 " of %s: %s", ctl_integer_of(item, "ledger"),
-                       ctl_text_of(item, "topic"), ctl_text_of(item, "reason"));
+    OX_JSON_EACH(json_object_get(answer, "left"), item) {
+        ctl_print_line("unchanged: ledger %lld of %s: %s", ox_json_int(item, "ledger"), ctl_text_of(item, "topic"),
+                       ctl_text_of(item, "reason"));
     }
 }
 
 static void loss_show_plan(const json_t *plan)
 {
-    const json_t *promoted = json_object_get(plan, "promoted");
     loss_show_table(json_object_get(plan, "lost"));
-    for (size_t i = 0; i < json_array_size(promoted); i++) {
-        const json_t *item = json_array_get(promoted, i);
-        ctl_print_line("ledger %" PRId64 " of %s has a copy in %s, which becomes primary",
-                       ctl_integer_of(item, "ledger"), ctl_text_of(item, "topic"), ctl_text_of(item, "to"));
+    OX_JSON_EACH(json_object_get(plan, "promoted"), item) {
+        ctl_print_line("ledger %lld of %s has a copy in %s, which becomes primary", ox_json_int(item, "ledger"),
+                       ctl_text_of(item, "topic"), ctl_text_of(item, "to"));
     }
     loss_show_left(plan);
-    ctl_print_line("%s: %" PRId64 " ledgers checked; %" PRId64 " are lost, and %" PRId64 " can be served from a copy",
-                   ctl_text_of(plan, "cluster"), ctl_integer_of(plan, "checked"), ctl_integer_of(plan, "lostCount"),
-                   ctl_integer_of(plan, "promotedCount"));
+    ctl_print_line("%s: %lld ledgers checked; %lld are lost, and %lld can be served from a copy",
+                   ctl_text_of(plan, "cluster"), ox_json_int(plan, "checked"), ox_json_int(plan, "lostCount"),
+                   ox_json_int(plan, "promotedCount"));
 }
 
 static void loss_show_result(const json_t *answer)
 {
-    const json_t *lost = json_object_get(answer, "lost");
     size_t given_up = 0;
-    for (size_t i = 0; i < json_array_size(lost); i++)
-        given_up += json_is_true(json_object_get(json_array_get(lost, i), "givenUp"));
+    OX_JSON_EACH(json_object_get(answer, "lost"), item)
+        given_up += ox_json_true(item, "givenUp");
     loss_show_left(answer);
-    ctl_print_line("%s: %zu ledgers given up, and %" PRId64 " copies made primary", ctl_text_of(answer, "cluster"),
-                   given_up, ctl_integer_of(answer, "promotedCount"));
+    ctl_print_line("%s: %zu ledgers given up, and %lld copies made primary", ctl_text_of(answer, "cluster"), given_up,
+                   ox_json_int(answer, "promotedCount"));
 }
 
 static int loss_ask_plan(struct ctl *ctl, bool whole_ledgers, json_t **ret)
@@ -102,9 +94,8 @@ bool ctl_clusters_limit_loss(json_t *body, const json_t *plan)
     json_t *ledgers = json_array();
     size_t bytes = 0;
     for (size_t k = 0; k < OX_COUNT(lists); k++) {
-        const json_t *list = json_object_get(plan, lists[k]);
-        for (size_t i = 0; i < json_array_size(list); i++) {
-            json_t *identity = loss_identity(json_array_get(list, i));
+        OX_JSON_EACH(json_object_get(plan, lists[k]), row) {
+            json_t *identity = loss_identity(row);
             bytes += json_dumpb(identity, NULL, 0, JSON_COMPACT) + 1;
             if (bytes <= LOSS_ORDER_BYTES_MAX)
                 json_array_append(ledgers, identity);
@@ -138,22 +129,16 @@ int ctl_clusters_accept_loss(struct ctl *ctl, bool whole_ledgers, json_t **ret)
     int status = loss_ask_plan(ctl, whole_ledgers, &plan);
     if (!plan)
         return status;
-    if (ctl->json)
-        ctl_print_json(plan);
-    else
-        loss_show_plan(plan);
-    bool complete =
-        ctl_integer_of(plan, "lostCount") == (int64_t)json_array_size(json_object_get(plan, "lost")) &&
-        ctl_integer_of(plan, "promotedCount") == (int64_t)json_array_size(json_object_get(plan, "promoted")) &&
-        ctl_integer_of(plan, "leftCount") == 0;
+    ctl_print(ctl, plan, loss_show_plan);
+    bool complete = ox_json_int(plan, "lostCount") == (int64_t)json_array_size(json_object_get(plan, "lost")) &&
+                    ox_json_int(plan, "promotedCount") == (int64_t)json_array_size(json_object_get(plan, "promoted")) &&
+                    ox_json_int(plan, "leftCount") == 0;
     status = ctl_flush() ? loss_accept(ctl, plan, &complete, ret)
                          : ctl_fail("the list could not be printed, so nothing was given up");
-    if (*ret && ctl->json)
-        ctl_print_json(*ret);
-    else if (*ret)
-        loss_show_result(*ret);
+    if (*ret)
+        ctl_print(ctl, *ret, loss_show_result);
     json_decref(plan);
-    return status == CTL_DONE && (!complete || ctl_integer_of(*ret, "leftCount") > 0)
+    return status == CTL_DONE && (!complete || ox_json_int(*ret, "leftCount") > 0)
                ? ctl_fail("some ledgers could not be given up: see above, and run the command again")
                : status;
 }
@@ -168,7 +153,7 @@ int ctl_clusters_give_up(struct ctl *ctl)
         ctl_print_json(answer);
     } else if (answer && !accepts) {
         loss_show_plan(answer);
-        if (ctl_integer_of(answer, "lostCount") + ctl_integer_of(answer, "promotedCount") > 0)
+        if (ox_json_int(answer, "lostCount") + ox_json_int(answer, "promotedCount") > 0)
             ctl_print_line("nothing was changed; if these ledgers will never be readable again, add --accept-loss");
     }
     json_decref(answer);

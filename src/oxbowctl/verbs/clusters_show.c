@@ -1,5 +1,4 @@
 // clusters_show.c - the answers about bookie clusters as tables for people.
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -9,24 +8,10 @@ static void cell_size(struct ctl_table *t, const json_t *o, const char *name)
 {
     struct ox_str text = {0};
     if (json_is_number(json_object_get(o, name)))
-        ctl_add_size(&text, ctl_number_of(o, name));
+        ctl_add_size(&text, ox_json_number(o, name));
     else
         ox_str_adds(&text, "-");
     ctl_table_take(t, &text);
-}
-
-static void cell_integer(struct ctl_table *t, const json_t *o, const char *name)
-{
-    const json_t *value = json_object_get(o, name);
-    if (json_is_integer(value))
-        ctl_table_add(t, "%lld", (long long)json_integer_value(value));
-    else
-        ctl_table_add(t, "%s", ctl_text_of(o, name));
-}
-
-static void cell_text(struct ctl_table *t, const json_t *o, const char *name)
-{
-    ctl_table_add(t, "%s", ctl_text_of(o, name));
 }
 
 static void cell_date(struct ctl_table *t, const json_t *o, const char *name)
@@ -35,19 +20,9 @@ static void cell_date(struct ctl_table *t, const json_t *o, const char *name)
     if (json_is_string(json_object_get(o, name)))
         ox_str_adds(&text, ctl_text_of(o, name));
     else
-        ctl_add_date(&text, ctl_integer_of(o, name));
+        ctl_add_date(&text, ox_json_int(o, name));
     ctl_table_take(t, &text);
 }
-
-// Adds the heading of as many columns as there are names.
-static void table_head(struct ctl_table *t, const char *const *names)
-{
-    for (; *names; names++) {
-        ctl_table_add(t, "%s", *names);
-        t->columns++;
-    }
-}
-#define TABLE_HEAD(t, ...) table_head((t), (const char *const[]){__VA_ARGS__, NULL})
 
 // One thing as lines "name  value".
 static void line_begin(struct ctl_table *t, const char *label)
@@ -59,7 +34,7 @@ static void line_begin(struct ctl_table *t, const char *label)
 static void line_text(struct ctl_table *t, const char *label, const json_t *o, const char *name)
 {
     line_begin(t, label);
-    cell_integer(t, o, name);
+    ctl_table_members(t, o, name);
 }
 
 static void line_size(struct ctl_table *t, const char *label, const json_t *o, const char *name)
@@ -82,7 +57,7 @@ static const char *error_text(const char *name)
 // Why a cluster takes no writes, or NULL. Older brokers give only a state.
 static const char *cluster_reason(const json_t *cluster)
 {
-    const char *reason = json_string_value(json_object_get(cluster, "reason"));
+    const char *reason = ox_json_text(cluster, "reason");
     return reason ? reason : error_text(ctl_text_of(cluster, "state"));
 }
 
@@ -95,19 +70,16 @@ static const char *cluster_state(const json_t *cluster)
 void ctl_show_clusters(const json_t *list)
 {
     struct ctl_table t = {.right = 1u << 3 | 1u << 4};
-    TABLE_HEAD(&t, "NAME", "STATUS", "STATE", "USED", "FREE", "METADATA SERVICE URI");
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *cluster = json_array_get(list, i);
-        cell_text(&t, cluster, "name");
-        cell_text(&t, cluster, "status");
+    CTL_TABLE_HEAD(&t, "NAME", "STATUS", "STATE", "USED", "FREE", "METADATA SERVICE URI");
+    OX_JSON_EACH(list, cluster) {
+        ctl_table_members(&t, cluster, "name status");
         ctl_table_add(&t, "%s", cluster_state(cluster));
         cell_size(&t, cluster, "bytesUsed");
         cell_size(&t, cluster, "bytesAvailable");
-        cell_text(&t, cluster, "metadataServiceUri");
+        ctl_table_members(&t, cluster, "metadataServiceUri");
     }
     ctl_table_print(&t, stdout);
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *cluster = json_array_get(list, i);
+    OX_JSON_EACH(list, cluster) {
         const char *why = cluster_reason(cluster);
         if (why)
             ctl_print_line("%s: %s", ctl_text_of(cluster, "name"), why);
@@ -136,15 +108,12 @@ void ctl_show_precheck(const json_t *precheck)
 {
     const json_t *checks = json_object_get(precheck, "checks");
     struct ctl_table t = {0};
-    TABLE_HEAD(&t, "CHECK", "RESULT", "DETAIL");
-    for (size_t i = 0; i < json_array_size(checks); i++) {
-        const json_t *check = json_array_get(checks, i);
-        cell_text(&t, check, "name");
-        cell_text(&t, check, "result");
-        cell_text(&t, check, "detail");
+    CTL_TABLE_HEAD(&t, "CHECK", "RESULT", "DETAIL");
+    OX_JSON_EACH(checks, check) {
+        ctl_table_members(&t, check, "name result detail");
     }
     ctl_table_print(&t, stdout);
-    bool ready = json_is_true(json_object_get(precheck, "ready"));
+    bool ready = ox_json_true(precheck, "ready");
     printf("%s -> %s: %s\n", ctl_text_of(precheck, "sourceClusterName"), ctl_text_of(precheck, "targetClusterName"),
            ready ? "ready to switch" : "not ready: fix the failed checks");
 }
@@ -154,7 +123,7 @@ static void print_time(const char *label, const json_t *o, const char *name)
     struct ox_str text = {0};
     if (!json_is_number(json_object_get(o, name)))
         return;
-    ctl_add_time(&text, ctl_number_of(o, name));
+    ctl_add_time(&text, ox_json_number(o, name));
     printf("%s%s\n", label, ox_str_get(&text));
     ox_str_fini(&text);
 }
@@ -162,8 +131,7 @@ static void print_time(const char *label, const json_t *o, const char *name)
 // What stands in an array: texts, or objects as their JSON.
 static void print_items(const char *label, const json_t *items)
 {
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        const json_t *item = json_array_get(items, i);
+    OX_JSON_EACH(items, item) {
         char *text = json_is_string(item) ? NULL : json_dumps(item, JSON_COMPACT | JSON_ENCODE_ANY);
         ctl_print_line("%s%s", label, text ? text : json_string_value(item));
         free(text);
@@ -172,9 +140,8 @@ static void print_items(const char *label, const json_t *items)
 
 static void print_unmeasured(const json_t *answer)
 {
-    if (ctl_integer_of(answer, "unmeasured"))
-        printf("%" PRId64 " ledgers cannot be opened, so their size is not counted\n",
-               ctl_integer_of(answer, "unmeasured"));
+    if (ox_json_int(answer, "unmeasured"))
+        printf("%lld ledgers cannot be opened, so their size is not counted\n", ox_json_int(answer, "unmeasured"));
 }
 
 void ctl_show_plan(const json_t *plan)
@@ -207,8 +174,8 @@ void ctl_show_order(const json_t *answer)
     if (json_object_get(answer, "bytes"))
         line_size(&t, "bytes", answer, "bytes");
     ctl_table_print(&t, stdout);
-    bool noop = json_is_true(json_object_get(answer, "noop"));
-    if (noop && json_is_true(json_object_get(answer, "rollback")))
+    bool noop = ox_json_true(answer, "noop");
+    if (noop && ox_json_true(answer, "rollback"))
         printf("the last switch was rolled back already, so nothing has changed; 'switch NAME' goes forward again\n");
     else if (noop)
         printf("it is already the active bookie cluster; failed items are retried\n");
@@ -226,11 +193,11 @@ void ctl_show_target(const json_t *target)
 void ctl_show_throttle(const json_t *throttle)
 {
     struct ox_str text = {0};
-    ctl_add_size(&text, ctl_number_of(throttle, "bytesPerSecond"));
-    printf("bytes    %s%s\n", ctl_integer_of(throttle, "bytesPerSecond") ? ox_str_get(&text) : "no limit",
-           ctl_integer_of(throttle, "bytesPerSecond") ? "/s" : "");
-    if (ctl_integer_of(throttle, "opsPerSecond"))
-        printf("entries  %" PRId64 "/s\n", ctl_integer_of(throttle, "opsPerSecond"));
+    ctl_add_size(&text, ox_json_number(throttle, "bytesPerSecond"));
+    printf("bytes    %s%s\n", ox_json_int(throttle, "bytesPerSecond") ? ox_str_get(&text) : "no limit",
+           ox_json_int(throttle, "bytesPerSecond") ? "/s" : "");
+    if (ox_json_int(throttle, "opsPerSecond"))
+        printf("entries  %lld/s\n", ox_json_int(throttle, "opsPerSecond"));
     else
         printf("entries  no limit\n");
     ox_str_fini(&text);
@@ -238,9 +205,9 @@ void ctl_show_throttle(const json_t *throttle)
 
 static void show_stages(const json_t *status, const json_t *stages)
 {
-    for (size_t i = 0; i < json_array_size(stages); i++) {
+    OX_JSON_EACH(stages, item) {
         struct ox_str line = {0};
-        struct ctl_stage stage = ctl_stage_read(status, ctl_text_of(json_array_get(stages, i), "name"));
+        struct ctl_stage stage = ctl_stage_read(status, ctl_text_of(item, "name"));
         ctl_stage_draw(&line, &stage, 110);
         printf("%s\n", ox_str_get(&line));
         ox_str_fini(&line);
@@ -286,14 +253,13 @@ void ctl_show_status(const json_t *status)
     if (json_is_object(sw))
         show_switch(status, sw);
     const json_t *schemas = json_object_get(sw, "schemaLedgers");
-    if (ctl_integer_of(schemas, "total") > 0)
-        ctl_print_line("%" PRId64 " of %" PRId64 " schema ledgers have moved", ctl_integer_of(schemas, "done"),
-                       ctl_integer_of(schemas, "total"));
+    if (ox_json_int(schemas, "total") > 0)
+        ctl_print_line("%lld of %lld schema ledgers have moved", ox_json_int(schemas, "done"), ox_json_int(schemas, "total"));
     const json_t *elsewhere = json_object_get(status, "openElsewhere"),
                  *last = json_object_get(elsewhere, "lastFailure");
     if (last)
-        ctl_print_line("%" PRId64 " topics cannot write to %s yet and are being retried; the last one: %s: %s",
-                       ctl_integer_of(elsewhere, "failing"), ctl_text_of(status, "active"), ctl_text_of(last, "log"),
+        ctl_print_line("%lld topics cannot write to %s yet and are being retried; the last one: %s: %s",
+                       ox_json_int(elsewhere, "failing"), ctl_text_of(status, "active"), ctl_text_of(last, "log"),
                        ctl_text_of(last, "reason"));
 }
 
@@ -303,25 +269,20 @@ void ctl_show_inventory(const json_t *inventory)
 {
     const json_t *places = json_object_get(inventory, "places");
     struct ctl_table t = {.right = 0x1fe};
-    TABLE_HEAD(&t, "NAME", "TOPICS", "DATA LEDGERS", "CURSOR LEDGERS", "BYTES", "COPIES", "COPIES' BYTES",
-               "PENDING DELETES", "SCHEMA LEDGERS");
-    for (size_t i = 0; i < json_array_size(places); i++) {
-        const json_t *place = json_array_get(places, i);
-        cell_text(&t, place, "name");
-        cell_integer(&t, place, "topics");
-        cell_integer(&t, place, "dataLedgers");
-        cell_integer(&t, place, "cursorLedgers");
+    CTL_TABLE_HEAD(&t, "NAME", "TOPICS", "DATA LEDGERS", "CURSOR LEDGERS", "BYTES", "COPIES", "COPIES' BYTES",
+                   "PENDING DELETES", "SCHEMA LEDGERS");
+    OX_JSON_EACH(places, place) {
+        ctl_table_members(&t, place, "name topics dataLedgers cursorLedgers");
         cell_size(&t, place, "bytes");
-        cell_integer(&t, place, "copies");
+        ctl_table_members(&t, place, "copies");
         cell_size(&t, place, "copyBytes");
-        cell_integer(&t, place, "pendingDeletes");
-        cell_integer(&t, place, "schemaLedgers");
+        ctl_table_members(&t, place, "pendingDeletes schemaLedgers");
     }
     ctl_table_print(&t, stdout);
     print_unmeasured(inventory);
-    if (ctl_integer_of(inventory, "unknown"))
-        printf("%" PRId64 " ledgers are in a bookie cluster that is not registered: register it again\n",
-               ctl_integer_of(inventory, "unknown"));
+    if (ox_json_int(inventory, "unknown"))
+        printf("%lld ledgers are in a bookie cluster that is not registered: register it again\n",
+               ox_json_int(inventory, "unknown"));
 }
 
 void ctl_show_failures(const json_t *failures)
@@ -331,17 +292,11 @@ void ctl_show_failures(const json_t *failures)
         printf("nothing has failed\n");
         return;
     }
-    TABLE_HEAD(&t, "TOPIC", "CURSOR", "LEDGER", "ENTRY", "CLUSTER", "TRIES", "AT", "REASON");
-    for (size_t i = 0; i < json_array_size(failures); i++) {
-        const json_t *failure = json_array_get(failures, i);
-        cell_text(&t, failure, "topic");
-        cell_text(&t, failure, "cursor");
-        cell_integer(&t, failure, "ledger");
-        cell_integer(&t, failure, "entry");
-        cell_text(&t, failure, "place");
-        cell_integer(&t, failure, "tries");
+    CTL_TABLE_HEAD(&t, "TOPIC", "CURSOR", "LEDGER", "ENTRY", "CLUSTER", "TRIES", "AT", "REASON");
+    OX_JSON_EACH(failures, failure) {
+        ctl_table_members(&t, failure, "topic cursor ledger entry place tries");
         cell_date(&t, failure, "at");
-        cell_text(&t, failure, "reason");
+        ctl_table_members(&t, failure, "reason");
     }
     ctl_table_print(&t, stdout);
 }
@@ -354,11 +309,11 @@ void ctl_show_verify(const json_t *verify)
     line_text(&t, "entries", verify, "entries");
     line_size(&t, "bytes", verify, "bytes");
     ctl_table_print(&t, stdout);
-    if (ctl_integer_of(verify, "schemaLedgers") > 0)
-        ctl_print_line("%" PRId64 " of the ledgers hold schemas", ctl_integer_of(verify, "schemaLedgers"));
-    if (ctl_integer_of(verify, "otherLedgers") > 0)
-        ctl_print_line("%" PRId64 " more ledgers have no recorded digest, and were only read",
-                       ctl_integer_of(verify, "otherLedgers"));
+    if (ox_json_int(verify, "schemaLedgers") > 0)
+        ctl_print_line("%lld of the ledgers hold schemas", ox_json_int(verify, "schemaLedgers"));
+    if (ox_json_int(verify, "otherLedgers") > 0)
+        ctl_print_line("%lld more ledgers have no recorded digest, and were only read",
+                       ox_json_int(verify, "otherLedgers"));
     print_items("bad      ", bad);
     if (json_array_size(bad) == 0)
         printf("every ledger matches what was moved\n");
@@ -369,7 +324,7 @@ void ctl_show_verify(const json_t *verify)
 
 void ctl_show_safe_to_release(const json_t *answer)
 {
-    if (json_is_true(json_object_get(answer, "safe")))
+    if (ox_json_true(answer, "safe"))
         printf("safe: nothing needs it any more; 'oxbowctl bookie-clusters unregister' removes it\n");
     else
         printf("not safe:\n");
@@ -379,16 +334,13 @@ void ctl_show_safe_to_release(const json_t *answer)
 static void show_items(const json_t *items)
 {
     struct ctl_table t = {.right = 1u << 1 | 1u << 2 | 1u << 3};
-    TABLE_HEAD(&t, "CLUSTER", "LEDGER", "PHYSICAL", "BYTES", "SINCE", "DUE", "TOPIC");
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        const json_t *item = json_array_get(items, i);
-        cell_text(&t, item, "place");
-        cell_integer(&t, item, "ledger");
-        cell_integer(&t, item, "physical");
+    CTL_TABLE_HEAD(&t, "CLUSTER", "LEDGER", "PHYSICAL", "BYTES", "SINCE", "DUE", "TOPIC");
+    OX_JSON_EACH(items, item) {
+        ctl_table_members(&t, item, "place ledger physical");
         cell_size(&t, item, "bytes");
         cell_date(&t, item, "since");
         cell_date(&t, item, "due");
-        cell_text(&t, item, "topic");
+        ctl_table_members(&t, item, "topic");
     }
     ctl_table_print(&t, stdout);
 }
@@ -404,11 +356,11 @@ void ctl_show_cleanup_targets(const json_t *items)
 void ctl_show_cleanup(const json_t *answer)
 {
     const json_t *items = json_object_get(answer, "items");
-    bool dry_run = json_is_true(json_object_get(answer, "dryRun"));
+    bool dry_run = ox_json_true(answer, "dryRun");
     if (json_array_size(items) > 0)
         show_items(items);
     if (dry_run)
         printf("%zu would be deleted; nothing was deleted in this dry run\n", json_array_size(items));
     else
-        printf("deleted %" PRId64 ", left %" PRId64 "\n", ctl_integer_of(answer, "deleted"), ctl_integer_of(answer, "left"));
+        printf("deleted %lld, left %lld\n", ox_json_int(answer, "deleted"), ox_json_int(answer, "left"));
 }

@@ -8,8 +8,8 @@
 static json_t *names_marked(const json_t *names, const char *own)
 {
     json_t *marked = json_array();
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
+    OX_JSON_EACH(names, item) {
+        const char *name = json_string_value(item);
         bool is_own = own && name && strcmp(own, name) == 0;
         json_array_append_new(marked, json_sprintf("%s%s", name ? name : "-", is_own ? "(*)" : ""));
     }
@@ -23,7 +23,7 @@ int ctl_cluster_names(struct ctl *ctl)
     if (status == CTL_DONE && ctl_flag(ctl, "-c"))
         status = ctl_get(ctl, "/admin/v2/brokers/configuration/runtime", "the broker's cluster", &settings);
     if (settings)
-        marked = names_marked(names, json_string_value(json_object_get(settings, "clusterName")));
+        marked = names_marked(names, ox_json_text(settings, "clusterName"));
     if (status == CTL_DONE && names)
         status = ctl_row_show(ctl, marked ? marked : names);
     json_decref(names);
@@ -61,15 +61,12 @@ int ctl_each_route(struct ctl *ctl)
 {
     json_t *all = json_object();
     int status = CTL_DONE;
-    OX_CLEANUP(ox_free_ptr)
-    char *what = ctl_subject(ctl);
     for (size_t i = 0; i < ctl->row->route_count && status == CTL_DONE; i++) {
-        json_t *answer = NULL;
-        OX_CLEANUP(ox_free_ptr)
-        char *path = ctl_path_make(ctl, ctl->row->routes[i].path);
-        status = path ? ctl_get(ctl, path, what, &answer) : CTL_USAGE;
+        json_t *answer;
+        const char *route = ctl->row->routes[i].path;
+        status = ctl_route_get(ctl, route, &answer);
         if (answer)
-            json_object_set_new(all, strrchr(path, '/') + 1, answer);
+            json_object_set_new(all, strrchr(route, '/') + 1, answer);
     }
     if (status == CTL_DONE && json_object_size(all))
         status = ctl_row_show(ctl, all);

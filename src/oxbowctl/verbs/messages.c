@@ -123,10 +123,7 @@ static json_t *message_json(const struct shown *s)
 static void message_print(const struct ctl *ctl, const struct shown *s)
 {
     json_t *o = message_json(s);
-    if (ctl->json)
-        ctl_print_json(o);
-    else
-        ctl_show_auto(o);
+    ctl_print(ctl, o, ctl_show_auto);
     json_decref(o);
 }
 
@@ -134,7 +131,7 @@ static void message_print(const struct ctl *ctl, const struct shown *s)
 static int partition_of(const struct ctl *ctl)
 {
     static const char mark[] = "-partition-";
-    const char *name = json_string_value(json_object_get(ctl->names, "topic")), *at = strstr(name, mark);
+    const char *name = ox_json_text(ctl->names, "topic"), *at = strstr(name, mark);
     int64_t n;
     for (const char *next = at; next; next = strstr(next + 1, mark))
         at = next; // the last one

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "client/kafka/properties.h"
+#include "io/whole_file.h"
 
 #define FILE_BYTES_MAX (512u << 10)
 #define GOES_ON (-1)
@@ -23,8 +24,8 @@ static json_t *description_fetch(const struct ctl *ctl, const char *route)
     OX_CLEANUP(ox_free_ptr)
     char *path = ctl_path_make(ctl, route);
     struct ctl_answer answer;
-    bool answered = ctl_rest_send(ctl, &(struct ctl_ask){.method = "GET", .path = path}, &answer);
-    json_t *body = answered ? json_loadb(ox_str_get(&answer.body), answer.body.len, 0, NULL) : NULL;
+    bool answered = ctl_rest_get(ctl, path, &answer);
+    json_t *body = answered ? ctl_answer_json(&answer) : NULL;
     ctl_answer_fini(&answer);
     return body;
 }
@@ -32,9 +33,8 @@ static json_t *description_fetch(const struct ctl *ctl, const char *route)
 // Prints the warning of the mirror or topic of this name in a list.
 static void warning_print(const json_t *list, const char *name)
 {
-    const json_t *item;
-    for (size_t i = 0; (item = json_array_get(list, i)); i++)
-        if (json_is_string(json_object_get(item, "warning")) && strcmp(ctl_text_of(item, "name"), name) == 0)
+    OX_JSON_EACH(list, item)
+        if (ox_json_text(item, "warning") && ox_json_text_is(item, "name", name))
             ctl_warn("%s: %s", name, ctl_text_of(item, "warning"));
 }
 
@@ -47,24 +47,22 @@ static void warnings_print_of_mirror(const struct ctl *ctl)
 static void warnings_print_of_topics(const struct ctl *ctl)
 {
     json_auto_t *mirror = description_fetch(ctl, "/admin/v2/mirrors/{mirror}");
-    const char *name;
-    for (size_t i = 0; (name = json_string_value(json_array_get(ctl_value(ctl, "--topics"), i))); i++)
-        warning_print(json_object_get(mirror, "topics"), name);
+    OX_JSON_EACH(ctl_value(ctl, "--topics"), name)
+        warning_print(json_object_get(mirror, "topics"), json_string_value(name));
 }
 
 // ---- create and update
 
 static enum ox_err file_read(void *context, const char *path, struct ox_str *contents)
 {
-    FILE *file = fopen(path, "re");
     (void)context;
-    if (!file)
-        return errno == ENOENT ? OX_E_NOT_FOUND : errno == EACCES ? OX_E_ACCESS : OX_E_IO;
-    size_t len = fread(ox_str_reserve(contents, FILE_BYTES_MAX + 1), 1, FILE_BYTES_MAX + 1, file);
-    ox_str_grew(contents, len);
-    enum ox_err err = ferror(file) ? OX_E_IO : len > FILE_BYTES_MAX ? OX_E_TOO_BIG : OX_OK;
-    fclose(file);
-    return err;
+    switch (ox_whole_file_read(path, FILE_BYTES_MAX, contents)) {
+    case 0: return OX_OK;
+    case ENOENT: return OX_E_NOT_FOUND;
+    case EACCES: return OX_E_ACCESS;
+    case EFBIG: return OX_E_TOO_BIG;
+    default: return OX_E_IO;
+    }
 }
 
 static int config_read_file(const char *path, struct ox_kv *config)
@@ -87,8 +85,8 @@ static int config_read_options(const struct ctl *ctl, struct ox_kv *config)
         {"--exclude", "mirror.topics.exclude"},
         {"--throttle", "mirror.replication.throttled.rate"},
     };
-    const char *pair;
-    for (size_t i = 0; (pair = json_string_value(json_array_get(ctl_value(ctl, "--config"), i))); i++) {
+    OX_JSON_EACH(ctl_value(ctl, "--config"), item) {
+        const char *pair = json_string_value(item);
         size_t len = strcspn(pair, "=");
         if (len == 0 || !pair[len])
             return ctl_misuse(ctl, "--config expects KEY=VALUE");
@@ -158,31 +156,24 @@ struct follower {
     bool silent; // the last request failed
 };
 
-static bool state_is(const json_t *object, const char *state)
-{
-    return strcmp(ctl_text_of(object, "state"), state) == 0;
-}
-
 static bool topic_needs_operator(const json_t *topic)
 {
-    const json_t *p;
-    for (size_t i = 0; (p = ctl_item_of(topic, "partitions", i)); i++)
-        if (state_is(p, "FAILED") && !json_is_true(json_object_get(p, "retrying")))
+    OX_JSON_EACH(json_object_get(topic, "partitions"), p)
+        if (ox_json_text_is(p, "state", "FAILED") && !ox_json_true(p, "retrying"))
             return true;
-    return json_is_true(json_object_get(topic, "paused"));
+    return ox_json_true(topic, "paused");
 }
 
 // Returns GOES_ON, CTL_DONE, or CTL_FAILED if waiting is of no use.
 static int follower_judge(const struct follower *f, const json_t *mirror)
 {
-    int status = ctl_item_of(mirror, "topics", 0) || f->goal == UNTIL_WRITABLE ? CTL_DONE : GOES_ON;
-    const json_t *topic;
-    for (size_t i = 0; (topic = ctl_item_of(mirror, "topics", i)); i++) {
-        if (state_is(topic, "STOPPED"))
+    int status = json_array_size(json_object_get(mirror, "topics")) || f->goal == UNTIL_WRITABLE ? CTL_DONE : GOES_ON;
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
+        if (ox_json_text_is(topic, "state", "STOPPED"))
             continue;
         if (f->goal == UNTIL_CAUGHT_UP && topic_needs_operator(topic))
             return CTL_FAILED;
-        if (f->goal != UNTIL_CAUGHT_UP || !state_is(topic, "MIRRORING") || ctl_integer_of(topic, "lag") != 0)
+        if (f->goal != UNTIL_CAUGHT_UP || !ox_json_text_is(topic, "state", "MIRRORING") || ox_json_int(topic, "lag") != 0)
             status = GOES_ON;
     }
     return status;
@@ -191,11 +182,9 @@ static int follower_judge(const struct follower *f, const json_t *mirror)
 static char *follower_confirmation_path(const struct follower *f)
 {
     struct ox_str path = {0};
-    const char *separator = "?topics=", *name;
-    json_t *value;
+    const char *separator = "?topics=";
     ox_str_addf(&path, "%s/caught-up", f->path);
-    json_object_foreach(json_object_size(f->wanted) <= NAMED_TOPICS_MAX ? f->wanted : NULL, name, value)
-    {
+    OX_JSON_MEMBERS(json_object_size(f->wanted) <= NAMED_TOPICS_MAX ? f->wanted : NULL, name, value) {
         ox_str_addf(&path, "%s", separator);
         ctl_encode(&path, name);
         separator = ",";
@@ -209,12 +198,11 @@ static bool follower_confirm(const struct follower *f)
     OX_CLEANUP(ox_free_ptr)
     char *path = follower_confirmation_path(f);
     struct ctl_answer answer;
-    bool answered = ctl_rest_send(f->ctl, &(struct ctl_ask){.method = "GET", .path = path}, &answer);
+    bool answered = ctl_rest_get(f->ctl, path, &answer);
     bool confirmed = answered && (answer.status == 200 || answer.status == 404);
-    json_auto_t *body = json_loadb(ox_str_get(&answer.body), answer.body.len, 0, NULL);
-    const json_t *problem;
-    for (size_t i = 0; (problem = ctl_item_of(body, "problems", i)); i++) {
-        const char *topic = json_string_value(json_object_get(problem, "topic"));
+    json_auto_t *body = ctl_answer_json(&answer);
+    OX_JSON_EACH(json_object_get(body, "problems"), problem) {
+        const char *topic = ox_json_text(problem, "topic");
         confirmed &= topic && json_object_size(f->wanted) && !json_object_get(f->wanted, topic);
     }
     ctl_answer_fini(&answer);
@@ -223,9 +211,8 @@ static bool follower_confirm(const struct follower *f)
 
 static bool mirror_is_copying(const json_t *mirror)
 {
-    const json_t *topic;
-    for (size_t i = 0; (topic = ctl_item_of(mirror, "topics", i)); i++)
-        if (!state_is(topic, "STOPPED"))
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        if (!ox_json_text_is(topic, "state", "STOPPED"))
             return true;
     return false;
 }
@@ -236,15 +223,15 @@ static void follower_show(struct follower *f, const json_t *mirror, bool last)
     bool watching = strcmp(f->ctl->row->verb, "watch") == 0, redraw = watching && !f->ctl->json && isatty(STDOUT_FILENO);
     json_auto_t *before = f->states;
     f->states = json_array();
-    for (size_t i = 0; ctl_item_of(mirror, "topics", i); i++)
-        json_array_append(f->states, json_object_get(ctl_item_of(mirror, "topics", i), "state"));
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        json_array_append(f->states, json_object_get(topic, "state"));
     bool due = f->heard - f->shown >= LOG_SECONDS && (watching || !f->ctl->json);
     if (!last && !redraw && !due && (!watching || json_equal(before, f->states)))
         return;
     f->shown = f->heard;
     if (redraw)
         fputs("\033[H\033[J", stdout);
-    (f->ctl->json ? ctl_print_json : ctl_show_mirror_topics)(mirror);
+    ctl_print(f->ctl, mirror, ctl_show_mirror_topics);
     if (!last && !f->ctl->json)
         putchar('\n');
     ctl_flush();
@@ -252,7 +239,7 @@ static void follower_show(struct follower *f, const json_t *mirror, bool last)
 
 static int follower_take(struct follower *f, const struct ctl_answer *answer)
 {
-    json_auto_t *mirror = json_loadb(ox_str_get(&answer->body), answer->body.len, 0, NULL);
+    json_auto_t *mirror = ctl_answer_json(answer);
     json_t *topics = json_object_get(mirror, "topics");
     if (!topics)
         return ctl_fail("%s does not answer like a broker; check that --url is the broker's HTTP port", f->ctl->url);
@@ -276,7 +263,7 @@ static int follower_poll(struct follower *f)
     struct ctl_answer answer;
     int64_t timeout_s = ctl_integer(f->ctl, "--timeout");
     int status = GOES_ON;
-    bool answered = ctl_rest_send(f->ctl, &(struct ctl_ask){.method = "GET", .path = f->path}, &answer);
+    bool answered = ctl_rest_get(f->ctl, f->path, &answer);
     if (answered && answer.status == 200)
         status = follower_take(f, &answer);
     else if ((answered && answer.status < 500) || time(NULL) - f->heard > PATIENCE_SECONDS)
@@ -295,12 +282,11 @@ static int follower_poll(struct follower *f)
 static int mirror_follow(struct ctl *ctl, enum goal goal, bool heard)
 {
     struct follower f = {ctl, goal, ctl_text(ctl, "MIRROR"), .wanted = json_object(), .started = time(NULL)};
-    const json_t *topics = ctl_value(ctl, "--topics");
     int status;
     f.path = ctl_path_make(ctl, "/admin/v2/mirrors/{mirror}");
     f.heard = f.shown = heard ? f.started : 0;
-    for (size_t i = 0; i < json_array_size(topics); i++)
-        json_object_set(f.wanted, json_string_value(json_array_get(topics, i)), json_true());
+    OX_JSON_EACH(ctl_value(ctl, "--topics"), topic)
+        json_object_set(f.wanted, json_string_value(topic), json_true());
     for (unsigned us = 20000; (status = follower_poll(&f)) == GOES_ON; us = OX_MIN(us + us / 8, 999999u))
         usleep(us);
     json_decref(f.wanted);

@@ -18,10 +18,4 @@ void ctl_show_mirror_verify(const json_t *answer);
 // Prints one line for each topic of a mirror, and then its errors, gaps and groups.
 void ctl_show_mirror_topics(const json_t *mirror);
 
-// An element of an array member, or NULL.
-static inline json_t *ctl_item_of(const json_t *object, const char *name, size_t index)
-{
-    return json_array_get(json_object_get(object, name), index);
-}
-
 #endif

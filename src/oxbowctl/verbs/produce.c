@@ -295,9 +295,8 @@ static uint32_t produce_compression(const char *name)
 
 static bool produce_properties(struct produce *p, const struct ctl *ctl)
 {
-    const json_t *pairs = ctl_value(ctl, "--property");
-    for (size_t i = 0; i < json_array_size(pairs); i++) {
-        const char *pair = json_string_value(json_array_get(pairs, i)), *equals = strchr(pair, '=');
+    OX_JSON_EACH(ctl_value(ctl, "--property"), item) {
+        const char *pair = json_string_value(item), *equals = strchr(pair, '=');
         if (!equals || equals == pair) {
             ctl_misuse(ctl, "'%s' is not a property: use NAME=VALUE", pair);
             return false;

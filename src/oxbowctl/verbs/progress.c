@@ -28,8 +28,7 @@ static const char *const progress_stages[] = {"SWAPPED", "WRITES_MOVED", "METADA
 static const json_t *stage_find(const json_t *status, const char *name)
 {
     const json_t *stages = json_object_get(json_object_get(status, "switch"), "stages");
-    for (size_t i = 0; i < json_array_size(stages); i++) {
-        const json_t *stage = json_array_get(stages, i);
+    OX_JSON_EACH(stages, stage) {
         if (strcmp(ctl_text_of(stage, "name"), name) == 0)
             return stage;
     }
@@ -41,14 +40,14 @@ struct ctl_stage ctl_stage_read(const json_t *status, const char *name)
     const json_t *stage = stage_find(status, name), *eta = json_object_get(stage, "etaSeconds");
     bool data = strcmp(name, "DATA_MOVED") == 0;
     struct ctl_stage s = {.name = name, .known = stage != NULL, .left_seconds = -1};
-    s.over = json_is_true(json_object_get(stage, "over"));
+    s.over = ox_json_true(stage, "over");
     s.asked = !data || json_is_true(json_object_get(json_object_get(status, "switch"), "moveData"));
-    s.in_bytes = ctl_number_of(stage, "bytesTotal") > 0;
-    s.done = ctl_number_of(stage, s.in_bytes ? "bytes" : "done");
-    s.total = ctl_number_of(stage, s.in_bytes ? "bytesTotal" : "total");
-    s.failures = ctl_number_of(stage, "failures");
+    s.in_bytes = ox_json_number(stage, "bytesTotal") > 0;
+    s.done = ox_json_number(stage, s.in_bytes ? "bytes" : "done");
+    s.total = ox_json_number(stage, s.in_bytes ? "bytesTotal" : "total");
+    s.failures = ox_json_number(stage, "failures");
     if (s.in_bytes)
-        s.rate = ctl_number_of(stage, "bytesPerSecond");
+        s.rate = ox_json_number(stage, "bytesPerSecond");
     if (s.in_bytes && json_is_number(eta) && json_number_value(eta) >= 0)
         s.left_seconds = json_number_value(eta);
     return s;
@@ -346,7 +345,7 @@ static json_t *progress_ask(struct progress *p, bool *ret_again)
     *ret_again = false;
     if (!ctl_rest_send(p->ctl, &ask, &answer) || answer.status != 200) {
         *ret_again = progress_silent(p, &answer);
-    } else if (!(status = json_loadb(ox_str_get(&answer.body), answer.body.len, 0, NULL))) {
+    } else if (!(status = ctl_answer_json(&answer))) {
         ctl_fail("the broker's response is not valid JSON: %.200s", ox_str_get(&answer.body));
     } else {
         p->silent_since = 0;
@@ -368,10 +367,7 @@ static void progress_end_failed(struct progress *p, const json_t *status)
     json_t *failures;
     if (ctl_clusters_ask(p->ctl, "/failures", "failures", &failures) != CTL_DONE)
         return;
-    if (p->ctl->json)
-        ctl_print_json(failures);
-    else
-        ctl_show_failures(failures);
+    ctl_print(p->ctl, failures, ctl_show_failures);
     ctl_fail("%zu could not be moved and stay readable where they are; remove the cause, then "
              "'oxbowctl bookie-clusters switch %s --wait' tries them again",
              json_array_size(failures), ctl_text_of(status, "active"));
@@ -384,7 +380,7 @@ static void progress_end_over(const struct progress *p, const json_t *status)
     const char *active = ctl_text_of(status, "active"), *previous = ctl_text_of(status, "previous");
     if (p->ctl->json)
         return;
-    if (ctl_stage_read(status, "DATA_MOVED").over && json_is_true(json_object_get(sw, "moveData")))
+    if (ctl_stage_read(status, "DATA_MOVED").over && ox_json_true(sw, "moveData"))
         printf("all data is in %s; 'oxbowctl bookie-clusters cleanup' deletes the old copies, then 'oxbowctl "
                "bookie-clusters safe-to-release %s' checks whether the old cluster can be removed\n",
                active, previous);

@@ -7,7 +7,7 @@
 
 static void schema_show(const json_t *schema)
 {
-    const char *data = json_string_value(json_object_get(schema, "data"));
+    const char *data = ox_json_text(schema, "data");
     json_auto_t *summary = json_deep_copy(schema);
     json_auto_t *definition = data ? json_loads(data, JSON_ALLOW_NUL, NULL) : NULL;
     char *indented = json_dumps(definition, JSON_INDENT(2) | JSON_REAL_PRECISION(15));
@@ -24,10 +24,10 @@ void ctl_show_schemas(const json_t *answer)
     const json_t *all = json_object_get(answer, "getSchemaResponses");
     if (!all)
         schema_show(answer);
-    for (size_t i = 0; i < json_array_size(all); i++) {
-        if (i > 0)
+    OX_JSON_EACH(all, schema) {
+        if (schema_index > 0)
             ctl_print_line("%s", "");
-        schema_show(json_array_get(all, i));
+        schema_show(schema);
     }
 }
 
@@ -38,12 +38,8 @@ int ctl_schemas_get(struct ctl *ctl)
         return ctl_row_ask_and_show(ctl);
     if (ctl_value(ctl, "--version"))
         return ctl_misuse(ctl, "--version and --all-version exclude each other");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ctl_path_make(ctl, ctl->row->routes[ctl->row->route_count - 1].path);
-    OX_CLEANUP(ox_free_ptr)
-    char *what = ctl_subject(ctl);
     json_auto_t *answer = NULL;
-    int status = path ? ctl_get(ctl, path, what, &answer) : CTL_USAGE;
+    int status = ctl_route_get(ctl, ctl->row->routes[ctl->row->route_count - 1].path, &answer);
     return answer ? ctl_row_show(ctl, answer) : status;
 }
 

@@ -12,23 +12,15 @@
 // A tenant may use all clusters that are there, unless some are named.
 int ctl_tenants_create(struct ctl *ctl)
 {
-    struct ctl_request request;
-    json_t *clusters = NULL, *answer = NULL;
-    OX_CLEANUP(ox_free_ptr)
-    char *what = ctl_subject(ctl);
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {0};
+    json_auto_t *clusters = NULL;
     int status = ctl_request_make(ctl, &request);
     if (status == CTL_DONE && !json_object_get(request.body, "allowedClusters"))
-        status = ctl_get(ctl, "/admin/v2/clusters", what, &clusters);
+        status = ctl_route_get(ctl, "/admin/v2/clusters", &clusters);
     if (clusters)
         json_object_set(request.body, "allowedClusters", clusters);
-    if (status == CTL_DONE)
-        status = ctl_request_send(ctl, &request, &answer);
-    if (answer)
-        status = ctl_row_show(ctl, answer);
-    json_decref(answer);
-    json_decref(clusters);
-    ctl_request_fini(&request);
-    return status;
+    return status == CTL_DONE ? ctl_request_run(ctl, &request) : status;
 }
 
 // ---- which broker serves which partition ----------------------------------------------------------------------------
@@ -58,10 +50,8 @@ static int partitions_ask(struct ctl *ctl, const char *topic, int64_t count, jso
 // {the broker's URL: [partitions]}
 static json_t *by_broker(const json_t *brokers)
 {
-    json_t *sorted = json_object(), *broker;
-    const char *partition;
-    json_object_foreach((json_t *)(uintptr_t)brokers, partition, broker)
-    {
+    json_t *sorted = json_object();
+    OX_JSON_MEMBERS(brokers, partition, broker) {
         const char *url = json_string_value(broker);
         if (!json_object_get(sorted, url))
             json_object_set_new(sorted, url, json_array());
@@ -76,7 +66,7 @@ int ctl_topics_partitioned_lookup(struct ctl *ctl)
     OX_CLEANUP(ox_free_ptr)
     char *topic = ctl_value_text(json_object_get(ctl->names, "topic"));
     int status = ctl_row_ask(ctl, &metadata);
-    int64_t count = json_integer_value(json_object_get(metadata, "partitions"));
+    int64_t count = ox_json_int(metadata, "partitions");
     if (metadata && count == 0)
         status = ctl_fail("%s has no partitions; 'oxbowctl topics lookup' shows its broker", ctl_text(ctl, "TOPIC"));
     if (metadata && count > 0)
@@ -182,7 +172,7 @@ int ctl_topics_shadow_create(struct ctl *ctl)
     ctl->names = own;
     int status = ctl_get(ctl, path, source.full, &metadata);
     if (status == CTL_DONE)
-        status = shadow_make(ctl, source.full, json_integer_value(json_object_get(metadata, "partitions")));
+        status = shadow_make(ctl, source.full, ox_json_int(metadata, "partitions"));
     json_decref(metadata);
     json_decref(text);
     ctl_topic_fini(&source);
@@ -210,26 +200,20 @@ void ctl_poll_pause(void)
     sigtimedwait(&none, NULL, &pause);
 }
 
-static bool task_is(const json_t *answer, const char *state)
-{
-    const char *status = json_string_value(json_object_get(answer, "status"));
-    return status && strcmp(status, state) == 0;
-}
-
 // How a task of a topic went; with --wait-complete when it is over. Exit status 1: it failed.
 int ctl_topics_task(struct ctl *ctl)
 {
     json_t *answer;
     int status = ctl_row_ask(ctl, &answer);
-    while (answer && ctl_flag(ctl, "--wait-complete") && task_is(answer, "RUNNING")) {
+    while (answer && ctl_flag(ctl, "--wait-complete") && ox_json_text_is(answer, "status", "RUNNING")) {
         ctl_poll_pause();
         json_decref(answer);
         status = ctl_row_ask(ctl, &answer);
     }
     if (answer)
         status = ctl_row_show(ctl, answer);
-    const char *error = json_string_value(json_object_get(answer, "lastError"));
-    if (answer && task_is(answer, "ERROR"))
+    const char *error = ox_json_text(answer, "lastError");
+    if (answer && ox_json_text_is(answer, "status", "ERROR"))
         status = ctl_fail("%s: the last run failed: %s", ctl_text(ctl, "TOPIC"),
                           error && *error ? error : "see the broker's log");
     json_decref(answer);
@@ -240,32 +224,27 @@ int ctl_topics_task(struct ctl *ctl)
 static int64_t offload_before(const json_t *stats, int64_t keep)
 {
     const json_t *ledgers = json_object_get(stats, "ledgers");
-    int64_t kept = json_integer_value(json_object_get(stats, "currentLedgerSize")), first = 0;
+    int64_t kept = ox_json_int(stats, "currentLedgerSize"), first = 0;
     for (size_t i = json_array_size(ledgers); i > 0; i--) {
         const json_t *ledger = json_array_get(ledgers, i - 1);
         bool open = i == json_array_size(ledgers); // it cannot go, and its size is not in its row
-        kept += open ? 0 : json_integer_value(json_object_get(ledger, "size"));
+        kept += open ? 0 : ox_json_int(ledger, "size");
         if (kept > keep && !open)
             return first;
-        first = json_integer_value(json_object_get(ledger, "ledgerId"));
+        first = ox_json_int(ledger, "ledgerId");
     }
     return 0;
 }
 
 static int offload_start(struct ctl *ctl, int64_t first)
 {
-    struct ctl_request request;
-    json_t *answer = NULL;
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {0};
     int status = ctl_request_make(ctl, &request);
-    if (status == CTL_DONE) {
-        request.body = json_pack("{s:I,s:i}", "ledgerId", (json_int_t)first, "entryId", 0);
-        status = ctl_request_send(ctl, &request, &answer);
-    }
-    if (answer)
-        status = ctl_row_show(ctl, answer);
-    json_decref(answer);
-    ctl_request_fini(&request);
-    return status;
+    if (status != CTL_DONE)
+        return status;
+    request.body = json_pack("{s:I,s:i}", "ledgerId", (json_int_t)first, "entryId", 0);
+    return ctl_request_run(ctl, &request);
 }
 
 // What lies before the newest ledgers, which together are not larger than --size-threshold, goes.
@@ -274,9 +253,7 @@ int ctl_topics_offload(struct ctl *ctl)
     json_t *stats;
     OX_CLEANUP(ox_free_ptr)
     char *what = ctl_subject(ctl);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ctl_path_make(ctl, "/admin/v2/{domain}/{tenant}/{namespace}/{topic}/internalStats");
-    int status = ctl_get(ctl, path, what, &stats);
+    int status = ctl_route_get(ctl, "/admin/v2/{domain}/{tenant}/{namespace}/{topic}/internalStats", &stats);
     int64_t first = offload_before(stats, ctl_integer(ctl, "--size-threshold"));
     if (stats && first)
         status = offload_start(ctl, first);

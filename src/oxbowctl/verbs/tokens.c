@@ -14,8 +14,8 @@
 
 void ctl_show_decision(const json_t *decision)
 {
-    const char *rule = json_string_value(json_object_get(decision, "rule"));
-    ctl_print_line("%s: %s", json_is_true(json_object_get(decision, "allowed")) ? "allowed" : "denied",
+    const char *rule = ox_json_text(decision, "rule");
+    ctl_print_line("%s: %s", ox_json_true(decision, "allowed") ? "allowed" : "denied",
                    rule ? rule : "the broker named no rule");
 }
 

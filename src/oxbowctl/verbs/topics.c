@@ -1,5 +1,4 @@
 // topics.c - verbs of topics and brokers that are more than one request, or have a view of their own.
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -57,46 +56,33 @@ int ctl_topics_list(struct ctl *ctl)
 // Without properties the body is the number alone, which every version of a broker takes.
 int ctl_topics_create_partitioned(struct ctl *ctl)
 {
-    struct ctl_request request;
-    json_t *answer = NULL;
+    OX_CLEANUP(ctl_request_fini)
+    struct ctl_request request = {0};
     int status = ctl_request_make(ctl, &request);
-    if (status == CTL_DONE) {
-        json_t *count = json_incref(json_object_get(request.body, "partitions"));
-        if (json_object_size(request.body) == 1) {
-            json_decref(request.body);
-            request.body = json_incref(count);
-        } else {
-            request.media = "application/vnd.partitioned-topic-metadata+json";
-        }
-        json_decref(count);
-        status = ctl_request_send(ctl, &request, &answer);
+    if (status != CTL_DONE)
+        return status;
+    if (json_object_size(request.body) == 1) {
+        json_auto_t *body = request.body;
+        request.body = json_incref(json_object_get(body, "partitions"));
+    } else {
+        request.media = "application/vnd.partitioned-topic-metadata+json";
     }
-    if (answer)
-        status = ctl_row_show(ctl, answer);
-    json_decref(answer);
-    ctl_request_fini(&request);
-    return status;
+    return ctl_request_run(ctl, &request);
 }
 
 // ---- stats ----------------------------------------------------------------------------------------------------------
 
 static void print_subscriptions(const json_t *subscriptions)
 {
-    static const char *const heads[] = {"SUBSCRIPTION", "TYPE",      "BACKLOG",    "UNACKED",
-                                        "CONSUMERS",    "OUT MSG/S", "MARK DELETE"};
-    struct ctl_table t = {.columns = OX_COUNT(heads), .right = 1u << 2 | 1u << 3 | 1u << 4 | 1u << 5};
-    const char *name;
-    json_t *s;
-    for (size_t i = 0; i < OX_COUNT(heads); i++)
-        ctl_table_add(&t, "%s", heads[i]);
-    json_object_foreach((json_t *)(uintptr_t)subscriptions, name, s)
-    {
+    struct ctl_table t = {.right = 1u << 2 | 1u << 3 | 1u << 4 | 1u << 5};
+    CTL_TABLE_HEAD(&t, "SUBSCRIPTION", "TYPE", "BACKLOG", "UNACKED", "CONSUMERS", "OUT MSG/S", "MARK DELETE");
+    OX_JSON_MEMBERS(subscriptions, name, s) {
         ctl_table_add(&t, "%s", name);
         ctl_table_add(&t, "%s", ctl_text_of(s, "type"));
-        ctl_table_add(&t, "%" PRId64, ctl_integer_of(s, "msgBacklog"));
-        ctl_table_add(&t, "%" PRId64, ctl_integer_of(s, "unackedMessages"));
+        ctl_table_add(&t, "%lld", ox_json_int(s, "msgBacklog"));
+        ctl_table_add(&t, "%lld", ox_json_int(s, "unackedMessages"));
         ctl_table_add(&t, "%zu", json_array_size(json_object_get(s, "consumers")));
-        ctl_table_add(&t, "%.1f", ctl_number_of(s, "msgRateOut"));
+        ctl_table_add(&t, "%.1f", ox_json_number(s, "msgRateOut"));
         ctl_table_add(&t, "%s", ctl_text_of(s, "markDeletePosition"));
     }
     printf("\n");
@@ -105,21 +91,15 @@ static void print_subscriptions(const json_t *subscriptions)
 
 static void print_partitions(const json_t *partitions)
 {
-    static const char *const heads[] = {"PARTITION",    "IN MSG/S",      "OUT MSG/S", "IN MESSAGES",
-                                        "STORED BYTES", "BACKLOG BYTES", "PRODUCERS"};
-    struct ctl_table t = {.columns = OX_COUNT(heads), .right = ~1u};
-    const char *name;
-    json_t *p;
-    for (size_t i = 0; i < OX_COUNT(heads); i++)
-        ctl_table_add(&t, "%s", heads[i]);
-    json_object_foreach((json_t *)(uintptr_t)partitions, name, p)
-    {
+    struct ctl_table t = {.right = ~1u};
+    CTL_TABLE_HEAD(&t, "PARTITION", "IN MSG/S", "OUT MSG/S", "IN MESSAGES", "STORED BYTES", "BACKLOG BYTES", "PRODUCERS");
+    OX_JSON_MEMBERS(partitions, name, p) {
         ctl_table_add(&t, "%s", name);
-        ctl_table_add(&t, "%.1f", ctl_number_of(p, "msgRateIn"));
-        ctl_table_add(&t, "%.1f", ctl_number_of(p, "msgRateOut"));
-        ctl_table_add(&t, "%" PRId64, ctl_integer_of(p, "msgInCounter"));
-        ctl_table_add(&t, "%" PRId64, ctl_integer_of(p, "storageSize"));
-        ctl_table_add(&t, "%" PRId64, ctl_integer_of(p, "backlogSize"));
+        ctl_table_add(&t, "%.1f", ox_json_number(p, "msgRateIn"));
+        ctl_table_add(&t, "%.1f", ox_json_number(p, "msgRateOut"));
+        ctl_table_add(&t, "%lld", ox_json_int(p, "msgInCounter"));
+        ctl_table_add(&t, "%lld", ox_json_int(p, "storageSize"));
+        ctl_table_add(&t, "%lld", ox_json_int(p, "backlogSize"));
         ctl_table_add(&t, "%zu", json_array_size(json_object_get(p, "publishers")));
     }
     printf("\n");
@@ -129,15 +109,14 @@ static void print_partitions(const json_t *partitions)
 void ctl_show_topic_stats(const json_t *o)
 {
     const json_t *metadata = json_object_get(o, "metadata");
-    printf("in       %12.1f messages/s %14.0f bytes/s %14" PRId64 " messages\n", ctl_number_of(o, "msgRateIn"),
-           ctl_number_of(o, "msgThroughputIn"), ctl_integer_of(o, "msgInCounter"));
-    printf("out      %12.1f messages/s %14.0f bytes/s %14" PRId64 " messages\n", ctl_number_of(o, "msgRateOut"),
-           ctl_number_of(o, "msgThroughputOut"), ctl_integer_of(o, "msgOutCounter"));
-    printf("stored   %12" PRId64 " bytes, backlog %" PRId64 " bytes\n", ctl_integer_of(o, "storageSize"),
-           ctl_integer_of(o, "backlogSize"));
+    printf("in       %12.1f messages/s %14.0f bytes/s %14lld messages\n", ox_json_number(o, "msgRateIn"),
+           ox_json_number(o, "msgThroughputIn"), ox_json_int(o, "msgInCounter"));
+    printf("out      %12.1f messages/s %14.0f bytes/s %14lld messages\n", ox_json_number(o, "msgRateOut"),
+           ox_json_number(o, "msgThroughputOut"), ox_json_int(o, "msgOutCounter"));
+    printf("stored   %12lld bytes, backlog %lld bytes\n", ox_json_int(o, "storageSize"), ox_json_int(o, "backlogSize"));
     printf("clients  %12zu producers\n", json_array_size(json_object_get(o, "publishers")));
     if (metadata)
-        printf("topic    %12" PRId64 " partitions\n", ctl_integer_of(metadata, "partitions"));
+        printf("topic    %12lld partitions\n", ox_json_int(metadata, "partitions"));
     print_subscriptions(json_object_get(o, "subscriptions"));
     if (json_object_size(json_object_get(o, "partitions")))
         print_partitions(json_object_get(o, "partitions"));
@@ -152,8 +131,8 @@ static bool stats_of_partitions(const struct ctl *ctl, json_t **ret)
     struct ctl_answer answer;
     OX_CLEANUP(ox_free_ptr)
     char *path = ctl_path_make(ctl, partitioned_stats);
-    if (ctl_rest_send(ctl, &(struct ctl_ask){.method = "GET", .path = path}, &answer) && answer.status == 200)
-        *ret = json_loadb(ox_str_get(&answer.body), answer.body.len, 0, NULL);
+    if (ctl_rest_get(ctl, path, &answer) && answer.status == 200)
+        *ret = ctl_answer_json(&answer);
     ctl_answer_fini(&answer);
     return *ret != NULL;
 }
@@ -164,10 +143,10 @@ static int stats_ask(const struct ctl *ctl, const char *path, json_t **ret)
     int status = CTL_DONE;
     OX_CLEANUP(ox_free_ptr)
     char *what = ctl_subject(ctl);
-    bool answered = ctl_rest_send(ctl, &(struct ctl_ask){.method = "GET", .path = path}, &answer);
+    bool answered = ctl_rest_get(ctl, path, &answer);
     if (!answered || (answer.status != 200 && !(answer.status == 404 && stats_of_partitions(ctl, ret))))
         status = ctl_answer_failed(ctl, &answer, what);
-    else if (!*ret && !(*ret = json_loadb(ox_str_get(&answer.body), answer.body.len, 0, NULL)))
+    else if (!*ret && !(*ret = ctl_answer_json(&answer)))
         status = ctl_fail("%s: the broker's response is not valid JSON", what);
     ctl_answer_fini(&answer);
     return status;
