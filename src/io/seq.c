@@ -44,6 +44,33 @@ void ox_seq_bind(struct ox_seq *s, struct ox_op *op, const char *what)
     op->seq = s;
 }
 
+static void seq_fork_done(struct ox_op *op)
+{
+    struct ox_seq *s = op->seq;
+    if (s->err == OX_OK)
+        s->err = op->err;
+    if (--s->forks == 0)
+        seq_run(s, s->err);
+}
+
+void ox_seq_fork(struct ox_seq *s, struct ox_op *op, const char *what)
+{
+    ox_op_init(op, s->loop, seq_fork_done, what);
+    op->seq = s;
+    s->forks++;
+}
+
+ox_step ox_seq_join(struct ox_seq *s, ox_step_fn fn, const char *step)
+{
+    s->err = OX_OK;
+    return ox_seq_goto(s, fn, step, s->forks ? OX_STEP_WAIT : OX_STEP_NEXT);
+}
+
+ox_step ox_seq_end(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
+}
+
 void ox_seq_resume(struct ox_seq *s, enum ox_err err)
 {
     OX_ASSERT(s->active);

@@ -20,6 +20,7 @@ struct ox_seq {
     struct ox_op kick;                               // private
     struct ox_deadline deadline;                     // private: limits the current wait
     struct ox_list *parked;                          // private: the list that OX_PARK put `kick` on
+    size_t forks;                                    // private: operations of ox_seq_fork that are not done
 };
 
 // Starts a job at `first`, which runs from the ready queue (not inside this call). `done` is called exactly once when a step returns OX_FINISH.
@@ -28,6 +29,10 @@ void ox_seq_start(struct ox_seq *s, struct ox_loop *loop, const char *name, ox_s
 // Prepares an operation (also one inside a typed operation: `&get.op`) whose completion resumes the sequence with the operation's outcome. Use it instead of
 // ox_op_init right before the call that starts it; that step returns OX_WAIT.
 void ox_seq_bind(struct ox_seq *s, struct ox_op *op, const char *what);
+// Like ox_seq_bind, for one of several operations that run at once. The step that starts them returns OX_JOIN.
+void ox_seq_fork(struct ox_seq *s, struct ox_op *op, const char *what);
+// A last step that finishes the job with the outcome of what it waited for.
+ox_step ox_seq_end(struct ox_seq *s);
 // Resumes a waiting sequence by hand with an outcome (from an op's own done function, a timer or an event); the step runs from the ready queue. Once per wait (asserted).
 void ox_seq_resume(struct ox_seq *s, enum ox_err err);
 // Ends an OX_SLEEP or OX_PARK early, with this outcome. It has no effect on a sequence that is zeroed, finished, waiting
@@ -39,10 +44,13 @@ bool ox_seq_sleeping(const struct ox_seq *s);
 void ox_seq_suspend(struct ox_seq *s, struct ox_list *waiters, uint64_t timeout_ns);
 // For the macros: notes where to go on.
 ox_step ox_seq_goto(struct ox_seq *s, ox_step_fn fn, const char *step, ox_step how);
+ox_step ox_seq_join(struct ox_seq *s, ox_step_fn fn, const char *step);
 ox_step ox_seq_finish(struct ox_seq *s, enum ox_err err);
 
 // Wait for the bound operation, then run fn.
 #define OX_WAIT(s, fn) ox_seq_goto((s), (fn), #fn, OX_STEP_WAIT)
+// Wait for all forked operations (there may be none), then run fn with the first error among them, or OX_OK.
+#define OX_JOIN(s, fn) ox_seq_join((s), (fn), #fn)
 // Like OX_WAIT for the bound and started operation `op`, with a deadline (see ox_deadline_start). fn may see TIMEOUT.
 #define OX_WAIT_WITHIN(s, op, timeout_ns, fn) (ox_deadline_start(&(s)->deadline, (op), (timeout_ns)), OX_WAIT((s), fn))
 // Run fn after delay_ns, with OX_OK. A delay of 0 lets the loop serve I/O first.

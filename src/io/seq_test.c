@@ -187,6 +187,43 @@ static void test_seq_deadline_cancels_only_a_late_operation(void **state)
     nap_expect(&n, 1, OX_E_CANCELED);
 }
 
+struct fan {
+    struct work w;
+    struct ox_op ops[3];
+    size_t count;
+};
+
+static ox_step fan_out(struct ox_seq *s)
+{
+    struct fan *f = CONTAINER_OF(s, struct fan, w.seq);
+    for (size_t i = 0; i < f->count; i++) {
+        ox_seq_fork(s, &f->ops[i], "part");
+        ox_op_begin(&f->ops[i]);
+    }
+    return OX_JOIN(s, ox_seq_end);
+}
+
+static void test_seq_join_waits_for_all_and_keeps_the_first_error(void **state)
+{
+    (void)state;
+    const enum ox_err outcomes[] = {OX_OK, OX_E_BUSY, OX_E_IO};
+    struct test_loop t;
+    test_loop_init(&t);
+    for (size_t count = 0; count <= OX_COUNT(outcomes); count++) {
+        struct fan f = {.count = count};
+        ox_seq_start(&f.w.seq, &t.loop, "fan", fan_out, work_done);
+        ox_loop_turn(&t.loop);
+        for (size_t i = 0; i < count; i++) {
+            assert_int_equal(f.w.done_count, 0);
+            ox_op_finish(&f.ops[i], outcomes[i]);
+            ox_loop_turn(&t.loop);
+        }
+        assert_int_equal(f.w.done_count, 1);
+        assert_int_equal(f.w.err, count < 2 ? OX_OK : OX_E_BUSY);
+    }
+    ox_loop_fini(&t.loop);
+}
+
 static void test_backoff_doubles_up_to_its_limit(void **state)
 {
     (void)state;
@@ -206,6 +243,7 @@ int main(void)
         cmocka_unit_test(test_seq_sleep_ends_on_time_or_when_woken),
         cmocka_unit_test(test_seq_park_leaves_the_list_however_it_ends),
         cmocka_unit_test(test_seq_deadline_cancels_only_a_late_operation),
+        cmocka_unit_test(test_seq_join_waits_for_all_and_keeps_the_first_error),
         cmocka_unit_test(test_backoff_doubles_up_to_its_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
