@@ -67,8 +67,7 @@ void ox_router_detach(struct ox_router *r, struct ox_op *op, uint32_t index, enu
         ox_place_close(place, op);
         return;
     }
-    ox_op_begin(op);
-    ox_op_finish(op, !place ? slot->err : index == r->active ? OX_E_CONFLICT : OX_E_BUSY);
+    ox_op_complete(op, !place ? slot->err : index == r->active ? OX_E_CONFLICT : OX_E_BUSY);
 }
 
 void ox_router_forget(struct ox_router *r, uint32_t index)
@@ -378,9 +377,8 @@ void ox_router_open(struct ox_router *r, struct ox_ledger_open *op, struct ox_lo
         ox_ledger_open(place, op, where.physical, mode, expected);
         return;
     }
-    ox_op_begin(&op->op);
     op->ledger = NULL;
-    ox_op_finish(&op->op, err);
+    ox_op_complete(&op->op, err);
 }
 
 void ox_router_delete(struct ox_router *r, struct ox_ledger_delete *op, struct ox_location where, const struct ox_kv *expected)
@@ -391,8 +389,7 @@ void ox_router_delete(struct ox_router *r, struct ox_ledger_delete *op, struct o
         ox_ledger_delete(place, op, where.physical, expected);
         return;
     }
-    ox_op_begin(&op->op);
-    ox_op_finish(&op->op, err);
+    ox_op_complete(&op->op, err);
 }
 
 // Closing all places: the first error is the outcome, the others are closed all the same.

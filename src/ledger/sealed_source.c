@@ -30,8 +30,7 @@ static void source_done(struct ox_seq *s, enum ox_err err)
     source->open.ledger = NULL;
     ox_digest_fini(&source->hash);
     source->hash = (struct ox_digest){0};
-    for (struct ox_link *link; (link = ox_list_pop_front(&source->waiting));)
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
+    ox_op_finish_all(&source->waiting, err);
     sealed_unref(source->sealed);
 }
 

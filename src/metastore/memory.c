@@ -124,11 +124,7 @@ static void memory_set(struct memory_node *node, const struct ox_meta_node *to)
 
 static void memory_remember(struct ox_meta_memory_tree *t, const char *key, size_t key_len, const struct memory_node *old)
 {
-    if (t->undo_count == t->undo_cap) {
-        t->undo_cap = t->undo_cap ? t->undo_cap * 2 : 8;
-        t->undo = ox_realloc(t->undo, t->undo_cap, sizeof *t->undo);
-    }
-    struct memory_undo *u = &t->undo[t->undo_count++];
+    struct memory_undo *u = OX_APPEND(t->undo, t->undo_count, t->undo_cap);
     *u = (struct memory_undo){.key = ox_memdup(key, key_len), .key_len = key_len, .existed = old != NULL};
     if (old) {
         u->node = old->node;

@@ -177,20 +177,13 @@ void ox_meta_request_finish(struct ox_meta_request *r)
 
 void ox_meta_request_note(struct ox_meta_request *r, const char *path, size_t path_len, enum ox_meta_event event)
 {
-    if (r->note_count == r->note_cap) {
-        r->note_cap = r->note_cap ? r->note_cap * 2 : 8;
-        r->notes = ox_realloc(r->notes, r->note_cap, sizeof *r->notes);
-    }
-    r->notes[r->note_count++] = (struct ox_meta_note){path_len ? ox_strndup(path, path_len) : ox_strdup("/"), event};
+    *OX_APPEND(r->notes, r->note_count, r->note_cap) =
+        (struct ox_meta_note){path_len ? ox_strndup(path, path_len) : ox_strdup("/"), event};
 }
 
 void ox_meta_request_add_name(struct ox_meta_request *r, const char *name, size_t len)
 {
-    if (r->name_count == r->name_cap) {
-        r->name_cap = r->name_cap ? r->name_cap * 2 : 16;
-        r->names = ox_realloc(r->names, r->name_cap, sizeof *r->names);
-    }
-    r->names[r->name_count++] = ox_strndup(name, len);
+    *OX_APPEND(r->names, r->name_count, r->name_cap) = ox_strndup(name, len);
 }
 
 static int request_compare_names(const void *a, const void *b)

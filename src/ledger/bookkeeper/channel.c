@@ -359,12 +359,10 @@ static struct bk_channel *channel_new(struct bk_bookie *b, enum bk_use use)
     ox_list_init(&ch->waiters);
     ox_timer_init(&ch->check, ch->loop, channel_check);
     ox_op_init(&ch->connect, ch->loop, channel_connected, "bookkeeper.connect");
-    if (b->registration != BK_UNREGISTERED && !bk_stopping(c)) {
+    if (b->registration != BK_UNREGISTERED && !bk_stopping(c))
         ox_net_connect(c->net, &ch->connect, b->host, b->port, &ch->stream);
-    } else {
-        ox_op_begin(&ch->connect);
-        ox_op_finish(&ch->connect, OX_E_NOT_FOUND);
-    }
+    else
+        ox_op_complete(&ch->connect, OX_E_NOT_FOUND);
     return ch;
 }
 
@@ -374,11 +372,7 @@ static void channel_queue(struct bk_channel *ch, struct ox_buf part)
     part = ox_buf_ref(part);
     if (ch->out_count > 0 && ox_buf_extend(&ch->out[ch->out_count - 1], part))
         return;
-    if (ch->out_count == ch->out_cap) {
-        ch->out_cap = OX_MAX(2 * ch->out_cap, 4u);
-        ch->out = ox_realloc(ch->out, ch->out_cap, sizeof *ch->out);
-    }
-    ch->out[ch->out_count++] = part;
+    *OX_APPEND(ch->out, ch->out_count, ch->out_cap) = part;
 }
 
 // A queued payload pins its whole slab, which is charged once for a run of requests that share it.

@@ -11,7 +11,6 @@ struct create {
     char *primary, *secondary;
     uint64_t token;
     struct bk_sender sender;
-    struct ox_timer patience;
     struct ox_op update;
 };
 
@@ -62,26 +61,23 @@ static ox_step create_write(struct ox_seq *s)
     return OX_WAIT(s, create_written);
 }
 
-static void create_asked(struct create *k, enum ox_err err)
+// Bookies that have not replied in time are avoided.
+static ox_step create_asked(struct ox_seq *s)
 {
+    struct create *k = create_of(s);
+    bk_sender_suspect(&k->sender);
     bk_sender_abandon(&k->sender);
-    ox_timer_stop(&k->patience);
-    ox_seq_resume(&k->seq, err);
+    return OX_GOTO(s, create_write);
 }
 
 static void create_replied(struct bk_sender *sender, const struct bk_ticket *ticket, struct ox_bk_reply *reply)
 {
     bool known = reply->err == OX_OK || reply->err == OX_E_NO_ENTRY;
     (void)ticket;
-    if (known || ox_list_empty(&sender->requests))
-        create_asked(CONTAINER_OF(sender, struct create, sender), known ? OX_E_LEDGER_EXISTS : OX_OK);
-}
-
-static void create_impatient(struct ox_timer *t)
-{
-    struct create *k = CONTAINER_OF(t, struct create, patience);
-    bk_sender_suspect(&k->sender);
-    create_asked(k, OX_OK);
+    if (!known && !ox_list_empty(&sender->requests))
+        return;
+    bk_sender_abandon(sender);
+    ox_seq_wake(&CONTAINER_OF(sender, struct create, sender)->seq, known ? OX_E_LEDGER_EXISTS : OX_OK);
 }
 
 // Bookies keep the entries and the fence of a deleted ledger until they collect garbage, and that collection would also
@@ -103,8 +99,7 @@ static ox_step create_check_id(struct ox_seq *s)
     }
     if (ox_list_empty(&k->sender.requests))
         return OX_GOTO(s, create_write);
-    ox_timer_start(&k->patience, CREATE_ASK_NS);
-    return OX_WAIT(s, create_write);
+    return OX_SLEEP(s, CREATE_ASK_NS, create_asked);
 }
 
 static void create_done(struct ox_seq *s, enum ox_err err)
@@ -130,6 +125,5 @@ void bk_create(struct ox_place *p, struct ox_ledger_create *op, int64_t id, cons
                          .token = ox_loop_random(p->loop) >> 1 | 1};
     ox_bk_metadata_init(&k->ledger->metadata, q.ensemble, q.write, q.ack, custom, k->token);
     bk_sender_init(&k->sender, create_replied);
-    ox_timer_init(&k->patience, p->loop, create_impatient);
     ox_seq_start(&k->seq, p->loop, "bookkeeper.create", create_check_id, create_done);
 }

@@ -38,7 +38,6 @@ struct read {
     bool timed_out;
     uint32_t singles_max; // for a round; it shrinks when bookies reject reads
     uint64_t progress_ns; // when the read began or last got an entry
-    struct ox_timer pause;
     struct ox_op refresh;
 
     // The current round.
@@ -297,10 +296,8 @@ static ox_step read_round_over(struct ox_seq *s)
         r->progress_ns = ox_now_ns(s->loop);
         return read_wants_more(r) ? OX_GOTO(s, read_round) : OX_FINISH(s, OX_OK);
     }
-    if (r->rejected && ox_now_ns(s->loop) - r->progress_ns < r->ledger->cluster->config.timeout_ns) {
-        ox_timer_start(&r->pause, READ_PAUSE_NS / 2 + ox_loop_random(s->loop) % READ_PAUSE_NS);
-        return OX_WAIT(s, read_round);
-    }
+    if (r->rejected && ox_now_ns(s->loop) - r->progress_ns < r->ledger->cluster->config.timeout_ns)
+        return OX_SLEEP(s, READ_PAUSE_NS / 2 + ox_loop_random(s->loop) % READ_PAUSE_NS, read_round);
     ox_seq_bind(s, &r->refresh, "bookkeeper.read.refresh");
     bk_refresh(r->ledger, &r->refresh);
     return OX_WAIT(s, read_refreshed);
@@ -346,11 +343,6 @@ static ox_step read_round(struct ox_seq *s)
     return OX_WAIT(s, read_round_over);
 }
 
-static void read_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct read, pause)->seq, OX_OK);
-}
-
 static void read_done(struct ox_seq *s, enum ox_err err)
 {
     struct read *r = read_of(s);
@@ -372,7 +364,6 @@ void bk_read_entries(struct bk_ledger *l, struct ox_read *op, uint64_t *ret_leng
     r->progress_ns = ox_now_ns(op->op.loop);
     r->waiter.wake = read_woken;
     bk_sender_init(&r->sender, read_replied);
-    ox_timer_init(&r->pause, op->op.loop, read_paused);
     ox_timer_init(&r->speculation, op->op.loop, read_speculate);
     ox_seq_start(&r->seq, op->op.loop, "bookkeeper.read", read_round, read_done);
 }

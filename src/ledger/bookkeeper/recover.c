@@ -16,7 +16,6 @@ struct recovery {
 
     struct ox_bk_metadata recovered; // with the ensemble changes of the write-backs
     uint32_t write_backs;            // not yet finished
-    bool draining;                   // the sequence waits for them
     enum ox_err err;
     struct ox_read last; // the last confirmed entry, for the ledger's length
 };
@@ -126,8 +125,8 @@ static void recovery_written_back(struct ox_op *op)
         r->err = op->err;
     ox_buf_unref(&b->append.parts[0]);
     ox_free(b);
-    if (--r->write_backs == 0 && r->draining)
-        ox_seq_resume(&r->seq, OX_OK);
+    if (--r->write_backs == 0)
+        ox_seq_wake(&r->seq, OX_OK);
 }
 
 static void recovery_write_back(struct recovery *r, const struct ox_bk_entry *entry, struct ox_buf payload)
@@ -149,9 +148,8 @@ static void recovery_write_back(struct recovery *r, const struct ox_bk_entry *en
 static ox_step recovery_drain(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
-    r->draining = r->write_backs > 0;
-    if (r->draining)
-        return OX_WAIT(s, recovery_drain);
+    if (r->write_backs > 0)
+        return OX_SLEEP(s, OX_FOREVER, recovery_drain);
     bool written = r->ledger->writer != NULL;
     bk_writer_free(r->ledger);
     if (r->err != OX_OK)

@@ -16,7 +16,6 @@ struct update {
     bool in_doubt; // a write may have taken effect
     uint32_t conflicts;
     uint64_t deadline_ns;
-    struct ox_timer pause;
     struct ox_meta_get get;
     struct ox_meta_put put;
     struct ox_meta_del del;
@@ -54,8 +53,7 @@ static ox_step update_retry(struct ox_seq *s)
         return OX_FINISH(s, u->in_doubt ? OX_E_UNKNOWN_OUTCOME : conflict ? OX_E_BOOKIES_UNAVAILABLE : s->err);
     if (conflict && u->conflicts++ == 0)
         return OX_GOTO(s, update_read);
-    ox_timer_start(&u->pause, BK_RETRY_NS);
-    return OX_WAIT(s, update_read);
+    return OX_SLEEP(s, BK_RETRY_NS, update_read);
 }
 
 static ox_step update_written(struct ox_seq *s)
@@ -155,11 +153,6 @@ static ox_step update_read(struct ox_seq *s)
     return OX_WAIT(s, update_got);
 }
 
-static void update_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct update, pause)->seq, OX_OK);
-}
-
 static void update_done(struct ox_seq *s, enum ox_err err)
 {
     struct update *u = update_of(s);
@@ -175,7 +168,6 @@ static struct update *update_start(struct bk_ledger *l, struct ox_op *op, enum u
     *u = (struct update){.ledger = l, .op = op, .kind = kind, .path = bk_ledger_path(l->cluster, l->handle.info.id)};
     u->deadline_ns = ox_now_ns(op->loop) + UPDATE_PATIENCE_NS;
     ox_op_begin(op);
-    ox_timer_init(&u->pause, op->loop, update_paused);
     ox_seq_start(&u->seq, op->loop, "bookkeeper.update", kind == UPDATE_READ ? update_read : update_write, update_done);
     return u;
 }

@@ -59,12 +59,10 @@ static void writer_start_close(struct bk_writer *w)
     w->state = BK_CLOSING;
     bk_ledger_hold(w->ledger);
     ox_op_init(&w->update, w->repair.loop, writer_closed, "bookkeeper.writer.close");
-    if (w->err == OX_E_FENCED) {
-        ox_op_begin(&w->update);
-        ox_op_finish(&w->update, OX_E_FENCED);
-    } else {
+    if (w->err == OX_E_FENCED)
+        ox_op_complete(&w->update, OX_E_FENCED);
+    else
         bk_update(w->ledger, &w->update, writer_close_edit);
-    }
 }
 
 void bk_close(struct ox_ledger *handle, struct ox_ledger_close *op)

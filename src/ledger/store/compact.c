@@ -29,8 +29,7 @@ struct compaction {
     size_t move_count, moves_left;
     enum ox_err move_err;
     uint64_t bytes;
-    struct ox_timer timer;
-    bool timer_waits;
+    struct ox_timer timer; // the pause after a failure
 };
 
 static ox_step compact_opened(struct ox_seq *q);
@@ -42,7 +41,6 @@ static ox_step compact_extent_found(struct ox_seq *q);
 static ox_step compact_entries_read(struct ox_seq *q);
 static ox_step compact_write(struct ox_seq *q);
 static ox_step compact_moved(struct ox_seq *q);
-static ox_step compact_paced(struct ox_seq *q);
 static void compact_done(struct ox_seq *q, enum ox_err err);
 
 static struct compaction *compact_of(struct ox_seq *q)
@@ -70,11 +68,6 @@ static bool compact_sparse(const struct store *s, const struct segment *seg)
 static void compact_timer(struct ox_timer *t)
 {
     struct compaction *c = CONTAINER_OF(t, struct compaction, timer);
-    if (c->timer_waits) {
-        c->timer_waits = false;
-        ox_seq_resume(&c->seq, OX_OK);
-        return;
-    }
     struct store *s = c->store;
     s->compaction = NULL; // the pause after a failure is over
     ox_free(c);
@@ -297,15 +290,9 @@ static ox_step compact_moved(struct ox_seq *q)
         return OX_FINISH(q, q->err);
     OX_CRASHPOINT(q->loop, "store.compact.moved");
     c->store->m_compacted.value += (int64_t)c->bytes;
-    c->timer_waits = true;
-    ox_timer_start(&c->timer, c->bytes * OX_SEC / OX_MAX(c->store->cfg.compaction_bytes_per_s, UINT64_C(1)));
+    uint64_t pause_ns = c->bytes * OX_SEC / OX_MAX(c->store->cfg.compaction_bytes_per_s, UINT64_C(1));
     compact_drop_moves(c);
-    return OX_WAIT(q, compact_paced);
-}
-
-static ox_step compact_paced(struct ox_seq *q)
-{
-    return OX_GOTO(q, compact_next_extent);
+    return OX_SLEEP(q, pause_ns, compact_next_extent);
 }
 
 static void compact_done(struct ox_seq *q, enum ox_err err)

@@ -108,23 +108,11 @@ static struct batch *batch_new(struct store *s, struct tail *t)
     return b;
 }
 
-static struct batch_item *batch_item_add(struct batch *b)
-{
-    if (b->item_count == b->item_cap) {
-        b->item_cap = b->item_cap ? b->item_cap * 2 : 64;
-        b->items = ox_realloc(b->items, b->item_cap, sizeof *b->items);
-    }
-    struct batch_item *item = &b->items[b->item_count++];
-    *item = (struct batch_item){0};
-    return item;
-}
-
 static struct batch_item *batch_encode(struct batch *b, const struct ox_segment_record *record,
                                        const struct ox_record_payload *payload)
 {
-    struct batch_item *item = batch_item_add(b);
-    item->record = *record;
-    item->offset = (uint32_t)b->bytes;
+    struct batch_item *item = OX_APPEND(b->items, b->item_count, b->item_cap);
+    *item = (struct batch_item){.record = *record, .offset = (uint32_t)b->bytes};
     ox_segment_record_header_encode(batch_stage(b, OX_RECORD_HEADER_BYTES), b->store->salt, record, payload);
     for (size_t i = 0; i < payload->count; i++) {
         const struct ox_buf *part = &payload->parts[i];

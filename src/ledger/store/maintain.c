@@ -96,11 +96,7 @@ void maintain_kick(struct store *s)
 
 void maintain_delete(struct store *s, int64_t ledger)
 {
-    if (s->delete_count == s->delete_cap) {
-        s->delete_cap = s->delete_cap ? s->delete_cap * 2 : 16;
-        s->deletes = ox_realloc(s->deletes, s->delete_cap, sizeof *s->deletes);
-    }
-    s->deletes[s->delete_count++] = ledger;
+    *OX_APPEND(s->deletes, s->delete_count, s->delete_cap) = ledger;
 }
 
 bool maintain_idle(const struct store *s)
@@ -342,8 +338,7 @@ static ox_step maintain_freed(struct ox_seq *q)
     OX_CRASHPOINT(s->loop, "store.recycle.done");
     s->m_recycled.value++;
     if (w->to) {
-        s->spares = ox_realloc(s->spares, s->spare_count + 1, sizeof(char *));
-        s->spares[s->spare_count++] = w->to;
+        *OX_APPEND(s->spares, s->spare_count, s->spare_cap) = w->to;
         w->to = NULL;
     }
     if (s->full) {

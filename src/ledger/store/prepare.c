@@ -39,23 +39,9 @@ static void prepare_retry(struct ox_timer *t)
     store_woken(s);
 }
 
-static void prepare_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct store, fill_timer)->prepare, OX_OK);
-}
-
 void prepare_init(struct store *s)
 {
-    ox_timer_init(&s->fill_timer, s->loop, prepare_paused);
     ox_timer_init(&s->prepare_timer, s->loop, prepare_retry);
-}
-
-void prepare_hurry(struct store *s)
-{
-    if (!ox_timer_started(&s->fill_timer))
-        return;
-    ox_timer_stop(&s->fill_timer);
-    ox_seq_resume(&s->prepare, OX_OK);
 }
 
 bool prepare_active(const struct store *s)
@@ -66,7 +52,7 @@ bool prepare_active(const struct store *s)
 void prepare_want(struct store *s)
 {
     if (!s->next)
-        prepare_hurry(s);
+        ox_seq_wake(&s->prepare, OX_OK); // ends a pause of the zero-filling
     if (s->next || s->prepare.active || s->closing || s->failed || s->loop->dead || ox_timer_started(&s->prepare_timer))
         return;
     ox_seq_start(&s->prepare, s->loop, "prepare segment", prepare_space, prepare_done);
@@ -159,8 +145,7 @@ static ox_step prepare_undo(struct ox_seq *q)
     if (s->loop->dead)
         return OX_FINISH(q, q->err);
     if (!s->prepare_fresh) {
-        s->spares = ox_realloc(s->spares, s->spare_count + 1, sizeof(char *));
-        s->spares[s->spare_count++] = s->prepare_path;
+        *OX_APPEND(s->spares, s->spare_count, s->spare_cap) = s->prepare_path;
         s->prepare_path = NULL;
         return OX_FINISH(q, q->err);
     }
@@ -325,8 +310,7 @@ static ox_step prepare_pause(struct ox_seq *q)
         s->fill_step *= 2;
     if (batches == 0 || prepare_is_filled(s) || (!current && !waits))
         return OX_GOTO(q, prepare_fill);
-    ox_timer_start(&s->fill_timer, large ? STORE_ZERO_LOOK_NS : STORE_ZERO_PAUSE_NS);
-    return OX_WAIT(q, waits ? prepare_pause : prepare_fill);
+    return OX_SLEEP(q, large ? STORE_ZERO_LOOK_NS : STORE_ZERO_PAUSE_NS, waits ? prepare_pause : prepare_fill);
 }
 
 // A light step is over before the next batch arrives. Without a pause, the journal would seem to rest.
@@ -335,8 +319,7 @@ static ox_step prepare_space_out(struct ox_seq *q)
     struct store *s = prepare_store(q);
     if (s->fill_step >= STORE_ZERO_STEP_SMALL || prepare_is_filled(s))
         return OX_GOTO(q, prepare_pause);
-    ox_timer_start(&s->fill_timer, STORE_ZERO_PAUSE_NS);
-    return OX_WAIT(q, prepare_pause);
+    return OX_SLEEP(q, STORE_ZERO_PAUSE_NS, prepare_pause);
 }
 
 static ox_step prepare_filled(struct ox_seq *q)
@@ -363,9 +346,8 @@ static ox_step prepare_synced(struct ox_seq *q)
 }
 
 // It did not become ready: it is forgotten here; what became of its file, prepare_undo has seen to.
-static void prepare_drop(struct store *s)
+static void prepare_drop(struct store *s, struct tail *t)
 {
-    struct tail *t = s->preparing;
     t->filling = false;
     segment_unpin(s, t->seg);
     segment_free(s, t->seg);
@@ -386,9 +368,7 @@ static void prepare_done(struct ox_seq *q, enum ox_err err)
         t->filling = false;
         segment_unpin(s, t->seg);
     } else if (t) {
-        s->preparing = t;
-        prepare_drop(s);
-        s->preparing = NULL;
+        prepare_drop(s, t);
     }
     if (err != OX_OK && !s->loop->dead && !s->closing) {
         if (!s->full) // said once, then tried again every second

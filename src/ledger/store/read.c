@@ -267,11 +267,7 @@ static ox_step read_data(struct ox_seq *q)
 static void read_give(struct reading *g, size_t from, size_t len)
 {
     struct ox_read *r = g->read;
-    if (r->count == g->cap) {
-        g->cap = g->cap ? g->cap * 2 : 8;
-        r->entries = ox_realloc(r->entries, g->cap, sizeof *r->entries);
-    }
-    r->entries[r->count++] = ox_buf_sub(g->data, from, len);
+    *OX_APPEND(r->entries, r->count, g->cap) = ox_buf_sub(g->data, from, len);
     g->bytes += len;
     g->entry++;
     g->store->m_reads.value++;

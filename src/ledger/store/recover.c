@@ -34,19 +34,18 @@ struct store_opening {
     struct ox_table_changes changes;
     struct ox_dirlist list;
     char **garbage; // names of files that nothing needs
-    size_t garbage_count;
+    size_t garbage_count, garbage_cap;
     struct replay *replays; // ascending
-    size_t replay_count, replay_index;
+    size_t replay_count, replay_cap, replay_index;
     struct ox_journal_pos mark;
     uint64_t sequence; // the largest seen
     struct replay_cut *cuts;
-    size_t cut_count;
+    size_t cut_count, cut_cap;
     struct journal_copy *copies;
-    size_t copy_count;
+    size_t copy_count, copy_cap;
     uint64_t copy_bytes;
     uint32_t *offsets;
     bool in_place; // too much to copy: synced where it is
-    bool waits;
     bool lost;     // a part of the journal that was durable is missing
     bool salvaged; // records may have been lost together with their names
 };
@@ -89,12 +88,11 @@ static bool open_has_room(const struct store_opening *o)
 void recover_woken(struct store *s)
 {
     struct store_opening *o = s->opening;
-    if (!o || !o->waits || (prepare_active(s) && !open_has_room(o)))
+    if (!o || !ox_seq_sleeping(&o->seq) || (prepare_active(s) && !open_has_room(o)))
         return;
     if (!s->next && !s->full && !s->loop->dead)
         return;
-    o->waits = false;
-    ox_seq_resume(&o->seq, s->loop->dead ? OX_E_SHUTDOWN : s->next ? OX_OK : OX_E_NO_SPACE);
+    ox_seq_wake(&o->seq, s->loop->dead ? OX_E_SHUTDOWN : s->next ? OX_OK : OX_E_NO_SPACE);
 }
 
 static ox_step open_look(struct ox_seq *q)
@@ -238,14 +236,12 @@ static bool open_name_number(const char *name, const char *prefix, uint64_t *ret
 
 static void open_garbage(struct store_opening *o, const char *name)
 {
-    o->garbage = ox_realloc(o->garbage, o->garbage_count + 1, sizeof(char *));
-    o->garbage[o->garbage_count++] = ox_asprintf("%s/%s", o->store->dir, name);
+    *OX_APPEND(o->garbage, o->garbage_count, o->garbage_cap) = ox_asprintf("%s/%s", o->store->dir, name);
 }
 
 static void open_spare(struct store *s, const char *name)
 {
-    s->spares = ox_realloc(s->spares, s->spare_count + 1, sizeof(char *));
-    s->spares[s->spare_count++] = ox_asprintf("%s/%s", s->dir, name);
+    *OX_APPEND(s->spares, s->spare_count, s->spare_cap) = ox_asprintf("%s/%s", s->dir, name);
 }
 
 static void open_take_file(struct store_opening *o, const struct ox_dirent *file)
@@ -266,8 +262,7 @@ static void open_take_file(struct store_opening *o, const struct ox_dirent *file
         } else if (number < s->meta.covered) {
             open_garbage(o, file->name); // forgotten by the table before its file was given away
         } else {
-            o->replays = ox_realloc(o->replays, o->replay_count + 1, sizeof *o->replays);
-            o->replays[o->replay_count++] = (struct replay){.number = number, .size = file->size};
+            *OX_APPEND(o->replays, o->replay_count, o->replay_cap) = (struct replay){.number = number, .size = file->size};
         }
     }
 }
@@ -500,8 +495,7 @@ static void open_find_cuts(struct store_opening *o, const struct ox_scan *scan)
         struct ox_journal_pos end = {scan->number, (uint64_t)b->offset + b->bytes}, own = {scan->number, b->offset};
         if (b->salvaged || !(b->flags & OX_BATCH_CUT) || !(b->intact || ox_journal_pos_cmp(end, o->mark) <= 0))
             continue;
-        o->cuts = ox_realloc(o->cuts, o->cut_count + 1, sizeof *o->cuts);
-        o->cuts[o->cut_count++] = (struct replay_cut){b->mark, own};
+        *OX_APPEND(o->cuts, o->cut_count, o->cut_cap) = (struct replay_cut){b->mark, own};
     }
 }
 
@@ -516,8 +510,8 @@ static bool open_void(const struct store_opening *o, struct ox_journal_pos at)
 
 static void open_copy(struct store_opening *o, const struct replay *r, const struct ox_scan_record *rec)
 {
-    o->copies = ox_realloc(o->copies, o->copy_count + 1, sizeof *o->copies);
-    o->copies[o->copy_count++] = (struct journal_copy){rec->record, r->bytes + rec->offset + OX_RECORD_HEADER_BYTES};
+    *OX_APPEND(o->copies, o->copy_count, o->copy_cap) =
+        (struct journal_copy){rec->record, r->bytes + rec->offset + OX_RECORD_HEADER_BYTES};
     o->copy_bytes += OX_RECORD_HEADER_BYTES + OX_DIR_ITEM_BYTES + 8 + rec->record.length;
 }
 
@@ -694,9 +688,8 @@ static ox_step open_apply(struct ox_seq *q)
     OX_CRASHPOINT(s->loop, "store.open.replayed");
     if (s->loop->dead)
         return OX_FINISH(q, OX_E_SHUTDOWN);
-    o->waits = true;
     prepare_want(s);
-    return OX_WAIT(q, open_segment);
+    return OX_SLEEP(q, OX_FOREVER, open_segment);
 }
 
 static ox_step open_segment(struct ox_seq *q)

@@ -13,7 +13,6 @@
 struct release {
     struct ox_seq seq;
     struct ox_op op;
-    struct ox_timer timer;
     struct store *store;
     char *path;
     struct ox_file *file;
@@ -76,10 +75,8 @@ static ox_step release_step(struct ox_seq *q)
         return OX_GOTO(q, release_remove);
     r->began_ns = ox_now_ns(q->loop);
     bool busy = r->began_ns - s->journal.written_ns < RELEASE_CHECK_NS || !journal_idle(s);
-    if (busy && r->began_ns < s->release_resume_ns && !release_is_urgent(s)) {
-        ox_timer_start(&r->timer, RELEASE_CHECK_NS);
-        return OX_WAIT(q, release_step);
-    }
+    if (busy && r->began_ns < s->release_resume_ns && !release_is_urgent(s))
+        return OX_SLEEP(q, RELEASE_CHECK_NS, release_step);
     r->bytes -= release_is_urgent(s) ? r->bytes : OX_MIN(r->bytes, RELEASE_STEP_BYTES);
     ox_seq_bind(q, &r->op, "truncate spare");
     ox_file_truncate(r->file, &r->op, r->bytes);
@@ -107,21 +104,13 @@ static void release_done(struct ox_seq *q, enum ox_err err)
     store_woken(s);
 }
 
-static void release_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct release, timer)->seq, OX_OK);
-}
-
 void release_kick(struct store *s)
 {
-    if (s->release && s->closing && ox_timer_started(&s->release->timer)) {
-        ox_timer_stop(&s->release->timer);
-        release_paused(&s->release->timer);
-    }
+    if (s->release && s->closing)
+        ox_seq_wake(&s->release->seq, OX_OK);
     if (s->release || !release_is_wanted(s))
         return;
     s->release = ox_malloc(sizeof *s->release);
     s->release->store = s;
-    ox_timer_init(&s->release->timer, s->loop, release_paused);
     ox_seq_start(&s->release->seq, s->loop, "release spares", release_open, release_done);
 }

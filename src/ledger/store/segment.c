@@ -52,10 +52,7 @@ struct segment *segment_new(struct store *s, uint64_t number, enum segment_state
 {
     size_t at = segment_at(s, number);
     OX_ASSERT(at == s->seg_count || s->segs[at]->number != number);
-    if (s->seg_count == s->seg_cap) {
-        s->seg_cap = s->seg_cap ? s->seg_cap * 2 : 16;
-        s->segs = ox_realloc(s->segs, s->seg_cap, sizeof(struct segment *));
-    }
+    OX_RESERVE(s->segs, s->seg_cap, s->seg_count + 1);
     for (size_t i = s->seg_count; i > at; i--)
         s->segs[i] = s->segs[i - 1];
     struct segment *seg = ox_malloc(sizeof *seg);
@@ -141,8 +138,7 @@ void segment_open(struct store *s, struct segment *seg, struct ox_op *op)
     OX_ASSERT(seg->pins > 0);
     seg->touched = ox_now_ns(s->loop);
     if (seg->file) {
-        ox_op_begin(op);
-        ox_op_finish(op, OX_OK);
+        ox_op_complete(op, OX_OK);
         return;
     }
     ox_op_begin(op);
@@ -191,14 +187,4 @@ void tail_free(struct tail *t)
         ox_free(row);
     }
     ox_free(t);
-}
-
-struct tail *tail_find(const struct store *s, uint64_t number)
-{
-    for (struct ox_link *link = s->tails.head.next; link != &s->tails.head; link = link->next) {
-        struct tail *t = CONTAINER_OF(link, struct tail, link);
-        if (t->seg->number == number)
-            return t;
-    }
-    return NULL;
 }

@@ -192,24 +192,15 @@ void store_woken(struct store *s)
         compact_kick(s);
         release_kick(s);
     }
-    if (s->closing_waits && close_quiet(s)) {
-        s->closing_waits = false;
-        ox_seq_resume(&s->closing_seq, OX_OK);
-    }
-}
-
-static ox_step close_quieten(struct ox_seq *q, ox_step_fn next, const char *name)
-{
-    struct store *s = close_of(q);
-    ox_step step = ox_seq_goto(q, next, name, OX_STEP_WAIT);
-    s->closing_waits = true;
-    store_woken(s);
-    return step;
+    if (ox_seq_sleeping(&s->closing_seq) && close_quiet(s))
+        ox_seq_wake(&s->closing_seq, OX_OK);
 }
 
 static ox_step close_wait(struct ox_seq *q)
 {
-    return close_quieten(q, close_seal, "close_seal");
+    ox_step step = OX_SLEEP(q, OX_FOREVER, close_seal);
+    store_woken(close_of(q));
+    return step;
 }
 
 // Seals what is not sealed, so that the next start replays nothing. Where that fails, the journal holds it all anyway.
@@ -221,7 +212,7 @@ static ox_step close_seal(struct ox_seq *q)
         return OX_GOTO(q, close_next);
     if (t && t->seg->state == SEGMENT_CURRENT)
         segment_set_state(s, t->seg, SEGMENT_SEALING);
-    return ox_list_empty(&s->tails) ? OX_GOTO(q, close_next) : close_quieten(q, close_seal, "close_seal");
+    return ox_list_empty(&s->tails) ? OX_GOTO(q, close_next) : OX_GOTO(q, close_wait);
 }
 
 // The prepared segment is a spare again, not to be scanned at the next start.
@@ -270,7 +261,7 @@ static void close_done(struct ox_seq *q, enum ox_err err)
 void store_abandon(struct store *s)
 {
     s->closing = true;
-    prepare_hurry(s);
+    ox_seq_wake(&s->prepare, OX_OK); // ends a pause of the zero-filling
     ox_timer_stop(&s->prepare_timer);
     ox_timer_stop(&s->space_timer);
     ox_seq_start(&s->closing_seq, s->loop, "close store", close_wait, close_done);

@@ -14,7 +14,6 @@
 #include "ledger/store/store.h"
 #include "ledger/store/table.h"
 
-#define STORE_PATH_BYTES 4096u
 #define STORE_ZERO_STEP \
     (1024u * 1024u) // zero-filling goes in steps of this: what the journal writes meanwhile waits for one of them at most
 #define STORE_ZERO_STEP_SMALL \
@@ -196,7 +195,7 @@ struct store {
     struct ox_list tails; // oldest first; the last one is current
     struct tail *next;    // prepared for when the current is full
     char **spares;        // names of emptied files
-    size_t spare_count;
+    size_t spare_count, spare_cap;
     struct ox_map ledgers;
     struct journal journal;
     struct ox_index_cache cache;
@@ -226,7 +225,6 @@ struct store {
     uint8_t *prepare_block;
     struct iovec prepare_iov;
     struct ox_timer prepare_timer;
-    struct ox_timer fill_timer;
     int64_t fill_batches, fill_bytes; // of the journal, when last looked at
     uint64_t fill_step;               // bytes of the next step of zeros
     // maintain.c
@@ -248,7 +246,6 @@ struct store {
     struct ox_op closing_op;
     struct ox_op *close_op;
     enum ox_err close_err;
-    bool closing_waits;
     struct ox_metrics own_metrics;
 #define X(field, name, help) struct ox_metric m_##field;
     STORE_METRICS(X)
@@ -281,8 +278,6 @@ void segment_pin(struct store *s, struct segment *seg);
 void segment_unpin(struct store *s, struct segment *seg);
 struct tail *tail_new(struct segment *seg);
 void tail_free(struct tail *t);
-// The unsealed part of a segment, or NULL.
-struct tail *tail_find(const struct store *s, uint64_t number);
 static inline struct tail *tail_current(struct store *s)
 {
     struct ox_link *link = ox_list_last(&s->tails);
@@ -349,8 +344,6 @@ void prepare_init(struct store *s);
 void prepare_want(struct store *s);
 // True while the sequence runs.
 bool prepare_active(const struct store *s);
-// Ends a pause of the zero-filling: closing.
-void prepare_hurry(struct store *s);
 
 // maintain.c
 void maintain_init(struct store *s);

@@ -68,13 +68,10 @@ void zk_write_forget(struct zk_call *call)
 
 static void plan_add(struct write_plan *plan, int type, struct write_node *node, bool helper)
 {
-    if (plan->count == plan->capacity) {
-        plan->capacity = plan->capacity * 2 + 1;
-        plan->steps = ox_realloc(plan->steps, plan->capacity, sizeof *plan->steps);
-    }
     size_t len = strlen(node->path);
     char *path = memcpy(ox_malloc(len + WRITE_SEQUENCE_BYTES), node->path, len + 1);
-    plan->steps[plan->count++] = (struct write_step){.type = type, .edit = plan->edit, .helper = helper, .path = path};
+    *OX_APPEND(plan->steps, plan->count, plan->capacity) =
+        (struct write_step){.type = type, .edit = plan->edit, .helper = helper, .path = path};
     plan->bytes += len + WRITE_STEP_BYTES;
     node->exists = type != ZOO_DELETE_OP;
 }

@@ -18,11 +18,6 @@ static void cursor_timer(struct ox_timer *t)
     cursor_schedule(impl->cursor);
 }
 
-static void cursor_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct cursor_impl, pause)->seq, OX_OK);
-}
-
 static char *cursor_path(const struct ox_mledger *ml, const char *name)
 {
     struct ox_str path = {0};
@@ -51,7 +46,6 @@ struct ox_cursor *cursor_new(struct ox_mledger *ml, const char *name, bool durab
     impl->cursor = c;
     ox_list_init(&impl->acks);
     ox_timer_init(&impl->timer, ml->factory->loop, cursor_timer);
-    ox_timer_init(&impl->pause, ml->factory->loop, cursor_pause_over);
     ox_list_push_back(&ml->cursors, &c->link);
     if (durable)
         ml_follower_init(&impl->follower, &cursor_follower_ops, ml, c->name);
@@ -85,7 +79,7 @@ static void cursor_forget_holes(struct ox_cursor *c)
 void cursor_free(struct ox_cursor *c)
 {
     struct cursor_impl *impl = cursor_impl(c);
-    OX_ASSERT(ox_list_empty(&impl->acks) && !impl->reading && !ox_timer_started(&impl->pause));
+    OX_ASSERT(ox_list_empty(&impl->acks) && !impl->reading && !ox_seq_sleeping(&impl->seq));
     ox_timer_stop(&impl->timer);
     if (c->durable)
         ml_follower_fini(&impl->follower, impl->unloading ? OX_E_NOT_FOUND : OX_E_BUSY);
@@ -150,10 +144,7 @@ static struct ox_ranges *cursor_make_hole(struct ox_cursor *c, int64_t ledger)
     size_t i = cursor_hole_index(c, ledger);
     if (i < c->hole_count && c->holes[i].ledger == ledger)
         return &c->holes[i].acked;
-    if (c->hole_count == c->hole_cap) {
-        c->hole_cap = c->hole_cap ? 2 * c->hole_cap : 4;
-        c->holes = ox_realloc(c->holes, c->hole_cap, sizeof *c->holes);
-    }
+    OX_RESERVE(c->holes, c->hole_cap, c->hole_count + 1);
     memmove(c->holes + i + 1, c->holes + i, (c->hole_count - i) * sizeof *c->holes);
     c->holes[i] = (struct ox_cursor_holes){.ledger = ledger};
     c->hole_count++;
@@ -213,8 +204,7 @@ static void cursor_end_ack(struct ox_cursor_ack *ack, enum ox_err err)
 {
     if (!ack)
         return;
-    ox_op_begin(&ack->op);
-    ox_op_finish(&ack->op, err);
+    ox_op_complete(&ack->op, err);
 }
 
 void cursor_changed(struct ox_cursor *c, struct ox_cursor_ack *ack)

@@ -223,8 +223,7 @@ static ox_step cursor_node_unread(struct ox_seq *s)
         cursor_fail(impl, s->err);
         return OX_FINISH(s, s->err);
     }
-    ox_timer_start(&impl->pause, CURSOR_REREAD_NS);
-    return OX_WAIT(s, cursor_node_ask);
+    return OX_SLEEP(s, CURSOR_REREAD_NS, cursor_node_ask);
 }
 
 // What became of a put whose outcome is unknown: our very bytes at the next version = it happened; the old version = it did not; else somebody else owns the cursor.
@@ -733,7 +732,6 @@ void ml_node_rewrite(struct ox_mledger *ml, struct ox_ml_property *p, const char
         cursor_impl(c)->properties_dirty = true;
         cursor_change_with_op(c, &p->op);
     } else {
-        ox_op_begin(&p->op);
-        ox_op_finish(&p->op, OX_E_NOT_FOUND);
+        ox_op_complete(&p->op, OX_E_NOT_FOUND);
     }
 }

@@ -115,11 +115,6 @@ static void edit_done(struct ox_seq *s, enum ox_err err)
     ox_op_finish(&e->op, err);
 }
 
-static void edit_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct ml_node_edit, pause)->seq, OX_OK);
-}
-
 void ml_node_edit_start(struct ox_ml_factory *f, struct ml_node_edit *e, const char *path)
 {
     ox_op_begin(&e->op);
@@ -128,7 +123,6 @@ void ml_node_edit_start(struct ox_ml_factory *f, struct ml_node_edit *e, const c
     e->unsure = e->nothing = false;
     e->value = ox_buf_empty();
     e->tries = 0;
-    ox_timer_init(&e->pause, f->loop, edit_pause_over);
     ox_seq_start(&e->seq, f->loop, "mledger.node_edit", edit_read, edit_done);
 }
 
@@ -146,8 +140,7 @@ static ox_step edit_again(struct ox_seq *s, enum ox_err err)
     struct ml_node_edit *e = edit_of(s);
     if (++e->tries >= ML_WRITE_TRIES)
         return OX_FINISH(s, e->unsure ? OX_E_UNKNOWN_OUTCOME : err);
-    ox_timer_start(&e->pause, e->tries > 1 ? ML_RETRY_NS : 0);
-    return OX_WAIT(s, edit_read);
+    return OX_SLEEP(s, e->tries > 1 ? ML_RETRY_NS : 0, edit_read);
 }
 
 static ox_step edit_write(struct ox_seq *s, struct ox_buf present)

@@ -55,7 +55,6 @@ struct ml_node_edit {
     struct ox_meta_put put;        // private
     struct ox_buf value;           // private: being written
     int64_t version;               // private: that it replaces
-    struct ox_timer pause;         // private
     int tries;                     // private
 };
 // Starts it; op must be initialised, edit set, path borrowed until op is done.

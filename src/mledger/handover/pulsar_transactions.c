@@ -282,8 +282,7 @@ static void scan_done(struct ox_seq *s, enum ox_err err)
         ox_warn(k->factory->log, "mledger.transactions.unreadable", "path=%s/%s error=%s hint=" OX_LOG_Q, k->state->path,
                 k->logs.names[k->log], ox_err_name(err), "no topic of the namespace loads until this log can be read");
     k->state->known = err == OX_OK;
-    for (struct ox_link *link; (link = ox_list_pop_front(&k->state->waiting));)
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
+    ox_op_finish_all(&k->state->waiting, err);
     ox_meta_names_free(k->logs.names, k->logs.count);
     ox_record_free(k->record);
     ox_arena_fini(&k->arena);

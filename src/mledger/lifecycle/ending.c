@@ -97,17 +97,11 @@ static bool ending_is_busy(const struct mledger_impl *impl)
            ox_op_pending(&impl->wake) || impl->reads > 0 || impl->moves > 0 || ox_op_pending(&impl->ending->close.op);
 }
 
-static ox_step ending_wait(struct ox_seq *s, ox_step_fn fn, const char *name)
-{
-    ending_impl(s)->ending->waiting = true;
-    return ox_seq_goto(s, fn, name, OX_STEP_WAIT);
-}
-#define ENDING_WAIT(s, fn) ending_wait((s), (fn), #fn)
-
 static ox_step ending_quiet(struct ox_seq *s)
 {
-    if (ending_is_busy(ending_impl(s)))
-        return ENDING_WAIT(s, ending_quiet);
+    struct mledger_impl *impl = ending_impl(s);
+    if (ending_is_busy(impl))
+        return OX_PARK(s, &impl->poked, OX_FOREVER, ending_quiet);
     return OX_GOTO(s, ending_cursors);
 }
 
@@ -154,7 +148,7 @@ static ox_step ending_reads(struct ox_seq *s)
 {
     struct mledger_impl *impl = ending_impl(s);
     if (ending_is_busy(impl))
-        return ENDING_WAIT(s, ending_reads);
+        return OX_PARK(s, &impl->poked, OX_FOREVER, ending_reads);
     if (impl->ending->remove && impl->ending->first == OX_OK)
         return OX_GOTO(s, removal_record);
     return OX_GOTO(s, ending_last);

@@ -145,12 +145,6 @@ static void follower_worked(struct ml_follower *w)
     ml_follower_check(w);
 }
 
-static void follower_answer(struct ml_follower *w, enum ox_err err)
-{
-    for (struct ox_link *link; (link = ox_list_pop_front(&w->waiting));)
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
-}
-
 static void follower_over(struct ox_op *op)
 {
     struct ml_follower *w = CONTAINER_OF(op, struct ml_follower, op);
@@ -162,7 +156,7 @@ static void follower_over(struct ox_op *op)
         follower_worked(w);
     else if (follower_is_elsewhere(w) && follower_is_free(w) && err != OX_E_SHUTDOWN)
         follower_failed(w, err);
-    follower_answer(w, err == OX_OK && follower_is_elsewhere(w) ? OX_E_BUSY : err);
+    ox_op_finish_all(&w->waiting, err == OX_OK && follower_is_elsewhere(w) ? OX_E_BUSY : err);
     follow_pump(t);
 }
 
@@ -273,7 +267,7 @@ void ml_follower_fini(struct ml_follower *w, enum ox_err err)
     struct ml_follow *t = w->factory->follow;
     OX_ASSERT(w->state != ML_FOLLOW_RUNNING && !ox_op_pending(&w->op));
     follower_unqueue(w);
-    follower_answer(w, err);
+    ox_op_finish_all(&w->waiting, err);
     if (t->scan == &w->all)
         t->scan = ox_list_next(&t->all, t->scan);
     if (t->last == w)

@@ -69,12 +69,10 @@ static void log_follow(struct ml_follower *w, struct ox_op *op)
     ox_op_begin(op);
     ml_impl(w->ml)->moves++;
     ox_op_init(&f->step, op->loop, follow_rolled, "mledger.follow.roll");
-    if (log_writes_elsewhere(w->ml)) {
+    if (log_writes_elsewhere(w->ml))
         ox_mledger_roll(w->ml, &f->step);
-        return;
-    }
-    ox_op_begin(&f->step);
-    ox_op_finish(&f->step, OX_OK);
+    else
+        ox_op_complete(&f->step, OX_OK);
 }
 
 const struct ml_follower_ops ml_log_follower_ops = {log_is_elsewhere, log_follow};

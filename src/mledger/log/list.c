@@ -47,14 +47,10 @@ void ml_list_count(struct ox_mledger *ml)
 struct ox_ml_ledger *ml_list_add(struct ox_mledger *ml, struct ox_location where)
 {
     OX_ASSERT(where.id > ml_list_max(ml));
-    if (ml->ledger_count == ml->ledger_cap) {
-        ml->ledger_cap = ml->ledger_cap ? 2 * ml->ledger_cap : 4;
-        ml->ledgers = ox_realloc(ml->ledgers, ml->ledger_cap, sizeof *ml->ledgers);
-    }
     struct ox_ml_ledger *l = ox_malloc(sizeof *l);
     l->ml = ml;
     l->where = where;
-    ml->ledgers[ml->ledger_count++] = l;
+    *OX_APPEND(ml->ledgers, ml->ledger_count, ml->ledger_cap) = l;
     ml_list_count(ml);
     return l;
 }

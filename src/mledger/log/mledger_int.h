@@ -48,7 +48,6 @@ struct ml_writer {
     struct ox_buf value;
     struct ox_meta_put put;
     struct ox_meta_get get;
-    struct ox_timer pause;
     int tries; // of the edit being written
 };
 
@@ -66,7 +65,7 @@ struct ml_roll {
     struct ox_ml_ledger *old;
     struct ml_roll_io *io; // while seq runs
     struct ml_edit edit;
-    struct ox_timer hold, pause;
+    struct ox_timer hold;
     int64_t old_entries; // at its true end
     uint64_t old_bytes;
     uint64_t closed_ms;
@@ -97,11 +96,9 @@ struct ml_term {
     struct mledger_impl *impl;
     struct ox_seq seq;
     struct ox_list ops; // of whoever asked, by op.link
-    bool waiting;       // for the appends in flight
     struct ox_ledger_close close;
     struct ox_ledger_open open;
     struct ml_edit edit;
-    struct ox_timer pause;
     uint64_t closed_ms;
     uint64_t give_up_ns;
 };
@@ -115,13 +112,11 @@ struct ml_ending {
     struct ox_op *op;
     bool remove;
     bool keep_node;    // it pauses before the node is deleted
-    bool waiting;      // for the log to be quiet
     enum ox_err first; // first error on the way
     struct ox_op step;
     struct ox_ledger_close close;
     struct ox_ledger_delete del;
     struct ox_meta_del del_node;
-    struct ox_timer pause;
     struct ml_edit edit;
     int tries;
     size_t compacted;         // of the compacted ledgers on record, the next one
@@ -160,6 +155,7 @@ struct mledger_impl {
     struct ox_op wake;       // wakes waiters
     struct ox_timer age;     // the current ledger's greatest age; while it is `young`, its least
     bool young;              // the current ledger is full, and too young to be replaced
+    struct ox_list poked;    // the termination and the ending wait here for the log to be quiet
     struct ml_writer writer;
     struct ml_roll roll;
     struct ml_trim trim;
@@ -187,7 +183,7 @@ bool ml_state_allows(enum ox_ml_state from, enum ox_ml_state to);
 const char *ml_state_name(enum ox_ml_state state);
 // The log takes no more appends: FENCED if err is FENCED or SESSION_EXPIRED, else FAILED. What waits ends with err, in order.
 void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why);
-// The closing sequence looks again whether the log is quiet.
+// The sequences that terminate and close the log look again whether the log is quiet.
 void ml_poke(struct ox_mledger *ml);
 // The greatest age of the log's ledgers, by the settings in force.
 uint64_t ml_age_max_ns(const struct mledger_impl *impl);
@@ -227,7 +223,6 @@ void ml_handles_tick(struct ox_timer *t);
 void ml_handle_release(struct ox_ml_ledger *l);
 
 // writer.c
-void ml_writer_init(struct ox_mledger *ml);
 void ml_writer_fini(struct ox_mledger *ml);
 // The node's value for a record, guarded if Pulsar would misread it; the caller owns one reference.
 struct ox_buf ml_record_bytes(const struct ox_ml_factory *f, const struct ox_record *record);
@@ -247,7 +242,6 @@ void ml_append_park(struct ox_mledger *ml, const struct ox_ml_ledger *old);
 
 // roll.c
 void ml_roll_init(struct ox_mledger *ml);
-void ml_roll_fini(struct ox_mledger *ml);
 // Starts a rollover if the current ledger is full or old.
 void ml_roll_check(struct ox_mledger *ml);
 // True if ml_roll_check may have something to do at an append; it spares that a look at the clock, for the age has a timer.
@@ -278,10 +272,6 @@ void ml_trim_soon(struct ox_mledger *ml);
 void ml_trim_fini(struct ox_mledger *ml);
 // A ledger that the node does not name any more leaves memory, then its place.
 void ml_trim_forget(struct ox_mledger *ml, struct ox_ml_ledger *l);
-
-// terminate.c
-// Goes on if it waits for the log to be quiet.
-void ml_term_poke(struct ox_mledger *ml);
 
 // waiter.c
 // Wakes waiters that have something to see, from the loop.

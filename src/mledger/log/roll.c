@@ -17,11 +17,6 @@ static void roll_hold_over(struct ox_timer *t)
     ml_append_flow(impl->ml);
 }
 
-static void roll_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct ml_roll, pause)->seq, OX_OK);
-}
-
 static void roll_record_apply(struct ml_edit *e, struct ox_record *draft)
 {
     struct mledger_impl *impl = ml_impl(e->ml);
@@ -41,13 +36,6 @@ void ml_roll_init(struct ox_mledger *ml)
     struct ml_roll *r = &ml_impl(ml)->roll;
     r->edit.apply = roll_record_apply;
     ox_timer_init(&r->hold, ml->factory->loop, roll_hold_over);
-    ox_timer_init(&r->pause, ml->factory->loop, roll_pause_over);
-}
-
-void ml_roll_fini(struct ox_mledger *ml)
-{
-    ox_timer_stop(&ml_impl(ml)->roll.hold);
-    OX_ASSERT(!ox_timer_started(&ml_impl(ml)->roll.pause));
 }
 
 void ml_roll_drained(struct ox_mledger *ml)
@@ -178,8 +166,7 @@ static ox_step roll_remake(struct ox_seq *s)
     struct ml_roll *r = &roll_impl(s)->roll;
     uint64_t now = ox_now_ns(s->loop), due = OX_MAX(now, r->repair_ns);
     r->repair_ns = due + ML_ROLL_PAUSE_NS;
-    ox_timer_start(&r->pause, due - now);
-    return OX_WAIT(s, roll_make);
+    return OX_SLEEP(s, due - now, roll_make);
 }
 
 static ox_step roll_make(struct ox_seq *s)
@@ -369,8 +356,7 @@ static ox_step roll_not_recorded(struct ox_seq *s)
     if (s->err == OX_E_SHUTDOWN || ox_now_ns(s->loop) >= impl->roll.give_up_ns)
         return roll_fail(s, s->err, "the rollover could not be recorded");
     ox_warn(impl->ml->factory->log, "mledger.roll.not_recorded", "log=%s error=%s", impl->ml->name, ox_err_name(s->err));
-    ox_timer_start(&impl->roll.pause, ML_RETRY_NS);
-    return OX_WAIT(s, roll_record);
+    return OX_SLEEP(s, ML_RETRY_NS, roll_record);
 }
 
 // The old ledger in memory as the record has it now.

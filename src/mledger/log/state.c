@@ -63,12 +63,7 @@ void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why)
 
 void ml_poke(struct ox_mledger *ml)
 {
-    struct ml_ending *e = ml_impl(ml)->ending;
-    ml_term_poke(ml);
-    if (!e || !e->waiting)
-        return;
-    e->waiting = false;
-    ox_seq_resume(&e->seq, OX_OK);
+    ox_op_finish_all(&ml_impl(ml)->poked, OX_OK);
 }
 
 static void ml_age(struct ox_timer *t)
@@ -94,6 +89,8 @@ static struct mledger_impl *ml_impl_new(struct ox_mledger *ml)
     impl->age_share = ox_loop_random(f->loop) % 1024;
     ox_list_init(&impl->pending);
     ox_list_init(&impl->parked);
+    ox_list_init(&impl->poked);
+    ox_list_init(&impl->writer.queue);
     ox_ml_owner(f, ml->name, NULL, &impl->owner);
     ox_op_init(&impl->wake, f->loop, ml_wake_done, "mledger.wake");
     ox_timer_init(&impl->age, f->loop, ml_age);
@@ -114,7 +111,6 @@ struct ox_mledger *ml_new(struct ox_ml_factory *f, const char *name, const struc
     ox_list_init(&ml->waiters);
     ml->impl = ml_impl_new(ml);
     ml_impl(ml)->cursors = cursors;
-    ml_writer_init(ml);
     ml_roll_init(ml);
     ml_trim_init(ml);
     ml_follower_init(&ml_impl(ml)->follower, &ml_log_follower_ops, ml, NULL);
@@ -128,7 +124,7 @@ static void ml_impl_free(struct mledger_impl *impl)
     OX_ASSERT(!(impl->term && impl->term->seq.active) && !ox_op_pending(&impl->wake) && !impl->roll.seq.active &&
               !impl->trim.seq.active && !impl->writer.seq.active);
     ox_timer_stop(&impl->age);
-    ml_roll_fini(impl->ml);
+    ox_timer_stop(&impl->roll.hold);
     ml_trim_fini(impl->ml);
     ml_follower_fini(&impl->follower, OX_E_BUSY);
     ml_writer_fini(impl->ml);

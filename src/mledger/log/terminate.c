@@ -14,11 +14,6 @@ static struct mledger_impl *term_impl(struct ox_seq *s)
     return CONTAINER_OF(s, struct ml_term, seq)->impl;
 }
 
-static void term_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct ml_term, pause)->seq, OX_OK);
-}
-
 static void term_apply(struct ml_edit *e, struct ox_record *draft)
 {
     const struct ox_mledger *ml = e->ml;
@@ -37,15 +32,13 @@ static struct ml_term *term_new(struct ox_mledger *ml)
     t->impl = ml_impl(ml);
     t->edit.apply = term_apply;
     ox_list_init(&t->ops);
-    ox_timer_init(&t->pause, ml->factory->loop, term_pause_over);
     return t;
 }
 
 static void term_done(struct ox_seq *s, enum ox_err err)
 {
     struct mledger_impl *impl = term_impl(s);
-    for (struct ox_link *link; (link = ox_list_pop_front(&impl->term->ops));)
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
+    ox_op_finish_all(&impl->term->ops, err);
     ml_wake(impl->ml);
     ml_poke(impl->ml);
 }
@@ -66,15 +59,6 @@ void ox_mledger_terminate(struct ox_mledger *ml, struct ox_op *op)
         ox_seq_start(&impl->term->seq, ml->factory->loop, "mledger.terminate", term_quiet, term_done);
 }
 
-void ml_term_poke(struct ox_mledger *ml)
-{
-    struct ml_term *t = ml_impl(ml)->term;
-    if (!t || !t->waiting)
-        return;
-    t->waiting = false;
-    ox_seq_resume(&t->seq, OX_OK);
-}
-
 static enum ox_err term_refused_by(const struct mledger_impl *impl)
 {
     if (impl->fail_err != OX_OK)
@@ -89,10 +73,8 @@ static ox_step term_quiet(struct ox_seq *s)
     enum ox_err err = term_refused_by(impl);
     if (err != OX_OK)
         return OX_FINISH(s, err);
-    if (impl->roll.seq.active || !ox_list_empty(&impl->pending) || !ox_list_empty(&impl->parked)) {
-        impl->term->waiting = true;
-        return OX_WAIT(s, term_quiet);
-    }
+    if (impl->roll.seq.active || !ox_list_empty(&impl->pending) || !ox_list_empty(&impl->parked))
+        return OX_PARK(s, &impl->poked, OX_FOREVER, term_quiet);
     impl->term->give_up_ns = ox_now_ns(s->loop) + ML_ROLL_RECORD_NS;
     return impl->current ? OX_GOTO(s, term_close) : OX_GOTO(s, term_record);
 }
@@ -184,8 +166,7 @@ static ox_step term_not_recorded(struct ox_seq *s)
     struct mledger_impl *impl = term_impl(s);
     if (s->err == OX_E_SHUTDOWN || s->err == OX_E_FENCED || ox_now_ns(s->loop) >= impl->term->give_up_ns)
         return term_fail(s, s->err, "the termination could not be recorded");
-    ox_timer_start(&impl->term->pause, ML_RETRY_NS);
-    return OX_WAIT(s, term_record);
+    return OX_SLEEP(s, ML_RETRY_NS, term_record);
 }
 
 static ox_step term_recorded(struct ox_seq *s)

@@ -17,8 +17,7 @@ void ml_wake(struct ox_mledger *ml)
     struct mledger_impl *impl = ml_impl(ml);
     if (ox_list_empty(&ml->waiters) || ox_op_pending(&impl->wake))
         return;
-    ox_op_begin(&impl->wake);
-    ox_op_finish(&impl->wake, OX_OK);
+    ox_op_complete(&impl->wake, OX_OK);
 }
 
 // Waiters may arm and disarm others: each is looked at once, from the front; what is armed meanwhile stands behind.

@@ -7,18 +7,6 @@ static struct mledger_impl *writer_impl(struct ox_seq *s)
     return CONTAINER_OF(s, struct mledger_impl, writer.seq);
 }
 
-static void writer_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct ml_writer, pause)->seq, OX_OK);
-}
-
-void ml_writer_init(struct ox_mledger *ml)
-{
-    struct ml_writer *w = &ml_impl(ml)->writer;
-    ox_list_init(&w->queue);
-    ox_timer_init(&w->pause, ml->factory->loop, writer_pause_over);
-}
-
 void ml_writer_fini(struct ox_mledger *ml)
 {
     struct ml_writer *w = &ml_impl(ml)->writer;
@@ -167,10 +155,8 @@ static ox_step writer_learned(struct ox_seq *s)
         return writer_tell(s, OX_E_FENCED);
     if (s->err != OX_OK && impl->ml->factory->meta->stale) // it will never answer
         return writer_tell(s, OX_E_FENCED);
-    if (s->err != OX_OK) {
-        ox_timer_start(&w->pause, ML_RETRY_NS);
-        return OX_WAIT(s, writer_reread);
-    }
+    if (s->err != OX_OK)
+        return OX_SLEEP(s, ML_RETRY_NS, writer_reread);
     int64_t version = w->get.stat.version;
     bool ours = version == impl->ml->node_version + 1 && ox_buf_equal(w->get.value, w->value);
     ox_buf_unref(&w->get.value);
@@ -185,6 +171,5 @@ static ox_step writer_again(struct ox_seq *s)
     struct ml_writer *w = &writer_impl(s)->writer;
     if (w->tries++ >= ML_WRITE_TRIES)
         return writer_tell(s, OX_E_IO);
-    ox_timer_start(&w->pause, w->tries > 1 ? ML_RETRY_NS : 0);
-    return OX_WAIT(s, writer_put);
+    return OX_SLEEP(s, w->tries > 1 ? ML_RETRY_NS : 0, writer_put);
 }

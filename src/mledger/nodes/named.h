@@ -37,7 +37,7 @@ struct ml_ref {
 };
 struct ml_refs {
     struct ml_ref *items; // sorted; the caller frees it
-    size_t count;
+    size_t count, cap;
 };
 // The ledgers in registered places that a node references. What cannot be decoded is left out, so absence from this list
 // does not permit a delete: ml_node_names decides that.

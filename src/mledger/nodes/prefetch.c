@@ -100,10 +100,9 @@ void ml_prefetch_get(struct ml_prefetch *p, struct ox_meta_get *get, const char 
         ox_meta_get(p->meta, get, path);
         return;
     }
-    ox_op_begin(&get->op);
     get->value = a->get.value;
     get->stat = a->get.stat;
-    ox_op_finish(&get->op, a->get.op.err);
+    ox_op_complete(&get->op, a->get.op.err);
     answer_free(&p->values, a);
 }
 
@@ -114,10 +113,9 @@ void ml_prefetch_children(struct ml_prefetch *p, struct ox_meta_children *list, 
         ox_meta_children(p->meta, list, path);
         return;
     }
-    ox_op_begin(&list->op);
     list->names = a->list.names;
     list->count = a->list.count;
-    ox_op_finish(&list->op, a->list.op.err);
+    ox_op_complete(&list->op, a->list.op.err);
     answer_free(&p->lists, a);
 }
 

@@ -11,9 +11,7 @@ static void refs_add(const struct ox_ml_factory *f, struct ml_refs *refs, const 
 {
     if (ref.where.physical < 0 || (place && ox_router_find(f->router, place, &ref.where.place) != OX_OK))
         return;
-    if ((refs->count & (refs->count - 1)) == 0) // a power of two: the array is full
-        refs->items = ox_realloc(refs->items, refs->count ? 2 * refs->count : 1, sizeof *refs->items);
-    refs->items[refs->count++] = ref;
+    *OX_APPEND(refs->items, refs->count, refs->cap) = ref;
 }
 
 static void refs_add_copies(const struct ox_ml_factory *f, struct ml_refs *refs, const char *text, int64_t id)

@@ -17,11 +17,7 @@ struct scanner {
 
 static struct ox_scan_batch *scan_add_batch(struct ox_scan *s)
 {
-    if (s->batch_count == s->batch_cap) {
-        s->batch_cap = s->batch_cap ? s->batch_cap * 2 : 64;
-        s->batches = ox_realloc(s->batches, s->batch_cap, sizeof *s->batches);
-    }
-    struct ox_scan_batch *b = &s->batches[s->batch_count++];
+    struct ox_scan_batch *b = OX_APPEND(s->batches, s->batch_count, s->batch_cap);
     *b = (struct ox_scan_batch){.first_record = (uint32_t)s->record_count, .intact = true};
     return b;
 }
@@ -29,11 +25,7 @@ static struct ox_scan_batch *scan_add_batch(struct ox_scan *s)
 static void scan_add_record(struct ox_scan *s, struct ox_scan_batch *b, const struct ox_segment_record *r,
                             uint32_t offset, bool damaged)
 {
-    if (s->record_count == s->record_cap) {
-        s->record_cap = s->record_cap ? s->record_cap * 2 : 256;
-        s->records = ox_realloc(s->records, s->record_cap, sizeof *s->records);
-    }
-    s->records[s->record_count++] = (struct ox_scan_record){*r, offset, damaged};
+    *OX_APPEND(s->records, s->record_count, s->record_cap) = (struct ox_scan_record){*r, offset, damaged};
     b->records++;
     if (damaged)
         b->intact = false;
