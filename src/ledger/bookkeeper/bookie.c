@@ -47,6 +47,7 @@ static void bookie_probed(struct bk_sender *s, const struct bk_ticket *ticket, s
     if (!b->suspect)
         bk_frame_limit_search(b);
     bookie_probe_in(b, b->suspect ? BOOKIE_SUSPECT_PROBE_NS : BOOKIE_PROBE_NS);
+    ox_op_finish_all(&b->cluster->probed, OX_OK);
 }
 
 struct bk_bookie *bk_bookie_get(struct bk_cluster *c, const char *id)

@@ -197,6 +197,7 @@ struct bk_cluster *bk_cluster_new(const struct ox_bk_params *params)
         .frames = ox_slab_new(OX_SLAB_BYTES),
     };
     ox_place_init(&c->place);
+    ox_list_init(&c->probed);
     ox_op_init(&c->meta_close, c->place.loop, cluster_free, "bookkeeper.close");
     ox_metrics_init(&c->own_metrics);
     cluster_register_metrics(c, params->metrics ? params->metrics : &c->own_metrics);

@@ -6,6 +6,7 @@
 #include "base/sets/ranges.h"
 #include "io/seq.h"
 #include "ledger/bookkeeper/bookkeeper.h"
+#include "metastore/subtree.h"
 #include "wire/bookkeeper/frame.h"
 #include "wire/bookkeeper/metadata.h"
 
@@ -109,13 +110,11 @@ struct bk_gets {
 // Follows the registrations of the bookies.
 struct bk_directory {
     struct ox_seq seq;
-    struct ox_meta_watch writable_watch, read_only_watch;
-    struct ox_timer timer;
+    struct subtree writable_tree, read_only_tree;
     struct ox_meta_children writable, read_only;
     struct bk_gets nodes;
-    struct ox_op *first; // waits for the first refresh
+    struct ox_op *op; // of the refresh under way
     uint64_t refreshes;
-    bool stale; // something changed during the refresh
 };
 
 #define BK_METRICS(X)                                                                                                 \
@@ -140,6 +139,7 @@ struct bk_cluster {
     bool reformatted; // INSTANCEID is no longer the place's identity
 
     struct ox_map bookies; // by id
+    struct ox_list probed; // the opening waits here for the end of a probe or of a search for a frame limit
     struct bk_directory directory;
     struct ox_map writers;  // by ledger id: writers' handles that are not released
     struct ox_slab *frames; // requests are encoded here, one after another

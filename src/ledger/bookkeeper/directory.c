@@ -73,7 +73,6 @@ static ox_step directory_list_read_only(struct ox_seq *s)
 static ox_step directory_list_writable(struct ox_seq *s)
 {
     struct bk_cluster *c = directory_cluster(s);
-    c->directory.stale = false;
     bk_children(s, c->meta, &c->directory.writable, ox_asprintf(DIRECTORY_WRITABLE, c->root));
     return OX_WAIT(s, directory_list_read_only);
 }
@@ -86,62 +85,43 @@ static void directory_refreshed(struct ox_seq *s, enum ox_err err)
     bk_children_fini(&d->writable);
     bk_children_fini(&d->read_only);
     bk_gets_fini(&d->nodes);
-    if (d->first)
-        ox_op_finish(d->first, err);
-    d->first = NULL;
-    if ((err != OX_OK || d->stale) && !bk_stopping(c))
-        ox_timer_start(&d->timer, err != OX_OK ? DIRECTORY_RETRY_NS : 0);
+    ox_op_finish(d->op, err);
+    if (bk_stopping(c))
+        bk_directory_stop(c);
     bk_background_ended(c);
 }
 
-static void directory_refresh(struct bk_cluster *c)
+static void directory_refresh(struct subtree *t, struct ox_op *op)
 {
-    c->directory.stale = true;
-    if (c->directory.seq.active)
-        return;
+    struct bk_cluster *c = CONTAINER_OF(t, struct bk_cluster, directory.writable_tree);
+    ox_op_begin(op);
+    c->directory.op = op;
     c->background++;
     ox_seq_start(&c->directory.seq, c->place.loop, "bookkeeper.directory", directory_list_writable, directory_refreshed);
 }
 
-static void directory_due(struct ox_timer *t)
+// A bookie moves from one list to the other, so both are always read together.
+static void directory_refresh_read_only(struct subtree *t, struct ox_op *op)
 {
-    directory_refresh(CONTAINER_OF(t, struct bk_cluster, directory.timer));
-}
-
-static void directory_writable_changed(struct ox_meta_watch *w, enum ox_meta_event event)
-{
-    (void)event;
-    directory_refresh(CONTAINER_OF(w, struct bk_cluster, directory.writable_watch));
-}
-
-static void directory_read_only_changed(struct ox_meta_watch *w, enum ox_meta_event event)
-{
-    (void)event;
-    directory_refresh(CONTAINER_OF(w, struct bk_cluster, directory.read_only_watch));
+    subtree_sync(&CONTAINER_OF(t, struct bk_directory, read_only_tree)->writable_tree, op, "");
 }
 
 void bk_directory_start(struct bk_cluster *c, struct ox_op *op)
 {
     struct bk_directory *d = &c->directory;
     char *writable = ox_asprintf(DIRECTORY_WRITABLE, c->root), *read_only = ox_asprintf(DIRECTORY_READ_ONLY, c->root);
-    ox_op_begin(op);
-    d->first = op;
-    ox_timer_init(&d->timer, c->place.loop, directory_due);
-    d->writable_watch.fired = directory_writable_changed;
-    d->read_only_watch.fired = directory_read_only_changed;
-    ox_meta_watch(c->meta, &d->writable_watch, writable);
-    ox_meta_watch(c->meta, &d->read_only_watch, read_only);
+    d->writable_tree = (struct subtree){
+        .meta = c->meta, .path = writable, .read = directory_refresh, .retry_ns = DIRECTORY_RETRY_NS, .rotate_ns = OX_FOREVER};
+    d->read_only_tree = d->writable_tree;
+    d->read_only_tree.path = read_only;
+    d->read_only_tree.read = directory_refresh_read_only;
+    subtree_sync(&d->read_only_tree, op, ""); // starts both trees
     ox_free(writable);
     ox_free(read_only);
-    directory_refresh(c);
 }
 
 void bk_directory_stop(struct bk_cluster *c)
 {
-    struct bk_directory *d = &c->directory;
-    if (!d->writable_watch.fired)
-        return;
-    ox_timer_stop(&d->timer);
-    ox_meta_unwatch(&d->writable_watch);
-    ox_meta_unwatch(&d->read_only_watch);
+    subtree_close(&c->directory.read_only_tree, NULL);
+    subtree_close(&c->directory.writable_tree, NULL);
 }

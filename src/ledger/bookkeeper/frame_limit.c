@@ -36,6 +36,7 @@ static void limit_found(struct bk_frame_limit *f, uint32_t bytes)
     f->bytes = bytes;
     f->trying = 0;
     bk_frame_limit_publish(c);
+    ox_op_finish_all(&c->probed, OX_OK);
 }
 
 static void limit_try(struct bk_frame_limit *f, uint32_t bytes)
@@ -65,6 +66,7 @@ static void limit_give_up(struct bk_frame_limit *f)
 {
     f->trying = 0;
     f->known = false;
+    ox_op_finish_all(&limit_bookie(f)->cluster->probed, OX_OK);
 }
 
 // A connection can break for other reasons, so both bounds are tried once more after they have met.

@@ -5,7 +5,6 @@
 #include "ledger/bookkeeper/cluster_int.h"
 
 #define JOIN_PROBE_NS (2 * OX_SEC) // the longest wait for the bookies' first answers
-#define JOIN_POLL_NS (2 * OX_MS)
 
 struct join {
     struct ox_seq seq;
@@ -13,7 +12,6 @@ struct join {
     struct bk_cluster *cluster;
     struct bk_gets nodes; // LAYOUT, INSTANCEID
     struct ox_op step;
-    struct ox_timer poll;
     uint64_t deadline_ns;
     enum ox_err err;
 };
@@ -53,6 +51,7 @@ static ox_step join_unreadable(struct join *j)
 static ox_step join_probe(struct ox_seq *s)
 {
     struct join *j = join_of(s);
+    uint64_t now = ox_now_ns(s->loop);
     bool waiting = false;
     OX_MAP_EACH(&j->cluster->bookies, node) {
         const struct bk_bookie *b = bk_bookie_of(node);
@@ -60,10 +59,9 @@ static ox_step join_probe(struct ox_seq *s)
     }
     if (s->loop->dead)
         return join_fail(j, OX_E_SHUTDOWN, "%s", ox_err_text(OX_E_SHUTDOWN));
-    if (!waiting || ox_now_ns(s->loop) >= j->deadline_ns)
+    if (!waiting || now >= j->deadline_ns)
         return OX_FINISH(s, OX_OK);
-    ox_timer_start(&j->poll, JOIN_POLL_NS);
-    return OX_WAIT(s, join_probe);
+    return OX_PARK(s, &j->cluster->probed, j->deadline_ns - now, join_probe);
 }
 
 static ox_step join_listed(struct ox_seq *s)
@@ -134,11 +132,6 @@ static ox_step join_read(struct ox_seq *s)
     return OX_WAIT(s, join_check);
 }
 
-static void join_polled(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct join, poll)->seq, OX_OK);
-}
-
 static void join_done(struct ox_seq *s, enum ox_err err)
 {
     struct join *j = join_of(s);
@@ -155,6 +148,5 @@ void ox_bk_open(struct ox_bk_open *op, const struct ox_bk_params *params)
     op->why[0] = 0;
     j->op = op;
     j->cluster = bk_cluster_new(params);
-    ox_timer_init(&j->poll, params->net->loop, join_polled);
     ox_seq_start(&j->seq, params->net->loop, "bookkeeper.join", join_read, join_done);
 }

@@ -69,8 +69,11 @@ static void follow_arm(struct ml_follow *t)
     struct ox_link *first = ox_list_first(&t->paused);
     if (first)
         due = CONTAINER_OF(first, struct ml_follower, turn)->again_ns;
-    if (!ox_list_empty(&t->queue) && t->running < follow_limit(t))
-        due = OX_MIN(due, now + ML_FOLLOW_PROBE_NS); // it waits for a probe, or for the session
+    bool waits = !ox_list_empty(&t->queue) && t->running < follow_limit(t);
+    if (waits && t->factory->meta->session == OX_META_CONNECTED)
+        due = OX_MIN(due, now + ML_FOLLOW_PROBE_NS); // it waits for a probe
+    else if (waits && !ox_link_linked(&t->listener.link))
+        ox_meta_listen(t->factory->meta, &t->listener);
     if (due != UINT64_MAX && (!ox_timer_started(&t->again) || due < t->again.due_ns))
         ox_timer_start(&t->again, due > now ? due - now : 0);
 }
@@ -107,6 +110,15 @@ static void follow_again(struct ox_timer *timer)
     struct ml_follow *t = CONTAINER_OF(timer, struct ml_follow, again);
     follow_take_paused(t);
     follow_pump(t);
+}
+
+static void follow_session_changed(struct ox_meta_listener *l, enum ox_meta_session state)
+{
+    struct ml_follow *t = CONTAINER_OF(l, struct ml_follow, listener);
+    if (state != OX_META_CONNECTED)
+        return;
+    ox_meta_unlisten(t->factory->meta, l);
+    ox_timer_start(&t->again, 0);
 }
 
 // ---- the end of a rollover -------------------------------------------------------------------------------------------
@@ -279,6 +291,7 @@ void ml_follow_init(struct ox_ml_factory *f)
 {
     struct ml_follow *t = ox_malloc(sizeof *t);
     t->factory = f;
+    t->listener.session = follow_session_changed;
     f->follow = t;
     ox_list_init(&t->all);
     ox_list_init(&t->queue);
@@ -298,6 +311,7 @@ void ml_follow_fini(struct ox_ml_factory *f)
     OX_ASSERT(ox_list_empty(&t->all) && t->running == 0 && ox_list_empty(&t->moves) && t->moves_active == 0);
     ox_timer_stop(&t->slice);
     ox_timer_stop(&t->again);
+    ox_meta_unlisten(f->meta, &t->listener);
     ox_metric_fini(&t->rolled);
     ox_metric_fini(&t->failed);
     ox_free(t);

@@ -48,16 +48,17 @@ struct ml_follower {
 // Of a factory.
 struct ml_follow {
     struct ox_ml_factory *factory;
-    struct ox_list all;             // every follower, in order of opening
-    struct ox_list queue;           // those whose turn comes
-    struct ox_list paused;          // those that have failed, the longest ago first
-    struct ox_link *scan;           // the next in `all` to be looked at; NULL: all have been
-    struct ox_timer slice, again;   // the next slice of the scan; the next try
-    uint32_t running;               // rollovers
-    uint32_t failures;              // one after another, without one that worked
-    uint64_t probe_ns;              // while nothing works: no start before
-    bool held;                      // ox_ml_follow_pause
-    const struct ml_follower *last; // whose failure was the last one, while it is there
+    struct ox_list all;               // every follower, in order of opening
+    struct ox_list queue;             // those whose turn comes
+    struct ox_list paused;            // those that have failed, the longest ago first
+    struct ox_link *scan;             // the next in `all` to be looked at; NULL: all have been
+    struct ox_timer slice, again;     // the next slice of the scan; the next try
+    struct ox_meta_listener listener; // while the queue waits for the session
+    uint32_t running;                 // rollovers
+    uint32_t failures;                // one after another, without one that worked
+    uint64_t probe_ns;                // while nothing works: no start before
+    bool held;                        // ox_ml_follow_pause
+    const struct ml_follower *last;   // whose failure was the last one, while it is there
     struct ox_metric rolled, failed;
     struct ox_list moves;   // struct ox_ml_cursor_move that wait for others to end, by op.link
     uint32_t moves_active;  // of logs that are not open
