@@ -29,6 +29,7 @@ struct table_job {
     enum ox_err err;
     struct ox_table *table;
     enum ox_err (*work)(struct table_job *j);
+    enum ox_err (*read)(struct table_job *j, struct ox_table_kv *kv); // for table_reading
     void (*publish)(struct table_job *j);
     struct ox_table_source source;
     char *dir;
@@ -101,13 +102,13 @@ static struct table_job *table_job_new(struct ox_loop *loop, struct ox_table *t,
 }
 
 // Wraps a read: begins, works, ends.
-static enum ox_err table_reading(struct table_job *j, enum ox_err (*work)(struct table_job *j, struct ox_table_kv *kv))
+static enum ox_err table_reading(struct table_job *j)
 {
     struct ox_table_kv *kv = j->table->kv;
     enum ox_err err = kv->body->begin(kv, false);
     if (err != OX_OK)
         return err;
-    err = work(j, kv);
+    err = j->read(j, kv);
     kv->body->abort(kv);
     return err;
 }
@@ -200,6 +201,14 @@ static enum ox_err table_segment_decode(struct ox_buf v, struct ox_table_segment
     s->runs = ox_get_le32(v.data + 32);
     s->live_entries = ox_get_le64(v.data + 36);
     return OX_OK;
+}
+
+static enum ox_err table_segment_get(struct ox_table_kv *kv, uint64_t number, struct ox_table_segment *s)
+{
+    struct ox_buf v;
+    struct table_key key = table_key1('S', number);
+    enum ox_err err = kv->body->get(kv, table_buf(&key), &v);
+    return err == OX_OK ? table_segment_decode(v, s) : err;
 }
 
 static enum ox_err table_extent_decode(struct ox_buf key, struct ox_buf v, struct ox_table_extent *x)
@@ -297,14 +306,10 @@ static enum ox_err table_load_read(struct table_job *j, struct ox_table_kv *kv)
     return err == OX_OK ? table_load_segments(kv, image) : err;
 }
 
-static enum ox_err table_load_work(struct table_job *j)
-{
-    return table_reading(j, table_load_read);
-}
-
 void ox_table_load(struct ox_table *t, struct ox_op *op, struct ox_table_image *ret)
 {
-    struct table_job *j = table_job_new(t->loop, t, op, table_load_work);
+    struct table_job *j = table_job_new(t->loop, t, op, table_reading);
+    j->read = table_load_read;
     j->ret = ret;
     ox_job_submit(t->loop, &j->job);
 }
@@ -315,13 +320,12 @@ struct table_commit {
     struct ox_table_kv *kv;
     struct ox_table_changes *changes;
     struct ox_table_live *live; // segments touched, with their live bytes so far
-    size_t live_count;
+    size_t live_count, live_cap;
 };
 
 // What lives in a segment in this commit, to be changed; NULL if the table does not know it.
 static enum ox_err table_live(struct table_commit *c, uint64_t segment, struct ox_table_live **ret)
 {
-    struct ox_buf v;
     struct ox_table_segment s;
     *ret = NULL;
     for (size_t i = 0; i < c->live_count; i++) {
@@ -330,15 +334,11 @@ static enum ox_err table_live(struct table_commit *c, uint64_t segment, struct o
     }
     if (*ret)
         return OX_OK;
-    struct table_key key = table_key1('S', segment);
-    enum ox_err err = c->kv->body->get(c->kv, table_buf(&key), &v);
-    if (err == OX_OK)
-        err = table_segment_decode(v, &s);
+    enum ox_err err = table_segment_get(c->kv, segment, &s);
     if (err != OX_OK)
         return err == OX_E_NOT_FOUND ? OX_OK : err;
-    c->live = ox_realloc(c->live, c->live_count + 1, sizeof *c->live);
-    c->live[c->live_count] = (struct ox_table_live){segment, s.live, s.live_entries};
-    *ret = &c->live[c->live_count++];
+    *ret = OX_APPEND(c->live, c->live_count, c->live_cap);
+    **ret = (struct ox_table_live){segment, s.live, s.live_entries};
     return OX_OK;
 }
 
@@ -491,8 +491,7 @@ static enum ox_err table_segment_add(struct table_commit *c)
         if (err != OX_OK)
             return err;
     }
-    c->live = ox_realloc(c->live, c->live_count + 1, sizeof *c->live);
-    c->live[c->live_count++] = (struct ox_table_live){s.number, s.live, s.live_entries};
+    *OX_APPEND(c->live, c->live_count, c->live_cap) = (struct ox_table_live){s.number, s.live, s.live_entries};
     return table_segment_put(c->kv, &s);
 }
 
@@ -500,11 +499,7 @@ static enum ox_err table_live_write(struct table_commit *c)
 {
     for (size_t i = 0; i < c->live_count; i++) {
         struct ox_table_segment s;
-        struct ox_buf v;
-        struct table_key key = table_key1('S', c->live[i].segment);
-        enum ox_err err = c->kv->body->get(c->kv, table_buf(&key), &v);
-        if (err == OX_OK)
-            err = table_segment_decode(v, &s);
+        enum ox_err err = table_segment_get(c->kv, c->live[i].segment, &s);
         if (err != OX_OK)
             return err;
         s.live = c->live[i].live;
@@ -579,14 +574,10 @@ static enum ox_err table_find_read(struct table_job *j, struct ox_table_kv *kv)
     return table_row_get(kv, j->id, j->ret);
 }
 
-static enum ox_err table_find_work(struct table_job *j)
-{
-    return table_reading(j, table_find_read);
-}
-
 void ox_table_find(struct ox_table *t, struct ox_op *op, int64_t id, struct ox_table_row *ret)
 {
-    struct table_job *j = table_job_new(t->loop, t, op, table_find_work);
+    struct table_job *j = table_job_new(t->loop, t, op, table_reading);
+    j->read = table_find_read;
     j->id = id;
     j->ret = ret;
     ox_job_submit(t->loop, &j->job);
@@ -597,14 +588,10 @@ static enum ox_err table_extent_read(struct table_job *j, struct ox_table_kv *kv
     return table_extent_seek(kv, j->id, j->entry, j->ret);
 }
 
-static enum ox_err table_extent_work(struct table_job *j)
-{
-    return table_reading(j, table_extent_read);
-}
-
 void ox_table_extent(struct ox_table *t, struct ox_op *op, int64_t id, int64_t entry, struct ox_table_extent *ret)
 {
-    struct table_job *j = table_job_new(t->loop, t, op, table_extent_work);
+    struct table_job *j = table_job_new(t->loop, t, op, table_reading);
+    j->read = table_extent_read;
     j->id = id;
     j->entry = entry;
     j->ret = ret;
@@ -634,15 +621,11 @@ static enum ox_err table_list_read(struct table_job *j, struct ox_table_kv *kv)
     return err == OX_E_NOT_FOUND ? OX_OK : err;
 }
 
-static enum ox_err table_list_work(struct table_job *j)
-{
-    return table_reading(j, table_list_read);
-}
-
 void ox_table_list(struct ox_table *t, struct ox_op *op, int64_t after, size_t max, struct ox_table_row **ret_rows,
                    size_t *ret_count)
 {
-    struct table_job *j = table_job_new(t->loop, t, op, table_list_work);
+    struct table_job *j = table_job_new(t->loop, t, op, table_reading);
+    j->read = table_list_read;
     *ret_rows = NULL;
     *ret_count = 0;
     j->id = OX_MAX(after, -1);

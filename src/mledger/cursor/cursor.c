@@ -18,14 +18,6 @@ static void cursor_timer(struct ox_timer *t)
     cursor_schedule(impl->cursor);
 }
 
-static char *cursor_path(const struct ox_mledger *ml, const char *name)
-{
-    struct ox_str path = {0};
-    ox_str_addf(&path, "%s/", ml->path);
-    ox_name_encode(&path, name);
-    return ox_str_take(&path);
-}
-
 struct ox_cursor *cursor_new(struct ox_mledger *ml, const char *name, bool durable, struct ox_pos mark_delete)
 {
     struct ox_cursor *c = ox_malloc(sizeof *c);
@@ -40,7 +32,7 @@ struct ox_cursor *cursor_new(struct ox_mledger *ml, const char *name, bool durab
     c->cursor_ledger = -1;
     c->last_active_ms = ox_wall_ms(ml->factory->loop);
     impl->magic = CURSOR_MAGIC;
-    impl->path = cursor_path(ml, name);
+    impl->path = ml_child_path(ml->path, name);
     impl->node_version = OX_META_ABSENT;
     impl->where.id = impl->where.physical = -1;
     impl->cursor = c;
@@ -202,9 +194,16 @@ void cursor_settle(struct ox_cursor *c)
 // Answers an acknowledgement from the loop without touching the store.
 static void cursor_end_ack(struct ox_cursor_ack *ack, enum ox_err err)
 {
-    if (!ack)
-        return;
-    ox_op_complete(&ack->op, err);
+    if (ack)
+        ox_op_complete(&ack->op, err);
+}
+
+// The acknowledgement ends when all changes so far are durable.
+static void cursor_queue_ack(struct cursor_impl *impl, struct ox_cursor_ack *ack)
+{
+    ox_op_begin(&ack->op);
+    ack->version = impl->version;
+    ox_list_push_back(&impl->acks, &ack->link);
 }
 
 void cursor_changed(struct ox_cursor *c, struct ox_cursor_ack *ack)
@@ -212,11 +211,8 @@ void cursor_changed(struct ox_cursor *c, struct ox_cursor_ack *ack)
     struct cursor_impl *impl = cursor_impl(c);
     impl->version++;
     c->last_active_ms = ox_wall_ms(c->ml->factory->loop);
-    if (ack) {
-        ox_op_begin(&ack->op);
-        ack->version = impl->version;
-        ox_list_push_back(&impl->acks, &ack->link);
-    }
+    if (ack)
+        cursor_queue_ack(impl, ack);
     if (c->durable) {
         cursor_schedule(c);
         return;
@@ -234,9 +230,7 @@ void cursor_unchanged(struct ox_cursor *c, struct ox_cursor_ack *ack)
         cursor_end_ack(ack, OX_OK);
         return;
     }
-    ox_op_begin(&ack->op);
-    ack->version = impl->version;
-    ox_list_push_back(&impl->acks, &ack->link);
+    cursor_queue_ack(impl, ack);
     cursor_schedule(c);
 }
 
@@ -426,14 +420,6 @@ void ox_cursor_reset(struct ox_cursor *c, struct ox_op *op, struct ox_pos p)
     ox_cursor_reset_into(c, op, p, p, NULL, 0);
 }
 
-static uint64_t ranges_count(const struct ox_ranges *ranges)
-{
-    uint64_t count = 0;
-    for (const struct ox_range *r = ox_ranges_at_or_after(ranges, 0); r; r = ox_ranges_at_or_after(ranges, r->last + 1))
-        count++;
-    return count;
-}
-
 void ox_cursor_figures(const struct ox_cursor *c, struct ox_cursor_figures *ret)
 {
     const struct cursor_impl *impl = cursor_impl(c);
@@ -443,8 +429,7 @@ void ox_cursor_figures(const struct ox_cursor *c, struct ox_cursor_figures *ret)
                                       .ledger_last = c->cursor_ledger >= 0 ? impl->next_entry - 1 : -1};
     if (made)
         ret->switched_ms = ox_wall_ms(loop) - (ox_now_ns(loop) - impl->ledger_since_ns) / OX_MS;
-    for (size_t i = 0; i < c->hole_count; i++)
-        ret->acked_ranges += ranges_count(&c->holes[i].acked);
+    ret->acked_ranges = cursor_range_count(c);
 }
 
 void ox_cursors_ledger_gone(struct ox_mledger *ml, int64_t ledger)

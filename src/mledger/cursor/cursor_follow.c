@@ -39,11 +39,7 @@ static struct cursor_follow *follow_of(struct ox_seq *s)
 static ox_step follow_make(struct ox_seq *s)
 {
     struct cursor_follow *w = follow_of(s);
-    struct ox_kv custom = {0};
-    cursor_custom(w->impl->cursor, &custom);
-    ox_seq_bind(s, &w->create.op, "cursor.follow.create");
-    ox_router_create_in(w->impl->cursor->ml->factory->router, &w->create, cursor_target(w->impl), -1, &custom);
-    ox_kv_fini(&custom);
+    cursor_create_ledger(s, &w->create, w->impl->cursor);
     return OX_WAIT(s, follow_made);
 }
 
@@ -58,11 +54,7 @@ static ox_step follow_made(struct ox_seq *s)
     w->where = w->create.location;
     w->first_pos = cursor_first_position(w->impl->cursor);
     w->first = cursor_pack_position(w->impl->cursor, w->first_pos);
-    ox_seq_bind(s, &w->append.op, "cursor.follow.append");
-    w->append.entry = 0;
-    w->append.parts[0] = w->first;
-    w->append.part_count = 1;
-    ox_ledger_append(w->handle, &w->append);
+    cursor_append(s, &w->append, w->handle, 0, w->first);
     return OX_WAIT(s, follow_begun);
 }
 

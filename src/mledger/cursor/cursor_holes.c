@@ -25,23 +25,13 @@ size_t cursor_range_count(const struct ox_cursor *c)
     return n;
 }
 
-// first..last as Pulsar's (first - 1, last].
-static Mldata__MessageRange *holes_range(struct ox_arena *arena, int64_t ledger, struct ox_range range)
-{
-    Mldata__MessageRange *m = ox_arena_alloc(arena, sizeof *m);
-    mldata__message_range__init(m);
-    m->lower_endpoint = cursor_nested(arena, ledger, range.first - 1);
-    m->upper_endpoint = cursor_nested(arena, ledger, range.last);
-    return m;
-}
-
 Mldata__MessageRange **cursor_ranges(const struct ox_cursor *c, struct ox_arena *arena, size_t max, size_t *ret_count)
 {
     size_t total = OX_MIN(cursor_range_count(c), max), n = 0;
     Mldata__MessageRange **ranges = ox_arena_calloc(arena, total + 1, sizeof(Mldata__MessageRange *));
     for (size_t i = 0; i < c->hole_count && n < total; i++)
         for (size_t k = 0; k < c->holes[i].acked.count && n < total; k++)
-            ranges[n++] = holes_range(arena, c->holes[i].ledger, c->holes[i].acked.items[k]);
+            ranges[n++] = cursor_node_range(arena, c->holes[i].ledger, c->holes[i].acked.items[k]);
     *ret_count = n;
     return ranges;
 }

@@ -149,6 +149,10 @@ void cursor_answer(struct ox_cursor *c, enum ox_err err);
 
 // Ends or removes a cursor that was asked to, if nothing of it is under way.
 void cursor_end_if_quiet(struct cursor_impl *impl);
+// For a step that then waits: creates a cursor ledger in the log's target place.
+void cursor_create_ledger(struct ox_seq *s, struct ox_router_create *create, const struct ox_cursor *c);
+// For a step that then waits: appends one entry to a cursor ledger. `bytes` is borrowed until the answer.
+void cursor_append(struct ox_seq *s, struct ox_append *a, struct ox_ledger *ledger, int64_t entry, struct ox_buf bytes);
 // Deletes a cursor ledger that no node names (any more), in the background.
 void cursor_discard(const struct cursor_impl *impl, struct ox_location where);
 
@@ -166,8 +170,6 @@ void cursor_follow_end(struct cursor_impl *impl, enum ox_err err);
 void cursor_follow_drop(struct cursor_impl *impl, enum ox_err err);
 
 // cursor_record.c
-// A position in the arena.
-Mldata__NestedPositionInfo *cursor_nested(struct ox_arena *arena, int64_t ledger, int64_t entry);
 // The PositionInfo of a mark-delete position with the ranges known now, packed; the slice is the caller's.
 struct ox_buf cursor_pack_position(const struct ox_cursor *c, struct ox_pos mark_delete);
 // The position that starts a cursor ledger: the stored one, unless properties belong to the current one.

@@ -76,7 +76,7 @@ static Mldata__BatchedEntryDeletionIndexInfo *part_pack(struct ox_arena *arena, 
 {
     Mldata__BatchedEntryDeletionIndexInfo *info = ox_arena_alloc(arena, sizeof *info);
     mldata__batched_entry_deletion_index_info__init(info);
-    info->position = cursor_nested(arena, a->pos.ledger, a->pos.entry);
+    info->position = cursor_node_position(arena, a->pos.ledger, a->pos.entry);
     info->n_delete_set = part_words(a);
     info->delete_set = ox_arena_alloc(arena, (info->n_delete_set + 1) * sizeof *info->delete_set);
     memcpy(info->delete_set, a->bits, info->n_delete_set * sizeof *info->delete_set);

@@ -25,15 +25,6 @@ bool cursor_fits_node(const struct ox_cursor *c)
            count * CURSOR_RANGE_BYTES_MAX + cursor_parts_bytes_max(c) + cursor_longs_bytes_max(c) <= OX_CURSOR_NODE_BYTES_MAX;
 }
 
-Mldata__NestedPositionInfo *cursor_nested(struct ox_arena *arena, int64_t ledger, int64_t entry)
-{
-    Mldata__NestedPositionInfo *p = ox_arena_alloc(arena, sizeof *p);
-    mldata__nested_position_info__init(p);
-    p->ledger_id = ledger;
-    p->entry_id = entry;
-    return p;
-}
-
 static Mldata__LongProperty **cursor_longs(const struct ox_kv *longs, struct ox_arena *arena, size_t *ret_count)
 {
     Mldata__LongProperty **list = ox_arena_alloc(arena, (longs->count + 1) * sizeof *list);

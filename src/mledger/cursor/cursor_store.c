@@ -166,6 +166,14 @@ static ox_step cursor_write_node(struct ox_seq *s, struct ox_buf give_value)
     return OX_GOTO(s, cursor_node_put);
 }
 
+// Stores the whole state in the node, without a cursor ledger.
+static ox_step cursor_write_position(struct ox_seq *s)
+{
+    struct cursor_impl *impl = cursor_of(s);
+    cursor_snapshot(impl);
+    return cursor_write_node(s, cursor_pack_node(impl->cursor, true, impl->where, impl->record_pos));
+}
+
 static ox_step cursor_node_put(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
@@ -273,10 +281,8 @@ static ox_step cursor_flush_start(struct ox_seq *s)
     if (cursor_follow_take(impl))
         return OX_GOTO(s, cursor_switch);
     bool into_node = impl->properties_dirty && impl->where.id < 0 && cursor_fits_node(impl->cursor);
-    if (cursor_follow_into_node(impl) || into_node) {
-        cursor_snapshot(impl);
-        return cursor_write_node(s, cursor_pack_node(impl->cursor, true, impl->where, impl->record_pos));
-    }
+    if (cursor_follow_into_node(impl) || into_node)
+        return OX_GOTO(s, cursor_write_position);
     if (!cursor_is_dirty(impl))
         return OX_FINISH(s, OX_OK); // it was to follow, and need not any more
     if (!impl->handle || cursor_ledger_is_full(impl) || cursor_fallback_is_outdated(impl)) {
@@ -293,28 +299,32 @@ static ox_step cursor_new_ledger_made(struct ox_seq *s);
 static ox_step cursor_first_entry_written(struct ox_seq *s);
 static ox_step cursor_move_written(struct ox_seq *s);
 
+void cursor_create_ledger(struct ox_seq *s, struct ox_router_create *create, const struct ox_cursor *c)
+{
+    struct ox_ml_factory *f = c->ml->factory;
+    struct ox_kv custom = {0};
+    cursor_custom(c, &custom);
+    ox_seq_bind(s, &create->op, "cursor.ledger.create");
+    ox_router_create_in(f->router, create, ox_ml_target(f, c->ml->name), -1, &custom);
+    ox_kv_fini(&custom);
+}
+
 static ox_step cursor_new_ledger(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
-    struct ox_kv custom = {0};
-    cursor_custom(impl->cursor, &custom);
-    ox_seq_bind(s, &impl->io->create.op, "cursor.ledger.create");
-    struct ox_ml_factory *f = cursor_factory(impl);
-    ox_router_create_in(f->router, &impl->io->create, ox_ml_target(f, impl->cursor->ml->name), -1, &custom);
-    ox_kv_fini(&custom);
+    cursor_create_ledger(s, &impl->io->create, impl->cursor);
     return OX_WAIT(s, cursor_new_ledger_made);
 }
 
 static ox_step cursor_into_node(struct ox_seq *s);
 
-static void cursor_append(struct ox_seq *s, struct ox_ledger *ledger, int64_t entry, struct ox_buf bytes)
+void cursor_append(struct ox_seq *s, struct ox_append *a, struct ox_ledger *ledger, int64_t entry, struct ox_buf bytes)
 {
-    struct cursor_impl *impl = cursor_of(s);
-    ox_seq_bind(s, &impl->io->append.op, "cursor.ledger.append");
-    impl->io->append.entry = entry;
-    impl->io->append.parts[0] = bytes;
-    impl->io->append.part_count = 1;
-    ox_ledger_append(ledger, &impl->io->append);
+    ox_seq_bind(s, &a->op, "cursor.ledger.append");
+    a->entry = entry;
+    a->parts[0] = bytes;
+    a->part_count = 1;
+    ox_ledger_append(ledger, a);
 }
 
 // As in Pulsar, the first entry is the position before this move with the ranges known now; the move follows. The node names the ledger only when it holds both:
@@ -329,7 +339,7 @@ static ox_step cursor_new_ledger_made(struct ox_seq *s)
     impl->new_where = impl->io->create.location;
     ox_buf_unref(&impl->first_record);
     impl->first_record = cursor_pack_position(impl->cursor, cursor_first_position(impl->cursor));
-    cursor_append(s, impl->new_handle, 0, impl->first_record);
+    cursor_append(s, &impl->io->append, impl->new_handle, 0, impl->first_record);
     return OX_WAIT(s, cursor_first_entry_written);
 }
 
@@ -341,7 +351,7 @@ static ox_step cursor_first_entry_written(struct ox_seq *s)
     OX_CRASHPOINT(s->loop, "cursor.after_first_entry");
     ox_buf_unref(&impl->first_record);
     cursor_snapshot(impl);
-    cursor_append(s, impl->new_handle, 1, impl->record);
+    cursor_append(s, &impl->io->append, impl->new_handle, 1, impl->record);
     return OX_WAIT(s, cursor_move_written);
 }
 
@@ -385,21 +395,19 @@ static ox_step cursor_into_node(struct ox_seq *s)
         return OX_FINISH(s, why);
     ox_warn(cursor_factory(impl)->log, "cursor.into_node", "log=%s cursor=%s error=%s", impl->cursor->ml->name,
             impl->cursor->name, ox_err_name(why));
-    cursor_snapshot(impl);
-    return cursor_write_node(s, cursor_pack_node(impl->cursor, true, impl->where, impl->record_pos));
+    return OX_GOTO(s, cursor_write_position);
 }
 
 // ---- a flush that leaves another place: as above, but the next ledger has been begun already, and there is a way back ---------------
 
 static ox_step cursor_switch_moved(struct ox_seq *s);
-static ox_step cursor_append_record(struct ox_seq *s);
 
 static ox_step cursor_switch(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
     cursor_set_state(impl->cursor, OX_CURSOR_SWITCHING);
     cursor_snapshot(impl);
-    cursor_append(s, impl->new_handle, 1, impl->record);
+    cursor_append(s, &impl->io->append, impl->new_handle, 1, impl->record);
     return OX_WAIT(s, cursor_switch_moved);
 }
 
@@ -489,7 +497,7 @@ static ox_step cursor_record_written(struct ox_seq *s);
 static ox_step cursor_append_record(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
-    cursor_append(s, impl->handle, impl->next_entry++, impl->record);
+    cursor_append(s, &impl->io->append, impl->handle, impl->next_entry++, impl->record);
     return OX_WAIT(s, cursor_record_written);
 }
 
@@ -530,10 +538,10 @@ static ox_step cursor_close_start(struct ox_seq *s)
         return OX_FINISH(s, impl->failed);
     if (!fits && (!impl->handle || impl->properties_dirty))
         return OX_GOTO(s, cursor_new_ledger);
+    if (fits)
+        return OX_GOTO(s, cursor_write_position);
     cursor_snapshot(impl);
-    if (!fits)
-        return OX_GOTO(s, cursor_append_record);
-    return cursor_write_node(s, cursor_pack_node(c, true, impl->where, impl->record_pos));
+    return OX_GOTO(s, cursor_append_record);
 }
 
 static ox_step cursor_removed_node(struct ox_seq *s);
@@ -678,13 +686,6 @@ void ox_cursor_set_properties(struct ox_cursor *c, struct ox_op *op, const struc
     cursor_change_with_op(c, op);
 }
 
-static ox_step cursor_create_start(struct ox_seq *s)
-{
-    struct cursor_impl *impl = cursor_of(s);
-    cursor_snapshot(impl);
-    return cursor_write_node(s, cursor_pack_node(impl->cursor, true, impl->where, impl->record_pos));
-}
-
 static void cursor_create(struct ox_cursor_open *op, struct ox_cursor *c)
 {
     op->created = true;
@@ -695,7 +696,7 @@ static void cursor_create(struct ox_cursor_open *op, struct ox_cursor *c)
     }
     struct cursor_impl *impl = cursor_impl(c);
     impl->creating = op;
-    cursor_start(impl, CURSOR_JOB_CREATE, "cursor.create", cursor_create_start);
+    cursor_start(impl, CURSOR_JOB_CREATE, "cursor.create", cursor_write_position);
 }
 
 void ox_cursor_open(struct ox_mledger *ml, struct ox_cursor_open *op, const char *name, bool durable,

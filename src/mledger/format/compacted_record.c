@@ -115,19 +115,11 @@ enum ox_err ox_record_compacted_locations(const struct ox_record *r, struct ox_c
 
 // ---- writing
 
-static void compacted_set(struct ox_record *r, const char *key, const char *value)
-{
-    if (value)
-        ox_record_set_property(r, key, value);
-    else
-        ox_record_unset_property(r, key);
-}
-
 static void compacted_set_number(struct ox_record *r, int64_t id, const char *fact, int64_t value, int64_t absent)
 {
     char key[COMPACTED_KEY_BYTES], text[24];
     snprintf(text, sizeof text, "%" PRId64, value);
-    compacted_set(r, compacted_key(key, id, fact), value == absent ? NULL : text);
+    ox_record_set_property(r, compacted_key(key, id, fact), value == absent ? NULL : text);
 }
 
 static void compacted_write_facts(struct ox_record *r, const struct ox_compacted *c)
@@ -137,11 +129,11 @@ static void compacted_write_facts(struct ox_record *r, const struct ox_compacted
     char *copies = ox_copies_text(&c->copies);
     compacted_set_number(r, c->id, "entries", c->entries, 0);
     if (c->open)
-        compacted_set(r, compacted_key(key, c->id, "entries"), COMPACTED_OPEN);
+        ox_record_set_property(r, compacted_key(key, c->id, "entries"), COMPACTED_OPEN);
     compacted_set_number(r, c->id, "bytes", (int64_t)c->bytes, 0);
     compacted_set_number(r, c->id, "physical", c->physical, c->id);
-    compacted_set(r, compacted_key(key, c->id, "digest"), c->digest);
-    compacted_set(r, compacted_key(key, c->id, "copies"), copies);
+    ox_record_set_property(r, compacted_key(key, c->id, "digest"), c->digest);
+    ox_record_set_property(r, compacted_key(key, c->id, "copies"), copies);
 }
 
 // Writes the list with `c` in the position of the ledger `id`, or at the end. With NULL, that ledger is left out.
@@ -158,7 +150,7 @@ static void compacted_write_list(struct ox_record *r, int64_t id, const struct o
     }
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_copies_text(&after);
-    compacted_set(r, OX_PROPERTY_COMPACTED, text);
+    ox_record_set_property(r, OX_PROPERTY_COMPACTED, text);
     ox_copies_fini(&before);
     ox_copies_fini(&after);
 }

@@ -116,7 +116,7 @@ static void test_copies_of_a_record_come_and_go(void **state)
     assert_int_equal(ox_record_get(r, 0).physical, 12);
     ox_copies_fini(&c);
     ox_record_set_copies(r, 12, &c);
-    ox_record_unset_ledger_property(r, 12, OX_STAMP_PLACE);
+    ox_record_set_ledger_property(r, 12, OX_STAMP_PLACE, NULL);
     struct ox_buf after = encoded(r);
     assert_int_equal(after.len, sizeof unknown);
     assert_memory_equal(after.data, unknown, sizeof unknown);

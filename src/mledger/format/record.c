@@ -95,8 +95,22 @@ static Mldata__KeyValue *record_find_pair(Mldata__KeyValue *const *pairs, size_t
     return NULL;
 }
 
+// Returns how many pairs are left.
+static size_t record_unset_pair(Mldata__KeyValue **pairs, size_t count, const char *key)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(pairs[i]->key, key) != 0)
+            pairs[kept++] = pairs[i];
+    return kept;
+}
+
 static void record_set_pair(struct ox_record *r, Mldata__KeyValue ***pairs, size_t *count, const char *key, const char *value)
 {
+    if (!value) {
+        *count = record_unset_pair(*pairs, *count, key);
+        return;
+    }
     Mldata__KeyValue *pair = record_find_pair(*pairs, *count, key);
     if (!pair) {
         pair = record_alloc(r, sizeof *pair);
@@ -108,16 +122,6 @@ static void record_set_pair(struct ox_record *r, Mldata__KeyValue ***pairs, size
     pair->value = record_text(r, value);
 }
 
-// Returns how many pairs are left.
-static size_t record_unset_pair(Mldata__KeyValue **pairs, size_t count, const char *key)
-{
-    size_t kept = 0;
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(pairs[i]->key, key) != 0)
-            pairs[kept++] = pairs[i];
-    return kept;
-}
-
 // ---- what is in it ---------------------------------------------------------------------------------------------------
 
 size_t ox_record_count(const struct ox_record *r)
@@ -127,10 +131,9 @@ size_t ox_record_count(const struct ox_record *r)
 
 static record_ledger *record_find(const struct ox_record *r, int64_t id)
 {
-    for (size_t i = 0; i < r->info->n_ledger_info; i++)
-        if (r->info->ledger_info[i]->ledger_id == id)
-            return r->info->ledger_info[i];
-    return NULL;
+    size_t i = ox_record_at(r, id);
+    OX_ASSERT(i < r->info->n_ledger_info);
+    return r->info->ledger_info[i];
 }
 
 static const char *record_stamp_value(const record_ledger *l, const char *key)
@@ -262,26 +265,14 @@ void ox_record_append_open(struct ox_record *r, int64_t id)
 void ox_record_set_ledger_property(struct ox_record *r, int64_t id, const char *key, const char *value)
 {
     record_ledger *l = record_find(r, id);
-    OX_ASSERT(l);
     record_set_pair(r, &l->properties, &l->n_properties, key, value);
-}
-
-void ox_record_unset_ledger_property(struct ox_record *r, int64_t id, const char *key)
-{
-    record_ledger *l = record_find(r, id);
-    OX_ASSERT(l);
-    l->n_properties = record_unset_pair(l->properties, l->n_properties, key);
 }
 
 void ox_record_stamp(struct ox_record *r, struct ox_location where, const char *place)
 {
     ox_record_set_ledger_property(r, where.id, OX_STAMP_PLACE, place);
-    if (where.physical == where.id) {
-        ox_record_unset_ledger_property(r, where.id, OX_STAMP_PHYSICAL);
-        return;
-    }
     OX_CLEANUP(ox_free_ptr)
-    char *physical = ox_asprintf("%lld", (long long)where.physical);
+    char *physical = where.physical == where.id ? NULL : ox_asprintf("%lld", (long long)where.physical);
     ox_record_set_ledger_property(r, where.id, OX_STAMP_PHYSICAL, physical);
 }
 
@@ -289,16 +280,12 @@ void ox_record_set_copies(struct ox_record *r, int64_t id, const struct ox_copie
 {
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_copies_text(copies);
-    if (text)
-        ox_record_set_ledger_property(r, id, OX_STAMP_COPIES, text);
-    else
-        ox_record_unset_ledger_property(r, id, OX_STAMP_COPIES);
+    ox_record_set_ledger_property(r, id, OX_STAMP_COPIES, text);
 }
 
 void ox_record_seal(struct ox_record *r, int64_t id, int64_t entries, uint64_t bytes, uint64_t closed_ms)
 {
     record_ledger *l = record_find(r, id);
-    OX_ASSERT(l);
     l->has_entries = l->has_size = l->has_timestamp = true;
     l->entries = entries;
     l->size = (int64_t)bytes;
@@ -323,11 +310,6 @@ void ox_record_drop_all(struct ox_record *r)
 void ox_record_set_property(struct ox_record *r, const char *key, const char *value)
 {
     record_set_pair(r, &r->info->properties, &r->info->n_properties, key, value);
-}
-
-void ox_record_unset_property(struct ox_record *r, const char *key)
-{
-    r->info->n_properties = record_unset_pair(r->info->properties, r->info->n_properties, key);
 }
 
 void ox_record_terminate(struct ox_record *r, struct ox_pos last)

@@ -80,16 +80,12 @@ bool ox_record_drop(struct ox_record *r, int64_t id);
 void ox_record_terminate(struct ox_record *r, struct ox_pos last);
 // Takes all ledgers out.
 void ox_record_drop_all(struct ox_record *r);
-// Sets a property of a ledger of the record.
+// Sets a property of a ledger of the record, or with NULL removes it.
 void ox_record_set_ledger_property(struct ox_record *r, int64_t id, const char *key, const char *value);
-// Takes a property of a ledger of the record out, if it is there.
-void ox_record_unset_ledger_property(struct ox_record *r, int64_t id, const char *key);
 // Writes a ledger's other locations; without any, the property goes.
 void ox_record_set_copies(struct ox_record *r, int64_t id, const struct ox_copies *copies);
-// Sets a property of the log.
+// Sets a property of the log, or with NULL removes it.
 void ox_record_set_property(struct ox_record *r, const char *key, const char *value);
-// Takes a property of the log out, if it is there.
-void ox_record_unset_property(struct ox_record *r, const char *key);
 // The value of a property of the log, or NULL. Borrowed until the next change.
 const char *ox_record_find_property(const struct ox_record *r, const char *key);
 

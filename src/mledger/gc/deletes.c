@@ -4,13 +4,13 @@
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
+#include "metastore/settle.h"
 #include "mledger/gc/journal.h"
 #include "mledger/gc/offline.h"
 #include "mledger/loss.h"
 #include "mledger/nodes/named.h"
 #include "mledger/places.h"
 
-#define INTENT_TRIES 20
 #define RETRY_FAILURES_MAX 16 // failed deletes that end a retry: the place is probably down
 #define INTENT_OWNER "owner." // before the keys of custom metadata
 
@@ -100,10 +100,7 @@ static enum ox_err intent_parse(struct intent *ret, struct ox_buf value)
 
 char *ox_ml_intents_path(const char *place)
 {
-    struct ox_str path = {0};
-    ox_str_adds(&path, "/oxbow/deletes/");
-    ox_name_encode(&path, place);
-    return ox_str_take(&path);
+    return ml_child_path("/oxbow/deletes", place);
 }
 
 // ---- writing ---------------------------------------------------------------------------------------------------------
@@ -127,27 +124,16 @@ char *ml_intent_path(const char *place, int64_t physical, const struct ox_kv *ow
     return ox_asprintf("%s/%lld-%08x", folder, (long long)physical, (unsigned)checksum);
 }
 
-static void intent_put(struct ml_intent *i)
-{
-    ox_meta_put(i->factory->meta, &i->put, i->path, i->value, OX_META_ABSENT, 0);
-}
-
 static void intent_put_done(struct ox_op *op)
 {
     struct ml_intent *i = CONTAINER_OF(op, struct ml_intent, put.op);
     enum ox_err err = op->err;
     if (err == OX_OK)
         ox_free(i->put.path);
-    if (err == OX_E_UNKNOWN_OUTCOME && i->tries++ < INTENT_TRIES) {
-        intent_put(i); // if it is there by now, that is what was wanted
-        return;
-    }
-    if (err == OX_E_BAD_VERSION)
+    if (err == OX_E_BAD_VERSION) // if it is there by now, that is what was wanted
         err = OX_OK;
     if (err == OX_OK)
-        OX_CRASHPOINT(i->factory->loop, "deletes.after_intent");
-    ox_free(i->path);
-    ox_buf_unref(&i->value);
+        OX_CRASHPOINT(op->loop, "deletes.after_intent");
     ox_op_finish(&i->op, err);
 }
 
@@ -166,17 +152,15 @@ void ml_intent_write_at(struct ox_ml_factory *f, struct ml_intent *i, const char
 {
     struct ox_str text = {0};
     ox_op_begin(&i->op);
-    i->path = ox_strdup(path);
     intent_owner(&text, owner);
     intent_number(&text, "ledger", (uint64_t)id);
     intent_number(&text, "physical", (uint64_t)physical);
     intent_number(&text, "since", ox_wall_ms(f->loop));
-    i->factory = f;
-    i->tries = 0;
-    i->value = ox_buf_copy(text.data, text.len);
+    struct ox_buf value = ox_buf_copy(text.data, text.len);
     ox_str_fini(&text);
     ox_op_init(&i->put.op, f->loop, intent_put_done, "mledger.deletes.put");
-    intent_put(i);
+    ox_meta_put_settled(f->meta, &i->put, path, value, OX_META_ABSENT, 0);
+    ox_buf_unref(&value);
 }
 
 void ml_intent_forget(struct ox_ml_factory *f, struct ox_meta_del *del, const char *place, int64_t physical,
@@ -204,12 +188,11 @@ struct deletes_retry {
     uint32_t place;
     char *folder;
     struct ox_meta_children children;
-    size_t at;  // how many of the children have been looked at
+    size_t at;    // how many of the children have been looked at
     size_t start; // the first of them: deletes that can never succeed must not keep the others from being tried
-    char *path; // of the intent being looked at
+    char *path;   // of the intent being looked at
     struct intent intent;
     struct ml_claim claim; // on the log whose ledger it was: between the look at the node and the delete nobody makes it primary
-    bool claimed;
     bool in_use; // before the owner's node was read, this process was creating, writing, dropping or deleting the ledger
     struct ox_buf node; // the owner's
     bool named;         // by that node
@@ -247,9 +230,7 @@ static const char *retry_log(const struct deletes_retry *d)
 
 static void retry_clear(struct deletes_retry *d)
 {
-    if (d->claimed)
-        ml_claim_release(&d->claim);
-    d->claimed = false;
+    ml_claim_release(&d->claim);
     ox_buf_unref(&d->node);
     ox_kv_fini(&d->intent.owner);
     ox_free(d->path);
@@ -353,7 +334,6 @@ static void retry_note_writer(void *ctx, const struct ox_ledger *l)
 static ox_step retry_claimed(struct ox_seq *s)
 {
     struct deletes_retry *d = retry_of(s);
-    d->claimed = true;
     d->in_use = ml_journal_holds(d->factory, d->path) || ml_is_discarded(d->factory, retry_where(d));
     (void)ox_router_holders(d->factory->router, d->place, retry_note_writer, d);
     const char *cursor = ox_kv_find(&d->intent.owner, "pulsar/cursor");

@@ -18,12 +18,8 @@ void ml_ledger_delete(struct ox_ml_factory *f, struct ox_ledger_delete *del, str
 
 // An intent being written.
 struct ml_intent {
-    struct ox_op op; // OK: the node is there (it may have been before). Errors: those of the metadata store
-    struct ox_ml_factory *factory; // private
-    char *path;                    // private
-    struct ox_buf value;           // private
-    struct ox_meta_put put;        // private
-    int tries;                     // private
+    struct ox_op op;        // OK: the node is there (it may have been before). Errors: those of the metadata store
+    struct ox_meta_put put; // private
 };
 // Writes it; op must be initialised. It may be written before the record that drops the ledger: whoever retries looks first whether a node still names that
 // (then the intent is void). place: by name, registered or not. owner is copied.

@@ -374,8 +374,8 @@ static void test_deletes_leave_a_ledger_that_has_lost_its_stamp(void **state)
     struct ox_record *record = ox_record_new();
     assert_int_equal(ox_record_decode(record, node), OX_OK);
     ox_buf_unref(&node);
-    ox_record_unset_ledger_property(record, r.at[0].id, OX_STAMP_PLACE);
-    ox_record_unset_ledger_property(record, r.at[0].id, OX_STAMP_COPIES);
+    ox_record_set_ledger_property(record, r.at[0].id, OX_STAMP_PLACE, NULL);
+    ox_record_set_ledger_property(record, r.at[0].id, OX_STAMP_COPIES, NULL);
     node = ox_record_encode(record, true, "default");
     ox_record_free(record);
     world_crash(&r.w, r.ml);

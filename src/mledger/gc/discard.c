@@ -134,10 +134,7 @@ void ml_discard(struct ox_ml_factory *f, struct ox_location where, const struct 
 
 void ml_discard_copy(struct ox_ml_factory *f, const struct ox_copy *copy, int64_t id, const struct ox_kv *owner)
 {
-    struct ox_location where = {.id = id, .physical = copy->physical};
-    if (ox_router_find(f->router, copy->place, &where.place) != OX_OK)
-        where.place = UINT32_MAX; // its deletes answer NO_PLACE
-    discard_start(f, copy->place, where, owner);
+    discard_start(f, copy->place, ml_locate(f, copy->place, id, copy->physical), owner);
 }
 
 void ml_discard_copies(struct ox_ml_factory *f, const struct ox_copies *copies, int64_t id, const struct ox_kv *owner)

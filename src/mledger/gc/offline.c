@@ -65,6 +65,8 @@ void ml_claim_release(struct ml_claim *c)
 {
     struct ml_gate *g = c->gate;
     struct ox_link *link;
+    if (!g)
+        return;
     c->gate = NULL;
     g->holders--;
     while ((link = ox_list_first(&g->waiting)) && gate_admits(g, CONTAINER_OF(link, struct ml_claim, op.link))) {

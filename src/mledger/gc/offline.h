@@ -19,7 +19,7 @@ struct ml_claim {
 void ml_claim(struct ox_ml_factory *f, struct ml_claim *c, const char *log);
 // Likewise, beside others who share it.
 void ml_claim_shared(struct ox_ml_factory *f, struct ml_claim *c, const char *log);
-// Gives a held claim back; the next ones get it.
+// Gives a held claim back; the next ones get it. It has no effect on a claim that is zeroed or was given back.
 void ml_claim_release(struct ml_claim *c);
 // True while somebody holds the claim on a log.
 bool ml_is_claimed(const struct ox_ml_factory *f, const char *log);

@@ -1,8 +1,28 @@
 // ending.c - the log ends in this process: close, and delete.
+#include "metastore/settle.h"
 #include "mledger/compacted.h"
 #include "mledger/cursor/cursor_int.h"
 #include "mledger/gc/journal.h"
 #include "mledger/loss.h"
+
+// Ends the log.
+struct ml_ending {
+    struct mledger_impl *impl;
+    struct ox_seq seq;
+    struct ox_op *op;
+    bool remove;
+    bool keep_node;    // it pauses before the node is deleted
+    enum ox_err first; // first error on the way
+    struct ox_op step;
+    struct ox_ledger_close close;
+    struct ox_ledger_delete del;
+    struct ox_meta_del del_node;
+    struct ml_edit edit;
+    struct ox_copies compacted;   // the locations of the compacted ledgers on record
+    struct ox_kv compacted_owner; // their custom metadata
+    size_t target;                // which of the first ledger's locations; then which of `compacted`
+    struct ml_intent intent;      // being written
+};
 
 static struct mledger_impl *ending_impl(struct ox_seq *s)
 {
@@ -19,6 +39,8 @@ static void ending_done(struct ox_seq *s, enum ox_err err)
 {
     struct mledger_impl *impl = ending_impl(s);
     struct ox_op *op = impl->ending->op;
+    ox_copies_fini(&impl->ending->compacted);
+    ox_kv_fini(&impl->ending->compacted_owner);
     if (err != OX_OK || !impl->ending->keep_node) {
         ml_set_state(impl->ml, OX_ML_CLOSED, ox_err_name(err));
         ml_free(impl->ml);
@@ -35,9 +57,8 @@ static ox_step removal_recorded(struct ox_seq *s);
 static ox_step removal_ledger(struct ox_seq *s);
 static ox_step removal_ledger_deleted(struct ox_seq *s);
 static ox_step removal_ledger_kept(struct ox_seq *s);
-static ox_step removal_compacted(struct ox_seq *s);
+static ox_step removal_compacted_list(struct ox_seq *s);
 static ox_step removal_compacted_deleted(struct ox_seq *s);
-static ox_step removal_compacted_kept(struct ox_seq *s);
 static ox_step removal_node(struct ox_seq *s);
 static ox_step removal_node_deleted(struct ox_seq *s);
 static ox_step ending_last(struct ox_seq *s);
@@ -173,14 +194,11 @@ struct removal_target {
 static struct removal_target removal_target(const struct ox_mledger *ml, const struct ox_ml_ledger *l, size_t i)
 {
     struct removal_target t = {.where = l->where};
-    const struct ox_router *router = ml->factory->router;
     if (i == 0) {
-        t.place = ox_router_name(router, l->where.place);
+        t.place = ox_router_name(ml->factory->router, l->where.place);
     } else if (i <= l->copies.count) {
         t.place = l->copies.items[i - 1].place;
-        t.where.physical = l->copies.items[i - 1].physical;
-        if (ox_router_find(router, t.place, &t.where.place) != OX_OK)
-            t.where.place = UINT32_MAX; // what is asked of it answers NO_PLACE
+        t.where = ml_locate(ml->factory, t.place, l->where.id, l->copies.items[i - 1].physical);
     }
     return t;
 }
@@ -191,20 +209,10 @@ static bool removal_must_wait(enum ox_err err)
 }
 
 // Keeps the intent to delete what can't be reached now.
-static ox_step removal_keep(struct ox_seq *s, struct removal_target t, ox_step_fn then, const char *name)
+static void removal_keep(struct ml_ending *e, struct removal_target t, const struct ox_kv *owner)
 {
-    struct mledger_impl *impl = ending_impl(s);
-    impl->ending->intent = ox_malloc(sizeof *impl->ending->intent);
-    ox_seq_bind(s, &impl->ending->intent->op, "mledger.remove.keep");
-    ml_intent_write(impl->ml->factory, impl->ending->intent, t.place, t.where.id, t.where.physical, &impl->owner);
-    return ox_seq_goto(s, then, name, OX_STEP_WAIT);
-}
-
-static void removal_kept(struct ox_seq *s)
-{
-    struct ml_ending *e = ending_impl(s)->ending;
-    ox_free(e->intent);
-    e->intent = NULL;
+    ox_seq_bind(&e->seq, &e->intent.op, "mledger.remove.keep");
+    ml_intent_write(e->impl->ml->factory, &e->intent, t.place, t.where.id, t.where.physical, owner);
 }
 
 static void removal_apply(struct ml_edit *e, struct ox_record *draft)
@@ -245,7 +253,7 @@ static ox_step removal_ledger(struct ox_seq *s)
     struct mledger_impl *impl = ending_impl(s);
     struct ox_mledger *ml = impl->ml;
     if (ml->ledger_count == 0)
-        return OX_GOTO(s, removal_compacted);
+        return OX_GOTO(s, removal_compacted_list);
     struct ox_ml_ledger *l = ml->ledgers[0];
     struct removal_target t = removal_target(ml, l, impl->ending->target);
     if (!t.place) {
@@ -276,8 +284,10 @@ static ox_step removal_ledger_deleted(struct ox_seq *s)
     struct mledger_impl *impl = ending_impl(s);
     struct ox_mledger *ml = impl->ml;
     struct removal_target t = removal_target(ml, ml->ledgers[0], impl->ending->target);
-    if (removal_must_wait(s->err))
-        return removal_keep(s, t, removal_ledger_kept, "removal_ledger_kept");
+    if (removal_must_wait(s->err)) {
+        removal_keep(impl->ending, t, &impl->owner);
+        return OX_WAIT(s, removal_ledger_kept);
+    }
     if (s->err != OX_OK && s->err != OX_E_NO_LEDGER)
         return OX_GOTO(s, removal_ledger_left);
     OX_CRASHPOINT(s->loop, "delete.after_ledger");
@@ -287,66 +297,53 @@ static ox_step removal_ledger_deleted(struct ox_seq *s)
 
 static ox_step removal_ledger_kept(struct ox_seq *s)
 {
-    removal_kept(s);
     return s->err == OX_OK ? removal_next(s) : OX_GOTO(s, removal_ledger_left);
 }
 
 // ---- compacted ledgers: the node names them until they are gone; one that can't be reached is left to its intent
 
+static struct removal_target removal_compacted_target(const struct ml_ending *e)
+{
+    const struct ox_copy *c = &e->compacted.items[e->target];
+    return (struct removal_target){c->place, ml_locate(e->impl->ml->factory, c->place, c->physical, c->physical)};
+}
+
 static ox_step removal_compacted(struct ox_seq *s)
 {
-    struct mledger_impl *impl = ending_impl(s);
-    struct ox_ml_factory *f = impl->ml->factory;
-    struct ox_copies all = {0};
-    struct ox_kv owner = {0};
-    enum ox_err err = ox_ml_compacted_locations(impl->ml, &all);
-    ending_note(impl->ending, err);
-    if (err != OX_OK || impl->ending->compacted >= all.count) {
-        ox_copies_fini(&all);
+    struct ml_ending *e = ending_impl(s)->ending;
+    if (e->target >= e->compacted.count)
         return OX_GOTO(s, removal_node);
-    }
-    const struct ox_copy *c = &all.items[impl->ending->compacted];
-    struct ox_location where = {.id = c->physical, .physical = c->physical};
-    if (ox_router_find(f->router, c->place, &where.place) != OX_OK)
-        where.place = UINT32_MAX;
-    ox_ml_compacted_owner(f, impl->ml->name, &owner);
-    ox_seq_bind(s, &impl->ending->del.op, "mledger.remove.compacted");
-    ml_ledger_delete(f, &impl->ending->del, where, &owner);
-    ox_kv_fini(&owner);
-    ox_copies_fini(&all);
+    ox_seq_bind(s, &e->del.op, "mledger.remove.compacted");
+    ml_ledger_delete(e->impl->ml->factory, &e->del, removal_compacted_target(e).where, &e->compacted_owner);
     return OX_WAIT(s, removal_compacted_deleted);
 }
 
-static ox_step removal_compacted_next(struct ox_seq *s, enum ox_err err)
+static ox_step removal_compacted_list(struct ox_seq *s)
 {
     struct ml_ending *e = ending_impl(s)->ending;
-    if (err != OX_E_NO_LEDGER)
-        ending_note(e, err);
-    e->compacted++;
+    struct ox_mledger *ml = e->impl->ml;
+    enum ox_err err = ox_ml_compacted_locations(ml, &e->compacted);
+    ending_note(e, err);
+    ox_ml_compacted_owner(ml->factory, ml->name, &e->compacted_owner);
+    return err == OX_OK ? OX_GOTO(s, removal_compacted) : OX_GOTO(s, removal_node);
+}
+
+static ox_step removal_compacted_next(struct ox_seq *s)
+{
+    struct ml_ending *e = ending_impl(s)->ending;
+    if (s->err != OX_E_NO_LEDGER)
+        ending_note(e, s->err);
+    e->target++;
     return OX_GOTO(s, removal_compacted);
 }
 
 static ox_step removal_compacted_deleted(struct ox_seq *s)
 {
-    struct mledger_impl *impl = ending_impl(s);
-    struct ox_copies all = {0};
-    struct ox_kv owner = {0};
-    if (!removal_must_wait(s->err) || ox_ml_compacted_locations(impl->ml, &all) != OX_OK)
-        return removal_compacted_next(s, s->err);
-    const struct ox_copy *c = &all.items[impl->ending->compacted];
-    ox_ml_compacted_owner(impl->ml->factory, impl->ml->name, &owner);
-    impl->ending->intent = ox_malloc(sizeof *impl->ending->intent);
-    ox_seq_bind(s, &impl->ending->intent->op, "mledger.remove.keep_compacted");
-    ml_intent_write(impl->ml->factory, impl->ending->intent, c->place, c->physical, c->physical, &owner);
-    ox_kv_fini(&owner);
-    ox_copies_fini(&all);
-    return OX_WAIT(s, removal_compacted_kept);
-}
-
-static ox_step removal_compacted_kept(struct ox_seq *s)
-{
-    removal_kept(s);
-    return removal_compacted_next(s, s->err);
+    struct ml_ending *e = ending_impl(s)->ending;
+    if (!removal_must_wait(s->err))
+        return OX_GOTO(s, removal_compacted_next);
+    removal_keep(e, removal_compacted_target(e), &e->compacted_owner);
+    return OX_WAIT(s, removal_compacted_next);
 }
 
 static ox_step removal_node(struct ox_seq *s)
@@ -355,15 +352,13 @@ static ox_step removal_node(struct ox_seq *s)
     if (impl->ending->first != OX_OK || impl->ending->keep_node)
         return OX_GOTO(s, ending_last);
     ox_seq_bind(s, &impl->ending->del_node.op, "mledger.remove.node");
-    ox_meta_del(impl->ml->factory->meta, &impl->ending->del_node, impl->ml->path, impl->ml->node_version);
+    ox_meta_del_settled(impl->ml->factory->meta, &impl->ending->del_node, impl->ml->path, impl->ml->node_version);
     return OX_WAIT(s, removal_node_deleted);
 }
 
 static ox_step removal_node_deleted(struct ox_seq *s)
 {
     struct mledger_impl *impl = ending_impl(s);
-    if (s->err == OX_E_UNKNOWN_OUTCOME && impl->ending->tries++ < 100)
-        return OX_GOTO(s, removal_node); // once more: NOT_FOUND says that it had worked
     if (s->err != OX_E_NOT_FOUND)
         ending_note(impl->ending, s->err);
     OX_CRASHPOINT(s->loop, "delete.after_node");

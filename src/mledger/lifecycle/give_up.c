@@ -214,11 +214,8 @@ static ox_step giving_up_cursor_written(struct ox_seq *s)
 static ox_step giving_up_cursor(struct ox_seq *s, const char *cursor)
 {
     struct giving_up *g = giving_up_of(s);
-    struct ox_str path = {0};
-    ox_str_addf(&path, "%s/", g->path);
-    ox_name_encode(&path, cursor);
     ox_free(g->cursor_path);
-    g->cursor_path = ox_str_take(&path);
+    g->cursor_path = ml_child_path(g->path, cursor);
     g->cursor_ledger.id = -1;
     g->edit = (struct ml_node_edit){.edit = giving_up_edit_cursor, .cursor = true};
     ox_seq_bind(s, &g->edit.op, "mledger.give_up.cursor");

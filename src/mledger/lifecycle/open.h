@@ -2,6 +2,7 @@
 #ifndef MLEDGER_LIFECYCLE_OPEN_H
 #define MLEDGER_LIFECYCLE_OPEN_H
 
+#include "metastore/update.h"
 #include "mledger/cursor/cursor_int.h"
 #include "mledger/gc/offline.h"
 #include "mledger/pulsar.h"
@@ -11,9 +12,10 @@ struct ml_opening {
     struct ox_ml_open *op;
     struct ox_mledger *ml;
     bool create;
-    struct ml_claim claim; // waited for, if somebody works on the log's nodes
-    uint32_t place;        // whose identity is being checked
-    enum ox_err failed;    // why the log is taken down again
+    struct ml_claim claim;          // waited for, if somebody works on the log's nodes
+    enum ox_err failed;             // why the log is taken down again
+    uint32_t place;                 // whose identity is being checked
+    struct ox_meta_update identity; // of that place
     struct ox_ml_admit admit;
     struct ox_meta_get get;
     struct ox_meta_put put;

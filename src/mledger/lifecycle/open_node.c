@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "mledger/lifecycle/open.h"
+#include "mledger/nodes/named.h"
 
 static struct ox_ml_factory *opening_factory(const struct ml_opening *o)
 {
@@ -11,17 +12,32 @@ static struct ox_ml_factory *opening_factory(const struct ml_opening *o)
 // ---- places ----------------------------------------------------------------------------------------------------------
 // "No such ledger" is believed only from the place that the record means (rule 8): its identity is kept under /oxbow/places.
 
-static ox_step opening_place_read(struct ox_seq *s);
-static ox_step opening_place_written(struct ox_seq *s);
 static ox_step opening_admit(struct ox_seq *s);
 static ox_step opening_node(struct ox_seq *s);
 
-static char *opening_place_path(const struct ox_place *place)
+static enum ox_err opening_check_place(struct ox_meta_update *u)
 {
-    struct ox_str path = {0};
-    ox_str_adds(&path, "/oxbow/places/");
-    ox_name_encode(&path, place->name);
-    return ox_str_take(&path);
+    struct ml_opening *o = CONTAINER_OF(u, struct ml_opening, identity);
+    struct ox_ml_factory *f = opening_factory(o);
+    const struct ox_place *place = ox_router_place(f->router, o->place);
+    if (!place) // closed meanwhile
+        return OX_OK;
+    if (!u->exists)
+        return ox_meta_update_put(u, ox_buf_copy(place->identity, strlen(place->identity)));
+    if (!ox_buf_equal(u->value, ox_buf_static(place->identity, strlen(place->identity)))) {
+        ox_error(f->log, "mledger.place.stranger", "place=%s identity=%s hint=" OX_LOG_Q, place->name, place->identity,
+                 "the metadata store records a different identity for this bookie cluster: start "
+                 "with the storage that belongs to the metadata");
+        return OX_E_IDENTITY_MISMATCH;
+    }
+    f->places_known = OX_MAX(f->places_known, o->place + 1); // another opening may have been quicker
+    return OX_OK;
+}
+
+// A place counts as known only once its identity has been read, so one that was just written is checked again.
+static ox_step opening_place_checked(struct ox_seq *s)
+{
+    return s->err == OX_OK || s->err == OX_E_UNKNOWN_OUTCOME ? OX_GOTO(s, opening_places) : opening_fail(s, s->err);
 }
 
 ox_step opening_places(struct ox_seq *s)
@@ -34,59 +50,10 @@ ox_step opening_places(struct ox_seq *s)
         return OX_GOTO(s, opening_admit);
     o->place = f->places_known;
     OX_CLEANUP(ox_free_ptr)
-    char *path = opening_place_path(ox_router_place(f->router, o->place));
-    ox_seq_bind(s, &o->get.op, "mledger.open.place");
-    ox_meta_get(f->meta, &o->get, path);
-    return OX_WAIT(s, opening_place_read);
-}
-
-static ox_step opening_place_make(struct ox_seq *s, const struct ox_place *place)
-{
-    struct ml_opening *o = opening_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = opening_place_path(place);
-    struct ox_buf value = ox_buf_copy(place->identity, strlen(place->identity));
-    ox_seq_bind(s, &o->put.op, "mledger.open.place_put");
-    ox_meta_put(opening_factory(o)->meta, &o->put, path, value, OX_META_ABSENT, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(s, opening_place_written);
-}
-
-static ox_step opening_place_read(struct ox_seq *s)
-{
-    struct ml_opening *o = opening_of(s);
-    struct ox_ml_factory *f = opening_factory(o);
-    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
-        return opening_fail(s, s->err);
-    const struct ox_place *place = ox_router_place(f->router, o->place);
-    if (!place) { // closed meanwhile
-        if (s->err == OX_OK)
-            ox_buf_unref(&o->get.value);
-        return OX_GOTO(s, opening_places);
-    }
-    if (s->err == OX_E_NOT_FOUND)
-        return opening_place_make(s, place);
-    bool same =
-        o->get.value.len == strlen(place->identity) && memcmp(o->get.value.data, place->identity, o->get.value.len) == 0;
-    ox_buf_unref(&o->get.value);
-    if (!same) {
-        ox_error(f->log, "mledger.place.stranger", "place=%s identity=%s hint=" OX_LOG_Q, place->name, place->identity,
-                 "the metadata store records a different identity for this bookie cluster: start "
-                 "with the storage that belongs to the metadata");
-        return opening_fail(s, OX_E_IDENTITY_MISMATCH);
-    }
-    f->places_known = OX_MAX(f->places_known, o->place + 1); // another opening may have been quicker
-    return OX_GOTO(s, opening_places);
-}
-
-static ox_step opening_place_written(struct ox_seq *s)
-{
-    struct ml_opening *o = opening_of(s);
-    if (s->err == OX_OK)
-        ox_free(o->put.path);
-    else if (s->err != OX_E_BAD_VERSION && s->err != OX_E_UNKNOWN_OUTCOME)
-        return opening_fail(s, s->err);
-    return OX_GOTO(s, opening_places); // read it again: somebody else may have written it first
+    char *path = ml_child_path("/oxbow/places", ox_router_place(f->router, o->place)->name);
+    ox_seq_bind(s, &o->identity.op, "mledger.open.place");
+    ox_meta_update(f->meta, &o->identity, path, opening_check_place);
+    return OX_WAIT(s, opening_place_checked);
 }
 
 // ---- node ------------------------------------------------------------------------------------------------------------

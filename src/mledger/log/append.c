@@ -220,9 +220,7 @@ static enum ox_err append_refused_by(const struct ox_mledger *ml)
 {
     if (ml->terminated || ml_impl(ml)->term)
         return OX_E_TOPIC_TERMINATED;
-    if (ml_impl(ml)->fail_err != OX_OK)
-        return ml_impl(ml)->fail_err;
-    return ml_is_open(ml) ? OX_OK : OX_E_SHUTDOWN;
+    return ml_refusal(ml);
 }
 
 // Nothing has to be waited for: it goes to its ledger at once.

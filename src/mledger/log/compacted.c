@@ -142,9 +142,8 @@ static void compacted_written(struct ox_op *op)
     } else if (op->err == OX_OK) {
         ox_ml_compacted_discard(ml, &e->dropped);
     }
-    ml_impl(ml)->moves--;
     compacted_finish(e, op->err);
-    ml_poke(ml);
+    ml_move_ended(ml);
 }
 
 // Errors: CORRUPT, LIMIT (the list is full).
@@ -165,10 +164,10 @@ static void compacted_start(struct ox_mledger *ml, struct compacted_edit *e)
 {
     struct mledger_impl *impl = ml_impl(ml);
     bool changes = false;
-    enum ox_err err = impl->fail_err;
+    enum ox_err err = ml_refusal(ml);
     ox_op_begin(e->op);
     if (err == OX_OK)
-        err = ml_is_open(ml) ? compacted_check(impl->record, e, &changes) : OX_E_SHUTDOWN;
+        err = compacted_check(impl->record, e, &changes);
     if (err != OX_OK || !changes) {
         compacted_finish(e, err);
         return;
@@ -186,8 +185,7 @@ void ox_ml_compacted_put(struct ox_mledger *ml, struct ox_op *op, const struct o
     e->put.place = ox_strdup(c->place);
     e->put.digest = c->digest ? ox_strdup(c->digest) : NULL;
     e->put.copies = (struct ox_copies){0};
-    for (size_t i = 0; i < c->copies.count; i++)
-        ox_copies_add(&e->put.copies, c->copies.items[i].place, c->copies.items[i].physical, c->copies.items[i].since_ms);
+    ox_copies_copy(&e->put.copies, &c->copies);
     compacted_start(ml, e);
 }
 

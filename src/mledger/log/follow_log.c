@@ -38,8 +38,7 @@ static bool log_is_ready_for_checkpoint(const struct ox_mledger *ml)
 static void follow_finish(struct log_follow *f, enum ox_err err)
 {
     ox_op_finish(f->op, err);
-    ml_impl(f->ml)->moves--;
-    ml_poke(f->ml);
+    ml_move_ended(f->ml);
     ox_free(f);
 }
 

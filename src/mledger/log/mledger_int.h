@@ -103,27 +103,6 @@ struct ml_term {
     uint64_t give_up_ns;
 };
 
-struct ml_intent; // deletes.h
-
-// Ends the log.
-struct ml_ending {
-    struct mledger_impl *impl;
-    struct ox_seq seq;
-    struct ox_op *op;
-    bool remove;
-    bool keep_node;    // it pauses before the node is deleted
-    enum ox_err first; // first error on the way
-    struct ox_op step;
-    struct ox_ledger_close close;
-    struct ox_ledger_delete del;
-    struct ox_meta_del del_node;
-    struct ml_edit edit;
-    int tries;
-    size_t compacted;         // of the compacted ledgers on record, the next one
-    size_t target;            // which of the first ledger's locations
-    struct ml_intent *intent; // being written
-};
-
 // What a log needs from its cursors, which are built on top of it.
 struct ml_cursor_ops {
     // The smallest position that holds back trimming; false if there is none.
@@ -185,6 +164,10 @@ const char *ml_state_name(enum ox_ml_state state);
 void ml_fail(struct ox_mledger *ml, enum ox_err err, const char *why);
 // The sequences that terminate and close the log look again whether the log is quiet.
 void ml_poke(struct ox_mledger *ml);
+// Why the record takes no more changes, or OK while the log works.
+enum ox_err ml_refusal(const struct ox_mledger *ml);
+// Ends what `moves` has counted; the log may be closed again.
+void ml_move_ended(struct ox_mledger *ml);
 // The greatest age of the log's ledgers, by the settings in force.
 uint64_t ml_age_max_ns(const struct mledger_impl *impl);
 
@@ -242,6 +225,8 @@ void ml_append_park(struct ox_mledger *ml, const struct ox_ml_ledger *old);
 
 // roll.c
 void ml_roll_init(struct ox_mledger *ml);
+// Brings a ledger that took appends in line with the record, which now has its end. An empty one is deleted.
+void ml_roll_seal(struct ox_mledger *ml, struct ox_ml_ledger *l, uint64_t closed_ms);
 // Starts a rollover if the current ledger is full or old.
 void ml_roll_check(struct ox_mledger *ml);
 // True if ml_roll_check may have something to do at an append; it spares that a look at the clock, for the age has a timer.

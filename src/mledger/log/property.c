@@ -10,10 +10,7 @@ struct property_edit {
 static void property_apply(struct ml_edit *e, struct ox_record *draft)
 {
     const struct property_edit *p = CONTAINER_OF(e, struct property_edit, edit);
-    if (p->value)
-        ox_record_set_property(draft, p->key, p->value);
-    else
-        ox_record_unset_property(draft, p->key);
+    ox_record_set_property(draft, p->key, p->value);
     ml_edit_index(e->ml, draft);
 }
 
@@ -31,17 +28,16 @@ static void property_written(struct ox_op *op)
     ox_free(p->key);
     ox_free(p->value);
     ox_free(p);
-    ml_impl(ml)->moves--;
     ox_op_finish(caller, err);
-    ml_poke(ml);
+    ml_move_ended(ml);
 }
 
 void ox_mledger_set_property(struct ox_mledger *ml, struct ox_ml_property *p, const char *key, const char *value)
 {
     struct mledger_impl *impl = ml_impl(ml);
     ox_op_begin(&p->op);
-    if (impl->fail_err != OX_OK || !ml_is_open(ml)) {
-        ox_op_finish(&p->op, impl->fail_err != OX_OK ? impl->fail_err : OX_E_SHUTDOWN);
+    if (ml_refusal(ml) != OX_OK) {
+        ox_op_finish(&p->op, ml_refusal(ml));
         return;
     }
     struct property_edit *e = ox_malloc(sizeof *e);

@@ -359,24 +359,19 @@ static ox_step roll_not_recorded(struct ox_seq *s)
     return OX_SLEEP(s, ML_RETRY_NS, roll_record);
 }
 
-// The old ledger in memory as the record has it now.
-static void roll_seal_old(struct mledger_impl *impl)
+void ml_roll_seal(struct ox_mledger *ml, struct ox_ml_ledger *l, uint64_t closed_ms)
 {
-    struct ml_roll *r = &impl->roll;
-    struct ox_ml_ledger *old = r->old;
-    OX_ASSERT(old->entries == r->old_entries);
-    old->sealed = true;
-    old->sealed_ns = ox_now_ns(impl->ml->factory->loop);
-    old->bytes = r->old_bytes;
-    old->closed_ms = r->closed_ms;
-    if (old->entries > 0) {
-        ml_handle_keep(old, old->handle);
+    l->sealed = true;
+    l->sealed_ns = ox_now_ns(ml->factory->loop);
+    l->closed_ms = closed_ms;
+    if (l->entries > 0) {
+        ml_handle_keep(l, l->handle);
         return;
     }
-    struct ox_location where = old->where;
-    ml_list_remove(impl->ml, old);
-    impl->cursors->ledger_gone(impl->ml, where.id);
-    ml_discard(impl->ml->factory, where, &impl->owner);
+    struct ox_location where = l->where;
+    ml_list_remove(ml, l);
+    ml_impl(ml)->cursors->ledger_gone(ml, where.id);
+    ml_discard(ml->factory, where, &ml_impl(ml)->owner);
 }
 
 static ox_step roll_recorded(struct ox_seq *s)
@@ -389,7 +384,9 @@ static ox_step roll_recorded(struct ox_seq *s)
     impl->current = impl->next;
     impl->next = NULL;
     impl->current->recorded = true;
-    roll_seal_old(impl);
+    OX_ASSERT(impl->roll.old->entries == impl->roll.old_entries);
+    impl->roll.old->bytes = impl->roll.old_bytes;
+    ml_roll_seal(ml, impl->roll.old, impl->roll.closed_ms);
     if (ml->total_entries == 0)
         ml->last = (struct ox_pos){impl->current->where.id, -1};
     ml_list_count(ml);

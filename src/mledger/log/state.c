@@ -66,6 +66,19 @@ void ml_poke(struct ox_mledger *ml)
     ox_op_finish_all(&ml_impl(ml)->poked, OX_OK);
 }
 
+void ml_move_ended(struct ox_mledger *ml)
+{
+    ml_impl(ml)->moves--;
+    ml_poke(ml);
+}
+
+enum ox_err ml_refusal(const struct ox_mledger *ml)
+{
+    if (ml_impl(ml)->fail_err != OX_OK)
+        return ml_impl(ml)->fail_err;
+    return ml_is_open(ml) ? OX_OK : OX_E_SHUTDOWN;
+}
+
 static void ml_age(struct ox_timer *t)
 {
     struct mledger_impl *impl = CONTAINER_OF(t, struct mledger_impl, age);

@@ -47,9 +47,8 @@ void ox_mledger_terminate(struct ox_mledger *ml, struct ox_op *op)
 {
     struct mledger_impl *impl = ml_impl(ml);
     ox_op_begin(op);
-    if (impl->fail_err != OX_OK || !ml_is_open(ml) || ml->terminated) {
-        enum ox_err closed = ml_is_open(ml) ? OX_OK : OX_E_SHUTDOWN;
-        ox_op_finish(op, impl->fail_err != OX_OK ? impl->fail_err : closed);
+    if (ml_refusal(ml) != OX_OK || ml->terminated) {
+        ox_op_finish(op, ml_refusal(ml));
         return;
     }
     if (!impl->term)
@@ -59,18 +58,11 @@ void ox_mledger_terminate(struct ox_mledger *ml, struct ox_op *op)
         ox_seq_start(&impl->term->seq, ml->factory->loop, "mledger.terminate", term_quiet, term_done);
 }
 
-static enum ox_err term_refused_by(const struct mledger_impl *impl)
-{
-    if (impl->fail_err != OX_OK)
-        return impl->fail_err;
-    return ml_is_open(impl->ml) ? OX_OK : OX_E_SHUTDOWN;
-}
-
 // New appends are refused already; those before them, and a rollover, end first.
 static ox_step term_quiet(struct ox_seq *s)
 {
     struct mledger_impl *impl = term_impl(s);
-    enum ox_err err = term_refused_by(impl);
+    enum ox_err err = ml_refusal(impl->ml);
     if (err != OX_OK)
         return OX_FINISH(s, err);
     if (impl->roll.seq.active || !ox_list_empty(&impl->pending) || !ox_list_empty(&impl->parked))
@@ -138,28 +130,6 @@ static ox_step term_record(struct ox_seq *s)
     return OX_WAIT(s, term_recorded);
 }
 
-// The last ledger in memory as the record has it now.
-static void term_seal(struct mledger_impl *impl)
-{
-    struct ox_mledger *ml = impl->ml;
-    struct ox_ml_ledger *last = impl->current;
-    impl->current = NULL;
-    ox_timer_stop(&impl->age);
-    if (!last)
-        return;
-    last->sealed = true;
-    last->sealed_ns = ox_now_ns(ml->factory->loop);
-    last->closed_ms = impl->term->closed_ms;
-    if (last->entries > 0) {
-        ml_handle_keep(last, last->handle);
-        return;
-    }
-    struct ox_location where = last->where;
-    ml_list_remove(ml, last);
-    ml_impl(ml)->cursors->ledger_gone(ml, where.id);
-    ml_discard(ml->factory, where, &impl->owner);
-}
-
 // The compare-and-set certainly had no effect: again, since the ledger is closed and there is no way back.
 static ox_step term_not_recorded(struct ox_seq *s)
 {
@@ -176,7 +146,11 @@ static ox_step term_recorded(struct ox_seq *s)
         return OX_GOTO(s, term_not_recorded);
     OX_CRASHPOINT(s->loop, "terminate.after_record");
     impl->ml->terminated = true;
-    term_seal(impl);
+    struct ox_ml_ledger *last = impl->current;
+    impl->current = NULL;
+    ox_timer_stop(&impl->age);
+    if (last)
+        ml_roll_seal(impl->ml, last, impl->term->closed_ms);
     ox_info(impl->ml->factory->log, "mledger.terminated", "log=%s last=" OX_POS_FMT, impl->ml->name,
             OX_POS_ARG(impl->ml->last));
     return OX_FINISH(s, OX_OK);

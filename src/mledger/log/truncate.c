@@ -25,10 +25,7 @@ static void truncation_forget_gaps(const struct truncation *t, struct ox_record 
         ox_gaps_add(&kept, (struct ox_gap){after->ledger, after->first, t->last.entry});
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_gaps_text(&kept);
-    if (text)
-        ox_record_set_property(draft, OX_PROPERTY_LOST, text);
-    else
-        ox_record_unset_property(draft, OX_PROPERTY_LOST);
+    ox_record_set_property(draft, OX_PROPERTY_LOST, text);
     ox_gaps_fini(&kept);
 }
 
@@ -61,8 +58,7 @@ static void truncation_written(struct ox_op *op)
     ox_free(t->key);
     ox_free(t->value);
     ox_free(t);
-    ml_impl(ml)->moves--;
-    ml_poke(ml);
+    ml_move_ended(ml);
 }
 
 void ox_mledger_truncate(struct ox_mledger *ml, struct ox_ml_property *p, struct ox_pos last, const char *key,

@@ -17,7 +17,6 @@ struct cursor_move {
     char *path; // of the cursor's node
     struct ox_kv owner;
     struct ml_claim claim;
-    bool claimed;
     struct ox_ml_admit admit;
     struct ox_op follow; // of an open log's cursor
     struct ox_meta_get get;
@@ -74,13 +73,12 @@ static void move_done(struct ox_seq *s, enum ox_err err);
 static void move_begin(struct ox_ml_factory *f, struct ox_ml_cursor_move *m)
 {
     struct cursor_move *v = ox_malloc(sizeof *v);
-    struct ox_str path = {0};
-    ox_str_addf(&path, "/managed-ledgers/%s/", m->log);
-    ox_name_encode(&path, m->cursor);
+    OX_CLEANUP(ox_free_ptr)
+    char *log_path = ox_asprintf("/managed-ledgers/%s", m->log);
     v->factory = f;
     v->m = m;
     m->private_ = v;
-    v->path = ox_str_take(&path);
+    v->path = ml_child_path(log_path, m->cursor);
     ox_ml_owner(f, m->log, m->cursor, &v->owner);
     f->follow->moves_active++;
     ox_seq_start(&v->seq, f->loop, "cursor.move", move_start, move_done);
@@ -103,19 +101,12 @@ void ox_ml_cursor_move(struct ox_ml_factory *f, struct ox_ml_cursor_move *m)
     move_begin_some(f);
 }
 
-static void move_unclaim(struct cursor_move *v)
-{
-    if (v->claimed)
-        ml_claim_release(&v->claim);
-    v->claimed = false;
-}
-
 static void move_done(struct ox_seq *s, enum ox_err err)
 {
     struct cursor_move *v = move_of(s);
     struct ox_ml_factory *f = v->factory;
     struct ox_ml_cursor_move *m = v->m;
-    move_unclaim(v);
+    ml_claim_release(&v->claim);
     ox_buf_unref(&v->node);
     ox_buf_unref(&v->entry);
     ox_kv_fini(&v->owner);
@@ -148,7 +139,7 @@ static ox_step move_by_owner(struct ox_seq *s, struct ox_mledger *ml)
         return OX_FINISH(s, OX_E_CONFLICT);
     if (!ox_cursor_is_elsewhere(c))
         return OX_FINISH(s, OX_E_BUSY); // it ends, or its log does
-    move_unclaim(v);
+    ml_claim_release(&v->claim);
     ox_seq_bind(s, &v->follow, "cursor.move.follow");
     ml_follower_now(&cursor_impl(c)->follower, &v->follow);
     return OX_WAIT(s, move_followed);
@@ -177,7 +168,6 @@ static ox_step move_claimed(struct ox_seq *s)
 {
     struct cursor_move *v = move_of(s);
     struct ox_mledger *ml = NULL;
-    v->claimed = true;
     switch (ml_presence(v->factory, v->m->log, &ml)) {
     case ML_AWAY: return OX_GOTO(s, move_admit);
     case ML_HERE: return move_by_owner(s, ml);
@@ -294,11 +284,7 @@ static ox_step move_made(struct ox_seq *s)
         return move_failed(s, s->err, "create");
     v->handle = v->create.ledger;
     v->to = v->create.location;
-    ox_seq_bind(s, &v->append.op, "cursor.move.append");
-    v->append.entry = 0;
-    v->append.parts[0] = v->entry;
-    v->append.part_count = 1;
-    ox_ledger_append(v->handle, &v->append);
+    cursor_append(s, &v->append, v->handle, 0, v->entry);
     return OX_WAIT(s, move_begun);
 }
 

@@ -67,12 +67,9 @@ static struct move *move_of(struct ox_seq *s)
 // The log may be closed again.
 static void move_let_log_go(struct move *m)
 {
-    struct ox_mledger *ml = m->ml;
+    if (m->ml)
+        ml_move_ended(m->ml);
     m->ml = NULL;
-    if (!ml)
-        return;
-    ml_impl(ml)->moves--;
-    ml_poke(ml);
 }
 
 static void move_done(struct ox_seq *s, enum ox_err err)
@@ -212,7 +209,7 @@ static enum ox_err move_apply_data(struct move *m, struct ox_record *draft, bool
         ox_record_stamp(draft, r->to, move_name(m, r->to));
     ox_record_set_copies(draft, m->ledger, &m->copies);
     if (r && m->there == l.entries)
-        ox_record_unset_ledger_property(draft, m->ledger, OX_STAMP_TRUNCATED);
+        ox_record_set_ledger_property(draft, m->ledger, OX_STAMP_TRUNCATED, NULL);
     if (r && r->digest)
         ox_record_set_ledger_property(draft, m->ledger, OX_STAMP_DIGEST, r->digest);
     return OX_OK;
@@ -470,9 +467,7 @@ static ox_step drop_changed(struct ox_seq *s)
     if (m->err != OX_OK)
         return OX_FINISH(s, m->err);
     OX_CRASHPOINT(s->loop, "cleanup.after_drop");
-    struct ox_location where = {.id = m->ledger, .physical = m->drop->physical};
-    if (ox_router_find(m->factory->router, m->drop->place, &where.place) != OX_OK)
-        where.place = UINT32_MAX; // what is asked of it answers NO_PLACE
+    struct ox_location where = ml_locate(m->factory, m->drop->place, m->ledger, m->drop->physical);
     ox_seq_bind(s, &m->del.op, "mledger.drop.delete");
     ml_ledger_delete(m->factory, &m->del, where, &m->owner);
     return OX_WAIT(s, drop_deleted);

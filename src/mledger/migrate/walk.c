@@ -34,7 +34,7 @@ struct walk {
     struct ox_record *record;           // of the log that is gone through, at level WALK_CURSORS
     size_t ledger;                      // of the record, the next one; then of `compacted`
     struct ox_compacted_list compacted; // the log's compacted ledgers
-    struct ox_gaps lost; // the log's entries that were given up
+    struct ox_gaps lost;                // the log's entries that were given up
     char *log;
     struct ox_arena arena; // a cursor's node
     struct ml_prefetch ahead;
@@ -271,8 +271,8 @@ static uint64_t walk_open_bytes(const struct walk *k, int64_t id)
     struct ox_mledger *ml;
     if (ml_presence(k->factory, k->log, &ml) != ML_HERE)
         return 0;
-    size_t i = ml_list_at(ml, id);
-    return i < ml->ledger_count && ml->ledgers[i]->where.id == id ? ml->ledgers[i]->bytes : 0;
+    const struct ox_ml_ledger *l = ox_ml_ledger(ml, id);
+    return l ? l->bytes : 0;
 }
 
 static void walk_take_ledger(struct walk *k)

@@ -143,13 +143,22 @@ static size_t node_count_ranges(const Mldata__PositionInfo *p)
     return n;
 }
 
-static Mldata__NestedPositionInfo *node_position(struct ox_arena *arena, int64_t ledger, int64_t entry)
+Mldata__NestedPositionInfo *cursor_node_position(struct ox_arena *arena, int64_t ledger, int64_t entry)
 {
     Mldata__NestedPositionInfo *p = ox_arena_alloc(arena, sizeof *p);
     mldata__nested_position_info__init(p);
     p->ledger_id = ledger;
     p->entry_id = entry;
     return p;
+}
+
+Mldata__MessageRange *cursor_node_range(struct ox_arena *arena, int64_t ledger, struct ox_range range)
+{
+    Mldata__MessageRange *m = ox_arena_alloc(arena, sizeof *m);
+    mldata__message_range__init(m);
+    m->lower_endpoint = cursor_node_position(arena, ledger, range.first - 1);
+    m->upper_endpoint = cursor_node_position(arena, ledger, range.last);
+    return m;
 }
 
 // Runs of set bits as Pulsar's ranges (first - 1, last], for the node has no field for words.
@@ -163,11 +172,7 @@ static size_t node_put_runs(struct ox_arena *arena, const Mldata__LongListMap *m
             first = bit;
         if (set || first < 0)
             continue;
-        Mldata__MessageRange *range = ox_arena_alloc(arena, sizeof *range);
-        mldata__message_range__init(range);
-        range->lower_endpoint = node_position(arena, map->key, first - 1);
-        range->upper_endpoint = node_position(arena, map->key, bit - 1);
-        out[n++] = range;
+        out[n++] = cursor_node_range(arena, map->key, (struct ox_range){first, bit - 1});
         first = -1;
     }
     return n;

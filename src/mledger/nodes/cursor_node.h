@@ -2,6 +2,7 @@
 #ifndef MLEDGER_NODES_CURSOR_NODE_H
 #define MLEDGER_NODES_CURSOR_NODE_H
 
+#include "base/sets/ranges.h"
 #include "mledger/nodes/named.h"
 
 #define CURSOR_ARENA_BYTES (256u * 1024 * 1024) // a node and the largest entry, unpacked
@@ -14,6 +15,10 @@ bool cursor_key_is_internal(const char *key);
 size_t cursor_node_drop_repeats(Mldata__ManagedCursorInfo *info);
 // A property of a node, in the arena.
 Mldata__StringProperty *cursor_node_property(struct ox_arena *arena, const char *name, const char *value);
+// A position in the arena.
+Mldata__NestedPositionInfo *cursor_node_position(struct ox_arena *arena, int64_t ledger, int64_t entry);
+// first..last as Pulsar's (first - 1, last], in the arena.
+Mldata__MessageRange *cursor_node_range(struct ox_arena *arena, int64_t ledger, struct ox_range range);
 // Where the cursor ledger is (id -1: none): its stamp's place, else the bootstrap place. Errors: NO_PLACE, CORRUPT (an impossible physical id).
 enum ox_err cursor_node_location(const struct ox_ml_factory *f, const Mldata__ManagedCursorInfo *info,
                                  struct ox_location *ret) OX_CHECKED;

@@ -8,6 +8,22 @@
 
 #define NAMED_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
 
+char *ml_child_path(const char *parent, const char *name)
+{
+    struct ox_str path = {0};
+    ox_str_addf(&path, "%s/", parent);
+    ox_name_encode(&path, name);
+    return ox_str_take(&path);
+}
+
+struct ox_location ml_locate(const struct ox_ml_factory *f, const char *place, int64_t id, int64_t physical)
+{
+    struct ox_location where = {.id = id, .physical = physical};
+    if (ox_router_find(f->router, place, &where.place) != OX_OK)
+        where.place = UINT32_MAX;
+    return where;
+}
+
 enum ox_err ml_cursor_ledger_find(struct ox_arena *arena, struct ox_buf node, struct ml_cursor_ledger *ret)
 {
     Mldata__ManagedCursorInfo *info;
@@ -80,9 +96,7 @@ static bool namesake(const struct ox_ml_factory *f, const char *place, int64_t l
 {
     if (logical != id && physical != id)
         return false;
-    *ret = (struct ox_location){0, logical, physical};
-    if (place && ox_router_find(f->router, place, &ret->place) != OX_OK)
-        ret->place = UINT32_MAX;
+    *ret = place ? ml_locate(f, place, logical, physical) : (struct ox_location){0, logical, physical};
     return true;
 }
 

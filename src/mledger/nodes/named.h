@@ -7,6 +7,12 @@
 
 #define ML_COMPONENT_BUCKET "delayed-index-bucket" // custom metadata "component" of Pulsar's delayed-delivery index
 
+// The path of the node below `parent` that stands for a name, which is encoded. The caller frees it.
+char *ml_child_path(const char *parent, const char *name);
+// A location in a place that is given by name. Without a registered place of that name its index is UINT32_MAX, so that
+// whatever is asked of it answers NO_PLACE.
+struct ox_location ml_locate(const struct ox_ml_factory *f, const char *place, int64_t id, int64_t physical);
+
 // The ledger that a cursor's node names.
 struct ml_cursor_ledger {
     int64_t id;        // logical; -1: none, the position is in the node

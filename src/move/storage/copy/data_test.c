@@ -928,8 +928,8 @@ static void test_cleanup_keeps_what_has_lost_its_stamp(void **state)
     struct ox_record *record = ox_record_new();
     assert_int_equal(ox_record_decode(record, node), OX_OK);
     ox_buf_unref(&node);
-    ox_record_unset_ledger_property(record, id, OX_STAMP_PLACE);
-    ox_record_unset_ledger_property(record, id, OX_STAMP_COPIES);
+    ox_record_set_ledger_property(record, id, OX_STAMP_PLACE, NULL);
+    ox_record_set_ledger_property(record, id, OX_STAMP_COPIES, NULL);
     node = ox_record_encode(record, true, "default");
     ox_record_free(record);
     world_node_put(&r.w, "/managed-ledgers/" LOG_A, node.data, node.len);
