@@ -8,9 +8,9 @@
 #include "broker/catalog/partitions.h"
 #include "kafka/log/partition.h"
 #include "kafka/topics/properties.h"
+#include "metastore/subtree.h"
 
-#define READS_MAX 64u            // in the background, at once
-#define PAUSE_NS_PER_NAME 20000u // a long list is read less often, but at least once a second
+#define READS_MAX 64u // in the background, at once
 #define RETRY_NS OX_SEC
 
 struct entry {
@@ -19,18 +19,15 @@ struct entry {
     struct ox_map_node by_name;
     struct ox_map_node by_id; // while visible
     struct ox_link stale;
-    struct ox_meta_watch watch; // on the node of a partitioned topic
-    bool visible, watched, listed;
+    struct subtree node; // of a partitioned topic; `meta` is NULL unless it is watched
+    bool visible, listed;
 };
 
 // The children of one node: the partitioned topics, or the logs.
 struct listing {
     struct ox_kafka_catalog *catalog;
-    const char *path;
-    bool partitioned, stale, known;
-    struct ox_meta_watch watch;
-    struct ox_meta_children children;
-    struct ox_timer pause;
+    struct subtree tree;
+    bool partitioned, known;
 };
 
 struct ox_kafka_catalog {
@@ -72,28 +69,25 @@ static void entry_mark_stale(struct entry *e)
         ox_list_push_back(&e->catalog->stale, &e->stale);
 }
 
-static void entry_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+// The read itself waits in the catalog's queue, which limits how many run at once.
+static void entry_changed(struct subtree *tree, struct ox_op *op)
 {
-    struct entry *e = CONTAINER_OF(watch, struct entry, watch);
-    (void)event;
+    struct entry *e = CONTAINER_OF(tree, struct entry, node);
     entry_mark_stale(e);
     catalog_advance(e->catalog);
+    ox_op_complete(op, OX_OK);
 }
 
 // The node is read once more afterwards, since it may have changed before the watch was set.
 static void entry_watch(struct entry *e)
 {
-    if (e->watched)
+    if (e->node.meta)
         return;
-    struct ox_topic_name name;
-    ox_kafka_name_to_broker(&name, e->topic.name);
-    char *path = ox_topic_name_partitions_path(&name);
-    e->watched = true;
-    e->watch.fired = entry_fired;
-    ox_meta_watch(e->catalog->server->shard->meta, &e->watch, path);
-    entry_mark_stale(e);
-    ox_free(path);
-    ox_topic_name_fini(&name);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_kafka_name_dup_path(e->topic.name);
+    struct ox_meta *meta = e->catalog->server->shard->meta;
+    e->node = (struct subtree){.meta = meta, .path = path, .read = entry_changed, .rotate_ns = OX_FOREVER};
+    subtree_sync(&e->node, NULL, "");
 }
 
 static void entry_hide(struct entry *e)
@@ -108,8 +102,7 @@ static void entry_hide(struct entry *e)
 static void entry_free(struct entry *e)
 {
     entry_hide(e);
-    if (e->watched)
-        ox_meta_unwatch(&e->watch);
+    subtree_close(&e->node, NULL);
     if (ox_link_linked(&e->stale))
         ox_list_remove(&e->catalog->stale, &e->stale);
     ox_map_remove(&e->catalog->by_name, &e->by_name);
@@ -162,7 +155,6 @@ struct reading {
     struct ox_kafka_catalog *catalog;
     struct ox_op *op; // NULL in the background
     char *name;
-    struct ox_topic_name stored;
     struct ox_meta_get node, log;
 };
 
@@ -192,7 +184,7 @@ static ox_step reading_node(struct ox_seq *s)
     struct reading *g = CONTAINER_OF(s, struct reading, seq);
     if (s->err && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
-    char *path = ox_topic_name_partitions_path(&g->stored);
+    char *path = ox_kafka_name_dup_path(g->name);
     ox_seq_bind(s, &g->node.op, "kafka.catalog.node");
     ox_meta_get(g->catalog->server->shard->meta, &g->node, path);
     ox_free(path);
@@ -204,8 +196,10 @@ static ox_step reading_log(struct ox_seq *s)
     struct reading *g = CONTAINER_OF(s, struct reading, seq);
     if (ox_kafka_name_check(g->name))
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
-    ox_kafka_name_to_broker(&g->stored, g->name);
-    char *log = ox_topic_name_storage(&g->stored), *path = ox_asprintf("/managed-ledgers/%s", log);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name stored;
+    ox_kafka_name_to_broker(&stored, g->name);
+    char *log = ox_topic_name_storage(&stored), *path = ox_asprintf("/managed-ledgers/%s", log);
     ox_seq_bind(s, &g->log.op, "kafka.catalog.log");
     ox_meta_get(g->catalog->server->shard->meta, &g->log, path);
     ox_free(path);
@@ -229,7 +223,6 @@ static void reading_done(struct ox_seq *s, enum ox_err err)
     c->reads -= !g->op;
     ox_buf_unref(&g->node.value);
     ox_buf_unref(&g->log.value);
-    ox_topic_name_fini(&g->stored);
     ox_free(g->name);
     ox_free(g);
     catalog_advance(c);
@@ -256,13 +249,14 @@ static void listing_note(struct listing *l, const char *node)
     e->listed = true;
     if (l->partitioned)
         entry_watch(e);
-    else if (!e->visible && (l->known || e->watched || entry_show_plain(e) != OX_OK))
+    else if (!e->visible && (l->known || e->node.meta || entry_show_plain(e) != OX_OK))
         entry_mark_stale(e); // only the first listing is trusted, which spares a read for each plain topic
     ox_free(name);
 }
 
-static void listing_apply(struct listing *l, char *const *nodes, size_t count)
+static void listing_apply(struct subtree *tree, char *const *nodes, size_t count)
 {
+    struct listing *l = CONTAINER_OF(tree, struct listing, tree);
     for (size_t i = 0; i < count; i++)
         listing_note(l, nodes[i]);
     OX_MAP_EACH(&l->catalog->by_name, node) {
@@ -274,53 +268,25 @@ static void listing_apply(struct listing *l, char *const *nodes, size_t count)
     l->known = true;
 }
 
-static void listing_done(struct ox_op *op)
+static void listing_done(struct subtree *tree, enum ox_err err)
 {
-    struct listing *l = CONTAINER_OF(op, struct listing, children.op);
-    struct ox_kafka *k = l->catalog->server;
-    size_t count = op->err ? 0 : l->children.count;
-    if (op->err && op->err != OX_E_NOT_FOUND) {
-        ox_warn(k->shard->log, "kafka.catalog.failed", "path=%s error=%s", l->path, ox_err_name(op->err));
-        l->stale = true;
-        ox_timer_start(&l->pause, RETRY_NS);
-    } else {
-        listing_apply(l, l->children.names, count);
-        ox_timer_start(&l->pause, OX_MIN(count * PAUSE_NS_PER_NAME, OX_SEC));
-    }
-    if (!op->err)
-        ox_meta_names_free(l->children.names, count);
-    catalog_advance(l->catalog);
-    ox_kafka_release(k);
-}
-
-static void listing_advance(struct ox_timer *pause)
-{
-    struct listing *l = CONTAINER_OF(pause, struct listing, pause);
-    struct ox_kafka *k = l->catalog->server;
-    if (!l->stale || k->stopping || ox_timer_started(pause) || ox_op_pending(&l->children.op))
-        return;
-    l->stale = false;
-    ox_kafka_hold(k);
-    ox_op_init(&l->children.op, pause->loop, listing_done, "kafka.catalog.list");
-    ox_meta_children(k->shard->meta, &l->children, l->path);
-}
-
-static void listing_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
-{
-    struct listing *l = CONTAINER_OF(watch, struct listing, watch);
-    (void)event;
-    l->stale = true;
-    listing_advance(&l->pause);
+    struct ox_kafka_catalog *c = CONTAINER_OF(tree, struct listing, tree)->catalog;
+    if (err && err != OX_E_NOT_FOUND)
+        ox_warn(c->server->shard->log, "kafka.catalog.failed", "path=%s error=%s", tree->path, ox_err_name(err));
+    catalog_advance(c);
 }
 
 static void listing_start(struct ox_kafka_catalog *c, bool partitioned, const char *path)
 {
     struct listing *l = &c->listings[partitioned];
-    *l = (struct listing){.catalog = c, .path = path, .partitioned = partitioned, .stale = true};
-    l->watch.fired = listing_fired;
-    ox_timer_init(&l->pause, c->server->shard->loop, listing_advance);
-    ox_meta_watch(c->server->shard->meta, &l->watch, path);
-    listing_advance(&l->pause);
+    *l = (struct listing){.catalog = c, .partitioned = partitioned};
+    l->tree = (struct subtree){.meta = c->server->shard->meta,
+                               .path = path,
+                               .listed = listing_apply,
+                               .read_done = listing_done,
+                               .retry_ns = RETRY_NS,
+                               .rotate_ns = OX_FOREVER};
+    subtree_sync(&l->tree, NULL, "");
 }
 
 // ---- the catalog
@@ -338,7 +304,7 @@ static void catalog_advance(struct ox_kafka_catalog *c)
 {
     if (c->server->stopping || ox_timer_started(&c->retry))
         return;
-    if (ox_map_count(&c->by_id))
+    if (ox_map_count(&c->by_id) || !ox_list_empty(&c->waiters))
         catalog_list(c);
     while (c->reads < READS_MAX && !ox_list_empty(&c->stale))
         reading_start(c, NULL, CONTAINER_OF(ox_list_pop_front(&c->stale), struct entry, stale)->topic.name);
@@ -379,7 +345,10 @@ static bool catalog_ready(struct ox_kafka *k)
 
 static void catalog_stop(struct ox_kafka *k)
 {
-    ox_op_finish_all(&k->catalog->waiters, OX_E_SHUTDOWN);
+    struct ox_kafka_catalog *c = k->catalog;
+    ox_op_finish_all(&c->waiters, OX_E_SHUTDOWN);
+    for (size_t i = 0; i < OX_COUNT(c->listings); i++)
+        subtree_close(&c->listings[i].tree, NULL);
 }
 
 static void catalog_fini(struct ox_kafka *k)
@@ -387,10 +356,6 @@ static void catalog_fini(struct ox_kafka *k)
     struct ox_kafka_catalog *c = k->catalog;
     OX_MAP_EACH(&c->by_name, node)
         entry_free(CONTAINER_OF(node, struct entry, by_name));
-    for (size_t i = 0; i < OX_COUNT(c->listings); i++) {
-        ox_meta_unwatch(&c->listings[i].watch);
-        ox_timer_stop(&c->listings[i].pause);
-    }
     ox_timer_stop(&c->retry);
     ox_free(c);
 }
@@ -449,8 +414,8 @@ void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_to
 
 struct ox_list *ox_kafka_catalog_waiters(struct ox_kafka *k)
 {
-    OX_ASSERT(k->serving);
-    return catalog_ready(k) ? NULL : &k->catalog->waiters;
+    OX_ASSERT(!k->stopping);
+    return k->serving && catalog_ready(k) ? NULL : &k->catalog->waiters;
 }
 
 uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k)

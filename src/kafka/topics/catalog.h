@@ -35,7 +35,7 @@ bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition);
 // The broker's name of a partition. Free it with ox_topic_name_fini.
 void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_topic *topic, int32_t partition);
 // NULL if the catalog has been read. Otherwise it starts reading and returns a list for OX_PARK, which is woken with OK
-// when the catalog has been read, or with SHUTDOWN. The server must be serving.
+// when the catalog has been read, or with SHUTDOWN. Call it between ox_kafka_listen and ox_kafka_stop.
 struct ox_list *ox_kafka_catalog_waiters(struct ox_kafka *k);
 // A number that rises whenever a topic appears, changes or goes. It is 0 until the catalog has been read.
 uint64_t ox_kafka_catalog_generation(const struct ox_kafka *k);

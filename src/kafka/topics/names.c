@@ -57,6 +57,14 @@ void ox_kafka_name_to_broker(struct ox_topic_name *ret, const char *name)
     name_parse(ret, name, name_needs_escape(name) ? ESCAPE : "");
 }
 
+char *ox_kafka_name_dup_path(const char *name)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name stored;
+    ox_kafka_name_to_broker(&stored, name);
+    return ox_topic_name_partitions_path(&stored);
+}
+
 void ox_kafka_name_format(char *ret, size_t size, const char *name)
 {
     snprintf(ret, size, "persistent://" OX_KAFKA_NAMESPACE "/%s%s", name, name_needs_escape(name) ? ESCAPE : "");

@@ -19,6 +19,8 @@ const char *ox_kafka_name_check(const char *name);
 bool ox_kafka_name_is_internal(const char *name);
 // The broker's name for a valid Kafka name. Free it with ox_topic_name_fini.
 void ox_kafka_name_to_broker(struct ox_topic_name *ret, const char *name);
+// The path of the node of the partitioned topic with a valid Kafka name, to be given to ox_free.
+char *ox_kafka_name_dup_path(const char *name);
 // Writes just the full name, usually without an allocation.
 void ox_kafka_name_format(char *ret, size_t size, const char *name);
 // The Kafka name for the name of a metadata node, to be given to ox_free; NULL if it has none, as for a partition.
