@@ -1,12 +1,10 @@
 // store.c - follows and changes the metadata nodes of ACLs and SCRAM credentials.
 #include "kafka/acl/store.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
-#include "metastore/settle.h"
 #include "wire/sasl/scram.h"
 
 #define ACCESS_PATH "/oxbow/kafka-access"
@@ -114,8 +112,6 @@ void ox_access_close(struct ox_access *a, struct ox_op *op)
 
 // ---- changes
 
-static ox_step edit_read(struct ox_seq *s);
-
 static struct ox_access_edit *edit_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ox_access_edit, seq);
@@ -126,59 +122,45 @@ static ox_step edit_finish(struct ox_seq *s)
     return OX_FINISH(s, s->err);
 }
 
-static ox_step edit_next(struct ox_seq *s)
+static enum ox_err edit_change(struct ox_meta_update *u)
 {
-    struct ox_access_edit *e = edit_of(s);
-    if (++e->node < OX_ACCESS_NODES)
-        return OX_GOTO(s, edit_read);
-    ox_seq_bind(s, &e->get.op, "kafka.access.sync");
-    subtree_sync(&e->access->tree, &e->get.op, "");
-    return OX_WAIT(s, edit_finish);
-}
-
-static ox_step edit_written(struct ox_seq *s)
-{
-    struct ox_access_edit *e = edit_of(s);
-    if (s->err == OX_E_BAD_VERSION && ++e->conflicts < CONFLICTS_MAX)
-        return OX_GOTO(s, edit_read);
-    if (s->err)
-        return OX_FINISH(s, s->err);
-    ox_free(e->put.path);
-    return OX_GOTO(s, edit_next);
-}
-
-static ox_step edit_write(struct ox_seq *s)
-{
-    struct ox_access_edit *e = edit_of(s);
-    bool exists = s->err == OX_OK;
-    if (!exists && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    OX_CLEANUP(ox_buf_unref)
-    struct ox_buf before = exists ? e->get.value : ox_buf_empty();
+    struct ox_access_edit *e = CONTAINER_OF(u, struct ox_access_edit, update);
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf after = {0};
     struct oxk_access_record record = {0};
-    if (exists && !record_decode(e->arena, before, &record))
-        return OX_FINISH(s, OX_E_CORRUPT);
+    if (u->exists && !record_decode(e->arena, u->value, &record))
+        return OX_E_CORRUPT;
     e->change(e, &record);
     ox_acls_sort(&record);
     if (ox_kafka_encode(&oxk_access_record_type, 0, &record, &after) || after.len > OX_META_PORTABLE_BYTES_MAX)
-        return OX_FINISH(s, OX_E_TOO_BIG);
-    if (exists ? ox_buf_equal(before, after) : !record.n_acls && !record.n_credentials)
-        return OX_GOTO(s, edit_next);
-    e->put = (struct ox_meta_put){0};
-    ox_seq_bind(s, &e->put.op, "kafka.access.write");
-    ox_meta_put_settled(e->access->tree.meta, &e->put, e->path, after, exists ? e->get.stat.version : OX_META_ABSENT, 0);
-    return OX_WAIT(s, edit_written);
+        return OX_E_TOO_BIG;
+    bool unchanged = u->exists ? ox_buf_equal(u->value, after) : !record.n_acls && !record.n_credentials;
+    return unchanged ? OX_OK : ox_meta_update_put(u, ox_buf_ref(after));
 }
 
-static ox_step edit_read(struct ox_seq *s)
+static ox_step edit_next(struct ox_seq *s);
+
+static ox_step edit_update(struct ox_seq *s)
 {
     struct ox_access_edit *e = edit_of(s);
-    snprintf(e->path, sizeof e->path, ACCESS_PATH "/%u", e->node);
-    ox_seq_bind(s, &e->get.op, "kafka.access.read");
-    ox_meta_get(e->access->tree.meta, &e->get, e->path);
-    return OX_WAIT(s, edit_write);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(ACCESS_PATH "/%u", e->node);
+    e->update.attempts_max = CONFLICTS_MAX;
+    ox_seq_bind(s, &e->update.op, "kafka.access.update");
+    ox_meta_update(e->access->tree.meta, &e->update, path, edit_change);
+    return OX_WAIT(s, edit_next);
+}
+
+static ox_step edit_next(struct ox_seq *s)
+{
+    struct ox_access_edit *e = edit_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (++e->node < OX_ACCESS_NODES)
+        return OX_GOTO(s, edit_update);
+    ox_seq_bind(s, &e->update.op, "kafka.access.sync");
+    subtree_sync(&e->access->tree, &e->update.op, "");
+    return OX_WAIT(s, edit_finish);
 }
 
 static void edit_done(struct ox_seq *s, enum ox_err err)
@@ -188,7 +170,7 @@ static void edit_done(struct ox_seq *s, enum ox_err err)
     if (ox_list_empty(edits))
         return;
     struct ox_access_edit *next = CONTAINER_OF(ox_list_first(edits), struct ox_access_edit, op.link);
-    ox_seq_start(&next->seq, s->loop, s->name, edit_read, edit_done);
+    ox_seq_start(&next->seq, s->loop, s->name, edit_update, edit_done);
 }
 
 void ox_access_edit(struct ox_access *a, struct ox_access_edit *e)
@@ -196,7 +178,7 @@ void ox_access_edit(struct ox_access *a, struct ox_access_edit *e)
     ox_op_begin(&e->op);
     e->access = a;
     if (ox_list_empty(&a->edits))
-        ox_seq_start(&e->seq, e->op.loop, "kafka.access.edit", edit_read, edit_done);
+        ox_seq_start(&e->seq, e->op.loop, "kafka.access.edit", edit_update, edit_done);
     ox_list_push_back(&a->edits, &e->op.link);
 }
 

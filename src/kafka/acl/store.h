@@ -10,6 +10,7 @@
 #include "io/seq.h"
 #include "kafka/acl/acl.h"
 #include "metastore/subtree.h"
+#include "metastore/update.h"
 
 #define OX_ACCESS_NODES 16u
 
@@ -57,10 +58,7 @@ struct ox_access_edit {
     // private
     struct ox_access *access;
     struct ox_seq seq;
-    struct ox_meta_get get;
-    struct ox_meta_put put;
-    char path[32];
-    unsigned conflicts;
+    struct ox_meta_update update;
 };
 // Starts a change in zeroed memory with its inputs set. One broker's changes run one after another.
 void ox_access_edit(struct ox_access *a, struct ox_access_edit *e);

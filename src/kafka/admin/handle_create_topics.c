@@ -44,9 +44,7 @@ struct creation {
     const char *too_many; // why the whole request is refused, or NULL
     const struct oxk_create_topics_request_topic *topic;
     struct ox_kafka_topic_create create;
-    const char *claim_path;
-    struct ox_meta_get claim;
-    struct ox_meta_put put;
+    struct ox_meta_update claim;
 };
 
 static const char *creation_check_assignments(struct ox_kafka_request *r, const struct oxk_create_topics_request_topic *t)
@@ -134,45 +132,30 @@ static ox_step creation_write(struct ox_seq *s)
     return OX_WAIT(s, creation_finish);
 }
 
-static ox_step creation_read_claim(struct ox_seq *s);
+static enum ox_err creation_claim_node(struct ox_meta_update *u)
+{
+    struct creation *c = CONTAINER_OF(u, struct creation, claim);
+    const struct oxk_create_topics_request *request = c->job.each.r->body;
+    struct ox_buf name = ox_buf_static(c->topic->name, strlen(c->topic->name));
+    if ((u->exists && !ox_buf_equal(u->value, name)) || ox_kafka_topic_find_id(c->job.each.r->server, c->create.id)) {
+        c->job.refusal = (struct verdict){OX_KAFKA_TOPIC_ALREADY_EXISTS, "The topic id belongs to another topic."};
+        return OX_E_INVALID;
+    }
+    return u->exists || request->validate_only ? OX_OK : ox_meta_update_put(u, ox_buf_copy(name.data, name.len));
+}
 
 static ox_step creation_claimed(struct ox_seq *s)
 {
-    struct creation *c = ox_kafka_each_state(s);
-    if (s->err)
-        return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, creation_read_claim) : OX_FINISH(s, s->err);
-    ox_free(c->put.path);
-    return OX_GOTO(s, creation_write);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, creation_write);
 }
 
 static ox_step creation_claim(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
-    const struct oxk_create_topics_request *request = c->job.each.r->body;
-    struct ox_kafka *k = c->job.each.r->server;
-    size_t len = strlen(c->topic->name);
-    if (s->err && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    bool taken = !s->err && (c->claim.value.len != len || memcmp(c->claim.value.data, c->topic->name, len) != 0);
-    ox_buf_unref(&c->claim.value);
-    if (taken || ox_kafka_topic_find_id(k, c->create.id))
-        return kafka_admin_refuse(&c->job, OX_KAFKA_TOPIC_ALREADY_EXISTS, "The topic id belongs to another topic.");
-    if (!s->err || request->validate_only)
-        return OX_GOTO(s, creation_write);
-    struct ox_buf name = ox_buf_copy(c->topic->name, len);
-    ox_seq_bind(s, &c->put.op, "kafka.topic.claim");
-    ox_meta_put(k->shard->meta, &c->put, c->claim_path, name, OX_META_ABSENT, 0);
-    ox_buf_unref(&name);
+    const char *path = ox_kafka_printf(c->job.each.r, ID_CLAIMS_PATH "%s", ox_kafka_uuid_format(c->create.id).text);
+    ox_seq_bind(s, &c->claim.op, "kafka.topic.claim");
+    ox_meta_update(c->job.each.r->server->shard->meta, &c->claim, path, creation_claim_node);
     return OX_WAIT(s, creation_claimed);
-}
-
-static ox_step creation_read_claim(struct ox_seq *s)
-{
-    struct creation *c = ox_kafka_each_state(s);
-    c->claim_path = ox_kafka_printf(c->job.each.r, ID_CLAIMS_PATH "%s", ox_kafka_uuid_format(c->create.id).text);
-    ox_seq_bind(s, &c->claim.op, "kafka.topic.read_claim");
-    ox_meta_get(c->job.each.r->server->shard->meta, &c->claim, c->claim_path);
-    return OX_WAIT(s, creation_claim);
 }
 
 static ox_step creation_check(struct ox_seq *s)
@@ -187,7 +170,7 @@ static ox_step creation_check(struct ox_seq *s)
     c->job.refusal = creation_prepare(c);
     if (c->job.refusal.code)
         return OX_FINISH(s, OX_OK);
-    return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_read_claim);
+    return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_claim);
 }
 
 static ox_step creation_begin(struct ox_seq *s)

@@ -6,7 +6,6 @@
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 #include "kafka/topics/properties.h"
-#include "metastore/settle.h"
 
 // The protocol has no warnings, so the log says which of the stored configs do nothing.
 static void change_report_unenforced(struct ox_kafka *k, const char *name)
@@ -121,8 +120,6 @@ void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c)
 
 // ---- configuring
 
-static ox_step configure_read(struct ox_seq *s);
-
 static struct ox_kafka_topic_configure *configure_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ox_kafka_topic_configure, seq);
@@ -140,61 +137,45 @@ static ox_step configure_refresh(struct ox_seq *s)
 {
     struct ox_kafka_topic_configure *c = configure_of(s);
     if (s->err)
-        return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, configure_read) : OX_FINISH(s, s->err);
-    ox_free(c->put.path);
+        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &c->step, "kafka.topic.read");
     ox_kafka_topic_read(c->server, &c->step, c->name);
     return OX_WAIT(s, configure_report);
 }
 
-static enum ox_err configure_edit(struct ox_kafka_topic_configure *c, struct ox_buf *ret_node)
+static enum ox_err configure_edit(struct ox_meta_update *u)
 {
+    struct ox_kafka_topic_configure *c = CONTAINER_OF(u, struct ox_kafka_topic_configure, update);
     c->topic = (struct ox_kafka_topic){0};
-    enum ox_err err = kafka_properties_decode(c->get.value, &c->topic);
+    enum ox_err err = u->exists ? kafka_properties_decode(u->value, &c->topic) : OX_E_TOPIC_NOT_FOUND;
     if (!err)
         err = !c->topic.native ? OX_E_UNSUPPORTED : c->edit(c, &c->topic.configs) ? OX_OK : OX_E_CANCELED;
     if (!err)
-        *ret_node = kafka_properties_encode(c->get.value, &c->topic);
+        err = ox_meta_update_put(u, kafka_properties_encode(u->value, &c->topic));
     ox_kv_fini(&c->topic.configs);
     ox_kv_fini(&c->topic.inherited);
-    ox_buf_unref(&c->get.value);
-    return err;
+    return err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err;
 }
 
-static ox_step configure_write(struct ox_seq *s)
+static ox_step configure_update(struct ox_seq *s)
 {
     struct ox_kafka_topic_configure *c = configure_of(s);
-    struct ox_buf node = {0};
-    enum ox_err err = s->err ? s->err : configure_edit(c, &node);
-    if (err)
-        return OX_FINISH(s, err == OX_E_NOT_FOUND || err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err);
-    ox_seq_bind(s, &c->put.op, "kafka.configs.write");
-    ox_meta_put_settled(c->server->shard->meta, &c->put, c->path, node, c->get.stat.version, 0);
-    ox_buf_unref(&node);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_kafka_name_dup_path(c->name);
+    c->update = (struct ox_meta_update){0};
+    ox_seq_bind(s, &c->update.op, "kafka.configs.update");
+    ox_meta_update(c->server->shard->meta, &c->update, path, configure_edit);
     return OX_WAIT(s, configure_refresh);
-}
-
-static ox_step configure_read(struct ox_seq *s)
-{
-    struct ox_kafka_topic_configure *c = configure_of(s);
-    ox_seq_bind(s, &c->get.op, "kafka.configs.read");
-    ox_meta_get(c->server->shard->meta, &c->get, c->path);
-    return OX_WAIT(s, configure_write);
 }
 
 static void configure_done(struct ox_seq *s, enum ox_err err)
 {
-    ox_free(configure_of(s)->path);
     ox_op_finish(&configure_of(s)->op, err);
 }
 
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c)
 {
-    struct ox_topic_name name;
     ox_op_begin(&c->op);
-    ox_kafka_name_to_broker(&name, c->name);
     c->server = k;
-    c->path = ox_topic_name_partitions_path(&name);
-    ox_topic_name_fini(&name);
-    ox_seq_start(&c->seq, k->shard->loop, "kafka.topic.configure", configure_read, configure_done);
+    ox_seq_start(&c->seq, k->shard->loop, "kafka.topic.configure", configure_update, configure_done);
 }

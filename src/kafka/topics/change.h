@@ -4,6 +4,7 @@
 
 #include "broker/catalog/partitions.h"
 #include "kafka/topics/catalog.h"
+#include "metastore/update.h"
 
 // Creates a Kafka topic. Its partition count, id and configs are stored in one write.
 // Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), CONFLICT (another topic has the id), those
@@ -36,12 +37,10 @@ struct ox_kafka_topic_configure {
     bool (*edit)(struct ox_kafka_topic_configure *c, struct ox_kv *configs);
     struct ox_kafka_topic topic; // for `edit`, which may also change `mirror` and `inherited`; it has no name
 
-    struct ox_kafka *server; // private
-    struct ox_seq seq;       // private
-    struct ox_op step;       // private
-    struct ox_meta_get get;  // private
-    struct ox_meta_put put;  // private
-    char *path;              // private
+    struct ox_kafka *server;      // private
+    struct ox_seq seq;            // private
+    struct ox_op step;            // private
+    struct ox_meta_update update; // private
 };
 // Starts the operation.
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c);
