@@ -168,10 +168,8 @@ static enum ox_kafka_error wanted_error(const struct wanted *wanted)
 // Any broker serves what Kafka's controller does. All brokers name the same one, that with the lowest id.
 static void metadata_add_cluster(struct ox_kafka_request *r, struct oxk_metadata_response *response)
 {
-    struct ox_broker_info broker;
-    for (size_t i = 0; ox_owners_broker_at(&r->server->shard->owners, i, &broker); i++) {
-        broker.kafka_address = ox_broker_address(broker.kafka_address, broker.tls.kafka_address, r->secure);
-        struct ox_kafka_node node = ox_kafka_node_of(&broker);
+    struct ox_kafka_node node;
+    for (size_t i = 0; ox_kafka_node_at(r->server, i, r->secure, &node); i++) {
         if (node.id < 0)
             continue;
         *OX_KAFKA_APPEND(&r->arena, response, brokers) =

@@ -49,6 +49,7 @@ static void table_snapshot(struct ox_state_log *log)
 static void table_stop(struct ox_state_log *log)
 {
     table_each_group(log->state, membership_stop);
+    ox_kafka_coordinator_wake(CONTAINER_OF(log->logs, struct ox_kafka_coordinator, logs));
 }
 
 static void table_fini(struct ox_state_log *log)
@@ -106,8 +107,12 @@ static void groups_init(struct ox_kafka *k)
 
 static void groups_start(struct ox_kafka *k)
 {
-    ox_kafka_coordinator_start(&k->groups->coordinator);
     ox_timer_start(&k->groups->upkeep, UPKEEP_NS);
+}
+
+static void groups_changed(struct ox_kafka *k)
+{
+    ox_kafka_coordinator_wake(&k->groups->coordinator);
 }
 
 static void groups_stop(struct ox_kafka *k)
@@ -145,6 +150,7 @@ const struct ox_kafka_service ox_kafka_groups_service = {
     .feature_level = 1,
     .init = groups_init,
     .start = groups_start,
+    .changed = groups_changed,
     .stop = groups_stop,
     .fini = groups_fini,
 };

@@ -73,12 +73,34 @@ enum ox_err ox_kafka_listen(struct ox_kafka *k)
     return OX_OK;
 }
 
+void ox_kafka_notify(struct ox_kafka *k)
+{
+    for (size_t i = 0; k->serving && k->services[i]; i++)
+        if (k->services[i]->changed)
+            k->services[i]->changed(k);
+}
+
+static ox_step follower_notify(struct ox_seq *s)
+{
+    struct ox_kafka *k = CONTAINER_OF(s, struct ox_kafka, follower);
+    ox_kafka_notify(k);
+    return k->stopping ? OX_FINISH(s, OX_OK) : OX_PARK(s, &k->shard->owners.waiters, OX_FOREVER, follower_notify);
+}
+
+static void follower_done(struct ox_seq *s, enum ox_err err)
+{
+    (void)err;
+    ox_kafka_release(CONTAINER_OF(s, struct ox_kafka, follower));
+}
+
 void ox_kafka_serve(struct ox_kafka *k)
 {
     k->serving = true;
     for (size_t i = 0; k->services[i]; i++)
         if (k->services[i]->start)
             k->services[i]->start(k);
+    ox_kafka_hold(k);
+    ox_seq_start(&k->follower, k->shard->loop, "kafka.owners", follower_notify, follower_done);
     ox_kafka_wake(k);
 }
 
@@ -104,6 +126,7 @@ void ox_kafka_stop(struct ox_kafka *k)
 {
     k->serving = false;
     k->stopping = true;
+    ox_seq_wake(&k->follower, OX_E_SHUTDOWN);
     ox_net_unlisten(k->listener);
     k->listener = NULL;
     OX_LIST_EACH(&k->sessions, link)

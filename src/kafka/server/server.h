@@ -55,8 +55,10 @@ struct ox_kafka_service {
     void (*init)(struct ox_kafka *k);  // before the shard starts; no I/O
     void (*start)(struct ox_kafka *k); // the shard runs
     bool (*ready)(struct ox_kafka *k); // false holds back all requests until the service calls ox_kafka_wake
-    void (*stop)(struct ox_kafka *k);  // before the shard stops, even without `start`: stop timers, begin nothing new
-    void (*fini)(struct ox_kafka *k);  // topics are closed, requests are answered and holds are released
+    // The server has begun to serve, an internal topic has appeared, or brokers or bundle owners may have changed.
+    void (*changed)(struct ox_kafka *k);
+    void (*stop)(struct ox_kafka *k); // before the shard stops, even without `start`: stop timers, begin nothing new
+    void (*fini)(struct ox_kafka *k); // topics are closed, requests are answered and holds are released
 };
 
 // Zero it and set the public members. Then: listen, (shard starts), serve, stop, (shard stops), close, fini.
@@ -91,6 +93,7 @@ struct ox_kafka {
     uint64_t buffered_bytes;  // received for requests that have not started
     uint64_t pipelined_bytes; // of running pipelined requests
     uint64_t waiting_bytes;   // of the other large requests that may wait
+    struct ox_seq follower;   // of the brokers and bundle owners
     size_t holds;
     struct ox_op *close_op;
     struct ox_metric connections, bad_requests;
@@ -116,6 +119,8 @@ void ox_kafka_hold(struct ox_kafka *k);
 void ox_kafka_release(struct ox_kafka *k);
 // Lets connections that wait for a service or for memory try again.
 void ox_kafka_wake(struct ox_kafka *k);
+// Calls `changed` of every service, if the server is serving.
+void ox_kafka_notify(struct ox_kafka *k);
 // Closes the connection from this address (ox_kafka_request.peer). Returns false if it is gone or has a request.
 bool ox_kafka_close_idle(struct ox_kafka *k, const char *peer);
 

@@ -9,10 +9,8 @@
 static void coordinator_load(struct ox_timer *timer)
 {
     struct ox_kafka_coordinator *c = CONTAINER_OF(timer, struct ox_kafka_coordinator, loader);
-    if (ox_kafka_topic_find(c->server, c->logs.base.local))
-        ox_state_logs_load(&c->logs);
-    if (!timer->loop->dead)
-        ox_timer_start(timer, LOADER_NS);
+    if (ox_kafka_topic_find(c->server, c->logs.base.local) && !ox_state_logs_load(&c->logs))
+        ox_kafka_coordinator_wake(c);
 }
 
 void ox_kafka_coordinator_init(struct ox_kafka_coordinator *c, struct ox_kafka *k, const struct ox_state_machine *machine)
@@ -22,9 +20,10 @@ void ox_kafka_coordinator_init(struct ox_kafka_coordinator *c, struct ox_kafka *
     ox_timer_init(&c->loader, k->shard->loop, coordinator_load);
 }
 
-void ox_kafka_coordinator_start(struct ox_kafka_coordinator *c)
+void ox_kafka_coordinator_wake(struct ox_kafka_coordinator *c)
 {
-    ox_timer_start(&c->loader, LOADER_NS);
+    if (c->server->serving && !c->loader.loop->dead && !ox_timer_started(&c->loader))
+        ox_timer_start(&c->loader, LOADER_NS);
 }
 
 void ox_kafka_coordinator_stop(struct ox_kafka_coordinator *c)

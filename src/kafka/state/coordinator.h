@@ -14,8 +14,8 @@ struct ox_kafka_coordinator {
 
 // For the service's `init`. The machine's topic is in OX_KAFKA_NAMESPACE.
 void ox_kafka_coordinator_init(struct ox_kafka_coordinator *c, struct ox_kafka *k, const struct ox_state_machine *machine);
-// For `start`. From now on, the partitions of this broker are loaded within a second, even without a request.
-void ox_kafka_coordinator_start(struct ox_kafka_coordinator *c);
+// For `changed`, and for the machine's `stop`. This broker's partitions are loaded in a second, even without a request.
+void ox_kafka_coordinator_wake(struct ox_kafka_coordinator *c);
 // For `stop`.
 void ox_kafka_coordinator_stop(struct ox_kafka_coordinator *c);
 // For `fini`.

@@ -3,41 +3,29 @@
 
 #include <string.h>
 
-#define SCAN_NS OX_SEC
-
 struct listener {
     struct ox_link link;
     struct ox_kafka_node node;
     bool secure;
-    uint64_t seen_ns;
+    uint64_t until_ns; // when it is forgotten; OX_FOREVER while it is live
 };
 
 struct ox_kafka_departed {
-    struct ox_kafka *server;
     struct ox_list listeners; // no two of the same kind share a node id or an address
-    struct ox_timer scan;
 };
-
-static struct ox_kafka_node listener_node(struct ox_broker_info broker, bool secure)
-{
-    broker.kafka_address = ox_broker_address(broker.kafka_address, broker.tls.kafka_address, secure);
-    return ox_kafka_node_of(&broker);
-}
 
 static bool listener_overlaps(const struct listener *l, const struct ox_kafka_node *node)
 {
     return l->node.id == node->id || (l->node.port == node->port && strcmp(l->node.host, node->host) == 0);
 }
 
-// Asks the owner lookup, because the last scan may be a second old.
+// Asks the owner lookup, because it announces a change only in a later loop iteration.
 static bool listener_is_taken(const struct ox_kafka *k, const struct listener *l)
 {
-    struct ox_broker_info broker;
-    for (size_t i = 0; ox_owners_broker_at(&k->shard->owners, i, &broker); i++) {
-        struct ox_kafka_node node = listener_node(broker, l->secure);
+    struct ox_kafka_node node;
+    for (size_t i = 0; ox_kafka_node_at(k, i, l->secure, &node); i++)
         if (listener_overlaps(l, &node))
             return true;
-    }
     return false;
 }
 
@@ -57,32 +45,32 @@ static void departed_note(struct ox_kafka_departed *d, struct ox_kafka_node node
             departed_forget(d, old);
     }
     struct listener *l = ox_malloc(sizeof *l);
-    *l = (struct listener){.node = node, .secure = secure, .seen_ns = ox_now_ns(d->scan.loop)};
+    *l = (struct listener){.node = node, .secure = secure, .until_ns = OX_FOREVER};
     ox_list_push_back(&d->listeners, &l->link);
 }
 
-static void departed_scan(struct ox_timer *timer)
+// Every listener counts as departed, until the live ones replace their entries.
+static void departed_scan(struct ox_kafka *k)
 {
-    struct ox_kafka_departed *d = CONTAINER_OF(timer, struct ox_kafka_departed, scan);
-    struct ox_broker_info broker;
-    for (size_t i = 0; ox_owners_broker_at(&d->server->shard->owners, i, &broker); i++) {
-        departed_note(d, listener_node(broker, false), false);
-        departed_note(d, listener_node(broker, true), true);
-    }
-    OX_LIST_EACH(&d->listeners, link) {
+    uint64_t now_ns = ox_now_ns(k->shard->loop);
+    OX_LIST_EACH(&k->departed->listeners, link) {
         struct listener *l = CONTAINER_OF(link, struct listener, link);
-        if (ox_now_ns(timer->loop) - l->seen_ns > OX_KAFKA_DEPARTED_NS)
-            departed_forget(d, l);
+        l->until_ns = OX_MIN(l->until_ns, now_ns + OX_KAFKA_DEPARTED_NS);
+        if (l->until_ns < now_ns)
+            departed_forget(k->departed, l);
     }
-    if (ox_owners_clustered(&d->server->shard->owners) && !timer->loop->dead)
-        ox_timer_start(timer, SCAN_NS);
+    struct ox_kafka_node node;
+    for (int secure = 0; secure < 2; secure++)
+        for (size_t i = 0; ox_kafka_node_at(k, i, secure, &node); i++)
+            departed_note(k->departed, node, secure);
 }
 
 bool ox_kafka_departed_at(const struct ox_kafka *k, size_t index, bool secure, struct ox_kafka_node *ret)
 {
+    uint64_t now_ns = ox_now_ns(k->shard->loop);
     OX_LIST_EACH(&k->departed->listeners, link) {
         const struct listener *l = CONTAINER_OF(link, struct listener, link);
-        if (l->secure == secure && !listener_is_taken(k, l) && index-- == 0) {
+        if (l->secure == secure && now_ns <= l->until_ns && !listener_is_taken(k, l) && index-- == 0) {
             *ret = l->node;
             return true;
         }
@@ -92,20 +80,8 @@ bool ox_kafka_departed_at(const struct ox_kafka *k, size_t index, bool secure, s
 
 static void service_init(struct ox_kafka *k)
 {
-    struct ox_kafka_departed *d = k->departed = ox_malloc(sizeof *d);
-    d->server = k;
-    ox_list_init(&d->listeners);
-    ox_timer_init(&d->scan, k->shard->loop, departed_scan);
-}
-
-static void service_start(struct ox_kafka *k)
-{
-    departed_scan(&k->departed->scan);
-}
-
-static void service_stop(struct ox_kafka *k)
-{
-    ox_timer_stop(&k->departed->scan);
+    k->departed = ox_malloc(sizeof *k->departed);
+    ox_list_init(&k->departed->listeners);
 }
 
 static void service_fini(struct ox_kafka *k)
@@ -117,7 +93,6 @@ static void service_fini(struct ox_kafka *k)
 
 const struct ox_kafka_service ox_kafka_departed_service = {
     .init = service_init,
-    .start = service_start,
-    .stop = service_stop,
+    .changed = departed_scan,
     .fini = service_fini,
 };

@@ -149,14 +149,17 @@ void ox_state_get(struct ox_state_logs *logs, struct ox_state_get *g, int32_t pa
     ox_list_push_back(&getting->waiters, &g->op.link);
 }
 
-void ox_state_logs_load(struct ox_state_logs *logs)
+bool ox_state_logs_load(struct ox_state_logs *logs)
 {
     struct ox_shard *sh = logs->shard;
-    for (int32_t i = 0; i < OX_STATE_PARTITIONS && sh->state == OX_SHARD_RUNNING; i++) {
-        if (logs->loaded[i] || ox_now_ns(sh->loop) < logs->load_after_ns[i])
-            continue;
+    bool settled = true;
+    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
         enum ox_owner_state owner = ox_owner_check(&sh->owners, &logs->names[i]).state;
-        if (owner == OX_OWNER_LOCAL || owner == OX_OWNER_NONE)
+        if (logs->loaded[i] || owner == OX_OWNER_REMOTE)
+            continue;
+        settled = false;
+        if (sh->state == OX_SHARD_RUNNING && owner != OX_OWNER_MOVING && ox_now_ns(sh->loop) >= logs->load_after_ns[i])
             getting_start(logs, i);
     }
+    return settled;
 }

@@ -56,8 +56,9 @@ struct ox_state_logs {
 void ox_state_logs_init(struct ox_state_logs *logs, struct ox_shard *sh, const struct ox_state_machine *machine);
 // Frees the names, after the shard has stopped and all holds are released.
 void ox_state_logs_fini(struct ox_state_logs *logs);
-// Starts loading the partitions that no other broker owns, if the topic exists. Call it periodically.
-void ox_state_logs_load(struct ox_state_logs *logs);
+// Starts loading the partitions that no other broker owns, if the topic exists. Returns true if every partition
+// is loaded or has another owner. Otherwise call it again later, in case a load fails.
+bool ox_state_logs_load(struct ox_state_logs *logs);
 // The partition of a key. For an ASCII key this is Kafka's rule: Java's String.hashCode modulo the partition count.
 int32_t ox_state_partition(const char *key);
 

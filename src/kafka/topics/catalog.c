@@ -140,6 +140,8 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     e->visible = true;
     ox_map_put(&c->by_id, &e->by_id, &e->topic.id, sizeof e->topic.id);
     c->generation += c->generation > 0;
+    if (now.internal)
+        ox_kafka_notify(c->server);
     return OX_OK;
 }
 

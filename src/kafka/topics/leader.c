@@ -28,14 +28,22 @@ struct ox_kafka_node ox_kafka_node_of(const struct ox_broker_info *broker)
     return node;
 }
 
-struct ox_kafka_node ox_kafka_node_find(const struct ox_kafka *k, int32_t id, bool secure)
+bool ox_kafka_node_at(const struct ox_kafka *k, size_t index, bool secure, struct ox_kafka_node *ret)
 {
     struct ox_broker_info broker;
-    for (size_t i = 0; ox_owners_broker_at(&k->shard->owners, i, &broker); i++) {
-        broker.kafka_address = ox_broker_address(broker.kafka_address, broker.tls.kafka_address, secure);
-        if (broker.kafka_address && broker.kafka_node_id == id)
-            return ox_kafka_node_of(&broker);
-    }
+    if (!ox_owners_broker_at(&k->shard->owners, index, &broker))
+        return false;
+    broker.kafka_address = ox_broker_address(broker.kafka_address, broker.tls.kafka_address, secure);
+    *ret = ox_kafka_node_of(&broker);
+    return true;
+}
+
+struct ox_kafka_node ox_kafka_node_find(const struct ox_kafka *k, int32_t id, bool secure)
+{
+    struct ox_kafka_node node;
+    for (size_t i = 0; ox_kafka_node_at(k, i, secure, &node); i++)
+        if (node.id == id)
+            return node;
     return (struct ox_kafka_node){.id = -1, .port = -1};
 }
 

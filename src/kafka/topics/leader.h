@@ -23,6 +23,8 @@ bool ox_kafka_address_parse(const char *address, struct ox_kafka_node *node) OX_
 uint32_t ox_kafka_partition_hash(const struct ox_kafka_topic *topic, int32_t partition);
 // A broker's Kafka listener.
 struct ox_kafka_node ox_kafka_node_of(const struct ox_broker_info *broker);
+// The TLS or plain listeners of the live brokers, from index 0; id -1 where there is none. False after the last one.
+bool ox_kafka_node_at(const struct ox_kafka *k, size_t index, bool secure, struct ox_kafka_node *ret) OX_CHECKED;
 // The TLS or plain listener of the broker with this node id. The result has id -1 if there is none.
 struct ox_kafka_node ox_kafka_node_find(const struct ox_kafka *k, int32_t id, bool secure);
 // The leader that the result of an owner lookup stands for.

@@ -255,6 +255,7 @@ static void log_start(struct ox_state_log *log)
 
 static void log_stop(struct ox_state_log *log)
 {
+    ox_kafka_coordinator_wake(CONTAINER_OF(log->logs, struct ox_kafka_coordinator, logs));
     OX_MAP_EACH(log->state, node) {
         struct txn *t = TXN_OF(node);
         t->server->txns->open.value -= txn_is_open(&t->status);

@@ -31,9 +31,9 @@ static void service_init(struct ox_kafka *k)
     service_init_counter(k, &txns->forced, "result=\"forced\"");
 }
 
-static void service_start(struct ox_kafka *k)
+static void service_changed(struct ox_kafka *k)
 {
-    ox_kafka_coordinator_start(&k->txns->coordinator);
+    ox_kafka_coordinator_wake(&k->txns->coordinator);
 }
 
 static void service_stop(struct ox_kafka *k)
@@ -69,7 +69,7 @@ const struct ox_kafka_service ox_kafka_txn_service = {
     .feature = "transaction.version",
     .feature_level = 2,
     .init = service_init,
-    .start = service_start,
+    .changed = service_changed,
     .stop = service_stop,
     .fini = service_fini,
 };

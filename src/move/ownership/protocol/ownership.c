@@ -52,6 +52,7 @@ static void pass_run(struct ox_ownership *o)
     size_t unsettled = bundles_advance(o);
     lookups_advance(o);
     requests_advance(o);
+    ox_op_finish_all(&o->shard->owners.waiters, OX_OK);
     bool storing = o->history && history_advance(o, unsettled > 0);
     ox_free(o->census);
     o->census = NULL;
