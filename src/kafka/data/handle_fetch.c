@@ -19,7 +19,7 @@ struct fetch {
     size_t empty_bytes;       // of those, in partitions that return no record: they do not count towards min_bytes
     struct ox_buf no_records; // what an empty list points to: some clients cannot read a null one
     bool urgent;              // answer without waiting for more
-    bool sleeping, changed;   // it waits for a change; one has happened during this attempt
+    bool changed;             // a change has happened during this attempt
 };
 
 static struct fetch *fetch_of(struct ox_seq *s)
@@ -31,9 +31,7 @@ static void fetch_wake(struct ox_kafka_request *r)
 {
     struct fetch *f = r->state;
     f->changed = true;
-    if (f->sleeping)
-        ox_seq_resume(&f->seq, OX_OK);
-    f->sleeping = false;
+    ox_seq_wake(&f->seq, OX_OK);
 }
 
 static void fetch_hurry(struct ox_kafka_request *r)
@@ -250,8 +248,7 @@ static ox_step fetch_wait(struct ox_seq *s)
     struct fetch *f = fetch_of(s);
     if (f->urgent || (f->changed && fetch_may_succeed(f)))
         return OX_GOTO(s, fetch_open);
-    f->sleeping = true;
-    return OX_WAIT(s, fetch_wait);
+    return OX_SLEEP(s, OX_FOREVER, fetch_wait);
 }
 
 static void fetch_respond(struct fetch *f)

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/log/printable.h"
 #include "kafka/groups/handle_admin.h"
 #include "kafka/groups/membership/mixed.h"
@@ -20,7 +21,7 @@ const struct ox_topic_name *ox_kafka_group_log(const struct ox_kafka *k, const c
 static json_t *report_text(const char *text)
 {
     if (!text || ox_utf8_valid(text, strlen(text)))
-        return text ? json_string(text) : json_null();
+        return ox_json_string(text);
     OX_CLEANUP(ox_free_ptr)
     char *escaped = ox_printable_dup(text);
     return json_string(escaped);
@@ -31,9 +32,7 @@ static json_t *report_row(json_t *topics, const char *topic, int32_t index)
 {
     char key[16];
     snprintf(key, sizeof key, "%d", index);
-    if (!json_object_get(topics, topic))
-        json_object_set_new(topics, topic, json_object());
-    json_t *rows = json_object_get(topics, topic);
+    json_t *rows = ox_json_object_at(topics, topic);
     if (!json_object_get(rows, key))
         json_object_set_new(rows, key, json_pack("{s:s, s:i}", "topic", topic, "partition", index));
     return json_object_get(rows, key);
@@ -71,14 +70,15 @@ static json_t *report_member(json_t *topics, const struct member *m)
 static void report_details(json_t *out, const struct group *g)
 {
     json_auto_t *topics = json_object();
-    json_t *members = json_array(), *partitions = json_array(), *rows, *row;
+    json_t *members = json_array(), *partitions = json_array();
     OX_MAP_EACH(&g->topics, node)
         if (ox_kafka_topic_find_id(g->table->server, OFFSET_TOPIC_OF(node)->id))
             report_offsets(topics, OFFSET_TOPIC_OF(node));
     OX_MAP_EACH(&g->members, node)
         json_array_append_new(members, report_member(topics, MEMBER_OF(node)));
-    const char *topic, *index;
-    json_object_foreach(topics, topic, rows) json_object_foreach(rows, index, row) json_array_append(partitions, row);
+    OX_JSON_MEMBERS(topics, topic, rows)
+        OX_JSON_MEMBERS(rows, index, row)
+            json_array_append(partitions, row);
     json_object_set_new(out, "members", members);
     json_object_set_new(out, "partitions", partitions);
 }

@@ -65,7 +65,7 @@ static void checkpoint_set_due(const struct checkpoint *c)
 static void checkpoint_done(struct ox_seq *s, enum ox_err err)
 {
     struct checkpoint *c = checkpoint_of(s);
-    partition_finish_all(&c->ops, err);
+    ox_op_finish_all(&c->ops, err);
     ox_str_fini(&c->bytes);
     ox_free(c);
 }
@@ -307,8 +307,7 @@ void ox_partition_forget_producers(struct ox_partition *pub, struct ox_op *op)
 {
     struct partition *p = PARTITION_OF(pub);
     if (!partition_is_open(p)) {
-        ox_op_begin(op);
-        ox_op_finish(op, OX_E_TOPIC_FENCED);
+        ox_op_complete(op, OX_E_TOPIC_FENCED);
         return;
     }
     kproducers_clear(&p->state.producers);

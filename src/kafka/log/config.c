@@ -1,17 +1,17 @@
 // config.c - reads topic configs from topic properties.
 #include "kafka/log/config.h"
 
-#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "kafka/log/partition.h"
 
 #define HOUR_MS INT64_C(3600000)
 #define WEEK_MS (168 * HOUR_MS)
 #define FOREVER (INT64_MAX / 2) // can be added to a time
-#define CONFIG(name) ox_kv_find(properties, OX_PARTITION_CONFIG_PREFIX name)
+#define CONFIG(name) ox_json_text(properties, OX_PARTITION_CONFIG_PREFIX name)
 
 static int64_t config_number(const char *text, int64_t absent)
 {
@@ -28,17 +28,18 @@ static int config_codec(const char *text)
     return -1;
 }
 
-struct log_config log_config_parse(const struct ox_kv *properties)
+// The configs in a topic's properties, which may be NULL. A value that cannot be read is replaced by one that deletes
+// nothing.
+static struct log_config config_parse(const json_t *properties)
 {
-    bool created = ox_kv_find(properties, OX_PARTITION_ID_PROPERTY);
-    const struct ox_kv none = {0};
+    bool created = ox_json_text(properties, OX_PARTITION_ID_PROPERTY);
     if (!created) // the properties of a Pulsar topic are its user's, whatever their names
-        properties = &none;
+        properties = NULL;
     const char *policy = CONFIG("cleanup.policy"), *time_type = CONFIG("message.timestamp.type");
     const char *ratio = CONFIG("min.cleanable.dirty.ratio");
     return (struct log_config){
         .managed = created,
-        .mirror = ox_mirror_mark_parse(ox_kv_find(properties, OX_MIRROR_MARK_PROPERTY)),
+        .mirror = ox_mirror_mark_parse(ox_json_text(properties, OX_MIRROR_MARK_PROPERTY)),
         .deletes = !policy || strstr(policy, "delete"),
         .compacts = policy && strstr(policy, "compact"),
         .append_time = time_type && strcmp(time_type, "LogAppendTime") == 0,
@@ -57,21 +58,6 @@ struct log_config log_config_parse(const struct ox_kv *properties)
     };
 }
 
-static enum ox_err config_parse_node(struct ox_buf node, struct log_config *ret)
-{
-    json_t *root = json_loadb((const char *)node.data, node.len, 0, NULL), *value;
-    if (!root)
-        return OX_E_CORRUPT;
-    OX_CLEANUP(ox_kv_fini)
-    struct ox_kv properties = {0};
-    const char *key;
-    json_object_foreach(json_object_get(root, "properties"), key, value) if (json_is_string(value))
-        ox_kv_add(&properties, key, json_string_value(value));
-    json_decref(root);
-    *ret = log_config_parse(&properties);
-    return OX_OK;
-}
-
 struct config_read {
     struct ox_meta_get get;
     struct ox_op *op;
@@ -83,11 +69,13 @@ static void config_node_read(struct ox_op *op)
     struct config_read *r = CONTAINER_OF(op, struct config_read, get.op);
     enum ox_err err = op->err;
     if (err == OX_E_NOT_FOUND) { // a plain topic that is named like a partition
-        *r->ret = log_config_parse(&(struct ox_kv){0});
+        *r->ret = config_parse(NULL);
         err = OX_OK;
     } else if (!err) {
-        err = config_parse_node(r->get.value, r->ret);
-        ox_buf_unref(&r->get.value);
+        json_auto_t *root = ox_json_parse_take(&r->get.value);
+        if (root)
+            *r->ret = config_parse(json_object_get(root, "properties"));
+        err = root ? OX_OK : OX_E_CORRUPT;
     }
     ox_op_finish(r->op, err);
     ox_free(r);
@@ -97,7 +85,7 @@ void log_config_read(struct ox_topic *t, struct ox_op *op, struct log_config *re
 {
     ox_op_begin(op);
     if (t->name.partition < 0) {
-        *ret = log_config_parse(&(struct ox_kv){0});
+        *ret = config_parse(NULL);
         ox_op_finish(op, OX_OK);
         return;
     }

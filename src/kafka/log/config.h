@@ -19,8 +19,6 @@ struct log_config {
     struct ox_mirror_mark mirror;
 };
 
-// The configs in a topic's properties. A value that cannot be read is replaced by one that deletes nothing.
-struct log_config log_config_parse(const struct ox_kv *properties);
 // Reads a topic's configs into *ret. Errors: CORRUPT, those of the metadata store.
 void log_config_read(struct ox_topic *t, struct ox_op *op, struct log_config *ret, bool cached);
 

@@ -9,10 +9,7 @@
 #define SPANS_MAX 8192u               // each time the index grows by so many, neighbours are merged
 
 // Makes room for one more item in a struct with the members items, count and cap, and yields its address.
-#define ARRAY_PUSH(a)                                                                                                  \
-    ((a)->items =                                                                                                      \
-         (a)->count < (a)->cap ? (a)->items : ox_realloc((a)->items, (a)->cap = 2 * (a)->cap + 1, sizeof *(a)->items), \
-     &(a)->items[(a)->count++])
+#define ARRAY_PUSH(a) OX_APPEND((a)->items, (a)->count, (a)->cap)
 
 // Consecutive entries of one ledger, up to the next span.
 struct span {

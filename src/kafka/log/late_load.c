@@ -6,14 +6,10 @@
 #define PAUSE_NS (5 * OX_SEC)
 
 struct queued {
-    struct ox_map_node by_name;
+    struct ox_map_node by_name; // until its load starts
     struct ox_topic_name name;
-};
-
-struct late_load {
-    struct ox_topic_get get;
     struct ox_shard *shard;
-    struct queued *queued;
+    struct ox_topic_get get;
 };
 
 static void queued_free(struct queued *q)
@@ -33,15 +29,14 @@ static struct queued *queued_take(struct partition_feature *f)
 
 static void late_load_done(struct ox_op *op)
 {
-    struct late_load *load = CONTAINER_OF(op, struct late_load, get.op);
-    partition_feature_of(load->shard)->loading--;
+    struct queued *q = CONTAINER_OF(op, struct queued, get.op);
+    partition_feature_of(q->shard)->loading--;
     if (!op->err)
-        ox_topic_put(load->get.topic);
+        ox_topic_put(q->get.topic);
     else if (ox_err_class(op->err) == OX_CLASS_RETRY)
-        partition_load_later(load->shard, &load->queued->name);
-    queued_free(load->queued);
-    shard_work_end(load->shard);
-    ox_free(load);
+        partition_load_later(q->shard, &q->name);
+    shard_work_end(q->shard);
+    queued_free(q);
 }
 
 static void late_loads_start(struct ox_timer *timer)
@@ -54,13 +49,10 @@ static void late_loads_start(struct ox_timer *timer)
             queued_free(q);
             continue;
         }
-        struct late_load *load = ox_malloc(sizeof *load);
-        load->shard = f->shard;
-        load->queued = q;
         f->loading++;
         shard_work_begin(f->shard);
-        ox_op_init(&load->get.op, timer->loop, late_load_done, "partition.late_load");
-        ox_topic_get(f->shard, &load->get, &q->name);
+        ox_op_init(&q->get.op, timer->loop, late_load_done, "partition.late_load");
+        ox_topic_get(f->shard, &q->get, &q->name);
     }
     if (ox_map_count(&f->unloaded) > 0)
         ox_timer_start(timer, PAUSE_NS);
@@ -72,6 +64,7 @@ void partition_load_later(struct ox_shard *sh, const struct ox_topic_name *name)
     if (sh->state != OX_SHARD_RUNNING || ox_map_find_str(&f->unloaded, name->full))
         return;
     struct queued *q = ox_malloc(sizeof *q);
+    q->shard = sh;
     ox_topic_name_copy(&q->name, name);
     ox_map_put_str(&f->unloaded, &q->by_name, q->name.full);
     if (!ox_timer_started(&f->pause))

@@ -22,12 +22,6 @@ struct ox_inflater *partition_inflater(const struct partition *p)
     return &partition_feature_of(p->pub.topic->shard)->inflater;
 }
 
-void partition_finish_all(struct ox_list *ops, enum ox_err err)
-{
-    for (struct ox_link *l; (l = ox_list_pop_front(ops));)
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), err);
-}
-
 void partition_publish(struct partition *p)
 {
     const struct kproducer *oldest = kproducers_oldest_open(&p->state.producers);

@@ -124,8 +124,6 @@ struct ox_inflater *partition_inflater(const struct partition *p);
 void partition_publish(struct partition *p);
 // Call after p->config has changed.
 void partition_configured(struct partition *p);
-// Finishes all operations of a list.
-void partition_finish_all(struct ox_list *ops, enum ox_err err);
 
 // late_load.c
 // Queues a topic to be loaded in the background, for its retention and compaction. The name is copied.

@@ -291,7 +291,7 @@ static void recovery_done(struct ox_seq *s, enum ox_err err)
     p->ready = !err && !t->ml->unread;
     if (p->ready && p->state.spans.count > 0)
         retention_check_soon(p);
-    partition_finish_all(&p->openers, err);
+    ox_op_finish_all(&p->openers, err);
     ox_mledger_release_trim(t->ml);
     ox_topic_unpin(t);
 }

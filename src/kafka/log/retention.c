@@ -75,8 +75,7 @@ void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int6
                       : offset < 0 || offset > pub->end ? OX_E_INVALID
                                                         : OX_OK;
     if (err || offset <= pub->start) {
-        ox_op_begin(op);
-        ox_op_finish(op, err);
+        ox_op_complete(op, err);
         return;
     }
     p->state.start = OX_MAX(p->state.start, offset);

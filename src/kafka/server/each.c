@@ -3,16 +3,11 @@
 
 #define STEPS_AT_ONCE 1000u // work that needs no I/O would otherwise all run in one loop iteration
 
-static void each_resume(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct ox_kafka_each, pause)->seq, OX_OK);
-}
-
 bool ox_kafka_each_pauses(struct ox_kafka_each *each)
 {
     if (++each->unpaused % STEPS_AT_ONCE)
         return false;
-    ox_timer_start(&each->pause, OX_MS);
+    ox_seq_suspend(&each->seq, NULL, OX_MS);
     return true;
 }
 
@@ -45,7 +40,6 @@ void *ox_kafka_each(struct ox_kafka_request *r, size_t size, size_t count, ox_st
 {
     struct ox_kafka_each *each = r->state = ox_kafka_alloc(r, 1, size);
     *each = (struct ox_kafka_each){.r = r, .all_done = ox_kafka_reply, .count = count, .first = first};
-    ox_timer_init(&each->pause, r->loop, each_resume);
     ox_seq_start(&each->seq, r->loop, r->api->name, each_begin, each_done);
     return each;
 }

@@ -14,7 +14,6 @@ struct ox_kafka_each {
     void (*all_done)(struct ox_kafka_request *r);                   // public: ox_kafka_reply unless it is replaced
     size_t count;                                                   // private
     bool dropped;                                                   // private: the remaining items do not run
-    struct ox_timer pause;                                          // private
     size_t unpaused;                                                // private: calls of ox_kafka_each_pauses
     ox_step_fn first;                                               // private
 };

@@ -187,10 +187,8 @@ static void session_resume(struct ox_op *op)
 
 void kafka_session_schedule(struct kafka_session *s)
 {
-    if (ox_op_pending(&s->resume))
-        return;
-    ox_op_begin(&s->resume);
-    ox_op_finish(&s->resume, OX_OK);
+    if (!ox_op_pending(&s->resume))
+        ox_op_complete(&s->resume, OX_OK);
 }
 
 static void requests_cancel(struct ox_list *requests)

@@ -13,12 +13,6 @@ struct sent_part {
     bool first, last, snapshot;
 };
 
-static void syncs_finish(struct ox_list *syncs, enum ox_err err)
-{
-    for (struct ox_link *l; (l = ox_list_pop_front(syncs));)
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), err);
-}
-
 static void snapshot_answer(struct ox_op **op, enum ox_err err)
 {
     if (*op)
@@ -76,7 +70,7 @@ static void part_done(struct ox_topic_append *a, enum ox_err err)
     struct sent_part *part = CONTAINER_OF(a, struct sent_part, append);
     struct state_log *log = part->log;
     ox_list_remove(&log->sent, &part->link);
-    syncs_finish(&part->syncs, err ? OX_E_TOPIC_FENCED : OX_OK);
+    ox_op_finish_all(&part->syncs, err ? OX_E_TOPIC_FENCED : OX_OK);
     if (err)
         ox_topic_fail(a->topic, err);
     if (ox_state_is_open(&log->pub) && part->snapshot)
@@ -157,7 +151,7 @@ void state_writer_stop(struct state_log *log)
 {
     ox_turn_end_cancel(log->pub.topic->shard->loop, &log->flush);
     ox_str_fini(&log->unsent);
-    syncs_finish(&log->unsent_syncs, OX_E_TOPIC_FENCED);
+    ox_op_finish_all(&log->unsent_syncs, OX_E_TOPIC_FENCED);
     snapshot_answer(&log->snapshot.asked, OX_E_TOPIC_FENCED);
     snapshot_answer(&log->snapshot.taken, OX_E_TOPIC_FENCED);
 }

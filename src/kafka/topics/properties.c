@@ -1,10 +1,7 @@
 // properties.c - a Kafka topic's id and configs in the node of its partitioned topic.
 #include "kafka/topics/properties.h"
 
-#include <jansson.h>
-#include <stdlib.h>
-#include <string.h>
-
+#include "base/encoding/json.h"
 #include "broker/catalog/partitions.h"
 #include "kafka/log/partition.h"
 #include "kafka/topics/configs.h"
@@ -25,7 +22,7 @@ static struct property_name property_name(const char *kind, const struct ox_kafk
 static void configs_decode(const json_t *properties, const char *kind, struct ox_kv *configs)
 {
     for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
-        const char *value = json_string_value(json_object_get(properties, property_name(kind, config).text));
+        const char *value = ox_json_text(properties, property_name(kind, config).text);
         if (value)
             ox_kv_add(configs, config->name, value);
     }
@@ -50,27 +47,24 @@ enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *t
         return OX_E_CORRUPT;
     if (deleted || !partitions)
         return deleted ? OX_E_TOPIC_FENCED : OX_E_TOPIC_NOT_FOUND;
-    json_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
+    json_auto_t *root = ox_json_parse(node);
     const json_t *properties = json_object_get(root, "properties");
-    const char *id = json_string_value(json_object_get(properties, OX_PARTITION_ID_PROPERTY));
+    const char *id = ox_json_text(properties, OX_PARTITION_ID_PROPERTY);
     topic->partitions = (int32_t)partitions;
     topic->partitioned = true;
-    topic->mirror = ox_mirror_mark_parse(json_string_value(json_object_get(properties, OX_MIRROR_MARK_PROPERTY)));
+    topic->mirror = ox_mirror_mark_parse(ox_json_text(properties, OX_MIRROR_MARK_PROPERTY));
     topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
     if (id) {
         configs_decode(properties, "", &topic->configs);
         configs_decode(properties, INHERITED, &topic->inherited);
     }
-    json_decref(root);
     return OX_OK;
 }
 
 struct ox_buf kafka_properties_encode(struct ox_buf before, const struct ox_kafka_topic *topic)
 {
-    json_t *root = before.len ? json_loadb((const char *)before.data, before.len, 0, NULL) : json_object();
-    if (!json_is_object(json_object_get(root, "properties")))
-        json_object_set_new(root, "properties", json_object());
-    json_t *properties = json_object_get(root, "properties");
+    json_auto_t *root = before.len ? ox_json_parse(before) : json_object();
+    json_t *properties = ox_json_object_at(root, "properties");
     json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, json_string(ox_kafka_uuid_format(topic->id).text));
     const struct ox_mirror_mark *mark = &topic->mirror;
     if (mark->run)
@@ -78,9 +72,5 @@ struct ox_buf kafka_properties_encode(struct ox_buf before, const struct ox_kafk
                             json_sprintf("%lld %d %d", (long long)mark->run, mark->read_only, mark->epoch));
     configs_encode(properties, "", &topic->configs);
     configs_encode(properties, INHERITED, &topic->inherited);
-    char *text = json_dumps(root, JSON_COMPACT);
-    struct ox_buf node = ox_buf_copy(text, strlen(text));
-    free(text);
-    json_decref(root);
-    return node;
+    return ox_json_encode(root, 0);
 }

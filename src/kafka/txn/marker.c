@@ -5,7 +5,7 @@
 
 #include "kafka/txn/txn_int.h"
 
-#define BACKOFF_NS (10 * OX_MS) // times the number of failures
+#define BACKOFF_NS_FIRST (10 * OX_MS)
 #define BACKOFF_NS_MAX (300 * OX_MS)
 #define FAILURES_PER_WARNING 100u
 
@@ -42,15 +42,15 @@ static ox_step marker_judge(struct txn_marker *m, enum ox_kafka_error error)
     if (!m->log || !error)
         return marker_finish(m, error);
     bool final = error == OX_KAFKA_INVALID_PRODUCER_EPOCH || error == OX_KAFKA_POLICY_VIOLATION;
-    if (++m->failures % FAILURES_PER_WARNING == 0 || final)
+    uint64_t delay_ns = ox_backoff_next(&m->backoff, m->seq.loop, BACKOFF_NS_FIRST, BACKOFF_NS_MAX);
+    if (m->backoff.failures % FAILURES_PER_WARNING == 0 || final)
         ox_warn(m->server->shard->log, "kafka.txn.marker_failed",
                 "topic=%s partition=%d producer=%" PRId64 " error=%s retry=%d", m->topic, m->partition,
                 m->marker.producer_id, ox_kafka_error_name(error), !final);
     if (final)
         return marker_finish(m, OX_KAFKA_NONE);
     m->error = error;
-    ox_timer_start(&m->backoff, OX_MIN(m->failures * BACKOFF_NS, BACKOFF_NS_MAX));
-    return OX_WAIT(&m->seq, marker_find_topic);
+    return OX_SLEEP(&m->seq, delay_ns, marker_find_topic);
 }
 
 // ---- on this broker
@@ -169,11 +169,6 @@ static ox_step marker_find_topic(struct ox_seq *s)
     return OX_WAIT(s, marker_find_leader);
 }
 
-static void marker_retry(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct txn_marker, backoff)->seq, OX_OK);
-}
-
 static void marker_done(struct ox_seq *s, enum ox_err err)
 {
     (void)err;
@@ -190,6 +185,5 @@ void txn_marker_deliver(struct ox_kafka *k, struct txn_marker *m, const struct o
 {
     m->server = k;
     m->log = log;
-    ox_timer_init(&m->backoff, k->shard->loop, marker_retry);
     ox_seq_start(&m->seq, k->shard->loop, "kafka.marker.deliver", marker_find_topic, marker_done);
 }

@@ -19,10 +19,9 @@ struct txn_marker {
     // private
     struct ox_kafka *server;
     const struct ox_state_log *log; // NULL for a single local attempt
-    unsigned failures;
     struct ox_seq seq;
     struct ox_op read;
-    struct ox_timer backoff;
+    struct ox_backoff backoff;
     struct ox_owner_lookup lookup;
     struct ox_kafka_target target;
     union {

@@ -77,8 +77,7 @@ void txn_peers_call(struct ox_kafka *k, struct ox_map *peers, const struct ox_ka
 {
     struct ox_kafka_node to = peer_find_address(k, node->id);
     if (k->stopping || to.id < 0) {
-        ox_op_begin(&call->op);
-        ox_op_finish(&call->op, k->stopping ? OX_E_SHUTDOWN : OX_E_CONNECTION_REFUSED);
+        ox_op_complete(&call->op, k->stopping ? OX_E_SHUTDOWN : OX_E_CONNECTION_REFUSED);
         return;
     }
     call->timeout_ns = CALL_TIMEOUT_NS;

@@ -52,15 +52,6 @@ static struct ox_kverdict check_record(const struct ox_krecord *r, int32_t index
     return accepted;
 }
 
-static void errors_add(struct ox_krecord_errors *errors, int32_t index, const char *why)
-{
-    if (errors->count == errors->cap) {
-        errors->cap = OX_MIN(2 * errors->cap + 1, OX_KRECORD_ERRORS_MAX);
-        errors->items = ox_realloc(errors->items, errors->cap, sizeof *errors->items);
-    }
-    errors->items[errors->count++] = (struct ox_krecord_error){index, why};
-}
-
 // As in Kafka, a bad timestamp in any record decides the batch's error code. Wrong offset deltas end the check: they
 // compress so well that a tiny batch could fill the list.
 static struct ox_kverdict check_records(const struct ox_kbatch *b, struct ox_span plain, const struct ox_krules *rules,
@@ -71,7 +62,7 @@ static struct ox_kverdict check_records(const struct ox_kbatch *b, struct ox_spa
     for (struct ox_krecord r; ox_krecord_next(b, &plain, &r); index++) {
         struct ox_kverdict v = check_record(&r, index, rules);
         if (v.code && errors && errors->count < OX_KRECORD_ERRORS_MAX)
-            errors_add(errors, index, v.why);
+            *OX_APPEND(errors->items, errors->count, errors->cap) = (struct ox_krecord_error){index, v.why};
         if (v.code && (!verdict.code || v.code == OX_KREFUSAL_TIMESTAMP))
             verdict = (struct ox_kverdict){v.code, true, v.why};
         if (r.offset_delta != index)

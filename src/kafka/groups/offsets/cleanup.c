@@ -100,8 +100,7 @@ static void prune_topic(struct group_table *table, const struct suspect *suspect
 static void pruning_end(struct pruning *p)
 {
     struct ox_kafka *k = p->table->server;
-    for (struct ox_link *l; (l = ox_list_pop_front(&p->waiters));)
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), OX_OK);
+    ox_op_finish_all(&p->waiters, OX_OK);
     p->table->pruning = NULL;
     ox_topic_put(p->table->log->topic);
     ox_kafka_release(k);
