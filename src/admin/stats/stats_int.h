@@ -1,0 +1,33 @@
+// stats_int.h - what the files of topic statistics share. For this folder only.
+#ifndef ADMIN_STATS_STATS_INT_H
+#define ADMIN_STATS_STATS_INT_H
+
+#include "admin/rest/each.h"
+#include "admin/stats/members.h"
+
+// What an answer leaves out, and what has been read for it.
+struct stats_options {
+    bool no_publishers, no_consumers;
+    bool earliest;       // it says how old each backlog is
+    const json_t *times; // of the oldest messages, by subscription
+};
+
+// The statistics of a loaded topic. The caller owns the result.
+json_t *stats_topic(struct ox_topic *t, struct stats_options options);
+
+// Adds the statistics of a partition to a sum.
+void stats_sum_into(json_t *sum, json_t *part);
+// Ends an answer with what the topic's node says: how many partitions, which properties.
+void stats_metadata_answer(struct admin_each *e);
+// Answers 404 for a topic that is not partitioned.
+void stats_partitioned_plain(struct admin_each *e);
+
+// The properties that are whole numbers, as an object. The caller owns the result.
+json_t *internal_longs(const struct ox_kv *kv);
+// Cursors appear under the names of their nodes. The caller's.
+char *internal_name(const struct ox_cursor *c);
+
+// The verbs of internalStats, partitioned-internalStats and internal-info.
+extern const struct admin_verb internal_verb, internal_all_verb, info_verb;
+
+#endif

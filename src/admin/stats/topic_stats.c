@@ -1,0 +1,337 @@
+// topic_stats.c - the statistics of a topic, its publishers, subscriptions and consumers, under Pulsar's names.
+#include <string.h>
+
+#include "admin/stats/stats_int.h"
+#include "broker/compaction/compaction.h"
+#include "broker/dispatch/selector.h"
+#include "broker/producer/producer.h"
+
+static void put_peer(json_t *object, const char *peer)
+{
+    put(object, "address", json_sprintf("/%s", peer));
+}
+
+// A client may call itself anything: what is no text, or none, is left out.
+static void put_version(json_t *object, const char *version)
+{
+    json_t *text = *version ? json_string(version) : NULL;
+    if (text)
+        put(object, "clientVersion", text);
+}
+
+// The names of a rate's members in one direction.
+struct rate_names {
+    const char *messages_per_s, *bytes_per_s, *bytes, *messages;
+};
+static const struct rate_names names_in = {"msgRateIn", "msgThroughputIn", "bytesInCounter", "msgInCounter"};
+static const struct rate_names names_out = {"msgRateOut", "msgThroughputOut", "bytesOutCounter", "msgOutCounter"};
+
+static void put_rate(json_t *object, const struct ox_rate *rate, const struct rate_names *names)
+{
+    put(object, names->messages_per_s, json_real(rate->messages_per_s));
+    put(object, names->bytes_per_s, json_real(rate->bytes_per_s));
+    put_count(object, names->bytes, rate->bytes);
+    put_count(object, names->messages, rate->messages);
+}
+
+static json_t *stats_publisher(const struct ox_producer *p)
+{
+    static const char *const modes[] = {"Shared", "Exclusive", "WaitForExclusive", "ExclusiveWithFencing"};
+    json_t *o = json_object();
+    put(o, "accessMode", json_string(modes[p->mode]));
+    put_count(o, "producerId", p->id);
+    put(o, "producerName", json_string(p->name));
+    put_peer(o, p->peer);
+    put_version(o, p->client_version);
+    put_time(o, "connectedSince", p->connected_ms);
+    put(o, "msgRateIn", json_real(p->in.messages_per_s));
+    put(o, "msgThroughputIn", json_real(p->in.bytes_per_s));
+    put(o, "averageMsgSize", json_real(p->in.messages ? (double)p->in.bytes / (double)p->in.messages : 0));
+    put(o, "chunkedMessageRate", json_real(0));
+    put(o, "supportsPartialProducer", json_false());
+    put(o, "metadata", admin_kv_json(&p->metadata));
+    if (!p->topic->ml)
+        put(o, "msgDropRate", json_real(0));
+    return o;
+}
+
+static void add_range(void *ctx, uint32_t from, uint32_t to)
+{
+    json_t *last = json_array_get(ctx, json_array_size(ctx) - 1);
+    if (last && json_integer_value(json_array_get(last, 1)) + 1 == (json_int_t)from)
+        json_array_set_new(last, 1, json_integer((json_int_t)to));
+    else
+        json_array_append_new(ctx, json_pack("[I, I]", (json_int_t)from, (json_int_t)to));
+}
+
+static void put_ranges(json_t *o, const struct ox_consumer *c)
+{
+    bool out_of_order;
+    const struct ox_selector *selector = ox_subscription_selector(c->subscription, &out_of_order);
+    json_t *ranges = selector ? json_array() : NULL;
+    if (!selector)
+        return;
+    ox_selector_ranges(selector, c, add_range, ranges);
+    put(o, "keyHashRangeArrays", ranges);
+}
+
+static void put_key_sharing(json_t *o, const struct ox_subscription *s)
+{
+    bool out_of_order = false;
+    const struct ox_selector *selector = ox_subscription_selector(s, &out_of_order);
+    put(o, "allowOutOfOrderDelivery", json_boolean(out_of_order));
+    if (selector)
+        put(o, "keySharedMode", json_string(ox_selector_mode(selector) == OX_KEY_STICKY ? "STICKY" : "AUTO_SPLIT"));
+}
+
+// ---- Key_Shared: hashes whose entries are still with a former consumer
+
+struct drained {
+    const struct ox_consumer *consumer; // NULL: of all
+    json_t *list;                       // NULL: only figures
+    uint64_t hashes, entries;
+};
+
+static void add_draining(void *ctx, const struct ox_consumer *holder, uint32_t hash, uint32_t entries, uint32_t refused)
+{
+    struct drained *d = (struct drained *)ctx;
+    if (d->consumer && d->consumer != holder)
+        return;
+    d->hashes++;
+    d->entries += entries;
+    if (d->list)
+        json_array_append_new(d->list, json_pack("{s:I, s:I, s:I}", "hash", (json_int_t)hash, "unackMsgs",
+                                                 (json_int_t)entries, "blockedAttempts", (json_int_t)refused));
+}
+
+// consumer NULL: of the whole subscription.
+static void put_draining(json_t *o, const struct ox_subscription *s, const struct ox_consumer *consumer)
+{
+    bool keyed = s->cursor && s->dispatcher && s->type == OX_SUB_KEY_SHARED;
+    struct drained d = {.consumer = consumer, .list = consumer && keyed ? json_array() : NULL};
+    if (keyed)
+        ox_subscription_draining(s, add_draining, &d);
+    put_count(o, "drainingHashesCount", d.hashes);
+    put_count(o, "drainingHashesClearedTotal", consumer ? consumer->hashes_cleared : s->hashes_cleared);
+    put_count(o, "drainingHashesUnackedMessages", d.entries);
+    if (d.list)
+        put(o, "drainingHashes", d.list);
+}
+
+static json_t *stats_consumer(const struct ox_consumer *c)
+{
+    json_t *o = json_object();
+    put(o, "consumerName", json_string(c->name));
+    put_peer(o, c->peer);
+    put_version(o, c->client_version);
+    put_time(o, "connectedSince", c->connected_ms);
+    put(o, "availablePermits", json_integer((json_int_t)c->permits));
+    put_count(o, "unackedMessages", c->unacked);
+    put_count(o, "avgMessagesPerEntry", c->out.entries ? c->out.messages / c->out.entries : 0);
+    put(o, "blockedConsumerOnUnackedMsgs", json_boolean(c->held_back));
+    put_count(o, "lastAckedTimestamp", c->last_acked_ms);
+    put_count(o, "lastConsumedTimestamp", c->last_consumed_ms);
+    put_count(o, "lastConsumedFlowTimestamp", c->last_flow_ms);
+    put_time(o, "lastAckedTime", c->last_acked_ms);
+    put_time(o, "lastConsumedTime", c->last_consumed_ms);
+    put(o, "metadata", admin_kv_json(&c->metadata));
+    put(o, "msgRateRedeliver", json_real(c->again.messages_per_s));
+    put(o, "messageAckRate", json_real(c->acks.messages_per_s));
+    put(o, "chunkedMessageRate", json_real(0));
+    put_ranges(o, c);
+    put_draining(o, c->subscription, c);
+    put_rate(o, &c->out, &names_out);
+    return o;
+}
+
+static const struct ox_consumer *active_consumer(const struct ox_subscription *s)
+{
+    OX_LIST_EACH(&s->consumers, link) {
+        const struct ox_consumer *c = CONTAINER_OF(link, struct ox_consumer, link);
+        if (c->is_active || s->type == OX_SUB_EXCLUSIVE)
+            return c;
+    }
+    return NULL;
+}
+
+static void put_subscription_state(json_t *o, const struct ox_subscription *s)
+{
+    static const char *const zeros[] = {"filterProcessedMsgCount", "filterAcceptedMsgCount", "filterRejectedMsgCount",
+                                        "filterRescheduledMsgCount", NULL};
+    struct ox_cursor_figures cursor = {0};
+    const struct ox_consumer *active = active_consumer(s);
+    bool single = s->type == OX_SUB_EXCLUSIVE || s->type == OX_SUB_FAILOVER;
+    put(o, "type", json_string(s->dispatcher ? ox_sub_type_name(s->type) : "None"));
+    put(o, "isDurable", json_boolean(s->durable));
+    put(o, "durable", json_boolean(s->durable));
+    put(o, "isReplicated", json_boolean(ox_subscription_is_replicated(s)));
+    put(o, "replicated", json_boolean(ox_subscription_is_replicated(s)));
+    put_key_sharing(o, s);
+    if (single && active)
+        put(o, "activeConsumerName", json_string(active->name));
+    put(o, "blockedSubscriptionOnUnackedMsgs", json_boolean(s->held_back));
+    put(o, "msgRateExpired", json_real(s->expired_per_s));
+    put_count(o, "totalMsgExpired", s->expired);
+    put_count(o, "lastExpireTimestamp", s->last_expired_ms);
+    put_count(o, "msgDelayed", s->delayed);
+    if (s->cursor)
+        ox_cursor_figures(s->cursor, &cursor);
+    put_count(o, "nonContiguousDeletedMessagesRanges", cursor.acked_ranges);
+    put_count(o, "lastMarkDeleteAdvancedTimestamp", s->cursor ? s->cursor->advanced_ms : 0);
+    put(o, "subscriptionProperties", s->cursor ? admin_kv_json(&s->cursor->properties) : json_object());
+    put(o, "consumersAfterMarkDeletePosition", json_object());
+    put_zeros(o, zeros);
+}
+
+// How often deliveries waited for a rate. The broker as a whole has none.
+static void put_throttled(json_t *o, const struct ox_subscription *s)
+{
+    put_count(o, "dispatchThrottledMsgEventsBySubscriptionLimit", s->throttled.messages);
+    put_count(o, "dispatchThrottledBytesEventsBySubscriptionLimit", s->throttled.bytes);
+    put_count(o, "dispatchThrottledMsgEventsByTopicLimit", s->throttled_topic.messages);
+    put_count(o, "dispatchThrottledBytesEventsByTopicLimit", s->throttled_topic.bytes);
+    put_count(o, "dispatchThrottledMsgEventsByBrokerLimit", 0);
+    put_count(o, "dispatchThrottledBytesEventsByBrokerLimit", 0);
+}
+
+static uint64_t stats_oldest(const struct stats_options *options, const struct ox_subscription *s)
+{
+    return (uint64_t)json_integer_value(json_object_get(options->times, s->name));
+}
+
+static json_t *stats_subscription(struct ox_subscription *s, const struct stats_options *options)
+{
+    struct ox_subscription_stats figures;
+    json_t *o = json_object(), *consumers = json_array();
+    ox_subscription_stats(s, &figures);
+    OX_LIST_EACH(&s->consumers, link) {
+        if (!options->no_consumers)
+            json_array_append_new(consumers, stats_consumer(CONTAINER_OF(link, struct ox_consumer, link)));
+    }
+    put_subscription_state(o, s);
+    put_throttled(o, s);
+    put_draining(o, s, NULL);
+    put(o, "chunkedMessageRate", json_real(0));
+    put_count(o, "delayedMessageIndexSizeInBytes", 0);
+    put_count(o, "nonContiguousDeletedMessagesRangesSerializedSize", 0);
+    put_count(o, "earliestMsgPublishTimeInBacklog", options->earliest ? stats_oldest(options, s) : 0);
+    put_count(o, "msgBacklog", figures.backlog_entries);
+    put_count(o, "msgBacklogNoDelayed", figures.backlog_entries - OX_MIN(figures.backlog_entries, s->delayed));
+    put_count(o, "backlogSize", figures.backlog_bytes);
+    put_count(o, "unackedMessages", figures.unacked);
+    put_count(o, "msgInReplay", figures.waiting);
+    put(o, "msgRateRedeliver", json_real(figures.again_per_s));
+    put(o, "messageAckRate", json_real(figures.acks_per_s));
+    put(o, "markDeletePosition", stats_position(figures.mark_delete));
+    put(o, "readPosition", stats_position(figures.read));
+    put_count(o, "lastConsumedTimestamp", s->last_consumed_ms);
+    put_count(o, "lastAckedTimestamp", s->last_acked_ms);
+    put_count(o, "lastConsumedFlowTimestamp", s->last_flow_ms);
+    put(o, "consumers", consumers);
+    put_rate(o, &s->out, &names_out);
+    if (ox_subscription_dropped(s))
+        put(o, "msgDropRate", json_real(ox_subscription_dropped(s)->messages_per_s));
+    return o;
+}
+
+static json_t *stats_subscriptions(struct ox_topic *t, const struct stats_options *options)
+{
+    json_t *object = json_object();
+    OX_MAP_EACH(&t->subscriptions, node) {
+        struct ox_subscription *s = CONTAINER_OF(node, struct ox_subscription, by_name);
+        admin_put(object, s->name, strlen(s->name), stats_subscription(s, options));
+    }
+    return object;
+}
+
+// Messages a second of a non-persistent topic that its subscriptions could not deliver.
+static double stats_drops(const struct ox_topic *t)
+{
+    double drops = 0;
+    OX_MAP_EACH(&t->subscriptions, node) {
+        const struct ox_rate *dropped = ox_subscription_dropped(CONTAINER_OF(node, struct ox_subscription, by_name));
+        drops += dropped ? dropped->messages_per_s : 0;
+    }
+    return drops;
+}
+
+static json_t *stats_compaction(const struct ox_topic *t)
+{
+    struct ox_compaction_info info;
+    json_t *o = json_object();
+    ox_compaction_info(t, &info);
+    put_count(o, "lastCompactionRemovedEventCount", info.removed);
+    put_count(o, "lastCompactionSucceedTimestamp", info.succeeded_ms);
+    put_count(o, "lastCompactionFailedTimestamp", info.failed_ms);
+    put_count(o, "lastCompactionDurationTimeInMills", info.duration_ms);
+    return o;
+}
+
+// How old the oldest message is that a durable subscription waits for, and whose it is.
+static void put_oldest(json_t *o, struct ox_topic *t, const struct stats_options *options)
+{
+    const struct ox_subscription *slowest = NULL;
+    uint64_t oldest = 0, now = ox_wall_ms(t->shard->loop);
+    OX_MAP_EACH(&t->subscriptions, node) {
+        const struct ox_subscription *s = CONTAINER_OF(node, struct ox_subscription, by_name);
+        uint64_t ms = s->durable ? stats_oldest(options, s) : 0;
+        if (ms && (!oldest || ms < oldest)) {
+            oldest = ms;
+            slowest = s;
+        }
+    }
+    put_count(o, "earliestMsgPublishTimeInBacklogs", options->earliest ? oldest : 0);
+    put(o, "oldestBacklogMessageAgeSeconds", json_integer(oldest ? (json_int_t)((now - OX_MIN(oldest, now)) / 1000) : -1));
+    if (slowest)
+        put(o, "oldestBacklogMessageSubscriptionName", admin_string(slowest->name, strlen(slowest->name)));
+}
+
+static void put_topic_rest(json_t *o, struct ox_topic *t)
+{
+    static const char *const zeros[] = {"systemTopicBytesInCounter",
+                                        "bytesOutInternalCounter",
+                                        "publishRateLimitedTimes",
+                                        "offloadedStorageSize",
+                                        "lastOffloadLedgerId",
+                                        "lastOffloadSuccessTimeStamp",
+                                        "lastOffloadFailureTimeStamp",
+                                        "ongoingTxnCount",
+                                        "abortedTxnCount",
+                                        "committedTxnCount",
+                                        "delayedMessageIndexSizeInBytes",
+                                        "nonContiguousDeletedMessagesRanges",
+                                        "nonContiguousDeletedMessagesRangesSerializedSize",
+                                        NULL};
+    put(o, "backlogQuotaLimitSize", json_integer((json_int_t)t->policies.quota_bytes));
+    put(o, "backlogQuotaLimitTime", json_integer((json_int_t)t->policies.quota_s));
+    put(o, "msgChunkPublished", json_false());
+    put(o, "replication", json_object());
+    put_count(o, "waitingPublishers", t->producer.queued.count);
+    put(o, "deduplicationStatus", json_string(t->policies.dedup ? "Enabled" : "Disabled"));
+    put(o, "ownerBroker", json_string(ox_owners_self(&t->shard->owners).id));
+    put(o, "compaction", stats_compaction(t));
+    if (!t->ml)
+        put(o, "msgDropRate", json_real(stats_drops(t)));
+    put_zeros(o, zeros);
+}
+
+json_t *stats_topic(struct ox_topic *t, struct stats_options options)
+{
+    struct ox_topic_stats figures;
+    json_t *o = json_object(), *publishers = json_array();
+    ox_topic_stats(t, &figures);
+    OX_LIST_EACH(&t->producers, link) {
+        if (!options.no_publishers)
+            json_array_append_new(publishers, stats_publisher(CONTAINER_OF(link, struct ox_producer, link)));
+    }
+    put_rate(o, &t->in, &names_in);
+    put_rate(o, &t->out, &names_out);
+    put(o, "averageMsgSize", json_real(figures.mean_message_bytes));
+    put_count(o, "storageSize", figures.storage_bytes);
+    put_count(o, "backlogSize", figures.backlog_bytes);
+    put(o, "publishers", publishers);
+    put(o, "subscriptions", stats_subscriptions(t, &options));
+    put_oldest(o, t, &options);
+    put_topic_rest(o, t);
+    return o;
+}
