@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "auth/auth_int.h"
+#include "base/encoding/json.h"
 
 #define PARTITION_MARK "-partition-"
 
@@ -39,16 +40,6 @@ __attribute__((format(printf, 3, 4))) static bool because(const struct question 
         ox_str_addv(q->rule, format, args);
     va_end(args);
     return result;
-}
-
-static bool list_has(const json_t *list, const char *text)
-{
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const char *item = json_string_value(json_array_get(list, i));
-        if (item && strcmp(item, text) == 0)
-            return true;
-    }
-    return false;
 }
 
 // The length of a topic's name without its partition suffix.
@@ -89,7 +80,7 @@ static bool grant_suffices(const struct question *q, const json_t *roles, const 
     const json_t *actions = json_object_get(roles, role);
     for (size_t i = 0; i < OX_COUNT(grantable); i++) {
         const char *name = ox_auth_action_name(grantable[i]);
-        if ((q->request->action == grantable[i] || q->request->action == OX_AUTH_LOOKUP) && list_has(actions, name))
+        if ((q->request->action == grantable[i] || q->request->action == OX_AUTH_LOOKUP) && ox_json_index(actions, name) >= 0)
             return because(q, true, "%s is granted %s on %.*s", role, name, (int)on_len, on);
     }
     return false;
@@ -99,8 +90,7 @@ static bool roles_grant(const struct question *q, json_t *roles, const char *on,
 {
     if (grant_suffices(q, roles, q->role, on, on_len))
         return true;
-    for (void *i = q->auth->config.wildcards ? json_object_iter(roles) : NULL; i; i = json_object_iter_next(roles, i)) {
-        const char *pattern = json_object_iter_key(i);
+    OX_JSON_MEMBERS(q->auth->config.wildcards ? roles : NULL, pattern, actions) {
         if (wildcard_matches(pattern, q->role) && grant_suffices(q, roles, pattern, on, on_len))
             return true;
     }
@@ -120,8 +110,8 @@ static bool role_is_granted(const struct question *q)
     if (r->topic)
         return topic_grants(q, r->topic, strlen(r->topic)) || topic_grants(q, r->topic, topic_base_len(r->topic));
     json_t *topics = r->any_topic ? policies_part(q, "destination_auth") : NULL;
-    for (void *i = json_object_iter(topics); i; i = json_object_iter_next(topics, i))
-        if (topic_grants(q, json_object_iter_key(i), json_object_iter_key_len(i)))
+    OX_JSON_MEMBERS(topics, topic, roles)
+        if (topic_grants(q, topic, strlen(topic)))
             return true;
     return false;
 }
@@ -134,14 +124,14 @@ static bool role_is_tenant_admin(const struct question *q)
     if (!ns || q->request->action == OX_AUTH_SUPERUSER)
         return false;
     size_t len = strcspn(ns, "/");
-    return list_has(json_object_get(json_object_getn(q->auth->permissions, ns, len), "adminRoles"), q->role) &&
-           because(q, true, "%s is an admin of tenant %.*s", q->role, (int)len, ns);
+    const json_t *admins = json_object_get(json_object_getn(q->auth->permissions, ns, len), "adminRoles");
+    return ox_json_index(admins, q->role) >= 0 && because(q, true, "%s is an admin of tenant %.*s", q->role, (int)len, ns);
 }
 
 static bool subscription_has_other_roles(const struct question *q, const char *name)
 {
     const json_t *roles = json_object_get(policies_part(q, "subscription_auth_roles"), name);
-    return json_array_size(roles) > 0 && !list_has(roles, q->role) &&
+    return json_array_size(roles) > 0 && ox_json_index(roles, q->role) < 0 &&
            because(q, true, "subscription %s is reserved for other roles", name);
 }
 
@@ -153,13 +143,12 @@ static bool subscription_is_reserved(const struct question *q)
     if (!name || q->request->action != OX_AUTH_CONSUME)
         return false;
     json_t *reserved = all ? policies_part(q, "subscription_auth_roles") : NULL;
-    for (void *i = json_object_iter(reserved); i; i = json_object_iter_next(reserved, i))
-        if (subscription_has_other_roles(q, json_object_iter_key(i)))
+    OX_JSON_MEMBERS(reserved, subscription, roles)
+        if (subscription_has_other_roles(q, subscription))
             return true;
     if (subscription_has_other_roles(q, name))
         return true;
-    const char *mode = json_string_value(json_object_get(q->policies, "subscription_auth_mode"));
-    if (!mode || strcmp(mode, "Prefix") != 0 || strncmp(name, q->role, strlen(q->role)) == 0)
+    if (!ox_json_text_is(q->policies, "subscription_auth_mode", "Prefix") || strncmp(name, q->role, strlen(q->role)) == 0)
         return false;
     return because(q, true, "the subscription's name must begin with the role, %s%s", q->role,
                    all ? "; the request applies to all subscriptions, so name one instead" : "");

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "auth/auth_int.h"
+#include "base/encoding/json.h"
 
 #define POLICIES_PATH "/admin/policies"
 #define AUTH_OF(s) CONTAINER_OF(s, struct ox_auth, seq)
@@ -62,7 +63,7 @@ void ox_auth_set_roles(struct ox_auth *auth, const char *superusers, const char 
 static void permissions_update(struct ox_auth *auth, const char *name, const struct ox_meta_get *node)
 {
     static const char *const members[] = {"adminRoles", "auth_policies", "subscription_auth_mode"};
-    json_auto_t *stored = node ? json_loadb((const char *)node->value.data, node->value.len, 0, NULL) : NULL;
+    json_auto_t *stored = node ? ox_json_parse(node->value) : NULL;
     json_auto_t *kept = json_object();
     for (size_t i = 0; i < OX_COUNT(members); i++)
         json_object_set(kept, members[i], json_object_get(stored, members[i]));
@@ -86,12 +87,10 @@ static void namespace_changed(struct subtree *tree, const char *key, const struc
 
 static void permissions_sync(struct ox_auth *auth, struct subtree *tree, struct ox_op *op, const char *key)
 {
-    if (auth->config.authorize && strchr(key, '/') == strrchr(key, '/')) { // v1 namespaces are not followed
+    if (auth->config.authorize && strchr(key, '/') == strrchr(key, '/')) // v1 namespaces are not followed
         subtree_sync(tree, op, key);
-    } else {
-        ox_op_begin(op);
-        ox_op_finish(op, OX_OK);
-    }
+    else
+        ox_op_complete(op, OX_OK);
 }
 
 void ox_auth_sync(struct ox_auth *auth, struct ox_op *op, const char *name)

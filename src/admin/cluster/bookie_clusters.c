@@ -134,8 +134,7 @@ static bool field_store(const struct field *f, json_t *value)
         *f->to.number = json_integer_value(value);
         return true;
     case FIELD_LEDGERS:
-        for (size_t i = 0; i < json_array_size(value); i++) {
-            const json_t *item = json_array_get(value, i);
+        OX_JSON_EACH(value, item) {
             if (!json_is_integer(json_is_object(item) ? json_object_get(item, "ledger") : item))
                 return false;
         }
@@ -160,10 +159,7 @@ static bool field_wrong(struct cluster_call *c, const struct field *f)
 // A misspelt "dryRun" or "maxDeletions" must not be taken for its default.
 static bool body_knows(struct cluster_call *c, const struct field *fields, size_t count)
 {
-    const char *name;
-    json_t *value;
-    json_object_foreach(c->body, name, value)
-    {
+    OX_JSON_MEMBERS(c->body, name, value) {
         size_t i = 0;
         while (i < count && strcmp(fields[i].name, name) != 0)
             i++;

@@ -15,7 +15,7 @@ static const struct policy_field rack_fields[] = {
 // A slash may stand at the beginning and at the end only.
 static bool rack_check(struct admin_request *r, const json_t *value)
 {
-    const char *rack = json_string_value(json_object_get(value, "rack"));
+    const char *rack = ox_json_text(value, "rack");
     const char *slash = rack && *rack ? strchr(rack + 1, '/') : NULL;
     if (!slash || !slash[1])
         return true;
@@ -69,10 +69,7 @@ static void rack_missing(struct admin_request *r)
 
 static void rack_read(struct admin_node *n)
 {
-    const char *group;
-    json_t *bookies;
-    json_object_foreach(n->value, group, bookies)
-    {
+    OX_JSON_MEMBERS(n->value, group, bookies) {
         json_t *found = json_object_get(bookies, n->request->segments[BOOKIE_AT]);
         if (found) {
             admin_json(n->request, HTTP_OK, json_incref(found));
@@ -90,12 +87,8 @@ static void rack_get(struct admin_request *r)
 // Takes a bookie out of all groups; groups without one go. True if it was in one.
 static bool rack_drop(json_t *groups, const char *bookie)
 {
-    const char *group;
-    json_t *bookies;
-    void *next;
     bool found = false;
-    json_object_foreach_safe(groups, next, group, bookies)
-    {
+    OX_JSON_MEMBERS(groups, group, bookies) {
         found |= json_object_del(bookies, bookie) == 0;
         if (json_object_size(bookies) == 0)
             json_object_del(groups, group);
@@ -107,16 +100,11 @@ static bool rack_change(struct admin_node *n)
 {
     struct admin_request *r = n->request;
     const char *group = admin_query(r, "group"), *bookie = r->segments[BOOKIE_AT];
-    json_t *value;
-    if (!policy_read(r, &rack_shape, "racks-info", r->json, &value))
+    json_t *value = policy_read(r, &rack_shape, "racks-info", r->json);
+    if (!value)
         return false;
     rack_drop(n->value, bookie);
-    json_t *bookies = json_object_get(n->value, group);
-    if (!json_is_object(bookies)) {
-        json_object_set_new(n->value, group, json_object());
-        bookies = json_object_get(n->value, group);
-    }
-    if (json_object_set_new(bookies, bookie, value) == 0)
+    if (json_object_set_new(ox_json_object_at(n->value, group), bookie, value) == 0)
         return true;
     admin_fail(r, HTTP_BAD_REQUEST, "the names of a bookie and of its group must be UTF-8");
     return false;

@@ -13,27 +13,6 @@ static char *cluster_node(const struct admin_request *r, const char *below)
     return ox_asprintf("/admin/clusters/%s%s", r->segments[CLUSTER_AT], below);
 }
 
-// A list as it is kept: each text once. Takes the reference; the caller's.
-static json_t *texts_once(json_t *take_list)
-{
-    json_t *set = admin_text_set(take_list), *once = admin_members(set);
-    json_decref(set);
-    json_decref(take_list);
-    return once;
-}
-
-static bool texts_only(const json_t *list)
-{
-    size_t i;
-    json_t *value;
-    json_array_foreach(list, i, value)
-    {
-        if (!json_is_string(value))
-            return false;
-    }
-    return json_is_array(list);
-}
-
 // ---- peers
 
 static void peers_read(struct admin_node *n)
@@ -53,16 +32,13 @@ static void peers_get(struct admin_request *r)
 
 static bool peers_change(struct admin_node *n)
 {
-    return json_object_set(n->value, "peerClusterNames", n->request->json) == 0;
+    return json_object_set_new(n->value, "peerClusterNames", admin_texts_once(n->request->json)) == 0;
 }
 
 // The first text of a list that is (or is not) in a set; NULL: none.
 static const char *first_of(const json_t *list, const json_t *set, bool is_in)
 {
-    size_t i;
-    json_t *value;
-    json_array_foreach(list, i, value)
-    {
+    OX_JSON_EACH(list, value) {
         if ((json_object_get(set, json_string_value(value)) != NULL) == is_in)
             return json_string_value(value);
     }
@@ -84,23 +60,14 @@ static void peers_known(struct admin_nodes *n)
 // The body as a list of other clusters; no body: of none. False: answered.
 static bool peers_body(struct admin_request *r)
 {
-    json_t *body, *value;
-    size_t i;
+    json_t *body;
     if (!admin_body(r, &body))
         return false;
-    if (body && !json_is_null(body) && !texts_only(body)) {
+    if (body && !json_is_null(body) && !admin_texts_only(body))
         admin_fail(r, HTTP_BAD_REQUEST, "the body must be a list of cluster names");
-        return false;
-    }
-    r->json = texts_once(body);
-    json_array_foreach(r->json, i, value)
-    {
-        if (strcmp(json_string_value(value), r->segments[CLUSTER_AT]) == 0) {
-            admin_fail(r, HTTP_PRECONDITION_FAILED, "%s itself can't be part of peer-list", r->segments[CLUSTER_AT]);
-            return false;
-        }
-    }
-    return true;
+    else if (ox_json_index(body, r->segments[CLUSTER_AT]) >= 0)
+        admin_fail(r, HTTP_PRECONDITION_FAILED, "%s itself can't be part of peer-list", r->segments[CLUSTER_AT]);
+    return !r->answered;
 }
 
 static void peers_set(struct admin_request *r)
@@ -236,7 +203,7 @@ static bool domain_change(struct admin_node *n)
 {
     json_t *brokers = json_object_get(n->request->json, "brokers");
     if (brokers && !json_is_null(brokers))
-        json_object_set_new(n->value, "brokers", texts_once(json_incref(brokers)));
+        json_object_set_new(n->value, "brokers", admin_texts_once(brokers));
     else
         json_object_del(n->value, "brokers");
     return true;
@@ -259,7 +226,7 @@ static void domain_set(struct admin_request *r)
     if (!admin_node_name(r, DOMAIN_AT, "Failure domain") || !admin_body(r, &body))
         return;
     json_t *brokers = json_object_get(body, "brokers");
-    if (!json_is_object(body) || (brokers && !json_is_null(brokers) && !texts_only(brokers)))
+    if (!json_is_object(body) || (brokers && !json_is_null(brokers) && !admin_texts_only(brokers)))
         admin_fail(r, HTTP_BAD_REQUEST, "the body must be an object with \"brokers\", a list of broker names");
     else
         admin_cluster_check(r, CLUSTER_AT, HTTP_PRECONDITION_FAILED, domain_checked);

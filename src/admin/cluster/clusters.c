@@ -134,7 +134,7 @@ static void cluster_create(struct admin_request *r)
     OX_CLEANUP(ox_free_ptr)
     char *path = cluster_path(r);
     struct cluster_call *c = cluster_call_new(r);
-    struct ox_buf value = admin_json_buf(body);
+    struct ox_buf value = ox_json_encode(body, 0);
     ox_op_init(&c->put.op, r->admin->shard->loop, cluster_put, "cluster.put");
     ox_meta_put_settled(r->admin->shard->meta, &c->put, path, value, OX_META_ABSENT, 0);
     ox_buf_unref(&value);

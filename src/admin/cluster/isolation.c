@@ -76,12 +76,9 @@ static void isolation_get(struct admin_request *r)
 static bool patterns_fit(struct admin_request *r, const char *member, bool may_be_empty)
 {
     const json_t *list = json_object_get(r->json, member);
-    size_t i;
-    json_t *value;
     char why[120] = "it must be a list of regular expressions";
     bool fits = json_is_array(list) && (may_be_empty || json_array_size(list) > 0);
-    json_array_foreach(list, i, value)
-    {
+    OX_JSON_EACH(list, value) {
         struct ox_topic_pattern *pattern = NULL;
         fits = fits && json_is_string(value) &&
                ox_topic_pattern_new(json_string_value(value), &pattern, why, sizeof why) == OX_OK;
@@ -106,8 +103,7 @@ static bool failover_fits(struct admin_request *r)
 {
     const json_t *policy = json_object_get(r->json, "auto_failover_policy");
     const json_t *parameters = json_object_get(policy, "parameters");
-    const char *type = json_string_value(json_object_get(policy, "policy_type"));
-    if (type && strcmp(type, "min_available") == 0 && whole_number(json_object_get(parameters, "min_limit")) &&
+    if (ox_json_text_is(policy, "policy_type", "min_available") && whole_number(json_object_get(parameters, "min_limit")) &&
         whole_number(json_object_get(parameters, "usage_threshold")))
         return true;
     admin_fail(r, HTTP_BAD_REQUEST, "Invalid format of input policy data. policy: %s; \"auto_failover_policy\": it must have \"policy_type\": \"min_available\" and \"parameters\" with whole numbers \"min_limit\" and \"usage_threshold\"",
@@ -120,7 +116,7 @@ static bool scope_fits(struct admin_request *r)
     const json_t *scope = json_object_get(r->json, "unload_scope");
     bool fits = !scope || json_is_null(scope);
     for (const char *const *word = unload_scopes; *word && !fits; word++)
-        fits = json_is_string(scope) && strcmp(json_string_value(scope), *word) == 0;
+        fits = ox_json_text_is(r->json, "unload_scope", *word);
     if (!fits)
         admin_fail(r, HTTP_BAD_REQUEST, "\"unload_scope\" must be all_matching, none or changed");
     return fits;
@@ -185,11 +181,10 @@ static void isolation_remove(struct admin_request *r)
 
 static json_t *broker_view(json_t *policies, const char *broker)
 {
-    json_t *namespaces = json_array(), *policy;
-    const char *name, *last = NULL;
+    json_t *namespaces = json_array();
+    const char *last = NULL;
     bool primary = false;
-    json_object_foreach(policies, name, policy)
-    {
+    OX_JSON_MEMBERS(policies, name, policy) {
         bool first = ox_isolation_names_broker(json_object_get(policy, "primary"), broker);
         if (!first && !ox_isolation_names_broker(json_object_get(policy, "secondary"), broker))
             continue;

@@ -21,7 +21,6 @@ struct message_id {
 
 struct browse {
     struct admin_target target;
-    struct admin_pause pause;
     struct ox_peek peek;
     struct admin_selection selection;
     struct message_id before, after; // `before` moves back with each entry
@@ -102,7 +101,7 @@ static ox_step browse_collected(struct ox_seq *s)
     if (b->entries == BROWSE_ENTRIES_MAX || b->bytes >= BROWSE_BYTES_MAX)
         return browse_answer(b, id_json(b->before.pos));
     if (b->entries % BROWSE_ENTRIES_A_TURN == 0 || b->decoded >= BROWSE_BYTES_A_TURN)
-        return admin_rest(&b->pause, s, browse_read, "browse_read");
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, browse_read);
     return OX_GOTO(s, browse_read);
 }
 

@@ -18,11 +18,6 @@ static double load_rate(const struct ox_topic *t, uint64_t current, double last_
     return ((double)current + last_per_s * (span - seconds)) / span;
 }
 
-static double load_member(const json_t *load, const char *name)
-{
-    return json_number_value(json_object_get(load, name));
-}
-
 static void load_add(json_t *load, const struct ox_topic *t)
 {
     struct ox_topic_stats stats;
@@ -40,14 +35,14 @@ static void load_add(json_t *load, const struct ox_topic *t)
         {"storageBytes", (double)stats.storage_bytes},
     };
     for (size_t i = 0; i < OX_COUNT(figures); i++)
-        json_object_set_new(load, figures[i].name, json_real(load_member(load, figures[i].name) + figures[i].value));
+        json_object_set_new(load, figures[i].name, json_real(ox_json_number(load, figures[i].name) + figures[i].value));
 }
 
 // ---- bundles and the busiest topics
 
 static double load_weight(const json_t *load)
 {
-    return load_member(load, "bytesIn") + load_member(load, "bytesOut");
+    return ox_json_number(load, "bytesIn") + ox_json_number(load, "bytesOut");
 }
 
 static void load_rank(json_t *busiest, const struct ox_topic *t)
@@ -66,7 +61,7 @@ static void load_visit(struct admin_walk *w, struct walk_bundle *bundle, const s
 {
     OX_CLEANUP(ox_free_ptr)
     char *name = ox_asprintf("%s/%s", t->name.ns, bundle->name);
-    load_add(admin_object_under(json_object_get(w->result, "bundles"), name), t);
+    load_add(ox_json_object_at(json_object_get(w->result, "bundles"), name), t);
     if (!t->is_system && (t->in.entries || t->out.entries))
         load_rank(json_object_get(w->result, "busiest"), t);
 }
@@ -79,7 +74,6 @@ static void load_answer(struct admin_walk *w)
 void admin_load_summary(struct admin_request *r)
 {
     struct admin_walk *w = walk_new(r, load_answer);
-    json_decref(w->result);
     w->result = json_pack("{s:{}, s:[]}", "bundles", "busiest");
     w->visit = load_visit;
     walk_start(w);
@@ -94,7 +88,7 @@ static void load_add_partitions(struct ox_shard *sh, json_t *loads, const char *
         char *name = partitions ? ox_asprintf("%s-partition-%lld", topic, i) : ox_strdup(topic);
         const struct ox_topic *t = ox_topic_find(sh, name);
         if (t && t->state == OX_TOPIC_OPEN)
-            load_add(admin_object_under(loads, topic), t);
+            load_add(ox_json_object_at(loads, topic), t);
     }
 }
 
@@ -117,8 +111,8 @@ void admin_load_of_topics(struct admin_request *r)
     json_auto_t *topics = admin_query_set(r, "topic");
     json_auto_t *loads = json_object();
     int64_t room = LOAD_PARTITIONS_MAX;
-    for (void *it = json_object_iter(topics); it; it = json_object_iter_next(topics, it)) {
-        if (!load_add_named(r->admin->shard, loads, json_object_iter_key(it), &room)) {
+    OX_JSON_MEMBERS(topics, topic, value) {
+        if (!load_add_named(r->admin->shard, loads, topic, &room)) {
             admin_fail(r, HTTP_BAD_REQUEST, "topic must be NAME:PARTITIONS, with at most %d partitions in total",
                        LOAD_PARTITIONS_MAX);
             return;

@@ -19,10 +19,8 @@ static ox_step preview_run(struct admin_each *e)
 
 static void preview_merge(struct admin_each *e, json_t *part)
 {
-    for (void *it = json_object_iter(e->result); it; it = json_object_iter_next(e->result, it)) {
-        json_t *sum = json_object_iter_value(it);
-        json_integer_set(sum, json_integer_value(sum) + json_integer_value(json_object_get(part, json_object_iter_key(it))));
-    }
+    OX_JSON_MEMBERS(e->result, name, sum)
+        json_integer_set(sum, json_integer_value(sum) + ox_json_int(part, name));
 }
 
 static json_t *preview_json(struct ox_reset_effect effect)

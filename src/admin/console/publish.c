@@ -48,8 +48,7 @@ static void post_unblocked(struct ox_producer *producer)
 static void post_probe(struct ox_producer *producer, struct ox_op *op)
 {
     (void)producer;
-    ox_op_begin(op);
-    ox_op_finish(op, OX_OK);
+    ox_op_complete(op, OX_OK);
 }
 
 static const struct ox_producer_events post_events = {
@@ -60,11 +59,11 @@ static struct ox_buf post_entry(const struct post *p)
     Oxpb__MessageMetadata metadata = OXPB__MESSAGE_METADATA__INIT;
     Oxpb__KeyValue *pairs = ox_calloc(json_object_size(p->properties), sizeof *pairs);
     metadata.properties = ox_calloc(json_object_size(p->properties), sizeof(Oxpb__KeyValue *));
-    for (void *it = json_object_iter(p->properties); it; it = json_object_iter_next(p->properties, it)) {
+    OX_JSON_MEMBERS(p->properties, key, value) {
         Oxpb__KeyValue *pair = &pairs[metadata.n_properties];
         oxpb__key_value__init(pair);
-        pair->key = (char *)json_object_iter_key(it);
-        pair->value = (char *)json_string_value(json_object_iter_value(it));
+        pair->key = (char *)key;
+        pair->value = (char *)json_string_value(value);
         metadata.properties[metadata.n_properties++] = pair;
     }
     metadata.producer_name = p->open.producer->name;
@@ -146,8 +145,8 @@ static bool post_parse(struct post *p, json_t *body)
 {
     if (json_unpack(body, "{s:s%, s?s, s?o !}", "value", &p->value, &p->value_len, "key", &p->key, "properties", &p->properties))
         return false;
-    for (void *it = json_object_iter(p->properties); it; it = json_object_iter_next(p->properties, it))
-        if (!json_is_string(json_object_iter_value(it)))
+    OX_JSON_MEMBERS(p->properties, key, value)
+        if (!json_is_string(value))
             return false;
     return !p->properties || json_is_object(p->properties);
 }

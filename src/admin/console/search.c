@@ -12,7 +12,6 @@
 
 struct search {
     struct ox_seq seq;
-    struct admin_pause pause;
     struct admin_request *request;
     const char *text, *after;
     size_t limit;
@@ -42,7 +41,6 @@ static bool search_parse(struct search *q, const char *local)
     OX_CLEANUP(ox_free_ptr)
     char *full = ox_asprintf("persistent://%s/%s", q->request->ns, local);
     ox_topic_name_fini(&q->name);
-    q->name = (struct ox_topic_name){0};
     return ox_topic_name_parse(&q->name, full) == OX_OK;
 }
 
@@ -114,12 +112,12 @@ static ox_step search_scan(struct ox_seq *s)
     }
     ox_str_fini(&local);
     if (q->at < q->children.count)
-        return admin_rest(&q->pause, s, search_scan, "search_scan");
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, search_scan);
     ox_meta_names_free(q->children.names, q->children.count);
     if (q->partitioned)
-        return admin_rest(&q->pause, s, search_next_row, "search_next_row");
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, search_next_row);
     q->partitioned = true;
-    return admin_rest(&q->pause, s, search_list, "search_list");
+    return OX_SLEEP(s, ADMIN_PAUSE_NS, search_list);
 }
 
 static ox_step search_list(struct ox_seq *s)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "admin/http/connection.h"
+#include "base/encoding/json.h"
 #include "base/log/redact.h"
 
 #define PART_BYTES (64u * 1024)
@@ -12,11 +13,7 @@
 static struct ox_buf *parts_grow(struct admin_parts *p, size_t len)
 {
     uint8_t *data;
-    if (p->count == p->cap) {
-        p->cap = p->cap ? p->cap * 2 : 4;
-        p->bufs = (struct ox_buf *)ox_realloc(p->bufs, p->cap, sizeof *p->bufs);
-    }
-    struct ox_buf *part = &p->bufs[p->count++];
+    struct ox_buf *part = OX_APPEND(p->bufs, p->count, p->cap);
     *part = ox_buf_new(p->count > 1 ? PART_BYTES : OX_MIN(OX_MAX(len, PART_FIRST_BYTES), PART_BYTES), &data);
     part->len = 0;
     return part;
@@ -39,11 +36,7 @@ static void parts_add(struct admin_parts *p, const char *data, size_t len)
 
 void admin_parts_put(struct http_server *server, struct admin_parts *p, struct ox_buf give_part)
 {
-    if (p->count == p->cap) {
-        p->cap = p->cap ? p->cap * 2 : 4;
-        p->bufs = (struct ox_buf *)ox_realloc(p->bufs, p->cap, sizeof *p->bufs);
-    }
-    p->bufs[p->count++] = give_part;
+    *OX_APPEND(p->bufs, p->count, p->cap) = give_part;
     p->bytes += give_part.len;
     server->answer_bytes += give_part.len;
 }
@@ -207,17 +200,6 @@ void admin_bytes(struct admin_request *r, unsigned status, const void *data, siz
     admin_added(r, status, "application/json"); // whatever it is: that is what Pulsar says
 }
 
-// JSON takes only UTF-8, and what the client sent may be anything.
-static void reason_make_utf8(struct ox_str *reason)
-{
-    if (ox_utf8_valid(ox_str_get(reason), reason->len))
-        return;
-    for (size_t i = 0; i < reason->len; i++) {
-        if ((unsigned char)reason->data[i] >= 0x80)
-            reason->data[i] = '?';
-    }
-}
-
 void admin_fail(struct admin_request *r, unsigned status, const char *format, ...)
 {
     struct ox_str reason = {0};
@@ -226,9 +208,9 @@ void admin_fail(struct admin_request *r, unsigned status, const char *format, ..
     ox_str_addv(&reason, format, args);
     va_end(args);
     ox_redact(&reason);
-    reason_make_utf8(&reason);
     admin_parts_fini(r->server, &r->answer); // of an answer that could not be ended
     r->broken = r->too_long = false;
-    admin_json(r, status, json_pack("{s:s}", "reason", ox_str_get(&reason)));
+    // JSON takes only UTF-8, and what the client sent may be anything.
+    admin_json(r, status, json_pack("{s:o}", "reason", ox_json_string(ox_str_get(&reason))));
     ox_str_fini(&reason);
 }

@@ -42,7 +42,6 @@ struct bundle_call {
     uint32_t *hashes;  // of all that are in it
     size_t count, at;
     struct ox_topics_list list;
-    struct admin_pause pause;
     struct ox_seq seq;
 };
 
@@ -54,10 +53,8 @@ static struct bundle_call *bundle_of(struct ox_seq *s)
 // The topics that the query names, which clients encode twice, by their full names; NULL: it names none.
 static json_t *bundle_query(const struct admin_request *r)
 {
-    json_t *sent = admin_query_set(r, "topics"), *asked = NULL, *value;
-    const char *text;
-    json_object_foreach(sent, text, value)
-    {
+    json_t *sent = admin_query_set(r, "topics"), *asked = NULL;
+    OX_JSON_MEMBERS(sent, text, value) {
         struct ox_topic_name name = {0};
         if (!*text)
             continue;
@@ -99,7 +96,7 @@ static ox_step bundle_hash(struct ox_seq *s)
     struct bundle_call *c = bundle_of(s);
     for (size_t n = 0; c->at < c->list.count; n++) {
         if (n == HASHES_A_TURN)
-            return admin_rest(&c->pause, s, bundle_hash, "bundle_hash");
+            return OX_SLEEP(s, ADMIN_PAUSE_NS, bundle_hash);
         bundle_topic(c, c->list.names[c->at++]);
     }
     return OX_FINISH(s, OX_OK);
@@ -200,8 +197,8 @@ static void bundle_positions(struct admin_request *r)
 static uint32_t *split_bounds(const struct admin_request *r)
 {
     uint32_t *bounds = ox_calloc(json_array_size(r->json) + 1, sizeof *bounds);
-    for (size_t i = 0; i < json_array_size(r->json); i++)
-        bounds[i] = (uint32_t)json_integer_value(json_array_get(r->json, i));
+    OX_JSON_EACH(r->json, bound)
+        bounds[bound_index] = (uint32_t)json_integer_value(bound);
     return bounds;
 }
 
@@ -296,10 +293,8 @@ static void split_by_topics(const struct bundle_call *c)
 // The bounds of the body that lie in the bundle.
 static json_t *split_given(const json_t *body, struct ox_bundle range)
 {
-    json_t *bounds = json_array(), *value;
-    size_t i;
-    json_array_foreach(body, i, value)
-    {
+    json_t *bounds = json_array();
+    OX_JSON_EACH(body, value) {
         if (json_integer_value(value) > range.low && json_integer_value(value) < range.high)
             json_array_append(bounds, value);
     }
@@ -386,12 +381,12 @@ static bool split_way_fits(struct admin_request *r, const json_t *body)
 
 static void bundle_split(struct admin_request *r)
 {
-    json_t *body, *value;
-    size_t i;
+    json_t *body;
     if (!admin_body(r, &body))
         return;
     bool whole = !body || json_is_null(body) || json_is_array(body);
-    json_array_foreach(body, i, value) whole &= json_is_integer(value);
+    OX_JSON_EACH(body, value)
+        whole &= json_is_integer(value);
     if (!whole)
         admin_fail(r, HTTP_BAD_REQUEST, "the body must be a list of whole numbers: the hashes at which the bundle is split");
     else if (split_way_fits(r, body))

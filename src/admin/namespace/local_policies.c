@@ -107,7 +107,7 @@ static const char *group_tenant(struct admin_request *r)
 
 static bool group_see(struct admin_nodes *n, const char *name, const json_t *value)
 {
-    const char *group = json_string_value(json_object_get(value, anti_affinity.member));
+    const char *group = ox_json_text(value, anti_affinity.member);
     OX_CLEANUP(ox_free_ptr)
     char *ns = ox_asprintf("%s/%s", group_tenant(n->request), name);
     if (group && strcasecmp(group, n->request->segments[n->request->count - GROUP_BACK]) == 0)
@@ -146,13 +146,10 @@ static const struct policy_shape affinity_shape = {.kind = POLICY_OBJECT, .field
 // No body takes them away, as in Pulsar.
 static bool affinity_change(struct admin_node *n)
 {
-    json_t *value;
     if (!n->request->json || json_is_null(n->request->json))
         return local_drop(n);
-    if (!policy_read(n->request, &affinity_shape, "bookieAffinity", n->request->json, &value))
-        return false;
-    json_object_set_new(n->value, part_of(n->request)->member, value);
-    return true;
+    json_t *value = policy_read(n->request, &affinity_shape, "bookieAffinity", n->request->json);
+    return value && json_object_set_new(n->value, part_of(n->request)->member, value) == 0;
 }
 
 static void affinity_show(struct admin_request *r, json_t *value)

@@ -49,8 +49,9 @@ static void number_get(struct admin_request *r)
 static bool number_change(struct admin_node *n)
 {
     const struct offload_number *p = number_of(n->request);
-    json_t *value, *policies = json_object_get(n->value, offload);
-    if (!policy_read(n->request, &policy_any_number, p->path, n->request->json, &value))
+    json_t *policies = json_object_get(n->value, offload);
+    json_t *value = policy_read(n->request, &policy_any_number, p->path, n->request->json);
+    if (!value)
         return false;
     if (!json_is_object(policies)) {
         policies = policy_offload_defaults();
@@ -108,10 +109,9 @@ static bool bucket_named(struct admin_request *r, const json_t *value)
 {
     static const char *const members[] = {"managedLedgerOffloadBucket", "s3ManagedLedgerOffloadBucket",
                                           "gcsManagedLedgerOffloadBucket"};
-    const char *driver = json_string_value(json_object_get(value, "managedLedgerOffloadDriver"));
+    const char *driver = ox_json_text(value, "managedLedgerOffloadDriver");
     for (size_t i = 0; i < OX_COUNT(members); i++) {
-        const char *bucket = json_string_value(json_object_get(value, members[i]));
-        if (bucket && *bucket)
+        if (*ox_json_text_or(value, members[i], ""))
             return true;
     }
     if (driver && strcasecmp(driver, "filesystem") == 0)
@@ -122,14 +122,8 @@ static bool bucket_named(struct admin_request *r, const json_t *value)
 
 static bool offload_change(struct admin_node *n)
 {
-    json_t *value;
-    if (!policy_read(n->request, &policy_offload, "offloadPolicies", n->request->json, &value))
-        return false;
-    bool named = bucket_named(n->request, value);
-    if (named)
-        json_object_set(n->value, offload, value);
-    json_decref(value);
-    return named;
+    json_auto_t *value = policy_read(n->request, &policy_offload, "offloadPolicies", n->request->json);
+    return value && bucket_named(n->request, value) && json_object_set(n->value, offload, value) == 0;
 }
 
 static void offload_set(struct admin_request *r)

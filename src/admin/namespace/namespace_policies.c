@@ -179,16 +179,6 @@ static void ns_quota_get(struct admin_request *r)
 
 // ---- setting and removing
 
-// The object under a member, made where there is none.
-static json_t *ns_object(json_t *policies, const char *member)
-{
-    json_t *object = json_object_get(policies, member);
-    if (json_is_object(object))
-        return object;
-    json_object_set_new(policies, member, json_object());
-    return json_object_get(policies, member);
-}
-
 json_t *admin_quota_full(json_t *take_quota)
 {
     json_t *size = json_object_get(take_quota, "limitSize"), *limit = json_object_get(take_quota, "limit");
@@ -204,13 +194,13 @@ static void ns_policy_put(const struct ns_policy *p, struct admin_request *r, js
 {
     const char *cluster = r->admin->shard->config.cluster;
     if (p->layout == NS_QUOTA) {
-        json_object_set_new(ns_object(policies, p->member), policy_quota_type(r), admin_quota_full(take_value));
+        json_object_set_new(ox_json_object_at(policies, p->member), policy_quota_type(r), admin_quota_full(take_value));
         return;
     }
     if (p->also)
-        json_object_set(ns_object(policies, p->also), cluster, take_value);
+        json_object_set(ox_json_object_at(policies, p->also), cluster, take_value);
     if (p->layout == NS_CLUSTER)
-        json_object_set_new(ns_object(policies, p->member), cluster, take_value);
+        json_object_set_new(ox_json_object_at(policies, p->member), cluster, take_value);
     else
         json_object_set_new(policies, p->member, take_value);
 }
@@ -218,8 +208,8 @@ static void ns_policy_put(const struct ns_policy *p, struct admin_request *r, js
 static bool ns_policy_change(struct admin_node *n)
 {
     const struct ns_policy *p = ns_policy_of(n->request);
-    json_t *value;
-    if (!policy_read(n->request, p->shape, p->name, n->request->json, &value))
+    json_t *value = policy_read(n->request, p->shape, p->name, n->request->json);
+    if (!value)
         return false;
     ns_policy_put(p, n->request, n->value, value);
     return true;
@@ -274,10 +264,10 @@ static void ns_policy_remove(struct admin_request *r)
 // One value, or one for each cluster or kind of quota. False: answered.
 static bool ns_member_fits(struct admin_request *r, const struct ns_policy *p, json_t *holder, const char *key, json_t *given)
 {
-    json_t *value;
     if (json_is_null(given))
         return true;
-    if (!policy_read(r, p->shape, key, given, &value))
+    json_t *value = policy_read(r, p->shape, key, given);
+    if (!value)
         return false;
     json_object_set_new(holder, key, p->layout == NS_QUOTA ? admin_quota_full(value) : value);
     return true;
@@ -285,15 +275,11 @@ static bool ns_member_fits(struct admin_request *r, const struct ns_policy *p, j
 
 static bool ns_group_fits(struct admin_request *r, const struct ns_policy *p, json_t *group)
 {
-    const char *key;
-    json_t *given;
-    void *next;
     if (!json_is_object(group)) {
         admin_fail(r, HTTP_BAD_REQUEST, "%s: it must be an object", p->member);
         return false;
     }
-    json_object_foreach_safe(group, next, key, given)
-    {
+    OX_JSON_MEMBERS(group, key, given) {
         if (!ns_member_fits(r, p, group, key, given))
             return false;
     }

@@ -25,9 +25,8 @@ struct ns_work {
     struct admin_request *request;
     const struct ns_verb *verb;
     struct ox_bundle range; // of the bundle
-    char *subscription; // may be NULL
+    char *subscription;     // may be NULL
     size_t at, worked_on;
-    struct admin_pause pause;
     struct ox_topic *topic; // held
     struct ox_topics_list list;
     struct ox_topic_get get;
@@ -99,7 +98,7 @@ static ox_step work_go(struct ox_seq *s)
     ox_step step = OX_STEP_NEXT;
     for (size_t looked = 0; w->at < w->list.count; looked++) {
         if (looked == WORK_NAMES_A_TURN)
-            return admin_rest(&w->pause, s, work_go, "work_go");
+            return OX_SLEEP(s, ADMIN_PAUSE_NS, work_go);
         if (work_try(w, w->list.names[w->at++], &step))
             return step;
     }
@@ -109,7 +108,7 @@ static ox_step work_go(struct ox_seq *s)
 static ox_step work_next(struct ox_seq *s)
 {
     struct ns_work *w = work_of(s);
-    return ++w->worked_on % ADMIN_TOPICS_A_TURN ? OX_GOTO(s, work_go) : admin_rest(&w->pause, s, work_go, "work_go");
+    return ++w->worked_on % ADMIN_TOPICS_A_TURN ? OX_GOTO(s, work_go) : OX_SLEEP(s, ADMIN_PAUSE_NS, work_go);
 }
 
 static ox_step work_listed(struct ox_seq *s)

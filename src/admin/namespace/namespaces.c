@@ -151,10 +151,7 @@ static void ns_created(struct ox_op *op)
 // Clusters other than this one cannot be named until replication knows them. Pulsar asks the tenant's list.
 static bool ns_clusters_known(struct admin_request *r, const json_t *clusters)
 {
-    size_t i;
-    json_t *value;
-    json_array_foreach(clusters, i, value)
-    {
+    OX_JSON_EACH(clusters, value) {
         const char *name = json_string_value(value);
         if (!name || strcmp(name, r->admin->shard->config.cluster) != 0) {
             admin_fail(r, HTTP_FORBIDDEN, "Cluster [%s] is not in the list of allowed clusters list for tenant [%s]",
@@ -169,17 +166,14 @@ static bool ns_clusters_known(struct admin_request *r, const json_t *clusters)
 static bool ns_bundles_cover(const json_t *bounds)
 {
     uint32_t before = 0, bound = 0;
-    size_t i;
-    json_t *value;
-    json_array_foreach(bounds, i, value)
-    {
+    OX_JSON_EACH(bounds, value) {
         char *end = NULL;
         const char *text = json_string_value(value);
         unsigned long long at = text ? strtoull(text, &end, 16) : 0;
         if (!text || strncmp(text, "0x", 2) != 0 || *end || strlen(text) != 10)
             return false;
         bound = (uint32_t)at;
-        if (i ? bound <= before : bound != 0)
+        if (value_index ? bound <= before : bound != 0)
             return false;
         before = bound;
     }
@@ -230,10 +224,12 @@ static void ns_create(struct admin_request *r)
     if (!ns_create_body(r, &body))
         return;
     struct ns_call *c = ns_call_new(r);
-    char *text = json_is_object(body) ? json_dumps(body, JSON_COMPACT) : NULL;
+    struct ox_str text = {0};
+    if (json_is_object(body))
+        ox_json_append(&text, body, 0);
     ox_op_init(&c->create.op, r->admin->shard->loop, ns_created, "namespace.create");
-    ox_namespace_create(r->admin->shard, &c->create, r->ns, text);
-    free(text);
+    ox_namespace_create(r->admin->shard, &c->create, r->ns, text.data);
+    ox_str_fini(&text);
 }
 
 static void ns_deleted(struct ox_op *op)
@@ -300,19 +296,15 @@ static void ns_part_get(struct admin_request *r)
 
 static bool properties_change(struct admin_node *n)
 {
-    json_object_update(admin_object_under(n->value, "properties"), n->request->json);
+    json_object_update(ox_json_object_at(n->value, "properties"), n->request->json);
     return true;
 }
 
 static bool texts_object(const json_t *body)
 {
-    const char *key;
-    json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)body, key, value)
-    {
+    OX_JSON_MEMBERS(body, key, value)
         if (!json_is_string(value))
             return false;
-    }
     return json_is_object(body);
 }
 
@@ -339,8 +331,7 @@ static void ns_properties_clear(struct admin_request *r)
 
 static void property_answer(struct admin_node *n)
 {
-    const char *text =
-        json_string_value(json_object_get(json_object_get(n->value, "properties"), n->request->segments[NAME_AT]));
+    const char *text = ox_json_text(json_object_get(n->value, "properties"), n->request->segments[NAME_AT]);
     admin_bytes(n->request, HTTP_OK, text ? text : "", text ? strlen(text) : 0);
 }
 
@@ -352,7 +343,7 @@ static void ns_property_get(struct admin_request *r)
 static bool property_set(struct admin_node *n)
 {
     char *const *segments = n->request->segments;
-    if (json_object_set_new(admin_object_under(n->value, "properties"), segments[NAME_AT],
+    if (json_object_set_new(ox_json_object_at(n->value, "properties"), segments[NAME_AT],
                             json_string(segments[NAME_AT + 1])) == 0)
         return true;
     admin_fail(n->request, HTTP_BAD_REQUEST, "a property's name and value must be UTF-8");
@@ -367,10 +358,10 @@ static void ns_property_set(struct admin_request *r)
 // What it was is the answer.
 static bool property_drop(struct admin_node *n)
 {
-    json_t *properties = admin_object_under(n->value, "properties");
-    const char *text = json_string_value(json_object_get(properties, n->request->segments[NAME_AT]));
+    json_t *properties = ox_json_object_at(n->value, "properties");
+    const char *text = ox_json_text_or(properties, n->request->segments[NAME_AT], "");
     json_decref(n->request->json); // of a try that lost a race
-    n->request->json = json_string(text ? text : "");
+    n->request->json = json_string(text);
     json_object_del(properties, n->request->segments[NAME_AT]);
     return true;
 }
@@ -391,11 +382,9 @@ static void ns_property_remove(struct admin_request *r)
 // A cluster that is replicated to must be among those that are allowed. False: answered.
 static bool clusters_cover(struct admin_node *n)
 {
-    size_t i;
-    json_t *needed, *allowed = admin_text_set(n->request->json);
+    json_t *allowed = admin_text_set(n->request->json);
     const char *missing = NULL;
-    json_array_foreach(json_object_get(n->value, part_clusters.member), i, needed)
-    {
+    OX_JSON_EACH(json_object_get(n->value, part_clusters.member), needed) {
         if (!missing && !json_object_get(allowed, json_string_value(needed)))
             missing = json_string_value(needed);
     }
@@ -413,9 +402,7 @@ static bool clusters_change(struct admin_node *n)
     const struct ns_part *p = (const struct ns_part *)n->request->route->arg;
     if (p == &part_allowed && !clusters_cover(n))
         return false;
-    json_t *each_once = admin_text_set(n->request->json);
-    json_object_set_new(n->value, p->member, admin_members(each_once));
-    json_decref(each_once);
+    json_object_set_new(n->value, p->member, admin_texts_once(n->request->json));
     return true;
 }
 

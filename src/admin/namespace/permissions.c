@@ -11,24 +11,12 @@
 
 static const char *const actions[] = {"consume", "functions", "packages", "produce", "sinks", "sources"}; // sorted
 
-static bool action_in(const json_t *list, const char *action)
-{
-    size_t i;
-    json_t *value;
-    json_array_foreach(list, i, value)
-    {
-        if (json_is_string(value) && strcmp(json_string_value(value), action) == 0)
-            return true;
-    }
-    return false;
-}
-
 // The actions of a list, each once and sorted.
 static json_t *actions_of(const json_t *list)
 {
     json_t *sorted = json_array();
     for (size_t i = 0; i < OX_COUNT(actions); i++) {
-        if (action_in(list, actions[i]))
+        if (ox_json_index(list, actions[i]) >= 0)
             json_array_append_new(sorted, json_string(actions[i]));
     }
     return sorted;
@@ -45,10 +33,9 @@ static bool action_known(const char *action)
 
 static bool actions_known(const json_t *list)
 {
-    size_t i;
-    json_t *value;
     bool known = json_is_array(list);
-    json_array_foreach(list, i, value) known &= action_known(json_string_value(value));
+    OX_JSON_EACH(list, value)
+        known &= action_known(json_string_value(value));
     return known;
 }
 
@@ -65,16 +52,9 @@ static bool actions_body(struct admin_request *r)
     return known;
 }
 
-static json_t *object_under(json_t *parent, const char *member)
-{
-    if (!json_is_object(json_object_get(parent, member)))
-        json_object_set_new(parent, member, json_object());
-    return json_object_get(parent, member);
-}
-
 static json_t *auth_part(const struct admin_node *n, const char *part)
 {
-    return object_under(object_under(n->value, "auth_policies"), part);
+    return ox_json_object_at(ox_json_object_at(n->value, "auth_policies"), part);
 }
 
 static bool role_set(struct admin_node *n, json_t *roles, const char *role)
@@ -115,11 +95,8 @@ static bool subscription_grant_change(struct admin_node *n)
 {
     OX_CLEANUP(ox_free_ptr)
     char *name = admin_twice(n->request, ROLE_AT + 1);
-    json_t *body = n->request->json, *value;
-    size_t i;
-    bool texts = json_is_array(body);
-    json_array_foreach(body, i, value) texts &= json_is_string(value);
-    if (texts && json_object_set(auth_part(n, "subscription_auth_roles"), name, body) == 0)
+    json_t *body = n->request->json;
+    if (admin_texts_only(body) && json_object_set(auth_part(n, "subscription_auth_roles"), name, body) == 0)
         return true;
     admin_fail(n->request, HTTP_BAD_REQUEST, "the body must be a list of roles");
     return false;
@@ -137,11 +114,8 @@ static bool subscription_revoke_change(struct admin_node *n)
     OX_CLEANUP(ox_free_ptr)
     char *name = admin_twice(n->request, ROLE_AT);
     json_t *subscriptions = auth_part(n, "subscription_auth_roles"), *roles = json_object_get(subscriptions, name);
-    for (size_t i = json_array_size(roles); i-- > 0;) {
-        const char *role = json_string_value(json_array_get(roles, i));
-        if (role && strcmp(role, n->request->segments[ROLE_AT + 1]) == 0)
-            json_array_remove(roles, i);
-    }
+    for (ptrdiff_t at; (at = ox_json_index(roles, n->request->segments[ROLE_AT + 1])) >= 0;)
+        json_array_remove(roles, (size_t)at);
     if (json_array_size(roles) == 0)
         json_object_del(subscriptions, name);
     return true;
@@ -194,10 +168,7 @@ static void topic_look(struct admin_request *r, void (*go)(struct admin_request 
 
 static void grants_add(json_t *all, json_t *roles)
 {
-    const char *role;
-    json_t *own;
-    json_object_foreach(roles, role, own)
-    {
+    OX_JSON_MEMBERS(roles, role, own) {
         json_array_extend(own, json_object_get(all, role));
         json_object_set_new(all, role, actions_of(own));
     }
@@ -230,7 +201,7 @@ static void topic_show(struct admin_request *r)
 
 static bool topic_grant_change(struct admin_node *n)
 {
-    json_t *roles = object_under(auth_part(n, "destination_auth"), n->request->topic.full);
+    json_t *roles = ox_json_object_at(auth_part(n, "destination_auth"), n->request->topic.full);
     return role_set(n, roles, n->request->segments[TOPIC_ROLE_AT]);
 }
 
@@ -302,13 +273,9 @@ static bool many_grants(const struct admin_request *r)
 // Puts the entries of the body into `topics`, by topic and role.
 static void many_collect(const struct admin_request *r, json_t *topics)
 {
-    json_t *one;
-    size_t i;
-    json_array_foreach(r->json, i, one)
-    {
-        json_t *roles = object_under(topics, json_string_value(json_object_get(one, "topic")));
-        json_object_set_new(roles, json_string_value(json_object_get(one, "role")),
-                            actions_of(json_object_get(one, "actions")));
+    OX_JSON_EACH(r->json, one) {
+        json_t *roles = ox_json_object_at(topics, ox_json_text(one, "topic"));
+        json_object_set_new(roles, ox_json_text(one, "role"), actions_of(json_object_get(one, "actions")));
     }
 }
 
@@ -321,12 +288,9 @@ static bool many_grant_change(struct admin_node *n)
 // A topic that does not exist is an error, unless it still has grants.
 static bool many_revoke_change(struct admin_node *n)
 {
-    json_t *one;
-    size_t i;
-    json_array_foreach(n->request->json, i, one)
-    {
-        const char *topic = json_string_value(json_object_get(one, "topic"));
-        if (json_is_true(json_object_get(one, "missing")) && !json_object_get(auth_part(n, "destination_auth"), topic)) {
+    OX_JSON_EACH(n->request->json, one) {
+        const char *topic = ox_json_text(one, "topic");
+        if (ox_json_true(one, "missing") && !json_object_get(auth_part(n, "destination_auth"), topic)) {
             admin_fail(n->request, HTTP_NOT_FOUND, "Topic %s not found", topic);
             return false;
         }
@@ -356,7 +320,7 @@ static ox_step many_next(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     ox_topic_name_fini(&m->name);
     m->name = (struct ox_topic_name){0};
-    if (ox_topic_name_parse(&m->name, json_string_value(json_object_get(one, "topic"))) != OX_OK)
+    if (ox_topic_name_parse(&m->name, ox_json_text(one, "topic")) != OX_OK)
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     json_object_set_new(one, "topic", json_string(m->name.full)); // decisions look a topic up by its full name
     memset(&m->look, 0, sizeof m->look);
@@ -410,17 +374,15 @@ static bool many_entry(struct admin_request *r, const json_t *one, size_t i, boo
 
 static void topics_permissions(struct admin_request *r)
 {
-    json_t *body, *one;
-    size_t i;
+    json_t *body;
     if (!admin_body(r, &body))
         return;
     if (!json_is_array(body))
         admin_fail(r, HTTP_BAD_REQUEST, "the body must be a list of objects with \"topic\", \"role\" and \"actions\"");
     else if (json_array_size(body) == 0)
         admin_fail(r, HTTP_BAD_REQUEST, "The namespace should be the same: the list is empty");
-    json_array_foreach(body, i, one)
-    {
-        if (r->answered || !many_entry(r, one, i, many_grants(r)))
+    OX_JSON_EACH(body, one) {
+        if (r->answered || !many_entry(r, one, one_index, many_grants(r)))
             return;
     }
     if (r->answered)

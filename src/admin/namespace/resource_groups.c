@@ -40,12 +40,7 @@ static void group_get(struct admin_request *r)
 // Members that are not given stay as they are; in a new group they are -1: without limit.
 static bool group_change(struct admin_node *n)
 {
-    json_t *value;
-    if (!policy_read(n->request, &group_shape, "resource group", n->request->json, &value))
-        return false;
-    json_object_update(n->value, value);
-    json_decref(value);
-    return true;
+    return policy_merge(n->request, &group_shape, "resource group", n->value);
 }
 
 static void group_set(struct admin_request *r)
@@ -63,7 +58,7 @@ static void group_set(struct admin_request *r)
 static bool group_use(struct admin_nodes *n, const char *name, const json_t *value)
 {
     struct admin_request *r = n->request;
-    const char *group = json_string_value(json_object_get(value, "resource_group_name"));
+    const char *group = ox_json_text(value, "resource_group_name");
     if (!group || strcmp(group, r->segments[GROUP_AT]) != 0)
         return true;
     admin_fail(r, HTTP_PRECONDITION_FAILED, "ResourceGroup is in use: namespace %s is in %s", name, group);
@@ -88,7 +83,7 @@ static void group_delete(struct admin_request *r)
 
 static void ns_group_read(struct admin_node *n)
 {
-    const char *name = json_string_value(json_object_get(n->value, "resource_group_name"));
+    const char *name = ox_json_text(n->value, "resource_group_name");
     admin_bytes(n->request, HTTP_OK, name ? name : "", name ? strlen(name) : 0);
 }
 

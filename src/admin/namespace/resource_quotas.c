@@ -32,12 +32,7 @@ static void quota_read(struct admin_node *n)
 
 static bool quota_change(struct admin_node *n)
 {
-    json_t *value;
-    if (!policy_read(n->request, &quota_shape, "resource quota", n->request->json, &value))
-        return false;
-    json_object_update(n->value, value);
-    json_decref(value);
-    return true;
+    return policy_merge(n->request, &quota_shape, "resource quota", n->value);
 }
 
 static void default_get(struct admin_request *r)

@@ -63,14 +63,7 @@ static void tenant_get(struct admin_request *r)
 
 static bool texts_only(const json_t *array)
 {
-    size_t i;
-    json_t *value;
-    json_array_foreach(array, i, value)
-    {
-        if (!json_is_string(value) || !*json_string_value(value))
-            return false;
-    }
-    return json_is_array(array);
+    return admin_texts_only(array) && ox_json_index(array, "") < 0;
 }
 
 // The body, checked as far as it goes alone. False: answered.
@@ -138,10 +131,7 @@ static bool tenant_change(struct admin_node *n)
 // The first cluster of a body that is not known, or NULL.
 static const char *tenant_stranger(json_t *body, char *const *known, size_t count)
 {
-    size_t i;
-    json_t *value;
-    json_array_foreach(json_object_get(body, "allowedClusters"), i, value)
-    {
+    OX_JSON_EACH(json_object_get(body, "allowedClusters"), value) {
         size_t k = 0;
         while (k < count && strcmp(known[k], json_string_value(value)) != 0)
             k++;
@@ -157,7 +147,7 @@ static void tenant_store(struct tenant_call *c)
     OX_CLEANUP(ox_free_ptr)
     char *path = tenant_path(r);
     json_t *info = tenant_info(r->json);
-    struct ox_buf value = admin_json_buf(info);
+    struct ox_buf value = ox_json_encode(info, 0);
     json_decref(info);
     ox_op_init(&c->put.op, r->admin->shard->loop, tenant_put, "tenant.put");
     ox_meta_put_settled(r->admin->shard->meta, &c->put, path, value, OX_META_ABSENT, 0);

@@ -164,8 +164,8 @@ static bool request_require_body_topics(struct admin_request *r, struct ox_auth_
     json_auto_t *list = json_loadb(ox_str_get(&r->body), r->body.len, 0, NULL);
     OX_CLEANUP(ox_free_ptr)
     char *ns = NULL;
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const char *name = json_string_value(json_object_get(json_array_get(list, i), "topic"));
+    OX_JSON_EACH(list, entry) {
+        const char *name = ox_json_text(entry, "topic");
         OX_CLEANUP(ox_topic_name_fini)
         struct ox_topic_name topic = {0};
         if (!name || ox_topic_name_parse(&topic, name) != OX_OK || (ns && strcmp(ns, topic.ns) != 0))

@@ -87,8 +87,7 @@ static ox_step each_next(struct admin_each *e, enum ox_err err)
     e->at++;
     if (e->at >= e->count || e->request->answered)
         return OX_FINISH(&e->seq, OX_OK);
-    return e->at % ADMIN_TOPICS_A_TURN ? OX_GOTO(&e->seq, each_topic)
-                                       : admin_rest(&e->pause, &e->seq, each_topic, "each_topic");
+    return e->at % ADMIN_TOPICS_A_TURN ? OX_GOTO(&e->seq, each_topic) : OX_SLEEP(&e->seq, ADMIN_PAUSE_NS, each_topic);
 }
 
 ox_step each_ran(struct admin_each *e, enum ox_err err)

@@ -34,7 +34,7 @@ struct admin_verb {
     void (*answer)(struct admin_each *e);   // all went well; NULL: e->result with 200, or 204 if there is none
 
     // A partition on another broker gets the same request under its own name.
-    const char *remote_path; // replaces the path after the topic; NULL: it stays
+    const char *remote_path;                             // replaces the path after the topic; NULL: it stays
     void (*merge)(struct admin_each *e, json_t *answer); // takes the place of run and collect; NULL: there is no answer
 };
 
@@ -58,7 +58,6 @@ struct admin_each {
     enum ox_err soft;                     // private: what a partition said that does not count if another went well
     struct ox_http_call remote;           // private
     struct ox_seq seq;                    // private
-    struct admin_pause pause;             // private
     struct ox_partitions_get partitions;  // private
     struct ox_topic_get get;              // private
     struct ox_topic_name name;            // read-only: of the partition at work

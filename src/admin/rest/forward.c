@@ -30,10 +30,8 @@ bool admin_forwarded(struct admin_request *r, const struct ox_http_call *call, c
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the owner of %s cannot be reached: %s; try again", what,
                    ox_err_text(call->op.err));
     } else if (call->status / 100 != 2) {
-        json_t *body = json_loads(ox_str_get(&call->body), 0, NULL);
-        const char *reason = json_string_value(json_object_get(body, "reason"));
-        admin_fail(r, call->status, "%s", reason ? reason : what);
-        json_decref(body);
+        json_auto_t *body = json_loads(ox_str_get(&call->body), 0, NULL);
+        admin_fail(r, call->status, "%s", ox_json_text_or(body, "reason", what));
     }
     return !r->answered;
 }

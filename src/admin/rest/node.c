@@ -59,7 +59,7 @@ static ox_step node_put(struct ox_seq *s)
 static ox_step node_write(struct ox_seq *s)
 {
     struct admin_node *n = node_of(s);
-    struct ox_buf value = admin_json_buf(n->value);
+    struct ox_buf value = ox_json_encode(n->value, 0);
     ox_seq_bind(s, &n->put.op, "node.put");
     ox_meta_put_settled(n->request->admin->shard->meta, &n->put, n->path, value, n->version, 0);
     ox_buf_unref(&value);
@@ -148,7 +148,7 @@ static ox_step node_got(struct ox_seq *s)
     node_take(n);
     if (!json_is_object(n->value))
         return OX_FINISH(s, OX_E_CORRUPT);
-    if (json_is_true(json_object_get(n->value, "deleted")))
+    if (ox_json_true(n->value, "deleted"))
         return OX_FINISH(s, OX_E_NOT_FOUND);
     if (n->with_local_bundles)
         return node_local(n);

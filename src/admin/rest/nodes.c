@@ -20,9 +20,8 @@ static char *nodes_path(const struct admin_nodes *n)
 static void nodes_found(struct admin_nodes *n)
 {
     const char *above = n->names[n->at];
-    n->next = ox_realloc(n->next, n->next_count + n->children.count + 1, sizeof *n->next);
     for (size_t i = 0; i < n->children.count; i++)
-        n->next[n->next_count++] =
+        *OX_APPEND(n->next, n->next_count, n->next_cap) =
             *above ? ox_asprintf("%s/%s", above, n->children.names[i]) : ox_strdup(n->children.names[i]);
     ox_meta_names_free(n->children.names, n->children.count);
 }
@@ -44,7 +43,7 @@ static void nodes_level(struct admin_nodes *n)
     n->names = n->next;
     n->count = n->next_count;
     n->next = NULL;
-    n->at = n->next_count = 0;
+    n->at = n->next_count = n->next_cap = 0;
     n->depth--;
 }
 
@@ -72,10 +71,8 @@ static ox_step nodes_got(struct ox_seq *s)
     if (s->err && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     if (!s->err) {
-        json_t *value = json_loadb((const char *)n->get.value.data, n->get.value.len, 0, NULL);
-        ox_buf_unref(&n->get.value);
+        json_auto_t *value = ox_json_parse_take(&n->get.value);
         n->ended = value && !n->see(n, n->names[n->at], value);
-        json_decref(value);
     }
     n->at++;
     return n->ended ? OX_FINISH(s, OX_OK) : OX_GOTO(s, nodes_get);

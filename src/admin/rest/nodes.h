@@ -19,7 +19,7 @@ struct admin_nodes {
     bool ended;                                                                // private: it has been answered
     size_t at;                                                                 // private
     char **next;                                                               // private: names of the next level
-    size_t next_count;                                                         // private
+    size_t next_count, next_cap;                                               // private
     struct ox_meta_children children;                                          // private
     struct ox_meta_get get;                                                    // private
     struct ox_seq seq;                                                         // private

@@ -1,17 +1,11 @@
 // policy.c - checking a policy's body against its shape.
 #include "admin/rest/policy.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "admin/rest/warning.h"
 
 // ---- between members
-
-static int64_t member(const json_t *value, const char *name)
-{
-    return (int64_t)json_integer_value(json_object_get(value, name));
-}
 
 static bool refuse(struct admin_request *r, unsigned status, const char *why)
 {
@@ -21,7 +15,7 @@ static bool refuse(struct admin_request *r, unsigned status, const char *why)
 
 static bool retention_check(struct admin_request *r, const json_t *value)
 {
-    int64_t minutes = member(value, "retentionTimeInMinutes"), mib = member(value, "retentionSizeInMB");
+    int64_t minutes = ox_json_int(value, "retentionTimeInMinutes"), mib = ox_json_int(value, "retentionSizeInMB");
     if (minutes < -1)
         return refuse(r, HTTP_BAD_REQUEST, "Invalid retention policy: retentionTimeInMinutes must be >= -1");
     if (mib < -1)
@@ -34,8 +28,8 @@ static bool retention_check(struct admin_request *r, const json_t *value)
 
 static bool persistence_check(struct admin_request *r, const json_t *value)
 {
-    int64_t ensemble = member(value, "bookkeeperEnsemble"), write = member(value, "bookkeeperWriteQuorum"),
-            ack = member(value, "bookkeeperAckQuorum");
+    int64_t ensemble = ox_json_int(value, "bookkeeperEnsemble"), write = ox_json_int(value, "bookkeeperWriteQuorum"),
+            ack = ox_json_int(value, "bookkeeperAckQuorum");
     if (ack >= 0 && ensemble >= write && write >= ack)
         return true;
     admin_fail(r, HTTP_BAD_REQUEST, "Bookkeeper Ensemble (%lld) >= WriteQuorum (%lld) >= AckQuorum (%lld)",
@@ -45,7 +39,7 @@ static bool persistence_check(struct admin_request *r, const json_t *value)
 
 static const char *auto_topic_fault(const json_t *value)
 {
-    const char *type = json_string_value(json_object_get(value, "topicType"));
+    const char *type = ox_json_text(value, "topicType");
     const json_t *count = json_object_get(value, "defaultNumPartitions");
     if (!type || (strcmp(type, "partitioned") != 0 && strcmp(type, "non-partitioned") != 0))
         return "Unknown topic type: [topicType] must be partitioned or non-partitioned.";
@@ -58,7 +52,7 @@ static const char *auto_topic_fault(const json_t *value)
 
 static bool auto_topic_check(struct admin_request *r, const json_t *value)
 {
-    const char *fault = json_is_true(json_object_get(value, "allowAutoTopicCreation")) ? auto_topic_fault(value) : NULL;
+    const char *fault = ox_json_true(value, "allowAutoTopicCreation") ? auto_topic_fault(value) : NULL;
     if (fault)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "Invalid configuration for autoTopicCreationOverride. the detail is %s",
                    fault);
@@ -126,7 +120,7 @@ static bool quota_check(struct admin_request *r, const json_t *value)
 // No filter can be brought along: whatever is named is not there.
 static bool filters_check(struct admin_request *r, const json_t *value)
 {
-    const char *names = json_string_value(json_object_get(value, "entryFilterNames"));
+    const char *names = ox_json_text(value, "entryFilterNames");
     if (!names || !*names)
         return refuse(r, HTTP_BAD_REQUEST, "entryFilterNames can't be empty. To remove entry filters use the remove method.");
     admin_fail(r, HTTP_BAD_REQUEST, "Entry filter '%.*s' not found", (int)strcspn(names, ","), names);
@@ -209,10 +203,10 @@ static json_t *text_of_value(const json_t *value)
 {
     if (!json_is_number(value) && !json_is_boolean(value))
         return json_incref((json_t *)(uintptr_t)value);
-    char *text = json_dumps(value, JSON_ENCODE_ANY);
-    json_t *read = json_string(text);
-    free(text);
-    return read;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_json_append(&text, value, 0);
+    return json_string(text.data);
 }
 
 // And a number or a truth value also as text, and 60.0 for 60. The answer is the caller's.
@@ -269,10 +263,7 @@ static bool object_read(struct admin_request *r, const struct policy_shape *shap
 
 static bool words_fit(const struct policy_shape *shape, const json_t *body)
 {
-    size_t i;
-    json_t *value;
-    json_array_foreach(body, i, value)
-    {
+    OX_JSON_EACH(body, value) {
         if (!word_known(shape->words, json_string_value(value)))
             return false;
     }
@@ -314,20 +305,21 @@ static bool scalar_read(struct admin_request *r, const struct policy_shape *shap
     return true;
 }
 
-bool policy_read(struct admin_request *r, const struct policy_shape *shape, const char *name, const json_t *body, json_t **ret)
+json_t *policy_read(struct admin_request *r, const struct policy_shape *shape, const char *name, const json_t *body)
 {
     bool is_plain = shape->kind == POLICY_BOOL || shape->kind == POLICY_NUMBER;
-    json_t *value = is_plain ? value_of_text(body) : json_deep_copy(body);
-    bool fits = scalar_read(r, shape, name, value);
-    if (fits && shape->kind == POLICY_OBJECT) {
-        json_t *object = json_object();
-        fits = object_members_check(r, shape, value) && object_read(r, shape, name, value, object);
-        json_decref(value);
-        value = object;
-    }
-    if (fits)
-        *ret = value;
-    else
-        json_decref(value);
-    return fits;
+    json_auto_t *value = is_plain ? value_of_text(body) : json_deep_copy(body);
+    if (!scalar_read(r, shape, name, value))
+        return NULL;
+    if (shape->kind != POLICY_OBJECT)
+        return json_incref(value);
+    json_auto_t *object = json_object();
+    bool fits = object_members_check(r, shape, value) && object_read(r, shape, name, value, object);
+    return fits ? json_incref(object) : NULL;
+}
+
+bool policy_merge(struct admin_request *r, const struct policy_shape *shape, const char *name, json_t *to)
+{
+    json_auto_t *value = policy_read(r, shape, name, r->json);
+    return value && json_object_update(to, value) == 0;
 }

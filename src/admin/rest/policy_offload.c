@@ -72,7 +72,7 @@ static void offload_text_default(json_t *value, const char *name, const char *te
 static void offload_priority(json_t *value)
 {
     const char *name = "managedLedgerOffloadedReadPriority";
-    const char *given = json_string_value(json_object_get(value, name));
+    const char *given = ox_json_text(value, name);
     if (given)
         json_object_set_new(value, name,
                             json_string(strncasecmp(given, "book", 4) == 0 ? "BOOKKEEPER_FIRST" : "TIERED_STORAGE_FIRST"));
@@ -82,7 +82,7 @@ static bool offload_check(struct admin_request *r, const json_t *value)
 {
     json_t *kept = (json_t *)(uintptr_t)value; // still the body's copy
     const json_t *extra = json_object_get(r->json, "managedLedgerExtraConfigurations");
-    if (!driver_among(OFFLOAD_DRIVERS, json_string_value(json_object_get(value, "managedLedgerOffloadDriver")))) {
+    if (!driver_among(OFFLOAD_DRIVERS, ox_json_text(value, "managedLedgerOffloadDriver"))) {
         admin_fail(r, HTTP_PRECONDITION_FAILED, "The driver is not supported, support value: " OFFLOAD_DRIVERS);
         return false;
     }
@@ -110,7 +110,7 @@ json_t *policy_offload_defaults(void)
 
 void policy_offload_show(json_t *value)
 {
-    const char *driver = json_string_value(json_object_get(value, "managedLedgerOffloadDriver"));
+    const char *driver = ox_json_text(value, "managedLedgerOffloadDriver");
     json_object_set_new(value, "fileSystemDriver", json_boolean(driver_among("filesystem", driver)));
     json_object_set_new(value, "gcsDriver", json_boolean(driver_among("google-cloud-storage", driver)));
     json_object_set_new(value, "s3Driver", json_boolean(driver_among("S3,aws-s3", driver)));

@@ -1,12 +1,10 @@
 // read.c - what a request brings, taken apart: query, body, segments; and what many answers are made of.
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "admin/rest/request.h"
 #include "admin/rest/warning.h"
-#include "base/assert.h"
 #include "base/log/printable.h"
 #include "base/log/redact.h"
 #include "base/pos.h"
@@ -156,10 +154,8 @@ json_t *admin_names(char *const *names, size_t count)
 
 json_t *admin_text_set(const json_t *list)
 {
-    json_t *set = json_object(), *value;
-    size_t i;
-    json_array_foreach(list, i, value)
-    {
+    json_t *set = json_object();
+    OX_JSON_EACH(list, value) {
         if (json_is_string(value))
             json_object_set_new(set, json_string_value(value), json_true());
     }
@@ -168,17 +164,24 @@ json_t *admin_text_set(const json_t *list)
 
 json_t *admin_members(json_t *object)
 {
-    json_t *names = json_array(), *value;
-    const char *name;
-    json_object_foreach(object, name, value) json_array_append_new(names, json_string(name));
+    json_t *names = json_array();
+    OX_JSON_MEMBERS(object, name, value)
+        json_array_append_new(names, json_string(name));
     return names;
 }
 
-json_t *admin_object_under(json_t *parent, const char *member)
+bool admin_texts_only(const json_t *list)
 {
-    if (!json_is_object(json_object_get(parent, member)))
-        json_object_set_new(parent, member, json_object());
-    return json_object_get(parent, member);
+    OX_JSON_EACH(list, value)
+        if (!json_is_string(value))
+            return false;
+    return json_is_array(list);
+}
+
+json_t *admin_texts_once(const json_t *list)
+{
+    json_auto_t *set = admin_text_set(list);
+    return admin_members(set);
 }
 
 json_t *admin_kv_json(const struct ox_kv *kv)
@@ -191,22 +194,10 @@ json_t *admin_kv_json(const struct ox_kv *kv)
 
 void admin_kv_read(struct ox_kv *kv, json_t *object)
 {
-    const char *key;
-    json_t *value;
-    json_object_foreach(object, key, value)
-    {
+    OX_JSON_MEMBERS(object, key, value) {
         if (json_is_string(value))
             ox_kv_set(kv, key, json_string_value(value));
     }
-}
-
-struct ox_buf admin_json_buf(const json_t *json)
-{
-    char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
-    OX_ASSERT(text);
-    struct ox_buf buf = ox_buf_copy(text, strlen(text));
-    free(text);
-    return buf;
 }
 
 bool admin_name_valid(const char *name)

@@ -6,6 +6,7 @@
 #include "admin/http/server.h"
 #include "admin/rest/program.h"
 #include "admin/rest/route.h"
+#include "base/encoding/json.h"
 #include "broker/core/shard.h"
 #include "io/seq.h"
 
@@ -66,7 +67,9 @@ struct admin_pause {
     struct ox_seq *seq;
 };
 ox_step admin_rest(struct admin_pause *pause, struct ox_seq *s, ox_step_fn next, const char *step);
-// After so many topics.
+// Long work sleeps this long between its batches, so that the loop serves other clients.
+#define ADMIN_PAUSE_NS OX_MS
+// The topics in such a batch.
 #define ADMIN_TOPICS_A_TURN 32u
 // The HTTP status that stands for an error.
 unsigned admin_status(enum ox_err err);
@@ -80,13 +83,13 @@ json_t *admin_names(char *const *names, size_t count);
 // The texts of a list as members of an object, so that finding one takes no time; and the names of an object's members as a list. Of a list, both leave each text once.
 json_t *admin_text_set(const json_t *list);
 json_t *admin_members(json_t *object);
-// The object under `member`, which is created if there is none. Borrowed.
-json_t *admin_object_under(json_t *parent, const char *member);
+// True for an array that holds only strings.
+bool admin_texts_only(const json_t *list);
+// A new list with each text of `list` once.
+json_t *admin_texts_once(const json_t *list);
 // JSON pairs as an object of strings, and back (members that are no strings are left out).
 json_t *admin_kv_json(const struct ox_kv *kv);
 void admin_kv_read(struct ox_kv *kv, json_t *object);
-// JSON as bytes of a node. The caller's reference.
-struct ox_buf admin_json_buf(const json_t *json);
 // True if a tenant or a cluster may be called that: letters, digits and - = : . _ of ASCII.
 bool admin_name_valid(const char *name);
 // A time (ms since 1970) as Pulsar writes it: UTC, fractions without zeros at their end.

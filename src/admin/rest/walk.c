@@ -97,7 +97,7 @@ static ox_step walk_join(struct ox_seq *s)
         w->join(w, WALK_NAMESPACE_OF(w->joined));
         w->joined = ox_map_next(w->joined);
     }
-    return w->joined ? admin_rest(&w->pause, s, walk_join, "walk_join") : OX_FINISH(s, OX_OK);
+    return w->joined ? OX_SLEEP(s, ADMIN_PAUSE_NS, walk_join) : OX_FINISH(s, OX_OK);
 }
 
 static ox_step walk_step(struct ox_seq *s)
@@ -107,9 +107,9 @@ static ox_step walk_step(struct ox_seq *s)
     while (w->at < end)
         walk_visit(w, w->names[w->at++]);
     if (w->at < w->count)
-        return admin_rest(&w->pause, s, walk_step, "walk_step");
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, walk_step);
     w->joined = ox_map_first(&w->namespaces);
-    return w->join ? admin_rest(&w->pause, s, walk_join, "walk_join") : OX_FINISH(s, OX_OK);
+    return w->join ? OX_SLEEP(s, ADMIN_PAUSE_NS, walk_join) : OX_FINISH(s, OX_OK);
 }
 
 static void walk_namespace_free(struct admin_walk *w, struct walk_namespace *ns)
@@ -131,9 +131,7 @@ static void walk_free(struct admin_walk *w)
     ox_list_remove(&w->request->admin->walks, &w->link);
     OX_MAP_EACH(&w->namespaces, node)
         walk_namespace_free(w, WALK_NAMESPACE_OF(node));
-    for (size_t i = 0; i < w->count; i++)
-        ox_free(w->names[i]);
-    ox_free(w->names);
+    ox_meta_names_free(w->names, w->count);
     json_decref(w->result);
     ox_free(w);
 }
@@ -145,7 +143,7 @@ static ox_step walk_begin(struct ox_seq *s)
     w->names = ox_calloc(ox_map_count(&sh->topics) + 1, sizeof *w->names);
     OX_MAP_EACH(&sh->topics, node)
         w->names[w->count++] = ox_strdup(CONTAINER_OF(node, struct ox_topic, by_name)->name.full);
-    return admin_rest(&w->pause, s, walk_step, "walk_step");
+    return OX_SLEEP(s, ADMIN_PAUSE_NS, walk_step);
 }
 
 static void walk_next(struct ox_admin *admin);

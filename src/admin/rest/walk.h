@@ -43,7 +43,6 @@ struct admin_walk {
     struct ox_link link;                // private: in admin->walks
     bool left;                          // private: its client has ended its side while it waited
     struct ox_seq seq;                  // private
-    struct admin_pause pause;           // private
 };
 
 // A new one for a request.

@@ -45,10 +45,7 @@ bool admin_members_check(struct admin_request *r, const json_t *object, const ch
 {
     struct ox_str unknown = {0};
     bool any_known = false, any_ignored = false;
-    const char *name;
-    json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)object, name, value)
-    {
+    OX_JSON_MEMBERS(object, name, value) {
         if (warning_list_has(known, name)) {
             any_known = true;
         } else if (unknown.len < WARNING_BYTES_MAX) {

@@ -1,9 +1,9 @@
 // broker_stats.c - /broker-stats: figures of the whole broker, in Pulsar's shapes. What is about all topics is put together over several turns.
-#include <stdlib.h>
 #include <string.h>
 
 #include "admin/rest/process.h"
 #include "admin/rest/walk.h"
+#include "admin/stats/members.h"
 #include "base/version.h"
 #include "broker/producer/producer.h"
 #include "broker/subscription/consumer.h"
@@ -11,30 +11,11 @@
 #include "gen/rest_routes.h"
 #include "move/ownership/balance/balance.h"
 
-static void put(json_t *object, const char *name, json_t *take_value)
-{
-    json_object_set_new(object, name, take_value);
-}
-
-static void put_count(json_t *object, const char *name, uint64_t value)
-{
-    put(object, name, json_integer((json_int_t)value));
-}
-
-static void put_real(json_t *object, const char *name, double value)
-{
-    put(object, name, json_real(value));
-}
-
 static void put_client(json_t *o, const char *peer, const char *version, uint64_t connected_ms, const struct ox_kv *metadata)
 {
-    char text[40];
-    json_t *name = *version ? json_string(version) : NULL;
-    admin_time(connected_ms, text);
-    put(o, "address", json_sprintf("/%s", peer));
-    put(o, "connectedSince", json_string(text));
-    if (name)
-        put(o, "clientVersion", name);
+    put_peer(o, peer);
+    put_time(o, "connectedSince", connected_ms);
+    put_version(o, version);
     put(o, "metadata", admin_kv_json(metadata));
 }
 
@@ -155,15 +136,13 @@ static json_t *topics_one(const struct ox_topic *t)
 // "name": value, and frees both. A name of the metadata is UTF-8, or it were no topic's.
 static void text_member(struct ox_str *to, const char *name, json_t *take_value)
 {
-    json_t *key = json_string(name);
-    char *quoted = json_dumps(key, JSON_ENCODE_ANY), *value = json_dumps(take_value, JSON_COMPACT | JSON_ENCODE_ANY);
-    if (quoted && value)
-        ox_str_addf(to, "%s%s:", to->len ? "," : "", quoted);
-    if (quoted && value)
-        ox_str_adds(to, value);
-    free(quoted);
-    free(value);
-    json_decref(key);
+    json_auto_t *key = json_string(name);
+    if (key) {
+        ox_str_adds(to, to->len ? "," : "");
+        ox_json_append(to, key, 0);
+        ox_str_adds(to, ":");
+        ox_json_append(to, take_value, 0);
+    }
     json_decref(take_value);
 }
 

@@ -198,8 +198,7 @@ static ox_step internal_check_ledger(struct admin_each *e)
     const json_t *ledgers = json_object_get(e->result, "ledgers");
     struct ox_router *router = e->topic->shard->router;
     while (e->topic->ml && (e->note = json_array_get(ledgers, (size_t)e->number++))) {
-        const struct ox_ml_ledger *l =
-            ox_ml_ledger(e->topic->ml, json_integer_value(json_object_get(e->note, "ledgerId")));
+        const struct ox_ml_ledger *l = ox_ml_ledger(e->topic->ml, ox_json_int(e->note, "ledgerId"));
         const struct ox_place *place = l ? ox_router_place(router, l->where.place) : NULL;
         if (!place || !place->shared)
             continue;

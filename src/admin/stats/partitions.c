@@ -49,9 +49,8 @@ static void sum_member(json_t *sum, const char *name, json_t *value)
 
 void stats_sum_into(json_t *sum, json_t *part)
 {
-    const char *name;
-    json_t *value;
-    json_object_foreach(part, name, value) sum_member(sum, name, value);
+    OX_JSON_MEMBERS(part, name, value)
+        sum_member(sum, name, value);
 }
 
 static void metadata_read(struct admin_node *n)

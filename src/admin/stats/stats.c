@@ -110,13 +110,12 @@ static ox_step partitioned_tell(struct admin_each *e)
 
 static void partitioned_answer(struct admin_each *e)
 {
-    const char *name;
-    json_t *value;
     json_object_del(e->result, "ownerBroker");
     json_object_del(e->result, "deduplicationStatus");
     json_object_del(e->result, "oldestBacklogMessageSubscriptionName");
     admin_adds(e->request, "}");
-    json_object_foreach(e->result, name, value) admin_add_member(e->request, false, name, value);
+    OX_JSON_MEMBERS(e->result, name, value)
+        admin_add_member(e->request, false, name, value);
     stats_metadata_answer(e);
 }
 

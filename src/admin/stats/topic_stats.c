@@ -6,19 +6,6 @@
 #include "broker/dispatch/selector.h"
 #include "broker/producer/producer.h"
 
-static void put_peer(json_t *object, const char *peer)
-{
-    put(object, "address", json_sprintf("/%s", peer));
-}
-
-// A client may call itself anything: what is no text, or none, is left out.
-static void put_version(json_t *object, const char *version)
-{
-    json_t *text = *version ? json_string(version) : NULL;
-    if (text)
-        put(object, "clientVersion", text);
-}
-
 // The names of a rate's members in one direction.
 struct rate_names {
     const char *messages_per_s, *bytes_per_s, *bytes, *messages;
@@ -28,8 +15,8 @@ static const struct rate_names names_out = {"msgRateOut", "msgThroughputOut", "b
 
 static void put_rate(json_t *object, const struct ox_rate *rate, const struct rate_names *names)
 {
-    put(object, names->messages_per_s, json_real(rate->messages_per_s));
-    put(object, names->bytes_per_s, json_real(rate->bytes_per_s));
+    put_real(object, names->messages_per_s, rate->messages_per_s);
+    put_real(object, names->bytes_per_s, rate->bytes_per_s);
     put_count(object, names->bytes, rate->bytes);
     put_count(object, names->messages, rate->messages);
 }
@@ -44,14 +31,14 @@ static json_t *stats_publisher(const struct ox_producer *p)
     put_peer(o, p->peer);
     put_version(o, p->client_version);
     put_time(o, "connectedSince", p->connected_ms);
-    put(o, "msgRateIn", json_real(p->in.messages_per_s));
-    put(o, "msgThroughputIn", json_real(p->in.bytes_per_s));
-    put(o, "averageMsgSize", json_real(p->in.messages ? (double)p->in.bytes / (double)p->in.messages : 0));
-    put(o, "chunkedMessageRate", json_real(0));
+    put_real(o, "msgRateIn", p->in.messages_per_s);
+    put_real(o, "msgThroughputIn", p->in.bytes_per_s);
+    put_real(o, "averageMsgSize", p->in.messages ? (double)p->in.bytes / (double)p->in.messages : 0);
+    put_real(o, "chunkedMessageRate", 0);
     put(o, "supportsPartialProducer", json_false());
     put(o, "metadata", admin_kv_json(&p->metadata));
     if (!p->topic->ml)
-        put(o, "msgDropRate", json_real(0));
+        put_real(o, "msgDropRate", 0);
     return o;
 }
 
@@ -135,9 +122,9 @@ static json_t *stats_consumer(const struct ox_consumer *c)
     put_time(o, "lastAckedTime", c->last_acked_ms);
     put_time(o, "lastConsumedTime", c->last_consumed_ms);
     put(o, "metadata", admin_kv_json(&c->metadata));
-    put(o, "msgRateRedeliver", json_real(c->again.messages_per_s));
-    put(o, "messageAckRate", json_real(c->acks.messages_per_s));
-    put(o, "chunkedMessageRate", json_real(0));
+    put_real(o, "msgRateRedeliver", c->again.messages_per_s);
+    put_real(o, "messageAckRate", c->acks.messages_per_s);
+    put_real(o, "chunkedMessageRate", 0);
     put_ranges(o, c);
     put_draining(o, c->subscription, c);
     put_rate(o, &c->out, &names_out);
@@ -170,7 +157,7 @@ static void put_subscription_state(json_t *o, const struct ox_subscription *s)
     if (single && active)
         put(o, "activeConsumerName", json_string(active->name));
     put(o, "blockedSubscriptionOnUnackedMsgs", json_boolean(s->held_back));
-    put(o, "msgRateExpired", json_real(s->expired_per_s));
+    put_real(o, "msgRateExpired", s->expired_per_s);
     put_count(o, "totalMsgExpired", s->expired);
     put_count(o, "lastExpireTimestamp", s->last_expired_ms);
     put_count(o, "msgDelayed", s->delayed);
@@ -196,7 +183,7 @@ static void put_throttled(json_t *o, const struct ox_subscription *s)
 
 static uint64_t stats_oldest(const struct stats_options *options, const struct ox_subscription *s)
 {
-    return (uint64_t)json_integer_value(json_object_get(options->times, s->name));
+    return (uint64_t)ox_json_int(options->times, s->name);
 }
 
 static json_t *stats_subscription(struct ox_subscription *s, const struct stats_options *options)
@@ -211,7 +198,7 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
     put_subscription_state(o, s);
     put_throttled(o, s);
     put_draining(o, s, NULL);
-    put(o, "chunkedMessageRate", json_real(0));
+    put_real(o, "chunkedMessageRate", 0);
     put_count(o, "delayedMessageIndexSizeInBytes", 0);
     put_count(o, "nonContiguousDeletedMessagesRangesSerializedSize", 0);
     put_count(o, "earliestMsgPublishTimeInBacklog", options->earliest ? stats_oldest(options, s) : 0);
@@ -220,8 +207,8 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
     put_count(o, "backlogSize", figures.backlog_bytes);
     put_count(o, "unackedMessages", figures.unacked);
     put_count(o, "msgInReplay", figures.waiting);
-    put(o, "msgRateRedeliver", json_real(figures.again_per_s));
-    put(o, "messageAckRate", json_real(figures.acks_per_s));
+    put_real(o, "msgRateRedeliver", figures.again_per_s);
+    put_real(o, "messageAckRate", figures.acks_per_s);
     put(o, "markDeletePosition", stats_position(figures.mark_delete));
     put(o, "readPosition", stats_position(figures.read));
     put_count(o, "lastConsumedTimestamp", s->last_consumed_ms);
@@ -230,7 +217,7 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
     put(o, "consumers", consumers);
     put_rate(o, &s->out, &names_out);
     if (ox_subscription_dropped(s))
-        put(o, "msgDropRate", json_real(ox_subscription_dropped(s)->messages_per_s));
+        put_real(o, "msgDropRate", ox_subscription_dropped(s)->messages_per_s);
     return o;
 }
 
@@ -311,7 +298,7 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
     put(o, "ownerBroker", json_string(ox_owners_self(&t->shard->owners).id));
     put(o, "compaction", stats_compaction(t));
     if (!t->ml)
-        put(o, "msgDropRate", json_real(stats_drops(t)));
+        put_real(o, "msgDropRate", stats_drops(t));
     put_zeros(o, zeros);
 }
 
@@ -326,7 +313,7 @@ json_t *stats_topic(struct ox_topic *t, struct stats_options options)
     }
     put_rate(o, &t->in, &names_in);
     put_rate(o, &t->out, &names_out);
-    put(o, "averageMsgSize", json_real(figures.mean_message_bytes));
+    put_real(o, "averageMsgSize", figures.mean_message_bytes);
     put_count(o, "storageSize", figures.storage_bytes);
     put_count(o, "backlogSize", figures.backlog_bytes);
     put(o, "publishers", publishers);

@@ -2,10 +2,10 @@
 #include "admin/topic/message_headers.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "admin/rest/request.h"
+#include "base/encoding/base64.h"
 #include "base/log/printable.h"
 #include "wire/compress.h"
 
@@ -84,17 +84,10 @@ static bool header_text(struct ox_kv *headers, const char *name, struct ox_span 
 // RFC 4648, section 4.
 static void header_base64(struct ox_kv *headers, const char *name, struct ox_span span)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     if (!span.data)
         return;
     struct ox_str text = {0};
-    for (size_t at = 0; at < span.len; at += 3) {
-        uint32_t bits = 0;
-        for (size_t i = 0; i < 3; i++)
-            bits = bits << 8 | (at + i < span.len ? span.data[at + i] : 0u);
-        for (size_t i = 0; i < 4; i++)
-            ox_str_add(&text, at + i <= span.len ? &digits[bits >> (18 - 6 * i) & 63] : "=", 1);
-    }
+    ox_base64_encode(&text, span.data, span.len);
     ox_kv_set(headers, name, ox_str_get(&text));
     ox_str_fini(&text);
 }
@@ -106,13 +99,14 @@ static void header_properties(struct ox_kv *headers, struct ox_buf metadata)
     json_t *object = json_object();
     for (struct ox_span key, value; ox_property_next(&it, &key, &value);)
         admin_put(object, (const char *)key.data, key.len, admin_string((const char *)value.data, value.len));
-    char *json = json_dumps(object, JSON_COMPACT | JSON_ENSURE_ASCII);
+    struct ox_str json = {0};
+    ox_json_append(&json, object, JSON_ENSURE_ASCII);
     struct ox_str text = {0};
-    for (const char *c = json; c && *c; c++)
+    for (const char *c = json.data; *c; c++)
         ox_str_add(&text, *c == 0x7f ? "\\u007F" : c, *c == 0x7f ? 6 : 1);
     ox_kv_set(headers, "X-Pulsar-PROPERTY", ox_str_get(&text));
     ox_str_fini(&text);
-    free(json);
+    ox_str_fini(&json);
     json_decref(object);
 }
 

@@ -112,13 +112,12 @@ static bool schema_read_type(struct admin_request *r, const char *name, struct o
 static bool schema_read_properties(struct admin_request *r, json_t *properties, struct ox_schema *schema)
 {
     bool valid = !properties || json_is_null(properties) || json_is_object(properties);
-    for (void *it = json_object_iter(properties); it && valid; it = json_object_iter_next(properties, it)) {
-        const json_t *value = json_object_iter_value(it);
+    OX_JSON_MEMBERS(properties, key, value) {
         char scalar[32] = {0};
         if (json_is_number(value) || json_is_boolean(value))
             json_dumpb(value, scalar, sizeof scalar - 1, JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
-        valid = json_is_string(value) || *scalar;
-        ox_kv_add(&schema->properties, json_object_iter_key(it), json_is_string(value) ? json_string_value(value) : scalar);
+        valid &= json_is_string(value) || *scalar;
+        ox_kv_add(&schema->properties, key, json_is_string(value) ? json_string_value(value) : scalar);
     }
     if (!valid)
         admin_fail(r, HTTP_BAD_REQUEST, "\"properties\" must be an object of strings");
@@ -130,7 +129,7 @@ bool admin_schema_read(struct admin_request *r, struct ox_schema *schema)
     OX_CLEANUP(ox_str_fini)
     struct ox_str data = {0};
     json_t *body = NULL;
-    if (!admin_body(r, &body) || !schema_read_type(r, json_string_value(json_object_get(body, "type")), schema) ||
+    if (!admin_body(r, &body) || !schema_read_type(r, ox_json_text(body, "type"), schema) ||
         !schema_read_properties(r, json_object_get(body, "properties"), schema))
         return false;
     const json_t *definition = json_object_get(body, "schema");

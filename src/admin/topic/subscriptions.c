@@ -41,7 +41,7 @@ static bool position_read(const json_t *body, struct ox_pos *ret)
     }
     if (!json_is_object(body) || !position_member(body, "ledgerId", &ledger) || !position_member(body, "entryId", &entry))
         return false;
-    *ret = position_bounded(ledger, entry, json_is_true(json_object_get(body, "excluded")));
+    *ret = position_bounded(ledger, entry, ox_json_true(body, "excluded"));
     return true;
 }
 
@@ -247,7 +247,7 @@ static void subscription_reset_id(struct admin_request *r)
     e->pos = pos;
     int64_t index = -1;
     if (position_member(body, "batchIndex", &index) && index >= 0 && index < INT32_MAX && pos.entry >= 0) {
-        bool excluded = json_is_true(json_object_get(body, "excluded"));
+        bool excluded = ox_json_true(body, "excluded");
         e->pos.entry -= excluded; // one message is excluded, not its whole batch
         e->number = index + excluded;
     }
@@ -444,13 +444,12 @@ static void subscription_replicated_get(struct admin_request *r)
 
 static void subscription_replicated_set(struct admin_request *r)
 {
-    json_t *body, *flag = NULL;
-    if (!admin_body(r, &body) || !policy_read(r, &policy_flag, "replicatedSubscriptionStatus", body, &flag))
+    json_t *body;
+    if (!admin_body(r, &body))
         return;
-    bool wanted = json_is_true(flag);
-    json_decref(flag);
-    if (replicated_domain_fits(r))
-        replicated_start(r, &replicated_set_verb, wanted);
+    json_auto_t *flag = policy_read(r, &policy_flag, "replicatedSubscriptionStatus", body);
+    if (flag && replicated_domain_fits(r))
+        replicated_start(r, &replicated_set_verb, json_is_true(flag));
 }
 
 // ---- looking through the backlog

@@ -315,10 +315,10 @@ static enum ox_err tp_change(struct ox_topic_policies_update *u, json_t *policie
         return OX_OK;
     }
     if (p->layout == TP_QUOTA) {
-        policies = admin_object_under(policies, p->member);
+        policies = ox_json_object_at(policies, p->member);
         member = policy_quota_type(c->request);
     } else if (p->layout == TP_SUBSCRIPTION) {
-        policies = admin_object_under(admin_object_under(policies, "subscriptionPolicies"), c->subscription);
+        policies = ox_json_object_at(ox_json_object_at(policies, "subscriptionPolicies"), c->subscription);
     }
     if (c->value)
         json_object_set(policies, member, c->value);
@@ -525,7 +525,8 @@ static bool tp_value(struct admin_request *r, const struct tp_policy *p, json_t 
         return false;
     if (p->shape == &policy_entry_filters && json_is_null(body))
         return true; // takes it away
-    if (!policy_read(r, p->shape, p->name, body, ret))
+    *ret = policy_read(r, p->shape, p->name, body);
+    if (!*ret)
         return false;
     if (p->layout == TP_QUOTA)
         *ret = admin_quota_full(*ret);

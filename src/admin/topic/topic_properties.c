@@ -80,10 +80,10 @@ static bool whole_change(struct admin_node *n)
 {
     json_t *body = n->request->json, *inner = json_object_get(body, "properties");
     json_t *changes = json_is_object(inner) ? inner : body;
-    for (void *at = json_object_iter(changes); at; at = json_object_iter_next(changes, at))
-        if (!whole_may_edit(n, json_object_iter_key(at)))
+    OX_JSON_MEMBERS(changes, key, value)
+        if (!whole_may_edit(n, key))
             return false;
-    json_object_update(admin_object_under(n->value, "properties"), changes);
+    json_object_update(ox_json_object_at(n->value, "properties"), changes);
     return true;
 }
 
@@ -96,7 +96,7 @@ static bool whole_drop(struct admin_node *n)
 {
     if (!whole_may_edit(n, admin_query(n->request, "key")))
         return false;
-    json_object_del(admin_object_under(n->value, "properties"), admin_query(n->request, "key"));
+    json_object_del(ox_json_object_at(n->value, "properties"), admin_query(n->request, "key"));
     return true;
 }
 
@@ -123,10 +123,8 @@ bool admin_properties_fit(struct admin_request *r, json_t *properties)
 {
     if (!admin_properties_count_fits(r, properties))
         return false;
-    const char *key, *wrong = json_is_object(properties) ? NULL : "the body";
-    json_t *value;
-    json_object_foreach(properties, key, value)
-    {
+    const char *wrong = json_is_object(properties) ? NULL : "the body";
+    OX_JSON_MEMBERS(properties, key, value) {
         if (!json_is_string(value) || property_is_ours(key))
             wrong = key;
     }

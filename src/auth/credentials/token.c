@@ -9,6 +9,7 @@
 
 #include "auth/credentials/signature.h"
 #include "base/encoding/base64.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 
 #define BASE64URL "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
@@ -67,14 +68,14 @@ static bool token_type_is_supported(const char *type)
 
 static const char *token_check_signature(const struct ox_token_key *key, const char *token, const json_t *header)
 {
-    const char *algorithm = json_string_value(json_object_get(header, "alg"));
+    const char *algorithm = ox_json_text(header, "alg");
     if (!algorithm || strcasecmp(algorithm, "none") == 0 || token[strlen(token) - 1] == '.')
         return "the token is not signed";
     if (!ox_token_key_fits(key, algorithm))
         return "the token's algorithm does not fit the key";
     if (json_object_get(header, "crit"))
         return "the token requires an extension that is not supported";
-    const char *type = json_string_value(json_object_get(header, "typ"));
+    const char *type = ox_json_text(header, "typ");
     if (type && !token_type_is_supported(type))
         return "the token's type is neither JWT nor at+jwt";
     const char *dot = strrchr(token, '.');
