@@ -52,14 +52,9 @@ static void bookies_all(struct admin_request *r)
     admin_json(r, HTTP_OK, json_pack("{s:o}", "bookies", list.bookies));
 }
 
-static void racks_read(struct admin_node *n)
-{
-    admin_json(n->request, HTTP_OK, json_incref(n->value));
-}
-
 static void racks_get(struct admin_request *r)
 {
-    admin_node_read_or(r, ox_strdup(racks_node), json_object(), NULL, racks_read);
+    admin_node_read_or(r, ox_strdup(racks_node), json_object(), admin_node_show);
 }
 
 static void rack_missing(struct admin_request *r)
@@ -81,7 +76,7 @@ static void rack_read(struct admin_node *n)
 
 static void rack_get(struct admin_request *r)
 {
-    admin_node_read_or(r, ox_strdup(racks_node), json_object(), NULL, rack_read);
+    admin_node_read_or(r, ox_strdup(racks_node), json_object(), rack_read);
 }
 
 // Takes a bookie out of all groups; groups without one go. True if it was in one.
@@ -119,7 +114,7 @@ static void rack_set(struct admin_request *r)
     if (!group || !*group)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "Bookie 'group' parameters is missing");
     else
-        admin_node_change_or(r, ox_strdup(racks_node), json_object(), NULL, rack_change, NULL);
+        admin_node_change_or(r, ox_strdup(racks_node), json_object(), rack_change, NULL);
 }
 
 static bool rack_forget(struct admin_node *n)
@@ -132,7 +127,7 @@ static bool rack_forget(struct admin_node *n)
 
 static void rack_delete(struct admin_request *r)
 {
-    admin_node_change_or(r, ox_strdup(racks_node), json_object(), NULL, rack_forget, NULL);
+    admin_node_change_or(r, ox_strdup(racks_node), json_object(), rack_forget, NULL);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_BOOKIES};

@@ -1,7 +1,7 @@
 // brokers.c - the broker itself: health, readiness, version, who is there, settings.
 #include <string.h>
 
-#include "admin/rest/request.h"
+#include "admin/rest/op.h"
 #include "base/version.h"
 #include "gen/rest_routes.h"
 
@@ -46,12 +46,6 @@ static void broker_leader(struct admin_request *r)
 
 // ---- settings: those of the program, by its port
 
-struct broker_change {
-    struct admin_request *request;
-    struct ox_admin_setting_put put;
-    const char *verb; // in Pulsar's sentence: update, delete
-};
-
 static void broker_add_name(void *arg, const char *name, const char *value)
 {
     (void)value;
@@ -87,48 +81,51 @@ static void broker_runtime(struct admin_request *r)
     admin_json(r, HTTP_OK, values);
 }
 
-static void broker_changed(struct ox_op *op)
+// The verb in Pulsar's sentence.
+static const char *broker_verb(const char *value)
 {
-    struct broker_change *c = CONTAINER_OF(op, struct broker_change, put.op);
-    const char *why = ox_str_get(&c->put.why);
-    if (op->err == OX_OK)
-        admin_empty(c->request, HTTP_OK);
-    else if (op->err == OX_E_NOT_FOUND)
-        admin_fail(c->request, HTTP_PRECONDITION_FAILED, "Can't %s non-dynamic configuration: %s", c->verb, why);
-    else if (op->err == OX_E_INVALID)
-        admin_fail(c->request, HTTP_PRECONDITION_FAILED, "Invalid dynamic-config value: %s", why);
-    else if (*why)
-        admin_fail(c->request, HTTP_INTERNAL_SERVER_ERROR, "%s", why);
-    else
-        admin_error(c->request, op->err, "configuration", c->put.name);
-    ox_str_fini(&c->put.why);
-    ox_free(c);
+    return value ? "update" : "delete";
 }
 
-static void broker_change(struct admin_request *r, const char *value, const char *verb)
+static void broker_changed(struct admin_request *r, struct ox_op *op)
+{
+    struct ox_admin_setting_put *put = CONTAINER_OF(op, struct ox_admin_setting_put, op);
+    const char *why = ox_str_get(&put->why);
+    if (op->err == OX_OK)
+        admin_empty(r, HTTP_OK);
+    else if (op->err == OX_E_NOT_FOUND)
+        admin_fail(r, HTTP_PRECONDITION_FAILED, "Can't %s non-dynamic configuration: %s", broker_verb(put->value), why);
+    else if (op->err == OX_E_INVALID)
+        admin_fail(r, HTTP_PRECONDITION_FAILED, "Invalid dynamic-config value: %s", why);
+    else if (*why)
+        admin_fail(r, HTTP_INTERNAL_SERVER_ERROR, "%s", why);
+    else
+        admin_error(r, op->err, "configuration", put->name);
+    ox_str_fini(&put->why);
+}
+
+static void broker_change(struct admin_request *r, const char *value)
 {
     const struct ox_admin_settings *s = &r->admin->settings;
     if (!s->put) {
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "Can't %s non-dynamic configuration: %s", verb, r->segments[SETTING_AT]);
+        admin_fail(r, HTTP_PRECONDITION_FAILED, "Can't %s non-dynamic configuration: %s", broker_verb(value),
+                   r->segments[SETTING_AT]);
         return;
     }
-    struct broker_change *c = ox_malloc(sizeof *c);
-    c->request = r;
-    c->verb = verb;
-    c->put.name = r->segments[SETTING_AT];
-    c->put.value = value;
-    ox_op_init(&c->put.op, r->admin->shard->loop, broker_changed, "brokers.setting");
-    s->put(s->ctx, &c->put);
+    struct ox_admin_setting_put *put = ADMIN_OP_NEW(r, struct ox_admin_setting_put, broker_changed, "brokers.setting");
+    put->name = r->segments[SETTING_AT];
+    put->value = value;
+    s->put(s->ctx, put);
 }
 
 static void broker_set(struct admin_request *r)
 {
-    broker_change(r, r->segments[SETTING_AT + 1], "update");
+    broker_change(r, r->segments[SETTING_AT + 1]);
 }
 
 static void broker_unset(struct admin_request *r)
 {
-    broker_change(r, NULL, "delete");
+    broker_change(r, NULL);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_BROKERS};

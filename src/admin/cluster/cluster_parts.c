@@ -27,7 +27,7 @@ static void peers_read(struct admin_node *n)
 static void peers_get(struct admin_request *r)
 {
     if (admin_node_name(r, CLUSTER_AT, "Cluster"))
-        admin_node_read(r, cluster_node(r, ""), "Cluster", NULL, peers_read);
+        admin_node_read(r, cluster_node(r, ""), "Cluster", peers_read);
 }
 
 static bool peers_change(struct admin_node *n)
@@ -54,7 +54,7 @@ static void peers_known(struct admin_nodes *n)
     if (unknown)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "Peer cluster %s does not exist", unknown);
     else
-        admin_node_change(r, cluster_node(r, ""), "Cluster", NULL, peers_change, NULL);
+        admin_node_change(r, cluster_node(r, ""), "Cluster", peers_change, NULL);
 }
 
 // The body as a list of other clusters; no body: of none. False: answered.
@@ -73,7 +73,7 @@ static bool peers_body(struct admin_request *r)
 static void peers_set(struct admin_request *r)
 {
     if (admin_node_name(r, CLUSTER_AT, "Cluster") && peers_body(r))
-        admin_nodes_read(r, ox_strdup("/admin/clusters"), 1, NULL, NULL, peers_known);
+        admin_nodes_read(r, ox_strdup("/admin/clusters"), 1, NULL, peers_known);
 }
 
 // ---- migration: where the clients of a cluster that has moved are sent
@@ -94,7 +94,7 @@ static void migration_read(struct admin_node *n)
 static void migration_get(struct admin_request *r)
 {
     if (admin_node_name(r, CLUSTER_AT, "Cluster"))
-        admin_node_read(r, cluster_node(r, "/policies"), "Cluster", NULL, migration_read);
+        admin_node_read(r, cluster_node(r, "/policies"), "Cluster", migration_read);
 }
 
 static bool migration_change(struct admin_node *n)
@@ -110,14 +110,9 @@ static bool migration_change(struct admin_node *n)
     return true;
 }
 
-static void part_changed(struct admin_node *n)
-{
-    admin_empty(n->request, HTTP_OK);
-}
-
 static void migration_checked(struct admin_request *r)
 {
-    admin_node_change_or(r, cluster_node(r, "/policies"), json_object(), NULL, migration_change, part_changed);
+    admin_node_change_or(r, cluster_node(r, "/policies"), json_object(), migration_change, admin_node_ok);
 }
 
 static void migration_set(struct admin_request *r)
@@ -156,7 +151,7 @@ static void domains_answer(struct admin_nodes *n)
 static void domains_list(struct admin_request *r)
 {
     if (admin_node_name(r, CLUSTER_AT, "Cluster"))
-        admin_nodes_read(r, cluster_node(r, "/failureDomain"), 1, NULL, domains_see, domains_answer);
+        admin_nodes_read(r, cluster_node(r, "/failureDomain"), 1, domains_see, domains_answer);
 }
 
 static char *domain_node(const struct admin_request *r)
@@ -176,7 +171,7 @@ static void domain_read(struct admin_node *n)
 
 static void domain_look(struct admin_request *r)
 {
-    admin_node_read_or(r, domain_node(r), json_object(), NULL, domain_read);
+    admin_node_read_or(r, domain_node(r), json_object(), domain_read);
 }
 
 static void domain_get(struct admin_request *r)
@@ -212,12 +207,12 @@ static bool domain_change(struct admin_node *n)
 static void domain_compared(struct admin_nodes *n)
 {
     struct admin_request *r = n->request;
-    admin_node_change_or(r, domain_node(r), json_object(), NULL, domain_change, NULL);
+    admin_node_change_or(r, domain_node(r), json_object(), domain_change, NULL);
 }
 
 static void domain_checked(struct admin_request *r)
 {
-    admin_nodes_read(r, cluster_node(r, "/failureDomain"), 1, NULL, domain_compare, domain_compared);
+    admin_nodes_read(r, cluster_node(r, "/failureDomain"), 1, domain_compare, domain_compared);
 }
 
 static void domain_set(struct admin_request *r)
@@ -234,10 +229,8 @@ static void domain_set(struct admin_request *r)
 
 static void domain_remove(struct admin_request *r)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = domain_node(r);
     admin_node_delete(
-        r, path, HTTP_OK,
+        r, domain_node(r), HTTP_OK,
         ox_asprintf("Domain-name %s or cluster %s does not exist", r->segments[DOMAIN_AT], r->segments[CLUSTER_AT]));
 }
 

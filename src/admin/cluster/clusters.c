@@ -7,53 +7,31 @@
 
 #define CLUSTER_AT 3
 
-struct cluster_call {
-    struct admin_request *request;
-    struct ox_meta_children children;
-    struct ox_meta_put put;
-};
-
-static struct cluster_call *cluster_call_new(struct admin_request *r)
-{
-    struct cluster_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    return c;
-}
-
 static char *cluster_path(const struct admin_request *r)
 {
     return ox_asprintf("/admin/clusters/%s", r->segments[CLUSTER_AT]);
 }
 
-static void clusters_listed(struct ox_op *op)
+static void clusters_listed(struct admin_request *r, struct ox_op *op)
 {
-    struct cluster_call *c = CONTAINER_OF(op, struct cluster_call, children.op);
-    json_t *names = json_array();
-    for (size_t i = 0; op->err == OX_OK && i < c->children.count; i++) {
-        if (strcmp(c->children.names[i], "global") != 0) // not a cluster, but what replication once used for all of them
-            json_array_append_new(names, json_string(c->children.names[i]));
+    struct ox_meta_children *children = CONTAINER_OF(op, struct ox_meta_children, op);
+    json_auto_t *names = json_array();
+    for (size_t i = 0; op->err == OX_OK && i < children->count; i++) {
+        if (strcmp(children->names[i], "global") != 0) // not a cluster, but what replication once used for all of them
+            json_array_append_new(names, json_string(children->names[i]));
     }
     if (op->err == OX_OK)
-        ox_meta_names_free(c->children.names, c->children.count);
-    if (op->err == OX_OK || op->err == OX_E_NOT_FOUND) {
-        admin_json(c->request, HTTP_OK, names);
-    } else {
-        json_decref(names);
-        admin_error(c->request, op->err, "clusters", NULL);
-    }
-    ox_free(c);
+        ox_meta_names_free(children->names, children->count);
+    if (op->err == OX_OK || op->err == OX_E_NOT_FOUND)
+        admin_json(r, HTTP_OK, json_incref(names));
+    else
+        admin_error(r, op->err, "clusters", NULL);
 }
 
 static void clusters_list(struct admin_request *r)
 {
-    struct cluster_call *c = cluster_call_new(r);
-    ox_op_init(&c->children.op, r->admin->shard->loop, clusters_listed, "clusters.list");
-    ox_meta_children(r->admin->shard->meta, &c->children, "/admin/clusters");
-}
-
-static void cluster_read(struct admin_node *n)
-{
-    admin_json(n->request, HTTP_OK, json_incref(n->value));
+    struct ox_meta_children *children = ADMIN_OP_NEW(r, struct ox_meta_children, clusters_listed, "clusters.list");
+    ox_meta_children(r->admin->shard->meta, children, "/admin/clusters");
 }
 
 static bool cluster_named(struct admin_request *r)
@@ -67,7 +45,7 @@ static bool cluster_named(struct admin_request *r)
 static void cluster_get(struct admin_request *r)
 {
     if (cluster_named(r))
-        admin_node_read(r, cluster_path(r), "Cluster", NULL, cluster_read);
+        admin_node_read(r, cluster_path(r), "Cluster", admin_node_show);
 }
 
 static bool cluster_url_valid(const json_t *body, const char *member, const char *scheme, const char *secure)
@@ -100,19 +78,17 @@ static bool cluster_body(struct admin_request *r, json_t **ret)
     return !wrong;
 }
 
-static void cluster_put(struct ox_op *op)
+static void cluster_put(struct admin_request *r, struct ox_op *op)
 {
-    struct cluster_call *c = CONTAINER_OF(op, struct cluster_call, put.op);
-    struct admin_request *r = c->request;
+    struct ox_meta_put *put = CONTAINER_OF(op, struct ox_meta_put, op);
     if (op->err == OX_OK) {
-        ox_free(c->put.path);
+        ox_free(put->path);
         admin_empty(r, HTTP_OK);
     } else if (op->err == OX_E_BAD_VERSION) {
         admin_fail(r, HTTP_CONFLICT, "Cluster already exists: %s", r->segments[CLUSTER_AT]);
     } else {
         admin_error(r, op->err, r->segments[CLUSTER_AT], NULL);
     }
-    ox_free(c);
 }
 
 static void cluster_defaults(json_t *body)
@@ -131,13 +107,7 @@ static void cluster_create(struct admin_request *r)
     if (!cluster_named(r) || !cluster_body(r, &body))
         return;
     cluster_defaults(body);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = cluster_path(r);
-    struct cluster_call *c = cluster_call_new(r);
-    struct ox_buf value = ox_json_encode(body, 0);
-    ox_op_init(&c->put.op, r->admin->shard->loop, cluster_put, "cluster.put");
-    ox_meta_put_settled(r->admin->shard->meta, &c->put, path, value, OX_META_ABSENT, 0);
-    ox_buf_unref(&value);
+    admin_node_create(r, cluster_path(r), body, cluster_put);
 }
 
 static bool cluster_change(struct admin_node *n)
@@ -149,16 +119,11 @@ static bool cluster_change(struct admin_node *n)
     return true;
 }
 
-static void cluster_changed(struct admin_node *n)
-{
-    admin_empty(n->request, HTTP_OK);
-}
-
 static void cluster_update(struct admin_request *r)
 {
     json_t *body;
     if (cluster_named(r) && cluster_body(r, &body))
-        admin_node_change(r, cluster_path(r), "Cluster", NULL, cluster_change, cluster_changed);
+        admin_node_change(r, cluster_path(r), "Cluster", cluster_change, admin_node_ok);
 }
 
 // ---- deleting: not while it has isolation policies; what is kept below it goes first
@@ -259,7 +224,7 @@ static void cluster_delete(struct admin_request *r)
     if (strcmp(name, r->admin->shard->config.cluster) == 0)
         admin_fail(r, HTTP_PRECONDITION_FAILED, "Cluster not empty: %s is this broker's own cluster", name);
     else
-        admin_node_read_or(r, ox_asprintf("/admin/clusters/%s/namespaceIsolationPolicies", name), json_object(), NULL,
+        admin_node_read_or(r, ox_asprintf("/admin/clusters/%s/namespaceIsolationPolicies", name), json_object(),
                            cluster_delete_read);
 }
 

@@ -39,7 +39,7 @@ static void all_read(struct admin_node *n)
 
 static void all_look(struct admin_request *r)
 {
-    admin_node_read_or(r, isolation_node(r), json_object(), NULL, all_read);
+    admin_node_read_or(r, isolation_node(r), json_object(), all_read);
 }
 
 static void isolation_list(struct admin_request *r)
@@ -62,7 +62,7 @@ static void one_read(struct admin_node *n)
 
 static void one_look(struct admin_request *r)
 {
-    admin_node_read_or(r, isolation_node(r), json_object(), NULL, one_read);
+    admin_node_read_or(r, isolation_node(r), json_object(), one_read);
 }
 
 static void isolation_get(struct admin_request *r)
@@ -144,7 +144,7 @@ static bool isolation_change(struct admin_node *n)
 
 static void isolation_write(struct admin_request *r)
 {
-    admin_node_change_or(r, isolation_node(r), json_object(), NULL, isolation_change, NULL);
+    admin_node_change_or(r, isolation_node(r), json_object(), isolation_change, NULL);
 }
 
 static void isolation_set(struct admin_request *r)
@@ -169,7 +169,7 @@ static bool isolation_drop(struct admin_node *n)
 
 static void isolation_forget(struct admin_request *r)
 {
-    admin_node_change_or(r, isolation_node(r), json_object(), NULL, isolation_drop, NULL);
+    admin_node_change_or(r, isolation_node(r), json_object(), isolation_drop, NULL);
 }
 
 static void isolation_remove(struct admin_request *r)
@@ -218,7 +218,7 @@ static void brokers_read(struct admin_node *n)
 
 static void brokers_look(struct admin_request *r)
 {
-    admin_node_read_or(r, isolation_node(r), json_object(), NULL, brokers_read);
+    admin_node_read_or(r, isolation_node(r), json_object(), brokers_read);
 }
 
 static void isolation_brokers(struct admin_request *r)

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "admin/rest/op.h"
 #include "gen/rest_routes.h"
 
 void admin_ownership_answer(struct admin_request *r, const struct ox_ownership_request *request)
@@ -75,20 +76,13 @@ static void ownership_bundles(struct admin_request *r)
 
 // ---- requests
 
-struct ownership_call {
-    struct admin_request *request;
-    struct ox_ownership_moves moves;
-    struct ox_ownership_request drain;
-};
-
-static void ownership_moves_read(struct ox_op *op)
+static void ownership_moves_read(struct admin_request *r, struct ox_op *op)
 {
-    struct ownership_call *c = CONTAINER_OF(op, struct ownership_call, moves.op);
+    struct ox_ownership_moves *moves = CONTAINER_OF(op, struct ox_ownership_moves, op);
     if (op->err)
-        admin_error(c->request, op->err, "the history of bundle moves", NULL);
+        admin_error(r, op->err, "the history of bundle moves", NULL);
     else
-        admin_json(c->request, HTTP_OK, c->moves.moves);
-    ox_free(c);
+        admin_json(r, HTTP_OK, moves->moves);
 }
 
 static void ownership_moves(struct admin_request *r)
@@ -96,17 +90,14 @@ static void ownership_moves(struct admin_request *r)
     struct ox_ownership *o = ownership_of(r);
     if (!o)
         return;
-    struct ownership_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    ox_op_init(&c->moves.op, r->admin->shard->loop, ownership_moves_read, "admin.moves");
-    ox_ownership_moves(o, &c->moves);
+    struct ox_ownership_moves *moves = ADMIN_OP_NEW(r, struct ox_ownership_moves, ownership_moves_read, "admin.moves");
+    ox_ownership_moves(o, moves);
 }
 
-static void ownership_drain_marked(struct ox_op *op)
+static void ownership_drain_marked(struct admin_request *r, struct ox_op *op)
 {
-    struct ownership_call *c = CONTAINER_OF(op, struct ownership_call, drain.op);
-    admin_ownership_answer(c->request, &c->drain);
-    ox_free(c);
+    struct ox_ownership_request *drain = CONTAINER_OF(op, struct ox_ownership_request, op);
+    admin_ownership_answer(r, drain);
 }
 
 static void ownership_drain(struct admin_request *r)
@@ -114,11 +105,8 @@ static void ownership_drain(struct admin_request *r)
     struct ox_ownership *o = ownership_of(r);
     if (!o)
         return;
-    struct ownership_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    ox_op_init(&c->drain.op, r->admin->shard->loop, ownership_drain_marked, "admin.drain");
-    ox_ownership_drain(o, &c->drain, admin_broker_named(r->segments[r->route->scope_at]),
-                       strcmp(r->route->method, "PUT") == 0);
+    struct ox_ownership_request *drain = ADMIN_OP_NEW(r, struct ox_ownership_request, ownership_drain_marked, "admin.drain");
+    ox_ownership_drain(o, drain, admin_broker_named(r->segments[r->route->scope_at]), strcmp(r->route->method, "PUT") == 0);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_OWNERSHIP};

@@ -1,18 +1,12 @@
 // peers.c - passes the requests of other brokers to broker/catalog/peer_requests.h.
-#include "admin/rest/request.h"
+#include "admin/rest/op.h"
 #include "broker/catalog/peer_requests.h"
 #include "gen/rest_routes.h"
 
-struct peer_call {
-    struct admin_request *request;
-    struct ox_peer_request served;
-};
-
-static void peer_served(struct ox_op *op)
+static void peer_served(struct admin_request *r, struct ox_op *op)
 {
-    struct peer_call *c = CONTAINER_OF(op, struct peer_call, served.op);
-    admin_json(c->request, HTTP_OK, json_pack("{s:s, s:o*}", "error", ox_err_name(op->err), "result", c->served.result));
-    ox_free(c);
+    struct ox_peer_request *served = CONTAINER_OF(op, struct ox_peer_request, op);
+    admin_json(r, HTTP_OK, json_pack("{s:s, s:o*}", "error", ox_err_name(op->err), "result", served->result));
 }
 
 static void peer_request(struct admin_request *r)
@@ -20,10 +14,8 @@ static void peer_request(struct admin_request *r)
     json_t *args;
     if (!admin_body(r, &args))
         return;
-    struct peer_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    ox_op_init(&c->served.op, r->admin->shard->loop, peer_served, "admin.peer");
-    ox_peer_serve(r->admin->shard, &c->served, r->segments[r->count - 1], args);
+    struct ox_peer_request *served = ADMIN_OP_NEW(r, struct ox_peer_request, peer_served, "admin.peer");
+    ox_peer_serve(r->admin->shard, served, r->segments[r->count - 1], args);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_PEERS};

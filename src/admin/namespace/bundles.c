@@ -223,22 +223,16 @@ static void split_changed(struct admin_node *n)
 static void split_local_changed(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", NULL, split_change, split_changed);
+    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", split_change, split_changed);
 }
 
-struct split_call {
-    struct admin_request *request;
-    struct ox_ownership_request split;
-};
-
-static void split_by_owner_done(struct ox_op *op)
+static void split_by_owner_done(struct admin_request *r, struct ox_op *op)
 {
-    struct split_call *c = CONTAINER_OF(op, struct split_call, split.op);
+    struct ox_ownership_request *split = CONTAINER_OF(op, struct ox_ownership_request, op);
     if (op->err)
-        admin_ownership_answer(c->request, &c->split);
+        admin_ownership_answer(r, split);
     else
-        admin_bundles_read(c->request, split_changed);
-    ox_free(c);
+        admin_bundles_read(r, split_changed);
 }
 
 // In a cluster the bundle's owner writes both nodes, together with the records of the parts.
@@ -248,11 +242,9 @@ static void split_by_owner(struct admin_node *n)
     struct ox_bundle range;
     if (!admin_bundle_named(r, n->value, &range))
         return;
-    struct split_call *c = ox_malloc(sizeof *c);
     uint32_t *bounds = split_bounds(r);
-    c->request = r;
-    ox_op_init(&c->split.op, r->admin->shard->loop, split_by_owner_done, "admin.split");
-    ox_ownership_split(ox_ownership_of(r->admin->shard), &c->split, r->ns, range, bounds, json_array_size(r->json), "Admin");
+    struct ox_ownership_request *split = ADMIN_OP_NEW(r, struct ox_ownership_request, split_by_owner_done, "admin.split");
+    ox_ownership_split(ox_ownership_of(r->admin->shard), split, r->ns, range, bounds, json_array_size(r->json), "Admin");
     ox_free(bounds);
 }
 
@@ -268,8 +260,7 @@ static void split_write(struct admin_node *n)
     else if (ox_ownership_of(r->admin->shard))
         split_by_owner(n);
     else
-        admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), NULL, split_change,
-                             split_local_changed);
+        admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), split_change, split_local_changed);
 }
 
 // Goes on with these bounds (taken over): those that lie in the bundle count.

@@ -43,12 +43,12 @@ static void local_read(struct admin_node *n)
 static void local_look(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    admin_node_read_or(r, admin_local_path(r->ns), json_object(), NULL, local_read);
+    admin_node_read_or(r, admin_local_path(r->ns), json_object(), local_read);
 }
 
 static void local_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, local_look);
+    admin_namespace_read(r, local_look);
 }
 
 static bool local_drop(struct admin_node *n)
@@ -61,13 +61,13 @@ static void local_write(struct admin_node *n)
 {
     struct admin_request *r = n->request;
     bool removes = strcmp(r->route->method, "DELETE") == 0;
-    admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), NULL,
+    admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value),
                          removes ? local_drop : part_of(r)->change, NULL);
 }
 
 static void local_remove(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, local_write);
+    admin_namespace_read(r, local_write);
 }
 
 // ---- anti-affinity: the body is the group's name as it is, quotes and all
@@ -94,7 +94,7 @@ static void group_set(struct admin_request *r)
     }
     r->json = json_string(text);
     if (r->json)
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, local_write);
+        admin_namespace_read(r, local_write);
     else
         admin_fail(r, HTTP_BAD_REQUEST, "the name of an anti-affinity group must be UTF-8");
 }
@@ -122,7 +122,7 @@ static void group_seen(struct admin_nodes *n)
 
 static void group_look(struct admin_request *r)
 {
-    admin_nodes_read(r, ox_asprintf("/admin/local-policies/%s", group_tenant(r)), 1, NULL, group_see, group_seen);
+    admin_nodes_read(r, ox_asprintf("/admin/local-policies/%s", group_tenant(r)), 1, group_see, group_seen);
 }
 
 static void group_namespaces(struct admin_request *r)
@@ -163,7 +163,7 @@ static void affinity_set(struct admin_request *r)
 {
     json_t *body;
     if (admin_body(r, &body))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, local_write);
+        admin_namespace_read(r, local_write);
 }
 
 // ---- whether the namespace's clients are to go to another cluster: in both nodes, as brokers look into one and tools into the other
@@ -181,8 +181,7 @@ static void migration_local_changed(struct admin_node *n)
 static void migration_write(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), NULL, migration_change,
-                         migration_local_changed);
+    admin_node_change_or(r, admin_local_path(r->ns), admin_local_initial(n->value), migration_change, migration_local_changed);
 }
 
 static void migration_set(struct admin_request *r)
@@ -191,7 +190,7 @@ static void migration_set(struct admin_request *r)
     if (!admin_body(r, &body))
         return;
     if (json_is_boolean(body))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, migration_write);
+        admin_namespace_read(r, migration_write);
     else
         admin_fail(r, HTTP_BAD_REQUEST, "migration: the body must be true or false");
 }

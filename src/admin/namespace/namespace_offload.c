@@ -43,7 +43,7 @@ static void number_read(struct admin_node *n)
 
 static void number_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, number_read);
+    admin_namespace_read(r, number_read);
 }
 
 static bool number_change(struct admin_node *n)
@@ -70,7 +70,7 @@ static void number_set(struct admin_request *r)
 {
     json_t *body;
     if (admin_body(r, &body))
-        admin_node_change(r, admin_namespace_path(r->ns), "Namespace", NULL, number_change, number_changed);
+        admin_node_change(r, admin_namespace_path(r->ns), "Namespace", number_change, number_changed);
 }
 
 static bool number_drop(struct admin_node *n)
@@ -101,7 +101,7 @@ void admin_offload_answer(struct admin_node *n)
 
 static void offload_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, admin_offload_answer);
+    admin_namespace_read(r, admin_offload_answer);
 }
 
 // A driver that writes to a bucket must know which: its own or the one for all. The file system has none.
@@ -158,7 +158,7 @@ static void scan_refuse(struct admin_node *n)
 
 static void offload_scan(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, scan_refuse);
+    admin_namespace_read(r, scan_refuse);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_NAMESPACE_OFFLOAD};

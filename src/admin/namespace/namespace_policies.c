@@ -98,19 +98,13 @@ static const struct ns_policy *ns_policy_for(struct admin_request *r, const char
     return NULL;
 }
 
-struct ns_confirm {
-    struct admin_request *request;
-    struct ox_peer_call peers;
-};
-
-static void ns_confirmed(struct ox_op *op)
+static void ns_confirmed(struct admin_request *r, struct ox_op *op)
 {
-    struct ns_confirm *c = CONTAINER_OF(op, struct ns_confirm, peers.op);
+    struct ox_peer_call *peers = CONTAINER_OF(op, struct ox_peer_call, op);
     if (op->err)
-        admin_unconfirmed(c->request, c->peers.broker, op->err);
+        admin_unconfirmed(r, peers->broker, op->err);
     else
-        admin_empty(c->request, HTTP_NO_CONTENT);
-    ox_free(c);
+        admin_empty(r, HTTP_NO_CONTENT);
 }
 
 // Topics of the namespace that are loaded follow before the answer is given.
@@ -119,16 +113,14 @@ static void ns_changed(struct admin_node *n)
     struct policy_scope *scope = scope_find(n->request->admin->shard, n->request->ns);
     if (scope)
         scope_take(scope, n->value, n->version);
-    struct ns_confirm *c = ox_malloc(sizeof *c);
-    c->request = n->request;
-    ox_op_init(&c->peers.op, n->seq.loop, ns_confirmed, "namespace.confirm");
-    ox_peer_call_all(n->request->admin->shard, &c->peers, "apply-namespace-policies",
+    struct ox_peer_call *peers = ADMIN_OP_NEW(n->request, struct ox_peer_call, ns_confirmed, "namespace.confirm");
+    ox_peer_call_all(n->request->admin->shard, peers, "apply-namespace-policies",
                      ox_peer_after(json_pack("{s:s}", "namespace", n->request->ns), n->path, n->version));
 }
 
 void admin_namespace_change(struct admin_request *r, bool (*change)(struct admin_node *n))
 {
-    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", NULL, change, ns_changed);
+    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", change, ns_changed);
 }
 
 // ---- reading
@@ -163,7 +155,7 @@ static void ns_policy_read(struct admin_node *n)
 static void ns_policy_get(struct admin_request *r)
 {
     if (ns_policy_for(r, "GET"))
-        admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, ns_policy_read);
+        admin_namespace_read(r, ns_policy_read);
 }
 
 static void ns_quota_read(struct admin_node *n)
@@ -174,7 +166,7 @@ static void ns_quota_read(struct admin_node *n)
 
 static void ns_quota_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, ns_quota_read);
+    admin_namespace_read(r, ns_quota_read);
 }
 
 // ---- setting and removing

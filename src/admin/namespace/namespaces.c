@@ -8,37 +8,18 @@
 
 #define NAME_AT 6 // the segment behind a word like "property"
 
-struct ns_call {
-    struct admin_request *request;
-    json_t *policies; // of lists by bundle
-    union {
-        struct ox_namespace_create create;
-        struct ox_namespace_delete delete;
-        struct ox_tenant_namespaces list;
-        struct ox_topics_list topics;
-    };
-};
-
-static struct ns_call *ns_call_new(struct admin_request *r)
-{
-    struct ns_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    return c;
-}
-
 // ---- lists
 
-static void ns_listed(struct ox_op *op)
+static void ns_listed(struct admin_request *r, struct ox_op *op)
 {
-    struct ns_call *c = CONTAINER_OF(op, struct ns_call, list.op);
+    struct ox_tenant_namespaces *list = CONTAINER_OF(op, struct ox_tenant_namespaces, op);
     if (op->err == OX_OK)
-        admin_json(c->request, HTTP_OK, admin_names(c->list.names, c->list.count));
+        admin_json(r, HTTP_OK, admin_names(list->names, list->count));
     else if (op->err == OX_E_NOT_FOUND)
-        admin_fail(c->request, HTTP_NOT_FOUND, "Tenant not found: %s", c->request->segments[3]);
+        admin_fail(r, HTTP_NOT_FOUND, "Tenant not found: %s", r->segments[3]);
     else
-        admin_error(c->request, op->err, c->request->segments[3], NULL);
-    ox_tenant_namespaces_fini(&c->list);
-    ox_free(c);
+        admin_error(r, op->err, r->segments[3], NULL);
+    ox_tenant_namespaces_fini(list);
 }
 
 static void ns_list(struct admin_request *r)
@@ -47,53 +28,48 @@ static void ns_list(struct admin_request *r)
         admin_fail(r, HTTP_NOT_FOUND, "Tenant not found: %s", r->segments[3]);
         return;
     }
-    struct ns_call *c = ns_call_new(r);
-    ox_op_init(&c->list.op, r->admin->shard->loop, ns_listed, "tenant.namespaces");
-    ox_tenant_namespaces(r->admin->shard, &c->list, r->segments[3]);
+    struct ox_tenant_namespaces *list = ADMIN_OP_NEW(r, struct ox_tenant_namespaces, ns_listed, "tenant.namespaces");
+    ox_tenant_namespaces(r->admin->shard, list, r->segments[3]);
 }
 
 // Keeps those whose hashes lie in the bundle that the query names, and returns how many; one that is none has no topics.
-static size_t ns_topics_of_bundle(struct ns_call *c)
+static size_t ns_topics_of_bundle(struct admin_request *r, struct ox_topics_list *topics)
 {
     struct ox_bundle range;
-    if (!ox_bundle_parse(admin_query(c->request, "bundle"), &range) || !ox_bundles_contain(c->policies, range))
+    if (!ox_bundle_parse(admin_query(r, "bundle"), &range) || !ox_bundles_contain(r->json, range))
         return 0;
     size_t kept = 0;
-    for (size_t i = 0; i < c->topics.count; i++) {
-        char *name = c->topics.names[i];
+    for (size_t i = 0; i < topics->count; i++) {
+        char *name = topics->names[i];
         bool in = ox_bundle_holds(range, ox_topic_name_hash(&(struct ox_topic_name){.full = name}));
-        c->topics.names[i] = c->topics.names[kept]; // those that are left out come behind, where they are freed
-        c->topics.names[kept] = name;
+        topics->names[i] = topics->names[kept]; // those that are left out come behind, where they are freed
+        topics->names[kept] = name;
         kept += in;
     }
     return kept;
 }
 
-static void ns_topics_listed(struct ox_op *op)
+static void ns_topics_listed(struct admin_request *r, struct ox_op *op)
 {
-    struct ns_call *c = CONTAINER_OF(op, struct ns_call, topics.op);
+    struct ox_topics_list *topics = CONTAINER_OF(op, struct ox_topics_list, op);
     if (op->err == OX_OK)
-        admin_answer_names(c->request, c->topics.names, c->policies ? ns_topics_of_bundle(c) : c->topics.count);
+        admin_answer_names(r, topics->names, r->json ? ns_topics_of_bundle(r, topics) : topics->count);
     else if (op->err == OX_E_NAMESPACE_NOT_FOUND)
-        admin_fail(c->request, HTTP_NOT_FOUND, "Namespace does not exist: %s", c->request->ns);
+        admin_fail(r, HTTP_NOT_FOUND, "Namespace does not exist: %s", r->ns);
     else
-        admin_error(c->request, op->err, c->request->ns, NULL);
-    ox_topics_list_fini(&c->topics);
-    json_decref(c->policies);
-    ox_free(c);
+        admin_error(r, op->err, r->ns, NULL);
+    ox_topics_list_fini(topics);
 }
 
-// policies NULL: of all bundles.
-static void ns_list_topics(struct admin_request *r, enum ox_topics_mode mode, bool partitioned, json_t *policies)
+// A GET has no body, so r->json holds the namespace's policies for the list of one bundle. NULL: of all bundles.
+static void ns_list_topics(struct admin_request *r, enum ox_topics_mode mode, bool partitioned)
 {
-    struct ns_call *c = ns_call_new(r);
-    ox_op_init(&c->topics.op, r->admin->shard->loop, ns_topics_listed, "topics.list");
-    c->policies = json_incref(policies);
-    c->topics.mode = mode;
-    c->topics.partitioned = partitioned;
-    c->topics.viewer = &r->principal;
-    c->topics.with_system = admin_query_true(r, "includeSystemTopic");
-    ox_topics_list(r->admin->shard, &c->topics, r->ns);
+    struct ox_topics_list *topics = ADMIN_OP_NEW(r, struct ox_topics_list, ns_topics_listed, "topics.list");
+    topics->mode = mode;
+    topics->partitioned = partitioned;
+    topics->viewer = &r->principal;
+    topics->with_system = admin_query_true(r, "includeSystemTopic");
+    ox_topics_list(r->admin->shard, topics, r->ns);
 }
 
 static enum ox_topics_mode domain_mode(const struct admin_request *r)
@@ -103,7 +79,8 @@ static enum ox_topics_mode domain_mode(const struct admin_request *r)
 
 static void ns_bundle_topics(struct admin_node *n)
 {
-    ns_list_topics(n->request, domain_mode(n->request), false, n->value);
+    n->request->json = json_incref(n->value);
+    ns_list_topics(n->request, domain_mode(n->request), false);
 }
 
 static void ns_domain_topics(struct admin_request *r)
@@ -111,12 +88,12 @@ static void ns_domain_topics(struct admin_request *r)
     if (admin_query(r, "bundle"))
         admin_bundles_read(r, ns_bundle_topics);
     else
-        ns_list_topics(r, domain_mode(r), false, NULL);
+        ns_list_topics(r, domain_mode(r), false);
 }
 
 static void ns_partitioned_topics(struct admin_request *r)
 {
-    ns_list_topics(r, domain_mode(r), true, NULL);
+    ns_list_topics(r, domain_mode(r), true);
 }
 
 static void ns_topics(struct admin_request *r)
@@ -126,7 +103,7 @@ static void ns_topics(struct admin_request *r)
     const char *asked = admin_query(r, "mode");
     for (size_t i = 0; i < OX_COUNT(modes); i++) {
         if (strcmp(asked ? asked : "PERSISTENT", modes[i]) == 0) {
-            ns_list_topics(r, (enum ox_topics_mode)i, false, NULL);
+            ns_list_topics(r, (enum ox_topics_mode)i, false);
             return;
         }
     }
@@ -135,17 +112,15 @@ static void ns_topics(struct admin_request *r)
 
 // ---- making and deleting
 
-static void ns_created(struct ox_op *op)
+static void ns_created(struct admin_request *r, struct ox_op *op)
 {
-    struct ns_call *c = CONTAINER_OF(op, struct ns_call, create.op);
-    struct admin_request *r = c->request;
+    struct ox_namespace_create *create = CONTAINER_OF(op, struct ox_namespace_create, op);
     if (op->err == OX_E_EXISTS)
         admin_fail(r, HTTP_CONFLICT, "Namespace already exists: %s", r->ns);
     else if (op->err == OX_E_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Tenant does not exist: %s", r->segments[3]);
     else
-        admin_done(r, op->err, r->ns, c->create.why);
-    ox_free(c);
+        admin_done(r, op->err, r->ns, create->why);
 }
 
 // Clusters other than this one cannot be named until replication knows them. Pulsar asks the tenant's list.
@@ -223,26 +198,23 @@ static void ns_create(struct admin_request *r)
     json_t *body;
     if (!ns_create_body(r, &body))
         return;
-    struct ns_call *c = ns_call_new(r);
     struct ox_str text = {0};
     if (json_is_object(body))
         ox_json_append(&text, body, 0);
-    ox_op_init(&c->create.op, r->admin->shard->loop, ns_created, "namespace.create");
-    ox_namespace_create(r->admin->shard, &c->create, r->ns, text.data);
+    struct ox_namespace_create *create = ADMIN_OP_NEW(r, struct ox_namespace_create, ns_created, "namespace.create");
+    ox_namespace_create(r->admin->shard, create, r->ns, text.data);
     ox_str_fini(&text);
 }
 
-static void ns_deleted(struct ox_op *op)
+static void ns_deleted(struct admin_request *r, struct ox_op *op)
 {
-    struct ns_call *c = CONTAINER_OF(op, struct ns_call, delete.op);
-    struct admin_request *r = c->request;
+    struct ox_namespace_delete *delete = CONTAINER_OF(op, struct ox_namespace_delete, op);
     if (op->err == OX_E_NAMESPACE_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Namespace %s does not exist.", r->ns);
     else if (op->err == OX_E_CONFLICT)
         admin_fail(r, HTTP_CONFLICT, "Cannot delete non empty namespace: %s", r->ns);
     else
-        admin_done(r, op->err, r->ns, c->delete.why);
-    ox_free(c);
+        admin_done(r, op->err, r->ns, delete->why);
 }
 
 static void ns_delete(struct admin_request *r)
@@ -252,10 +224,9 @@ static void ns_delete(struct admin_request *r)
                    "Broker doesn't allow forced deletion of namespaces: forceDeleteNamespaceAllowed is false");
         return;
     }
-    struct ns_call *c = ns_call_new(r);
-    ox_op_init(&c->delete.op, r->admin->shard->loop, ns_deleted, "namespace.delete");
-    c->delete.force = admin_query_true(r, "force");
-    ox_namespace_delete(r->admin->shard, &c->delete, r->ns);
+    struct ox_namespace_delete *delete = ADMIN_OP_NEW(r, struct ox_namespace_delete, ns_deleted, "namespace.delete");
+    delete->force = admin_query_true(r, "force");
+    ox_namespace_delete(r->admin->shard, delete, r->ns);
 }
 
 // ---- reading parts of the policies
@@ -337,7 +308,7 @@ static void property_answer(struct admin_node *n)
 
 static void ns_property_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, property_answer);
+    admin_namespace_read(r, property_answer);
 }
 
 static bool property_set(struct admin_node *n)
@@ -374,7 +345,7 @@ static void property_dropped(struct admin_node *n)
 
 static void ns_property_remove(struct admin_request *r)
 {
-    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", NULL, property_drop, property_dropped);
+    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", property_drop, property_dropped);
 }
 
 // ---- clusters
@@ -406,11 +377,6 @@ static bool clusters_change(struct admin_node *n)
     return true;
 }
 
-static void clusters_changed(struct admin_node *n)
-{
-    admin_empty(n->request, HTTP_OK);
-}
-
 static void ns_clusters_set(struct admin_request *r)
 {
     json_t *body;
@@ -419,7 +385,7 @@ static void ns_clusters_set(struct admin_request *r)
     if (!json_is_array(body) || (json_array_size(body) == 0 && r->route->arg == &part_clusters))
         admin_fail(r, HTTP_PRECONDITION_FAILED, "ClusterIds should not be null or empty");
     else if (ns_clusters_known(r, body))
-        admin_node_change(r, admin_namespace_path(r->ns), "Namespace", NULL, clusters_change, clusters_changed);
+        admin_node_change(r, admin_namespace_path(r->ns), "Namespace", clusters_change, admin_node_ok);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_NAMESPACES};

@@ -128,42 +128,26 @@ static void subscription_revoke(struct admin_request *r)
 
 // ---- of a topic
 
-struct topic_permission {
-    struct admin_request *request;
-    struct ox_partitions_get look;
-    void (*go)(struct admin_request *r);
-    void (*missing)(struct admin_request *r);
-};
-
 static void topic_missing(struct admin_request *r)
 {
     admin_fail(r, HTTP_NOT_FOUND, "Topic %s not found", r->topic.full);
 }
 
-static void topic_looked(struct ox_op *op)
+// False if the lookup of the topic has failed. The request has then been answered.
+static bool topic_found(struct admin_request *r, enum ox_err err)
 {
-    struct topic_permission *p = CONTAINER_OF(op, struct topic_permission, look.op);
-    struct admin_request *r = p->request;
-    if (op->err == OX_OK)
-        p->go(r);
-    else if (op->err == OX_E_TOPIC_NOT_FOUND)
-        p->missing(r);
-    else
-        admin_error(r, op->err, r->topic.full, NULL);
-    ox_free(p);
+    if (err == OX_E_TOPIC_NOT_FOUND)
+        topic_missing(r);
+    else if (err)
+        admin_error(r, err, r->topic.full, NULL);
+    return !err;
 }
 
-// Calls `go` if the topic exists, and `missing` if it does not.
-static void topic_look(struct admin_request *r, void (*go)(struct admin_request *r),
-                       void (*missing)(struct admin_request *r))
+// Finds out whether the topic exists.
+static void topic_look(struct admin_request *r, admin_op_fn looked)
 {
-    struct topic_permission *p = ox_malloc(sizeof *p);
-    p->request = r;
-    p->go = go;
-    p->missing = missing;
     r->ns = ox_strdup(r->topic.ns);
-    ox_op_init(&p->look.op, r->admin->shard->loop, topic_looked, "partitions.get");
-    ox_partitions_get(r->admin->shard, &p->look, &r->topic);
+    admin_partitions_get(r, &r->topic, looked);
 }
 
 static void grants_add(json_t *all, json_t *roles)
@@ -189,14 +173,15 @@ static void topic_show_read(struct admin_node *n)
     admin_json(n->request, HTTP_OK, all);
 }
 
-static void topic_show_found(struct admin_request *r)
+static void topic_show_looked(struct admin_request *r, struct ox_op *op)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, topic_show_read);
+    if (topic_found(r, op->err))
+        admin_namespace_read(r, topic_show_read);
 }
 
 static void topic_show(struct admin_request *r)
 {
-    topic_look(r, topic_show_found, topic_missing);
+    topic_look(r, topic_show_looked);
 }
 
 static bool topic_grant_change(struct admin_node *n)
@@ -205,15 +190,16 @@ static bool topic_grant_change(struct admin_node *n)
     return role_set(n, roles, n->request->segments[TOPIC_ROLE_AT]);
 }
 
-static void topic_grant_found(struct admin_request *r)
+static void topic_grant_looked(struct admin_request *r, struct ox_op *op)
 {
-    admin_namespace_change(r, topic_grant_change);
+    if (topic_found(r, op->err))
+        admin_namespace_change(r, topic_grant_change);
 }
 
 static void topic_grant(struct admin_request *r)
 {
     if (actions_body(r))
-        topic_look(r, topic_grant_found, topic_missing);
+        topic_look(r, topic_grant_looked);
 }
 
 // Returns how many grants it has removed.
@@ -238,19 +224,17 @@ static bool topic_revoke_missing_change(struct admin_node *n)
     return false;
 }
 
-static void topic_revoke_missing(struct admin_request *r)
+static void topic_revoke_looked(struct admin_request *r, struct ox_op *op)
 {
-    admin_namespace_change(r, topic_revoke_missing_change);
-}
-
-static void topic_revoke_found(struct admin_request *r)
-{
-    admin_namespace_change(r, topic_revoke_change);
+    if (op->err == OX_E_TOPIC_NOT_FOUND)
+        admin_namespace_change(r, topic_revoke_missing_change);
+    else if (topic_found(r, op->err))
+        admin_namespace_change(r, topic_revoke_change);
 }
 
 static void topic_revoke(struct admin_request *r)
 {
-    topic_look(r, topic_revoke_found, topic_revoke_missing);
+    topic_look(r, topic_revoke_looked);
 }
 
 // ---- of many topics of one namespace at once
@@ -319,7 +303,6 @@ static ox_step many_next(struct ox_seq *s)
     if (!one)
         return OX_FINISH(s, OX_OK);
     ox_topic_name_fini(&m->name);
-    m->name = (struct ox_topic_name){0};
     if (ox_topic_name_parse(&m->name, ox_json_text(one, "topic")) != OX_OK)
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     json_object_set_new(one, "topic", json_string(m->name.full)); // decisions look a topic up by its full name

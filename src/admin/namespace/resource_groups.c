@@ -26,15 +26,10 @@ static void groups_list(struct admin_request *r)
     admin_nodes_list(r, ox_strdup("/admin/resourcegroups"));
 }
 
-static void group_read(struct admin_node *n)
-{
-    admin_json(n->request, HTTP_OK, json_incref(n->value));
-}
-
 static void group_get(struct admin_request *r)
 {
     if (admin_node_name(r, GROUP_AT, "ResourceGroup"))
-        admin_node_read(r, group_node(r->segments[GROUP_AT]), "ResourceGroup", NULL, group_read);
+        admin_node_read(r, group_node(r->segments[GROUP_AT]), "ResourceGroup", admin_node_show);
 }
 
 // Members that are not given stay as they are; in a new group they are -1: without limit.
@@ -50,7 +45,7 @@ static void group_set(struct admin_request *r)
         admin_node_change_or(r, group_node(r->segments[GROUP_AT]),
                              json_pack("{s:i, s:i, s:i, s:i}", "publishRateInMsgs", -1, "publishRateInBytes", -1,
                                        "dispatchRateInMsgs", -1, "dispatchRateInBytes", -1),
-                             NULL, group_change, NULL);
+                             group_change, NULL);
 }
 
 // ---- deleting: not while a namespace is in it
@@ -67,16 +62,14 @@ static bool group_use(struct admin_nodes *n, const char *name, const json_t *val
 
 static void group_unused(struct admin_nodes *n)
 {
-    struct admin_request *r = n->request;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = group_node(r->segments[GROUP_AT]);
-    admin_node_delete(r, path, HTTP_NO_CONTENT, ox_asprintf("ResourceGroup %s does not exist", r->segments[GROUP_AT]));
+    const char *name = n->request->segments[GROUP_AT];
+    admin_node_delete(n->request, group_node(name), HTTP_NO_CONTENT, ox_asprintf("ResourceGroup %s does not exist", name));
 }
 
 static void group_delete(struct admin_request *r)
 {
     if (admin_node_name(r, GROUP_AT, "ResourceGroup"))
-        admin_nodes_read(r, ox_strdup("/admin/policies"), 2, NULL, group_use, group_unused);
+        admin_nodes_read(r, ox_strdup("/admin/policies"), 2, group_use, group_unused);
 }
 
 // ---- the group of a namespace
@@ -89,7 +82,7 @@ static void ns_group_read(struct admin_node *n)
 
 static void ns_group_get(struct admin_request *r)
 {
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, ns_group_read);
+    admin_namespace_read(r, ns_group_read);
 }
 
 static bool ns_group_change(struct admin_node *n)
@@ -109,7 +102,7 @@ static void ns_group_known(struct admin_node *n)
 static void ns_group_set(struct admin_request *r)
 {
     if (admin_node_name(r, NS_GROUP_AT, "ResourceGroup"))
-        admin_node_read_or(r, group_node(r->segments[NS_GROUP_AT]), json_object(), NULL, ns_group_known);
+        admin_node_read_or(r, group_node(r->segments[NS_GROUP_AT]), json_object(), ns_group_known);
 }
 
 static bool ns_group_drop(struct admin_node *n)

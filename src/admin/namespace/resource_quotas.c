@@ -25,11 +25,6 @@ static json_t *quota_initial(void)
                      "bandwidthOut", 300000.0, "memory", 80.0, "dynamic", 1);
 }
 
-static void quota_read(struct admin_node *n)
-{
-    admin_json(n->request, HTTP_OK, json_incref(n->value));
-}
-
 static bool quota_change(struct admin_node *n)
 {
     return policy_merge(n->request, &quota_shape, "resource quota", n->value);
@@ -37,14 +32,14 @@ static bool quota_change(struct admin_node *n)
 
 static void default_get(struct admin_request *r)
 {
-    admin_node_read_or(r, ox_strdup(default_node), quota_initial(), NULL, quota_read);
+    admin_node_read_or(r, ox_strdup(default_node), quota_initial(), admin_node_show);
 }
 
 static void default_set(struct admin_request *r)
 {
     json_t *body;
     if (admin_body(r, &body))
-        admin_node_change_or(r, ox_strdup(default_node), quota_initial(), NULL, quota_change, NULL);
+        admin_node_change_or(r, ox_strdup(default_node), quota_initial(), quota_change, NULL);
 }
 
 // ---- of a bundle
@@ -59,14 +54,12 @@ static void bundle_quota_read(struct admin_node *n)
     if (n->version == OX_META_ABSENT)
         default_get(n->request);
     else
-        quota_read(n);
+        admin_node_show(n);
 }
 
 static void bundle_remove(struct admin_request *r)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = bundle_node(r);
-    admin_node_delete(r, path, HTTP_NO_CONTENT,
+    admin_node_delete(r, bundle_node(r), HTTP_NO_CONTENT,
                       ox_asprintf("bundle %s of %s has no quota of its own", r->segments[BUNDLE_AT], r->ns));
 }
 
@@ -77,11 +70,11 @@ static void bundle_go(struct admin_node *n)
     if (!admin_bundle_named(r, n->value, &range))
         return;
     if (strcmp(r->route->method, "GET") == 0)
-        admin_node_read_or(r, bundle_node(r), json_object(), NULL, bundle_quota_read);
+        admin_node_read_or(r, bundle_node(r), json_object(), bundle_quota_read);
     else if (strcmp(r->route->method, "DELETE") == 0)
         bundle_remove(r);
     else
-        admin_node_change_or(r, bundle_node(r), quota_initial(), NULL, quota_change, NULL);
+        admin_node_change_or(r, bundle_node(r), quota_initial(), quota_change, NULL);
 }
 
 static void bundle_quota(struct admin_request *r)

@@ -4,51 +4,29 @@
 #include "admin/rest/node.h"
 #include "broker/catalog/namespace_admin.h"
 #include "gen/rest_routes.h"
-#include "metastore/settle.h"
 
 #define TENANT_AT 3
-
-struct tenant_call {
-    struct admin_request *request;
-    struct ox_meta_children children; // of the tenants, or of the clusters while a body is checked
-    struct ox_meta_put put;
-    struct ox_tenant_delete delete;
-};
-
-static struct tenant_call *tenant_call_new(struct admin_request *r)
-{
-    struct tenant_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    return c;
-}
 
 static char *tenant_path(const struct admin_request *r)
 {
     return ox_asprintf("/admin/policies/%s", r->segments[TENANT_AT]);
 }
 
-static void tenants_listed(struct ox_op *op)
+static void tenants_listed(struct admin_request *r, struct ox_op *op)
 {
-    struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, children.op);
+    struct ox_meta_children *children = CONTAINER_OF(op, struct ox_meta_children, op);
     if (op->err == OX_OK) {
-        admin_json(c->request, HTTP_OK, admin_names(c->children.names, c->children.count));
-        ox_meta_names_free(c->children.names, c->children.count);
+        admin_json(r, HTTP_OK, admin_names(children->names, children->count));
+        ox_meta_names_free(children->names, children->count);
     } else {
-        admin_error(c->request, op->err, "tenants", NULL);
+        admin_error(r, op->err, "tenants", NULL);
     }
-    ox_free(c);
 }
 
 static void tenants_list(struct admin_request *r)
 {
-    struct tenant_call *c = tenant_call_new(r);
-    ox_op_init(&c->children.op, r->admin->shard->loop, tenants_listed, "tenants.list");
-    ox_meta_children(r->admin->shard->meta, &c->children, "/admin/policies");
-}
-
-static void tenant_read(struct admin_node *n)
-{
-    admin_json(n->request, HTTP_OK, json_incref(n->value));
+    struct ox_meta_children *children = ADMIN_OP_NEW(r, struct ox_meta_children, tenants_listed, "tenants.list");
+    ox_meta_children(r->admin->shard->meta, children, "/admin/policies");
 }
 
 static void tenant_get(struct admin_request *r)
@@ -56,7 +34,7 @@ static void tenant_get(struct admin_request *r)
     if (!admin_name_valid(r->segments[TENANT_AT]))
         admin_fail(r, HTTP_NOT_FOUND, "Tenant does not exist: %s", r->segments[TENANT_AT]);
     else
-        admin_node_read(r, tenant_path(r), "Tenant", NULL, tenant_read);
+        admin_node_read(r, tenant_path(r), "Tenant", admin_node_show);
 }
 
 // ---- making and changing: the clusters in the body must be there
@@ -94,37 +72,31 @@ static json_t *tenant_info(json_t *body)
                      json_object_get(body, "allowedClusters"));
 }
 
-static void tenant_created(struct ox_op *op)
+static void tenant_created(struct admin_request *r, struct ox_op *op)
 {
-    struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, put.op);
-    struct admin_request *r = c->request;
     if (op->err == OX_E_BAD_VERSION)
         admin_fail(r, HTTP_CONFLICT, "Tenant already exist: %s", r->segments[TENANT_AT]);
     else
         admin_done(r, op->err, r->segments[TENANT_AT], NULL);
-    ox_free(c);
 }
 
 // The tenant's admins can act as soon as the request is answered.
-static void tenant_put(struct ox_op *op)
+static void tenant_put(struct admin_request *r, struct ox_op *op)
 {
-    struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, put.op);
-    struct ox_auth *auth = c->request->admin->shard->auth;
+    struct ox_auth *auth = r->admin->shard->auth;
     if (op->err == OX_OK)
-        ox_free(c->put.path);
+        ox_free(CONTAINER_OF(op, struct ox_meta_put, op)->path);
     if (op->err || !auth) {
-        tenant_created(op);
+        tenant_created(r, op);
         return;
     }
-    ox_op_init(op, op->loop, tenant_created, "tenant.permissions");
-    ox_auth_sync(auth, op, c->request->segments[TENANT_AT]);
+    struct ox_op *sync = admin_op_new(r, sizeof *sync, 0, tenant_created, "tenant.permissions");
+    ox_auth_sync(auth, sync, r->segments[TENANT_AT]);
 }
 
 static bool tenant_change(struct admin_node *n)
 {
-    json_t *info = tenant_info(n->request->json);
-    json_object_update(n->value, info);
-    json_decref(info);
+    json_object_update_new(n->value, tenant_info(n->request->json));
     return true;
 }
 
@@ -141,37 +113,22 @@ static const char *tenant_stranger(json_t *body, char *const *known, size_t coun
     return NULL;
 }
 
-static void tenant_store(struct tenant_call *c)
+static void tenant_clusters_known(struct admin_request *r, struct ox_op *op)
 {
-    struct admin_request *r = c->request;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = tenant_path(r);
-    json_t *info = tenant_info(r->json);
-    struct ox_buf value = ox_json_encode(info, 0);
-    json_decref(info);
-    ox_op_init(&c->put.op, r->admin->shard->loop, tenant_put, "tenant.put");
-    ox_meta_put_settled(r->admin->shard->meta, &c->put, path, value, OX_META_ABSENT, 0);
-    ox_buf_unref(&value);
-}
-
-static void tenant_clusters_known(struct ox_op *op)
-{
-    struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, children.op);
-    struct admin_request *r = c->request;
-    const char *stranger = op->err ? NULL : tenant_stranger(r->json, c->children.names, c->children.count);
-    if (op->err)
+    struct ox_meta_children *clusters = CONTAINER_OF(op, struct ox_meta_children, op);
+    if (op->err) {
         admin_error(r, op->err, "clusters", NULL);
-    else if (stranger)
-        admin_fail(r, HTTP_PRECONDITION_FAILED, "Clusters do not exist: %s", stranger);
-    if (!op->err)
-        ox_meta_names_free(c->children.names, c->children.count);
-    if (!r->answered && r->route->arg) {
-        tenant_store(c);
         return;
     }
-    if (!r->answered)
-        admin_node_change(r, tenant_path(r), "Tenant", NULL, tenant_change, NULL);
-    ox_free(c);
+    const char *stranger = tenant_stranger(r->json, clusters->names, clusters->count);
+    json_auto_t *info = tenant_info(r->json);
+    if (stranger)
+        admin_fail(r, HTTP_PRECONDITION_FAILED, "Clusters do not exist: %s", stranger);
+    else if (r->route->arg)
+        admin_node_create(r, tenant_path(r), info, tenant_put);
+    else
+        admin_node_change(r, tenant_path(r), "Tenant", tenant_change, NULL);
+    ox_meta_names_free(clusters->names, clusters->count);
 }
 
 // PUT (arg: any) makes one, POST changes one that is there.
@@ -184,25 +141,22 @@ static void tenant_write(struct admin_request *r)
     }
     if (!tenant_body(r, &body))
         return;
-    struct tenant_call *c = tenant_call_new(r);
-    ox_op_init(&c->children.op, r->admin->shard->loop, tenant_clusters_known, "clusters.list");
-    ox_meta_children(r->admin->shard->meta, &c->children, "/admin/clusters");
+    struct ox_meta_children *children = ADMIN_OP_NEW(r, struct ox_meta_children, tenant_clusters_known, "clusters.list");
+    ox_meta_children(r->admin->shard->meta, children, "/admin/clusters");
 }
 
 // ---- deleting
 
-static void tenant_deleted(struct ox_op *op)
+static void tenant_deleted(struct admin_request *r, struct ox_op *op)
 {
-    struct tenant_call *c = CONTAINER_OF(op, struct tenant_call, delete.op);
-    struct admin_request *r = c->request;
+    struct ox_tenant_delete *delete = CONTAINER_OF(op, struct ox_tenant_delete, op);
     const char *tenant = r->segments[TENANT_AT];
     if (op->err == OX_E_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Tenant doesn't exist: %s", tenant);
     else if (op->err == OX_E_CONFLICT)
         admin_fail(r, HTTP_CONFLICT, "The tenant still has active namespaces: %s", tenant);
     else
-        admin_done(r, op->err, tenant, c->delete.why);
-    ox_free(c);
+        admin_done(r, op->err, tenant, delete->why);
 }
 
 static void tenant_delete(struct admin_request *r)
@@ -216,10 +170,9 @@ static void tenant_delete(struct admin_request *r)
                    "Broker doesn't allow forced deletion of tenants: forceDeleteTenantAllowed is false");
         return;
     }
-    struct tenant_call *c = tenant_call_new(r);
-    ox_op_init(&c->delete.op, r->admin->shard->loop, tenant_deleted, "tenant.delete");
-    c->delete.force = admin_query_true(r, "force");
-    ox_tenant_delete(r->admin->shard, &c->delete, r->segments[TENANT_AT]);
+    struct ox_tenant_delete *delete = ADMIN_OP_NEW(r, struct ox_tenant_delete, tenant_deleted, "tenant.delete");
+    delete->force = admin_query_true(r, "force");
+    ox_tenant_delete(r->admin->shard, delete, r->segments[TENANT_AT]);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_TENANTS};

@@ -8,8 +8,6 @@
 #define POLICIES_PREFIX "/admin/policies/"
 #define NODE_TRIES_MAX 16 // lost races, one after the other
 
-static ox_step node_get(struct ox_seq *s);
-
 static struct admin_node *node_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct admin_node, seq);
@@ -23,9 +21,11 @@ static void node_done(struct ox_seq *s, enum ox_err err)
         admin_fail(r, HTTP_NOT_FOUND, "%s does not exist", n->no_tenant ? "Tenant" : n->what); // clients compare this sentence
     else if (err)
         admin_error(r, err, n->what, err == OX_E_BAD_VERSION ? "it is being modified concurrently; try again" : NULL);
-    else if (n->change && !r->answered && n->changed)
+    else if (n->read)
+        n->read(n);
+    else if (!n->answered && n->changed)
         n->changed(n);
-    else if (n->change && !r->answered)
+    else if (!n->answered)
         admin_empty(r, HTTP_NO_CONTENT);
     json_decref(n->value);
     json_decref(n->initial);
@@ -39,31 +39,14 @@ static ox_step node_in_force(struct ox_seq *s)
     return OX_FINISH(s, s->err);
 }
 
-static ox_step node_put(struct ox_seq *s)
+static ox_step node_written(struct admin_node *n)
 {
-    struct admin_node *n = node_of(s);
-    if (s->err == OX_E_BAD_VERSION && ++n->tries < NODE_TRIES_MAX)
-        return OX_GOTO(s, node_get);
-    if (s->err)
-        return OX_FINISH(s, s->err);
-    ox_free(n->put.path);
-    n->version = n->put.stat.version;
     struct ox_auth *auth = n->request->admin->shard->auth;
     if (!auth || strncmp(n->path, POLICIES_PREFIX, strlen(POLICIES_PREFIX)) != 0)
-        return OX_FINISH(s, OX_OK);
-    ox_seq_bind(s, &n->get.op, "node.permissions");
+        return OX_FINISH(&n->seq, OX_OK);
+    ox_seq_bind(&n->seq, &n->get.op, "node.permissions");
     ox_auth_sync(auth, &n->get.op, n->path + strlen(POLICIES_PREFIX));
-    return OX_WAIT(s, node_in_force);
-}
-
-static ox_step node_write(struct ox_seq *s)
-{
-    struct admin_node *n = node_of(s);
-    struct ox_buf value = ox_json_encode(n->value, 0);
-    ox_seq_bind(s, &n->put.op, "node.put");
-    ox_meta_put_settled(n->request->admin->shard->meta, &n->put, n->path, value, n->version, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(s, node_put);
+    return OX_WAIT(&n->seq, node_in_force);
 }
 
 static ox_step node_tenant_got(struct ox_seq *s)
@@ -86,21 +69,24 @@ static ox_step node_tenant(struct admin_node *n)
 }
 
 // What has been read becomes the value. A node made as a parent only is empty; Pulsar writes a null where a body was missing.
-static void node_take(struct admin_node *n)
+static enum ox_err node_change(struct ox_meta_update *u)
 {
+    struct admin_node *n = CONTAINER_OF(u, struct admin_node, update);
+    if (!u->exists && !n->initial)
+        return OX_E_NOT_FOUND;
     json_decref(n->value);
-    n->value = NULL;
-    n->version = n->seq.err ? OX_META_ABSENT : n->get.stat.version;
-    if (!n->seq.err) {
-        n->value = json_loadb((const char *)n->get.value.data, n->get.value.len, JSON_DECODE_ANY, NULL);
-        if (n->initial && (n->get.value.len == 0 || json_is_null(n->value))) {
-            json_decref(n->value);
-            n->value = json_deep_copy(n->initial);
-        }
-        ox_buf_unref(&n->get.value);
-    } else {
+    n->value = json_loadb((const char *)u->value.data, u->value.len, JSON_DECODE_ANY, NULL);
+    if (n->initial && (u->value.len == 0 || json_is_null(n->value))) {
+        json_decref(n->value);
         n->value = json_deep_copy(n->initial);
     }
+    if (!json_is_object(n->value))
+        return OX_E_CORRUPT;
+    if (ox_json_true(n->value, "deleted"))
+        return OX_E_NOT_FOUND;
+    bool writes = n->change && n->change(n);
+    n->answered = n->request->answered;
+    return writes ? ox_meta_update_put(u, ox_json_encode(n->value, 0)) : OX_OK;
 }
 
 char *admin_namespace_path(const char *ns)
@@ -119,12 +105,9 @@ static ox_step node_local_got(struct ox_seq *s)
     if (s->err && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     if (!s->err) {
-        json_t *local = json_loadb((const char *)n->get.value.data, n->get.value.len, 0, NULL);
+        json_auto_t *local = ox_json_parse_take(&n->get.value);
         json_object_set(n->value, "bundles", json_object_get(ox_bundles_in_force(n->value, local), "bundles"));
-        json_decref(local);
-        ox_buf_unref(&n->get.value);
     }
-    n->read(n);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -137,91 +120,93 @@ static ox_step node_local(struct admin_node *n)
     return OX_WAIT(&n->seq, node_local_got);
 }
 
-static ox_step node_got(struct ox_seq *s)
+static ox_step node_updated(struct ox_seq *s)
 {
     struct admin_node *n = node_of(s);
-    bool begins = s->err == OX_E_NOT_FOUND && n->initial;
-    if (s->err == OX_E_NOT_FOUND && !begins && n->request->ns && n->change)
+    if (s->err == OX_E_NOT_FOUND && !n->update.exists && n->request->ns && n->change)
         return node_tenant(n);
-    if (s->err && !begins)
+    if (s->err)
         return OX_FINISH(s, s->err);
-    node_take(n);
-    if (!json_is_object(n->value))
-        return OX_FINISH(s, OX_E_CORRUPT);
-    if (ox_json_true(n->value, "deleted"))
-        return OX_FINISH(s, OX_E_NOT_FOUND);
+    n->version = n->update.stat.version;
     if (n->with_local_bundles)
         return node_local(n);
-    if (n->read)
-        n->read(n);
-    else if (n->change(n))
-        return OX_GOTO(s, node_write);
-    return OX_FINISH(s, OX_OK);
+    return n->update.written ? node_written(n) : OX_FINISH(s, OX_OK);
 }
 
-static ox_step node_get(struct ox_seq *s)
+// A read is an update that writes nothing.
+static ox_step node_update(struct ox_seq *s)
 {
     struct admin_node *n = node_of(s);
-    ox_seq_bind(s, &n->get.op, "node.get");
-    ox_meta_get(n->request->admin->shard->meta, &n->get, n->path);
-    return OX_WAIT(s, node_got);
+    n->update.attempts_max = NODE_TRIES_MAX;
+    ox_seq_bind(s, &n->update.op, "node.update");
+    ox_meta_update(n->request->admin->shard->meta, &n->update, n->path, node_change);
+    return OX_WAIT(s, node_updated);
 }
 
-static struct admin_node *node_new(struct admin_request *r, char *take_path, const char *what, const void *arg)
+static void node_start(struct admin_request *r, struct admin_node how)
 {
     struct admin_node *n = ox_malloc(sizeof *n);
+    *n = how;
     n->request = r;
-    n->path = take_path;
-    n->what = what;
-    n->arg = arg;
-    return n;
+    ox_seq_start(&n->seq, r->admin->shard->loop, n->read ? "admin.node.read" : "admin.node.change", node_update, node_done);
 }
 
-void admin_node_read(struct admin_request *r, char *take_path, const char *what, const void *arg,
-                     void (*read)(struct admin_node *n))
+void admin_node_read(struct admin_request *r, char *take_path, const char *what, void (*read)(struct admin_node *n))
 {
-    struct admin_node *n = node_new(r, take_path, what, arg);
-    n->read = read;
-    ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.read", node_get, node_done);
+    node_start(r, (struct admin_node){.path = take_path, .what = what, .read = read});
+}
+
+void admin_namespace_read(struct admin_request *r, void (*read)(struct admin_node *n))
+{
+    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", read);
 }
 
 void admin_bundles_read(struct admin_request *r, void (*read)(struct admin_node *n))
 {
-    struct admin_node *n = node_new(r, admin_namespace_path(r->ns), "Namespace", NULL);
-    n->read = read;
-    n->with_local_bundles = ox_owners_clustered(&r->admin->shard->owners);
-    ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.read", node_get, node_done);
+    node_start(r, (struct admin_node){.path = admin_namespace_path(r->ns),
+                                      .what = "Namespace",
+                                      .read = read,
+                                      .with_local_bundles = ox_owners_clustered(&r->admin->shard->owners)});
 }
 
-void admin_node_change(struct admin_request *r, char *take_path, const char *what, const void *arg,
-                       bool (*change)(struct admin_node *n), void (*changed)(struct admin_node *n))
+void admin_node_change(struct admin_request *r, char *take_path, const char *what, bool (*change)(struct admin_node *n),
+                       void (*changed)(struct admin_node *n))
 {
-    struct admin_node *n = node_new(r, take_path, what, arg);
-    n->change = change;
-    n->changed = changed;
-    ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.change", node_get, node_done);
+    node_start(r, (struct admin_node){.path = take_path, .what = what, .change = change, .changed = changed});
 }
 
-void admin_node_read_or(struct admin_request *r, char *take_path, json_t *take_initial, const void *arg,
-                        void (*read)(struct admin_node *n))
+void admin_node_read_or(struct admin_request *r, char *take_path, json_t *take_initial, void (*read)(struct admin_node *n))
 {
-    struct admin_node *n = node_new(r, take_path, "node", arg);
-    n->initial = take_initial;
-    n->read = read;
-    ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.read", node_get, node_done);
+    node_start(r, (struct admin_node){.path = take_path, .what = "node", .initial = take_initial, .read = read});
 }
 
-void admin_node_change_or(struct admin_request *r, char *take_path, json_t *take_initial, const void *arg,
+void admin_node_change_or(struct admin_request *r, char *take_path, json_t *take_initial,
                           bool (*change)(struct admin_node *n), void (*changed)(struct admin_node *n))
 {
-    struct admin_node *n = node_new(r, take_path, "node", arg);
-    n->initial = take_initial;
-    n->change = change;
-    n->changed = changed;
-    ox_seq_start(&n->seq, r->admin->shard->loop, "admin.node.change", node_get, node_done);
+    node_start(r, (struct admin_node){
+                      .path = take_path, .what = "node", .initial = take_initial, .change = change, .changed = changed});
 }
 
-// ---- deleting, and asking whether one is there
+void admin_node_show(struct admin_node *n)
+{
+    admin_json(n->request, HTTP_OK, json_incref(n->value));
+}
+
+void admin_node_ok(struct admin_node *n)
+{
+    admin_empty(n->request, HTTP_OK);
+}
+
+// ---- creating, deleting, and asking whether one is there
+
+void admin_node_create(struct admin_request *r, char *take_path, const json_t *value, admin_op_fn done)
+{
+    struct ox_buf bytes = ox_json_encode(value, 0);
+    struct ox_meta_put *put = ADMIN_OP_NEW(r, struct ox_meta_put, done, "node.create");
+    ox_meta_put_settled(r->admin->shard->meta, put, take_path, bytes, OX_META_ABSENT, 0);
+    ox_buf_unref(&bytes);
+    ox_free(take_path);
+}
 
 struct node_call {
     struct admin_request *request;
@@ -246,14 +231,15 @@ static void node_deleted(struct ox_op *op)
     ox_free(c);
 }
 
-void admin_node_delete(struct admin_request *r, const char *path, unsigned status, char *take_missing)
+void admin_node_delete(struct admin_request *r, char *take_path, unsigned status, char *take_missing)
 {
     struct node_call *c = ox_malloc(sizeof *c);
     c->request = r;
     c->status = status;
     c->missing = take_missing;
     ox_op_init(&c->del.op, r->admin->shard->loop, node_deleted, "node.delete");
-    ox_meta_del_settled(r->admin->shard->meta, &c->del, path, OX_META_ANY);
+    ox_meta_del_settled(r->admin->shard->meta, &c->del, take_path, OX_META_ANY);
+    ox_free(take_path);
 }
 
 static void cluster_looked(struct ox_op *op)

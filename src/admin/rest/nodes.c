@@ -104,7 +104,7 @@ static void nodes_done(struct ox_seq *s, enum ox_err err)
     ox_free(n);
 }
 
-void admin_nodes_read(struct admin_request *r, char *take_root, unsigned depth, const void *arg,
+void admin_nodes_read(struct admin_request *r, char *take_root, unsigned depth,
                       bool (*see)(struct admin_nodes *n, const char *name, const json_t *value),
                       void (*done)(struct admin_nodes *n))
 {
@@ -112,7 +112,6 @@ void admin_nodes_read(struct admin_request *r, char *take_root, unsigned depth, 
     n->request = r;
     n->root = take_root;
     n->depth = depth;
-    n->arg = arg;
     n->see = see;
     n->done = done;
     n->result = json_object();
@@ -128,5 +127,5 @@ static void nodes_answer(struct admin_nodes *n)
 
 void admin_nodes_list(struct admin_request *r, char *take_root)
 {
-    admin_nodes_read(r, take_root, 1, NULL, NULL, nodes_answer);
+    admin_nodes_read(r, take_root, 1, NULL, nodes_answer);
 }

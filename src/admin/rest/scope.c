@@ -4,16 +4,10 @@
 #include <string.h>
 
 #include "admin/rest/forward.h"
-#include "broker/catalog/partitions.h"
+#include "admin/rest/op.h"
 #include "broker/format/policy_event.h"
 #include "broker/policy/topic_events.h"
 #include "kafka/groups/manage.h"
-
-struct scope_call {
-    struct admin_request *request;
-    struct ox_partitions_get partitions;
-    struct ox_owner_lookup lookup;
-};
 
 // The client stays on its advertised listener: the one that it names, or the one whose address it has used.
 static void scope_redirect(struct admin_request *r, const struct ox_broker_info *to)
@@ -47,19 +41,17 @@ static void scope_pass_on(struct admin_request *r, const struct ox_broker_info *
 }
 
 // The handler reports a missing namespace, in the words that clients expect of its route.
-static void scope_found(struct ox_op *op)
+static void scope_found(struct admin_request *r, struct ox_op *op)
 {
-    struct scope_call *c = CONTAINER_OF(op, struct scope_call, lookup.op);
-    struct admin_request *r = c->request;
+    struct ox_owner_lookup *lookup = CONTAINER_OF(op, struct ox_owner_lookup, op);
     if (op->err && op->err != OX_E_NAMESPACE_NOT_FOUND)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "no owner was found in namespace %s: %s", r->owned_ns,
                    op->err == OX_E_NOT_OWNER ? "no live broker is eligible to own the bundle" : ox_err_text(op->err));
-    else if (c->lookup.owner.state == OX_OWNER_REMOTE)
-        scope_pass_on(r, &c->lookup.owner.broker);
+    else if (lookup->owner.state == OX_OWNER_REMOTE)
+        scope_pass_on(r, &lookup->owner.broker);
     else
         r->route->handler(r);
-    ox_owner_lookup_fini(&c->lookup);
-    ox_free(c);
+    ox_owner_lookup_fini(lookup);
 }
 
 static void scope_hash(struct admin_request *r, const char *ns, uint32_t hash)
@@ -71,34 +63,24 @@ static void scope_hash(struct admin_request *r, const char *ns, uint32_t hash)
         r->route->handler(r);
         return;
     }
-    struct scope_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    ox_op_init(&c->lookup.op, sh->loop, scope_found, "admin.owner");
-    ox_owner_lookup_hash(&sh->owners, &c->lookup, ns, hash);
+    struct ox_owner_lookup *lookup = ADMIN_OP_NEW(r, struct ox_owner_lookup, scope_found, "admin.owner");
+    ox_owner_lookup_hash(&sh->owners, lookup, ns, hash);
 }
 
-static void scope_partitions_got(struct ox_op *op)
+static void scope_partitions_got(struct admin_request *r, struct ox_op *op)
 {
-    struct scope_call *c = CONTAINER_OF(op, struct scope_call, partitions.op);
-    struct admin_request *r = c->request;
-    if (!op->err && c->partitions.partitions)
+    if (admin_partitions_count(op))
         r->route->handler(r);
     else
         scope_hash(r, r->topic.ns, ox_topic_name_hash(&r->topic));
-    ox_free(c);
 }
 
 static void scope_topic(struct admin_request *r)
 {
-    struct ox_shard *sh = r->admin->shard;
-    if (r->topic.partition >= 0 || ox_owner_is_local(&sh->owners, &r->topic)) {
+    if (r->topic.partition >= 0 || ox_owner_is_local(&r->admin->shard->owners, &r->topic))
         scope_hash(r, r->topic.ns, ox_topic_name_hash(&r->topic));
-        return;
-    }
-    struct scope_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    ox_op_init(&c->partitions.op, sh->loop, scope_partitions_got, "partitions.get");
-    ox_partitions_get(sh, &c->partitions, &r->topic);
+    else
+        admin_partitions_get(r, &r->topic, scope_partitions_got);
 }
 
 // The handler refuses a range that is not a bundle of the namespace.
@@ -112,20 +94,17 @@ static void scope_bundle(struct admin_request *r)
 }
 
 // The handler reports what keeps the partitions from being read.
-static void scope_policy_partitions_got(struct ox_op *op)
+static void scope_policy_partitions_got(struct admin_request *r, struct ox_op *op)
 {
-    struct scope_call *c = CONTAINER_OF(op, struct scope_call, partitions.op);
-    struct admin_request *r = c->request;
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_topic_name_base(&r->topic);
     struct ox_topic_name log;
-    if (topic_events_name(r->topic.ns, policy_key_partition(key, op->err ? 0 : c->partitions.partitions), &log)) {
+    if (topic_events_name(r->topic.ns, policy_key_partition(key, admin_partitions_count(op)), &log)) {
         r->route->handler(r);
     } else {
         scope_hash(r, r->topic.ns, ox_topic_name_hash(&log));
         ox_topic_name_fini(&log);
     }
-    ox_free(c);
 }
 
 static void scope_policies(struct admin_request *r)
@@ -136,10 +115,7 @@ static void scope_policies(struct admin_request *r)
         r->route->handler(r);
         return;
     }
-    struct scope_call *c = ox_malloc(sizeof *c);
-    c->request = r;
-    ox_op_init(&c->partitions.op, sh->loop, scope_policy_partitions_got, "partitions.get");
-    ox_partitions_get(sh, &c->partitions, &events);
+    admin_partitions_get(r, &events, scope_policy_partitions_got);
     ox_topic_name_fini(&events);
 }
 

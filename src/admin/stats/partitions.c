@@ -69,7 +69,7 @@ void stats_metadata_answer(struct admin_each *e)
     struct admin_request *r = e->request;
     json_decref(r->json); // a GET has no body: what it knows waits there
     r->json = json_pack("{s:i, s:b}", "partitions", (int)e->count, "deleted", 0);
-    admin_node_read(r, ox_topic_name_partitions_path(&r->topic), "Topic", NULL, metadata_read);
+    admin_node_read(r, ox_topic_name_partitions_path(&r->topic), "Topic", metadata_read);
 }
 
 void stats_partitioned_plain(struct admin_each *e)

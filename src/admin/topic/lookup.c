@@ -2,16 +2,8 @@
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
-#include "broker/catalog/partitions.h"
 #include "broker/core/namespaces.h"
 #include "gen/rest_routes.h"
-
-struct lookup_call {
-    struct admin_request *request;
-    struct ox_namespace_get ns;
-    struct ox_partitions_get partitions;
-    struct ox_owner_lookup lookup;
-};
 
 static void lookup_answer(struct admin_request *r, const struct ox_broker_info *c)
 {
@@ -53,86 +45,74 @@ static void lookup_bundle(struct admin_request *r)
     admin_bundles_read(r, lookup_bundle_read);
 }
 
-static void lookup_finish(struct lookup_call *call, enum ox_err err)
+static void lookup_fail(struct admin_request *r, enum ox_err err)
 {
-    struct admin_request *r = call->request;
-    if (err == OX_OK)
-        lookup_answer(r, &call->lookup.owner.broker);
-    else if (err == OX_E_TOPIC_NOT_FOUND)
+    if (err == OX_E_TOPIC_NOT_FOUND)
         admin_fail(r, HTTP_NOT_FOUND, "Topic not found %s", r->topic.full);
     else
         admin_topic_error(r, err, err == OX_E_NOT_OWNER ? "no live broker is eligible to own its bundle" : NULL);
-    ox_owner_lookup_fini(&call->lookup);
-    ox_free(call);
 }
 
-static void lookup_owner_found(struct ox_op *op)
+static void lookup_owner_found(struct admin_request *r, struct ox_op *op)
 {
-    lookup_finish(CONTAINER_OF(op, struct lookup_call, lookup.op), op->err);
+    struct ox_owner_lookup *lookup = CONTAINER_OF(op, struct ox_owner_lookup, op);
+    if (op->err)
+        lookup_fail(r, op->err);
+    else
+        lookup_answer(r, &lookup->owner.broker);
+    ox_owner_lookup_fini(lookup);
 }
 
 // Every broker knows the owners and can assign a bundle, so a lookup is never redirected.
-static void lookup_end(struct lookup_call *call, enum ox_err err)
+static void lookup_end(struct admin_request *r, enum ox_err err)
 {
-    struct ox_shard *sh = call->request->admin->shard;
     if (err) {
-        lookup_finish(call, err);
+        lookup_fail(r, err);
         return;
     }
-    ox_op_init(&call->lookup.op, sh->loop, lookup_owner_found, "admin.lookup");
-    ox_owner_lookup(&sh->owners, &call->lookup, &call->request->topic);
+    struct ox_owner_lookup *lookup = ADMIN_OP_NEW(r, struct ox_owner_lookup, lookup_owner_found, "admin.lookup");
+    ox_owner_lookup(&r->admin->shard->owners, lookup, &r->topic);
 }
 
-static void lookup_partitions_got(struct ox_op *op)
+static void lookup_partitions_got(struct admin_request *r, struct ox_op *op)
 {
-    struct lookup_call *call = CONTAINER_OF(op, struct lookup_call, partitions.op);
-    lookup_end(call, op->err);
+    lookup_end(r, op->err);
 }
 
 // A partition beyond the count is nowhere; a partition of a topic that is not partitioned is a name like any other.
-static void lookup_base_got(struct ox_op *op)
+static void lookup_base_got(struct admin_request *r, struct ox_op *op)
 {
-    struct lookup_call *call = CONTAINER_OF(op, struct lookup_call, partitions.op);
-    uint32_t count = op->err ? 0 : call->partitions.partitions;
-    bool beyond = count && (uint32_t)call->request->topic.partition >= count;
-    lookup_end(call, beyond ? OX_E_TOPIC_NOT_FOUND : op->err == OX_E_TOPIC_NOT_FOUND ? OX_OK : op->err);
+    uint32_t count = admin_partitions_count(op);
+    bool beyond = count && (uint32_t)r->topic.partition >= count;
+    lookup_end(r, beyond ? OX_E_TOPIC_NOT_FOUND : op->err == OX_E_TOPIC_NOT_FOUND ? OX_OK : op->err);
 }
 
-static void lookup_partitions(struct lookup_call *call, void (*got)(struct ox_op *op), const struct ox_topic_name *name)
-{
-    struct ox_shard *sh = call->request->admin->shard;
-    ox_op_init(&call->partitions.op, sh->loop, got, "partitions.get");
-    ox_partitions_get(sh, &call->partitions, name);
-}
-
-static void lookup_base(struct lookup_call *call)
+static void lookup_base(struct admin_request *r)
 {
     struct ox_topic_name name;
     OX_CLEANUP(ox_free_ptr)
-    char *base = ox_topic_name_base(&call->request->topic);
+    char *base = ox_topic_name_base(&r->topic);
     if (ox_topic_name_parse(&name, base) != OX_OK) {
-        lookup_end(call, OX_E_TOPIC_NOT_FOUND);
+        lookup_fail(r, OX_E_TOPIC_NOT_FOUND);
         return;
     }
-    lookup_partitions(call, lookup_base_got, &name);
+    admin_partitions_get(r, &name, lookup_base_got);
     ox_topic_name_fini(&name);
 }
 
 // Where topics are not made by themselves, one that is nowhere is not found here already.
-static void lookup_namespace_got(struct ox_op *op)
+static void lookup_namespace_got(struct admin_request *r, struct ox_op *op)
 {
-    struct lookup_call *call = CONTAINER_OF(op, struct lookup_call, ns.op);
-    const struct ox_topic_name *name = &call->request->topic;
-    int made = call->ns.policies.auto_topic_creation;
-    bool automatic = made >= 0 ? made == 1 : call->request->admin->shard->config.auto_topic_creation;
+    int made = CONTAINER_OF(op, struct ox_namespace_get, op)->policies.auto_topic_creation;
+    bool automatic = made >= 0 ? made == 1 : r->admin->shard->config.auto_topic_creation;
     if (op->err)
-        lookup_end(call, op->err);
-    else if (!automatic && name->domain == OX_DOMAIN_PERSISTENT)
-        lookup_partitions(call, lookup_partitions_got, name);
-    else if (name->partition >= 0)
-        lookup_base(call);
+        lookup_fail(r, op->err);
+    else if (!automatic && r->topic.domain == OX_DOMAIN_PERSISTENT)
+        admin_partitions_get(r, &r->topic, lookup_partitions_got);
+    else if (r->topic.partition >= 0)
+        lookup_base(r);
     else
-        lookup_end(call, OX_OK);
+        lookup_end(r, OX_OK);
 }
 
 static bool lookup_listener_known(struct admin_request *r)
@@ -150,10 +130,8 @@ static void lookup_topic(struct admin_request *r)
 {
     if (!lookup_listener_known(r))
         return;
-    struct lookup_call *call = ox_malloc(sizeof *call);
-    call->request = r;
-    ox_op_init(&call->ns.op, r->admin->shard->loop, lookup_namespace_got, "namespace.get");
-    ox_namespace_get(r->admin->shard, &call->ns, r->topic.ns);
+    struct ox_namespace_get *ns = ADMIN_OP_NEW(r, struct ox_namespace_get, lookup_namespace_got, "namespace.get");
+    ox_namespace_get(r->admin->shard, ns, r->topic.ns);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_LOOKUP};

@@ -228,36 +228,39 @@ static const struct tp_policy tp_subscription_dispatch = {"dispatchRate",
 
 // A request for a policy of a topic, while the topic is looked for and its policies are read or changed.
 struct tp_call {
+    struct ox_seq seq;
     struct admin_request *request;
     const struct tp_policy *policy;
     json_t *value;      // to be set
     char *subscription; // TP_SUBSCRIPTION
     struct ox_partitions_get look;
     struct ox_topic_name shadow; // TP_SHADOWS: the one that is looked for
-    size_t shadows;              // TP_SHADOWS: those that are there
+    size_t shadows;              // TP_SHADOWS: those that have been looked for
     union {
         struct ox_topic_policies_get get;
         struct ox_topic_policies_update update;
     };
 };
 
-static void tp_free(struct tp_call *c)
+static struct tp_call *tp_of(struct ox_seq *s)
 {
-    json_decref(c->value);
-    ox_free(c->subscription);
-    ox_topic_name_fini(&c->shadow);
-    ox_free(c);
+    return CONTAINER_OF(s, struct tp_call, seq);
 }
 
-static void tp_fail(struct tp_call *c, enum ox_err err)
+// Without an error, a step has answered.
+static void tp_done(struct ox_seq *s, enum ox_err err)
 {
+    struct tp_call *c = tp_of(s);
     struct admin_request *r = c->request;
     if (err == OX_E_UNSUPPORTED)
         admin_fail(r, HTTP_METHOD_NOT_ALLOWED,
                    "%s: Topic level policies is disabled, to enable the topic level policy and retry.", r->topic.full);
-    else
+    else if (err)
         admin_topic_error(r, err, NULL);
-    tp_free(c);
+    json_decref(c->value);
+    ox_free(c->subscription);
+    ox_topic_name_fini(&c->shadow);
+    ox_free(c);
 }
 
 // ---- where a policy lies
@@ -329,77 +332,59 @@ static enum ox_err tp_change(struct ox_topic_policies_update *u, json_t *policie
 
 // ---- the topic must be there
 
-static void tp_read(struct tp_call *c);
-static void tp_write(struct tp_call *c);
+static ox_step tp_read(struct ox_seq *s);
+static ox_step tp_write(struct ox_seq *s);
+static ox_step tp_shadows(struct ox_seq *s);
 
-static void tp_shadows(struct tp_call *c);
-
-static void tp_go(struct tp_call *c)
-{
-    if (strcmp(c->request->route->method, "GET") == 0)
-        tp_read(c);
-    else if (c->policy && c->policy->layout == TP_SHADOWS)
-        tp_shadows(c);
-    else
-        tp_write(c);
-}
-
-static void tp_shadow_missing(struct tp_call *c, const char *name)
+static ox_step tp_shadow_missing(struct tp_call *c, const char *name)
 {
     admin_fail(c->request, HTTP_PRECONDITION_FAILED, "Shadow topic [%s] not exists.", name);
-    tp_free(c);
+    return OX_FINISH(&c->seq, OX_OK);
 }
 
-static void tp_shadow_found(struct ox_op *op)
+static ox_step tp_shadow_found(struct ox_seq *s)
 {
-    struct tp_call *c = CONTAINER_OF(op, struct tp_call, look.op);
-    if (op->err == OX_OK)
-        c->shadows++;
-    if (op->err == OX_OK)
-        tp_shadows(c);
-    else if (op->err == OX_E_TOPIC_NOT_FOUND || op->err == OX_E_NAMESPACE_NOT_FOUND)
-        tp_shadow_missing(c, c->shadow.full);
-    else
-        tp_fail(c, op->err);
+    struct tp_call *c = tp_of(s);
+    if (s->err == OX_E_TOPIC_NOT_FOUND || s->err == OX_E_NAMESPACE_NOT_FOUND)
+        return tp_shadow_missing(c, c->shadow.full);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, tp_shadows);
 }
 
 // Each topic of the list must be there, then it is kept.
-static void tp_shadows(struct tp_call *c)
+static ox_step tp_shadows(struct ox_seq *s)
 {
-    const char *name = json_string_value(json_array_get(c->value, c->shadows));
+    struct tp_call *c = tp_of(s);
+    const char *name = json_string_value(json_array_get(c->value, c->shadows++));
+    if (!name)
+        return OX_GOTO(s, tp_write);
     ox_topic_name_fini(&c->shadow);
-    c->shadow = (struct ox_topic_name){0};
-    if (!name) {
-        tp_write(c);
-        return;
-    }
-    if (ox_topic_name_parse(&c->shadow, name) != OX_OK) {
-        tp_shadow_missing(c, name);
-        return;
-    }
+    if (ox_topic_name_parse(&c->shadow, name) != OX_OK)
+        return tp_shadow_missing(c, name);
     memset(&c->look, 0, sizeof c->look);
-    ox_op_init(&c->look.op, c->request->admin->shard->loop, tp_shadow_found, "partitions.get");
+    ox_seq_bind(s, &c->look.op, "partitions.get");
     ox_partitions_get(c->request->admin->shard, &c->look, &c->shadow);
+    return OX_WAIT(s, tp_shadow_found);
 }
 
-static void tp_found(struct ox_op *op)
+static ox_step tp_found(struct ox_seq *s)
 {
-    struct tp_call *c = CONTAINER_OF(op, struct tp_call, look.op);
-    if (op->err)
-        tp_fail(c, op->err);
-    else
-        tp_go(c);
+    const struct tp_call *c = tp_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (strcmp(c->request->route->method, "GET") == 0)
+        return OX_GOTO(s, tp_read);
+    return c->policy && c->policy->layout == TP_SHADOWS ? OX_GOTO(s, tp_shadows) : OX_GOTO(s, tp_write);
 }
 
-static void tp_start(struct tp_call *c)
+static ox_step tp_find(struct ox_seq *s)
 {
+    struct tp_call *c = tp_of(s);
     struct admin_request *r = c->request;
-    if (ox_topic_find(r->admin->shard, r->topic.full)) {
-        tp_go(c);
-        return;
-    }
-    ox_op_init(&c->look.op, r->admin->shard->loop, tp_found, "partitions.get");
+    if (ox_topic_find(r->admin->shard, r->topic.full))
+        return OX_GOTO(s, tp_found);
+    ox_seq_bind(s, &c->look.op, "partitions.get");
     ox_partitions_get(r->admin->shard, &c->look, &r->topic);
+    return OX_WAIT(s, tp_found);
 }
 
 // ---- reading
@@ -425,17 +410,15 @@ static void tp_of_namespace(struct admin_request *r, void (*answer)(struct admin
 {
     ox_free(r->ns);
     r->ns = ox_strdup(r->topic.ns);
-    admin_node_read(r, admin_namespace_path(r->ns), "Namespace", NULL, answer);
+    admin_namespace_read(r, answer);
 }
 
-static void tp_got(struct ox_op *op)
+static ox_step tp_got(struct ox_seq *s)
 {
-    struct tp_call *c = CONTAINER_OF(op, struct tp_call, get.op);
+    struct tp_call *c = tp_of(s);
     const struct tp_policy *p = c->policy;
-    if (op->err) {
-        tp_fail(c, op->err);
-        return;
-    }
+    if (s->err)
+        return OX_FINISH(s, s->err);
     json_t *own = tp_own(c, c->get.own), *value = p->show ? json_copy(own) : json_incref(own);
     json_decref(own);
     if (!value && p->in_force && admin_query_true(c->request, "applied"))
@@ -445,41 +428,38 @@ static void tp_got(struct ox_op *op)
         tp_of_namespace(c->request, admin_offload_answer);
     else
         tp_answer(c, value);
-    tp_free(c);
+    return OX_FINISH(s, OX_OK);
 }
 
-static void tp_read(struct tp_call *c)
+static ox_step tp_read(struct ox_seq *s)
 {
-    struct ox_shard *sh = c->request->admin->shard;
-    memset(&c->get, 0, sizeof c->get);
-    ox_op_init(&c->get.op, sh->loop, tp_got, "topic.policies.get");
-    ox_topic_policies_get(sh, &c->get, &c->request->topic);
+    struct tp_call *c = tp_of(s);
+    ox_seq_bind(s, &c->get.op, "topic.policies.get");
+    ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
+    return OX_WAIT(s, tp_got);
 }
 
 // ---- setting and removing
 
-static void tp_updated(struct ox_op *op)
+static ox_step tp_updated(struct ox_seq *s)
 {
-    struct tp_call *c = CONTAINER_OF(op, struct tp_call, update.op);
-    if (op->err && !c->update.stored) {
-        tp_fail(c, op->err);
-        return;
-    }
-    if (op->err)
-        admin_unconfirmed(c->request, c->update.peers.broker, op->err);
+    struct tp_call *c = tp_of(s);
+    if (s->err && !c->update.stored)
+        return OX_FINISH(s, s->err);
+    if (s->err)
+        admin_unconfirmed(c->request, c->update.peers.broker, s->err);
     else
         admin_empty(c->request, HTTP_NO_CONTENT);
-    tp_free(c);
+    return OX_FINISH(s, OX_OK);
 }
 
-static void tp_write(struct tp_call *c)
+static ox_step tp_write(struct ox_seq *s)
 {
-    struct ox_shard *sh = c->request->admin->shard;
-    memset(&c->update, 0, sizeof c->update);
-    ox_op_init(&c->update.op, sh->loop, tp_updated, "topic.policies.set");
-    c->update.change = c->policy ? tp_change : NULL;
-    c->update.ctx = c;
-    ox_topic_policies_update(sh, &c->update, &c->request->topic);
+    struct tp_call *c = tp_of(s);
+    c->update = (struct ox_topic_policies_update){.change = c->policy ? tp_change : NULL, .ctx = c};
+    ox_seq_bind(s, &c->update.op, "topic.policies.set");
+    ox_topic_policies_update(c->request->admin->shard, &c->update, &c->request->topic);
+    return OX_WAIT(s, tp_updated);
 }
 
 static bool tp_message_size_fits(struct admin_request *r, const json_t *value)
@@ -555,7 +535,7 @@ static void tp_begin(struct admin_request *r, const struct tp_policy *p, bool su
     c->policy = p;
     c->value = value;
     c->subscription = subscription ? admin_twice(r, POLICY_AT) : NULL;
-    tp_start(c);
+    ox_seq_start(&c->seq, r->admin->shard->loop, "admin.topic.policies", tp_find, tp_done);
 }
 
 static bool tp_method_fits(const struct tp_policy *p, const char *method)

@@ -36,7 +36,7 @@ static void whole_read(struct admin_node *n)
 
 static void whole_show(struct admin_request *r)
 {
-    admin_node_read(r, ox_topic_name_partitions_path(&r->topic), "Topic", NULL, whole_read);
+    admin_node_read(r, ox_topic_name_partitions_path(&r->topic), "Topic", whole_read);
 }
 
 static const struct admin_verb show_verb = {
@@ -89,7 +89,7 @@ static bool whole_change(struct admin_node *n)
 
 static void whole_set(struct admin_request *r)
 {
-    admin_node_change(r, ox_topic_name_partitions_path(&r->topic), "Topic", NULL, whole_change, NULL);
+    admin_node_change(r, ox_topic_name_partitions_path(&r->topic), "Topic", whole_change, NULL);
 }
 
 static bool whole_drop(struct admin_node *n)
@@ -102,7 +102,7 @@ static bool whole_drop(struct admin_node *n)
 
 static void whole_remove(struct admin_request *r)
 {
-    admin_node_change(r, ox_topic_name_partitions_path(&r->topic), "Topic", NULL, whole_drop, NULL);
+    admin_node_change(r, ox_topic_name_partitions_path(&r->topic), "Topic", whole_drop, NULL);
 }
 
 static const struct admin_verb set_verb = {

@@ -11,31 +11,9 @@
 #include "gen/rest_routes.h"
 #include "mledger/observer.h"
 
-// What a topic's request waits for; one at a time.
-struct topic_call {
-    struct admin_request *request;
-    union {
-        struct ox_topic_get get;
-        struct ox_topic_delete delete;
-        struct ox_partitions_get partitions;
-        struct ox_partitions_create create;
-        struct ox_partitions_update update;
-        struct ox_partitions_delete delete_all;
-    };
-};
-
-static struct topic_call *call_new(struct admin_request *r)
+// Answers 204, or the error.
+static void topic_done(struct admin_request *r, enum ox_err err, const char *why)
 {
-    struct topic_call *call = ox_malloc(sizeof *call);
-    call->request = r;
-    return call;
-}
-
-// Answers 204, or the error, and frees the call.
-static void call_end(struct topic_call *call, enum ox_err err, const char *why)
-{
-    struct admin_request *r = call->request;
-    ox_free(call);
     if (err)
         admin_topic_error(r, err, why);
     else
@@ -44,58 +22,50 @@ static void call_end(struct topic_call *call, enum ox_err err, const char *why)
 
 // ---- making
 
-static void topic_created(struct ox_op *op)
+static void topic_created(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, get.op);
-    struct admin_request *r = call->request;
+    struct ox_topic_get *get = CONTAINER_OF(op, struct ox_topic_get, op);
     if (op->err == OX_OK)
-        ox_topic_put(call->get.topic);
-    if (op->err || !json_object_size(r->json)) {
-        call_end(call, op->err, call->get.why);
-        return;
-    }
-    ox_free(call);
-    admin_properties_set(r, r->json);
+        ox_topic_put(get->topic);
+    if (op->err || !json_object_size(r->json))
+        topic_done(r, op->err, get->why);
+    else
+        admin_properties_set(r, r->json);
 }
 
-static void topic_make(struct topic_call *call)
+static void topic_make(struct admin_request *r)
 {
-    struct admin_request *r = call->request;
-    memset(&call->get, 0, sizeof call->get);
-    ox_op_init(&call->get.op, r->admin->shard->loop, topic_created, "admin.topic.create");
-    call->get.create = call->get.explicit_create = true;
-    ox_topic_get(r->admin->shard, &call->get, &r->topic);
+    struct ox_topic_get *get = ADMIN_OP_NEW(r, struct ox_topic_get, topic_created, "admin.topic.create");
+    get->create = get->explicit_create = true;
+    ox_topic_get(r->admin->shard, get, &r->topic);
 }
 
-static void topic_looked_for(struct ox_op *op)
+static void topic_looked_for(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, get.op);
+    struct ox_topic_get *get = CONTAINER_OF(op, struct ox_topic_get, op);
     if (op->err == OX_OK) {
-        ox_topic_put(call->get.topic);
-        call_end(call, OX_E_EXISTS, "This topic already exists");
+        ox_topic_put(get->topic);
+        topic_done(r, OX_E_EXISTS, "This topic already exists");
     } else if (op->err != OX_E_TOPIC_NOT_FOUND) {
-        call_end(call, op->err, call->get.why);
+        topic_done(r, op->err, get->why);
     } else {
-        topic_make(call);
+        topic_make(r);
     }
 }
 
 // A partition needs its partitioned topic; a plain topic must not be one.
-static void topic_create_checked(struct ox_op *op)
+static void topic_create_checked(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, partitions.op);
-    struct admin_request *r = call->request;
-    uint32_t partitions = call->partitions.partitions;
+    uint32_t partitions = admin_partitions_count(op);
     enum ox_err err = op->err;
     if (err == OX_E_TOPIC_NOT_FOUND && r->topic.partition < 0)
         err = OX_OK;
     if (err || partitions) {
-        call_end(call, err ? err : OX_E_EXISTS, err ? NULL : "This topic already exists");
+        topic_done(r, err ? err : OX_E_EXISTS, err ? NULL : "This topic already exists");
         return;
     }
-    memset(&call->get, 0, sizeof call->get);
-    ox_op_init(&call->get.op, r->admin->shard->loop, topic_looked_for, "admin.topic.look");
-    ox_topic_get(r->admin->shard, &call->get, &r->topic);
+    struct ox_topic_get *get = ADMIN_OP_NEW(r, struct ox_topic_get, topic_looked_for, "admin.topic.look");
+    ox_topic_get(r->admin->shard, get, &r->topic);
 }
 
 static void topic_create(struct admin_request *r)
@@ -109,9 +79,7 @@ static void topic_create(struct admin_request *r)
     }
     if (json_is_object(body) && !admin_properties_fit(r, body))
         return;
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->partitions.op, r->admin->shard->loop, topic_create_checked, "partitions.get");
-    ox_partitions_get(r->admin->shard, &call->partitions, &r->topic);
+    admin_partitions_get(r, &r->topic, topic_create_checked);
 }
 
 // ---- partitions
@@ -126,28 +94,22 @@ static void partitions_read(struct admin_node *n)
     admin_json(n->request, HTTP_OK, answer);
 }
 
-static void partitions_got(struct ox_op *op)
+static void partitions_got(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, partitions.op);
-    struct admin_request *r = call->request;
-    uint32_t partitions = call->partitions.partitions;
-    if (op->err != OX_OK) {
-        call_end(call, op->err, call->partitions.why);
-        return;
-    }
-    ox_free(call);
-    if (partitions)
-        admin_node_read(r, ox_topic_name_partitions_path(&r->topic), "Topic", NULL, partitions_read);
+    struct ox_partitions_get *get = CONTAINER_OF(op, struct ox_partitions_get, op);
+    if (op->err != OX_OK)
+        topic_done(r, op->err, get->why);
+    else if (get->partitions)
+        admin_node_read(r, ox_topic_name_partitions_path(&r->topic), "Topic", partitions_read);
     else
         admin_json(r, HTTP_OK, json_pack("{s:i,s:b}", "partitions", 0, "deleted", 0));
 }
 
 static void partitions_get(struct admin_request *r)
 {
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->partitions.op, r->admin->shard->loop, partitions_got, "admin.partitions.get");
-    call->partitions.create = admin_query_true(r, "checkAllowAutoCreation");
-    ox_partitions_get(r->admin->shard, &call->partitions, &r->topic);
+    struct ox_partitions_get *get = ADMIN_OP_NEW(r, struct ox_partitions_get, partitions_got, "admin.partitions.get");
+    get->create = admin_query_true(r, "checkAllowAutoCreation");
+    ox_partitions_get(r->admin->shard, get, &r->topic);
 }
 
 // The body: a number, also as text, or an object with one. False: answered.
@@ -165,17 +127,14 @@ static bool partitions_body(struct admin_request *r, int64_t *ret)
     return false;
 }
 
-static void partitions_created(struct ox_op *op)
+static void partitions_created(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, create.op);
-    struct admin_request *r = call->request;
+    struct ox_partitions_create *create = CONTAINER_OF(op, struct ox_partitions_create, op);
     json_t *properties = json_object_get(r->json, "properties");
-    if (op->err || !json_object_size(properties)) {
-        call_end(call, op->err, op->err == OX_E_EXISTS ? "This topic already exists" : call->create.why);
-        return;
-    }
-    ox_free(call);
-    admin_properties_set(r, properties);
+    if (op->err || !json_object_size(properties))
+        topic_done(r, op->err, op->err == OX_E_EXISTS ? "This topic already exists" : create->why);
+    else
+        admin_properties_set(r, properties);
 }
 
 static void partitions_create(struct admin_request *r)
@@ -194,17 +153,16 @@ static void partitions_create(struct admin_request *r)
     json_t *properties = json_object_get(r->json, "properties");
     if (json_is_object(properties) && !admin_properties_fit(r, properties))
         return;
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->create.op, r->admin->shard->loop, partitions_created, "admin.partitions.create");
-    call->create.partitions = (uint32_t)partitions;
-    ox_partitions_create(r->admin->shard, &call->create, &r->topic);
+    struct ox_partitions_create *create =
+        ADMIN_OP_NEW(r, struct ox_partitions_create, partitions_created, "admin.partitions.create");
+    create->partitions = (uint32_t)partitions;
+    ox_partitions_create(r->admin->shard, create, &r->topic);
 }
 
-static void partitions_updated(struct ox_op *op)
+static void partitions_updated(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, update.op);
-    struct admin_request *r = call->request;
-    uint32_t had = call->update.had, wanted = call->update.partitions;
+    struct ox_partitions_update *update = CONTAINER_OF(op, struct ox_partitions_update, op);
+    uint32_t had = update->had, wanted = update->partitions;
     if (op->err == OX_E_INVALID && ox_topic_name_is_internal(&r->topic))
         admin_topic_error(r, OX_E_NOT_ALLOWED, OX_INTERNAL_TEXT("resize"));
     else if (op->err == OX_E_INVALID)
@@ -213,20 +171,17 @@ static void partitions_updated(struct ox_op *op)
     else if (op->err == OX_E_TOPIC_NOT_FOUND)
         admin_fail(r, r->route->arg ? HTTP_NOT_FOUND : HTTP_CONFLICT, "Topic %s is not the partitioned topic.",
                    r->topic.full);
-    else {
-        call_end(call, op->err, call->update.why);
-        return;
-    }
-    ox_free(call);
+    else
+        topic_done(r, op->err, update->why);
 }
 
 static void partitions_update_to(struct admin_request *r, uint32_t partitions)
 {
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->update.op, r->admin->shard->loop, partitions_updated, "admin.partitions.update");
-    call->update.partitions = partitions;
-    call->update.takes_over = true;
-    ox_partitions_update(r->admin->shard, &call->update, &r->topic);
+    struct ox_partitions_update *update =
+        ADMIN_OP_NEW(r, struct ox_partitions_update, partitions_updated, "admin.partitions.update");
+    update->partitions = partitions;
+    update->takes_over = true;
+    ox_partitions_update(r->admin->shard, update, &r->topic);
 }
 
 static void partitions_update(struct admin_request *r)
@@ -249,76 +204,60 @@ static void partitions_complete(struct admin_request *r)
 
 // ---- deleting
 
-static const char *delete_why(const struct topic_call *call, enum ox_err err)
+static const char *delete_why(const struct admin_request *r, enum ox_err err)
 {
     if (err == OX_E_NOT_ALLOWED)
-        return ox_topic_name_is_internal(&call->request->topic) ? OX_INTERNAL_TEXT("delete") : OX_MIRRORED_TEXT;
+        return ox_topic_name_is_internal(&r->topic) ? OX_INTERNAL_TEXT("delete") : OX_MIRRORED_TEXT;
     if (err == OX_E_TIMEOUT)
         return "a broker or a store did not answer in time (see the log); repeat the deletion";
     return err == OX_E_BUSY ? "it has connected producers or consumers; use force=true to close them" : NULL;
 }
 
-static void partitions_deleted(struct ox_op *op)
+static void topic_deleted(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, delete_all.op);
-    call_end(call, op->err, delete_why(call, op->err));
+    topic_done(r, op->err, delete_why(r, op->err));
 }
 
 // A plain topic, or one that is nowhere?
-static void partitions_delete_checked(struct ox_op *op)
+static void partitions_delete_checked(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, partitions.op);
-    struct admin_request *r = call->request;
-    if (op->err == OX_OK && !call->partitions.partitions) {
-        call_end(call, OX_E_CONFLICT, "it is a non-partitioned topic: delete it with `oxbowctl topics delete`");
+    if (op->err == OX_OK && !admin_partitions_count(op)) {
+        topic_done(r, OX_E_CONFLICT, "it is a non-partitioned topic: delete it with `oxbowctl topics delete`");
         return;
     }
     if (op->err && op->err != OX_E_TOPIC_NOT_FOUND) {
-        call_end(call, op->err, NULL);
+        topic_done(r, op->err, NULL);
         return;
     }
-    memset(&call->delete_all, 0, sizeof call->delete_all);
-    ox_op_init(&call->delete_all.op, r->admin->shard->loop, partitions_deleted, "admin.partitions.delete");
-    call->delete_all.force = admin_query_true(r, "force");
-    ox_partitions_delete(r->admin->shard, &call->delete_all, &r->topic);
+    struct ox_partitions_delete *delete =
+        ADMIN_OP_NEW(r, struct ox_partitions_delete, topic_deleted, "admin.partitions.delete");
+    delete->force = admin_query_true(r, "force");
+    ox_partitions_delete(r->admin->shard, delete, &r->topic);
 }
 
 static void partitions_delete(struct admin_request *r)
 {
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->partitions.op, r->admin->shard->loop, partitions_delete_checked, "partitions.get");
-    ox_partitions_get(r->admin->shard, &call->partitions, &r->topic);
+    admin_partitions_get(r, &r->topic, partitions_delete_checked);
 }
 
-static void topic_deleted(struct ox_op *op)
+static void topic_delete_checked(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, delete.op);
-    call_end(call, op->err, delete_why(call, op->err));
-}
-
-static void topic_delete_checked(struct ox_op *op)
-{
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, partitions.op);
-    struct admin_request *r = call->request;
-    if (op->err == OX_OK && call->partitions.partitions) {
-        call_end(call, OX_E_CONFLICT, "it is a partitioned topic: delete it with `oxbowctl topics delete-partitioned-topic`");
+    if (admin_partitions_count(op)) {
+        topic_done(r, OX_E_CONFLICT, "it is a partitioned topic: delete it with `oxbowctl topics delete-partitioned-topic`");
         return;
     }
     if (op->err && op->err != OX_E_TOPIC_NOT_FOUND) {
-        call_end(call, op->err, NULL);
+        topic_done(r, op->err, NULL);
         return;
     }
-    memset(&call->delete, 0, sizeof call->delete);
-    ox_op_init(&call->delete.op, r->admin->shard->loop, topic_deleted, "admin.topic.delete");
-    call->delete.force = admin_query_true(r, "force");
-    ox_topic_delete(r->admin->shard, &call->delete, &r->topic);
+    struct ox_topic_delete *delete = ADMIN_OP_NEW(r, struct ox_topic_delete, topic_deleted, "admin.topic.delete");
+    delete->force = admin_query_true(r, "force");
+    ox_topic_delete(r->admin->shard, delete, &r->topic);
 }
 
 static void topic_delete(struct admin_request *r)
 {
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->partitions.op, r->admin->shard->loop, topic_delete_checked, "partitions.get");
-    ox_partitions_get(r->admin->shard, &call->partitions, &r->topic);
+    admin_partitions_get(r, &r->topic, topic_delete_checked);
 }
 
 // ---- verbs
@@ -476,26 +415,24 @@ static json_t *backlog_json(const struct admin_request *r, const struct ox_mledg
     return o;
 }
 
-static void estimate_got(struct ox_op *op)
+static void estimate_got(struct admin_request *r, struct ox_op *op)
 {
-    struct topic_call *call = CONTAINER_OF(op, struct topic_call, get.op);
-    struct ox_topic *t = op->err ? NULL : call->get.topic;
+    struct ox_topic_get *get = CONTAINER_OF(op, struct ox_topic_get, op);
+    struct ox_topic *t = op->err ? NULL : get->topic;
     if (op->err && op->err != OX_E_TOPIC_NOT_FOUND && op->err != OX_E_UNSUPPORTED) {
-        call_end(call, op->err, call->get.why);
+        topic_done(r, op->err, get->why);
         return;
     }
-    admin_json(call->request, HTTP_OK, backlog_json(call->request, t ? t->ml : NULL));
+    admin_json(r, HTTP_OK, backlog_json(r, t ? t->ml : NULL));
     if (t)
         ox_topic_put(t);
-    ox_free(call);
 }
 
 // A topic that is nowhere, or that has no log of its own, has no backlog.
 static void topic_estimate(struct admin_request *r)
 {
-    struct topic_call *call = call_new(r);
-    ox_op_init(&call->get.op, r->admin->shard->loop, estimate_got, "admin.topic.get");
-    ox_topic_get(r->admin->shard, &call->get, &r->topic);
+    struct ox_topic_get *get = ADMIN_OP_NEW(r, struct ox_topic_get, estimate_got, "admin.topic.get");
+    ox_topic_get(r->admin->shard, get, &r->topic);
 }
 
 // ---- compaction
