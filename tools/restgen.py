@@ -4,7 +4,7 @@
 restgen.py spec/rest OUT-FOLDER   writes rest_routes.h: a macro of rows (struct admin_route) for each group
 restgen.py --docs                 writes the tables in docs/admin.md
 
-A group is a file of src/admin. Its `routes` have: method; path; handler (a static function of that file); arg (a C expression, default NULL);
+A group is a file of src/admin. Its `routes` have: method; path; handler (a function visible in that file); arg (a C expression, default NULL);
 state (done, or kept: stored and shown, nothing follows it); note (what differs from Pulsar, in a few words); help. In a path `{topic}` and
 `{namespace}` at its beginning stand for the whole prefix, other names in braces match any segment. The first route that matches wins: a literal
 path stands before one with a name. `body` names one of the group's `bodies`: the members that the request's object may have.

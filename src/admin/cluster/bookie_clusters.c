@@ -381,8 +381,9 @@ static void admin_storage_internal(struct admin_request *r)
 // ---- places of their own --------------------------------------------------------------------------------------------
 
 // "tenant/namespace" or "persistent://tenant/namespace/topic" of the path; kept with the call. NULL: answered, and the call is gone.
-static const char *target_name(struct cluster_call *c, bool topic)
+static const char *target_name(struct cluster_call *c)
 {
+    bool topic = strcmp(c->request->segments[CLUSTER_NAME_AT], "topics") == 0;
     char **at = &c->request->segments[CLUSTER_NAME_AT + 1];
     if (strchr(at[0], '/') || strchr(at[1], '/')) {
         cluster_refuse(c, "the tenant and the namespace must each be one segment of the path");
@@ -392,53 +393,33 @@ static const char *target_name(struct cluster_call *c, bool topic)
     return c->query;
 }
 
-static void target_ask(struct admin_request *r, unsigned good_status, const char *what, bool topic,
+static void target_ask(struct admin_request *r, unsigned good_status, const char *what,
                        void (*verb)(struct ox_storage *st, struct ox_storage_call *call, const char *name))
 {
     struct cluster_call *c = cluster_begin(r, good_status, what);
-    const char *name = c && body_read(c, NULL, 0) ? target_name(c, topic) : NULL;
+    const char *name = c && body_read(c, NULL, 0) ? target_name(c) : NULL;
     if (name)
         verb(r->admin->storage, &c->call, name);
 }
 
-static void target_set(struct admin_request *r, bool topic)
+static void admin_storage_target_set(struct admin_request *r)
 {
     const char *target = NULL;
     const struct field fields[] = {{"target", FIELD_TEXT, .required = true, .to.text = &target}};
     struct cluster_call *c = cluster_begin(r, HTTP_NO_CONTENT, "set-target");
-    const char *name = c && body_read(c, fields, OX_COUNT(fields)) ? target_name(c, topic) : NULL;
+    const char *name = c && body_read(c, fields, OX_COUNT(fields)) ? target_name(c) : NULL;
     if (name)
         ox_storage_target_set(r->admin->storage, &c->call, name, target);
 }
 
-static void admin_storage_namespace_target(struct admin_request *r)
+static void admin_storage_target(struct admin_request *r)
 {
-    target_ask(r, HTTP_OK, "get-target", false, ox_storage_target_get);
+    target_ask(r, HTTP_OK, "get-target", ox_storage_target_get);
 }
 
-static void admin_storage_namespace_target_set(struct admin_request *r)
+static void admin_storage_target_remove(struct admin_request *r)
 {
-    target_set(r, false);
-}
-
-static void admin_storage_namespace_target_remove(struct admin_request *r)
-{
-    target_ask(r, HTTP_NO_CONTENT, "remove-target", false, ox_storage_target_remove);
-}
-
-static void admin_storage_topic_target(struct admin_request *r)
-{
-    target_ask(r, HTTP_OK, "get-target", true, ox_storage_target_get);
-}
-
-static void admin_storage_topic_target_set(struct admin_request *r)
-{
-    target_set(r, true);
-}
-
-static void admin_storage_topic_target_remove(struct admin_request *r)
-{
-    target_ask(r, HTTP_NO_CONTENT, "remove-target", true, ox_storage_target_remove);
+    target_ask(r, HTTP_NO_CONTENT, "remove-target", ox_storage_target_remove);
 }
 
 // ---- data -----------------------------------------------------------------------------------------------------------

@@ -117,22 +117,18 @@ static void migration_checked(struct admin_request *r)
 
 static void migration_set(struct admin_request *r)
 {
-    json_t *body;
-    if (!admin_body(r, &body))
+    json_t *body = admin_body_object(
+        r, "the body must be an object: \"serviceUrl\" and \"brokerServiceUrl\" of the cluster that clients move to");
+    if (!body)
         return;
-    for (size_t i = 0; json_is_object(body) && i < OX_COUNT(url_members); i++) {
+    for (size_t i = 0; i < OX_COUNT(url_members); i++) {
         json_t *value = json_object_get(body, url_members[i]);
         if (value && !json_is_null(value) && !json_is_string(value)) {
             admin_fail(r, HTTP_BAD_REQUEST, "\"%s\" must be a string that contains a URL", url_members[i]);
             return;
         }
     }
-    if (json_is_object(body))
-        admin_cluster_check(r, CLUSTER_AT, HTTP_NOT_FOUND, migration_checked);
-    else
-        admin_fail(
-            r, HTTP_BAD_REQUEST,
-            "the body must be an object: \"serviceUrl\" and \"brokerServiceUrl\" of the cluster that clients move to");
+    admin_cluster_check(r, CLUSTER_AT, HTTP_NOT_FOUND, migration_checked);
 }
 
 // ---- failure domains

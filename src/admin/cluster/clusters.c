@@ -60,12 +60,9 @@ static bool cluster_url_valid(const json_t *body, const char *member, const char
 // The body, checked. False: answered.
 static bool cluster_body(struct admin_request *r, json_t **ret)
 {
-    if (!admin_body(r, ret))
+    *ret = admin_body_object(r, "cluster data is required: an object with \"serviceUrl\" and \"brokerServiceUrl\"");
+    if (!*ret)
         return false;
-    if (!json_is_object(*ret)) {
-        admin_fail(r, HTTP_BAD_REQUEST, "cluster data is required: an object with \"serviceUrl\" and \"brokerServiceUrl\"");
-        return false;
-    }
     const char *wrong =
         !cluster_url_valid(*ret, "serviceUrl", "http://", "https://")                   ? "serviceUrl"
         : !cluster_url_valid(*ret, "serviceUrlTls", "http://", "https://")              ? "serviceUrlTls"

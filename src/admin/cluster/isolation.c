@@ -19,55 +19,17 @@ static char *isolation_node(const struct admin_request *r)
     return ox_asprintf("/admin/clusters/%s/namespaceIsolationPolicies", r->segments[CLUSTER_AT]);
 }
 
-// False: nothing has ever been set, and that is answered.
-static bool isolation_there(const struct admin_node *n)
-{
-    struct admin_request *r = n->request;
-    if (n->version != OX_META_ABSENT)
-        return true;
-    admin_fail(r, HTTP_NOT_FOUND, "NamespaceIsolationPolicies for cluster %s does not exist", r->segments[CLUSTER_AT]);
-    return false;
-}
-
 // ---- reading
-
-static void all_read(struct admin_node *n)
-{
-    if (isolation_there(n))
-        admin_json(n->request, HTTP_OK, json_incref(n->value));
-}
-
-static void all_look(struct admin_request *r)
-{
-    admin_node_read_or(r, isolation_node(r), json_object(), all_read);
-}
-
-static void isolation_list(struct admin_request *r)
-{
-    admin_cluster_check(r, CLUSTER_AT, HTTP_NOT_FOUND, all_look);
-}
 
 static void one_read(struct admin_node *n)
 {
     struct admin_request *r = n->request;
     json_t *policy = json_object_get(n->value, r->segments[NAME_AT]);
-    if (!isolation_there(n))
-        return;
     if (policy)
         admin_json(r, HTTP_OK, json_incref(policy));
     else
         admin_fail(r, HTTP_NOT_FOUND, "Cannot find NamespaceIsolationPolicy %s for cluster %s", r->segments[NAME_AT],
                    r->segments[CLUSTER_AT]);
-}
-
-static void one_look(struct admin_request *r)
-{
-    admin_node_read_or(r, isolation_node(r), json_object(), one_read);
-}
-
-static void isolation_get(struct admin_request *r)
-{
-    admin_cluster_check(r, CLUSTER_AT, HTTP_PRECONDITION_FAILED, one_look);
 }
 
 // ---- setting
@@ -149,15 +111,12 @@ static void isolation_write(struct admin_request *r)
 
 static void isolation_set(struct admin_request *r)
 {
-    json_t *body;
-    if (!admin_body(r, &body))
+    if (!admin_body_object(
+            r,
+            "the body must be an object with \"namespaces\", \"primary\", \"secondary\" and \"auto_failover_policy\""))
         return;
-    if (!json_is_object(body))
-        admin_fail(
-            r, HTTP_BAD_REQUEST,
-            "the body must be an object with \"namespaces\", \"primary\", \"secondary\" and \"auto_failover_policy\"");
-    else if (patterns_fit(r, "namespaces", false) && patterns_fit(r, "primary", false) &&
-             patterns_fit(r, "secondary", true) && failover_fits(r) && scope_fits(r))
+    if (patterns_fit(r, "namespaces", false) && patterns_fit(r, "primary", false) &&
+        patterns_fit(r, "secondary", true) && failover_fits(r) && scope_fits(r))
         admin_cluster_check(r, CLUSTER_AT, HTTP_PRECONDITION_FAILED, isolation_write);
 }
 
@@ -208,22 +167,43 @@ static json_t *brokers_view(json_t *policies, const struct ox_owners *owners)
 static void brokers_read(struct admin_node *n)
 {
     struct admin_request *r = n->request;
-    if (!isolation_there(n))
-        return;
     if (r->count > BROKER_AT)
         admin_json(r, HTTP_OK, broker_view(n->value, r->segments[BROKER_AT]));
     else
         admin_json(r, HTTP_OK, brokers_view(n->value, &r->admin->shard->owners));
 }
 
-static void brokers_look(struct admin_request *r)
+// ---- the routes that read
+
+// The argument of such a route.
+struct isolation_view {
+    void (*answer)(struct admin_node *n);
+    unsigned no_cluster; // the status if the cluster does not exist
+};
+static const struct isolation_view view_all = {admin_node_show, HTTP_NOT_FOUND};
+static const struct isolation_view view_one = {one_read, HTTP_PRECONDITION_FAILED};
+static const struct isolation_view view_brokers = {brokers_read, HTTP_PRECONDITION_FAILED};
+
+// The node is absent if nothing has ever been set.
+static void view_read(struct admin_node *n)
 {
-    admin_node_read_or(r, isolation_node(r), json_object(), brokers_read);
+    struct admin_request *r = n->request;
+    const struct isolation_view *view = r->route->arg;
+    if (n->version == OX_META_ABSENT)
+        admin_fail(r, HTTP_NOT_FOUND, "NamespaceIsolationPolicies for cluster %s does not exist", r->segments[CLUSTER_AT]);
+    else
+        view->answer(n);
 }
 
-static void isolation_brokers(struct admin_request *r)
+static void view_look(struct admin_request *r)
 {
-    admin_cluster_check(r, CLUSTER_AT, HTTP_PRECONDITION_FAILED, brokers_look);
+    admin_node_read_or(r, isolation_node(r), json_object(), view_read);
+}
+
+static void isolation_get(struct admin_request *r)
+{
+    const struct isolation_view *view = r->route->arg;
+    admin_cluster_check(r, CLUSTER_AT, view->no_cluster, view_look);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_ISOLATION};

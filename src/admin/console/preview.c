@@ -2,9 +2,6 @@
 #include "admin/console/handlers.h"
 #include "admin/rest/each.h"
 
-#define SUBSCRIPTION_AT 7
-#define TIME_AT 9
-
 static ox_step preview_run(struct admin_each *e)
 {
     if (!e->topic->ml)
@@ -37,17 +34,17 @@ static void preview_collect(struct admin_each *e)
     preview_merge(e, part);
 }
 
-static const struct admin_verb preview_verb = {
-    .name = "admin.subscription.preview", .run = preview_run, .collect = preview_collect, .merge = preview_merge};
+static const struct admin_verb preview_verb = {.name = "admin.subscription.preview",
+                                               .may_lack_subscription = true,
+                                               .run = preview_run,
+                                               .collect = preview_collect,
+                                               .merge = preview_merge};
 
 void admin_preview_reset(struct admin_request *r)
 {
-    int64_t time_ms;
-    if (!admin_number(r, TIME_AT, &time_ms))
+    struct admin_each *e = each_new_with_number(r, &preview_verb);
+    if (!e)
         return;
-    struct admin_each *e = each_new(r, &preview_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
-    e->number = OX_MAX(time_ms, 0);
     e->result = preview_json((struct ox_reset_effect){0});
     each_start(e);
 }

@@ -294,6 +294,14 @@ static json_t *split_given(const json_t *body, struct ox_bundle range)
 
 static void split_read(struct admin_node *n);
 
+// Goes on as if the path had named this bundle.
+static void split_instead(struct admin_request *r, struct ox_bundle range)
+{
+    ox_free(r->segments[BUNDLE_AT]);
+    r->segments[BUNDLE_AT] = ox_strdup(ox_bundle_format(range, (char[OX_BUNDLE_NAME_BYTES]){0}));
+    admin_bundles_read(r, split_read);
+}
+
 // Of several that have as many topics, the first one.
 static void split_largest(const struct bundle_call *c)
 {
@@ -308,22 +316,17 @@ static void split_largest(const struct bundle_call *c)
     ox_free(topics);
     if (!ox_bundles_at(c->policies, most, &range))
         range = (struct ox_bundle){0}; // no bundle has that name: it is answered so
-    ox_free(r->segments[BUNDLE_AT]);
-    r->segments[BUNDLE_AT] = ox_strdup(ox_bundle_format(range, (char[OX_BUNDLE_NAME_BYTES]){0}));
-    admin_bundles_read(r, split_read);
+    split_instead(r, range);
 }
 
 static void split_hottest(struct admin_request *r)
 {
     const struct ox_balancer *balancer = ox_balancer_of(r->admin->shard);
     struct ox_bundle range;
-    if (!balancer || !ox_balancer_hottest(balancer, r->ns, &range)) {
+    if (balancer && ox_balancer_hottest(balancer, r->ns, &range))
+        split_instead(r, range);
+    else
         admin_fail(r, HTTP_NOT_FOUND, "Bundle range HOT not found: no load report has traffic in a bundle of %s", r->ns);
-        return;
-    }
-    ox_free(r->segments[BUNDLE_AT]);
-    r->segments[BUNDLE_AT] = ox_strdup(ox_bundle_format(range, (char[OX_BUNDLE_NAME_BYTES]){0}));
-    admin_bundles_read(r, split_read);
 }
 
 // True: the bundle is not named but described, and that is seen to.

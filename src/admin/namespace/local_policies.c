@@ -79,8 +79,7 @@ static bool group_change(struct admin_node *n)
 
 static void group_show(struct admin_request *r, json_t *value)
 {
-    const char *text = json_string_value(value);
-    admin_bytes(r, HTTP_OK, text ? text : "", text ? strlen(text) : 0);
+    admin_verbatim(r, json_string_value(value));
 }
 
 static const struct local_part anti_affinity = {"namespaceAntiAffinityGroup", group_change, group_show};

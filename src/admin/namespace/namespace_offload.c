@@ -38,7 +38,7 @@ static void number_read(struct admin_node *n)
     if (json_is_integer(value))
         admin_json(n->request, HTTP_OK, json_incref(value));
     else
-        admin_bytes(n->request, HTTP_OK, p->fallback ? p->fallback : "", p->fallback ? strlen(p->fallback) : 0);
+        admin_verbatim(n->request, p->fallback);
 }
 
 static void number_get(struct admin_request *r)

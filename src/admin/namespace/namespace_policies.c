@@ -147,7 +147,7 @@ static void ns_policy_read(struct admin_node *n)
     else if (p->fallback && !*p->fallback)
         admin_empty(n->request, HTTP_NO_CONTENT);
     else if (p->fallback)
-        admin_bytes(n->request, HTTP_OK, p->fallback, strlen(p->fallback));
+        admin_verbatim(n->request, p->fallback);
     else
         admin_empty(n->request, HTTP_OK);
 }

@@ -15,8 +15,6 @@ struct ns_work;
 // What is done to a topic that is there. Static.
 struct ns_verb {
     const char *name;
-    size_t subscription_at;            // the segment of the path with a subscription's name; 0: none
-    bool bundle;                       // the path names a bundle
     bool loaded;                       // only topics that are loaded are of interest
     ox_step (*run)(struct ns_work *w); // on w->topic
 };
@@ -37,7 +35,6 @@ struct ns_work {
 };
 
 static ox_step work_next(struct ox_seq *s);
-static ox_step work_go(struct ox_seq *s);
 
 static struct ns_work *work_of(struct ox_seq *s)
 {
@@ -69,38 +66,25 @@ static ox_step work_got(struct ox_seq *s)
 
 static bool work_wants(const struct ns_work *w, const struct ox_topic_name *name)
 {
-    return ox_bundle_holds(w->range, ox_topic_name_hash(name));
+    return ox_bundle_holds(w->range, ox_topic_name_hash(name)) &&
+           (!w->verb->loaded || ox_topic_find(w->request->admin->shard, name->full));
 }
 
-static ox_step work_topic(struct ns_work *w, const struct ox_topic_name *name)
-{
-    memset(&w->get, 0, sizeof w->get);
-    ox_seq_bind(&w->seq, &w->get.op, "topic.get");
-    ox_topic_get(w->request->admin->shard, &w->get, name);
-    return OX_WAIT(&w->seq, work_got);
-}
-
-// Is that topic one to be worked on? Then it is being looked for.
-static bool work_try(struct ns_work *w, const char *full, ox_step *ret_step)
-{
-    struct ox_topic_name name = {0};
-    bool wanted = ox_topic_name_parse(&name, full) == OX_OK && work_wants(w, &name) &&
-                  (!w->verb->loaded || ox_topic_find(w->request->admin->shard, name.full));
-    if (wanted)
-        *ret_step = work_topic(w, &name);
-    ox_topic_name_fini(&name);
-    return wanted;
-}
-
+// Looks for the next topic that is to be worked on.
 static ox_step work_go(struct ox_seq *s)
 {
     struct ns_work *w = work_of(s);
-    ox_step step = OX_STEP_NEXT;
     for (size_t looked = 0; w->at < w->list.count; looked++) {
         if (looked == WORK_NAMES_A_TURN)
             return OX_SLEEP(s, ADMIN_PAUSE_NS, work_go);
-        if (work_try(w, w->list.names[w->at++], &step))
-            return step;
+        OX_CLEANUP(ox_topic_name_fini)
+        struct ox_topic_name name = {0};
+        if (ox_topic_name_parse(&name, w->list.names[w->at++]) != OX_OK || !work_wants(w, &name))
+            continue;
+        memset(&w->get, 0, sizeof w->get);
+        ox_seq_bind(s, &w->get.op, "topic.get");
+        ox_topic_get(w->request->admin->shard, &w->get, &name);
+        return OX_WAIT(s, work_got);
     }
     return OX_FINISH(s, OX_OK);
 }
@@ -156,16 +140,17 @@ static ox_step clear_run(struct ns_work *w)
 static ox_step unsubscribe_run(struct ns_work *w)
 {
     struct ox_subscription *sub = ox_subscription_find(w->topic, w->subscription);
-    if (!sub) {
-        ox_topic_put(w->topic);
-        w->topic = NULL;
-        return OX_GOTO(&w->seq, work_next);
-    }
+    if (!sub)
+        return OX_GOTO(&w->seq, work_ran);
     memset(&w->unsubscribe, 0, sizeof w->unsubscribe);
     ox_seq_bind(&w->seq, &w->unsubscribe.op, "subscription.remove");
     ox_subscription_unsubscribe(sub, &w->unsubscribe, NULL);
     return OX_WAIT(&w->seq, work_ran);
 }
+
+static const struct ns_verb unload = {"admin.namespace.unload", true, unload_run};
+static const struct ns_verb clear = {"admin.namespace.clear", false, clear_run};
+static const struct ns_verb unsubscribe = {"admin.namespace.unsubscribe", false, unsubscribe_run};
 
 // ---- beginning
 
@@ -175,8 +160,7 @@ static void work_here(struct admin_request *r, const struct ns_verb *verb, struc
     w->request = r;
     w->verb = verb;
     w->range = range;
-    if (verb->subscription_at)
-        w->subscription = admin_twice(r, verb->subscription_at);
+    w->subscription = admin_dup_subscription(r);
     ox_seq_start(&w->seq, r->admin->shard->loop, verb->name, work_list, work_done);
 }
 
@@ -185,11 +169,12 @@ static void work_begin(struct admin_node *n)
     struct admin_request *r = n->request;
     const struct ns_verb *verb = r->route->arg;
     struct ox_bundle range = OX_BUNDLE_ALL;
-    if (verb->bundle && !admin_bundle_named(r, n->value, &range))
+    bool names_bundle = r->route->scope_at != 0;
+    if (names_bundle && !admin_bundle_named(r, n->value, &range))
         return;
-    if (verb->run == unload_run)
+    if (verb == &unload)
         admin_unload_range(r, n->value, range);
-    else if (!verb->bundle && ox_peers_exist(r->admin->shard))
+    else if (!names_bundle && ox_peers_exist(r->admin->shard))
         admin_spread_forward(r, n->value);
     else
         work_here(r, verb, range);
@@ -200,7 +185,6 @@ static void work_start(struct admin_request *r)
     admin_bundles_read(r, work_begin);
 }
 
-static const struct ns_verb unload = {"admin.namespace.unload", 0, false, true, unload_run};
 void admin_unload_range(struct admin_request *r, json_t *policies, struct ox_bundle range)
 {
     const struct ox_shard *sh = r->admin->shard;
@@ -212,14 +196,6 @@ void admin_unload_range(struct admin_request *r, json_t *policies, struct ox_bun
     else
         work_here(r, &unload, range);
 }
-
-static const struct ns_verb unload_bundle = {"admin.namespace.unload", 0, true, true, unload_run};
-static const struct ns_verb clear = {"admin.namespace.clear", 0, false, false, clear_run};
-static const struct ns_verb clear_one = {"admin.namespace.clear", 6, false, false, clear_run};
-static const struct ns_verb clear_bundle = {"admin.namespace.clear", 0, true, false, clear_run};
-static const struct ns_verb clear_bundle_one = {"admin.namespace.clear", 7, true, false, clear_run};
-static const struct ns_verb unsubscribe = {"admin.namespace.unsubscribe", 6, false, false, unsubscribe_run};
-static const struct ns_verb unsubscribe_bundle = {"admin.namespace.unsubscribe", 7, true, false, unsubscribe_run};
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_NAMESPACE_WORK};
 const struct admin_route_table admin_namespace_work = {routes, OX_COUNT(routes)};

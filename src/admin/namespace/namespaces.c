@@ -255,7 +255,7 @@ static void ns_part_read(struct admin_node *n)
     if (value && !json_is_null(value))
         admin_json(n->request, HTTP_OK, json_incref(value));
     else
-        admin_bytes(n->request, HTTP_OK, p->fallback, strlen(p->fallback));
+        admin_verbatim(n->request, p->fallback);
 }
 
 static void ns_part_get(struct admin_request *r)
@@ -302,8 +302,7 @@ static void ns_properties_clear(struct admin_request *r)
 
 static void property_answer(struct admin_node *n)
 {
-    const char *text = ox_json_text(json_object_get(n->value, "properties"), n->request->segments[NAME_AT]);
-    admin_bytes(n->request, HTTP_OK, text ? text : "", text ? strlen(text) : 0);
+    admin_verbatim(n->request, ox_json_text(json_object_get(n->value, "properties"), n->request->segments[NAME_AT]));
 }
 
 static void ns_property_get(struct admin_request *r)
@@ -339,8 +338,7 @@ static bool property_drop(struct admin_node *n)
 
 static void property_dropped(struct admin_node *n)
 {
-    const char *text = json_string_value(n->request->json);
-    admin_bytes(n->request, HTTP_OK, text, strlen(text));
+    admin_verbatim(n->request, json_string_value(n->request->json));
 }
 
 static void ns_property_remove(struct admin_request *r)

@@ -94,7 +94,7 @@ static void role_revoke(struct admin_request *r)
 static bool subscription_grant_change(struct admin_node *n)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *name = admin_twice(n->request, ROLE_AT + 1);
+    char *name = admin_dup_subscription(n->request);
     json_t *body = n->request->json;
     if (admin_texts_only(body) && json_object_set(auth_part(n, "subscription_auth_roles"), name, body) == 0)
         return true;
@@ -112,7 +112,7 @@ static void subscription_grant(struct admin_request *r)
 static bool subscription_revoke_change(struct admin_node *n)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *name = admin_twice(n->request, ROLE_AT);
+    char *name = admin_dup_subscription(n->request);
     json_t *subscriptions = auth_part(n, "subscription_auth_roles"), *roles = json_object_get(subscriptions, name);
     for (ptrdiff_t at; (at = ox_json_index(roles, n->request->segments[ROLE_AT + 1])) >= 0;)
         json_array_remove(roles, (size_t)at);

@@ -76,8 +76,7 @@ static void group_delete(struct admin_request *r)
 
 static void ns_group_read(struct admin_node *n)
 {
-    const char *name = ox_json_text(n->value, "resource_group_name");
-    admin_bytes(n->request, HTTP_OK, name ? name : "", name ? strlen(name) : 0);
+    admin_verbatim(n->request, ox_json_text(n->value, "resource_group_name"));
 }
 
 static void ns_group_get(struct admin_request *r)

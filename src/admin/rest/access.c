@@ -184,7 +184,7 @@ bool admin_require_permission(struct admin_request *r)
     const struct admin_permission *permission = &r->route->permission;
     const char *ns = request_namespace(r);
     OX_CLEANUP(ox_free_ptr)
-    char *subscription = permission->subscription_at ? admin_twice(r, permission->subscription_at) : NULL;
+    char *subscription = admin_dup_subscription(r);
     const struct ox_auth_request request = {.action = route_action(auth_of(r), r->route),
                                             .ns = ns,
                                             .topic = ns ? r->topic.full : NULL,

@@ -17,7 +17,7 @@ static const char *each_name(const struct admin_each *e)
     return e->name.full ? e->name.full : e->request->topic.full;
 }
 
-void each_free(struct admin_each *e)
+static void each_free(struct admin_each *e)
 {
     json_decref(e->result);
     json_decref(e->notes);
@@ -171,6 +171,8 @@ static ox_step each_got(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     e->topic = e->get.topic;
     e->subscription = e->subscription_name ? ox_subscription_find(e->topic, e->subscription_name) : NULL;
+    if (e->subscription_name && !e->subscription && !e->verb->may_lack_subscription)
+        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     memset(&e->u, 0, sizeof e->u);
     return e->verb->run(e);
 }
@@ -228,17 +230,42 @@ struct admin_each *each_new(struct admin_request *r, const struct admin_verb *ve
     struct admin_each *e = ox_malloc(sizeof *e);
     e->request = r;
     e->verb = verb;
+    e->subscription_name = admin_dup_subscription(r);
     return e;
 }
 
-void each_subscription(struct admin_each *e, size_t segment)
+struct admin_each *each_new_with_number(struct admin_request *r, const struct admin_verb *verb)
 {
-    e->subscription_name = admin_twice(e->request, segment);
+    int64_t number;
+    if (!admin_number(r, r->count - 1, &number))
+        return NULL;
+    struct admin_each *e = each_new(r, verb);
+    e->number = OX_MAX(number, 0);
+    return e;
 }
 
 void each_start(struct admin_each *e)
 {
     ox_seq_start(&e->seq, e->request->admin->shard->loop, e->verb->name, each_begin, each_done);
+}
+
+void each_serve(struct admin_request *r)
+{
+    each_start(each_new(r, r->route->arg));
+}
+
+void each_serve_number(struct admin_request *r)
+{
+    struct admin_each *e = each_new_with_number(r, r->route->arg);
+    if (e)
+        each_start(e);
+}
+
+json_t *each_result(struct admin_each *e)
+{
+    if (!e->result)
+        e->result = json_object();
+    return e->result;
 }
 
 int32_t each_partition(const struct admin_each *e)

@@ -9,6 +9,7 @@
 #include "broker/subscription/peek.h"
 #include "broker/subscription/subscription_admin.h"
 #include "io/seq.h"
+#include "schema/registry.h"
 
 struct admin_each;
 
@@ -25,6 +26,7 @@ struct admin_verb {
     enum each_partitioned partitioned;
     const char *refusal;                 // EACH_REFUSED: why
     bool may_create;                     // a topic that is nowhere is made where that is automatic
+    bool may_lack_subscription;          // run is called even if the subscription in the path does not exist
     bool only_partitioned;               // a plain topic is refused by `plain`
     void (*plain)(struct admin_each *e); // answers for it
     ox_step (*run)(struct admin_each *e); // on e->topic: starts an operation bound by each_bind and returns each_wait(e), or returns each_ran(e, outcome)
@@ -45,7 +47,7 @@ struct admin_each {
     struct ox_topic *topic;               // read-only: held while run and collect work on it
     struct ox_subscription *subscription; // read-only: of that topic, where a name was given
     uint32_t count, at;                   // read-only: partitions (0: it has none), the one at work
-    char *subscription_name;              // in: owned; NULL: the verb has none
+    char *subscription_name;              // read-only: from the path; NULL: it names none
     int64_t number;                       // in
     struct ox_pos pos;                    // in
     bool flag;                            // in
@@ -74,6 +76,7 @@ struct admin_each {
         struct ox_peek peek;
         struct ox_ledger_open ledger;
         struct ox_meta_get node;
+        struct ox_schema_request schema;
         struct ox_time_find time;
         struct ox_topic_delete delete;
         struct ox_ml_property property;
@@ -85,12 +88,15 @@ struct admin_each {
 
 // A new one for a request.
 struct admin_each *each_new(struct admin_request *r, const struct admin_verb *verb);
-// The subscription's name from a segment of the path, which clients may encode twice.
-void each_subscription(struct admin_each *e, size_t segment);
+// Likewise, with the last segment of the path in e->number; a negative number counts as 0. NULL: answered.
+struct admin_each *each_new_with_number(struct admin_request *r, const struct admin_verb *verb);
+// Handlers that run the verb in the route's argument: without further input, or with the number that ends the path.
+void each_serve(struct admin_request *r);
+void each_serve_number(struct admin_request *r);
 // Runs it; the request is answered and `e` freed in the end.
 void each_start(struct admin_each *e);
-// Ends one that has not begun: it has been answered.
-void each_free(struct admin_each *e);
+// e->result, which begins as an empty object.
+json_t *each_result(struct admin_each *e);
 // Before an operation is started by run.
 void each_bind(struct admin_each *e, struct ox_op *op);
 // What run returns after it has started the bound operation.

@@ -81,6 +81,14 @@ bool admin_body(struct admin_request *r, json_t **ret)
     return r->json && (!r->route->members || admin_members_check(r, r->json, r->route->members));
 }
 
+json_t *admin_body_object(struct admin_request *r, const char *refusal)
+{
+    json_t *body;
+    if (admin_body(r, &body) && !json_is_object(body))
+        admin_fail(r, HTTP_BAD_REQUEST, "%s", refusal);
+    return r->answered ? NULL : body;
+}
+
 bool admin_number(struct admin_request *r, size_t segment, int64_t *ret)
 {
     if (ox_parse_i64(r->segments[segment], INT64_MIN, INT64_MAX, ret) == OX_OK)
@@ -106,6 +114,17 @@ ox_step admin_rest(struct admin_pause *pause, struct ox_seq *s, ox_step_fn next,
 char *admin_twice(const struct admin_request *r, size_t segment)
 {
     return admin_decoded(r->segments[segment], strlen(r->segments[segment]));
+}
+
+char *admin_dup_subscription(const struct admin_request *r)
+{
+    size_t at = r->route->permission.subscription_at;
+    return at ? admin_twice(r, at) : NULL;
+}
+
+void admin_verbatim(struct admin_request *r, const char *text)
+{
+    admin_text(r, HTTP_OK, "application/json", text ? text : "");
 }
 
 void admin_done(struct admin_request *r, enum ox_err err, const char *what, const char *why)

@@ -39,6 +39,8 @@ struct ox_admin {
 void admin_error(struct admin_request *r, enum ox_err err, const char *what, const char *why);
 // Likewise for the request's topic, with Pulsar's sentences for a missing topic or namespace.
 void admin_topic_error(struct admin_request *r, enum ox_err err, const char *why);
+// Answers 200 with the text as it is, without quotes. NULL gives an empty body.
+void admin_verbatim(struct admin_request *r, const char *text);
 // Answers 503 for a change that is stored, but that another broker has not confirmed.
 void admin_unconfirmed(struct admin_request *r, const char *broker, enum ox_err err);
 // True if the query has `name` with the value "true", in any letter case.
@@ -55,10 +57,14 @@ char *admin_decoded(const char *sent, size_t len);
 json_t *admin_query_set(const struct admin_request *r, const char *name);
 // Parses the body; *ret is borrowed from the request, NULL where none was sent. False: it is no JSON or has only unknown members, and that is answered.
 bool admin_body(struct admin_request *r, json_t **ret) OX_CHECKED;
+// Parses a body that must be an object. NULL: answered, with 400 and `refusal` if it is another value or missing.
+json_t *admin_body_object(struct admin_request *r, const char *refusal);
 // A segment of the path as a whole number. False: it is none, and that is answered with 404, as of a path that does not exist.
 bool admin_number(struct admin_request *r, size_t segment, int64_t *ret) OX_CHECKED;
 // A segment of the path that clients encode twice. The caller's, to be given to ox_free.
 char *admin_twice(const struct admin_request *r, size_t segment);
+// The subscription that the path names, decoded likewise, or NULL. The caller frees it.
+char *admin_dup_subscription(const struct admin_request *r);
 // Answers 204, or the error with its status, naming `what`.
 void admin_done(struct admin_request *r, enum ox_err err, const char *what, const char *why);
 // Long work over many topics lets the loop do other things: `next` runs a millisecond later. `pause` lies beside the sequence, zeroed once.

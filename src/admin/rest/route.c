@@ -12,6 +12,12 @@ struct route_match {
     size_t ns, topic;
 };
 
+// A search for the routes that match a path. Zero it first.
+struct route_search {
+    size_t table, row;
+    struct route_match match; // of the route found last
+};
+
 static bool segment_is_domain(const char *segment)
 {
     return strcmp(segment, "persistent") == 0 || strcmp(segment, "non-persistent") == 0;
@@ -79,19 +85,16 @@ static void route_call(struct admin_request *r, const struct admin_route *route,
         admin_scope_enter(r);
 }
 
-// The route of a method and a path; NULL: none, and *ret_path_known tells whether another method has that path.
-static const struct admin_route *route_find(const struct admin_request *r, const char *method, struct route_match *ret,
-                                            bool *ret_path_known)
+// The next route that matches the request's path, whatever its method, or NULL.
+static const struct admin_route *route_next(const struct admin_request *r, struct route_search *at)
 {
-    for (size_t t = 0; r->admin->tables[t]; t++) {
-        for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
-            const struct admin_route *route = &r->admin->tables[t]->routes[i];
-            if (!route_matches(route, r, ret))
-                continue;
-            *ret_path_known = true;
-            if (strcmp(method, route->method) == 0)
+    for (const struct admin_route_table *table; (table = r->admin->tables[at->table]); at->table++) {
+        while (at->row < table->count) {
+            const struct admin_route *route = &table->routes[at->row++];
+            if (route_matches(route, r, &at->match))
                 return route;
         }
+        at->row = 0;
     }
     return NULL;
 }
@@ -106,16 +109,11 @@ static void method_add(struct ox_str *to, const char *method, const char *betwee
 // What the path of a request can be asked for: "HEAD,GET,PUT,OPTIONS"; empty: nothing, there is no such path.
 static void route_methods(const struct admin_request *r, const char *between, struct ox_str *ret)
 {
-    struct route_match match;
-    for (size_t t = 0; r->admin->tables[t]; t++) {
-        for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
-            const struct admin_route *route = &r->admin->tables[t]->routes[i];
-            if (!route_matches(route, r, &match))
-                continue;
-            if (strcmp(route->method, "GET") == 0)
-                method_add(ret, "HEAD", between);
-            method_add(ret, route->method, between);
-        }
+    struct route_search search = {0};
+    for (const struct admin_route *route; (route = route_next(r, &search));) {
+        if (strcmp(route->method, "GET") == 0)
+            method_add(ret, "HEAD", between);
+        method_add(ret, route->method, between);
     }
     if (ret->len)
         method_add(ret, "OPTIONS", between);
@@ -165,17 +163,19 @@ void admin_dispatch(struct admin_request *r)
 {
     const char *method = r->head.method;
     bool path_known = false;
-    struct route_match match;
+    struct route_search search = {0};
     r->admin = CONTAINER_OF(r->server, struct ox_admin, http);
     if (route_refuses(r))
         return;
     if (strcmp(method, "HEAD") == 0)
         method = "GET"; // the server leaves the body out
-    const struct admin_route *route = route_find(r, method, &match, &path_known);
+    const struct admin_route *route;
+    while ((route = route_next(r, &search)) && strcmp(method, route->method) != 0)
+        path_known = true;
     if (!admin_require_login(r, route) || !admin_require_host(r, route))
         return;
     if (route)
-        route_call(r, route, &match);
+        route_call(r, route, &search.match);
     else if (strcmp(method, "OPTIONS") == 0)
         route_options(r);
     else if (path_known)
@@ -186,13 +186,9 @@ void admin_dispatch(struct admin_request *r)
 
 void admin_unknown(struct admin_request *r, const char *word)
 {
-    struct route_match match;
-    for (size_t t = 0; r->admin->tables[t]; t++) {
-        for (size_t i = 0; i < r->admin->tables[t]->count; i++) {
-            const struct admin_route *route = &r->admin->tables[t]->routes[i];
-            size_t len = strlen(route->path);
-            if (!route_matches(route, r, &match) || route->path[len - 1] == '*')
-                continue;
+    struct route_search search = {0};
+    for (const struct admin_route *route; (route = route_next(r, &search));) {
+        if (route->path[strlen(route->path) - 1] != '*') {
             route_refuse_method(r, r->route->method, word);
             return;
         }

@@ -155,39 +155,30 @@ static json_t *internal_of(const struct ox_topic *t, bool metadata)
     return o;
 }
 
-struct schema_ledgers {
-    struct ox_schema_request request;
-    struct admin_each *each;
-};
-
 // The other statistics are useful even if the schema cannot be read.
-static void internal_add_schemas(struct ox_op *op)
+static ox_step internal_add_schemas(struct ox_seq *s)
 {
-    struct schema_ledgers *l = CONTAINER_OF(op, struct schema_ledgers, request.op);
+    struct admin_each *e = CONTAINER_OF(s, struct admin_each, seq);
     json_t *list = json_array();
-    for (size_t i = 0; i < l->request.count; i++) {
-        const struct ox_schema_version *v = l->request.versions[i];
+    for (size_t i = 0; i < e->u.schema.count; i++) {
+        const struct ox_schema_version *v = e->u.schema.versions[i];
         json_array_append_new(list, json_pack("{s:I, s:i, s:I, s:b, s:b}", "ledgerId", (json_int_t)v->ledger, "entries",
                                               v->loaded, "size", (json_int_t)v->entry_bytes, "offloaded", 0,
                                               "underReplicated", 0));
     }
-    if (op->err)
-        admin_warn(l->each->request, "schemaLedgers is empty because the schema's locator cannot be read");
-    put(l->each->result, "schemaLedgers", list);
-    ox_op_finish(&l->each->u.op, OX_OK);
-    ox_schema_request_fini(&l->request);
-    ox_free(l);
+    if (s->err)
+        admin_warn(e->request, "schemaLedgers is empty because the schema's locator cannot be read");
+    put(e->result, "schemaLedgers", list);
+    ox_schema_request_fini(&e->u.schema);
+    return each_ran(e, OX_OK);
 }
 
 static ox_step internal_schemas(struct admin_each *e)
 {
-    struct schema_ledgers *l = ox_malloc(sizeof *l);
-    *l = (struct schema_ledgers){.request.action = OX_SCHEMA_LEDGERS, .each = e};
-    each_bind(e, &e->u.op);
-    ox_op_begin(&e->u.op);
-    ox_op_init(&l->request.op, e->topic->shard->loop, internal_add_schemas, "admin.topic.schemas");
-    ox_topic_schema_submit(e->topic->shard, &l->request, &e->topic->name);
-    return each_wait(e);
+    e->u.schema = (struct ox_schema_request){.action = OX_SCHEMA_LEDGERS};
+    each_bind(e, &e->u.schema.op);
+    ox_topic_schema_submit(e->topic->shard, &e->u.schema, &e->topic->name);
+    return OX_WAIT(&e->seq, internal_add_schemas);
 }
 
 static ox_step internal_ledger_opened(struct ox_seq *s);

@@ -8,7 +8,6 @@
 // ---- the oldest message of a backlog is read: how long has it been there?
 
 static ox_step stats_look(struct admin_each *e);
-static ox_step partitioned_tell(struct admin_each *e);
 
 static struct stats_options stats_options(struct admin_request *r)
 {
@@ -21,7 +20,11 @@ static ox_step stats_tell(struct admin_each *e)
 {
     struct stats_options options = stats_options(e->request);
     options.times = e->notes;
-    e->result = stats_topic(e->topic, options);
+    json_auto_t *stats = stats_topic(e->topic, options);
+    if (e->verb->merge)
+        e->verb->merge(e, stats);
+    else
+        e->result = json_incref(stats);
     return each_ran(e, OX_OK);
 }
 
@@ -56,7 +59,7 @@ static ox_step stats_look(struct admin_each *e)
         ox_topic_peek(e->topic, &e->u.peek);
         return OX_WAIT(&e->seq, stats_looked);
     }
-    return e->verb->only_partitioned ? partitioned_tell(e) : stats_tell(e);
+    return stats_tell(e);
 }
 
 // All with a backlog, or the slowest one.
@@ -98,16 +101,6 @@ static void partitioned_merge(struct admin_each *e, json_t *one)
     stats_sum_into(e->result, one);
 }
 
-static ox_step partitioned_tell(struct admin_each *e)
-{
-    struct stats_options options = stats_options(e->request);
-    options.times = e->notes;
-    json_t *one = stats_topic(e->topic, options);
-    partitioned_merge(e, one);
-    json_decref(one);
-    return each_ran(e, OX_OK);
-}
-
 static void partitioned_answer(struct admin_each *e)
 {
     json_object_del(e->result, "ownerBroker");
@@ -127,11 +120,6 @@ static const struct admin_verb partitioned_verb = {.name = "admin.topic.stats",
                                                    .answer = partitioned_answer,
                                                    .remote_path = "stats",
                                                    .merge = partitioned_merge};
-
-static void stats_verbs(struct admin_request *r)
-{
-    each_start(each_new(r, (const struct admin_verb *)r->route->arg));
-}
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_STATS};
 const struct admin_route_table admin_stats = {routes, OX_COUNT(routes)};

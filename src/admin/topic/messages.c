@@ -89,19 +89,9 @@ static ox_step nth_run(struct admin_each *e)
 static const struct admin_verb nth_verb = {.name = "admin.message.peek",
                                            .partitioned = EACH_REFUSED,
                                            .refusal = "Peek messages on a partitioned topic is not allowed",
+                                           .may_lack_subscription = true,
                                            .run = nth_run,
                                            .collect = peek_collect};
-
-static void message_nth(struct admin_request *r)
-{
-    int64_t n;
-    if (!admin_number(r, 9, &n))
-        return;
-    struct admin_each *e = each_new(r, &nth_verb);
-    each_subscription(e, 7);
-    e->number = OX_MAX(n, 0);
-    each_start(e);
-}
 
 static ox_step examine_run(struct admin_each *e)
 {
@@ -156,16 +146,6 @@ static const struct admin_verb by_time_verb = {.name = "admin.message.id",
                                                .run = by_time_run,
                                                .collect = by_time_collect};
 
-static void message_id_by_time(struct admin_request *r)
-{
-    int64_t time_ms;
-    if (!admin_number(r, 7, &time_ms))
-        return;
-    struct admin_each *e = each_new(r, &by_time_verb);
-    e->number = OX_MAX(time_ms, 0);
-    each_start(e);
-}
-
 static ox_step last_run(struct admin_each *e)
 {
     if (!e->topic->ml)
@@ -184,11 +164,6 @@ static void last_collect(struct admin_each *e)
 
 static const struct admin_verb last_verb = {
     .name = "admin.message.last", .partitioned = EACH_NOT_FOUND, .run = last_run, .collect = last_collect};
-
-static void message_last(struct admin_request *r)
-{
-    each_start(each_new(r, &last_verb));
-}
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_MESSAGES};
 const struct admin_route_table admin_messages = {routes, OX_COUNT(routes)};

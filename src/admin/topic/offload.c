@@ -27,21 +27,10 @@ static ox_step start_run(struct admin_each *e)
 
 static const struct admin_verb start_verb = {.name = "admin.offload", .partitioned = EACH_NOT_FOUND, .run = start_run};
 
-static void offload_status(struct admin_request *r)
-{
-    each_start(each_new(r, &status_verb));
-}
-
 static void offload_start(struct admin_request *r)
 {
-    json_t *body;
-    if (!admin_body(r, &body))
-        return;
-    if (!json_is_object(body))
-        admin_fail(r, HTTP_BAD_REQUEST,
-                   "messageId is null: the body must be an object with \"ledgerId\" and \"entryId\", the "
-                   "first message that is not offloaded");
-    else
+    if (admin_body_object(r, "messageId is null: the body must be an object with \"ledgerId\" and \"entryId\", the "
+                             "first message that is not offloaded"))
         each_start(each_new(r, &start_verb));
 }
 

@@ -9,9 +9,6 @@
 #include "gen/rest_routes.h"
 #include "io/age.h"
 
-#define SUBSCRIPTION_AT 7 // the segment of the path with the name
-#define NUMBER_AT 9       // that of a count or a time
-
 // ---- positions in bodies
 
 static bool position_member(const json_t *body, const char *name, int64_t *ret)
@@ -108,6 +105,7 @@ static ox_step create_run(struct admin_each *e)
 static const struct admin_verb create_verb = {.name = "admin.subscription.create",
                                               .partitioned = EACH_PARTITION,
                                               .may_create = true,
+                                              .may_lack_subscription = true,
                                               .run = create_run,
                                               .again = create_again};
 
@@ -116,7 +114,7 @@ static void subscription_create(struct admin_request *r)
     struct ox_pos pos = OX_POS_LATEST;
     json_t *body;
     OX_CLEANUP(ox_free_ptr)
-    char *name = admin_twice(r, SUBSCRIPTION_AT);
+    char *name = admin_dup_subscription(r);
     struct ox_kv properties = {0};
     if (ox_topic_name_is_state_log(&r->topic)) {
         admin_topic_error(r, OX_E_NOT_ALLOWED, OX_INTERNAL_TEXT("read"));
@@ -126,7 +124,6 @@ static void subscription_create(struct admin_request *r)
         !properties_read(r, json_object_get(body, "properties"), &properties))
         return;
     struct admin_each *e = each_new(r, &create_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->pos = pos;
     e->flag = admin_query_true(r, "replicated");
     if (e->flag)
@@ -137,9 +134,7 @@ static void subscription_create(struct admin_request *r)
 
 static ox_step delete_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
-    e->u.unsubscribe.force = e->flag;
+    e->u.unsubscribe.force = admin_query_true(e->request, "force");
     each_bind(e, &e->u.unsubscribe.op);
     ox_subscription_unsubscribe(e->subscription, &e->u.unsubscribe, NULL);
     return each_wait(e);
@@ -148,20 +143,10 @@ static ox_step delete_run(struct admin_each *e)
 static const struct admin_verb delete_verb = {
     .name = "admin.subscription.delete", .partitioned = EACH_PARTITION, .run = delete_run};
 
-static void subscription_delete(struct admin_request *r)
-{
-    struct admin_each *e = each_new(r, &delete_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
-    e->flag = admin_query_true(r, "force");
-    each_start(e);
-}
-
 // ---- moving
 
 static ox_step skip_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     if (e->number == 0)
         return each_ran(e, OX_OK);
     e->u.skip.count = e->number < 0 ? UINT64_MAX : (uint64_t)e->number;
@@ -177,29 +162,15 @@ static const struct admin_verb skip_verb = {.name = "admin.subscription.skip",
 static const struct admin_verb skip_all_verb = {
     .name = "admin.subscription.skip_all", .partitioned = EACH_PARTITION, .run = skip_run};
 
-static void subscription_skip(struct admin_request *r)
-{
-    int64_t count;
-    if (!admin_number(r, NUMBER_AT, &count))
-        return;
-    struct admin_each *e = each_new(r, &skip_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
-    e->number = OX_MAX(count, 0);
-    each_start(e);
-}
-
 static void subscription_skip_all(struct admin_request *r)
 {
     struct admin_each *e = each_new(r, &skip_all_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->number = -1;
     each_start(e);
 }
 
 static ox_step reset_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     if (!e->topic->ml)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED,
                            "a non-persistent topic stores no messages, so its subscriptions cannot be reset");
@@ -222,13 +193,10 @@ static const struct admin_verb reset_id_verb = {.name = "admin.subscription.rese
 
 static void subscription_reset_time(struct admin_request *r)
 {
-    int64_t time_ms;
-    if (!admin_number(r, NUMBER_AT, &time_ms))
+    struct admin_each *e = each_new_with_number(r, &reset_time_verb);
+    if (!e)
         return;
-    struct admin_each *e = each_new(r, &reset_time_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->flag = true;
-    e->number = OX_MAX(time_ms, 0);
     each_start(e);
 }
 
@@ -243,7 +211,6 @@ static void subscription_reset_id(struct admin_request *r)
         return;
     }
     struct admin_each *e = each_new(r, &reset_id_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->pos = pos;
     int64_t index = -1;
     if (position_member(body, "batchIndex", &index) && index >= 0 && index < INT32_MAX && pos.entry >= 0) {
@@ -259,8 +226,6 @@ static void subscription_reset_id(struct admin_request *r)
 static ox_step expire_run(struct admin_each *e)
 {
     uint64_t now = ox_age_now_ms(e->topic->shard->loop), age = (uint64_t)OX_MIN(e->number, INT64_MAX / 1000) * 1000;
-    if (e->subscription_name && !e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     if (now == 0)
         return each_refuse(
             e, 503, "This broker's clock differs from the cluster's, so it cannot tell which messages are old. Synchronize the clocks.");
@@ -274,32 +239,8 @@ static ox_step expire_run(struct admin_each *e)
 static const struct admin_verb expire_verb = {
     .name = "admin.subscription.expire", .partitioned = EACH_PARTITION, .run = expire_run};
 
-static void expire_start(struct admin_request *r, size_t seconds_at, bool all)
-{
-    int64_t seconds;
-    if (!admin_number(r, seconds_at, &seconds))
-        return;
-    struct admin_each *e = each_new(r, &expire_verb);
-    if (!all)
-        each_subscription(e, SUBSCRIPTION_AT);
-    e->number = OX_MAX(seconds, 0);
-    each_start(e);
-}
-
-static void subscription_expire(struct admin_request *r)
-{
-    expire_start(r, NUMBER_AT, false);
-}
-
-static void subscription_expire_all(struct admin_request *r)
-{
-    expire_start(r, NUMBER_AT - 1, true);
-}
-
 static ox_step expire_id_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     e->u.skip.upto = e->pos;
     e->u.skip.to_position = true;
     each_bind(e, &e->u.skip.op);
@@ -325,7 +266,6 @@ static void subscription_expire_id(struct admin_request *r)
         return;
     }
     struct admin_each *e = each_new(r, &expire_id_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->pos = pos;
     each_start(e);
 }
@@ -334,36 +274,21 @@ static void subscription_expire_id(struct admin_request *r)
 
 static void members_merge(struct admin_each *e, json_t *members)
 {
-    if (!e->result)
-        e->result = json_object();
-    json_object_update(e->result, members);
+    json_object_update(each_result(e), members);
 }
 
 static ox_step properties_get_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
-    if (!e->result)
-        e->result = json_object();
     json_t *one = e->subscription->cursor ? admin_kv_json(&e->subscription->cursor->properties) : json_object();
-    json_object_update_new(e->result, one);
+    json_object_update_new(each_result(e), one);
     return each_ran(e, OX_OK);
 }
 
 static const struct admin_verb properties_get_verb = {
     .name = "admin.subscription.properties", .partitioned = EACH_PARTITION, .run = properties_get_run, .merge = members_merge};
 
-static void subscription_properties_get(struct admin_request *r)
-{
-    struct admin_each *e = each_new(r, &properties_get_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
-    each_start(e);
-}
-
 static ox_step properties_set_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     e->u.set_properties.properties = &e->properties;
     each_bind(e, &e->u.set_properties.op);
     ox_subscription_set_properties(e->subscription, &e->u.set_properties);
@@ -375,18 +300,11 @@ static const struct admin_verb properties_set_verb = {
 
 static void subscription_properties_set(struct admin_request *r)
 {
-    json_t *body;
-    if (!admin_body(r, &body))
-        return;
-    if (!json_is_object(body)) {
-        admin_fail(r, HTTP_BAD_REQUEST, "the body must be an object of strings: the subscription's properties");
-        return;
-    }
+    json_t *body = admin_body_object(r, "the body must be an object of strings: the subscription's properties");
     struct ox_kv properties = {0};
-    if (!properties_read(r, body, &properties))
+    if (!body || !properties_read(r, body, &properties))
         return;
     struct admin_each *e = each_new(r, &properties_set_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->properties = properties;
     each_start(e);
 }
@@ -395,18 +313,12 @@ static void subscription_properties_set(struct admin_request *r)
 
 static ox_step replicated_get_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
-    if (!e->result)
-        e->result = json_object();
-    json_object_set_new(e->result, e->topic->name.full, json_boolean(ox_subscription_is_replicated(e->subscription)));
+    json_object_set_new(each_result(e), e->topic->name.full, json_boolean(ox_subscription_is_replicated(e->subscription)));
     return each_ran(e, OX_OK);
 }
 
 static ox_step replicated_set_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     e->u.replicate.replicated = e->flag;
     each_bind(e, &e->u.replicate.op);
     ox_subscription_replicate(e->subscription, &e->u.replicate);
@@ -428,18 +340,10 @@ static bool replicated_domain_fits(struct admin_request *r)
     return false;
 }
 
-static void replicated_start(struct admin_request *r, const struct admin_verb *verb, bool flag)
-{
-    struct admin_each *e = each_new(r, verb);
-    each_subscription(e, SUBSCRIPTION_AT);
-    e->flag = flag;
-    each_start(e);
-}
-
 static void subscription_replicated_get(struct admin_request *r)
 {
     if (replicated_domain_fits(r))
-        replicated_start(r, &replicated_get_verb, false);
+        each_start(each_new(r, &replicated_get_verb));
 }
 
 static void subscription_replicated_set(struct admin_request *r)
@@ -448,16 +352,17 @@ static void subscription_replicated_set(struct admin_request *r)
     if (!admin_body(r, &body))
         return;
     json_auto_t *flag = policy_read(r, &policy_flag, "replicatedSubscriptionStatus", body);
-    if (flag && replicated_domain_fits(r))
-        replicated_start(r, &replicated_set_verb, json_is_true(flag));
+    if (!flag || !replicated_domain_fits(r))
+        return;
+    struct admin_each *e = each_new(r, &replicated_set_verb);
+    e->flag = json_is_true(flag);
+    each_start(e);
 }
 
 // ---- looking through the backlog
 
 static ox_step analyze_run(struct admin_each *e)
 {
-    if (!e->subscription)
-        return each_ran(e, OX_E_SUBSCRIPTION_NOT_FOUND);
     if (!e->topic->ml)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "a non-persistent topic has no backlog");
     const struct ox_broker_config *c = &e->topic->shard->config;
@@ -510,7 +415,6 @@ static void subscription_analyze(struct admin_request *r)
     if (!position_body(r, &body, &pos))
         return;
     struct admin_each *e = each_new(r, &analyze_verb);
-    each_subscription(e, SUBSCRIPTION_AT);
     e->flag = body && !json_is_null(body);
     e->pos = pos;
     each_start(e);
@@ -520,20 +424,16 @@ static void subscription_analyze(struct admin_request *r)
 
 static ox_step list_run(struct admin_each *e)
 {
-    if (!e->result)
-        e->result = json_object();
     OX_MAP_EACH(&e->topic->subscriptions, node) {
         const char *name = CONTAINER_OF(node, struct ox_subscription, by_name)->name;
-        admin_put(e->result, name, strlen(name), json_null());
+        admin_put(each_result(e), name, strlen(name), json_null());
     }
     return each_ran(e, OX_OK);
 }
 
 static void list_merge(struct admin_each *e, json_t *names)
 {
-    json_t *set = admin_text_set(names);
-    members_merge(e, set);
-    json_decref(set);
+    json_object_update_new(each_result(e), admin_text_set(names));
 }
 
 static void list_answer(struct admin_each *e)
@@ -543,11 +443,6 @@ static void list_answer(struct admin_each *e)
 
 static const struct admin_verb list_verb = {
     .name = "admin.subscriptions", .partitioned = EACH_PARTITION, .run = list_run, .answer = list_answer, .merge = list_merge};
-
-static void subscription_list(struct admin_request *r)
-{
-    each_start(each_new(r, &list_verb));
-}
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_SUBSCRIPTIONS};
 const struct admin_route_table admin_subscriptions = {routes, OX_COUNT(routes)};

@@ -224,7 +224,7 @@ static const struct tp_policy tp_subscription_dispatch = {"dispatchRate",
                                                           false,
                                                           NULL};
 
-#define POLICY_AT 6 // the segment with the name, or with the subscription whose policy it is
+#define POLICY_AT 6 // the segment with the name
 
 // A request for a policy of a topic, while the topic is looked for and its policies are read or changed.
 struct tp_call {
@@ -400,7 +400,7 @@ static void tp_answer(struct tp_call *c, json_t *take_value)
     else if (p->layout == TP_QUOTA)
         admin_json(r, HTTP_OK, json_object());
     else if (p->fallback)
-        admin_bytes(r, HTTP_OK, p->fallback, strlen(p->fallback));
+        admin_verbatim(r, p->fallback);
     else
         admin_empty(r, p->no_content ? HTTP_NO_CONTENT : HTTP_OK);
 }
@@ -518,7 +518,7 @@ static bool tp_value(struct admin_request *r, const struct tp_policy *p, json_t 
     return fits;
 }
 
-static void tp_begin(struct admin_request *r, const struct tp_policy *p, bool subscription)
+static void tp_begin(struct admin_request *r, const struct tp_policy *p)
 {
     json_t *value = NULL;
     bool reads = strcmp(r->route->method, "GET") == 0, removes = strcmp(r->route->method, "DELETE") == 0;
@@ -534,7 +534,7 @@ static void tp_begin(struct admin_request *r, const struct tp_policy *p, bool su
     c->request = r;
     c->policy = p;
     c->value = value;
-    c->subscription = subscription ? admin_twice(r, POLICY_AT) : NULL;
+    c->subscription = admin_dup_subscription(r);
     ox_seq_start(&c->seq, r->admin->shard->loop, "admin.topic.policies", tp_find, tp_done);
 }
 
@@ -554,7 +554,7 @@ static void tp_policy(struct admin_request *r)
         if (strcmp(p->name, name) != 0)
             continue;
         if (tp_method_fits(p, r->route->method))
-            tp_begin(r, p, false);
+            tp_begin(r, p);
         else
             admin_fail(r, HTTP_METHOD_NOT_ALLOWED, "%s is not a method of %s", r->route->method, name);
         return;
@@ -566,21 +566,21 @@ static void tp_quota_map(struct admin_request *r)
 {
     for (size_t i = 0; i < OX_COUNT(tp_policies); i++) {
         if (tp_policies[i].layout == TP_QUOTA)
-            tp_begin(r, &tp_policies[i], false);
+            tp_begin(r, &tp_policies[i]);
     }
 }
 
 static void tp_subscription(struct admin_request *r)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *name = admin_twice(r, POLICY_AT);
+    char *name = admin_dup_subscription(r);
     if (admin_name_is_text(r, name))
-        tp_begin(r, &tp_subscription_dispatch, true);
+        tp_begin(r, &tp_subscription_dispatch);
 }
 
 static void tp_remove_all(struct admin_request *r)
 {
-    tp_begin(r, NULL, false);
+    tp_begin(r, NULL);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_TOPIC_POLICIES};

@@ -42,11 +42,6 @@ static void whole_show(struct admin_request *r)
 static const struct admin_verb show_verb = {
     .name = "admin.properties.get", .partitioned = EACH_WHOLE, .run = show_run, .whole = whole_show};
 
-static void properties_get(struct admin_request *r)
-{
-    each_start(each_new(r, &show_verb));
-}
-
 // ---- setting: one pair after the other
 
 static ox_step set_run(struct admin_each *e)

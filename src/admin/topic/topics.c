@@ -287,10 +287,8 @@ static ox_step terminate_run(struct admin_each *e)
 static void terminate_merge(struct admin_each *e, json_t *id)
 {
     char number[16];
-    if (!e->result)
-        e->result = json_object();
     snprintf(number, sizeof number, "%u", e->at);
-    json_object_set(e->result, number, id);
+    json_object_set(each_result(e), number, id);
 }
 
 static void terminate_collect(struct admin_each *e)
@@ -459,11 +457,6 @@ static ox_step compaction_run(struct admin_each *e)
 
 static const struct admin_verb compaction_verb = {
     .name = "admin.topic.compaction", .partitioned = EACH_NOT_FOUND, .run = compaction_run};
-
-static void topic_verb(struct admin_request *r)
-{
-    each_start(each_new(r, (const struct admin_verb *)r->route->arg));
-}
 
 static void topic_backlog(struct admin_request *r)
 {
