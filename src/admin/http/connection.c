@@ -74,6 +74,7 @@ static void connection_free(struct http_connection *c)
     ox_str_fini(&c->in);
     ox_free(c);
     server->connections.value--;
+    admin_server_check_drain(server);
     admin_server_make_room(server);
 }
 
@@ -206,9 +207,9 @@ static bool connection_take_body(struct http_connection *c)
 {
     struct admin_request *r = c->request;
     size_t used = 0, had = r->body.len;
-    enum http_part part = r->head.chunked
-                              ? http_chunks_take(&c->chunks, c->in.data, c->in.len, &used, &r->body, connection_body_max(c))
-                              : connection_take_length(c, &used);
+    enum http_part part =
+        r->head.chunked ? http_chunks_take(&c->chunks, c->in.data, c->in.len, &used, &r->body, connection_body_max(c))
+                        : connection_take_length(c, &used);
     c->server->body_bytes += r->body.len - had;
     if (part == HTTP_PART_BAD) {
         http_connection_refuse(c, HTTP_BAD_REQUEST,
@@ -350,6 +351,7 @@ static void connection_next(struct http_connection *c)
     if (c->in.len == 0)
         ox_str_fini(&c->in);
     connection_set(c, CONN_SILENT);
+    admin_server_check_drain(c->server);
     ox_stream_resume(c->stream);
     connection_read(c);
 }

@@ -54,6 +54,8 @@ void admin_parts_fini(struct http_server *server, struct admin_parts *p);
 size_t admin_server_space(struct http_server *server, uint8_t **ret_data);
 // Some connection is QUEUED, has ROOM or is unread.
 void admin_server_wake(struct http_server *server);
+// A response was sent, or its connection has ended: finishes a drain that has nothing more to wait for.
+void admin_server_check_drain(struct http_server *server);
 // Pauses or resumes accepting, by the number of connections.
 void admin_server_make_room(struct http_server *server);
 // Responses take too much memory: closes the connection that is slowest to read its own.

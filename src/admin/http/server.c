@@ -11,7 +11,6 @@
 #define SERVER_LOOK_NS (100 * OX_MS) // between looks for connections that take too long
 #define SERVER_YOUNG_NS OX_SEC       // so long a connection is not in the way of a new one
 #define SERVER_DRAIN_NS OX_SEC       // so long a drain waits for clients that take their answers
-#define SERVER_DRAIN_LOOK_NS (10 * OX_MS)
 
 static const struct ox_admin_limits limits_default = {
     .connections = 2048, .head_bytes = 8192, .request_ns = 10 * OX_SEC, .idle_ns = 60 * OX_SEC, .answer_ns = 30 * OX_SEC};
@@ -91,31 +90,31 @@ static bool admin_busy(struct http_server *server)
     return false;
 }
 
-// Answers that are not with the kernel yet; who takes them slowly is not waited for.
-static bool admin_sending(struct http_server *server)
+// Answers that are not with the kernel yet.
+static bool admin_sending(const struct http_server *server)
 {
-    if (ox_now_ns(server->loop) >= server->drain_until_ns)
-        return false;
     return server->answered.count || server->in[CONN_WRITING].count || server->in[CONN_ROOM].count;
 }
 
-static void admin_tell_drained(struct http_server *server)
-{
-    struct ox_op *op = server->drained;
-    if (!op || admin_busy(server) || admin_sending(server))
-        return;
-    server->drained = NULL;
-    ox_op_finish(op, OX_OK);
-}
-
-static void server_drain_look(struct ox_timer *timer)
+// Also ends the drain for clients that take their answers too slowly.
+static void server_drained(struct ox_timer *timer)
 {
     struct http_server *server = CONTAINER_OF(timer, struct http_server, drain);
     if (admin_busy(server))
-        server->drain_until_ns = ox_now_ns(server->loop) + SERVER_DRAIN_NS;
-    admin_tell_drained(server);
-    if (server->drained)
-        ox_timer_start(timer, SERVER_DRAIN_LOOK_NS);
+        return; // the last answer starts the timer again
+    ox_timer_stop(timer);
+    ox_op_finish(server->drained, OX_OK);
+    server->drained = NULL;
+}
+
+void admin_server_check_drain(struct http_server *server)
+{
+    if (!server->drained || admin_busy(server))
+        return;
+    if (!admin_sending(server))
+        server_drained(&server->drain);
+    else if (!ox_timer_started(&server->drain))
+        ox_timer_start(&server->drain, SERVER_DRAIN_NS);
 }
 
 void http_server_drain(struct http_server *server, struct ox_op *op)
@@ -123,8 +122,7 @@ void http_server_drain(struct http_server *server, struct ox_op *op)
     ox_op_begin(op);
     server->draining = true;
     server->drained = op;
-    server->drain_until_ns = ox_now_ns(server->loop) + SERVER_DRAIN_NS;
-    server_drain_look(&server->drain);
+    admin_server_check_drain(server);
 }
 
 // It lives on until the turn's end: whoever answers may look at it after that.
@@ -135,7 +133,6 @@ void admin_request_answered(struct admin_request *r)
     ox_list_remove(&r->server->requests, &r->link);
     ox_list_push_back(&r->server->answered, &r->link);
     ox_turn_end(r->server->loop, &r->server->turn);
-    admin_tell_drained(r->server);
 }
 
 static void server_answer(struct http_server *server)
@@ -147,6 +144,7 @@ static void server_answer(struct http_server *server)
             http_connection_answer(r->connection, r);
         admin_request_free(r);
     }
+    admin_server_check_drain(server);
 }
 
 // ---- turns
@@ -347,7 +345,7 @@ void http_server_open(struct http_server *server, struct ox_listener *give_liste
         ox_list_init(&server->in[i]);
     ox_timer_init(&server->rest, server->loop, server_rested);
     ox_timer_init(&server->look, server->loop, server_look);
-    ox_timer_init(&server->drain, server->loop, server_drain_look);
+    ox_timer_init(&server->drain, server->loop, server_drained);
     server_metrics(server, metrics);
     server->listener = give_listener;
     give_listener->owner = server;

@@ -44,9 +44,8 @@ struct http_server {
     uint64_t worked_ns, worked_at_ns; // time spent on requests since the last rest, and until when
     uint64_t body_bytes, answer_bytes;
     struct ox_metric connections, requests_total, evicted;
-    struct ox_op *drained;   // of http_server_drain, until it finishes
-    uint64_t drain_until_ns; // until then the drain waits for responses that are being sent
-    struct ox_timer drain;
+    struct ox_op *drained; // of http_server_drain, until it finishes
+    struct ox_timer drain; // limits how long the drain waits for responses that are being sent
 };
 
 // Starts accepting connections.
