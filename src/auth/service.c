@@ -129,11 +129,6 @@ const struct ox_auth_config *ox_auth_config_get(const struct ox_auth *auth)
     return &auth->config;
 }
 
-static ox_step auth_finish(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 static ox_step start_namespaces(struct ox_seq *s)
 {
     struct ox_auth *auth = AUTH_OF(s);
@@ -141,7 +136,7 @@ static ox_step start_namespaces(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     ox_seq_bind(s, &auth->step, "auth.namespaces.read");
     permissions_sync(auth, &auth->namespaces, &auth->step, "");
-    return OX_WAIT(s, auth_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step start_tenants(struct ox_seq *s)
@@ -171,7 +166,7 @@ static ox_step close_namespaces(struct ox_seq *s)
 {
     ox_seq_bind(s, &AUTH_OF(s)->step, "auth.namespaces.close");
     subtree_close(&AUTH_OF(s)->namespaces, &AUTH_OF(s)->step);
-    return OX_WAIT(s, auth_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step close_tenants(struct ox_seq *s)

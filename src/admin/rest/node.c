@@ -34,11 +34,6 @@ static void node_done(struct ox_seq *s, enum ox_err err)
 }
 
 // A changed permission applies on this broker before the request is answered.
-static ox_step node_in_force(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 static ox_step node_written(struct admin_node *n)
 {
     struct ox_auth *auth = n->request->admin->shard->auth;
@@ -46,7 +41,7 @@ static ox_step node_written(struct admin_node *n)
         return OX_FINISH(&n->seq, OX_OK);
     ox_seq_bind(&n->seq, &n->get.op, "node.permissions");
     ox_auth_sync(auth, &n->get.op, n->path + strlen(POLICIES_PREFIX));
-    return OX_WAIT(&n->seq, node_in_force);
+    return OX_WAIT(&n->seq, ox_seq_end);
 }
 
 static ox_step node_tenant_got(struct ox_seq *s)
