@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "metastore/request.h"
 #include "mledger/cursor/cursor_impl.h"
 #include "mledger/fixture.h"
 #include "mledger/places.h"
@@ -867,11 +868,11 @@ static void test_follow_waits_for_the_metadata_session(void **state)
     static struct rig r;
     rig_init(&r, 21);
     rig_flow(&r, 10);
-    r.w.meta->session = OX_META_DISCONNECTED;
+    ox_meta_set_session(r.w.meta, OX_META_DISCONNECTED);
     rig_switch(&r, NEW);
     world_sleep(&r.w, 5 * OX_SEC);
     assert_left(&r, 1, 1, 0);
-    r.w.meta->session = OX_META_CONNECTED;
+    ox_meta_set_session(r.w.meta, OX_META_CONNECTED);
     world_settle(&r.w);
     assert_left(&r, 0, 0, 0);
     rig_fini(&r);
