@@ -71,6 +71,7 @@ void ox_shard_init(struct ox_shard *sh)
     sh->entry_format = sh->extension ? sh->extension->format : &ox_entry_format_opaque;
     sh->scope_source = &topic_logs_source;
     sh->subscription.dispatcher_new = ox_dispatcher_new;
+    ox_list_init(&sh->listeners);
     ox_list_init(&sh->rounds);
     ox_list_init(&sh->nonpersistent);
     sh->turn_over.run = shard_turn_over;
@@ -278,6 +279,15 @@ static void stop_done(struct ox_seq *s, enum ox_err err)
     ox_op_finish(sh->user_op, sh->stop_err);
 }
 
+void ox_shard_notify(struct ox_shard *sh)
+{
+    ox_op_finish_all(&sh->owners.waiters, OX_OK);
+    OX_LIST_EACH(&sh->listeners, link) {
+        struct ox_shard_listener *l = CONTAINER_OF(link, struct ox_shard_listener, link);
+        l->changed(l);
+    }
+}
+
 void ox_shard_stop(struct ox_shard *sh, struct ox_op *op)
 {
     ox_op_begin(op);
@@ -287,6 +297,7 @@ void ox_shard_stop(struct ox_shard *sh, struct ox_op *op)
     compactions_stop(sh->compactions);
     preload_stop(sh);
     placer_stop(sh->placer);
+    ox_shard_notify(sh);
     sh->user_op = op;
     sh->stop_err = OX_OK;
     ox_seq_start(&sh->seq, sh->loop, "shard.stop", stop_begin, stop_done);

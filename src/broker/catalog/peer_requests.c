@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/catalog/namespace_admin.h"
 #include "broker/core/topic_int.h"
@@ -29,11 +30,6 @@ static struct serve *serve_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct serve, seq);
 }
 
-static bool serve_flag(const struct serve *v, const char *name)
-{
-    return json_is_true(json_object_get(v->args, name));
-}
-
 static ox_step serve_finish(struct ox_seq *s)
 {
     return OX_FINISH(s, s->err);
@@ -44,9 +40,9 @@ static ox_step serve_finish(struct ox_seq *s)
 static ox_step serve_delete_topic(struct ox_seq *s)
 {
     struct serve *v = serve_of(s);
-    v->delete = (struct ox_topic_delete){.force = serve_flag(v, "force"),
-                                         .marked = serve_flag(v, "marked"),
-                                         .absent = serve_flag(v, "absent"),
+    v->delete = (struct ox_topic_delete){.force = ox_json_true(v->args, "force"),
+                                         .marked = ox_json_true(v->args, "marked"),
+                                         .absent = ox_json_true(v->args, "absent"),
                                          .only_here = true};
     ox_seq_bind(s, &v->delete.op, "topic.delete");
     ox_topic_delete(v->shard, &v->delete, &v->topic);
@@ -72,13 +68,13 @@ static ox_step serve_find_topic(struct ox_seq *s)
 static ox_step serve_check_partitions(struct ox_seq *s)
 {
     struct serve *v = serve_of(s);
-    json_int_t count = json_integer_value(json_object_get(v->args, "count"));
+    json_int_t count = ox_json_int(v->args, "count");
     if (count < 0 || count > OX_PARTITIONS_MAX)
         return OX_FINISH(s, OX_E_INVALID);
     struct partitions_check check = {.count = (uint32_t)count,
-                                     .force = serve_flag(v, "force"),
-                                     .only_empty = serve_flag(v, "onlyEmpty"),
-                                     .close = serve_flag(v, "close")};
+                                     .force = ox_json_true(v->args, "force"),
+                                     .only_empty = ox_json_true(v->args, "onlyEmpty"),
+                                     .close = ox_json_true(v->args, "close")};
     return OX_FINISH(s, partitions_check(v->shard, &v->topic, check));
 }
 
@@ -87,13 +83,13 @@ static ox_step serve_check_partitions(struct ox_seq *s)
 static ox_step serve_check_namespace(struct ox_seq *s)
 {
     struct serve *v = serve_of(s);
-    return OX_FINISH(s, !serve_flag(v, "force") && namespace_has_loaded(v->shard, v->ns) ? OX_E_CONFLICT : OX_OK);
+    return OX_FINISH(s, !ox_json_true(v->args, "force") && namespace_has_loaded(v->shard, v->ns) ? OX_E_CONFLICT : OX_OK);
 }
 
 static ox_step serve_list_non_persistent(struct ox_seq *s)
 {
     struct serve *v = serve_of(s);
-    v->request->result = topics_non_persistent(v->shard, v->ns, serve_flag(v, "withSystem"));
+    v->request->result = topics_non_persistent(v->shard, v->ns, ox_json_true(v->args, "withSystem"));
     return OX_FINISH(s, OX_OK);
 }
 
@@ -105,11 +101,9 @@ static ox_step serve_namespace_policies_read(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
     struct policy_scope *scope = scope_find(v->shard, v->ns);
-    json_t *policies = json_loadb((const char *)v->get.value.data, v->get.value.len, 0, NULL);
+    json_auto_t *policies = ox_json_parse_take(&v->get.value);
     if (scope && json_is_object(policies))
         scope_take(scope, policies, v->get.stat.version);
-    json_decref(policies);
-    ox_buf_unref(&v->get.value);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -168,7 +162,7 @@ static ox_step serve_node_read(struct ox_seq *s)
     struct serve *v = serve_of(s);
     if (!s->err)
         ox_buf_unref(&v->get.value);
-    if (s->err || v->get.stat.version < json_integer_value(json_object_get(v->args, "afterVersion")))
+    if (s->err || v->get.stat.version < ox_json_int(v->args, "afterVersion"))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     return v->run(s);
 }
@@ -176,7 +170,7 @@ static ox_step serve_node_read(struct ox_seq *s)
 static ox_step serve_start(struct ox_seq *s)
 {
     struct serve *v = serve_of(s);
-    const char *path = json_string_value(json_object_get(v->args, "afterPath"));
+    const char *path = ox_json_text(v->args, "afterPath");
     if (!path)
         return v->run(s);
     if (!ox_meta_path_valid(path))
@@ -214,8 +208,8 @@ static const struct {
 
 static enum ox_err serve_prepare(struct serve *v, const char *name)
 {
-    const char *topic = json_string_value(json_object_get(v->args, "topic"));
-    v->ns = json_string_value(json_object_get(v->args, "namespace"));
+    const char *topic = ox_json_text(v->args, "topic");
+    v->ns = ox_json_text(v->args, "namespace");
     for (size_t i = 0; i < OX_COUNT(requests); i++) {
         if (strcmp(requests[i].name, name) != 0)
             continue;
@@ -229,14 +223,14 @@ static enum ox_err serve_prepare(struct serve *v, const char *name)
 
 void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const char *name, const json_t *args)
 {
-    if (sh->mirror_service && strcmp(name, "mirror") == 0) {
-        sh->mirror_service->serve(sh->mirror_service, request, args);
+    request->result = NULL;
+    ox_op_begin(&request->op);
+    if (sh->mirror_service && strcmp(name, sh->mirror_service->name) == 0) {
+        sh->mirror_service->serve(sh->mirror_context, request, args);
         return;
     }
     struct serve *v = ox_malloc(sizeof *v);
     *v = (struct serve){.shard = sh, .request = request, .args = args};
-    request->result = NULL;
-    ox_op_begin(&request->op);
     enum ox_err err = sh->state == OX_SHARD_RUNNING ? serve_prepare(v, name) : OX_E_SHUTDOWN;
     if (err)
         serve_done(&v->seq, err);

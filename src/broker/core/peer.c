@@ -1,32 +1,41 @@
 // peer.c - sends a request to another broker, and repeats it until that broker answers or no longer matters.
 #include "broker/core/peer.h"
 
-#include <jansson.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
-#include "broker/core/topic_int.h"
 #include "client/http/call.h"
 
-#define PEER_TICK_NS (50 * OX_MS)
+#define PEER_RETRY_NS (50 * OX_MS)
+#define PEER_GRACE_NS (50 * OX_MS)  // for the response of a broker that no longer matters
 #define PEER_OWNER_NS (30 * OX_SEC) // the owner may have to load the topic
 #define PEER_ALL_NS (10 * OX_SEC)
+#define PEER_LOCAL_ATTEMPTS_MAX 4U
 
 // The request to one broker.
 struct peer {
     struct ox_shard *shard;
     struct ox_peer_call *call;
-    const char *name;
-    char *args;
+    const char *name; // NULL for ox_peer_call_once
+    char *path;
+    json_t *args;
+    struct ox_str body;           // the arguments as they were at the start
     struct ox_topic_name topic;   // whose owner is asked; zeroed if `broker` is fixed
     struct ox_broker_info broker; // a copy
     uint64_t deadline_ns;
+    bool canceled;
     struct ox_owner_lookup lookup;
     struct ox_http_call http;
-    struct ox_timer tick; // checks the attempt in progress, or starts the next one
+    struct ox_shard_listener listener;
+    struct ox_timer grace;
     struct ox_seq seq;
+
+    const struct ox_peer_service *service; // or NULL
+    void *context;
+    struct ox_peer_request local;
+    unsigned local_attempts;
 };
 
 static ox_step peer_attempt(struct ox_seq *s);
@@ -45,27 +54,41 @@ static bool peer_matters(const struct peer *p)
     return owner.state == OX_OWNER_MOVING || (owner.state == OX_OWNER_REMOTE && strcmp(owner.broker.id, p->broker.id) == 0);
 }
 
-static void peer_tick(struct ox_timer *timer)
+static bool peer_is_pointless(const struct peer *p)
 {
-    struct peer *p = CONTAINER_OF(timer, struct peer, tick);
-    if (!ox_op_pending(&p->http.op))
-        ox_seq_resume(&p->seq, OX_OK);
-    else if (p->shard->state == OX_SHARD_RUNNING && peer_matters(p))
-        ox_timer_start(timer, PEER_TICK_NS);
-    else
+    return p->name && ox_op_pending(&p->http.op) && (p->shard->state != OX_SHARD_RUNNING || !peer_matters(p));
+}
+
+static void peer_grace_over(struct ox_timer *timer)
+{
+    struct peer *p = CONTAINER_OF(timer, struct peer, grace);
+    if (peer_is_pointless(p))
         ox_op_cancel(&p->http.op);
 }
 
-static enum ox_err error_named(const char *name)
+static void peer_review(struct ox_shard_listener *listener)
+{
+    struct peer *p = CONTAINER_OF(listener, struct peer, listener);
+    if (!ox_timer_started(&p->grace) && peer_is_pointless(p))
+        ox_timer_start(&p->grace, PEER_GRACE_NS);
+}
+
+enum ox_err ox_peer_error(const char *name, enum ox_err fallback)
 {
     for (enum ox_err err = OX_OK; name && err < OX_ERR_COUNT; err++)
         if (strcmp(ox_err_name(err), name) == 0)
             return err;
-    return OX_E_MALFORMED;
+    return fallback;
 }
 
 static enum ox_err peer_take_response(struct peer *p)
 {
+    json_auto_t *response = json_loadb(ox_str_get(&p->http.body), p->http.body.len, JSON_ALLOW_NUL, NULL);
+    if (!p->name) {
+        p->call->status = p->http.status;
+        p->call->result = json_incref(response);
+        return OX_OK;
+    }
     if (p->http.status == 503)
         return OX_E_SHUTDOWN;
     if (p->http.status == 401 || p->http.status == 403) {
@@ -73,14 +96,12 @@ static enum ox_err peer_take_response(struct peer *p)
                 "brokerClientAuthenticationParameters must log in as one of superUserRoles");
         return OX_E_ACCESS;
     }
-    json_t *response = json_loadb(ox_str_get(&p->http.body), p->http.body.len, JSON_ALLOW_NUL, NULL);
     json_t *result = json_object_get(response, "result");
-    enum ox_err err = error_named(json_string_value(json_object_get(response, "error")));
+    enum ox_err err = ox_peer_error(ox_json_text(response, "error"), OX_E_MALFORMED);
     if (!err && !p->call->result)
         p->call->result = json_incref(result);
     else if (!err)
         json_array_extend(p->call->result, result);
-    json_decref(response);
     return err;
 }
 
@@ -89,42 +110,59 @@ static ox_step peer_answered(struct ox_seq *s)
     struct peer *p = peer_of(s);
     enum ox_err err = s->err ? s->err : peer_take_response(p);
     bool passing = s->err || err == OX_E_SHUTDOWN || err == OX_E_NOT_OWNER || err == OX_E_TOPIC_FENCED;
-    if (!passing || err == OX_E_TOO_BIG)
+    if (!passing || err == OX_E_TOO_BIG || !p->name)
         return OX_FINISH(s, err);
-    ox_timer_start(&p->tick, PEER_TICK_NS);
-    return OX_WAIT(s, peer_attempt);
-}
-
-static void peer_http_done(struct ox_op *op)
-{
-    struct peer *p = CONTAINER_OF(op, struct peer, http.op);
-    ox_timer_stop(&p->tick);
-    ox_seq_resume(&p->seq, op->err);
+    return OX_SLEEP(s, PEER_RETRY_NS, peer_attempt);
 }
 
 static ox_step peer_send(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
     uint64_t now = ox_now_ns(s->loop);
-    if (now >= p->deadline_ns) {
+    if (p->canceled)
+        return OX_FINISH(s, OX_E_CANCELED);
+    if (p->name && now >= p->deadline_ns) {
         ox_warn(p->shard->log, "peer.unreachable", "broker=%s request=%s error=%s", p->broker.id, p->name,
                 ox_err_name(p->http.op.err));
         return OX_FINISH(s, OX_E_TIMEOUT);
     }
-    char *url = ox_asprintf(OX_PEER_PATH "/%s", p->name);
-    p->http.timeout_ns = p->deadline_ns - now;
-    ox_op_init(&p->http.op, s->loop, peer_http_done, p->name);
-    ox_owners_http_call(&p->shard->owners, &p->broker, &p->http, "POST", url, p->args);
-    ox_free(url);
-    ox_timer_start(&p->tick, PEER_TICK_NS);
+    p->http.timeout_ns = p->name ? p->deadline_ns - now : PEER_OWNER_NS;
+    ox_seq_bind(s, &p->http.op, "peer.http");
+    ox_owners_http_call(&p->shard->owners, &p->broker, &p->http, "POST", p->path, ox_str_get(&p->body));
+    peer_review(&p->listener);
     return OX_WAIT(s, peer_answered);
+}
+
+static ox_step peer_served_here(struct ox_seq *s)
+{
+    struct peer *p = peer_of(s);
+    if ((s->err == OX_E_NOT_OWNER || s->err == OX_E_TOPIC_FENCED) && ++p->local_attempts < PEER_LOCAL_ATTEMPTS_MAX) {
+        json_decref(p->local.result);
+        return OX_GOTO(s, peer_attempt);
+    }
+    p->call->result = p->local.result;
+    return OX_FINISH(s, s->err);
+}
+
+static ox_step peer_serve_here(struct ox_seq *s)
+{
+    struct peer *p = peer_of(s);
+    if (!p->service)
+        return OX_FINISH(s, OX_E_EXISTS);
+    p->local.result = NULL;
+    ox_seq_bind(s, &p->local.op, p->name);
+    ox_op_begin(&p->local.op);
+    p->service->serve(p->context, &p->local, p->args);
+    return OX_WAIT(s, peer_served_here);
 }
 
 static ox_step peer_owner_found(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
-    if (s->err || p->lookup.owner.state == OX_OWNER_LOCAL)
-        return OX_FINISH(s, s->err ? s->err : OX_E_EXISTS);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    if (p->lookup.owner.state == OX_OWNER_LOCAL)
+        return OX_GOTO(s, peer_serve_here);
     ox_broker_info_fini(&p->broker);
     p->broker = ox_broker_info_dup(&p->lookup.owner.broker);
     return OX_GOTO(s, peer_send);
@@ -133,10 +171,12 @@ static ox_step peer_owner_found(struct ox_seq *s)
 static ox_step peer_attempt(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
+    if (p->service && (!ox_peers_exist(p->shard) || ox_owner_is_local(&p->shard->owners, &p->topic)))
+        return OX_GOTO(s, peer_serve_here);
     if (p->shard->state != OX_SHARD_RUNNING || !p->shard->owners.net)
         return OX_FINISH(s, OX_E_SHUTDOWN);
     if (!p->topic.full)
-        return peer_matters(p) ? OX_GOTO(s, peer_send) : OX_FINISH(s, OX_OK);
+        return !p->name || peer_matters(p) ? OX_GOTO(s, peer_send) : OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &p->lookup.op, "peer.owner");
     ox_owner_lookup(&p->shard->owners, &p->lookup, &p->topic);
     return OX_WAIT(s, peer_owner_found);
@@ -167,39 +207,83 @@ static void peer_done(struct ox_seq *s, enum ox_err err)
         snprintf(p->call->broker, sizeof p->call->broker, "%s", p->broker.id ? p->broker.id : "");
     }
     call_release(p->call);
+    ox_list_remove(&p->shard->listeners, &p->listener.link);
+    ox_timer_stop(&p->grace);
     shard_work_end(p->shard);
     ox_http_call_fini(&p->http);
     ox_owner_lookup_fini(&p->lookup);
     ox_broker_info_fini(&p->broker);
     ox_topic_name_fini(&p->topic);
-    free(p->args);
+    json_decref(p->args);
+    ox_str_fini(&p->body);
+    ox_free(p->path);
     ox_free(p);
 }
 
 // The caller then sets the topic or the broker.
-static struct peer *peer_start(struct ox_shard *sh, struct ox_peer_call *call, const char *name, const json_t *args,
+static struct peer *peer_start(struct ox_shard *sh, struct ox_peer_call *call, const char *name, json_t *take_args,
                                uint64_t limit_ns)
 {
     struct peer *p = ox_malloc(sizeof *p);
     *p = (struct peer){.shard = sh,
                        .call = call,
                        .name = name,
-                       .args = json_dumps(args, JSON_COMPACT),
-                       .deadline_ns = ox_now_ns(sh->loop) + limit_ns};
+                       .path = name ? ox_asprintf(OX_PEER_PATH "/%s", name) : NULL,
+                       .args = take_args,
+                       .deadline_ns = ox_now_ns(sh->loop) + limit_ns,
+                       .listener.changed = peer_review};
+    if (take_args)
+        ox_json_append(&p->body, take_args, 0);
     call->pending++;
     shard_work_begin(sh);
-    ox_timer_init(&p->tick, sh->loop, peer_tick);
+    ox_list_push_back(&sh->listeners, &p->listener.link);
+    ox_timer_init(&p->grace, sh->loop, peer_grace_over);
     ox_seq_start(&p->seq, sh->loop, "peer.call", peer_attempt, peer_done);
+    return p;
+}
+
+// Starts a call to one broker, which is the owner of `topic` unless that is NULL.
+static struct peer *call_one(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                             const char *name, json_t *take_args)
+{
+    call_begin(call);
+    struct peer *p = call->only = peer_start(sh, call, name, take_args, PEER_OWNER_NS);
+    if (topic)
+        ox_topic_name_copy(&p->topic, topic);
+    call_release(call);
     return p;
 }
 
 void ox_peer_call_owner(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
                         const char *name, json_t *take_args)
 {
-    call_begin(call);
-    ox_topic_name_copy(&peer_start(sh, call, name, take_args, PEER_OWNER_NS)->topic, topic);
-    json_decref(take_args);
-    call_release(call);
+    call_one(sh, call, topic, name, take_args);
+}
+
+void ox_peer_call_service(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                          const struct ox_peer_service *service, void *context, json_t *take_args)
+{
+    struct peer *p = call_one(sh, call, topic, service->name, take_args);
+    p->service = service;
+    p->context = context;
+}
+
+static void call_cancel(struct ox_op *op)
+{
+    struct peer *p = CONTAINER_OF(op, struct ox_peer_call, op)->only;
+    p->canceled = true;
+    ox_op_cancel(&p->lookup.op);
+    ox_op_cancel(&p->http.op);
+}
+
+void ox_peer_call_once(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                       const struct ox_broker_info *broker, const char *path, json_t *take_args)
+{
+    struct peer *p = call_one(sh, call, topic, NULL, take_args);
+    p->path = ox_strdup(path);
+    if (!topic)
+        p->broker = ox_broker_info_dup(broker);
+    call->op.cancel = call_cancel;
 }
 
 void ox_peer_call_all(struct ox_shard *sh, struct ox_peer_call *call, const char *name, json_t *take_args)
@@ -208,7 +292,7 @@ void ox_peer_call_all(struct ox_shard *sh, struct ox_peer_call *call, const char
     call_begin(call);
     for (size_t i = 0; ox_owners_broker_at(&sh->owners, i, &broker); i++)
         if (strcmp(broker.id, ox_owners_self(&sh->owners).id) != 0)
-            peer_start(sh, call, name, take_args, PEER_ALL_NS)->broker = ox_broker_info_dup(&broker);
+            peer_start(sh, call, name, json_incref(take_args), PEER_ALL_NS)->broker = ox_broker_info_dup(&broker);
     json_decref(take_args);
     call_release(call);
 }

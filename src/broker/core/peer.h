@@ -5,6 +5,7 @@
 #include "broker/core/shard.h"
 
 struct json_t;
+struct peer;
 
 // A request is POST OX_PEER_PATH/NAME with a JSON object. The response is {"error": "OK", "result": ...}, where the
 // error is a name from errors.def. Every request must be safe to repeat: it is sent again, for a limited time, while
@@ -16,19 +17,45 @@ struct ox_peer_call {
     struct ox_op op;
     struct json_t *result; // result of a successful call, possibly NULL; the caller releases it
     char broker[128];      // result of a failed call: the id of the broker that failed, or empty
+    unsigned status;       // result of ox_peer_call_once: the HTTP status
     unsigned pending;      // private
     enum ox_err err;       // private
+    struct peer *only;     // private: in a call to one broker
+};
+
+// A request that this broker serves.
+struct ox_peer_request {
+    struct ox_op op;
+    struct json_t *result; // result, possibly NULL; the caller releases it
+};
+
+// A kind of request that a higher module serves.
+struct ox_peer_service {
+    const char *name;
+    // Finishes the request, which has begun and has no result yet. `args` is borrowed until then.
+    void (*serve)(void *context, struct ox_peer_request *request, const struct json_t *args);
 };
 
 // Asks the owner of a topic, and follows the topic if it moves. `name` is static. Further errors: those of the owner
 // lookup, and EXISTS if this broker is or becomes the owner, so that the caller must do the work itself.
 void ox_peer_call_owner(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
                         const char *name, struct json_t *take_args);
+// Like ox_peer_call_owner, but if this broker is the owner or is alone, `service` (static) serves the request here.
+// After NOT_OWNER or TOPIC_FENCED it looks for the owner again, a few times.
+void ox_peer_call_service(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                          const struct ox_peer_service *service, void *context, struct json_t *take_args);
 // Asks all other live brokers at once. A broker that leaves the cluster meanwhile is not waited for.
 // The result is the concatenation of the arrays that they return, or NULL if none returned an array.
 void ox_peer_call_all(struct ox_shard *sh, struct ox_peer_call *call, const char *name, struct json_t *take_args);
+// Posts to a route with a response format of its own, at the owner of `topic` or, if that is NULL, at `broker`. The
+// request is not repeated, and can be canceled. Any response is a success, with its status and its body as the result.
+// Errors: those of the owner lookup and of client/http/call.h, and EXISTS as for ox_peer_call_owner.
+void ox_peer_call_once(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *topic,
+                       const struct ox_broker_info *broker, const char *path, struct json_t *take_args);
 // Makes a request wait on the other broker until that broker has seen this version of a node. Returns `args`.
 struct json_t *ox_peer_after(struct json_t *args, const char *path, int64_t version);
+// The error that has this ox_err_name, or `fallback`. The name may be NULL.
+enum ox_err ox_peer_error(const char *name, enum ox_err fallback);
 // True if another broker is live.
 bool ox_peers_exist(const struct ox_shard *sh);
 

@@ -30,19 +30,28 @@ enum ox_shard_state {
 
 #define OX_TOPIC_FEATURES_MAX 16u
 
+// Put it on ox_shard.listeners to learn that the shard has begun to stop, or that owners or live brokers may have changed.
+struct ox_shard_listener {
+    void (*changed)(struct ox_shard_listener *l); // public: it may take `l` off the list, but no other listener
+    struct ox_link link;
+};
+
 // A broker's loop. Zero it, set the public members, then ox_shard_init.
 struct ox_shard {
-    struct ox_loop *loop;                   // public
-    struct ox_log *log;                     // public
-    struct ox_metrics *metrics;             // public
-    struct ox_meta *meta;                   // public
-    struct ox_router *router;               // public
-    struct ox_ml_factory *mledgers;         // public
-    struct ox_auth *auth;                   // public: NULL without authentication
-    struct ox_broker_config config;         // public
-    struct ox_owners owners;                // public after ox_shard_init
-    void *handover_ctx;                     // public: for the implementation of handover.h
-    struct ox_peer_service *mirror_service; // public: serves the request "mirror" of other brokers, or NULL
+    struct ox_loop *loop;           // public
+    struct ox_log *log;             // public
+    struct ox_metrics *metrics;     // public
+    struct ox_meta *meta;           // public
+    struct ox_router *router;       // public
+    struct ox_ml_factory *mledgers; // public
+    struct ox_auth *auth;           // public: NULL without authentication
+    struct ox_broker_config config; // public
+    struct ox_owners owners;        // public after ox_shard_init
+    void *handover_ctx;             // public: for the implementation of handover.h
+    struct ox_list listeners;       // public after ox_shard_init: of struct ox_shard_listener
+
+    const struct ox_peer_service *mirror_service; // public: serves the request "mirror" of other brokers, or NULL
+    void *mirror_context;                         // public: for that service
 
     const struct ox_log_extension *extension;   // public: NULL only in tests that store no foreign entries
     const struct ox_entry_format *entry_format; // read-only: the extension's, or ox_entry_format_opaque
@@ -109,6 +118,9 @@ void ox_shard_stop(struct ox_shard *sh, struct ox_op *op);
 void ox_shard_fini(struct ox_shard *sh);
 // The state's name, as in logs and on the health page.
 const char *ox_shard_state_name(enum ox_shard_state state);
+
+// Calls the listeners and wakes owners.waiters. A cluster's owner lookup must call it after its answers have changed.
+void ox_shard_notify(struct ox_shard *sh);
 
 // Bracket a background job that ox_shard_stop must wait for.
 void shard_work_begin(struct ox_shard *sh);

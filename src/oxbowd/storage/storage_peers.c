@@ -1,10 +1,12 @@
 // storage_peers.c - sends the requests of move/storage/peers.h as POST /admin/v2/bookie-clusters/internal/VERB.
+//
+// Brokers of earlier releases serve these requests only under that route, and with its response format.
 #include "oxbowd/storage/storage_peers.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "client/http/call.h"
+#include "base/encoding/json.h"
+#include "broker/core/peer.h"
 
 #define PEERS_RUNNING_MAX 32U // requests to owners, each with a connection of its own
 #define PEERS_OWNERLESS_NS (30 * OX_SEC)
@@ -16,9 +18,9 @@ struct request {
     char *verb;
     json_t *body;
     struct ox_topic_name topic;
-    struct ox_owner_lookup lookup;
+    struct ox_owner_lookup lookup; // to assign one
+    struct ox_peer_call peer;
     struct ox_storage_call local;
-    struct ox_http_call http;
 };
 
 static void peers_pump(struct storage_peers *p);
@@ -56,43 +58,13 @@ static void request_finish(struct request *r, enum ox_err err, const char *why)
     }
     ox_list_remove(&r->peers->running, &r->link);
     peers_pump(r->peers);
-    ox_http_call_fini(&r->http);
+    json_decref(r->peer.result);
     ox_storage_call_fini(&r->local);
     ox_owner_lookup_fini(&r->lookup);
     ox_topic_name_fini(&r->topic);
     json_decref(r->body);
     ox_free(r->verb);
     ox_free(r);
-}
-
-// Only an error that the receiver names is believed: a 404 of any other origin must not pass for "the log is gone".
-static void request_answered(struct ox_op *op)
-{
-    struct request *r = CONTAINER_OF(op, struct request, http.op);
-    if (op->err != OX_OK) {
-        request_finish(r, OX_E_BUSY, ox_err_text(op->err));
-        return;
-    }
-    json_t *answer = json_loads(ox_str_get(&r->http.body), 0, NULL);
-    const char *reason = json_string_value(json_object_get(answer, "reason"));
-    if (r->http.status / 100 == 2) {
-        r->call->answer = answer;
-        request_finish(r, OX_OK, "");
-        return;
-    }
-    request_finish(r, ox_storage_peer_error(json_string_value(json_object_get(answer, "error"))),
-                   reason ? reason : "its response gives no reason");
-    json_decref(answer);
-}
-
-static void request_post(struct request *r, const struct ox_broker_info *to)
-{
-    char *url = ox_asprintf("/admin/v2/bookie-clusters/internal/%s", r->verb);
-    char *body = json_dumps(r->body, JSON_COMPACT);
-    ox_op_init(&r->http.op, r->peers->shard->loop, request_answered, "storage.peer.http");
-    ox_owners_http_call(&r->peers->shard->owners, to, &r->http, "POST", url, body);
-    free(body);
-    ox_free(url);
 }
 
 static void request_served(struct ox_op *op)
@@ -102,43 +74,58 @@ static void request_served(struct ox_op *op)
     request_finish(r, ox_storage_peer_error(ox_err_name(op->err)), ox_str_get(&r->local.why));
 }
 
-static void request_looked_up(struct ox_op *op)
+// Only an error that the receiver names is believed: a 404 of any other origin must not pass for "the log is gone".
+static void request_answered(struct ox_op *op)
 {
-    struct request *r = CONTAINER_OF(op, struct request, lookup.op);
-    enum ox_err err = r->peers->stopped ? OX_E_SHUTDOWN : op->err;
-    if (err == OX_E_NAMESPACE_NOT_FOUND) {
+    struct request *r = CONTAINER_OF(op, struct request, peer.op);
+    enum ox_err err = op->err != OX_OK && r->peers->stopped ? OX_E_SHUTDOWN : op->err;
+    json_t *answer = r->peer.result;
+    if (err == OX_E_NAMESPACE_NOT_FOUND)
         peers_note_ownerless(r->peers, r->topic.ns);
-        err = OX_OK;
-    }
-    if (err != OX_OK || !r->call) {
-        request_finish(r, OX_E_BUSY, ox_err_text(err));
-    } else if (r->lookup.owner.state == OX_OWNER_REMOTE) {
-        request_post(r, &r->lookup.owner.broker);
-    } else {
+    if (err == OX_E_NAMESPACE_NOT_FOUND || err == OX_E_EXISTS) {
         ox_op_init(&r->local.op, op->loop, request_served, "storage.peer.local");
         ox_storage_serve(r->peers->storage, &r->local, r->verb, r->body);
+    } else if (err != OX_OK) {
+        request_finish(r, OX_E_BUSY, ox_err_text(err));
+    } else if (r->peer.status / 100 == 2) {
+        r->call->answer = json_incref(answer);
+        request_finish(r, OX_OK, "");
+    } else {
+        request_finish(r, ox_storage_peer_error(ox_json_text(answer, "error")),
+                       ox_json_text_or(answer, "reason", "its response gives no reason"));
     }
 }
 
-static void request_look_up(struct request *r, const char *log)
+// With a NULL broker, the request goes to the owner of its topic.
+static void request_post(struct request *r, const struct ox_broker_info *to)
 {
     struct storage_peers *p = r->peers;
-    enum ox_err err = p->stopped ? OX_E_SHUTDOWN : ox_topic_name_from_storage(&r->topic, log);
-    ox_list_push_back(&p->running, &r->link);
-    ox_op_init(&r->lookup.op, p->shard->loop, request_looked_up, "storage.peer.owner");
-    if (err == OX_OK) {
-        ox_owner_lookup(&p->shard->owners, &r->lookup, &r->topic);
-    } else {
-        ox_op_begin(&r->lookup.op);
-        ox_op_finish(&r->lookup.op, err);
-    }
+    enum ox_err err = p->stopped ? OX_E_SHUTDOWN : OX_OK;
+    if (err == OX_OK && !to)
+        err = ox_topic_name_from_storage(&r->topic, ox_json_text(r->body, "topic"));
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/admin/v2/bookie-clusters/internal/%s", r->verb);
+    ox_op_init(&r->peer.op, p->shard->loop, request_answered, "storage.peer");
+    if (err == OX_OK)
+        ox_peer_call_once(p->shard, &r->peer, to ? NULL : &r->topic, to, path, json_incref(r->body));
+    else
+        ox_op_complete(&r->peer.op, err);
+}
+
+static void request_assigned(struct ox_op *op)
+{
+    struct request *r = CONTAINER_OF(op, struct request, lookup.op);
+    if (op->err == OX_E_NAMESPACE_NOT_FOUND && !r->peers->stopped)
+        peers_note_ownerless(r->peers, r->topic.ns);
+    request_finish(r, op->err, "");
 }
 
 static void peers_pump(struct storage_peers *p)
 {
     while (p->running.count < PEERS_RUNNING_MAX && !ox_list_empty(&p->queued)) {
         struct request *r = CONTAINER_OF(ox_list_pop_front(&p->queued), struct request, link);
-        request_look_up(r, json_string_value(json_object_get(r->body, "topic")));
+        ox_list_push_back(&p->running, &r->link);
+        request_post(r, NULL);
     }
 }
 
@@ -152,11 +139,16 @@ static bool peers_owns(struct ox_ml_owners *o, const char *log)
 static void peers_assign(struct ox_ml_owners *o, const char *log)
 {
     struct storage_peers *p = CONTAINER_OF(o, struct storage_peers, peers.owners);
-    if (p->running.count >= PEERS_RUNNING_MAX || peers_owner(p, log) != OX_OWNER_NONE)
+    struct ox_topic_name topic;
+    if (p->stopped || p->running.count >= PEERS_RUNNING_MAX || peers_owner(p, log) != OX_OWNER_NONE ||
+        ox_topic_name_from_storage(&topic, log) != OX_OK)
         return;
     struct request *r = ox_malloc(sizeof *r);
     r->peers = p;
-    request_look_up(r, log);
+    r->topic = topic;
+    ox_list_push_back(&p->running, &r->link);
+    ox_op_init(&r->lookup.op, p->shard->loop, request_assigned, "storage.peer.owner");
+    ox_owner_lookup(&p->shard->owners, &r->lookup, &r->topic);
 }
 
 static bool peers_leads(struct ox_storage_peers *peers)
@@ -200,6 +192,6 @@ void storage_peers_stop(struct storage_peers *p)
     OX_LIST_EACH(&p->running, link) {
         struct request *r = CONTAINER_OF(link, struct request, link);
         ox_op_cancel(&r->lookup.op);
-        ox_op_cancel(&r->http.op);
+        ox_op_cancel(&r->peer.op);
     }
 }

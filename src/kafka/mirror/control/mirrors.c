@@ -44,10 +44,11 @@ struct ox_mirrors *ox_mirrors_new(const struct ox_mirror_host *host)
     *m = (struct ox_mirrors){.host = *host,
                              .loop = host->shard->loop,
                              .log = host->shard->log,
-                             .peers.serve = mirror_request_serve,
+                             .peers = {"mirror", mirror_request_serve},
                              .plan_changed = mirrors_plan_changed,
                              .rows_changed = coordinator_wake};
     host->shard->mirror_service = &m->peers;
+    host->shard->mirror_context = m;
     ox_list_init(&m->changes);
     ox_list_init(&m->audits);
     ox_timer_init(&m->tick, m->loop, mirrors_tick);

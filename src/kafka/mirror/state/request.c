@@ -6,7 +6,6 @@
 #include "kafka/log/partition.h"
 
 #define ARENA_BYTES ((size_t)1 << 30)
-#define ATTEMPTS_MAX 4u // the topic may move between the lookup and the request
 
 void mirror_partition_name(const struct ox_mirrors *m, struct ox_topic_name *ret, const char *topic, int32_t partition)
 {
@@ -153,48 +152,22 @@ static void serve_done(struct ox_seq *s, enum ox_err err)
     ox_free(v);
 }
 
-void mirror_request_serve(struct ox_peer_service *service, struct ox_peer_request *request, const json_t *args)
+void mirror_request_serve(void *context, struct ox_peer_request *request, const json_t *args)
 {
     struct serving *v = ox_malloc(sizeof *v);
-    *v = (struct serving){.all = CONTAINER_OF(service, struct ox_mirrors, peers), .request = request, .args = args};
-    request->result = NULL;
-    ox_op_begin(&request->op);
+    *v = (struct serving){.all = context, .request = request, .args = args};
     mirrors_hold(v->all);
     ox_seq_start(&v->seq, v->all->loop, "mirror.serve", serve_start, serve_done);
 }
 
 // ---- sending
 
-static void request_attempt(struct mirror_request *r)
-{
-    struct ox_shard *sh = r->all->host.shard;
-    if (!r->all->running || ox_owner_is_local(&sh->owners, &r->topic))
-        mirror_request_serve(&r->all->peers, &r->local, r->args);
-    else
-        ox_peer_call_owner(sh, &r->remote, &r->topic, "mirror", json_incref(r->args));
-}
-
-static void request_answered(struct mirror_request *r, enum ox_err err, json_t *give_result)
-{
-    if ((err == OX_E_EXISTS || err == OX_E_NOT_OWNER || err == OX_E_TOPIC_FENCED) && ++r->attempts < ATTEMPTS_MAX) {
-        request_attempt(r);
-    } else {
-        r->status = json_incref(json_object_get(give_result, "status"));
-        ox_op_finish(&r->op, err ? err : message_decode(give_result, &r->arena, &r->reply));
-    }
-    json_decref(give_result);
-}
-
-static void request_answered_here(struct ox_op *op)
-{
-    struct mirror_request *r = CONTAINER_OF(op, struct mirror_request, local.op);
-    request_answered(r, op->err, r->local.result);
-}
-
-static void request_answered_there(struct ox_op *op)
+static void request_answered(struct ox_op *op)
 {
     struct mirror_request *r = CONTAINER_OF(op, struct mirror_request, remote.op);
-    request_answered(r, op->err, r->remote.result);
+    json_auto_t *result = r->remote.result;
+    r->status = json_incref(json_object_get(result, "status"));
+    ox_op_finish(&r->op, op->err ? op->err : message_decode(result, &r->arena, &r->reply));
 }
 
 void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request_verb verb,
@@ -208,9 +181,11 @@ void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request
         mirror_partition_name(m, &r->topic, record->rows->topic, record->rows->partition);
     else
         ox_topic_name_copy(&r->topic, &m->logs.names[ox_state_partition(record->mirror_name)]);
-    ox_op_init(&r->local.op, m->loop, request_answered_here, "mirror.request");
-    ox_op_init(&r->remote.op, m->loop, request_answered_there, "mirror.request");
-    request_attempt(r);
+    ox_op_init(&r->remote.op, m->loop, request_answered, "mirror.request");
+    if (m->running)
+        ox_peer_call_service(m->host.shard, &r->remote, &r->topic, &m->peers, m, json_incref(r->args));
+    else
+        ox_op_finish(&r->op, OX_E_SHUTDOWN);
 }
 
 void mirror_request_fini(struct mirror_request *r)

@@ -22,13 +22,11 @@ struct mirror_request {
     struct oxk_mirror_record *reply; // result: lives until the next request or mirror_request_fini
     json_t *status;                  // result, may be NULL: likewise
 
-    struct ox_mirrors *all;       // private
-    struct ox_topic_name topic;   // private
-    json_t *args;                 // private
-    unsigned attempts;            // private
-    struct ox_peer_call remote;   // private
-    struct ox_peer_request local; // private
-    struct ox_arena arena;        // private
+    struct ox_mirrors *all;     // private
+    struct ox_topic_name topic; // private
+    json_t *args;               // private
+    struct ox_peer_call remote; // private
+    struct ox_arena arena;      // private
 };
 // Starts a request. The record is borrowed for the call.
 void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request_verb verb,
@@ -36,7 +34,7 @@ void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request
 // Frees the result.
 void mirror_request_fini(struct mirror_request *r);
 // The function of ox_mirrors.peers.
-void mirror_request_serve(struct ox_peer_service *service, struct ox_peer_request *request, const json_t *args);
+void mirror_request_serve(void *context, struct ox_peer_request *request, const json_t *args);
 
 // The broker's name of a partition of a valid Kafka topic. Free it with ox_topic_name_fini.
 void mirror_partition_name(const struct ox_mirrors *m, struct ox_topic_name *ret, const char *topic, int32_t partition);

@@ -52,7 +52,8 @@ static void pass_run(struct ox_ownership *o)
     size_t unsettled = bundles_advance(o);
     lookups_advance(o);
     requests_advance(o);
-    ox_op_finish_all(&o->shard->owners.waiters, OX_OK);
+    if (o->shard)
+        ox_shard_notify(o->shard);
     bool storing = o->history && history_advance(o, unsettled > 0);
     ox_free(o->census);
     o->census = NULL;
