@@ -3,7 +3,7 @@
 
 #include "move/storage/copy/data_job.h"
 
-#define RUN_LOOK_NS (100 * OX_MS) // in a pause: whether the run still goes on
+#define RUN_CAPACITY_NS (100 * OX_MS) // how long a place's answer about its free space is reused
 
 // A ledger that could not be moved in this run.
 struct run_failed {
@@ -26,19 +26,16 @@ struct data_run {
     struct data_walk count;
     struct ox_ml_walk walk;
     bool walking;
-    size_t at;           // in walk.found
-    char *sealing;       // the log whose last ledger was handed to a job in this pass; or NULL
-    uint32_t jobs;       // at work
-    uint64_t jobs_bytes; // of their ledgers
-    bool waiting;        // the sequence waits for a job to end
+    size_t at;                  // in walk.found
+    char *sealing;              // the log whose last ledger was handed to a job in this pass; or NULL
+    uint32_t jobs;              // at work
+    uint64_t jobs_bytes;        // of their ledgers
+    struct ox_list job_waiters; // the sequence, while it waits for a job to end
     uint64_t pass, moved, later;
-    uint64_t pause_until_ns;
     bool blocked;
     struct ox_capacity has; // of has_place, as asked at has_ns
     uint32_t has_place;
     uint64_t has_ns;
-    struct ox_timer pause;
-    ox_step_fn after_pause;
     struct ox_map failed, remapped;
 };
 
@@ -50,7 +47,6 @@ static ox_step run_walked(struct ox_seq *q);
 static ox_step run_item(struct ox_seq *q);
 static ox_step run_drain(struct ox_seq *q);
 static ox_step run_decide(struct ox_seq *q);
-static ox_step run_pausing(struct ox_seq *q);
 
 static struct data_run *run_of(struct ox_seq *q)
 {
@@ -127,27 +123,20 @@ static void run_fail(struct data_run *r, const char *log, int64_t ledger, int64_
 
 // ---- pauses
 
-static void run_pause_fire(struct ox_timer *t)
-{
-    struct data_run *r = CONTAINER_OF(t, struct data_run, pause);
-    ox_seq_resume(&r->seq, OX_OK);
-}
-
 static ox_step run_pause(struct data_run *r, uint64_t ns, ox_step_fn then)
 {
-    r->pause_until_ns = ox_now_ns(r->st->p.loop) + ns;
-    r->after_pause = then;
-    return OX_GOTO(&r->seq, run_pausing);
+    return data_run_goes_on(r) ? OX_SLEEP(&r->seq, ns, then) : OX_GOTO(&r->seq, then);
 }
 
-static ox_step run_pausing(struct ox_seq *q)
+void storage_data_interrupt(struct ox_storage *st)
 {
-    struct data_run *r = run_of(q);
-    uint64_t now = ox_now_ns(q->loop);
-    if (now >= r->pause_until_ns || !data_run_goes_on(r))
-        return ox_seq_goto(q, r->after_pause, "run_after_pause", OX_STEP_NEXT);
-    ox_timer_start(&r->pause, OX_MIN(RUN_LOOK_NS, r->pause_until_ns - now));
-    return OX_WAIT(q, run_pausing);
+    struct storage_data *d = st->moving;
+    if (!d || !(st->stopping || (d->run && !data_run_goes_on(d->run))))
+        return;
+    throttle_wake(&d->copy); // whoever waits for a share has nothing to wait for
+    throttle_wake(&d->verify);
+    if (d->run)
+        ox_seq_wake(&d->run->seq, OX_OK);
 }
 
 // ---- begin and end
@@ -166,7 +155,6 @@ static void run_done(struct ox_seq *q, enum ox_err err)
             (unsigned long long)r->st->data.failures, (unsigned long long)r->st->data.bytes, ox_err_name(err));
     run_failed_free(r);
     data_remapped_fini(&r->remapped);
-    ox_timer_stop(&r->pause);
     ox_free(r->sealing);
     data_pace_stop(d);
     d->run = NULL;
@@ -180,7 +168,7 @@ static ox_step run_begin(struct ox_seq *q)
     if (!data_run_goes_on(r))
         return OX_FINISH(q, OX_E_CANCELED);
     if (r->d->sweeps > 0) // a cleanup looks for unfinished copies: it would take ours for some
-        return run_pause(r, RUN_LOOK_NS, run_begin);
+        return OX_PARK(q, &r->d->sweep_waiters, OX_FOREVER, run_begin);
     r->leftovers = (struct data_leftovers){.st = r->st, .place = r->target, .remapped = &r->remapped};
     ox_seq_bind(q, &r->leftovers.op, "storage.leftovers");
     data_leftovers_start(&r->leftovers);
@@ -198,28 +186,25 @@ void storage_data_run(struct ox_storage *st, struct ox_op *op)
     r->d = d;
     r->op = op;
     r->target = st->p.router->active;
-    ox_timer_init(&r->pause, st->p.loop, run_pause_fire);
+    ox_list_init(&r->job_waiters);
     st->data = (struct storage_progress){.begun_ns = ox_now_ns(st->p.loop)};
     data_pace_start(d);
     ox_seq_start(&r->seq, st->p.loop, "storage.data", run_begin, run_done);
 }
 
-// True if a found ledger is for this stage to move.
-static bool run_wants(const struct data_run *r, const char *log, const struct ox_ml_found *f)
+bool data_must_move(const struct ox_storage *st, const char *log, const struct ox_ml_found *f)
 {
     bool movable = f->kind == OX_ML_KIND_DATA || f->kind == OX_ML_KIND_COMPACTED;
-    return movable && !(f->known && f->where.place == storage_home(r->st, log));
+    return movable && !(f->known && f->where.place == storage_home(st, log));
 }
 
-static void run_count_visit(void *ctx, const struct ox_ml_walk *w)
+static void run_count_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
     struct data_run *r = ctx;
-    for (size_t i = 0; i < w->count; i++) {
-        if (!run_wants(r, w->log, &w->found[i]) || w->found[i].open)
-            continue;
-        r->st->data.total++;
-        r->st->data.bytes_total += w->found[i].bytes;
-    }
+    if (!data_must_move(r->st, w->log, f) || f->open)
+        return;
+    r->st->data.total++;
+    r->st->data.bytes_total += f->bytes;
 }
 
 static ox_step run_leftovers_done(struct ox_seq *q)
@@ -233,7 +218,7 @@ static ox_step run_leftovers_done(struct ox_seq *q)
         return run_pause(r, STORAGE_RETRY_NS, run_begin);
     }
     r->st->data.total = r->st->data.bytes_total = 0;
-    r->count = (struct data_walk){.st = r->st, .visit = run_count_visit, .ctx = r};
+    r->count = (struct data_walk){.st = r->st, .each = run_count_visit, .ctx = r};
     ox_seq_bind(q, &r->count.op, "storage.data.count");
     data_walk_start(&r->count, false);
     return OX_WAIT(q, run_counted);
@@ -360,10 +345,7 @@ static void run_job_over(struct ox_op *op)
     case DATA_CANCELED: break;
     }
     data_job_free(j);
-    if (r->waiting) {
-        r->waiting = false;
-        ox_seq_resume(&r->seq, OX_OK);
-    }
+    ox_op_finish_all(&r->job_waiters, OX_OK);
 }
 
 static const struct ox_ml_copy *run_copy_in_target(const struct data_run *r, const struct ox_ml_found *f)
@@ -403,7 +385,7 @@ static bool run_has_room(struct data_run *r, const struct ox_ml_found *f)
     uint32_t home = storage_home(r->st, r->walk.log);
     struct ox_place *place = ox_router_place(r->st->p.router, home);
     uint64_t now = ox_now_ns(r->st->p.loop);
-    if (place && (r->has_ns == 0 || now - r->has_ns > RUN_LOOK_NS || r->has_place != home)) {
+    if (place && (r->has_ns == 0 || now - r->has_ns > RUN_CAPACITY_NS || r->has_place != home)) {
         ox_place_capacity(place, &r->has);
         r->has_place = home;
         r->has_ns = now;
@@ -428,12 +410,6 @@ static bool run_has_room(struct data_run *r, const struct ox_ml_found *f)
     else
         run_fail(r, r->walk.log, f->where.id, -1, home, why, 1);
     return false;
-}
-
-static ox_step run_wait_job(struct data_run *r, ox_step_fn then, const char *name)
-{
-    r->waiting = true;
-    return ox_seq_goto(&r->seq, then, name, OX_STEP_WAIT);
 }
 
 // An open ledger elsewhere: its owner is about to leave it. A log that nobody has loaded has to be opened for that, once.
@@ -483,24 +459,24 @@ static ox_step run_item(struct ox_seq *q)
         if (!data_run_goes_on(r))
             return OX_GOTO(q, run_drain);
         if (r->jobs >= limit)
-            return run_wait_job(r, run_item, "run_item");
+            return OX_PARK(q, &r->job_waiters, OX_FOREVER, run_item);
         if (r->blocked) {
             r->blocked = false;
             return run_pause(r, DATA_BLOCKED_NS, run_item);
         }
-        if (run_wants(r, r->walk.log, f) && f->known && !f->open && !run_copy_in_target(r, f) && !run_given_up(r, f) &&
-            !run_has_room(r, f)) {
+        if (data_must_move(r->st, r->walk.log, f) && f->known && !f->open && !run_copy_in_target(r, f) &&
+            !run_given_up(r, f) && !run_has_room(r, f)) {
             if (!run_waits_for(r, storage_home(r->st, r->walk.log))) {
                 r->at++;
                 continue;
             }
             r->blocked = true;
             if (r->jobs > 0)
-                return run_wait_job(r, run_item, "run_item");
+                return OX_PARK(q, &r->job_waiters, OX_FOREVER, run_item);
             continue;
         }
         r->at++;
-        if (run_wants(r, r->walk.log, f))
+        if (data_must_move(r->st, r->walk.log, f))
             run_look(r, f);
     }
     return OX_GOTO(q, run_walk);
@@ -511,7 +487,7 @@ static ox_step run_drain(struct ox_seq *q)
 {
     struct data_run *r = run_of(q);
     if (r->jobs > 0)
-        return run_wait_job(r, run_drain, "run_drain");
+        return OX_PARK(q, &r->job_waiters, OX_FOREVER, run_drain);
     if (r->walking)
         ox_ml_walk_end(&r->walk);
     r->walking = false;
@@ -554,5 +530,5 @@ static ox_step run_decide(struct ox_seq *q)
         run_forget_earlier(r);
         return OX_FINISH(q, OX_OK);
     }
-    return run_pause(r, r->moved > 0 ? 0 : STORAGE_RETRY_NS, run_pass);
+    return r->moved > 0 ? OX_GOTO(q, run_pass) : run_pause(r, STORAGE_RETRY_NS, run_pass);
 }

@@ -40,9 +40,10 @@ struct storage_data {
     struct throttle copy, verify; // each with the whole rate: what is compared was copied at it
     struct throttle unlimited;    // for schemas, which are small and must not wait behind a limit on data
     struct ox_budget flying;
-    struct ox_list parked;           // struct data_scan that wait for room in it
+    struct ox_list parked;           // scans that wait for room in it
     struct data_run *run;            // the data stage, or NULL
     uint32_t sweeps;                 // searches for unfinished copies; none while the stage runs and the reverse
+    struct ox_list sweep_waiters;    // the stage, while it waits for them to end
     uint32_t audits;                 // running for verify and safe-to-release
     struct storage_progress audited; // the ledgers and bytes that they have read
     // pace.c
@@ -113,8 +114,7 @@ struct data_scan {
     uint32_t ranges;                                         // private: alive
     struct ox_list hashing; // private: ranges that wait for the digest, the first one is with the pool
     enum ox_err err;        // private
-    bool single, parked;    // private
-    struct ox_link link;    // private: in d->parked
+    bool single;            // private
 };
 // Starts; op must be initialised.
 void data_scan_start(struct data_scan *s);
@@ -230,11 +230,15 @@ void data_leftovers_start(struct data_leftovers *l);
 void data_remapped_fini(struct ox_map *remapped);
 
 // ---- data.c: the data stage, run by orchestrate.c when st->move_data
+// True if a found ledger is for this stage to move.
+bool data_must_move(const struct ox_storage *st, const char *log, const struct ox_ml_found *f);
 // True while the run goes on.
 bool data_run_goes_on(void *run);
 // Copies every sealed data or compacted ledger that is elsewhere into the active place, verifies, relocates; several passes until none is left but failures. op finishes
 // OK when nothing is left that could be moved now (st->data is filled, failures are noted), CANCELED when storage_may_work became false.
 void storage_data_run(struct ox_storage *st, struct ox_op *op);
+// Ends the waits of a data stage that must not go on, and those for the throttle, so that it finishes soon.
+void storage_data_interrupt(struct ox_storage *st);
 // Frees st->moving.
 void storage_data_fini(struct ox_storage *st);
 

@@ -19,25 +19,15 @@ static struct data_job *job_of(struct ox_seq *q)
 
 static void job_done(struct ox_seq *q, enum ox_err err)
 {
-    struct data_job *j = job_of(q);
-    (void)err;
-    ox_timer_stop(&j->pause);
-    ox_op_finish(&j->op, OX_OK);
-}
-
-static void job_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct data_job, pause)->seq, OX_OK);
+    ox_op_finish(&job_of(q)->op, err);
 }
 
 void data_job_start(struct data_job *j, struct storage_data *d)
 {
-    struct ox_loop *loop = d->st->p.loop;
     ox_op_begin(&j->op);
     j->fetch.st = d->st;
     j->bad_entry = -1;
-    ox_timer_init(&j->pause, loop, job_paused);
-    ox_seq_start(&j->seq, loop, "storage.job", job_begin, job_done);
+    ox_seq_start(&j->seq, d->st->p.loop, "storage.job", job_begin, job_done);
 }
 
 void data_job_free(struct data_job *j)
@@ -143,12 +133,6 @@ static ox_step job_relocate(struct ox_seq *q)
     return OX_WAIT(q, job_relocated);
 }
 
-static ox_step job_again(struct data_job *j, uint64_t after_ns)
-{
-    ox_timer_start(&j->pause, after_ns);
-    return OX_WAIT(&j->seq, job_relocate);
-}
-
 // What waiting does not change: somebody has deleted the copy meanwhile, or the record can't take it.
 static bool job_must_copy(enum ox_err err)
 {
@@ -180,8 +164,9 @@ static ox_step job_relocated(struct ox_seq *q)
         return job_over(j, DATA_FAILED, q->err);
     }
     if (q->err == OX_E_BUSY)
-        return ++j->tries < DATA_BUSY_TRIES && goes_on ? job_again(j, DATA_BUSY_NS) : job_over(j, DATA_LATER, q->err);
-    return goes_on ? job_again(j, STORAGE_RETRY_NS) : job_over(j, DATA_CANCELED, q->err);
+        return ++j->tries < DATA_BUSY_TRIES && goes_on ? OX_SLEEP(q, DATA_BUSY_NS, job_relocate)
+                                                       : job_over(j, DATA_LATER, q->err);
+    return goes_on ? OX_SLEEP(q, STORAGE_RETRY_NS, job_relocate) : job_over(j, DATA_CANCELED, q->err);
 }
 
 // ---- the ledger was trimmed or its log deleted while it was copied

@@ -31,7 +31,6 @@ struct data_job {
     struct ox_ml_admit admit;
     struct ox_storage_call owner; // private: a request to the log's owner
     struct ox_ledger_delete del;  // private
-    struct ox_timer pause;        // private
     int tries;                    // private
 };
 // Starts; op must be initialised.

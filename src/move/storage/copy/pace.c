@@ -5,12 +5,6 @@
 
 static void pace_tick(struct ox_timer *t);
 
-static void data_counter(struct storage_data *d, struct ox_metric *m, enum ox_metric_kind kind, const char *name,
-                         const char *help)
-{
-    ox_metric_init(m, d->st->p.metrics, kind, name, help, NULL);
-}
-
 struct storage_data *data_get(struct ox_storage *st)
 {
     if (st->moving)
@@ -24,13 +18,14 @@ struct storage_data *data_get(struct ox_storage *st)
     throttle_init(&d->unlimited, st->p.loop);
     ox_timer_init(&d->tick, st->p.loop, pace_tick);
     ox_list_init(&d->parked);
+    ox_list_init(&d->sweep_waiters);
     ox_list_init(&d->labelled);
-    data_counter(d, &d->m_entries, OX_METRIC_COUNTER, "bookie_cluster_copied_entries_total",
-                 "Entries copied to another bookie cluster and verified");
-    data_counter(d, &d->m_throttle, OX_METRIC_GAUGE, "bookie_cluster_throttle_bytes",
-                 "Current copy rate limit in bytes per second; 0: no limit");
-    data_counter(d, &d->m_eta, OX_METRIC_GAUGE, "bookie_cluster_eta_seconds",
-                 "Estimated seconds until all data is moved; -1: unknown");
+    ox_metric_init(&d->m_entries, st->p.metrics, OX_METRIC_COUNTER, "bookie_cluster_copied_entries_total",
+                   "Entries copied to another bookie cluster and verified", NULL);
+    ox_metric_init(&d->m_throttle, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_throttle_bytes",
+                   "Current copy rate limit in bytes per second; 0: no limit", NULL);
+    ox_metric_init(&d->m_eta, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_eta_seconds",
+                   "Estimated seconds until all data is moved; -1: unknown", NULL);
     d->m_eta.value = -1;
     data_throttle_apply(d);
     return d;
@@ -150,10 +145,7 @@ static void pace_tick(struct ox_timer *t)
     d->rate = (d->rate * n + rate) / (n + 1);
     pace_yield(d, d->rate);
     pace_measure(d);
-    if (d->st->stopping || (d->run && !data_run_goes_on(d->run))) { // whoever waits for a share has nothing to wait for
-        throttle_wake(&d->copy);
-        throttle_wake(&d->verify);
-    }
+    storage_data_interrupt(d->st); // no event tells that this broker has stopped leading
     ox_timer_start(&d->tick, DATA_TICK_NS);
 }
 

@@ -31,27 +31,18 @@ void data_scan_start(struct data_scan *s)
     s->next = 0;
     s->ranges = 0;
     s->err = OX_OK;
-    s->single = s->parked = false;
+    s->single = false;
     s->where[0] = s->digest[0] = 0;
     ox_list_init(&s->hashing);
     ox_digest_init(&s->hash);
     ox_seq_start(&s->seq, s->d->st->p.loop, "storage.scan", scan_look, scan_done);
 }
 
-static void scan_unpark(struct data_scan *s)
-{
-    if (ox_link_linked(&s->link))
-        ox_list_remove(&s->d->parked, &s->link);
-    s->parked = false;
-    ox_seq_resume(&s->seq, OX_OK);
-}
-
 void data_scan_fail(struct data_scan *s, enum ox_err err)
 {
     if (s->err == OX_OK)
         s->err = err;
-    if (s->parked)
-        scan_unpark(s);
+    ox_seq_wake(&s->seq, OX_OK);
 }
 
 // ---- ranges
@@ -69,10 +60,8 @@ void data_range_unref(struct data_range *r)
     s->flying -= r->charged;
     s->ranges--;
     ox_free(r);
-    if (s->parked)
-        scan_unpark(s);
-    OX_LIST_EACH(&d->parked, link)
-        scan_unpark(CONTAINER_OF(link, struct data_scan, link));
+    ox_seq_wake(&s->seq, OX_OK);
+    ox_op_finish_all(&d->parked, OX_OK);
 }
 
 static void range_digest(struct data_range *r)
@@ -142,15 +131,6 @@ static uint64_t scan_cost(uint64_t bytes, uint64_t entries)
     return bytes + entries * DATA_ENTRY_COST;
 }
 
-static ox_step scan_park(struct ox_seq *q, bool budget)
-{
-    struct data_scan *s = scan_of(q);
-    s->parked = true;
-    if (budget)
-        ox_list_push_back(&s->d->parked, &s->link);
-    return OX_WAIT(q, scan_look);
-}
-
 static ox_step scan_look(struct ox_seq *q)
 {
     struct data_scan *s = scan_of(q);
@@ -161,9 +141,9 @@ static ox_step scan_look(struct ox_seq *q)
     scan_plan(s);
     uint64_t cost = scan_cost(s->asked, s->asked_ops);
     if (s->ranges > 0 && s->flying + cost > DATA_SCAN_BYTES)
-        return scan_park(q, false);
+        return OX_SLEEP(q, OX_FOREVER, scan_look); // until one of its ranges is released
     if (!ox_budget_take(&s->d->flying, cost))
-        return scan_park(q, true);
+        return OX_PARK(q, &s->d->parked, OX_FOREVER, scan_look);
     if (!throttle_take(s->throttle, s->asked, s->asked_ops)) {
         ox_budget_give(&s->d->flying, cost);
         ox_seq_bind(q, &s->wait.op, "storage.throttle");
@@ -232,9 +212,5 @@ static ox_step scan_got(struct ox_seq *q)
 static ox_step scan_drain(struct ox_seq *q)
 {
     struct data_scan *s = scan_of(q);
-    if (s->ranges > 0) {
-        s->parked = true;
-        return OX_WAIT(q, scan_drain);
-    }
-    return OX_FINISH(q, s->err);
+    return s->ranges > 0 ? OX_SLEEP(q, OX_FOREVER, scan_drain) : OX_FINISH(q, s->err);
 }

@@ -39,7 +39,7 @@ struct job {
     struct ox_schema_txn txn;
     struct ox_op op;
     struct ox_meta_del forget;
-    struct ox_timer pause;
+    struct ox_backoff backoff;
     uint32_t tries;
     enum ox_err refused; // why the locator cannot take the change
     size_t at, checks, count;
@@ -255,8 +255,7 @@ static ox_step promote_committed(struct ox_seq *s)
         j->refused = s->err;
         return OX_GOTO(s, settle_next);
     }
-    ox_timer_start(&j->pause, ox_loop_random(s->loop) % (PROMOTE_BACKOFF_NS * j->tries));
-    return OX_WAIT(s, promote_read);
+    return OX_SLEEP(s, ox_backoff_next(&j->backoff, s->loop, PROMOTE_BACKOFF_NS, 4 * PROMOTE_BACKOFF_NS), promote_read);
 }
 
 // ---- the outcome of each version
@@ -317,11 +316,6 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     ox_free(j);
 }
 
-static void job_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct job, pause)->seq, OX_OK);
-}
-
 static void job_add(struct job *j, const struct ox_ml_found *f, uint32_t home)
 {
     j->versions[j->count++] = (struct version){
@@ -347,7 +341,6 @@ size_t schema_move_start(struct ox_storage *st, struct schema_move *m, const str
             job_add(j, &step->found[i], home);
     st->building++;
     ox_op_begin(&m->op);
-    ox_timer_init(&j->pause, st->p.loop, job_pause_over);
     ox_seq_start(&j->seq, st->p.loop, "storage.schema", build_next, job_done);
     return j->count;
 }

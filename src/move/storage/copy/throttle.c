@@ -143,7 +143,6 @@ void throttle_wait(struct throttle *t, struct throttle_wait *w)
 
 void throttle_wake(struct throttle *t)
 {
-    for (struct ox_link *link; (link = ox_list_pop_front(&t->waiters));)
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), OX_OK);
+    ox_op_finish_all(&t->waiters, OX_OK);
     ox_timer_stop(&t->timer);
 }

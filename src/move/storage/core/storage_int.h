@@ -162,22 +162,38 @@ static inline bool storage_has_room(const struct ox_capacity *has, uint64_t byte
 }
 
 // ---- walk.c: one walk over all schemas and logs. Zero it and set the inputs.
+// The callbacks may start jobs, which run beside the walk. The walk ends after its jobs.
 struct data_walk {
-    struct ox_op op; // Errors: those of the metadata store, SHUTDOWN, and what a probe's callback returned
+    struct ox_op op; // Errors: those of the metadata store, SHUTDOWN, and the first that a callback or a job has met
     struct ox_storage *st;
-    void (*visit)(void *ctx, const struct ox_ml_walk *w); // in: a step's result
-    void *ctx;                                            // in
-    uint64_t unmeasured;                                  // result: ledgers whose size data_walk_measure could not get
-    struct ox_ml_walk walk;                               // private
-    struct ox_seq seq;                                    // private
-    uint32_t probes;                                      // private: in flight
-    bool waiting;                                         // private: for one of them
-    const char *silent;                                   // private: name of a place that did not answer one
-    enum ox_err err;                                      // private
+    // In, or NULL: gets the result of each step.
+    void (*visit)(void *ctx, const struct ox_ml_walk *w);
+    // In, or NULL: then gets each ledger of that step.
+    void (*each)(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f);
+    // In, or NULL: gets the error of a step, which is then repeated after a pause and does not end the walk.
+    void (*failed)(void *ctx, enum ox_err err);
+    bool (*go_on)(void *ctx); // in, or NULL: false ends the walk without an error
+    void *ctx;                // in
+    const uint32_t *jobs_max; // in, or NULL for a default: the walk pauses while so many jobs are running
+    bool complete;            // result: the walk has reached the last log
+    uint64_t unmeasured;      // result: ledgers whose size data_walk_measure could not get
+    enum ox_err err;          // read-only: the first error so far
+    struct ox_ml_walk walk;   // private
+    size_t left;              // private: ledgers of the step that `each` has not got yet
+    struct ox_seq seq;        // private
+    uint32_t jobs;            // private: running
+    struct ox_list waiter;    // private: the sequence, while it waits for one of them
+    const char *silent;       // private: name of a place that did not answer a probe
 };
 // Starts; op must be initialised. Ends with SHUTDOWN when the storage is stopping.
 void data_walk_start(struct data_walk *w, bool cursors);
-// A read-only open of a ledger, which runs beside the walk. The walk ends after its probes.
+// Ends the walk with this error, unless it is OK or an earlier one came first.
+void data_walk_fail(struct data_walk *w, enum ox_err err);
+// Counts a job that a callback has started.
+void data_walk_job_begin(struct data_walk *w);
+// Reports the end of such a job. An error ends the walk.
+void data_walk_job_end(struct data_walk *w, enum ox_err err);
+// A job that opens a ledger read-only.
 struct data_probe {
     struct ox_ledger_open open; // result; the handle is released after the callback
     struct data_walk *walk;
@@ -186,10 +202,10 @@ struct data_probe {
     enum ox_err (*done)(const struct data_probe *p); // an error ends the walk
     void *ctx;
 };
-// Starts a probe, from within visit.
+// Starts a probe, from within a callback.
 void data_walk_probe(struct data_walk *w, struct ox_location where, const struct ox_kv *expected,
                      enum ox_err (*done)(const struct data_probe *p), void *ctx);
-// From within visit: adds a ledger's size to *sum before the walk ends. If the record has no size, the place is asked.
+// From within a callback: adds a ledger's size to *sum before the walk ends. If the record has no size, the place is asked.
 void data_walk_measure(struct data_walk *w, const struct ox_ml_found *f, uint64_t *sum);
 // True for a ledger that was made after the bootstrap and whose record does not say where it is: it may be in any place, and must not be deleted from any.
 bool storage_lost_stamp(const struct ox_storage *st, const struct ox_ml_found *f);

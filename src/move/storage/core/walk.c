@@ -1,7 +1,7 @@
 // walk.c - one walk over all logs, for questions that look at everything.
 #include "move/storage/core/storage_int.h"
 
-#define WALK_PROBES 128u // the walk pauses while so many are in flight
+#define WALK_JOBS 128u // unless the caller sets another limit
 
 static ox_step walk_drain(struct ox_seq *q);
 static ox_step walk_next(struct ox_seq *q);
@@ -22,20 +22,30 @@ static void walk_done(struct ox_seq *q, enum ox_err err)
 void data_walk_start(struct data_walk *w, bool cursors)
 {
     ox_op_begin(&w->op);
+    ox_list_init(&w->waiter);
     storage_walk_begin(w->st->factory, &w->walk, cursors);
     ox_seq_start(&w->seq, w->st->p.loop, "storage.walk", walk_next, walk_done);
+}
+
+void data_walk_fail(struct data_walk *w, enum ox_err err)
+{
+    if (w->err == OX_OK)
+        w->err = err;
 }
 
 static ox_step walk_next(struct ox_seq *q)
 {
     struct data_walk *w = walk_of(q);
-    if (w->st->stopping)
-        w->err = OX_E_SHUTDOWN;
-    if (w->err != OX_OK)
+    if (w->st->stopping || q->loop->dead)
+        data_walk_fail(w, OX_E_SHUTDOWN);
+    if (w->err != OX_OK || (w->go_on && !w->go_on(w->ctx)))
         return OX_GOTO(q, walk_drain);
-    w->waiting = w->probes >= WALK_PROBES;
-    if (w->waiting)
-        return OX_WAIT(q, walk_next);
+    if (w->jobs >= (w->jobs_max ? OX_MAX(*w->jobs_max, 1u) : WALK_JOBS))
+        return OX_PARK(q, &w->waiter, OX_FOREVER, walk_next);
+    if (w->left > 0) {
+        w->each(w->ctx, &w->walk, &w->walk.found[w->walk.count - w->left--]);
+        return OX_GOTO(q, walk_next);
+    }
     ox_seq_bind(q, &w->walk.op, "storage.walk");
     storage_walk_next(&w->walk);
     return OX_WAIT(q, walk_got);
@@ -44,19 +54,36 @@ static ox_step walk_next(struct ox_seq *q)
 static ox_step walk_got(struct ox_seq *q)
 {
     struct data_walk *w = walk_of(q);
-    if (q->err != OX_OK)
-        w->err = q->err;
-    if (q->err != OX_OK || !w->walk.log)
+    if (q->err != OX_OK && w->failed) {
+        w->failed(w->ctx, q->err);
+        return OX_SLEEP(q, STORAGE_RETRY_NS, walk_next);
+    }
+    data_walk_fail(w, q->err);
+    w->complete = w->err == OX_OK && !w->walk.log;
+    if (w->err != OX_OK || w->complete)
         return OX_GOTO(q, walk_drain);
-    w->visit(w->ctx, &w->walk);
+    if (w->visit)
+        w->visit(w->ctx, &w->walk);
+    w->left = w->each ? w->walk.count : 0;
     return OX_GOTO(q, walk_next);
 }
 
 static ox_step walk_drain(struct ox_seq *q)
 {
     struct data_walk *w = walk_of(q);
-    w->waiting = w->probes > 0;
-    return w->waiting ? OX_WAIT(q, walk_drain) : OX_FINISH(q, w->err);
+    return w->jobs > 0 ? OX_PARK(q, &w->waiter, OX_FOREVER, walk_drain) : OX_FINISH(q, w->err);
+}
+
+void data_walk_job_begin(struct data_walk *w)
+{
+    w->jobs++;
+}
+
+void data_walk_job_end(struct data_walk *w, enum ox_err err)
+{
+    w->jobs--;
+    data_walk_fail(w, err);
+    ox_op_finish_all(&w->waiter, OX_OK);
 }
 
 // ---- probes
@@ -64,18 +91,11 @@ static ox_step walk_drain(struct ox_seq *q)
 static void walk_probed(struct ox_op *op)
 {
     struct data_probe *p = CONTAINER_OF(op, struct data_probe, open.op);
-    struct data_walk *w = p->walk;
-    enum ox_err err = p->done(p);
-    if (w->err == OX_OK)
-        w->err = err;
+    data_walk_job_end(p->walk, p->done(p));
     if (op->err == OX_OK)
         ox_ledger_release(p->open.ledger);
     ox_free(p->log);
     ox_free(p);
-    w->probes--;
-    if (w->waiting)
-        ox_seq_resume(&w->seq, OX_OK);
-    w->waiting = false;
 }
 
 void data_walk_probe(struct data_walk *w, struct ox_location where, const struct ox_kv *expected,
@@ -83,7 +103,7 @@ void data_walk_probe(struct data_walk *w, struct ox_location where, const struct
 {
     struct data_probe *p = ox_malloc(sizeof *p);
     *p = (struct data_probe){.walk = w, .log = ox_strdup(w->walk.log), .where = where, .done = done, .ctx = ctx};
-    w->probes++;
+    data_walk_job_begin(w);
     ox_op_init(&p->open.op, w->st->p.loop, walk_probed, "storage.probe");
     ox_router_open(w->st->p.router, &p->open, where, OX_OPEN_READ_ONLY, expected);
 }

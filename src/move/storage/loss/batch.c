@@ -13,7 +13,6 @@ struct batch {
     bool *wanted; // for each item: it is to be examined in this round
     size_t count, at;
     struct ox_storage_call call;
-    struct ox_timer pause;
     int tries, rounds;
 };
 
@@ -30,7 +29,7 @@ static void batch_done(struct ox_seq *s, enum ox_err err)
     struct batch *b = batch_of(s);
     for (size_t i = 0; i < b->count; i++)
         loss_item_fini(&b->items[i]);
-    loss_search_batch_done(b->search, err);
+    data_walk_job_end(&b->search->walk, err);
     ox_storage_call_fini(&b->call);
     ox_free(b->items);
     ox_free(b->wanted);
@@ -38,19 +37,12 @@ static void batch_done(struct ox_seq *s, enum ox_err err)
     ox_free(b);
 }
 
-static void batch_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct batch, pause)->seq, OX_OK);
-}
-
 // After a request without an answer, a ledger that is gone was probably given up by that request.
 static ox_step batch_answered(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
-    if (s->err == OX_E_BUSY && ++b->tries < DATA_BUSY_TRIES && !b->search->st->stopping) {
-        ox_timer_start(&b->pause, DATA_BUSY_NS);
-        return OX_WAIT(s, batch_ask);
-    }
+    if (s->err == OX_E_BUSY && ++b->tries < DATA_BUSY_TRIES && !b->search->st->stopping)
+        return OX_SLEEP(s, DATA_BUSY_NS, batch_ask);
     b->rounds++;
     for (size_t i = 0, row = 0; i < b->count; i++) {
         struct loss_item *item = &b->items[i];
@@ -113,7 +105,7 @@ static void batch_add(struct batch *b, const struct ox_ml_found *f, size_t subje
     loss_item_init(&b->items[b->count++], b->search, b->log, f, subject);
 }
 
-bool loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)
+void loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)
 {
     const char *place = ox_router_name(s->st->p.router, s->place);
     struct batch *b = ox_malloc(sizeof *b);
@@ -132,9 +124,8 @@ bool loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)
     if (b->count == 0) {
         ox_free(b->log);
         ox_free(b);
-        return false;
+        return;
     }
-    ox_timer_init(&b->pause, s->st->p.loop, batch_paused);
+    data_walk_job_begin(&s->walk);
     ox_seq_start(&b->seq, s->st->p.loop, "storage.loss.batch", batch_next, batch_done);
-    return true;
 }

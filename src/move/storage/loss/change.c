@@ -22,19 +22,13 @@ static void change_done(struct ox_seq *s, enum ox_err err)
     ox_op_finish(&c->op, err);
 }
 
-static void change_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct loss_change, pause)->seq, OX_OK);
-}
-
 static ox_step change_tried(struct ox_seq *s)
 {
     struct loss_change *c = change_of(s);
     bool busy = s->err == OX_E_BUSY || s->err == OX_E_BAD_VERSION || s->err == OX_E_UNKNOWN_OUTCOME;
     if (!busy || ++c->tries == DATA_BUSY_TRIES || c->st->stopping)
         return OX_FINISH(s, busy ? OX_E_BUSY : s->err);
-    ox_timer_start(&c->pause, DATA_BUSY_NS);
-    return OX_WAIT(s, change_try);
+    return OX_SLEEP(s, DATA_BUSY_NS, change_try);
 }
 
 // ---- schemas
@@ -113,6 +107,5 @@ void loss_change_start(struct loss_change *c)
 {
     ox_op_begin(&c->op);
     c->store = storage_schema_store(c->st->factory);
-    ox_timer_init(&c->pause, c->st->p.loop, change_paused);
     ox_seq_start(&c->seq, c->st->p.loop, "storage.loss.change", change_try, change_done);
 }

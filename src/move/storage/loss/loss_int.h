@@ -63,12 +63,9 @@ struct loss_search {
     struct ox_seq seq;
     struct storage_opening opening;
     struct ox_op close;
-    struct ox_ml_walk walk;
-    json_t *listed; // the index of how.ledgers
-    uint32_t batches;
+    struct data_walk walk;
+    json_t *listed;    // the index of how.ledgers
     uint64_t reserved; // rows of `lost` that are taken or promised
-    bool waiting;
-    enum ox_err err;
 };
 // Starts it; op must be initialised.
 void loss_search_start(struct loss_search *s);
@@ -80,8 +77,6 @@ void loss_search_fini(struct loss_search *s);
 bool loss_search_goes_on(void *search);
 // Lists something that could not be decided or changed.
 void loss_search_leave(struct loss_search *s, const char *log, int64_t ledger, const char *reason);
-// A batch has ended.
-void loss_search_batch_done(struct loss_search *s, enum ox_err err);
 
 // ---- change.c: changes of one ledger's metadata, by the log's owner or in a schema's locator
 
@@ -100,7 +95,6 @@ struct loss_change {
     struct ox_schema_store store;
     struct ox_schema_txn txn;
     struct ox_op step;
-    struct ox_timer pause;
     int tries;
 };
 // Starts it; op must be initialised.
@@ -140,8 +134,8 @@ void loss_item_reopen(struct loss_item *i);
 void loss_item_fini(struct loss_item *i);
 
 // ---- batch.c: the ledgers of one step of the walk
-// Starts examining those that have a location in the place. False if there are none.
-bool loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step);
+// Starts examining those that have a location in the place, as a job of the walk.
+void loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step);
 
 // ---- deletes.c: the deletes that wait for a place
 

@@ -1,8 +1,6 @@
 // search.c - one pass over the ledgers of a place: opens the place if it can, walks the metadata, and runs the batches.
 #include "move/storage/loss/loss_int.h"
 
-static ox_step search_walk(struct ox_seq *q);
-
 static struct loss_search *search_of(struct ox_seq *q)
 {
     return CONTAINER_OF(q, struct loss_search, seq);
@@ -16,7 +14,7 @@ static const char *search_name(const struct loss_search *s)
 bool loss_search_goes_on(void *search)
 {
     const struct loss_search *s = search;
-    return s->err == OX_OK && !s->st->stopping && !(s->release && s->why.len > 0);
+    return s->walk.err == OX_OK && !s->st->stopping && !(s->release && s->why.len > 0);
 }
 
 void loss_search_leave(struct loss_search *s, const char *log, int64_t ledger, const char *reason)
@@ -26,16 +24,6 @@ void loss_search_leave(struct loss_search *s, const char *log, int64_t ledger, c
     if (s->left_count++ < DATA_ITEMS_MAX)
         json_array_append_new(s->left, json_pack("{s:o, s:I, s:o}", "topic", json_string_nocheck(log), "ledger",
                                                  (json_int_t)ledger, "reason", json_string_nocheck(reason)));
-}
-
-void loss_search_batch_done(struct loss_search *s, enum ox_err err)
-{
-    s->batches--;
-    if (s->err == OX_OK)
-        s->err = err;
-    if (s->waiting)
-        ox_seq_resume(&s->seq, OX_OK);
-    s->waiting = false;
 }
 
 json_t *loss_search_answer(const struct loss_search *s)
@@ -64,42 +52,28 @@ static void search_done(struct ox_seq *q, enum ox_err err)
                     err == s->opening.op.err ? ox_str_get(&s->opening.why) : ox_err_text(err));
     }
     ox_str_fini(&s->opening.why);
-    storage_walk_end(&s->walk);
     ox_op_finish(&s->op, err);
-}
-
-static ox_step search_drain(struct ox_seq *q)
-{
-    struct loss_search *s = search_of(q);
-    s->waiting = s->batches > 0;
-    if (s->waiting)
-        return OX_WAIT(q, search_drain);
-    return OX_FINISH(q, s->st->stopping ? OX_E_SHUTDOWN : s->err);
 }
 
 static ox_step search_walked(struct ox_seq *q)
 {
-    struct loss_search *s = search_of(q);
-    if (s->err == OX_OK)
-        s->err = q->err;
-    if (q->err != OX_OK || !s->walk.log)
-        return OX_GOTO(q, search_drain);
-    if (s->walk.log_err != OX_OK)
-        loss_search_leave(s, s->walk.log, -1, "its metadata cannot be decoded, so its ledgers are not known");
-    s->batches += loss_batch_start(s, &s->walk);
-    return OX_GOTO(q, search_walk);
+    return OX_FINISH(q, search_of(q)->st->stopping ? OX_E_SHUTDOWN : q->err);
+}
+
+static void search_visit(void *ctx, const struct ox_ml_walk *w)
+{
+    if (w->log_err != OX_OK)
+        loss_search_leave(ctx, w->log, -1, "its metadata cannot be decoded, so its ledgers are not known");
+    loss_batch_start(ctx, w);
 }
 
 static ox_step search_walk(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
-    if (!loss_search_goes_on(s))
-        return OX_GOTO(q, search_drain);
-    s->waiting = s->batches >= OX_MAX(s->st->p.config.concurrency, 1U);
-    if (s->waiting)
-        return OX_WAIT(q, search_walk);
+    s->walk = (struct data_walk){
+        .st = s->st, .visit = search_visit, .go_on = loss_search_goes_on, .ctx = s, .jobs_max = &s->st->p.config.concurrency};
     ox_seq_bind(q, &s->walk.op, "storage.loss.walk");
-    storage_walk_next(&s->walk);
+    data_walk_start(&s->walk, true);
     return OX_WAIT(q, search_walked);
 }
 
@@ -141,6 +115,5 @@ void loss_search_start(struct loss_search *s)
     s->promoted = json_array();
     s->left = json_array();
     s->listed = loss_listed_index(s->how.ledgers);
-    storage_walk_begin(s->st->factory, &s->walk, true);
     ox_seq_start(&s->seq, s->st->p.loop, "storage.loss", search_open, search_done);
 }

@@ -11,14 +11,6 @@ struct audit_item {
     struct ox_ml_named named;
 };
 
-static ox_step audit_walk(struct ox_seq *q);
-static ox_step audit_next(struct ox_seq *q);
-
-static struct audit *audit_of(struct ox_seq *q)
-{
-    return CONTAINER_OF(q, struct audit, seq);
-}
-
 static void audit_bad(struct audit *a, const char *log, struct ox_location where, int64_t entry, const char *reason)
 {
     if (a->bad_count++ >= AUDIT_BAD_MAX)
@@ -33,17 +25,11 @@ static void audit_bad(struct audit *a, const char *log, struct ox_location where
 
 static void item_finish(struct audit_item *item, enum ox_err err)
 {
-    struct audit *a = item->audit;
+    data_walk_job_end(&item->audit->walk, err);
     ox_free(item->log);
     ox_free(item->cursor);
     ox_free(item->digest);
     ox_free(item);
-    if (a->err == OX_OK)
-        a->err = err;
-    a->running--;
-    if (a->waiting)
-        ox_seq_resume(&a->seq, OX_OK);
-    a->waiting = false;
 }
 
 static void item_bad(struct audit_item *item)
@@ -93,11 +79,11 @@ static void item_proved(struct ox_op *op)
     }
 }
 
-static void item_start(struct audit *a, const struct ox_ml_found *f, const struct ox_ml_copy *copy)
+static void item_start(struct audit *a, const char *log, const struct ox_ml_found *f, const struct ox_ml_copy *copy)
 {
     struct audit_item *item = ox_malloc(sizeof *item);
     item->audit = a;
-    item->log = ox_strdup(a->walk.log);
+    item->log = ox_strdup(log);
     item->cursor = f->cursor ? ox_strdup(f->cursor) : NULL;
     item->digest = f->digest ? ox_strdup(f->digest) : NULL;
     item->proof = data_proof_of(a->st, item->log, f);
@@ -106,7 +92,7 @@ static void item_start(struct audit *a, const struct ox_ml_found *f, const struc
     item->proof.silence = &a->silence;
     if (copy)
         item->proof.where = (struct ox_location){a->place, f->where.id, copy->physical};
-    a->running++;
+    data_walk_job_begin(&a->walk);
     ox_op_init(&item->proof.op, a->st->p.loop, item_proved, "storage.audit.proof");
     data_proof_start(&item->proof);
 }
@@ -123,66 +109,32 @@ static bool audit_wants(const struct audit *a, const struct ox_ml_found *f, cons
     return strcmp(copy ? copy->place : f->place, ox_router_name(a->st->p.router, a->place)) == 0;
 }
 
-static ox_step audit_drain(struct ox_seq *q)
+static void audit_each(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
-    struct audit *a = audit_of(q);
-    a->waiting = a->running > 0;
-    return a->waiting ? OX_WAIT(q, audit_drain) : OX_FINISH(q, a->err);
-}
-
-static ox_step audit_next(struct ox_seq *q)
-{
-    struct audit *a = audit_of(q);
-    for (; a->at < a->walk.count && a->err == OX_OK; a->at++, a->copy = 0) {
-        const struct ox_ml_found *f = &a->walk.found[a->at];
-        for (; a->copy <= f->copy_count; a->copy++) {
-            const struct ox_ml_copy *copy = a->copy > 0 ? &f->copies[a->copy - 1] : NULL;
-            a->waiting = a->running >= OX_MAX(a->st->p.config.concurrency, 1u);
-            if (a->waiting)
-                return OX_WAIT(q, audit_next);
-            if (audit_wants(a, f, copy))
-                item_start(a, f, copy);
-        }
+    struct audit *a = ctx;
+    for (size_t n = 0; n <= f->copy_count; n++) {
+        const struct ox_ml_copy *copy = n > 0 ? &f->copies[n - 1] : NULL;
+        if (audit_wants(a, f, copy))
+            item_start(a, w->log, f, copy);
     }
-    return OX_GOTO(q, audit_walk);
 }
 
-static ox_step audit_walked(struct ox_seq *q)
+static void audit_visit(void *ctx, const struct ox_ml_walk *w)
 {
-    struct audit *a = audit_of(q);
-    if (a->err == OX_OK)
-        a->err = q->err;
-    if (a->err != OX_OK || !a->walk.log)
-        return OX_GOTO(q, audit_drain);
-    if (a->walk.log_err != OX_OK)
-        audit_bad(a, a->walk.log, (struct ox_location){0, -1, -1}, -1,
+    if (w->log_err != OX_OK)
+        audit_bad(ctx, w->log, (struct ox_location){0, -1, -1}, -1,
                   "its metadata cannot be decoded, so its ledgers were not read");
-    a->at = a->copy = 0;
-    return OX_GOTO(q, audit_next);
 }
 
-static ox_step audit_walk(struct ox_seq *q)
+static void audit_done(struct ox_op *op)
 {
-    struct audit *a = audit_of(q);
-    if (a->st->stopping || q->loop->dead)
-        a->err = OX_E_SHUTDOWN;
-    if (a->err != OX_OK)
-        return OX_GOTO(q, audit_drain);
-    ox_seq_bind(q, &a->walk.op, "storage.audit.walk");
-    storage_walk_next(&a->walk);
-    return OX_WAIT(q, audit_walked);
-}
-
-static void audit_done(struct ox_seq *q, enum ox_err err)
-{
-    struct audit *a = audit_of(q);
+    struct audit *a = CONTAINER_OF(op, struct audit, walk.op);
     struct storage_data *d = data_get(a->st);
     if (--d->audits == 0)
         d->audited = (struct storage_progress){0};
     data_pace_stop(d);
-    storage_walk_end(&a->walk);
     data_silence_fini(&a->silence);
-    ox_op_finish(&a->op, err);
+    ox_op_finish(&a->op, op->err);
 }
 
 void audit_start(struct audit *a)
@@ -192,6 +144,8 @@ void audit_start(struct audit *a)
     a->bad = json_array();
     d->audits++;
     data_pace_start(d);
-    storage_walk_begin(a->st->factory, &a->walk, false);
-    ox_seq_start(&a->seq, a->st->p.loop, "storage.audit", audit_walk, audit_done);
+    a->walk = (struct data_walk){
+        .st = a->st, .visit = audit_visit, .each = audit_each, .ctx = a, .jobs_max = &a->st->p.config.concurrency};
+    ox_op_init(&a->walk.op, a->st->p.loop, audit_done, "storage.audit");
+    data_walk_start(&a->walk, false);
 }

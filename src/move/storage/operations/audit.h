@@ -15,15 +15,10 @@ struct audit {
     uint64_t ledgers, schema_ledgers, entries, bytes; // result: of the ledgers that have a digest on record
     uint64_t others;                                  // result: ledgers without one, whose entries were only read
     uint64_t gone;                                    // result: trimmed or cleaned up since the walk saw them
-    uint64_t bad_count; // result: not intact, or described by a record that cannot be decoded
-    json_t *bad;        // result, the caller's: [{topic, ledger, physical, entry, reason}]
-    struct ox_seq seq;  // private
-    struct ox_ml_walk walk;
-    struct data_silence silence;
-    size_t at, copy; // private: item of the walk's step; its location, 0 for the primary and n for the nth copy
-    uint32_t running;
-    bool waiting;
-    enum ox_err err;
+    uint64_t bad_count;          // result: not intact, or described by a record that cannot be decoded
+    json_t *bad;                 // result, the caller's: [{topic, ledger, physical, entry, reason}]
+    struct data_walk walk;       // private
+    struct data_silence silence; // private
 };
 // Starts; op must be initialised.
 void audit_start(struct audit *a);

@@ -42,8 +42,8 @@ static void cleanup_done(struct ox_seq *q, enum ox_err err)
         storage_call_fail(k->st, k->call, err,
                           "cleanup has stopped after %llu deletes: %s; run it again to delete the remaining copies",
                           (unsigned long long)k->deleted, ox_err_text(err));
-    if (k->sweeping)
-        k->d->sweeps--;
+    if (k->sweeping && --k->d->sweeps == 0)
+        ox_op_finish_all(&k->d->sweep_waiters, OX_OK);
     k->st->cleanup.total -= k->shown.total;
     k->st->cleanup.done -= k->shown.done;
     k->st->cleanup.bytes_total -= k->shown.bytes_total;

@@ -17,7 +17,6 @@ struct cleanup_worker {
     struct data_proof proof;
     struct ox_ml_named named;
     struct ox_op drop;
-    struct ox_timer pause;
     int tries;
     struct ox_copies batch; // of a schema: the targets from `at` on whose primaries have been checked
     size_t singly_until;    // the targets before this one were in a batch that failed
@@ -29,11 +28,6 @@ static ox_step cleanup_primary_read(struct ox_seq *q);
 static ox_step cleanup_primary_named(struct ox_seq *q);
 static ox_step cleanup_drop(struct ox_seq *q);
 static ox_step cleanup_dropped(struct ox_seq *q);
-
-static void cleanup_again(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct cleanup_worker, pause)->seq, OX_OK);
-}
 
 static struct cleanup_worker *cleanup_worker_of(struct ox_seq *q)
 {
@@ -57,7 +51,6 @@ void cleanup_delete_start(struct cleanup *k)
     for (; k->workers < k->count && k->workers < CLEANUP_WORKERS * OX_MAX(k->st->p.config.concurrency, 1u); k->workers++) {
         struct cleanup_worker *w = ox_malloc(sizeof *w);
         w->cleanup = k;
-        ox_timer_init(&w->pause, loop, cleanup_again);
         ox_seq_start(&w->seq, loop, "storage.cleanup.worker", cleanup_next, cleanup_worker_done);
     }
 }
@@ -217,10 +210,8 @@ static ox_step cleanup_drop(struct ox_seq *q)
 static ox_step cleanup_dropped(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
-    if (q->err == OX_E_BUSY && w->batch.count == 0 && !w->cleanup->st->stopping && ++w->tries < DATA_BUSY_TRIES) {
-        ox_timer_start(&w->pause, DATA_BUSY_NS);
-        return OX_WAIT(q, cleanup_drop);
-    }
+    if (q->err == OX_E_BUSY && w->batch.count == 0 && !w->cleanup->st->stopping && ++w->tries < DATA_BUSY_TRIES)
+        return OX_SLEEP(q, DATA_BUSY_NS, cleanup_drop);
     if (w->cleanup->targets[w->at].leftover)
         OX_CRASHPOINT(q->loop, "cleanup.after_leftover");
     else if (q->err == OX_OK)

@@ -12,17 +12,13 @@ struct move_call {
     uint64_t ledgers, bytes;
 };
 
-static void move_visit(void *ctx, const struct ox_ml_walk *w)
+static void move_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
     struct move_call *m = ctx;
-    for (size_t i = 0; i < w->count; i++) {
-        const struct ox_ml_found *f = &w->found[i];
-        if (f->kind == OX_ML_KIND_CURSOR || f->kind == OX_ML_KIND_SCHEMA ||
-            (f->known && f->where.place == storage_home(m->st, w->log)))
-            continue;
-        m->ledgers++;
-        data_walk_measure(&m->walk, f, &m->bytes);
-    }
+    if (!data_must_move(m->st, w->log, f))
+        return;
+    m->ledgers++;
+    data_walk_measure(&m->walk, f, &m->bytes);
 }
 
 // A switch that is over goes on with its data stage; a paused one does when it is resumed.
@@ -99,7 +95,7 @@ void ox_storage_move_data(struct ox_storage *st, struct ox_storage_call *c, cons
     m->st = st;
     m->call = c;
     m->target = index;
-    m->walk = (struct data_walk){.st = st, .visit = move_visit, .ctx = m};
+    m->walk = (struct data_walk){.st = st, .each = move_visit, .ctx = m};
     ox_op_init(&m->walk.op, st->p.loop, move_counted, "storage.move_data");
     data_walk_start(&m->walk, false);
 }

@@ -10,9 +10,10 @@
 #include "move/storage/copy/schemas.h"
 #include "move/storage/switch/control_int.h"
 
-#define HAND_BACK_LOGS_MAX 32u // rewritten at once
-#define HAND_BACK_TRIES 50     // for a log that is being opened or closed
+#define HAND_BACK_TRIES 50 // for a log that is being opened or closed
 #define HAND_BACK_PAUSE_NS (100 * OX_MS)
+
+static const uint32_t hand_back_logs_max = 32; // rewritten at once
 
 enum obstacle { OBSTACLE_UNKNOWN, OBSTACLE_ELSEWHERE, OBSTACLE_ID, OBSTACLE_TRUNCATED, OBSTACLE_COPY, OBSTACLES };
 
@@ -36,24 +37,20 @@ struct hand_back {
     char *uri;
     struct storage_bootstrap bootstrap; // the new record
     struct storage_poll poll;
-    struct data_walk check;
     uint64_t counts[OBSTACLES];
     char *examples[OBSTACLES];
     struct ox_meta_get get;
     struct storage_put put;
-    struct ox_ml_walk walk;
+    struct data_walk walk;
     char *last_log;
     uint64_t topics;
-    uint32_t running;
-    bool waiting;    // for a log to be done
-    enum ox_err err; // the first failure of the second walk
 };
 
 struct hand_back_log {
+    struct ox_seq seq;
     struct hand_back *hand_back;
     char *log;
     struct ox_op op;
-    struct ox_timer pause;
     int tries;
 };
 
@@ -61,8 +58,7 @@ static ox_step hand_back_decide(struct ox_seq *s);
 static ox_step hand_back_record(struct ox_seq *s);
 static ox_step hand_back_recorded(struct ox_seq *s);
 static ox_step hand_back_walk(struct ox_seq *s);
-static ox_step hand_back_walked(struct ox_seq *s);
-static ox_step hand_back_drain(struct ox_seq *s);
+static ox_step hand_back_log_try(struct ox_seq *s);
 
 static struct hand_back *hand_back_of(struct ox_seq *s)
 {
@@ -105,9 +101,9 @@ static ox_step hand_back_check(struct ox_seq *s)
         ox_str_addf(&h->call->why, "%s; ", h->poll.brokers > 0 ? "other brokers are running: stop all but one" : h->poll.why);
         return OX_FINISH(s, OX_E_CONFLICT);
     }
-    h->check = (struct data_walk){.st = h->st, .visit = hand_back_visit, .ctx = h};
-    ox_seq_bind(s, &h->check.op, "storage.hand_back.check");
-    data_walk_start(&h->check, true);
+    h->walk = (struct data_walk){.st = h->st, .visit = hand_back_visit, .ctx = h};
+    ox_seq_bind(s, &h->walk.op, "storage.hand_back.check");
+    data_walk_start(&h->walk, true);
     return OX_WAIT(s, hand_back_decide);
 }
 
@@ -170,86 +166,70 @@ static ox_step hand_back_recorded(struct ox_seq *s)
     storage_stamp(st);
     st->factory->pulsar_place = h->place;
     st->control->guarded = -1;
-    storage_walk_begin(st->factory, &h->walk, false);
     return OX_GOTO(s, hand_back_walk);
 }
 
 // ---- the guards
 
-static void hand_back_log_try(struct ox_timer *t)
+static ox_step hand_back_log_tried(struct ox_seq *s)
 {
-    struct hand_back_log *l = CONTAINER_OF(t, struct hand_back_log, pause);
+    struct hand_back_log *l = CONTAINER_OF(s, struct hand_back_log, seq);
+    struct ox_storage *st = l->hand_back->st;
+    if (s->err != OX_E_BUSY || ++l->tries == HAND_BACK_TRIES || st->stopping)
+        return OX_FINISH(s, s->err);
+    if (st->peers)
+        st->peers->owners.assign(&st->peers->owners, l->log);
+    return OX_SLEEP(s, HAND_BACK_PAUSE_NS, hand_back_log_try);
+}
+
+static ox_step hand_back_log_try(struct ox_seq *s)
+{
+    struct hand_back_log *l = CONTAINER_OF(s, struct hand_back_log, seq);
+    ox_seq_bind(s, &l->op, "storage.hand_back.log");
     if (storage_schema_id(l->log))
         schema_unguard(l->hand_back->st, &l->op, l->log);
     else
         ox_ml_unguard(l->hand_back->st->factory, &l->op, l->log);
+    return OX_WAIT(s, hand_back_log_tried);
 }
 
-static void hand_back_log_done(struct ox_op *op)
+static void hand_back_log_done(struct ox_seq *s, enum ox_err err)
 {
-    struct hand_back_log *l = CONTAINER_OF(op, struct hand_back_log, op);
+    struct hand_back_log *l = CONTAINER_OF(s, struct hand_back_log, seq);
     struct hand_back *h = l->hand_back;
-    if (op->err == OX_E_BUSY && ++l->tries < HAND_BACK_TRIES && !h->st->stopping) {
-        if (h->st->peers)
-            h->st->peers->owners.assign(&h->st->peers->owners, l->log);
-        ox_timer_start(&l->pause, HAND_BACK_PAUSE_NS);
-        return;
-    }
-    if (op->err != OX_OK && h->err == OX_OK) {
-        h->err = op->err;
+    if (err != OX_OK && h->walk.err == OX_OK)
         ox_str_addf(&h->call->why, "%s: ", l->log);
-    }
+    data_walk_job_end(&h->walk, err);
     ox_free(l->log);
     ox_free(l);
-    h->running--;
-    if (h->waiting)
-        ox_seq_resume(&h->seq, OX_OK);
-    h->waiting = false;
 }
 
-static void hand_back_log_start(struct hand_back *h, const char *log)
+static void hand_back_log_start(void *ctx, const struct ox_ml_walk *w)
 {
-    struct hand_back_log *l = ox_malloc(sizeof *l);
-    *l = (struct hand_back_log){.hand_back = h, .log = ox_strdup(log)};
-    ox_op_init(&l->op, h->st->p.loop, hand_back_log_done, "storage.hand_back.log");
-    ox_timer_init(&l->pause, h->st->p.loop, hand_back_log_try);
+    struct hand_back *h = ctx;
+    if (h->last_log && strcmp(h->last_log, w->log) == 0)
+        return;
     ox_free(h->last_log);
-    h->last_log = ox_strdup(log);
-    h->topics += !storage_schema_id(log);
-    h->running++;
-    hand_back_log_try(&l->pause);
+    h->last_log = ox_strdup(w->log);
+    h->topics += !storage_schema_id(w->log);
+    struct hand_back_log *l = ox_malloc(sizeof *l);
+    *l = (struct hand_back_log){.hand_back = h, .log = ox_strdup(w->log)};
+    data_walk_job_begin(&h->walk);
+    ox_seq_start(&l->seq, h->st->p.loop, "storage.hand_back.log", hand_back_log_try, hand_back_log_done);
+}
+
+static ox_step hand_back_walked(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err);
 }
 
 static ox_step hand_back_walk(struct ox_seq *s)
 {
     struct hand_back *h = hand_back_of(s);
-    h->waiting = h->running >= HAND_BACK_LOGS_MAX;
-    if (h->waiting)
-        return OX_WAIT(s, hand_back_walk);
+    h->walk = (struct data_walk){.st = h->st, .visit = hand_back_log_start, .ctx = h, .jobs_max = &hand_back_logs_max};
     ox_seq_bind(s, &h->walk.op, "storage.hand_back.walk");
-    storage_walk_next(&h->walk);
+    data_walk_start(&h->walk, false);
     return OX_WAIT(s, hand_back_walked);
-}
-
-static ox_step hand_back_walked(struct ox_seq *s)
-{
-    struct hand_back *h = hand_back_of(s);
-    if (h->err == OX_OK)
-        h->err = h->st->stopping ? OX_E_SHUTDOWN : s->err;
-    if (h->err != OX_OK || !h->walk.log) {
-        storage_walk_end(&h->walk);
-        return OX_GOTO(s, hand_back_drain);
-    }
-    if (!h->last_log || strcmp(h->last_log, h->walk.log) != 0)
-        hand_back_log_start(h, h->walk.log);
-    return OX_GOTO(s, hand_back_walk);
-}
-
-static ox_step hand_back_drain(struct ox_seq *s)
-{
-    struct hand_back *h = hand_back_of(s);
-    h->waiting = h->running > 0;
-    return h->waiting ? OX_WAIT(s, hand_back_drain) : OX_FINISH(s, h->err);
 }
 
 // ---- the call

@@ -63,17 +63,15 @@ static enum ox_err plan_probed(const struct data_probe *probe)
     return OX_OK;
 }
 
-static void plan_visit(void *ctx, const struct ox_ml_walk *w)
+static void plan_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
     struct plan *p = ctx;
-    for (const struct ox_ml_found *f = w->found; f < w->found + w->count; f++) {
-        if (!plan_take(p, w->log, f))
-            continue;
-        struct ox_kv expected = {0};
-        data_marker_of(p->st, &expected, w->log, f->kind, f->where, -1);
-        data_walk_probe(&p->walk, (struct ox_location){p->target, f->where.id, f->where.id}, &expected, plan_probed, p);
-        ox_kv_fini(&expected);
-    }
+    if (!plan_take(p, w->log, f))
+        return;
+    struct ox_kv expected = {0};
+    data_marker_of(p->st, &expected, w->log, f->kind, f->where, -1);
+    data_walk_probe(&p->walk, (struct ox_location){p->target, f->where.id, f->where.id}, &expected, plan_probed, p);
+    ox_kv_fini(&expected);
 }
 
 static json_t *plan_answer(const struct plan *p)
@@ -124,7 +122,7 @@ void ox_storage_plan(struct ox_storage *st, struct ox_storage_call *c, const cha
     p->target = index;
     p->bytes_per_s = bytes_per_s > 0 ? (uint64_t)bytes_per_s : 0;
     p->conflicts = json_array();
-    p->walk = (struct data_walk){.st = st, .visit = plan_visit, .ctx = p};
+    p->walk = (struct data_walk){.st = st, .each = plan_visit, .ctx = p};
     ox_op_init(&p->walk.op, st->p.loop, plan_done, "storage.plan");
     data_walk_start(&p->walk, true);
 }

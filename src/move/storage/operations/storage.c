@@ -94,7 +94,7 @@ void ox_storage_stop(struct ox_storage *st, struct ox_op *op)
     st->call_ended = storage_settle;
     storage_watch_stop(st);
     storage_stages_stop(st);
-    storage_saver_stop(st);
+    ox_seq_wake(&st->control->saver.seq, OX_OK);
     storage_settle(st);
 }
 

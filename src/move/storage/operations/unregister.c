@@ -16,14 +16,13 @@ struct leaving {
     uint64_t ledgers, cursors, copies;
     char *example; // a log that names it
     struct storage_poll poll;
-    struct ox_ml_walk walk;
+    struct data_walk walk;
     struct ox_ml_deletes_count count;
     struct ox_op op;
     struct ox_meta_del del;
     struct loss_search search;
     bool searched;
     struct audit audit; // `bad` is NULL until it has begun
-    struct ox_timer pause;
     int tries;
 };
 
@@ -56,7 +55,6 @@ static void leave_done(struct ox_seq *s, enum ox_err err)
     struct leaving *l = leave_of(s);
     struct ox_storage *st = l->st;
     storage_turn_give(st);
-    storage_walk_end(&l->walk);
     if (l->search.how.accept_loss && l->searched)
         l->call->answer = loss_search_answer(&l->search);
     if (err == OX_OK)
@@ -93,11 +91,6 @@ static ox_step leave_poll(struct ox_seq *s)
     return OX_WAIT(s, leave_walk);
 }
 
-static void leave_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct leaving, pause)->seq, OX_OK);
-}
-
 void ox_storage_unregister(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
     ox_storage_unregister_with(st, c, name, &(struct ox_give_up){0});
@@ -129,23 +122,13 @@ void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c
         l->name = ox_strdup(name);
         l->search = (struct loss_search){.st = st, .place = p->index, .release = true, .drop_spares = true};
         l->search.how = (struct ox_give_up){how->accept_loss, how->accept_loss, json_incref(how->ledgers)};
-        ox_timer_init(&l->pause, st->p.loop, leave_paused);
-        storage_walk_begin(st->factory, &l->walk, true);
         ox_seq_start(&l->seq, st->p.loop, "storage.unregister", leave_poll, leave_done);
     }
 }
 
 // ---- is it named anywhere? -------------------------------------------------------------------------------------------
 
-static ox_step leave_walk(struct ox_seq *s)
-{
-    struct leaving *l = leave_of(s);
-    ox_seq_bind(s, &l->walk.op, "storage.unregister.walk");
-    storage_walk_next(&l->walk);
-    return OX_WAIT(s, leave_walked);
-}
-
-static void leave_count(struct leaving *l, const struct ox_ml_found *f)
+static void leave_count(struct leaving *l, const char *log, const struct ox_ml_found *f)
 {
     bool primary = !strcmp(f->place, l->name), named = primary;
     l->cursors += primary && f->kind == OX_ML_KIND_CURSOR;
@@ -156,30 +139,46 @@ static void leave_count(struct leaving *l, const struct ox_ml_found *f)
             named = true;
         }
     if (named && !l->example)
-        l->example = ox_strdup(l->walk.log);
+        l->example = ox_strdup(log);
+}
+
+static void leave_visit(void *ctx, const struct ox_ml_walk *w)
+{
+    struct leaving *l = ctx;
+    struct ox_str *why = &l->call->why;
+    if (w->log_err != OX_OK)
+        ox_str_addf(why, "the metadata of %s%s%s cannot be read (%s): it may reference %s", w->log,
+                    w->cursor ? ", cursor " : "", w->cursor ? w->cursor : "", ox_err_text(w->log_err), l->name);
+    for (size_t i = 0; i < w->count && why->len == 0; i++) {
+        if (storage_lost_stamp(l->st, &w->found[i]))
+            ox_str_addf(why, "the metadata of %s does not say where ledger %lld is: it may be in %s", w->log,
+                        (long long)w->found[i].where.id, l->name);
+        leave_count(l, w->log, &w->found[i]);
+    }
+    if (why->len > 0)
+        data_walk_fail(&l->walk, OX_E_CONFLICT);
+}
+
+static ox_step leave_walk(struct ox_seq *s)
+{
+    struct leaving *l = leave_of(s);
+    l->walk = (struct data_walk){.st = l->st, .visit = leave_visit, .ctx = l};
+    ox_seq_bind(s, &l->walk.op, "storage.unregister.walk");
+    data_walk_start(&l->walk, true);
+    return OX_WAIT(s, leave_walked);
 }
 
 static ox_step leave_walked(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
+    if (l->call->why.len > 0)
+        return OX_FINISH(s, OX_E_CONFLICT);
+    if (l->st->stopping)
+        return leave_refuse(s, OX_E_SHUTDOWN, "the broker is stopping");
     if (s->err != OX_OK)
         return leave_refuse(s, s->err, "cannot determine which ledgers are in %s: %s; try again", l->name,
                             ox_err_text(s->err));
-    if (l->st->stopping)
-        return leave_refuse(s, OX_E_SHUTDOWN, "the broker is stopping");
-    if (!l->walk.log)
-        return OX_GOTO(s, leave_deletes);
-    if (l->walk.log_err != OX_OK)
-        return leave_refuse(s, OX_E_CONFLICT, "the metadata of %s%s%s cannot be read (%s): it may reference %s",
-                            l->walk.log, l->walk.cursor ? ", cursor " : "", l->walk.cursor ? l->walk.cursor : "",
-                            ox_err_text(l->walk.log_err), l->name);
-    for (size_t i = 0; i < l->walk.count; i++) {
-        if (storage_lost_stamp(l->st, &l->walk.found[i]))
-            return leave_refuse(s, OX_E_CONFLICT, "the metadata of %s does not say where ledger %lld is: it may be in %s",
-                                l->walk.log, (long long)l->walk.found[i].where.id, l->name);
-        leave_count(l, &l->walk.found[i]);
-    }
-    return OX_GOTO(s, leave_walk);
+    return OX_GOTO(s, leave_deletes);
 }
 
 // Reading takes long, so the decision rests on a fresh poll and walk.
@@ -189,8 +188,6 @@ static ox_step leave_again(struct ox_seq *s)
     l->ledgers = l->cursors = l->copies = 0;
     ox_free(l->example);
     l->example = NULL;
-    storage_walk_end(&l->walk);
-    storage_walk_begin(l->st->factory, &l->walk, true);
     return OX_GOTO(s, leave_poll);
 }
 
@@ -297,8 +294,7 @@ static ox_step leave_detach(struct ox_seq *s)
 
 static ox_step leave_pause(struct ox_seq *s)
 {
-    ox_timer_start(&leave_of(s)->pause, DATA_BUSY_NS);
-    return OX_WAIT(s, leave_detach);
+    return OX_SLEEP(s, DATA_BUSY_NS, leave_detach);
 }
 
 // Once it is closed, how that went does not matter: nothing is in it. Deletes that are tried again and again would keep

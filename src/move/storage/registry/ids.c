@@ -9,9 +9,9 @@
 // A question to one generator. It outlives a sequence that has stopped waiting for it.
 struct ids_question {
     struct ox_next_id next;
-    struct storage_ids *ids; // NULL: too late
+    struct storage_ids *ids;
     struct ox_router *router;
-    struct ox_timer limit;
+    struct ox_list waiter; // the sequence of `ids`; empty: too late
 };
 
 static ox_step ids_ask(struct ox_seq *s);
@@ -62,27 +62,18 @@ static bool ids_needed(const struct storage_ids *ids)
 static void ids_answered(struct ox_op *op)
 {
     struct ids_question *q = CONTAINER_OF(op, struct ids_question, next.op);
-    ox_timer_stop(&q->limit);
-    if (q->ids) {
+    if (!ox_list_empty(&q->waiter))
         q->ids->next = q->next.id;
-        ox_seq_resume(&q->ids->seq, op->err);
-    }
+    ox_op_finish_all(&q->waiter, op->err);
     ox_router_unhold(q->router);
     ox_free(q);
 }
 
-static void ids_late(struct ox_timer *t)
-{
-    struct ids_question *q = CONTAINER_OF(t, struct ids_question, limit);
-    ox_seq_resume(&q->ids->seq, OX_E_TIMEOUT);
-    q->ids = NULL;
-}
-
-static void ids_visit(void *ctx, const struct ox_ml_walk *w)
+static void ids_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
     struct storage_ids *ids = ctx;
-    for (size_t i = 0; i < w->count; i++)
-        ids->others = OX_MAX(ids->others, OX_MAX(w->found[i].where.id, w->found[i].where.physical));
+    (void)w;
+    ids->others = OX_MAX(ids->others, OX_MAX(f->where.id, f->where.physical));
 }
 
 // The lead covers what another broker, which may still reach that place, creates there until it follows the switch.
@@ -107,7 +98,7 @@ static ox_step ids_all_asked(struct ox_seq *s)
     ids->at = 0;
     if (!ids->incomplete)
         return OX_GOTO(s, ids_push);
-    ids->walk = (struct data_walk){.st = ids->st, .visit = ids_visit, .ctx = ids};
+    ids->walk = (struct data_walk){.st = ids->st, .each = ids_visit, .ctx = ids};
     ox_seq_bind(s, &ids->walk.op, "storage.ids.walk");
     data_walk_start(&ids->walk, true);
     return OX_WAIT(s, ids_walked);
@@ -122,12 +113,10 @@ static ox_step ids_ask(struct ox_seq *s)
     struct ids_question *q = ox_malloc(sizeof *q);
     *q = (struct ids_question){.ids = ids, .router = ids->st->p.router};
     ox_router_hold(q->router);
-    ox_timer_init(&q->limit, s->loop, ids_late);
-    if (!ids_needed(ids))
-        ox_timer_start(&q->limit, IDS_PATIENCE_NS);
+    ox_list_init(&q->waiter);
     ox_op_init(&q->next.op, s->loop, ids_answered, "storage.ids.next");
     ox_place_next_id(place, &q->next);
-    return OX_WAIT(s, ids_asked);
+    return OX_PARK(s, &q->waiter, ids_needed(ids) ? OX_FOREVER : IDS_PATIENCE_NS, ids_asked);
 }
 
 static ox_step ids_asked(struct ox_seq *s)

@@ -4,9 +4,6 @@
 #include "move/storage/copy/data_int.h"
 #include "move/storage/switch/control_int.h"
 
-static ox_step census_next(struct ox_seq *s);
-static ox_step census_counted(struct ox_seq *s);
-
 void storage_count_begin(struct storage_count *c)
 {
     ox_free(c->log);
@@ -60,50 +57,30 @@ void storage_count_end(struct ox_storage *st, struct storage_count *c, bool whol
 
 // ---- alone -------------------------------------------------------------------------------------------------------------
 
-static struct storage_census *census_of(struct ox_seq *s)
+static void census_visit(void *ctx, const struct ox_ml_walk *w)
 {
-    return CONTAINER_OF(s, struct storage_census, seq);
+    struct storage_census *c = ctx;
+    c->count.elsewhere += w->log_err != OX_OK; // nobody knows where that is
+    for (size_t i = 0; i < w->count; i++)
+        storage_count_add(c->walk.st, &c->count, w, &w->found[i]);
 }
 
-static void census_done(struct ox_seq *s, enum ox_err err)
+static void census_done(struct ox_op *op)
 {
-    struct storage_census *c = census_of(s);
-    storage_walk_end(&c->walk);
+    struct storage_census *c = CONTAINER_OF(op, struct storage_census, walk.op);
+    struct ox_storage *st = c->walk.st;
     // The stages have counted meanwhile, or are at it: theirs is newer.
-    storage_count_end(c->st, &c->count, err == OX_OK && !c->st->control->stages.seq.active);
-    storage_settle(c->st);
+    storage_count_end(st, &c->count, op->err == OX_OK && !st->control->stages.seq.active);
+    storage_settle(st);
 }
 
 void storage_census_start(struct ox_storage *st)
 {
     struct storage_census *c = &st->control->census;
-    if (c->seq.active || st->stopping || !st->factory)
+    if (ox_op_pending(&c->walk.op) || st->stopping || !st->factory)
         return;
-    c->st = st;
     storage_count_begin(&c->count);
-    storage_walk_begin(st->factory, &c->walk, true);
-    ox_seq_start(&c->seq, st->p.loop, "storage.census", census_next, census_done);
-}
-
-static ox_step census_next(struct ox_seq *s)
-{
-    struct storage_census *c = census_of(s);
-    if (c->st->stopping)
-        return OX_FINISH(s, OX_E_SHUTDOWN);
-    ox_seq_bind(s, &c->walk.op, "storage.census.walk");
-    storage_walk_next(&c->walk);
-    return OX_WAIT(s, census_counted);
-}
-
-static ox_step census_counted(struct ox_seq *s)
-{
-    struct storage_census *c = census_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    if (!c->walk.log)
-        return OX_FINISH(s, OX_OK);
-    c->count.elsewhere += c->walk.log_err != OX_OK; // nobody knows where that is
-    for (size_t i = 0; i < c->walk.count; i++)
-        storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[i]);
-    return OX_GOTO(s, census_next);
+    c->walk = (struct data_walk){.st = st, .visit = census_visit, .ctx = c};
+    ox_op_init(&c->walk.op, st->p.loop, census_done, "storage.census");
+    data_walk_start(&c->walk, true);
 }

@@ -118,7 +118,6 @@ struct storage_saver {
     bool failures_noted; // the node of failures is not empty
     struct storage_put put;
     struct ox_meta_get get;
-    struct ox_timer timer;
     char *switch_id;        // of what is being written
     struct ox_list waiting; // ops of storage_header_wait
     json_t *raw;            // what the header's node held, or NULL
@@ -140,9 +139,7 @@ void storage_count_end(struct ox_storage *st, struct storage_count *c, bool whol
 
 // A walk that only counts.
 struct storage_census {
-    struct ox_seq seq;
-    struct ox_storage *st;
-    struct ox_ml_walk walk;
+    struct data_walk walk;
     struct storage_count count;
 };
 // Starts it if none is under way.
@@ -158,12 +155,8 @@ struct storage_cursors {
     struct ox_storage *st;
     int64_t epoch;
     struct ox_seq seq;
-    struct ox_timer timer;
-    struct ox_ml_walk walk;
-    bool walking;
-    size_t at;                                  // in walk.found
-    uint32_t in_flight;                         // moves
-    bool waiting;                               // for one of them
+    struct data_walk walk;
+    bool schema_started;                        // the walk's step is a schema, and its job has taken all versions
     uint64_t found, moved, later, failed, base; // in this pass; base: done before it
     uint32_t failed_passes;                     // in a row in which nothing but failures was left
     struct storage_count count;
@@ -180,7 +173,6 @@ struct storage_stages {
     int64_t epoch; // that it works for
     char *switch_id;
     uint64_t lease_session; // that holds the lease; 0: none
-    struct ox_timer timer;
     struct ox_meta_put put;
     struct ox_meta_get get;
     struct storage_brokers brokers;
@@ -222,7 +214,6 @@ void storage_header_save(struct ox_storage *st);
 void storage_header_wait(struct ox_storage *st, struct ox_op *op);
 // Takes a header's members over (state, moveData, times, throttle).
 void storage_header_take(struct ox_storage *st, const struct storage_header *h);
-void storage_saver_stop(struct ox_storage *st);
 void storage_saver_fini(struct ox_storage *st);
 
 // ---- rate.c

@@ -7,9 +7,6 @@
 #define CURSORS_FAILED_PASSES 3 // with nothing but failures left: then the stage is over, with failures
 
 static ox_step cursors_pass(struct ox_seq *s);
-static ox_step cursors_next(struct ox_seq *s);
-static ox_step cursors_items(struct ox_seq *s);
-static ox_step cursors_drain(struct ox_seq *s);
 static ox_step cursors_judge(struct ox_seq *s);
 
 // One cursor on its way.
@@ -25,23 +22,15 @@ static struct storage_cursors *cursors_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct storage_cursors, seq);
 }
 
-static bool cursors_live(const struct storage_cursors *c)
+static bool cursors_live(void *ctx)
 {
+    const struct storage_cursors *c = ctx;
     return storage_may_work(c->st) && c->epoch == c->st->directive.epoch;
 }
 
 static void cursors_done(struct ox_seq *s, enum ox_err err)
 {
-    struct storage_cursors *c = cursors_of(s);
-    if (c->walking)
-        storage_walk_end(&c->walk);
-    c->walking = false;
-    ox_op_finish(&c->op, err);
-}
-
-static void cursors_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct storage_cursors, timer)->seq, OX_OK);
+    ox_op_finish(&cursors_of(s)->op, err);
 }
 
 void storage_cursors_run(struct ox_storage *st, struct storage_cursors *c)
@@ -50,45 +39,13 @@ void storage_cursors_run(struct ox_storage *st, struct storage_cursors *c)
     c->st = st;
     c->epoch = st->directive.epoch;
     c->failed_passes = 0;
-    c->in_flight = 0;
-    c->waiting = false;
-    ox_timer_init(&c->timer, st->p.loop, cursors_pause_over);
     ox_seq_start(&c->seq, st->p.loop, "storage.cursors", cursors_pass, cursors_done);
 }
 
 void storage_cursors_wake(struct storage_cursors *c)
 {
-    if (!c->seq.active || !ox_timer_started(&c->timer))
-        return;
-    ox_timer_stop(&c->timer);
-    ox_seq_resume(&c->seq, OX_OK);
-}
-
-static ox_step cursors_pass(struct ox_seq *s)
-{
-    struct storage_cursors *c = cursors_of(s);
-    if (!cursors_live(c))
-        return OX_FINISH(s, OX_E_CANCELED);
-    c->found = c->moved = c->later = c->failed = 0;
-    storage_count_begin(&c->count);
-    c->base = c->st->metadata.done;
-    c->st->schemas.total = c->st->schemas.done;
-    c->st->schemas.failures = 0;
-    storage_walk_begin(c->st->factory, &c->walk, true);
-    c->walking = true;
-    c->at = c->walk.count = 0;
-    return OX_GOTO(s, cursors_next);
-}
-
-static ox_step cursors_next(struct ox_seq *s)
-{
-    struct storage_cursors *c = cursors_of(s);
-    if (!cursors_live(c))
-        return OX_GOTO(s, cursors_drain);
-    c->at = 0;
-    ox_seq_bind(s, &c->walk.op, "storage.cursors.walk");
-    storage_walk_next(&c->walk);
-    return OX_WAIT(s, cursors_items);
+    ox_seq_wake(&c->seq, OX_OK);
+    ox_seq_wake(&c->walk.seq, OX_OK);
 }
 
 // ---- moving one ------------------------------------------------------------------------------------------------------
@@ -117,15 +74,6 @@ static void cursors_settle(struct storage_cursors *c, const struct cursor_job *j
     }
 }
 
-static void cursors_job_over(struct storage_cursors *c)
-{
-    c->in_flight--;
-    if (c->waiting) {
-        c->waiting = false;
-        ox_seq_resume(&c->seq, OX_OK);
-    }
-}
-
 static void cursors_moved(struct ox_op *op)
 {
     struct cursor_job *job = CONTAINER_OF(op, struct cursor_job, move.op);
@@ -137,18 +85,19 @@ static void cursors_moved(struct ox_op *op)
     ox_free(job->cursor);
     ox_free(job->place);
     ox_free(job);
-    cursors_job_over(c);
+    data_walk_job_end(&c->walk, OX_OK);
 }
 
-static void cursors_move(struct storage_cursors *c, const struct ox_ml_found *f)
+static void cursors_move(struct storage_cursors *c, const char *log, const struct ox_ml_found *f)
 {
     struct cursor_job *job = ox_malloc(sizeof *job);
     job->cursors = c;
-    job->log = ox_strdup(c->walk.log);
+    job->log = ox_strdup(log);
     job->cursor = ox_strdup(f->cursor);
     job->place = ox_strdup(f->place);
     job->ledger = f->where.id;
-    c->in_flight++;
+    c->found++;
+    data_walk_job_begin(&c->walk);
     ox_op_init(&job->move.op, c->st->p.loop, cursors_moved, "storage.cursor.move");
     storage_ask_owner(c->st, &job->move, "promote-cursor",
                       storage_promote_body(job->log, job->cursor, storage_home_name(c->st, job->log), job->ledger));
@@ -172,93 +121,80 @@ static void cursors_schema_moved(struct ox_op *op)
         c->later += job->move.later;
     }
     ox_free(job);
-    cursors_job_over(c);
+    data_walk_job_end(&c->walk, OX_OK);
 }
 
 // Takes the rest of the walk's step.
-static void cursors_move_schema(struct storage_cursors *c)
+static void cursors_move_schema(struct storage_cursors *c, const struct ox_ml_walk *w)
 {
     struct schema_job *job = ox_malloc(sizeof *job);
     job->cursors = c;
-    c->in_flight++;
+    data_walk_job_begin(&c->walk);
     ox_op_init(&job->move.op, c->st->p.loop, cursors_schema_moved, "storage.schema.move");
-    size_t ledgers = schema_move_start(c->st, &job->move, &c->walk);
+    size_t ledgers = schema_move_start(c->st, &job->move, w);
     c->found += ledgers;
     c->st->schemas.total += ledgers;
-    while (c->at < c->walk.count)
-        storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[c->at++]);
+    c->schema_started = true;
 }
 
 // ---- looking at what the walk found --------------------------------------------------------------------------------------
 
 // A record that cannot be understood hides where things are: it is listed, not passed over.
-static void cursors_unreadable(struct storage_cursors *c)
+static void cursors_visit(void *ctx, const struct ox_ml_walk *w)
 {
+    struct storage_cursors *c = ctx;
+    c->schema_started = false;
+    if (w->log_err == OX_OK)
+        return;
     OX_CLEANUP(ox_free_ptr)
-    char *reason = ox_asprintf("its metadata cannot be parsed: %s", ox_err_text(c->walk.log_err));
+    char *reason = ox_asprintf("its metadata cannot be parsed: %s", ox_err_text(w->log_err));
     c->failed++;
     c->count.elsewhere++;
-    storage_failure_note(c->st, c->walk.log, c->walk.cursor, NULL, -1, -1, reason);
+    storage_failure_note(c->st, w->log, w->cursor, NULL, -1, -1, reason);
 }
 
-static bool cursors_wanted(const struct storage_cursors *c, const struct ox_ml_found *f)
+static void cursors_look(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
-    return (f->kind == OX_ML_KIND_CURSOR || f->kind == OX_ML_KIND_SCHEMA) &&
-           strcmp(f->place, storage_home_name(c->st, c->walk.log)) != 0;
-}
-
-static ox_step cursors_step_over(struct ox_seq *s)
-{
-    struct storage_cursors *c = cursors_of(s);
-    while (c->at < c->walk.count && !cursors_wanted(c, &c->walk.found[c->at]))
-        storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[c->at++]);
-    if (c->at == c->walk.count)
-        return OX_GOTO(s, cursors_next);
-    if (!cursors_live(c))
-        return OX_GOTO(s, cursors_drain);
-    if (c->in_flight >= OX_MAX(c->st->p.config.concurrency, 1u)) {
-        c->waiting = true;
-        return OX_WAIT(s, cursors_step_over);
-    }
-    if (storage_schema_id(c->walk.log)) {
-        cursors_move_schema(c);
-    } else {
-        c->found++;
-        storage_count_add(c->st, &c->count, &c->walk, &c->walk.found[c->at]);
-        cursors_move(c, &c->walk.found[c->at++]);
-    }
+    struct storage_cursors *c = ctx;
+    storage_count_add(c->st, &c->count, w, f);
+    bool movable = f->kind == OX_ML_KIND_CURSOR || (f->kind == OX_ML_KIND_SCHEMA && !c->schema_started);
+    if (!movable || strcmp(f->place, storage_home_name(c->st, w->log)) == 0)
+        return;
+    if (f->kind == OX_ML_KIND_SCHEMA)
+        cursors_move_schema(c, w);
+    else
+        cursors_move(c, w->log, f);
     c->st->metadata.total = OX_MAX(c->st->metadata.total, c->base + c->found);
-    return OX_GOTO(s, cursors_step_over);
 }
 
-static ox_step cursors_items(struct ox_seq *s)
+static void cursors_walk_failed(void *ctx, enum ox_err err)
 {
-    struct storage_cursors *c = cursors_of(s);
-    if (s->err != OX_OK) {
-        ox_warn(c->st->p.log, "storage.cursors.walk_failed", "error=%s", ox_err_name(s->err));
-        ox_timer_start(&c->timer, STORAGE_RETRY_NS); // the walk repeats its step
-        return OX_WAIT(s, cursors_next);
-    }
-    if (!c->walk.log)
-        return OX_GOTO(s, cursors_drain);
-    if (c->walk.log_err != OX_OK)
-        cursors_unreadable(c);
-    return OX_GOTO(s, cursors_step_over);
+    const struct storage_cursors *c = ctx;
+    ox_warn(c->st->p.log, "storage.cursors.walk_failed", "error=%s", ox_err_name(err));
 }
 
-// ---- end of a pass -----------------------------------------------------------------------------------------------------
+// ---- a pass ----------------------------------------------------------------------------------------------------------
 
-static ox_step cursors_drain(struct ox_seq *s)
+static ox_step cursors_pass(struct ox_seq *s)
 {
     struct storage_cursors *c = cursors_of(s);
-    if (c->in_flight > 0) {
-        c->waiting = true;
-        return OX_WAIT(s, cursors_drain);
-    }
-    storage_walk_end(&c->walk);
-    c->walking = false;
-    storage_count_end(c->st, &c->count, c->later == 0 && cursors_live(c));
-    return OX_GOTO(s, cursors_judge);
+    if (!cursors_live(c))
+        return OX_FINISH(s, OX_E_CANCELED);
+    c->found = c->moved = c->later = c->failed = 0;
+    storage_count_begin(&c->count);
+    c->base = c->st->metadata.done;
+    c->st->schemas.total = c->st->schemas.done;
+    c->st->schemas.failures = 0;
+    c->walk = (struct data_walk){.st = c->st,
+                                 .visit = cursors_visit,
+                                 .each = cursors_look,
+                                 .failed = cursors_walk_failed,
+                                 .go_on = cursors_live,
+                                 .ctx = c,
+                                 .jobs_max = &c->st->p.config.concurrency};
+    ox_seq_bind(s, &c->walk.op, "storage.cursors.walk");
+    data_walk_start(&c->walk, true);
+    return OX_WAIT(s, cursors_judge);
 }
 
 // Nothing is left, so the cursors and schemas that failed earlier have been deleted, repaired or moved by their owners.
@@ -275,7 +211,9 @@ static ox_step cursors_judge(struct ox_seq *s)
 {
     struct storage_cursors *c = cursors_of(s);
     struct ox_storage *st = c->st;
-    if (!cursors_live(c))
+    bool whole = c->walk.complete && cursors_live(c);
+    storage_count_end(st, &c->count, whole && c->later == 0);
+    if (!whole)
         return OX_FINISH(s, OX_E_CANCELED);
     st->metadata.failures = c->failed;
     if (c->found == 0 && c->later == 0 && c->failed == 0) {
@@ -287,6 +225,5 @@ static ox_step cursors_judge(struct ox_seq *s)
     if (c->failed_passes >= CURSORS_FAILED_PASSES)
         return OX_FINISH(s, OX_OK);
     bool progress = c->moved > 0 && c->later == 0; // one more look, at once, to see that nothing is left
-    ox_timer_start(&c->timer, progress ? 0 : STORAGE_RETRY_NS);
-    return OX_WAIT(s, cursors_pass);
+    return OX_SLEEP(s, progress ? 0 : STORAGE_RETRY_NS, cursors_pass);
 }

@@ -14,20 +14,13 @@ static struct ox_storage *save_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct storage_saver, seq)->st;
 }
 
-static void save_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct storage_saver, timer)->seq, OX_OK);
-}
-
 static void save_done(struct ox_seq *s, enum ox_err err)
 {
     struct ox_storage *st = save_of(s);
     struct storage_saver *v = &st->control->saver;
-    struct ox_link *link;
     ox_free(v->switch_id);
     v->switch_id = NULL;
-    while ((link = ox_list_pop_front(&v->waiting)))
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
+    ox_op_finish_all(&v->waiting, err);
     storage_settle(st);
 }
 
@@ -38,7 +31,6 @@ void storage_header_save(struct ox_storage *st)
     if (v->seq.active || !st->directive.switch_id)
         return;
     v->st = st;
-    ox_timer_init(&v->timer, st->p.loop, save_pause_over);
     ox_seq_start(&v->seq, st->p.loop, "storage.header", save_header, save_done);
 }
 
@@ -51,15 +43,6 @@ void storage_header_wait(struct ox_storage *st, struct ox_op *op)
     }
     ox_list_push_back(&st->control->saver.waiting, &op->link);
     storage_header_save(st);
-}
-
-void storage_saver_stop(struct ox_storage *st)
-{
-    struct storage_saver *v = &st->control->saver;
-    if (v->seq.active && ox_timer_started(&v->timer)) {
-        ox_timer_stop(&v->timer);
-        ox_seq_resume(&v->seq, OX_OK);
-    }
 }
 
 void storage_saver_fini(struct ox_storage *st)
@@ -131,8 +114,7 @@ static ox_step save_later(struct ox_seq *s, enum ox_err err)
     v->failed_once = true;
     if (st->stopping || err == OX_E_SHUTDOWN)
         return OX_FINISH(s, err);
-    ox_timer_start(&v->timer, STORAGE_RETRY_NS);
-    return OX_WAIT(s, save_header);
+    return OX_SLEEP(s, STORAGE_RETRY_NS, save_header);
 }
 
 static ox_step save_failures(struct ox_seq *s)

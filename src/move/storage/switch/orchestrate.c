@@ -31,7 +31,7 @@ void storage_settle(struct ox_storage *st)
 {
     const struct storage_control *control = st->control;
     if (!st->stop_op || st->calls > 0 || control->watch.seq.active || control->saver.seq.active ||
-        control->stages.seq.active || control->census.seq.active)
+        control->stages.seq.active || ox_op_pending(&control->census.walk.op))
         return;
     struct ox_op *op = st->stop_op;
     st->stop_op = NULL;
@@ -92,11 +92,6 @@ static void stages_done(struct ox_seq *s, enum ox_err err)
         storage_settle(st);
 }
 
-static void stages_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct storage_stages, timer)->seq, OX_OK);
-}
-
 static void stages_start(struct ox_storage *st)
 {
     struct storage_stages *o = &st->control->stages;
@@ -104,7 +99,6 @@ static void stages_start(struct ox_storage *st)
     o->again = false;
     o->epoch = st->directive.epoch;
     o->switch_id = ox_strdup(st->directive.switch_id);
-    ox_timer_init(&o->timer, st->p.loop, stages_pause_over);
     ox_seq_start(&o->seq, st->p.loop, "storage.stages", stage_lease, stages_done);
 }
 
@@ -125,18 +119,14 @@ void storage_stages_stop(struct ox_storage *st)
 {
     struct storage_stages *o = &st->control->stages;
     storage_cursors_wake(&o->cursors);
-    if (!o->seq.active || !ox_timer_started(&o->timer))
-        return;
-    ox_timer_stop(&o->timer);
-    ox_seq_resume(&o->seq, OX_OK);
+    storage_data_interrupt(st);
+    ox_seq_wake(&o->seq, OX_OK);
 }
 
 static ox_step stages_sleep(struct ox_seq *s, uint64_t ns, ox_step_fn then)
 {
-    struct storage_stages *o = stages_of(s);
-    stages_gauges(o->st);
-    ox_timer_start(&o->timer, ns);
-    return ox_seq_goto(s, then, "storage.stages.pause", OX_STEP_WAIT);
+    stages_gauges(stages_of(s)->st);
+    return OX_SLEEP(s, ns, then);
 }
 
 // ---- one leads -------------------------------------------------------------------------------------------------------

@@ -464,12 +464,11 @@ static bool pre_space_needs(const struct storage_precheck *k, const char *log, c
     return !there && !data_copy_in(f, k->target);
 }
 
-static void pre_space_visit(void *ctx, const struct ox_ml_walk *w)
+static void pre_space_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
 {
     struct storage_precheck *k = ctx;
-    for (size_t i = 0; i < w->count; i++)
-        if (pre_space_needs(k, w->log, &w->found[i]))
-            data_walk_measure(&k->walk, &w->found[i], &k->bytes);
+    if (pre_space_needs(k, w->log, f))
+        data_walk_measure(&k->walk, f, &k->bytes);
 }
 
 static ox_step pre_space(struct ox_seq *s)
@@ -477,7 +476,7 @@ static ox_step pre_space(struct ox_seq *s)
     struct storage_precheck *k = pre_of(s);
     if (!k->measure)
         return OX_GOTO(s, pre_space_add);
-    k->walk = (struct data_walk){.st = k->st, .visit = pre_space_visit, .ctx = k};
+    k->walk = (struct data_walk){.st = k->st, .each = pre_space_visit, .ctx = k};
     ox_seq_bind(s, &k->walk.op, "storage.precheck.walk");
     data_walk_start(&k->walk, false);
     return OX_WAIT(s, pre_space_add);

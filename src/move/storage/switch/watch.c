@@ -63,8 +63,7 @@ static void look_done(struct ox_seq *s, enum ox_err err)
     w->name_count = 0;
     if (!w->running)
         ox_list_splice(&w->waiting, &st->rereads);
-    for (struct ox_link *link; (link = ox_list_pop_front(&w->waiting));)
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), w->running ? err : OX_E_SHUTDOWN);
+    ox_op_finish_all(&w->waiting, w->running ? err : OX_E_SHUTDOWN);
     if (!w->running) {
         look_fini(w);
         storage_settle(st);
