@@ -141,10 +141,7 @@ ox_step data_copy_forget(struct data_copy *c, struct ox_seq *q, ox_step_fn then)
 {
     if (!c->intents)
         return ox_seq_goto(q, then, "storage.copy.forget", OX_STEP_NEXT);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = data_intent_path(c->intents, c->made.physical);
-    ox_seq_bind(q, &c->forget.op, "storage.copy.forget");
-    ox_meta_del(c->d->st->p.meta, &c->forget, path, OX_META_ANY);
+    storage_remove(c->d->st, q, &c->forget, data_intent_path(c->intents, c->made.physical));
     return ox_seq_goto(q, then, "storage.copy.forget", OX_STEP_WAIT);
 }
 
@@ -395,7 +392,8 @@ static ox_step copy_retired_read(struct ox_seq *q)
 {
     struct data_copy *c = copy_of(q);
     struct ox_place *place = ox_router_place(copy_router(c), c->to);
-    c->remap |= c->from.id <= data_retired_take(&c->retired);
+    c->remap |= c->from.id <= data_retired_id(c->retired.value);
+    ox_buf_unref(&c->retired.value);
     if (!place || (q->err != OX_OK && q->err != OX_E_NOT_FOUND))
         return copy_fail(c, place ? q->err : OX_E_PLACE_CLOSED, true, "the copy's id cannot be checked");
     if (!c->remap)

@@ -187,7 +187,7 @@ void storage_data_run(struct ox_storage *st, struct ox_op *op)
     r->op = op;
     r->target = st->p.router->active;
     ox_list_init(&r->job_waiters);
-    st->data = (struct storage_progress){.begun_ns = ox_now_ns(st->p.loop)};
+    st->data = (struct storage_progress){0};
     data_pace_start(d);
     ox_seq_start(&r->seq, st->p.loop, "storage.data", run_begin, run_done);
 }

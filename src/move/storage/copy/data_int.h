@@ -200,9 +200,9 @@ bool data_marker_read(const struct ox_storage *st, const struct ox_ledger_info *
 char *data_intents_path(const struct ox_place *place);
 // The intent of one copy, to be freed.
 char *data_intent_path(const char *intents, int64_t physical);
-// The largest retired id, from a get of data_intents_path that ended with OK or NOT_FOUND; -1: none. Frees the value.
+// The largest retired id, from the value of data_intents_path, which is empty if there is no node; -1: none.
 // Bookies collect a deleted ledger some time later, and would take the entries of a new ledger with its id along.
-int64_t data_retired_take(struct ox_meta_get *get);
+int64_t data_retired_id(struct ox_buf value);
 // Like ox_ledger_list on an open place, but in a shared one it lists only the ledgers that have an intent, and removes
 // the intents that have no ledger and the canaries of interrupted prechecks. No copy may be in progress.
 void data_list_candidates(struct ox_storage *st, uint32_t index, struct ox_ledger_list *list);

@@ -52,12 +52,6 @@ static ox_step job_over(struct data_job *j, enum data_outcome outcome, enum ox_e
     return OX_FINISH(&j->seq, OX_OK);
 }
 
-static void job_ask(struct data_job *j, const char *verb, json_t *give_body)
-{
-    ox_seq_bind(&j->seq, &j->owner.op, verb);
-    storage_ask_owner(job_storage(j), &j->owner, verb, give_body);
-}
-
 static ox_step job_begin(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
@@ -123,13 +117,8 @@ static ox_step job_copied(struct ox_seq *q)
 static ox_step job_relocate(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    const struct ox_router *router = job_storage(j)->p.router;
-    struct ox_location from = j->ledger.primary, to = j->fetch.made;
-    job_ask(j, j->ledger.kind == OX_ML_KIND_COMPACTED ? "promote-compacted" : "promote-ledger",
-            json_pack("{s:s, s:I, s:s, s:I, s:s, s:I, s:s}", "topic", j->log, "ledgerId", (json_int_t)from.id,
-                      "sourceClusterName", ox_router_name(router, from.place), "sourceLedgerId",
-                      (json_int_t)from.physical, "targetClusterName", ox_router_name(router, to.place),
-                      "targetLedgerId", (json_int_t)to.physical, "digest", j->fetch.digest));
+    ox_seq_bind(q, &j->owner.op, "storage.job.promote");
+    storage_ask_promote(job_storage(j), &j->owner, j->log, j->ledger.kind, j->ledger.primary, j->fetch.made, j->fetch.digest);
     return OX_WAIT(q, job_relocated);
 }
 
@@ -196,7 +185,8 @@ static ox_step job_dropped(struct ox_seq *q)
 static ox_step job_seal(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    job_ask(j, "seal-ledger", json_pack("{s:s}", "topic", j->log));
+    ox_seq_bind(q, &j->owner.op, "storage.job.seal");
+    storage_ask_owner(job_storage(j), &j->owner, "seal-ledger", json_pack("{s:s}", "topic", j->log));
     return OX_WAIT(q, job_sealed);
 }
 

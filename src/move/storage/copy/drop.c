@@ -9,7 +9,7 @@ struct drop {
 static void drop_answered(struct ox_op *op)
 {
     struct drop *d = CONTAINER_OF(op, struct drop, call.op);
-    const char *left = json_string_value(json_object_get(d->call.answer, "left"));
+    const char *left = ox_json_text(d->call.answer, "left");
     ox_op_finish(d->op, op->err == OX_OK ? ox_storage_peer_error(left) : op->err);
     ox_storage_call_fini(&d->call);
     ox_free(d);
@@ -26,8 +26,5 @@ void data_drop(struct ox_storage *st, struct ox_op *op, const char *log, enum ox
     d->op = op;
     ox_op_begin(op);
     ox_op_init(&d->call.op, st->p.loop, drop_answered, "storage.drop");
-    storage_ask_owner(st, &d->call, kind == OX_ML_KIND_COMPACTED ? "drop-compacted" : "drop-copy",
-                      json_pack("{s:s, s:I, s:s, s:I, s:s*}", "topic", log, "ledgerId", (json_int_t)where.id,
-                                "clusterName", ox_router_name(st->p.router, where.place), "physicalLedgerId",
-                                (json_int_t)where.physical, "copyOf", copy_of));
+    storage_ask_drop(st, &d->call, log, kind, where, copy_of);
 }

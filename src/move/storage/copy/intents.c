@@ -21,17 +21,14 @@ char *data_intent_path(const char *intents, int64_t physical)
     return ox_asprintf("%s/%019" PRId64, intents, physical); // padded, so that names sort like ids
 }
 
-int64_t data_retired_take(struct ox_meta_get *get)
+int64_t data_retired_id(struct ox_buf value)
 {
-    if (get->op.err != OX_OK)
+    if (value.len == 0)
         return -1;
-    int64_t id = -1;
-    char *text = get->value.len > 0 ? ox_strndup((const char *)get->value.data, get->value.len) : NULL;
-    if (text && ox_parse_i64(text, 0, INT64_MAX, &id) != OX_OK)
-        id = INT64_MAX; // any id may have been used
-    ox_free(text);
-    ox_buf_unref(&get->value);
-    return id;
+    int64_t id;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_strndup((const char *)value.data, value.len);
+    return ox_parse_i64(text, 0, INT64_MAX, &id) == OX_OK ? id : INT64_MAX; // any id may have been used
 }
 
 // ---- listing
@@ -95,10 +92,7 @@ static ox_step listing_forget(struct ox_seq *q)
     bool gone = q->err == OX_OK || q->err == OX_E_NO_LEDGER || q->err == OX_E_IDENTITY_MISMATCH;
     if (!gone || l->st->prechecks > 0)
         return OX_GOTO(q, listing_next);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = data_intent_path(l->intents, l->where.physical);
-    ox_seq_bind(q, &l->del.op, "storage.intents.stale");
-    ox_meta_del(l->st->p.meta, &l->del, path, OX_META_ANY);
+    storage_remove(l->st, q, &l->del, data_intent_path(l->intents, l->where.physical));
     return OX_WAIT(q, listing_next);
 }
 

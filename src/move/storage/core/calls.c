@@ -48,6 +48,23 @@ void ox_storage_call_fini(struct ox_storage_call *c)
     ox_str_fini(&c->why);
 }
 
+const struct storage_place *storage_call_place(struct ox_storage *st, struct ox_storage_call *c, const char *name)
+{
+    const struct storage_place *p = storage_place_find(st, name);
+    if (!p)
+        storage_call_fail(st, c, OX_E_NO_PLACE,
+                          "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`", name);
+    return p;
+}
+
+bool storage_call_index(struct ox_storage *st, struct ox_storage_call *c, const char *name, uint32_t *ret)
+{
+    if (ox_router_find(st->p.router, name, ret) == OX_OK)
+        return true;
+    storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", name);
+    return false;
+}
+
 bool storage_turn_take(struct ox_storage *st, struct ox_storage_call *c, const char *verb)
 {
     if (st->busy) {

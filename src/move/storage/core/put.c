@@ -1,122 +1,102 @@
-// put.c - writes of metadata whose outcome is always known in the end.
-#include <string.h>
-
+// put.c - repeats a settled write (metastore/settle.h) or an update until an outage of the metadata store is over.
+#include "metastore/settle.h"
 #include "move/storage/core/storage_int.h"
 
 #define PUT_TRIES 30
 
 static ox_step put_write(struct ox_seq *s);
-static ox_step put_written(struct ox_seq *s);
-static ox_step put_again(struct ox_seq *s);
-static ox_step put_read(struct ox_seq *s);
-
-char *storage_path(const struct ox_storage *st, const char *format, ...)
-{
-    struct ox_str path = {0};
-    va_list args;
-    ox_str_addf(&path, "%s/", st->p.config.root);
-    va_start(args, format);
-    ox_str_addv(&path, format, args);
-    va_end(args);
-    return ox_str_take(&path);
-}
 
 static struct storage_put *put_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct storage_put, seq);
 }
 
-static void put_done(struct ox_seq *s, enum ox_err err)
+// If the error may pass, the write is repeated after a pause.
+static ox_step put_failed(struct ox_seq *s)
 {
     struct storage_put *p = put_of(s);
-    ox_buf_unref(&p->value);
-    ox_free(p->path);
-    ox_op_finish(&p->op, err);
-}
-
-static void put_pause_over(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct storage_put, timer)->seq, OX_OK);
-}
-
-void storage_put(struct ox_storage *st, struct storage_put *p, const char *path, struct ox_buf give_value, int64_t expected)
-{
-    ox_op_begin(&p->op);
-    p->st = st;
-    p->path = ox_strdup(path);
-    p->value = give_value;
-    p->expected = expected;
-    p->tries = 0;
-    p->err = OX_OK;
-    ox_timer_init(&p->timer, st->p.loop, put_pause_over);
-    ox_seq_start(&p->seq, st->p.loop, "storage.put", put_write, put_done);
-}
-
-static ox_step put_write(struct ox_seq *s)
-{
-    struct storage_put *p = put_of(s);
-    if (p->guard.path) {
-        p->steps[0] = (struct ox_meta_step){.kind = OX_META_PUT, .path = p->path, .value = p->value, .expected = p->expected};
-        p->steps[1] = p->guard;
-        p->multi = (struct ox_meta_multi){.steps = p->steps, .count = 2};
-        ox_seq_bind(s, &p->multi.op, "storage.put.guarded");
-        ox_meta_multi(p->st->p.meta, &p->multi);
-        return OX_WAIT(s, put_written);
-    }
-    ox_seq_bind(s, &p->put.op, "storage.put.write");
-    ox_meta_put(p->st->p.meta, &p->put, p->path, p->value, p->expected, 0);
-    return OX_WAIT(s, put_written);
-}
-
-static bool put_may_pass(enum ox_err err)
-{
-    return err == OX_E_DISCONNECTED || err == OX_E_SESSION_EXPIRED || err == OX_E_UNKNOWN_OUTCOME;
-}
-
-// Something that may pass has happened: after a pause the node is looked at first.
-static ox_step put_later(struct ox_seq *s, enum ox_err err)
-{
-    struct storage_put *p = put_of(s);
+    if (s->err != OX_E_DISCONNECTED && s->err != OX_E_SESSION_EXPIRED && s->err != OX_E_UNKNOWN_OUTCOME)
+        return OX_FINISH(s, s->err);
     if (p->err != OX_E_UNKNOWN_OUTCOME)
-        p->err = err;
+        p->err = s->err;
     if (p->tries++ >= PUT_TRIES || p->st->stopping)
         return OX_FINISH(s, p->err);
-    ox_timer_start(&p->timer, p->tries == 1 ? 10 * OX_MS : STORAGE_RETRY_NS);
-    return OX_WAIT(s, put_again);
+    return OX_SLEEP(s, p->tries == 1 ? 10 * OX_MS : STORAGE_RETRY_NS, put_write);
 }
 
-static ox_step put_again(struct ox_seq *s)
+// The put was rejected, but an earlier attempt, or an interrupted run of the caller, may have stored the same bytes.
+static ox_step put_read(struct ox_seq *s)
 {
     struct storage_put *p = put_of(s);
-    ox_seq_bind(s, &p->get.op, "storage.put.read");
-    ox_meta_get(p->st->p.meta, &p->get, p->path);
-    return OX_WAIT(s, put_read);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
+        return put_failed(s);
+    bool same = s->err == OX_OK && ox_buf_equal(p->get.value, p->steps[0].value);
+    p->version = s->err == OX_OK ? p->get.stat.version : OX_META_ABSENT;
+    ox_buf_unref(&p->get.value);
+    if (same)
+        return OX_FINISH(s, OX_OK);
+    return p->version == p->steps[0].expected ? OX_GOTO(s, put_write) : OX_FINISH(s, OX_E_BAD_VERSION);
 }
 
 static ox_step put_written(struct ox_seq *s)
 {
     struct storage_put *p = put_of(s);
     if (s->err == OX_OK) {
-        ox_free(p->put.path);
-        p->version = p->guard.path ? p->steps[0].ret_version : p->put.stat.version;
+        p->version = p->change ? p->update.stat.version : p->steps[0].ret_version;
         return OX_FINISH(s, OX_OK);
     }
-    if (s->err == OX_E_BAD_VERSION)
-        return p->multi.failed == 1 ? OX_FINISH(s, OX_E_CONFLICT) : OX_GOTO(s, put_again);
-    return put_may_pass(s->err) ? put_later(s, s->err) : OX_FINISH(s, s->err);
+    if (s->err != OX_E_BAD_VERSION || p->steps[0].kind != OX_META_PUT)
+        return put_failed(s);
+    if (p->multi.failed == 1)
+        return OX_FINISH(s, OX_E_CONFLICT);
+    storage_read(p->st, s, &p->get, ox_strdup(p->path));
+    return OX_WAIT(s, put_read);
 }
 
-static ox_step put_read(struct ox_seq *s)
+static ox_step put_write(struct ox_seq *s)
 {
     struct storage_put *p = put_of(s);
-    if (s->err == OX_E_NOT_FOUND)
-        return p->expected == OX_META_ABSENT ? OX_GOTO(s, put_write) : OX_FINISH(s, OX_E_BAD_VERSION);
-    if (s->err != OX_OK)
-        return put_may_pass(s->err) ? put_later(s, s->err) : OX_FINISH(s, s->err);
-    bool same = ox_buf_equal(p->get.value, p->value);
-    ox_buf_unref(&p->get.value);
-    p->version = p->get.stat.version;
-    if (same)
-        return OX_FINISH(s, OX_OK);
-    return p->version == p->expected ? OX_GOTO(s, put_write) : OX_FINISH(s, OX_E_BAD_VERSION);
+    if (p->change) {
+        ox_seq_bind(s, &p->update.op, "storage.put.update");
+        ox_meta_update(p->st->p.meta, &p->update, p->path, p->change);
+    } else {
+        p->multi = (struct ox_meta_multi){.steps = p->steps, .count = p->guard.path ? 2 : 1};
+        ox_seq_bind(s, &p->multi.op, "storage.put.write");
+        ox_meta_multi_settled(p->st->p.meta, &p->multi);
+    }
+    return OX_WAIT(s, put_written);
+}
+
+static void put_done(struct ox_seq *s, enum ox_err err)
+{
+    struct storage_put *p = put_of(s);
+    ox_buf_unref(&p->steps[0].value);
+    ox_free(p->path);
+    ox_op_finish(&p->op, err);
+}
+
+static void put_start(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path, struct ox_meta_step step)
+{
+    step.path = give_path;
+    *p = (struct storage_put){.guard = p->guard, .steps = {step, p->guard}, .st = st, .path = give_path};
+    ox_seq_bind(s, &p->op, "storage.put");
+    ox_op_begin(&p->op);
+    ox_seq_start(&p->seq, st->p.loop, "storage.put", put_write, put_done);
+}
+
+void storage_put(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path,
+                 struct ox_buf give_value, int64_t expected)
+{
+    put_start(st, s, p, give_path, (struct ox_meta_step){.kind = OX_META_PUT, .value = give_value, .expected = expected});
+}
+
+void storage_delete(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path, int64_t expected)
+{
+    put_start(st, s, p, give_path, (struct ox_meta_step){.kind = OX_META_DELETE, .expected = expected});
+}
+
+void storage_update(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path, ox_meta_change_fn change)
+{
+    put_start(st, s, p, give_path, (struct ox_meta_step){0});
+    p->change = change;
 }

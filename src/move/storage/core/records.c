@@ -2,14 +2,13 @@
 #include "move/storage/core/records.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 // ---- fields
 
 static json_t *record_load(struct ox_buf value)
 {
-    json_t *root = json_loadb((const char *)value.data, value.len, 0, NULL);
+    json_t *root = ox_json_parse(value);
     if (json_is_object(root))
         return root;
     json_decref(root);
@@ -59,10 +58,7 @@ static json_t *record_begin(const json_t *raw)
 
 static struct ox_buf record_text(json_t *take_root)
 {
-    char *text = json_dumps(take_root, JSON_COMPACT);
-    OX_ASSERT(text);
-    struct ox_buf value = ox_buf_copy(text, strlen(text));
-    free(text);
+    struct ox_buf value = ox_json_encode(take_root, 0);
     json_decref(take_root);
     return value;
 }
@@ -118,7 +114,7 @@ enum ox_err storage_bootstrap_read(struct ox_buf value, struct storage_bootstrap
     good = record_string(root, "identity", &b.identity) && good;
     good = record_ms(root, "recordedAt", &b.recorded_ms) && good;
     good = record_integer(root, "maxLedgerId", -1, &b.max_ledger) && good;
-    b.handed_back = json_is_true(json_object_get(root, "handedBack"));
+    b.handed_back = ox_json_true(root, "handedBack");
     json_decref(root);
     if (!good || !b.name || !storage_name_valid(b.name, &why) || (b.identity && strlen(b.identity) >= OX_IDENTITY_BYTES)) {
         storage_bootstrap_fini(&b);
@@ -194,7 +190,7 @@ static bool directive_read_json(struct storage_directive *d)
     good = record_string(d->raw, "previous", &d->previous) && good;
     good = record_string(d->raw, "switchId", &d->switch_id) && good;
     good = record_integer(d->raw, "epoch", -1, &d->epoch) && good;
-    d->rollback = json_is_true(json_object_get(d->raw, "rollback"));
+    d->rollback = ox_json_true(d->raw, "rollback");
     return record_ms(d->raw, "ts", &d->ts_ms) && good;
 }
 
@@ -291,9 +287,8 @@ const char *storage_state_name(enum storage_state state)
 
 static bool header_state(const json_t *root, enum storage_state *ret)
 {
-    const char *text = json_string_value(json_object_get(root, "state"));
-    for (size_t i = 0; text && i < OX_COUNT(state_names); i++)
-        if (!strcmp(text, state_names[i])) {
+    for (size_t i = 0; i < OX_COUNT(state_names); i++)
+        if (ox_json_text_is(root, "state", state_names[i])) {
             *ret = (enum storage_state)i;
             return true;
         }
@@ -309,8 +304,8 @@ static bool header_numbers(const json_t *root, struct storage_header *h)
     good = record_integer(throttle, "bytesPerSecond", -1, &h->bytes_per_s) && good;
     good = record_integer(throttle, "opsPerSecond", -1, &h->ops_per_s) && good;
     good = record_ms(counters, "failures", &h->failures) && good;
-    h->move_data = json_is_true(json_object_get(root, "moveData"));
-    h->rollback = json_is_true(json_object_get(root, "rollback"));
+    h->move_data = ox_json_true(root, "moveData");
+    h->rollback = ox_json_true(root, "rollback");
     return good;
 }
 
@@ -398,8 +393,8 @@ enum ox_err storage_copy_reads_read(struct ox_buf value, struct storage_copy_rea
 {
     struct storage_copy_reads r = {0};
     json_t *root = record_load(value);
-    const char *broker = json_string_value(json_object_get(root, "broker"));
-    const char *last = json_string_value(json_object_get(root, "last"));
+    const char *broker = ox_json_text(root, "broker");
+    const char *last = ox_json_text(root, "last");
     bool good = broker && last && record_integer(root, "count", 0, &r.count) && record_ms(root, "lastAt", &r.last_ms);
     if (good) {
         (void)snprintf(r.broker, sizeof r.broker, "%s", broker);
@@ -453,8 +448,8 @@ static struct storage_failure *failure_read(const json_t *o)
     good = record_string(o, "reason", &f->reason) && good;
     good = record_integer(o, "tries", 1, &tries) && good;
     good = record_ms(o, "at", &f->at_ms) && good;
-    f->ledger = (int64_t)json_integer_value(json_object_get(o, "ledger"));
-    f->entry = (int64_t)json_integer_value(json_object_get(o, "entry"));
+    f->ledger = (int64_t)ox_json_int(o, "ledger");
+    f->entry = (int64_t)ox_json_int(o, "entry");
     f->tries = good && tries < INT32_MAX ? (uint32_t)tries : 1;
     if (good && f->topic && f->reason)
         return f;
@@ -464,7 +459,7 @@ static struct storage_failure *failure_read(const json_t *o)
 
 enum ox_err storage_failures_read(struct ox_buf value, struct ox_list *list)
 {
-    json_t *root = json_loadb((const char *)value.data, value.len, 0, NULL);
+    json_t *root = ox_json_parse(value);
     enum ox_err err = json_is_array(root) ? OX_OK : OX_E_CORRUPT;
     for (size_t i = 0; err == OX_OK && i < json_array_size(root) && list->count < STORAGE_FAILURES_MAX; i++) {
         struct storage_failure *f = failure_read(json_array_get(root, i));

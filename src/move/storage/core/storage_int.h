@@ -2,6 +2,9 @@
 #ifndef MOVE_STORAGE_CORE_STORAGE_INT_H
 #define MOVE_STORAGE_CORE_STORAGE_INT_H
 
+#include "base/encoding/json.h"
+#include "metastore/subtree.h"
+#include "metastore/update.h"
 #include "move/storage/core/references.h"
 #include "move/storage/peers.h"
 
@@ -80,7 +83,7 @@ struct storage_failure {
 struct storage_progress {
     uint64_t done, total, failures;
     uint64_t bytes, bytes_total;
-    uint64_t begun_ns, bytes_per_s;
+    uint64_t bytes_per_s;
     bool over;
 };
 
@@ -134,6 +137,10 @@ bool storage_call_begin(struct ox_storage *st, struct ox_storage_call *c);
 void storage_call_answer(struct ox_storage *st, struct ox_storage_call *c, json_t *take_answer);
 void storage_call_fail(struct ox_storage *st, struct ox_storage_call *c, enum ox_err err, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+// The registered place that a call names; NULL (and answered NO_PLACE) if there is none.
+const struct storage_place *storage_call_place(struct ox_storage *st, struct ox_storage_call *c, const char *name);
+// Its index in the router; false (and answered NOT_FOUND) if there is none.
+bool storage_call_index(struct ox_storage *st, struct ox_storage_call *c, const char *name, uint32_t *ret);
 // Takes the verb's turn; false (and answered CONFLICT) if another one is at work.
 bool storage_turn_take(struct ox_storage *st, struct ox_storage_call *c, const char *verb);
 void storage_turn_give(struct ox_storage *st);
@@ -220,32 +227,45 @@ json_t *storage_failures_json(const struct ox_storage *st);
 // How many are noted, those beyond the list's end too.
 uint64_t storage_failures_count(const struct ox_storage *st);
 
-// ---- put.c: a write whose outcome is always known in the end
+// ---- nodes.c: metadata calls of a sequence. Each frees the path, and the step that calls it returns OX_WAIT.
 
-// A put at an expected version (or OX_META_ABSENT). OK: the node holds these bytes (also if it did already), `version` is its version. An unknown outcome is
-// re-read, a store that cannot be reached is tried again once a second for half a minute (not while stopping). BAD_VERSION: the node holds something else.
+// A path below <root>, printf-like, to be freed.
+char *storage_path(const struct ox_storage *st, const char *format, ...) __attribute__((format(printf, 2, 3)));
+// Reads a node.
+void storage_read(struct ox_storage *st, struct ox_seq *s, struct ox_meta_get *get, char *give_path);
+// Lists a node's children.
+void storage_list(struct ox_storage *st, struct ox_seq *s, struct ox_meta_children *children, char *give_path);
+// Deletes a node, whatever its version.
+void storage_remove(struct ox_storage *st, struct ox_seq *s, struct ox_meta_del *del, char *give_path);
+
+// ---- put.c: writes whose outcome is always known in the end. They are used like the calls of nodes.c.
+
+// An unknown outcome is settled, and a store that cannot be reached is tried again once a second for half a minute (not
+// while stopping).
 struct storage_put {
     struct ox_op op;
-    int64_t version; // result
-    // In, if it has a path: a check that is atomic with the write. If it fails, the error is CONFLICT.
+    int64_t version; // result of a put or an update
+    // In, if it has a path: a check that is atomic with a put. If it fails, the error is CONFLICT.
     struct ox_meta_step guard;
+    struct ox_meta_update update; // what the change of storage_update gets
     // private
+    ox_meta_change_fn change;
     struct ox_meta_step steps[2];
     struct ox_meta_multi multi;
     struct ox_storage *st;
     char *path;
-    struct ox_buf value;
-    int64_t expected;
     enum ox_err err;
     uint32_t tries;
     struct ox_seq seq;
-    struct ox_meta_put put;
     struct ox_meta_get get;
-    struct ox_timer timer;
 };
-// Starts it; p->op must be initialised. path is copied, give_value taken over.
-void storage_put(struct ox_storage *st, struct storage_put *p, const char *path, struct ox_buf give_value, int64_t expected);
-// A path below <root>, printf-like, to be freed.
-char *storage_path(const struct ox_storage *st, const char *format, ...) __attribute__((format(printf, 2, 3)));
+// A put at an expected version (or OX_META_ABSENT). OK: the node holds these bytes (also if it did already), `version`
+// is its version. BAD_VERSION: the node holds something else.
+void storage_put(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path,
+                 struct ox_buf give_value, int64_t expected);
+// A delete at an expected version. Errors: NOT_FOUND, BAD_VERSION.
+void storage_delete(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path, int64_t expected);
+// Like ox_meta_update.
+void storage_update(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path, ox_meta_change_fn change);
 
 #endif

@@ -70,26 +70,6 @@ static ox_step change_locator(struct ox_seq *s)
 
 // ---- logs
 
-static const char *change_verb(const struct loss_change *c)
-{
-    if (c->kind == OX_ML_KIND_COMPACTED)
-        return c->what == LOSS_CHANGE_DROP ? "drop-compacted" : "promote-compacted";
-    return c->what == LOSS_CHANGE_DROP ? "drop-copy" : "promote-ledger";
-}
-
-static json_t *change_body(const struct loss_change *c)
-{
-    json_t *body = json_pack("{s:s, s:I}", "topic", c->log, "ledgerId", (json_int_t)c->primary.id);
-    json_object_update_new(
-        body,
-        c->what == LOSS_CHANGE_DROP
-            ? json_pack("{s:s, s:I}", "clusterName", change_place(c, c->copy), "physicalLedgerId", (json_int_t)c->copy.physical)
-            : json_pack("{s:s, s:I, s:s, s:I, s:s}", "sourceClusterName", change_place(c, c->primary), "sourceLedgerId",
-                        (json_int_t)c->primary.physical, "targetClusterName", change_place(c, c->copy),
-                        "targetLedgerId", (json_int_t)c->copy.physical, "digest", c->digest));
-    return body;
-}
-
 static ox_step change_try(struct ox_seq *s)
 {
     struct loss_change *c = change_of(s);
@@ -99,7 +79,10 @@ static ox_step change_try(struct ox_seq *s)
         return OX_WAIT(s, change_locator);
     }
     ox_seq_bind(s, &c->call.op, "storage.loss.ask");
-    storage_ask_owner(c->st, &c->call, change_verb(c), change_body(c));
+    if (c->what == LOSS_CHANGE_DROP)
+        storage_ask_drop(c->st, &c->call, c->log, c->kind, c->copy, NULL);
+    else
+        storage_ask_promote(c->st, &c->call, c->log, c->kind, c->primary, c->copy, c->digest);
     return OX_WAIT(s, change_tried);
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 
 #define LISTED_KEY_BYTES 24
@@ -22,9 +23,8 @@ static json_t *listed_items(const json_t *index, int64_t ledger)
 json_t *loss_listed_index(const json_t *ledgers)
 {
     json_t *index = ledgers ? json_object() : NULL;
-    for (size_t i = 0; i < json_array_size(ledgers); i++) {
+    OX_JSON_EACH(ledgers, item) {
         char key[LISTED_KEY_BYTES];
-        json_t *item = json_array_get(ledgers, i);
         int64_t ledger = json_integer_value(json_is_object(item) ? json_object_get(item, "ledger") : item);
         if (!listed_items(index, ledger))
             json_object_set_new(index, listed_key(key, ledger), json_array());
@@ -55,7 +55,7 @@ static bool listed_includes(const json_t *ranges, json_int_t first, json_int_t l
 static bool listed_includes_entries(const json_t *item, const json_t *loss)
 {
     const json_t *accepted = json_object_get(item, "ranges"), *lost = json_object_get(loss, "ranges");
-    json_int_t entries = json_integer_value(json_object_get(loss, "entries"));
+    json_int_t entries = ox_json_int(loss, "entries");
     if (!accepted)
         return true;
     if (!lost)
@@ -80,9 +80,9 @@ static bool listed_is_same(const json_t *item, const json_t *loss)
 
 bool loss_listed_covers(const json_t *index, const json_t *loss)
 {
-    const json_t *items = listed_items(index, json_integer_value(json_object_get(loss, "ledger")));
-    for (size_t i = 0; i < json_array_size(items); i++)
-        if (listed_is_same(json_array_get(items, i), loss) && listed_includes_entries(json_array_get(items, i), loss))
+    const json_t *items = listed_items(index, ox_json_int(loss, "ledger"));
+    OX_JSON_EACH(items, item)
+        if (listed_is_same(item, loss) && listed_includes_entries(item, loss))
             return true;
     return !index;
 }

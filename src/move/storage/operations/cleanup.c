@@ -10,7 +10,6 @@ static ox_step cleanup_leftovers(struct ox_seq *q);
 static ox_step cleanup_copies(struct ox_seq *q);
 static ox_step cleanup_copies_found(struct ox_seq *q);
 static ox_step cleanup_retire(struct ox_seq *q);
-static ox_step cleanup_retired_read(struct ox_seq *q);
 static ox_step cleanup_retired(struct ox_seq *q);
 static ox_step cleanup_delete(struct ox_seq *q);
 static ox_step cleanup_answer(struct ox_seq *q);
@@ -53,7 +52,6 @@ static void cleanup_done(struct ox_seq *q, enum ox_err err)
     data_pace_stop(k->d);
     data_silence_fini(&k->silence);
     cleanup_targets_free(k);
-    ox_free(k->intents);
     ox_free(k->targets);
     json_decref(k->items);
     json_decref(k->refused_items);
@@ -66,10 +64,8 @@ static void cleanup_done(struct ox_seq *q, enum ox_err err)
 static struct cleanup *cleanup_start(struct ox_storage *st, struct ox_storage_call *c, const char *source)
 {
     uint32_t index = UINT32_MAX;
-    if (source && ox_router_find(st->p.router, source, &index) != OX_OK) {
-        storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", source);
+    if (!storage_call_begin(st, c) || (source && !storage_call_index(st, c, source, &index)))
         return NULL;
-    }
     struct cleanup *k = ox_malloc(sizeof *k);
     k->st = st;
     k->call = c;
@@ -89,7 +85,7 @@ static struct cleanup *cleanup_start(struct ox_storage *st, struct ox_storage_ca
 
 void ox_storage_cleanup_targets(struct ox_storage *st, struct ox_storage_call *c, const char *source)
 {
-    struct cleanup *k = storage_call_begin(st, c) ? cleanup_start(st, c, source) : NULL;
+    struct cleanup *k = cleanup_start(st, c, source);
     if (!k)
         return;
     k->listing = k->dry = k->force = true;
@@ -97,7 +93,7 @@ void ox_storage_cleanup_targets(struct ox_storage *st, struct ox_storage_call *c
 
 void ox_storage_cleanup_order(struct ox_storage *st, struct ox_storage_call *c, const struct ox_cleanup_order *order)
 {
-    struct cleanup *k = storage_call_begin(st, c) ? cleanup_start(st, c, order->source) : NULL;
+    struct cleanup *k = cleanup_start(st, c, order->source);
     if (!k)
         return;
     k->dry = order->dry_run;
@@ -139,7 +135,7 @@ static void cleanup_note_failure(struct cleanup *k, const char *log, const char 
 static void cleanup_forget_failures(struct cleanup *k)
 {
     for (size_t i = json_array_size(k->failed_items); i-- > 0;)
-        if (!json_is_true(json_object_get(json_array_get(k->failed_items, i), "leftover")))
+        if (!ox_json_true(json_array_get(k->failed_items, i), "leftover"))
             json_array_remove(k->failed_items, i);
     k->undeleted = k->undeleted_leftovers;
 }
@@ -158,11 +154,7 @@ static const char *cleanup_failure_text(const struct cleanup_target *t)
 
 struct cleanup_target *cleanup_add(struct cleanup *k)
 {
-    if (k->count == k->cap) {
-        k->cap = k->cap ? 2 * k->cap : 64;
-        k->targets = ox_realloc(k->targets, k->cap, sizeof *k->targets);
-    }
-    struct cleanup_target *t = &k->targets[k->count++];
+    struct cleanup_target *t = OX_APPEND(k->targets, k->count, k->cap);
     *t = (struct cleanup_target){0};
     return t;
 }
@@ -256,7 +248,7 @@ static ox_step cleanup_copies_found(struct ox_seq *q)
     return k->dry ? OX_GOTO(q, cleanup_delete) : OX_GOTO(q, cleanup_retire);
 }
 
-// ---- ids that no later copy may use in a shared place (data_retired_take)
+// ---- ids that no later copy may use in a shared place (data_retired_id)
 
 static int64_t cleanup_largest_id(const struct cleanup *k)
 {
@@ -267,6 +259,16 @@ static int64_t cleanup_largest_id(const struct cleanup *k)
     return largest;
 }
 
+static enum ox_err cleanup_raise_retired(struct ox_meta_update *u)
+{
+    int64_t largest = cleanup_largest_id(CONTAINER_OF(u, struct cleanup, retire.update));
+    if (largest <= data_retired_id(u->value))
+        return OX_OK;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%lld", (long long)largest);
+    return ox_meta_update_put(u, ox_buf_copy(text, strlen(text)));
+}
+
 static ox_step cleanup_retire(struct ox_seq *q)
 {
     struct cleanup *k = cleanup_of(q);
@@ -274,33 +276,15 @@ static ox_step cleanup_retire(struct ox_seq *q)
         const struct ox_place *place = ox_router_place(k->st->p.router, k->place);
         if (!place || !place->shared)
             continue;
-        ox_free(k->intents);
-        k->intents = data_intents_path(place);
-        ox_seq_bind(q, &k->retired.op, "storage.cleanup.retired");
-        ox_meta_get(k->st->p.meta, &k->retired, k->intents);
-        return OX_WAIT(q, cleanup_retired_read);
+        storage_update(k->st, q, &k->retire, data_intents_path(place), cleanup_raise_retired);
+        return OX_WAIT(q, cleanup_retired);
     }
     return OX_GOTO(q, cleanup_delete);
 }
 
-static ox_step cleanup_retired_read(struct ox_seq *q)
-{
-    struct cleanup *k = cleanup_of(q);
-    if (q->err != OX_OK && q->err != OX_E_NOT_FOUND)
-        return OX_FINISH(q, q->err);
-    int64_t largest = cleanup_largest_id(k), version = q->err == OX_OK ? k->retired.stat.version : OX_META_ABSENT;
-    k->place++;
-    if (largest <= data_retired_take(&k->retired))
-        return OX_GOTO(q, cleanup_retire);
-    OX_CLEANUP(ox_free_ptr)
-    char *text = ox_asprintf("%lld", (long long)largest);
-    ox_seq_bind(q, &k->retire.op, "storage.cleanup.retire");
-    storage_put(k->st, &k->retire, k->intents, ox_buf_copy(text, strlen(text)), version);
-    return OX_WAIT(q, cleanup_retired);
-}
-
 static ox_step cleanup_retired(struct ox_seq *q)
 {
+    cleanup_of(q)->place++;
     return q->err == OX_OK ? OX_GOTO(q, cleanup_retire) : OX_FINISH(q, q->err);
 }
 

@@ -49,8 +49,6 @@ struct cleanup {
     json_t *failed_items;                    // due copies that stay although their primary is not in doubt
     uint64_t undeleted, undeleted_leftovers; // how many there are, and how many of them are leftovers
     uint32_t place;                          // whose ids are being retired
-    char *intents;                           // of that place
-    struct ox_meta_get retired;
     struct storage_put retire;
     struct data_silence silence;
     uint32_t workers;              // running

@@ -66,12 +66,7 @@ static void sweep_window_add(struct sweep *k, const struct ox_ledger_info *info)
     if (running && id && made_for && strcmp(id, made_for) == 0 &&
         (k->st->move_data || ox_kv_find(&info->custom, OX_SCHEMA_ID_KEY)))
         return; // its switch goes on with it
-    if (k->window_count == k->window_cap) {
-        k->window_cap = k->window_cap ? 2 * k->window_cap : 64;
-        k->window = ox_realloc(k->window, k->window_cap, sizeof *k->window);
-        k->by_log = ox_realloc(k->by_log, k->window_cap, sizeof(struct cleanup_target *));
-    }
-    struct cleanup_target *t = &k->window[k->window_count++];
+    struct cleanup_target *t = OX_APPEND(k->window, k->window_count, k->window_cap);
     *t = (struct cleanup_target){.log = storage_owner_dup(&info->custom),
                                  .where = {k->place, info->id, info->id},
                                  .kind = data_marker_kind(&info->custom),
@@ -178,10 +173,11 @@ static ox_step sweep_listed(struct ox_seq *q)
     ox_ledger_list_fini(&k->list);
     if (!k->list_over && k->window_count + DATA_LIST_PAGE <= DATA_WINDOW)
         return OX_GOTO(q, sweep_page);
-    for (size_t i = 0; i < k->window_count; i++)
-        k->by_log[i] = &k->window[i];
     if (k->window_count == 0)
         return OX_GOTO(q, sweep_compared);
+    k->by_log = ox_realloc(k->by_log, k->window_count, sizeof(struct cleanup_target *));
+    for (size_t i = 0; i < k->window_count; i++)
+        k->by_log[i] = &k->window[i];
     qsort(k->by_log, k->window_count, sizeof k->by_log[0], sweep_by_log);
     k->walk = (struct data_walk){.st = k->st, .visit = sweep_compare, .ctx = k};
     ox_seq_bind(q, &k->walk.op, "storage.cleanup.compare");

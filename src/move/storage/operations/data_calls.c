@@ -76,19 +76,14 @@ static void move_counted(struct ox_op *op)
 
 void ox_storage_move_data(struct ox_storage *st, struct ox_storage_call *c, const char *target)
 {
-    if (!storage_call_begin(st, c))
-        return;
-    const char *active = storage_active(st);
     uint32_t index = 0;
-    if (ox_router_find(st->p.router, target, &index) != OX_OK) {
-        storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", target);
+    if (!storage_call_begin(st, c) || !storage_call_index(st, c, target, &index))
         return;
-    }
     if (index != st->p.router->active) {
         storage_call_fail(
             st, c, OX_E_CONFLICT,
             "%s is not active, %s is: data moves only to the active bookie cluster, so switch to %s first", target,
-            active, target);
+            storage_active(st), target);
         return;
     }
     struct move_call *m = ox_malloc(sizeof *m);
@@ -150,21 +145,10 @@ static void close_done(struct ox_op *op)
 void ox_storage_close_client(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
     uint32_t index = 0;
-    if (!storage_call_begin(st, c))
+    if (!storage_call_begin(st, c) || !storage_call_index(st, c, name, &index))
         return;
-    if (ox_router_find(st->p.router, name, &index) != OX_OK) {
-        storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", name);
+    if (!storage_call_check_unused(st, c, index))
         return;
-    }
-    if (index == st->p.router->active) {
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is active: switch to another bookie cluster first", name);
-        return;
-    }
-    if (storage_target_user(st, index)) {
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is the target of %s: change or remove that target first", name,
-                          storage_target_user(st, index));
-        return;
-    }
     if (!ox_router_place(st->p.router, index)) {
         storage_call_answer(st, c, NULL); // closed already
         return;

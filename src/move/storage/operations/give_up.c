@@ -25,12 +25,9 @@ void ox_storage_give_up(struct ox_storage *st, struct ox_storage_call *c, const 
 {
     if (!storage_call_begin(st, c))
         return;
-    const struct storage_place *p = storage_place_find(st, name);
-    if (!p) {
-        storage_call_fail(st, c, OX_E_NO_PLACE,
-                          "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`", name);
+    const struct storage_place *p = storage_call_place(st, c, name);
+    if (!p)
         return;
-    }
     struct give_up *g = ox_malloc(sizeof *g);
     *g = (struct give_up){.search = {.st = st, .place = p->index, .how = *how}, .call = c};
     json_incref(how->ledgers);

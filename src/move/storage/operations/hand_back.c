@@ -39,7 +39,6 @@ struct hand_back {
     struct storage_poll poll;
     uint64_t counts[OBSTACLES];
     char *examples[OBSTACLES];
-    struct ox_meta_get get;
     struct storage_put put;
     struct data_walk walk;
     char *last_log;
@@ -55,7 +54,7 @@ struct hand_back_log {
 };
 
 static ox_step hand_back_decide(struct ox_seq *s);
-static ox_step hand_back_record(struct ox_seq *s);
+static enum ox_err hand_back_record(struct ox_meta_update *u);
 static ox_step hand_back_recorded(struct ox_seq *s);
 static ox_step hand_back_walk(struct ox_seq *s);
 static ox_step hand_back_log_try(struct ox_seq *s);
@@ -131,26 +130,16 @@ static ox_step hand_back_decide(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CONFLICT);
     if (!h->st->activated)
         return OX_FINISH(s, OX_OK); // no record has ever pointed elsewhere
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(h->st, "bootstrap");
-    ox_seq_bind(s, &h->get.op, "storage.hand_back.read");
-    ox_meta_get(h->st->p.meta, &h->get, path);
-    return OX_WAIT(s, hand_back_record);
+    storage_update(h->st, s, &h->put, storage_path(h->st, "bootstrap"), hand_back_record);
+    return OX_WAIT(s, hand_back_recorded);
 }
 
 // ---- the bootstrap record
 
-static ox_step hand_back_record(struct ox_seq *s)
+static enum ox_err hand_back_record(struct ox_meta_update *u)
 {
-    struct hand_back *h = hand_back_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    ox_buf_unref(&h->get.value);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(h->st, "bootstrap");
-    ox_seq_bind(s, &h->put.op, "storage.hand_back.write");
-    storage_put(h->st, &h->put, path, storage_bootstrap_text(&h->bootstrap), h->get.stat.version);
-    return OX_WAIT(s, hand_back_recorded);
+    const struct hand_back *h = CONTAINER_OF(u, struct hand_back, put.update);
+    return u->exists ? ox_meta_update_put(u, storage_bootstrap_text(&h->bootstrap)) : OX_E_NOT_FOUND;
 }
 
 // The router keeps its order until the next start. That is harmless, because this process stamps all that it writes.
@@ -160,10 +149,7 @@ static ox_step hand_back_recorded(struct ox_seq *s)
     struct ox_storage *st = h->st;
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    storage_bootstrap_fini(&st->bootstrap_record);
-    st->bootstrap_record = h->bootstrap;
-    h->bootstrap = (struct storage_bootstrap){0};
-    storage_stamp(st);
+    storage_activate(st, &h->bootstrap);
     st->factory->pulsar_place = h->place;
     st->control->guarded = -1;
     return OX_GOTO(s, hand_back_walk);
@@ -218,18 +204,13 @@ static void hand_back_log_start(void *ctx, const struct ox_ml_walk *w)
     ox_seq_start(&l->seq, h->st->p.loop, "storage.hand_back.log", hand_back_log_try, hand_back_log_done);
 }
 
-static ox_step hand_back_walked(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 static ox_step hand_back_walk(struct ox_seq *s)
 {
     struct hand_back *h = hand_back_of(s);
     h->walk = (struct data_walk){.st = h->st, .visit = hand_back_log_start, .ctx = h, .jobs_max = &hand_back_logs_max};
     ox_seq_bind(s, &h->walk.op, "storage.hand_back.walk");
     data_walk_start(&h->walk, false);
-    return OX_WAIT(s, hand_back_walked);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 // ---- the call
@@ -281,12 +262,11 @@ void ox_storage_hand_back(struct ox_storage *st, struct ox_storage_call *c, cons
 {
     if (!storage_call_begin(st, c))
         return;
-    const struct storage_place *p = storage_place_find(st, name);
+    const struct storage_place *p = storage_call_place(st, c, name);
     const char *other = hand_back_other_target(st);
     if (!p)
-        storage_call_fail(st, c, OX_E_NO_PLACE,
-                          "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`", name);
-    else if (p->index != st->p.router->active)
+        return;
+    if (p->index != st->p.router->active)
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is not active: switch to it and run move-data first", name);
     else if (!ox_router_place(st->p.router, p->index))
         storage_call_fail(st, c, OX_E_PLACE_CLOSED, "%s is not open: make it reachable, then try again", name);

@@ -105,12 +105,8 @@ static void plan_done(struct ox_op *op)
 void ox_storage_plan(struct ox_storage *st, struct ox_storage_call *c, const char *target, int64_t bytes_per_s)
 {
     uint32_t index = 0;
-    if (!storage_call_begin(st, c))
+    if (!storage_call_begin(st, c) || !storage_call_index(st, c, target, &index))
         return;
-    if (ox_router_find(st->p.router, target, &index) != OX_OK) {
-        storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", target);
-        return;
-    }
     if (!ox_router_place(st->p.router, index)) {
         storage_call_fail(st, c, OX_E_PLACE_CLOSED,
                           "bookie cluster %s is not open on this broker: see the log for the reason", target);

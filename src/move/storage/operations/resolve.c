@@ -14,16 +14,14 @@ struct resolve {
     struct ox_storage **ret;
     struct ox_storage *st;
     struct ox_meta_get get;
-    struct ox_meta_children children;
-    char **names, **switches;
-    size_t name_count, name_at, switch_count, switch_at;
+    struct ox_meta_children entries, switches;
+    size_t entry_at, switch_at;
     bool bootstrap_found;
     struct storage_header newest; // of the orchestrator's headers; switch_id NULL: none
     char *active;
     enum ox_err active_err;   // not OK: the active place is not open
     struct ox_str active_why; // the sentence that refuses the start in that case
-    uint32_t slot_at;
-    bool second_uri; // the bootstrap place is tried at the configured address first
+    bool second_uri;          // the bootstrap place is tried at the configured address first
     struct storage_opening opening;
     struct storage_targets_load targets;
 };
@@ -34,7 +32,6 @@ static ox_step resolve_names_read(struct ox_seq *s);
 static ox_step resolve_entry(struct ox_seq *s);
 static ox_step resolve_entry_read(struct ox_seq *s);
 static ox_step resolve_throttle_read(struct ox_seq *s);
-static ox_step resolve_switches(struct ox_seq *s);
 static ox_step resolve_switches_read(struct ox_seq *s);
 static ox_step resolve_header(struct ox_seq *s);
 static ox_step resolve_header_read(struct ox_seq *s);
@@ -58,8 +55,8 @@ static void resolve_done(struct ox_seq *s, enum ox_err err)
         *r->ret = r->st;
     else
         ox_storage_free(r->st);
-    ox_meta_names_free(r->names, r->name_count);
-    ox_meta_names_free(r->switches, r->switch_count);
+    ox_meta_names_free(r->entries.names, r->entries.count);
+    ox_meta_names_free(r->switches.names, r->switches.count);
     storage_header_fini(&r->newest);
     ox_free(r->active);
     ox_str_fini(&r->active_why);
@@ -84,27 +81,11 @@ static ox_step resolve_fail(struct ox_seq *s, enum ox_err err, const char *forma
 static ox_step resolve_read(struct ox_seq *s, char *take_path, ox_step_fn then)
 {
     struct resolve *r = resolve_of(s);
-    ox_seq_bind(s, &r->get.op, "storage.resolve.read");
-    ox_meta_get(r->st->p.meta, &r->get, take_path);
-    ox_free(take_path);
+    storage_read(r->st, s, &r->get, take_path);
     return ox_seq_goto(s, then, "storage.resolve.read", OX_STEP_WAIT);
 }
 
-static ox_step resolve_children(struct ox_seq *s, const char *path, ox_step_fn then)
-{
-    struct resolve *r = resolve_of(s);
-    ox_seq_bind(s, &r->children.op, "storage.resolve.children");
-    ox_meta_children(r->st->p.meta, &r->children, path);
-    return ox_seq_goto(s, then, "storage.resolve.children", OX_STEP_WAIT);
-}
-
 // ---- beginning -------------------------------------------------------------------------------------------------------
-
-static void resolve_counter(struct ox_storage *st, struct ox_metric *m, enum ox_metric_kind kind, const char *name,
-                            const char *help, const char *labels)
-{
-    ox_metric_init(m, st->p.metrics, kind, name, help, labels);
-}
 
 static void resolve_stage_metrics(struct ox_storage *st)
 {
@@ -112,8 +93,8 @@ static void resolve_stage_metrics(struct ox_storage *st)
     for (size_t i = 0; i < 9; i++) {
         OX_CLEANUP(ox_free_ptr)
         char *labels = ox_asprintf("stage=\"%s\",state=\"%s\"", stages[i / 3], states[i % 3]);
-        resolve_counter(st, &st->control->items[i / 3][i % 3], OX_METRIC_GAUGE, "bookie_cluster_stage_items",
-                        "Topics, cursors and ledgers in each stage of the current switch", labels);
+        ox_metric_init(&st->control->items[i / 3][i % 3], st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_stage_items",
+                       "Topics, cursors and ledgers in each stage of the current switch", labels);
     }
 }
 
@@ -122,21 +103,21 @@ static void resolve_metrics(struct ox_storage *st)
     struct storage_control *c = st->control;
     static const char switches[] = "bookie_cluster_switch_total",
                       help[] = "Switches requested at this broker, by result";
-    resolve_counter(st, &st->epoch, OX_METRIC_GAUGE, "bookie_cluster_epoch",
-                    "Epoch of the storage switch that this broker has applied", NULL);
-    resolve_counter(st, &c->lag, OX_METRIC_GAUGE, "bookie_cluster_broker_epoch_lag",
-                    "Live brokers that have not acknowledged the epoch", NULL);
-    resolve_counter(st, &c->duration, OX_METRIC_GAUGE, "bookie_cluster_switch_duration_seconds",
-                    "Duration of the last completed switch, from its start to its last stage", NULL);
-    resolve_counter(st, &c->alarms, OX_METRIC_COUNTER, "bookie_cluster_alarms_total",
-                    "Switch metadata nodes found missing, corrupt or reverted", NULL);
-    resolve_counter(st, &c->switch_ok, OX_METRIC_COUNTER, switches, help, "result=\"accepted\"");
-    resolve_counter(st, &c->switch_refused, OX_METRIC_COUNTER, switches, help, "result=\"refused\"");
-    resolve_counter(st, &c->switch_lost, OX_METRIC_COUNTER, switches, help, "result=\"lost\"");
-    resolve_counter(st, &st->conflicts, OX_METRIC_COUNTER, "migration_ledger_id_conflict_total",
-                    "Copies given another physical id because theirs was in use in the target", NULL);
-    resolve_counter(st, &st->p.router->copy_reads.total, OX_METRIC_COUNTER, "bookie_cluster_copy_reads_total",
-                    "Reads served from a retained copy because the primary ledger was unreadable", NULL);
+    ox_metric_init(&st->epoch, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_epoch",
+                   "Epoch of the storage switch that this broker has applied", NULL);
+    ox_metric_init(&c->lag, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_broker_epoch_lag",
+                   "Live brokers that have not acknowledged the epoch", NULL);
+    ox_metric_init(&c->duration, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_switch_duration_seconds",
+                   "Duration of the last completed switch, from its start to its last stage", NULL);
+    ox_metric_init(&c->alarms, st->p.metrics, OX_METRIC_COUNTER, "bookie_cluster_alarms_total",
+                   "Switch metadata nodes found missing, corrupt or reverted", NULL);
+    ox_metric_init(&c->switch_ok, st->p.metrics, OX_METRIC_COUNTER, switches, help, "result=\"accepted\"");
+    ox_metric_init(&c->switch_refused, st->p.metrics, OX_METRIC_COUNTER, switches, help, "result=\"refused\"");
+    ox_metric_init(&c->switch_lost, st->p.metrics, OX_METRIC_COUNTER, switches, help, "result=\"lost\"");
+    ox_metric_init(&st->conflicts, st->p.metrics, OX_METRIC_COUNTER, "migration_ledger_id_conflict_total",
+                   "Copies given another physical id because theirs was in use in the target", NULL);
+    ox_metric_init(&st->p.router->copy_reads.total, st->p.metrics, OX_METRIC_COUNTER, "bookie_cluster_copy_reads_total",
+                   "Reads served from a retained copy because the primary ledger was unreadable", NULL);
     resolve_stage_metrics(st);
 }
 
@@ -214,7 +195,8 @@ static ox_step resolve_bootstrap_read(struct ox_seq *s)
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return resolve_unreadable(s, err, "bootstrap");
     r->bootstrap_found = r->st->activated = err == OX_OK;
-    return resolve_children(s, r->st->p.config.root, resolve_names_read);
+    storage_list(r->st, s, &r->entries, ox_strdup(r->st->p.config.root));
+    return OX_WAIT(s, resolve_names_read);
 }
 
 static ox_step resolve_names_read(struct ox_seq *s)
@@ -222,10 +204,6 @@ static ox_step resolve_names_read(struct ox_seq *s)
     struct resolve *r = resolve_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return resolve_fail(s, s->err, "%s cannot be listed: %s", r->st->p.config.root, ox_err_text(s->err));
-    if (s->err == OX_OK) {
-        r->names = r->children.names;
-        r->name_count = r->children.count;
-    }
     return OX_GOTO(s, resolve_entry);
 }
 
@@ -233,18 +211,18 @@ static ox_step resolve_entry(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
     const char *why;
-    while (r->name_at < r->name_count && !storage_name_valid(r->names[r->name_at], &why))
-        r->name_at++;
-    if (r->name_at == r->name_count)
+    while (r->entry_at < r->entries.count && !storage_name_valid(r->entries.names[r->entry_at], &why))
+        r->entry_at++;
+    if (r->entry_at == r->entries.count)
         return resolve_read(s, storage_path(r->st, "throttle"), resolve_throttle_read);
-    return resolve_read(s, storage_path(r->st, "%s", r->names[r->name_at]), resolve_entry_read);
+    return resolve_read(s, storage_path(r->st, "%s", r->entries.names[r->entry_at]), resolve_entry_read);
 }
 
 // An entry that cannot be understood is a place that cannot be opened: its name stays known.
 static ox_step resolve_entry_read(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
-    const char *name = r->names[r->name_at++];
+    const char *name = r->entries.names[r->entry_at++];
     struct storage_entry entry = {0};
     if (s->err == OX_E_NOT_FOUND)
         return OX_GOTO(s, resolve_entry);
@@ -269,37 +247,26 @@ static ox_step resolve_throttle_read(struct ox_seq *s)
         return resolve_unreadable(s, s->err, "throttle");
     if (s->err == OX_OK)
         storage_throttle_load(r->st, &r->get.value);
-    return OX_GOTO(s, resolve_switches);
+    storage_list(r->st, s, &r->switches, storage_path(r->st, "orchestrator"));
+    return OX_WAIT(s, resolve_switches_read);
 }
 
 // ---- headers: which switches there were ------------------------------------------------------------------------------
 
-static ox_step resolve_switches(struct ox_seq *s)
-{
-    struct resolve *r = resolve_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(r->st, "orchestrator");
-    return resolve_children(s, path, resolve_switches_read);
-}
-
 static ox_step resolve_switches_read(struct ox_seq *s)
 {
-    struct resolve *r = resolve_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return resolve_unreadable(s, s->err, "orchestrator");
-    if (s->err == OX_OK) {
-        r->switches = r->children.names;
-        r->switch_count = r->children.count;
-    }
     return OX_GOTO(s, resolve_header);
 }
 
 static ox_step resolve_header(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
-    if (r->switch_at == r->switch_count)
+    if (r->switch_at == r->switches.count)
         return OX_GOTO(s, resolve_decide);
-    return resolve_read(s, storage_path(r->st, "orchestrator/%s/header", r->switches[r->switch_at]), resolve_header_read);
+    return resolve_read(s, storage_path(r->st, "orchestrator/%s/header", r->switches.names[r->switch_at]),
+                        resolve_header_read);
 }
 
 // The header of the directive's switch says what it was doing; without a directive the newest one says what the directive was.
@@ -307,7 +274,7 @@ static ox_step resolve_header_read(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
     struct ox_storage *st = r->st;
-    const char *id = r->switches[r->switch_at++];
+    const char *id = r->switches.names[r->switch_at++];
     struct storage_header h = {0};
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return resolve_unreadable(s, s->err, "orchestrator");
@@ -320,15 +287,14 @@ static ox_step resolve_header_read(struct ox_seq *s)
     } else if (st->directive.switch_id && !strcmp(st->directive.switch_id, id)) {
         storage_header_take(st, &h);
         st->header_version = r->get.stat.version;
-        st->control->saver.raw = json_loadb((const char *)r->get.value.data, r->get.value.len, 0, NULL);
     }
     ox_buf_unref(&r->get.value);
     if (err == OX_OK && (!r->newest.switch_id || h.epoch > r->newest.epoch)) {
         storage_header_fini(&r->newest);
         r->newest = h;
-        return OX_GOTO(s, resolve_header);
+    } else {
+        storage_header_fini(&h);
     }
-    storage_header_fini(&h);
     return OX_GOTO(s, resolve_header);
 }
 

@@ -110,9 +110,8 @@ static void storage_free_metrics(struct storage_control *control)
 
 void ox_storage_free(struct ox_storage *st)
 {
-    OX_ASSERT(st->calls == 0 && !st->stop_op);
+    OX_ASSERT(st->calls == 0 && !st->stop_op && !st->control->saver.seq.active);
     storage_data_fini(st);
-    storage_saver_fini(st);
     storage_failures_clear(st);
     storage_targets_fini(st);
     OX_MAP_EACH(&st->places, node)

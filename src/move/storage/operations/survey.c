@@ -23,12 +23,12 @@ struct survey {
     uint64_t unknown, unreadable, unstamped;
     char *unreadable_example;
     struct ox_ml_deletes_count deletes;
-    char *schema;         // safe-to-release: one that has a ledger in the place
-    uint32_t only;        // safe-to-release: the place asked for
-    char *example;        // ... and something that is in it
-    bool example_is_copy; // a primary is the better example
-    bool release;         // that question, else the inventory
-    struct audit audit;   // safe-to-release: `bad` is NULL until it has begun
+    char *schema;              // safe-to-release: one that has a ledger in the place
+    uint32_t only;             // safe-to-release: the place asked for
+    char *example;             // ... and something that is in it
+    bool example_is_copy;      // a primary is the better example
+    bool release;              // that question, else the inventory
+    struct audit audit;        // safe-to-release: `bad` is NULL until it has begun
     struct loss_search search; // safe-to-release: of a place that holds only copies; `st` is NULL until it has begun
 };
 
@@ -277,8 +277,8 @@ static json_t *survey_release(const struct survey *s)
         release_reason(reasons,
                        "%llu ledgers cannot be read in the other bookie clusters, e.g. of %s, where %s; restore them "
                        "before you remove %s ('verify' lists them)",
-                       (unsigned long long)s->audit.bad_count, json_string_value(json_object_get(first, "topic")),
-                       json_string_value(json_object_get(first, "reason")), p->name);
+                       (unsigned long long)s->audit.bad_count, ox_json_text(first, "topic"),
+                       ox_json_text(first, "reason"), p->name);
     }
     return json_pack("{s:b, s:o, s:b}", "safe", json_array_size(reasons) == 0, "reasons", reasons, "dataRead",
                      s->audit.bad != NULL);
@@ -345,7 +345,7 @@ static ox_step survey_answer(struct ox_seq *q)
         return OX_GOTO(q, survey_search);
     json_t *answer = s->release ? survey_release(s) : survey_inventory(s);
     survey_show(s);
-    if (json_is_true(json_object_get(answer, "safe")) && !s->audit.bad) {
+    if (ox_json_true(answer, "safe") && !s->audit.bad) {
         json_decref(answer);
         return OX_GOTO(q, survey_audit);
     }
@@ -362,12 +362,8 @@ void ox_storage_inventory(struct ox_storage *st, struct ox_storage_call *c)
 void ox_storage_safe_to_release(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
     uint32_t index = 0;
-    if (!storage_call_begin(st, c))
+    if (!storage_call_begin(st, c) || !storage_call_index(st, c, name, &index))
         return;
-    if (ox_router_find(st->p.router, name, &index) != OX_OK) {
-        storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", name);
-        return;
-    }
     struct survey *s = survey_start(st, c);
     s->release = true;
     s->only = index;

@@ -44,8 +44,8 @@ static struct leaving *leave_of(struct ox_seq *s)
 // An obstacle can show only after some ledgers have been given up, and that cannot be undone.
 static const char *leave_aftermath(const struct leaving *l)
 {
-    for (size_t i = 0; i < json_array_size(l->search.lost); i++)
-        if (json_is_true(json_object_get(json_array_get(l->search.lost, i), "givenUp")))
+    OX_JSON_EACH(l->search.lost, row)
+        if (ox_json_true(row, "givenUp"))
             return ". The cluster stays registered, but some of the listed ledgers have been given up already";
     return "";
 }
@@ -101,17 +101,11 @@ void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c
 {
     if (!storage_call_begin(st, c))
         return;
-    const struct storage_place *p = storage_place_find(st, name);
+    const struct storage_place *p = storage_call_place(st, c, name);
     bool unfinished = st->state == STORAGE_RUNNING || st->state == STORAGE_PAUSED;
-    if (!p) {
-        storage_call_fail(st, c, OX_E_NO_PLACE,
-                          "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`", name);
-    } else if (p->index == st->p.router->active) {
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is active: switch to another bookie cluster first", name);
-    } else if (storage_target_user(st, p->index)) {
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is the target of %s: change or remove that target first", name,
-                          storage_target_user(st, p->index));
-    } else if (unfinished) {
+    if (!p || !storage_call_check_unused(st, c, p->index))
+        return;
+    if (unfinished) {
         storage_call_fail(st, c, OX_E_CONFLICT,
                           "the switch %s is not finished: wait for it, or abort it, before you unregister %s",
                           st->directive.switch_id, name);
@@ -204,8 +198,7 @@ static ox_step leave_audited(struct ox_seq *s)
         s, OX_E_CONFLICT,
         "%llu ledgers cannot be read in the other bookie clusters, for example of %s, where %s; restore them, or run "
         "give-up on their cluster, before you unregister %s",
-        (unsigned long long)l->audit.bad_count, json_string_value(json_object_get(first, "topic")),
-        json_string_value(json_object_get(first, "reason")), l->name);
+        (unsigned long long)l->audit.bad_count, ox_json_text(first, "topic"), ox_json_text(first, "reason"), l->name);
 }
 
 static ox_step leave_searched(struct ox_seq *s)
@@ -319,10 +312,7 @@ static ox_step leave_identity(struct ox_seq *s)
         return leave_refuse(s, s->err, "the pending ledger deletions in %s could not be removed: %s; unregister it again",
                             l->name, ox_err_text(s->err));
     OX_CRASHPOINT(s->loop, "unregister.after_close");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_identity_path(l->name);
-    ox_seq_bind(s, &l->del.op, "storage.unregister.identity");
-    ox_meta_del(l->st->p.meta, &l->del, path, OX_META_ANY);
+    storage_remove(l->st, s, &l->del, storage_identity_path(l->name));
     return OX_WAIT(s, leave_entry);
 }
 
@@ -333,10 +323,7 @@ static ox_step leave_entry(struct ox_seq *s)
         return leave_refuse(s, s->err, "the identity of %s could not be removed: %s; unregister it again", l->name,
                             ox_err_text(s->err));
     OX_CRASHPOINT(s->loop, "unregister.after_identity");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(l->st, "%s", l->name);
-    ox_seq_bind(s, &l->del.op, "storage.unregister.entry");
-    ox_meta_del(l->st->p.meta, &l->del, path, OX_META_ANY);
+    storage_remove(l->st, s, &l->del, storage_path(l->st, "%s", l->name));
     return OX_WAIT(s, leave_forget);
 }
 

@@ -28,12 +28,8 @@ static void verify_done(struct ox_op *op)
 void ox_storage_verify(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
     uint32_t index = 0;
-    if (!storage_call_begin(st, c))
+    if (!storage_call_begin(st, c) || !storage_call_index(st, c, name, &index))
         return;
-    if (ox_router_find(st->p.router, name, &index) != OX_OK) {
-        storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", name);
-        return;
-    }
     if (!ox_router_place(st->p.router, index)) {
         storage_call_fail(
             st, c, OX_E_PLACE_CLOSED,

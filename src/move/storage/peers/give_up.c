@@ -28,9 +28,9 @@ json_t *storage_give_up_row(const struct ox_storage *st, const struct ox_ml_loss
 enum ox_err storage_give_up_outcome(const json_t *answer, size_t row, struct ox_ml_loss *loss)
 {
     const json_t *outcome = json_array_get(json_object_get(answer, "outcomes"), row);
-    loss->entries = json_integer_value(json_object_get(outcome, "entries"));
-    loss->bytes = (uint64_t)json_integer_value(json_object_get(outcome, "bytes"));
-    return ox_storage_peer_error(json_string_value(json_object_get(outcome, "outcome")));
+    loss->entries = ox_json_int(outcome, "entries");
+    loss->bytes = (uint64_t)ox_json_int(outcome, "bytes");
+    return ox_storage_peer_error(ox_json_text(outcome, "outcome"));
 }
 
 static enum ox_err give_up_parse_row(const struct ox_storage *st, json_t *row, struct ox_ml_loss *ret)

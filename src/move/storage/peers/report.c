@@ -50,14 +50,14 @@ static void report_reread(struct ox_op *op)
 
 void storage_report(struct ox_storage *st, struct ox_storage_call *c, json_t *body)
 {
-    const char *open = json_string_value(json_object_get(body, "open"));
+    const char *open = ox_json_text(body, "open");
     struct storage_place *p = open ? storage_place_find(st, open) : NULL;
     if (p && !ox_router_place(st->p.router, p->index)) {
         p->opened = false;
         st->reopened_ns = 0;
     }
-    st->factory->settings.stamps |= json_is_true(json_object_get(body, "stamps"));
-    if (!json_is_true(json_object_get(body, "reread"))) {
+    st->factory->settings.stamps |= ox_json_true(body, "stamps");
+    if (!ox_json_true(body, "reread")) {
         report_answer(st, c);
         return;
     }
@@ -86,44 +86,38 @@ __attribute__((format(printf, 2, 3))) static void poll_fail(struct storage_poll 
     va_end(args);
 }
 
-static json_int_t poll_number(const json_t *object, const char *key)
-{
-    return json_integer_value(json_object_get(object, key));
-}
-
 static void poll_check_writable(struct storage_poll *p, const char *broker, const json_t *cluster)
 {
     const struct storage_place *place = storage_place_find(p->st, p->writable);
-    const char *identity = json_string_value(json_object_get(cluster, "identity"));
-    if (!place || !identity || strcmp(identity, place->identity) != 0)
+    if (!place || !ox_json_text_is(cluster, "identity", place->identity))
         poll_fail(p, "broker %s cannot open %s: see its log", broker, p->writable);
-    else if (!json_is_true(json_object_get(cluster, "writable")))
+    else if (!ox_json_true(cluster, "writable"))
         poll_fail(p, "broker %s sees too few writable bookies in %s", broker, p->writable);
 }
 
 static void poll_take(struct storage_poll *p, const char *broker, const json_t *report)
 {
     const json_t *clusters = json_object_get(report, "clusters");
-    const char *failed = json_string_value(json_object_get(report, "failedLog"));
-    if (!p->writable && poll_number(report, "epoch") != p->st->directive.epoch)
-        poll_fail(p, "broker %s follows epoch %lld, not %lld", broker, poll_number(report, "epoch"),
+    const char *failed = ox_json_text(report, "failedLog");
+    if (!p->writable && ox_json_int(report, "epoch") != p->st->directive.epoch)
+        poll_fail(p, "broker %s follows epoch %lld, not %lld", broker, ox_json_int(report, "epoch"),
                   (long long)p->st->directive.epoch);
     if (p->writable)
         poll_check_writable(p, broker, json_object_get(clusters, p->writable));
-    const char *active = json_string_value(json_object_get(report, "active"));
+    const char *active = ox_json_text(report, "active");
     if (p->unused && active && strcmp(active, p->unused) == 0)
         poll_fail(p, "broker %s creates its ledgers in %s", broker, p->unused);
-    if (p->unused && !active && poll_number(report, "epoch") == 0) // its own currentClusterName decides
+    if (p->unused && !active && ox_json_int(report, "epoch") == 0) // its own currentClusterName decides
         poll_fail(p, "broker %s runs an earlier release and may create its ledgers in %s: upgrade it first", broker,
                   p->unused);
-    if (p->unused && poll_number(json_object_get(clusters, p->unused), "openLedgers") > 0)
+    if (p->unused && ox_json_int(json_object_get(clusters, p->unused), "openLedgers") > 0)
         poll_fail(p, "broker %s has ledgers of %s open", broker, p->unused);
-    p->left.logs += (uint32_t)poll_number(report, "logs");
-    p->left.cursors += (uint32_t)poll_number(report, "cursors");
-    p->left.failing += (uint32_t)poll_number(report, "failing");
+    p->left.logs += (uint32_t)ox_json_int(report, "logs");
+    p->left.cursors += (uint32_t)ox_json_int(report, "cursors");
+    p->left.failing += (uint32_t)ox_json_int(report, "failing");
     if (failed && *failed) {
         (void)snprintf(p->left.log, sizeof p->left.log, "%s", failed);
-        p->left.err = ox_storage_peer_error(json_string_value(json_object_get(report, "failure")));
+        p->left.err = ox_storage_peer_error(ox_json_text(report, "failure"));
     }
 }
 

@@ -231,7 +231,7 @@ static bool serve_is_log(const char *log)
 
 void ox_storage_serve(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *body)
 {
-    const char *topic = json_string_value(json_object_get(body, "topic"));
+    const char *topic = ox_json_text(body, "topic");
     if (!storage_call_begin(st, c))
         return;
     if (strcmp(verb, "report") == 0) {
@@ -268,13 +268,33 @@ void ox_storage_promote_cursor(struct ox_storage *st, struct ox_storage_call *c,
 
 void storage_ask_owner(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *give_body)
 {
-    const char *log = json_string_value(json_object_get(give_body, "topic"));
+    const char *log = ox_json_text(give_body, "topic");
     ox_storage_call_fini(c);
     if (!log || st->stopping || ox_ml_owns(st->factory, log))
         ox_storage_serve(st, c, verb, give_body);
     else
         st->peers->send(st->peers, c, &(struct ox_storage_request){.verb = verb, .body = give_body});
     json_decref(give_body);
+}
+
+void storage_ask_promote(struct ox_storage *st, struct ox_storage_call *c, const char *log, enum ox_ml_kind kind,
+                         struct ox_location from, struct ox_location to, const char *digest)
+{
+    const struct ox_router *router = st->p.router;
+    storage_ask_owner(st, c, kind == OX_ML_KIND_COMPACTED ? "promote-compacted" : "promote-ledger",
+                      json_pack("{s:s, s:I, s:s, s:I, s:s, s:I, s:s}", "topic", log, "ledgerId", (json_int_t)from.id,
+                                "sourceClusterName", ox_router_name(router, from.place), "sourceLedgerId",
+                                (json_int_t)from.physical, "targetClusterName", ox_router_name(router, to.place),
+                                "targetLedgerId", (json_int_t)to.physical, "digest", digest));
+}
+
+void storage_ask_drop(struct ox_storage *st, struct ox_storage_call *c, const char *log, enum ox_ml_kind kind,
+                      struct ox_location where, const char *copy_of)
+{
+    storage_ask_owner(st, c, kind == OX_ML_KIND_COMPACTED ? "drop-compacted" : "drop-copy",
+                      json_pack("{s:s, s:I, s:s, s:I, s:s*}", "topic", log, "ledgerId", (json_int_t)where.id,
+                                "clusterName", ox_router_name(st->p.router, where.place), "physicalLedgerId",
+                                (json_int_t)where.physical, "copyOf", copy_of));
 }
 
 enum ox_err ox_storage_peer_error(const char *name)

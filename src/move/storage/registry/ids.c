@@ -37,7 +37,7 @@ void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_
     ids->target = target;
     ids->at = 0;
     ids->incomplete = false;
-    ids->target_next = ids->source_next = -1;
+    ids->target_next = -1;
     ids->largest = ids->others = OX_MAX(st->p.router->id_floor, st->bootstrap_record.max_ledger);
     ox_seq_start(&ids->seq, st->p.loop, "storage.ids", ids_ask, ids_done);
 }
@@ -133,8 +133,6 @@ static ox_step ids_asked(struct ox_seq *s)
             ids->others = OX_MAX(ids->others, ids->next);
         if (ids->at == ids->target)
             ids->target_next = ids->next;
-        if (ids->at == ids->st->p.router->active)
-            ids->source_next = ids->next;
     }
     ids->at++;
     return OX_GOTO(s, ids_ask);

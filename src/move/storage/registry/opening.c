@@ -37,7 +37,7 @@ void storage_opening_start(const struct ox_storage_ports *ports, struct storage_
     o->name = ox_strdup(name);
     o->uri = ox_strdup(uri ? uri : "");
     o->place = NULL;
-    o->recorded = o->meta_failed = false;
+    o->meta_failed = false;
     memcpy(o->identity, identity, strlen(identity) + 1);
     ox_str_truncate(&o->why, 0);
     ox_seq_start(&o->seq, ports->loop, "storage.open", opening_open, opening_done);
@@ -115,7 +115,6 @@ static ox_step opening_compared(struct ox_seq *s)
     }
     struct ox_buf known = o->get.value;
     bool same = known.len == strlen(o->place->identity) && memcmp(known.data, o->place->identity, known.len) == 0;
-    o->recorded = same;
     ox_step step = same ? OX_FINISH(s, OX_OK) : opening_changed(s, (const char *)known.data, known.len);
     ox_buf_unref(&o->get.value);
     return step;

@@ -92,6 +92,16 @@ void storage_stamp(struct ox_storage *st)
     set->unstamped_max = st->activated && max >= 0 ? max : INT64_MAX;
 }
 
+void storage_activate(struct ox_storage *st, struct storage_bootstrap *take_record)
+{
+    storage_bootstrap_fini(&st->bootstrap_record);
+    st->bootstrap_record = *take_record;
+    *take_record = (struct storage_bootstrap){0};
+    st->activated = true;
+    st->interrupted = false;
+    storage_stamp(st);
+}
+
 const char *storage_active(const struct ox_storage *st)
 {
     return ox_router_name(st->p.router, st->p.router->active);

@@ -33,10 +33,10 @@ json_t *storage_place_json(const struct ox_storage *st, const struct storage_pla
     enum ox_err err = st->p.router->slots[p->index].err;
     const char *state = !place ? ox_err_name(err) : capacity.unreachable ? "UNREACHABLE" : "OPEN";
     const char *reason = place ? capacity_reason(&capacity) : ox_err_text(err);
-    return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I}", "name", p->name, "metadataServiceUri", p->uri, "status",
-                     storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state", state, "writable",
-                     place && capacity.writable, "reason", reason, "bytesTotal", (json_int_t)capacity.total, "bytesAvailable",
-                     (json_int_t)capacity.available, "bytesUsed", (json_int_t)capacity.used_live);
+    return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I}", "name", p->name, "metadataServiceUri", p->uri,
+                     "status", storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state", state,
+                     "writable", place && capacity.writable, "reason", reason, "bytesTotal", (json_int_t)capacity.total,
+                     "bytesAvailable", (json_int_t)capacity.available, "bytesUsed", (json_int_t)capacity.used_live);
 }
 
 void ox_storage_list(struct ox_storage *st, struct ox_storage_call *c)
@@ -53,12 +53,9 @@ void ox_storage_get(struct ox_storage *st, struct ox_storage_call *c, const char
 {
     if (!storage_call_begin(st, c))
         return;
-    const struct storage_place *p = storage_place_find(st, name);
+    const struct storage_place *p = storage_call_place(st, c, name);
     if (p)
         storage_call_answer(st, c, storage_place_json(st, p));
-    else
-        storage_call_fail(st, c, OX_E_NO_PLACE,
-                          "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`", name);
 }
 
 // ---- registering -----------------------------------------------------------------------------------------------------
@@ -129,7 +126,6 @@ static void reg_done(struct ox_seq *s, enum ox_err err)
     storage_reread(st);
 }
 
-static ox_step reg_look(struct ox_seq *s);
 static ox_step reg_fail(struct ox_seq *s, enum ox_err err, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 // The sentence is kept; what was opened is closed again.
@@ -151,7 +147,7 @@ static ox_step reg_fail(struct ox_seq *s, enum ox_err err, const char *format, .
 
 static ox_step reg_closed(struct ox_seq *s)
 {
-    return reg_of(s)->err == OX_OK ? reg_look(s) : OX_FINISH(s, reg_of(s)->err);
+    return OX_FINISH(s, reg_of(s)->err);
 }
 
 static bool reg_status_valid(const char *status)
@@ -262,10 +258,7 @@ void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const
 static ox_step reg_look(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(r->st, "%s", r->name);
-    ox_seq_bind(s, &r->get.op, "storage.register.look");
-    ox_meta_get(r->st->p.meta, &r->get, path);
+    storage_read(r->st, s, &r->get, storage_path(r->st, "%s", r->name));
     return OX_WAIT(s, reg_looked);
 }
 
@@ -320,10 +313,7 @@ static ox_step reg_repair(struct ox_seq *s, struct storage_place *p)
     memcpy(p->identity, r->opening.place->identity, sizeof p->identity);
     ox_free(p->status);
     p->status = ox_strdup(storage_status(r->st, p));
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(r->st, "%s", r->name);
-    ox_seq_bind(s, &r->put.op, "storage.register.repair");
-    storage_put(r->st, &r->put, path, storage_entry_text(p), p->version);
+    storage_put(r->st, s, &r->put, storage_path(r->st, "%s", r->name), storage_entry_text(p), p->version);
     return OX_WAIT(s, reg_repaired);
 }
 
@@ -347,12 +337,9 @@ static ox_step reg_reopened(struct ox_seq *s)
         storage_place_attach(r->st, p, r->opening.place);
         return p->uri ? reg_look(s) : reg_repair(s, p);
     }
-    r->place = r->opening.place; // opened by the watch meanwhile
-    ox_seq_bind(s, &r->close, "storage.register.reclose");
-    ox_place_close(r->place, &r->close);
-    r->place = NULL;
-    r->err = OX_OK;
-    return OX_WAIT(s, reg_closed);
+    ox_seq_bind(s, &r->close, "storage.register.reclose"); // opened by the watch meanwhile
+    ox_place_close(r->opening.place, &r->close);
+    return OX_WAIT(s, reg_look);
 }
 
 static const char *reg_same_identity(const struct ox_storage *st, const char *identity)
@@ -441,9 +428,7 @@ static ox_step reg_push(struct ox_seq *s)
 static void reg_put(struct ox_seq *s, char *take_path, struct ox_buf give_value)
 {
     struct registering *r = reg_of(s);
-    ox_seq_bind(s, &r->put.op, "storage.register.put");
-    storage_put(r->st, &r->put, take_path, give_value, OX_META_ABSENT);
-    ox_free(take_path);
+    storage_put(r->st, s, &r->put, take_path, give_value, OX_META_ABSENT);
 }
 
 static ox_step reg_identity(struct ox_seq *s)
@@ -537,8 +522,7 @@ static ox_step reg_bootstrap(struct ox_seq *s)
     struct ox_storage *st = r->st;
     if (st->activated)
         return OX_GOTO(s, reg_end);
-    if (st->factory)
-        st->factory->settings.stamps = true;
+    st->factory->settings.stamps = true;
     const struct storage_place *first = storage_place_find(st, st->bootstrap);
     r->bootstrap = (struct storage_bootstrap){.name = ox_strdup(st->bootstrap),
                                               .identity = ox_strdup(first->identity),
@@ -557,10 +541,7 @@ static ox_step reg_bootstrap_read(struct ox_seq *s)
     }
     if (s->err != OX_E_BAD_VERSION)
         return reg_unwritten(s, "the bootstrap record");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(r->st, "bootstrap");
-    ox_seq_bind(s, &r->get.op, "storage.register.bootstrap");
-    ox_meta_get(r->st->p.meta, &r->get, path);
+    storage_read(r->st, s, &r->get, storage_path(r->st, "bootstrap"));
     return OX_WAIT(s, reg_bootstrap_check);
 }
 
@@ -590,13 +571,7 @@ static void reg_activate(struct registering *r)
     struct ox_storage *st = r->st;
     if (st->activated)
         return;
-    storage_bootstrap_fini(&st->bootstrap_record);
-    st->bootstrap_record = r->bootstrap;
-    r->bootstrap = (struct storage_bootstrap){0};
-    st->activated = true;
-    st->interrupted = false;
-    if (st->factory)
-        storage_stamp(st);
+    storage_activate(st, &r->bootstrap);
     ox_info(st->p.log, "storage.activated", "bootstrap=%s max_ledger=%lld", st->bootstrap,
             (long long)st->bootstrap_record.max_ledger);
 }

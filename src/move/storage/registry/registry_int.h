@@ -10,7 +10,6 @@
 struct storage_opening {
     struct ox_op op; // OK: place is set. PLACE_CHANGED: it is another storage. Errors of the opener; of the metadata store (meta_failed)
     struct ox_place *place; // result: the caller's
-    bool recorded;          // result: /oxbow/places/<name> holds its identity
     bool meta_failed;       // result: the error is the metadata store's
     bool explained;         // result: the opener named the cause, so no advice needs to be guessed from the error
     struct ox_str why;      // result on errors: the sentence; the caller's to free
@@ -35,7 +34,6 @@ struct storage_ids {
     struct ox_op op;     // Errors: those of the places (push); place says which
     int64_t largest;     // result: no id above it has been given out anywhere
     int64_t target_next; // result: what the target's generator gave before it was pushed; -1: no target
-    int64_t source_next; // result: what the active place's generator gave; -1: it is not open
     uint32_t place;      // result on errors
     // private
     struct ox_storage *st;
@@ -60,6 +58,8 @@ void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_
 const char *storage_active(const struct ox_storage *st);
 // Tells the factory whether records are stamped, and from which id on that is certain.
 void storage_stamp(struct ox_storage *st);
+// Puts a stored bootstrap record into force, so that new ledgers are stamped. The record is left zeroed.
+void storage_activate(struct ox_storage *st, struct storage_bootstrap *take_record);
 // A place of ours; the caller sets index. uri may be NULL. Strings are copied.
 struct storage_place *storage_place_new(struct ox_storage *st, const char *name, const char *uri, const char *identity);
 void storage_place_free(struct ox_storage *st, struct storage_place *p);
@@ -85,6 +85,8 @@ uint32_t storage_home_hook(void *ctx, const char *log);
 const char *storage_target_user(const struct ox_storage *st, uint32_t place);
 // True if something belongs in a place: it is active, or somebody's target.
 bool storage_is_home(const struct ox_storage *st, uint32_t place);
+// The opposite, for a call that needs it. If it returns false, it has answered CONFLICT with the reason.
+bool storage_call_check_unused(struct ox_storage *st, struct ox_storage_call *c, uint32_t place);
 
 // Reads all records of targets; what differs from what is known is taken over, and open logs follow.
 struct storage_targets_load {

@@ -4,7 +4,6 @@
 #include "move/storage/registry/registry_int.h"
 
 #define TARGET_NAME_MAX 1024 // bytes of a name
-#define TARGET_TRIES 30      // of a removal whose outcome is not known
 
 // ---- names -------------------------------------------------------------------------------------------------------------
 
@@ -37,6 +36,15 @@ static char *target_key(const char *name)
     ox_str_addf(&key, "%.*s/persistent/", (int)(local - tenant), tenant);
     ox_name_encode(&key, local + 1);
     return ox_str_take(&key);
+}
+
+// The node that stores the target of a key, to be freed.
+static char *target_path(const struct ox_storage *st, const char *key)
+{
+    struct ox_str path = {0};
+    ox_str_addf(&path, "%s/targets/", st->p.config.root);
+    ox_name_encode(&path, key);
+    return ox_str_take(&path);
 }
 
 // Bytes of a log's name in front of its last `parts` slashes; 0: there are not so many.
@@ -115,6 +123,16 @@ const char *storage_target_user(const struct ox_storage *st, uint32_t place)
 bool storage_is_home(const struct ox_storage *st, uint32_t place)
 {
     return place == st->p.router->active || storage_target_user(st, place) != NULL;
+}
+
+bool storage_call_check_unused(struct ox_storage *st, struct ox_storage_call *c, uint32_t place)
+{
+    const char *name = ox_router_name(st->p.router, place), *user = storage_target_user(st, place);
+    if (place == st->p.router->active)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is active: switch to another bookie cluster first", name);
+    else if (user)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is the target of %s: change or remove that target first", name, user);
+    return !storage_is_home(st, place);
 }
 
 // ---- the map -------------------------------------------------------------------------------------------------------------
@@ -199,10 +217,7 @@ static void load_done(struct ox_seq *s, enum ox_err err)
 static ox_step load_start(struct ox_seq *s)
 {
     struct storage_targets_load *l = load_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(l->st, "targets");
-    ox_seq_bind(s, &l->children.op, "storage.targets.list");
-    ox_meta_children(l->st->p.meta, &l->children, path);
+    storage_list(l->st, s, &l->children, storage_path(l->st, "targets"));
     return OX_WAIT(s, load_listed);
 }
 
@@ -212,19 +227,14 @@ void storage_targets_load(struct ox_storage *st, struct storage_targets_load *l)
     l->st = st;
     l->changes = st->targets_changes;
     l->at = 0;
-    l->children.names = NULL;
-    l->children.count = 0;
+    l->children = (struct ox_meta_children){0};
     ox_seq_start(&l->seq, st->p.loop, "storage.targets", load_start, load_done);
 }
 
 static ox_step load_listed(struct ox_seq *s)
 {
-    struct storage_targets_load *l = load_of(s);
-    if (s->err != OX_OK) {
-        l->children.names = NULL;
-        l->children.count = 0;
+    if (s->err != OX_OK)
         return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
-    }
     return OX_GOTO(s, load_next);
 }
 
@@ -233,10 +243,7 @@ static ox_step load_next(struct ox_seq *s)
     struct storage_targets_load *l = load_of(s);
     if (l->at == l->children.count)
         return OX_FINISH(s, OX_OK);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(l->st, "targets/%s", l->children.names[l->at]);
-    ox_seq_bind(s, &l->get.op, "storage.targets.read");
-    ox_meta_get(l->st->p.meta, &l->get, path);
+    storage_read(l->st, s, &l->get, storage_path(l->st, "targets/%s", l->children.names[l->at]));
     return OX_WAIT(s, load_read);
 }
 
@@ -253,14 +260,12 @@ static ox_step load_refuse(struct ox_seq *s, enum ox_err err, const char *why, c
 static ox_step load_take(struct ox_seq *s, const json_t *record)
 {
     struct storage_targets_load *l = load_of(s);
-    const char *name = json_string_value(json_object_get(record, "name"));
-    const char *place = json_string_value(json_object_get(record, "target"));
+    const char *name = ox_json_text(record, "name");
+    const char *place = ox_json_text(record, "target");
     char *key = name && place ? target_key(name) : NULL;
-    struct ox_str node = {0};
-    if (key)
-        ox_name_encode(&node, key);
-    bool right = key && strcmp(ox_str_get(&node), l->children.names[l->at]) == 0;
-    ox_str_fini(&node);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = key ? target_path(l->st, key) : NULL;
+    bool right = path && strcmp(strrchr(path, '/') + 1, l->children.names[l->at]) == 0;
     const struct storage_place *p = right ? storage_place_find(l->st, place) : NULL;
     if (!p || p->index >= l->st->p.router->count) {
         ox_free(key);
@@ -295,14 +300,11 @@ struct targeting {
     struct ox_seq seq;
     struct ox_storage *st;
     struct ox_storage_call *call;
-    char *key, *name, *path;
+    char *key, *name;
     const char *place; // of the call's: NULL: to be removed
     uint32_t index;
     struct storage_poll poll;
     struct storage_put put;
-    struct ox_meta_del del;
-    struct ox_timer timer;
-    uint32_t tries;
 };
 
 static struct targeting *targeting_of(struct ox_seq *s)
@@ -345,10 +347,8 @@ void ox_storage_target_get(struct ox_storage *st, struct ox_storage_call *c, con
 
 static void targeting_free(struct targeting *t)
 {
-    ox_timer_stop(&t->timer);
     ox_free(t->key);
     ox_free(t->name);
-    ox_free(t->path);
     ox_free(t);
 }
 
@@ -393,11 +393,6 @@ static ox_step targeting_written(struct ox_seq *s);
 static ox_step targeting_del(struct ox_seq *s);
 static ox_step targeting_removed(struct ox_seq *s);
 
-static void targeting_pause_over(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct targeting, timer)->seq, OX_OK);
-}
-
 static ox_step targeting_check(struct ox_seq *s)
 {
     struct targeting *t = targeting_of(s);
@@ -427,17 +422,12 @@ static void targeting_start(struct ox_storage *st, struct ox_storage_call *c, co
                             const struct storage_place *p)
 {
     struct targeting *t = ox_malloc(sizeof *t);
-    struct ox_str node = {0};
-    ox_name_encode(&node, take_key);
     t->st = st;
     t->call = c;
     t->key = take_key;
     t->name = ox_strdup(name);
-    t->path = storage_path(st, "targets/%s", ox_str_get(&node));
     t->place = p ? p->name : NULL;
     t->index = p ? p->index : 0;
-    ox_str_fini(&node);
-    ox_timer_init(&t->timer, st->p.loop, targeting_pause_over);
     ox_seq_start(&t->seq, st->p.loop, "storage.target", p ? targeting_check : targeting_del, targeting_done);
 }
 
@@ -448,13 +438,9 @@ static ox_step targeting_put(struct ox_seq *s)
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
     json_t *record = json_pack("{s:s,s:s}", "name", t->name, "target", t->place);
-    char *text = json_dumps(record, JSON_COMPACT);
-    struct ox_buf value = ox_buf_copy(text, strlen(text));
-    free(text);
-    json_decref(record);
-    ox_seq_bind(s, &t->put.op, "storage.target.put");
     t->put.guard = t->poll.alone;
-    storage_put(t->st, &t->put, t->path, value, now ? now->version : OX_META_ABSENT);
+    storage_put(t->st, s, &t->put, target_path(t->st, t->key), ox_json_encode(record, 0), now ? now->version : OX_META_ABSENT);
+    json_decref(record);
     return OX_WAIT(s, targeting_written);
 }
 
@@ -491,20 +477,12 @@ static ox_step targeting_del(struct ox_seq *s)
     const struct storage_target *now = target_at(&t->st->targets, t->key, strlen(t->key));
     if (!now) // the watch has seen that somebody else has removed it
         return OX_FINISH(s, OX_OK);
-    ox_seq_bind(s, &t->del.op, "storage.target.del");
-    ox_meta_del(t->st->p.meta, &t->del, t->path, now->version);
+    storage_delete(t->st, s, &t->put, target_path(t->st, t->key), now->version);
     return OX_WAIT(s, targeting_removed);
 }
 
-// Until the outcome is known.
 static ox_step targeting_removed(struct ox_seq *s)
 {
-    struct targeting *t = targeting_of(s);
-    bool may_pass = s->err == OX_E_DISCONNECTED || s->err == OX_E_SESSION_EXPIRED || s->err == OX_E_UNKNOWN_OUTCOME;
-    if (may_pass && t->tries++ < TARGET_TRIES && !t->st->stopping) {
-        ox_timer_start(&t->timer, STORAGE_RETRY_NS);
-        return OX_WAIT(s, targeting_del);
-    }
     if (s->err == OX_OK)
         OX_CRASHPOINT(s->loop, "target.after_remove");
     return s->err == OX_OK || s->err == OX_E_NOT_FOUND ? OX_GOTO(s, targeting_announce) : OX_FINISH(s, s->err);

@@ -1,6 +1,4 @@
 // brokers.c - the epoch barrier: which live brokers have said that they make new ledgers in the directive's target.
-#include <string.h>
-
 #include "move/storage/switch/control_int.h"
 
 static ox_step brokers_live(struct ox_seq *s);
@@ -54,30 +52,26 @@ static ox_step brokers_live(struct ox_seq *s)
     return OX_WAIT(s, brokers_live_read);
 }
 
-static bool brokers_has(const json_t *names, const char *name, size_t *ret_at)
+static void brokers_add_acked(struct storage_brokers *b, const char *name)
 {
-    for (size_t i = 0; i < json_array_size(names); i++)
-        if (!strcmp(json_string_value(json_array_get(names, i)), name)) {
-            *ret_at = i;
-            return true;
-        }
-    return false;
+    ptrdiff_t at = ox_json_index(b->missing, name);
+    if (at >= 0)
+        json_array_remove(b->missing, (size_t)at);
+    if (ox_json_index(b->acked, name) < 0)
+        json_array_append_new(b->acked, json_string(name));
 }
 
 // All other live brokers are missing at first. This one follows its own epoch, even if its node is not written yet.
 static ox_step brokers_live_read(struct ox_seq *s)
 {
     struct storage_brokers *b = brokers_of(s);
-    size_t at;
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     for (size_t i = 0; s->err == OX_OK && i < b->children.count; i++)
         json_array_append_new(b->missing, json_string(b->children.names[i]));
     if (s->err == OX_OK)
         ox_meta_names_free(b->children.names, b->children.count);
-    if (brokers_has(b->missing, b->st->p.config.broker, &at))
-        json_array_remove(b->missing, at);
-    json_array_append_new(b->acked, json_string(b->st->p.config.broker));
+    brokers_add_acked(b, b->st->p.config.broker);
     ox_seq_bind(s, &b->children.op, "storage.brokers.acks");
     ox_meta_children(b->st->p.meta, &b->children, b->acks_path);
     return OX_WAIT(s, brokers_acks_read);
@@ -86,17 +80,10 @@ static ox_step brokers_live_read(struct ox_seq *s)
 static ox_step brokers_acks_read(struct ox_seq *s)
 {
     struct storage_brokers *b = brokers_of(s);
-    size_t at;
-    if (s->err == OX_E_NOT_FOUND)
-        return OX_FINISH(s, OX_OK);
     if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    for (size_t i = 0; i < b->children.count; i++) {
-        if (brokers_has(b->missing, b->children.names[i], &at))
-            json_array_remove(b->missing, at);
-        if (!brokers_has(b->acked, b->children.names[i], &at))
-            json_array_append_new(b->acked, json_string(b->children.names[i]));
-    }
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+    for (size_t i = 0; i < b->children.count; i++)
+        brokers_add_acked(b, b->children.names[i]);
     ox_meta_names_free(b->children.names, b->children.count);
     return OX_FINISH(s, OX_OK);
 }

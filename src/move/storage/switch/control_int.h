@@ -115,12 +115,11 @@ struct storage_saver {
     struct ox_seq seq;
     struct ox_storage *st;
     bool wanted, failed_once;
-    bool failures_noted; // the node of failures is not empty
-    struct storage_put put;
-    struct ox_meta_get get;
-    char *switch_id;        // of what is being written
-    struct ox_list waiting; // ops of storage_header_wait
-    json_t *raw;            // what the header's node held, or NULL
+    bool failures_noted;     // the node of failures is not empty
+    struct storage_put save; // of the header
+    struct ox_meta_put put;  // of the failures
+    char *switch_id;         // of what is being written
+    struct ox_list waiting;  // ops of storage_header_wait
 };
 
 // ---- census.c: what is where
@@ -214,7 +213,6 @@ void storage_header_save(struct ox_storage *st);
 void storage_header_wait(struct ox_storage *st, struct ox_op *op);
 // Takes a header's members over (state, moveData, times, throttle).
 void storage_header_take(struct ox_storage *st, const struct storage_header *h);
-void storage_saver_fini(struct ox_storage *st);
 
 // ---- rate.c
 // Puts the limits into force; a negative one stays as it is.

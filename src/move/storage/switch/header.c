@@ -1,12 +1,10 @@
 // header.c - the orchestrator's note of what the present switch is doing, and of what failed: written whenever it changes, the last state wins.
-#include <stdlib.h>
 #include <string.h>
 
 #include "move/storage/switch/control_int.h"
 
 static ox_step save_header(struct ox_seq *s);
 static ox_step save_header_written(struct ox_seq *s);
-static ox_step save_header_read(struct ox_seq *s);
 static ox_step save_failures_written(struct ox_seq *s);
 
 static struct ox_storage *save_of(struct ox_seq *s)
@@ -45,12 +43,6 @@ void storage_header_wait(struct ox_storage *st, struct ox_op *op)
     storage_header_save(st);
 }
 
-void storage_saver_fini(struct ox_storage *st)
-{
-    OX_ASSERT(!st->control->saver.seq.active);
-    json_decref(st->control->saver.raw);
-}
-
 void storage_header_take(struct ox_storage *st, const struct storage_header *h)
 {
     st->state = h->state;
@@ -62,7 +54,7 @@ void storage_header_take(struct ox_storage *st, const struct storage_header *h)
 
 // ---- writing ---------------------------------------------------------------------------------------------------------
 
-static struct ox_buf save_text(const struct ox_storage *st)
+static struct ox_buf save_text(const struct ox_storage *st, struct ox_buf stored)
 {
     struct storage_header h = {
         .switch_id = st->directive.switch_id,
@@ -78,12 +70,29 @@ static struct ox_buf save_text(const struct ox_storage *st)
         .ops_per_s = (int64_t)st->ops_per_s,
         .failures = storage_failures_count(st),
     };
-    return storage_header_text(&h, st->control->saver.raw);
+    json_t *raw = ox_json_parse(stored);
+    struct ox_buf text = storage_header_text(&h, raw);
+    json_decref(raw);
+    return text;
 }
 
 static bool save_same_switch(const struct ox_storage *st)
 {
     return !strcmp(st->control->saver.switch_id, st->directive.switch_id);
+}
+
+// Somebody else may have written it, or it was removed by hand: ours goes over it, what we do not understand of it stays.
+static enum ox_err save_change(struct ox_meta_update *u)
+{
+    const struct ox_storage *st = CONTAINER_OF(u, struct storage_saver, save.update)->st;
+    if (!save_same_switch(st))
+        return OX_OK;
+    struct ox_buf text = save_text(st, u->value);
+    bool same = ox_buf_equal(text, u->value);
+    if (u->stat.version == st->header_version || (!same && storage_leads(st)))
+        return ox_meta_update_put(u, text);
+    ox_buf_unref(&text);
+    return same ? OX_OK : OX_E_CONFLICT;
 }
 
 static ox_step save_header(struct ox_seq *s)
@@ -93,10 +102,7 @@ static ox_step save_header(struct ox_seq *s)
     v->wanted = false;
     ox_free(v->switch_id);
     v->switch_id = ox_strdup(st->directive.switch_id);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(st, "orchestrator/%s/header", v->switch_id);
-    ox_seq_bind(s, &v->put.op, "storage.header.put");
-    storage_put(st, &v->put, path, save_text(st), st->header_version >= 0 ? st->header_version : OX_META_ABSENT);
+    storage_update(st, s, &v->save, storage_path(st, "orchestrator/%s/header", v->switch_id), save_change);
     return OX_WAIT(s, save_header_written);
 }
 
@@ -125,14 +131,12 @@ static ox_step save_failures(struct ox_seq *s)
         return save_next(s);
     v->failures_noted = !ox_list_empty(&st->failures);
     json_t *list = storage_failures_json(st);
-    char *text = json_dumps(list, JSON_COMPACT);
+    struct ox_buf value = ox_json_encode(list, 0);
     json_decref(list);
-    struct ox_buf value = ox_buf_copy(text, strlen(text));
-    free(text);
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(st, "orchestrator/%s/failures", v->switch_id);
-    ox_seq_bind(s, &v->put.put.op, "storage.failures.put");
-    ox_meta_put(st->p.meta, &v->put.put, path, value, OX_META_ANY, 0);
+    ox_seq_bind(s, &v->put.op, "storage.failures.put");
+    ox_meta_put(st->p.meta, &v->put, path, value, OX_META_ANY, 0);
     ox_buf_unref(&value);
     return OX_WAIT(s, save_failures_written);
 }
@@ -142,7 +146,7 @@ static ox_step save_failures_written(struct ox_seq *s)
 {
     struct ox_storage *st = save_of(s);
     if (s->err == OX_OK)
-        ox_free(st->control->saver.put.put.path);
+        ox_free(st->control->saver.put.path);
     else
         ox_warn(st->p.log, "storage.failures.failed", "switch=%s error=%s", st->control->saver.switch_id,
                 ox_err_name(s->err));
@@ -155,37 +159,14 @@ static ox_step save_header_written(struct ox_seq *s)
     struct storage_saver *v = &st->control->saver;
     if (!save_same_switch(st)) // superseded meanwhile
         return OX_GOTO(s, save_header);
-    if (s->err == OX_E_BAD_VERSION && !storage_leads(st)) { // the leader's state wins
+    if (s->err == OX_E_CONFLICT) { // the leader's state wins
         storage_reread(st);
         return OX_FINISH(s, OX_E_CONFLICT);
-    }
-    if (s->err == OX_E_BAD_VERSION) {
-        OX_CLEANUP(ox_free_ptr)
-        char *path = storage_path(st, "orchestrator/%s/header", v->switch_id);
-        ox_seq_bind(s, &v->get.op, "storage.header.read");
-        ox_meta_get(st->p.meta, &v->get, path);
-        return OX_WAIT(s, save_header_read);
     }
     if (s->err != OX_OK)
         return save_later(s, s->err);
     v->failed_once = false;
-    st->header_version = v->put.version;
+    st->header_version = v->save.version;
     OX_CRASHPOINT(s->loop, "switch.after_header");
     return save_failures(s);
-}
-
-// Somebody else has written it, or it was removed by hand: ours goes over it, what we do not understand of it stays.
-static ox_step save_header_read(struct ox_seq *s)
-{
-    struct ox_storage *st = save_of(s);
-    struct storage_saver *v = &st->control->saver;
-    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
-        return save_later(s, s->err);
-    st->header_version = s->err == OX_OK ? v->get.stat.version : -1;
-    if (s->err == OX_OK) {
-        json_decref(v->raw);
-        v->raw = json_loadb((const char *)v->get.value.data, v->get.value.len, 0, NULL);
-        ox_buf_unref(&v->get.value);
-    }
-    return OX_GOTO(s, save_header);
 }

@@ -20,7 +20,6 @@ static ox_step stage_data(struct ox_seq *s);
 static ox_step stage_data_over(struct ox_seq *s);
 static ox_step stage_counted(struct ox_seq *s);
 static ox_step stage_end(struct ox_seq *s);
-static ox_step stage_noted(struct ox_seq *s);
 
 static bool stages_wanted(const struct ox_storage *st)
 {
@@ -161,10 +160,7 @@ static ox_step stage_lease_written(struct ox_seq *s)
         ox_free(o->put.path);
     else if (s->err != OX_E_BAD_VERSION && s->err != OX_E_UNKNOWN_OUTCOME)
         return stages_sleep(s, STORAGE_RETRY_NS, stage_lease);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = stages_lease_path(o);
-    ox_seq_bind(s, &o->get.op, "storage.stages.lease_read");
-    ox_meta_get(o->st->p.meta, &o->get, path);
+    storage_read(o->st, s, &o->get, stages_lease_path(o));
     return OX_WAIT(s, stage_lease_read);
 }
 
@@ -176,10 +172,7 @@ static ox_step stage_lease_read(struct ox_seq *s)
     ox_buf_unref(&o->get.value);
     bool foreign = o->get.stat.ephemeral_session != o->st->p.meta->session_id;
     if (foreign && o->st->peers && storage_leads(o->st)) { // its holder no longer leads, and so has stopped
-        OX_CLEANUP(ox_free_ptr)
-        char *path = stages_lease_path(o);
-        ox_seq_bind(s, &o->revoke.op, "storage.stages.revoke");
-        ox_meta_del(o->st->p.meta, &o->revoke, path, OX_META_ANY);
+        storage_remove(o->st, s, &o->revoke, stages_lease_path(o));
         return OX_WAIT(s, stage_lease);
     }
     if (foreign)
@@ -215,7 +208,6 @@ static ox_step stage_swapped_asked(struct ox_seq *s)
         return stages_sleep(s, STAGES_PEERS_NS, stage_swapped);
     o->st->control->swapped = true;
     OX_CRASHPOINT(s->loop, "switch.after_swapped");
-    o->st->writes.begun_ns = ox_now_ns(s->loop);
     return OX_GOTO(s, stage_writes);
 }
 
@@ -262,7 +254,6 @@ static ox_step stage_writes_polled(struct ox_seq *s)
     if (!p->over)
         return stages_sleep(s, o->poll.brokers > 0 ? STAGES_PEERS_NS : STAGES_WRITES_NS, stage_writes);
     OX_CRASHPOINT(s->loop, "switch.after_writes");
-    o->st->metadata.begun_ns = ox_now_ns(s->loop);
     return OX_GOTO(s, stage_metadata);
 }
 
@@ -295,7 +286,6 @@ static ox_step stage_data(struct ox_seq *s)
     struct storage_stages *o = stages_of(s);
     if (!stages_lead(o))
         return OX_GOTO(s, stage_lease);
-    o->st->data.begun_ns = ox_now_ns(s->loop);
     ox_seq_bind(s, &o->op, "storage.stages.data");
     storage_data_run(o->st, &o->op);
     return OX_WAIT(s, stage_data_over);
@@ -341,12 +331,7 @@ static ox_step stage_end(struct ox_seq *s)
             st->directive.target, storage_state_name(st->state), (unsigned long long)storage_failures_count(st));
     ox_seq_bind(s, &o->op, "storage.stages.header");
     storage_header_wait(st, &o->op);
-    return OX_WAIT(s, stage_noted);
-}
-
-static ox_step stage_noted(struct ox_seq *s)
-{
-    return OX_FINISH(s, OX_OK);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 // ---- pause, resume, abort --------------------------------------------------------------------------------------------

@@ -100,10 +100,7 @@ static ox_step pre_entry(struct ox_seq *s)
     struct storage_precheck *k = pre_of(s);
     if (k->st->interrupted)
         pre_note(k, "registered", "fail", "the registration of a second bookie cluster was interrupted: register it again");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(k->st, "%s", k->target);
-    ox_seq_bind(s, &k->get.op, "storage.precheck.entry");
-    ox_meta_get(k->st->p.meta, &k->get, path);
+    storage_read(k->st, s, &k->get, storage_path(k->st, "%s", k->target));
     return OX_WAIT(s, pre_entry_read);
 }
 
@@ -306,8 +303,7 @@ static ox_step pre_canary_intend(struct ox_seq *s)
     OX_CLEANUP(ox_free_ptr)
     char *intents = data_intents_path(place);
     k->intent = data_intent_path(intents, k->next.id);
-    ox_seq_bind(s, &k->intend.op, "storage.canary.intent");
-    storage_put(k->st, &k->intend, k->intent, ox_buf_empty(), OX_META_ABSENT);
+    storage_put(k->st, s, &k->intend, ox_strdup(k->intent), ox_buf_empty(), OX_META_ABSENT);
     return OX_WAIT(s, pre_canary_create);
 }
 
@@ -320,7 +316,7 @@ static ox_step pre_canary_create(struct ox_seq *s)
     k->canary = k->next.id;
     ox_kv_set(&k->custom, "application", "oxbow");
     ox_kv_set(&k->custom, "component", "canary");
-    ox_kv_set(&k->custom, "oxbow/instance", k->st->factory ? k->st->factory->instance : "");
+    ox_kv_set(&k->custom, "oxbow/instance", k->st->factory->instance);
     ox_seq_bind(s, &k->create.op, "storage.canary.create");
     ox_ledger_create(place, &k->create, k->canary, &k->custom);
     return OX_WAIT(s, pre_canary_append);

@@ -159,10 +159,7 @@ static ox_step rollback_read(struct ox_seq *s)
 static ox_step rollback_begin(struct ox_seq *s)
 {
     struct switching *w = switch_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(w->st, "switch-target");
-    ox_seq_bind(s, &w->get.op, "storage.rollback.read");
-    ox_meta_get(w->st->p.meta, &w->get, path);
+    storage_read(w->st, s, &w->get, storage_path(w->st, "switch-target"));
     return OX_WAIT(s, rollback_read);
 }
 
@@ -214,11 +211,9 @@ static ox_step switch_write(struct ox_seq *s)
     };
     // The watch may have written the same directive again during the precheck.
     int64_t version = w->present.epoch == st->directive.epoch ? st->directive.version : w->present.version;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(st, "switch-target");
-    ox_seq_bind(s, &w->put.op, "storage.switch.write");
     w->put.guard = w->check.poll.alone;
-    storage_put(st, &w->put, path, storage_directive_text(&w->next), version >= 0 ? version : OX_META_ABSENT);
+    storage_put(st, s, &w->put, storage_path(st, "switch-target"), storage_directive_text(&w->next),
+                version >= 0 ? version : OX_META_ABSENT);
     return OX_WAIT(s, switch_written);
 }
 

@@ -203,11 +203,7 @@ static void look_activated(struct ox_storage *st, struct storage_bootstrap *take
         storage_bootstrap_fini(take_record);
         return;
     }
-    storage_bootstrap_fini(&st->bootstrap_record);
-    st->bootstrap_record = *take_record;
-    st->activated = true;
-    st->interrupted = false;
-    storage_stamp(st);
+    storage_activate(st, take_record);
     ox_info(st->p.log, "storage.activated_elsewhere", "bootstrap=%s", st->bootstrap);
 }
 
@@ -220,10 +216,7 @@ static ox_step look_bootstrap_missing(struct ox_seq *s)
                  st->bootstrap,
                  "the node was removed outside Oxbow and is restored, because ledgers without a recorded bookie "
                  "cluster cannot be found without it");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(st, "bootstrap");
-    ox_seq_bind(s, &w->save.op, "storage.watch.bootstrap");
-    storage_put(st, &w->save, path, storage_bootstrap_text(&st->bootstrap_record), OX_META_ABSENT);
+    storage_put(st, s, &w->save, storage_path(st, "bootstrap"), storage_bootstrap_text(&st->bootstrap_record), OX_META_ABSENT);
     return OX_WAIT(s, look_bootstrap_written);
 }
 
@@ -266,10 +259,7 @@ static ox_step look_put_back(struct ox_seq *s, int64_t version)
 {
     struct storage_watch *w = look_watch(s);
     struct ox_storage *st = w->st;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(st, "switch-target");
-    ox_seq_bind(s, &w->save.op, "storage.watch.directive");
-    storage_put(st, &w->save, path, storage_directive_text(&st->directive), version);
+    storage_put(st, s, &w->save, storage_path(st, "switch-target"), storage_directive_text(&st->directive), version);
     return OX_WAIT(s, look_directive_written);
 }
 
@@ -534,21 +524,16 @@ static ox_step look_ack_written(struct ox_seq *s)
     OX_CRASHPOINT(s->loop, "switch.after_ack");
     if (old < 0 || old == w->acked)
         return OX_GOTO(s, look_names);
-    OX_CLEANUP(ox_free_ptr) // that of the epoch before is not needed any more
-    char *path = look_ack_path(st, old);
     w->acked_before = old;
-    ox_seq_bind(s, &w->del.op, "storage.watch.ack_old");
-    ox_meta_del(st->p.meta, &w->del, path, OX_META_ANY);
+    storage_remove(st, s, &w->del, look_ack_path(st, old)); // that of the epoch before is not needed any more
     return OX_WAIT(s, look_ack_old);
 }
 
 static ox_step look_ack_old(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(w->st, "acks/%lld", (long long)w->acked_before);
-    ox_seq_bind(s, &w->del.op, "storage.watch.ack_epoch");
-    ox_meta_del(w->st->p.meta, &w->del, path, OX_META_ANY); // stays while other brokers' nodes are in it
+    storage_remove(w->st, s, &w->del,
+                   storage_path(w->st, "acks/%lld", (long long)w->acked_before)); // stays while other brokers' nodes are in it
     return OX_WAIT(s, look_names);
 }
 
@@ -622,10 +607,7 @@ static ox_step look_repair(struct ox_seq *s, struct storage_place *p)
     ox_free(p->status);
     p->status = ox_strdup(status);
     w->moved = w->moved && !moved;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = storage_path(w->st, "%s", p->name);
-    ox_seq_bind(s, &w->save.op, "storage.watch.status");
-    storage_put(w->st, &w->save, path, storage_entry_text(p), p->version);
+    storage_put(w->st, s, &w->save, storage_path(w->st, "%s", p->name), storage_entry_text(p), p->version);
     return OX_WAIT(s, look_entry_written);
 }
 
@@ -895,8 +877,6 @@ void storage_adopt(struct ox_storage *st, const struct storage_directive *d)
     st->started_ms = d->ts_ms ? d->ts_ms : ox_wall_ms(st->p.loop);
     st->finished_ms = 0;
     st->header_version = -1;
-    json_decref(st->control->saver.raw);
-    st->control->saver.raw = NULL;
     st->writes = st->metadata = st->schemas = st->data = (struct storage_progress){0};
     st->control->swapped = false;
     st->control->guarded = st->control->elsewhere = -1;
