@@ -259,6 +259,29 @@ static void test_drain_waits_for_an_answer_that_is_being_taken(void **state)
     ox_str_fini(&url);
 }
 
+static void test_drain_ends_although_a_client_does_not_read(void **state)
+{
+    (void)state;
+    struct rig rig;
+    struct ox_str url = {0};
+    rig_start(&rig);
+    while (url.len < 16u * 1024 * 1024)
+        ox_str_adds(&url, "a long name of a broker ");
+    rig.shard.config.web_url = url.data;
+    int fd = client_send(&rig, "GET /admin/v2/brokers HTTP/1.1\r\nHost: a\r\n\r\n");
+    while (!rig.admin->http.in[CONN_WRITING].count)
+        rig_expect(&rig, "GET /nothing HTTP/1.1\r\nHost: a\r\n\r\n", " 404 ");
+    rig.want = NULL;
+    ox_op_init(&rig.op, rig.loop, rig_drained, "drain");
+    ox_admin_drain(rig.admin, &rig.op);
+    rig_run(&rig);
+    assert_false(ox_op_pending(&rig.op));
+    assert_int_equal(rig.admin->http.in[CONN_WRITING].count, 1);
+    assert_int_equal(close(fd), 0);
+    rig_end(&rig);
+    ox_str_fini(&url);
+}
+
 // fault: F11
 static void test_without_storage_bookie_clusters_are_off(void **state)
 {
@@ -287,6 +310,7 @@ int main(void)
         cmocka_unit_test(test_heads_and_bodies_are_bounded),
         cmocka_unit_test(test_drain_refuses_new_requests),
         cmocka_unit_test(test_drain_waits_for_an_answer_that_is_being_taken),
+        cmocka_unit_test(test_drain_ends_although_a_client_does_not_read),
         cmocka_unit_test(test_walks_of_clients_that_have_hung_up_hold_nobody_up),
         cmocka_unit_test(test_a_client_that_has_ended_its_side_gets_its_walk),
         cmocka_unit_test(test_without_storage_bookie_clusters_are_off),
