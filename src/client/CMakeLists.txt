@@ -1,7 +1,7 @@
 ox_module(NAME client LEVEL 2
     USES base io io/tls wire
     PACKAGES jansson
-    SOURCES credentials.c client.c conn.c lookup.c attach.c producer.c consumer.c receive.c acks.c server_error.c
+    SOURCES credentials.c client.c conn.c attach.c producer.c consumer.c receive.c acks.c server_error.c
     TESTS client_test.c producer_test.c consumer_test.c
     TEST_USES sim
     TEST_SOURCES fake_broker.c client_fixture.c)

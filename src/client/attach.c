@@ -1,61 +1,85 @@
 // attach.c - keeps a producer or consumer attached to its topic's broker: look-up, connection, creation, and again after a loss.
-#include <string.h>
-
 #include "base/mem.h"
 #include "client/client_int.h"
 
 #define ATTACH_DELAY_MIN_NS (50 * OX_MS)
 #define ATTACH_DELAY_MAX_NS (3 * OX_SEC)
+#define LOOKUP_HOPS_MAX 20
 
 static ox_step attach_connect(struct ox_seq *s);
-static ox_step attach_create(struct ox_seq *s);
-static ox_step attach_answered(struct ox_seq *s);
+static void attach_tried(struct ox_seq *s, enum ox_err err);
 
 static struct attach *attach_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct attach, seq);
 }
 
-static void attach_set_state(struct attach *a, enum attach_state state)
+static void attach_set_address(struct attach *a, char *give_host, uint16_t port)
 {
-    a->state = state;
+    ox_free(a->host);
+    a->host = give_host;
+    a->port = port;
 }
 
-static ox_step attach_find(struct ox_seq *s)
+// Takes the one of a broker's two URLs that suits the client. False if it is missing or invalid.
+static bool attach_take_url(struct attach *a, const char *plain_url, const char *tls_url)
 {
-    struct attach *a = attach_of(s);
-    if (a->assigned) {
-        a->assigned = false;
-        return OX_GOTO(s, attach_connect);
+    const char *url = ox_credentials_secure(a->client->credentials) ? tls_url : plain_url;
+    char *host;
+    uint16_t port;
+    if (!url || ox_client_parse_url(url, &host, &port) != OX_OK)
+        return false;
+    attach_set_address(a, host, port);
+    return true;
+}
+
+static void attach_finish_open(struct attach *a, enum ox_err err)
+{
+    if (!a->open)
+        return;
+    ox_client_text(a->open->text, err == OX_OK ? "" : a->text);
+    ox_op_finish(&a->open->op, err);
+    a->open = NULL;
+}
+
+// ---- one try: lookups, following redirections, and then the creation
+
+// Takes the broker's address from an answer.
+static enum ox_err lookup_read(struct attach *a, const Oxpb__CommandLookupTopicResponse *m)
+{
+    if (m->response == OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Failed ||
+        !attach_take_url(a, m->broker_service_url, m->broker_service_url_tls)) {
+        ox_client_text(a->text, m->message ? m->message : "");
+        return m->has_error ? ox_client_err_of_server(m->error) : OX_E_MALFORMED;
     }
-    ox_seq_bind(s, &a->lookup.call.op, "client.lookup");
-    ox_client_lookup(a->client, &a->lookup, a->topic);
-    return OX_WAIT(s, attach_connect);
+    a->found = m->response != OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Redirect;
+    a->authoritative = m->authoritative;
+    if (m->proxy_through_service_url) // a single broker means itself; Pulsar's proxy is not supported
+        attach_set_address(a, ox_strdup(a->client->host), a->client->port);
+    if (a->found || ++a->hops <= LOOKUP_HOPS_MAX)
+        return OX_OK;
+    ox_client_text(a->text, "redirected too often");
+    return OX_E_NOT_OWNER;
 }
 
-static ox_step attach_connect(struct ox_seq *s)
+static void lookup_got(struct client_request *r, enum ox_err err, uint32_t type, void *message, const char *text)
 {
-    struct attach *a = attach_of(s);
-    ox_client_text(a->text, a->lookup.call.text);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    ox_seq_bind(s, &a->conn_op, "client.connect");
-    ox_client_conn_get(a->client, &a->conn_op, a->lookup.host, a->lookup.port);
-    return OX_WAIT(s, attach_create);
+    struct attach *a = CONTAINER_OF(r, struct attach, request);
+    ox_client_text(a->text, text);
+    if (err == OX_OK)
+        err = type == OXPB__BASE_COMMAND__TYPE__LOOKUP_RESPONSE ? lookup_read(a, message) : OX_E_MALFORMED;
+    ox_seq_resume(&a->seq, err);
 }
 
-static ox_step attach_create(struct ox_seq *s)
+static ox_step lookup_ask(struct attach *a, struct conn *conn, uint64_t id)
 {
-    struct attach *a = attach_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    struct conn *conn = ox_client_conn_find(a->client, a->lookup.host, a->lookup.port);
-    if (!conn || a->closing)
-        return OX_FINISH(s, a->closing ? OX_E_CLOSED : OX_E_DISCONNECTED);
-    uint64_t id = ox_client_next_id(a->client);
-    a->asked = conn;
-    ox_client_conn_request(conn, &a->request, id, a->body->command(a, id));
-    return OX_WAIT(s, attach_answered);
+    Oxpb__CommandLookupTopic ask = OXPB__COMMAND_LOOKUP_TOPIC__INIT;
+    ask.topic = a->topic;
+    ask.request_id = id;
+    ask.has_authoritative = ask.authoritative = a->authoritative;
+    a->request.done = lookup_got;
+    ox_client_conn_request(conn, &a->request, id, ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__LOOKUP, &ask.base));
+    return OX_WAIT(&a->seq, attach_connect);
 }
 
 static void attach_got(struct client_request *r, enum ox_err err, uint32_t type, void *message, const char *text)
@@ -70,18 +94,58 @@ static void attach_got(struct client_request *r, enum ox_err err, uint32_t type,
         ox_client_conn_break(a->asked, err); // the server may still do it: only a new connection is sure to be rid of it
     if (err == OX_OK) {
         ox_client_conn_add_peer(a->asked, &a->peer, a->id);
-        attach_set_state(a, ATTACH_ON);
+        a->state = ATTACH_ON;
         a->times++;
-        a->delay_ns = 0;
+        a->backoff = (struct ox_backoff){0};
         a->body->on(a, message);
+        attach_finish_open(a, OX_OK);
     }
     ox_seq_resume(&a->seq, err);
 }
 
-static ox_step attach_answered(struct ox_seq *s)
+static ox_step attach_ask(struct ox_seq *s)
 {
-    return OX_FINISH(s, s->err);
+    struct attach *a = attach_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    struct conn *conn = ox_client_conn_find(a->client, a->host, a->port);
+    if (!conn || a->closing)
+        return OX_FINISH(s, a->closing ? OX_E_CLOSED : OX_E_DISCONNECTED);
+    uint64_t id = ox_client_next_id(a->client);
+    if (!a->found)
+        return lookup_ask(a, conn, id);
+    a->asked = conn;
+    a->request.done = attach_got;
+    ox_client_conn_request(conn, &a->request, id, a->body->command(a, id));
+    return OX_WAIT(s, ox_seq_end);
 }
+
+static ox_step attach_connect(struct ox_seq *s)
+{
+    struct attach *a = attach_of(s);
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &a->conn_op, "client.connect");
+    ox_client_conn_get(a->client, &a->conn_op, a->host, a->port);
+    return OX_WAIT(s, attach_ask);
+}
+
+static ox_step attach_find(struct ox_seq *s)
+{
+    struct attach *a = attach_of(s);
+    if (a->closing)
+        return OX_FINISH(s, OX_E_CLOSED);
+    a->state = ATTACH_TRYING;
+    a->found = a->assigned;
+    a->assigned = a->authoritative = false;
+    a->hops = 0;
+    a->text[0] = '\0';
+    if (!a->found)
+        attach_set_address(a, ox_strdup(a->client->host), a->client->port);
+    return OX_GOTO(s, attach_connect);
+}
+
+// ---- trying again, and closing
 
 // An error that may be over at the next try. What an earlier connection of ours has left behind at the server counts too.
 static bool attach_may_retry(const struct attach *a, enum ox_err err)
@@ -96,21 +160,31 @@ static bool attach_may_retry(const struct attach *a, enum ox_err err)
     return a->times > 0 && (err == OX_E_CONSUMER_BUSY || err == OX_E_PRODUCER_BUSY);
 }
 
+// The first try after a loss starts at once.
+static ox_step attach_pause(struct ox_seq *s)
+{
+    struct attach *a = attach_of(s);
+    uint64_t delay_ns = ox_backoff_next(&a->backoff, s->loop, ATTACH_DELAY_MIN_NS, ATTACH_DELAY_MAX_NS);
+    return OX_SLEEP(s, a->backoff.failures == 1 || a->closing ? 0 : delay_ns, attach_find);
+}
+
 static void attach_wait(struct attach *a)
 {
-    attach_set_state(a, ATTACH_WAITING);
-    uint64_t delay = a->delay_ns;
-    a->delay_ns = OX_MIN(OX_MAX(delay * 2, ATTACH_DELAY_MIN_NS), ATTACH_DELAY_MAX_NS);
-    ox_timer_start(&a->again, delay + (delay ? ox_loop_random(a->client->loop) % delay / 4 : 0));
+    a->state = ATTACH_WAITING;
+    ox_seq_start(&a->seq, a->client->loop, "client.attach", attach_pause, attach_tried);
 }
 
 static void attach_end_close(struct attach *a)
 {
+    struct ox_op *close = a->close;
     ox_client_conn_remove_peer(&a->peer);
-    ox_timer_stop(&a->again);
-    attach_set_state(a, ATTACH_OFF);
+    attach_finish_open(a, a->failed != OX_OK ? a->failed : OX_E_CANCELED);
     a->client->attached--;
+    ox_free(a->host);
+    ox_free(a->topic);
     a->body->closed(a);
+    if (close)
+        ox_op_finish(close, OX_OK);
 }
 
 static void attach_close_at_server(struct attach *a);
@@ -127,27 +201,20 @@ static void attach_tried(struct ox_seq *s, enum ox_err err)
     } else if (attach_may_retry(a, err)) {
         attach_wait(a);
     } else {
-        attach_set_state(a, ATTACH_FAILED);
-        a->body->failed(a, err);
+        a->state = ATTACH_FAILED;
+        a->failed = err;
+        a->body->failed(a);
+        if (a->open && !a->closing)
+            ox_client_attach_close(a, NULL); // was never there: nothing for the caller to close
     }
-}
-
-void ox_client_attach_start(struct attach *a)
-{
-    attach_set_state(a, ATTACH_TRYING);
-    ox_seq_start(&a->seq, a->client->loop, "client.attach", attach_find, attach_tried);
-}
-
-static void attach_again(struct ox_timer *timer)
-{
-    ox_client_attach_start(CONTAINER_OF(timer, struct attach, again));
 }
 
 // Off the connection, for whatever reason.
 static void attach_off(struct attach *a)
 {
-    attach_set_state(a, ATTACH_OFF);
-    a->body->off(a);
+    a->state = ATTACH_OFF;
+    if (a->body->off)
+        a->body->off(a);
     if (!a->seq.active && !a->hold && !a->closing && a->state == ATTACH_OFF)
         attach_wait(a);
 }
@@ -171,16 +238,9 @@ static void attach_lost(struct conn_peer *peer, enum ox_err err)
 static void attach_take_assignment(struct attach *a, struct ox_buf close)
 {
     Oxpb__CommandCloseProducer *m;
-    char *host;
     if (ox_proto_unpack(&oxpb__command_close_producer__descriptor, &attach_conn(a)->arena, close.data, close.len, &m))
         return;
-    bool secure = ox_credentials_secure(a->client->credentials);
-    const char *url = secure ? m->assigned_broker_service_url_tls : m->assigned_broker_service_url;
-    if (!url || ox_client_parse_url(url, &host, &a->lookup.port) != OX_OK)
-        return;
-    ox_free(a->lookup.host);
-    a->lookup.host = host;
-    a->assigned = true;
+    a->assigned |= attach_take_url(a, m->assigned_broker_service_url, m->assigned_broker_service_url_tls);
 }
 
 static void attach_command(struct conn_peer *peer, uint32_t type, struct ox_buf sub, struct ox_buf body)
@@ -198,19 +258,27 @@ static void attach_command(struct conn_peer *peer, uint32_t type, struct ox_buf 
         attach_off(a);
 }
 
-void ox_client_attach_init(struct attach *a, const struct attach_body *body, struct ox_client *client,
-                           const char *topic, bool consumer)
+static void attach_cancel_open(struct ox_op *op)
+{
+    struct attach *a = CONTAINER_OF(op, struct ox_client_call, op)->opening;
+    if (!a->closing)
+        ox_client_attach_close(a, NULL);
+}
+
+void ox_client_attach_open(struct attach *a, const struct attach_body *body, struct ox_client *client,
+                           const char *topic, struct ox_client_call *open)
 {
     a->body = body;
     a->client = client;
     a->topic = ox_strdup(topic);
     a->id = ox_client_next_id(client);
-    a->peer.consumer = consumer;
-    a->peer.command = attach_command;
-    a->peer.lost = attach_lost;
-    a->request.done = attach_got;
-    ox_timer_init(&a->again, client->loop, attach_again);
+    a->peer = (struct conn_peer){.consumer = body->consumer, .command = attach_command, .lost = attach_lost};
+    a->open = open;
+    ox_op_begin(&open->op);
+    open->op.cancel = attach_cancel_open;
+    open->opening = a;
     client->attached++;
+    ox_seq_start(&a->seq, client->loop, "client.attach", attach_find, attach_tried);
 }
 
 static void attach_server_closed(struct client_request *r, enum ox_err err, uint32_t type, void *message, const char *text)
@@ -244,28 +312,15 @@ static void attach_close_at_server(struct attach *a)
     ox_client_conn_request(conn, &a->request, request_id, frame);
 }
 
-static void attach_close_now(struct ox_seq *s, enum ox_err err)
-{
-    (void)err;
-    attach_close_at_server(attach_of(s));
-}
-
-static ox_step attach_close_step(struct ox_seq *s)
-{
-    return OX_FINISH(s, OX_OK);
-}
-
-void ox_client_attach_close(struct attach *a)
+void ox_client_attach_close(struct attach *a, struct ox_op *op)
 {
     OX_ASSERT(!a->closing);
     a->closing = true;
-    ox_timer_stop(&a->again);
-    if (!a->seq.active) // else the try's end goes on from here
-        ox_seq_start(&a->seq, a->client->loop, "client.close", attach_close_step, attach_close_now);
-}
-
-void ox_client_attach_fini(struct attach *a)
-{
-    ox_client_lookup_fini(&a->lookup);
-    ox_free(a->topic);
+    a->close = op;
+    if (op)
+        ox_op_begin(op);
+    if (a->seq.active) // the try's end goes on from here
+        ox_seq_wake(&a->seq, OX_E_CLOSED);
+    else
+        ox_seq_start(&a->seq, a->client->loop, "client.close", ox_seq_end, attach_tried);
 }

@@ -26,6 +26,7 @@ struct ox_client_consumer;
 struct ox_client_call {
     struct ox_op op;                 // initialised by the caller
     char text[OX_CLIENT_TEXT_BYTES]; // result: the server's words or what failed, "" if there are none
+    struct attach *opening;          // private
 };
 
 struct ox_client_config {
@@ -78,7 +79,6 @@ struct ox_client_producer_config {
 struct ox_client_producer_open {
     struct ox_client_call call;
     struct ox_client_producer *producer; // result
-    struct ox_client_producer *opening;  // private
 };
 // Opens a producer. Canceling the operation gives up (CANCELED).
 void ox_client_producer_open(struct ox_client *client, struct ox_client_producer_open *op,
@@ -103,8 +103,6 @@ void ox_client_producer_send(struct ox_client_producer *p, struct ox_client_send
 void ox_client_producer_flush(struct ox_client_producer *p);
 // The producer's name. Borrowed.
 const char *ox_client_producer_name(const struct ox_client_producer *p);
-// The sequence id that the server reported at first, -1 if the producer was new.
-int64_t ox_client_producer_last_sequence(const struct ox_client_producer *p);
 // Why sends fail: the last words of the server, "" if none. Borrowed.
 const char *ox_client_producer_text(const struct ox_client_producer *p);
 // Messages without a receipt.
@@ -165,7 +163,6 @@ struct ox_client_consumer_config {
 struct ox_client_consumer_open {
     struct ox_client_call call;
     struct ox_client_consumer *consumer; // result; messages may come before the operation is done
-    struct ox_client_consumer *opening;  // private
 };
 // Subscribes. Canceling the operation gives up (CANCELED).
 void ox_client_consumer_open(struct ox_client *client, struct ox_client_consumer_open *op,

@@ -26,24 +26,6 @@ struct ox_client {
     struct ox_op *closing;
 };
 
-// ---- look-up (lookup.c)
-
-struct client_lookup {
-    struct ox_client_call call;
-    struct ox_client *client;
-    struct ox_seq seq;
-    struct ox_op conn_op;
-    struct client_request request;
-    char *topic;
-    bool authoritative, redirected;
-    uint32_t hops;
-    char *host; // result: the broker's; owned
-    uint16_t port;
-};
-// Finds the broker of a topic. After it client_lookup_fini.
-void ox_client_lookup(struct ox_client *client, struct client_lookup *op, const char *topic);
-void ox_client_lookup_fini(struct client_lookup *op);
-
 // ---- attaching producers and consumers to their broker (attach.c)
 
 enum attach_state {
@@ -59,16 +41,17 @@ struct attach_body {
     struct ox_buf (*command)(struct attach *a, uint64_t request_id);
     // The server has answered; state is ATTACH_ON.
     void (*on)(struct attach *a, void *message);
-    // The connection is gone, or the server closed it. Attaching again is under way.
+    // Optional. The connection is gone, or the server closed it. Attaching again is under way.
     void (*off)(struct attach *a);
-    // It is over for good.
-    void (*failed)(struct attach *a, enum ox_err err);
+    // It is over for good, with the error in `failed`.
+    void (*failed)(struct attach *a);
     // Closing is done: free it.
     void (*closed)(struct attach *a);
     // A command of the server other than a close.
     void (*event)(struct attach *a, uint32_t type, struct ox_buf sub, struct ox_buf body);
     uint32_t close_type; // the server's command that closes it
     uint32_t made_type;  // the server's answer to the command that creates it
+    bool consumer;
 };
 
 struct attach {
@@ -79,29 +62,32 @@ struct attach {
     enum attach_state state;
     struct conn_peer peer;
     struct ox_seq seq;
-    struct client_lookup lookup;
+    char *host; // of the broker that is asked next
+    uint16_t port;
+    bool found;         // that broker has the topic; otherwise it gets a lookup
+    bool authoritative; // for the next lookup
+    uint32_t hops;      // redirections in this try
     struct ox_op conn_op;
     struct conn *asked; // the connection of a creation that is not answered yet
     struct client_request request;
-    struct ox_timer again;
-    uint64_t delay_ns; // before the next try
-    uint64_t times;    // how often it was attached
-    bool assigned;     // `lookup` holds the address that the broker assigned: the next try uses it, once
+    struct ox_backoff backoff;
+    uint64_t times;              // how often it was attached
+    bool assigned;               // `host` is the address that the broker assigned: the next try uses it, once
+    struct ox_client_call *open; // until it is answered
+    struct ox_op *close;         // or NULL
+    enum ox_err failed;          // OK: not
     bool closing;
     bool hold; // don't attach again by itself when the server closes it (a seek is under way)
     char text[OX_CLIENT_TEXT_BYTES];
 };
 
-// Prepares it; topic is copied.
-void ox_client_attach_init(struct attach *a, const struct attach_body *body, struct ox_client *client,
-                           const char *topic, bool consumer);
-// Starts attaching.
-void ox_client_attach_start(struct attach *a);
+// Starts attaching, from the loop; topic is copied. `open` finishes when it is first on, or has failed and been closed.
+void ox_client_attach_open(struct attach *a, const struct attach_body *body, struct ox_client *client,
+                           const char *topic, struct ox_client_call *open);
 // Attaches again where hold kept it off.
 void ox_client_attach_release(struct attach *a);
-// Closes at the server if it is on, then calls body->closed from the loop.
-void ox_client_attach_close(struct attach *a);
-void ox_client_attach_fini(struct attach *a);
+// Closes at the server if it is on, then calls body->closed from the loop and finishes `op`, which may be NULL.
+void ox_client_attach_close(struct attach *a, struct ox_op *op);
 // The connection while it is on.
 static inline struct conn *attach_conn(const struct attach *a)
 {

@@ -1,6 +1,4 @@
 // consumer.c - a consumer: permits, delivery to the owner's callback, acknowledgements, seeks.
-#include <string.h>
-
 #include "base/encoding/varint.h"
 #include "base/mem.h"
 #include "base/pos.h"
@@ -21,9 +19,6 @@ struct ox_client_consumer {
     struct ox_message_id last; // the last message delivered; ledger -1: none
     struct batch_acks acks;
     struct ox_list calls; // struct consumer_call that are pending
-    struct ox_client_consumer_open *open;
-    struct ox_op *close;
-    enum ox_err failed; // OK: not
 };
 
 // A request of the consumer with its call (NULL: nobody waits).
@@ -107,7 +102,7 @@ static bool consumer_is_wanted(const struct ox_client_consumer *c, const struct 
 static void consumer_one(struct receive_sink *sink, const struct ox_received *m)
 {
     struct ox_client_consumer *c = CONTAINER_OF(sink, struct ox_client_consumer, sink);
-    if (c->seeking || c->close || !consumer_is_wanted(c, &m->id))
+    if (c->seeking || c->attach.close || !consumer_is_wanted(c, &m->id))
         return;
     c->last = m->id;
     c->config.events->message(c, m);
@@ -116,7 +111,7 @@ static void consumer_one(struct receive_sink *sink, const struct ox_received *m)
 static void consumer_damaged(struct receive_sink *sink, const struct ox_message_id *id, enum ox_err err)
 {
     struct ox_client_consumer *c = CONTAINER_OF(sink, struct ox_client_consumer, sink);
-    if (c->config.events->damaged && !c->close)
+    if (c->config.events->damaged && !c->attach.close)
         c->config.events->damaged(c, id, err);
 }
 
@@ -155,7 +150,7 @@ static void consumer_event(struct attach *a, uint32_t type, struct ox_buf sub, s
         consumer_message(c, sub, body);
     else if (type == OXPB__BASE_COMMAND__TYPE__REACHED_END_OF_TOPIC && c->config.events->end_of_topic)
         c->config.events->end_of_topic(c);
-    else if (type == OXPB__BASE_COMMAND__TYPE__ACTIVE_CONSUMER_CHANGE && c->config.events->active && !c->close)
+    else if (type == OXPB__BASE_COMMAND__TYPE__ACTIVE_CONSUMER_CHANGE && c->config.events->active && !c->attach.close)
         consumer_is_active(c, sub);
 }
 
@@ -282,15 +277,6 @@ static void consumer_write_ack(struct ox_client_consumer *c, struct ox_client_ca
     call_send(call, ack.request_id, OXPB__BASE_COMMAND__TYPE__ACK, &ack.base);
 }
 
-static void consumer_ack_nothing(struct ox_client_call *waiting)
-{
-    if (!waiting)
-        return;
-    ox_op_begin(&waiting->op);
-    waiting->text[0] = '\0';
-    ox_op_finish(&waiting->op, OX_OK);
-}
-
 void ox_client_consumer_ack(struct ox_client_consumer *c, struct ox_client_call *call, const struct ox_message_id *id,
                             bool cumulative)
 {
@@ -304,8 +290,9 @@ void ox_client_consumer_ack(struct ox_client_consumer *c, struct ox_client_call 
         struct ox_message_id before = *id;
         before.entry--;
         consumer_write_ack(c, call, &before, true, NULL, 0);
-    } else {
-        consumer_ack_nothing(call);
+    } else if (call) {
+        call->text[0] = '\0';
+        ox_op_complete(&call->op, OX_OK);
     }
 }
 
@@ -477,17 +464,6 @@ static struct ox_buf consumer_command(struct attach *a, uint64_t request_id)
     return frame;
 }
 
-static void consumer_finish_open(struct ox_client_consumer *c, enum ox_err err)
-{
-    struct ox_client_consumer_open *open = c->open;
-    if (!open)
-        return;
-    c->open = NULL;
-    ox_client_text(open->call.text, err == OX_OK ? "" : c->attach.text);
-    open->consumer = err == OX_OK ? c : NULL;
-    ox_op_finish(&open->call.op, err);
-}
-
 static void consumer_on(struct attach *a, void *message)
 {
     struct ox_client_consumer *c = consumer_of(a);
@@ -499,7 +475,8 @@ static void consumer_on(struct attach *a, void *message)
         consumer_flow(c, c->config.receiver_queue);
     if (a->times > 1 && c->config.events->attached)
         c->config.events->attached(c);
-    consumer_finish_open(c, OX_OK);
+    if (a->open)
+        CONTAINER_OF(a->open, struct ox_client_consumer_open, call)->consumer = c;
 }
 
 static void consumer_off(struct attach *a)
@@ -507,15 +484,11 @@ static void consumer_off(struct attach *a)
     ox_client_acks_clear(&consumer_of(a)->acks);
 }
 
-static void consumer_failed(struct attach *a, enum ox_err err)
+static void consumer_failed(struct attach *a)
 {
     struct ox_client_consumer *c = consumer_of(a);
-    c->failed = err;
-    if (c->open) {
-        ox_client_attach_close(a); // was never there: nothing for the caller to close
-    } else if (c->config.events->failed) {
-        c->config.events->failed(c, err, a->text);
-    }
+    if (!a->open && c->config.events->failed)
+        c->config.events->failed(c, a->failed, a->text);
 }
 
 static void consumer_fail_calls(struct ox_client_consumer *c)
@@ -531,15 +504,10 @@ static void consumer_fail_calls(struct ox_client_consumer *c)
 static void consumer_closed(struct attach *a)
 {
     struct ox_client_consumer *c = consumer_of(a);
-    struct ox_op *close = c->close;
     ox_client_acks_clear(&c->acks);
-    consumer_finish_open(c, c->failed != OX_OK ? c->failed : OX_E_CANCELED);
-    ox_client_attach_fini(a);
     ox_free(c->subscription);
     ox_free(c->name);
     ox_free(c);
-    if (close)
-        ox_op_finish(close, OX_OK);
 }
 
 static const struct attach_body consumer_body = {
@@ -551,22 +519,13 @@ static const struct attach_body consumer_body = {
     .event = consumer_event,
     .close_type = OXPB__BASE_COMMAND__TYPE__CLOSE_CONSUMER,
     .made_type = OXPB__BASE_COMMAND__TYPE__SUCCESS,
+    .consumer = true,
 };
-
-static void consumer_cancel_open(struct ox_op *op)
-{
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct ox_client_consumer *c = CONTAINER_OF(call, struct ox_client_consumer_open, call)->opening;
-    if (!c->attach.closing)
-        ox_client_attach_close(&c->attach);
-}
 
 void ox_client_consumer_open(struct ox_client *client, struct ox_client_consumer_open *op,
                              const struct ox_client_consumer_config *config)
 {
-    ox_op_begin(&op->call.op);
     struct ox_client_consumer *c = ox_malloc(sizeof *c);
-    ox_client_attach_init(&c->attach, &consumer_body, client, config->topic, true);
     c->config = *config;
     c->config.topic = c->config.subscription = c->config.name = NULL;
     c->config.receiver_queue = config->receiver_queue ? config->receiver_queue : CONSUMER_QUEUE;
@@ -575,16 +534,12 @@ void ox_client_consumer_open(struct ox_client *client, struct ox_client_consumer
     c->sink = (struct receive_sink){.one = consumer_one, .damaged = consumer_damaged};
     c->last = OX_MESSAGE_ID_NONE;
     ox_list_init(&c->calls);
-    c->open = op;
-    op->opening = c;
-    op->call.op.cancel = consumer_cancel_open;
-    ox_client_attach_start(&c->attach);
+    op->consumer = NULL;
+    ox_client_attach_open(&c->attach, &consumer_body, client, config->topic, &op->call);
 }
 
 void ox_client_consumer_close(struct ox_client_consumer *c, struct ox_op *op)
 {
-    ox_op_begin(op);
-    c->close = op;
     consumer_fail_calls(c);
-    ox_client_attach_close(&c->attach);
+    ox_client_attach_close(&c->attach, op);
 }

@@ -11,7 +11,6 @@
 #define PRODUCER_PENDING_MAX 1000
 #define PRODUCER_PENDING_BYTES (16u << 20)
 #define PRODUCER_BATCH_BYTES (128u << 10)
-#define PRODUCER_TICK_NS (OX_SEC / 4)
 
 // One Send frame: a message, or a batch.
 struct parcel {
@@ -29,7 +28,6 @@ struct ox_client_producer {
     char *name;
     bool name_given;
     struct ox_str schema_version; // as the broker sent it
-    int64_t last_sequence;        // as first told
     uint64_t next_sequence;
     struct ox_list parcels; // closed ones without a receipt, in order
     struct parcel *filling; // or NULL
@@ -37,9 +35,6 @@ struct ox_client_producer {
     size_t pending_bytes;
     struct ox_timer batch_timer, timeout_timer;
     struct ox_turn_hook turn_end;
-    struct ox_client_producer_open *open;
-    struct ox_op *close;
-    enum ox_err failed; // OK: not
 };
 
 static struct ox_client_producer *producer_of(struct attach *a)
@@ -50,11 +45,6 @@ static struct ox_client_producer *producer_of(struct attach *a)
 const char *ox_client_producer_name(const struct ox_client_producer *p)
 {
     return p->name;
-}
-
-int64_t ox_client_producer_last_sequence(const struct ox_client_producer *p)
-{
-    return p->last_sequence;
 }
 
 const char *ox_client_producer_text(const struct ox_client_producer *p)
@@ -156,7 +146,7 @@ static void producer_post(struct ox_client_producer *p, struct parcel *parcel, b
     ox_list_push_back(&p->parcels, &parcel->link);
     producer_transmit(p, parcel);
     if (p->config.send_timeout_ns && !ox_timer_started(&p->timeout_timer))
-        ox_timer_start(&p->timeout_timer, PRODUCER_TICK_NS);
+        ox_timer_start(&p->timeout_timer, p->config.send_timeout_ns);
 }
 
 void ox_client_producer_flush(struct ox_client_producer *p)
@@ -174,44 +164,14 @@ void ox_client_producer_flush(struct ox_client_producer *p)
     producer_post(p, parcel, built);
 }
 
-// Properties as protobuf wants them: an array of pointers into an array; `pairs` and `pointers` have room for all.
-struct producer_pairs {
-    Oxpb__KeyValue *pairs;
-    Oxpb__KeyValue **pointers;
-};
-
-static struct producer_pairs producer_pairs(const struct ox_kv *properties)
-{
-    struct producer_pairs list = {0};
-    size_t count = properties ? properties->count : 0;
-    if (count == 0)
-        return list;
-    list.pairs = ox_calloc(count, sizeof *list.pairs);
-    list.pointers = ox_calloc(count, sizeof *list.pointers);
-    for (size_t i = 0; i < count; i++) {
-        oxpb__key_value__init(&list.pairs[i]);
-        list.pairs[i].key = properties->pairs[i].key;
-        list.pairs[i].value = properties->pairs[i].value;
-        list.pointers[i] = &list.pairs[i];
-    }
-    return list;
-}
-
-static void producer_pairs_fini(struct producer_pairs *list)
-{
-    ox_free(list->pairs);
-    ox_free(list->pointers);
-}
-
 static char *producer_key(const struct ox_client_send *op)
 {
     return (char *)(uintptr_t)op->key; // protobuf-c's structs hold char pointers; it only reads them
 }
 
-static struct parcel *parcel_new(struct ox_client_producer *p, struct ox_client_send *op)
+static struct parcel *parcel_new(struct ox_client_send *op)
 {
     struct parcel *parcel = ox_malloc(sizeof *parcel);
-    (void)p;
     ox_list_init(&parcel->sends);
     parcel->first = op->sequence_id;
     return parcel;
@@ -225,19 +185,17 @@ static void parcel_take(struct parcel *parcel, struct ox_client_send *op)
 
 static void producer_send_single(struct ox_client_producer *p, struct ox_client_send *op)
 {
-    struct parcel *parcel = parcel_new(p, op);
+    struct parcel *parcel = parcel_new(op);
     parcel_take(parcel, op);
-    struct producer_pairs pairs = producer_pairs(op->properties);
     Oxpb__MessageMetadata metadata = OXPB__MESSAGE_METADATA__INIT;
     metadata.partition_key = producer_key(op);
-    metadata.properties = pairs.pointers;
-    metadata.n_properties = pairs.pairs ? op->properties->count : 0;
+    metadata.properties = ox_key_values_dup(op->properties, &metadata.n_properties);
     metadata.has_event_time = op->event_time_ms != 0;
     metadata.event_time = op->event_time_ms;
     metadata.has_deliver_at_time = op->deliver_at_ms != 0;
     metadata.deliver_at_time = (int64_t)op->deliver_at_ms;
     bool built = parcel_build(p, parcel, &metadata, op->payload.data, op->payload.len);
-    producer_pairs_fini(&pairs);
+    ox_free(metadata.properties);
     producer_post(p, parcel, built);
 }
 
@@ -254,31 +212,29 @@ static void producer_send_batched(struct ox_client_producer *p, struct ox_client
     if (p->filling && p->filling->batch.len + op->payload.len > p->config.batch_bytes)
         ox_client_producer_flush(p);
     if (!p->filling) {
-        p->filling = parcel_new(p, op);
+        p->filling = parcel_new(op);
         producer_arm_batch(p);
     }
     parcel_take(p->filling, op);
-    struct producer_pairs pairs = producer_pairs(op->properties);
     Oxpb__SingleMessageMetadata metadata = OXPB__SINGLE_MESSAGE_METADATA__INIT;
     metadata.partition_key = producer_key(op);
-    metadata.properties = pairs.pointers;
-    metadata.n_properties = pairs.pairs ? op->properties->count : 0;
+    metadata.properties = ox_key_values_dup(op->properties, &metadata.n_properties);
     metadata.has_event_time = op->event_time_ms != 0;
     metadata.event_time = op->event_time_ms;
     metadata.has_sequence_id = 1;
     metadata.sequence_id = op->sequence_id;
     ox_batch_add(&p->filling->batch, &metadata, op->payload.data, op->payload.len);
-    producer_pairs_fini(&pairs);
+    ox_free(metadata.properties);
     if (p->filling->sends.count >= p->config.batch_messages || p->filling->batch.len >= p->config.batch_bytes)
         ox_client_producer_flush(p);
 }
 
 static enum ox_err producer_refusal(const struct ox_client_producer *p, const struct ox_client_send *op)
 {
-    if (p->close)
+    if (p->attach.close)
         return OX_E_CLOSED;
-    if (p->failed != OX_OK)
-        return p->failed;
+    if (p->attach.failed != OX_OK)
+        return p->attach.failed;
     if (p->pending >= p->config.pending_max)
         return OX_E_LIMIT;
     if (p->pending && p->pending_bytes + op->payload.len > p->config.pending_bytes_max)
@@ -317,20 +273,23 @@ static void producer_turn_end(struct ox_turn_hook *hook)
     ox_client_producer_flush(CONTAINER_OF(hook, struct ox_client_producer, turn_end));
 }
 
+static struct parcel *producer_first(struct ox_client_producer *p)
+{
+    struct ox_link *link = ox_list_first(&p->parcels);
+    return link ? CONTAINER_OF(link, struct parcel, link) : NULL;
+}
+
 static void producer_time_out(struct ox_timer *timer)
 {
     struct ox_client_producer *p = CONTAINER_OF(timer, struct ox_client_producer, timeout_timer);
     uint64_t now = ox_now_ns(timer->loop);
-    struct ox_link *link;
-    while ((link = ox_list_first(&p->parcels))) {
-        struct parcel *parcel = CONTAINER_OF(link, struct parcel, link);
-        if (parcel->deadline_ns > now)
-            break;
-        ox_list_remove(&p->parcels, link);
-        parcel_finish(p, parcel, OX_E_TIMEOUT, NULL);
+    struct parcel *first;
+    while ((first = producer_first(p)) && first->deadline_ns <= now) {
+        ox_list_remove(&p->parcels, &first->link);
+        parcel_finish(p, first, OX_E_TIMEOUT, NULL);
     }
-    if (link)
-        ox_timer_start(timer, PRODUCER_TICK_NS);
+    if (first)
+        ox_timer_start(timer, first->deadline_ns - now);
 }
 
 // ---- the server's side
@@ -357,17 +316,6 @@ static struct ox_buf producer_command(struct attach *a, uint64_t request_id)
     return ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__PRODUCER, &create.base);
 }
 
-static void producer_finish_open(struct ox_client_producer *p, enum ox_err err)
-{
-    struct ox_client_producer_open *open = p->open;
-    if (!open)
-        return;
-    p->open = NULL;
-    ox_client_text(open->call.text, err == OX_OK ? "" : p->attach.text);
-    open->producer = err == OX_OK ? p : NULL;
-    ox_op_finish(&open->call.op, err);
-}
-
 static void producer_on(struct attach *a, void *message)
 {
     struct ox_client_producer *p = producer_of(a);
@@ -378,48 +326,29 @@ static void producer_on(struct attach *a, void *message)
     if (a->times == 1) {
         ox_free(p->name);
         p->name = ox_strdup(m->producer_name);
-        p->last_sequence = m->last_sequence_id;
         p->next_sequence = (uint64_t)(m->last_sequence_id + 1);
     }
     OX_LIST_EACH(&p->parcels, link)
         producer_transmit(p, CONTAINER_OF(link, struct parcel, link));
-    producer_finish_open(p, OX_OK);
+    if (a->open)
+        CONTAINER_OF(a->open, struct ox_client_producer_open, call)->producer = p;
 }
 
-static void producer_off(struct attach *a)
+static void producer_failed(struct attach *a)
 {
-    (void)a; // what is without a receipt waits
-}
-
-static void producer_failed(struct attach *a, enum ox_err err)
-{
-    struct ox_client_producer *p = producer_of(a);
-    p->failed = err;
-    producer_fail_parcels(p, err);
-    if (p->open)
-        ox_client_attach_close(a); // was never there: nothing for the caller to close
+    producer_fail_parcels(producer_of(a), a->failed);
 }
 
 static void producer_closed(struct attach *a)
 {
     struct ox_client_producer *p = producer_of(a);
-    struct ox_op *close = p->close;
     producer_fail_parcels(p, OX_E_CLOSED);
     ox_timer_stop(&p->batch_timer);
     ox_timer_stop(&p->timeout_timer);
     ox_turn_end_cancel(a->client->loop, &p->turn_end);
-    producer_finish_open(p, p->failed != OX_OK ? p->failed : OX_E_CANCELED);
-    ox_client_attach_fini(a);
     ox_str_fini(&p->schema_version);
     ox_free(p->name);
     ox_free(p);
-    if (close)
-        ox_op_finish(close, OX_OK);
-}
-
-static bool producer_read(struct ox_buf sub, Oxpb__CommandSendError **ret_error, struct ox_arena *arena)
-{
-    return ox_proto_unpack(&oxpb__command_send_error__descriptor, arena, sub.data, sub.len, ret_error) == OX_OK;
 }
 
 // Sequence id and message id of a receipt; false if it is damaged.
@@ -436,12 +365,6 @@ static bool producer_read_receipt(struct ox_buf sub, uint64_t *ret_sequence, str
             return false;
     }
     return more == 0;
-}
-
-static struct parcel *producer_first(struct ox_client_producer *p)
-{
-    struct ox_link *link = ox_list_first(&p->parcels);
-    return link ? CONTAINER_OF(link, struct parcel, link) : NULL;
 }
 
 static void producer_receipt(struct ox_client_producer *p, struct ox_buf sub)
@@ -467,7 +390,7 @@ static void producer_send_error(struct ox_client_producer *p, const Oxpb__Comman
     ox_client_text(p->attach.text, error->message);
     enum ox_err_class class = ox_err_class(err);
     if (class == OX_CLASS_FENCED || err == OX_E_TOPIC_TERMINATED) {
-        p->failed = err;
+        p->attach.failed = err;
         producer_fail_parcels(p, err);
     } else if (class == OX_CLASS_CLIENT && first &&
                (first->first == error->sequence_id || first->last == error->sequence_id)) {
@@ -488,16 +411,16 @@ static void producer_event(struct attach *a, uint32_t type, struct ox_buf sub, s
     }
     struct conn *conn = attach_conn(a);
     Oxpb__CommandSendError *error;
-    if (producer_read(sub, &error, &conn->arena))
+    if (ox_proto_unpack(&oxpb__command_send_error__descriptor, &conn->arena, sub.data, sub.len, &error) == OX_OK)
         producer_send_error(p, error);
     else
         ox_client_conn_break(conn, OX_E_MALFORMED);
 }
 
+// It needs no `off`: what is without a receipt waits.
 static const struct attach_body producer_body = {
     .command = producer_command,
     .on = producer_on,
-    .off = producer_off,
     .failed = producer_failed,
     .closed = producer_closed,
     .event = producer_event,
@@ -505,20 +428,10 @@ static const struct attach_body producer_body = {
     .made_type = OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS,
 };
 
-static void producer_cancel_open(struct ox_op *op)
-{
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct ox_client_producer *p = CONTAINER_OF(call, struct ox_client_producer_open, call)->opening;
-    if (!p->attach.closing)
-        ox_client_attach_close(&p->attach);
-}
-
 void ox_client_producer_open(struct ox_client *client, struct ox_client_producer_open *op,
                              const struct ox_client_producer_config *config)
 {
-    ox_op_begin(&op->call.op);
     struct ox_client_producer *p = ox_malloc(sizeof *p);
-    ox_client_attach_init(&p->attach, &producer_body, client, config->topic, false);
     p->config = *config;
     p->config.topic = p->config.name = NULL;
     p->config.pending_max = config->pending_max ? config->pending_max : PRODUCER_PENDING_MAX;
@@ -530,16 +443,12 @@ void ox_client_producer_open(struct ox_client *client, struct ox_client_producer
     ox_timer_init(&p->batch_timer, client->loop, producer_batch_due);
     ox_timer_init(&p->timeout_timer, client->loop, producer_time_out);
     p->turn_end.run = producer_turn_end;
-    p->open = op;
-    op->opening = p;
-    op->call.op.cancel = producer_cancel_open;
-    ox_client_attach_start(&p->attach);
+    op->producer = NULL;
+    ox_client_attach_open(&p->attach, &producer_body, client, config->topic, &op->call);
 }
 
 void ox_client_producer_close(struct ox_client_producer *p, struct ox_op *op)
 {
-    ox_op_begin(op);
-    p->close = op;
     producer_fail_parcels(p, OX_E_CLOSED);
-    ox_client_attach_close(&p->attach);
+    ox_client_attach_close(&p->attach, op);
 }

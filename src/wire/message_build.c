@@ -6,7 +6,24 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/encoding/crc32c.h"
+#include "base/mem.h"
 #include "wire/pulsar_frame.h"
+
+Oxpb__KeyValue **ox_key_values_dup(const struct ox_kv *properties, size_t *ret_count)
+{
+    size_t count = *ret_count = properties ? properties->count : 0;
+    if (count == 0)
+        return NULL;
+    Oxpb__KeyValue **list = ox_calloc(count, sizeof(Oxpb__KeyValue *) + sizeof(Oxpb__KeyValue));
+    Oxpb__KeyValue *pairs = (void *)(list + count);
+    for (size_t i = 0; i < count; i++) {
+        oxpb__key_value__init(&pairs[i]);
+        pairs[i].key = properties->pairs[i].key;
+        pairs[i].value = properties->pairs[i].value;
+        list[i] = &pairs[i];
+    }
+    return list;
+}
 
 static size_t entry_size(size_t metadata_len, size_t payload_len)
 {

@@ -7,8 +7,13 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/kv.h"
 #include "base/str.h"
 #include "wire/proto.h"
+
+// Properties as a message's `properties`, with their number in *ret_count. The strings are borrowed. The result is one
+// allocation for ox_free, or NULL if `properties` is NULL or empty.
+Oxpb__KeyValue **ox_key_values_dup(const struct ox_kv *properties, size_t *ret_count);
 
 // An entry with checksum: metadata and payload (already compressed if the metadata says so). The caller owns one reference.
 struct ox_buf ox_entry_build(const Oxpb__MessageMetadata *metadata, const void *payload, size_t len);
