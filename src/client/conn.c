@@ -41,13 +41,6 @@ static void conn_set_state(struct conn *conn, enum conn_state state)
     conn->state = state;
 }
 
-static void conn_wake_waiters(struct conn *conn, enum ox_err err)
-{
-    struct ox_link *link;
-    while ((link = ox_list_pop_front(&conn->waiters)))
-        ox_op_finish(CONTAINER_OF(link, struct ox_op, link), err);
-}
-
 void ox_client_conn_request_drop(struct client_request *r)
 {
     if (!r->conn)
@@ -105,7 +98,7 @@ static void conn_end(struct conn *conn, enum ox_err err)
     conn_set_state(conn, CONN_CLOSED);
     ox_list_remove(&client->conns, &conn->link);
     ox_timer_stop(&conn->timer);
-    conn_wake_waiters(conn, err);
+    ox_op_finish_all(&conn->waiters, err);
     conn_fail_requests(conn, err);
     conn_fail_peers(&conn->producers, err);
     conn_fail_peers(&conn->consumers, err);
@@ -234,7 +227,7 @@ static enum ox_err conn_handshake(struct conn *conn, uint32_t type, struct ox_bu
         conn->message_bytes_max = (size_t)connected->max_message_size;
     conn->reader.frame_bytes_max = OX_MAX(conn->reader.frame_bytes_max, conn->message_bytes_max + OX_FRAME_SLACK_BYTES);
     conn_set_state(conn, CONN_READY);
-    conn_wake_waiters(conn, OX_OK);
+    ox_op_finish_all(&conn->waiters, OX_OK);
     return OX_OK;
 }
 
@@ -361,18 +354,13 @@ static void conn_filled(struct ox_stream *s, size_t n)
     }
 }
 
-static void conn_writable(struct ox_stream *s)
-{
-    (void)s; // what is written is bounded by the producers' windows
-}
-
 static void conn_closed(struct ox_stream *s, enum ox_err err)
 {
     conn_end(s->owner, err);
 }
 
-static const struct ox_stream_events conn_events = {
-    .space = conn_space, .filled = conn_filled, .writable = conn_writable, .closed = conn_closed};
+// It needs no `writable`: what is written is bounded by the producers' windows.
+static const struct ox_stream_events conn_events = {.space = conn_space, .filled = conn_filled, .closed = conn_closed};
 
 static void conn_connected(struct ox_op *op)
 {

@@ -1,10 +1,10 @@
 // credentials.c - reads the parameters of Pulsar's authentication plugins.
 #include "client/credentials.h"
 
-#include <jansson.h>
 #include <string.h>
 
 #include "base/encoding/base64.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "io/tls/tls.h"
 
@@ -29,11 +29,9 @@ static char *text_dup_trimmed(const char *text, size_t len, const char *padding)
 static char *parameter_dup(const char *parameters, const char *name)
 {
     if (*parameters == '{') {
-        json_t *object = json_loads(parameters, 0, NULL);
-        const char *value = json_string_value(json_object_get(object, name));
-        char *copy = value ? ox_strdup(value) : NULL;
-        json_decref(object);
-        return copy;
+        json_auto_t *object = json_loads(parameters, 0, NULL);
+        const char *value = ox_json_text(object, name);
+        return value ? ox_strdup(value) : NULL;
     }
     for (const char *item = parameters; *(item += strspn(item, ", ")); item += strcspn(item, ",")) {
         const char *rest = text_skip(item, name);

@@ -19,7 +19,7 @@ struct ox_stream_events {
     void (*space)(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len);
     // n bytes were read to where space said.
     void (*filled)(struct ox_stream *s, size_t n);
-    // The queue of bytes to write has fallen below the low mark after it was above the high mark.
+    // May be NULL. The queue of bytes to write has fallen below the low mark after it was above the high mark.
     void (*writable)(struct ox_stream *s);
     // The stream has ended: OK or END_OF_FILE (peer closed), DISCONNECTED, TIMEOUT, or what ox_stream_abort gave. Last call ever; the stream is freed after it.
     void (*closed)(struct ox_stream *s, enum ox_err err);

@@ -343,7 +343,7 @@ static void end_pump(struct net_end *e)
     if (e->state == END_CLOSING && !e->out.bytes) {
         conn_send_mark(e->conn, e->side, CHUNK_END, net_delay(e->conn->sim));
         end_finish(e, OX_OK);
-    } else if (writable && e->state == END_OPEN && e->stream.events) {
+    } else if (writable && e->state == END_OPEN && e->stream.events && e->stream.events->writable) {
         e->stream.events->writable(&e->stream);
     }
 }

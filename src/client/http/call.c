@@ -15,12 +15,11 @@ static void call_connect(struct ox_http_call *c);
 
 static void call_finish(struct ox_http_call *c, enum ox_err err)
 {
-    ox_timer_stop(&c->deadline);
     ox_free(c->url);
     ox_free(c->content);
     if (err)
         ox_http_call_fini(c);
-    ox_op_finish(&c->op, err);
+    ox_op_finish(&c->op, ox_deadline_end(&c->deadline, err));
 }
 
 static void call_give_up(struct ox_http_call *c, enum ox_err err)
@@ -39,11 +38,6 @@ static void call_cancel(struct ox_op *op)
     call_give_up(CONTAINER_OF(op, struct ox_http_call, op), OX_E_CANCELED);
 }
 
-static void call_overdue(struct ox_timer *timer)
-{
-    call_give_up(CONTAINER_OF(timer, struct ox_http_call, deadline), OX_E_TIMEOUT);
-}
-
 // ---- the response
 
 static void call_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len)
@@ -59,11 +53,6 @@ static void call_filled(struct ox_stream *s, size_t n)
     ox_str_grew(&c->body, n);
     if (c->body.len > OX_HTTP_RESPONSE_BYTES_MAX)
         call_give_up(c, OX_E_TOO_BIG);
-}
-
-static void call_writable(struct ox_stream *s)
-{
-    (void)s;
 }
 
 static void call_redirect(struct ox_http_call *c, const char *location)
@@ -97,8 +86,7 @@ static void call_closed(struct ox_stream *s, enum ox_err how)
     }
 }
 
-static const struct ox_stream_events call_events = {
-    .space = call_space, .filled = call_filled, .writable = call_writable, .closed = call_closed};
+static const struct ox_stream_events call_events = {.space = call_space, .filled = call_filled, .closed = call_closed};
 
 // ---- the request
 
@@ -161,8 +149,7 @@ void ox_http_call(struct ox_net *net, struct ox_http_call *call, const char *met
     call->content = ox_strdup(json ? json : "");
     call->redirects = 0;
     call->given_up = OX_OK;
-    ox_timer_init(&call->deadline, call->op.loop, call_overdue);
-    ox_timer_start(&call->deadline, call->timeout_ns ? call->timeout_ns : CALL_TIMEOUT_NS);
+    ox_deadline_start(&call->deadline, &call->op, call->timeout_ns ? call->timeout_ns : CALL_TIMEOUT_NS);
     call_connect(call);
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/str.h"
 #include "client/credentials.h"
+#include "io/deadline.h"
 #include "io/stream.h"
 
 #define OX_HTTP_RESPONSE_BYTES_MAX (64U << 20)
@@ -27,7 +28,7 @@ struct ox_http_call {
     enum ox_err given_up;
     struct ox_op connect;
     struct ox_stream *stream;
-    struct ox_timer deadline;
+    struct ox_deadline deadline;
 };
 
 // Starts a call. `method` is borrowed until the call finishes. `url` ("http://HOST:PORT/PATH", percent-encoded) and

@@ -73,8 +73,7 @@ static void client_fail(struct ox_kafka_client *c, enum ox_err cause)
     c->failed = true;
     ox_timer_stop(&c->timeout);
     ox_list_splice(&c->sent, &c->unsent);
-    while (!ox_list_empty(&c->sent))
-        ox_op_finish(&call_of(ox_list_pop_front(&c->sent))->op, err);
+    ox_op_finish_all(&c->sent, err);
     if (c->state == CLIENT_OPEN) {
         c->state = CLIENT_ABORTING;
         ox_stream_abort(c->stream, err);
@@ -98,10 +97,7 @@ static void client_write(struct ox_kafka_client *c, struct ox_kafka_call *call)
 {
     ox_stream_write(c->stream, call->frame.parts, call->frame.n_parts);
     ox_kafka_frame_fini(&call->frame);
-    if (call->one_way)
-        ox_op_finish(&call->op, OX_OK);
-    else
-        ox_list_push_back(&c->sent, &call->op.link);
+    ox_list_push_back(&c->sent, &call->op.link);
     client_watch_first(c);
 }
 
@@ -188,11 +184,6 @@ static void client_filled(struct ox_stream *stream, size_t n)
     client_watch_first(c);
 }
 
-static void client_writable(struct ox_stream *stream)
-{
-    (void)stream;
-}
-
 static void client_closed(struct ox_stream *stream, enum ox_err err)
 {
     struct ox_kafka_client *c = stream->owner;
@@ -216,7 +207,7 @@ static void client_logged_in(struct ox_op *op)
 
 static void client_connected(struct ox_op *op)
 {
-    static const struct ox_stream_events events = {client_space, client_filled, client_writable, client_closed};
+    static const struct ox_stream_events events = {client_space, client_filled, NULL, client_closed};
     struct ox_kafka_client *c = CONTAINER_OF(op, struct ox_kafka_client, connect);
     c->state = op->err ? CLIENT_IDLE : CLIENT_OPEN;
     if (op->err) {

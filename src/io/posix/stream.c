@@ -213,7 +213,7 @@ static void stream_flush(struct posix_stream *s)
     bool writable = ox_stream_drained(&s->stream, s->out.bytes);
     if (s->state == STREAM_CLOSING && !s->out.bytes)
         stream_shut_down(s);
-    else if (writable && s->state == STREAM_OPEN)
+    else if (writable && s->state == STREAM_OPEN && s->stream.events->writable)
         s->stream.events->writable(&s->stream);
 }
 

@@ -129,7 +129,7 @@ static void stream_seal(struct tls_stream *s, size_t keep_bytes, size_t sealed_b
 static void stream_flush(struct tls_stream *s)
 {
     stream_seal(s, 0, SEALED_BYTES);
-    if (!s->ending && ox_stream_drained(&s->stream, s->out.bytes + s->inner->queued_bytes))
+    if (!s->ending && ox_stream_drained(&s->stream, s->out.bytes + s->inner->queued_bytes) && s->stream.events->writable)
         s->stream.events->writable(&s->stream);
 }
 

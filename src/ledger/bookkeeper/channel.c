@@ -316,11 +316,6 @@ static void channel_filled(struct ox_stream *s, size_t n)
 }
 
 // The queue is bounded by the unanswered requests, not by the stream's marks.
-static void channel_writable(struct ox_stream *s)
-{
-    (void)s;
-}
-
 static void channel_closed(struct ox_stream *s, enum ox_err err)
 {
     channel_free(s->owner, err);
@@ -330,7 +325,7 @@ static void channel_closed(struct ox_stream *s, enum ox_err err)
 
 static void channel_connected(struct ox_op *op)
 {
-    static const struct ox_stream_events events = {channel_space, channel_filled, channel_writable, channel_closed};
+    static const struct ox_stream_events events = {channel_space, channel_filled, NULL, channel_closed};
     struct bk_channel *ch = CONTAINER_OF(op, struct bk_channel, connect);
     if (op->err != OX_OK) {
         channel_free(ch, op->err);

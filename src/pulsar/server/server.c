@@ -35,11 +35,6 @@ static void refused_filled(struct ox_stream *s, size_t n)
     (void)n;
 }
 
-static void refused_writable(struct ox_stream *s)
-{
-    (void)s;
-}
-
 static void refused_closed(struct ox_stream *s, enum ox_err err)
 {
     (void)s;
@@ -47,7 +42,7 @@ static void refused_closed(struct ox_stream *s, enum ox_err err)
 }
 
 static const struct ox_stream_events refused_events = {
-    .space = refused_space, .filled = refused_filled, .writable = refused_writable, .closed = refused_closed};
+    .space = refused_space, .filled = refused_filled, .closed = refused_closed};
 
 static void server_accept(struct ox_listener *l, struct ox_stream *give_stream)
 {
