@@ -20,24 +20,6 @@ size_t ox_broker_entry_put(uint8_t *p, const struct ox_broker_entry *e)
     return (size_t)(at - p);
 }
 
-static enum ox_err broker_entry_read(const uint8_t *p, const uint8_t *end, struct ox_broker_entry *ret)
-{
-    struct ox_pb_field f;
-    int more;
-    while ((more = ox_pb_next(&p, end, &f)) > 0) {
-        if ((f.number == 1 || f.number == 2) && f.wire_type != 0)
-            return OX_E_MALFORMED;
-        if (f.number == 1) {
-            ret->has_timestamp = true;
-            ret->timestamp_ms = f.value;
-        } else if (f.number == 2) {
-            ret->has_index = true;
-            ret->index = f.value;
-        }
-    }
-    return more < 0 ? OX_E_MALFORMED : OX_OK;
-}
-
 static struct ox_buf view_from(struct ox_buf buf, size_t from)
 {
     return (struct ox_buf){buf.slab, buf.data + from, buf.len - from};
@@ -53,11 +35,12 @@ static enum ox_err view_broker_entry(struct ox_buf *rest, struct ox_message_view
 {
     v->has_broker_entry = true;
     size_t len = rest->len < 6 ? SIZE_MAX : ox_get_be32(rest->data + 2);
-    if (rest->len < 6 || len > rest->len - 6)
+    struct ox_pb_pair fields;
+    if (rest->len < 6 || len > rest->len - 6 || !ox_pb_read_pair(rest->data + 6, len, &fields))
         return OX_E_MALFORMED;
-    enum ox_err err = broker_entry_read(rest->data + 6, rest->data + 6 + len, &v->broker_entry);
+    v->broker_entry = (struct ox_broker_entry){fields.has_first, fields.has_second, fields.first, fields.second};
     *rest = view_from(*rest, 6 + len);
-    return err;
+    return OX_OK;
 }
 
 static enum ox_err view_checksum(struct ox_buf *rest, bool verify, struct ox_message_view *v)

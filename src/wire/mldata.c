@@ -11,28 +11,6 @@
 
 #define RECORD_HEAD_BYTES 6
 
-// The two fields of a record's header.
-struct record_head {
-    uint64_t type, size;
-};
-
-static enum ox_err record_head_read(const uint8_t *p, size_t len, struct record_head *ret)
-{
-    const uint8_t *end = p + len;
-    struct ox_pb_field f;
-    uint32_t seen = 0;
-    int more;
-    while ((more = ox_pb_next(&p, end, &f)) > 0) {
-        if (f.number > 2)
-            continue;
-        if (f.wire_type != 0)
-            return OX_E_CORRUPT;
-        seen |= f.number;
-        *(f.number == 1 ? &ret->type : &ret->size) = f.value;
-    }
-    return more < 0 || seen != 3 || ret->size > INT32_MAX || ret->type > INT32_MAX ? OX_E_CORRUPT : OX_OK;
-}
-
 static enum ox_err record_guarded(struct ox_buf record, size_t from, size_t size, struct ox_buf *ret)
 {
     if (record.len - from != size)
@@ -53,17 +31,19 @@ enum ox_err ox_record_open(struct ox_buf record, size_t bytes_max, struct ox_buf
     size_t head_len = record.len < RECORD_HEAD_BYTES ? SIZE_MAX : ox_get_be32(record.data + 2);
     if (record.len < RECORD_HEAD_BYTES || head_len > record.len - RECORD_HEAD_BYTES)
         return OX_E_CORRUPT;
-    struct record_head head = {0};
-    enum ox_err err = record_head_read(record.data + RECORD_HEAD_BYTES, head_len, &head);
-    if (!err && head.size > bytes_max)
-        err = OX_E_TOO_BIG;
-    if (err)
-        return err;
+    struct ox_pb_pair head;
+    if (!ox_pb_read_pair(record.data + RECORD_HEAD_BYTES, head_len, &head) || !head.has_first || !head.has_second)
+        return OX_E_CORRUPT;
+    uint64_t type = head.first, size = head.second;
+    if (type > INT32_MAX || size > INT32_MAX)
+        return OX_E_CORRUPT;
+    if (size > bytes_max)
+        return OX_E_TOO_BIG;
     size_t from = RECORD_HEAD_BYTES + head_len;
-    *ret_form = head.type == OX_RECORD_TYPE_GUARDED ? OX_RECORD_GUARDED : OX_RECORD_COMPRESSED;
+    *ret_form = type == OX_RECORD_TYPE_GUARDED ? OX_RECORD_GUARDED : OX_RECORD_COMPRESSED;
     if (*ret_form == OX_RECORD_GUARDED)
-        return record_guarded(record, from, head.size, ret_plain);
-    err = ox_decompress((uint32_t)head.type, record.data + from, record.len - from, head.size, bytes_max, ret_plain);
+        return record_guarded(record, from, size, ret_plain);
+    enum ox_err err = ox_decompress((uint32_t)type, record.data + from, record.len - from, size, bytes_max, ret_plain);
     return err == OX_E_MALFORMED ? OX_E_CORRUPT : err;
 }
 

@@ -156,22 +156,10 @@ enum ox_err ox_command_send_decode(struct ox_buf sub, struct ox_command_send *re
 
 enum ox_err ox_command_flow_decode(struct ox_buf sub, struct ox_command_flow *ret)
 {
-    const uint8_t *p = sub.data, *end = ox_bytes_end(p, sub.len);
-    uint64_t value[3] = {0};
-    uint32_t seen = 0;
-    struct ox_pb_field f;
-    int more;
-    while ((more = ox_pb_next(&p, end, &f)) > 0) {
-        if (f.number > 2)
-            continue;
-        if (f.wire_type != 0)
-            return OX_E_MALFORMED;
-        value[f.number] = f.value;
-        seen |= COMMAND_SEEN(f.number);
-    }
-    if (more < 0 || seen != (COMMAND_SEEN(1) | COMMAND_SEEN(2)))
+    struct ox_pb_pair fields;
+    if (!ox_pb_read_pair(sub.data, sub.len, &fields) || !fields.has_first || !fields.has_second)
         return OX_E_MALFORMED;
-    *ret = (struct ox_command_flow){value[1], (uint32_t)value[2]};
+    *ret = (struct ox_command_flow){fields.first, (uint32_t)fields.second};
     return OX_OK;
 }
 

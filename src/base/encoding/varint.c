@@ -1,4 +1,4 @@
-// varint.c - reading of protobuf's basic types, as far as it is not inline.
+// varint.c - reading and writing of protobuf's basic types, as far as it is not inline.
 #include "base/encoding/varint.h"
 
 #include "base/bytes.h"
@@ -100,4 +100,47 @@ int ox_pb_next(const uint8_t **p, const uint8_t *end, struct ox_pb_field *ret_fi
     case 5: return pb_fixed(p, end, 4, &ret_field->value);
     default: return -1;
     }
+}
+
+bool ox_pb_read_pair(const uint8_t *p, size_t len, struct ox_pb_pair *ret)
+{
+    const uint8_t *end = ox_bytes_end(p, len);
+    struct ox_pb_pair pair = {0};
+    struct ox_pb_field f;
+    int more;
+    while ((more = ox_pb_next(&p, end, &f)) > 0) {
+        if (f.number > 2)
+            continue;
+        if (f.wire_type != 0)
+            return false;
+        *(f.number == 1 ? &pair.first : &pair.second) = f.value;
+        *(f.number == 1 ? &pair.has_first : &pair.has_second) = true;
+    }
+    *ret = pair;
+    return more == 0;
+}
+
+void ox_varint_add(struct ox_str *out, uint64_t v)
+{
+    ox_str_grew(out, ox_varint_put((uint8_t *)ox_str_reserve(out, OX_VARINT_BYTES_MAX), v));
+}
+
+// The tag, and the value or length after it.
+static void pb_add_head(struct ox_str *out, uint32_t tag, uint64_t value)
+{
+    uint8_t *to = (uint8_t *)ox_str_reserve(out, (size_t)2 * OX_VARINT_BYTES_MAX);
+    size_t n = ox_varint_put(to, tag);
+    ox_str_grew(out, n + ox_varint_put(to + n, value));
+}
+
+void ox_pb_add_int(struct ox_str *out, uint32_t number, uint64_t value)
+{
+    pb_add_head(out, number << 3, value);
+}
+
+void ox_pb_add_bytes(struct ox_str *out, uint32_t number, const void *data, size_t len)
+{
+    pb_add_head(out, number << 3 | 2, len);
+    if (len)
+        ox_str_add(out, data, len);
 }

@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/str.h"
+
 #define OX_VARINT_BYTES_MAX 10
 
 // Writes v at p (room for OX_VARINT_BYTES_MAX); returns the bytes written.
@@ -63,5 +65,20 @@ static inline int ox_pb_step(const uint8_t **p, const uint8_t *end, struct ox_pb
     *p = at + 2 + at[1];
     return 1;
 }
+
+// A message whose fields 1 and 2 are integers. A field that is missing has the value 0.
+struct ox_pb_pair {
+    uint64_t first, second;
+    bool has_first, has_second;
+};
+// Reads such a message and skips its other fields. False if it is malformed, or if one of the two is no integer.
+bool ox_pb_read_pair(const uint8_t *p, size_t len, struct ox_pb_pair *ret) OX_CHECKED;
+
+// Appends a varint.
+void ox_varint_add(struct ox_str *out, uint64_t v);
+// Appends an integer field to an encoded message.
+void ox_pb_add_int(struct ox_str *out, uint32_t number, uint64_t value);
+// Appends a length-delimited field. `data` may be NULL if `len` is 0.
+void ox_pb_add_bytes(struct ox_str *out, uint32_t number, const void *data, size_t len);
 
 #endif

@@ -8,25 +8,6 @@
 enum { WIRE_INT = 0, WIRE_BYTES = 2 };
 enum { FIELD_ENDPOINT = 6, FIELD_ENDPOINT_PORT = 2, FIELD_ENDPOINT_HOST = 3, FIELD_ENDPOINT_PROTOCOL = 4 };
 
-static void pb_add_varint(struct ox_str *to, uint64_t value)
-{
-    uint8_t bytes[OX_VARINT_BYTES_MAX];
-    ox_str_add(to, bytes, ox_varint_put(bytes, value));
-}
-
-void bk_pb_add_int(struct ox_str *to, uint32_t number, uint64_t value)
-{
-    pb_add_varint(to, number << 3 | WIRE_INT);
-    pb_add_varint(to, value);
-}
-
-void bk_pb_add_bytes(struct ox_str *to, uint32_t number, const void *data, size_t len)
-{
-    pb_add_varint(to, number << 3 | WIRE_BYTES);
-    pb_add_varint(to, len);
-    ox_str_add(to, data, len);
-}
-
 // Indexes a message: the last field of each number below FIELDS, zeroed if there is none. False if it is malformed.
 static bool pb_index(const uint8_t *p, size_t len, struct ox_pb_field fields[FIELDS])
 {
@@ -70,17 +51,17 @@ void ox_bk_metadata_init(struct ox_bk_metadata *m, uint32_t ensemble, uint32_t w
     *m = (struct ox_bk_metadata){
         .ensemble = ensemble, .write = write, .ack = ack, .state = OX_BK_OPEN, .last_entry = -1, .token = token};
     ox_bk_keys_init(&m->keys, OX_BK_CRC32C, ox_buf_empty());
-    bk_pb_add_int(&m->fixed, FIELD_DIGEST, OX_BK_CRC32C);
-    bk_pb_add_bytes(&m->fixed, FIELD_PASSWORD, "", 0);
-    bk_pb_add_int(&m->fixed, FIELD_ACK, ack);
+    ox_pb_add_int(&m->fixed, FIELD_DIGEST, OX_BK_CRC32C);
+    ox_pb_add_bytes(&m->fixed, FIELD_PASSWORD, "", 0);
+    ox_pb_add_int(&m->fixed, FIELD_ACK, ack);
     for (size_t i = 0; i < custom->count; i++) {
         struct ox_str pair = {0};
-        bk_pb_add_bytes(&pair, FIELD_CUSTOM_KEY, custom->pairs[i].key, strlen(custom->pairs[i].key));
-        bk_pb_add_bytes(&pair, FIELD_CUSTOM_VALUE, custom->pairs[i].value, strlen(custom->pairs[i].value));
-        bk_pb_add_bytes(&m->fixed, FIELD_CUSTOM, pair.data, pair.len);
+        ox_pb_add_bytes(&pair, FIELD_CUSTOM_KEY, custom->pairs[i].key, strlen(custom->pairs[i].key));
+        ox_pb_add_bytes(&pair, FIELD_CUSTOM_VALUE, custom->pairs[i].value, strlen(custom->pairs[i].value));
+        ox_pb_add_bytes(&m->fixed, FIELD_CUSTOM, pair.data, pair.len);
         ox_str_fini(&pair);
     }
-    bk_pb_add_int(&m->fixed, FIELD_TOKEN, token);
+    ox_pb_add_int(&m->fixed, FIELD_TOKEN, token);
 }
 
 static char **metadata_push_segment(struct ox_bk_metadata *m, int64_t first)
@@ -249,25 +230,25 @@ static void metadata_add_segment(struct ox_str *to, const struct ox_bk_segment *
 {
     struct ox_str inner = {0};
     for (uint32_t i = 0; i < ensemble; i++)
-        bk_pb_add_bytes(&inner, FIELD_SEGMENT_BOOKIE, segment->bookies[i], strlen(segment->bookies[i]));
-    bk_pb_add_int(&inner, FIELD_SEGMENT_FIRST, (uint64_t)segment->first);
-    bk_pb_add_bytes(to, FIELD_SEGMENT, inner.data, inner.len);
+        ox_pb_add_bytes(&inner, FIELD_SEGMENT_BOOKIE, segment->bookies[i], strlen(segment->bookies[i]));
+    ox_pb_add_int(&inner, FIELD_SEGMENT_FIRST, (uint64_t)segment->first);
+    ox_pb_add_bytes(to, FIELD_SEGMENT, inner.data, inner.len);
     ox_str_fini(&inner);
 }
 
 struct ox_buf ox_bk_metadata_encode(const struct ox_bk_metadata *m)
 {
     struct ox_str head = {0}, body = {0};
-    bk_pb_add_int(&body, FIELD_WRITE, m->write);
-    bk_pb_add_int(&body, FIELD_ENSEMBLE, m->ensemble);
-    bk_pb_add_int(&body, FIELD_LENGTH, m->length);
-    bk_pb_add_int(&body, FIELD_LAST_ENTRY, (uint64_t)m->last_entry);
-    bk_pb_add_int(&body, FIELD_STATE, m->state);
+    ox_pb_add_int(&body, FIELD_WRITE, m->write);
+    ox_pb_add_int(&body, FIELD_ENSEMBLE, m->ensemble);
+    ox_pb_add_int(&body, FIELD_LENGTH, m->length);
+    ox_pb_add_int(&body, FIELD_LAST_ENTRY, (uint64_t)m->last_entry);
+    ox_pb_add_int(&body, FIELD_STATE, m->state);
     for (size_t i = 0; i < m->segment_count; i++)
         metadata_add_segment(&body, &m->segments[i], m->ensemble);
     ox_str_add(&body, m->fixed.data, m->fixed.len);
     ox_str_adds(&head, METADATA_HEAD "3\n");
-    pb_add_varint(&head, body.len);
+    ox_varint_add(&head, body.len);
     struct ox_buf parts[] = {ox_buf_static(head.data, head.len), ox_buf_static(body.data, body.len)};
     struct ox_buf node = ox_buf_join(parts, OX_COUNT(parts));
     ox_str_fini(&head);

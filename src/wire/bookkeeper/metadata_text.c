@@ -1,6 +1,7 @@
 // metadata_text.c - ledger metadata of format version 2, as Java prints protobuf text: one field on each line.
 #include <string.h>
 
+#include "base/encoding/varint.h"
 #include "base/mem.h"
 #include "wire/bookkeeper/metadata_int.h"
 
@@ -62,7 +63,7 @@ static bool text_string(struct ox_str *to, uint32_t number, char *text)
             return false;
         }
     }
-    bk_pb_add_bytes(to, number, text, len);
+    ox_pb_add_bytes(to, number, text, len);
     return strcmp(p, "\"") == 0;
 }
 
@@ -73,7 +74,7 @@ static bool text_value(struct ox_str *to, uint32_t number, char *text)
     int64_t value = text_find(text_constants, text);
     if (value == 0 && ox_parse_i64(text, INT64_MIN, INT64_MAX, &value) != OX_OK)
         return false;
-    bk_pb_add_int(to, number, (uint64_t)value);
+    ox_pb_add_int(to, number, (uint64_t)value);
     return true;
 }
 
@@ -93,7 +94,7 @@ static bool text_message(struct ox_str *to, char **rest, bool nested)
         if (!nested && strcmp(line, "{") == 0) {
             struct ox_str inner = {0};
             good = text_message(&inner, rest, true);
-            bk_pb_add_bytes(to, number, inner.data, inner.len);
+            ox_pb_add_bytes(to, number, inner.data, inner.len);
             ox_str_fini(&inner);
         } else {
             good = text_value(to, number, line);

@@ -19,23 +19,9 @@ struct translation {
     int level; // for ox_compress_tightly; 0: the usual compression
 };
 
-static void field_add_head(struct ox_str *out, unsigned tag, uint64_t value)
-{
-    uint8_t *to = (uint8_t *)ox_str_reserve(out, 1 + OX_VARINT_BYTES_MAX);
-    to[0] = (uint8_t)tag;
-    ox_str_grew(out, 1 + ox_varint_put(to + 1, value));
-}
-
-static void field_add_number(struct ox_str *out, unsigned field, uint64_t value)
-{
-    field_add_head(out, field << 3, value);
-}
-
 static void field_add_bytes(struct ox_str *out, unsigned field, struct ox_span bytes)
 {
-    field_add_head(out, field << 3 | 2, bytes.len);
-    if (bytes.len)
-        ox_str_add(out, bytes.data, bytes.len);
+    ox_pb_add_bytes(out, field, bytes.data, bytes.len);
 }
 
 static bool span_is_text(struct ox_span s)
@@ -70,7 +56,7 @@ static void translate_key(struct translation *t, struct ox_span key)
     struct ox_span text = translate_text(t, key, "");
     field_add_bytes(&t->payload, KEY, text);
     if (text.len != key.len)
-        field_add_number(&t->payload, KEY_IS_BASE64, 1);
+        ox_pb_add_int(&t->payload, KEY_IS_BASE64, 1);
 }
 
 // Messages that clients skip stand in for the records that compaction has removed.
@@ -90,12 +76,12 @@ static void translate_record(struct translation *t, const struct ox_krecord *r, 
     translate_headers(t, r->headers);
     if (r->key.data)
         translate_key(t, r->key);
-    field_add_number(out, PAYLOAD_SIZE, r->value.len);
+    ox_pb_add_int(out, PAYLOAD_SIZE, r->value.len);
     if (r->timestamp > 0)
-        field_add_number(out, EVENT_TIME, (uint64_t)r->timestamp);
-    field_add_number(out, SEQUENCE_ID, offset);
+        ox_pb_add_int(out, EVENT_TIME, (uint64_t)r->timestamp);
+    ox_pb_add_int(out, SEQUENCE_ID, offset);
     if (!r->value.data)
-        field_add_number(out, NULL_VALUE, 1);
+        ox_pb_add_int(out, NULL_VALUE, 1);
     ox_put_be32(out->data + start, (uint32_t)(out->len - start - 4));
     if (r->value.len)
         ox_str_add(out, r->value.data, r->value.len);
