@@ -1,113 +1,29 @@
-// properties.c - the syntax of .properties files and of JAAS entries.
+// properties.c - what a client.properties file may contain, and the syntax of JAAS entries.
 #include "client/kafka/properties.h"
 
 #include <ctype.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding/properties.h"
 #include "base/mem.h"
 
-#define BLANKS " \t\f"
-#define SPACES BLANKS "\r\n"
+#define SPACES " \t\f\r\n"
 #define PROPERTIES_MAX 1000u
 
-// Appends a UTF-16 unit as UTF-8. *high keeps the first half of a surrogate pair.
-static void text_add_unit(struct ox_str *out, unsigned unit, unsigned *high)
+// What is wrong with the setting, or NULL.
+static const char *setting_store(const struct ox_properties *line, bool any_key, struct ox_kv *properties)
 {
-    static const uint8_t lead[] = {0, 0xC0, 0xE0, 0xF0};
-    unsigned code = *high && (unit & 0xFC00) == 0xDC00 ? 0x10000 + ((*high & 0x3FF) << 10) + (unit & 0x3FF) : unit;
-    *high = (unit & 0xFC00) == 0xD800 ? unit : 0;
-    if (*high)
-        return;
-    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-    ox_str_add(out, &(uint8_t){(uint8_t)(lead[more] | code >> 6 * more)}, 1);
-    while (more--)
-        ox_str_add(out, &(uint8_t){(uint8_t)(0x80 | (code >> 6 * more & 0x3F))}, 1);
-}
-
-// A file that is neither UTF-16 nor UTF-8 has Java's encoding, Latin-1.
-static void text_decode(struct ox_str *out, const uint8_t *bytes, size_t len)
-{
-    unsigned high = 0;
-    bool little = len >= 2 && memcmp(bytes, "\xFF\xFE", 2) == 0, big = len >= 2 && memcmp(bytes, "\xFE\xFF", 2) == 0;
-    if (little || big) {
-        for (size_t i = 2; i + 1 < len; i += 2)
-            text_add_unit(out, (unsigned)bytes[i + little] << 8 | bytes[i + big], &high);
-    } else if (len && ox_utf8_valid((const char *)bytes, len)) {
-        size_t mark = len >= 3 && memcmp(bytes, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
-        ox_str_add(out, bytes + mark, len - mark);
-    } else {
-        for (size_t i = 0; i < len; i++)
-            text_add_unit(out, bytes[i], &high);
-    }
-}
-
-// Appends text without its escapes, and returns the first unescaped character of `stops`, or the end. NULL after a bad
-// escape.
-static const char *text_unescape(const char *p, const char *stops, struct ox_str *out)
-{
-    static const char letters[] = "tnrf", controls[] = "\t\n\r\f";
-    for (unsigned high = 0; !strchr(stops, *p); p++) {
-        bool escaped = *p == '\\' && p[1];
-        p += escaped;
-        if (!escaped || *p != 'u') {
-            const char *letter = escaped ? strchr(letters, *p) : NULL;
-            ox_str_add(out, letter ? &controls[letter - letters] : p, 1);
-            continue;
-        }
-        char digits[5] = {0};
-        for (int i = 0; i < 4 && isxdigit((unsigned char)p[1]); i++)
-            digits[i] = *++p;
-        unsigned unit = (unsigned)strtoul(digits, NULL, 16);
-        if (!digits[3] || !unit)
-            return NULL;
-        text_add_unit(out, unit, &high);
-    }
-    return p;
-}
-
-// Joins a line with its continuations, skips a comment, and returns the start of the next line. Blanks after the
-// backslash are ignored: they are invisible, and Kafka would trim the blank that Java makes of them.
-static const char *line_read(const char *p, struct ox_str *line, size_t *number)
-{
-    for (bool continued = true; continued && *p; ++*number) {
-        p += strspn(p, BLANKS);
-        const char *end = p + strcspn(p, "\r\n");
-        size_t len = !line->len && (*p == '#' || *p == '!') ? 0 : (size_t)(end - p), slashes = 0;
-        while (len && strchr(BLANKS, p[len - 1]))
-            len--;
-        while (slashes < len && p[len - 1 - slashes] == '\\')
-            slashes++;
-        continued = slashes % 2;
-        ox_str_add(line, p, len - continued);
-        p = end + (strncmp(end, "\r\n", 2) == 0 ? 2 : *end != 0);
-    }
-    return p;
-}
-
-// What is wrong with the line, or NULL.
-static const char *line_parse(const char *line, bool any_key, struct ox_kv *properties)
-{
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str key = {0};
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str value = {0};
-    const char *p = text_unescape(line, "=:" BLANKS, &key);
-    if (p) {
-        p += strspn(p, BLANKS);
-        p = text_unescape(p + (*p == '=' || *p == ':'), "", &value);
-    }
-    if (!p)
+    if (!line->value)
         return "\\u needs four hexadecimal digits. Write a backslash as \\\\";
     // Such a line is usually the rest of a secret, which must not be kept and shown as a key.
-    if (!any_key && !strchr(ox_str_get(&key), '.') && (!value.len || *value.data == '=' || *value.data == '"'))
+    if (!any_key && !strchr(line->key, '.') && (!*line->value || *line->value == '=' || *line->value == '"'))
         return "this is not a property. If it continues the line before, end that line with a backslash";
-    for (size_t i = 0; i < key.len; i++)
-        if (!isgraph((unsigned char)key.data[i]))
+    for (const char *at = line->key; *at; at++)
+        if (!isgraph((unsigned char)*at))
             return "the name contains an invisible or non-ASCII character";
-    while (value.len && strchr(SPACES, value.data[value.len - 1]))
-        ox_str_truncate(&value, value.len - 1);
-    ox_kv_set(properties, ox_str_get(&key), ox_str_get(&value) + strspn(ox_str_get(&value), SPACES));
+    OX_CLEANUP(ox_free_ptr)
+    char *value = ox_strdup(line->value);
+    ox_kv_set(properties, line->key, ox_properties_strip(value, SPACES));
     return properties->count > PROPERTIES_MAX ? "there are more than 1,000 properties" : NULL;
 }
 
@@ -115,20 +31,17 @@ static enum ox_err text_parse(const char *text, size_t len, bool any_key, struct
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str decoded = {0};
-    text_decode(&decoded, (const uint8_t *)text, len);
-    const char *p = ox_str_get(&decoded);
-    if (strlen(p) != decoded.len) {
+    ox_properties_decode(&decoded, (const uint8_t *)text, len);
+    OX_CLEANUP(ox_properties_fini)
+    struct ox_properties line = {.text = ox_str_get(&decoded), .java = true};
+    if (strlen(line.text) != decoded.len) {
         ox_str_adds(why, "this is not a text file: it contains a zero byte");
         return OX_E_INVALID;
     }
-    for (size_t next = 1; *p;) {
-        OX_CLEANUP(ox_str_fini)
-        struct ox_str line = {0};
-        size_t number = next;
-        p = line_read(p, &line, &next);
-        const char *wrong = line.len ? line_parse(line.data, any_key, properties) : NULL;
+    while (ox_properties_next(&line)) {
+        const char *wrong = setting_store(&line, any_key, properties);
         if (wrong) {
-            ox_str_addf(why, "line %zu: %s", number, wrong);
+            ox_str_addf(why, "line %d: %s", line.number, wrong);
             return OX_E_INVALID;
         }
     }
@@ -176,7 +89,7 @@ static const char *jaas_read(const char *p, struct ox_str *word)
 {
     ox_str_fini(word);
     if (p && (*p == '"' || *p == '\'')) {
-        p = text_unescape(p + 1, *p == '"' ? "\"" : "'", word);
+        p = ox_properties_unescape(p + 1, *p == '"' ? "\"" : "'", word);
         return p && *p ? jaas_skip(p + 1) : NULL;
     }
     for (; p && isgraph((unsigned char)*p) && !strchr("=;\"'", *p); p++)
