@@ -246,6 +246,16 @@ static void deaf(struct ox_meta_watch *watch, enum ox_meta_event event)
     (void)event;
 }
 
+static void make_deaf(struct ox_meta *meta, const char *path)
+{
+    for (size_t i = 0; i < OX_COUNT(meta->watches); i++)
+        OX_LIST_EACH(&meta->watches[i], link) {
+            struct ox_meta_watch *watch = CONTAINER_OF(link, struct ox_meta_watch, link);
+            if (strcmp(watch->path, path) == 0)
+                watch->fired = deaf;
+        }
+}
+
 // fault: B3
 static void test_a_broker_that_is_never_told_looks_by_itself(void **state)
 {
@@ -255,7 +265,7 @@ static void test_a_broker_that_is_never_told_looks_by_itself(void **state)
     list_brokers(&c);
     struct ox_mledger *ml = broker_log(two(&c), LOG_T);
     broker_append(two(&c), ml, "1");
-    two(&c)->st->control->watch.watch.fired = deaf;
+    make_deaf(two(&c)->meta, ROOT "/switch-target");
     assert_ok(one(&c), broker_switch(one(&c), "b", false));
     assert_string_equal(broker_active(two(&c)), "default");
     struct ox_mledger *late = broker_log(two(&c), LOG_U);

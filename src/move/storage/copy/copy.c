@@ -462,31 +462,10 @@ static ox_step copy_create(struct ox_seq *q)
     return OX_WAIT(q, copy_created);
 }
 
-static void copy_joined(struct data_copy *c)
-{
-    if (--c->joins == 0)
-        ox_seq_resume(&c->seq, OX_OK);
-}
-
-static void copy_scanned(struct ox_op *op)
-{
-    struct data_copy *c = CONTAINER_OF(op, struct data_copy, scan.op);
-    c->err = op->err;
-    copy_joined(c);
-}
-
-static void copy_closed(struct ox_op *op)
-{
-    struct data_copy *c = CONTAINER_OF(op, struct data_copy, close.op);
-    c->close_err = op->err;
-    copy_joined(c);
-}
-
 // The close goes right behind the last append, so that both wait for one sync.
 static void copy_close(struct data_copy *c)
 {
-    c->joins++;
-    ox_op_init(&c->close.op, c->seq.loop, copy_closed, "storage.copy.close");
+    ox_seq_fork(&c->seq, &c->close.op, "storage.copy.close");
     ox_ledger_close(c->target, &c->close);
 }
 
@@ -559,13 +538,11 @@ static ox_step copy_write(struct ox_seq *q)
                                  .wait.rank = c->rank,
                                  .sink = copy_sink};
     c->appended = 0;
-    c->joins = 1;
-    c->close_err = OX_OK;
-    ox_op_init(&c->scan.op, q->loop, copy_scanned, "storage.copy.scan");
+    ox_seq_fork(q, &c->scan.op, "storage.copy.scan");
     data_scan_start(&c->scan);
     if (c->real_entries == 0)
         copy_close(c);
-    return OX_WAIT(q, copy_stored);
+    return OX_JOIN(q, copy_stored);
 }
 
 // Bookies remember the fence and the password of a deleted ledger, and refuse entries under its id.
@@ -582,6 +559,7 @@ static ox_step copy_id_refused(struct ox_seq *q)
 static ox_step copy_stored(struct ox_seq *q)
 {
     struct data_copy *c = copy_of(q);
+    c->err = c->scan.op.err;
     if (c->at_target && c->intents && !c->remap && (c->err == OX_E_FENCED || c->err == OX_E_ACCESS))
         return OX_GOTO(q, copy_id_refused);
     if (c->err != OX_OK && c->at_target)
@@ -589,8 +567,8 @@ static ox_step copy_stored(struct ox_seq *q)
     if (c->err != OX_OK)
         return copy_source_failed(c, c->err);
     OX_CRASHPOINT(q->loop, "copy.after_entries");
-    if (c->close_err != OX_OK)
-        return copy_fail(c, c->close_err, true, "the copy cannot be closed");
+    if (q->err != OX_OK) // the scan has succeeded, so this is the outcome of the close
+        return copy_fail(c, q->err, true, "the copy cannot be closed");
     OX_CRASHPOINT(q->loop, "copy.after_close");
     if (c->close.last_entry + 1 != c->real_entries || c->close.length != c->scan.bytes)
         return copy_fail(c, OX_E_CONFLICT, true, "the copy was closed at the wrong last entry");

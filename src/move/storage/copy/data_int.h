@@ -163,8 +163,7 @@ struct data_copy {
     struct data_scan scan;             // private
     uint64_t rank;                     // private: among copies
     int64_t appended;                  // private: entries handed to the target
-    uint32_t joins;                    // private: of scan and close, those not over
-    enum ox_err close_err, err;        // private
+    enum ox_err err;                   // private
     bool have_target, recover;         // private
     char *intents;                     // private: data_intents_path of a shared target, otherwise NULL
     bool remap;                        // private: the copy cannot have its logical id there

@@ -83,8 +83,8 @@ void storage_turn_give(struct ox_storage *st)
 
 void storage_reread(struct ox_storage *st)
 {
-    if (st->reread)
-        st->reread(st);
+    if (st->watching)
+        subtree_sync(&st->rounds, NULL, "");
 }
 
 bool storage_leads(const struct ox_storage *st)

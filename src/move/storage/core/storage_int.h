@@ -94,8 +94,9 @@ struct ox_storage {
     struct ox_storage_ports p;
     struct ox_ml_factory *factory;  // NULL until started
     struct ox_storage_peers *peers; // NULL: this broker is the only one
-    struct ox_list rereads;         // operations that wait for the next round of the watch
-    uint64_t reopened_ns;           // when the watch last tried to open closed places; 0: it tries at once
+    struct subtree rounds;          // of the watch (switch/watch.c); a sync waits for the next one
+    bool watching;                  // the watch has been started and not stopped
+    uint64_t reopen_ns;             // when the watch may try to open closed places again; 0: at once
     struct ox_map places;           // struct storage_place by name
     struct ox_map targets;          // struct storage_target by key
     uint64_t targets_changes;       // counts them
@@ -121,12 +122,11 @@ struct ox_storage {
     uint64_t failures_dropped;
     bool stopping;
     struct ox_op *stop_op;
-    uint32_t prechecks;                    // running; each may have a canary ledger
-    uint32_t calls;                        // in work
-    struct storage_data *moving;           // data.c; NULL until first used
-    struct ox_metric conflicts;            // migration_ledger_id_conflict_total: count each id that the target refused
-    struct storage_control *control;       // control half's private state (control_int.h)
-    void (*reread)(struct ox_storage *st); // set by the watch
+    uint32_t prechecks;              // running; each may have a canary ledger
+    uint32_t calls;                  // in work
+    struct storage_data *moving;     // data.c; NULL until first used
+    struct ox_metric conflicts;      // migration_ledger_id_conflict_total: count each id that the target refused
+    struct storage_control *control; // control half's private state (control_int.h)
     void (*call_ended)(struct ox_storage *st); // set by a stop, which waits for the calls
 };
 

@@ -67,7 +67,7 @@ static void leave_done(struct ox_seq *s, enum ox_err err)
     ox_free(l->name);
     ox_free(l->example);
     ox_free(l);
-    storage_watch_kick(st);
+    storage_reread(st);
 }
 
 static ox_step leave_refuse(struct ox_seq *s, enum ox_err err, const char *format, ...)

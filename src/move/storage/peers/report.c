@@ -54,7 +54,7 @@ void storage_report(struct ox_storage *st, struct ox_storage_call *c, json_t *bo
     struct storage_place *p = open ? storage_place_find(st, open) : NULL;
     if (p && !ox_router_place(st->p.router, p->index)) {
         p->opened = false;
-        st->reopened_ns = 0;
+        st->reopen_ns = 0;
     }
     st->factory->settings.stamps |= ox_json_true(body, "stamps");
     if (!ox_json_true(body, "reread")) {
@@ -64,9 +64,7 @@ void storage_report(struct ox_storage *st, struct ox_storage_call *c, json_t *bo
     struct report *r = ox_malloc(sizeof *r);
     *r = (struct report){.st = st, .call = c};
     ox_op_init(&r->reread, st->p.loop, report_reread, "storage.report");
-    ox_op_begin(&r->reread);
-    ox_list_push_back(&st->rereads, &r->reread.link);
-    storage_reread(st);
+    subtree_sync(&st->rounds, &r->reread, "");
 }
 
 // ---- the poll

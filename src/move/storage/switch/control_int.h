@@ -77,30 +77,40 @@ void storage_copy_news_exchange(struct ox_storage *st);
 // The latest such read of any broker within a day, as a new object; NULL if there was none.
 json_t *storage_copy_news_json(const struct ox_storage *st);
 
+// ---- trigger.c: tells that a metadata node or the set of its children may have changed, without reading it
+
+// A zeroed trigger is stopped. All members are private.
+struct storage_trigger {
+    struct subtree tree;
+    struct ox_storage *st;
+    void (*fired)(struct ox_storage *st);
+};
+// Starts it, or moves it to another path. `fired` is also called once from within this call.
+void storage_trigger_start(struct ox_storage *st, struct storage_trigger *t, char *give_path,
+                           void (*fired)(struct ox_storage *st));
+// Stops it, if it runs.
+void storage_trigger_stop(struct storage_trigger *t);
+
 // ---- the control half's state
 
 // The loop that keeps the directive followed: watch.c.
 struct storage_watch {
     struct ox_seq seq;
     struct ox_storage *st;
-    bool again;   // something has happened meanwhile: once more
-    bool running; // started and not stopped
-    struct ox_timer timer;
-    struct ox_meta_watch watch;
-    struct ox_meta_watch registry, header; // only with peers
-    int64_t header_epoch;                  // whose header is watched; 0: none
-    struct ox_list waiting;                // from st->rereads, for the round that runs
+    struct ox_op *round;                     // to be finished at its end
+    struct storage_trigger registry, header; // only with peers
+    int64_t header_epoch;                    // whose header is watched; 0: none
     struct ox_meta_listener listener;
     struct ox_meta_get get;
-    struct ox_meta_put put;
+    struct ox_meta_update ack;
+    bool ack_read; // its update has got as far as the change
     struct ox_meta_del del;
-    struct ox_meta_children children;
     struct storage_put save;
     struct storage_opening opening;
     struct storage_brokers brokers;
     struct storage_targets_load targets;
-    char **names; // entries being looked at
-    size_t name_count, name_at;
+    struct ox_meta_children entries; // being looked at
+    size_t entry_at;
     uint32_t place_at;
     struct storage_directive next;              // read, about to be followed
     int64_t acked, acking, acked_before, asked; // epochs; -1: none
@@ -175,6 +185,9 @@ struct storage_stages {
     struct ox_meta_put put;
     struct ox_meta_get get;
     struct storage_brokers brokers;
+    struct storage_trigger live, acks; // while a broker has not acknowledged
+    bool watching;                     // they run
+    bool brokers_changed;              // one of them has fired since the brokers were asked
     struct storage_poll poll;
     struct ox_meta_del revoke;
     struct storage_cursors cursors;
@@ -201,8 +214,6 @@ struct storage_control {
 // ---- watch.c
 void storage_watch_start(struct ox_storage *st);
 void storage_watch_stop(struct ox_storage *st);
-// Looks at everything again, soon.
-void storage_watch_kick(struct ox_storage *st);
 // The directive has changed (written here, or read): makes its target active, which must be open here, and starts what follows from it. d is copied.
 void storage_adopt(struct ox_storage *st, const struct storage_directive *d);
 

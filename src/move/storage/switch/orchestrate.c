@@ -69,6 +69,26 @@ static void stages_gauges(struct ox_storage *st)
     stages_gauge(st->control->items[2], &st->data);
 }
 
+static void stages_brokers_changed(struct ox_storage *st)
+{
+    st->control->stages.brokers_changed = true;
+    ox_seq_wake(&st->control->stages.seq, OX_OK);
+}
+
+static void stages_watch_brokers(struct storage_stages *o)
+{
+    storage_trigger_start(o->st, &o->live, ox_strdup(STORAGE_LIVE_BROKERS), stages_brokers_changed);
+    storage_trigger_start(o->st, &o->acks, storage_path(o->st, "acks/%lld", (long long)o->epoch), stages_brokers_changed);
+    o->watching = true;
+}
+
+static void stages_unwatch_brokers(struct storage_stages *o)
+{
+    storage_trigger_stop(&o->live);
+    storage_trigger_stop(&o->acks);
+    o->watching = false;
+}
+
 static void stages_start(struct ox_storage *st);
 
 static void stages_done(struct ox_seq *s, enum ox_err err)
@@ -82,6 +102,7 @@ static void stages_done(struct ox_seq *s, enum ox_err err)
     ox_free(st->control->waiting_for);
     st->control->waiting_for = NULL;
     stages_gauges(st);
+    stages_unwatch_brokers(o);
     storage_brokers_fini(&o->brokers);
     ox_free(o->switch_id);
     o->switch_id = NULL;
@@ -191,6 +212,7 @@ static ox_step stage_swapped(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CANCELED);
     if (!stages_lead(o))
         return OX_GOTO(s, stage_lease);
+    o->brokers_changed = false;
     storage_brokers_fini(&o->brokers);
     ox_seq_bind(s, &o->brokers.op, "storage.stages.brokers");
     storage_brokers_ask(o->st, &o->brokers);
@@ -204,8 +226,13 @@ static ox_step stage_swapped_asked(struct ox_seq *s)
         return stages_sleep(s, STORAGE_RETRY_NS, stage_swapped);
     size_t missing = json_array_size(o->brokers.missing);
     storage_brokers_note(o->st, &o->brokers);
+    if (missing > 0 && !stages_live(o))
+        return OX_FINISH(s, OX_E_CANCELED);
+    if (missing > 0 && !o->watching)
+        stages_watch_brokers(o);
     if (missing > 0)
-        return stages_sleep(s, STAGES_PEERS_NS, stage_swapped);
+        return stages_sleep(s, o->brokers_changed ? 0 : STORAGE_REREAD_NS, stage_swapped);
+    stages_unwatch_brokers(o);
     o->st->control->swapped = true;
     OX_CRASHPOINT(s->loop, "switch.after_swapped");
     return OX_GOTO(s, stage_writes);

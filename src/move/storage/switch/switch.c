@@ -52,7 +52,7 @@ static void switch_done(struct ox_seq *s, enum ox_err err)
     struct switching *w = switch_of(s);
     if (w->st->busy && !strcmp(w->st->busy, "switch"))
         storage_turn_give(w->st);
-    storage_watch_kick(w->st);
+    storage_reread(w->st);
     if (err == OX_OK)
         storage_call_answer(w->st, w->call, switch_answer(w));
     else
