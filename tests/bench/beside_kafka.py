@@ -15,12 +15,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "peers")]
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Side, cpu_seconds, resident_mb  # noqa: E402
+from binaries import BUILD  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 from kafka_server import tool_command  # noqa: E402
-from oxbowd import BUILD, Broker  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
 
 SIZES = (100, 1024, 10240)

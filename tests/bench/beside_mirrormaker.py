@@ -16,15 +16,16 @@ from collections.abc import Callable
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / folder) for folder in ("interop", "peers", "kafka", "../tools")]
+sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
 from beside_kafka import Results, compare  # noqa: E402
 from beside_pulsar import Bench, cpu_seconds, resident_mb  # noqa: E402
 from confluent_kafka import Producer, TopicPartition  # noqa: E402
 from kafka_server import tool_command  # noqa: E402
 from kafka_variants import MirrorMaker, start  # noqa: E402
 from mirroring import LATEST, Log, Mirror  # noqa: E402
-from oxbowd import Broker, wait_for  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
+from waiting import wait_for  # noqa: E402
 
 PARTITIONS, RATE, DEADLINE = 10, 5000, 300
 WORDS = [random.randbytes(8).hex().encode() for _ in range(2000)]

@@ -18,10 +18,8 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "peers"))
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
-import oxbowd  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
 
@@ -185,7 +183,7 @@ def main():
     p.add_argument("--seconds", type=float, default=5)
     p.add_argument("--only", default="publish,latency,catchup,fanout,perf,memory")
     args = p.parse_args()
-    oxbowd.BUILD = args.build
+    Broker.build = args.build
     work = pathlib.Path(tempfile.mkdtemp(prefix="oxbow-beside-", dir=os.environ.get("TMPDIR", "/var/tmp")))
     null = subprocess.Popen([args.build / "oxbow-bench", "null", "--port", "27650"], stdout=subprocess.DEVNULL)
     try:

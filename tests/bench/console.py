@@ -5,7 +5,6 @@ The console runs in Chromium at a lower priority, since an operator's browser do
 
 import argparse
 import contextlib
-import http.client
 import json
 import os
 import statistics
@@ -13,14 +12,15 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "cluster")]
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "cluster")]
+from binaries import BUILD  # noqa: E402
 from browser import Console, chromium  # noqa: E402
-from oxbowd import BUILD, PLAIN, Broker, topic_path  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from report import Report  # noqa: E402
+from rest import connect, topic_path  # noqa: E402
 
 CONNECTIONS = 32
 VIEWS = {
@@ -30,9 +30,7 @@ VIEWS = {
 
 
 def compressed_bytes(broker: Broker, name: str) -> int:
-    request = urllib.request.Request(f"{broker.web_url}/console/{name}", headers={"Accept-Encoding": "gzip"})
-    with PLAIN.open(request) as answer:
-        return len(answer.read())
+    return len(broker.http("GET", f"/console/{name}", headers={"Accept-Encoding": "gzip"}).ok().body)
 
 
 def publish_p99(broker: Broker, seconds: int) -> float:
@@ -67,7 +65,7 @@ def latency(report: Report, broker: Broker, rounds: int, seconds: int) -> None:
 
 
 def create(broker: Broker, numbers: range) -> None:
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", broker.web_port)) as connection:
+    with contextlib.closing(connect(broker.web_url, timeout=120)) as connection:
         for number in numbers:
             connection.request("PUT", f"/admin/v2/{topic_path(f'orders-{number:06}')}")
             response = connection.getresponse()

@@ -11,10 +11,13 @@ import sys
 import tempfile
 import time
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
+from binaries import BUILD
 from moves import SEGMENT, finish, load
-from oxbowd import BUILD, Broker, wait_for
+from oxbowd import Broker
 from report import Report
+from waiting import wait_for
 
 TOPICS = 4
 RATIO_MAX = 3

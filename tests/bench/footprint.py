@@ -14,7 +14,7 @@ import tempfile
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "interop"))
+sys.path[:0] = [str(HERE.parent / folder) for folder in ("lib", "interop")]
 from report import Report  # noqa: E402
 
 FRESH_MS, COLD_MS, IDLE_RSS_MB, IDLE_CPU_PERCENT = 300, 1000, 30, 0.5

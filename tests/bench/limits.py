@@ -4,18 +4,22 @@ The exit status is 1 if a result is outside its bound.
 """
 
 import argparse
+import contextlib
+import functools
 import sys
 import tempfile
 import time
-import urllib.request
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "interop"))
 import bulk
 from beside_pulsar import cpu_seconds, resident_mb
-from oxbowd import PLAIN, Broker, wait_for
+from oxbowd import Broker
 from report import Report
+from rest import connect
 from test_full_disk import broker_on_small_disk, consume, send
+from waiting import wait_for
 
 TOPIC = "persistent://public/default/t"
 
@@ -56,9 +60,11 @@ def metrics(report: Report, broker: Broker, count: int) -> None:
                 connection.expect("success")
     for encoding in ("identity", "gzip"):
         began = time.monotonic()
-        request = urllib.request.Request(broker.web_url + "/metrics", headers={"Accept-Encoding": encoding})
-        with PLAIN.open(request, timeout=120) as answer:
-            size = sum(map(len, iter(lambda: answer.read(1 << 20), b"")))
+        with contextlib.closing(connect(broker.web_url, timeout=120)) as connection:
+            connection.request("GET", "/metrics", headers={"Accept-Encoding": encoding})
+            answer = connection.getresponse()
+            assert answer.status == 200, answer.status
+            size = sum(map(len, iter(functools.partial(answer.read, 1 << 20), b"")))
         report.line(
             f"/metrics, {count:,} topics, {encoding}", size / 1e6, "MB", None, f"{time.monotonic() - began:.1f} s"
         )

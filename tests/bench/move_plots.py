@@ -14,13 +14,15 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / folder) for folder in ("interop", "peers", "kafka", "cluster", "demo", "../tools")]
-from brokers import Brokers, request  # noqa: E402
+sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "cluster", "demo", "../tools")]
+from binaries import BUILD  # noqa: E402
+from brokers import Brokers  # noqa: E402
 from kafka_variants import MirrorMaker, start  # noqa: E402
 from matplotlib import pyplot  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
-from oxbowd import BUILD, Broker, topic_path  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import BookieCluster, Peers  # noqa: E402
+from rest import JSON, request, topic_path  # noqa: E402
 from stream import RATE, Stream  # noqa: E402
 from transfers import EXTENSIBLE, SETTINGS, Node, call  # noqa: E402
 
@@ -73,7 +75,7 @@ def change_affinity(node: Node, bookies: BookieCluster) -> Trace:
     groups = itertools.cycle(("g0", "g1"))
 
     def post(path: str, **body: str) -> None:
-        answer = request("POST", node.web_url + path, json.dumps(body), {"Content-Type": "application/json"})
+        answer = request("POST", node.web_url + path, json.dumps(body), JSON)
         assert answer.status == 204, answer.text
 
     def move() -> None:
@@ -98,11 +100,11 @@ def plot_beside_pulsar(peers: Peers, folder: Path) -> None:
             folder / "transfer.svg", "Ownership transfer", {"Oxbow": transfer(cluster.start(2)), "Pulsar": transferred}
         )
         broker, targets = cluster.members[0], itertools.cycle(("b", "default"))
-        broker.ctl("bookie-clusters", "register", "b", "--metadata-service-uri", spare.uri).check_returncode()
+        broker.ctl("bookie-clusters", "register", "b", "--metadata-service-uri", spare.uri)
         switched = third_move(
             broker,
             "storage",
-            lambda: broker.ctl("bookie-clusters", "switch", next(targets), "--wait").check_returncode(),
+            lambda: broker.ctl("bookie-clusters", "switch", next(targets), "--wait"),
         )
     plot(folder / "storage.svg", "Storage switch", {"Oxbow": switched, "Pulsar, affinity change and unload": reloaded})
 

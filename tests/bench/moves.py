@@ -33,14 +33,6 @@ def build(name):
     return str(pathlib.Path(os.environ["OX_BUILD"]) / name)
 
 
-def ctl(broker, *words):
-    """Runs oxbowctl and returns what it printed."""
-    done = subprocess.run([build("oxbowctl"), "--url", broker.web_url, *words], capture_output=True, text=True)
-    if done.returncode:
-        raise SystemExit(f"oxbowctl {' '.join(words)}: {done.stdout}{done.stderr}")
-    return done.stdout
-
-
 def load(broker, rate, seconds, **options):
     """Starts oxbow-bench; its result is what `finish` returns."""
     words = [word for name, value in options.items() for word in (f"--{name}", str(value))]
@@ -60,7 +52,7 @@ def finish(process):
 
 
 def second_place(broker):
-    ctl(broker, "bookie-clusters", "register", "two", "--metadata-service-uri", f"embedded:{broker.data}/two")
+    broker.ctl("bookie-clusters", "register", "two", "--metadata-service-uri", f"embedded:{broker.data}/two")
 
 
 def histogram(name, values):
@@ -81,11 +73,11 @@ def measure_pauses(report, folder, Broker, args):
                 process = load(broker, rate, 1.0)
                 if switch:
                     time.sleep(0.8)  # the warm-up is over by then
-                    ctl(broker, "bookie-clusters", "switch", target)
+                    broker.ctl("bookie-clusters", "switch", target)
                     target = "default" if target == "two" else "two"
                 gaps[switch].append(finish(process)["pauseMs"]["max"])
                 if switch:
-                    ctl(broker, "bookie-clusters", "switch", "two" if target == "default" else "default", "--wait")  # the same again: only waits
+                    broker.ctl("bookie-clusters", "switch", "two" if target == "default" else "default", "--wait", timeout=None)  # the same again: only waits
             with_, without = gaps[True], gaps[False]
             print(f"longest gap between acknowledgements, {rate} messages/s, {args.windows} windows each, ms")
             histogram("with a switch", with_)
@@ -130,7 +122,7 @@ def plain_copy(source, target):
 
 
 def moved_bytes(broker):
-    stages = json.loads(ctl(broker, "-o", "json", "bookie-clusters", "status"))["switch"]["stages"]
+    stages = json.loads(broker.ctl("-o", "json", "bookie-clusters", "status").stdout)["switch"]["stages"]
     return next(stage for stage in stages if stage["name"] == "DATA_MOVED")["bytes"]
 
 
@@ -145,11 +137,11 @@ def measure_copy(report, folder, Broker, args):
             plain.append(plain_copy(broker.data / ("store" if target == "two" else "two"), folder / "plain"))
             shutil.rmtree(folder / "plain")
             os.sync()
-            ctl(broker, "bookie-clusters", "switch", target, "--wait")
+            broker.ctl("bookie-clusters", "switch", target, "--wait", timeout=None)
             begin = time.monotonic()
-            ctl(broker, "bookie-clusters", "move-data", target, "--wait")
+            broker.ctl("bookie-clusters", "move-data", target, "--wait", timeout=None)
             moved.append(moved_bytes(broker) / (time.monotonic() - begin))
-            ctl(broker, "bookie-clusters", "cleanup", "--force")  # so that the way back is a copy again
+            broker.ctl("bookie-clusters", "cleanup", "--force", timeout=None)  # so that the way back is a copy again
             target = "default" if target == "two" else "two"
         for name, rates in (("plain copy", plain), ("move-data", moved)):
             print(f"    {name:<12}" + "  ".join(f"{rate / 1e6:.0f} MB/s" for rate in rates))
@@ -166,13 +158,13 @@ def measure_throttle(report, folder, Broker, args):
         broker.start(SEGMENT)
         fill(broker, 0.75)
         second_place(broker)
-        ctl(broker, "bookie-clusters", "switch", "two", "--wait")
-        ctl(broker, "bookie-clusters", "throttle", "--bytes", str(rate))
-        ctl(broker, "bookie-clusters", "move-data", "two")
+        broker.ctl("bookie-clusters", "switch", "two", "--wait", timeout=None)
+        broker.ctl("bookie-clusters", "throttle", "--bytes", str(rate))
+        broker.ctl("bookie-clusters", "move-data", "two")
         for _ in range(2 * args.rounds):
-            ctl(broker, "bookie-clusters", "pause")
+            broker.ctl("bookie-clusters", "pause")
             alone.append(finish(load(broker, 2000, 2.5))["latencyUs"]["p99"])
-            ctl(broker, "bookie-clusters", "resume")
+            broker.ctl("bookie-clusters", "resume")
             process = load(broker, 2000, 2.5)
             time.sleep(0.5)
             before, begin = moved_bytes(broker), time.monotonic()
@@ -214,12 +206,12 @@ def measure_cursors(report, folder, Broker, args):
         subscribe_many(broker, topics, args.cursors // topics)
         broker.restart("kill")
         second_place(broker)
-        cursors = sum(place["cursorLedgers"] for place in json.loads(ctl(broker, "-o", "json", "bookie-clusters", "inventory"))["places"])
+        cursors = sum(place["cursorLedgers"] for place in json.loads(broker.ctl("-o", "json", "bookie-clusters", "inventory", timeout=None).stdout)["places"])
         before, begin = memory_mb(broker.process.pid)["VmRSS"], time.monotonic()
-        ctl(broker, "bookie-clusters", "switch", "two")
+        broker.ctl("bookie-clusters", "switch", "two")
         peak, loaded = before, 0
         while True:
-            status = json.loads(ctl(broker, "-o", "json", "bookie-clusters", "status"))["switch"]
+            status = json.loads(broker.ctl("-o", "json", "bookie-clusters", "status").stdout)["switch"]
             peak = max(peak, memory_mb(broker.process.pid)["VmRSS"])
             if status["state"] not in ("RUNNING", "PAUSED"):
                 break

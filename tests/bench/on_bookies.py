@@ -10,9 +10,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "peers")]
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Side, cpu_seconds, name, resident_mb  # noqa: E402
-from oxbowd import BUILD, Broker  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import BookieCluster, Peers, Pulsar, quorums  # noqa: E402
 
 LOADS = ((1, 1), (1, 10), (1, 100), (100, 1))  # messages per entry, topics

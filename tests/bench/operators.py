@@ -16,7 +16,7 @@ import tempfile
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "interop"))
+sys.path[:0] = [str(HERE.parent / folder) for folder in ("lib", "interop")]
 from report import Report  # noqa: E402
 
 CTL_MS, MAKE_SECONDS, LIST_MS, METRICS_MS, TURN_MS, RATIO = 20, 20, 200, 300, 5, 1.5

@@ -17,15 +17,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from beside_pulsar import Bench, Side  # also puts tests/interop and tests/peers on the path
+from beside_pulsar import Bench, Side  # also puts tests/lib, tests/interop and tests/peers on the path
 
 # isort: split
 import secured
+from binaries import BUILD
 from certificates import Authority
-from oxbowd import BUILD, Broker
+from oxbowd import Broker
 from peers import Peers
+from ports import free_port
 from rawpulsar import Connection
-from server import free_port
 from tls_broker import ROOT_TOKEN, TlsBroker
 
 DIALERS = 50

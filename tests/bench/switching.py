@@ -20,14 +20,16 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "peers")]
-from moves import build, ctl, finish, load, moved_bytes  # noqa: E402
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+from binaries import BUILD  # noqa: E402
+from moves import build, finish, load, moved_bytes  # noqa: E402
 from moving import Operator  # noqa: E402
-from oxbowd import BUILD, Broker, wait_for  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Report  # noqa: E402
 from schemas import Topic, avro  # noqa: E402
+from waiting import wait_for  # noqa: E402
 
 KEEP = ("defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1", "brokerDeleteInactiveTopicsEnabled=false")
 
@@ -46,10 +48,10 @@ class Move:
     def timed(self, *words: str) -> float:
         """The seconds that a verb, and the work that it starts, take."""
         begun = time.monotonic()
-        ctl(self.broker, "bookie-clusters", *words)
+        self.broker.ctl("bookie-clusters", *words, timeout=None)
         wait_for(lambda: self.operator.state() != "RUNNING", words[0], 3600, 0.05)
         if self.operator.state() not in (None, "DONE"):
-            raise SystemExit(ctl(self.broker, "bookie-clusters", "failures"))
+            raise SystemExit(self.broker.ctl("bookie-clusters", "failures").stdout)
         return time.monotonic() - begun
 
     def switch(self) -> float:
@@ -144,7 +146,7 @@ def time_schemas(move: Move, count: int) -> dict[str, float]:
         list(pool.map(lambda n: Topic(move.broker, f"t{n}").upload(avro(f"field{n}")), range(count)))
         seconds = {"switch": move.switch(), "cleanup": move.timed("cleanup", "--force")}
         if move.operator.place("two")["schemaLedgers"] != count or not move.operator.empty("default"):
-            raise SystemExit(ctl(move.broker, "bookie-clusters", "inventory"))
+            raise SystemExit(move.broker.ctl("bookie-clusters", "inventory", timeout=None).stdout)
     print(f"{count} schemas: " + ", ".join(f"{step} {value:.2f} s" for step, value in seconds.items()), flush=True)
     return seconds
 

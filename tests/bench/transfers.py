@@ -24,12 +24,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "peers", "cluster")]
-from brokers import Brokers, Member, request  # noqa: E402
-from oxbowd import Answer, topic_path, wait_for  # noqa: E402
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "cluster")]
+from brokers import Brokers, Member  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Report  # noqa: E402
+from rest import Answer, request, topic_path  # noqa: E402
+from waiting import wait_for  # noqa: E402
 from workloads import go_program  # noqa: E402
 
 Node = Member | Pulsar
@@ -56,10 +57,7 @@ def progress(text: str) -> None:
 
 
 def call(node: Node, method: str, path: str) -> Answer:
-    answer = request(method, node.web_url + path)
-    while answer.status in (301, 302, 307):
-        answer = request(method, answer.headers["Location"])
-    return answer
+    return request(method, node.web_url + path)
 
 
 def lookups(nodes: Sequence[Node]) -> float:

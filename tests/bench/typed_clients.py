@@ -12,9 +12,10 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("interop", "peers")]
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import Bench, Side  # noqa: E402
-from oxbowd import BUILD, Broker  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from schemas import Body, Topic, attached, avro, outcome, wire  # noqa: E402

@@ -5,8 +5,9 @@ import subprocess
 import pytest
 import stored
 from confluent_kafka import Producer
-from oxbowd import Broker, wait_for
+from oxbowd import Broker
 from records import DEADLINE, assigned, client_config, create, read
+from waiting import wait_for
 
 PARTITIONS = 3
 WORDS = [f"word{n}" for n in range(30)]

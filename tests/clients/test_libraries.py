@@ -9,9 +9,9 @@ import time
 import pytest
 import stored
 from confluent_kafka import Producer
-from oxbowd import wait_for
 from protocol import Connection
 from records import CODECS, DEADLINE, client_config, create, read, write
+from waiting import wait_for
 
 PARTITIONS = 4
 BATCH = 250  # records for each partition

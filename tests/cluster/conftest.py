@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 from brokers import Brokers
-from oxbowd import Broker
+from oxbowd import checked_broker
 from peers import Peers
 from toolchain import need
 
@@ -76,11 +76,8 @@ def chroot():
 @pytest.fixture
 def new_broker(tmp_path):
     """An Oxbow broker that is not started yet. If it runs at the end of the test, it must stop cleanly."""
-    with Broker(tmp_path) as broker:
+    with checked_broker(tmp_path) as broker:
         yield broker
-        status = broker.stop() if broker.alive() else 0
-        assert broker.trouble() is None, broker.trouble()
-        assert status == 0, broker.log()[-4000:]
 
 
 @pytest.fixture

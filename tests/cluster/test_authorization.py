@@ -6,14 +6,16 @@ from pathlib import Path
 import jvm
 import pytest
 import verdicts
+from binaries import BUILD
 from brokers import Member
 from certificates import Authority
-from oxbowd import BUILD, SMALL, wait_for
+from oxbowd import SMALL
 from peers import Pulsar
+from ports import free_port
 from secured import BROKER_LOGIN, SECRET, SETTINGS, Caller, settings, token
-from server import free_port
 from toolchain import need
 from verdicts import COMMANDS, ENTITLED, NAMESPACE_PATH, TOPIC, caller
+from waiting import wait_for
 
 PROVIDER = "org.apache.pulsar.broker.authentication.AuthenticationProvider"
 

@@ -9,11 +9,13 @@ from pathlib import Path
 
 import pulsar
 import pytest
+from binaries import BUILD
 from brokers import Brokers, Member
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from oxbowd import BUILD, SMALL, wait_for
-from server import free_port
+from oxbowd import SMALL
+from ports import free_port
+from waiting import wait_for
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/backup.md").read_text()
 SESSION = "metadataStoreSessionTimeoutMillis=8000"
@@ -311,7 +313,7 @@ def test_broker_halts_when_zookeeper_is_restored_under_it(member, own_zookeeper,
         overtake(zookeeper)
     zookeeper.start()
     await_halt(member)
-    assert member.ctl("--service-url", member.url, "produce", "t", stdin="4\n").returncode == 1
+    assert member.ctl("--service-url", member.url, "produce", "t", stdin="4\n", status=None).returncode == 1
     assert len(member.events("oxbowd.ready")) == 1
     assert member.stop() == 1
     assert "--restore-metadata" in refusal(member)

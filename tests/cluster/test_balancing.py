@@ -5,7 +5,7 @@ import json
 import threading
 
 import pulsar
-from oxbowd import wait_for
+from waiting import wait_for
 
 QUICK = (
     "statsUpdateFrequencyInSecs=1",
@@ -54,7 +54,10 @@ def test_hot_broker_sheds_to_a_new_one_after_three_cycles(brokers):
     with traffic(hot):
         (new,) = brokers.start(1, *settings)
         wait_for(
-            lambda: f"from {hot.id} to {new.id}" in new.ctl("brokers", "balance", "--plan").stdout, "plan", 60, 0.3
+            lambda: f"from {hot.id} to {new.id}" in new.ctl("brokers", "balance", "--plan", status=None).stdout,
+            "plan",
+            60,
+            0.3,
         )
         assert moves(hot) == []
 

@@ -11,10 +11,11 @@ from confluent_kafka import Producer
 from hosts import Hosts, silent
 from link import Link
 from mirroring import Log
-from oxbowd import SMALL, wait_for
+from oxbowd import SMALL
 from peers import Bookie
 from records import DEADLINE, client_config, create, read, write
 from test_switch import clusters, register
+from waiting import wait_for
 
 DEFAULT_FRAME_BYTES = 5242880
 ALONE = tuple(f"managedLedgerDefault{name}=1" for name in ("EnsembleSize", "WriteQuorum", "AckQuorum"))

@@ -16,7 +16,8 @@ from pathlib import Path
 
 import jvm
 import pytest
-from oxbowd import BUILD, wait_for
+from binaries import BUILD
+from waiting import wait_for
 
 PROGRAM = BUILD / "tests" / "test_ledger_bookkeeper_server"
 LARGEST_ENTRY = 5253120 - 64

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pulsar
 import pytest
-from oxbowd import topic_path, wait_for
+from rest import topic_path
+from waiting import wait_for
 
 SOURCE = Path(__file__).parents[1] / "interop/shifted_clock.c"
 

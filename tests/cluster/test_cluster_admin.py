@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pulsar
 import pulsar_admin
 import pytest
-from brokers import request
-from oxbowd import BUILD, topic_path, wait_for
+from binaries import BUILD
+from rest import request, topic_path
 from test_pulsar_admin import GOLDEN, lacks
+from waiting import wait_for
 
 NS = "namespaces/public/default"
 EVENTS = "__change_events"
@@ -53,7 +54,7 @@ def test_requests_reach_the_owner(brokers):
     topic = "a b+c%d"
     brokers.move(topic, b)
     path = f"/admin/v2/{topic_path(topic)}/stats?getPreciseBacklog=true"
-    redirect = request("GET", a.web_url + path)
+    redirect = request("GET", a.web_url + path, follow=False)
     assert (redirect.status, redirect.headers["Location"]) == (307, b.web_url + path)
     assert a.ctl("topics", "create-subscription", topic, "-s", "s").returncode == 0
     assert a.ctl("produce", topic, stdin="1\n2\n").returncode == 0
@@ -82,7 +83,7 @@ def test_partitioned_topics_and_namespaces_fan_out(brokers):
         for part in parts:
             client.create_producer(part).send(b"x")
     for member in (a, b):
-        stats = request("GET", f"{member.web_url}/admin/v2/{path}/partitioned-stats").json()
+        stats = request("GET", f"{member.web_url}/admin/v2/{path}/partitioned-stats", follow=False).json()
         assert stats["subscriptions"]["s/1"]["msgBacklog"] == len(stats["partitions"]) == 8
         assert len(member.must("GET", f"{path}/partitioned-internalStats").json()["partitions"]) == 8
     a.must("POST", f"{NS}/clearBacklog/s%252F1")
@@ -177,17 +178,21 @@ def test_transfer_split_and_drain_with_bad_input(brokers):
         refused(b.rest("PUT", unload + a.web_url), 409, "already owns")
         with a.frozen():
             first = ThreadPoolExecutor().submit(b.rest, "PUT", unload + b.id)
-            wait_for(lambda: "Releasing" in b.ctl("brokers", "bundles").stdout, "the first transfer has begun", 60)
+            wait_for(
+                lambda: "Releasing" in b.ctl("brokers", "bundles", status=None).stdout,
+                "the first transfer has begun",
+                60,
+            )
             refused(b.rest("PUT", unload + b.id), 409, "came first")
         assert first.result().status == 204
         a.must("PUT", f"namespaces/{bundle}/split")
         assert brokers.bundle("t") != bundle and brokers.owner("t") is b
         refused(a.rest("PUT", unload + a.id), 412, "Invalid bundle range")
         refused(a.rest("PUT", f"namespaces/{bundle}/split"), 412, "Invalid bundle range")
-        assert "is drained" in a.ctl("brokers", "drain", b.id, "--wait").stdout
+        assert "is drained" in a.ctl("brokers", "drain", b.id, "--wait", status=None).stdout
         assert brokers.owner("t") is a
         for name, reason in ((a.id, "last broker"), (gone.id, "not a live broker")):
-            done = a.ctl("brokers", "drain", name, "--wait")
+            done = a.ctl("brokers", "drain", name, "--wait", status=None)
             assert done.returncode == 1 and reason in done.stderr
         refused(a.rest("PUT", f"{NS}/unload?destinationBroker={b.id}"), 409, "draining")
         assert a.ctl("brokers", "undrain", b.id).returncode == 0
@@ -195,7 +200,9 @@ def test_transfer_split_and_drain_with_bad_input(brokers):
         assert b.must("GET", "ownership/brokers").json()[b.id]["bundles"] == 5
         producer.send(b"still served")
     wait_for(
-        lambda: all(word in a.ctl("brokers", "moves").stdout for word in ("split", "Drain")), "moves are listed", 60
+        lambda: all(word in a.ctl("brokers", "moves", status=None).stdout for word in ("split", "Drain")),
+        "moves are listed",
+        60,
     )
 
 
@@ -265,7 +272,9 @@ def test_oxbowctl_names_the_dead_owner_and_not_the_broker_that_it_asked(brokers)
     brokers.move("t", dead)
     dead.must("PUT", topic_path("t"))
     dead.kill()
-    assert f"redirects to {dead.web_url}: no broker answers there" in live.ctl("topics", "stats", "t").stderr
+    assert (
+        f"redirects to {dead.web_url}: no broker answers there" in live.ctl("topics", "stats", "t", status=None).stderr
+    )
     for verb in ("consume", "produce"):
-        said = live.ctl("--service-url", live.url, verb, "t", stdin="x").stderr
+        said = live.ctl("--service-url", live.url, verb, "t", stdin="x", status=None).stderr
         assert f"{live.url} redirects to the broker 127.0.0.1:{dead.port}, which failed" in said

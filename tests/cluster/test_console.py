@@ -12,11 +12,13 @@ import urllib.parse
 import bulk
 import fastavro
 import pytest
+from binaries import BUILD
 from browser import Console, chromium
 from mirroring import Log, Mirror
-from oxbowd import BUILD, SMALL, topic_path
+from oxbowd import SMALL
 from playwright.sync_api import expect
 from records import write
+from rest import topic_path
 from secured import Caller, settings, token
 from toolchain import need
 

@@ -14,10 +14,10 @@ from pathlib import Path
 import bulk
 import pulsar
 import pytest
-from brokers import request
 from mirroring import Log, until
-from oxbowd import PLAIN, SMALL, Broker, topic_path
+from oxbowd import SMALL, Broker
 from records import write
+from rest import request, topic_path
 from secured import BROKER_LOGIN, Caller, settings, token
 from toolchain import need
 
@@ -163,10 +163,10 @@ def test_a_relayed_request_needs_the_callers_permission(zookeeper, chroot, clust
     with Broker(tmp_path / "other") as other:
         url = f"{other.start(*new_broker.settings).web_url}/admin/v2/{PLAIN_TOPIC}/messages"
         headers = Caller(other, token("writer")).headers
-        assert request("POST", url, '{"value": "no"}', headers).status == 307
+        assert request("POST", url, '{"value": "no"}', headers, follow=False).status == 307
         headers["Prefer"] = "no-redirect"
-        assert request("POST", url, '{"value": "yes"}', headers).status == 200
-        assert request("GET", url, None, headers).status == 403
+        assert request("POST", url, '{"value": "yes"}', headers, follow=False).status == 200
+        assert request("GET", url, None, headers, follow=False).status == 403
     assert browse(root, "plain") == ["yes"]
 
 
@@ -190,11 +190,10 @@ def test_the_page_is_small_and_has_a_strict_policy(api):
     need("npm")
     total = 0
     for name in ("", "console.js", "console.css", "icon.svg"):
-        asked = urllib.request.Request(f"{api.server.web_url}/console/{name}", headers={"Accept-Encoding": "gzip"})
-        with PLAIN.open(asked) as answer:
-            policy = answer.headers["Content-Security-Policy"]
-            assert policy.startswith("default-src 'none'") and "unsafe" not in policy
-            total += len(answer.read())
+        answer = api.server.http("GET", f"/console/{name}", headers={"Accept-Encoding": "gzip"}).ok()
+        policy = answer.headers["Content-Security-Policy"]
+        assert policy.startswith("default-src 'none'") and "unsafe" not in policy
+        total += len(answer.body)
     assert total < 200_000
     assert api.server.events("oxbowd.console")[0].endswith(f":{api.server.web_port}/console/")
     assert '"resolved"' not in (TOP / "console/package-lock.json").read_text()

@@ -2,9 +2,9 @@
 
 import pytest
 from moving import Operator
-from oxbowd import wait_for
 from records import read, write
 from test_switch import DEADLINE, SETTINGS, clusters, move, register
+from waiting import wait_for
 
 VALUES = [b"record-%02d" % number for number in range(50)]
 PARTITION = "orders-partition-0"
@@ -30,7 +30,7 @@ def test_a_second_broker_follows_the_recorded_cluster(brokers, cluster_b):
         assert broker.metrics()['bookie_cluster_active{cluster="default"}'] == 1
         assert broker.metrics()['bookie_cluster_active{cluster="new"}'] == 0
     assert second.events("storage.current.ignored")
-    assert "is active" in second.ctl("bookie-clusters", "unregister", "default").stderr
+    assert "is active" in second.ctl("bookie-clusters", "unregister", "default", status=None).stderr
 
 
 @pytest.mark.parametrize("zookeeper_dies", [False, pytest.param(True, marks=pytest.mark.soak)])

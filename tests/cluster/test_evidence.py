@@ -5,9 +5,10 @@ import json
 
 import pytest
 from mirroring import Log
-from oxbowd import SMALL, Broker, wait_for
+from oxbowd import SMALL, Broker
 from records import read, write
-from test_switch import DEADLINE, clusters, ctl, register
+from test_switch import DEADLINE, clusters, register
+from waiting import wait_for
 
 SETTINGS = (
     *SMALL,
@@ -151,7 +152,9 @@ def test_moving_back_replaces_a_damaged_retained_copy(embedded):
 def test_only_accept_loss_deletes_the_copy_of_a_damaged_ledger_and_lists_it_first(embedded):
     flip(embedded.folder / "new", VALUES[30])
     assert "1 copies were kept" in clusters(embedded, "cleanup", "--force", status=1)
-    listing = json.loads(ctl(embedded, "-o", "json", "bookie-clusters", "cleanup", "-f", "--accept-loss", "--dry-run"))
+    listing = json.loads(
+        embedded.ctl("-o", "json", "bookie-clusters", "cleanup", "-f", "--accept-loss", "--dry-run").stdout
+    )
     [lost] = listing["lost"]
     said = clusters(embedded, "cleanup", "--force", "--accept-loss")
     assert said.index(lost["reason"]) < said.index("deleted 1, left 0")

@@ -7,7 +7,6 @@ until the test ends. ZooKeeper and the broker are started again.
 import json
 import signal
 import time
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
@@ -15,9 +14,10 @@ from pathlib import Path
 import pytest
 from kazoo.exceptions import NoNodeError
 from moving import OVER, Operator
-from oxbowd import PLAIN, wait_for
-from server import HOST, free_port
+from ports import HOST, free_port
+from rest import JSON, request
 from test_verify import Runner
+from waiting import wait_for
 
 DEADLINE = 120  # seconds
 TOPICS = 4
@@ -41,10 +41,8 @@ STAGES = {
 
 def set_read_only(bookie, read_only):
     url = f"http://{HOST}:{bookie.settings['httpServerPort']}/api/v1/bookie/state/readonly"
-    body = json.dumps({"readOnly": read_only}).encode()
-    request = urllib.request.Request(url, body, {"Content-Type": "application/json"}, method="PUT")
-    with PLAIN.open(request, timeout=DEADLINE) as answer:
-        assert json.load(answer) == {"readOnly": read_only}
+    answer = request("PUT", url, json.dumps({"readOnly": read_only}), JSON, timeout=DEADLINE).ok()
+    assert answer.json() == {"readOnly": read_only}
 
 
 def enable_http(bookie):

@@ -4,10 +4,10 @@ import json
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
-from oxbowd import wait_for
 from records import DEADLINE, assigned, client_config, create, read, write
 from test_placement import post, set_rack
-from test_switch import clusters, ctl, lines, move, register, settings
+from test_switch import clusters, lines, move, register, settings
+from waiting import wait_for
 
 ONE_COPY = tuple(f"managedLedgerDefault{name}=1" for name in ("EnsembleSize", "WriteQuorum", "AckQuorum"))
 LOST_OFFSETS = 2**36
@@ -39,18 +39,18 @@ def test_topics_serve_again_after_their_ensemble_is_given_up(brokers, cluster_a)
     for bookie in others:
         set_rack(first, bookie, "/r", "living")
     pin_namespace(first, "living")
-    ctl(first, "topics", "create", "p")
-    ctl(first, "topics", "create-subscription", "p", "--subscription", "s")
-    ctl(first, "produce", "p", text=lines(range(10)))
+    first.ctl("topics", "create", "p")
+    first.ctl("topics", "create-subscription", "p", "--subscription", "s")
+    first.ctl("produce", "p", stdin=lines(range(10)), direct=True)
     create(first.bootstrap, "k", 1)
     write(first.bootstrap, "k", [{"value": b"kept"}])
 
     pin_namespace(first, "doomed")
     for topic in ("p", "k-partition-0"):
-        ctl(first, "topics", "unload", topic)
+        first.ctl("topics", "unload", topic)
     for topic in ("p", "deleted"):
-        ctl(first, "produce", topic, text=lines(range(10, 20)))
-    ctl(first, "consume", "p", "-s", "s", "-n", "5")
+        first.ctl("produce", topic, stdin=lines(range(10, 20)), direct=True)
+    first.ctl("consume", "p", "-s", "s", "-n", "5", direct=True)
     commit_in_transaction(first.bootstrap, b"lost", 1)
     pin_namespace(first, "living")
     for member in members:
@@ -59,22 +59,22 @@ def test_topics_serve_again_after_their_ensemble_is_given_up(brokers, cluster_a)
     for member in members:
         member.start()
 
-    assert "give-up" in ctl(first, "topics", "stats", "p", status=1)
-    ctl(first, "topics", "delete", "deleted", "--force")
-    plan = json.loads(ctl(first, "-o", "json", "bookie-clusters", "give-up", "default"))
+    assert "give-up" in first.ctl("topics", "stats", "p", status=1).output
+    first.ctl("topics", "delete", "deleted", "--force")
+    plan = json.loads(first.ctl("-o", "json", "bookie-clusters", "give-up", "default").stdout)
     assert {"data", "state"} <= {row["kind"] for row in plan["lost"]}
-    ctl(first, "topics", "stats", "p", status=1)
+    first.ctl("topics", "stats", "p", status=1)
     assert "public/default/persistent/k-partition-0" in clusters(members[1], "give-up", "default", "--accept-loss")
 
-    ctl(first, "produce", "p", text=lines([20]))
-    assert ctl(first, "consume", "p") == lines([*range(10), 20])
-    assert ctl(first, "topics", "stats", "p") and " 0 are lost" in clusters(first, "give-up", "default")
+    first.ctl("produce", "p", stdin=lines([20]), direct=True)
+    assert first.ctl("consume", "p", direct=True).stdout == lines([*range(10), 20])
+    assert first.ctl("topics", "stats", "p").stdout and " 0 are lost" in clusters(first, "give-up", "default")
     commit_in_transaction(first.bootstrap, b"new", 2)
     assert [(m.offset(), m.value()) for m in read(first.bootstrap, "k")] == [(0, b"kept"), (1 + LOST_OFFSETS, b"new")]
 
     doomed.start()
-    ctl(first, "topics", "unload", "p")
-    assert ctl(first, "consume", "p") == lines([*range(10), 20])
+    first.ctl("topics", "unload", "p")
+    assert first.ctl("consume", "p", direct=True).stdout == lines([*range(10), 20])
 
 
 @pytest.mark.soak
@@ -84,14 +84,14 @@ def test_a_cluster_that_dies_after_the_move_is_unregistered(
 ):
     broker = new_broker.start(*settings(zookeeper, chroot, cluster_b.uri))
     for topic in ("t", "deleted"):
-        ctl(broker, "produce", topic, text=lines(range(50)))
+        broker.ctl("produce", topic, stdin=lines(range(50)), direct=True)
     register(broker, "a", cluster_a.uri)
     move(broker, "a")
     cluster_b.kill()
     if with_zookeeper:
         cluster_b.zookeeper.kill()
-    ctl(broker, "topics", "delete", "deleted", "--force")
+    broker.ctl("topics", "delete", "deleted", "--force")
     clusters(broker, "safe-to-release", "default")
     clusters(broker, "unregister", "default")
     wait_for(lambda: broker.rest("GET", "brokers/health").status == 200, "health", DEADLINE)
-    assert ctl(broker.restart(), "consume", "t") == lines(range(50))
+    assert broker.restart().ctl("consume", "t", direct=True).stdout == lines(range(50))

@@ -4,15 +4,17 @@ import contextlib
 import json
 import re
 import subprocess
-import urllib.request
 from pathlib import Path
 
 import jvm
 import pytest
+from binaries import BUILD
 from kazoo.exceptions import NoNodeError
 from moving import Operator
-from oxbowd import BUILD, CRASH_STATUS, wait_for
-from peers import DIRECT, quorums
+from oxbowd import CRASH_STATUS
+from peers import quorums
+from rest import JSON, request
+from waiting import wait_for
 
 SECONDS = 90
 GUARD = b"\x47\x78"
@@ -99,17 +101,12 @@ class Site:
                 client.delete(f"{self.chroot}/{path}", recursive=True)
 
     def ctl(self, *words, status=0):
-        command = [BUILD / "oxbowctl", "--admin-url", self.oxbow.web_url, "bookie-clusters", *words]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
-        assert done.returncode == status, done.stdout + done.stderr
-        return done.stdout + done.stderr
+        return self.oxbow.ctl("bookie-clusters", *words, status=status, timeout=SECONDS).output
 
     def rest(self, method, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        url = f"{self.broker.web_url}/admin/v2/{path}"
-        request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
-        with DIRECT.open(request, timeout=SECONDS) as answer:
-            return json.loads(answer.read() or "null")
+        data = None if body is None else json.dumps(body)
+        answer = request(method, f"{self.broker.web_url}/admin/v2/{path}", data, JSON, timeout=SECONDS).ok()
+        return json.loads(answer.text or "null")
 
     def policy(self, method, name, body=None):
         return self.rest(method, f"namespaces/{self.namespace}/{name}", body)
@@ -307,6 +304,7 @@ def test_transactions_and_offloaded_ledgers_are_refused_and_left_unchanged(site,
     site.expect("plain", "a b")
     assert site.oxbow.rest("DELETE", f"namespaces/{site.namespace}?force=true").status >= 400
     assert before.items() <= site.nodes().items()
+
 
 COPY_STEPS = [f"copy.after_{step}" for step in ("create", "range", "entries", "close", "verify")]
 MIGRATION = {

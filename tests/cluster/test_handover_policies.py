@@ -6,8 +6,8 @@ import socket
 from urllib.parse import quote
 
 import pytest
-from oxbowd import wait_for
 from test_handover import ONE_BOOKIE, SECONDS, ClientError, java, site, target  # noqa: F401
+from waiting import wait_for
 
 RETAINED = ["kept", "b", "c", "grüße"]  # their events are spread over the partitions
 PARTITIONED = {"allowAutoTopicCreationType": "partitioned", "defaultNumPartitions": 3}

@@ -4,7 +4,7 @@ import json
 
 from confluent_kafka import Consumer
 from link import Link
-from oxbowd import wait_for
+from waiting import wait_for
 
 DEADLINE = 60
 

@@ -7,8 +7,8 @@ import pytest
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 from group_clients import DEADLINE, Readers, produce
-from oxbowd import wait_for
 from records import client_config, write
+from waiting import wait_for
 
 PARTITIONS = 8
 LOG = f"__consumer_offsets-partition-{ord('t') % 16}"  # of the group "t"
@@ -16,7 +16,7 @@ LAG = 'oxbow_kafka_group_lag{group="t"}'
 
 
 def describe(broker):
-    return json.loads(broker.ctl("groups", "describe", "t", "-o", "json").stdout)
+    return json.loads(broker.ctl("groups", "describe", "t", "-o", "json", status=None).stdout)
 
 
 @pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])

@@ -9,7 +9,7 @@ from kafka_security import PASSWORD, acl, connect, oxbow_settings, sasl
 from records import DEADLINE, client_config, read
 from secured import Caller, token
 
-from oxbowd import wait_for
+from waiting import wait_for
 
 PARTITIONS = 8
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from confluent_kafka import TopicPartition
 from kafka_variants import KafkaBroker, start
-from oxbowd import wait_for
 from peers import Peers
 from protocol import Connection
 from records import DEADLINE, assigned, create, read, write
 from toolchain import need
+from waiting import wait_for
 from workloads import Program
 
 PARTITIONS = 8

@@ -1,10 +1,10 @@
 """Kafka transactions and administration on two brokers and BookKeeper."""
 
 from confluent_kafka import Producer, TopicPartition
-from oxbowd import wait_for
 from protocol import Connection, Error
 from records import DEADLINE, assigned, client_config, read, write
 from test_switch import move, register
+from waiting import wait_for
 
 PARTITIONS = 8
 

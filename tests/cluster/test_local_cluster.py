@@ -6,9 +6,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from oxbowd import BUILD, wait_for
-from server import free_port
+from binaries import BUILD
+from ports import free_port
 from toolchain import need
+from waiting import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -5,7 +5,6 @@ import subprocess
 
 import pulsar
 import pytest
-from oxbowd import BUILD
 
 
 def run(broker, *arguments, crash_point=""):
@@ -60,7 +59,7 @@ def test_recommended_storage_is_the_active_bookie_cluster(zookeeper, chroot, new
         "cleanup --force",
         "unregister default",
     ):
-        subprocess.run([BUILD / "oxbowctl", "--url", broker.web_url, "bookie-clusters", *line.split()], check=True)
+        broker.ctl("bookie-clusters", *line.split())
     broker.stop()
     settings = run(broker, "--copy-metadata-to", f"zk:{zookeeper.address}{chroot}").stdout.splitlines()[1:]
     assert f"bookkeeperMetadataServiceUri={uri}" in settings

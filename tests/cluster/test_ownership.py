@@ -6,8 +6,8 @@ import json
 import pulsar
 import pytest
 from brokers import Member
-from oxbowd import wait_for
 from rawpulsar import Closed, Connection, publish
+from waiting import wait_for
 
 TOPIC = "persistent://public/default/t"
 KEEP = "defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1"

@@ -2,10 +2,10 @@
 
 import json
 import re
-import subprocess
 
 import pulsar
-from oxbowd import BUILD, topic_path, wait_for
+from rest import topic_path
+from waiting import wait_for
 
 NAMESPACE = "namespaces/public/default"
 
@@ -123,8 +123,7 @@ def test_copies_of_an_unloaded_topic_follow_its_policy(cluster_a, new_broker):
     broker.restart()
     before = cluster_a.ledgers()
     for verb in (f"register a --metadata-service-uri {cluster_a.uri}", "switch a --wait", "move-data a --wait"):
-        command = [BUILD / "oxbowctl", "--url", broker.web_url, "bookie-clusters", *verb.split()]
-        subprocess.run(command, check=True, timeout=120)
+        broker.ctl("bookie-clusters", *verb.split())
     created = [metadata for ledger, metadata in cluster_a.ledgers().items() if ledger not in before]
     copies = sorted((quorums(text), "pulsar/schemaId" in text) for text in created if "oxbow/copy-of" in text)
     # The first two are the log and the schema of the topic that stores the policies.

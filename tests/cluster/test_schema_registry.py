@@ -6,10 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import schemas
-from oxbowd import CRASH_STATUS, wait_for
+from oxbowd import CRASH_STATUS
 from schema_calls import BROKEN, GOLDEN, V0, V1, transcript
 from schemas import Topic, attached, avro
 from test_java import jars  # noqa: F401
+from waiting import wait_for
 
 
 def stored(cluster, topic):

@@ -1,12 +1,12 @@
 """Generated schemas get the same verdict from Oxbow and from Pulsar under every compatibility strategy."""
 
 import collections
-import http.client
 import json
 import time
 from contextlib import closing
 
 import pytest
+from rest import connect
 from schema_pairs import Generator
 from schemas import ALL_CHECKERS
 
@@ -27,7 +27,7 @@ def verdicts(web_url, histories):
     def choose(strategy):
         assert call("PUT", f"namespaces/{NAMESPACE}/schemaCompatibilityStrategy", strategy) == {}
 
-    with closing(http.client.HTTPConnection(web_url.removeprefix("http://"), timeout=120)) as connection:
+    with closing(connect(web_url, timeout=120)) as connection:
         assert call("PUT", f"namespaces/{NAMESPACE}", {}) == {}
         choose("ALWAYS_COMPATIBLE")
         for seed, history in histories.items():
@@ -94,7 +94,7 @@ ODD_DEFINITIONS = [
 
 def test_odd_definitions_get_the_status_that_pulsar_gives(standalone, new_broker):
     def statuses(web_url):
-        with closing(http.client.HTTPConnection(web_url.removeprefix("http://"), timeout=120)) as connection:
+        with closing(connect(web_url, timeout=120)) as connection:
             for i, text in enumerate(ODD_DEFINITIONS):
                 body = json.dumps({"type": "AVRO", "schema": text, "properties": {}})
                 path = f"/admin/v2/schemas/public/default/odd{i}/schema"

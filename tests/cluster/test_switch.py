@@ -10,9 +10,12 @@ from pathlib import Path
 
 import pulsar
 import pytest
+from binaries import BUILD
 from moving import Operator
-from oxbowd import BUILD, SMALL, Broker, topic_path, wait_for
-from server import free_port
+from oxbowd import SMALL, Broker
+from ports import free_port
+from rest import topic_path
+from waiting import wait_for
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/switching-storage.md"
 DEADLINE = 120  # seconds
@@ -31,15 +34,9 @@ def settings(zookeeper, chroot, uri):
     return *SETTINGS, f"metadataStoreUrl=zk:{zookeeper.address}{chroot}", f"bookkeeperMetadataServiceUri={uri}"
 
 
-def ctl(broker, *words, status=0, text=None):
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, "--service-url", broker.url, *words]
-    done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=DEADLINE, check=False)
-    assert done.returncode == status, f"{words}: {done.stdout}{done.stderr}\n{broker.log()[-3000:]}"
-    return done.stdout + (done.stderr if status else "")
-
-
 def clusters(broker, *words, status=0):
-    return ctl(broker, "bookie-clusters", *words, status=status)
+    done = broker.ctl("bookie-clusters", *words, status=status)
+    return done.output if status else done.stdout
 
 
 def register(broker, name, uri, status=0):
@@ -75,10 +72,10 @@ def backlog(broker, topic):
 
 def assert_intact(broker, topic, count):
     """The topic holds 0, 1, 2 ... once each and in order, and its subscription is owed exactly every tenth."""
-    assert ctl(broker, "consume", topic) == lines(range(count))
+    assert broker.ctl("consume", topic, direct=True).stdout == lines(range(count))
     owed = range(0, count, 10)
     assert backlog(broker, topic) == len(owed)
-    assert ctl(broker, "consume", topic, "-s", "holes", "-n", str(len(owed))) == lines(owed)
+    assert broker.ctl("consume", topic, "-s", "holes", "-n", str(len(owed)), direct=True).stdout == lines(owed)
 
 
 class Load:
@@ -131,7 +128,7 @@ def neighbour(tmp_path, cluster_a, cluster_b):
     """Another Oxbow with the same topic name, ledgers on A and copies on B. They must outlast the test."""
     with Broker(tmp_path / "neighbour") as other:
         other.start(*SETTINGS, f"bookkeeperMetadataServiceUri={cluster_a.uri}")
-        ctl(other, "produce", "busy", text=lines(range(100)))
+        other.ctl("produce", "busy", stdin=lines(range(100)), direct=True)
         register(other, "b", cluster_b.uri)
         move(other, "b")
         other.stop()
@@ -141,7 +138,7 @@ def neighbour(tmp_path, cluster_a, cluster_b):
             verified = Operator(other).ask("GET", f"/verify/{name}")
             assert verified["ledgers"] > 0
             assert verified["bad"] == []
-        assert ctl(other, "consume", "busy") == lines(range(100))
+        assert other.ctl("consume", "busy", direct=True).stdout == lines(range(100))
 
 
 @pytest.mark.usefixtures("neighbour")
@@ -206,7 +203,7 @@ def test_an_interrupted_copy_keeps_its_ledger_id(cluster_a, cluster_b, new_broke
     )
     text = lines(f"{number:01000}" for number in range(3000))
     register(broker, "b", cluster_b.uri)
-    ctl(broker, "produce", "large", text=text)
+    broker.ctl("produce", "large", stdin=text, direct=True)
     clusters(broker, "switch", "b", "--wait")
     clusters(broker, "throttle", "--bytes", "2M")
     clusters(broker, "move-data", "b")
@@ -214,7 +211,7 @@ def test_an_interrupted_copy_keeps_its_ledger_id(cluster_a, cluster_b, new_broke
     move(broker.start(), "b")
     assert broker.events("storage.copy.redone") == []
     empty(broker, "default")
-    assert ctl(broker, "consume", "large") == text
+    assert broker.ctl("consume", "large", direct=True).stdout == text
 
 
 # fault: C4
@@ -224,7 +221,7 @@ def test_a_bookie_of_each_cluster_dies_during_the_copy(zookeeper, chroot, cluste
     text = lines(f"{number:01000}" for number in range(1000))
     topics = [f"large-{number}" for number in range(8)]
     for topic in topics:
-        ctl(broker, "produce", topic, text=text)
+        broker.ctl("produce", topic, stdin=text, direct=True)
     register(broker, "b", cluster_b.uri)
     clusters(broker, "switch", "b", "--wait")
     clusters(broker, "throttle", "--bytes", "50K")
@@ -236,7 +233,7 @@ def test_a_bookie_of_each_cluster_dies_during_the_copy(zookeeper, chroot, cluste
     clusters(broker, "watch")
     empty(broker, "default")
     broker.restart()
-    assert [ctl(broker, "consume", topic) == text for topic in topics] == [True] * len(topics)
+    assert [broker.ctl("consume", topic, direct=True).stdout == text for topic in topics] == [True] * len(topics)
 
 
 def nodes(zookeeper, path):
@@ -312,4 +309,4 @@ def test_the_guide_works_as_written(zookeeper, chroot, cluster_a, cluster_b, new
     assert done.returncode == 0, done.stdout + done.stderr
     assert "2000" in done.stdout.splitlines()
     assert {cluster["name"] for cluster in Operator(broker).ask("GET", "")} == {"new", "disk"}
-    assert ctl(broker, "consume", "orders") == lines(range(1, 2001))
+    assert broker.ctl("consume", "orders", direct=True).stdout == lines(range(1, 2001))

@@ -8,12 +8,12 @@ import records
 from brokers import Member
 from certificates import Authority
 from confluent_kafka import Producer
-from oxbowd import wait_for
 from peers import quorums
 from rawpulsar import Connection
 from test_kafka_transactions import PARTITIONS, spread
 from test_transfers import PATIENT, advance, lookups, move_all, stored
 from tls_broker import ROOT_TOKEN, TlsBroker
+from waiting import wait_for
 from workloads import DEADLINE, Workload
 
 
@@ -73,12 +73,6 @@ def pair(bookies, brokers, authority):
     return brokers.members
 
 
-def ctl(broker, *words):
-    done = broker.ctl(*words)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 def test_transfers_and_a_switch_lose_and_repeat_nothing(pair, bookies, authority):
     first, second = pair
     with contextlib.ExitStack() as stack:
@@ -91,9 +85,9 @@ def test_transfers_and_a_switch_lose_and_repeat_nothing(pair, bookies, authority
             move_all(destination)
             advance([*workloads, load])
         assert lookups(*pair) == before
-        ctl(second, "bookie-clusters", "register", "b", "--metadata-service-uri", bookies[1].uri)
+        second.ctl("bookie-clusters", "register", "b", "--metadata-service-uri", bookies[1].uri)
         for words in (("switch", "b", "--wait"), ("move-data", "b", "--wait"), ("verify", "b")):
-            ctl(second, "bookie-clusters", *words)
+            second.ctl("bookie-clusters", *words)
         advance([*workloads, load])
         for workload in workloads:
             workload.finish()
@@ -111,7 +105,7 @@ def test_the_close_and_redirects_name_the_tls_port(pair, brokers, authority):
         brokers.move("t", second)
         close = raw.expect("close_producer")
     assert (close.get("assigned_broker_service_url"), close["assigned_broker_service_url_tls"]) == (None, second.url)
-    assert json.loads(ctl(first, "-o", "json", "topics", "stats", "t"))["ownerBroker"] == second.id
+    assert json.loads(first.ctl("-o", "json", "topics", "stats", "t").stdout)["ownerBroker"] == second.id
 
 
 def test_with_both_ports_the_close_names_both(brokers, authority):
@@ -159,14 +153,14 @@ def test_a_mirror_from_a_secured_source_survives_a_transfer_and_fails_over(pair,
     with TlsBroker(tmp_path / "source", authority) as source:
         records.create(source.start().bootstrap, "t", 1, **source.kafka_options)
         write(source, range(100))
-        ctl(first, "mirrors", "create", "old", "--bootstrap-servers", source.bootstrap, "--config-file", file)
-        ctl(second, "mirrors", "add", "old", "--topics", "t", "--wait")
+        first.ctl("mirrors", "create", "old", "--bootstrap-servers", source.bootstrap, "--config-file", file)
+        second.ctl("mirrors", "add", "old", "--topics", "t", "--wait")
         for start, destination in ((100, first), (200, second)):
             move_all(destination)
             write(source, range(start, start + 100))
             wait_for(lambda: read(first) == read(source), "the copy", DEADLINE)
-        ctl(first, "mirrors", "verify", "old")
-        ctl(first, "mirrors", "remove", "old", "--all-topics", "--wait")
+        first.ctl("mirrors", "verify", "old")
+        first.ctl("mirrors", "remove", "old", "--all-topics", "--wait")
     write(first, [300])
     assert read(second) == list(enumerate(range(301)))
 

@@ -9,10 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 import pytest
-from oxbowd import topic_path, wait_for
 from proxy import Proxy
 from rawpulsar import Connection
+from rest import topic_path
 from toolchain import missing, need
+from waiting import wait_for
 from workloads import DEADLINE, Workload, go_is_recent
 
 TOPIC = "persistent://public/default/t"
@@ -33,8 +34,7 @@ def connect(member):
 
 
 def stored(member, topic=TOPIC):
-    done = member.ctl("--service-url", member.url, "consume", topic)
-    assert done.returncode == 0, done.stderr
+    done = member.ctl("consume", topic, direct=True)
     return [int(line) for line in done.stdout.split()]
 
 

@@ -10,9 +10,11 @@ import subprocess
 
 import pulsar
 import pytest
-from oxbowd import BUILD, SMALL, Broker, wait_for
+from binaries import BUILD
+from oxbowd import SMALL, Broker
 from peers import ZooKeeper
-from server import free_port
+from ports import free_port
+from waiting import wait_for
 
 BROKERS = "/loadbalance/brokers"
 SHORT_SESSION = "metadataStoreSessionTimeoutMillis=4000"

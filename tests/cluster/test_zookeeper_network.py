@@ -2,19 +2,17 @@
 
 import contextlib
 import signal
-import subprocess
 import time
-import urllib.error
 
 import pytest
 from brokers import Brokers
 from confluent_kafka.admin import AdminClient
 from hosts import Hosts, silent
 from link import Link
-from oxbowd import BUILD, wait_for
 from peers import ZooKeeper
-from server import free_port
+from ports import free_port
 from test_zookeeper import BROKERS, LocalBroker, backlog, send
+from waiting import wait_for
 
 DEADLINE = 120
 
@@ -62,13 +60,13 @@ def await_event(broker, event, count=1):
 
 def send_patiently(broker, text):
     """Tries again if the topic takes longer to load than a client waits."""
-    produce = [BUILD / "oxbowctl", "--url", broker.web_url, "produce", "t", "-m", text]
-    wait_for(lambda: subprocess.run(produce, timeout=DEADLINE).returncode == 0, "a message is stored", 3 * DEADLINE, 1)
+    produce = ("produce", "t", "-m", text)
+    wait_for(lambda: broker.ctl(*produce, status=None).returncode == 0, "a message is stored", 3 * DEADLINE, 1)
 
 
 def status(broker, path):
     """The status of a GET, or None while the port is closed."""
-    with contextlib.suppress(urllib.error.URLError, ConnectionError):
+    with contextlib.suppress(ConnectionError):
         return broker.http("GET", path).status
     return None
 

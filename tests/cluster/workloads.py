@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import TextIO
 
 import jvm
-from oxbowd import BUILD, wait_for
+from binaries import BUILD
+from waiting import wait_for
 
 FOLDER = Path(__file__).with_name("workload")
 DEADLINE = 120  # seconds

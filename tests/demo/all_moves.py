@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / folder) for folder in ("interop", "peers", "kafka", "cluster", "../tools")]
+sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "cluster", "../tools")]
 from brokers import Brokers  # noqa: E402
 from jvm import PeerError  # noqa: E402
 from mirroring import Log, until  # noqa: E402
@@ -40,7 +40,7 @@ class Demo:
 
     def ctl(self, command: str) -> None:
         print(f"$ oxbowctl {command}")
-        done = self.first.ctl(*shlex.split(command))
+        done = self.first.ctl(*shlex.split(command), status=None)
         print(" ", *done.stdout.splitlines()[-1:])
         if done.returncode:
             sys.exit(done.stderr)
@@ -62,7 +62,10 @@ class Demo:
             self.ctl(f"mirrors add kafka --topics {TOPIC} --wait")
         with self.move("Fail over, restarting the clients with Oxbow's address"):
             self.clients.close()
-            until(lambda: self.first.ctl("mirrors", "ready", "kafka").returncode == 0, "the mirror has caught up")
+            until(
+                lambda: self.first.ctl("mirrors", "ready", "kafka", status=None).returncode == 0,
+                "the mirror has caught up",
+            )
             self.ctl(f"mirrors remove kafka --topics {TOPIC} --wait")
             self.clients.enter_context(self.stream.kafka_clients(f"{self.first.bootstrap},{self.second.bootstrap}"))
         self.kafka.kill()
@@ -78,7 +81,10 @@ class Demo:
             self.ctl("bookie-clusters switch new --wait")
             self.ctl("bookie-clusters move-data new --wait")
             self.ctl("bookie-clusters cleanup --force")
-            until(lambda: self.first.ctl("bookie-clusters", "safe-to-release", "default").returncode == 0, "release")
+            until(
+                lambda: self.first.ctl("bookie-clusters", "safe-to-release", "default", status=None).returncode == 0,
+                "release",
+            )
             self.old_bookies.kill()
             print("The old bookies have been killed.")
 

@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 from confluent_kafka import Consumer, Producer
-from oxbowd import wait_for
 from records import DEADLINE, client_config
+from waiting import wait_for
 
 RATE = 500  # records per second
 

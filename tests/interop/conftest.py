@@ -4,7 +4,7 @@ import itertools
 import pulsar
 import pytest
 
-from oxbowd import SMALL, Broker
+from oxbowd import SMALL, checked_broker
 
 QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 numbers = itertools.count(1)
@@ -14,21 +14,11 @@ def new_client(broker, **options):
     return pulsar.Client(broker.url, **{"operation_timeout_seconds": 15, "logger": QUIET, **options})
 
 
-def end(broker):
-    """Every test ends with a clean stop, unless it stopped or killed the broker itself, and without a word of a sanitizer."""
-    status = broker.stop() if broker.alive() else 0
-    trouble = broker.trouble()
-    assert trouble is None, trouble
-    assert status == 0, broker.log()[-4000:]
-
-
 @pytest.fixture
 def new_broker(tmp_path):
     """A broker that is not started yet, its folder empty."""
-    with Broker(tmp_path) as broker:
+    with checked_broker(tmp_path) as broker:
         yield broker
-        if broker.process:
-            end(broker)
 
 
 @pytest.fixture
@@ -39,11 +29,10 @@ def broker(new_broker):
 @pytest.fixture(scope="module")
 def shared_broker(tmp_path_factory):
     """One for all tests of a file: they use topics of their own and leave it running."""
-    with Broker(tmp_path_factory.mktemp("broker")) as broker:
+    with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
         broker.start(*SMALL)
         yield broker
         assert broker.alive(), broker.log()[-4000:]
-        end(broker)
 
 
 @pytest.fixture

@@ -1,7 +1,7 @@
 """librdkafka consumers of one group, which together must read every record exactly once."""
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
-from oxbowd import wait_for
+from waiting import wait_for
 
 DEADLINE = 120
 QUICK = {"reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200, "log_level": 0}

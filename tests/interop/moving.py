@@ -6,8 +6,9 @@ against what was promised to clients, and then an operator must be able to bring
 """
 import json
 
-from oxbowd import topic_path, wait_for
+from rest import topic_path
 from story import DOOMED, HELD, SETTINGS, TRIMMED, Crashed, Session, Story
+from waiting import wait_for
 
 FOLLOW_SECONDS = 60
 FEW_RANGES = (*SETTINGS, "managedLedgerMaxUnackedRangesToPersistInMetadataStore=3")  # so that some positions need a ledger

@@ -15,6 +15,7 @@ import threading
 import time
 
 import pulsar
+from rest import request
 
 HERE = pathlib.Path(__file__).resolve().parent
 CALLS = HERE / "golden" / "pulsar_admin_calls.txt"
@@ -95,15 +96,12 @@ class TapHandler(http.server.BaseHTTPRequestHandler):
 
     def handle_any(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        broker = http.client.HTTPConnection(self.server.broker, timeout=60)
         headers = {name: value for name, value in self.headers.items() if name.lower() not in ("host", "connection", "accept-encoding")}
-        broker.request(self.command, self.path, body or None, headers)
-        answer = broker.getresponse()
-        text = answer.read()
-        broker.close()
+        answer = request(self.command, f"http://{self.server.broker}{self.path}", body or None, headers, follow=False, timeout=60)
+        text = answer.body
         self.server.seen.append([self.command, self.path, body.decode(errors="replace"), answer.status])
         self.send_response(answer.status)
-        for name, value in answer.getheaders():
+        for name, value in answer.headers.items():
             if name.lower() not in ("content-length", "connection", "transfer-encoding", "date", "server"):
                 self.send_header(name, value)
         if answer.status != 204:

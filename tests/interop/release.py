@@ -24,11 +24,13 @@ import release_sites  # first: it extends the module path
 # isort: split
 import ctlgen
 import restgen
+from binaries import BUILD
 from moving import Operator
-from oxbowd import BUILD, CRASH_STATUS, Broker, topic_path
+from oxbowd import CRASH_STATUS, Broker
 from protocol import MESSAGES, Connection
 from release_pulsar import ORDERS, PARTS, PRICES, SETTINGS, call, connect, fill, publish_orders
 from release_sites import HERE
+from rest import topic_path
 
 ANSWERS = [
     *(f"bookie-clusters{path}" for path in ("", "/status", "/inventory", "/precheck/default", "/plan?target=default")),

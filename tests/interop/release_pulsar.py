@@ -4,7 +4,8 @@ import contextlib
 import json
 
 import pulsar
-from oxbowd import topic_path, wait_for
+from rest import topic_path
+from waiting import wait_for
 
 RECEIVE_MS = 60000
 SETTINGS = (
@@ -27,8 +28,7 @@ POLICIES = {
 
 
 def call(broker, method, path, body=None):
-    answer = broker.rest(method, path, None if body is None else json.dumps(body))
-    assert answer.status < 300, f"{method} {path}: {answer.status} {answer.text}"
+    answer = broker.must(method, path, None if body is None else json.dumps(body))
     return answer.json() if answer.text else None
 
 

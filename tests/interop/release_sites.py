@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("kafka", "cluster", "peers", "../tools")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "kafka", "cluster", "peers", "../tools")]
 
 import release_kafka  # noqa: E402
 import release_pulsar  # noqa: E402
@@ -24,12 +24,13 @@ import schemas  # noqa: E402
 from brokers import Brokers  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from moving import Operator  # noqa: E402
-from oxbowd import Broker, wait_for  # noqa: E402
+from oxbowd import Broker  # noqa: E402
 from peers import Bookie, BookieCluster, ZooKeeper, quorums  # noqa: E402
+from ports import HOST  # noqa: E402
 from release_pulsar import call, connect  # noqa: E402
 from schema_calls import BROKEN, V0, V1  # noqa: E402
 from secured import settings  # noqa: E402
-from server import HOST  # noqa: E402
+from waiting import wait_for  # noqa: E402
 
 # The metadata holds the absolute path of each store. This one is right wherever the archive is unpacked.
 HERE = Path("/proc/self/cwd")

@@ -5,15 +5,13 @@ Names of the run (TEN, L) stand in the calls; tenants, ledgers, brokers and bund
 import json
 import pathlib
 import re
-import urllib.error
-import urllib.request
 
 import pulsar
+from rest import JSON, request
 
 GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 LISTS = {"admin_calls.txt": "admin_rest.json", "admin_calls_namespaces.txt": "admin_rest_namespaces.json",
          "admin_calls_topics.txt": "admin_rest_topics.json"}  # calls and the answers of a real Pulsar
-PLAIN = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 # Answers whose values are a matter of the moment or of the machine: only their members are compared.
 OF_THE_MOMENT = re.compile(r"(stats|[iI]nternalStats|internal-info|terminate(/partitions)?|/backlog|standalone|brokers.*|broker-stats/.*|/lookup/.*|namespaces/TEN/ns)(\?.*)?$")
@@ -66,14 +64,9 @@ class Run:
 
     def ask(self, method, path, body):
         url = self.web_url + (path if path.startswith("/") else f"/admin/v2/{path}")
-        headers = {"Content-Type": "application/json"} if body is not None else {}
-        request = urllib.request.Request(self.real(url), data=None if body is None else self.real(body).encode(), method=method, headers=headers)
-        try:
-            with PLAIN.open(request, timeout=30) as answer:
-                return answer.status, answer.read().decode()
-        except urllib.error.HTTPError as error:
-            with error:
-                return error.code, error.read().decode(errors="replace")
+        data, headers = (None, None) if body is None else (self.real(body), JSON)
+        answer = request(method, self.real(url), data, headers, timeout=30)
+        return answer.status, answer.text if answer.status < 400 else answer.body.decode(errors="replace")
 
     def summary(self, path, status, text):
         """What a body is, in a word, a value, or the names of its members."""

@@ -12,9 +12,12 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from oxbowd import Answer, Broker, wait_for
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+from oxbowd import Broker
 from rawpulsar import Connection
+from rest import Answer
 from schemas import Topic, attached, avro, outcome, primitive
+from waiting import wait_for
 
 GOLDEN = Path(__file__).resolve().parent / "golden/schemas.json"
 V0, V1, BROKEN = avro(item="string"), avro("note", item="string"), avro(item="int")

@@ -13,10 +13,12 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 import pulsar
-from oxbowd import Answer, Broker
+from oxbowd import Broker
 from pulsar.schema import AvroSchema, JsonSchema, Record, String, StringSchema
 from rawpulsar import Connection, Frame
+from rest import Answer
 
 JAVA = Path(__file__).resolve().parent / "java/src/Schemas.java"
 JAVA_SCENARIOS = re.findall(r"public static void (\w+)\(\)", JAVA.read_text())

@@ -1,15 +1,12 @@
 """A broker that requires tokens, and callers with a role. The tokens are made here, independently of the product."""
 
 import base64
-import contextlib
 import hmac
-import http.client
 import json
-import urllib.parse
 from typing import Protocol
 
-from oxbowd import Answer
 from rawpulsar import Connection
+from rest import JSON, Answer, request
 
 SECRET = b"a secret that only the tests use"
 SETTINGS = {
@@ -51,27 +48,17 @@ class Caller:
 
     def __init__(self, server: Server, jwt: str | None = None) -> None:
         self.server = server
-        self.headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {jwt}"} if jwt else {})
+        self.headers = JSON | ({"Authorization": f"Bearer {jwt}"} if jwt else {})
         self.credentials = {"auth_method_name": "token", "auth_data": jwt.encode()} if jwt else {}
 
     def call(self, method: str, path: str, body: object = None) -> Answer:
         """Follows redirects. A relative path is below /admin/v2."""
         path = path if path.startswith("/") else f"/admin/v2/{path}"
-        port: int | None = self.server.web_port
-        for _ in range(10):
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
-                connection.request(method, path, None if body is None else json.dumps(body), self.headers)
-                response = connection.getresponse()
-                if response.status not in (302, 307):
-                    return Answer(response.status, response.headers, response.read())
-                location = urllib.parse.urlsplit(response.headers["Location"])
-                port, path = location.port or port, f"{location.path}?{location.query}"
-        raise AssertionError(f"{method} {path}: too many redirects")
+        url = f"http://127.0.0.1:{self.server.web_port}{path}"
+        return request(method, url, None if body is None else json.dumps(body), self.headers, timeout=60)
 
     def must(self, method: str, path: str, body: object = None) -> Answer:
-        answer = self.call(method, path, body)
-        assert answer.status // 100 == 2, f"{method} {path}: {answer.status} {answer.text}"
-        return answer
+        return self.call(method, path, body).ok()
 
     def open(self) -> Connection:
         return Connection("127.0.0.1", self.server.port, timeout=30)

@@ -2,14 +2,12 @@
 
 test_stats_shapes.py compares with golden/stats_shapes.json, recorded from a real Pulsar by golden/capture_stats.py.
 """
-import json
 import re
 import time
-import urllib.request
 
 import pulsar
+from rest import JSON, request
 
-PLAIN = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 QUIET = pulsar.ConsoleLogger(pulsar.LoggerLevel.Error)
 TYPES = {"exclusive": pulsar.ConsumerType.Exclusive, "failover": pulsar.ConsumerType.Failover,
          "shared": pulsar.ConsumerType.Shared, "keyed": pulsar.ConsumerType.KeyShared}
@@ -56,8 +54,7 @@ class Figures:
         return f"{domain}://{self.namespace}/{name}"
 
     def get(self, path):
-        with PLAIN.open(f"{self.web_url}/admin/v2/{path}", timeout=40) as answer:
-            return json.loads(answer.read())
+        return request("GET", f"{self.web_url}/admin/v2/{path}", timeout=40).ok().json()
 
     def work(self):
         """Five messages to each topic, two of them acknowledged; a reader; a partitioned topic."""
@@ -71,8 +68,7 @@ class Figures:
                     consumer.acknowledge(consumer.receive(5000))
                 self.kept += [consumer, producer]
         self.kept.append(self.client.create_reader(self.topic("exclusive"), pulsar.MessageId.earliest))
-        request = urllib.request.Request(f"{self.web_url}/admin/v2/persistent/{self.namespace}/parts/partitions", b"2", {"Content-Type": "application/json"}, method="PUT")
-        PLAIN.open(request, timeout=40).close()
+        request("PUT", f"{self.web_url}/admin/v2/persistent/{self.namespace}/parts/partitions", "2", JSON, timeout=40).ok()
         self.kept += [self.client.subscribe(self.topic("parts"), "s", consumer_type=TYPES["shared"]), self.client.create_producer(self.topic("parts"))]
         self.kept[-1].send(b"x")
 

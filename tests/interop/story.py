@@ -6,8 +6,9 @@ was acknowledged with an answer does not come again; what was not acknowledged c
 """
 import random
 
-from oxbowd import CRASH_STATUS, topic_path
+from oxbowd import CRASH_STATUS
 from rawpulsar import Closed, Connection
+from rest import topic_path
 
 SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1048576", "managedLedgerMaxEntriesPerLedger=20", "managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerTrimDelaySeconds=0",
             "managedLedgerCursorMaxEntriesPerLedger=10", "managedLedgerDefaultMarkDeleteRateLimit=0", "storeCompactionRateMBPerSecond=1000")

@@ -4,8 +4,9 @@ import base64
 import json
 
 import pytest
-from oxbowd import SMALL, topic_path
+from oxbowd import SMALL
 from rawpulsar import publish
+from rest import topic_path
 
 NS = "namespaces/public/default"
 RETENTION = {"retentionTimeInMinutes": 5, "retentionSizeInMB": 7}

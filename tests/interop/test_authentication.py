@@ -9,10 +9,12 @@ import time
 
 import pulsar
 import pytest
-from conftest import end, new_client
-from oxbowd import BUILD, SMALL, Broker, wait_for
+from binaries import oxbowctl
+from conftest import new_client
+from oxbowd import SMALL, Broker, end
 from rawpulsar import command, frame
 from secured import SETTINGS, Caller, encode, settings, token
+from waiting import wait_for
 
 REFRESH = {"feature_flags": {"supports_auth_refresh": 1}}
 # Both passwords are "open:me".
@@ -24,8 +26,7 @@ def inline(text):
 
 
 def tokens(folder, *words, status=0):
-    done = subprocess.run([BUILD / "oxbowctl", "tokens", *words], cwd=folder, capture_output=True, text=True)
-    assert done.returncode == status, done.stderr
+    done = oxbowctl("tokens", *words, cwd=folder, status=status)
     return done.stderr if status else done.stdout.strip()
 
 
@@ -207,8 +208,7 @@ def test_blanks_around_a_key_in_base64_count_and_are_warned_of(new_broker, tmp_p
     key, warning = tmp_path / "key", "these count as part of the key"
     key.write_bytes(f"{before}{base64.b64encode(bytes(range(32))).decode()}{after}".encode())
     new_broker.start(*SMALL, *settings(tokenSecretKey=key))
-    words = [BUILD / "oxbowctl", "tokens", "create", "-sk", key, "-s", "bob"]
-    made = subprocess.run(words, capture_output=True, text=True, check=True)
+    made = oxbowctl("tokens", "create", "-sk", key, "-s", "bob")
     assert (warning in new_broker.log(), warning in made.stderr) == (bool(before + after),) * 2
     for jwt in (made.stdout.strip(), token("bob", key=key.read_bytes())):
         assert role_of(Caller(new_broker, jwt)) == "bob"

@@ -1,12 +1,10 @@
 """Grants, their revocation, proxies and the audit log."""
 
-import subprocess
-
 import pytest
-from conftest import end
-from oxbowd import BUILD, SMALL, Broker, wait_for
+from oxbowd import SMALL, Broker, end
 from secured import settings, token
 from verdicts import caller
+from waiting import wait_for
 
 DENIED = "AuthorizationError"
 
@@ -169,14 +167,12 @@ def test_changes_and_refusals_are_logged_with_the_role(broker, ns):
 
 
 def test_whoami_names_the_role(broker):
-    words = [BUILD / "oxbowctl", "--url", broker.web_url, "--token", token("alice"), "auth", "whoami"]
-    assert "alice" in subprocess.check_output(words, text=True)
+    assert "alice" in broker.ctl("--token", token("alice"), "auth", "whoami").stdout
 
 
 def test_explain_names_the_rule(broker, root, ns):
     def explain(*words):
-        ctl = [BUILD / "oxbowctl", "--url", broker.web_url, "--token", token("root")]
-        done = subprocess.run([*ctl, "auth", "explain", *words], capture_output=True, text=True)
+        done = broker.ctl("--token", token("root"), "auth", "explain", *words, status=None)
         return done.returncode, done.stdout.strip()
 
     root.must("POST", f"namespaces/{ns}/permissions/a*", ["produce"])

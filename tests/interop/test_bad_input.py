@@ -12,9 +12,10 @@ import tempfile
 import pulsar
 import pytest
 
-from conftest import end, new_client
-from oxbowd import SMALL, Broker, wait_for
+from conftest import new_client
+from oxbowd import SMALL, Broker, end
 from rawpulsar import Closed, Connection, command, frame, message_part
+from waiting import wait_for
 
 FRAME_MAX = 5242880 + 10240
 UNKNOWN = 424242  # an id that nobody has given

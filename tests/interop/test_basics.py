@@ -6,8 +6,9 @@ import pulsar
 import pytest
 
 from conftest import new_client
-from oxbowd import topic_path, wait_for
 from rawpulsar import Connection
+from rest import topic_path
+from waiting import wait_for
 
 WAIT_MS = 10000
 EARLIEST = pulsar.InitialPosition.Earliest

@@ -3,8 +3,10 @@ import pulsar
 import pytest
 
 from conftest import new_client
-from oxbowd import SMALL, topic_path, wait_for
+from oxbowd import SMALL
+from rest import topic_path
 from test_storage import register, release, run, safe
+from waiting import wait_for
 
 WAIT_MS = 10000
 

@@ -6,9 +6,8 @@ from pathlib import Path
 
 import pytest
 import release
-from conftest import end
 from moving import Operator
-from oxbowd import Broker
+from oxbowd import Broker, end
 from release_pulsar import assert_whole, connect, publish_orders
 from release_sites import Embedded, releases
 from test_slips import PRELOAD

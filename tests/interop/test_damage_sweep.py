@@ -16,8 +16,9 @@ import pytest
 
 import damage
 from damage import BLOCK, Damage
-from oxbowd import Broker, wait_for
+from oxbowd import Broker
 from rawpulsar import Closed, Connection
+from waiting import wait_for
 
 SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1000000", "autoSkipNonRecoverableData=true")
 NO_COMPACTION = "storeCompactionRateMBPerSecond=0"

@@ -2,10 +2,9 @@
 
 import json
 import os
-import subprocess
 
 import pytest
-from oxbowd import BUILD
+from binaries import oxbowctl
 from rawpulsar import publish
 
 
@@ -47,5 +46,5 @@ def test_new_keys_are_private(tmp_path):
         ["create-secret-key", "--output", secret],
         ["create-key-pair", "--output-private-key", private, "--output-public-key", public],
     ):
-        subprocess.run([BUILD / "oxbowctl", "tokens", *words], check=True)
+        oxbowctl("tokens", *words)
     assert shared(secret, private) == []

@@ -6,9 +6,10 @@ import subprocess
 
 import pytest
 
-from conftest import end, new_client
-from oxbowd import Broker, wait_for
+from conftest import new_client
+from oxbowd import Broker, end
 from rawpulsar import Connection
+from waiting import wait_for
 
 
 @contextlib.contextmanager

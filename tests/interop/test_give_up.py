@@ -4,23 +4,24 @@ import json
 import shutil
 
 import pytest
-from oxbowd import SMALL, topic_path
-from test_operations import ctl
+from oxbowd import SMALL
+from rest import topic_path
 
 KEEP = (*SMALL, "defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
 SCHEMA = json.dumps({"type": "JSON", "schema": '{"type":"record","name":"r","fields":[]}', "properties": {}})
 
 
 def clusters(broker, *words, status=0):
-    return ctl(broker, "bookie-clusters", *words, status=status)
+    done = broker.ctl("bookie-clusters", *words, status=status)
+    return done.stderr if status else done.stdout
 
 
 def produce(broker, topic, *values):
-    ctl(broker, "produce", topic, text="".join(f"{value}\n" for value in values))
+    broker.ctl("produce", topic, stdin="".join(f"{value}\n" for value in values), direct=True)
 
 
 def consume(broker, topic):
-    return ctl(broker, "consume", topic).split()
+    return broker.ctl("consume", topic, direct=True).stdout.split()
 
 
 @pytest.fixture
@@ -28,8 +29,8 @@ def switched(new_broker, tmp_path):
     """A broker that has written "a" and "b" to its first store, and has then switched to the store "new"."""
     broker = new_broker.start(*KEEP)
     produce(broker, "t", "a", "b")
-    ctl(broker, "topics", "compact", "t")
-    ctl(broker, "topics", "compaction-status", "t", "--wait-complete")
+    broker.ctl("topics", "compact", "t")
+    broker.ctl("topics", "compaction-status", "t", "--wait-complete")
     assert broker.rest("POST", "schemas/public/default/typed/schema", SCHEMA).status // 100 == 2
     clusters(broker, "register", "new", "--metadata-service-uri", f"embedded:{tmp_path}/new")
     clusters(broker, "switch", "new", "--wait")
@@ -47,7 +48,7 @@ def test_a_store_that_dies_after_the_move_is_unregistered(switched):
     destroy(switched, switched.data / "store")
     clusters(switched, "safe-to-release", "default")
     clusters(switched, "unregister", "default")
-    ctl(switched, "brokers", "health")
+    switched.ctl("brokers", "health")
     assert consume(switched.restart(), "t") == ["a", "b"]
     assert switched.rest("GET", "schemas/public/default/typed/schema").status == 200
 
@@ -60,7 +61,7 @@ def test_unregister_lists_what_exists_only_in_the_dead_store(switched):
     said = clusters(switched, "unregister", "default", "--accept-loss")
     assert said.index("public/default/persistent/t") < said.index("2 ledgers given up") < said.index("unregistered")
     assert len(switched.events("mledger.given_up")) == 2
-    ctl(switched, "brokers", "health")
+    switched.ctl("brokers", "health")
     assert consume(switched, "t") == ["c"]
 
 
@@ -68,18 +69,19 @@ def test_every_kind_of_ledger_is_given_up(new_broker, tmp_path):
     broker = new_broker.start(*KEEP)
     clusters(broker, "register", "doomed", "--metadata-service-uri", f"embedded:{tmp_path}/doomed")
     clusters(broker, "switch", "doomed", "--wait")
-    ctl(broker, "produce", "t", "--key", "k", text="old\n")
-    ctl(broker, "topics", "compact", "t")
-    ctl(broker, "topics", "compaction-status", "t", "--wait-complete")
-    ctl(broker, "topicPolicies", "set-max-producers", "t", "--max-producers", "5")
+    broker.ctl("produce", "t", "--key", "k", stdin="old\n", direct=True)
+    broker.ctl("topics", "compact", "t")
+    broker.ctl("topics", "compaction-status", "t", "--wait-complete")
+    broker.ctl("topicPolicies", "set-max-producers", "t", "--max-producers", "5")
     assert broker.rest("POST", "schemas/public/default/typed/schema", SCHEMA).status // 100 == 2
     broker.kill()
     shutil.rmtree(tmp_path / "doomed")
     clusters(broker.start(), "rollback")
-    assert "give-up" in ctl(broker, "topics", "stats", "t", status=1)
+    assert "give-up" in broker.ctl("topics", "stats", "t", status=1).stderr
 
     plan, result = map(
-        json.loads, ctl(broker, "-o", "json", "bookie-clusters", "give-up", "doomed", "--accept-loss").splitlines()
+        json.loads,
+        broker.ctl("-o", "json", "bookie-clusters", "give-up", "doomed", "--accept-loss").stdout.splitlines(),
     )
     assert {row["kind"] for row in plan["lost"]} >= {"data", "compacted", "policy", "schema"}
     assert sorted(row["ledger"] for row in plan["lost"]) == sorted(
@@ -87,22 +89,22 @@ def test_every_kind_of_ledger_is_given_up(new_broker, tmp_path):
     )
     produce(broker, "t", "new")
     assert consume(broker, "t") == ["new"]
-    ctl(broker, "topicPolicies", "set-max-producers", "t", "--max-producers", "5")
+    broker.ctl("topicPolicies", "set-max-producers", "t", "--max-producers", "5")
     assert broker.rest("POST", "schemas/public/default/typed/schema", SCHEMA).json()["version"]["version"] == 0
     assert broker.rest("GET", "schemas/public/default/typed/schema").status == 200
 
 
 def test_force_deletes_topics_and_namespaces_in_a_dead_store(new_broker, tmp_path):
     broker = new_broker.start(*KEEP, "forceDeleteNamespaceAllowed=true")
-    ctl(broker, "namespaces", "create", "public/other")
+    broker.ctl("namespaces", "create", "public/other")
     for topic in ("t", "public/other/t"):
         produce(broker, topic, "a")
-        ctl(broker, "topicPolicies", "set-max-producers", topic, "--max-producers", "5")
+        broker.ctl("topicPolicies", "set-max-producers", topic, "--max-producers", "5")
     clusters(broker, "register", "new", "--metadata-service-uri", f"embedded:{tmp_path}/new")
     clusters(broker.restart(), "switch", "new", "--wait")
     destroy(broker, broker.data / "store")
-    ctl(broker, "topics", "delete", "t", status=1)
-    ctl(broker, "topics", "delete", "t", "--force")
-    ctl(broker, "namespaces", "delete", "public/other", "--force")
-    assert topic_path("t") not in ctl(broker, "topics", "list", "public/default").replace(":/", "")
-    assert "public/other" not in ctl(broker, "namespaces", "list", "public")
+    broker.ctl("topics", "delete", "t", status=1)
+    broker.ctl("topics", "delete", "t", "--force")
+    broker.ctl("namespaces", "delete", "public/other", "--force")
+    assert topic_path("t") not in broker.ctl("topics", "list", "public/default").stdout.replace(":/", "")
+    assert "public/other" not in broker.ctl("namespaces", "list", "public").stdout

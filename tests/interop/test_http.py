@@ -15,7 +15,7 @@ import pulsar
 import pytest
 
 from conftest import QUIET
-from oxbowd import wait_for
+from waiting import wait_for
 
 RELEASE = "sanitize" not in os.environ.get("OX_BUILD", "").lower() and "dev" not in pathlib.Path(os.environ.get("OX_BUILD", "build/dev")).name
 GAP_MS = 1000  # a stall; how long a turn takes is measured by tests/bench/operators.py

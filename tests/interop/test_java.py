@@ -4,7 +4,8 @@ import re
 import subprocess
 
 import pytest
-from oxbowd import BUILD, Broker
+from binaries import BUILD
+from oxbowd import Broker
 from pulsar_admin import fetch_jars
 from toolchain import need
 

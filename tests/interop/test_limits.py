@@ -2,14 +2,13 @@
 
 import gzip
 import time
-import urllib.request
 
 import bulk
 import pytest
-from oxbowd import PLAIN
 from oxbowd import SMALL
-from oxbowd import wait_for
+from rest import request
 from test_metrics import check_lines
+from waiting import wait_for
 
 TOPIC = "persistent://public/default/t"
 LABELS = f'namespace="public/default",topic="{TOPIC}",subscription="s"'
@@ -59,10 +58,9 @@ def test_consumers_with_the_same_name_and_id_share_a_series(new_broker):
 
 
 def scrape(broker, accept):
-    request = urllib.request.Request(broker.web_url + "/metrics", headers={"Accept-Encoding": accept})
-    with PLAIN.open(request, timeout=120) as answer:
-        assert answer.headers["Vary"] == "Accept-Encoding"
-        return answer.headers["Content-Encoding"], answer.read()
+    answer = request("GET", broker.web_url + "/metrics", headers={"Accept-Encoding": accept}).ok()
+    assert answer.headers["Vary"] == "Accept-Encoding"
+    return answer.headers["Content-Encoding"], answer.body
 
 
 @pytest.mark.parametrize("accept", ["gzip", "br, GZIP ; q=0.5", "deflate;q=0,gzip;q=1"])

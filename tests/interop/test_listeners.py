@@ -1,12 +1,10 @@
 """The address that a lookup gives a client: mapped ports, advertised listeners, IPv6."""
 
-import subprocess
-
 import pulsar
 import pytest
 from conftest import QUIET
 from link import Link
-from oxbowd import BUILD, SMALL
+from oxbowd import SMALL
 from rawpulsar import Connection
 
 LISTENERS = "advertisedListeners=in:pulsar://inner.example:1, out:pulsar://[2001:db8::1]:2,out:http://outer.example:3"
@@ -41,8 +39,7 @@ def test_clients_stay_on_a_mapped_port(broker, mapped_port):
     url, passed = mapped_port
     publish(url)
     assert b"from Python" in passed
-    produce = [BUILD / "oxbowctl", "--url", broker.web_url, "--service-url", url, "produce", "t"]
-    subprocess.run(produce, input=b"from oxbowctl\n", check=True, timeout=30)
+    broker.ctl("--service-url", url, "produce", "t", stdin="from oxbowctl\n", timeout=30)
     assert b"from oxbowctl" in passed
     assert not lookup(broker, client_version="oxbow-client")["proxy_through_service_url"]  # the first oxbowctl
 

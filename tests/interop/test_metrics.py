@@ -13,7 +13,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from conftest import new_client
-from oxbowd import SMALL, topic_path, wait_for
+from oxbowd import SMALL
+from rest import topic_path
+from waiting import wait_for
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tools"))

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from certificates import Authority
-from oxbowd import topic_path
+from rest import topic_path
 from test_oxbowctl_input import oxbowctl, server
 from tls_broker import TlsBroker
 

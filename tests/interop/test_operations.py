@@ -7,11 +7,12 @@ import subprocess
 import pulsar
 import pytest
 
+from binaries import BUILD, oxbowctl
 from conftest import new_client
-from oxbowd import BUILD, topic_path, wait_for
+from rest import topic_path
 from test_basics import EARLIEST, bodies, numbers, receive, send_numbers
+from waiting import wait_for
 
-OXBOWCTL = BUILD / "oxbowctl"
 
 
 # ---- starting and ending -----------------------------------------------------------------------------------------------
@@ -219,28 +220,21 @@ def test_metrics_count(new_broker):
 
 # ---- oxbowctl ----------------------------------------------------------------------------------------------------------
 
-def ctl(broker, *words, text=None, status=0):
-    command = [OXBOWCTL, "--url", broker.web_url, "--service-url", broker.url, *words]
-    done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=30)
-    assert done.returncode == status, f"{words}: {done.returncode}\n{done.stdout}\n{done.stderr}"
-    return done.stdout if status == 0 else done.stderr
-
-
 def test_ctl_produces_and_consumes_lines(shared_broker, client, topic):
     consumer = client.subscribe(topic, "python")
-    ctl(shared_broker, "produce", topic, text="one\ntwo\nthrée\n")
+    shared_broker.ctl("produce", topic, stdin="one\ntwo\nthrée\n", direct=True)
     assert bodies(consumer, 3) == ["one".encode(), b"two", "thrée".encode()]
-    assert ctl(shared_broker, "consume", topic, "--count", "3") == "one\ntwo\nthrée\n"
+    assert shared_broker.ctl("consume", topic, "--count", "3", direct=True).stdout == "one\ntwo\nthrée\n"
 
 
 def test_ctl_health_and_stats(shared_broker, client, topic):
     client.create_producer(topic).send(b"x")
-    assert "ok" in ctl(shared_broker, "brokers", "health")
-    assert json.loads(ctl(shared_broker, "-o", "json", "topics", "stats", topic))["msgInCounter"] == 1
+    assert "ok" in shared_broker.ctl("brokers", "health").stdout
+    assert json.loads(shared_broker.ctl("-o", "json", "topics", "stats", topic).stdout)["msgInCounter"] == 1
 
 
 def test_ctl_failures_have_their_status(shared_broker, topic):
-    assert topic in ctl(shared_broker, "topics", "stats", topic, status=1)
-    assert ctl(shared_broker, "topics", "nonsense", status=2)
-    done = subprocess.run([OXBOWCTL, "--url", "http://127.0.0.1:1", "brokers", "health"], capture_output=True, text=True, timeout=30)
+    assert topic in shared_broker.ctl("topics", "stats", topic, status=1).stderr
+    assert shared_broker.ctl("topics", "nonsense", status=2).stderr
+    done = oxbowctl("--url", "http://127.0.0.1:1", "brokers", "health", status=None, timeout=30)
     assert done.returncode == 1 and "127.0.0.1:1" in done.stderr

@@ -7,7 +7,6 @@ import json
 import pathlib
 import re
 import shlex
-import subprocess
 import sys
 import time
 import urllib.parse
@@ -16,12 +15,12 @@ import pulsar
 import pytest
 
 import pulsar_admin
-from oxbowd import BUILD, SMALL, TROUBLE, Broker
+from binaries import oxbowctl
+from oxbowd import SMALL, TROUBLE, Broker
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
 import ctlgen  # noqa: E402
 
-OXBOWCTL = BUILD / "oxbowctl"
 GOLDEN = pulsar_admin.HERE / "golden" / "pulsar_admin.json"
 OWN_CALLS = pulsar_admin.HERE / "golden" / "oxbowctl_calls.txt"
 PARTS = 10
@@ -66,8 +65,8 @@ class CtlRun(pulsar_admin.Run):
         return super().real(word).replace("FOLDER", self.folder)
 
     def ask(self, words):
-        command = [OXBOWCTL, "--url", self.tap.url, "--service-url", self.service_url, "--request-timeout", "20", "-o", "json", *(self.real(word) for word in words)]
-        done = subprocess.run(command, input="line\n", capture_output=True, text=True, timeout=30)
+        options = ["--url", self.tap.url, "--service-url", self.service_url, "--request-timeout", "20", "-o", "json"]
+        done = oxbowctl(*options, *(self.real(word) for word in words), stdin="line\n", status=None, timeout=30)
         assert done.returncode in (0, 1, 2) and not TROUBLE.search(done.stderr), f"{words}: {done.returncode}\n{done.stderr}"
         return {"status": done.returncode, "out": done.stdout, "err": done.stderr}
 
@@ -288,60 +287,50 @@ def test_what_is_set_is_read_back(recorded, own):
 
 
 def test_messages_of_a_batch_are_shown_one_by_one(broker):
-    def ctl(*words):
-        done = subprocess.run([OXBOWCTL, "--url", broker.web_url, "--service-url", broker.url, "-o", "json", *words], capture_output=True, text=True, timeout=30)
-        assert done.returncode == 0, done.stderr
-        return [json.loads(line) for line in done.stdout.splitlines()]
-    ctl("topics", "create-subscription", "batches", "-s", "s", "-m", "earliest")
-    sent = ctl("produce", "batches", "-m", "one", "-m", "two", "--batch", "2", "--key", "k", "--property", "a=b,c", "--compression", "zstd") + ctl("produce", "batches", "-m", "three")
-    shown = ctl("topics", "peek-messages", "batches", "-s", "s", "-n", "9")
+    def records(*words):
+        return [json.loads(line) for line in broker.ctl("-o", "json", *words, direct=True).stdout.splitlines()]
+    records("topics", "create-subscription", "batches", "-s", "s", "-m", "earliest")
+    sent = records("produce", "batches", "-m", "one", "-m", "two", "--batch", "2", "--key", "k", "--property", "a=b,c", "--compression", "zstd") + records("produce", "batches", "-m", "three")
+    shown = records("topics", "peek-messages", "batches", "-s", "s", "-n", "9")
     assert [m["payload"] for m in shown] == ["one", "two", "three"]
     assert [m["messageId"] for m in shown] == [m["messageId"] for m in sent]
     assert shown[1]["key"] == "k" and shown[1]["properties"] == {"a": "b,c"} and "key" not in shown[2]
-    assert ctl("topics", "peek-messages", "batches", "-s", "s", "-n", "1") == shown[:1]
+    assert records("topics", "peek-messages", "batches", "-s", "s", "-n", "1") == shown[:1]
     ledger, entry, *_ = shown[2]["messageId"].split(":")
-    assert ctl("topics", "get-message-by-id", "batches", "-l", ledger, "-e", entry) == shown[2:]
-    assert [m["payload"] for m in ctl("consume", "batches", "-s", "s")] == ["one", "two", "three"]
-    assert ctl("topics", "peek-messages", "batches", "-s", "s") == []
+    assert records("topics", "get-message-by-id", "batches", "-l", ledger, "-e", entry) == shown[2:]
+    assert [m["payload"] for m in records("consume", "batches", "-s", "s")] == ["one", "two", "three"]
+    assert records("topics", "peek-messages", "batches", "-s", "s") == []
 
 
 def test_people_see_a_table_and_programs_json(broker):
-    def ctl(*words):
-        done = subprocess.run([OXBOWCTL, "--url", broker.web_url, *words], capture_output=True, text=True, timeout=30)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
     place = "public/default"
-    assert ctl("namespaces", "set-retention", place, "-t", "3h", "-s", "10G") == ""
-    assert ctl("namespaces", "get-retention", place).split() == ["retentionTimeInMinutes", "180", "retentionSizeInMB", "10240"]
-    assert json.loads(ctl("namespaces", "get-retention", place, "-o", "json")) == {"retentionTimeInMinutes": 180, "retentionSizeInMB": 10240}
-    ctl("namespaces", "remove-retention", place)
-    assert ctl("namespaces", "get-retention", place) == "not set\n"
-    assert ctl("-o", "json", "namespaces", "get-retention", place) == "null\n"
-    ctl("topics", "create-partitioned-topic", "tables", "-p", "2")
-    assert {f"persistent://public/default/tables-partition-{n}" for n in (0, 1)} <= set(ctl("topics", "list", place).splitlines())
-    assert "2 partitions" in ctl("topics", "stats", "tables")
+    assert broker.ctl("namespaces", "set-retention", place, "-t", "3h", "-s", "10G").stdout == ""
+    assert broker.ctl("namespaces", "get-retention", place).stdout.split() == ["retentionTimeInMinutes", "180", "retentionSizeInMB", "10240"]
+    assert json.loads(broker.ctl("namespaces", "get-retention", place, "-o", "json").stdout) == {"retentionTimeInMinutes": 180, "retentionSizeInMB": 10240}
+    broker.ctl("namespaces", "remove-retention", place)
+    assert broker.ctl("namespaces", "get-retention", place).stdout == "not set\n"
+    assert broker.ctl("-o", "json", "namespaces", "get-retention", place).stdout == "null\n"
+    broker.ctl("topics", "create-partitioned-topic", "tables", "-p", "2")
+    assert {f"persistent://public/default/tables-partition-{n}" for n in (0, 1)} <= set(broker.ctl("topics", "list", place).stdout.splitlines())
+    assert "2 partitions" in broker.ctl("topics", "stats", "tables").stdout
 
 
 def test_names_with_all_kinds_of_characters_arrive(broker):
-    def ctl(*words):
-        done = subprocess.run([OXBOWCTL, "--url", broker.web_url, "--service-url", broker.url, *words], capture_output=True, text=True, timeout=30)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
     subscriptions = ["a/b", "x%2Fy", "q#1", "name with space", "ключ", "plus+sign", "100%", "a?b&c=d"]
     for topic in ("odd t%41#1", "т+u&v"):
-        ctl("topics", "create", topic)
+        broker.ctl("topics", "create", topic)
         for name in subscriptions:
-            ctl("topics", "create-subscription", topic, "-s", name, "-m", "earliest")
-        assert sorted(ctl("topics", "subscriptions", topic).splitlines()) == sorted(subscriptions)
-        ctl("produce", topic, "-m", "hello")
+            broker.ctl("topics", "create-subscription", topic, "-s", name, "-m", "earliest")
+        assert sorted(broker.ctl("topics", "subscriptions", topic).stdout.splitlines()) == sorted(subscriptions)
+        broker.ctl("produce", topic, "-m", "hello", direct=True)
         for name in subscriptions:
-            assert "hello" in ctl("topics", "peek-messages", topic, "-s", name)
-            ctl("topics", "unsubscribe", topic, "-s", name)
-        assert ctl("topics", "subscriptions", topic) == ""
+            assert "hello" in broker.ctl("topics", "peek-messages", topic, "-s", name).stdout
+            broker.ctl("topics", "unsubscribe", topic, "-s", name)
+        assert broker.ctl("topics", "subscriptions", topic).stdout == ""
 
 
 def test_nobody_answers_and_nothing_hangs():
     start = time.monotonic()
-    done = subprocess.run([OXBOWCTL, "topics", "list", "public/default", "--url", "http://127.0.0.1:1"], capture_output=True, text=True, timeout=30)
+    done = oxbowctl("topics", "list", "public/default", "--url", "http://127.0.0.1:1", status=None, timeout=30)
     assert done.returncode == 1 and done.stderr.count("\n") == 1 and "check that it is running" in done.stderr
     assert time.monotonic() - start < 5

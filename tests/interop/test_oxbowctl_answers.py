@@ -1,13 +1,12 @@
 """test_oxbowctl_answers.py - what oxbowctl makes of a server that is no broker, or not the right one: never a success that is none, and a sentence that helps."""
 import http.server
-import subprocess
 import threading
 
 import pytest
 
-from oxbowd import BUILD, TROUBLE
+from binaries import oxbowctl
+from oxbowd import TROUBLE
 
-OXBOWCTL = BUILD / "oxbowctl"
 PAGE = b"<html>\r\n<head><title>hello</title></head>\r\n</html>\r\n"
 ASKS = ["topics list public/default", "topics stats t", "topics peek-messages t -s s", "topics offload t -s 1M", "brokers health", "tenants get a",
         "bookie-clusters unregister a", "bookie-clusters status", "topics create-partitioned-topic t -p 2"]
@@ -51,7 +50,7 @@ def door():
 
 
 def ask(server, words, *options):
-    done = subprocess.run([OXBOWCTL, "--url", server.url, "--request-timeout", "10", *options, *words.split()], capture_output=True, text=True, timeout=30)
+    done = oxbowctl("--url", server.url, "--request-timeout", "10", *options, *words.split(), status=None, timeout=30)
     assert not TROUBLE.search(done.stderr), done.stderr
     return done
 

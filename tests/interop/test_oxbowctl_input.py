@@ -3,15 +3,16 @@
 import contextlib
 import http.server
 import json
-import os
 import random
 import subprocess
 import threading
 
 import pulsar
 import pytest
-from oxbowd import BUILD, SMALL, topic_path
+from binaries import BUILD, run
+from oxbowd import SMALL
 from rawpulsar import publish
+from rest import topic_path
 
 NAME = "a\nd\x1b]0;X\x07\u009b31m"
 SHOWN = r"a\nd\x1b]0;X\x07\u009b31m"
@@ -19,11 +20,8 @@ SHOWN = r"a\nd\x1b]0;X\x07\u009b31m"
 
 def oxbowctl(*words, status=0, stdin=b"", **env):
     """Returns standard output and standard error."""
-    inherited = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    command = [BUILD / "oxbowctl", *words]
-    done = subprocess.run(command, input=stdin, capture_output=True, env=inherited | env, timeout=50)
-    assert done.returncode == status, done.stderr
-    return done.stdout.decode(), done.stderr.decode()
+    done = run("oxbowctl", *words, status=status, stdin=stdin, env=env, timeout=50)
+    return done.stdout, done.stderr
 
 
 @pytest.fixture

@@ -7,15 +7,13 @@ import subprocess
 import pulsar
 import pytest
 
-from oxbowd import BUILD
+from binaries import BUILD
 
 OXBOWCTL = BUILD / "oxbowctl"
 
 
 def run(broker, *words, text=""):
-    done = subprocess.run([OXBOWCTL, "--url", broker.web_url, "--service-url", broker.url, *words], input=text, capture_output=True, text=True, timeout=60)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.splitlines()
+    return broker.ctl(*words, stdin=text, direct=True).stdout.splitlines()
 
 
 @pytest.fixture
@@ -57,13 +55,8 @@ def test_count_is_over_all_partitions(shared_broker, split):
 
 def test_a_partition_that_cannot_be_opened_ends_it(shared_broker, split):
     shared_broker.rest("POST", f"persistent/public/default/{part(split, 1)}/terminate")
-    done = subprocess.run([OXBOWCTL, "--url", shared_broker.web_url, "--service-url", shared_broker.url, "produce", split], input="x\n", capture_output=True, text=True,
-                          timeout=30)
+    done = shared_broker.ctl("produce", split, stdin="x\n", direct=True, status=None, timeout=30)
     assert done.returncode == 1 and part(split, 1) in done.stderr
-
-
-def ctl(broker, *words, **more):
-    return subprocess.run([OXBOWCTL, "--url", broker.web_url, "--service-url", broker.url, *words], stderr=subprocess.PIPE, text=True, timeout=60, **more)
 
 
 def backlog(broker, topic, subscription):
@@ -81,7 +74,7 @@ def kept(shared_broker, topic):
 
 def test_what_cannot_be_written_is_not_acknowledged(shared_broker, kept):
     with open("/dev/full", "w") as full:
-        done = ctl(shared_broker, "consume", kept, "-s", "all", stdout=full)
+        done = shared_broker.ctl("consume", kept, "-s", "all", stdout=full, direct=True, status=None)
     assert done.returncode == 1 and "standard output: write failed" in done.stderr
     assert len(run(shared_broker, "consume", kept, "-s", "all")) == 50
 
@@ -89,7 +82,7 @@ def test_what_cannot_be_written_is_not_acknowledged(shared_broker, kept):
 def test_a_reader_that_goes_away_ends_it_silently(shared_broker, kept):
     reads, writes = os.pipe()
     os.close(reads)
-    done = ctl(shared_broker, "consume", kept, "-s", "all", stdout=writes)
+    done = shared_broker.ctl("consume", kept, "-s", "all", stdout=writes, direct=True, status=None)
     os.close(writes)
     assert done.returncode == -signal.SIGPIPE and done.stderr == ""
     assert backlog(shared_broker, kept, "all") == 50
@@ -98,15 +91,15 @@ def test_a_reader_that_goes_away_ends_it_silently(shared_broker, kept):
 def test_a_failure_is_said_once_and_names_the_topic(shared_broker, topic):
     shared_broker.rest("PUT", f"persistent/public/default/{topic}")
     shared_broker.rest("POST", f"persistent/public/default/{topic}/terminate")
-    said = ctl(shared_broker, "produce", topic, "-m", "x").stderr
+    said = shared_broker.ctl("produce", topic, "-m", "x", direct=True, status=None).stderr
     assert said.count("terminated") == 1 and f"persistent://public/default/{topic}" in said
-    said = ctl(shared_broker, "consume", "nope/none/there").stderr
+    said = shared_broker.ctl("consume", "nope/none/there", direct=True, status=None).stderr
     assert said.count("the namespace does not exist") == 1 and "persistent://nope/none/there: " in said
 
 
 def test_what_is_no_broker_is_said_to_be_none(shared_broker):
     web = shared_broker.web_url.replace("http://", "pulsar://")
-    said = ctl(shared_broker, "--service-url", web, "produce", "x", "-m", "y").stderr
+    said = shared_broker.ctl("--service-url", web, "produce", "x", "-m", "y", status=None).stderr
     assert "not a Pulsar broker" in said and "--service-url" in said
 
 

@@ -6,7 +6,8 @@ import pulsar
 import pytest
 
 from conftest import new_client
-from oxbowd import SMALL, wait_for
+from oxbowd import SMALL, end
+from waiting import wait_for
 
 NAMESPACE = "namespaces/public/default"
 EVENTS = "persistent://public/default/__change_events"
@@ -19,7 +20,6 @@ QUICK = (*SMALL, "backlogQuotaCheckIntervalInSeconds=1", "brokerDeleteInactiveTo
 
 @pytest.fixture(scope="module")
 def quick_broker(tmp_path_factory):
-    from conftest import end
     from oxbowd import Broker
     with Broker(tmp_path_factory.mktemp("broker")) as broker:
         broker.start(*QUICK)

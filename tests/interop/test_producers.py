@@ -6,8 +6,10 @@ import pulsar
 import pytest
 
 from conftest import new_client
-from oxbowd import SMALL, topic_path, wait_for
+from oxbowd import SMALL, end
 from rawpulsar import Connection
+from rest import topic_path
+from waiting import wait_for
 
 SHARED, EXCLUSIVE, WAIT, FENCING = range(4)
 
@@ -170,7 +172,6 @@ def test_names_and_epochs(two, topic):
 @pytest.fixture(scope="module")
 def exact(tmp_path_factory):
     """A broker with deduplication for all topics."""
-    from conftest import end
     from oxbowd import Broker
     with Broker(tmp_path_factory.mktemp("exact")) as broker:
         broker.start(*SMALL, "brokerDeduplicationEnabled=true", "brokerDeduplicationEntriesInterval=100", "producerResendWindowSeconds=0")

@@ -9,7 +9,8 @@ import sys
 import pytest
 
 import pulsar_admin
-from oxbowd import BUILD, SMALL, Broker
+from binaries import BUILD
+from oxbowd import SMALL, Broker
 from toolchain import need
 
 sys.path.insert(0, str(pulsar_admin.HERE.parents[1] / "tools"))

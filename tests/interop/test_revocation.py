@@ -1,8 +1,7 @@
 """A revocation leaves no grant behind that still lets the role use the topic."""
 
 import pytest
-from conftest import end
-from oxbowd import SMALL, Broker
+from oxbowd import SMALL, Broker, end
 from secured import settings
 from verdicts import caller
 

@@ -9,12 +9,14 @@ from pathlib import Path
 
 import pytest
 import schemas
+from binaries import BUILD
 from conftest import new_client
-from oxbowd import BUILD, CRASH_STATUS, SMALL, wait_for
+from oxbowd import CRASH_STATUS, SMALL
 from pulsar import InitialPosition
 from schema_calls import BROKEN, GOLDEN, V0, V1, transcript
 from schemas import Topic, avro, primitive
 from test_java import jars  # noqa: F401
+from waiting import wait_for
 
 REFUSED = "IncompatibleSchema"
 
@@ -172,20 +174,17 @@ def test_crash_keeps_the_committed_versions_and_no_other_ledger(new_broker, poin
 
 
 def test_oxbowctl_reads_definitions_and_its_own_output(orders, tmp_path):
-    def ctl(verb, *words, status=0):
-        command = [BUILD / "oxbowctl", "--url", orders.broker.web_url, "schemas", verb, orders.id, *words]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60)
-        assert done.returncode == status, done.stderr
-        return done.stdout + done.stderr
+    def schemas_verb(verb, *words, status=0):
+        return orders.broker.ctl("schemas", verb, orders.id, *words, status=status).output
 
     file = tmp_path / "order.avsc"
     file.write_text(json.dumps(json.loads(V0["schema"]), indent=2), encoding="utf-8-sig", newline="\r\n")
-    assert "--type" in ctl("upload", "-f", file, status=2)
-    assert ctl("upload", "-f", file, "--type", "avro").split() == ["version", "0"]
-    file.write_text(ctl("get", "-o", "json"))
-    assert ctl("upload", "-f", file).split() == ["version", "0"]
+    assert "--type" in schemas_verb("upload", "-f", file, status=2)
+    assert schemas_verb("upload", "-f", file, "--type", "avro").split() == ["version", "0"]
+    file.write_text(schemas_verb("get", "-o", "json"))
+    assert schemas_verb("upload", "-f", file).split() == ["version", "0"]
     file.write_text(json.dumps(BROKEN))
-    assert "item" in ctl("compatibility", "-f", file, status=1)
+    assert "item" in schemas_verb("compatibility", "-f", file, status=1)
     orders.upload(V1 | {"type": "avro"})
-    assert '"note"' in ctl("get") and '"note"' not in ctl("get", "--version", "0")
-    assert ctl("get", "-a").count('"item"') == 2
+    assert '"note"' in schemas_verb("get") and '"note"' not in schemas_verb("get", "--version", "0")
+    assert schemas_verb("get", "-a").count('"item"') == 2

@@ -2,16 +2,15 @@
 
 import base64
 import json
-import os
 import signal
-import subprocess
 from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from conftest import end
-from oxbowd import BUILD, SMALL, Broker, wait_for
+from binaries import run
+from oxbowd import SMALL, Broker, end
 from secured import BROKER_LOGIN, Caller, settings, token
+from waiting import wait_for
 
 KEYS = json.loads((Path(__file__).resolve().parents[2] / "spec/config.json").read_text())["keys"]
 SECRET_KEYS = [key["name"] for key in KEYS if key.get("secret")]
@@ -34,16 +33,14 @@ def assert_hidden(output):
     assert [line for line in output.splitlines() if any(part in line for part in FORMS.values())] == []
 
 
-def run(program, *words, **environment):
-    done = subprocess.run(
-        [BUILD / program, *words], capture_output=True, text=True, timeout=60, env=os.environ | environment
-    )
+def printed(program, *words, **environment):
+    done = run(program, *words, status=None, env=environment, timeout=60)
     assert done.returncode in (0, 1, 2), done.stderr
-    return done.stdout + done.stderr
+    return done.output
 
 
 def check_config(*words, **environment):
-    return run("oxbowd", "--check-config", *words, **environment)
+    return printed("oxbowd", "--check-config", *words, **environment)
 
 
 def sets(pairs):
@@ -117,7 +114,7 @@ def test_a_secret_in_another_setting(pairs):
 
 def test_copying_metadata_to_a_url_with_a_password(new_broker):
     new_broker.start().stop()
-    assert_hidden(run("oxbowd", "--data", new_broker.data, "--copy-metadata-to", f"zk:ann:{PASSWORD}@localhost:x"))
+    assert_hidden(printed("oxbowd", "--data", new_broker.data, "--copy-metadata-to", f"zk:ann:{PASSWORD}@localhost:x"))
 
 
 def test_refused_changes_at_run_time(broker):
@@ -185,4 +182,4 @@ def test_reloading_and_showing_the_settings(new_broker, tmp_path):
 )
 def test_messages_of_oxbowctl(broker, line):
     words = line.format(password=PASSWORD, jwt=JWT, encoded=ENCODED, address=f"127.0.0.1:{broker.web_port}").split()
-    assert_hidden(run("oxbowctl", *words, OXBOWCTL_URL=broker.web_url, OXBOWCTL_TOKEN=token("root")))
+    assert_hidden(printed("oxbowctl", *words, OXBOWCTL_URL=broker.web_url, OXBOWCTL_TOKEN=token("root")))

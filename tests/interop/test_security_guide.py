@@ -5,8 +5,8 @@ import re
 import subprocess
 from pathlib import Path
 
-from oxbowd import BUILD
-from server import free_port
+from binaries import BUILD
+from ports import free_port
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs" / "security.md"
 AWAIT_BROKER = """

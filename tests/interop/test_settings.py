@@ -10,8 +10,10 @@ import time
 import pulsar
 import pytest
 
+from binaries import BUILD
 from conftest import new_client
-from oxbowd import BUILD, SMALL, Broker, wait_for
+from oxbowd import SMALL, Broker, end
+from waiting import wait_for
 
 OXBOWD = str(BUILD / "oxbowd")
 SANITIZED = b"__asan_init" in (BUILD / "oxbowd").read_bytes() if (BUILD / "oxbowd").exists() else False
@@ -190,7 +192,6 @@ def test_dynamic_settings_outlive_a_kill_and_are_stronger_than_the_file(configur
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
-    from conftest import end
     with Broker(tmp_path_factory.mktemp("broker")) as broker:
         broker.start(*SMALL)
         yield broker

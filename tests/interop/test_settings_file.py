@@ -8,8 +8,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from oxbowd import BUILD, READY, SMALL, wait_for
+from binaries import BUILD
+from oxbowd import READY, SMALL
 from rawpulsar import Connection
+from waiting import wait_for
 
 PULSAR = json.loads((Path(__file__).resolve().parents[2] / "spec/pulsar_keys.json").read_text())["defaults"]
 PLAIN = "advertisedAddress=localhost\nforceDeleteTenantAllowed=true\nsubscriptionTypesEnabled=Shared,Failover\n"

@@ -7,35 +7,30 @@ import subprocess
 
 import pytest
 
-from oxbowd import BUILD, SMALL, Broker, wait_for
+from binaries import BUILD
+from oxbowd import SMALL, Broker
+from waiting import wait_for
 
 PRELOAD = {"LD_PRELOAD": str(BUILD / "tests/interop/libfailing_sync.so")}
 
 
-def ctl(broker, *words, stdin="", status=0):
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, "--service-url", broker.url, *words]
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=90, check=False)
-    assert done.returncode == status, done.stdout + done.stderr
-    return done
-
-
 def publish(broker, first, end):
     broker.rest("PUT", "persistent/public/default/t/subscription/keep")
-    ctl(broker, "produce", "t", stdin="".join(f"message-{i}\n" for i in range(first, end)))
+    broker.ctl("produce", "t", stdin="".join(f"message-{i}\n" for i in range(first, end)), direct=True)
 
 
 def consume(broker, status=0):
-    done = ctl(broker, "consume", "t", "--from", "earliest", status=status)
+    done = broker.ctl("consume", "t", "--from", "earliest", status=status, direct=True)
     return [int(line.removeprefix("message-")) for line in done.stdout.split()], done.stderr
 
 
 def register(broker, directory, status=0):
     words = ("register", "two", "--metadata-service-uri", f"embedded:{directory}")
-    return ctl(broker, "bookie-clusters", *words, status=status).stderr
+    return broker.ctl("bookie-clusters", *words, status=status).stderr
 
 
 def switch(broker):
-    ctl(broker, "bookie-clusters", "switch", "two", "--wait")
+    broker.ctl("bookie-clusters", "switch", "two", "--wait")
 
 
 def refusal(broker, **options):
@@ -124,7 +119,7 @@ def test_directory_with_other_files_is_not_registered(broker, tmp_path):
     (tmp_path / "disk/lost+found").mkdir(parents=True)
     register(broker, tmp_path / "disk")
     broker.restart()
-    ctl(broker, "bookie-clusters", "unregister", "two")
+    broker.ctl("bookie-clusters", "unregister", "two")
     register(broker, tmp_path / "disk")
 
 
@@ -168,14 +163,14 @@ def test_missing_inactive_store_is_named_until_it_is_back(broker):
     broker.start()
     health = broker.rest("GET", "brokers/health")
     assert (health.status, health.text.split(":")[0]) == (200, "degraded")
-    assert str(store) in ctl(broker, "brokers", "health", status=1).stderr
-    assert str(store) in ctl(broker, "bookie-clusters", "status").stdout
+    assert str(store) in broker.ctl("brokers", "health", status=1).stderr
+    assert str(store) in broker.ctl("bookie-clusters", "status").stdout
     assert str(store) in broker.rest("GET", "persistent/public/default/t/subscription/keep/position/1").reason()
     assert str(store) in consume(broker, status=1)[1]
     assert str(store) in broker.events("dispatch.read.failed")[0]
     away.rename(store)
-    ctl(broker, "bookie-clusters", "register", "default", "--metadata-service-uri", f"embedded:{store}")
-    assert ctl(broker, "brokers", "health").stdout == "ok\n"
+    broker.ctl("bookie-clusters", "register", "default", "--metadata-service-uri", f"embedded:{store}")
+    assert broker.ctl("brokers", "health").stdout == "ok\n"
     assert consume(broker)[0] == list(range(20))
 
 

@@ -13,11 +13,13 @@ import urllib.parse
 import pulsar
 import pytest
 
+from binaries import BUILD
 from conftest import new_client
-from oxbowd import SMALL, topic_path, wait_for
+from oxbowd import SMALL
+from rest import topic_path
 from test_bad_input import MARK, flip, small_disk  # noqa: F401 (a fixture)
 from test_basics import EARLIEST, numbers, receive, send_numbers
-from test_operations import OXBOWCTL, ctl
+from waiting import wait_for
 
 # Many small ledgers, so that there is something to move.
 SETTINGS = (*SMALL, "managedLedgerMaxEntriesPerLedger=50", "managedLedgerMinLedgerRolloverTimeMinutes=0")
@@ -36,12 +38,13 @@ def uri(broker, name):
 
 
 def run(broker, *words, status=0):
-    return ctl(broker, BASE, *words, status=status)
+    done = broker.ctl(BASE, *words, status=status)
+    return done.stderr if status else done.stdout
 
 
 def asked(broker, *words):
     """The last line of JSON that a verb prints."""
-    return json.loads(ctl(broker, "-o", "json", BASE, *words).splitlines()[-1])
+    return json.loads(broker.ctl("-o", "json", BASE, *words).stdout.splitlines()[-1])
 
 
 def names_of(broker):
@@ -269,7 +272,7 @@ def slow(moving):
 
 
 def begin(broker, *words, **options):
-    return subprocess.Popen([OXBOWCTL, "--url", broker.web_url, BASE, *words], stderr=subprocess.PIPE, **options)
+    return subprocess.Popen([BUILD / "oxbowctl", "--url", broker.web_url, BASE, *words], stderr=subprocess.PIPE, **options)
 
 
 def test_waiting_prints_lines_without_a_terminal_and_ctrl_c_leaves_the_move(slow):
@@ -318,7 +321,7 @@ def test_pause_resume_and_abort(slow):
     assert switch_state(broker) == "RUNNING"
     run(broker, "abort")
     assert switch_state(broker) == "ABORTED" and active(broker) == "big"
-    assert "rollback" in ctl(broker, BASE, "watch", status=1)
+    assert "rollback" in broker.ctl(BASE, "watch", status=1).stderr
     client = new_client(broker)
     assert all_of(client, "t") == broker.sent
     client.close()
@@ -533,7 +536,7 @@ def test_what_is_needed_cannot_be_unregistered(moving):
     assert refused.status == 409 and "ledger" in refused.reason(), refused.text
     answer = safe(broker, "default")
     assert answer["safe"] is False and answer["reasons"]
-    assert "not safe" in subprocess.run([OXBOWCTL, "--url", broker.web_url, BASE, "safe-to-release", "default"], capture_output=True, text=True).stdout
+    assert "not safe" in broker.ctl(BASE, "safe-to-release", "default", status=None).stdout
     refused = broker.rest("DELETE", f"{BASE}/big")
     assert refused.status == 409 and "active" in refused.reason(), refused.text
     client = new_client(broker)
@@ -563,7 +566,7 @@ def test_corrupt_entry_stays_where_it_is_and_all_else_moves(moving):
     broker.start(*SETTINGS)
     register(broker, "big")
     run(broker, "switch", "big", "--wait")
-    said = ctl(broker, BASE, "move-data", "big", "--wait", status=1)
+    said = broker.ctl(BASE, "move-data", "big", "--wait", status=1).stderr
     assert "could not be moved" in said, said
     failures = asked(broker, "failures")
     assert len(failures) == 1 and failures[0]["ledger"] == ids[60].ledger_id() and failures[0]["place"] == "default", failures

@@ -13,12 +13,13 @@ from pathlib import Path
 
 import pytest
 import secured
+from binaries import BUILD, oxbowctl, run
 from certificates import PASSWORD, Authority, openssl
 from confluent_kafka import Producer
-from conftest import end
-from oxbowd import BUILD, SMALL, wait_for
+from oxbowd import SMALL, end
 from rawpulsar import Connection
-from tls_broker import ROOT_TOKEN, TlsBroker, run
+from tls_broker import ROOT_TOKEN, TlsBroker
+from waiting import wait_for
 
 DEADLINE = 30  # seconds
 PLUGINS = "org.apache.pulsar.client.impl.auth.Authentication"
@@ -202,7 +203,7 @@ def test_unusable_settings_stop_the_start(own_broker, authority, tmp_path):
     }
     for setting, reason in faults.items():
         for option, status in (("--check-config", 2), ("--lenient", 1)):
-            done = run("oxbowd", *own_broker.command(setting)[1:], option)
+            done = run("oxbowd", *own_broker.command(setting)[1:], option, status=None)
             assert (done.returncode, reason in done.stderr) == (status, True), f"{setting}: {done.stderr}"
     assert not own_broker.data.exists()
 
@@ -223,10 +224,10 @@ def test_the_tools_log_in_with_each_plugin_of_client_conf(broker, authority, tmp
             f"webServiceUrl={broker.web_url}/\r\nbrokerServiceUrl = {broker.url}/\r\ntlsKeyFilePath=\r\n"
             f"authPlugin={PLUGINS}{plugin}\r\nauthParams={parameters}\r\ntlsTrustCertsFilePath={authority.certificate}"
         )
-        assert "public" in output(run("oxbowctl", "--client-conf", conf, "tenants", "list"))
-        output(run("oxbowctl", "--client-conf", conf, "produce", topic, stdin=plugin))
+        assert "public" in output(oxbowctl("--client-conf", conf, "tenants", "list"))
+        output(oxbowctl("--client-conf", conf, "produce", topic, stdin=plugin))
     assert output(broker.ctl("consume", topic)).split() == [plugin for plugin, _ in logins]
-    overridden = run("oxbowctl", "--client-conf", conf, "--token", secured.token("guest"), "tenants", "list")
+    overridden = oxbowctl("--client-conf", conf, "--token", secured.token("guest"), "tenants", "list", status=None)
     assert overridden.returncode == 1 and "guest" in overridden.stderr
     load = ("--duration", "200ms", "--warmup", "0s", "--topic", topic)
     output(run("oxbow-bench", "publish", "--client-conf", conf, "--token-file", tmp_path / "token", *load))
@@ -248,7 +249,7 @@ def test_the_tools_verify_the_broker(own_broker, authority):
     ]
     for verb in (("--url", own_broker.web_url, "tenants", "list"), ("--service-url", own_broker.url, "produce", "t")):
         for options, reason in cases:
-            done = run("oxbowctl", *options, *verb, stdin="a")
+            done = oxbowctl(*options, *verb, stdin="a", status=None)
             assert (done.returncode != 0, reason in done.stderr) == (bool(reason), True), done.stderr
 
 

@@ -5,7 +5,8 @@ import json
 import subprocess
 
 import pytest
-from oxbowd import BUILD, SMALL
+from binaries import oxbowctl
+from oxbowd import SMALL
 from secured import Caller, encode, settings
 
 KEY = b"k" * 64
@@ -13,10 +14,6 @@ KEY = b"k" * 64
 
 def signed_part(algorithm, kind):
     return ".".join(encode(json.dumps(part).encode()) for part in ({"alg": algorithm, "typ": kind}, {"sub": "ann"}))
-
-
-def ctl(*words):
-    return subprocess.run([BUILD / "oxbowctl", "tokens", *words], capture_output=True, text=True)
 
 
 def test_access_tokens_log_in(new_broker, tmp_path):
@@ -37,10 +34,11 @@ def test_access_tokens_log_in(new_broker, tmp_path):
 @pytest.mark.parametrize("bits", [256, 384, 512])
 def test_access_tokens_with_an_rsa_signature(tmp_path, bits):
     key, public = tmp_path / "key", tmp_path / "public"
-    assert ctl("create-key-pair", "--output-private-key", key, "--output-public-key", public).returncode == 0
+    oxbowctl("tokens", "create-key-pair", "--output-private-key", key, "--output-public-key", public)
     text = signed_part(f"RS{bits}", "at+jwt")
     command = ["openssl", "dgst", f"-sha{bits}", "-keyform", "DER", "-sign", key]
     signature = encode(subprocess.check_output(command, input=text.encode()))
-    assert '"ann"' in ctl("validate", "--public-key", public, f"{text}.{signature}").stdout
+    assert '"ann"' in oxbowctl("tokens", "validate", "--public-key", public, f"{text}.{signature}").stdout
     other = signed_part(f"RS{bits}", "JWT")
-    assert "signature is not valid" in ctl("validate", "--public-key", public, f"{other}.{signature}").stderr
+    refused = oxbowctl("tokens", "validate", "--public-key", public, f"{other}.{signature}", status=None)
+    assert "signature is not valid" in refused.stderr

@@ -7,9 +7,10 @@ import urllib.parse
 import pulsar
 import pytest
 
+from binaries import BUILD
 from conftest import new_client
-from oxbowd import BUILD, wait_for
 from rawpulsar import Connection
+from waiting import wait_for
 
 WAIT_MS = 10000
 EARLIEST = pulsar.InitialPosition.Earliest

@@ -6,8 +6,7 @@ import sys
 
 import pytest
 import verdicts
-from conftest import end
-from oxbowd import SMALL, Broker
+from oxbowd import SMALL, Broker, end
 from secured import settings
 from verdicts import COMMANDS, ENTITLED, ROLES
 

@@ -9,7 +9,8 @@ import traceback
 import pytest
 
 from moving import Operator
-from oxbowd import CRASH_STATUS, wait_for
+from oxbowd import CRASH_STATUS
+from waiting import wait_for
 
 RATE = int(os.environ.get("OX_VERIFY_RATE", "5000"))  # messages a second; a build with sanitizers wants fewer
 HERE = os.path.dirname(os.path.abspath(__file__))

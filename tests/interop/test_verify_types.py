@@ -6,7 +6,7 @@ import itertools
 import pytest
 
 from test_verify import RATE, Runner, has_moved
-from oxbowd import wait_for
+from waiting import wait_for
 
 TYPES = ["Exclusive", "Failover", "Shared", "KeyShared"]
 

@@ -1,26 +1,21 @@
 """A broker that has only TLS ports and requires tokens."""
 
 import contextlib
-import http.client
-import subprocess
-import urllib.parse
 from pathlib import Path
 
 import pulsar
 import secured
 from certificates import Authority
-from oxbowd import BUILD, Answer, Broker
+from oxbowd import Broker
+from rest import Answer, request
 
 ROOT_TOKEN = secured.token("root")
 
 
-def run(program: str, *words: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    command = [str(word) for word in (BUILD / program, *words)]
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120)
-
-
 class TlsBroker(Broker):
     """Its port attributes are those of the TLS ports. Its methods act as the superuser."""
+
+    http_seconds = 120
 
     def __init__(self, folder: Path, authority: Authority) -> None:
         super().__init__(folder)
@@ -54,26 +49,14 @@ class TlsBroker(Broker):
             **self.certificates,
             **secured.BROKER_LOGIN,
         )
-        return [str(BUILD / "oxbowd"), "--data", str(self.data), *(f"--set={pair}" for pair in (*own, *settings))]
+        options = [f"--set={pair}" for pair in (*own, *settings)]
+        return [str(self.build / "oxbowd"), "--data", str(self.data), *options]
 
     def http(self, method: str, path: str, body: str | None = None, headers: dict[str, str] | None = None) -> Answer:
         """Follows redirects, which must stay on HTTPS."""
         headers = {"Authorization": f"Bearer {ROOT_TOKEN}"} | (headers or {})
-        url = self.web_url + path
-        for _ in range(10):
-            assert url.startswith("https://"), url
-            host = urllib.parse.urlsplit(url).netloc
-            connection = http.client.HTTPSConnection(host, timeout=120, context=self.authority.client_context())
-            with contextlib.closing(connection):
-                connection.request(method, url.removeprefix(f"https://{host}"), body, headers)
-                response = connection.getresponse()
-                if response.status != 307:
-                    return Answer(response.status, response.headers, response.read())
-                url = response.headers["Location"]
-        raise AssertionError(f"too many redirects, the last to {url}")
-
-    def ctl(self, *words: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        return run("oxbowctl", "--url", self.web_url, *self.login, *words, stdin=stdin)
+        tls = self.authority.client_context()
+        return request(method, self.web_url + path, body, headers, timeout=self.http_seconds, tls=tls)
 
     def client(self, url: str | None = None) -> contextlib.closing[pulsar.Client]:
         client = pulsar.Client(

@@ -1,6 +1,5 @@
 """Oxbow brokers and a real Kafka. Each has `bootstrap`, its address for clients."""
 
-import contextlib
 import itertools
 
 import kafka_server
@@ -10,18 +9,9 @@ from peers import Peers
 from protocol import Connection
 from toolchain import need
 
-from oxbowd import Broker
+from oxbowd import checked_broker
 
 numbers = itertools.count(1)
-
-
-@contextlib.contextmanager
-def checked_broker(folder):
-    """If it runs at the end, it must stop cleanly."""
-    with Broker(folder) as broker:
-        yield broker
-        assert (broker.stop() if broker.alive() else 0) == 0, broker.log()[-4000:]
-        assert broker.trouble() is None, broker.trouble()
 
 
 @pytest.fixture

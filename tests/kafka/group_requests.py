@@ -3,8 +3,8 @@
 import contextlib
 import uuid
 
-from oxbowd import wait_for
 from protocol import Codec, Connection, Error
+from waiting import wait_for
 
 
 def payload(name, **fields):

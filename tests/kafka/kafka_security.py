@@ -10,9 +10,10 @@ import certificates
 from peers import Peers
 from protocol import Connection, Error
 from secured import Caller, settings, token
-from server import HOST, free_port
 
-from oxbowd import Broker, wait_for
+from oxbowd import Broker
+from ports import HOST, free_port
+from waiting import wait_for
 
 PASSWORD = "correct horse=;"
 USERS = ("admin", "alice", "bob", "nobody", "outsider")

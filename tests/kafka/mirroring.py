@@ -3,14 +3,14 @@
 import contextlib
 import json
 import struct
-import subprocess
 from collections.abc import Callable, Iterable
 from typing import Any
 
 from confluent_kafka import Consumer, Message
-from oxbowd import BUILD, Broker, wait_for
+from oxbowd import Broker
 from protocol import Connection, Error
 from records import DEADLINE, client_config, write
+from waiting import wait_for
 
 EARLIEST, LATEST = -2, -1
 
@@ -153,10 +153,7 @@ class Mirror:
 
     def ctl(self, verb: str, *words: object, status: int = 0) -> str:
         """Runs `oxbowctl mirrors VERB NAME ...` and returns all that it printed."""
-        command = [BUILD / "oxbowctl", "--url", self.broker.web_url, "mirrors", verb, self.name, *map(str, words)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
-        assert done.returncode == status, done.stdout + done.stderr
-        return done.stdout + done.stderr
+        return self.broker.ctl("mirrors", verb, self.name, *words, status=status).output
 
     def json(self, verb: str, *words: object, status: int = 0) -> Any:
         return json.loads(self.ctl(verb, *words, "-o", "json", status=status))

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 from kafkagen.emit import snake
 from kafkagen.parse import load
-from oxbowd import wait_for
+from waiting import wait_for
 
 TOP = Path(__file__).resolve().parents[2]
 MESSAGES = {message.name: message for message in load(TOP / "spec/kafka")}

@@ -10,7 +10,7 @@ from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from oxbowd import wait_for
+from waiting import wait_for
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 DEADLINE = 120  # seconds

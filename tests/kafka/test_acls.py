@@ -1,7 +1,6 @@
 """What ACLs mean, how they combine with Pulsar's permissions, and Kafka's tools for them."""
 
 import contextlib
-import subprocess
 
 import pytest
 from confluent_kafka import Producer
@@ -11,7 +10,7 @@ from records import DEADLINE, client_config, read, write
 from secured import Caller, token
 
 import pulsar
-from oxbowd import BUILD, wait_for
+from waiting import wait_for
 
 oxbow_only = pytest.mark.parametrize("secured", ["secured_oxbow"], indirect=True)
 
@@ -162,8 +161,8 @@ def test_acls_hold_on_the_pulsar_port_and_after_a_kill(new_broker):
     new_broker.kill().start(*new_broker.settings, "kafkaServicePort=", "kafkaServicePortTls=")
     expire_all = "persistent/public/default/allowed/all_subscription/expireMessages/1"
     assert Caller(new_broker, token("alice")).call("POST", expire_all).status == 403
-    ctl = [BUILD / "oxbowctl", "--url", new_broker.web_url, "--token", token("admin")]
-    explained = subprocess.run([*ctl, "auth", "explain", "alice", "produce", "denied"], capture_output=True, text=True)
+    explain = ("auth", "explain", "alice", "produce", "denied")
+    explained = new_broker.ctl("--token", token("admin"), *explain, status=None)
     assert "DENY User:alice from host * to WRITE TOPIC denied" in explained.stdout, explained
     with contextlib.closing(pulsar.Client(new_broker.url, pulsar.AuthenticationToken(token("alice")))) as client:
         consumer = client.subscribe("allowed", "mine")

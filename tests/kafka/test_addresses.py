@@ -1,7 +1,6 @@
 """Connections that a broker or oxbowctl opens to a name with several addresses, and TCP keepalive."""
 
 import contextlib
-import os
 import socket
 import subprocess
 
@@ -9,7 +8,8 @@ import pytest
 from hosts import Hosts, silent
 from mirroring import Mirror
 
-from oxbowd import BUILD, wait_for
+from binaries import oxbowctl
+from waiting import wait_for
 
 SILENT = ("127.0.0.2", "127.0.0.3")
 REFUSING = "127.0.0.4"
@@ -44,10 +44,7 @@ def test_mirror_reaches_a_source_behind_silent_addresses(hosts, shared_broker, n
 def test_oxbowctl_reaches_a_broker_behind_silent_addresses(hosts, shared_broker, words):
     urls = ["--url", f"http://broker.test:{shared_broker.web_port}"]
     urls += ["--service-url", f"pulsar://broker.test:{shared_broker.port}"]
-    env = os.environ | hosts.env | {"no_proxy": "*"}
-    command = [BUILD / "oxbowctl", *urls, *words]
-    done = subprocess.run(command, input="a\n", env=env, capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode == 0, done.stderr
+    oxbowctl(*urls, *words, stdin="a\n", env=hosts.env)
 
 
 def test_accepted_connections_have_keepalive(shared_broker):

@@ -1,8 +1,9 @@
 """Metadata and the administration of topics and configs."""
 
 import pytest
-from oxbowd import topic_path, wait_for
 from protocol import Connection, Error
+from rest import topic_path
+from waiting import wait_for
 
 TOPIC, BROKER = 2, 4
 SET, DELETE, APPEND, SUBTRACT = range(4)

@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 
-from oxbowd import BUILD
+from binaries import BUILD
 
 
 def test_drain_reads_what_publish_wrote(server):

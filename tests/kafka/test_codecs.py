@@ -9,9 +9,9 @@ from random import Random
 
 import jvm
 import pytest
+from binaries import BUILD
 from kafkagen import evolution
 from kafkagen.parse import parse
-from oxbowd import BUILD
 from protocol import MESSAGES, TOP, Codec
 from samples import sample
 from toolchain import need

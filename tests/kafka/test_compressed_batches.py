@@ -2,9 +2,10 @@
 
 import pytest
 import rawpulsar
-from oxbowd import topic_path, wait_for
 from protocol import Connection, Error
+from rest import topic_path
 from strain import MIB, PATIENCE, Strain, kafka_batch, pulsar_batch
+from waiting import wait_for
 
 BATCHES = 12  # a loop that decompresses them all at once is blocked for several times the bound
 VALUE_BYTES = 30 * MIB

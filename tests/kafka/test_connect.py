@@ -1,14 +1,14 @@
 """A distributed Kafka Connect worker, which keeps its configs, offsets and statuses in topics."""
 
 import json
-import urllib.request
 
 import jvm
 import pytest
-from oxbowd import PLAIN, wait_for
 from records import read
+from rest import JSON, request
 from server import Server
 from toolchain import need
+from waiting import wait_for
 
 
 class Worker(Server):
@@ -17,13 +17,11 @@ class Worker(Server):
         return [*jvm.command("kafka", "streams"), "-Xmx384m", main, settings_file]
 
     def ready(self):
-        return self.rest("GET", "health")["status"] == "healthy"
+        answer = request("GET", f"http://{self.address}/health")
+        return answer.status == 200 and answer.json()["status"] == "healthy"
 
     def rest(self, method, path, body=None):
-        data, headers = body and json.dumps(body).encode(), {"Content-Type": "application/json"}
-        request = urllib.request.Request(f"http://{self.address}/{path}", data, headers, method=method)
-        with PLAIN.open(request, timeout=120) as answer:
-            return json.load(answer)
+        return request(method, f"http://{self.address}/{path}", body and json.dumps(body), JSON).ok().json()
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from ports import free_port
 from protocol import MESSAGES, Connection, Error
 from samples import sample
-from server import free_port
 
 SOFTWARE = {"client_software_name": "test", "client_software_version": "1.0"}
 

@@ -13,11 +13,11 @@ from group_clients import produce
 from kafka_server import Kafka
 from kafka_variants import KafkaBroker, start
 from link import Link
-from oxbowd import wait_for
 from peers import Peers
 from protocol import MESSAGES, Connection
 from records import DEADLINE, client_config, create
 from toolchain import need
+from waiting import wait_for
 
 OFFSET_COMMIT = MESSAGES["OffsetCommitRequest"].api_key
 POLL_MS = 2 * DEADLINE * 1000

@@ -3,29 +3,23 @@
 import contextlib
 import json
 import shutil
-import subprocess
 
 import pulsar
 import pytest
 from pulsar.schema import StringSchema
 from records import read, write
 
-from oxbowd import BUILD, SMALL, topic_path, wait_for
+from oxbowd import SMALL
+from rest import topic_path
+from waiting import wait_for
 
 DEADLINE = 120  # seconds
 SETTINGS = (*SMALL, "topicPreloadDelaySeconds=-1", "defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
 VALUES = [b"record-%02d" % number for number in range(50)]
 
 
-def ctl(broker, *words, status=0):
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, "--service-url", broker.url, *words]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, check=False)
-    assert done.returncode == status, f"{words}: {done.stdout}{done.stderr}\n{broker.log()[-3000:]}"
-    return done.stdout + done.stderr
-
-
 def clusters(broker, *words, status=0):
-    return ctl(broker, "bookie-clusters", *words, status=status)
+    return broker.ctl("bookie-clusters", *words, status=status).output
 
 
 def connect(broker):
@@ -33,7 +27,7 @@ def connect(broker):
 
 
 def status_of(broker):
-    return json.loads(ctl(broker, "-o", "json", "bookie-clusters", "status"))
+    return json.loads(broker.ctl("-o", "json", "bookie-clusters", "status").output)
 
 
 def health(broker):
@@ -124,9 +118,9 @@ def test_copies_serve_after_the_new_disk_is_lost(broker, disk):
         producer = client.create_producer("typed", schema=StringSchema())
         for text in ("replaced", "text"):
             producer.send(text, partition_key="key")
-    ctl(broker, "topics", "compact", "typed")
-    ctl(broker, "topics", "compaction-status", "typed", "--wait-complete")
-    ctl(broker, "topicPolicies", "set-max-producers", "typed", "--max-producers", "7")
+    broker.ctl("topics", "compact", "typed")
+    broker.ctl("topics", "compaction-status", "typed", "--wait-complete")
+    broker.ctl("topicPolicies", "set-max-producers", "typed", "--max-producers", "7")
     move(broker)
     clusters(broker, "rollback", "--wait")
     broker.kill()
@@ -136,8 +130,8 @@ def test_copies_serve_after_the_new_disk_is_lost(broker, disk):
     with connect(broker) as client:
         reader = client.create_reader("typed", pulsar.MessageId.earliest, StringSchema(), is_read_compacted=True)
         assert reader.read_next(DEADLINE * 1000).value() == "text"
-    assert "STRING" in ctl(broker, "schemas", "get", "typed")
-    assert "7" in ctl(broker, "topicPolicies", "get-max-producers", "typed")
+    assert "STRING" in broker.ctl("schemas", "get", "typed").output
+    assert "7" in broker.ctl("topicPolicies", "get-max-producers", "typed").output
     assert "was read from its copy in default, because it is unreadable in new" in clusters(broker, "status")
     assert broker.metrics()["bookie_cluster_copy_reads_total"] > 0
     assert any("persistent/orders" in line for line in broker.events("ledger.copy.serving"))

@@ -4,10 +4,11 @@ import contextlib
 
 import pulsar
 import pytest
-from oxbowd import topic_path, wait_for
 from protocol import Connection, Error
 from records import DEADLINE, read
+from rest import topic_path
 from test_admin import delete
+from waiting import wait_for
 
 
 @pytest.fixture

@@ -2,7 +2,6 @@
 nor takes much memory. The lists come from spec/, so a new API is tested too. `make soak` uses the full sizes."""
 
 import contextlib
-import http.client
 import json
 import re
 from dataclasses import dataclass
@@ -10,11 +9,12 @@ from dataclasses import dataclass
 import pytest
 import rawpulsar
 import restgen
-from conftest import checked_broker
 from largest_requests import TOPIC_OR_GROUP, Builder, items_max
-from oxbowd import SMALL, topic_path, wait_for
+from oxbowd import SMALL, checked_broker
 from protocol import MESSAGES, TOP, Connection
+from rest import JSON, request, topic_path
 from strain import MIB, PATIENCE, Strain
+from waiting import wait_for
 
 
 @dataclass
@@ -240,9 +240,7 @@ def rest_bodies(size):
 
 
 def call(broker, method, path, body):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", broker.web_port, timeout=PATIENCE)) as connection:
-        connection.request(method, path, body, {"Content-Type": "application/json"})
-        connection.getresponse().read()
+    request(method, broker.web_url + path, body, JSON, follow=False, timeout=PATIENCE)
 
 
 def test_rest_routes(strain, size):

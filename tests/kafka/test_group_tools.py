@@ -1,12 +1,10 @@
 """Groups with real clients, Kafka's tools, `oxbowctl groups` and the lag metrics."""
 
 import json
-import subprocess
 
 import pytest
 from group_clients import Readers, produce
 from group_requests import Classic, Group, payload
-from oxbowd import BUILD
 from protocol import Error
 
 SETTINGS = "kafkaGroupInitialRebalanceDelayMs=0", "kafkaGroupConsumerHeartbeatIntervalMs=200"
@@ -30,13 +28,6 @@ def group(broker):
         )
         produce(broker.bootstrap, "t", 4, 10, first_ms=1577836800000)
         yield created
-
-
-def ctl(broker, *words, status=0, noun="groups"):
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, noun, *words]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-    assert done.returncode == status, done.stderr
-    return done.stderr if status else done.stdout
 
 
 def rows(text):
@@ -82,13 +73,13 @@ def test_java_consumers_and_the_group_tool(broker, group, tool):
 
 
 def test_describe_and_metrics_show_the_lag(broker, group):
-    assert ctl(broker, "list", "-o", "json").strip() == "[]"
+    assert broker.ctl("groups", "list", "-o", "json").stdout.strip() == "[]"
     assert group.commit(3, 1) == group.commit(8, 0) == Error.NONE
     share = payload("ConsumerProtocolAssignment", assigned_partitions=[{"topic": "t", "partitions": [1, 2]}])
     member = Classic(group, "i1").settle(share)
     broker.restart("kill")
-    assert rows(ctl(broker, "list"))[1][:4] == ["t", "classic", "Stable", "1"]
-    described = rows(ctl(broker, "describe", "t"))
+    assert rows(broker.ctl("groups", "list").stdout)[1][:4] == ["t", "classic", "Stable", "1"]
+    described = rows(broker.ctl("groups", "describe", "t").stdout)
     assert described[1][:5] == ["t", "classic", "Stable", "range", "9"]
     assert described[4:7] == rows(f"t 0 8 10 2 -\nt 1 3 10 7 {member.id}\nt 2 - 10 - {member.id}")
     assert described[-1] == [member.id, "i1", "test", "/127.0.0.1", "2"]
@@ -96,8 +87,9 @@ def test_describe_and_metrics_show_the_lag(broker, group):
     assert metrics['oxbow_kafka_group_lag{group="t"}'] == 9
     assert metrics['oxbow_kafka_group_members{group="t"}'] == 1
     assert metrics['oxbow_kafka_group_partition_lag{group="t",topic="t",partition="1"}'] == 7
-    assert "has members" in ctl(broker, "delete", "t", status=1)
-    assert "has members" in ctl(broker, "reset-offsets", "t", "--all-topics", "--to-latest", "--execute", status=1)
+    assert "has members" in broker.ctl("groups", "delete", "t", status=1).stderr
+    refused = broker.ctl("groups", "reset-offsets", "t", "--all-topics", "--to-latest", "--execute", status=1)
+    assert "has members" in refused.stderr
 
 
 def test_reset_offsets(broker, group):
@@ -112,7 +104,7 @@ def test_reset_offsets(broker, group):
         "--to-datetime 2020-01-01T00:00:02": 2,
         "--by-duration 1h": 10,
     }.items():
-        plan = ctl(broker, "reset-offsets", "t", "--all-topics", *target.split())
+        plan = broker.ctl("groups", "reset-offsets", "t", "--all-topics", *target.split()).stdout
         assert rows(plan)[1] == ["t", "0", "5", str(offset)] and "dry run" in plan, target
     for words, status, reason in [
         ("-t t -t nope --to-latest", 1, "'nope' does not exist"),
@@ -122,23 +114,23 @@ def test_reset_offsets(broker, group):
         ("-t t --all-topics --to-latest", 1, "either"),
         ("-t t --to-latest --dry-run", 2, "either"),
     ]:
-        assert reason in ctl(broker, "reset-offsets", "t", "--execute", *words.split(), status=status)
+        assert reason in broker.ctl("groups", "reset-offsets", "t", "--execute", *words.split(), status=status).stderr
     for body in ["", "[]", '{"allTopics": true, "offset": "1"}', '{"allTopics": true, "offset": 1, "dryRun": false}']:
         assert broker.rest("POST", "kafka/groups/t/reset-offsets", body).status == 400
     assert group.offsets() == {0: 5}
-    ctl(broker, "reset-offsets", "t", "--topic", "t:1,3", "--to-offset", "4", "--execute")
+    broker.ctl("groups", "reset-offsets", "t", "--topic", "t:1,3", "--to-offset", "4", "--execute")
     assert group.offsets() == {0: 5, 1: 4, 3: 4}
-    ctl(broker, "delete", "t")
-    assert "does not exist" in ctl(broker, "describe", "t", status=1)
+    broker.ctl("groups", "delete", "t")
+    assert "does not exist" in broker.ctl("groups", "describe", "t", status=1).stderr
 
 
 def test_a_group_id_stays_text(broker, group):
     name = 'a/b +%"\\\n\x1b[2Jü'
-    ctl(broker, "reset-offsets", name, "--topic", "t", "--to-earliest", "--execute")
-    assert json.loads(ctl(broker, "describe", name, "-o", "json"))["group"] == name
+    broker.ctl("groups", "reset-offsets", name, "--topic", "t", "--to-earliest", "--execute")
+    assert json.loads(broker.ctl("groups", "describe", name, "-o", "json").stdout)["group"] == name
     for odd in (b"\xff", b"\xfe" * 32767):
         assert Classic(group).join(group_id=odd).error_code == Error.NONE
-    listed = ctl(broker, "list")
+    listed = broker.ctl("groups", "list").stdout
     assert len(listed.splitlines()) == 4 and "\x1b" not in listed + broker.log()
     assert [value for key, value in broker.metrics().items() if 'group_lag{group="a/b +%\\"\\\\\\n' in key] == [40]
 
@@ -146,7 +138,7 @@ def test_a_group_id_stays_text(broker, group):
 def test_without_a_kafka_listener_the_offsets_are_kept(broker, group):
     assert group.commit(5) == Error.NONE
     assert broker.stop() == 0
-    assert "kafkaServicePort" in ctl(broker.start("kafkaServicePort="), "describe", "t", status=1)
+    assert "kafkaServicePort" in broker.start("kafkaServicePort=").ctl("groups", "describe", "t", status=1).stderr
     assert broker.rest("DELETE", "persistent/public/default/__consumer_offsets/truncate").status == 204
     assert broker.stop() == 0
     assert broker.start("kafkaServicePort=0").rest("GET", "kafka/groups/t").json()["lag"] == 5
@@ -157,7 +149,7 @@ def test_a_group_moves_with_a_storage_switch(broker, group, tmp_path):
     assert member.commit(5) == Error.NONE
     register = f"register new --metadata-service-uri embedded:{tmp_path}/new"
     for step in register, "switch new --wait", "move-data new --wait", "cleanup --force", "unregister default":
-        ctl(broker, *step.split(), noun="bookie-clusters")
+        broker.ctl("bookie-clusters", *step.split())
         assert member.heartbeat() == Error.NONE
     broker.restart("kill")
     member.connection = group.admin = group.connect()

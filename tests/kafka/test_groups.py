@@ -3,10 +3,10 @@
 import io
 
 import pytest
-from conftest import checked_broker
 from group_requests import Classic, Group, Modern, payload
-from oxbowd import wait_for
+from oxbowd import checked_broker
 from protocol import Codec, Error
+from waiting import wait_for
 
 NO_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
 

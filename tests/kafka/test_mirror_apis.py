@@ -5,16 +5,14 @@ import json
 import re
 import socketserver
 import struct
-import subprocess
 import threading
 import uuid
 
 import pytest
 from kafkagen.parse import provisional_keys
 from mirroring import Log, Mirror, converge, until
-from oxbowd import BUILD
+from ports import free_port
 from protocol import MESSAGES, TOP, Codec, Connection, Error
-from server import free_port
 
 PARTITIONS = "MirrorName, Topics[]{Name, Partitions[]{PartitionIndex int32"
 # Version 0 as the KIP has it. "?" is nullable and "*" a map key. The type is string unless it is given.
@@ -206,7 +204,7 @@ def test_a_malformed_body_never_means_all_topics(broker, source):
 def test_a_mirror_is_listed_and_counted(broker, source):
     mirror = Mirror(broker).create(source)
     mirror.add(Log(source, "counted").create().write(range(7)))
-    listed = subprocess.check_output([BUILD / "oxbowctl", "--url", broker.web_url, "mirrors", "list"], text=True)
+    listed = broker.ctl("mirrors", "list").stdout
     assert source.bootstrap in listed
     assert "counted" in mirror.ctl("watch", "--until-caught-up")
     assert broker.metrics()['oxbow_mirror_records_total{mirror="old"}'] == 7

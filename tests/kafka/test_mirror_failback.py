@@ -7,9 +7,9 @@ import socket
 import struct
 
 import pytest
-from conftest import checked_broker
 from link import Link
 from mirroring import Log, Mirror, converge, until
+from oxbowd import checked_broker
 from protocol import Codec
 from records import read
 

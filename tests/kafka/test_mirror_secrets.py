@@ -4,9 +4,9 @@ import json
 
 import certificates
 import pytest
-from conftest import checked_broker
 from kafka_security import PASSWORD, credential, jaas, sasl
 from mirroring import Mirror, until
+from oxbowd import checked_broker
 from records import read, write
 from test_secured_sources import reader, tls
 

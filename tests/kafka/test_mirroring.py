@@ -6,15 +6,15 @@ import re
 import subprocess
 
 import pytest
+from binaries import BUILD
 from confluent_kafka import KafkaError, Producer
 from kafka_server import Kafka
 from kafka_variants import start
 from link import Link
 from mirroring import EARLIEST, Log, Mirror, converge, until
-from oxbowd import BUILD
+from ports import free_port
 from protocol import TOP, Connection, Error
 from records import CODECS, DEADLINE, Load, client_config, read, write
-from server import free_port
 from transactor import Transactor
 
 
@@ -133,8 +133,7 @@ def test_a_mirrored_topic_is_read_only_until_the_failover(mirror, source, broker
         producer = Transactor(connection, copy.name, 1)
         assert (producer.init(), producer.write(b"refused"), producer.end(False)) == (0, Error.POLICY_VIOLATION, 0)
         producer.wait_for_state("CompleteAbort")
-    pulsar = [BUILD / "oxbowctl", "--url", broker.web_url, "produce", copy.name]
-    assert "mirror" in subprocess.run(pulsar, input="x\n", capture_output=True, text=True).stderr.replace(copy.name, "")
+    assert "mirror" in broker.ctl("produce", copy.name, stdin="x\n", status=None).stderr.replace(copy.name, "")
     assert broker.rest("DELETE", f"persistent/public/default/{copy.name}/partitions").status // 100 == 4
     assert {copy.grow(2), copy.trim(5)} == {Error.POLICY_VIOLATION}
     deleted = copy.call("DeleteTopics", 4, topic_names=[copy.name, Log(broker, "plain").create().name]).responses

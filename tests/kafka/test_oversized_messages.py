@@ -10,8 +10,9 @@ import pulsar
 import pytest
 import rawpulsar
 from mirroring import Log
-from oxbowd import topic_path, wait_for
 from records import DEADLINE, write
+from rest import topic_path
+from waiting import wait_for
 
 LIMIT = 100_000
 SLACK = 10 * 1024

@@ -1,8 +1,9 @@
 """maxPartitionsPerRequest and maxPartitionsPerCluster, on every path that creates partitions."""
 
 import rawpulsar
-from oxbowd import SMALL, topic_path
+from oxbowd import SMALL
 from protocol import Connection, Error
+from rest import topic_path
 
 
 def create(connection, **counts):

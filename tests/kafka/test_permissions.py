@@ -10,7 +10,7 @@ from kafkagen.emit import snake
 from protocol import MESSAGES, TOP, Connection, Error
 from transactor import batch
 
-from oxbowd import wait_for
+from waiting import wait_for
 
 PERMISSIONS = json.loads((TOP / "spec/kafka_permissions.json").read_text())
 REFUSALS = {code for code in Error if code.name.endswith("_AUTHORIZATION_FAILED")}

@@ -7,9 +7,10 @@ import pulsar
 import pytest
 from confluent_kafka import Producer
 from moving import Operator
-from oxbowd import topic_path, wait_for
 from protocol import Connection
 from records import CODECS, DEADLINE, Load, client_config, read, write
+from rest import topic_path
+from waiting import wait_for
 
 NOW = int(time.time() * 1000)
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": 100, "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 100}

@@ -7,10 +7,11 @@ import time
 import pytest
 from confluent_kafka import KafkaException, Producer
 from link import Link
-from oxbowd import topic_path, wait_for
 from protocol import Connection, Error, varint
 from records import DEADLINE, client_config, read
+from rest import topic_path
 from transactor import crc32c
+from waiting import wait_for
 
 PRODUCE = 0
 NOW = int(time.time() * 1000)

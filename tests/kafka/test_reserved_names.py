@@ -2,14 +2,14 @@
 
 import json
 import re
-import subprocess
 
 import pytest
 import rawpulsar
 import restgen
 from group_requests import Group
-from oxbowd import BUILD, SMALL, topic_path
+from oxbowd import SMALL
 from protocol import Error
+from rest import topic_path
 
 STATE_LOGS = "__consumer_offsets", "__transaction_state", "__mirror_state"
 BODIES = None, "3", "20", "{}"
@@ -47,8 +47,7 @@ def stored(broker, names):
 @pytest.mark.parametrize("creation", ["non-partitioned", "partitioned"])
 def test_no_client_creates_an_internal_topic(new_broker, creation):
     broker = new_broker.start(*SMALL, f"allowAutoTopicCreationType={creation}")
-    command = [BUILD / "oxbowctl", "--url", broker.web_url, "consume", "__consumer_offsets", "-s", "s"]
-    consumed = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
+    consumed = broker.ctl("consume", "__consumer_offsets", "-s", "s", status=None, timeout=30)
     assert consumed.returncode and "internal topic" in consumed.stderr
     names = [*STATE_LOGS, "__consumer_offsets-partition-3", "__change_events-partition-0"]
     for name in names:

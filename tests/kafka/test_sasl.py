@@ -13,7 +13,7 @@ from records import client_config, read, write
 from secured import Caller, token
 from toolchain import need
 
-from oxbowd import wait_for
+from waiting import wait_for
 
 oxbow_only = pytest.mark.parametrize("secured", ["secured_oxbow"], indirect=True)
 

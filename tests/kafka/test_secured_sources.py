@@ -2,7 +2,6 @@
 
 import json
 import re
-import subprocess
 
 import certificates
 import pytest
@@ -11,14 +10,10 @@ from mirroring import Log, Mirror, until
 from records import read, write
 from secured import token
 
-from oxbowd import BUILD
-
 
 class Destination(SecuredOxbow):
     def mirrors(self, *words):
-        command = [BUILD / "oxbowctl", "--url", self.broker.web_url, "--token", token("admin"), "mirrors", *words]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-        assert done.returncode == 0, done.stdout + done.stderr
+        self.broker.ctl("--token", token("admin"), "mirrors", *words)
 
     def wait_for_acl_sync(self, mirror):
         """Returns the report of a run that began after this call."""

@@ -5,9 +5,10 @@ import subprocess
 
 import pulsar
 import pytest
-from oxbowd import topic_path, wait_for
 from protocol import Connection
 from records import DEADLINE, read, write
+from rest import topic_path
+from waiting import wait_for
 
 QUICK = {"segment.ms": 100, "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 100}
 COMPACTED = QUICK | {"cleanup.policy": "compact"}

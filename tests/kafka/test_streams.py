@@ -7,11 +7,11 @@ from random import Random
 
 import jvm
 import pytest
-from oxbowd import wait_for
 from protocol import Connection
 from records import assigned, write
 from server import Server
 from toolchain import need
+from waiting import wait_for
 
 WORDS = [f"word{n}" for n in range(40)]
 

@@ -3,10 +3,11 @@
 import time
 
 import pytest
-from oxbowd import SMALL, wait_for
+from oxbowd import SMALL
 from protocol import Connection, Error
 from records import DEADLINE, read, write
 from test_admin import APPEND, BROKER, DELETE, SET, TOPIC, alter, describe, new
+from waiting import wait_for
 
 OVERRIDE, STATIC, BUILT_IN = 1, 4, 5
 WEEK = "604800000"

@@ -5,10 +5,11 @@ from copy import copy
 
 import pytest
 from confluent_kafka import KafkaException, Producer, TopicPartition
-from oxbowd import topic_path, wait_for
 from protocol import Connection, Error
 from records import DEADLINE, assigned, client_config, read
+from rest import topic_path
 from transactor import RETRIABLE, Transactor
+from waiting import wait_for
 
 COMMIT, ABORT = True, False
 

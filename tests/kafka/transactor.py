@@ -3,8 +3,8 @@
 import struct
 import time
 
-from oxbowd import wait_for
 from protocol import Error
+from waiting import wait_for
 
 RETRIABLE = {
     Error.COORDINATOR_LOAD_IN_PROGRESS,

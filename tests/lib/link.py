@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from server import free_port
+from ports import free_port
 
 # Gets the bytes that pass, and whether they are a reply. Returns the bytes to pass on, or None to end the connection.
 Tap = Callable[[bytes, bool], bytes | None]

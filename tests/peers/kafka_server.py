@@ -6,7 +6,8 @@ import subprocess
 from pathlib import Path
 
 import jvm
-from server import HOST, Server, free_port
+from ports import HOST, free_port
+from server import Server
 
 TOOLS = {"configs": "kafka.admin.ConfigCommand", "storage": "kafka.tools.StorageTool"} | {
     name: f"org.apache.kafka.tools.{main}"

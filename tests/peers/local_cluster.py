@@ -4,20 +4,21 @@ Arguments go to both brokers. With --no-brokers, only ZooKeeper and one bookie c
 """
 
 import contextlib
+import math
 import os
 import re
 import signal
-import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 import jvm
+from binaries import BUILD
+from oxbowd import Broker
 from peers import BookieCluster, Peers
-from server import free_port
+from ports import free_port
 
-BUILD = Path(os.environ.get("OX_BUILD", Path(__file__).resolve().parents[2] / "build"))
 BOOKIES = 3  # one more than the default ensemble, so that a bookie may fail
 PORTS = ("brokerServicePort", "webServicePort", "kafkaServicePort")
 READY = re.compile(r" oxbowd\.ready .*?\bpulsar=(\S+) web=(\S+)")
@@ -55,6 +56,27 @@ Ctrl-C stops everything and deletes the data.
 """
 
 
+class UserBroker(Broker):
+    """Has the product's default ports and this program's arguments, and dies with this program."""
+
+    ready_seconds = math.inf
+
+    def __init__(self, folder: Path, bookies: BookieCluster) -> None:
+        super().__init__(folder)
+        self.bookies, self.settings = bookies, ()
+
+    def command(self, *settings: str) -> list[str]:
+        return [
+            "setsid",  # Ctrl-C goes to this program alone, which stops the servers in order
+            *("setpriv", "--pdeathsig", "KILL", str(self.build / "oxbowd"), "--data", str(self.data)),
+            *("--set", f"metadataStoreUrl=zk:{self.bookies.zookeeper.address}/oxbow"),
+            *("--set", f"bookkeeperMetadataServiceUri={self.bookies.uri}"),
+            *("--set", "defaultRetentionTimeInMinutes=60", "--set", "defaultRetentionSizeInMB=1024"),
+            *sys.argv[1:],
+            *(word for setting in settings for word in ("--set", setting)),
+        ]
+
+
 def describe(cluster: BookieCluster) -> str:
     return f"{cluster.uri} (bookie pids {pids(cluster)})"
 
@@ -85,27 +107,14 @@ def print_instructions(
     print(text, flush=True)
 
 
-def start_broker(running: contextlib.ExitStack, bookies: BookieCluster, data: Path, *settings: str) -> re.Match[str]:
+def start_broker(running: contextlib.ExitStack, bookies: BookieCluster, folder: Path, *settings: str) -> re.Match[str]:
     """Starts oxbowd until `running` closes, and returns its ready line. Raises PeerError if it ends before that."""
-    log = data.with_suffix(".log")
-    command = [
-        *("setpriv", "--pdeathsig", "KILL", str(BUILD / "oxbowd"), "--data", str(data)),
-        *("--set", f"metadataStoreUrl=zk:{bookies.zookeeper.address}/oxbow"),
-        *("--set", f"bookkeeperMetadataServiceUri={bookies.uri}"),
-        *("--set", "defaultRetentionTimeInMinutes=60", "--set", "defaultRetentionSizeInMB=1024"),
-        *sys.argv[1:],
-        *(word for setting in settings for word in ("--set", setting)),
-    ]
-    with log.open("wb") as output:
-        broker = running.enter_context(subprocess.Popen(command, stdout=output, stderr=output, process_group=0))
-    running.callback(broker.kill)  # the data is deleted, so there is nothing to drain
-    while broker.poll() is None:
-        if ready := READY.search(log.read_text(errors="replace")):
-            print(f"== {data.name} runs with pid {broker.pid}", flush=True)
-            return ready
-        time.sleep(0.1)
-    last_lines = "\n".join(log.read_text(errors="replace").splitlines()[-5:])
-    raise jvm.PeerError(f"oxbowd ended with status {broker.returncode}:\n{last_lines}")
+    broker = running.enter_context(UserBroker(folder, bookies))  # it is killed: the data is deleted anyway
+    if broker.launch(*settings).wait_ready() and (ready := READY.search(broker.log())):
+        print(f"== {folder.name} runs with pid {broker.process.pid}", flush=True)
+        return ready
+    last_lines = "\n".join(broker.log().splitlines()[-5:])
+    raise jvm.PeerError(f"oxbowd ended with status {broker.process.returncode}:\n{last_lines}")
 
 
 def run_brokers(first: BookieCluster, second: BookieCluster, directory: Path) -> None:

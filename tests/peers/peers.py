@@ -3,20 +3,22 @@
 import contextlib
 import re
 import socket
+import sys
 import tempfile
-import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Self, TypeVar
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 import jvm
 from kafka_server import Kafka
-from server import HOST, Server, free_port, write_settings
+from ports import HOST, free_port
+from rest import request
+from server import Server, write_settings
 
 if TYPE_CHECKING:
     from kazoo.client import KazooClient
 
-DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 # Pulsar's choice of storage and frame size, with small caches.
 BOOKIE_SETTINGS: dict[str, object] = {
     "listeningInterface": "lo",
@@ -194,9 +196,8 @@ class Pulsar(Server):
         ]
 
     def ready(self) -> bool:
-        for path in ("brokers/ready", "namespaces/public/default"):
-            DIRECT.open(f"{self.web_url}/admin/v2/{path}", timeout=30).close()
-        return True
+        paths = ("brokers/ready", "namespaces/public/default")
+        return all(request("GET", f"{self.web_url}/admin/v2/{path}", timeout=30).status == 200 for path in paths)
 
     def initialize_metadata(self, zookeeper: ZooKeeper, chroot: str) -> None:
         """Runs Pulsar's initialize-cluster-metadata, unless the chroot holds this cluster already."""
@@ -293,7 +294,7 @@ def install() -> None:
         zookeeper = peers.zookeeper()
         cluster = peers.bookkeeper(zookeeper, "bookies", 1)
         broker = peers.pulsar(zookeeper, "/pulsar", cluster, **quorums(1, 1, 1))
-        DIRECT.open(f"{broker.web_url}/admin/v2/brokers/health", timeout=120).close()  # loads the classes for topics
+        request("GET", f"{broker.web_url}/admin/v2/brokers/health").ok()  # loads the classes for topics
         jvm.save_class_archive("pulsar", broker.process.pid)
         jvm.save_class_archive("bookkeeper", cluster.bookies[0].process.pid)
 

@@ -1,9 +1,6 @@
 """A server process with its own directory and log, which can be stopped, killed, frozen and started again."""
 
-import itertools
-import os
 import signal
-import socket
 import subprocess
 import time
 from abc import ABC, abstractmethod
@@ -12,32 +9,10 @@ from pathlib import Path
 from typing import Self
 
 from jvm import PeerError
+from ports import HOST, free_port
 
-HOST = "127.0.0.1"
 READY_SECONDS = 240
 STOP_SECONDS = 30
-# Below the kernel's range for outgoing connections, which could take the port of a server while it restarts.
-PORTS = range(12000, 27000)
-
-_candidates = itertools.count(os.getpid() * 100)
-_reservations: list[socket.socket] = []
-
-
-def free_port() -> int:
-    """An unused port, reserved against other users of this function until the process ends."""
-    for _ in PORTS:
-        port = PORTS[next(_candidates) % len(PORTS)]
-        reservation = socket.socket(socket.AF_UNIX)
-        try:
-            reservation.bind(f"\0oxbow-peers-{port}")
-            with socket.socket() as probe:
-                probe.bind((HOST, port))
-        except OSError:
-            reservation.close()
-            continue
-        _reservations.append(reservation)
-        return port
-    raise PeerError(f"no port between {PORTS.start} and {PORTS.stop} is free")
 
 
 def write_settings(path: Path, settings: Mapping[str, object]) -> str:

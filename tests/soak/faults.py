@@ -4,8 +4,8 @@ import contextlib
 import signal
 from pathlib import Path
 
-from oxbowd import wait_for
 from server import Server
+from waiting import wait_for
 
 
 def find_zookeeper_leader(bed):

@@ -15,9 +15,9 @@ from run import TESTS, Run, conduct, missing_program  # first: it extends the mo
 
 # isort: split
 import jvm
+from binaries import BUILD
 from clients import compile_java
 from network import Host
-from oxbowd import BUILD
 from runner import SKIP_STATUS
 from testbed import NotYet, Testbed, require
 

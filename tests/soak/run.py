@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("peers", "interop", "cluster", "kafka")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "peers", "interop", "cluster", "kafka")]
 
 from clients import KafkaClient, PulsarClient  # noqa: E402
 from moves import MIRROR, Moves, create_topics  # noqa: E402

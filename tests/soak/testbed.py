@@ -6,10 +6,12 @@ import itertools
 import subprocess
 import time
 
-from brokers import request
-from oxbowd import BUILD, TROUBLE
+from binaries import BUILD, oxbowctl
+from oxbowd import TROUBLE
 from peers import Bookie, BookieCluster, ZooKeeper
-from server import Server, free_port
+from ports import free_port
+from rest import request
+from server import Server
 
 DEADLINE = 600  # seconds, for any one step
 RESTART_PAUSE = 2  # seconds
@@ -155,18 +157,15 @@ class Testbed(contextlib.ExitStack):
     def get(self, path, broker=None):
         """The JSON of a GET. A relative path is below /admin/v2."""
         url = f"http://{(broker or self.any_broker()).address}{path if path[0] == '/' else '/admin/v2/' + path}"
-        for _ in range(10):
-            if (answer := request("GET", url)).status != 307:
-                break
-            url = answer.headers["Location"]
+        answer = request("GET", url)
         require(answer.status == 200, f"GET {url}: {answer.status} {answer.text}")
         return answer.json()
 
     def ctl(self, *words, broker=None):
-        command = [BUILD / "oxbowctl", "--url", f"http://{(broker or self.any_broker()).address}", *words]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=DEADLINE)
+        options = ("--url", f"http://{(broker or self.any_broker()).address}")
+        done = oxbowctl(*options, *words, status=None, timeout=DEADLINE)
         with (self.folder / "operator.log").open("a") as log:
-            print(time.strftime("%T"), *command[2:], f"-> {done.returncode}\n{done.stdout}{done.stderr}", file=log)
+            print(time.strftime("%T"), options[1], *words, f"-> {done.returncode}\n{done.output}", file=log)
         require(done.returncode == 0, f"oxbowctl {' '.join(words)}: {done.stdout[-1000:]}{done.stderr[-1000:]}")
         return done.stdout
 

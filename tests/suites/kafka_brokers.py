@@ -1,4 +1,4 @@
-"""The brokers that the Kafka clients' suites run against. They have the interface of suite.py's Broker."""
+"""The brokers that the Kafka clients' suites run against. They have the interface of suite.py's PulsarBroker."""
 
 import contextlib
 import json
@@ -10,15 +10,17 @@ from pathlib import Path
 from typing import Self
 
 sys.path += [
-    str(Path(__file__).resolve().parents[1] / folder) for folder in ("cluster", "interop", "peers", "kafka", "../tools")
+    str(Path(__file__).resolve().parents[1] / folder)
+    for folder in ("lib", "cluster", "interop", "peers", "kafka", "../tools")
 ]
 
-from brokers import Brokers, request
+from brokers import Brokers
 from kafka_security import PASSWORD, connect, oxbow_settings
+from oxbowd import SMALL, Broker
 from peers import Peers
-from server import HOST, Server, free_port
-
-import oxbowd
+from ports import HOST, free_port
+from rest import request
+from server import Server
 
 PROXY_PORTS = range(29091, 29096)  # hard-coded in sarama's suite
 
@@ -44,12 +46,12 @@ class Single:
     """One broker on the embedded store."""
 
     def __init__(self, build: Path, settings: Mapping[str, object]) -> None:
-        oxbowd.BUILD = build
+        Broker.build = build
         self.folder = Path(tempfile.mkdtemp(prefix="oxbow-suite-"))
         self.brokers = Brokers(self.folder, *(f"{name}={value}" for name, value in settings.items()))
         self.port = free_port()
         self.bootstrap = f"{HOST}:{self.port}"
-        self.trouble = False  # an unclean end raises instead
+        self.unclean = False  # an unclean end raises instead
 
     def start(self, stack: contextlib.ExitStack) -> None:
         self.brokers.start(1, f"kafkaServicePort={self.port}")
@@ -70,7 +72,7 @@ class Single:
     def alive(self) -> bool:
         return all(broker.alive() for broker in self.serving)
 
-    def text(self) -> str:
+    def log(self) -> str:
         """The logs of the brokers that have died."""
         return "".join(broker.log() for broker in self.serving if not broker.alive())
 
@@ -80,13 +82,13 @@ class WithScram(Single):
 
     def __init__(self, build: Path, settings: Mapping[str, object]) -> None:
         super().__init__(build, settings)
-        self.secured = oxbowd.Broker(self.folder / "secured")
+        self.secured = Broker(self.folder / "secured")
         self.secured.port, self.secured.kafka_port = free_port(), free_port()
         self.scram_bootstrap, self.scram_login = self.secured.bootstrap, f"app:{PASSWORD}"
 
     def start(self, stack: contextlib.ExitStack) -> None:
         super().start(stack)
-        stack.enter_context(self.secured).start(*oxbowd.SMALL, *oxbow_settings(self.folder))
+        stack.enter_context(self.secured).start(*SMALL, *oxbow_settings(self.folder))
         with connect(self.scram_bootstrap, "admin") as admin:
             admin.add_scram_user("app")
 

@@ -22,10 +22,12 @@ import sys
 import tempfile
 import threading
 import time
-import urllib.request
 
-import kafka_brokers
+import kafka_brokers  # first: it extends the module path
 import secured_broker
+from oxbowd import Broker
+from rest import JSON
+from waiting import wait_for
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -35,7 +37,6 @@ QUICK_GO_BUILD = ("-ldflags=-s -w", "-gcflags=github.com/...=-l -dwarf=false")  
 SKIPPED = 77  # CTest's SKIP_RETURN_CODE
 PORTS = (6650, 8080)
 REFUSING_PORT = 29090
-PLAIN = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 class CannotRun(Exception):
@@ -66,51 +67,37 @@ def need_ports(ports):
                 raise CannotRun(f"port {port} is taken") from None
 
 
-class Broker:
+class PulsarBroker(Broker):
     """oxbowd on the ports that the suites expect, on a folder that goes with it."""
 
     def __init__(self, build, settings):
-        self.folder = tempfile.mkdtemp(prefix="oxbow-suite-")
-        self.log = open(pathlib.Path(self.folder) / "log", "w")
         need_ports(PORTS)
-        sets = [x for pair in (("--set", f"{k}={v}") for k, v in settings.items()) for x in pair]
-        self.process = subprocess.Popen([build / "oxbowd", "--data", f"{self.folder}/data", *sets], stdout=self.log, stderr=self.log)
+        super().__init__(tempfile.mkdtemp(prefix="oxbow-suite-"))
+        self.build, (self.port, self.web_port) = build, PORTS
+        self.settings = tuple(f"{name}={value}" for name, value in settings.items())
 
     def __enter__(self):
-        deadline = time.monotonic() + 20
-        while time.monotonic() < deadline and self.process.poll() is None:
-            try:
-                PLAIN.open("http://127.0.0.1:8080/admin/v2/brokers/health", timeout=2).read()
-                return self
-            except OSError:
-                time.sleep(0.05)
-        self.process.kill()
-        raise RuntimeError("oxbowd did not start:\n" + self.text()[-2000:])
-
-    def make_namespace(self, name):
-        PLAIN.open(urllib.request.Request(f"http://127.0.0.1:8080/admin/v2/namespaces/{name}", method="PUT"), timeout=10).read()
-
-    def text(self):
-        self.log.flush()
-        return (pathlib.Path(self.folder) / "log").read_text(errors="replace")
-
-    def alive(self):
-        return self.process.poll() is None
+        try:
+            self.start()
+            wait_for(lambda: self.rest("GET", "brokers/health").status == 200, "a healthy broker", 20, 0.05)
+        except BaseException:
+            super().__exit__()
+            raise
+        return self
 
     def __exit__(self, *_):
-        self.process.terminate()
         try:
-            self.process.wait(30)
+            self.stop()
         except subprocess.TimeoutExpired:
-            self.process.kill()
-        said = re.search(r"Sanitizer|runtime error:|[Aa]ssertion|oxbowd.crash", self.text())
-        self.trouble = bool(said) or self.process.returncode not in (0, -15)
-        if self.trouble:
-            sys.stderr.write(f"oxbowd ended with {self.process.returncode}:\n{self.text()[-3000:]}\n")
+            self.kill()
+        said = re.search(r"Sanitizer|runtime error:|[Aa]ssertion|oxbowd.crash", self.log())
+        self.unclean = bool(said) or self.process.returncode not in (0, -15)
+        if self.unclean:
+            sys.stderr.write(f"oxbowd ended with {self.process.returncode}:\n{self.log()[-3000:]}\n")
         shutil.rmtree(self.folder, ignore_errors=True)
 
 
-class SecuredBroker(Broker):
+class SecuredBroker(PulsarBroker):
     """The same with TLS, authentication and authorization, for the tests that a plan lists under "secured"."""
 
     def __init__(self, build, settings):
@@ -118,10 +105,8 @@ class SecuredBroker(Broker):
         super().__init__(build, settings)
 
     def grant(self):
-        headers = secured_broker.ADMIN_LOGIN | {"Content-Type": "application/json"}
         for method, path, body in secured_broker.SETUP_CALLS:
-            url = f"http://127.0.0.1:8080/admin/v2/{path}"
-            PLAIN.open(urllib.request.Request(url, json.dumps(body).encode(), headers, method=method), timeout=30).read()
+            self.http(method, f"/admin/v2/{path}", json.dumps(body), secured_broker.ADMIN_LOGIN | JSON).ok()
 
 
 # ---- the suites: prepare() makes it ready and returns the tests' names, run() yields (name, PASS|FAIL|SKIP, output, seconds)
@@ -129,7 +114,7 @@ class SecuredBroker(Broker):
 class Suite:
     def broker(self, build):
         """What the suite runs against."""
-        return Broker(build, self.plan["settings"])
+        return PulsarBroker(build, self.plan["settings"])
 
 
 class Go(Suite):
@@ -439,7 +424,7 @@ def brokers(suite, tests, plan, build):
     if others := [name for name in tests if name not in secured]:
         with suite.broker(build) as broker:
             for namespace in plan.get("namespaces", []):
-                broker.make_namespace(namespace)
+                broker.must("PUT", f"namespaces/{namespace}")
             yield broker, others
     if secured:
         with SecuredBroker(build, plan["settings"] | suite.secured_settings(build)) as broker:
@@ -463,7 +448,7 @@ def run(suite, plan, args):
                 wrong.append(name)
                 print(f"== {name} {bad}\n{output[-3000:]}", flush=True)
             if not broker.alive():
-                print(f"== oxbowd ended during {name}\n{broker.text()[-3000:]}")
+                print(f"== oxbowd ended during {name}\n{broker.log()[-3000:]}")
                 return 1
     print(f"{args.suite}: {count['PASS']} passed, {count['FAIL']} failed ({len(wrong)} of them unexpected), "
           f"{count['SKIP']} skipped themselves, {len(skipped)} left out; {time.monotonic() - began:.0f} s")
@@ -471,7 +456,7 @@ def run(suite, plan, args):
         print(f"left out {number}: {why}")
     for name in wrong:
         print(f"unexpected: {name}")
-    return bool(wrong) or any(broker.trouble for broker in used)
+    return bool(wrong) or any(broker.unclean for broker in used)
 
 
 if __name__ == "__main__":

@@ -7,11 +7,13 @@ import os
 import socket
 import struct
 import subprocess
+import sys
 import time
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
 import history
 import wirefmt
 from camera import TOPICS, Camera

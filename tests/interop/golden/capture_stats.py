@@ -4,7 +4,7 @@ import pathlib
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
+sys.path[:0] = [str(HERE.parent), str(HERE.parents[1] / "lib")]
 import stats_shapes  # noqa: E402
 
 found = stats_shapes.Figures(*sys.argv[1:]).all()

@@ -8,6 +8,7 @@ import urllib.parse
 import urllib.request
 
 import pulsar
+from rest import request
 
 PAUSE_S = 1.5
 NAMESPACE = "public/default"
@@ -25,10 +26,7 @@ class Broker:
     def unload(self, name):
         """Closes the topic on its broker; the next use opens it again."""
         path = f"{self.admin}/admin/v2/persistent/{NAMESPACE}/{urllib.parse.quote(name, safe='')}/unload"
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # no proxy of the machine's
-        with direct.open(urllib.request.Request(path, method="PUT"), timeout=60) as answer:
-            if answer.status not in (200, 204):
-                raise RuntimeError(f"unload of {name}: HTTP {answer.status}")
+        request("PUT", path, timeout=60).ok()
 
 
 def topic(name):

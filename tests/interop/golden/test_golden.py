@@ -13,7 +13,9 @@ import pytest
 import wirefmt
 from camera import TOPICS, Camera
 
-from oxbowd import BUILD, SMALL, wait_for
+from binaries import BUILD
+from oxbowd import SMALL
+from waiting import wait_for
 
 GOLDEN = os.path.dirname(os.path.abspath(__file__))
 QUIET_S = 0.5  # longer than clients keep an acknowledgement back; cursors are written without delay here

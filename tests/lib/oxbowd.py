@@ -1,67 +1,30 @@
-"""oxbowd.py - a real broker process on a folder of its own: started, killed, started again on the same ports, asked by REST.
+"""Starts a real oxbowd in a folder of its own, and talks to it by REST and oxbowctl. README.md has an example."""
 
-    with Broker(folder) as broker:
-        broker.start("storeSegmentSizeMB=8", crash_point="roll.after_create")
-        broker.rest("PUT", "persistent/public/default/t/partitions", "3")
-        broker.kill(); broker.start()
-
-Nothing here sleeps for a fixed time: `wait_for` asks a condition again and again until it holds or time is up.
-"""
-import json
+import contextlib
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import time
-import urllib.error
-import urllib.parse
-import urllib.request
 
-BUILD = pathlib.Path(os.environ.get("OX_BUILD", pathlib.Path(__file__).resolve().parents[2] / "build"))
+from binaries import BUILD, oxbowctl
+from rest import JSON, request, topic_path
+from waiting import wait_for
+
 READY = re.compile(r" INFO oxbowd\.ready .*?\bpulsar=\S*?:(\d+) web=\S*?:(\d+)")
-READY_SECONDS = 20
 STOP_SECONDS = 40
 CRASH_STATUS = 137  # how a process ends at its crash point
 SMALL = ("storeSegmentSizeMB=16",)  # quick to make, and large enough for the largest message
 TROUBLE = re.compile(r"AddressSanitizer|LeakSanitizer|runtime error:|^.*assertion.*$", re.M | re.I)
-PLAIN = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # whatever proxy the machine has is not for 127.0.0.1
-
-
-def wait_for(condition, what, seconds=10.0, pause=0.01):
-    """The first true value of condition(); an AssertionError that says `what` if there is none in time."""
-    end = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > end:
-            raise AssertionError(f"{what}: not within {seconds} s")
-        time.sleep(pause)
-
-
-def topic_path(topic):
-    """The REST path of a topic, `persistent://public/default/` before it unless it is a whole name."""
-    domain, _, rest = topic.partition("://") if "://" in topic else ("persistent", "", f"public/default/{topic}")
-    tenant, namespace, local = rest.split("/", 2)
-    return "/".join((domain, tenant, namespace, urllib.parse.quote(local, safe="")))
-
-
-class Answer:
-    """What REST said: status, text, json() and reason()."""
-
-    def __init__(self, status, headers, body):
-        self.status, self.headers, self.text = status, headers, body.decode()
-
-    def json(self):
-        return json.loads(self.text)
-
-    def reason(self):
-        return self.json()["reason"]
 
 
 class Broker:
     """One broker process and its data folder; the ports stay the same over restarts."""
+
+    build = BUILD  # where its oxbowd is
+    ready_seconds = 20
+    http_seconds = 20
+    login = ()  # options for oxbowctl
 
     def __init__(self, folder, data=None):
         self.folder = pathlib.Path(folder)
@@ -73,7 +36,7 @@ class Broker:
         return self
 
     def __exit__(self, *_):
-        if self.process and self.process.poll() is None:
+        if self.alive():
             self.kill()
 
     @property
@@ -92,7 +55,8 @@ class Broker:
         pairs = [f"brokerServicePort={self.port}", f"webServicePort={self.web_port}", *settings]
         if self.kafka_port:
             pairs.insert(0, f"kafkaServicePort={self.kafka_port if self.port else 0}")
-        return [str(BUILD / "oxbowd"), "--data", str(self.data), *(word for pair in pairs for word in ("--set", pair))]
+        options = [word for pair in pairs for word in ("--set", pair)]
+        return [str(self.build / "oxbowd"), "--data", str(self.data), *options]
 
     def launch(self, *settings, crash_point=None, env=None):
         """Starts the process and does not wait. Settings are kept for the next start without any."""
@@ -103,7 +67,9 @@ class Broker:
         self.folder.mkdir(parents=True, exist_ok=True)
         self.log_start = self.log_file.stat().st_size if self.log_file.exists() else 0
         with open(self.log_file, "ab") as log:
-            self.process = subprocess.Popen(self.command(*self.settings), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
+            self.process = subprocess.Popen(
+                self.command(*self.settings), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
+            )
         return self
 
     def start(self, *settings, crash_point=None, env=None):
@@ -115,10 +81,12 @@ class Broker:
 
     def wait_ready(self):
         """True when it is ready, False if it has ended before."""
+
         def known():
             ended = self.process.poll() is not None  # asked first: a crash point may follow the ready line at once
             return READY.search(self.log()) or ended
-        found = wait_for(known, f"oxbowd ready, its log: {self.log_file}", READY_SECONDS, 0.005)
+
+        found = wait_for(known, f"oxbowd ready, its log: {self.log_file}", self.ready_seconds, 0.005)
         if found is True:
             return False
         self.port, self.web_port = int(found[1]), int(found[2])
@@ -162,22 +130,31 @@ class Broker:
     def trouble(self):
         """What a sanitizer or an assertion has said, or None."""
         found = TROUBLE.search(self.log(whole=True))
-        return self.log(whole=True)[max(0, found.start() - 500):found.start() + 6000] if found else None
+        return self.log(whole=True)[max(0, found.start() - 500) : found.start() + 6000] if found else None
+
+    def ctl(self, *words, direct=False, **options):
+        """Runs oxbowctl against this broker, with the options of binaries.run. By default it must succeed.
+
+        With `direct`, produce and consume connect to this broker without asking REST for the address.
+        """
+        addresses = ["--url", self.web_url, *(("--service-url", self.url) if direct else ())]
+        try:
+            return oxbowctl(*addresses, *self.login, *words, **options)
+        except AssertionError as error:
+            error.add_note(f"The end of the broker's log:\n{self.log()[-3000:]}")
+            raise
 
     def http(self, method, path, body=None, headers=None):
-        """A request of any path; errors are answers too."""
-        data = body.encode() if isinstance(body, str) else body
-        request = urllib.request.Request(self.web_url + path, data=data, method=method, headers=headers or {})
-        try:
-            with PLAIN.open(request, timeout=20) as answer:
-                return Answer(answer.status, answer.headers, answer.read())
-        except urllib.error.HTTPError as error:
-            with error:
-                return Answer(error.code, error.headers, error.read())
+        """A request of any path. It follows redirects; errors are answers too."""
+        return request(method, self.web_url + path, body, headers, timeout=self.http_seconds)
 
     def rest(self, method, path, body=None):
-        """A request below /admin/v2/; a body is sent as JSON."""
-        return self.http(method, f"/admin/v2/{path}", body, {"Content-Type": "application/json"} if body is not None else None)
+        """A request below /admin/v2/. A body is JSON text."""
+        return self.http(method, f"/admin/v2/{path}", body, JSON if body is not None else None)
+
+    def must(self, method, path, body=None):
+        """Like `rest`, for a call that must succeed."""
+        return self.rest(method, path, body).ok()
 
     def stats(self, topic):
         answer = self.rest("GET", f"{topic_path(topic)}/stats")
@@ -186,5 +163,23 @@ class Broker:
 
     def metrics(self):
         """The metrics page as {name with labels: value}, the cluster's label left out."""
-        page = re.sub(r'^((?:pulsar|process|topic)_\w+){cluster="[^"]*"(?:,|(}))', lambda m: m[1] if m[2] else m[1] + "{", self.http("GET", "/metrics").text, flags=re.M)
-        return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in page.splitlines() if line and line[0] != "#")}
+        cluster_label = re.compile(r'^((?:pulsar|process|topic)_\w+){cluster="[^"]*"(?:,|(}))', re.M)
+        page = cluster_label.sub(lambda m: m[1] if m[2] else m[1] + "{", self.http("GET", "/metrics").text)
+        samples = (line.rsplit(" ", 1) for line in page.splitlines() if line and line[0] != "#")
+        return {name: float(value) for name, value in samples}
+
+
+def end(broker):
+    """Stops the broker if it runs. Asserts a clean exit, and that no sanitizer or assertion has ever reported."""
+    status = broker.stop() if broker.alive() else 0
+    trouble = broker.trouble()
+    assert trouble is None, trouble
+    assert status == 0, broker.log()[-4000:]
+
+
+@contextlib.contextmanager
+def checked_broker(folder):
+    """A broker that is not started yet, and must pass `end` afterwards."""
+    with Broker(folder) as broker:
+        yield broker
+        end(broker)

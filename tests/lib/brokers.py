@@ -1,51 +1,23 @@
 """Several oxbowd processes that form one cluster."""
 
 import contextlib
-import http.client
 import signal
-import subprocess
-import urllib.parse
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from oxbowd import BUILD, Answer, Broker, topic_path, wait_for
-
-
-def request(method: str, url: str, body: str | None = None, headers: dict[str, str] | None = None) -> Answer:
-    """Sends one request, without following a redirect."""
-    host = urllib.parse.urlsplit(url).netloc
-    with contextlib.closing(http.client.HTTPConnection(host, timeout=120)) as connection:
-        connection.request(method, url.removeprefix(f"http://{host}"), body, headers or {})
-        response = connection.getresponse()
-        return Answer(response.status, response.headers, response.read())
+from oxbowd import Broker
+from rest import Answer, topic_path
+from waiting import wait_for
 
 
 class Member(Broker):
-    """A broker of a cluster. Its REST calls follow redirects, with any method."""
+    """A broker of a cluster. Its REST calls may have to wait for a takeover."""
+
+    http_seconds = 120
 
     @property
     def id(self) -> str:
         return f"127.0.0.1:{self.web_port}"
-
-    def http(self, method: str, path: str, body: str | None = None, headers: dict[str, str] | None = None) -> Answer:
-        url = self.web_url + path
-        for _ in range(10):
-            answer = request(method, url, body, headers)
-            if answer.status != 307:
-                return answer
-            url = answer.headers["Location"]
-        raise AssertionError(f"too many redirects, the last to {url}")
-
-    def must(self, method: str, path: str, body: str | None = None) -> Answer:
-        """Like `rest`, for a call that must succeed."""
-        answer = self.rest(method, path, body)
-        assert answer.status // 100 == 2, f"{method} {path}: {answer.status} {answer.text}"
-        return answer
-
-    def ctl(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        """Runs oxbowctl against this broker."""
-        command = [str(BUILD / "oxbowctl"), "--url", self.web_url, *words]
-        return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120)
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
