@@ -1,8 +1,6 @@
 // mldata.c - records of managed ledgers: the outer form, then protobuf.
 #include "wire/mldata.h"
 
-#include <string.h>
-
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/encoding/varint.h"

@@ -117,11 +117,6 @@ static struct ox_access_edit *edit_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_access_edit, seq);
 }
 
-static ox_step edit_finish(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 static enum ox_err edit_change(struct ox_meta_update *u)
 {
     struct ox_access_edit *e = CONTAINER_OF(u, struct ox_access_edit, update);
@@ -160,7 +155,7 @@ static ox_step edit_next(struct ox_seq *s)
         return OX_GOTO(s, edit_update);
     ox_seq_bind(s, &e->update.op, "kafka.access.sync");
     subtree_sync(&e->access->tree, &e->update.op, "");
-    return OX_WAIT(s, edit_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static void edit_done(struct ox_seq *s, enum ox_err err)

@@ -31,7 +31,6 @@ static ox_step recovery_read(struct ox_seq *s);
 static ox_step recovery_apply(struct ox_seq *s);
 static ox_step recovery_attach(struct ox_seq *s);
 static ox_step recovery_save(struct ox_seq *s);
-static ox_step recovery_saved(struct ox_seq *s);
 
 static void recovery_pass_compacted(struct recovery *r);
 
@@ -267,12 +266,7 @@ static ox_step recovery_save(struct ox_seq *s)
     struct recovery *r = recovery_of(s);
     ox_seq_bind(s, &r->step, "partition.save");
     checkpoint_save(r->partition, &r->step);
-    return OX_WAIT(s, recovery_saved);
-}
-
-static ox_step recovery_saved(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static void recovery_done(struct ox_seq *s, enum ox_err err)

@@ -3,8 +3,6 @@
 // Watches and listings only mark entries as stale. An entry changes or goes when its own node has been read.
 #include "kafka/topics/catalog.h"
 
-#include <string.h>
-
 #include "broker/catalog/partitions.h"
 #include "kafka/log/partition.h"
 #include "kafka/topics/properties.h"

@@ -2,7 +2,6 @@
 #include "wire/records/budget.h"
 
 #include "base/mem.h"
-#include "wire/compress.h"
 
 #define GAP_BYTES 8 // of the message that stands in for a removed record
 
