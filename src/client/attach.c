@@ -97,6 +97,8 @@ static void attach_got(struct client_request *r, enum ox_err err, uint32_t type,
         a->state = ATTACH_ON;
         a->times++;
         a->backoff = (struct ox_backoff){0};
+    }
+    if (err == OX_OK && !a->closing) { // a canceled open must not hand out what is about to be freed
         a->body->on(a, message);
         attach_finish_open(a, OX_OK);
     }

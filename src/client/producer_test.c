@@ -273,6 +273,19 @@ static void test_patient_client_waits_and_can_be_canceled(void **state)
     assert_null(open.producer);
 }
 
+static void test_open_canceled_before_the_answer_gives_no_producer(void **state)
+{
+    struct client_fixture *f = *state;
+    struct ox_client_producer_open open = {0};
+    ox_op_init(&open.call.op, f->loop, ox_sim_done, "open");
+    ox_client_producer_open(f->client, &open, &plain);
+    while (f->broker.producers == 0)
+        client_fixture_run(f, 1000);
+    ox_op_cancel(&open.call.op);
+    assert_int_equal(ox_sim_wait(f->sim, &open.call.op), OX_E_CANCELED);
+    assert_null(open.producer);
+}
+
 static void test_dead_process_answers_everything(void **state)
 {
     struct client_fixture *f = *state;
@@ -303,6 +316,7 @@ int main(void)
         WITH_CLIENT(test_producer_limits_messages),
         WITH_CLIENT(test_producer_times_out),
         WITH_CLIENT(test_producer_close_ends_what_is_pending),
+        WITH_CLIENT(test_open_canceled_before_the_answer_gives_no_producer),
         WITH_CLIENT(test_dead_process_answers_everything),
         cmocka_unit_test_setup_teardown(test_patient_client_waits_and_can_be_canceled, client_fixture_setup_patient,
                                         client_fixture_teardown),
