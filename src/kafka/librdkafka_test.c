@@ -28,12 +28,6 @@ static void introduce(struct kafka_world *w, size_t client, const char *name)
     assert_non_null(kafka_wait(w, kafka_send(w, client, OX_KAFKA_API_API_VERSIONS, 3, &request)));
 }
 
-// A cluster wakes these waiters after every change of its brokers.
-static void cluster_announce(struct cluster *c)
-{
-    ox_op_finish_all(&c->w->kafka.shard->owners.waiters, OX_OK);
-}
-
 static int cluster_setup(void **state)
 {
     struct cluster *c = ox_malloc(sizeof *c);
@@ -45,7 +39,7 @@ static int cluster_setup(void **state)
     c->other = (struct ox_broker_info){.id = "other:8080", .kafka_address = "other:9092", .kafka_node_id = OTHER_ID};
     owners->ops = &c->ops;
     owners->ctx = *state = c;
-    cluster_announce(c);
+    ox_shard_notify(c->w->kafka.shard);
     kafka_create_topic(w, "t", 1, NULL);
     introduce(w, RDKAFKA, "librdkafka");
     introduce(w, RDKAFKA_GROUP, "librdkafka");
@@ -126,7 +120,7 @@ static void test_a_departed_broker_is_listed_for_a_while(void **state)
     ox_sim_run_for(w->rig.sim, 2 * OX_KAFKA_DEPARTED_NS);
     assert_int_equal(metadata(w, RDKAFKA, 1)->n_brokers, 2);
     c->other.kafka_address = NULL;
-    cluster_announce(c);
+    ox_shard_notify(c->w->kafka.shard);
     ox_sim_run_for(w->rig.sim, 40 * OX_SEC);
     const struct oxk_metadata_response *response = metadata(w, RDKAFKA, 1);
     assert_int_equal(response->n_brokers, 2);
@@ -143,7 +137,7 @@ static void test_a_successor_replaces_a_departed_broker(void **state)
     struct cluster *c = *state;
     c->other.kafka_address = "moved:9092";
     assert_int_equal(metadata(c->w, RDKAFKA, 1)->n_brokers, 2);
-    cluster_announce(c);
+    ox_shard_notify(c->w->kafka.shard);
     ox_sim_run_for(c->w->rig.sim, 2 * OX_SEC);
     c->other.kafka_node_id++;
     assert_int_equal(metadata(c->w, RDKAFKA, 1)->n_brokers, 2);

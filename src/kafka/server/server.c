@@ -80,17 +80,9 @@ void ox_kafka_notify(struct ox_kafka *k)
             k->services[i]->changed(k);
 }
 
-static ox_step follower_notify(struct ox_seq *s)
+static void server_owners_changed(struct ox_shard_listener *l)
 {
-    struct ox_kafka *k = CONTAINER_OF(s, struct ox_kafka, follower);
-    ox_kafka_notify(k);
-    return k->stopping ? OX_FINISH(s, OX_OK) : OX_PARK(s, &k->shard->owners.waiters, OX_FOREVER, follower_notify);
-}
-
-static void follower_done(struct ox_seq *s, enum ox_err err)
-{
-    (void)err;
-    ox_kafka_release(CONTAINER_OF(s, struct ox_kafka, follower));
+    ox_kafka_notify(CONTAINER_OF(l, struct ox_kafka, owners));
 }
 
 void ox_kafka_serve(struct ox_kafka *k)
@@ -99,8 +91,9 @@ void ox_kafka_serve(struct ox_kafka *k)
     for (size_t i = 0; k->services[i]; i++)
         if (k->services[i]->start)
             k->services[i]->start(k);
-    ox_kafka_hold(k);
-    ox_seq_start(&k->follower, k->shard->loop, "kafka.owners", follower_notify, follower_done);
+    k->owners.changed = server_owners_changed;
+    ox_list_push_back(&k->shard->listeners, &k->owners.link);
+    ox_kafka_notify(k);
     ox_kafka_wake(k);
 }
 
@@ -124,9 +117,10 @@ bool ox_kafka_close_idle(struct ox_kafka *k, const char *peer)
 
 void ox_kafka_stop(struct ox_kafka *k)
 {
+    if (k->serving)
+        ox_list_remove(&k->shard->listeners, &k->owners.link);
     k->serving = false;
     k->stopping = true;
-    ox_seq_wake(&k->follower, OX_E_SHUTDOWN);
     ox_net_unlisten(k->listener);
     k->listener = NULL;
     OX_LIST_EACH(&k->sessions, link)

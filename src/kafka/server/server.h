@@ -88,12 +88,12 @@ struct ox_kafka {
         struct ox_metric requests;              // registered with the first request
     } routes[OX_KAFKA_APIS];                    // in the order of ox_kafka_apis
     struct ox_list sessions;
-    struct ox_list starved;   // sessions that wait for ox_kafka_wake
-    struct ox_list receiving; // sessions that buffer a large request, oldest first
-    uint64_t buffered_bytes;  // received for requests that have not started
-    uint64_t pipelined_bytes; // of running pipelined requests
-    uint64_t waiting_bytes;   // of the other large requests that may wait
-    struct ox_seq follower;   // of the brokers and bundle owners
+    struct ox_list starved;          // sessions that wait for ox_kafka_wake
+    struct ox_list receiving;        // sessions that buffer a large request, oldest first
+    uint64_t buffered_bytes;         // received for requests that have not started
+    uint64_t pipelined_bytes;        // of running pipelined requests
+    uint64_t waiting_bytes;          // of the other large requests that may wait
+    struct ox_shard_listener owners; // on the shard's list while the server is serving
     size_t holds;
     struct ox_op *close_op;
     struct ox_metric connections, bad_requests;
