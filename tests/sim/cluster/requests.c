@@ -54,7 +54,7 @@ json_t *rig_get(struct rig *r, const char *path)
     ox_op_init(&get.op, r->meta->loop, ox_sim_done, "rig.get");
     ox_meta_get(r->meta, &get, path);
     ox_sim_wait(r->sim, &get.op);
-    json_t *json = node_json_parse(get.value);
+    json_t *json = ox_json_parse(get.value);
     ox_buf_unref(&get.value);
     return json;
 }

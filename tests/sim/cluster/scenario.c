@@ -100,7 +100,7 @@ json_t *scenario_moves(struct scenario *s, const char *member, const char *value
     ox_ownership_moves(rig_serving(s->entry)->ownership, &read);
     assert_int_equal(rig_wait(s->rig, &read.op), OX_OK);
     for (size_t i = json_array_size(read.moves); i > 0; i--)
-        if (strcmp(node_json_text(json_array_get(read.moves, i - 1), member), value) != 0)
+        if (strcmp(ox_json_text(json_array_get(read.moves, i - 1), member), value) != 0)
             json_array_remove(read.moves, i - 1);
     return read.moves;
 }

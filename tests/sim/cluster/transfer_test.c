@@ -23,7 +23,7 @@ static void test_transfer_writes_three_records_and_is_recorded(void **state)
     json_t *moves = scenario_moves(s, "outcome", "completed");
     const json_t *move = json_array_get(moves, 0);
     assert_int_equal(json_array_size(moves), 1);
-    assert_string_equal(node_json_text(move, "reason"), "Admin");
+    assert_string_equal(ox_json_text(move, "reason"), "Admin");
     assert_int_equal(json_integer_value(json_object_get(move, "producers")), 4);
     assert_in_range((uint64_t)json_real_value(json_object_get(move, "pauseMs")), 1, 200);
     json_decref(moves);
@@ -367,7 +367,7 @@ static void test_a_failed_close_is_recorded_with_the_move(void **state)
     s->rig->meta_hook = refuse_cursor_writes;
     scenario_transfer_until(s, OX_BUNDLE_OWNED);
     json_t *moves = scenario_moves(s, "outcome", "completed");
-    const char *error = node_json_text(json_array_get(moves, 0), "error");
+    const char *error = ox_json_text(json_array_get(moves, 0), "error");
     assert_true(error && strstr(error, "did not close cleanly"));
     json_decref(moves);
     s->rig->meta_hook = NULL;

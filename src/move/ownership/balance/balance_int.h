@@ -5,7 +5,7 @@
 #include "broker/core/topic_round.h"
 #include "metastore/subtree.h"
 #include "move/ownership/balance/balance.h"
-#include "move/ownership/records/json.h"
+#include "move/ownership/records/registration.h"
 
 #define REPORTS_PATH "/oxbow/load"
 
@@ -33,10 +33,10 @@ struct ox_balancer {
     struct input inputs[INPUT_COUNT];
     struct ox_bundle_placer placer;
 
-    struct ox_seq seq; // opening or closing
+    struct ox_seq seq; // opening
     struct ox_op step, *caller;
     size_t next_input;
-    struct ox_op *idle; // closing waits here for the report and the action in flight
+    bool closing; // it waits for the report and the action in flight
 
     struct {
         struct ox_timer timer;
@@ -55,13 +55,7 @@ struct ox_balancer {
     struct ox_ownership_request request;
 };
 
-// A number member, or 0.
-static inline double balance_number(const json_t *object, const char *member)
-{
-    return json_number_value(json_object_get(object, member));
-}
-
-// Continues a close if nothing is in flight any more.
+// Frees a balancer that is closing, if nothing is in flight any more.
 void balancer_check_idle(struct ox_balancer *b);
 // A bundle's key, to be freed.
 char *balance_key(const char *ns, struct ox_bundle range);

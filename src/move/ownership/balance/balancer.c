@@ -11,7 +11,7 @@ static void input_changed(struct subtree *tree, const char *key, const struct ox
 {
     struct input *input = CONTAINER_OF(tree, struct input, tree);
     struct ox_balancer *b = input->balancer;
-    json_t *value = node ? node_json_parse(node->value) : NULL;
+    json_t *value = node ? ox_json_parse(node->value) : NULL;
     if (value)
         json_object_set_new(input->nodes, key, value);
     else if (node && node->value.len)
@@ -92,34 +92,8 @@ void ox_balancer_configure(struct ox_balancer *b, const struct ox_balance_settin
 
 void balancer_check_idle(struct ox_balancer *b)
 {
-    if (!b->idle || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op))
+    if (!b->closing || ox_op_pending(&b->report.put.op) || ox_op_pending(&b->request.op))
         return;
-    ox_op_finish(b->idle, OX_OK);
-    b->idle = NULL;
-}
-
-static ox_step close_finish(struct ox_seq *s)
-{
-    return OX_FINISH(s, OX_OK);
-}
-
-static ox_step close_inputs(struct ox_seq *s)
-{
-    struct ox_balancer *b = CONTAINER_OF(s, struct ox_balancer, seq);
-    ox_seq_bind(s, &b->step, "balancer.close");
-    if (b->next_input > 0) {
-        subtree_close(&b->inputs[--b->next_input].tree, &b->step);
-        return OX_WAIT(s, close_inputs);
-    }
-    b->idle = &b->step;
-    ox_op_begin(b->idle);
-    balancer_check_idle(b);
-    return OX_WAIT(s, close_finish);
-}
-
-static void close_done(struct ox_seq *s, enum ox_err err)
-{
-    struct ox_balancer *b = CONTAINER_OF(s, struct ox_balancer, seq);
     for (size_t i = 0; i < INPUT_COUNT; i++) {
         json_decref(b->inputs[i].nodes);
         ox_free(b->inputs[i].path);
@@ -129,7 +103,7 @@ static void close_done(struct ox_seq *s, enum ox_err err)
     json_decref(b->report.published);
     json_decref(b->split_hits);
     json_decref(b->actions);
-    ox_op_finish(b->caller, err);
+    ox_op_finish(b->caller, OX_OK);
     ox_free(b);
 }
 
@@ -137,6 +111,7 @@ void ox_balancer_close(struct ox_balancer *b, struct ox_op *op)
 {
     ox_op_begin(op);
     b->caller = op;
+    b->closing = true;
     ox_ownership_set_placer(b->ownership, NULL);
     topic_round_stop(&b->report.round);
     ox_timer_stop(&b->report.timer);
@@ -144,7 +119,9 @@ void ox_balancer_close(struct ox_balancer *b, struct ox_op *op)
     ox_timer_stop(&b->split_timer);
     ox_timer_stop(&b->isolation_timer);
     json_array_clear(b->actions);
-    ox_seq_start(&b->seq, op->loop, "balancer.close", close_inputs, close_done);
+    for (size_t i = 0; i < INPUT_COUNT; i++)
+        subtree_close(&b->inputs[i].tree, NULL);
+    balancer_check_idle(b);
 }
 
 const struct ox_balance_settings *ox_balancer_settings(const struct ox_balancer *b)

@@ -56,18 +56,18 @@ static void actions_run(struct ox_balancer *b)
 {
     while (!ox_op_pending(&b->request.op) && json_array_size(b->actions) > 0) {
         const json_t *action = json_array_get(b->actions, 0);
-        const char *reason = node_json_text(action, "reason");
+        const char *reason = ox_json_text(action, "reason");
         struct ox_bundle_view bundle;
         ox_op_init(&b->request.op, b->shard->loop, action_done, "balancer.action");
-        if (!bundle_find_owned(b, node_json_text(action, "bundle"), &bundle) ||
-            strcmp(bundle.owner, node_json_text(action, "source")) != 0)
+        if (!bundle_find_owned(b, ox_json_text(action, "bundle"), &bundle) ||
+            strcmp(bundle.owner, ox_json_text(action, "source")) != 0)
             json_array_remove(b->actions, 0);
         else if (strcmp(reason, REASON_SPLIT) == 0)
             ox_ownership_split(b->ownership, &b->request, bundle.ns, bundle.range,
                                &(uint32_t){bundle_middle(bundle.range)}, 1, reason);
         else
             ox_ownership_transfer(b->ownership, &b->request, bundle.ns, bundle.range,
-                                  node_json_text(action, "destination"), reason);
+                                  ox_json_text(action, "destination"), reason);
     }
 }
 
@@ -107,7 +107,7 @@ static bool shed_may_move(void *ctx, const char *key, const char *source, const 
     if (!b->settings.shed.with_policies && (placement_isolation(b, bundle.ns) || placement_group(b, bundle.ns)))
         return false;
     const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, destination);
-    return balance_number(report, "topics") < (double)b->settings.place.topics_max &&
+    return ox_json_number(report, "topics") < (double)b->settings.place.topics_max &&
            !b->placer.forbids(&b->placer, bundle.ns, bundle.range, destination);
 }
 
@@ -130,7 +130,7 @@ static const char *shed_skips(const struct ox_balancer *b, const struct ox_broke
         return "Draining";
     if (!report)
         return "NoLoadData";
-    if ((double)ox_wall_ms(b->shard->loop) - balance_number(report, "reportedAt") > (double)b->settings.report.lifetime_ms)
+    if ((double)ox_wall_ms(b->shard->loop) - ox_json_number(report, "reportedAt") > (double)b->settings.report.lifetime_ms)
         return "OutDatedData";
     if (!b->settings.shed.with_policies && placement_is_reserved(b, broker->info.id))
         return "Isolated";
@@ -148,8 +148,8 @@ json_t *ox_balancer_plan(struct ox_balancer *b)
         const json_t *report = json_object_get(b->inputs[INPUT_REPORTS].nodes, views[i].info.id);
         brokers[i] = (struct shed_broker){.id = views[i].info.id,
                                           .skipped = shed_skips(b, &views[i], report),
-                                          .usage = balance_number(report, "usage"),
-                                          .bytes_per_s = balance_number(report, "bytesPerSecond"),
+                                          .usage = ox_json_number(report, "usage"),
+                                          .bytes_per_s = ox_json_number(report, "bytesPerSecond"),
                                           .bundles = views[i].bundles,
                                           .heaviest = json_object_get(report, "heaviest")};
     }
@@ -167,7 +167,7 @@ static void shed_cycle(struct ox_timer *timer)
     if (b->shed_hits <= b->settings.shed.hits || ox_balancer_apply(b, plan) != OX_OK)
         return;
     ox_info(b->shard->log, "balancer.shedding", "moves=%zu cycles=%lld deviation=%.3f expected=%.3f", moves,
-            (long long)b->shed_hits, balance_number(plan, "deviation"), balance_number(plan, "deviationAfter"));
+            (long long)b->shed_hits, ox_json_number(plan, "deviation"), ox_json_number(plan, "deviationAfter"));
     b->shed_hits = 0;
 }
 
@@ -179,12 +179,11 @@ static bool isolation_evicts(struct ox_balancer *b, const struct ox_bundle_view 
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_asprintf("%s/%s", bundle->ns, bundle->owner);
     if (!json_object_get(verdicts, key)) {
-        const char *scope = node_json_text(placement_isolation(b, bundle->ns), "unload_scope");
-        bool evicts = (!scope || strcmp(scope, "none") != 0) && !placement_admits(b, bundle->ns, bundle->owner) &&
-                      bundle_can_leave(b, bundle);
+        bool evicts = !ox_json_text_is(placement_isolation(b, bundle->ns), "unload_scope", "none") &&
+                      !placement_admits(b, bundle->ns, bundle->owner) && bundle_can_leave(b, bundle);
         json_object_set_new_nocheck(verdicts, key, json_boolean(evicts));
     }
-    return json_is_true(json_object_get(verdicts, key));
+    return ox_json_true(verdicts, key);
 }
 
 static void isolation_enforce(struct ox_timer *timer)
@@ -207,11 +206,11 @@ static void isolation_enforce(struct ox_timer *timer)
 static bool split_is_needed(const struct ox_balancer *b, const json_t *load)
 {
     const struct ox_balance_settings *s = &b->settings;
-    return s->split.enabled && balance_number(load, "topics") >= 2 &&
-           (balance_number(load, "topics") > s->split.topics_max ||
-            (s->split.sessions_max > 0 && balance_number(load, "sessions") > s->split.sessions_max) ||
-            balance_number(load, "messagesPerSecond") > s->split.messages_per_s_max ||
-            balance_number(load, "bytesPerSecond") > s->split.bytes_per_s_max);
+    return s->split.enabled && ox_json_number(load, "topics") >= 2 &&
+           (ox_json_number(load, "topics") > s->split.topics_max ||
+            (s->split.sessions_max > 0 && ox_json_number(load, "sessions") > s->split.sessions_max) ||
+            ox_json_number(load, "messagesPerSecond") > s->split.messages_per_s_max ||
+            ox_json_number(load, "bytesPerSecond") > s->split.bytes_per_s_max);
 }
 
 // `queued` splits are ahead of this one. Returns whether it was queued too.
@@ -233,17 +232,14 @@ static bool split_queue(struct ox_balancer *b, const char *key, int64_t queued)
 
 bool ox_balancer_hottest(const struct ox_balancer *b, const char *ns, struct ox_bundle *ret)
 {
-    const char *broker;
-    json_t *report;
     double most = 0;
-    json_object_foreach(b->inputs[INPUT_REPORTS].nodes, broker, report)
-    {
+    OX_JSON_MEMBERS(b->inputs[INPUT_REPORTS].nodes, broker, report) {
         const json_t *heaviest = json_object_get(report, "heaviest"), *load;
         struct ox_bundle_view bundle;
-        for (size_t i = 0; (load = json_array_get(heaviest, i)) && balance_number(load, "bytesPerSecond") > most; i++) {
-            if (!bundle_find_owned(b, node_json_text(load, "bundle"), &bundle) || strcmp(bundle.ns, ns) != 0)
+        for (size_t i = 0; (load = json_array_get(heaviest, i)) && ox_json_number(load, "bytesPerSecond") > most; i++) {
+            if (!bundle_find_owned(b, ox_json_text(load, "bundle"), &bundle) || strcmp(bundle.ns, ns) != 0)
                 continue;
-            most = balance_number(load, "bytesPerSecond");
+            most = ox_json_number(load, "bytesPerSecond");
             *ret = bundle.range;
         }
     }
@@ -258,14 +254,11 @@ static void split_cycle(struct ox_timer *timer)
         return;
     json_auto_t *before = b->split_hits;
     b->split_hits = json_object();
-    const char *key;
-    json_t *load;
     int64_t queued = 0;
-    json_object_foreach(b->report.bundles, key, load)
-    {
+    OX_JSON_MEMBERS(b->report.bundles, key, load) {
         if (!split_is_needed(b, load))
             continue;
-        json_int_t hits = json_integer_value(json_object_get(before, key)) + 1;
+        json_int_t hits = ox_json_int(before, key) + 1;
         json_object_set_new(b->split_hits, key, json_integer(hits));
         if (hits > b->settings.split.hits && queued < b->settings.split.per_cycle)
             queued += split_queue(b, key, queued);

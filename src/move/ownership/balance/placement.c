@@ -14,7 +14,7 @@ static const json_t *broker_report(const struct ox_balancer *b, const char *brok
 // A broker that has not reported yet counts as full.
 static double broker_usage(const struct ox_balancer *b, const char *broker)
 {
-    return broker_report(b, broker) ? balance_number(broker_report(b, broker), "usage") : 1;
+    return broker_report(b, broker) ? ox_json_number(broker_report(b, broker), "usage") : 1;
 }
 
 // ---- isolation
@@ -44,13 +44,10 @@ bool ox_isolation_names_broker(const json_t *patterns, const char *broker)
 static const json_t *isolation_find(const struct ox_balancer *b, const char *member, const char *name,
                                     bool (*matches)(const json_t *, const char *))
 {
-    const char *key;
-    json_t *policy, *policies = json_object_get(b->inputs[INPUT_ISOLATION].nodes, "");
-    json_object_foreach(policies, key, policy)
-    {
+    const json_t *policies = json_object_get(b->inputs[INPUT_ISOLATION].nodes, "");
+    OX_JSON_MEMBERS(policies, key, policy)
         if (matches(json_object_get(policy, member), name))
             return policy;
-    }
     return NULL;
 }
 
@@ -67,8 +64,8 @@ bool placement_is_reserved(const struct ox_balancer *b, const char *broker)
 static double isolation_parameter(const json_t *policy, const char *name)
 {
     const json_t *parameters = json_object_get(json_object_get(policy, "auto_failover_policy"), "parameters");
-    const char *text = node_json_text(parameters, name);
-    return text ? strtod(text, NULL) : balance_number(parameters, name);
+    const char *text = ox_json_text(parameters, name);
+    return text ? strtod(text, NULL) : ox_json_number(parameters, name);
 }
 
 // True if too few primary brokers are available, so that the secondary ones help out.
@@ -97,21 +94,15 @@ bool placement_admits(const struct ox_balancer *b, const char *ns, const char *b
 
 const char *placement_group(const struct ox_balancer *b, const char *ns)
 {
-    return node_json_text(json_object_get(b->inputs[INPUT_LOCAL].nodes, ns), "namespaceAntiAffinityGroup");
+    return record_text(json_object_get(b->inputs[INPUT_LOCAL].nodes, ns), "namespaceAntiAffinityGroup");
 }
 
 // A broker outside all failure domains is a domain of its own.
 static const char *domain_of(const struct ox_balancer *b, const char *broker)
 {
-    const char *name;
-    json_t *domain;
-    json_object_foreach(b->inputs[INPUT_DOMAINS].nodes, name, domain)
-    {
-        const json_t *brokers = json_object_get(domain, "brokers");
-        for (size_t i = 0; i < json_array_size(brokers); i++)
-            if (json_is_string(json_array_get(brokers, i)) && !strcmp(json_string_value(json_array_get(brokers, i)), broker))
-                return name;
-    }
+    OX_JSON_MEMBERS(b->inputs[INPUT_DOMAINS].nodes, name, domain)
+        if (ox_json_index(json_object_get(domain, "brokers"), broker) >= 0)
+            return name;
     return broker;
 }
 
@@ -156,12 +147,10 @@ static bool rank_is_better(struct rank a, struct rank b, enum drawback last)
 static struct rank rank_by_group(const struct ox_balancer *b, const char *ns, const char *broker)
 {
     struct rank rank = {0};
-    const char *group = placement_group(b, ns), *other;
-    json_t *policies;
+    const char *group = placement_group(b, ns);
     if (!group)
         return rank;
-    json_object_foreach(b->inputs[INPUT_LOCAL].nodes, other, policies)
-    {
+    OX_JSON_MEMBERS(b->inputs[INPUT_LOCAL].nodes, other, policies) {
         const char *its_group = placement_group(b, other);
         if (!its_group || strcasecmp(its_group, group) != 0 || strcmp(other, ns) == 0)
             continue;
@@ -189,7 +178,7 @@ static size_t placement_choose(struct ox_bundle_placer *p, const char *ns, struc
         const char *id = candidates[i].info.id;
         struct rank rank = rank_by_group(b, ns, id);
         rank.drawbacks[TOO_MANY_TOPICS] =
-            balance_number(broker_report(b, id), "topics") >= (double)b->settings.place.topics_max;
+            ox_json_number(broker_report(b, id), "topics") >= (double)b->settings.place.topics_max;
         rank.drawbacks[NOT_IDLE] = broker_usage(b, id) + b->settings.place.margin > average;
         rank.drawbacks[BUNDLES] = candidates[i].bundles;
         if ((chosen == SIZE_MAX || rank_is_better(rank, best, BUNDLES)) && placement_admits(b, ns, id)) {

@@ -22,9 +22,7 @@ static void report_count_topic(struct topic_round *round, struct ox_topic *t)
         return;
     OX_CLEANUP(ox_free_ptr)
     char *key = balance_key(bundle.ns, bundle.range);
-    if (!json_object_get(b->report.counting, key))
-        json_object_set_new(b->report.counting, key, json_object());
-    json_t *load = json_object_get(b->report.counting, key);
+    json_t *load = ox_json_object_at(b->report.counting, key);
     size_t sessions = t->producers.count;
     OX_MAP_EACH(&t->subscriptions, node)
         sessions += CONTAINER_OF(node, struct ox_subscription, by_name)->consumers.count;
@@ -37,22 +35,19 @@ static void report_count_topic(struct topic_round *round, struct ox_topic *t)
 
 static double report_sum(const struct ox_balancer *b, const char *member)
 {
-    const char *key;
-    json_t *load;
     double sum = 0;
-    json_object_foreach(b->report.bundles, key, load) sum += balance_number(load, member);
+    OX_JSON_MEMBERS(b->report.bundles, key, load)
+        sum += ox_json_number(load, member);
     return sum;
 }
 
 static json_t *report_heaviest(const struct ox_balancer *b)
 {
-    const char *key;
-    json_t *load, *list = json_array();
-    json_object_foreach(b->report.bundles, key, load)
-    {
-        double bytes = balance_number(load, "bytesPerSecond");
+    json_t *list = json_array();
+    OX_JSON_MEMBERS(b->report.bundles, key, load) {
+        double bytes = ox_json_number(load, "bytesPerSecond");
         size_t at = json_array_size(list);
-        while (at > 0 && balance_number(json_array_get(list, at - 1), "bytesPerSecond") < bytes)
+        while (at > 0 && ox_json_number(json_array_get(list, at - 1), "bytesPerSecond") < bytes)
             at--;
         if (bytes > 0)
             json_array_insert_new(list, at, json_pack("{s:s, s:I}", "bundle", key, "bytesPerSecond", llround(bytes)));
@@ -82,11 +77,11 @@ static bool report_is_due(const struct ox_balancer *b, const json_t *report)
     static const char *const members[] = {"usage", "bytesPerSecond", "topics"};
     const json_t *last = b->report.published;
     for (size_t i = 0; i < OX_COUNT(members); i++) {
-        double before = balance_number(last, members[i]);
-        if (fabs(balance_number(report, members[i]) - before) > b->settings.report.change * fmax(before, 0.05))
+        double before = ox_json_number(last, members[i]);
+        if (fabs(ox_json_number(report, members[i]) - before) > b->settings.report.change * fmax(before, 0.05))
             return true;
     }
-    return !last || balance_number(last, "bundles") != balance_number(report, "bundles") ||
+    return !last || ox_json_number(last, "bundles") != ox_json_number(report, "bundles") ||
            ox_now_ns(b->shard->loop) - b->report.published_ns >= b->settings.report.interval_max_ns;
 }
 
@@ -117,7 +112,7 @@ static void report_publish(struct ox_balancer *b)
     b->report.published_ns = ox_now_ns(loop);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf(REPORTS_PATH "/%s", ox_owners_self(&b->shard->owners).id);
-    struct ox_buf value = node_json_take(json_incref(report));
+    struct ox_buf value = ox_json_encode(report, RECORD_JSON_FLAGS);
     ox_op_init(&b->report.put.op, loop, report_written, "balancer.report");
     ox_meta_put(b->shard->meta, &b->report.put, path, value, OX_META_ANY, OX_META_EPHEMERAL);
     ox_buf_unref(&value);

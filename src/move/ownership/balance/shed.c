@@ -55,11 +55,11 @@ struct pair {
 static double pair_weight(const struct pair *p, const struct shed_broker *from, size_t index)
 {
     const json_t *bundle = json_array_get(from->heaviest, index);
-    const char *name = json_string_value(json_object_get(bundle, "bundle"));
+    const char *name = ox_json_text(bundle, "bundle");
     const char *to = from == p->busy ? p->idle->id : p->busy->id;
     if (!name || !p->shed->may_move(p->shed->ctx, name, from->id, to))
         return 0;
-    return json_number_value(json_object_get(bundle, "bytesPerSecond")) * p->busy->usage / p->busy->bytes_per_s;
+    return ox_json_number(bundle, "bytesPerSecond") * p->busy->usage / p->busy->bytes_per_s;
 }
 
 static void pair_move(struct pair *p, struct shed_broker *from, size_t index, double weight)

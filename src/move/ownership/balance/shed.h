@@ -2,8 +2,7 @@
 #ifndef MOVE_OWNERSHIP_BALANCE_SHED_H
 #define MOVE_OWNERSHIP_BALANCE_SHED_H
 
-#include <jansson.h>
-
+#include "base/encoding/json.h"
 #include "move/ownership/balance/balance.h"
 
 struct shed_broker {

@@ -1,7 +1,7 @@
 // history.c - the record of each move: a log line, metrics, and an entry in the node that all brokers share.
 #include <stdio.h>
 
-#include "metastore/settle.h"
+#include "metastore/update.h"
 #include "move/ownership/protocol/protocol.h"
 
 #define MOVES_PATH "/oxbow/moves"
@@ -45,9 +45,7 @@ struct history {
     bool failed;
 
     // One round: read the node, append, write it.
-    struct ox_seq seq;
-    struct ox_meta_get get;
-    struct ox_meta_put put;
+    struct ox_meta_update round;
     struct ox_list readers;
     json_t *moves;
     size_t storing; // how many of `unstored`
@@ -89,11 +87,10 @@ static void move_free(struct bundle_move *m)
 void bundle_move_end(struct bundle_move *m, enum move_outcome outcome, const struct ox_handover *handover, const char *error)
 {
     struct history *h = m->ownership->history;
-    const char *destination = node_json_text(m->json, "destination");
     ox_info(m->ownership->log, "ownership.move",
             "bundle=%s kind=%s reason=%s source=%s destination=%s outcome=%s pause_ms=%.1f error=" OX_LOG_Q,
-            node_json_text(m->json, "bundle"), kind_names[m->kind], node_json_text(m->json, "reason"),
-            node_json_text(m->json, "source"), destination ? destination : "-", outcome_names[outcome],
+            ox_json_text(m->json, "bundle"), kind_names[m->kind], ox_json_text(m->json, "reason"),
+            ox_json_text(m->json, "source"), ox_json_text_or(m->json, "destination", "-"), outcome_names[outcome],
             (double)m->times_ns[MOVE_PAUSE] / OX_MS, error ? error : "");
     h->counters[m->kind][outcome].value++;
     json_object_set_new(m->json, "outcome", json_string(outcome_names[outcome]));
@@ -118,71 +115,35 @@ void bundle_move_written(void *ctx, enum ox_err err)
 
 // ---- the shared node
 
-static ox_step round_read(struct ox_seq *s);
-
-static struct history *history_of(struct ox_seq *s)
-{
-    return CONTAINER_OF(s, struct history, seq);
-}
-
-static ox_step round_written(struct ox_seq *s)
-{
-    struct history *h = history_of(s);
-    if (s->err != OX_OK)
-        return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, round_read) : OX_FINISH(s, s->err);
-    ox_free(h->put.path);
-    for (; h->storing > 0; h->storing--)
-        json_array_remove(h->unstored, 0);
-    return OX_FINISH(s, OX_OK);
-}
-
 // A write whose outcome was unknown may have stored the move already.
 static void round_append(struct history *h, json_t *move)
 {
-    for (size_t i = 0; i < json_array_size(h->moves); i++)
-        if (json_equal(json_array_get(h->moves, i), move))
+    OX_JSON_EACH(h->moves, stored)
+        if (json_equal(stored, move))
             return;
     json_array_append(h->moves, move);
     while (json_array_size(h->moves) > MOVES_MAX)
         json_array_remove(h->moves, 0);
 }
 
-static ox_step round_write(struct ox_seq *s)
+static enum ox_err round_change(struct ox_meta_update *u)
 {
-    struct history *h = history_of(s);
-    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    json_t *stored = node_json_parse(h->get.value);
-    ox_buf_unref(&h->get.value);
+    struct history *h = CONTAINER_OF(u, struct history, round);
+    json_auto_t *stored = ox_json_parse(u->value);
     json_array_clear(h->moves);
     json_array_extend(h->moves, stored);
-    json_decref(stored);
     h->storing = json_array_size(h->unstored);
-    if (h->storing == 0)
-        return OX_FINISH(s, OX_OK);
-    for (size_t i = 0; i < h->storing; i++)
-        round_append(h, json_array_get(h->unstored, i));
-    struct ox_buf value = node_json_take(json_incref(h->moves));
-    int64_t expected = s->err == OX_OK ? h->get.stat.version : OX_META_ABSENT;
-    ox_seq_bind(s, &h->put.op, "ownership.moves.write");
-    ox_meta_put_settled(h->ownership->config.meta, &h->put, MOVES_PATH, value, expected, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(s, round_written);
+    OX_JSON_EACH(h->unstored, move)
+        round_append(h, move);
+    return h->storing > 0 ? ox_meta_update_put(u, ox_json_encode(h->moves, RECORD_JSON_FLAGS)) : OX_OK;
 }
 
-static ox_step round_read(struct ox_seq *s)
+static void round_done(struct ox_op *op)
 {
-    struct history *h = history_of(s);
-    if (h->ownership->phase == OWNERSHIP_LEFT)
-        return OX_FINISH(s, OX_E_SHUTDOWN);
-    ox_seq_bind(s, &h->get.op, "ownership.moves.read");
-    ox_meta_get(h->ownership->config.meta, &h->get, MOVES_PATH);
-    return OX_WAIT(s, round_write);
-}
-
-static void round_done(struct ox_seq *s, enum ox_err err)
-{
-    struct history *h = history_of(s);
+    struct history *h = CONTAINER_OF(op, struct history, round.op);
+    enum ox_err err = op->err;
+    for (; err == OX_OK && h->storing > 0; h->storing--)
+        json_array_remove(h->unstored, 0);
     for (struct ox_link *link; (link = ox_list_pop_front(&h->readers));) {
         struct ox_ownership_moves *reader = CONTAINER_OF(link, struct ox_ownership_moves, op.link);
         reader->moves = err == OX_OK ? json_copy(h->moves) : NULL;
@@ -191,7 +152,7 @@ static void round_done(struct ox_seq *s, enum ox_err err)
     json_array_clear(h->moves);
     h->storing = 0;
     h->failed = err != OX_OK;
-    h->due_ns = ox_now_ns(s->loop) + OX_SEC;
+    h->due_ns = ox_now_ns(op->loop) + OX_SEC;
     ownership_job_done(h->ownership);
 }
 
@@ -220,12 +181,15 @@ bool history_advance(struct ox_ownership *o, bool moving)
     bool unstored = json_array_size(h->unstored) > 0 && o->phase != OWNERSHIP_LEFT;
     bool due = unstored && ((!moving && !h->failed) || ownership_due(o, h->due_ns));
     history_update_gauges(h);
-    if (!h->seq.active && (!ox_list_empty(&h->waiting) || due)) {
+    if (!ox_op_pending(&h->round.op) && (!ox_list_empty(&h->waiting) || due)) {
         o->jobs++;
         ox_list_splice(&h->readers, &h->waiting);
-        ox_seq_start(&h->seq, o->loop, "ownership.moves", round_read, round_done);
+        if (o->phase == OWNERSHIP_LEFT)
+            ox_op_complete(&h->round.op, OX_E_SHUTDOWN);
+        else
+            ox_meta_update(o->config.meta, &h->round, MOVES_PATH, round_change);
     }
-    return unstored && h->seq.active;
+    return unstored && ox_op_pending(&h->round.op);
 }
 
 // ---- opening and closing
@@ -243,6 +207,7 @@ void history_open(struct ox_ownership *o)
     h->ownership = o;
     h->unstored = json_array();
     h->moves = json_array();
+    ox_op_init(&h->round.op, o->loop, round_done, "ownership.moves");
     ox_list_init(&h->waiting);
     ox_list_init(&h->readers);
     for (size_t kind = 0; kind < MOVE_KINDS; kind++) {

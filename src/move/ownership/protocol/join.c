@@ -71,7 +71,8 @@ static enum ox_err join_take_number(struct join *j, int64_t *number)
 
 static struct ox_meta_step number_put(int64_t number, int64_t expected)
 {
-    return (struct ox_meta_step){.kind = OX_META_PUT, .value = node_json_take(json_integer(number)), .expected = expected};
+    json_auto_t *json = json_integer(number);
+    return (struct ox_meta_step){.kind = OX_META_PUT, .value = ox_json_encode(json, 0), .expected = expected};
 }
 
 // Pulsar does not write the counter, so one of its brokers may have registered since the check.

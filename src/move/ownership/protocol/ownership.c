@@ -5,9 +5,10 @@ static void election_advance(struct ox_ownership *o)
 {
     if (o->leader || o->suspended || o->phase >= OWNERSHIP_LEAVING || !write_slot_ready(o, &o->candidacy))
         return;
-    json_t *json = json_pack("{s:s, s:s}", "brokerId", o->self, "serviceUrl", ox_owners_self(&o->shard->owners).web_url);
+    json_auto_t *json =
+        json_pack("{s:s, s:s}", "brokerId", o->self, "serviceUrl", ox_owners_self(&o->shard->owners).web_url);
     struct ox_meta_step put = {
-        .kind = OX_META_PUT, .value = node_json_take(json), .expected = OX_META_ABSENT, .flags = OX_META_EPHEMERAL};
+        .kind = OX_META_PUT, .value = ox_json_encode(json, 0), .expected = OX_META_ABSENT, .flags = OX_META_EPHEMERAL};
     struct view_write *w = view_write_new(o, &o->election, "", &o->candidacy);
     view_write_add(w, put, LEADER_PATH);
     view_write_commit(w, NULL, NULL);
@@ -68,24 +69,9 @@ static void pass_run(struct ox_ownership *o)
     }
 }
 
-static ox_step close_subtrees(struct ox_seq *s)
+static void close_finish(struct ox_ownership *o)
 {
-    struct ox_ownership *o = CONTAINER_OF(s, struct ox_ownership, seq);
-    struct subtree *trees[] = {&o->registry, &o->election, &o->channel, NULL};
-    for (struct subtree **t = trees; *t; t++) {
-        if ((*t)->closing)
-            continue;
-        ox_seq_bind(s, &o->step, "ownership.close");
-        subtree_close(*t, &o->step);
-        return OX_WAIT(s, close_subtrees);
-    }
-    return OX_FINISH(s, OX_OK);
-}
-
-static void close_done(struct ox_seq *s, enum ox_err err)
-{
-    struct ox_ownership *o = CONTAINER_OF(s, struct ox_ownership, seq);
-    ox_op_finish(o->closing, err);
+    ox_op_finish(o->closing, OX_OK);
     history_close(o);
     lease_close(o);
     ownership_view_fini(o);
@@ -101,8 +87,8 @@ static void pass_fired(struct ox_timer *timer)
     }
     if (o->phase >= OWNERSHIP_SERVING)
         pass_run(o);
-    if (o->closing && !o->jobs && !o->seq.active)
-        ox_seq_start(&o->seq, o->loop, "ownership.close", close_subtrees, close_done);
+    if (o->closing && !o->jobs)
+        close_finish(o);
 }
 
 struct ox_ownership *ox_ownership_new(const struct ox_ownership_config *config)

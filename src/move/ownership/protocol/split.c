@@ -18,23 +18,22 @@ static void split_written(void *ctx, enum ox_err err)
 static void split_add_parts(struct view_write *w, const struct channel_bundle *b)
 {
     const struct ox_ownership *o = b->ns->ownership;
-    json_t *parts = b->record.parts;
     struct bundle_record part = {.state = OX_BUNDLE_OWNED,
                                  .destination = o->self,
                                  .timestamp_ms = ox_wall_ms(o->loop),
                                  .version = 1,
                                  .epoch = b->record.epoch};
-    for (void *at = json_object_iter(parts); at; at = json_object_iter_next(parts, at)) {
+    OX_JSON_MEMBERS(b->record.parts, name, owner) {
         struct ox_meta_step put = {.kind = OX_META_PUT, .value = bundle_record_encode(&part), .expected = OX_META_ABSENT};
-        view_write_add(w, put, CHANNEL_PATH "/%s/%s", b->ns->key, json_object_iter_key(at));
+        view_write_add(w, put, CHANNEL_PATH "/%s/%s", b->ns->key, name);
     }
 }
 
 static void split_add_policies(struct view_write *w, const struct layout_node *node, const json_t *cut)
 {
-    json_t *json = node->json ? json_copy(node->json) : json_pack("{s:b}", "migrated", 0);
+    json_auto_t *json = node->json ? json_copy(node->json) : json_pack("{s:b}", "migrated", 0);
     json_object_set(json, "bundles", json_object_get(cut, "bundles"));
-    struct ox_meta_step put = {.kind = OX_META_PUT, .value = node_json_take(json), .expected = node->version};
+    struct ox_meta_step put = {.kind = OX_META_PUT, .value = ox_json_encode(json, RECORD_JSON_FLAGS), .expected = node->version};
     view_write_add(w, put, "%s", node->path);
 }
 
@@ -44,12 +43,11 @@ static void split_commit(struct channel_bundle *b, const uint32_t *boundaries)
     next.state = OX_BUNDLE_DELETED;
     next.force = false;
     struct view_write *w = view_write_record(b, next);
-    json_t *cut = json_deep_copy(layout_bundles(b->ns));
+    json_auto_t *cut = json_deep_copy(layout_bundles(b->ns));
     ox_bundles_split(cut, boundaries, json_object_size(next.parts) - 1);
     split_add_parts(w, b);
     split_add_policies(w, &b->ns->local_policies, cut);
     split_add_policies(w, &b->ns->policies, cut);
-    json_decref(cut);
     struct split *split = ox_malloc(sizeof *split);
     *split = (struct split){b->ns, bundle_move_new(b, MOVE_SPLIT, &next)};
     view_write_commit(w, split_written, split);

@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#include "move/ownership/records/registration.h"
-
 #define PARTS_MEMBER "splitServiceUnitToDestBroker"
 
 static const char *const state_names[] = {
@@ -52,21 +50,21 @@ static bool record_is_complete(const struct bundle_record *r)
 
 enum ox_err bundle_record_decode(struct ox_buf value, struct bundle_record *ret)
 {
-    json_t *json = node_json_parse(value);
+    json_t *json = ox_json_parse(value);
     json_t *parts = json_object_get(json, PARTS_MEMBER);
     const json_t *version = json_object_get(json, "versionId");
-    const char *state = node_json_text(json, "state");
-    json_int_t epoch = json_integer_value(json_object_get(json, "epoch"));
+    const char *state = record_text(json, "state");
+    json_int_t epoch = ox_json_int(json, "epoch");
     struct bundle_record r = {
-        .source = node_json_text(json, "sourceBroker"),
-        .destination = node_json_text(json, "dstBroker"),
+        .source = record_text(json, "sourceBroker"),
+        .destination = record_text(json, "dstBroker"),
         .parts = json_is_object(parts) ? parts : NULL,
-        .force = json_is_true(json_object_get(json, "force")),
-        .timestamp_ms = (uint64_t)json_integer_value(json_object_get(json, "timestamp")),
+        .force = ox_json_true(json, "force"),
+        .timestamp_ms = (uint64_t)ox_json_int(json, "timestamp"),
         .version = json_integer_value(version),
         .epoch = (int32_t)epoch,
-        .reason = node_json_text(json, "reason"),
-        .error = node_json_text(json, "error"),
+        .reason = record_text(json, "reason"),
+        .error = record_text(json, "error"),
         .json = json,
     };
     for (size_t i = 0; state && i < OX_COUNT(state_names); i++)
@@ -82,10 +80,11 @@ enum ox_err bundle_record_decode(struct ox_buf value, struct bundle_record *ret)
 
 struct ox_buf bundle_record_encode(const struct bundle_record *r)
 {
-    return node_json_take(json_pack("{s:s, s:s*, s:s*, s:O*, s:b, s:I, s:I, s:i, s:s*, s:s*}", "state", state_names[r->state],
-                                    "dstBroker", r->destination, "sourceBroker", r->source, PARTS_MEMBER, r->parts,
-                                    "force", r->force, "timestamp", (json_int_t)r->timestamp_ms, "versionId",
-                                    (json_int_t)r->version, "epoch", r->epoch, "reason", r->reason, "error", r->error));
+    json_auto_t *json = json_pack("{s:s, s:s*, s:s*, s:O*, s:b, s:I, s:I, s:i, s:s*, s:s*}", "state", state_names[r->state],
+                                  "dstBroker", r->destination, "sourceBroker", r->source, PARTS_MEMBER, r->parts,
+                                  "force", r->force, "timestamp", (json_int_t)r->timestamp_ms, "versionId",
+                                  (json_int_t)r->version, "epoch", r->epoch, "reason", r->reason, "error", r->error);
+    return ox_json_encode(json, RECORD_JSON_FLAGS);
 }
 
 void bundle_record_fini(struct bundle_record *r)
@@ -166,8 +165,8 @@ uint32_t *bundle_parts_boundaries(json_t *parts, struct ox_bundle range)
     uint32_t *boundaries = ox_calloc(json_object_size(parts), sizeof *boundaries);
     size_t count = 0;
     struct ox_bundle part;
-    for (void *at = json_object_iter(parts); at; at = json_object_iter_next(parts, at))
-        if (ox_bundle_parse(json_object_iter_key(at), &part) && part.low != range.low)
+    OX_JSON_MEMBERS(parts, name, owner)
+        if (ox_bundle_parse(name, &part) && part.low != range.low)
             boundaries[count++] = part.low;
     json_t *expected = bundle_parts_new(range, boundaries, count);
     bool tiles = json_equal(expected, parts);

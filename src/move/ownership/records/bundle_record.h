@@ -8,8 +8,7 @@
 #ifndef MOVE_OWNERSHIP_RECORDS_BUNDLE_RECORD_H
 #define MOVE_OWNERSHIP_RECORDS_BUNDLE_RECORD_H
 
-#include "move/ownership/ownership.h"
-#include "move/ownership/records/json.h"
+#include "move/ownership/records/registration.h"
 
 // A zeroed record is in the state Init. All pointers may be NULL; in a decoded record they point into `json`.
 struct bundle_record {

@@ -38,7 +38,7 @@ static void test_pulsars_record_is_read_and_written(void **state)
     assert_int_equal(boundaries[0], 0x7fffffff);
     assert_null(bundle_parts_boundaries(r.parts, (struct ox_bundle){0, 0x80000000}));
     struct ox_buf value = bundle_record_encode(&r);
-    json_t *written = node_json_parse(value);
+    json_t *written = ox_json_parse(value);
     json_object_del(written, "epoch");
     assert_true(json_equal(written, r.json));
     json_decref(written);

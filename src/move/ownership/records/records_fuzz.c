@@ -30,7 +30,7 @@ static void check_record(const struct bundle_record *r)
 static void check_registration(const json_t *json, struct ox_broker_view view)
 {
     struct ox_buf value = registration_with_draining(json, true);
-    json_t *again = node_json_parse(value);
+    json_t *again = ox_json_parse(value);
     ox_free(ox_listeners_dup_url(&view.info.listeners, NULL, "pulsar://"));
     bool decoded = registration_decode(view.info.id, again, &view);
     OX_ASSERT(decoded && view.draining);
@@ -42,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bundle_record record = {0};
     struct ox_broker_view view;
-    json_t *json = node_json_parse(ox_buf_static(data, size));
+    json_t *json = ox_json_parse(ox_buf_static(data, size));
     if (bundle_record_decode(ox_buf_static(data, size), &record) == OX_OK)
         check_record(&record);
     if (registration_decode("b:8080", json, &view))

@@ -8,6 +8,11 @@
 #define CHANNEL_VERSION 1
 #define BROKER_ID_BYTES_MAX 300U
 
+const char *record_text(const json_t *object, const char *member)
+{
+    return ox_json_text_is(object, member, "") ? NULL : ox_json_text(object, member);
+}
+
 bool broker_id_valid(const char *id)
 {
     size_t len = strlen(id);
@@ -24,8 +29,8 @@ bool broker_id_equal(const char *a, const char *b)
 
 struct ox_buf registration_encode(const struct ox_broker_info *broker, const char *storage, uint64_t started_ms)
 {
-    json_t *json = json_pack("{s:b, s:b, s:{s:s*}, s:{}}", "persistentTopicsEnabled", 1, "nonPersistentTopicsEnabled",
-                             1, "protocols", "kafka", broker->kafka_address, "advertisedListeners");
+    json_auto_t *json = json_pack("{s:b, s:b, s:{s:s*}, s:{}}", "persistentTopicsEnabled", 1, "nonPersistentTopicsEnabled",
+                                  1, "protocols", "kafka", broker->kafka_address, "advertisedListeners");
     json_t *own = json_pack("{s:i, s:i, s:b}", "channel", CHANNEL_VERSION, "nodeId", broker->kafka_node_id, "draining", 0);
     json_object_set_new(own, "storage", json_string(storage));
     json_object_set_new(own, "advertisedListeners", json_string(broker->listeners.list));
@@ -42,31 +47,31 @@ struct ox_buf registration_encode(const struct ox_broker_info *broker, const cha
     json_object_set_new(json, "loadManagerClassName", json_string("oxbow"));
     json_object_set_new(json, "loadReportType", json_string("LocalBrokerData"));
     json_object_set_new(json, "oxbow", own);
-    return node_json_take(json);
+    return ox_json_encode(json, RECORD_JSON_FLAGS);
 }
 
 bool registration_decode(const char *id, const json_t *json, struct ox_broker_view *ret)
 {
     const json_t *own = json_object_get(json, "oxbow");
-    json_int_t node_id = json_integer_value(json_object_get(own, "nodeId"));
+    json_int_t node_id = ox_json_int(own, "nodeId");
     struct ox_broker_view view = {
         .info = {.id = id,
-                 .service_url = node_json_text(json, "pulsarServiceUrl"),
-                 .web_url = node_json_text(json, "webServiceUrl"),
-                 .listeners = {node_json_text(own, "advertisedListeners"), node_json_text(own, "internalListenerName")},
-                 .kafka_address = node_json_text(json_object_get(json, "protocols"), "kafka"),
+                 .service_url = record_text(json, "pulsarServiceUrl"),
+                 .web_url = record_text(json, "webServiceUrl"),
+                 .listeners = {record_text(own, "advertisedListeners"), record_text(own, "internalListenerName")},
+                 .kafka_address = record_text(json_object_get(json, "protocols"), "kafka"),
                  .kafka_node_id = (int32_t)node_id,
-                 .tls = {.service_url = node_json_text(json, "pulsarServiceUrlTls"),
-                         .web_url = node_json_text(json, "webServiceUrlTls"),
-                         .kafka_address = node_json_text(json_object_get(json, "protocols"), "kafkaTls")},
-                 .kafka_peer = {node_json_text(own, "kafkaInterBroker"), node_json_text(own, "kafkaInterBrokerTls")}},
-        .version = node_json_text(json, "brokerVersionString"),
-        .storage = json_string_value(json_object_get(own, "storage")),
-        .started_ms = (uint64_t)json_integer_value(json_object_get(json, "startTimestamp")),
-        .draining = json_is_true(json_object_get(own, "draining")),
+                 .tls = {.service_url = record_text(json, "pulsarServiceUrlTls"),
+                         .web_url = record_text(json, "webServiceUrlTls"),
+                         .kafka_address = record_text(json_object_get(json, "protocols"), "kafkaTls")},
+                 .kafka_peer = {record_text(own, "kafkaInterBroker"), record_text(own, "kafkaInterBrokerTls")}},
+        .version = record_text(json, "brokerVersionString"),
+        .storage = ox_json_text(own, "storage"),
+        .started_ms = (uint64_t)ox_json_int(json, "startTimestamp"),
+        .draining = ox_json_true(own, "draining"),
     };
-    if (json_integer_value(json_object_get(own, "channel")) != CHANNEL_VERSION || !broker_id_valid(id) ||
-        !view.info.service_url || !view.info.web_url || !view.version || !view.storage || node_id < 0 || node_id > INT32_MAX)
+    if (ox_json_int(own, "channel") != CHANNEL_VERSION || !broker_id_valid(id) || !view.info.service_url ||
+        !view.info.web_url || !view.version || !view.storage || node_id < 0 || node_id > INT32_MAX)
         return false;
     *ret = view;
     return true;
@@ -74,7 +79,7 @@ bool registration_decode(const char *id, const json_t *json, struct ox_broker_vi
 
 struct ox_buf registration_with_draining(const json_t *json, bool draining)
 {
-    json_t *copy = json_deep_copy(json);
+    json_auto_t *copy = json_deep_copy(json);
     json_object_set_new(json_object_get(copy, "oxbow"), "draining", json_boolean(draining));
-    return node_json_take(copy);
+    return ox_json_encode(copy, RECORD_JSON_FLAGS);
 }

@@ -7,9 +7,13 @@
 #ifndef MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
 #define MOVE_OWNERSHIP_RECORDS_REGISTRATION_H
 
+#include "base/encoding/json.h"
 #include "move/ownership/ownership.h"
-#include "move/ownership/records/json.h"
 
+#define RECORD_JSON_FLAGS JSON_REAL_PRECISION(15) // for ox_json_encode, in every node that this module writes
+
+// Like ox_json_text, but an empty string counts as missing.
+const char *record_text(const json_t *object, const char *member);
 // True if the text can be the name of a registration node.
 bool broker_id_valid(const char *id);
 // True if both ids are set and equal.

@@ -20,8 +20,7 @@ static enum ox_err layout_take(struct channel_ns *ns, struct layout_node *node)
     if (ns->get.op.err != OX_OK)
         return ns->get.op.err;
     node->version = ns->get.stat.version;
-    node->json = node_json_parse(ns->get.value);
-    ox_buf_unref(&ns->get.value);
+    node->json = ox_json_parse_take(&ns->get.value);
     return json_is_object(node->json) ? OX_OK : OX_E_CORRUPT;
 }
 
@@ -109,24 +108,27 @@ bool layout_excludes(struct channel_bundle *b)
     return ns->finished > b->born && ns->wanted <= ns->finished;
 }
 
-static void layout_watch_fired(struct ox_meta_watch *watch, enum ox_meta_event event)
+// Only a pass starts the read, so that waiting calls can use each result.
+static void layout_may_have_changed(struct subtree *t, struct ox_op *op)
 {
-    (void)event;
-    layout_refresh(CONTAINER_OF(watch, struct channel_ns, watch));
+    layout_refresh(CONTAINER_OF(t, struct channel_ns, watch));
+    ox_op_complete(op, OX_OK);
 }
 
 void layout_init(struct channel_ns *ns)
 {
     ns->policies.path = ox_asprintf("/admin/policies/%s", ns->name);
     ns->local_policies.path = ox_asprintf("/admin/local-policies/%s", ns->name);
-    ns->watch.fired = layout_watch_fired;
-    ox_meta_watch(ns->ownership->config.meta, &ns->watch, ns->policies.path);
-    layout_refresh(ns);
+    ns->watch = (struct subtree){.meta = ns->ownership->config.meta,
+                                 .path = ns->policies.path,
+                                 .read = layout_may_have_changed,
+                                 .rotate_ns = OX_FOREVER};
+    subtree_sync(&ns->watch, NULL, "");
 }
 
 void layout_fini(struct channel_ns *ns)
 {
-    ox_meta_unwatch(&ns->watch);
+    subtree_close(&ns->watch, NULL);
     json_decref(ns->policies.json);
     json_decref(ns->local_policies.json);
     ox_free(ns->policies.path);

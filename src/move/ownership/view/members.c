@@ -30,7 +30,7 @@ void members_changed(struct subtree *t, const char *id, const struct ox_meta_get
         ox_map_put_str(&o->members, &m->by_id, m->id);
     }
     json_decref(m->json);
-    m->json = node ? node_json_parse(node->value) : NULL;
+    m->json = node ? ox_json_parse(node->value) : NULL;
     if (node && registration_decode(m->id, m->json, &m->view)) {
         m->stat = node->stat;
         m->view.self = ownership_is_self(o, id) && node->stat.ephemeral_session == o->config.meta->session_id;
@@ -48,14 +48,12 @@ void members_leader_changed(struct subtree *t, const char *key, const struct ox_
 {
     (void)key;
     struct ox_ownership *o = CONTAINER_OF(t, struct ox_ownership, election);
-    json_t *json = node ? node_json_parse(node->value) : NULL;
-    const char *id = node_json_text(json, "brokerId");
+    json_auto_t *json = node ? ox_json_parse(node->value) : NULL;
     ox_free(o->leader);
-    o->leader = node ? ox_strdup(id ? id : "") : NULL;
+    o->leader = node ? ox_strdup(ox_json_text_or(json, "brokerId", "")) : NULL;
     o->leads = node && node->stat.ephemeral_session == o->config.meta->session_id;
     if (node)
         ox_info(o->log, "ownership.leader", "broker=%s", o->leader);
-    json_decref(json);
     ownership_wake(o);
 }
 

@@ -11,6 +11,9 @@ void ownership_view_init(struct ox_ownership *o)
 
 void ownership_view_fini(struct ox_ownership *o)
 {
+    subtree_close(&o->registry, NULL);
+    subtree_close(&o->election, NULL);
+    subtree_close(&o->channel, NULL);
     OX_MAP_EACH(&o->namespaces, node)
         channel_ns_free(CONTAINER_OF(node, struct channel_ns, by_name));
     OX_MAP_EACH(&o->members, node)

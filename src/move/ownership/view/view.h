@@ -49,7 +49,7 @@ struct channel_ns {
     enum ox_err err; // of the last read
     uint64_t wanted, started, finished;
     uint64_t finished_ns;
-    struct ox_meta_watch watch;
+    struct subtree watch; // of the policies
     struct ox_seq seq;
     struct ox_meta_get get;
     struct ox_op sync;
@@ -110,8 +110,6 @@ struct ox_ownership {
     struct write_slot candidacy, leave_mark;
     struct ox_op *leaving, *closing;
     uint64_t leave_began_ns, leave_by_ns;
-    struct ox_seq seq;
-    struct ox_op step;
 };
 
 #define MEMBER_OF(node) CONTAINER_OF(node, struct member, by_id)
@@ -121,7 +119,7 @@ struct ox_ownership {
 
 // Prepares the view; nothing is read before subtree_sync.
 void ownership_view_init(struct ox_ownership *o);
-// Frees it, after its subtrees have been closed.
+// Stops following the metadata, and frees the view. No job may be in flight.
 void ownership_view_fini(struct ox_ownership *o);
 // Schedules a pass of the protocol.
 void ownership_wake(struct ox_ownership *o);

@@ -82,10 +82,8 @@ static void write_synced(struct ox_op *op)
     bool pause = (err != OX_OK || op->err != OX_OK) && !overtaken;
     if (w->slot)
         *w->slot = (struct write_slot){.retry_ns = pause ? ox_now_ns(op->loop) + OWNERSHIP_RETRY_NS : 0};
-    if (w->bundle) {
-        ox_free(w->bundle->intended);
-        w->bundle->intended = NULL;
-    }
+    if (w->bundle)
+        ox_free_ptr(&w->bundle->intended);
     if (w->done)
         w->done(w->ctx, err);
     ownership_job_done(w->ownership);
