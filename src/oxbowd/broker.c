@@ -8,7 +8,6 @@
 #include "base/version.h"
 #include "io/posix/posix.h"
 #include "kafka/log/extension.h"
-#include "metastore/settle.h"
 #include "oxbowd/cluster.h"
 #include "oxbowd/cluster/metadata_copy.h"
 #include "oxbowd/config/auth.h"
@@ -33,8 +32,6 @@ static ox_step start_places(struct ox_seq *s);
 static ox_step start_check(struct ox_seq *s);
 static ox_step start_sharing(struct ox_seq *s);
 static ox_step start_instance(struct ox_seq *s);
-static ox_step start_instance_read(struct ox_seq *s);
-static ox_step start_instance_written(struct ox_seq *s);
 static ox_step start_settings(struct ox_seq *s);
 static ox_step start_auth(struct ox_seq *s);
 static ox_step start_acls(struct ox_seq *s);
@@ -43,6 +40,7 @@ static ox_step start_generations(struct ox_seq *s);
 static ox_step start_restored(struct ox_seq *s);
 static ox_step start_shard(struct ox_seq *s);
 static ox_step start_register(struct ox_seq *s);
+static ox_step start_confirm(struct ox_seq *s);
 static ox_step start_balancer(struct ox_seq *s);
 static ox_step start_registered(struct ox_seq *s);
 static ox_step start_ready(struct ox_seq *s);
@@ -285,57 +283,36 @@ static ox_step start_sharing(struct ox_seq *s)
     return OX_WAIT(s, start_instance);
 }
 
+// It runs again if another broker was first.
+static enum ox_err start_instance_choose(struct ox_meta_update *u)
+{
+    struct oxbowd *b = CONTAINER_OF(u, struct oxbowd, instance_node);
+    ox_free(b->instance);
+    if (u->exists) {
+        b->instance = ox_strndup((const char *)u->value.data, u->value.len);
+        return OX_OK;
+    }
+    b->instance = ox_asprintf("%016" PRIx64 "%016" PRIx64, ox_loop_random(b->loop), ox_loop_random(b->loop));
+    return ox_meta_update_put(u, ox_buf_copy(b->instance, strlen(b->instance)));
+}
+
 static ox_step start_instance(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    ox_seq_bind(s, &b->get.op, "oxbowd.instance.read");
-    ox_meta_get(b->meta, &b->get, HOME_INSTANCE_PATH);
-    return OX_WAIT(s, start_instance_read);
-}
-
-static ox_step start_instance_read(struct ox_seq *s)
-{
-    struct oxbowd *b = oxbowd_of(s);
-    if (s->err == OX_OK) {
-        b->instance = ox_strndup((const char *)b->get.value.data, b->get.value.len);
-        ox_buf_unref(&b->get.value);
-        return OX_GOTO(s, start_settings);
-    }
-    if (s->err != OX_E_NOT_FOUND)
-        return start_failed(s, s->err, HOME_INSTANCE_PATH, "see the log above");
-    b->instance = ox_asprintf("%016" PRIx64 "%016" PRIx64, ox_loop_random(s->loop), ox_loop_random(s->loop));
-    struct ox_buf value = ox_buf_copy(b->instance, strlen(b->instance));
-    ox_seq_bind(s, &b->put.op, "oxbowd.instance.write");
-    ox_meta_put_settled(b->meta, &b->put, HOME_INSTANCE_PATH, value, OX_META_ABSENT, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(s, start_instance_written);
-}
-
-static ox_step start_instance_written(struct ox_seq *s)
-{
-    struct oxbowd *b = oxbowd_of(s);
-    if (s->err == OX_E_BAD_VERSION) { // another broker was first
-        ox_free(b->instance);
-        b->instance = NULL;
-        ox_seq_resume(s, OX_OK);
-        return OX_WAIT(s, start_instance);
-    }
-    if (s->err != OX_OK)
-        return start_failed(s, s->err, HOME_INSTANCE_PATH, "start again");
-    ox_free(b->put.path);
-    return OX_GOTO(s, start_settings);
+    ox_seq_bind(s, &b->instance_node.op, "oxbowd.instance");
+    ox_meta_update(b->meta, &b->instance_node, HOME_INSTANCE_PATH, start_instance_choose);
+    return OX_WAIT(s, start_settings);
 }
 
 // What was set over REST is in force before the first topic is served.
 static ox_step start_settings(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    b->dynamic.loop = b->loop;
-    b->dynamic.log = b->log;
-    b->dynamic.meta = b->meta;
-    b->dynamic.live = &b->live;
+    if (s->err != OX_OK)
+        return start_failed(s, s->err, HOME_INSTANCE_PATH, b->instance ? "start again" : "see the log above");
+    b->dynamic = (struct dynamic){.loop = b->loop, .log = b->log, .meta = b->meta, .live = &b->live};
     ox_seq_bind(s, &b->op, "oxbowd.settings.read");
     dynamic_open(&b->dynamic, &b->op);
     return OX_WAIT(s, start_auth);
@@ -546,12 +523,26 @@ static ox_step start_register(struct ox_seq *s)
     struct oxbowd *b = oxbowd_of(s);
     ox_seq_bind(s, &b->op, "oxbowd.register");
     oxbowd_cluster_join(b, &b->op);
+    return OX_WAIT(s, start_confirm);
+}
+
+// A broker that knew of an embedded store has only been let in because it is alone.
+static ox_step start_confirm(struct ox_seq *s)
+{
+    struct oxbowd *b = oxbowd_of(s);
+    ox_storage_call_fini(&b->sharing);
+    if (s->err != OX_OK || b->sharing.op.err != OX_OK)
+        return OX_GOTO(s, start_balancer);
+    ox_seq_bind(s, &b->sharing.op, "oxbowd.join.confirm");
+    ox_storage_confirm_shared(b->storage, &b->sharing);
     return OX_WAIT(s, start_balancer);
 }
 
 static ox_step start_balancer(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    if (b->sharing.why.len > 0)
+        ox_str_addf(&b->trouble, "cannot join the cluster: %s; start again", ox_str_get(&b->sharing.why));
     if (s->err != OX_OK)
         return OX_GOTO(s, start_registered);
     settings_balance(b->config, &b->balance_settings);
@@ -755,9 +746,8 @@ static ox_step stop_kafka(struct ox_seq *s)
 static ox_step stop_admin(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    b->parked = b->halted && !b->stop_wanted;
-    if (b->parked) // health goes on naming the cause until oxbowd_stop
-        return OX_WAIT(s, stop_admin);
+    if (b->halted && !b->stop_wanted) // health goes on naming the cause until oxbowd_stop
+        return OX_SLEEP(s, OX_FOREVER, stop_admin);
     if (!b->admin)
         return OX_GOTO(s, stop_mledgers);
     ox_seq_bind(s, &b->op, "oxbowd.admin.drain");
@@ -932,12 +922,12 @@ static void halt_if_stale(struct ox_meta_listener *listener, enum ox_meta_sessio
 void oxbowd_stop(struct oxbowd *b)
 {
     bool first = !b->stop_wanted;
-    b->stop_wanted = b->membership.canceled = true;
+    b->stop_wanted = true;
+    membership_cancel(&b->membership);
     if (first)
         ox_timer_init(&b->deadline, b->loop, stop_late);
     if (first && b->late)
         ox_timer_start(&b->deadline, (uint64_t)b->config->brokerShutdownTimeoutMs * OX_MS);
-    if (first && b->parked)
-        ox_seq_resume(&b->seq, OX_OK);
+    ox_seq_wake(&b->seq, OX_OK);
     stop_when_idle(b);
 }

@@ -9,17 +9,17 @@
 #include "kafka/security/security.h"
 #include "move/ownership/balance/balance.h"
 #include "move/storage/storage.h"
+#include "oxbowd/cluster/membership.h"
 #include "oxbowd/config/config.h"
-#include "oxbowd/settings/dynamic.h"
+#include "oxbowd/network/network.h"
+#include "oxbowd/rejoin.h"
 #include "oxbowd/restore/restore.h"
 #include "oxbowd/safety/guard.h"
+#include "oxbowd/safety/owner.h"
+#include "oxbowd/settings/dynamic.h"
 #include "oxbowd/settings/kafka.h"
 #include "oxbowd/settings/live.h"
-#include "oxbowd/cluster/membership.h"
-#include "oxbowd/network/network.h"
 #include "oxbowd/storage/opener.h"
-#include "oxbowd/rejoin.h"
-#include "oxbowd/safety/owner.h"
 #include "oxbowd/storage/storage_peers.h"
 #include "oxbowd/storage/waiting.h"
 #include "pulsar/pulsar.h"
@@ -44,9 +44,9 @@ struct oxbowd {
     const char *cwd;          // public: absolute; where relative directories of bookie clusters begin
     void (*ended)(struct oxbowd *b, enum ox_err err); // public: called once, when it has stopped or could not start; `trouble` says why
     void (*ready)(struct oxbowd *b);                  // public: it serves; NULL: nobody wants to know
-    void (*late)(struct oxbowd *b); // public: the clean end takes longer than brokerShutdownTimeoutMs; NULL: wait on
-    void (*lost)(struct oxbowd *b); // public: its registration in ZooKeeper has ended; the call must not return
-    void *owner;                    // public
+    void (*late)(struct oxbowd *b);  // public: the clean end takes longer than brokerShutdownTimeoutMs; NULL: wait on
+    void (*lost)(struct oxbowd *b);  // public: its registration in ZooKeeper has ended; the call must not return
+    void *owner;                     // public
     struct restore_request *restore; // public, borrowed: it restores the metadata and stops, instead of serving; or NULL
 
     struct ox_str trouble; // read-only: what to tell the user when it did not work
@@ -55,7 +55,7 @@ struct oxbowd {
 
     // private
     uint64_t started_ns;
-    bool stop_wanted, starting, parked;
+    bool stop_wanted, starting;
     enum ox_err outcome;
     char *data_path, *metadata_url, *store_uri, *web_url, *instance;
     const char *service_url;
@@ -63,7 +63,7 @@ struct oxbowd {
     char broker_id[OX_BROKER_ID_BYTES]; // "host:port" of REST, as this broker is known to others
     struct ox_metrics metrics;
     struct ox_meta *meta;
-    struct membership membership;   // its `meta` is NULL unless the metadata is in ZooKeeper
+    struct membership membership; // its `meta` is NULL unless the metadata is in ZooKeeper
     struct rejoin rejoin;
     struct ox_ownership *ownership; // NULL on embedded metadata
     struct ox_balancer *balancer;   // NULL on embedded metadata
@@ -73,7 +73,7 @@ struct oxbowd {
     struct guard guard;
     struct home home;
     struct ox_meta_listener listener; // its function is set once it listens
-    struct owner generations; // its meta is set once it has started
+    struct owner generations;         // its meta is set once it has started
     struct ox_router router;
     struct ox_storage *storage;
     struct storage_peers storage_peers;
@@ -95,8 +95,7 @@ struct oxbowd {
     struct waiting waiting;
     struct live live;       // from oxbowd_start on: give it new settings
     struct dynamic dynamic; // what was set over REST
-    struct ox_meta_get get;
-    struct ox_meta_put put;
+    struct ox_meta_update instance_node;
     struct ox_timer deadline;
 };
 

@@ -56,40 +56,8 @@ void oxbowd_cluster_init(struct oxbowd *b, uint64_t session_ns)
                                                                   .ctx = b});
 }
 
-struct joining {
-    struct oxbowd *broker;
-    struct ox_op *op;
-    struct ox_storage_call step;
-};
-
-static void joining_done(struct ox_op *op)
-{
-    struct joining *j = CONTAINER_OF(op, struct joining, step.op);
-    if (j->step.why.len > 0)
-        ox_str_addf(&j->broker->trouble, "cannot join the cluster: %s; start again", ox_str_get(&j->step.why));
-    ox_op_finish(j->op, op->err);
-    ox_storage_call_fini(&j->step);
-    ox_free(j);
-}
-
-// A broker that knew of an embedded store has only been let in because it is alone.
-static void joining_registered(struct ox_op *op)
-{
-    struct joining *j = CONTAINER_OF(op, struct joining, step.op);
-    if (op->err != OX_OK || j->broker->sharing.op.err != OX_OK) {
-        joining_done(op);
-        return;
-    }
-    ox_op_init(op, op->loop, joining_done, "oxbowd.join.confirm");
-    ox_storage_confirm_shared(j->broker->storage, &j->step);
-}
-
 void oxbowd_cluster_join(struct oxbowd *b, struct ox_op *op)
 {
     ox_pulsar_transfers_enable(&b->pulsar);
-    struct joining *j = ox_malloc(sizeof *j);
-    *j = (struct joining){.broker = b, .op = op};
-    ox_op_begin(op);
-    ox_op_init(&j->step.op, b->loop, joining_registered, "oxbowd.join");
-    ox_ownership_join(b->ownership, &b->shard, cluster_storage(b), &j->step.op);
+    ox_ownership_join(b->ownership, &b->shard, cluster_storage(b), op);
 }

@@ -10,7 +10,6 @@
 
 #define CLUSTERS_PATH "/admin/clusters"
 #define RECONNECT_PAUSE_NS (500 * OX_MS)
-#define EXPIRY_POLL_NS (200 * OX_MS)
 #define EXPIRY_SLACK_NS (10 * OX_SEC) // a server rounds timeouts up to its ticks
 
 static ox_step open_connect(struct ox_seq *s);
@@ -49,10 +48,10 @@ static const char *membership_find_other(const struct membership *m, const char 
     return NULL;
 }
 
-static bool membership_listed(const struct membership *m, const char *name)
+static bool names_contain(char *const *names, size_t count, const char *name)
 {
-    for (size_t i = 0; i < m->children.count; i++)
-        if (strcmp(m->children.names[i], name) == 0)
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(names[i], name) == 0)
             return true;
     return false;
 }
@@ -62,6 +61,7 @@ static void membership_done(struct ox_seq *s, enum ox_err err)
     struct membership *m = membership_of(s);
     if (err != OX_OK && m->trouble->len == 0)
         ox_str_addf(m->trouble, "cannot join the cluster at %s: %s", m->config->metadataStoreUrl, ox_err_text(err));
+    subtree_close(&m->brokers, NULL);
     ox_op_finish(m->op, err);
 }
 
@@ -129,8 +129,7 @@ static ox_step open_pause(struct ox_seq *s)
         ox_warn(s->loop->log, "oxbowd.rejoin.waiting", "reason=" OX_LOG_Q " hint=" OX_LOG_Q, ox_str_get(m->trouble),
                 "the broker joins again as soon as ZooKeeper answers");
     ox_str_fini(m->trouble);
-    ox_timer_start(&m->pause, RECONNECT_PAUSE_NS);
-    return OX_WAIT(s, open_connect);
+    return OX_SLEEP(s, RECONNECT_PAUSE_NS, open_connect);
 }
 
 static ox_step open_connected(struct ox_seq *s)
@@ -155,7 +154,7 @@ static ox_step open_clusters_listed(struct ox_seq *s)
     struct membership *m = membership_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
-    if (membership_listed(m, m->config->clusterName))
+    if (names_contain(m->children.names, m->children.count, m->config->clusterName))
         return OX_GOTO(s, open_brokers);
     const char *cluster = membership_find_other(m, "global");
     if (!cluster)
@@ -187,10 +186,23 @@ static ox_step open_topics_listed(struct ox_seq *s)
     return OX_FINISH(s, OX_E_CONFLICT);
 }
 
+static void open_brokers_changed(struct subtree *t, char *const *names, size_t count)
+{
+    struct membership *m = CONTAINER_OF(t, struct membership, brokers);
+    m->address_taken = names_contain(names, count, m->broker_id);
+    if (!m->address_taken)
+        ox_seq_wake(&m->seq, OX_OK);
+}
+
 static ox_step open_brokers(struct ox_seq *s)
 {
     struct membership *m = membership_of(s);
-    return m->canceled ? OX_FINISH(s, OX_E_CANCELED) : membership_list(m, OX_BROKERS_PATH, open_brokers_listed);
+    if (m->canceled)
+        return OX_FINISH(s, OX_E_CANCELED);
+    m->brokers.meta = m->meta;
+    ox_seq_bind(s, &m->step, "membership.brokers");
+    subtree_sync(&m->brokers, &m->step, "");
+    return OX_WAIT(s, open_brokers_listed);
 }
 
 static bool open_port_is_free(const struct membership *m)
@@ -207,8 +219,8 @@ static bool open_port_is_free(const struct membership *m)
 static ox_step open_brokers_listed(struct ox_seq *s)
 {
     struct membership *m = membership_of(s);
-    if (!membership_listed(m, m->broker_id))
-        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+    if (s->err != OX_OK || !m->address_taken)
+        return OX_FINISH(s, s->err);
     uint64_t now_ns = ox_now_ns(s->loop);
     if (!m->wait_until_ns && (membership_rejoins(m) || open_port_is_free(m))) { // a rejoining broker holds the port
         m->wait_until_ns = now_ns + (uint64_t)m->config->metadataStoreSessionTimeoutMillis * OX_MS + EXPIRY_SLACK_NS;
@@ -219,18 +231,18 @@ static ox_step open_brokers_listed(struct ox_seq *s)
         ox_str_addf(m->trouble, OX_SAME_ADDRESS_FORMAT, m->broker_id);
         return OX_FINISH(s, OX_E_CONFLICT);
     }
-    ox_timer_start(&m->pause, EXPIRY_POLL_NS);
-    return OX_WAIT(s, open_brokers);
+    return OX_SLEEP(s, m->canceled ? 0 : m->wait_until_ns - now_ns, open_brokers);
 }
 
-static void open_pause_over(struct ox_timer *timer)
+void membership_cancel(struct membership *m)
 {
-    ox_seq_resume(&CONTAINER_OF(timer, struct membership, pause)->seq, OX_OK);
+    m->canceled = true;
+    ox_seq_wake(&m->seq, OX_OK);
 }
 
 void membership_open(struct membership *m, struct ox_op *op)
 {
-    ox_timer_init(&m->pause, m->net->loop, open_pause_over);
+    m->brokers = (struct subtree){.path = OX_BROKERS_PATH, .listed = open_brokers_changed};
     ox_op_begin(op);
     m->op = op;
     ox_seq_start(&m->seq, m->net->loop, "membership", open_lock_directory, membership_done);

@@ -6,6 +6,7 @@
 
 #include "io/seq.h"
 #include "io/stream.h"
+#include "metastore/subtree.h"
 #include "oxbowd/cluster/session_file.h"
 #include "oxbowd/config/config.h"
 
@@ -16,7 +17,7 @@ struct membership {
     const char *data_dir;           // public
     const char *broker_id;          // public: "host:port"; the port may be 0 until membership_registered
     struct ox_str *trouble;         // public
-    bool canceled;                  // public: set it to end a wait for ZooKeeper or for an old registration
+    bool canceled;                  // public until the open: as after membership_cancel
     // Public, or NULL: called before connecting if the broker has restarted itself. The open then waits for ZooKeeper.
     void (*rejoining)(struct membership *m);
     struct ox_meta *meta; // read-only: set by membership_open, even if that fails later; the caller closes it
@@ -30,13 +31,16 @@ struct membership {
     struct ox_seq seq;
     struct ox_op *op;
     struct ox_op step;
-    struct ox_timer pause;
+    struct subtree brokers;
+    bool address_taken; // `brokers` lists this broker's id
     struct ox_meta_children children;
 };
 
 // Connects, ends the session of a crashed predecessor, and checks that the cluster has the configured name and no live
 // broker with this address. It writes no node. Errors: those of ox_meta_zk_open, LOCKED, CONFLICT, CANCELED.
 void membership_open(struct membership *m, struct ox_op *op);
+// Ends a wait for ZooKeeper or for an old registration. A zeroed struct is allowed.
+void membership_cancel(struct membership *m);
 // Notes that the broker has registered.
 void membership_registered(struct membership *m);
 // Notes that the broker is about to restart itself, so that the next process waits for ZooKeeper and refuses a store that

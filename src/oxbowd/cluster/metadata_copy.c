@@ -4,12 +4,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/encoding/json.h"
 #include "base/log/redact.h"
 #include "broker/model/setup.h"
 #include "io/posix/log.h"
@@ -217,10 +217,8 @@ static char *command_dup_member(struct command *c, const char *root, const char 
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s/%s", root, node);
     struct ox_buf value;
-    bool found = call_get(c, c->copy.source, path, &value) == OX_OK;
-    json_auto_t *record = found ? json_loadb((const char *)value.data, value.len, 0, NULL) : NULL;
-    ox_buf_unref(&value);
-    const char *text = json_string_value(json_object_get(record, member));
+    json_auto_t *record = call_get(c, c->copy.source, path, &value) == OX_OK ? ox_json_parse_take(&value) : NULL;
+    const char *text = ox_json_text(record, member);
     return text ? ox_strdup(text) : NULL;
 }
 

@@ -1,6 +1,4 @@
 // config_file.c - applies a settings file, and decides which of the keys that Oxbow does not have may be ignored.
-#include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -8,6 +6,7 @@
 #include "base/encoding/properties.h"
 #include "base/log/redact.h"
 #include "base/mem.h"
+#include "io/whole_file.h"
 #include "oxbowd/config/config.h"
 
 #define FILE_BYTES_MAX (4u << 20)
@@ -155,24 +154,10 @@ enum ox_err ox_config_parse(struct ox_config *c, const char *name, const char *t
     return t->errors.len == before ? OX_OK : OX_E_INVALID;
 }
 
-// Returns an errno value.
-static int file_read(const char *path, struct ox_str *text)
-{
-    FILE *file = fopen(path, "re");
-    if (!file)
-        return errno;
-    char block[4096];
-    for (size_t n; text->len <= FILE_BYTES_MAX && (n = fread(block, 1, sizeof block, file)) > 0;)
-        ox_str_add(text, block, n);
-    int error = ferror(file) ? errno : text->len > FILE_BYTES_MAX ? EFBIG : 0;
-    fclose(file);
-    return error;
-}
-
 enum ox_err ox_config_load(struct ox_config *c, const char *path, struct ox_config_trouble *t)
 {
     struct ox_str text = {0};
-    int error = file_read(path, &text);
+    int error = ox_whole_file_read(path, FILE_BYTES_MAX, &text);
     enum ox_err err = error ? ox_err_from_errno(error) : OX_E_INVALID;
     if (error)
         ox_config_complain(&t->errors, "cannot read %s: %s", path, strerror(error));

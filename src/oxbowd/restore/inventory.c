@@ -135,9 +135,7 @@ static void inventory_add(struct restore *r, uint32_t place, const struct ox_led
     if ((!log && !schema) || (instance && strcmp(instance, r->factory->instance) != 0))
         return;
     struct holder *h = holder_get(r, log ? log : schema, !log);
-    if ((h->count & (h->count - 1)) == 0) // a power of two: the array is full
-        h->ledgers = ox_realloc(h->ledgers, h->count ? 2 * h->count : 1, sizeof *h->ledgers);
-    h->ledgers[h->count++] = held_describe(place, info);
+    *OX_APPEND(h->ledgers, h->count, h->cap) = held_describe(place, info);
 }
 
 // In a backup, a create that was under way is a ledger like any other. Beside live brokers, it may be recorded soon.
@@ -287,8 +285,6 @@ void inventory_fini(struct restore *r)
     }
     for (uint32_t i = 0; r->unclear && i < r->factory->router->count; i++)
         ox_ranges_fini(&r->unclear[i]);
-    ox_free(r->unclear);
-    ox_free(r->listed);
-    r->unclear = NULL;
-    r->listed = NULL;
+    ox_free_ptr(&r->unclear);
+    ox_free_ptr(&r->listed);
 }

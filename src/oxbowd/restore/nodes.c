@@ -54,8 +54,7 @@ static ox_step nodes_put(struct nodes *n, const char *cursor, struct ox_buf give
 {
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s%s%s", n->holder->path, cursor ? "/" : "", cursor ? cursor : "");
-    ox_free(n->put.path);
-    n->put.path = NULL;
+    ox_free_ptr(&n->put.path);
     ox_seq_bind(&n->seq, &n->put.op, "restore.put");
     ox_meta_put(n->restore->factory->meta, &n->put, path, give_value, OX_META_ANY, 0);
     ox_buf_unref(&give_value);

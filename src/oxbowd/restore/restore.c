@@ -21,6 +21,7 @@ struct run {
 };
 
 static ox_step run_compare(struct ox_seq *s);
+static ox_step check_compared(struct ox_seq *s);
 
 static struct run *run_of(struct ox_seq *s)
 {
@@ -122,7 +123,7 @@ static ox_step run_compare(struct ox_seq *s)
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
     nodes_compare(&run_of(s)->restore, run_step(run_of(s), "restore.compare"));
-    return OX_WAIT(s, run_compared);
+    return run_of(s)->restore.checking ? OX_WAIT(s, check_compared) : OX_WAIT(s, run_compared);
 }
 
 static ox_step run_probe(struct ox_seq *s)
@@ -270,18 +271,10 @@ static ox_step check_compared(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
-static ox_step check_listed(struct ox_seq *s)
-{
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    nodes_compare(&run_of(s)->restore, run_step(run_of(s), "restore.compare"));
-    return OX_WAIT(s, check_compared);
-}
-
 static ox_step check_list(struct ox_seq *s)
 {
     inventory_take(&run_of(s)->restore, run_step(run_of(s), "restore.inventory"));
-    return OX_WAIT(s, check_listed);
+    return OX_WAIT(s, run_compare);
 }
 
 void restore_check(struct ox_ml_factory *f, struct ox_op *op, struct ox_str *trouble)

@@ -30,7 +30,7 @@ struct holder {
     char *path; // of its node
     bool schema;
     struct held *ledgers; // by logical id, originals before copies
-    size_t count;
+    size_t count, cap;
 };
 
 struct restore {

@@ -9,15 +9,21 @@
 
 #define GENERATION_READS_MAX 16u
 
-struct generation_range generation_range_take(struct ox_buf *value)
+struct generation_range generation_range_parse(struct ox_buf value)
 {
     char text[48] = "";
     char *second = NULL;
-    if (value->len > 0)
-        memcpy(text, value->data, OX_MIN(value->len, sizeof text - 1));
-    ox_buf_unref(value);
+    if (value.len > 0)
+        memcpy(text, value.data, OX_MIN(value.len, sizeof text - 1));
     uint64_t previous = strtoull(text, &second, 10);
     return (struct generation_range){previous, strtoull(second, NULL, 10)};
+}
+
+struct generation_range generation_range_take(struct ox_buf *value)
+{
+    struct generation_range range = generation_range_parse(*value);
+    ox_buf_unref(value);
+    return range;
 }
 
 struct ox_buf generation_range_encode(struct generation_range range)

@@ -20,7 +20,9 @@
 struct generation_range {
     uint64_t previous, current;
 };
-// Parses a node's value and releases it. A value that cannot be parsed gives zeros.
+// Parses a node's value. A value that cannot be parsed gives zeros.
+struct generation_range generation_range_parse(struct ox_buf value);
+// Likewise, and releases the value.
 struct generation_range generation_range_take(struct ox_buf *value);
 // Encodes a node's value; the caller owns one reference.
 struct ox_buf generation_range_encode(struct generation_range range);

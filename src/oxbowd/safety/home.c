@@ -9,7 +9,7 @@
 #include "oxbowd/safety/generation.h"
 
 #define HOME_FILE "cluster"
-#define HOME_GENERATION_PATH "/oxbow/generation"
+#define HOME_GENERATION_PATH "/oxbow/generation" // its value is a range of one generation
 #define HOME_READ_BYTES_MAX 65536u
 #define HOME_GENERATIONS_PER_MS 1000u // far more than a cluster uses
 
@@ -289,13 +289,6 @@ static ox_step home_get(struct home *h, const char *path, ox_step_fn then)
     return ox_seq_goto(&h->seq, then, path, OX_STEP_WAIT);
 }
 
-// Takes the answer to a read of the generation's node, whose value is a range of one generation.
-static enum ox_err home_take_generation(struct home *h, enum ox_err err)
-{
-    h->generation = err == OX_OK ? generation_range_take(&h->get.value).current : 0;
-    return err == OX_E_NOT_FOUND ? OX_OK : err;
-}
-
 static ox_step check_unreadable(struct ox_seq *s)
 {
     ox_str_addf(home_of(s)->trouble, "cannot read %s: %s; start again", home_of(s)->url, ox_err_text(s->err));
@@ -305,8 +298,9 @@ static ox_step check_unreadable(struct ox_seq *s)
 static ox_step check_generation_read(struct ox_seq *s)
 {
     struct home *h = home_of(s);
-    if (home_take_generation(h, s->err) != OX_OK)
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return check_unreadable(s);
+    h->generation = s->err == OX_OK ? generation_range_take(&h->get.value).current : 0;
     h->went_back = h->generation < h->record.generation;
     if (!h->went_back || h->restoring)
         return OX_FINISH(s, OX_OK);
@@ -355,8 +349,6 @@ static uint64_t home_leap(const struct home *h)
     return OX_MAX(ox_wall_ms(h->fs->loop) * HOME_GENERATIONS_PER_MS, OX_MAX(h->record.generation, h->generation) + 1);
 }
 
-static ox_step advance_read(struct ox_seq *s);
-
 static ox_step advance_save(struct ox_seq *s)
 {
     struct home *h = home_of(s);
@@ -367,39 +359,32 @@ static ox_step advance_save(struct ox_seq *s)
 
 static ox_step advance_written(struct ox_seq *s)
 {
-    struct home *h = home_of(s);
-    h->raced = s->err == OX_E_BAD_VERSION && !h->restoring;
-    if (h->raced)
-        return OX_GOTO(s, advance_read);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    ox_free(h->put.path);
-    return OX_GOTO(s, advance_save);
+    return s->err == OX_OK ? OX_GOTO(s, advance_save) : OX_FINISH(s, s->err);
 }
 
 // After a lost race, the other broker's generation is as good as a new one.
-static ox_step advance_write(struct ox_seq *s)
+static enum ox_err advance_change(struct ox_meta_update *u)
 {
-    struct home *h = home_of(s);
-    if (home_take_generation(h, s->err) != OX_OK)
-        return OX_FINISH(s, s->err);
+    struct home *h = CONTAINER_OF(u, struct home, update);
+    h->generation = generation_range_parse(u->value).current;
     if (h->generation < h->record.generation && !h->restoring) {
         ox_meta_declare_stale(h->meta, "the metadata has gone back in time: it is older than this broker has seen it");
-        return OX_FINISH(s, OX_E_CONFLICT);
+        return OX_E_CONFLICT;
     }
-    if (h->raced)
-        return OX_GOTO(s, advance_save);
+    if (h->tried)
+        return OX_OK;
+    h->tried = true;
     h->generation = h->restoring ? home_leap(h) : h->generation + 1;
-    struct ox_buf value = generation_range_encode((struct generation_range){h->generation, h->generation});
-    ox_seq_bind(s, &h->put.op, "home.put");
-    ox_meta_put(h->meta, &h->put, HOME_GENERATION_PATH, value, s->err == OX_OK ? h->get.stat.version : OX_META_ABSENT, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(s, advance_written);
+    return ox_meta_update_put(u, generation_range_encode((struct generation_range){h->generation, h->generation}));
 }
 
-static ox_step advance_read(struct ox_seq *s)
+static ox_step advance_node(struct ox_seq *s)
 {
-    return home_get(home_of(s), HOME_GENERATION_PATH, advance_write);
+    struct home *h = home_of(s);
+    h->update.attempts_max = h->restoring ? 1 : 0;
+    ox_seq_bind(s, &h->update.op, "home.advance");
+    ox_meta_update(h->meta, &h->update, HOME_GENERATION_PATH, advance_change);
+    return OX_WAIT(s, advance_written);
 }
 
 void home_advance(struct home *h, struct ox_op *op, struct ox_meta *meta, const char *instance, bool restoring)
@@ -414,8 +399,8 @@ void home_advance(struct home *h, struct ox_op *op, struct ox_meta *meta, const 
     }
     h->meta = meta;
     h->restoring = restoring;
-    h->raced = false;
-    home_begin(h, op, h->shared ? advance_read : advance_save);
+    h->tried = false;
+    home_begin(h, op, h->shared ? advance_node : advance_save);
 }
 
 void home_set_clusters(struct home *h, const char *names)

@@ -12,7 +12,7 @@
 
 #include "io/file.h"
 #include "io/seq.h"
-#include "metastore/metastore.h"
+#include "metastore/update.h"
 
 #define HOME_INSTANCE_PATH "/oxbow/instance" // the id that this cluster's ledgers carry
 
@@ -44,14 +44,14 @@ struct home {
     struct ox_op *op, step;
     struct ox_meta *meta;
     struct ox_meta_get get;
-    struct ox_meta_put put;
+    struct ox_meta_update update;
     struct ox_file *file;
     uint64_t file_bytes, generation;
     struct ox_str text;
     size_t text_len;
     struct iovec part;
     ox_step_fn then;
-    bool restoring, saved, warned, raced;
+    bool restoring, saved, warned, tried;
 };
 
 // Reads the file, before the metadata store is opened. For a directory that an older version wrote, it infers the

@@ -35,7 +35,6 @@ struct owner_file owner_file_find(const struct ox_dirlist *list)
 
 static ox_step owner_next_store(struct ox_seq *s);
 static ox_step owner_list(struct ox_seq *s);
-static ox_step owner_read_node(struct ox_seq *s);
 static ox_step owner_write_node(struct ox_seq *s);
 static ox_step owner_write_file(struct ox_seq *s);
 static ox_step owner_sync(struct ox_seq *s);
@@ -132,36 +131,28 @@ static ox_step owner_list(struct ox_seq *s)
         return owner_store_done(s);
     ox_seq_bind(s, &o->op, "owner.list");
     ox_fs_list(o->fs, &o->op, o->dir, &o->list);
-    return OX_WAIT(s, owner_read_node);
+    return OX_WAIT(s, owner_write_node);
 }
 
-static ox_step owner_read_node(struct ox_seq *s)
+static enum ox_err owner_announce(struct ox_meta_update *u)
+{
+    struct owner *o = CONTAINER_OF(u, struct owner, update);
+    uint64_t previous = owner_file_find(&o->list).generation;
+    uint64_t recorded = generation_range_parse(u->value).current;
+    o->generation = OX_MAX(ox_wall_ms(u->op.loop), OX_MAX(previous, recorded) + 1);
+    return ox_meta_update_put(u, generation_range_encode((struct generation_range){previous, o->generation}));
+}
+
+static ox_step owner_write_node(struct ox_seq *s)
 {
     struct owner *o = owner_of(s);
     if (s->err != OX_OK)
         return owner_store_done(s);
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf(GENERATION_NODE_PREFIX "%s", o->identity);
-    ox_seq_bind(s, &o->get.op, "owner.read");
-    ox_meta_get(o->meta, &o->get, path);
-    return OX_WAIT(s, owner_write_node);
-}
-
-static ox_step owner_write_node(struct ox_seq *s)
-{
-    struct owner *o = owner_of(s);
-    bool exists = s->err == OX_OK;
-    if (!exists && s->err != OX_E_NOT_FOUND)
-        return owner_store_done(s);
-    uint64_t previous = owner_file_find(&o->list).generation;
-    uint64_t recorded = exists ? generation_range_take(&o->get.value).current : 0;
-    o->generation = OX_MAX(ox_wall_ms(s->loop), (previous > recorded ? previous : recorded) + 1);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(GENERATION_NODE_PREFIX "%s", o->identity);
-    struct ox_buf value = generation_range_encode((struct generation_range){previous, o->generation});
-    ox_seq_bind(s, &o->put.op, "owner.write");
-    ox_meta_put(o->meta, &o->put, path, value, exists ? o->get.stat.version : OX_META_ABSENT, 0);
-    ox_buf_unref(&value);
+    o->update.attempts_max = 1;
+    ox_seq_bind(s, &o->update.op, "owner.write");
+    ox_meta_update(o->meta, &o->update, path, owner_announce);
     return OX_WAIT(s, owner_write_file);
 }
 
@@ -170,7 +161,6 @@ static ox_step owner_write_file(struct ox_seq *s)
     struct owner *o = owner_of(s);
     if (s->err != OX_OK)
         return owner_store_done(s);
-    ox_free(o->put.path);
     const char *name = owner_file_find(&o->list).name;
     OX_CLEANUP(ox_free_ptr)
     char *from = name ? ox_asprintf("%s/%s", o->dir, name) : NULL;

@@ -42,8 +42,7 @@ struct owner {
     struct ox_seq seq;
     struct ox_timer timer;
     struct ox_op op, *started, *stopped;
-    struct ox_meta_get get;
-    struct ox_meta_put put;
+    struct ox_meta_update update;
     struct generation_job job;
     struct ox_dirlist list;
     struct ox_file *created;

@@ -3,7 +3,7 @@
 #define OXBOWD_SETTINGS_DYNAMIC_H
 
 #include "admin/admin.h"
-#include "metastore/metastore.h"
+#include "metastore/subtree.h"
 #include "oxbowd/settings/live.h"
 
 // Pulsar's node: a JSON object of texts, key to value. Names that Oxbow does not have stay in it.
@@ -15,14 +15,8 @@ struct dynamic {
     struct ox_log *log;   // public
     struct ox_meta *meta; // public
     struct live *live;    // public
-
-    // private
-    struct ox_meta_watch watch;
-    struct ox_meta_get get;
-    struct ox_op *first; // of dynamic_open, until the first read has ended
-    int64_t version;     // of the node as taken last; -1: none
-    bool again;          // it changed while it was being read
-    bool open;
+    struct subtree node;  // private
+    bool failing;         // private: the last read of the node failed
 };
 
 // Reads the node, then follows it. What cannot be understood is logged, and the settings stay as given.
