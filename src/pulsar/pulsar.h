@@ -35,6 +35,7 @@ struct ox_pulsar {
     struct ox_auth_listener permissions; // private
     const struct session_command_ops *commands;  // private
     const struct session_transfer_ops *transfer; // private: NULL unless transfers are enabled
+    struct ox_list transfers;                    // private: of the bundles that are leaving this broker
     uint64_t held_bytes;                         // private: commands held by all transfers
     struct ox_metric connections, connections_total, connections_accepted, connections_refused, connections_closed,
         bad_frames;                                                                      // private

@@ -51,11 +51,9 @@ void last_id_of_topic(struct session *s, uint64_t request_id, struct ox_topic *t
 enum ox_err handle_get_last_message_id(struct session *s, const void *command)
 {
     const Oxpb__CommandGetLastMessageId *c = command;
-    struct ox_consumer *consumer = session_open_consumer(s, c->consumer_id);
-    if (!consumer) {
-        session_server_error(s, c->request_id, OXPB__SERVER_ERROR__MetadataError, "Consumer not found");
+    struct ox_consumer *consumer = session_require_consumer(s, c->consumer_id, c->request_id);
+    if (!consumer)
         return OX_OK;
-    }
     if (!consumer->subscription->cursor) {
         session_server_error(s, c->request_id, OXPB__SERVER_ERROR__UnknownError,
                              "a non-persistent topic stores no messages, so it has no last message id");

@@ -13,16 +13,10 @@ struct lookup {
 
 static void lookup_refuse(struct session *s, uint64_t request_id, enum ox_err err, const char *what, const char *why)
 {
-    Oxpb__CommandLookupTopicResponse answer = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__INIT;
     char text[1024];
     error_text(text, sizeof text, err, what, why);
-    answer.request_id = request_id;
-    answer.has_response = answer.has_error = 1;
-    answer.response = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Failed;
-    answer.error = server_error(err);
-    answer.message = text;
     s->server->lookup_failures.value++;
-    session_command(s, OXPB__BASE_COMMAND__TYPE__LOOKUP_RESPONSE, &answer.base);
+    session_refuse(s, &oxpb__command_lookup_topic__descriptor, request_id, server_error(err), text);
 }
 
 // A client is redirected at most once, so brokers whose views differ cannot send it in a circle.

@@ -6,32 +6,30 @@ struct partition_metadata {
     struct ox_partitions_get get;
 };
 
-static void metadata_answer(struct session *s, uint64_t request_id, enum ox_err err, const char *topic,
-                            uint32_t partitions, const char *why)
+static void metadata_refuse(struct session *s, uint64_t request_id, enum ox_err err, const char *topic, const char *why)
+{
+    char text[1024];
+    error_text(text, sizeof text, err, topic, why);
+    session_refuse(s, &oxpb__command_partitioned_topic_metadata__descriptor, request_id, server_error(err), text);
+}
+
+static void metadata_answer(const struct partition_metadata *m)
 {
     Oxpb__CommandPartitionedTopicMetadataResponse answer = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__INIT;
-    char text[1024];
-    answer.request_id = request_id;
-    answer.has_response = 1;
-    if (err) {
-        error_text(text, sizeof text, err, topic, why);
-        answer.response = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__LOOKUP_TYPE__Failed;
-        answer.has_error = 1;
-        answer.error = server_error(err);
-        answer.message = text;
-    } else {
-        answer.response = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__LOOKUP_TYPE__Success;
-        answer.has_partitions = 1;
-        answer.partitions = partitions;
-    }
-    session_command(s, OXPB__BASE_COMMAND__TYPE__PARTITIONED_METADATA_RESPONSE, &answer.base);
+    answer.request_id = m->request.id;
+    answer.has_response = answer.has_partitions = 1;
+    answer.response = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__LOOKUP_TYPE__Success;
+    answer.partitions = m->get.partitions;
+    session_command(m->request.session, OXPB__BASE_COMMAND__TYPE__PARTITIONED_METADATA_RESPONSE, &answer.base);
 }
 
 static void metadata_got(struct ox_op *op)
 {
     struct partition_metadata *m = CONTAINER_OF(op, struct partition_metadata, get.op);
-    if (session_alive(m->request.session))
-        metadata_answer(m->request.session, m->request.id, op->err, m->request.name.full, m->get.partitions, m->get.why);
+    if (session_alive(m->request.session) && op->err)
+        metadata_refuse(m->request.session, m->request.id, op->err, m->request.name.full, m->get.why);
+    else if (session_alive(m->request.session))
+        metadata_answer(m);
     request_free(&m->request);
 }
 
@@ -40,7 +38,7 @@ enum ox_err handle_partition_metadata(struct session *s, const void *command)
     const Oxpb__CommandPartitionedTopicMetadata *c = command;
     struct ox_topic_name name;
     if (ox_topic_name_parse(&name, c->topic) != OX_OK) {
-        metadata_answer(s, c->request_id, OX_E_INVALID_TOPIC_NAME, c->topic, 0, NULL);
+        metadata_refuse(s, c->request_id, OX_E_INVALID_TOPIC_NAME, c->topic, NULL);
         return OX_OK;
     }
     struct partition_metadata *m = request_new(s, sizeof *m, c->request_id);

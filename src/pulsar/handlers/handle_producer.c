@@ -2,10 +2,8 @@
 #include "pulsar/handlers/handlers.h"
 
 struct producing {
-    struct request request;
+    struct admitting base;
     struct session_producer *sp;
-    struct ox_topic_get get;
-    struct ox_schema_admission admission;
     struct ox_producer_open open;
     struct ox_kv metadata;
     char *name, *initial_subscription;
@@ -45,9 +43,9 @@ static void producing_queued(struct ox_producer_open *o)
         ox_producer_open_cancel(o);
         return;
     }
-    Oxpb__CommandProducerSuccess answer = producing_success(p->request.id, o->own_name);
-    session_command(p->request.session, OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS, &answer.base);
-    request_set_idle(&p->request);
+    Oxpb__CommandProducerSuccess answer = producing_success(p->base.request.id, o->own_name);
+    session_command(p->base.request.session, OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS, &answer.base);
+    request_set_idle(&p->base.request);
 }
 
 static void producing_free(struct producing *p)
@@ -55,17 +53,13 @@ static void producing_free(struct producing *p)
     ox_kv_fini(&p->metadata);
     ox_free(p->name);
     ox_free(p->initial_subscription);
-    ox_schema_admission_fini(&p->admission);
-    request_free(&p->request);
+    admitting_free(&p->base);
 }
 
 static void producing_failed(struct producing *p, enum ox_err err, const char *why)
 {
-    bool asked = !p->sp->canceled && !p->sp->reattach;
-    if (asked && p->admission.op.err)
-        schema_refuse(&p->request, &p->admission);
-    else if (asked)
-        request_error(&p->request, err, why);
+    if (!p->sp->canceled && !p->sp->reattach)
+        admitting_refuse(&p->base, err, why);
     session_drop_producer(p->sp);
     producing_free(p);
 }
@@ -85,41 +79,28 @@ static void producing_opened(struct ox_op *op)
     } else {
         sp->producer = p->open.producer;
         if (!session_reattached(&sp->reattach, OX_OK))
-            producing_answer(sp->session, p->request.id, sp);
+            producing_answer(sp->session, p->base.request.id, sp);
         access_review_producer(sp);
     }
     producing_free(p);
 }
 
-static void producing_admitted(struct ox_op *op)
+static void producing_admitted(struct admitting *a, enum ox_err err)
 {
-    struct producing *p = CONTAINER_OF(op, struct producing, admission.op);
-    if (op->err) {
-        ox_topic_put(p->get.topic);
-        producing_failed(p, op->err, NULL);
+    struct producing *p = CONTAINER_OF(a, struct producing, base);
+    if (err) {
+        producing_failed(p, err, a->get.why);
         return;
     }
-    struct ox_topic *t = p->get.topic;
-    p->sp->schema_version = p->admission.version;
+    p->sp->schema_version = a->admission.version;
     p->sp->opening = &p->open;
-    ox_op_init(&p->open.op, t->shard->loop, producing_opened, "producer.open");
-    ox_producer_open(t, &p->open);
-    ox_topic_put(t);
-}
-
-static void producing_got(struct ox_op *op)
-{
-    struct producing *p = CONTAINER_OF(op, struct producing, get.op);
-    ox_op_init(&p->admission.op, op->loop, producing_admitted, "schema.admit");
-    if (op->err)
-        producing_failed(p, op->err, p->get.why);
-    else if (!ox_schema_admit(p->get.topic, &p->admission))
-        producing_admitted(&p->admission.op);
+    ox_op_init(&p->open.op, a->get.op.loop, producing_opened, "producer.open");
+    ox_producer_open(a->get.topic, &p->open);
 }
 
 static void producing_fill(struct producing *p, const Oxpb__CommandProducer *c)
 {
-    struct session *s = p->request.session;
+    struct session *s = p->base.request.session;
     for (size_t i = 0; i < c->n_metadata; i++)
         ox_kv_set(&p->metadata, c->metadata[i]->key, c->metadata[i]->value);
     p->name = c->producer_name && *c->producer_name ? ox_strdup(c->producer_name) : NULL;
@@ -161,15 +142,13 @@ enum ox_err handle_producer(struct session *s, const void *command)
         return OX_OK;
     }
     struct producing *p = request_new(s, sizeof *p, c->request_id);
-    if (!request_topic(&p->request, c->topic))
+    if (!request_topic(&p->base.request, c->topic))
         return OX_OK;
     p->sp = session_add_producer(s, c->producer_id);
     if (s->server->transfer)
         p->sp->command = ox_proto_pack(&c->base);
     producing_fill(p, c);
-    schema_from_command(&p->admission, c->schema);
-    p->get.create = true;
-    ox_op_init(&p->get.op, s->stream->loop, producing_got, "topic.get");
-    ox_topic_get(s->server->shard, &p->get, &p->request.name);
+    p->base.get.create = true;
+    admitting_start(&p->base, c->schema, producing_admitted);
     return OX_OK;
 }

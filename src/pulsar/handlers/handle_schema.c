@@ -5,7 +5,7 @@
 // Java's producer repeats a failed registration at once, so the broker sets the pace.
 #define RETRY_DELAY_NS (200 * OX_MS)
 
-void schema_from_command(struct ox_schema_admission *a, const Oxpb__Schema *m)
+static void schema_from_command(struct ox_schema_admission *a, const Oxpb__Schema *m)
 {
     a->typed = m && m->type != OXPB__SCHEMA__TYPE__AutoConsume;
     if (!a->typed)
@@ -34,12 +34,50 @@ static char *schema_error_text(const struct request *r, enum ox_err err, const c
     return ox_asprintf("%s (topic %s)", why ? why : ox_err_text(err), r->name.full ? r->name.full : "unknown");
 }
 
-void schema_refuse(struct request *r, const struct ox_schema_admission *a)
+// ---- a topic and a schema for it
+
+static void admitting_admitted(struct ox_op *op)
 {
+    struct admitting *a = CONTAINER_OF(op, struct admitting, admission.op);
+    struct ox_topic *t = a->get.topic;
+    a->done(a, op->err);
+    ox_topic_put(t);
+}
+
+static void admitting_got_topic(struct ox_op *op)
+{
+    struct admitting *a = CONTAINER_OF(op, struct admitting, get.op);
+    ox_op_init(&a->admission.op, op->loop, admitting_admitted, "schema.admit");
+    if (op->err)
+        a->done(a, op->err);
+    else if (!ox_schema_admit(a->get.topic, &a->admission))
+        admitting_admitted(&a->admission.op);
+}
+
+void admitting_start(struct admitting *a, const Oxpb__Schema *schema, void (*done)(struct admitting *a, enum ox_err err))
+{
+    struct ox_shard *sh = a->request.session->server->shard;
+    a->done = done;
+    schema_from_command(&a->admission, schema);
+    ox_op_init(&a->get.op, sh->loop, admitting_got_topic, "topic.get");
+    ox_topic_get(sh, &a->get, &a->request.name);
+}
+
+void admitting_refuse(struct admitting *a, enum ox_err err, const char *why)
+{
+    struct request *r = &a->request;
     OX_CLEANUP(ox_free_ptr)
-    char *text = schema_error_text(r, a->op.err, a->request.why.data);
-    if (session_alive(r->session))
-        session_server_error(r->session, r->id, schema_error(a->op.err), text);
+    char *text = a->admission.op.err ? schema_error_text(r, err, a->admission.request.why.data) : NULL;
+    if (!text)
+        request_error(r, err, why);
+    else if (session_alive(r->session))
+        session_server_error(r->session, r->id, schema_error(err), text);
+}
+
+void admitting_free(struct admitting *a)
+{
+    ox_schema_admission_fini(&a->admission);
+    request_free(&a->request);
 }
 
 // ---- GET_SCHEMA
@@ -49,11 +87,8 @@ struct fetch {
     struct ox_schema_request get;
 };
 
-static void fetch_answer(struct fetch *f, Oxpb__CommandGetSchemaResponse *answer)
+static void fetch_free(struct fetch *f)
 {
-    answer->request_id = f->request.id;
-    if (session_alive(f->request.session))
-        session_command(f->request.session, OXPB__BASE_COMMAND__TYPE__GET_SCHEMA_RESPONSE, &answer->base);
     ox_schema_request_fini(&f->get);
     request_free(&f->request);
 }
@@ -62,11 +97,9 @@ static void fetch_fail(struct fetch *f, enum ox_err err, const char *why)
 {
     OX_CLEANUP(ox_free_ptr)
     char *text = schema_error_text(&f->request, err, why);
-    Oxpb__CommandGetSchemaResponse answer = OXPB__COMMAND_GET_SCHEMA_RESPONSE__INIT;
-    answer.has_error_code = 1;
-    answer.error_code = schema_error(err);
-    answer.error_message = text;
-    fetch_answer(f, &answer);
+    if (session_alive(f->request.session))
+        session_refuse(f->request.session, &oxpb__command_get_schema__descriptor, f->request.id, schema_error(err), text);
+    fetch_free(f);
 }
 
 static void fetch_done(struct ox_op *op)
@@ -97,10 +130,13 @@ static void fetch_done(struct ox_op *op)
     m.n_properties = schema->properties.count;
     uint8_t version[SCHEMA_VERSION_BYTES];
     Oxpb__CommandGetSchemaResponse answer = OXPB__COMMAND_GET_SCHEMA_RESPONSE__INIT;
+    answer.request_id = f->request.id;
     answer.schema = &m;
     answer.has_schema_version = 1;
     answer.schema_version = schema_version_field(f->get.versions[0]->number, version);
-    fetch_answer(f, &answer);
+    if (session_alive(f->request.session))
+        session_command(f->request.session, OXPB__BASE_COMMAND__TYPE__GET_SCHEMA_RESPONSE, &answer.base);
+    fetch_free(f);
 }
 
 // Before 2.4, Pulsar padded versions to 64 bytes, so a longer one is valid.
@@ -124,9 +160,7 @@ enum ox_err handle_get_schema(struct session *s, const void *command)
 // ---- GET_OR_CREATE_SCHEMA
 
 struct registration {
-    struct request request;
-    struct ox_topic_get get;
-    struct ox_schema_admission admission;
+    struct admitting base;
     struct ox_timer delay;
     enum ox_err err;
 };
@@ -134,25 +168,25 @@ struct registration {
 static void registration_answer(struct ox_timer *delay)
 {
     struct registration *g = CONTAINER_OF(delay, struct registration, delay);
-    const char *why = g->get.op.err ? g->get.why : g->admission.request.why.data;
+    const char *why = g->base.get.op.err ? g->base.get.why : g->base.admission.request.why.data;
     OX_CLEANUP(ox_free_ptr)
-    char *text = g->err ? schema_error_text(&g->request, g->err, why) : NULL;
+    char *text = g->err ? schema_error_text(&g->base.request, g->err, why) : NULL;
     uint8_t version[SCHEMA_VERSION_BYTES];
     Oxpb__CommandGetOrCreateSchemaResponse answer = OXPB__COMMAND_GET_OR_CREATE_SCHEMA_RESPONSE__INIT;
-    answer.request_id = g->request.id;
+    answer.request_id = g->base.request.id;
     answer.has_error_code = g->err != OX_OK;
     answer.error_code = schema_error(g->err);
     answer.error_message = text;
     answer.has_schema_version = g->err == OX_OK;
-    answer.schema_version = schema_version_field(g->admission.version, version);
-    if (session_alive(g->request.session))
-        session_command(g->request.session, OXPB__BASE_COMMAND__TYPE__GET_OR_CREATE_SCHEMA_RESPONSE, &answer.base);
-    ox_schema_admission_fini(&g->admission);
-    request_free(&g->request);
+    answer.schema_version = schema_version_field(g->base.admission.version, version);
+    if (session_alive(g->base.request.session))
+        session_command(g->base.request.session, OXPB__BASE_COMMAND__TYPE__GET_OR_CREATE_SCHEMA_RESPONSE, &answer.base);
+    admitting_free(&g->base);
 }
 
-static void registration_finish(struct registration *g, enum ox_err err)
+static void registration_finish(struct admitting *a, enum ox_err err)
 {
+    struct registration *g = CONTAINER_OF(a, struct registration, base);
     g->err = err;
     if (err && schema_error(err) != OXPB__SERVER_ERROR__IncompatibleSchema)
         ox_timer_start(&g->delay, RETRY_DELAY_NS);
@@ -160,34 +194,14 @@ static void registration_finish(struct registration *g, enum ox_err err)
         registration_answer(&g->delay);
 }
 
-static void registration_admitted(struct ox_op *op)
-{
-    struct registration *g = CONTAINER_OF(op, struct registration, admission.op);
-    ox_topic_put(g->get.topic);
-    registration_finish(g, op->err);
-}
-
-static void registration_got_topic(struct ox_op *op)
-{
-    struct registration *g = CONTAINER_OF(op, struct registration, get.op);
-    ox_op_init(&g->admission.op, op->loop, registration_admitted, "schema.admit");
-    if (op->err)
-        registration_finish(g, op->err);
-    else if (!ox_schema_admit(g->get.topic, &g->admission))
-        registration_admitted(&g->admission.op);
-}
-
 enum ox_err handle_get_or_create_schema(struct session *s, const void *command)
 {
     const Oxpb__CommandGetOrCreateSchema *c = command;
     struct registration *g = request_new(s, sizeof *g, c->request_id);
     ox_timer_init(&g->delay, s->stream->loop, registration_answer);
-    if (ox_topic_name_parse(&g->request.name, c->topic)) {
-        registration_finish(g, OX_E_INVALID_TOPIC_NAME);
-        return OX_OK;
-    }
-    schema_from_command(&g->admission, (int)c->schema->type > 0 ? c->schema : NULL);
-    ox_op_init(&g->get.op, s->stream->loop, registration_got_topic, "topic.get");
-    ox_topic_get(s->server->shard, &g->get, &g->request.name);
+    if (ox_topic_name_parse(&g->base.request.name, c->topic))
+        registration_finish(&g->base, OX_E_INVALID_TOPIC_NAME);
+    else
+        admitting_start(&g->base, (int)c->schema->type > 0 ? c->schema : NULL, registration_finish);
     return OX_OK;
 }

@@ -8,12 +8,7 @@ struct seeking {
 
 static void seek_done(struct ox_op *op)
 {
-    struct seeking *k = CONTAINER_OF(op, struct seeking, seek.op);
-    if (op->err)
-        request_error(&k->request, op->err, NULL);
-    else if (session_alive(k->request.session))
-        session_success(k->request.session, k->request.id);
-    request_free(&k->request);
+    request_finish(&CONTAINER_OF(op, struct seeking, seek.op)->request, op->err, NULL);
 }
 
 static void seek_fill(struct ox_seek *seek, const Oxpb__CommandSeek *c)
@@ -30,11 +25,9 @@ static void seek_fill(struct ox_seek *seek, const Oxpb__CommandSeek *c)
 enum ox_err handle_seek(struct session *s, const void *command)
 {
     const Oxpb__CommandSeek *c = command;
-    struct ox_consumer *consumer = session_open_consumer(s, c->consumer_id);
-    if (!consumer) {
-        session_server_error(s, c->request_id, OXPB__SERVER_ERROR__MetadataError, "Consumer not found");
+    struct ox_consumer *consumer = session_require_consumer(s, c->consumer_id, c->request_id);
+    if (!consumer)
         return OX_OK;
-    }
     if (!c->message_id && !c->has_message_publish_time) {
         session_server_error(s, c->request_id, OXPB__SERVER_ERROR__MetadataError,
                              "a seek needs a message id or a publish time");

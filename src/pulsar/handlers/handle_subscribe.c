@@ -2,10 +2,8 @@
 #include "pulsar/handlers/handlers.h"
 
 struct subscribing {
-    struct request request;
+    struct admitting base;
     struct session_consumer *sc;
-    struct ox_topic_get get;
-    struct ox_schema_admission admission;
     struct ox_subscribe open;
     struct ox_kv metadata, properties;
     char *subscription, *name;
@@ -21,17 +19,13 @@ static void subscribing_free(struct subscribing *b)
     ox_free(b->name);
     ox_free(b->ranges);
     ox_free(b->start_set);
-    ox_schema_admission_fini(&b->admission);
-    request_free(&b->request);
+    admitting_free(&b->base);
 }
 
 static void subscribing_failed(struct subscribing *b, enum ox_err err, const char *why)
 {
-    bool asked = !b->sc->canceled && !b->sc->reattach;
-    if (asked && b->admission.op.err)
-        schema_refuse(&b->request, &b->admission);
-    else if (asked)
-        request_error(&b->request, err, why);
+    if (!b->sc->canceled && !b->sc->reattach)
+        admitting_refuse(&b->base, err, why);
     session_drop_consumer(b->sc);
     subscribing_free(b);
 }
@@ -50,34 +44,21 @@ static void subscribing_attached(struct ox_op *op)
     } else {
         sc->consumer = b->open.consumer;
         if (!session_reattached(&sc->reattach, OX_OK))
-            session_success(sc->session, b->request.id);
+            session_success(sc->session, b->base.request.id);
         access_review_consumer(sc);
     }
     subscribing_free(b);
 }
 
-static void subscribing_admitted(struct ox_op *op)
+static void subscribing_admitted(struct admitting *a, enum ox_err err)
 {
-    struct subscribing *b = CONTAINER_OF(op, struct subscribing, admission.op);
-    if (op->err) {
-        ox_topic_put(b->get.topic);
-        subscribing_failed(b, op->err, NULL);
+    struct subscribing *b = CONTAINER_OF(a, struct subscribing, base);
+    if (err) {
+        subscribing_failed(b, err, a->get.why);
         return;
     }
-    struct ox_topic *t = b->get.topic;
-    ox_op_init(&b->open.op, t->shard->loop, subscribing_attached, "subscribe");
-    ox_subscribe(t, &b->open);
-    ox_topic_put(t);
-}
-
-static void subscribing_got(struct ox_op *op)
-{
-    struct subscribing *b = CONTAINER_OF(op, struct subscribing, get.op);
-    ox_op_init(&b->admission.op, op->loop, subscribing_admitted, "schema.admit");
-    if (op->err)
-        subscribing_failed(b, op->err, b->get.why);
-    else if (!ox_schema_admit(b->get.topic, &b->admission))
-        subscribing_admitted(&b->admission.op);
+    ox_op_init(&b->open.op, a->get.op.loop, subscribing_attached, "subscribe");
+    ox_subscribe(a->get.topic, &b->open);
 }
 
 static enum ox_sub_type subscribing_type(Oxpb__CommandSubscribe__SubType type)
@@ -132,7 +113,7 @@ static void subscribing_fill_start(struct subscribing *b, const Oxpb__MessageIdD
 
 static void subscribing_fill(struct subscribing *b, const Oxpb__CommandSubscribe *c)
 {
-    struct session *s = b->request.session;
+    struct session *s = b->base.request.session;
     struct ox_subscribe *o = &b->open;
     subscribing_copy(b, c);
     *o = (struct ox_subscribe){.subscription = b->subscription,
@@ -191,18 +172,16 @@ enum ox_err handle_subscribe(struct session *s, const void *command)
     if (unknown || !request_properties_fit(s, c->request_id, c->topic, properties) || subscribing_is_twice(s, c))
         return OX_OK;
     struct subscribing *b = request_new(s, sizeof *b, c->request_id);
-    if (!request_topic(&b->request, c->topic))
+    if (!request_topic(&b->base.request, c->topic))
         return OX_OK;
     b->sc = session_add_consumer(s, c->consumer_id);
-    b->sc->partition = b->request.name.partition;
+    b->sc->partition = b->base.request.name.partition;
     b->sc->has_epoch = c->has_consumer_epoch;
     if (s->server->transfer)
         b->sc->command = ox_proto_pack(&c->base);
     subscribing_fill(b, c);
-    b->admission.consumer = true;
-    schema_from_command(&b->admission, c->schema);
-    b->get.create = c->force_topic_creation;
-    ox_op_init(&b->get.op, s->stream->loop, subscribing_got, "topic.get");
-    ox_topic_get(s->server->shard, &b->get, &b->request.name);
+    b->base.admission.consumer = true;
+    b->base.get.create = c->force_topic_creation;
+    admitting_start(&b->base, c->schema, subscribing_admitted);
     return OX_OK;
 }

@@ -8,22 +8,15 @@ struct unsubscribing {
 
 static void unsubscribe_done(struct ox_op *op)
 {
-    struct unsubscribing *u = CONTAINER_OF(op, struct unsubscribing, unsubscribe.op);
-    if (op->err)
-        request_error(&u->request, op->err, NULL);
-    else if (session_alive(u->request.session))
-        session_success(u->request.session, u->request.id);
-    request_free(&u->request);
+    request_finish(&CONTAINER_OF(op, struct unsubscribing, unsubscribe.op)->request, op->err, NULL);
 }
 
 enum ox_err handle_unsubscribe(struct session *s, const void *command)
 {
     const Oxpb__CommandUnsubscribe *c = command;
-    struct ox_consumer *consumer = session_open_consumer(s, c->consumer_id);
-    if (!consumer) {
-        session_server_error(s, c->request_id, OXPB__SERVER_ERROR__MetadataError, "Consumer not found");
+    struct ox_consumer *consumer = session_require_consumer(s, c->consumer_id, c->request_id);
+    if (!consumer)
         return OX_OK;
-    }
     struct unsubscribing *u = request_new(s, sizeof *u, c->request_id);
     u->unsubscribe.force = c->force;
     ox_op_init(&u->unsubscribe.op, s->stream->loop, unsubscribe_done, "subscription.unsubscribe");

@@ -57,12 +57,22 @@ enum ox_err handle_end_txn_on_subscription(struct session *s, const void *comman
 // ---- schemas in other commands (handle_schema.c)
 
 #define SCHEMA_VERSION_BYTES 8
-// Copies a command's schema, which may be NULL, into an admission.
-void schema_from_command(struct ox_schema_admission *a, const Oxpb__Schema *m);
 // A version as the protocol sends it, stored in `bytes`. It is empty for -1.
 ProtobufCBinaryData schema_version_field(int64_t version, uint8_t bytes[SCHEMA_VERSION_BYTES]);
-// Answers a request with the error of its failed admission, if the session is alive.
-void schema_refuse(struct request *r, const struct ox_schema_admission *a);
+
+// A request that needs a topic and the admission of a schema to it. Embedded first, like a request.
+struct admitting {
+    struct request request;
+    struct ox_topic_get get;
+    struct ox_schema_admission admission;
+    void (*done)(struct admitting *a, enum ox_err err);
+};
+// Loads the request's topic and admits the schema, which may be NULL. After a success, get.topic is held during `done`.
+void admitting_start(struct admitting *a, const Oxpb__Schema *schema, void (*done)(struct admitting *a, enum ox_err err));
+// Like request_error, but a failed admission is reported as an error of the schema.
+void admitting_refuse(struct admitting *a, enum ox_err err, const char *why);
+// Like request_free.
+void admitting_free(struct admitting *a);
 
 // ---- parts of the handlers that transfer/ uses too
 

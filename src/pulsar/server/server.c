@@ -22,27 +22,14 @@ void ox_pulsar_config_init(struct ox_pulsar_config *c)
                                    .turn_bytes = OX_CONN_TURN_BYTES};
 }
 
-static void refused_space(struct ox_stream *s, uint8_t **ret_data, size_t *ret_len)
-{
-    (void)s;
-    (void)ret_data;
-    *ret_len = 0;
-}
-
-static void refused_filled(struct ox_stream *s, size_t n)
-{
-    (void)s;
-    (void)n;
-}
-
 static void refused_closed(struct ox_stream *s, enum ox_err err)
 {
     (void)s;
     (void)err;
 }
 
-static const struct ox_stream_events refused_events = {
-    .space = refused_space, .filled = refused_filled, .closed = refused_closed};
+// An aborted stream has no other event.
+static const struct ox_stream_events refused_events = {.closed = refused_closed};
 
 static void server_accept(struct ox_listener *l, struct ox_stream *give_stream)
 {

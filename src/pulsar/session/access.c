@@ -1,8 +1,6 @@
 // access.c - enforces the permissions of commands, and closes the producers and consumers that have lost theirs.
 #include "pulsar/session/session.h"
 
-#define TYPE(name) OXPB__BASE_COMMAND__TYPE__##name
-
 static bool access_check(const struct session *s, const struct ox_auth_request *request, const char *operation)
 {
     return ox_auth_check(s->server->shard->auth, &s->login.principal, request, operation);
@@ -20,40 +18,14 @@ static const char *command_text(const ProtobufCMessage *command, const char *nam
     return field ? *field : NULL;
 }
 
-// Clients match some responses by their type, so those commands cannot be refused with ERROR.
-static void access_answer(struct session *s, const ProtobufCMessage *command, char *text)
-{
-    const Oxpb__ServerError error = OXPB__SERVER_ERROR__AuthorizationError;
-    const uint64_t id = *(const uint64_t *)command_field(command, "request_id");
-    if (command->descriptor == &oxpb__command_lookup_topic__descriptor) {
-        Oxpb__CommandLookupTopicResponse a = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__INIT;
-        a.has_response = a.has_error = 1;
-        a.response = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Failed;
-        a.request_id = id, a.error = error, a.message = text;
-        session_command(s, TYPE(LOOKUP_RESPONSE), &a.base);
-    } else if (command->descriptor == &oxpb__command_partitioned_topic_metadata__descriptor) {
-        Oxpb__CommandPartitionedTopicMetadataResponse a = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__INIT;
-        a.has_response = a.has_error = 1;
-        a.response = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__LOOKUP_TYPE__Failed;
-        a.request_id = id, a.error = error, a.message = text;
-        session_command(s, TYPE(PARTITIONED_METADATA_RESPONSE), &a.base);
-    } else if (command->descriptor == &oxpb__command_get_schema__descriptor) {
-        Oxpb__CommandGetSchemaResponse a = OXPB__COMMAND_GET_SCHEMA_RESPONSE__INIT;
-        a.has_error_code = 1;
-        a.request_id = id, a.error_code = error, a.error_message = text;
-        session_command(s, TYPE(GET_SCHEMA_RESPONSE), &a.base);
-    } else {
-        session_server_error(s, id, error, text);
-    }
-}
-
 static bool access_require(struct session *s, const ProtobufCMessage *command, const struct ox_auth_request *request,
                            const char *operation)
 {
     if (access_check(s, request, operation))
         return true;
     char *text = ox_auth_refusal_dup(s->server->shard->auth, &s->login.principal, request);
-    access_answer(s, command, text);
+    const uint64_t *id = command_field(command, "request_id");
+    session_refuse(s, command->descriptor, *id, OXPB__SERVER_ERROR__AuthorizationError, text);
     ox_free(text);
     return false;
 }

@@ -22,6 +22,15 @@ void request_error(struct request *r, enum ox_err err, const char *why)
         session_error(r->session, r->id, err, r->name.full, why);
 }
 
+void request_finish(struct request *r, enum ox_err err, const char *why)
+{
+    if (err)
+        request_error(r, err, why);
+    else if (session_alive(r->session))
+        session_success(r->session, r->id);
+    request_free(r);
+}
+
 bool request_topic(struct request *r, const char *topic)
 {
     if (ox_topic_name_parse(&r->name, topic) == OX_OK)

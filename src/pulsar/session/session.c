@@ -174,8 +174,7 @@ static void session_leave(struct session *s, const char *why)
     s->server->commands->ended(s);
     if (s->server->transfer)
         s->server->transfer->ended(s);
-    for (struct ox_link *l = ox_list_pop_front(&s->probes); l; l = ox_list_pop_front(&s->probes))
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), OX_E_DISCONNECTED);
+    ox_op_finish_all(&s->probes, OX_E_DISCONNECTED);
 }
 
 void session_end(struct session *s, const char *why)

@@ -102,8 +102,8 @@ struct session {
 
 // How sessions reach the handlers, which depend on them.
 struct session_command_ops {
-    void (*login_await)(struct session *s);                              // a connection has to log in
-    enum ox_err (*dispatch)(struct session *s, struct ox_buf frame);     // as session_dispatch
+    void (*login_await)(struct session *s);                          // a connection has to log in
+    enum ox_err (*dispatch)(struct session *s, struct ox_buf frame); // as session_dispatch
     void (*dispatch_deferred)(struct session *s, Oxpb__BaseCommand__Type type, struct ox_buf give_command);
     void (*ended)(struct session *s); // the session has ended
 };
@@ -114,6 +114,8 @@ struct session_transfer_ops {
     bool (*hold)(struct session *s, uint32_t type, struct ox_buf sub, struct ox_buf frame);
     // Handles a CommandOxbowTransfer.
     enum ox_err (*handle)(struct session *s, const void *command);
+    // The client has answered a ping. Called only if the session has a parked producer or consumer.
+    void (*ponged)(struct session *s);
     // The session has ended.
     void (*ended)(struct session *s);
     // False if a parked producer or consumer has lost its permission.
@@ -145,10 +147,10 @@ struct session_consumer {
     int32_t partition; // of its topic, -1: none
     bool canceled;
     uint64_t quiet_until_ns; // no oversized message is logged for it before then
-    bool has_epoch;         // the client gave a consumer epoch: every message carries one, 0 too
-    struct ox_buf reopen;   // a packed SUBSCRIBE with the same id that waits until this one is gone
-    struct ox_buf command;  // its own SUBSCRIBE, as for a producer
-    struct ox_op *reattach; // as for a producer
+    bool has_epoch;          // the client gave a consumer epoch: every message carries one, 0 too
+    struct ox_buf reopen;    // a packed SUBSCRIBE with the same id that waits until this one is gone
+    struct ox_buf command;   // its own SUBSCRIBE, as for a producer
+    struct ox_op *reattach;  // as for a producer
 };
 
 // ---- life (session.c)
@@ -190,6 +192,9 @@ void session_success(struct session *s, uint64_t request_id);
 // An error for a request. Text: why if given, else that of err; what names the thing (a topic) and may be NULL.
 void session_error(struct session *s, uint64_t request_id, enum ox_err err, const char *what, const char *why);
 void session_server_error(struct session *s, uint64_t request_id, Oxpb__ServerError error, const char *text);
+// Refuses a command of this type, with the response by which clients recognise its failure.
+void session_refuse(struct session *s, const ProtobufCMessageDescriptor *command, uint64_t id, Oxpb__ServerError error,
+                    char *text);
 // A command packed by protobuf.
 void session_command(struct session *s, Oxpb__BaseCommand__Type type, const ProtobufCMessage *sub);
 
@@ -220,6 +225,8 @@ bool request_topic(struct request *r, const char *topic);
 bool request_properties_fit(struct session *s, uint64_t request_id, const char *topic, size_t count);
 // Answers with an error (CommandError) if the session is alive. The request lives on.
 void request_error(struct request *r, enum ox_err err, const char *why);
+// Answers with Success, or like request_error, and frees the request.
+void request_finish(struct request *r, enum ox_err err, const char *why);
 // It waits for what other clients do, for as long as that takes: it does not keep the connection from being read.
 void request_set_idle(struct request *r);
 // Ends it: frees the name, the struct, and the hold.
@@ -278,6 +285,8 @@ struct session_producer *session_find_sender(struct session *s, uint64_t id);
 struct session_consumer *session_find_consumer(struct session *s, uint64_t id);
 // The open consumer of an id, or NULL.
 struct ox_consumer *session_open_consumer(struct session *s, uint64_t id);
+// Likewise, but if there is none, the request is answered with an error.
+struct ox_consumer *session_require_consumer(struct session *s, uint64_t id, uint64_t request_id);
 struct session_producer *session_add_producer(struct session *s, uint64_t id);
 struct session_consumer *session_add_consumer(struct session *s, uint64_t id);
 void session_drop_producer(struct session_producer *sp);

@@ -31,6 +31,14 @@ struct ox_consumer *session_open_consumer(struct session *s, uint64_t id)
     return sc ? sc->consumer : NULL;
 }
 
+struct ox_consumer *session_require_consumer(struct session *s, uint64_t id, uint64_t request_id)
+{
+    struct ox_consumer *consumer = session_open_consumer(s, id);
+    if (!consumer)
+        session_server_error(s, request_id, OXPB__SERVER_ERROR__MetadataError, "Consumer not found");
+    return consumer;
+}
+
 struct session_producer *session_add_producer(struct session *s, uint64_t id)
 {
     struct session_producer *sp = ox_malloc(sizeof *sp);

@@ -17,8 +17,7 @@ static void session_schedule(struct session *s)
     if (ox_op_pending(&s->resume))
         return;
     session_hold(s);
-    ox_op_begin(&s->resume);
-    ox_op_finish(&s->resume, OX_OK);
+    ox_op_complete(&s->resume, OX_OK);
 }
 
 void session_throttle(struct session *s)
@@ -106,8 +105,7 @@ static void session_seen(struct session *s)
     if (ox_list_empty(&s->probes))
         return;
     ox_timer_stop(&s->probe);
-    for (struct ox_link *l = ox_list_pop_front(&s->probes); l; l = ox_list_pop_front(&s->probes))
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), OX_OK);
+    ox_op_finish_all(&s->probes, OX_OK);
 }
 
 static void session_filled(struct ox_stream *stream, size_t n)

@@ -80,6 +80,32 @@ void session_error(struct session *s, uint64_t request_id, enum ox_err err, cons
     session_server_error(s, request_id, server_error(err), text);
 }
 
+// Clients match some responses by their type, so those commands cannot be refused with ERROR.
+void session_refuse(struct session *s, const ProtobufCMessageDescriptor *command, uint64_t id, Oxpb__ServerError error,
+                    char *text)
+{
+    if (command == &oxpb__command_lookup_topic__descriptor) {
+        Oxpb__CommandLookupTopicResponse a = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__INIT;
+        a.has_response = a.has_error = 1;
+        a.response = OXPB__COMMAND_LOOKUP_TOPIC_RESPONSE__LOOKUP_TYPE__Failed;
+        a.request_id = id, a.error = error, a.message = text;
+        session_command(s, OXPB__BASE_COMMAND__TYPE__LOOKUP_RESPONSE, &a.base);
+    } else if (command == &oxpb__command_partitioned_topic_metadata__descriptor) {
+        Oxpb__CommandPartitionedTopicMetadataResponse a = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__INIT;
+        a.has_response = a.has_error = 1;
+        a.response = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__LOOKUP_TYPE__Failed;
+        a.request_id = id, a.error = error, a.message = text;
+        session_command(s, OXPB__BASE_COMMAND__TYPE__PARTITIONED_METADATA_RESPONSE, &a.base);
+    } else if (command == &oxpb__command_get_schema__descriptor) {
+        Oxpb__CommandGetSchemaResponse a = OXPB__COMMAND_GET_SCHEMA_RESPONSE__INIT;
+        a.has_error_code = 1;
+        a.request_id = id, a.error_code = error, a.error_message = text;
+        session_command(s, OXPB__BASE_COMMAND__TYPE__GET_SCHEMA_RESPONSE, &a.base);
+    } else {
+        session_server_error(s, id, error, text);
+    }
+}
+
 void session_command(struct session *s, Oxpb__BaseCommand__Type type, const ProtobufCMessage *sub)
 {
     session_write(s, ox_command_pack_sub(type, sub));

@@ -94,6 +94,7 @@ bool hold_command(struct session *s, uint32_t type, struct ox_buf sub, struct ox
         OX_LIST_EACH(&p->relayed, l)
             held_refuse(HELD_OF(l), OX_E_TOPIC_FENCED);
         hold_end(p); // the id is in use again
+        group_wake(p->group);
         return false;
     }
     if ((p->dismissed && type != TYPE(ACK) && type != TYPE(GET_LAST_MESSAGE_ID)) || !command_is_sound(type, sub, frame))

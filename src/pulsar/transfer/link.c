@@ -3,9 +3,24 @@
 
 #include "pulsar/transfer/transfer_int.h"
 
+static void link_ignore(struct conn_peer *peer, uint32_t type, struct ox_buf sub, struct ox_buf body)
+{
+    (void)peer, (void)type, (void)sub, (void)body;
+}
+
+static void link_lost(struct conn_peer *peer, enum ox_err err)
+{
+    (void)err;
+    transfer_wake(CONTAINER_OF(peer, struct transfer, link.watch));
+}
+
 static void link_changed(struct ox_op *op)
 {
-    transfer_wake(CONTAINER_OF(op, struct transfer, link.op));
+    struct transfer *x = CONTAINER_OF(op, struct transfer, link.op);
+    x->link.watch = (struct conn_peer){.consumer = true, .command = link_ignore, .lost = link_lost};
+    if (link_conn(x))
+        ox_client_conn_add_peer(link_conn(x), &x->link.watch, 0);
+    transfer_wake(x);
 }
 
 static char *destination_dup_url(const struct transfer *x)
@@ -54,11 +69,11 @@ bool link_close(struct transfer *x)
         ox_client_break(l->client);
         return false;
     }
+    ox_client_conn_remove_peer(&l->watch);
     if (l->client)
         ox_client_close(l->client, &l->op);
-    ox_free(l->host);
+    ox_free_ptr(&l->host);
     l->client = NULL;
-    l->host = NULL;
     return !ox_op_pending(&l->op);
 }
 

@@ -233,6 +233,7 @@ void group_free(struct group *g)
     if (ox_link_linked(&g->woken))
         ox_list_remove(&g->transfer->woken, &g->woken);
     ox_list_remove(&g->transfer->active, &g->link);
+    ox_timer_stop(&g->timer);
     ox_client_conn_request_drop(&g->request);
     if (g->get.topic)
         ox_topic_put(g->get.topic);

@@ -8,21 +8,12 @@ struct receiving {
     struct ox_cursor_ack ack;
 };
 
-static void receiving_answer(struct receiving *r, enum ox_err err)
-{
-    if (err)
-        request_error(&r->request, err, r->get.why);
-    else if (session_alive(r->request.session))
-        session_success(r->request.session, r->request.id);
-    request_free(&r->request);
-}
-
 static void receiving_loaded(struct ox_op *op)
 {
     struct receiving *r = CONTAINER_OF(op, struct receiving, get.op);
     if (!op->err)
         ox_topic_put(r->get.topic);
-    receiving_answer(r, op->err);
+    request_finish(&r->request, op->err, r->get.why);
 }
 
 // A non-persistent topic exists only where it is loaded, so it is created here.
@@ -36,7 +27,7 @@ static void receive_load(struct receiving *r, struct ox_shard *sh)
 
 static void receiving_acked(struct ox_op *op)
 {
-    receiving_answer(CONTAINER_OF(op, struct receiving, ack.op), op->err);
+    request_finish(&CONTAINER_OF(op, struct receiving, ack.op)->request, op->err, NULL);
 }
 
 static void receive_ack(struct receiving *r, struct ox_subscription *sub, ProtobufCBinaryData command)
@@ -45,13 +36,13 @@ static void receive_ack(struct receiving *r, struct ox_subscription *sub, Protob
     enum ox_err err = ox_command_ack_decode(ox_buf_static(command.data, command.len), &ack);
     const struct ox_ack_id *ids = err ? NULL : ack_ids(&r->request.session->server->arena, &ack);
     if (!ids) {
-        receiving_answer(r, err ? err : OX_E_TOO_BIG);
+        request_finish(&r->request, err ? err : OX_E_TOO_BIG, NULL);
         return;
     }
     ox_op_init(&r->ack.op, sub->topic->shard->loop, receiving_acked, "transfer.ack");
     ox_subscription_ack(sub, ack.has_request_id ? &r->ack : NULL, ack.is_cumulative, ids, ack.id_count);
     if (!ack.has_request_id)
-        receiving_answer(r, OX_OK);
+        request_finish(&r->request, OX_OK, NULL);
 }
 
 static void receive_for_subscription(struct receiving *r, struct ox_topic *t, const Oxpb__CommandOxbowTransfer *c)
@@ -63,24 +54,24 @@ static void receive_for_subscription(struct receiving *r, struct ox_topic *t, co
     }
     for (size_t i = 0; sub && i + 3 <= c->n_counts; i += 3)
         ox_subscription_inherit(sub, (struct ox_pos){c->counts[i], c->counts[i + 1]}, (uint32_t)c->counts[i + 2]);
-    receiving_answer(r, sub ? OX_OK : OX_E_SUBSCRIPTION_NOT_FOUND);
+    request_finish(&r->request, sub ? OX_OK : OX_E_SUBSCRIPTION_NOT_FOUND, NULL);
 }
 
 // These requests follow a LOAD. They take effect at once, and so in the order in which they were sent.
 static void receive_for_topic(struct receiving *r, struct ox_topic *t, const Oxpb__CommandOxbowTransfer *c)
 {
     if (!t || t->state != OX_TOPIC_OPEN) {
-        receiving_answer(r, OX_E_TOPIC_FENCED);
+        request_finish(&r->request, OX_E_TOPIC_FENCED, NULL);
     } else if (c->action == ACTION(LAST_ID)) {
         last_id_of_topic(r->request.session, c->request_id, t, c->read_compacted);
         request_free(&r->request);
     } else if (c->name && c->action == ACTION(VOUCH)) {
         ox_resend_vouch(t, c->name);
-        receiving_answer(r, OX_OK);
+        request_finish(&r->request, OX_OK, NULL);
     } else if (c->name && (c->action == ACTION(ACK) || c->action == ACTION(REDELIVERIES))) {
         receive_for_subscription(r, t, c);
     } else {
-        receiving_answer(r, OX_E_UNSUPPORTED);
+        request_finish(&r->request, OX_E_UNSUPPORTED, NULL);
     }
 }
 

@@ -164,7 +164,6 @@ static bool counts_send(struct group *g)
 
 void relay_consumers(struct group *g)
 {
-    uint64_t now_ns = ox_now_ns(g->transfer->loop);
     uint64_t wait_ns = g->transfer->server->shard->config.transfer_ack_wait_ns;
     uint64_t deadline_ns = g->state_ns + (g->state == GROUP_LOADED ? ACK_WAITS_MAX * wait_ns : LINGER_NS);
     bool unanswered = g->request.conn;
@@ -177,7 +176,7 @@ void relay_consumers(struct group *g)
     }
     if (g->state == GROUP_LOADED)
         deadline_ns = OX_MIN(deadline_ns, g->acked_ns + wait_ns);
-    if (unanswered || (unacked && now_ns < deadline_ns) || counts_send(g))
+    if (unanswered || (unacked && !transfer_due(&g->timer, deadline_ns)) || counts_send(g))
         return;
     OX_LIST_EACH(&g->clients, l)
         parked_dismiss(PARKED_OF(l));

@@ -137,7 +137,7 @@ static bool relay_advance(struct parked *p)
     bool may_vouch = !p->broken && !p->vouched && !p->resending;
     if (may_vouch && p->session->pongs >= p->ping)
         relay_vouch(p);
-    else if (may_vouch && ox_now_ns(p->group->transfer->loop) < p->group->state_ns + PONG_NS)
+    else if (may_vouch && !transfer_due(&p->group->timer, p->group->state_ns + PONG_NS))
         return false;
     else if (p->relay.conn && (p->broken || ox_list_empty(&p->relayed)))
         relay_detach(p);

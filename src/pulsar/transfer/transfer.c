@@ -3,7 +3,6 @@
 
 #include "pulsar/transfer/transfer_int.h"
 
-#define TICK_NS (5 * OX_MS)
 #define WARM_UP_NS (250 * OX_MS) // the fence waits no longer for a destination that has accepted the connection
 #define SILENCE_NS_MIN OX_SEC    // the destination is not asked anything while the clients are awaited
 #define LOADS_MAX 512U           // groups that wait for their topic at once
@@ -12,10 +11,16 @@
 
 void transfer_wake(struct transfer *x)
 {
-    if (ox_op_pending(&x->wake))
-        return;
-    ox_op_begin(&x->wake);
-    ox_op_finish(&x->wake, OX_OK);
+    if (!ox_op_pending(&x->wake))
+        ox_op_complete(&x->wake, OX_OK);
+}
+
+bool transfer_due(struct ox_timer *timer, uint64_t when_ns)
+{
+    uint64_t now_ns = ox_now_ns(timer->loop);
+    if (now_ns < when_ns && (!ox_timer_started(timer) || timer->due_ns > when_ns))
+        ox_timer_start(timer, when_ns - now_ns);
+    return now_ns >= when_ns;
 }
 
 void transfer_note_pause(struct transfer *x)
@@ -67,9 +72,15 @@ static void group_answered(struct client_request *r, enum ox_err err, uint32_t t
     group_wake(g);
 }
 
+static void group_time_over(struct ox_timer *timer)
+{
+    group_wake(CONTAINER_OF(timer, struct group, timer));
+}
+
 static void group_start(struct group *g)
 {
     struct transfer *x = g->transfer;
+    ox_timer_init(&g->timer, x->loop, group_time_over);
     ox_list_push_back(&x->active, &g->link);
     group_set_state(g, GROUP_LOADING);
     if (x->phase == TRANSFER_RESUMING) {
@@ -131,22 +142,21 @@ static void prepare_warm_up(struct transfer *x)
 // A destination that does not complete the handshake ends the transfer before any topic is touched.
 static bool prepare_advance(struct transfer *x)
 {
-    uint64_t spent_ns = ox_now_ns(x->loop) - x->step_ns;
     bool connecting = ox_op_pending(&x->link.op);
-    if (!x->err && connecting && spent_ns < x->handover->patience_ns)
+    if (!x->err && connecting && !transfer_due(&x->timer, x->step_ns + x->handover->patience_ns))
         return false;
     if (!x->err && connecting)
         x->err = OX_E_TIMEOUT;
     if (!x->err && !link_conn(x))
         x->err = x->link.op.err ? x->link.op.err : OX_E_DISCONNECTED;
-    bool hurry = x->err || spent_ns > x->handover->patience_ns / 2;
+    bool hurry = x->err || transfer_due(&x->timer, x->step_ns + x->handover->patience_ns / 2);
     if (!hurry && !x->warm_up_sent && warm_up_is_in_use(x))
         return false; // a fence now would refuse the acknowledgements that are being relayed to this broker
     if (!x->err && !x->warm_up_sent)
         prepare_warm_up(x);
     if (hurry)
         ox_op_cancel(&x->close.op);
-    return !ox_op_pending(&x->close.op) && (x->err || !x->warm_up.conn || spent_ns > WARM_UP_NS);
+    return !ox_op_pending(&x->close.op) && (x->err || !x->warm_up.conn || transfer_due(&x->timer, x->step_ns + WARM_UP_NS));
 }
 
 static bool release_advance(struct transfer *x)
@@ -167,7 +177,7 @@ static bool relay_check_link(struct transfer *x)
     }
     uint64_t silence_ns = OX_MAX(x->handover->patience_ns, x->server->shard->config.transfer_ack_wait_ns + SILENCE_NS_MIN);
     bool opening = x->relink || ox_op_pending(&x->link.op);
-    if (!x->err && ox_now_ns(x->loop) - x->heard_ns > silence_ns)
+    if (!x->err && transfer_due(&x->timer, x->heard_ns + silence_ns))
         x->err = OX_E_TIMEOUT;
     if (!x->err && !opening && !link_conn(x))
         x->err = OX_E_DISCONNECTED;
@@ -206,22 +216,21 @@ static void transfer_advance(struct ox_op *op)
     struct transfer *x = CONTAINER_OF(op, struct transfer, wake);
     if (!x->step || !step_advance(x))
         return;
-    ox_timer_stop(&x->tick);
+    ox_timer_stop(&x->timer);
     x->handover->topics = x->close.closed;
     x->handover->close_err = x->close.unclean;
     ox_op_finish(x->step, x->err);
     x->step = NULL;
     if (x->phase > TRANSFER_HOLDING) {
         x->handover->state = NULL;
+        ox_list_remove(&x->server->transfers, &x->in_server);
         ox_free(x);
     }
 }
 
-static void transfer_tick(struct ox_timer *timer)
+static void transfer_time_over(struct ox_timer *timer)
 {
-    struct transfer *x = CONTAINER_OF(timer, struct transfer, tick);
-    transfer_set_phase(x, x->phase);
-    ox_timer_start(timer, TICK_NS);
+    transfer_wake(CONTAINER_OF(timer, struct transfer, timer));
 }
 
 static void transfer_closed_topics(struct ox_op *op)
@@ -240,7 +249,8 @@ static struct transfer *transfer_new(struct ox_handover *h)
     ox_list_init(&x->woken);
     ox_op_init(&x->wake, x->loop, transfer_advance, "transfer.wake");
     ox_op_init(&x->close.op, x->loop, transfer_closed_topics, "transfer.close");
-    ox_timer_init(&x->tick, x->loop, transfer_tick);
+    ox_timer_init(&x->timer, x->loop, transfer_time_over);
+    ox_list_push_back(&x->server->transfers, &x->in_server);
     return x;
 }
 
@@ -260,8 +270,6 @@ static struct transfer *step_begin(struct ox_handover *h, enum transfer_phase ph
     x->step_ns = x->heard_ns = ox_now_ns(x->loop);
     if (phase <= TRANSFER_RELAYING)
         h->op.cancel = step_cancel;
-    if (phase == TRANSFER_PREPARING || phase == TRANSFER_RELAYING)
-        ox_timer_start(&x->tick, TICK_NS);
     transfer_set_phase(x, phase);
     return x;
 }
@@ -328,6 +336,12 @@ const struct ox_handover_ops ox_pulsar_handover = {
 
 // ---- sessions
 
+static void transfer_session_ponged(struct session *s)
+{
+    OX_MAP_EACH(&s->parked[false], node)
+        group_wake(CONTAINER_OF(node, struct parked, by_id)->group);
+}
+
 static void transfer_session_ended(struct session *s)
 {
     for (size_t i = 0; i < OX_COUNT(s->parked); i++) {
@@ -354,8 +368,9 @@ static bool transfer_session_permitted(struct session *s)
 
 void ox_pulsar_transfers_enable(struct ox_pulsar *p)
 {
-    static const struct session_transfer_ops ops = {hold_command, receive_command, transfer_session_ended,
-                                                    transfer_session_permitted};
+    static const struct session_transfer_ops ops = {hold_command, receive_command, transfer_session_ponged,
+                                                    transfer_session_ended, transfer_session_permitted};
     p->transfer = &ops;
+    ox_list_init(&p->transfers);
     p->shard->handover_ctx = p;
 }

@@ -31,7 +31,8 @@ struct link {
     struct ox_client *client; // NULL if there is none
     char *host;
     uint16_t port;
-    struct ox_op op; // connecting or closing
+    struct ox_op op;        // connecting or closing
+    struct conn_peer watch; // only to learn that the connection is lost
 };
 
 struct transfer {
@@ -53,7 +54,8 @@ struct transfer {
     size_t loading;         // of those, how many wait for their topic
     struct ox_list woken;   // active groups with news
     struct ox_op wake;
-    struct ox_timer tick; // for the deadlines
+    struct ox_timer timer; // for the next deadline
+    struct ox_link in_server;
 };
 
 enum group_state {
@@ -69,7 +71,8 @@ struct group {
     struct transfer *transfer;
     struct ox_link link, woken;
     enum group_state state;
-    uint64_t state_ns; // when the state began
+    uint64_t state_ns;     // when the state began
+    struct ox_timer timer; // for the next deadline
     struct ox_topic_name topic;
     struct ox_list clients; // of struct parked
     struct client_request request;
@@ -134,6 +137,8 @@ struct held {
 // Schedule the next call of the `advance` functions.
 void transfer_wake(struct transfer *x);
 void group_wake(struct group *g);
+// True if the time has come. Otherwise the timer of a transfer or a group wakes it no later than then.
+bool transfer_due(struct ox_timer *timer, uint64_t when_ns);
 // Changes the state and wakes the group.
 void group_set_state(struct group *g, enum group_state state);
 // Records that a client has waited from the fence until now.
@@ -141,7 +146,8 @@ void transfer_note_pause(struct transfer *x);
 
 // ---- link.c
 
-// Starts connecting to handover->destination, and wakes the transfer when that has succeeded or failed.
+// Starts connecting to handover->destination, and wakes the transfer when that has succeeded or failed, and when the
+// connection is lost.
 void link_open(struct transfer *x);
 // The connection if it is ready, else NULL.
 struct conn *link_conn(const struct transfer *x);

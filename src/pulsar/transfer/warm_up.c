@@ -6,15 +6,13 @@
 #include "broker/core/policy_scope.h"
 #include "pulsar/transfer/transfer_int.h"
 
-#define STOP_CHECK_NS (100 * OX_MS) // a stopping shard waits for the policies to be released
-
 struct warm_up {
     struct session *session; // NULL once the warm-up is no longer wanted
     uint64_t request_id;
     uint32_t hash;  // of one topic
     size_t pending; // reads
     struct scope_get policies;
-    struct ox_timer check;
+    struct ox_shard_listener listener;
     struct warm_node {
         struct ox_meta_get get;
         struct warm_up *warm_up;
@@ -62,12 +60,11 @@ static void warm_up_read(struct warm_up *w, char *give_path)
     ox_free(give_path);
 }
 
-static void warm_up_check(struct ox_timer *timer)
+// A stopping shard waits for the policies to be released.
+static void warm_up_shard_changed(struct ox_shard_listener *listener)
 {
-    struct session *s = CONTAINER_OF(timer, struct warm_up, check)->session;
-    if (s->server->shard->state == OX_SHARD_RUNNING)
-        ox_timer_start(timer, STOP_CHECK_NS);
-    else
+    struct session *s = CONTAINER_OF(listener, struct warm_up, listener)->session;
+    if (s->server->shard->state != OX_SHARD_RUNNING)
         warm_up_end(s);
 }
 
@@ -95,8 +92,8 @@ void warm_up_start(struct session *s, const struct ox_topic_name *first, const O
     w->pending++;
     ox_op_init(&w->policies.op, sh->loop, warm_up_got_policies, "transfer.policies");
     scope_get(sh, &w->policies, ns);
-    ox_timer_init(&w->check, sh->loop, warm_up_check);
-    ox_timer_start(&w->check, STOP_CHECK_NS);
+    w->listener.changed = warm_up_shard_changed;
+    ox_list_push_back(&sh->listeners, &w->listener.link);
 }
 
 bool warm_up_is_in_use(const struct transfer *x)
@@ -117,7 +114,9 @@ void warm_up_end(struct session *s)
         return;
     s->warm_up = NULL;
     w->session = NULL;
-    ox_timer_stop(&w->check);
+    ox_list_remove(&s->server->shard->listeners, &w->listener.link);
+    OX_LIST_EACH(&s->server->transfers, l) // one of them may be waiting because of warm_up_is_in_use
+        transfer_wake(CONTAINER_OF(l, struct transfer, in_server));
     if (!w->pending)
         warm_up_free(w);
 }
