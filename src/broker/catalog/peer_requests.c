@@ -30,11 +30,6 @@ static struct serve *serve_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct serve, seq);
 }
 
-static ox_step serve_finish(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 // ---- topics
 
 static ox_step serve_delete_topic(struct ox_seq *s)
@@ -46,7 +41,7 @@ static ox_step serve_delete_topic(struct ox_seq *s)
                                          .only_here = true};
     ox_seq_bind(s, &v->delete.op, "topic.delete");
     ox_topic_delete(v->shard, &v->delete, &v->topic);
-    return OX_WAIT(s, serve_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step serve_unload_topic(struct ox_seq *s)
@@ -56,7 +51,7 @@ static ox_step serve_unload_topic(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &v->op, "topic.unload");
     ox_topic_unload(v->shard, &v->op, v->topic.full);
-    return OX_WAIT(s, serve_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step serve_find_topic(struct ox_seq *s)
@@ -125,7 +120,7 @@ static ox_step serve_apply_topic_policies(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &v->op, "topic.policies.refresh");
     topic_logs_refresh(scope, &v->op);
-    return OX_WAIT(s, serve_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step serve_fetch_topic_policies(struct ox_seq *s)
@@ -133,7 +128,7 @@ static ox_step serve_fetch_topic_policies(struct ox_seq *s)
     struct serve *v = serve_of(s);
     ox_seq_bind(s, &v->op, "topic.policies.export");
     replica_serve(v->shard, &v->op, v->ns, v->args, &v->request->result);
-    return OX_WAIT(s, serve_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step serve_save_topic_policies(struct ox_seq *s)
@@ -141,7 +136,7 @@ static ox_step serve_save_topic_policies(struct ox_seq *s)
     struct serve *v = serve_of(s);
     ox_seq_bind(s, &v->op, "topic.policies.save");
     rewrite_start(v->shard, &v->op, v->ns, replica_partition(v->args), v->args);
-    return OX_WAIT(s, serve_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step serve_remove_topic_policies(struct ox_seq *s)
@@ -150,7 +145,7 @@ static ox_step serve_remove_topic_policies(struct ox_seq *s)
     v->policies.only_here = true;
     ox_seq_bind(s, &v->policies.op, "topic.policies.remove");
     ox_topic_policies_update(v->shard, &v->policies, &v->topic);
-    return OX_WAIT(s, serve_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 // ---- starting

@@ -24,11 +24,6 @@ static enum ox_err layout_take(struct channel_ns *ns, struct layout_node *node)
     return json_is_object(node->json) ? OX_OK : OX_E_CORRUPT;
 }
 
-static ox_step layout_records_read(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 static ox_step layout_local_read(struct ox_seq *s)
 {
     struct channel_ns *ns = layout_of(s);
@@ -37,7 +32,7 @@ static ox_step layout_local_read(struct ox_seq *s)
         return OX_FINISH(s, err);
     ox_seq_bind(s, &ns->sync, "ownership.layout.records");
     subtree_sync(&ns->ownership->channel, &ns->sync, ns->key);
-    return OX_WAIT(s, layout_records_read);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step layout_policies_read(struct ox_seq *s)
