@@ -69,11 +69,6 @@ static struct storage_progress *copy_progress(const struct data_copy *c)
     return storage_schema_id(c->log) ? &c->d->st->schemas : &c->d->st->data;
 }
 
-static struct throttle *copy_throttle(const struct data_copy *c, struct throttle *for_data)
-{
-    return storage_schema_id(c->log) ? &c->d->unlimited : for_data;
-}
-
 static void copy_release(struct ox_ledger **l)
 {
     if (*l)
@@ -105,13 +100,8 @@ void data_copy_start(struct data_copy *c)
     struct ox_storage *st = c->d->st;
     ox_op_begin(&c->op);
     c->made = (struct ox_location){c->to, c->from.id, c->from.id};
-    c->source = c->target = NULL;
-    c->bytes = 0;
     c->bad_entry = -1;
     c->rank = c->d->ranks++;
-    c->adopted = c->at_target = c->have_target = c->recover = false;
-    c->custom = c->owner = (struct ox_kv){0};
-    c->why = (struct ox_str){0};
     storage_ledger_owner(st->factory, c->log, c->kind, NULL, &c->owner);
     ox_seq_start(&c->seq, st->p.loop, "storage.copy", copy_source_open, copy_done);
 }
@@ -219,15 +209,20 @@ static ox_step copy_source_counted(struct ox_seq *q)
     return OX_WAIT(q, copy_found_opened);
 }
 
-static ox_step copy_scan(struct data_copy *c, struct ox_ledger *l, struct throttle *t, ox_step_fn then, const char *name)
+static void copy_scan_prepare(struct data_copy *c, struct ox_ledger *l, struct throttle *t)
 {
     c->scan = (struct data_scan){.d = c->d,
                                  .ledger = l,
                                  .count = c->real_entries,
-                                 .throttle = copy_throttle(c, t),
+                                 .throttle = storage_schema_id(c->log) ? &c->d->unlimited : t,
                                  .go_on = c->go_on,
                                  .ctx = c->ctx,
                                  .wait.rank = c->rank};
+}
+
+static ox_step copy_scan(struct data_copy *c, struct ox_ledger *l, struct throttle *t, ox_step_fn then, const char *name)
+{
+    copy_scan_prepare(c, l, t);
     ox_seq_bind(&c->seq, &c->scan.op, name);
     data_scan_start(&c->scan);
     return ox_seq_goto(&c->seq, then, name, OX_STEP_WAIT);
@@ -529,14 +524,8 @@ static ox_step copy_write(struct ox_seq *q)
     struct data_copy *c = copy_of(q);
     c->have_target = true;
     OX_CRASHPOINT(q->loop, "copy.after_create");
-    c->scan = (struct data_scan){.d = c->d,
-                                 .ledger = c->source,
-                                 .count = c->real_entries,
-                                 .throttle = copy_throttle(c, &c->d->copy),
-                                 .go_on = c->go_on,
-                                 .ctx = c->ctx,
-                                 .wait.rank = c->rank,
-                                 .sink = copy_sink};
+    copy_scan_prepare(c, c->source, &c->d->copy);
+    c->scan.sink = copy_sink;
     c->appended = 0;
     ox_seq_fork(q, &c->scan.op, "storage.copy.scan");
     data_scan_start(&c->scan);

@@ -116,7 +116,7 @@ struct data_scan {
     enum ox_err err;        // private
     bool single;            // private
 };
-// Starts; op must be initialised.
+// Starts; s is zeroed but for its inputs and its initialised op.
 void data_scan_start(struct data_scan *s);
 // The sink can't go on: the scan ends with err when nothing of it is on the fly any more.
 void data_scan_fail(struct data_scan *s, enum ox_err err);
@@ -172,7 +172,7 @@ struct data_copy {
     struct ox_meta_put intend;         // private
     struct ox_meta_del forget;         // private
 };
-// Starts; op must be initialised.
+// Starts; c is zeroed but for its inputs and its initialised op.
 void data_copy_start(struct data_copy *c);
 // Frees the result.
 void data_copy_fini(struct data_copy *c);

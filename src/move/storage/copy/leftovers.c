@@ -4,7 +4,6 @@
 #include "move/storage/copy/data_int.h"
 
 static ox_step leftovers_page(struct ox_seq *q);
-static ox_step leftovers_listed(struct ox_seq *q);
 static ox_step leftovers_look(struct ox_seq *q);
 
 static struct data_leftovers *leftovers_of(struct ox_seq *q)
@@ -34,12 +33,7 @@ static ox_step leftovers_page(struct ox_seq *q)
         return OX_FINISH(q, OX_E_PLACE_CLOSED);
     ox_seq_bind(q, &l->list.op, "storage.list");
     data_list_candidates(l->st, l->place, &l->list);
-    return OX_WAIT(q, leftovers_listed);
-}
-
-static ox_step leftovers_listed(struct ox_seq *q)
-{
-    return q->err == OX_OK ? OX_GOTO(q, leftovers_look) : OX_FINISH(q, q->err);
+    return OX_WAIT(q, leftovers_look);
 }
 
 static void leftovers_note(struct data_leftovers *l, const struct ox_ledger_info *info)
@@ -66,6 +60,8 @@ void data_remapped_fini(struct ox_map *remapped)
 static ox_step leftovers_look(struct ox_seq *q)
 {
     struct data_leftovers *l = leftovers_of(q);
+    if (q->err != OX_OK)
+        return OX_FINISH(q, q->err);
     if (l->st->stopping)
         return OX_FINISH(q, OX_E_SHUTDOWN);
     for (size_t i = 0; i < l->list.count; i++) {

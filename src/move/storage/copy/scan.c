@@ -27,12 +27,6 @@ void data_scan_start(struct data_scan *s)
 {
     ox_op_begin(&s->op);
     s->entry = -1;
-    s->bytes = s->flying = 0;
-    s->next = 0;
-    s->ranges = 0;
-    s->err = OX_OK;
-    s->single = false;
-    s->where[0] = s->digest[0] = 0;
     ox_list_init(&s->hashing);
     ox_digest_init(&s->hash);
     ox_seq_start(&s->seq, s->d->st->p.loop, "storage.scan", scan_look, scan_done);

@@ -47,7 +47,6 @@ struct job {
 };
 
 static ox_step build_next(struct ox_seq *s);
-static ox_step build_copy(struct ox_seq *s);
 static ox_step build_copied(struct ox_seq *s);
 static ox_step promote_read(struct ox_seq *s);
 static ox_step promote_check(struct ox_seq *s);
@@ -132,13 +131,6 @@ static ox_step build_next(struct ox_seq *s)
         j->at++;
         return OX_GOTO(s, build_next);
     }
-    return OX_GOTO(s, build_copy);
-}
-
-static ox_step build_copy(struct ox_seq *s)
-{
-    struct job *j = job_of(s);
-    const struct version *v = &j->versions[j->at];
     j->fetch = (struct data_fetch){
         .st = j->st, .log = j->log, .ledger = &v->ledger, .to = v->to.place, .physical = -1, .go_on = job_goes_on, .ctx = j};
     ox_seq_bind(s, &j->fetch.op, "storage.schema.fetch");

@@ -173,6 +173,7 @@ static inline bool storage_has_room(const struct ox_capacity *has, uint64_t byte
 struct data_walk {
     struct ox_op op; // Errors: those of the metadata store, SHUTDOWN, and the first that a callback or a job has met
     struct ox_storage *st;
+    struct ox_ml_factory *factory; // in, before the storage is started; otherwise NULL
     // In, or NULL: gets the result of each step.
     void (*visit)(void *ctx, const struct ox_ml_walk *w);
     // In, or NULL: then gets each ledger of that step.

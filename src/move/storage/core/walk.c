@@ -23,7 +23,7 @@ void data_walk_start(struct data_walk *w, bool cursors)
 {
     ox_op_begin(&w->op);
     ox_list_init(&w->waiter);
-    storage_walk_begin(w->st->factory, &w->walk, cursors);
+    storage_walk_begin(w->factory ? w->factory : w->st->factory, &w->walk, cursors);
     ox_seq_start(&w->seq, w->st->p.loop, "storage.walk", walk_next, walk_done);
 }
 

@@ -10,8 +10,7 @@ struct batch {
     struct loss_search *search;
     char *log;
     struct loss_item *items;
-    bool *wanted; // for each item: it is to be examined in this round
-    size_t count, at;
+    size_t count, cap, at;
     struct ox_storage_call call;
     int tries, rounds;
 };
@@ -32,7 +31,6 @@ static void batch_done(struct ox_seq *s, enum ox_err err)
     data_walk_job_end(&b->search->walk, err);
     ox_storage_call_fini(&b->call);
     ox_free(b->items);
-    ox_free(b->wanted);
     ox_free(b->log);
     ox_free(b);
 }
@@ -49,8 +47,8 @@ static ox_step batch_answered(struct ox_seq *s)
         if (!item->due)
             continue;
         enum ox_err outcome = s->err != OX_OK ? s->err : storage_give_up_outcome(b->call.answer, row++, &item->loss);
-        b->wanted[i] = outcome == OX_E_CLOSED && b->rounds < BATCH_ROUNDS;
-        if (b->wanted[i])
+        item->wanted = outcome == OX_E_CLOSED && b->rounds < BATCH_ROUNDS;
+        if (item->wanted)
             loss_item_reopen(item);
         else
             loss_item_conclude(item, outcome == OX_E_NOT_FOUND && b->tries > 0 ? OX_OK : outcome);
@@ -85,24 +83,16 @@ static ox_step batch_examined(struct ox_seq *s)
 static ox_step batch_next(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
-    while (b->at < b->count && !b->wanted[b->at])
+    while (b->at < b->count && !b->items[b->at].wanted)
         b->at++;
     if (!loss_search_goes_on(b->search))
         return OX_FINISH(s, OX_OK);
     if (b->at == b->count)
         return OX_GOTO(s, batch_ask);
-    b->wanted[b->at] = false;
+    b->items[b->at].wanted = false;
     ox_seq_bind(s, &b->items[b->at].op, "storage.loss.item");
     loss_item_start(&b->items[b->at++]);
     return OX_WAIT(s, batch_examined);
-}
-
-static void batch_add(struct batch *b, const struct ox_ml_found *f, size_t subject)
-{
-    b->items = ox_realloc(b->items, b->count + 1, sizeof *b->items);
-    b->wanted = ox_realloc(b->wanted, b->count + 1, sizeof *b->wanted);
-    b->wanted[b->count] = true;
-    loss_item_init(&b->items[b->count++], b->search, b->log, f, subject);
 }
 
 void loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)
@@ -119,7 +109,7 @@ void loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)
             continue;
         for (size_t k = 0; k <= f->copy_count; k++)
             if (strcmp(k == 0 ? f->place : f->copies[k - 1].place, place) == 0)
-                batch_add(b, f, k);
+                loss_item_init(OX_APPEND(b->items, b->count, b->cap), s, b->log, f, k);
     }
     if (b->count == 0) {
         ox_free(b->log);

@@ -21,7 +21,7 @@ static const char *item_place(const struct loss_item *i, size_t at)
 
 void loss_item_init(struct loss_item *i, struct loss_search *s, const char *log, const struct ox_ml_found *f, size_t subject)
 {
-    *i = (struct loss_item){.search = s, .log = log, .count = 1 + f->copy_count, .subject = subject};
+    *i = (struct loss_item){.search = s, .log = log, .count = 1 + f->copy_count, .subject = subject, .wanted = true};
     i->cursor = f->cursor ? ox_strdup(f->cursor) : NULL;
     i->digest = f->digest ? ox_strdup(f->digest) : NULL;
     i->entries = f->entries;

@@ -108,6 +108,7 @@ struct loss_item {
     const char *log;            // read-only
     struct ox_ml_loss loss;     // result if `due`: what the log's owner is to give up
     bool due;                   // result
+    bool wanted;                // for the batch, true at first: it is to be examined in this round
     // Private.
     struct ox_seq seq;
     char *cursor, *digest;

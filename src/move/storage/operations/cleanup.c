@@ -168,11 +168,6 @@ void cleanup_set_primary(struct cleanup_target *t, const struct ox_ml_found *f)
     t->digest = f->digest ? ox_strdup(f->digest) : NULL;
 }
 
-static ox_step cleanup_leftovers_found(struct ox_seq *q)
-{
-    return q->err == OX_OK ? OX_GOTO(q, cleanup_copies) : OX_FINISH(q, q->err);
-}
-
 static ox_step cleanup_leftovers(struct ox_seq *q)
 {
     struct cleanup *k = cleanup_of(q);
@@ -180,7 +175,7 @@ static ox_step cleanup_leftovers(struct ox_seq *q)
         return OX_GOTO(q, cleanup_copies);
     ox_seq_bind(q, &k->part, "storage.cleanup.leftovers");
     cleanup_leftovers_start(k);
-    return OX_WAIT(q, cleanup_leftovers_found);
+    return OX_WAIT(q, cleanup_copies);
 }
 
 static void cleanup_found(struct cleanup *k, const char *log, const struct ox_ml_found *f, const struct ox_ml_copy *c)
@@ -225,6 +220,8 @@ static void cleanup_visit(void *ctx, const struct ox_ml_walk *w)
 static ox_step cleanup_copies(struct ox_seq *q)
 {
     struct cleanup *k = cleanup_of(q);
+    if (q->err != OX_OK)
+        return OX_FINISH(q, q->err);
     if (k->max > 0)
         while (k->count > k->max - OX_MIN(k->max, k->handled)) // leftovers count too
             cleanup_target_fini(&k->targets[--k->count]);

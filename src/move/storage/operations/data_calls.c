@@ -7,7 +7,6 @@ struct move_call {
     struct ox_storage *st;
     struct ox_storage_call *call;
     struct data_walk walk;
-    struct ox_op store;
     uint32_t target;
     uint64_t ledgers, bytes;
 };
@@ -35,19 +34,6 @@ static void move_order(struct ox_storage *st)
 }
 
 // The order is answered once it is stored, so that a restart or the next leader carries it out.
-static void move_stored(struct ox_op *op)
-{
-    struct move_call *m = CONTAINER_OF(op, struct move_call, store);
-    if (op->err == OX_OK)
-        storage_call_answer(m->st, m->call,
-                            json_pack("{s:s?, s:I, s:I}", "switchId", m->st->directive.switch_id, "ledgers",
-                                      (json_int_t)m->ledgers, "bytes", (json_int_t)m->bytes));
-    else
-        storage_call_fail(m->st, m->call, op->err, "the request to move data could not be stored: %s; try again",
-                          ox_err_text(op->err));
-    ox_free(m);
-}
-
 static void move_counted(struct ox_op *op)
 {
     struct move_call *m = CONTAINER_OF(op, struct move_call, walk.op);
@@ -67,9 +53,9 @@ static void move_counted(struct ox_op *op)
     } else {
         if (id) // without a switch there is nothing to follow, and nowhere to note it
             move_order(st);
-        ox_op_init(&m->store, st->p.loop, move_stored, "storage.move_data.header");
-        storage_header_wait(st, &m->store);
-        return;
+        json_t *answer = json_pack("{s:s?, s:I, s:I}", "switchId", id, "ledgers", (json_int_t)m->ledgers, "bytes",
+                                   (json_int_t)m->bytes);
+        storage_header_answer(st, m->call, answer, "the request to move data could not be stored", "; try again");
     }
     ox_free(m);
 }

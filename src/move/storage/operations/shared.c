@@ -3,37 +3,31 @@
 #include "move/storage/registry/registry_int.h"
 
 struct sharing {
-    struct ox_ml_walk walk;
-    struct ox_storage *st;
+    struct data_walk walk;
     struct ox_storage_call *call;
 };
 
-static bool sharing_allows(const struct sharing *s, const char *place)
+static void sharing_check(struct sharing *s, const char *log, const char *place)
 {
-    const struct storage_place *p = storage_place_find(s->st, place);
-    if (!p || !storage_is_embedded(s->st, p))
-        return true;
+    const struct storage_place *p = storage_place_find(s->walk.st, place);
+    if (!p || !storage_is_embedded(s->walk.st, p) || s->walk.err != OX_OK)
+        return;
     ox_str_addf(&s->call->why, "%s has ledgers on the embedded store %s, which only one broker can use: run `oxbowctl bookie-clusters move-data` and `cleanup --force` first",
-                s->walk.log, place);
-    return false;
+                log, place);
+    data_walk_fail(&s->walk, OX_E_CONFLICT);
+}
+
+static void sharing_each(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
+{
+    sharing_check(ctx, w->log, f->place);
+    for (size_t i = 0; i < f->copy_count; i++)
+        sharing_check(ctx, w->log, f->copies[i].place);
 }
 
 static void sharing_walked(struct ox_op *op)
 {
     struct sharing *s = CONTAINER_OF(op, struct sharing, walk.op);
-    bool allowed = true;
-    for (size_t i = 0; op->err == OX_OK && allowed && i < s->walk.count; i++) {
-        const struct ox_ml_found *f = &s->walk.found[i];
-        allowed = sharing_allows(s, f->place);
-        for (size_t k = 0; allowed && k < f->copy_count; k++)
-            allowed = sharing_allows(s, f->copies[k].place);
-    }
-    if (op->err == OX_OK && allowed && s->walk.log) {
-        storage_walk_next(&s->walk);
-        return;
-    }
-    ox_op_finish(&s->call->op, allowed ? op->err : OX_E_CONFLICT);
-    storage_walk_end(&s->walk);
+    ox_op_finish(&s->call->op, op->err);
     ox_free(s);
 }
 
@@ -53,10 +47,9 @@ void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, s
         return;
     }
     struct sharing *s = ox_malloc(sizeof *s);
-    *s = (struct sharing){.st = st, .call = c};
-    storage_walk_begin(f, &s->walk, true);
+    *s = (struct sharing){.walk = {.st = st, .factory = f, .each = sharing_each, .ctx = s}, .call = c};
     ox_op_init(&s->walk.op, f->loop, sharing_walked, "storage.sharing");
-    storage_walk_next(&s->walk);
+    data_walk_start(&s->walk, true);
 }
 
 // ---- after the registration

@@ -33,7 +33,6 @@ struct survey {
 };
 
 static ox_step survey_walk(struct ox_seq *q);
-static ox_step survey_walked(struct ox_seq *q);
 static ox_step survey_deletes(struct ox_seq *q);
 static ox_step survey_deletes_counted(struct ox_seq *q);
 static ox_step survey_answer(struct ox_seq *q);
@@ -160,17 +159,14 @@ static ox_step survey_walk(struct ox_seq *q)
     s->walk = (struct data_walk){.st = s->st, .visit = survey_visit, .ctx = s};
     ox_seq_bind(q, &s->walk.op, "storage.survey.walk");
     data_walk_start(&s->walk, true);
-    return OX_WAIT(q, survey_walked);
-}
-
-static ox_step survey_walked(struct ox_seq *q)
-{
-    return q->err == OX_OK ? OX_GOTO(q, survey_deletes) : OX_FINISH(q, q->err);
+    return OX_WAIT(q, survey_deletes);
 }
 
 static ox_step survey_deletes(struct ox_seq *q)
 {
     struct survey *s = survey_of(q);
+    if (q->err != OX_OK)
+        return OX_FINISH(q, q->err);
     while (s->at < s->count && !s->places[s->at].name)
         s->at++;
     if (s->at >= s->count)
@@ -187,10 +183,7 @@ static ox_step survey_deletes(struct ox_seq *q)
 static ox_step survey_deletes_counted(struct ox_seq *q)
 {
     struct survey *s = survey_of(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
-    struct survey_place *p = &s->places[s->at++];
-    p->deletes = s->deletes.count;
+    s->places[s->at++].deletes = s->deletes.count;
     return OX_GOTO(q, survey_deletes);
 }
 
@@ -322,11 +315,6 @@ static ox_step survey_audit(struct ox_seq *q)
     return OX_WAIT(q, survey_audited);
 }
 
-static ox_step survey_searched(struct ox_seq *q)
-{
-    return q->err == OX_OK ? OX_GOTO(q, survey_answer) : OX_FINISH(q, q->err);
-}
-
 // Copies that cannot be read are of no use, so unregister forgets them if their primaries are intact.
 static ox_step survey_search(struct ox_seq *q)
 {
@@ -334,13 +322,15 @@ static ox_step survey_search(struct ox_seq *q)
     s->search = (struct loss_search){.st = s->st, .place = s->only, .release = true};
     ox_seq_bind(q, &s->search.op, "storage.survey.search");
     loss_search_start(&s->search);
-    return OX_WAIT(q, survey_searched);
+    return OX_WAIT(q, survey_answer);
 }
 
 static ox_step survey_answer(struct ox_seq *q)
 {
     struct survey *s = survey_of(q);
     const struct survey_place *p = &s->places[s->only];
+    if (q->err != OX_OK)
+        return OX_FINISH(q, q->err);
     if (s->release && !s->search.st && p->copies > 0 && p->data + p->compacted + p->cursors + p->schemas == 0)
         return OX_GOTO(q, survey_search);
     json_t *answer = s->release ? survey_release(s) : survey_inventory(s);

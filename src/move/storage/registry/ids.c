@@ -80,7 +80,6 @@ static void ids_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_
 static ox_step ids_walked(struct ox_seq *s)
 {
     struct storage_ids *ids = ids_of(s);
-    ids->place = ids->target == STORAGE_NO_INDEX ? ids->st->p.router->count : ids->target;
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
     if (ids->others < INT64_MAX - IDS_LEAD)
@@ -122,10 +121,8 @@ static ox_step ids_ask(struct ox_seq *s)
 static ox_step ids_asked(struct ox_seq *s)
 {
     struct storage_ids *ids = ids_of(s);
-    if (s->err != OX_OK && ids_needed(ids)) {
-        ids->place = ids->at;
+    if (s->err != OX_OK && ids_needed(ids))
         return OX_FINISH(s, s->err);
-    }
     ids->incomplete |= s->err != OX_OK;
     if (s->err == OX_OK) {
         ids->largest = OX_MAX(ids->largest, ids->next);
@@ -167,10 +164,8 @@ static ox_step ids_push(struct ox_seq *s)
 static ox_step ids_pushed(struct ox_seq *s)
 {
     struct storage_ids *ids = ids_of(s);
-    if (s->err != OX_OK && ids_needed(ids)) {
-        ids->place = ids->at;
+    if (s->err != OX_OK && ids_needed(ids))
         return OX_FINISH(s, s->err);
-    }
     ids->at++;
     return OX_GOTO(s, ids_push);
 }

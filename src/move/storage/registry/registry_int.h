@@ -31,10 +31,9 @@ char *storage_identity_path(const char *name);
 // ---- ids.c: the largest id in use, and generators that are pushed above it
 
 struct storage_ids {
-    struct ox_op op;     // Errors: those of the places (push); place says which
+    struct ox_op op;     // Errors: those of the places (push)
     int64_t largest;     // result: no id above it has been given out anywhere
     int64_t target_next; // result: what the target's generator gave before it was pushed; -1: no target
-    uint32_t place;      // result on errors
     // private
     struct ox_storage *st;
     struct ox_place *extra;

@@ -12,9 +12,7 @@ static struct storage_brokers *brokers_of(struct ox_seq *s)
 
 static void brokers_done(struct ox_seq *s, enum ox_err err)
 {
-    struct storage_brokers *b = brokers_of(s);
-    ox_free(b->acks_path);
-    ox_op_finish(&b->op, err);
+    ox_op_finish(&brokers_of(s)->op, err);
 }
 
 void storage_brokers_ask(struct ox_storage *st, struct storage_brokers *b)
@@ -23,7 +21,7 @@ void storage_brokers_ask(struct ox_storage *st, struct storage_brokers *b)
     b->st = st;
     b->acked = json_array();
     b->missing = json_array();
-    b->acks_path = storage_path(st, "acks/%lld", (long long)st->directive.epoch);
+    b->epoch = st->directive.epoch;
     ox_seq_start(&b->seq, st->p.loop, "storage.brokers", brokers_live, brokers_done);
 }
 
@@ -72,8 +70,7 @@ static ox_step brokers_live_read(struct ox_seq *s)
     if (s->err == OX_OK)
         ox_meta_names_free(b->children.names, b->children.count);
     brokers_add_acked(b, b->st->p.config.broker);
-    ox_seq_bind(s, &b->children.op, "storage.brokers.acks");
-    ox_meta_children(b->st->p.meta, &b->children, b->acks_path);
+    storage_list(b->st, s, &b->children, storage_path(b->st, "acks/%lld", (long long)b->epoch));
     return OX_WAIT(s, brokers_acks_read);
 }
 

@@ -12,7 +12,7 @@ struct storage_brokers {
     json_t *missing; // result: array of names; the caller's
     // private
     struct ox_storage *st;
-    char *acks_path;
+    int64_t epoch;
     struct ox_seq seq;
     struct ox_meta_children children;
 };
@@ -64,16 +64,10 @@ void storage_precheck_fini(struct storage_precheck *k);
 // ---- copy_reads.c: brokers tell each other that they read from retained copies, because only the leader answers status
 
 struct storage_copy_news {
-    struct ox_op op; // Errors: those of the metadata store
-    // private
-    struct ox_meta_get get;
     struct ox_meta_put put;
     int64_t told, telling;           // this broker's count, as stored and as being stored
     struct storage_copy_reads heard; // the node as last read
 };
-// Stores this broker's reads if there are new ones, and otherwise reads what the others have stored. The `op` of
-// st->control->copy_news must be initialised.
-void storage_copy_news_exchange(struct ox_storage *st);
 // The latest such read of any broker within a day, as a new object; NULL if there was none.
 json_t *storage_copy_news_json(const struct ox_storage *st);
 
@@ -93,7 +87,7 @@ void storage_trigger_stop(struct storage_trigger *t);
 
 // ---- the control half's state
 
-// The loop that keeps the directive followed: watch.c.
+// The loop that keeps the directive followed: watch.c and watch_*.c.
 struct storage_watch {
     struct ox_seq seq;
     struct ox_storage *st;
@@ -222,6 +216,10 @@ void storage_adopt(struct ox_storage *st, const struct storage_directive *d);
 void storage_header_save(struct ox_storage *st);
 // Finishes op when the header as the members say now is written (or given up while stopping): OK or SHUTDOWN.
 void storage_header_wait(struct ox_storage *st, struct ox_op *op);
+// Answers a call once that header is written; take_answer may be NULL. If it cannot be written, the call fails with
+// `failure`, the error and `advice` as its sentence. Both are static.
+void storage_header_answer(struct ox_storage *st, struct ox_storage_call *c, json_t *take_answer, const char *failure,
+                           const char *advice);
 // Takes a header's members over (state, moveData, times, throttle).
 void storage_header_take(struct ox_storage *st, const struct storage_header *h);
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "move/storage/switch/control_int.h"
+#include "move/storage/switch/watch_int.h"
 
 #define NEWS_SHOWN_MS (UINT64_C(24) * 3600 * 1000)
 
@@ -15,46 +15,43 @@ static struct storage_copy_reads news_own(const struct ox_storage *st)
     return own;
 }
 
-static void news_told(struct ox_op *op)
+static ox_step news_told(struct ox_seq *s)
 {
-    struct storage_copy_news *n = CONTAINER_OF(op, struct storage_copy_news, put.op);
-    if (op->err == OX_OK) {
+    struct storage_copy_news *n = &look_watch(s)->st->control->copy_news;
+    if (s->err == OX_OK) {
         ox_free(n->put.path);
         n->told = n->telling;
     }
-    ox_op_finish(&n->op, op->err);
+    return OX_FINISH(s, OX_OK);
 }
 
-static void news_heard(struct ox_op *op)
+static ox_step news_heard(struct ox_seq *s)
 {
-    struct storage_copy_news *n = CONTAINER_OF(op, struct storage_copy_news, get.op);
-    if (op->err != OX_OK) {
-        ox_op_finish(&n->op, op->err == OX_E_NOT_FOUND ? OX_OK : op->err);
-        return;
-    }
-    if (storage_copy_reads_read(n->get.value, &n->heard) != OX_OK)
-        n->heard.count = 0;
-    ox_buf_unref(&n->get.value);
-    ox_op_finish(&n->op, OX_OK);
+    struct storage_watch *w = look_watch(s);
+    struct storage_copy_reads *heard = &w->st->control->copy_news.heard;
+    if (s->err == OX_OK && storage_copy_reads_read(w->get.value, heard) != OX_OK)
+        heard->count = 0;
+    ox_buf_unref(&w->get.value);
+    return OX_FINISH(s, OX_OK);
 }
 
-void storage_copy_news_exchange(struct ox_storage *st)
+// Stores this broker's reads if there are new ones, and otherwise reads what the others have stored. It is only a note,
+// so a failure waits for the next round.
+ox_step look_copy_reads(struct ox_seq *s)
 {
+    struct ox_storage *st = look_watch(s)->st;
     struct storage_copy_news *n = &st->control->copy_news;
     struct storage_copy_reads own = news_own(st);
+    if (own.count == n->told)
+        return look_read(s, storage_path(st, "status"), news_heard);
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(st, "status");
-    ox_op_begin(&n->op);
-    if (own.count == n->told) {
-        ox_op_init(&n->get.op, st->p.loop, news_heard, "storage.copy_reads.get");
-        ox_meta_get(st->p.meta, &n->get, path);
-        return;
-    }
     struct ox_buf value = storage_copy_reads_text(&own);
     n->telling = own.count;
-    ox_op_init(&n->put.op, st->p.loop, news_told, "storage.copy_reads.put");
+    ox_seq_bind(s, &n->put.op, "storage.copy_reads.put");
     ox_meta_put(st->p.meta, &n->put, path, value, OX_META_ANY, 0);
     ox_buf_unref(&value);
+    return OX_WAIT(s, news_told);
 }
 
 json_t *storage_copy_news_json(const struct ox_storage *st)

@@ -43,6 +43,34 @@ void storage_header_wait(struct ox_storage *st, struct ox_op *op)
     storage_header_save(st);
 }
 
+struct header_call {
+    struct ox_op op;
+    struct ox_storage *st;
+    struct ox_storage_call *call;
+    json_t *answer;
+    const char *failure, *advice;
+};
+
+static void header_call_noted(struct ox_op *op)
+{
+    struct header_call *h = CONTAINER_OF(op, struct header_call, op);
+    if (op->err == OX_OK)
+        storage_call_answer(h->st, h->call, json_incref(h->answer));
+    else
+        storage_call_fail(h->st, h->call, op->err, "%s: %s%s", h->failure, ox_err_text(op->err), h->advice);
+    json_decref(h->answer);
+    ox_free(h);
+}
+
+void storage_header_answer(struct ox_storage *st, struct ox_storage_call *c, json_t *take_answer, const char *failure,
+                           const char *advice)
+{
+    struct header_call *h = ox_malloc(sizeof *h);
+    *h = (struct header_call){.st = st, .call = c, .answer = take_answer, .failure = failure, .advice = advice};
+    ox_op_init(&h->op, st->p.loop, header_call_noted, "storage.header.answer");
+    storage_header_wait(st, &h->op);
+}
+
 void storage_header_take(struct ox_storage *st, const struct storage_header *h)
 {
     st->state = h->state;

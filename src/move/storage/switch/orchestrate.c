@@ -363,35 +363,13 @@ static ox_step stage_end(struct ox_seq *s)
 
 // ---- pause, resume, abort --------------------------------------------------------------------------------------------
 
-struct steering {
-    struct ox_op op;
-    struct ox_storage *st;
-    struct ox_storage_call *call;
-};
-
-static void steer_noted(struct ox_op *op)
-{
-    struct steering *t = CONTAINER_OF(op, struct steering, op);
-    if (op->err == OX_OK)
-        storage_call_answer(t->st, t->call, NULL);
-    else
-        storage_call_fail(t->st, t->call, op->err,
-                          "the change applies until this broker restarts, but could not be stored: %s",
-                          ox_err_text(op->err));
-    ox_free(t);
-}
-
 // Sets the state; the answer comes when it is noted.
 static void steer(struct ox_storage *st, struct ox_storage_call *c, enum storage_state state)
 {
-    struct steering *t = ox_malloc(sizeof *t);
     ox_info(st->p.log, "storage.switch.steered", "switch=%s from=%s to=%s", st->directive.switch_id,
             storage_state_name(st->state), storage_state_name(state));
     st->state = state;
-    t->st = st;
-    t->call = c;
-    ox_op_init(&t->op, st->p.loop, steer_noted, "storage.steer");
-    storage_header_wait(st, &t->op);
+    storage_header_answer(st, c, NULL, "the change applies until this broker restarts, but could not be stored", "");
     ox_ml_follow_pause(st->factory, state == STORAGE_PAUSED);
     storage_stages_stop(st);
     storage_orchestrate(st);

@@ -2,12 +2,13 @@
 // a node of their own does.
 #include "move/storage/switch/control_int.h"
 
+#define RATE_NOT_STORED "the throttle was not stored"
+
 struct rate_call {
     struct ox_storage *st;
     struct ox_storage_call *call;
     struct storage_throttle limits;
     struct ox_meta_put put;
-    struct ox_op noted;
 };
 
 void storage_throttle_take(struct ox_storage *st, struct storage_throttle t)
@@ -28,35 +29,22 @@ void storage_throttle_load(struct ox_storage *st, struct ox_buf *take_value)
     ox_buf_unref(take_value);
 }
 
-static void rate_answer(struct rate_call *r, enum ox_err err)
-{
-    if (err == OX_OK)
-        storage_call_answer(r->st, r->call,
-                            json_pack("{s:I, s:I}", "bytesPerSecond", (json_int_t)r->limits.bytes_per_s, "opsPerSecond",
-                                      (json_int_t)r->limits.ops_per_s));
-    else
-        storage_call_fail(r->st, r->call, err, "the throttle was not stored: %s; try again", ox_err_text(err));
-    ox_free(r);
-}
-
-static void rate_noted(struct ox_op *op)
-{
-    rate_answer(CONTAINER_OF(op, struct rate_call, noted), op->err);
-}
-
 // Without a switch, this finishes at once.
 static void rate_note_in_header(struct rate_call *r)
 {
     storage_throttle_take(r->st, r->limits);
-    ox_op_init(&r->noted, r->st->p.loop, rate_noted, "storage.throttle.header");
-    storage_header_wait(r->st, &r->noted);
+    json_t *answer = json_pack("{s:I, s:I}", "bytesPerSecond", (json_int_t)r->limits.bytes_per_s, "opsPerSecond",
+                               (json_int_t)r->limits.ops_per_s);
+    storage_header_answer(r->st, r->call, answer, RATE_NOT_STORED, "; try again");
+    ox_free(r);
 }
 
 static void rate_written(struct ox_op *op)
 {
     struct rate_call *r = CONTAINER_OF(op, struct rate_call, put.op);
     if (op->err != OX_OK) {
-        rate_answer(r, op->err);
+        storage_call_fail(r->st, r->call, op->err, RATE_NOT_STORED ": %s; try again", ox_err_text(op->err));
+        ox_free(r);
         return;
     }
     ox_free(r->put.path);

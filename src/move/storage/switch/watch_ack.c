@@ -79,12 +79,6 @@ ox_step look_brokers(struct ox_seq *s)
     return OX_WAIT(s, look_brokers_asked);
 }
 
-// It is only a note, so a failure waits for the next round.
-static ox_step look_copy_reads_exchanged(struct ox_seq *s)
-{
-    return OX_FINISH(s, OX_OK);
-}
-
 static ox_step look_brokers_asked(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
@@ -93,7 +87,5 @@ static ox_step look_brokers_asked(struct ox_seq *s)
     storage_brokers_fini(&w->brokers);
     if (s->err != OX_OK || !w->st->watching || !w->st->peers)
         return OX_FINISH(s, s->err);
-    ox_seq_bind(s, &w->st->control->copy_news.op, "storage.watch.copy_reads");
-    storage_copy_news_exchange(w->st);
-    return OX_WAIT(s, look_copy_reads_exchanged);
+    return OX_GOTO(s, look_copy_reads);
 }

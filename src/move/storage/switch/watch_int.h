@@ -12,6 +12,7 @@ ox_step look_names(struct ox_seq *s);
 ox_step look_closed(struct ox_seq *s);
 ox_step look_header(struct ox_seq *s);
 ox_step look_brokers(struct ox_seq *s);
+ox_step look_copy_reads(struct ox_seq *s);
 
 // The watch whose round this is.
 static inline struct storage_watch *look_watch(struct ox_seq *s)
