@@ -213,7 +213,8 @@ struct data_probe {
 // Starts a probe, from within a callback.
 void data_walk_probe(struct data_walk *w, struct ox_location where, const struct ox_kv *expected,
                      enum ox_err (*done)(const struct data_probe *p), void *ctx);
-// From within a callback: adds a ledger's size to *sum before the walk ends. If the record has no size, the place is asked.
+// From within a callback: adds a ledger's size to *sum before the walk ends. If the record has no size, the place is
+// asked.
 void data_walk_measure(struct data_walk *w, const struct ox_ml_found *f, uint64_t *sum);
 // True for a ledger that was made after the bootstrap and whose record does not say where it is: it may be in any place, and must not be deleted from any.
 bool storage_lost_stamp(const struct ox_storage *st, const struct ox_ml_found *f);

@@ -173,7 +173,7 @@ static void cursors_walk_failed(void *ctx, enum ox_err err)
     ox_warn(c->st->p.log, "storage.cursors.walk_failed", "error=%s", ox_err_name(err));
 }
 
-// ---- a pass ----------------------------------------------------------------------------------------------------------
+// ---- a pass ---------------------------------------------------------------------------------------------------------
 
 static ox_step cursors_pass(struct ox_seq *s)
 {

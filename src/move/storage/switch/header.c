@@ -109,7 +109,8 @@ static bool save_same_switch(const struct ox_storage *st)
     return !strcmp(st->control->saver.switch_id, st->directive.switch_id);
 }
 
-// Somebody else may have written it, or it was removed by hand: ours goes over it, what we do not understand of it stays.
+// Somebody else may have written it, or it was removed by hand: ours goes over it, what we do not understand of it
+// stays.
 static enum ox_err save_change(struct ox_meta_update *u)
 {
     const struct ox_storage *st = CONTAINER_OF(u, struct storage_saver, save.update)->st;
