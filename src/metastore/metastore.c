@@ -155,6 +155,39 @@ void ox_meta_children(struct ox_meta *meta, struct ox_meta_children *op, const c
         ox_op_finish(&op->op, OX_E_INVALID);
 }
 
+void ox_meta_getf(struct ox_meta *meta, struct ox_meta_get *op, const char *format, ...)
+{
+    struct ox_str path = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&path, format, args);
+    va_end(args);
+    ox_meta_get(meta, op, ox_str_get(&path));
+    ox_str_fini(&path);
+}
+
+void ox_meta_get_cachedf(struct ox_meta *meta, struct ox_meta_get *op, const char *format, ...)
+{
+    struct ox_str path = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&path, format, args);
+    va_end(args);
+    ox_meta_get_cached(meta, op, ox_str_get(&path));
+    ox_str_fini(&path);
+}
+
+void ox_meta_childrenf(struct ox_meta *meta, struct ox_meta_children *op, const char *format, ...)
+{
+    struct ox_str path = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&path, format, args);
+    va_end(args);
+    ox_meta_children(meta, op, ox_str_get(&path));
+    ox_str_fini(&path);
+}
+
 void ox_meta_multi(struct ox_meta *meta, struct ox_meta_multi *op)
 {
     if (!meta_begin(meta, &op->op))
