@@ -44,8 +44,11 @@ struct ox_cursor {
     int64_t cursor_ledger; // -1: none
     bool fell_back;        // the last stored position was unreadable: this is an earlier one, and none was stored since
     uint64_t ack_epoch;    // rises with every reset; late answers are recognised by it
-    struct ox_link link;   // private: in ml->cursors
-    void *impl;            // private: struct cursor_impl
+    // Public, may be NULL: trimming has moved mark_delete. It runs inside the log's own step, and must not call the log.
+    void (*trimmed)(struct ox_cursor *c);
+    void *owner;         // public: for `trimmed`
+    struct ox_link link; // private: in ml->cursors
+    void *impl;          // private: struct cursor_impl
 };
 
 // Opens a cursor, making it if there is none. A durable one that exists keeps its position. start: the mark-delete position of a new one (clamped); properties may be NULL.

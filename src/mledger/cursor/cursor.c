@@ -447,6 +447,8 @@ void ox_cursors_ledger_gone(struct ox_mledger *ml, int64_t ledger)
         cursor_forget_parts(c);
         if (had || !ox_pos_equal(before, c->mark_delete))
             cursor_changed(c, NULL);
+        if (c->trimmed && !ox_pos_equal(before, c->mark_delete))
+            c->trimmed(c);
     }
 }
 
