@@ -301,7 +301,7 @@ static struct decision decide_register(struct history *h, struct ox_schema_reque
 // After a failed attempt, a marker at the end is either this request's own or serves as well.
 static struct decision decide_delete(const struct history *h, struct ox_schema_request *q)
 {
-    if (q->writes == 0 || h->count == 0 || h->live < h->count)
+    if (q->writes.failures == 0 || h->count == 0 || h->live < h->count)
         return decide_append(h, q, h->count);
     q->number = h->versions[h->count - 1]->number;
     return decision_answer(OX_OK);

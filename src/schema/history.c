@@ -82,12 +82,10 @@ struct load {
 static void lane_read(struct lane *lane, const struct ox_locator_item *item)
 {
     const struct ox_schema_txn *t = &lane->load->history->txn;
-    if (item->lost) {
-        ox_op_begin(&lane->op);
-        ox_op_finish(&lane->op, OX_E_NO_LEDGER);
-        return;
-    }
-    ox_schema_item_read(t->store, &lane->op, t->id, item, &lane->entry);
+    if (item->lost)
+        ox_op_complete(&lane->op, OX_E_NO_LEDGER);
+    else
+        ox_schema_item_read(t->store, &lane->op, t->id, item, &lane->entry);
 }
 
 // False if no version is left to read.

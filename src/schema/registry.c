@@ -7,7 +7,8 @@
 #include "schema/decide.h"
 
 #define WRITES_MAX 32 // failed attempts of one request
-#define BACKOFF_NS (5 * OX_MS)
+#define BACKOFF_NS_MIN (4 * OX_MS)
+#define BACKOFF_NS_MAX (60 * OX_MS)
 #define SWEEP_INTERVAL_NS (10 * OX_SEC)
 #define SWEEP_GRACE_MS 60000U // a write that takes longer is assumed to be abandoned
 
@@ -37,7 +38,6 @@ struct subject {
     struct ox_list waiting; // later ones
     struct ox_seq seq;
     struct ox_op op;
-    struct ox_timer pause;
     struct decision decision;
     struct ox_location written;
     enum ox_err failure; // of the change being made
@@ -103,8 +103,7 @@ static ox_step subject_next(struct ox_seq *s)
     struct subject *u = subject_of(s);
     if (u->history.work_bytes >= HISTORY_WORK_BYTES_MAX) {
         u->history.work_bytes = 0;
-        ox_timer_start(&u->pause, 0);
-        return OX_WAIT(s, subject_next);
+        return OX_SLEEP(s, 0, subject_next);
     }
     if (!ox_list_empty(&u->batch))
         return u->unedited ? OX_GOTO(s, subject_decide) : OX_GOTO(s, subject_read);
@@ -267,17 +266,11 @@ static ox_step subject_retry(struct ox_seq *s)
     enum ox_err err = u->failure;
     bool race = err == OX_E_BAD_VERSION || err == OX_E_UNKNOWN_OUTCOME || err == OX_E_LEDGER_EXISTS ||
                 err == OX_E_FENCED || err == OX_E_NO_LEDGER;
-    if (!race || ++q->writes == WRITES_MAX) {
+    if (!race || q->writes.failures + 1 == WRITES_MAX) {
         subject_answer(u, race ? OX_E_BUSY : err, "change");
         return OX_GOTO(s, subject_next);
     }
-    ox_timer_start(&u->pause, ox_loop_random(s->loop) % (q->writes * BACKOFF_NS));
-    return OX_WAIT(s, subject_read);
-}
-
-static void subject_paused(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct subject, pause)->seq, OX_OK);
+    return OX_SLEEP(s, ox_backoff_next(&q->writes, s->loop, BACKOFF_NS_MIN, BACKOFF_NS_MAX), subject_read);
 }
 
 static void subject_done(struct ox_seq *s, enum ox_err err)
@@ -306,7 +299,6 @@ static struct subject *subject_get(struct ox_schemas *r, const char *id)
     u->id = ox_strdup(id);
     ox_list_init(&u->batch);
     ox_list_init(&u->waiting);
-    ox_timer_init(&u->pause, r->p.store.loop, subject_paused);
     ox_map_put_str(&r->subjects, &u->by_id, u->id);
     return u;
 }
@@ -325,7 +317,7 @@ void ox_schemas_submit(struct ox_schemas *r, struct ox_schema_request *q, const 
         return;
     }
     struct subject *u = subject_get(r, id);
-    q->writes = 0;
+    q->writes = (struct ox_backoff){0};
     ox_list_push_back(&u->waiting, &q->op.link);
     if (ox_link_linked(&u->idle)) {
         ox_list_remove(&r->idle, &u->idle);

@@ -59,7 +59,7 @@ struct ox_schema_request {
     struct ox_schema_version **versions; // result, oldest first
     size_t count;                        // result
     struct ox_str why;                   // result: a sentence for every error
-    uint32_t writes;                     // private: failed attempts to change the locator
+    struct ox_backoff writes;            // private: failed attempts to change the locator
 };
 
 // Starts a request for the schema "tenant/namespace/encoded topic" (copied). The request's op must be initialised.

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "schema/compat/avro_int.h"
 
@@ -119,12 +120,6 @@ static void name_add_aliases(struct parser *p, struct scope at, const json_t *js
 
 // ---- the canonical text
 
-static int canonical_write(const char *text, size_t len, void *canonical)
-{
-    ox_str_add(canonical, text, len);
-    return 0;
-}
-
 // Adds what the graph does not hold of a type or field: defaults, sort order, logical types and custom attributes.
 static void canonical_add_attributes(struct parser *p, json_t *json, const char *also_ignored)
 {
@@ -133,7 +128,7 @@ static void canonical_add_attributes(struct parser *p, json_t *json, const char 
     for (size_t i = 0; i < OX_COUNT(ignored); i++)
         json_object_del(rest, ignored[i]);
     json_object_del(rest, also_ignored);
-    json_dump_callback(rest, canonical_write, &p->schema->canonical, JSON_COMPACT | JSON_SORT_KEYS);
+    ox_json_append(&p->schema->canonical, rest, JSON_SORT_KEYS);
 }
 
 // ---- members

@@ -2,7 +2,6 @@
 //
 // Pulsar accepts more than the specification, and so does this file: a record may be renamed without an alias, and an
 // enum may lose symbols. `r` is always a type of the reader and `w` one of the writer.
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"

@@ -4,6 +4,7 @@
 #include <openssl/sha.h>
 
 #include "base/bytes.h"
+#include "base/encoding/json.h"
 #include "base/encoding/json_comments.h"
 #include "base/mem.h"
 #include "schema/compat/definition_int.h"
@@ -58,10 +59,8 @@ static enum ox_err definition_parse_json(struct ox_schema_def *def, struct sourc
         def->root_name = protobuf_root_find(def->json, why);
         return def->root_name ? OX_OK : OX_E_INVALID;
     }
-    const char *kind = json_string_value(json_object_get(def->json, "type"));
-    if (def->type == OX_SCHEMA_JSON && kind && strcmp(kind, "object") == 0) { // JSON Schema, from Pulsar 2.0 clients
-        const char *id = json_string_value(json_object_get(def->json, "id"));
-        def->root_name = id ? id : "";
+    if (def->type == OX_SCHEMA_JSON && ox_json_text_is(def->json, "type", "object")) { // JSON Schema, from Pulsar 2.0 clients
+        def->root_name = ox_json_text_or(def->json, "id", "");
         return OX_OK;
     }
     if (def->type == OX_SCHEMA_AVRO && json_is_array(def->json))
@@ -73,8 +72,7 @@ static const char *part_property(const struct source *whole, const char *part, c
 {
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_asprintf("%s.schema.%s", part, name);
-    const char *value = json_string_value(json_object_get(whole->properties, key));
-    return value ? value : fallback;
+    return ox_json_text_or(whole->properties, key, fallback);
 }
 
 // Takes one part off the front of a KEY_VALUE definition: a 32-bit length (-1 means empty) and the bytes.

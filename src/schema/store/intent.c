@@ -88,10 +88,8 @@ static ox_step resolve_read(struct ox_seq *s)
     if (r->intent->version == 0) // a commit or a sweep had removed the node, and the put has created it again
         return OX_GOTO(s, resolve_fence);
     OX_CRASHPOINT(s->loop, "schema.after_fence");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", r->intent->id);
     ox_seq_bind(s, &r->get.op, "schema.intent.locator");
-    ox_meta_get(r->store->meta, &r->get, path);
+    ox_meta_getf(r->store->meta, &r->get, OX_SCHEMAS_ROOT "/%s", r->intent->id);
     return OX_WAIT(s, resolve_delete);
 }
 
@@ -200,10 +198,8 @@ static ox_step sweep_next(struct ox_seq *s)
     w->failures += ox_err_class(s->err) == OX_CLASS_RETRY;
     if (w->taken == w->list.count || w->failures >= SWEEP_FAILURES_MAX || (w->stop && *w->stop))
         return OX_FINISH(s, w->first);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("%s/%s", w->path, w->list.names[w->taken++]);
     ox_seq_bind(s, &w->get.op, "schema.sweep.get");
-    ox_meta_get(w->store->meta, &w->get, path);
+    ox_meta_getf(w->store->meta, &w->get, "%s/%s", w->path, w->list.names[w->taken++]);
     return OX_WAIT(s, sweep_resolve);
 }
 

@@ -27,10 +27,10 @@ void ox_schema_txn_fini(struct ox_schema_txn *t)
 // ---- beginning
 
 struct begin {
+    struct ox_seq seq;
     struct ox_schema_txn *txn;
     struct ox_op *op;
     struct ox_meta_get generation, locator;
-    bool half_done;
 };
 
 static enum ox_err begin_version(const struct ox_meta_get *get, int64_t *version)
@@ -39,13 +39,25 @@ static enum ox_err begin_version(const struct ox_meta_get *get, int64_t *version
     return get->op.err == OX_E_NOT_FOUND ? OX_OK : get->op.err;
 }
 
-static void begin_answered(struct begin *b)
+// The store runs calls in order, so the generation is never newer than the locator.
+static ox_step begin_read(struct ox_seq *s)
 {
+    struct begin *b = CONTAINER_OF(s, struct begin, seq);
+    OX_CLEANUP(ox_free_ptr)
+    char *generation = txn_generation_path(b->txn);
+    ox_seq_fork(s, &b->generation.op, "schema.txn.generation");
+    ox_meta_get(b->txn->store->meta, &b->generation, generation);
+    ox_seq_fork(s, &b->locator.op, "schema.txn.locator");
+    ox_meta_getf(b->txn->store->meta, &b->locator, OX_SCHEMAS_ROOT "/%s", b->txn->id);
+    return OX_JOIN(s, ox_seq_end);
+}
+
+// Either node may be missing, so each read is judged by itself.
+static void begin_done(struct ox_seq *s, enum ox_err first)
+{
+    struct begin *b = CONTAINER_OF(s, struct begin, seq);
     struct ox_schema_txn *t = b->txn;
-    if (!b->half_done) {
-        b->half_done = true;
-        return;
-    }
+    (void)first;
     t->stored = b->locator.value;
     enum ox_err err = begin_version(&b->generation, &t->generation);
     if (!err)
@@ -57,17 +69,6 @@ static void begin_answered(struct begin *b)
     ox_free(b);
 }
 
-static void begin_got_generation(struct ox_op *op)
-{
-    begin_answered(CONTAINER_OF(op, struct begin, generation.op));
-}
-
-static void begin_got_locator(struct ox_op *op)
-{
-    begin_answered(CONTAINER_OF(op, struct begin, locator.op));
-}
-
-// The store runs calls in order, so the generation is never newer than the locator.
 void ox_schema_txn_begin(const struct ox_schema_store *store, struct ox_schema_txn *t, struct ox_op *op, const char *id)
 {
     char *copy = ox_strdup(id);
@@ -75,17 +76,10 @@ void ox_schema_txn_begin(const struct ox_schema_store *store, struct ox_schema_t
     t->store = store;
     t->id = copy;
     ox_list_init(&t->intents);
-    OX_CLEANUP(ox_free_ptr)
-    char *generation = txn_generation_path(t);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", t->id);
     struct begin *b = ox_malloc(sizeof *b);
     *b = (struct begin){.txn = t, .op = op};
     ox_op_begin(op);
-    ox_op_init(&b->generation.op, store->loop, begin_got_generation, "schema.txn.generation");
-    ox_meta_get(store->meta, &b->generation, generation);
-    ox_op_init(&b->locator.op, store->loop, begin_got_locator, "schema.txn.locator");
-    ox_meta_get(store->meta, &b->locator, path);
+    ox_seq_start(&b->seq, store->loop, "schema.txn.begin", begin_read, begin_done);
 }
 
 // ---- committing
@@ -98,6 +92,7 @@ struct commit {
     struct ox_buf value;
     struct ox_list adopted, dropped; // struct intent, in the order of their steps; the dropped ones come last
     struct ox_meta_multi multi;
+    size_t steps_cap;
     struct ox_op resolve;
     enum ox_err outcome;
 };
@@ -113,9 +108,8 @@ static struct commit *commit_of(struct ox_seq *s)
 
 static void commit_step(struct commit *c, enum ox_meta_kind kind, const char *path, struct ox_buf value, int64_t expected)
 {
-    struct ox_meta_multi *m = &c->multi;
-    m->steps = ox_realloc(m->steps, m->count + 1, sizeof *m->steps);
-    m->steps[m->count++] = (struct ox_meta_step){.kind = kind, .path = path, .value = value, .expected = expected};
+    *OX_APPEND(c->multi.steps, c->multi.count, c->steps_cap) =
+        (struct ox_meta_step){.kind = kind, .path = path, .value = value, .expected = expected};
 }
 
 // Pulsar ignores stamps. If it does not find a ledger, it deletes the whole schema.
