@@ -72,7 +72,8 @@ void ox_shard_init(struct ox_shard *sh)
     sh->scope_source = &topic_logs_source;
     sh->subscription.dispatcher_new = ox_dispatcher_new;
     ox_list_init(&sh->listeners);
-    ox_list_init(&sh->rounds);
+    ox_list_init(&sh->scans);
+    ox_list_init(&sh->maintenance.preloaded);
     ox_list_init(&sh->nonpersistent);
     sh->turn_over.run = shard_turn_over;
     sh->maintenance.policing = policing_new(sh);
@@ -93,16 +94,20 @@ void ox_shard_init(struct ox_shard *sh)
 
 // ---- changed settings
 
-void ox_shard_settings_changed(struct ox_shard *sh, const struct ox_broker_config *before)
+static void shard_schedule_rounds(struct ox_shard *sh)
+{
+    topic_round_every(&sh->stats.round, sh->config.stats_interval_ns);
+    policing_follow(sh->maintenance.policing);
+    topic_round_every(&sh->compactions->round, sh->config.compaction_check_ns);
+}
+
+void ox_shard_settings_changed(struct ox_shard *sh)
 {
     publish_limits_follow(sh);
     scopes_settings_changed(sh);
     if (sh->state != OX_SHARD_RUNNING)
         return;
-    policing_follow(sh->maintenance.policing);
-    compactions_follow(sh->compactions, before);
-    if (sh->config.stats_interval_ns != before->stats_interval_ns && !sh->stats.tick_next)
-        ox_timer_start(&sh->stats.tick, sh->config.stats_interval_ns);
+    shard_schedule_rounds(sh);
     blocked_wake(sh);
 }
 
@@ -168,7 +173,7 @@ static ox_step start_node(struct ox_seq *s)
         return OX_GOTO(s, start_counter);
     struct setup_node *node = &setup->nodes[setup->at];
     ox_seq_bind(s, &sh->put.op, "setup.put");
-    ox_meta_put_settled(sh->meta, &sh->put, node->path, ox_buf_static(node->value, strlen(node->value)), OX_META_ABSENT, 0);
+    ox_meta_put_settled(sh->meta, &sh->put, node->path, node->value, OX_META_ABSENT, 0);
     return OX_WAIT(s, start_node_put);
 }
 
@@ -179,11 +184,6 @@ static ox_step start_counter(struct ox_seq *s)
     ox_meta_put_settled(sh->meta, &sh->put, "/counters/producer-name/-", ox_buf_empty(), OX_META_ABSENT,
                         OX_META_EPHEMERAL | OX_META_SEQUENTIAL);
     return OX_WAIT(s, start_numbered);
-}
-
-static ox_step start_clock_checked(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
 }
 
 static ox_step start_numbered(struct ox_seq *s)
@@ -200,7 +200,7 @@ static ox_step start_numbered(struct ox_seq *s)
         return OX_FINISH(s, err);
     ox_seq_bind(s, &sh->step, "setup.clock");
     policing_start(sh->maintenance.policing, &sh->step);
-    return OX_WAIT(s, start_clock_checked);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static void start_done(struct ox_seq *s, enum ox_err err)
@@ -216,9 +216,7 @@ static void start_done(struct ox_seq *s, enum ox_err err)
                 (unsigned long long)sh->producer_epoch);
     sh->stats.tick_ns = ox_now_ns(sh->loop);
     if (!err) {
-        ox_timer_start(&sh->stats.tick, sh->config.stats_interval_ns);
-        policing_follow(sh->maintenance.policing);
-        compactions_start(sh->compactions);
+        shard_schedule_rounds(sh);
         ox_schemas_start(sh->schemas);
         preload_start(sh);
     }
@@ -251,11 +249,8 @@ static ox_step stop_topic(struct ox_seq *s)
 {
     struct ox_shard *sh = CONTAINER_OF(s, struct ox_shard, seq);
     struct ox_map_node *n = ox_map_first(&sh->topics);
-    sh->stop_waits = !n && sh->work;
-    if (sh->stop_waits)
-        return OX_WAIT(s, stop_topic);
     if (!n)
-        return OX_FINISH(s, OX_OK);
+        return sh->work ? OX_SLEEP(s, OX_FOREVER, stop_topic) : OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &sh->step, "topic.close");
     topic_close(CONTAINER_OF(n, struct ox_topic, by_name), &sh->step);
     return OX_WAIT(s, stop_topic_closed);
@@ -292,9 +287,9 @@ void ox_shard_stop(struct ox_shard *sh, struct ox_op *op)
 {
     ox_op_begin(op);
     shard_set_state(sh, OX_SHARD_STOPPING);
-    ox_timer_stop(&sh->stats.tick);
+    topic_round_stop(&sh->stats.round);
     policing_stop(sh->maintenance.policing);
-    compactions_stop(sh->compactions);
+    topic_round_stop(&sh->compactions->round);
     preload_stop(sh);
     placer_stop(sh->placer);
     ox_shard_notify(sh);

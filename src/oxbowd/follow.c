@@ -41,7 +41,7 @@ static void follow_shard(struct oxbowd *b)
     c->service_url = before.service_url;
     c->web_url = before.web_url;
     c->metadata_url = before.metadata_url;
-    ox_shard_settings_changed(&b->shard, &before);
+    ox_shard_settings_changed(&b->shard);
 }
 
 static void follow_pulsar(struct oxbowd *b)

@@ -11,7 +11,7 @@
 
 #define METRICS_TYPE "text/plain; version=0.0.4; charset=utf-8"
 #define METRICS_LARGE_BYTES (32u * 1024 * 1024) // of a page before compression: the log suggests a smaller one
-#define METRICS_TURN_NS OX_MS // of a walk, before the loop does other things
+#define METRICS_TURN_NS OX_MS                   // of a walk, before the loop does other things
 #define METRICS_SNAPSHOTS \
     4u // at most on their way in peace: beyond it the oldest pages are given up as soon as their clients want more
 #define METRICS_SNAPSHOTS_MAX 8u // beyond it there is no walk: the last figures are shared
@@ -184,8 +184,9 @@ static void job_look(struct ox_job *job)
 static ox_step walk_begin(struct ox_seq *s)
 {
     struct admin_metrics *m = metrics_of(s);
-    if (ox_preload_hurry(m->admin->shard))
-        return admin_rest(&m->pause, s, walk_begin, "walk_begin");
+    uint64_t preload_ns = ox_preload_hurry(m->admin->shard);
+    if (preload_ns)
+        return OX_PARK(s, &m->admin->shard->maintenance.preloaded, preload_ns, walk_begin);
     m->gauges = ox_gauges_new(m->admin->shard);
     if (!m->admin->process)
         return OX_GOTO(s, walk_topics);

@@ -1,12 +1,10 @@
 // namespace_admin.c - making and deleting namespaces and tenants. What is deleted is marked first and gone last, so that a deletion that was cut off can be repeated.
 #include "broker/catalog/namespace_admin.h"
 
-#include <jansson.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
-#include "base/str.h"
 #include "broker/model/setup.h"
 #include "broker/policy/replica.h"
 #include "broker/schema/schemas.h"
@@ -25,26 +23,22 @@ static ox_step create_fail(struct ox_namespace_create *o, enum ox_err err, const
     return OX_FINISH(&o->seq, err);
 }
 
-// The defaults with what is given over them; NULL if that is no JSON object. Free with free().
-static char *create_policies(const struct ox_namespace_create *o)
+// The defaults with what is given over them; empty if that is no JSON object. The caller owns the result.
+static struct ox_buf create_policies(const struct ox_namespace_create *o)
 {
-    json_t *policies = setup_policies(&o->shard->config, o->shard->config.bundles);
-    json_t *given = o->policies ? json_loads(o->policies, 0, NULL) : json_object();
-    bool good = json_is_object(given);
+    json_auto_t *policies = setup_policies(&o->shard->config, o->shard->config.bundles);
+    json_auto_t *given = o->policies ? json_loads(o->policies, 0, NULL) : json_object();
     json_t *bundles = json_object_get(given, "bundles");
-    int64_t count = json_integer_value(json_object_get(bundles, "numBundles"));
+    int64_t count = ox_json_int(bundles, "numBundles");
     if (bundles && json_array_size(json_object_get(bundles, "boundaries")) == 0) {
         json_object_del(given, "bundles");
         if (count > 0 && count <= OX_NAMESPACE_BUNDLES_MAX)
             json_object_set_new(policies, "bundles", setup_bundles((uint32_t)count));
     }
-    const char *key;
-    json_t *value;
-    json_object_foreach(given, key, value) if (!json_is_null(value)) json_object_set(policies, key, value);
-    char *text = good ? json_dumps(policies, JSON_COMPACT) : NULL;
-    json_decref(policies);
-    json_decref(given);
-    return text;
+    OX_JSON_MEMBERS(given, key, value)
+        if (!json_is_null(value))
+            json_object_set(policies, key, value);
+    return json_is_object(given) ? ox_json_encode(policies, 0) : ox_buf_empty();
 }
 
 static ox_step create_put(struct ox_seq *s)
@@ -63,13 +57,11 @@ static ox_step create_tenant_got(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     ox_buf_unref(&o->get.value);
-    char *text = create_policies(o);
-    if (!text)
+    struct ox_buf value = create_policies(o);
+    if (!value.len)
         return create_fail(o, OX_E_INVALID, "the policies are not a JSON object");
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("/admin/policies/%s", o->ns);
-    struct ox_buf value = ox_buf_copy(text, strlen(text));
-    free(text);
     ox_seq_bind(s, &o->put.op, "namespace.put");
     ox_meta_put_settled(o->shard->meta, &o->put, path, value, OX_META_ABSENT, 0);
     ox_buf_unref(&value);
@@ -81,10 +73,8 @@ static ox_step create_start(struct ox_seq *s)
     struct ox_namespace_create *o = create_of(s);
     if (!ox_namespace_valid(o->ns))
         return create_fail(o, OX_E_INVALID, "Namespace name is not valid");
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%.*s", (int)strcspn(o->ns, "/"), o->ns);
     ox_seq_bind(s, &o->get.op, "tenant.get");
-    ox_meta_get(o->shard->meta, &o->get, path);
+    ox_meta_getf(o->shard->meta, &o->get, "/admin/policies/%.*s", (int)strcspn(o->ns, "/"), o->ns);
     return OX_WAIT(s, create_tenant_got);
 }
 
@@ -129,10 +119,6 @@ static char *namespace_node(const struct ox_namespace_delete *o)
     return ox_asprintf("%s%s%s", namespace_nodes[o->at].before, o->ns, namespace_nodes[o->at].after);
 }
 
-static ox_step delete_list(struct ox_seq *s);
-static ox_step delete_partitioned(struct ox_seq *s);
-static ox_step delete_topics(struct ox_seq *s);
-static ox_step delete_topic(struct ox_seq *s);
 static ox_step delete_node(struct ox_seq *s);
 static ox_step delete_relooked(struct ox_seq *s);
 
@@ -149,25 +135,14 @@ static ox_step delete_fail(struct ox_namespace_delete *o, enum ox_err err, const
     return OX_FINISH(&o->seq, err);
 }
 
-static void delete_list_start(struct ox_namespace_delete *o, bool partitioned)
+static void delete_list_start(struct ox_namespace_delete *o, struct ox_topics_list which)
 {
+    ox_topics_list_fini(&o->list);
     o->at = 0;
-    o->list = (struct ox_topics_list){.mode = partitioned && o->domain == OX_DOMAIN_NON_PERSISTENT ? OX_TOPICS_NON_PERSISTENT
-                                              : partitioned ? OX_TOPICS_PERSISTENT
-                                                            : OX_TOPICS_ALL,
-                                      .with_system = true,
-                                      .marked = true,
-                                      .partitioned = partitioned};
+    o->list = which;
+    o->list.marked = true;
     ox_seq_bind(&o->seq, &o->list.op, "namespace.topics");
     ox_topics_list(o->shard, &o->list, o->ns);
-}
-
-static ox_step delete_look(struct ox_namespace_delete *o, ox_step_fn next, const char *step)
-{
-    o->list = (struct ox_topics_list){.mode = OX_TOPICS_ALL, .marked = true};
-    ox_seq_bind(&o->seq, &o->list.op, "namespace.topics");
-    ox_topics_list(o->shard, &o->list, o->ns);
-    return ox_seq_goto(&o->seq, next, step, OX_STEP_WAIT);
 }
 
 // One path's node; those with a child below each bundle lose these first.
@@ -209,14 +184,6 @@ static ox_step delete_child(struct ox_seq *s)
     return OX_WAIT(s, delete_child);
 }
 
-static ox_step delete_children_got(struct ox_seq *s)
-{
-    struct ox_namespace_delete *o = delete_of(s);
-    if (s->err && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    return s->err ? delete_node_itself(o) : OX_GOTO(s, delete_child);
-}
-
 static ox_step delete_node(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
@@ -226,7 +193,7 @@ static ox_step delete_node(struct ox_seq *s)
     o->children = (struct ox_meta_children){0};
     ox_seq_bind(s, &o->children.op, "namespace.children");
     ox_meta_children(o->shard->meta, &o->children, path);
-    return OX_WAIT(s, delete_children_got);
+    return OX_WAIT(s, delete_child);
 }
 
 static ox_step delete_schemas_gone(struct ox_seq *s)
@@ -234,87 +201,51 @@ static ox_step delete_schemas_gone(struct ox_seq *s)
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_node);
 }
 
-static ox_step delete_topic_gone(struct ox_seq *s)
-{
-    struct ox_namespace_delete *o = delete_of(s);
-    if (s->err && s->err != OX_E_TOPIC_NOT_FOUND) {
-        ox_topics_list_fini(&o->list);
-        return OX_FINISH(s, s->err);
-    }
-    OX_CRASHPOINT(s->loop, "namespace.after_topic");
-    o->at++;
-    return OX_GOTO(s, delete_topic);
-}
-
 static ox_step delete_topic(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
+    if (s->err && s->err != OX_E_TOPIC_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    if (o->at > 0)
+        OX_CRASHPOINT(s->loop, "namespace.after_topic");
     if (o->at == o->list.count) {
-        ox_topics_list_fini(&o->list);
         o->at = 0;
         ox_seq_bind(s, &o->del.op, "namespace.schemas");
         schemas_delete_namespace(o->shard, &o->del.op, o->ns);
         return OX_WAIT(s, delete_schemas_gone);
     }
-    if (ox_topic_name_parse(&o->name, o->list.names[o->at]) != OX_OK)
+    if (ox_topic_name_parse(&o->name, o->list.names[o->at++]) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);
     o->topic.force = o->topic.marked = true;
     ox_seq_bind(s, &o->topic.op, "topic.delete");
     ox_topic_delete(o->shard, &o->topic, &o->name);
     ox_topic_name_fini(&o->name);
-    return OX_WAIT(s, delete_topic_gone);
-}
-
-static ox_step delete_topics_got(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_topic);
-}
-
-static ox_step delete_topics(struct ox_seq *s)
-{
-    delete_list_start(delete_of(s), false);
-    return OX_WAIT(s, delete_topics_got);
-}
-
-static ox_step delete_partitioned_gone(struct ox_seq *s)
-{
-    struct ox_namespace_delete *o = delete_of(s);
-    if (s->err && s->err != OX_E_TOPIC_NOT_FOUND) {
-        ox_topics_list_fini(&o->list);
-        return OX_FINISH(s, s->err);
-    }
-    o->at++;
-    return OX_GOTO(s, delete_partitioned);
+    return OX_WAIT(s, delete_topic);
 }
 
 static ox_step delete_partitioned(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
+    if (s->err && s->err != OX_E_TOPIC_NOT_FOUND)
+        return OX_FINISH(s, s->err);
     if (o->at == o->list.count) {
-        ox_topics_list_fini(&o->list);
-        bool more = o->domain == OX_DOMAIN_PERSISTENT;
-        o->domain = OX_DOMAIN_NON_PERSISTENT;
-        return more ? OX_GOTO(s, delete_list) : OX_GOTO(s, delete_topics);
+        delete_list_start(o, (struct ox_topics_list){.mode = OX_TOPICS_ALL, .with_system = true});
+        return OX_WAIT(s, delete_topic);
     }
-    if (ox_topic_name_parse(&o->name, o->list.names[o->at]) != OX_OK)
+    if (ox_topic_name_parse(&o->name, o->list.names[o->at++]) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);
     o->partitions.force = true;
     ox_seq_bind(s, &o->partitions.op, "partitions.delete");
     o->partitions.with_namespace = true;
     ox_partitions_delete(o->shard, &o->partitions, &o->name);
     ox_topic_name_fini(&o->name);
-    return OX_WAIT(s, delete_partitioned_gone);
-}
-
-static ox_step delete_list_got(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_partitioned);
+    return OX_WAIT(s, delete_partitioned);
 }
 
 static ox_step delete_list(struct ox_seq *s)
 {
-    delete_list_start(delete_of(s), true);
-    return OX_WAIT(s, delete_list_got);
+    delete_list_start(delete_of(s), (struct ox_topics_list){.mode = OX_TOPICS_ALL, .with_system = true, .partitioned = true});
+    return OX_WAIT(s, delete_partitioned);
 }
 
 static ox_step delete_unmarked(struct ox_seq *s)
@@ -330,11 +261,8 @@ static ox_step delete_unmarked(struct ox_seq *s)
 static ox_step delete_unmark(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", o->ns);
-    int64_t version = o->put.stat.version;
     ox_seq_bind(s, &o->put.op, "namespace.unmark");
-    ox_meta_put_settled(o->shard->meta, &o->put, path, o->before, version, 0);
+    ox_meta_put_settled(o->shard->meta, &o->put, o->path, o->before, o->mark.stat.version, 0);
     return OX_WAIT(s, delete_unmarked);
 }
 
@@ -344,7 +272,10 @@ static ox_step delete_peers_checked(struct ox_seq *s)
     struct ox_namespace_delete *o = delete_of(s);
     if (s->err)
         return OX_GOTO(s, delete_unmark);
-    return o->force ? OX_GOTO(s, delete_list) : delete_look(o, delete_relooked, "delete_relooked");
+    if (o->force)
+        return OX_GOTO(s, delete_list);
+    delete_list_start(o, (struct ox_topics_list){.mode = OX_TOPICS_ALL});
+    return OX_WAIT(s, delete_relooked);
 }
 
 static ox_step delete_marked(struct ox_seq *s)
@@ -352,14 +283,10 @@ static ox_step delete_marked(struct ox_seq *s)
     struct ox_namespace_delete *o = delete_of(s);
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_BAD_VERSION ? OX_E_BUSY : s->err);
-    ox_free(o->put.path);
     OX_CRASHPOINT(s->loop, "namespace.after_mark");
-    o->domain = OX_DOMAIN_PERSISTENT;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", o->ns);
     json_t *args = json_pack("{s:s, s:b}", "namespace", o->ns, "force", o->force);
     ox_seq_bind(s, &o->peers.op, "namespace.peers");
-    ox_peer_call_all(o->shard, &o->peers, "check-namespace", ox_peer_after(args, path, o->put.stat.version));
+    ox_peer_call_all(o->shard, &o->peers, "check-namespace", ox_peer_after(args, o->path, o->mark.stat.version));
     return OX_WAIT(s, delete_peers_checked);
 }
 
@@ -380,47 +307,18 @@ static ox_step delete_relooked(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     bool empty = o->list.count == 0 && !namespace_has_loaded(o->shard, o->ns);
-    ox_topics_list_fini(&o->list);
     return empty ? OX_GOTO(s, delete_list) : OX_GOTO(s, delete_unmark);
 }
 
 // The policies as they are, marked.
-static ox_step delete_mark(struct ox_namespace_delete *o)
+static enum ox_err delete_mark(struct ox_meta_update *u)
 {
-    json_t *root = json_loadb((const char *)o->get.value.data, o->get.value.len, 0, NULL);
-    o->before = o->get.value;
-    if (!json_is_object(root)) {
-        json_decref(root);
-        return OX_FINISH(&o->seq, OX_E_CORRUPT);
-    }
+    json_auto_t *root = ox_json_parse(u->value);
+    if (!json_is_object(root))
+        return u->exists ? OX_E_CORRUPT : OX_E_NAMESPACE_NOT_FOUND;
+    CONTAINER_OF(u, struct ox_namespace_delete, mark)->before = ox_buf_ref(u->value);
     json_object_set_new(root, "deleted", json_true());
-    char *text = json_dumps(root, JSON_COMPACT);
-    json_decref(root);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", o->ns);
-    struct ox_buf value = ox_buf_copy(text, strlen(text));
-    free(text);
-    ox_seq_bind(&o->seq, &o->put.op, "namespace.mark");
-    ox_meta_put_settled(o->shard->meta, &o->put, path, value, o->get.stat.version, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(&o->seq, delete_marked);
-}
-
-static ox_step delete_policies_got(struct ox_seq *s)
-{
-    struct ox_namespace_delete *o = delete_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_NAMESPACE_NOT_FOUND : s->err);
-    return delete_mark(o);
-}
-
-static ox_step delete_policies(struct ox_namespace_delete *o)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", o->ns);
-    ox_seq_bind(&o->seq, &o->get.op, "namespace.get");
-    ox_meta_get(o->shard->meta, &o->get, path);
-    return OX_WAIT(&o->seq, delete_policies_got);
+    return ox_meta_update_put(u, ox_json_encode(root, 0));
 }
 
 // Topics that only brokers use are no reason to keep it.
@@ -429,14 +327,18 @@ static ox_step delete_looked(struct ox_seq *s)
     struct ox_namespace_delete *o = delete_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    bool empty = o->list.count == 0;
-    ox_topics_list_fini(&o->list);
-    return empty || o->force ? delete_policies(o) : delete_fail(o, OX_E_CONFLICT, not_empty_text);
+    if (o->list.count > 0 && !o->force)
+        return delete_fail(o, OX_E_CONFLICT, not_empty_text);
+    o->mark = (struct ox_meta_update){.attempts_max = 1};
+    ox_seq_bind(s, &o->mark.op, "namespace.mark");
+    ox_meta_update(o->shard->meta, &o->mark, o->path, delete_mark);
+    return OX_WAIT(s, delete_marked);
 }
 
 static ox_step delete_start(struct ox_seq *s)
 {
-    return delete_look(delete_of(s), delete_looked, "delete_looked");
+    delete_list_start(delete_of(s), (struct ox_topics_list){.mode = OX_TOPICS_ALL});
+    return OX_WAIT(s, delete_looked);
 }
 
 static void delete_done(struct ox_seq *s, enum ox_err err)
@@ -445,6 +347,8 @@ static void delete_done(struct ox_seq *s, enum ox_err err)
     if (err)
         ox_warn(o->shard->log, "namespace.delete.failed", "namespace=%s step=%s error=%s", o->ns, s->step, ox_err_name(err));
     ox_buf_unref(&o->before);
+    ox_topics_list_fini(&o->list);
+    ox_free(o->path);
     ox_free(o->ns);
     ox_op_finish(&o->op, err);
 }
@@ -455,6 +359,8 @@ void ox_namespace_delete(struct ox_shard *sh, struct ox_namespace_delete *o, con
     o->shard = sh;
     o->why = NULL;
     o->before = ox_buf_empty();
+    o->list = (struct ox_topics_list){0};
+    o->path = ox_asprintf("/admin/policies/%s", ns);
     o->ns = ox_strdup(ns);
     ox_seq_start(&o->seq, sh->loop, "namespace.delete", delete_start, delete_done);
 }

@@ -4,6 +4,7 @@
 
 #include "broker/catalog/partitions.h"
 #include "broker/catalog/topic_list.h"
+#include "metastore/update.h"
 
 #define OX_NAMESPACE_BUNDLES_MAX 4096u // that can be asked for
 
@@ -27,16 +28,15 @@ struct ox_namespace_delete {
     bool force;                             // in: topics go too, with their clients
     const char *why;                        // result on errors: static sentence or NULL
     struct ox_shard *shard;                 // private
-    char *ns;                               // private
+    char *ns, *path;                        // private
     size_t at;                              // private: what is being deleted
-    enum ox_domain domain;                  // private: whose partitioned topics
     struct ox_topics_list list;             // private
     struct ox_partitions_delete partitions; // private
     struct ox_topic_delete topic;           // private
     struct ox_topic_name name;              // private
     struct ox_buf before;                   // private: its policies without the mark
     struct ox_peer_call peers;              // private
-    struct ox_meta_get get;                 // private
+    struct ox_meta_update mark;             // private
     struct ox_meta_put put;                 // private
     struct ox_meta_del del;                 // private
     struct ox_meta_children children;       // private

@@ -110,8 +110,7 @@ static void walk_finish(struct census_walk *w)
         census->fresh_until_ns = now + OX_MAX(CENSUS_FRESH_NS, (now - w->started_ns) * CENSUS_REST_FACTOR);
     }
     census->walk = NULL;
-    for (struct ox_link *l; (l = ox_list_pop_front(&w->waiters));)
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), w->err);
+    ox_op_finish_all(&w->waiters, w->err);
     ox_free(w);
 }
 

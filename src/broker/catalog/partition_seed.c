@@ -2,11 +2,9 @@
 #include "broker/catalog/partition_seed.h"
 
 #include <jansson.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/str.h"
 #include "broker/core/topic_int.h"
 #include "broker/subscription/subscription_int.h"
 #include "metastore/settle.h"
@@ -19,7 +17,6 @@
 #define SEED_ARENA_BYTES (8u * 1024 * 1024)             // one cursor's node, unpacked
 
 static ox_step seed_look(struct ox_seq *s);
-static ox_step seed_looked(struct ox_seq *s);
 static ox_step seed_read(struct ox_seq *s);
 static ox_step seed_check_empty(struct ox_seq *s);
 static ox_step seed_unload(struct ox_seq *s);
@@ -32,12 +29,10 @@ static struct ox_seed *seed_of(struct ox_seq *s)
 
 static char *seed_log_path(const struct ox_seed *e, uint32_t part)
 {
+    OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
     ox_partition_name(&name, e->name, part);
-    OX_CLEANUP(ox_free_ptr)
-    char *storage = ox_topic_name_storage(&name);
-    ox_topic_name_fini(&name);
-    return ox_asprintf("/managed-ledgers/%s", storage);
+    return ox_topic_name_log_path(&name);
 }
 
 // ---- what is there
@@ -54,8 +49,8 @@ static void seed_note(struct ox_seed *e, const char *node)
 {
     if (cursor_is_internal(node) || seed_knows(e, node))
         return;
-    e->subscriptions = ox_realloc(e->subscriptions, e->subscription_count + 1, sizeof *e->subscriptions);
-    e->subscriptions[e->subscription_count++] = (struct seed_subscription){.node = ox_strdup(node), .part = e->at};
+    *OX_APPEND(e->subscriptions, e->subscription_count, e->subscription_cap) =
+        (struct seed_subscription){.node = ox_strdup(node), .part = e->at};
 }
 
 static void seed_take_listing(struct ox_seed *e, struct ox_meta_children *children)
@@ -76,20 +71,13 @@ static ox_step seed_looked(struct ox_seq *s)
     struct ox_seed *e = seed_of(s);
     enum ox_err err = OX_OK;
     for (uint32_t i = 0; i < e->look_count; i++, e->at++) {
-        struct ox_meta_children *children = &e->looks[i].children;
+        struct ox_meta_children *children = &e->looks[i];
         if (children->op.err && children->op.err != OX_E_NOT_FOUND)
             err = children->op.err;
         seed_take_listing(e, children);
     }
     ox_free(e->looks);
     return err ? OX_FINISH(s, err) : OX_GOTO(s, seed_look);
-}
-
-static void seed_listed(struct ox_op *op)
-{
-    struct ox_seed *e = CONTAINER_OF(op, struct seed_look, children.op)->seed;
-    if (--e->looks_pending == 0)
-        ox_seq_resume(&e->seq, OX_OK);
 }
 
 // Lists the subscriptions of the next batch of partitions in one round trip.
@@ -102,16 +90,15 @@ static ox_step seed_look(struct ox_seq *s)
         e->sub_at = e->known;
         return OX_GOTO(s, seed_read);
     }
-    e->looks_pending = e->look_count = OX_MIN(end - e->at, SEED_LOOKS_MAX);
+    e->look_count = OX_MIN(end - e->at, SEED_LOOKS_MAX);
     e->looks = ox_calloc(e->look_count, sizeof *e->looks);
     for (uint32_t i = 0; i < e->look_count; i++) {
         OX_CLEANUP(ox_free_ptr)
         char *path = seed_log_path(e, e->at + i);
-        e->looks[i].seed = e;
-        ox_op_init(&e->looks[i].children.op, s->loop, seed_listed, "partitions.look");
-        ox_meta_children(e->shard->meta, &e->looks[i].children, path);
+        ox_seq_fork(s, &e->looks[i].op, "partitions.look");
+        ox_meta_children(e->shard->meta, &e->looks[i], path);
     }
-    return OX_WAIT(s, seed_looked);
+    return OX_JOIN(s, seed_looked);
 }
 
 // ---- what a new subscription's node says
@@ -168,10 +155,8 @@ static ox_step seed_read(struct ox_seq *s)
         const struct seed_subscription *sub = &e->subscriptions[e->sub_at];
         OX_CLEANUP(ox_free_ptr)
         char *log = seed_log_path(e, sub->part);
-        OX_CLEANUP(ox_free_ptr)
-        char *path = ox_asprintf("%s/%s", log, sub->node);
         ox_seq_bind(s, &e->get.op, "partitions.subscription");
-        ox_meta_get(e->shard->meta, &e->get, path);
+        ox_meta_getf(e->shard->meta, &e->get, "%s/%s", log, sub->node);
         return OX_WAIT(s, seed_read_got);
     }
     bool again = !e->gathered || e->subscription_count > e->known;

@@ -10,12 +10,6 @@ struct seed_part {
     struct ox_kv have; // its subscriptions' nodes (encoded names): only where it exists although it is not counted
 };
 
-// The listing of one partition's subscriptions.
-struct seed_look {
-    struct ox_meta_children children;
-    struct ox_seed *seed;
-};
-
 // A subscription of the topic.
 struct seed_subscription {
     char *node;          // encoded name
@@ -39,13 +33,13 @@ struct ox_seed {
     const char *why;                  // result on errors: static sentence or NULL
     struct seed_part *parts;
     struct seed_subscription *subscriptions;
-    size_t subscription_count;
-    bool gathered;           // the subscriptions have been looked for twice
-    size_t known;            // subscriptions after the first look
-    uint32_t at;             // partition being looked at or made
-    size_t sub_at;           // subscription of it
-    struct seed_look *looks; // of the partitions from `at` on
-    uint32_t look_count, looks_pending;
+    size_t subscription_count, subscription_cap;
+    bool gathered;                  // the subscriptions have been looked for twice
+    size_t known;                   // subscriptions after the first look
+    uint32_t at;                    // partition being looked at or made
+    size_t sub_at;                  // subscription of it
+    struct ox_meta_children *looks; // the subscriptions of the partitions from `at` on
+    uint32_t look_count;
     struct ox_meta_get get;
     struct ox_op step;
     struct ox_peer_call peers;

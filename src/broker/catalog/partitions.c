@@ -2,12 +2,9 @@
 #include "broker/catalog/partitions.h"
 
 #include <jansson.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/str.h"
 #include "broker/catalog/partition_census.h"
 #include "broker/catalog/partition_seed.h"
 #include "broker/core/grants.h"
@@ -27,24 +24,6 @@ void ox_partition_name(struct ox_topic_name *ret, const struct ox_topic_name *ba
                                   .ns = ox_strdup(base->ns),
                                   .local = ox_asprintf("%s-partition-%u", base->local, (unsigned)i),
                                   .partition = (int32_t)i};
-}
-
-// The node of the topic itself, as if it were not partitioned.
-static char *plain_path(const struct ox_topic_name *name)
-{
-    OX_CLEANUP(ox_free_ptr)
-    char *storage = ox_topic_name_storage(name);
-    return ox_asprintf("/managed-ledgers/%s", storage);
-}
-
-// The seed of a topic's operation; freed by its done function.
-static struct ox_seed *seed_new(struct ox_shard *sh, const struct ox_topic_name *name, const char *path)
-{
-    struct ox_seed *e = ox_malloc(sizeof *e);
-    e->shard = sh;
-    e->name = name;
-    e->path = path;
-    return e;
 }
 
 // ---- how many
@@ -212,7 +191,7 @@ static ox_step get_plain(struct ox_seq *s)
     if (p->name.domain == OX_DOMAIN_NON_PERSISTENT)
         return get_non_persistent(p);
     OX_CLEANUP(ox_free_ptr)
-    char *path = plain_path(&p->name);
+    char *path = ox_topic_name_log_path(&p->name);
     ox_seq_bind(s, &p->get.op, "partitions.plain");
     ox_meta_get(p->shard->meta, &p->get, path);
     return OX_WAIT(s, get_plain_got);
@@ -253,10 +232,9 @@ static ox_step create_seeded(struct ox_seq *s)
 
 static ox_step create_seed(struct ox_partitions_create *p)
 {
-    p->seed = seed_new(p->shard, &p->name, p->path);
-    p->seed->count = p->partitions;
-    p->seed->expected = OX_META_ABSENT;
-    p->seed->node = p->node;
+    p->seed = ox_malloc(sizeof *p->seed);
+    *p->seed = (struct ox_seed){
+        .shard = p->shard, .name = &p->name, .path = p->path, .count = p->partitions, .expected = OX_META_ABSENT, .node = p->node};
     ox_seq_bind(&p->seq, &p->seed->op, "partitions.seed");
     partition_seed(p->seed);
     return OX_WAIT(&p->seq, create_seeded);
@@ -282,7 +260,7 @@ static ox_step create_node_got(struct ox_seq *s)
     if (p->name.domain == OX_DOMAIN_NON_PERSISTENT)
         return ox_topic_find(p->shard, p->name.full) ? OX_FINISH(s, OX_E_EXISTS) : create_seed(p);
     OX_CLEANUP(ox_free_ptr)
-    char *path = plain_path(&p->name);
+    char *path = ox_topic_name_log_path(&p->name);
     ox_seq_bind(s, &p->get.op, "partitions.plain");
     ox_meta_get(p->shard->meta, &p->get, path);
     return OX_WAIT(s, create_plain_got);
@@ -364,12 +342,15 @@ static ox_step update_seeded(struct ox_seq *s)
 
 static ox_step update_seed(struct ox_partitions_update *p)
 {
-    p->seed = seed_new(p->shard, &p->name, p->path);
-    p->seed->old = p->had;
-    p->seed->takes_over = p->takes_over;
-    p->seed->count = p->partitions ? p->partitions : p->had;
-    p->seed->expected = p->get.stat.version;
-    p->seed->node = p->get.value;
+    p->seed = ox_malloc(sizeof *p->seed);
+    *p->seed = (struct ox_seed){.shard = p->shard,
+                                .name = &p->name,
+                                .path = p->path,
+                                .old = p->had,
+                                .count = p->partitions ? p->partitions : p->had,
+                                .expected = p->get.stat.version,
+                                .node = p->get.value,
+                                .takes_over = p->takes_over};
     ox_seq_bind(&p->seq, &p->seed->op, "partitions.seed");
     partition_seed(p->seed);
     return OX_WAIT(&p->seq, update_seeded);

@@ -50,7 +50,6 @@ struct ox_partitions_create {
     struct ox_topic_room room;  // private
     struct ox_meta_get get;     // private
     struct ox_seed *seed;       // private
-    struct ox_op step;          // private
     struct ox_seq seq;          // private
 };
 // The name is copied.
@@ -74,7 +73,6 @@ struct ox_partitions_update {
     struct ox_topic_room room;  // private
     struct ox_meta_get get;     // private
     struct ox_seed *seed;       // private
-    struct ox_op step;          // private
     struct ox_seq seq;          // private
 };
 // The name is copied.

@@ -33,10 +33,8 @@ static ox_step list_next(struct ox_seq *s)
     struct ox_tenant_namespaces *o = list_of(s);
     if (o->at == o->children.count)
         return OX_FINISH(s, OX_OK);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s/%s", o->tenant, o->children.names[o->at]);
     ox_seq_bind(s, &o->get.op, "namespace.get");
-    ox_meta_get(o->shard->meta, &o->get, path);
+    ox_meta_getf(o->shard->meta, &o->get, "/admin/policies/%s/%s", o->tenant, o->children.names[o->at]);
     return OX_WAIT(s, list_child_got);
 }
 
@@ -54,10 +52,8 @@ static ox_step list_start(struct ox_seq *s)
     struct ox_tenant_namespaces *o = list_of(s);
     if (!*o->tenant || strchr(o->tenant, '/'))
         return OX_FINISH(s, OX_E_NOT_FOUND);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", o->tenant);
     ox_seq_bind(s, &o->children.op, "tenant.children");
-    ox_meta_children(o->shard->meta, &o->children, path);
+    ox_meta_childrenf(o->shard->meta, &o->children, "/admin/policies/%s", o->tenant);
     return OX_WAIT(s, list_children_got);
 }
 
@@ -85,9 +81,7 @@ void ox_tenant_namespaces(struct ox_shard *sh, struct ox_tenant_namespaces *o, c
 
 void ox_tenant_namespaces_fini(struct ox_tenant_namespaces *o)
 {
-    for (size_t i = 0; i < o->count; i++)
-        ox_free(o->names[i]);
-    ox_free(o->names);
+    ox_meta_names_free(o->names, o->count);
     o->names = NULL;
     o->count = 0;
 }

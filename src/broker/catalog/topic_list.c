@@ -1,13 +1,13 @@
 // topic_list.c - lists of topics: from the metadata store, or (non-persistent ones) from what is loaded.
 #include "broker/catalog/topic_list.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "auth/auth.h"
 #include "base/encoding/crc32c.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "broker/core/topic.h"
@@ -31,11 +31,7 @@ static void list_add(struct ox_topics_list *l, const char *full)
 {
     if (l->viewer && !ox_auth_may_list(l->shard->auth, l->viewer, l->ns, full))
         return;
-    if (l->count == l->cap) {
-        l->cap = l->cap ? l->cap * 2 : 64;
-        l->names = ox_realloc(l->names, l->cap, sizeof *l->names);
-    }
-    l->names[l->count++] = ox_strdup(full);
+    *OX_APPEND(l->names, l->count, l->cap) = ox_strdup(full);
 }
 
 // A child whose name cannot be decoded is left out.
@@ -59,22 +55,14 @@ static ox_step list_next(struct ox_topics_list *l)
     return more ? OX_GOTO(&l->seq, list_domain) : OX_FINISH(&l->seq, OX_OK);
 }
 
-static void list_paused(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct ox_topics_list, pause)->seq, OX_OK);
-}
-
 // A portion of the names; the loop does other things before the next one.
 static ox_step list_names(struct ox_seq *s)
 {
     struct ox_topics_list *l = list_of(s);
     for (size_t n = 0; l->at < l->children.count && n < LIST_NAMES_A_TURN; n++)
         list_add_node(l, l->children.names[l->at++]);
-    if (l->at < l->children.count) {
-        ox_timer_init(&l->pause, l->shard->loop, list_paused);
-        ox_timer_start(&l->pause, LIST_PAUSE_NS);
-        return OX_WAIT(s, list_names);
-    }
+    if (l->at < l->children.count)
+        return OX_SLEEP(s, LIST_PAUSE_NS, list_names);
     ox_meta_names_free(l->children.names, l->children.count);
     return list_next(l);
 }
@@ -107,15 +95,13 @@ static ox_step list_loaded(struct ox_seq *s)
     struct ox_topics_list *l = list_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    json_t *names = topics_non_persistent(l->shard, l->ns, l->with_system), *seen = json_object();
+    json_auto_t *names = topics_non_persistent(l->shard, l->ns, l->with_system), *seen = json_object();
     json_array_extend(names, l->peers.result);
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
+    OX_JSON_EACH(names, item) {
+        const char *name = json_string_value(item);
         if (!json_object_get(seen, name) && json_object_set_new(seen, name, json_true()) == 0)
             list_add(l, name);
     }
-    json_decref(seen);
-    json_decref(names);
     json_decref(l->peers.result);
     return list_next(l);
 }
@@ -216,9 +202,7 @@ void ox_topics_list(struct ox_shard *sh, struct ox_topics_list *l, const char *n
 
 void ox_topics_list_fini(struct ox_topics_list *l)
 {
-    for (size_t i = 0; i < l->count; i++)
-        ox_free(l->names[i]);
-    ox_free(l->names);
+    ox_meta_names_free(l->names, l->count);
     l->names = NULL;
     l->count = 0;
 }

@@ -30,7 +30,6 @@ struct ox_topics_list {
     struct ox_meta_children children;  // private
     size_t at;                         // private: in them
     struct ox_str full;                // private: the name at work
-    struct ox_timer pause;             // private: between portions of a long list
     size_t cap;                        // private
     enum ox_domain domain;             // private: being listed
     struct ox_peer_call peers;         // private

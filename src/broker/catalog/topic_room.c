@@ -160,9 +160,7 @@ static void admission_find(struct admission *a)
 {
     struct ox_shard *sh = a->topic->shard;
     OX_CLEANUP(ox_free_ptr)
-    char *storage = ox_topic_name_storage(&a->topic->name);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/managed-ledgers/%s", storage);
+    char *path = ox_topic_name_log_path(&a->topic->name);
     ox_op_init(&a->node.op, sh->loop, admission_found, "topic.reserved");
     ox_meta_get(sh->meta, &a->node, path);
 }

@@ -1,14 +1,11 @@
 // topic_watch.c - watched lists of topics: one list a namespace, kept in step with the metadata store, and a selection of it for each watcher.
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "broker/catalog/topic_list.h"
+#include "metastore/subtree.h"
 
-#define LOOK_NS_PER_NAME \
-    20000u // long lists are looked at less often: so long a pause for each name, at most LOOK_NS_MAX
-#define LOOK_NS_MAX OX_SEC
+#define RETRY_NS OX_SEC
 #define SINGLY_MAX 32u // so many changes are told one by one, more of them together
 
 // What all watchers of a namespace share.
@@ -18,13 +15,11 @@ struct topic_board {
     struct ox_map_node by_ns; // in shard->boards
     struct ox_list watchers;  // of struct ox_topics_watch, link
     struct ox_list fresh;     // those who come in with the next look
-    struct ox_meta_watch watch;
+    struct subtree tree;
     char **names; // sorted
     size_t count;
-    bool dirty;   // something has changed since the look began
-    bool looking; // the list is being read
+    struct ox_op *looking; // the tree's read while the list is being read, or NULL
     struct ox_topics_list list;
-    struct ox_timer pause;
 };
 
 // ---- two sorted lists
@@ -39,17 +34,22 @@ static void names_add(struct names *n, char *name)
     n->at[n->count++] = name;
 }
 
-// What is only in `now`, and what is only in `was`; room for all of each.
-static void names_compare(char *const *was, size_t was_count, char *const *now, size_t now_count, struct names *added,
+// What is only in `now`, and what is only in `was`; room for all of each. Names that are in both keep the strings of
+// `was`, which the watchers' selections share.
+static void names_compare(char *const *was, size_t was_count, char **now, size_t now_count, struct names *added,
                           struct names *removed)
 {
     size_t i = 0, k = 0;
     while (i < was_count || k < now_count) {
         int order = i == was_count ? 1 : k == now_count ? -1 : strcmp(was[i], now[k]);
-        if (order < 0)
+        if (order < 0) {
             names_add(removed, was[i]);
-        else if (order > 0)
+        } else if (order > 0) {
             names_add(added, now[k]);
+        } else {
+            ox_free(now[k]);
+            now[k] = was[i];
+        }
         i += order <= 0;
         k += order >= 0;
     }
@@ -114,14 +114,19 @@ static void watch_update(struct ox_topics_watch *w, const struct names *added, c
     ox_free(gone.at);
 }
 
-static void watch_begin(struct ox_topics_watch *w)
+static void watch_begin(struct ox_topics_watch *w, enum ox_err err)
 {
+    ox_op_finish(&w->op, err);
+    if (err) {
+        w->board = NULL;
+        return;
+    }
     struct names all = {0};
     watch_select(w, w->board->names, w->board->count, &all);
     w->names = all.at;
     w->count = all.count;
     w->ready = true;
-    ox_op_finish(&w->op, OX_OK);
+    ox_list_push_back(&w->board->watchers, &w->link);
 }
 
 // ---- the board
@@ -130,98 +135,56 @@ static void board_free(struct topic_board *b)
 {
     if (!ox_list_empty(&b->watchers) || !ox_list_empty(&b->fresh) || b->looking)
         return;
-    ox_meta_unwatch(&b->watch);
-    ox_timer_stop(&b->pause);
+    subtree_close(&b->tree, NULL);
     ox_map_remove(&b->shard->boards, &b->by_ns);
-    for (size_t i = 0; i < b->count; i++)
-        ox_free(b->names[i]);
-    ox_free(b->names);
+    ox_meta_names_free(b->names, b->count);
     ox_free(b->ns);
     ox_free(b);
 }
 
-// Those that stayed keep the old list's strings, which the watchers' selections share.
 static void board_take(struct topic_board *b)
 {
     struct ox_topics_list *l = &b->list;
     struct names added = {.at = ox_calloc(l->count + 1, sizeof *added.at)};
     struct names removed = {.at = ox_calloc(b->count + 1, sizeof *removed.at)};
     names_compare(b->names, b->count, l->names, l->count, &added, &removed);
-    for (size_t i = 0, k = 0; i < l->count; i++) {
-        while (k < b->count && strcmp(b->names[k], l->names[i]) < 0)
-            k++;
-        if (k < b->count && !strcmp(b->names[k], l->names[i])) {
-            ox_free(l->names[i]);
-            l->names[i] = b->names[k];
-        }
-    }
     ox_free(b->names);
     b->names = l->names;
     b->count = l->count;
     if (added.count || removed.count)
         OX_LIST_EACH(&b->watchers, link)
             watch_update(CONTAINER_OF(link, struct ox_topics_watch, link), &added, &removed);
-    for (size_t i = 0; i < removed.count; i++)
-        ox_free(removed.at[i]);
+    ox_meta_names_free(removed.at, removed.count);
     ox_free(added.at);
-    ox_free(removed.at);
-}
-
-static void board_failed(struct topic_board *b, struct ox_list *asking, enum ox_err err)
-{
-    ox_warn(b->shard->log, "topics.watch.failed", "namespace=%s error=%s", b->ns, ox_err_name(err));
-    for (struct ox_link *l = ox_list_pop_front(asking); l; l = ox_list_pop_front(asking)) {
-        struct ox_topics_watch *w = CONTAINER_OF(l, struct ox_topics_watch, link);
-        w->board = NULL;
-        ox_op_finish(&w->op, err);
-    }
-    b->dirty = !ox_list_empty(&b->watchers);
 }
 
 static void board_looked(struct ox_op *op)
 {
     struct topic_board *b = CONTAINER_OF(op, struct topic_board, list.op);
+    enum ox_err err = op->err == OX_E_NAMESPACE_NOT_FOUND ? OX_OK : op->err;
     struct ox_list asking;
     ox_list_init(&asking);
     ox_list_splice(&asking, &b->fresh);
-    b->looking = false;
-    if (op->err && op->err != OX_E_NAMESPACE_NOT_FOUND) {
-        board_failed(b, &asking, op->err);
-    } else {
+    if (err)
+        ox_warn(b->shard->log, "topics.watch.failed", "namespace=%s error=%s", b->ns, ox_err_name(err));
+    else
         board_take(b);
-        for (struct ox_link *l = ox_list_pop_front(&asking); l; l = ox_list_pop_front(&asking)) {
-            ox_list_push_back(&b->watchers, l);
-            watch_begin(CONTAINER_OF(l, struct ox_topics_watch, link));
-        }
-    }
-    uint64_t pause = OX_MIN((uint64_t)b->count * LOOK_NS_PER_NAME, (uint64_t)LOOK_NS_MAX);
-    ox_timer_start(&b->pause, op->err && op->err != OX_E_NAMESPACE_NOT_FOUND ? LOOK_NS_MAX : pause);
+    for (struct ox_link *l = ox_list_pop_front(&asking); l; l = ox_list_pop_front(&asking))
+        watch_begin(CONTAINER_OF(l, struct ox_topics_watch, link), err);
+    subtree_pace(&b->tree, b->count);
+    ox_op_finish(b->looking, err);
+    b->looking = NULL;
     board_free(b);
 }
 
-static void board_look(struct topic_board *b)
+static void board_look(struct subtree *t, struct ox_op *op)
 {
-    b->dirty = false;
-    b->looking = true;
+    struct topic_board *b = CONTAINER_OF(t, struct topic_board, tree);
+    ox_op_begin(op);
+    b->looking = op;
     b->list = (struct ox_topics_list){0};
     ox_op_init(&b->list.op, b->shard->loop, board_looked, "topics.watch");
     ox_topics_list(b->shard, &b->list, b->ns);
-}
-
-static void board_rested(struct ox_timer *t)
-{
-    struct topic_board *b = CONTAINER_OF(t, struct topic_board, pause);
-    if (b->dirty && !b->looking)
-        board_look(b);
-}
-
-static void board_fired(struct ox_meta_watch *w, enum ox_meta_event event)
-{
-    struct topic_board *b = CONTAINER_OF(w, struct topic_board, watch);
-    (void)event;
-    b->dirty = true;
-    if (!b->looking && !ox_timer_started(&b->pause))
-        ox_timer_start(&b->pause, 0);
 }
 
 static struct topic_board *board_get(struct ox_shard *sh, const char *ns)
@@ -234,11 +197,7 @@ static struct topic_board *board_get(struct ox_shard *sh, const char *ns)
     b->ns = ox_strdup(ns);
     ox_list_init(&b->watchers);
     ox_list_init(&b->fresh);
-    ox_timer_init(&b->pause, sh->loop, board_rested);
-    b->watch.fired = board_fired;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/managed-ledgers/%s/persistent", ns);
-    ox_meta_watch(sh->meta, &b->watch, path);
+    b->tree = (struct subtree){.meta = sh->meta, .read = board_look, .retry_ns = RETRY_NS, .rotate_ns = OX_FOREVER};
     ox_map_put_str(&sh->boards, &b->by_ns, b->ns);
     return b;
 }
@@ -256,9 +215,10 @@ void ox_topics_watch(struct ox_shard *sh, struct ox_topics_watch *w, const char 
     }
     w->board = board_get(sh, ns);
     ox_list_push_back(&w->board->fresh, &w->link);
-    w->board->dirty = true;
-    if (!w->board->looking)
-        board_look(w->board);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/managed-ledgers/%s/persistent", ns);
+    w->board->tree.path = path;
+    subtree_sync(&w->board->tree, NULL, "");
 }
 
 void ox_topics_unwatch(struct ox_topics_watch *w)

@@ -2,8 +2,6 @@
 #include "broker/compaction/compaction.h"
 #include "broker/model/internal_topic.h"
 
-#include <string.h>
-
 #include "base/limits.h"
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"
@@ -321,43 +319,17 @@ static void compactions_visit(struct topic_round *round, struct ox_topic *t)
         compaction_check(t);
 }
 
-static void compactions_check(struct ox_timer *timer)
-{
-    struct compactions *all = CONTAINER_OF(timer, struct compactions, timer);
-    topic_round_start(&all->round);
-    ox_timer_start(&all->timer, all->shard->config.compaction_check_ns);
-}
-
 struct compactions *compactions_new(struct ox_shard *sh)
 {
     struct compactions *all = ox_malloc(sizeof *all);
-    all->shard = sh;
     all->round = (struct topic_round){.shard = sh, .visit = compactions_visit};
     ox_list_init(&all->waiting);
-    ox_timer_init(&all->timer, sh->loop, compactions_check);
     return all;
-}
-
-void compactions_start(struct compactions *all)
-{
-    ox_timer_start(&all->timer, all->shard->config.compaction_check_ns);
-}
-
-void compactions_follow(struct compactions *all, const struct ox_broker_config *before)
-{
-    if (all->shard->config.compaction_check_ns != before->compaction_check_ns)
-        compactions_start(all);
-}
-
-void compactions_stop(struct compactions *all)
-{
-    ox_timer_stop(&all->timer);
-    topic_round_stop(&all->round);
 }
 
 void compactions_free(struct compactions *all)
 {
     OX_ASSERT(!all->running && ox_list_empty(&all->waiting));
-    compactions_stop(all);
+    topic_round_stop(&all->round);
     ox_free(all);
 }

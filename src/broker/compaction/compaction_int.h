@@ -10,7 +10,6 @@
 #include "broker/compaction/compaction_tombstones.h"
 #include "broker/core/decoding.h"
 #include "broker/core/topic_int.h"
-#include "broker/core/topic_round.h"
 #include "mledger/compacted.h"
 
 #define COMPACTION_CURSOR "__compaction"
@@ -49,21 +48,16 @@ struct ox_compaction {
 
 // Of a shard: one run at a time.
 struct compactions {
-    struct ox_shard *shard;
     struct ox_list waiting;         // of struct compaction_run, by link
     struct compaction_run *running; // or NULL
-    struct ox_timer timer;          // the next look at thresholds
-    struct topic_round round;       // that look
+    struct topic_round round;       // looks at thresholds
 };
 
 // compaction.c
 // Finds the compacted ledger of a loaded topic, and releases it when the topic closes.
 extern const struct ox_topic_hooks compaction_hooks;
-// Of a shard: runs of compaction and the timer that looks at thresholds.
+// Of a shard: runs of compaction and the round that looks at thresholds.
 struct compactions *compactions_new(struct ox_shard *sh);
-void compactions_start(struct compactions *all);
-void compactions_stop(struct compactions *all);
-void compactions_follow(struct compactions *all, const struct ox_broker_config *before);
 void compactions_free(struct compactions *all);
 // A topic's, made where there is none.
 struct ox_compaction *compaction_get(struct ox_topic *t);
@@ -115,7 +109,6 @@ struct compaction_run {
     struct ox_digest digest;
     int64_t next_entry;
     uint32_t writing;             // appends in flight
-    bool waits;                   // for them
     struct compacted_ledger *old; // the one that was in use until the switch
     enum ox_err write_err;
     struct ox_ledger_close close;

@@ -1,5 +1,4 @@
 // compaction_read.c - reading a compacted ledger by the positions that its entries had in the log.
-#include <string.h>
 
 #include "base/mem.h"
 #include "broker/compaction/compaction_int.h"

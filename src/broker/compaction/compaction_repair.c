@@ -40,11 +40,6 @@ static bool ledger_find_horizon(const struct ox_ledger_info *info, struct ox_pos
     return !ox_parse_i64(ledger, 0, INT64_MAX, &ret->ledger) && !ox_parse_i64(colon + 1, -1, INT64_MAX, &ret->entry);
 }
 
-static ox_step repair_stored(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 // The cursor's other properties describe the ledger that it names, so they go if that is another one.
 static ox_step repair_store(struct repair *r, struct ox_pos horizon)
 {
@@ -61,7 +56,7 @@ static ox_step repair_store(struct repair *r, struct ox_pos horizon)
             r->topic->name.full, (long long)r->named, number, OX_POS_ARG(horizon));
     ox_seq_bind(&r->seq, &r->ack.op, "compaction.repair.store");
     ox_cursor_mark_delete_with(r->cursor, &r->ack, horizon, &properties);
-    return OX_WAIT(&r->seq, repair_stored);
+    return OX_WAIT(&r->seq, ox_seq_end);
 }
 
 static ox_step repair_opened(struct ox_seq *s);

@@ -229,12 +229,7 @@ static struct ox_pos run_pos(const struct compaction_run *run)
 // All entries of a portion have been looked at; what they wrote is waited for, so that memory stays bounded.
 static ox_step run_portion_over(struct ox_seq *s)
 {
-    struct compaction_run *run = run_of(s);
-    if (run->writing > 0) {
-        run->waits = true;
-        return OX_WAIT(s, run_written);
-    }
-    return OX_GOTO(s, run_written);
+    return run_of(s)->writing > 0 ? OX_SLEEP(s, OX_FOREVER, run_written) : OX_GOTO(s, run_written);
 }
 
 static ox_step run_written(struct ox_seq *s)
@@ -403,10 +398,8 @@ static void append_done(struct ox_op *op)
         *a->first_err = op->err;
     ox_buf_unref(&a->entry);
     ox_free(a);
-    if (--run->writing == 0 && run->waits) {
-        run->waits = false;
-        ox_seq_resume(&run->seq, OX_OK);
-    }
+    if (--run->writing == 0)
+        ox_seq_wake(&run->seq, OX_OK);
 }
 
 static void run_append(struct compaction_run *run, struct ox_ledger *to, enum ox_err *first_err, struct ox_span head,

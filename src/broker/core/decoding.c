@@ -3,7 +3,6 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "broker/core/topic_int.h"
 
 static void decoding_work(struct ox_job *job)
 {

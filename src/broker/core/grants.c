@@ -1,35 +1,24 @@
 // grants.c - takes the grants on topics out of their namespace's auth_policies.
 #include "broker/core/grants.h"
 
-#include <jansson.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "metastore/settle.h"
-
-#define REMOVAL_OF(s) CONTAINER_OF(s, struct removal, seq)
+#include "base/encoding/json.h"
+#include "metastore/update.h"
 
 struct removal {
-    struct ox_seq seq;
+    struct ox_meta_update update;
     struct ox_op *op;
-    struct ox_meta *meta;
     const char *topic;
-    char *path;
-    struct ox_meta_get get;
-    struct ox_meta_put put;
 };
-
-static ox_step removal_read(struct ox_seq *s);
 
 // Returns how many grants it has removed.
 static size_t roles_revoke(json_t *roles, const json_t *revoked)
 {
     size_t before = json_object_size(roles);
-    for (void *at = revoked ? json_object_iter(roles) : NULL, *next; at; at = next) {
-        next = json_object_iter_next(roles, at);
-        if (json_is_true(revoked) || json_object_get(revoked, json_object_iter_key(at)))
-            json_object_del(roles, json_object_iter_key(at));
-    }
+    OX_JSON_MEMBERS(roles, role, actions)
+        if (json_is_true(revoked) || json_object_get(revoked, role))
+            json_object_del(roles, role);
     return before - json_object_size(roles);
 }
 
@@ -49,10 +38,7 @@ size_t grants_revoke(json_t *policies, const json_t *revoked)
 {
     json_t *topics = json_object_get(json_object_get(policies, "auth_policies"), "destination_auth");
     size_t count = 0;
-    for (void *at = json_object_iter(topics), *next; at; at = next) {
-        const char *topic = json_object_iter_key(at);
-        json_t *roles = json_object_iter_value(at);
-        next = json_object_iter_next(topics, at);
+    OX_JSON_MEMBERS(topics, topic, roles) {
         count += roles_revoke(roles, json_object_get(revoked, topic));
         count += roles_revoke(roles, partition_revoked(revoked, topic));
         if (json_object_size(roles) == 0)
@@ -61,54 +47,30 @@ size_t grants_revoke(json_t *policies, const json_t *revoked)
     return count;
 }
 
-static ox_step removal_written(struct ox_seq *s)
-{
-    if (s->err == OX_OK)
-        ox_free(REMOVAL_OF(s)->put.path);
-    return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, removal_read) : OX_FINISH(s, s->err);
-}
-
 // A namespace that is being deleted takes its permissions along.
-static ox_step removal_write(struct ox_seq *s)
+static enum ox_err removal_change(struct ox_meta_update *u)
 {
-    struct removal *r = REMOVAL_OF(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
-    json_auto_t *policies = json_loadb((const char *)r->get.value.data, r->get.value.len, 0, NULL);
-    json_auto_t *revoked = json_pack("{s:b}", r->topic, true);
-    ox_buf_unref(&r->get.value);
-    if (json_is_true(json_object_get(policies, "deleted")) || grants_revoke(policies, revoked) == 0)
-        return OX_FINISH(s, OX_OK);
-    char *text = json_dumps(policies, JSON_COMPACT);
-    struct ox_buf value = ox_buf_copy(text, strlen(text));
-    free(text);
-    ox_seq_bind(s, &r->put.op, "grants.write");
-    ox_meta_put_settled(r->meta, &r->put, r->path, value, r->get.stat.version, 0);
-    ox_buf_unref(&value);
-    return OX_WAIT(s, removal_written);
+    json_auto_t *policies = ox_json_parse(u->value);
+    json_auto_t *revoked = json_pack("{s:b}", CONTAINER_OF(u, struct removal, update)->topic, true);
+    if (ox_json_true(policies, "deleted") || grants_revoke(policies, revoked) == 0)
+        return OX_OK;
+    return ox_meta_update_put(u, ox_json_encode(policies, 0));
 }
 
-static ox_step removal_read(struct ox_seq *s)
+static void removal_done(struct ox_op *op)
 {
-    struct removal *r = REMOVAL_OF(s);
-    ox_seq_bind(s, &r->get.op, "grants.read");
-    ox_meta_get(r->meta, &r->get, r->path);
-    return OX_WAIT(s, removal_write);
-}
-
-static void removal_done(struct ox_seq *s, enum ox_err err)
-{
-    struct removal *r = REMOVAL_OF(s);
-    ox_op_finish(r->op, err == OX_E_NOT_FOUND ? OX_OK : err);
-    ox_free(r->path);
+    struct removal *r = CONTAINER_OF(op, struct removal, update.op);
+    ox_op_finish(r->op, op->err);
     ox_free(r);
 }
 
 void grants_remove(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *topic)
 {
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/admin/policies/%s", topic->ns);
     struct removal *r = ox_malloc(sizeof *r);
-    *r = (struct removal){
-        .op = op, .meta = sh->meta, .topic = topic->full, .path = ox_asprintf("/admin/policies/%s", topic->ns)};
+    *r = (struct removal){.op = op, .topic = topic->full};
     ox_op_begin(op);
-    ox_seq_start(&r->seq, sh->loop, "grants.remove", removal_read, removal_done);
+    ox_op_init(&r->update.op, sh->loop, removal_done, "grants.remove");
+    ox_meta_update(sh->meta, &r->update, path, removal_change);
 }

@@ -28,7 +28,6 @@ struct topic_impl {
     const char *why;                                 // of a load that failed
     struct ox_list closers;                          // operations that wait for the close
     bool close_wanted;                               // close as soon as it is loaded
-    bool waiting;                                    // the close waits for appends and pins
     enum ox_err close_err;
     struct ox_mledger *emptied; // the log, once a deletion has taken it from the topic
 };

@@ -1,41 +1,33 @@
 // namespaces.c - reading the policies of namespaces that the broker needs for itself.
 #include "broker/core/namespaces.h"
 
-#include <jansson.h>
-#include <string.h>
-
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/core/policy_scope.h"
 
 #define LARGE_NODE_BYTES 8192u
 
-static bool json_flag(json_t *object, const char *key)
-{
-    return json_is_true(json_object_get(object, key));
-}
-
 static void policies_override(struct ox_namespace_policies *p, json_t *override)
 {
     if (!json_is_object(override))
         return;
-    p->auto_topic_creation = json_flag(override, "allowAutoTopicCreation");
-    const char *type = json_string_value(json_object_get(override, "topicType"));
-    p->auto_topic_partitioned = type && !strcmp(type, "partitioned");
-    p->default_partitions = (uint32_t)json_integer_value(json_object_get(override, "defaultNumPartitions"));
+    p->auto_topic_creation = ox_json_true(override, "allowAutoTopicCreation");
+    p->auto_topic_partitioned = ox_json_text_is(override, "topicType", "partitioned");
+    p->default_partitions = (uint32_t)ox_json_int(override, "defaultNumPartitions");
 }
 
 static enum ox_err policies_read(json_t *root, struct ox_namespace_policies *ret)
 {
     if (!json_is_object(root))
         return OX_E_CORRUPT;
-    *ret = (struct ox_namespace_policies){.auto_topic_creation = -1, .deleted = json_flag(root, "deleted")};
+    *ret = (struct ox_namespace_policies){.auto_topic_creation = -1, .deleted = ox_json_true(root, "deleted")};
     policies_override(ret, json_object_get(root, "autoTopicCreationOverride"));
     return ret->deleted ? OX_E_NAMESPACE_NOT_FOUND : OX_OK;
 }
 
 static enum ox_err node_parse(struct ox_buf node, struct ox_namespace_policies *ret)
 {
-    json_auto_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
+    json_auto_t *root = ox_json_parse(node);
     return policies_read(root, ret);
 }
 
@@ -85,8 +77,6 @@ void ox_namespace_get(struct ox_shard *sh, struct ox_namespace_get *g, const cha
         ox_op_finish(&g->op, policies_read(scope->policies, &g->policies));
         return;
     }
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", ns);
     ox_op_init(&g->get.op, sh->loop, namespace_got, "namespace.get");
-    ox_meta_get_cached(sh->meta, &g->get, path);
+    ox_meta_get_cachedf(sh->meta, &g->get, "/admin/policies/%s", ns);
 }

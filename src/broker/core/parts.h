@@ -8,7 +8,8 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "base/stats/token_bucket.h"
+#include "broker/core/topic_round.h"
+#include "broker/model/limiter.h"
 #include "broker/model/rate.h"
 #include "broker/model/sub_type.h"
 #include "io/loop.h"
@@ -38,7 +39,7 @@ struct shard_namespaces_part {
 // ---- subscription/ and dispatch/
 
 struct topic_subscription_part {
-    struct dispatch_limits *dispatch_limits;   // the dispatch rate of all subscriptions together, or NULL
+    struct limiter *dispatch_limits;           // the dispatch rate of all subscriptions together, or NULL
     struct subscribe_limits *subscribe_limits; // recent subscribe requests by consumer, or NULL
     struct ox_op *close;                       // the `close` hook, while it waits for the dispatchers
 };
@@ -60,7 +61,7 @@ struct topic_producer_part {
     struct ox_list joining;         // attaching producers whose access mode was granted
     struct ox_list queued;          // attaching producers that wait for exclusive access
     int64_t epoch;                  // the topic epoch; -1 before the first exclusive producer
-    struct publish_limits *limits;  // the publish rate, or NULL
+    struct limiter *limits;         // the publish rate, or NULL
     struct ox_dedup *dedup;         // NULL if deduplication was never on
     struct ox_resend *resend;       // the entries that a reconnecting producer may resend, or NULL
     enum ox_quota_state quota_exceeded;
@@ -70,10 +71,10 @@ struct topic_producer_part {
 };
 
 struct shard_producer_part {
-    struct ox_list blocked;  // of struct ox_append_waiter
-    struct ox_timer unblock; // checks their rates again
-    bool publish_limited;    // one of the next two has a rate
-    struct ox_token_bucket publish_messages, publish_bytes;
+    struct ox_list blocked;        // of struct ox_append_waiter
+    struct ox_timer unblock;       // checks their rates again
+    bool publish_limited;          // `limits` has a rate
+    struct limiter limits;         // the broker's publish rate
     struct ox_list free_publishes; // a pool of struct publish
     uint64_t resend_bytes;         // the memory of all resend tables
 };
@@ -90,14 +91,14 @@ struct shard_census_part {
 // ---- maintenance/
 
 struct topic_maintenance_part {
-    struct ox_link in_policing; // linked while the topic is open
-    uint64_t active_ns;         // when the topic was last seen in use
-    bool expiring;              // message expiry is running
+    uint64_t active_ns; // when the topic was last seen in use
+    bool expiring;      // message expiry is running
 };
 
 struct shard_maintenance_part {
     struct ox_policing *policing;
-    struct preload *preload; // NULL once it is over
+    struct preload *preload;  // NULL once it is over
+    struct ox_list preloaded; // public: sequences park here until it is over
 };
 
 // ---- stats/
@@ -117,12 +118,10 @@ struct shard_interval {
 };
 
 struct shard_stats_part {
-    struct shard_interval last;    // the last complete interval
-    struct shard_interval marks;   // the totals at its end
-    struct ox_timer tick;          // ends the interval, or continues with the next batch of topics
-    uint64_t tick_ns;              // when the last interval ended
-    struct ox_map_node *tick_next; // the next topic whose rates are due, or NULL
-    struct ox_list walks;          // running scans for the metrics page
+    struct shard_interval last;  // the last complete interval
+    struct shard_interval marks; // the totals at its end
+    struct topic_round round;    // ends the interval, and computes the rates of the topics
+    uint64_t tick_ns;            // when the last interval ended
 };
 
 #endif

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
-#include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
 
 #define REFRESH_TURN_TOPICS 128u
@@ -185,7 +185,6 @@ void scope_set_own(struct policy_scope *scope, const char *base_name, json_t *po
 
 // ---- the namespace's node
 
-static void scope_read(struct policy_scope *scope);
 static void scope_go(struct policy_scope *scope);
 
 void scope_take(struct policy_scope *scope, json_t *policies, int64_t version)
@@ -206,15 +205,14 @@ void scope_take(struct policy_scope *scope, json_t *policies, int64_t version)
     scope_refresh(&scope->refresh);
 }
 
-static enum ox_err scope_parse(struct policy_scope *scope)
+static void scope_node_changed(struct subtree *t, const char *key, const struct ox_meta_get *node)
 {
-    json_t *root = json_loadb((const char *)scope->get.value.data, scope->get.value.len, 0, NULL);
-    enum ox_err err = json_is_object(root) ? OX_OK : OX_E_CORRUPT;
-    if (!err)
-        scope_take(scope, root, scope->get.stat.version);
-    json_decref(root);
-    ox_buf_unref(&scope->get.value);
-    return err;
+    struct policy_scope *scope = CONTAINER_OF(t, struct policy_scope, node);
+    json_auto_t *root = node ? ox_json_parse(node->value) : NULL;
+    (void)key;
+    scope->damaged = !json_is_object(root);
+    if (node && !scope->damaged)
+        scope_take(scope, root, node->stat.version);
 }
 
 static void scope_answer(struct policy_scope *scope, struct scope_get *g, enum ox_err err)
@@ -236,16 +234,16 @@ static void scope_fail(struct policy_scope *scope, enum ox_err err, bool system_
 }
 
 // A node that is gone or damaged leaves in force what was.
-static void scope_got(struct ox_op *op)
+static void scope_node_read(struct subtree *t, enum ox_err err)
 {
-    struct policy_scope *scope = CONTAINER_OF(op, struct policy_scope, get.op);
-    enum ox_err err = op->err;
+    struct policy_scope *scope = CONTAINER_OF(t, struct policy_scope, node);
+    scope->refs++;
     if (err == OX_E_NOT_FOUND) {
         scope->version = -1; // whatever version it has when it is made anew
         err = OX_E_NAMESPACE_NOT_FOUND;
     }
-    if (!err)
-        err = scope_parse(scope);
+    if (!err && scope->damaged)
+        err = OX_E_CORRUPT;
     if (err && err != OX_E_NAMESPACE_NOT_FOUND && err != OX_E_SHUTDOWN)
         ox_warn(scope->shard->log, "scope.read.failed", "namespace=%s error=%s", scope->ns, ox_err_name(err));
     scope_doubt(scope, DOUBT_NODE, err && err != OX_E_NAMESPACE_NOT_FOUND && scope->state > SCOPE_READING);
@@ -256,30 +254,7 @@ static void scope_got(struct ox_op *op)
         else
             scope_go(scope);
     }
-    if (scope->get_again && err != OX_E_SHUTDOWN)
-        scope_read(scope);
     scope_put(scope);
-}
-
-static void scope_read(struct policy_scope *scope)
-{
-    if (ox_op_pending(&scope->get.op)) {
-        scope->get_again = true;
-        return;
-    }
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", scope->ns);
-    scope->get_again = false;
-    scope->refs++;
-    ox_op_init(&scope->get.op, scope->shard->loop, scope_got, "scope.get");
-    ox_meta_get(scope->shard->meta, &scope->get, path);
-}
-
-static void scope_fired(struct ox_meta_watch *w, enum ox_meta_event event)
-{
-    struct policy_scope *scope = CONTAINER_OF(w, struct policy_scope, watch);
-    if (event != OX_META_CHILDREN_CHANGED && scope->state >= SCOPE_READING)
-        scope_read(scope); // what is being read may have been older
 }
 
 // Very many namespaces: some each millisecond.
@@ -301,11 +276,7 @@ void scopes_settings_changed(struct ox_shard *sh)
 static void scope_retry(struct ox_timer *timer)
 {
     struct policy_scope *scope = CONTAINER_OF(timer, struct policy_scope, retry);
-    if (scope->shard->state != OX_SHARD_RUNNING)
-        return;
-    if (scope->doubts & DOUBT_NODE)
-        scope_read(scope);
-    if (scope->doubts & DOUBT_LOG)
+    if (scope->shard->state == OX_SHARD_RUNNING && (scope->doubts & DOUBT_LOG))
         scope->shard->scope_source->resume(scope);
 }
 
@@ -323,7 +294,7 @@ void scope_doubt(struct policy_scope *scope, enum policy_doubt reason, bool rais
 
 void scope_doubt_topic(struct policy_scope *scope, const char *base_name, enum policy_doubt reason, bool raised)
 {
-    unsigned before = (unsigned)json_integer_value(json_object_get(scope->topic_doubts, base_name));
+    unsigned before = (unsigned)ox_json_int(scope->topic_doubts, base_name);
     unsigned doubts = raised ? before | reason : before & ~(unsigned)reason;
     if (doubts == before)
         return;
@@ -364,7 +335,10 @@ static void scope_go(struct policy_scope *scope)
         return;
     if (scope->state == SCOPE_NEW) {
         scope_set_state(scope, SCOPE_READING);
-        scope_read(scope);
+        OX_CLEANUP(ox_free_ptr)
+        char *path = ox_asprintf("/admin/policies/%s", scope->ns);
+        scope->node.path = path;
+        subtree_sync(&scope->node, NULL, "");
     } else if (scope->state == SCOPE_READ) {
         scope_set_state(scope, SCOPE_LOADING);
         scope->shard->scope_source->load(scope);
@@ -389,8 +363,6 @@ struct policy_scope *scope_find(struct ox_shard *sh, const char *ns)
 
 static struct policy_scope *scope_new(struct ox_shard *sh, const char *ns)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", ns);
     struct policy_scope *scope = ox_malloc(sizeof *scope);
     shard_work_begin(sh);
     scope->shard = sh;
@@ -401,8 +373,11 @@ static struct policy_scope *scope_new(struct ox_shard *sh, const char *ns)
     ox_timer_init(&scope->refresh, sh->loop, scope_refresh);
     ox_timer_init(&scope->retry, sh->loop, scope_retry);
     scope->topic_doubts = json_object();
-    scope->watch.fired = scope_fired;
-    ox_meta_watch(sh->meta, &scope->watch, path);
+    scope->node = (struct subtree){.meta = sh->meta,
+                                   .changed = scope_node_changed,
+                                   .read_done = scope_node_read,
+                                   .retry_ns = RETRY_NS,
+                                   .rotate_ns = OX_FOREVER};
     ox_map_put_str(&sh->scopes, &scope->by_ns, scope->ns);
     return scope;
 }
@@ -419,7 +394,7 @@ void scope_put(struct policy_scope *scope)
         own_free(scope, CONTAINER_OF(n, struct own_policies, by_topic));
     json_decref(scope->topic_doubts);
     scope->shard->scope_source->free(scope);
-    ox_meta_unwatch(&scope->watch);
+    subtree_close(&scope->node, NULL);
     ox_map_remove(&scope->shard->scopes, &scope->by_ns);
     struct ox_shard *sh = scope->shard;
     json_decref(scope->policies);

@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "broker/core/topic.h"
+#include "metastore/subtree.h"
 
 #define SCOPE_STATES(X)                                                                \
     X(NEW)     /* nothing is known: the next user begins to read */                    \
@@ -45,23 +46,22 @@ struct policy_scope {
     char *ns;
     struct ox_map_node by_ns; // in shard->scopes
     enum scope_state state;
-    unsigned refs;           // users: topics, operations under way
-    json_t *policies;        // the namespace's, as read last
-    int64_t version;         // of the node
-    struct ox_policies base; // the broker's settings and the namespace's policies
-    struct ox_map own;       // topics' own policies, by event key (format/policy_event.h): struct own_policies
-    struct ox_list topics;   // of struct ox_topic, in_scope
-    struct ox_list waiters;  // of struct scope_get
-    struct ox_meta_watch watch;
-    struct ox_meta_get get;
+    unsigned refs;                // users: topics, operations under way
+    json_t *policies;             // the namespace's, as read last
+    int64_t version;              // of the node
+    struct ox_policies base;      // the broker's settings and the namespace's policies
+    struct ox_map own;            // topics' own policies, by event key (format/policy_event.h): struct own_policies
+    struct ox_list topics;        // of struct ox_topic, in_scope
+    struct ox_list waiters;       // of struct scope_get
+    struct subtree node;          // follows the namespace's policies
     struct ox_timer refresh;      // the next portion of topics whose policies are to be computed anew
     struct ox_link *refresh_next; // the first of them, NULL: none
     bool stale;                   // the broker's settings have changed: base is to be computed anew before it is used
-    bool get_again;               // the node changed while it was being read
+    bool damaged;                 // the node, as last reported, is not a JSON object
     struct topic_logs *logs;      // reading and writing the log of the topics' own policies; NULL until it is needed
     unsigned doubts;              // enum policy_doubt, for all topics
     json_t *topic_doubts;         // the same by event key, as integers
-    struct ox_timer retry;        // repeats the reads that failed
+    struct ox_timer retry;        // repeats the reads of the log that failed
 };
 
 // A topic's own policies, as Pulsar's TopicPolicies in JSON.

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/core/policy_scope.h"
 #include "broker/format/policy_event.h"
@@ -31,13 +32,8 @@ static bool has_entry_filters(const json_t *policies)
 static bool has_other_storage(const json_t *policies)
 {
     const json_t *persistence = json_object_get(policies, "persistence");
-    const char *name = json_string_value(json_object_get(persistence, "managedLedgerStorageClassName"));
+    const char *name = ox_json_text(persistence, "managedLedgerStorageClassName");
     return name && *name && strcmp(name, "bookkeeper") != 0;
-}
-
-static bool is_migrated(const json_t *policies)
-{
-    return json_is_true(json_object_get(policies, "migrated"));
 }
 
 static const char *refusal_of_own(const json_t *policies)
@@ -67,7 +63,9 @@ const char *refusal_of_topic(const struct ox_topic *t)
 
 static const char *refusal_of_local_policies(const json_t *policies)
 {
-    return is_migrated(policies) ? REFUSAL("its namespace is migrated to another cluster", "end the migration") : NULL;
+    return ox_json_true(policies, "migrated")
+               ? REFUSAL("its namespace is migrated to another cluster", "end the migration")
+               : NULL;
 }
 
 static const char *refusal_of_namespace(const json_t *policies)
@@ -83,7 +81,7 @@ static const char *refusal_of_namespace(const json_t *policies)
 
 static const char *refusal_of_cluster(const json_t *policies)
 {
-    return is_migrated(policies) ? REFUSAL("its cluster is migrated to another one", "end the migration") : NULL;
+    return ox_json_true(policies, "migrated") ? REFUSAL("its cluster is migrated to another one", "end the migration") : NULL;
 }
 
 static const struct {
@@ -109,11 +107,9 @@ static void check_read(struct check *c);
 static enum ox_err check_node(struct check *c)
 {
     size_t len = c->get.value.len;
-    json_t *policies = json_loadb((const char *)c->get.value.data, len, 0, NULL);
+    json_auto_t *policies = ox_json_parse_take(&c->get.value);
     bool damaged = len > 0 && !json_is_object(policies);
     *c->why = damaged ? "the policies of its namespace or cluster are not valid JSON" : nodes[c->at].refusal(policies);
-    json_decref(policies);
-    ox_buf_unref(&c->get.value);
     return damaged ? OX_E_CORRUPT : *c->why ? OX_E_UNSUPPORTED : OX_OK;
 }
 
@@ -133,10 +129,8 @@ static void check_read(struct check *c)
 {
     struct ox_shard *sh = c->topic->shard;
     const char *name = nodes[c->at].of_cluster ? sh->config.cluster : c->topic->name.ns;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("%s%s%s", nodes[c->at].before, name, nodes[c->at].after);
     ox_op_init(&c->get.op, sh->loop, check_got, "topic.refusal");
-    ox_meta_get_cached(sh->meta, &c->get, path);
+    ox_meta_get_cachedf(sh->meta, &c->get, "%s%s%s", nodes[c->at].before, name, nodes[c->at].after);
 }
 
 void refusal_check_namespace(const struct ox_topic *t, struct ox_op *op, const char **ret_why)

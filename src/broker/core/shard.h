@@ -79,7 +79,7 @@ struct ox_shard {
     struct ox_map scopes;                    // of struct policy_scope, by_ns
     const struct scope_source *scope_source; // reads the topic policies of a scope
     struct placer *placer;                   // applies policies to new ledgers
-    struct ox_list rounds;                   // running scans over the topics
+    struct ox_list scans;                    // running scans over the topics
     uint64_t turn_ns;                        // the time of this loop iteration; 0 until it is needed
     size_t turn_decoded;                     // bytes that decoding.h has spent in it
     struct ox_turn_hook turn_over;           // resets both
@@ -90,7 +90,6 @@ struct ox_shard {
     struct shard_setup *setup; // the nodes to create, while STARTING
     enum ox_err stop_err;      // the first error of a topic's close
     unsigned work;             // background jobs that the stop waits for
-    bool stop_waits;           // only they are left
 
     // One member for each of the other sub-folders (parts.h).
     struct ox_schemas *schemas;
@@ -109,9 +108,9 @@ void ox_shard_init(struct ox_shard *sh);
 // Starts serving: makes what a cluster's first set-up makes (tenants public and pulsar, their namespaces, the cluster) where it is missing, and draws the
 // number for generated producer names. Errors: those of the metadata store; CORRUPT (a policies node that is not JSON).
 void ox_shard_start(struct ox_shard *sh, struct ox_op *op);
-// The settings in sh->config have been replaced, in this turn; `before` are the former ones (borrowed). Rounds, rates and what is in force for each loaded topic
+// The settings in sh->config have been replaced, in this turn. Rounds, rates and what is in force for each loaded topic
 // follow, topics a portion at a time. Settings that were read when something was opened (cluster, policies kept by topics) are not to be changed.
-void ox_shard_settings_changed(struct ox_shard *sh, const struct ox_broker_config *before);
+void ox_shard_settings_changed(struct ox_shard *sh);
 // Closes all topics (clients are told, appends in flight complete first). Op errors: the first that a topic's close gave; all are closed all the same.
 void ox_shard_stop(struct ox_shard *sh, struct ox_op *op);
 // Frees what is left. The shard must be NEW or STOPPED.

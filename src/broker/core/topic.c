@@ -2,7 +2,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "broker/core/lifecycle_int.h"
-#include "broker/core/topic_round.h"
 
 #define TOPIC_MAGIC OX_MAGIC('T', 'o', 'p', 'c')
 #define LOOKUPS_MAX 3u // for one request, if the bundle keeps moving while the topic loads
@@ -166,7 +165,8 @@ static void waiter_serve(struct ox_topic_get *g, struct ox_topic *t, enum ox_err
         err = err ? err : impl->close_err;
         g->deleted = !err;
         topic_get_finish(g, NULL, err ? err : OX_E_TOPIC_NOT_FOUND, impl->why);
-    } else if (err == OX_OK || moved || impl->doomed || g->doom || ((err == OX_E_TOPIC_NOT_FOUND || err == OX_E_NAMESPACE_NOT_FOUND) && more))
+    } else if (err == OX_OK || moved || impl->doomed || g->doom ||
+               ((err == OX_E_TOPIC_NOT_FOUND || err == OX_E_NAMESPACE_NOT_FOUND) && more))
         topic_get_start(g);
     else
         topic_get_finish(g, NULL, err, impl->why);
@@ -178,7 +178,7 @@ void topic_gone(struct ox_topic *t, enum ox_err err)
     ox_list_init(&waiters);
     ox_list_splice(&waiters, &t->waiters);
     hooks_notify(t, HOOK(gone));
-    topic_rounds_pass(t->shard, t);
+    topic_scans_pass(t->shard, t);
     if (ox_link_linked(&t->in_nonpersistent))
         ox_list_remove(&t->shard->nonpersistent, &t->in_nonpersistent);
     ox_map_remove(&t->shard->topics, &t->by_name);
@@ -187,8 +187,7 @@ void topic_gone(struct ox_topic *t, enum ox_err err)
     topic_set_state(t, OX_TOPIC_GONE, ox_err_name(err));
     for (struct ox_link *l = ox_list_pop_front(&waiters); l; l = ox_list_pop_front(&waiters))
         waiter_serve(CONTAINER_OF(l, struct ox_topic_get, link), t, err);
-    for (struct ox_link *l = ox_list_pop_front(&impl->closers); l; l = ox_list_pop_front(&impl->closers))
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), impl->close_err);
+    ox_op_finish_all(&impl->closers, impl->close_err);
     t->impl = NULL;
     ox_free(impl);
     ox_topic_put(t);
@@ -210,11 +209,8 @@ void ox_topic_unpin(struct ox_topic *t)
 
 void topic_quieter(struct ox_topic *t)
 {
-    struct topic_impl *impl = t->impl;
-    if (!impl || !impl->waiting || t->pins || t->inflight)
-        return;
-    impl->waiting = false;
-    ox_seq_resume(&impl->seq, OX_OK);
+    if (t->impl && !t->pins && !t->inflight)
+        ox_seq_wake(&t->impl->seq, OX_OK);
 }
 
 void shard_work_begin(struct ox_shard *sh)
@@ -225,8 +221,6 @@ void shard_work_begin(struct ox_shard *sh)
 void shard_work_end(struct ox_shard *sh)
 {
     OX_ASSERT(sh->work > 0);
-    if (--sh->work || !sh->stop_waits)
-        return;
-    sh->stop_waits = false;
-    ox_seq_resume(&sh->seq, OX_OK);
+    if (--sh->work == 0)
+        ox_seq_wake(&sh->seq, OX_OK);
 }

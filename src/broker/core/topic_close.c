@@ -70,9 +70,8 @@ static ox_step close_features(struct ox_seq *s)
 // Attaching clients see the state and give up. The receipts of appends in flight leave before producers are closed.
 static ox_step close_drain(struct ox_seq *s)
 {
-    struct topic_impl *impl = close_of(s);
-    impl->waiting = impl->topic->inflight || impl->topic->pins;
-    return impl->waiting ? OX_WAIT(s, close_drain) : OX_GOTO(s, close_features);
+    const struct ox_topic *t = close_of(s)->topic;
+    return t->inflight || t->pins ? OX_SLEEP(s, OX_FOREVER, close_drain) : OX_GOTO(s, close_features);
 }
 
 static ox_step close_start(struct ox_seq *s)
@@ -148,10 +147,8 @@ void ox_topic_fail(struct ox_topic *t, enum ox_err err)
 void ox_topic_unload(struct ox_shard *sh, struct ox_op *op, const char *full_name)
 {
     struct ox_topic *t = ox_topic_find(sh, full_name);
-    if (t) {
+    if (t)
         topic_close(t, op);
-        return;
-    }
-    ox_op_begin(op);
-    ox_op_finish(op, OX_E_TOPIC_NOT_FOUND);
+    else
+        ox_op_complete(op, OX_E_TOPIC_NOT_FOUND);
 }

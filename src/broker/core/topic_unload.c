@@ -35,8 +35,7 @@ void topic_unload_log(void *ctx, struct ox_op *op, const char *log, bool checkpo
     struct ox_topic_name name = {0};
     struct ox_topic *t = ox_topic_name_from_storage(&name, log) == OX_OK ? ox_topic_find(ctx, name.full) : NULL;
     if (!t) {
-        ox_op_begin(op);
-        ox_op_finish(op, OX_E_TOPIC_NOT_FOUND);
+        ox_op_complete(op, OX_E_TOPIC_NOT_FOUND);
     } else if (!checkpoint || t->state != OX_TOPIC_OPEN) {
         topic_close(t, op);
     } else {

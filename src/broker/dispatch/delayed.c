@@ -51,10 +51,7 @@ static struct ox_delayed_item heap_take(struct ox_delayed *d)
 
 static void heap_put(struct ox_delayed *d, size_t leaf, struct ox_delayed_item item)
 {
-    if (leaf == d->heap_cap) {
-        d->heap_cap = OX_MAX(d->heap_cap * 2, (size_t)HEAP_CAP_MIN);
-        d->heap = ox_realloc(d->heap, d->heap_cap, sizeof *d->heap);
-    }
+    OX_RESERVE(d->heap, d->heap_cap, OX_MAX(leaf + 1, (size_t)HEAP_CAP_MIN));
     ox_pos_set_add(&d->set, item.pos);
     d->heap[leaf] = item;
     heap_up(d, leaf);
@@ -96,10 +93,7 @@ static size_t block_index(const struct ox_delayed *d, struct ox_pos pos)
 
 static void block_insert(struct ox_delayed *d, size_t i, struct ox_delayed_item item)
 {
-    if (d->block_count == d->block_cap) {
-        d->block_cap = OX_MAX(d->block_cap * 2, (size_t)HEAP_CAP_MIN);
-        d->blocks = ox_realloc(d->blocks, d->block_cap, sizeof *d->blocks);
-    }
+    OX_RESERVE(d->blocks, d->block_cap, OX_MAX(d->block_count + 1, (size_t)HEAP_CAP_MIN));
     memmove(d->blocks + i + 1, d->blocks + i, (d->block_count++ - i) * sizeof *d->blocks);
     d->blocks[i] = item;
 }
@@ -210,11 +204,6 @@ void ox_delayed_fini(struct ox_delayed *d)
     ox_pos_set_fini(&d->set);
     ox_pos_set_fini(&d->spilled);
     *d = (struct ox_delayed){.heap_max = d->heap_max};
-}
-
-void ox_delayed_clear(struct ox_delayed *d)
-{
-    ox_delayed_fini(d);
 }
 
 size_t ox_delayed_bytes(const struct ox_delayed *d)

@@ -22,11 +22,11 @@ struct ox_delayed_item {
 
 // Positions, each once. Zeroed memory is empty. Times are wall-clock ms.
 struct ox_delayed {
-    size_t heap_max;              // public: at least 2; 0: OX_DELAYED_MAX
-    struct ox_delayed_item *heap; // private: the earliest first
-    size_t heap_count, heap_cap;  // private
-    struct ox_pos_set set;        // private: the same positions
-    struct ox_pos_set spilled;    // private: the other positions
+    size_t heap_max;                  // public: at least 2; 0: OX_DELAYED_MAX
+    struct ox_delayed_item *heap;     // private: the earliest first
+    size_t heap_count, heap_cap;      // private
+    struct ox_pos_set set;            // private: the same positions
+    struct ox_pos_set spilled;        // private: the other positions
     struct ox_delayed_item *blocks;   // private: by position; no spilled item of a block is earlier than this one
     size_t block_count, block_cap;    // private
     struct ox_delayed_item barrier;   // private: the earliest of them, or that of the block being reloaded
@@ -47,8 +47,6 @@ uint64_t ox_delayed_first(const struct ox_delayed *d);
 bool ox_delayed_has(const struct ox_delayed *d, struct ox_pos pos);
 // Forgets all up to and with pos: the mark-delete position moved over them.
 void ox_delayed_forget(struct ox_delayed *d, struct ox_pos upto);
-// Forgets all (seek, restart).
-void ox_delayed_clear(struct ox_delayed *d);
 // The memory that it has allocated, in bytes.
 size_t ox_delayed_bytes(const struct ox_delayed *d);
 

@@ -81,7 +81,7 @@ static void test_delayed_forgets_what_the_mark_passed(void **state)
     ox_delayed_add(&d, at(3), 1, 9);
     ox_delayed_forget(&d, at(3));
     assert_int_equal(d.count, 0);
-    ox_delayed_clear(&d);
+    ox_delayed_fini(&d);
 }
 
 #define LOG 6000

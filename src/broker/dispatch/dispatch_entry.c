@@ -1,4 +1,4 @@
-// dispatch_entry.c - what all dispatchers do with an entry and with a read that failed.
+// dispatch_entry.c - what all dispatchers do with an entry.
 #include <string.h>
 
 #include "base/mem.h"
@@ -113,22 +113,4 @@ void dispatch_count(struct ox_consumer *c, const struct ox_dispatch *dispatch)
     sh->out_messages.value += dispatch->messages;
     sh->out_bytes.value += (int64_t)dispatch->entry.len;
     sh->out_bytes_by[c->subscription->is_system].value += (int64_t)dispatch->entry.len;
-}
-
-bool dispatch_retries(struct ox_subscription *s, enum ox_err err, uint64_t *delay_ns)
-{
-    struct ox_topic *t = s->topic;
-    if (err == OX_E_CANCELED)
-        return false;
-    OX_CLEANUP(ox_free_ptr)
-    char *closed = ox_router_explain_dup(t->shard->router, err);
-    ox_warn(t->shard->log, "dispatch.read.failed", "topic=%s error=%s reason=" OX_LOG_Q, t->name.full, ox_err_name(err),
-            closed ? closed : ox_err_text(err));
-    s->read_failed = *delay_ns > 0;
-    if (ox_err_class(err) == OX_CLASS_FENCED || err == OX_E_SHUTDOWN) {
-        ox_topic_fail(t, err);
-        return false;
-    }
-    *delay_ns = *delay_ns ? OX_MIN(*delay_ns * 2, DISPATCH_RETRY_NS_MAX) : DISPATCH_RETRY_NS_MIN;
-    return true;
 }

@@ -7,10 +7,6 @@
 #include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
 
-// Waiting times after reads that failed one after another.
-#define DISPATCH_RETRY_NS_MIN OX_SEC
-#define DISPATCH_RETRY_NS_MAX (60 * OX_SEC)
-
 // An entry taken apart. All is borrowed from the entry and the cursor.
 struct dispatch_view {
     struct ox_dispatch out; // without redelivery count and epoch
@@ -32,7 +28,5 @@ enum dispatch_outcome dispatch_offer(struct ox_consumer *c, const struct ox_disp
 enum dispatch_outcome dispatch_send(struct ox_consumer *c, const struct dispatch_view *view, struct converter *converter);
 // Counts a delivery: permits and rates.
 void dispatch_count(struct ox_consumer *c, const struct ox_dispatch *dispatch);
-// A read failed: the topic ends if the log cannot go on; true if it is to be tried again after *delay_ns (the last delay in, 0 after a read that worked; the next one out).
-bool dispatch_retries(struct ox_subscription *s, enum ox_err err, uint64_t *delay_ns);
 
 #endif

@@ -4,7 +4,6 @@
 #include "broker/dispatch/dispatchers.h"
 #include "broker/dispatch/nonpersistent.h"
 #include "broker/subscription/limits.h"
-#include "broker/subscription/subscription_int.h"
 
 struct ox_dispatcher *ox_dispatcher_new(struct ox_subscription *s, enum ox_sub_type type)
 {

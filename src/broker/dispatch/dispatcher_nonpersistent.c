@@ -216,8 +216,7 @@ static void lossy_nothing(struct ox_dispatcher *base)
 static void lossy_stop(struct ox_dispatcher *base, struct ox_op *op)
 {
     (void)base;
-    ox_op_begin(op);
-    ox_op_finish(op, OX_OK);
+    ox_op_complete(op, OX_OK);
 }
 
 static void lossy_free(struct ox_dispatcher *base)

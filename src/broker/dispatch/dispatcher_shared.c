@@ -1,6 +1,5 @@
 // dispatcher_shared.c - many consumers on one subscription: Shared and Key_Shared. Entries that were read are with one of them, or wait as positions.
 #include "broker/dispatch/shared.h"
-#include "broker/subscription/limits.h"
 
 static enum ox_err shared_admit(struct ox_dispatcher *base, struct ox_subscribe *o, struct ox_consumer **ret_holder)
 {
@@ -22,9 +21,8 @@ static void shared_empty(struct shared *d)
 {
     shared_clear(d);
     shared_read_discard(d);
-    d->failed = false;
-    d->retry_ns = 0;
-    ox_timer_stop(&d->retry);
+    d->pump.backoff = (struct ox_backoff){0};
+    pump_unpause(&d->pump);
 }
 
 static void shared_detached(struct ox_dispatcher *base, struct ox_consumer *c)
@@ -41,14 +39,14 @@ static void shared_detached(struct ox_dispatcher *base, struct ox_consumer *c)
     if (shared_sub(d)->consumers.count == 1)
         shared_empty(d);
     else
-        shared_kick(d);
+        pump_kick(&d->pump);
 }
 
 static void shared_more(struct ox_dispatcher *base, struct ox_consumer *c)
 {
     struct shared *d = shared_of(base);
     shared_refresh(d, c);
-    shared_kick(d);
+    pump_kick(&d->pump);
 }
 
 // A request for one chunk redelivers all chunks of its message: some clients name only the last.
@@ -73,7 +71,7 @@ static void shared_redeliver(struct ox_dispatcher *base, struct ox_consumer *c, 
         if (p && p->holder == c)
             shared_redeliver_message(d, c, p);
     }
-    shared_kick(d);
+    pump_kick(&d->pump);
 }
 
 static void shared_acked(struct ox_dispatcher *base, struct ox_pos pos, bool whole, uint32_t left)
@@ -87,14 +85,14 @@ static void shared_acked(struct ox_dispatcher *base, struct ox_pos pos, bool who
     else
         shared_left(d, p, left);
     if (d->look || !shared_reading(d))
-        shared_kick(d);
+        pump_kick(&d->pump);
 }
 
 static void shared_skipped(struct ox_dispatcher *base)
 {
     struct shared *d = shared_of(base);
     shared_forget_upto(d, shared_sub(d)->cursor->mark_delete);
-    shared_kick(d);
+    pump_kick(&d->pump);
 }
 
 static void shared_restart(struct ox_dispatcher *base)
@@ -102,8 +100,7 @@ static void shared_restart(struct ox_dispatcher *base)
     struct shared *d = shared_of(base);
     OX_ASSERT(!shared_reading(d) && !shared_rereading(d));
     shared_clear(d);
-    d->failed = false;
-    ox_timer_stop(&d->retry);
+    pump_unpause(&d->pump);
 }
 
 static void shared_body_kick(struct ox_dispatcher *base)
@@ -111,11 +108,7 @@ static void shared_body_kick(struct ox_dispatcher *base)
     struct shared *d = shared_of(base);
     OX_LIST_EACH(&shared_sub(d)->consumers, l)
         shared_release(d, CONTAINER_OF(l, struct ox_consumer, link));
-    dispatch_limits_refresh(base->subscription);
-    subscription_look_at_end(base->subscription);
-    d->failed = false;
-    ox_timer_stop(&d->retry);
-    shared_kick(d);
+    pump_follow(&d->pump);
 }
 
 // A chunk is saved without its holder, so that its message is delivered again as a whole.
@@ -153,20 +146,16 @@ static void shared_restore(struct ox_dispatcher *base, struct ox_consumer *c, co
 static void shared_stop(struct ox_dispatcher *base, struct ox_op *op)
 {
     struct shared *d = shared_of(base);
-    OX_ASSERT(!d->stopping && ox_list_empty(&d->ready));
-    ox_op_begin(op);
-    d->stopping = op;
-    if (shared_reading(d))
-        ox_op_cancel(&d->read.op);
-    shared_stopped(d);
+    OX_ASSERT(ox_list_empty(&d->ready));
+    pump_stop(&d->pump, op);
 }
 
 static void shared_free(struct ox_dispatcher *base)
 {
     struct shared *d = shared_of(base);
-    OX_ASSERT(!shared_reading(d) && !shared_rereading(d) && ox_list_empty(&d->ready) && !ox_op_pending(&d->kick));
+    OX_ASSERT(ox_list_empty(&d->ready));
+    pump_fini(&d->pump);
     shared_clear(d);
-    ox_timer_stop(&d->retry);
     shared_keys_fini(d);
     ox_free(d);
 }
@@ -188,6 +177,7 @@ struct ox_dispatcher *ox_dispatcher_shared_new(struct ox_subscription *s, enum o
     d->mean_messages = 1;
     ox_list_init(&d->ready);
     ox_list_init(&d->chunks);
-    shared_read_init(d);
+    pump_init(&d->pump, s, shared_go);
+    shared_delay_init(d);
     return &d->base;
 }

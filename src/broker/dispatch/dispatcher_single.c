@@ -1,32 +1,22 @@
 // dispatcher_single.c - one active consumer gets all entries in order: read a batch, write it, read the next while the former leaves. Failover has others in wait.
 #include "broker/compaction/compaction.h"
-#include "broker/dispatch/dispatch_int.h"
 #include "broker/dispatch/failover.h"
+#include "broker/dispatch/pump.h"
 #include "broker/subscription/limits.h"
-
-#define OVERSIZED_LOOK_NS (5 * OX_SEC) // between two looks whether an oversized entry is still in the log
 
 struct single {
     struct ox_dispatcher base;
     struct ox_consumer *active; // or NULL
-    struct ox_cursor_read read; // in flight, or its result while at < read.count
-    size_t at;                  // the next entry of the result to deliver
+    struct pump pump;           // its read is in flight, or has a result while at < read.count
+    size_t at;                  // the next entry of the result to deliver; it waits while the converter is busy
     uint64_t held_bytes;        // of the result, counted in the shard, while nobody takes it
     bool discard;               // the cursor went back while the read was in flight: its result is not wanted
-    bool failed;                // the last read failed, or the rate is used up: wait for `retry`
     bool changing;              // Failover: the active one changed, and gets nothing before `change` fires
     struct ox_timer change;
-    struct ox_op kick; // deliveries that must not happen inside the owner's call
-    struct ox_timer retry;
-    uint64_t retry_ns;          // the last waiting time, 0 after a read that worked
-    struct ox_pos hidden_upto;  // the tombstones of `read` up to here are not delivered
-    struct ox_pos oversized;    // too large for the active consumer, so delivery stops there; or OX_POS_EARLIEST
-    double mean_messages;       // of an entry, lately
-    struct converter converter; // while it is busy, the entry at `at` waits
-    struct ox_op *stopping;     // finished when nothing is in flight
+    struct ox_pos hidden_upto; // the tombstones of `read` up to here are not delivered
+    struct ox_pos oversized;   // too large for the active consumer, so delivery stops there; or OX_POS_EARLIEST
+    double mean_messages;      // of an entry, lately
 };
-
-static void single_go(struct single *d);
 
 static struct single *single_of(struct ox_dispatcher *d)
 {
@@ -64,7 +54,7 @@ static bool single_deliver_one(struct single *d, const struct ox_entry *entry)
     }
     view.out.redelivery_count = 0;
     view.out.consumer_epoch = d->active->epoch;
-    enum dispatch_outcome outcome = dispatch_send(d->active, &view, &d->converter);
+    enum dispatch_outcome outcome = dispatch_send(d->active, &view, &d->pump.converter);
     if (outcome == DISPATCH_OVERSIZED)
         d->oversized = entry->pos;
     if (outcome != DISPATCH_SENT)
@@ -82,7 +72,7 @@ static bool single_deliver_values(struct single *d, const struct ox_entry *entry
     if (!ox_entry_parse(entry->data, &view) || !ox_entry_is_native(&view))
         return single_deliver_one(d, entry);
     struct ox_entry values = {.pos = entry->pos};
-    if (!converter_take(&d->converter, single_shard(d), entry, ox_compaction_without_tombstones, &values.data))
+    if (!converter_take(&d->pump.converter, single_shard(d), entry, ox_compaction_without_tombstones, &values.data))
         return false;
     bool delivered = !values.data.len || single_deliver_one(d, &values);
     ox_buf_unref(&values.data);
@@ -91,25 +81,15 @@ static bool single_deliver_values(struct single *d, const struct ox_entry *entry
 
 static bool single_reading(const struct single *d)
 {
-    return ox_op_pending(&d->read.op);
-}
-
-static bool single_throttled(struct single *d)
-{
-    uint64_t wait_ns = dispatch_wait_ns(single_sub(d));
-    if (!wait_ns)
-        return false;
-    d->failed = true;
-    ox_timer_start(&d->retry, wait_ns);
-    return true;
+    return ox_op_pending(&d->pump.read.op);
 }
 
 // Is there a consumer that takes an entry now?
 static bool single_wanted(struct single *d)
 {
     struct ox_consumer *c = d->active;
-    if (!c || d->changing || c->permits <= 0 || c->blocked || d->stopping || converter_busy(&d->converter) ||
-        single_throttled(d))
+    if (!c || d->changing || c->permits <= 0 || c->blocked || d->pump.stopping || converter_busy(&d->pump.converter) ||
+        pump_throttled(&d->pump))
         return false;
     c->blocked = !c->events->ready(c);
     return !c->blocked;
@@ -124,11 +104,11 @@ static void single_hold(struct single *d, uint64_t bytes)
 static void single_drop(struct single *d)
 {
     single_hold(d, 0);
-    if (!single_reading(d) && d->read.entries)
-        ox_cursor_read_fini(&d->read);
+    if (!single_reading(d) && d->pump.read.entries)
+        ox_cursor_read_fini(&d->pump.read);
     if (!single_reading(d)) {
-        d->read.entries = NULL;
-        d->read.count = 0;
+        d->pump.read.entries = NULL;
+        d->pump.read.count = 0;
     }
     d->at = 0;
 }
@@ -136,24 +116,24 @@ static void single_drop(struct single *d)
 static void single_deliver(struct single *d)
 {
     uint64_t now = ox_wall_ms(single_shard(d)->loop);
-    while (d->at < d->read.count && !single_stops_at(d, d->read.entries[d->at].pos) && single_wanted(d)) {
-        const struct ox_entry *entry = &d->read.entries[d->at];
+    while (d->at < d->pump.read.count && !single_stops_at(d, d->pump.read.entries[d->at].pos) && single_wanted(d)) {
+        const struct ox_entry *entry = &d->pump.read.entries[d->at];
         if (!(ox_pos_cmp(entry->pos, d->hidden_upto) <= 0 ? single_deliver_values : single_deliver_one)(d, entry))
             return;
         d->at++;
         d->active->last_consumed_ms = single_sub(d)->last_consumed_ms = now;
     }
-    if (d->at == d->read.count)
+    if (d->at == d->pump.read.count)
         single_drop(d);
 }
 
 // What nobody takes now may wait in memory, up to a bound for all topics; beyond it is read again.
 static void single_keep(struct single *d)
 {
-    struct ox_pos next = d->read.entries[d->at].pos;
+    struct ox_pos next = d->pump.read.entries[d->at].pos;
     uint64_t bytes = 0;
-    for (size_t i = d->at; i < d->read.count; i++)
-        bytes += d->read.entries[i].data.len;
+    for (size_t i = d->at; i < d->pump.read.count; i++)
+        bytes += d->pump.read.entries[i].data.len;
     single_hold(d, bytes);
     if (single_shard(d)->subscription.held_bytes <= OX_HELD_BYTES_MAX && !single_stops_at(d, next))
         return;
@@ -163,24 +143,6 @@ static void single_keep(struct single *d)
 
 // ---- reading
 
-static void single_stopped(struct single *d)
-{
-    if (!d->stopping || single_reading(d) || ox_op_pending(&d->kick))
-        return;
-    struct ox_op *op = d->stopping;
-    d->stopping = NULL;
-    single_drop(d);
-    ox_op_finish(op, OX_OK);
-}
-
-static void single_read_failed(struct single *d, enum ox_err err)
-{
-    if (!dispatch_retries(single_sub(d), err, &d->retry_ns))
-        return;
-    d->failed = true;
-    ox_timer_start(&d->retry, d->retry_ns);
-}
-
 static void single_unread(struct single *d)
 {
     single_drop(d);
@@ -189,20 +151,19 @@ static void single_unread(struct single *d)
 
 static void single_read_done(struct ox_op *op)
 {
-    struct single *d = CONTAINER_OF(op, struct single, read.op);
+    struct single *d = CONTAINER_OF(op, struct single, pump.read.op);
     d->at = 0;
     if (op->err) {
-        d->read.entries = NULL;
-        d->read.count = 0;
-        single_read_failed(d, op->err);
+        d->pump.read.entries = NULL;
+        d->pump.read.count = 0;
+        pump_read_failed(&d->pump, op->err);
     } else {
-        d->retry_ns = 0;
+        d->pump.backoff = (struct ox_backoff){0};
         if (d->discard || !d->active)
             single_unread(d);
     }
     d->discard = false;
-    single_go(d);
-    single_stopped(d);
+    pump_run(&d->pump);
 }
 
 static void single_read(struct single *d)
@@ -210,59 +171,30 @@ static void single_read(struct single *d)
     const struct ox_broker_config *c = &single_shard(d)->config;
     double room = dispatch_room(single_sub(d), (double)d->active->permits) / d->mean_messages;
     double most = OX_MIN(room, (double)c->dispatch_entries_max);
-    d->read = (struct ox_cursor_read){.entries_max = (uint32_t)OX_MAX(most, 1.0), .bytes_max = c->dispatch_bytes_max};
-    d->read.view = d->active->read_compacted ? ox_compaction_view(d->active->topic) : NULL;
+    d->pump.read = (struct ox_cursor_read){.entries_max = (uint32_t)OX_MAX(most, 1.0), .bytes_max = c->dispatch_bytes_max};
+    d->pump.read.view = d->active->read_compacted ? ox_compaction_view(d->active->topic) : NULL;
     struct ox_subscription *s = single_sub(d);
     s->hidden_upto = ox_subscription_hidden_upto(s);
-    bool hides = d->read.view && ox_pos_cmp(s->cursor->read, s->hidden_upto) <= 0;
+    bool hides = d->pump.read.view && ox_pos_cmp(s->cursor->read, s->hidden_upto) <= 0;
     d->hidden_upto = hides ? ox_compaction_hidden_upto(s->topic, s->hidden_upto) : OX_POS_EARLIEST;
     d->at = 0;
     d->discard = false;
-    ox_op_init(&d->read.op, single_shard(d)->loop, single_read_done, "dispatch.read");
-    ox_cursor_read(single_sub(d)->cursor, &d->read);
+    ox_op_init(&d->pump.read.op, single_shard(d)->loop, single_read_done, "dispatch.read");
+    ox_cursor_read(single_sub(d)->cursor, &d->pump.read);
 }
 
 // Delivers what was read, then reads on if somebody wants it.
-static void single_go(struct single *d)
+static void single_go(struct pump *pump)
 {
-    if (single_reading(d) || d->failed)
+    struct single *d = CONTAINER_OF(pump, struct single, pump);
+    if (single_reading(d) || pump_paused(&d->pump))
         return;
     single_deliver(d);
-    if (d->read.count)
+    if (d->pump.read.count)
         single_keep(d);
     else if (single_wanted(d) && single_sub(d)->topic->state == OX_TOPIC_OPEN &&
              !single_stops_at(d, single_sub(d)->cursor->read))
         single_read(d);
-    // A reader does not hold back trimming, and a cursor tells nobody when its ledger goes.
-    if (!d->failed && !single_reading(d) && single_stops_at(d, single_sub(d)->cursor->read))
-        ox_timer_start(&d->retry, OVERSIZED_LOOK_NS);
-}
-
-static void single_kicked(struct ox_op *op)
-{
-    struct single *d = CONTAINER_OF(op, struct single, kick);
-    single_go(d);
-    single_stopped(d);
-}
-
-static void single_kick(struct single *d)
-{
-    if (ox_op_pending(&d->kick) || !d->active) // without consumers it may be freed any time
-        return;
-    ox_op_begin(&d->kick);
-    ox_op_finish(&d->kick, OX_OK);
-}
-
-static void single_converted(struct converter *converter)
-{
-    single_kick(CONTAINER_OF(converter, struct single, converter));
-}
-
-static void single_retry(struct ox_timer *timer)
-{
-    struct single *d = CONTAINER_OF(timer, struct single, retry);
-    d->failed = false;
-    single_go(d);
 }
 
 // What was read and not delivered, or delivered and not acknowledged, is for the next one.
@@ -290,7 +222,13 @@ static void single_changed(struct ox_timer *timer)
     single_back(d);
     OX_LIST_EACH(&single_sub(d)->consumers, l)
         single_tell(d, CONTAINER_OF(l, struct ox_consumer, link));
-    single_go(d);
+    single_go(&d->pump);
+}
+
+// A reader does not hold back trimming, so the oversized entry may go with its ledger.
+static void single_trimmed(struct ox_cursor *cursor)
+{
+    pump_kick(cursor->owner);
 }
 
 static void single_activate(struct single *d, struct ox_consumer *c)
@@ -302,15 +240,15 @@ static void single_activate(struct single *d, struct ox_consumer *c)
     if (c)
         c->last_sent = OX_POS_EARLIEST;
     d->active = c;
+    single_sub(d)->cursor->trimmed = c ? single_trimmed : NULL;
+    single_sub(d)->cursor->owner = &d->pump;
     d->oversized = OX_POS_EARLIEST;
     if (!c)
-        converter_reset(&d->converter);
+        converter_reset(&d->pump.converter);
     single_back(d);
-    if (single_reading(d))
-        ox_op_cancel(&d->read.op);
-    d->failed = false;
-    d->retry_ns = 0;
-    ox_timer_stop(&d->retry);
+    ox_op_cancel(&d->pump.read.op);
+    d->pump.backoff = (struct ox_backoff){0};
+    pump_unpause(&d->pump);
     uint64_t delay_ns = single_shard(d)->config.failover_delay_ns;
     if (d->base.body->type != OX_SUB_FAILOVER || d->changing)
         return;
@@ -364,8 +302,8 @@ static void single_detached(struct ox_dispatcher *base, struct ox_consumer *c)
 static void single_more(struct ox_dispatcher *base, struct ox_consumer *c)
 {
     struct single *d = single_of(base);
-    if (c == d->active && !single_reading(d) && !d->failed)
-        single_kick(d);
+    if (c && c == d->active && !single_reading(d) && !pump_paused(&d->pump))
+        pump_kick(&d->pump);
 }
 
 // Only the active one has anything.
@@ -378,7 +316,7 @@ static void single_redeliver(struct ox_dispatcher *base, struct ox_consumer *c, 
         return;
     c->last_sent = OX_POS_EARLIEST;
     single_back(d);
-    single_kick(d);
+    pump_kick(&d->pump);
 }
 
 // The oversized entry may be among those that were skipped.
@@ -387,44 +325,43 @@ static void single_skipped(struct ox_dispatcher *base)
     single_more(base, single_of(base)->active);
 }
 
+// A client that knows the id of the oversized entry can acknowledge it.
+static void single_acked(struct ox_dispatcher *base, struct ox_pos pos, bool whole, uint32_t left)
+{
+    (void)pos;
+    (void)whole;
+    (void)left;
+    if (!ox_pos_equal(single_of(base)->oversized, OX_POS_EARLIEST))
+        single_skipped(base);
+}
+
 static void single_restart(struct ox_dispatcher *base)
 {
     struct single *d = single_of(base);
     OX_ASSERT(!single_reading(d));
     single_drop(d);
-    d->failed = false;
-    ox_timer_stop(&d->retry);
+    pump_unpause(&d->pump);
 }
 
 static void single_body_kick(struct ox_dispatcher *base)
 {
-    struct single *d = single_of(base);
-    dispatch_limits_refresh(base->subscription);
-    subscription_look_at_end(base->subscription);
-    d->failed = false;
-    ox_timer_stop(&d->retry);
-    single_kick(d);
+    pump_follow(&single_of(base)->pump);
 }
 
 static void single_stop(struct ox_dispatcher *base, struct ox_op *op)
 {
     struct single *d = single_of(base);
-    OX_ASSERT(!d->stopping && !d->active);
-    ox_op_begin(op);
-    d->stopping = op;
-    if (single_reading(d))
-        ox_op_cancel(&d->read.op);
-    single_stopped(d);
+    OX_ASSERT(!d->active);
+    pump_stop(&d->pump, op);
 }
 
 static void single_free(struct ox_dispatcher *base)
 {
     struct single *d = single_of(base);
-    OX_ASSERT(!single_reading(d) && !d->active && !ox_op_pending(&d->kick));
+    OX_ASSERT(!d->active);
+    pump_fini(&d->pump);
     single_drop(d);
-    ox_timer_stop(&d->retry);
     ox_timer_stop(&d->change);
-    converter_reset(&d->converter);
     ox_free(d);
 }
 
@@ -432,7 +369,7 @@ static void single_free(struct ox_dispatcher *base)
     {                                                                                                                \
         .type = TYPE, .admit = ADMIT, .attached = single_attached, .detached = single_detached, .more = single_more, \
         .redeliver = single_redeliver, .restart = single_restart, .kick = single_body_kick, .stop = single_stop,     \
-        .free = single_free, .skipped = single_skipped,                                                              \
+        .free = single_free, .skipped = single_skipped, .acked = single_acked,                                       \
     }
 static const struct ox_dispatcher_body exclusive_body = SINGLE_BODY(OX_SUB_EXCLUSIVE, exclusive_admit);
 static const struct ox_dispatcher_body failover_body = SINGLE_BODY(OX_SUB_FAILOVER, failover_admit);
@@ -443,9 +380,7 @@ struct ox_dispatcher *ox_dispatcher_single_new(struct ox_subscription *s, enum o
     d->base = (struct ox_dispatcher){type == OX_SUB_FAILOVER ? &failover_body : &exclusive_body, s};
     d->mean_messages = 1;
     d->oversized = OX_POS_EARLIEST;
-    d->converter.resume = single_converted;
-    ox_op_init(&d->kick, s->topic->shard->loop, single_kicked, "dispatch.kick");
-    ox_timer_init(&d->retry, s->topic->shard->loop, single_retry);
+    pump_init(&d->pump, s, single_go);
     ox_timer_init(&d->change, s->topic->shard->loop, single_changed);
     return &d->base;
 }

@@ -125,12 +125,30 @@ static void test_a_reader_goes_on_once_the_message_is_trimmed(void **state)
     world_fini(&w);
 }
 
+static void test_delivery_goes_on_as_soon_as_the_message_is_acknowledged(void **state)
+{
+    (void)state;
+    for (int cumulative = 0; cumulative < 2; cumulative++) {
+        struct world w;
+        world_init(&w, OX_SUB_EXCLUSIVE, true);
+        world_send(&w, LARGE);
+        struct ox_pos large = w.topic->ml->last;
+        world_send(&w, "after");
+        assert_int_equal(w.client.got_count, 0);
+        assert_int_equal(rig_ack(&w.client, cumulative, large, 0, false), OX_OK);
+        ox_sim_run_for(w.rig.sim, 100 * OX_MS);
+        assert_int_equal(w.client.got_count, 1);
+        world_fini(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_key_shared_redelivers_an_earlier_message_of_the_key),
         cmocka_unit_test(test_key_shared_stops_at_the_first_of_two_oversized_messages),
         cmocka_unit_test(test_a_reader_goes_on_once_the_message_is_trimmed),
+        cmocka_unit_test(test_delivery_goes_on_as_soon_as_the_message_is_acknowledged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

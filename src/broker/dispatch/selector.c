@@ -28,7 +28,7 @@ struct ox_selector {
     struct slice *slices; // sorted by `to`
     size_t count;
     struct member *members; // of the ring
-    size_t members_count;
+    size_t members_count, members_cap;
 };
 
 struct ox_selector *ox_selector_new(enum ox_key_shared_mode mode, uint32_t points)
@@ -95,8 +95,7 @@ static uint64_t ring_join(struct ox_selector *s, const struct ox_consumer *c)
     size_t len = strlen(c->name);
     while (ring_has(s, c->name, number))
         number++;
-    s->members = ox_realloc(s->members, s->members_count + 1, sizeof *s->members);
-    s->members[s->members_count++] = (struct member){c, number};
+    *OX_APPEND(s->members, s->members_count, s->members_cap) = (struct member){c, number};
     return ((uint64_t)ox_murmur3(c->name, len, 1) << 32 | ox_murmur3(c->name, len, 0)) + number;
 }
 

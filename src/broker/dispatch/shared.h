@@ -4,9 +4,9 @@
 
 #include "base/sets/pos_set.h"
 #include "broker/dispatch/delayed.h"
-#include "broker/dispatch/dispatch_int.h"
 #include "broker/dispatch/draining.h"
 #include "broker/dispatch/pending.h"
+#include "broker/dispatch/pump.h"
 #include "broker/dispatch/selector.h"
 
 #define SHARED_WAITING_SLOTS 4096u
@@ -26,19 +26,12 @@ struct shared {
     struct ox_list chunks;      // of struct shared_chunk: the known entries that are chunks
     struct ox_map incomplete;   // the newest chunk of each message whose last chunk has not been read
     double mean_messages;       // of an entry, lately
-    struct ox_cursor_read read; // what comes new
+    struct pump pump;           // its read gets what comes new; while its converter is busy, all entries wait
     bool discard;               // the cursor went back while the read was in flight: its result is not wanted
-    struct shared_again *again; // what comes again, while it is being read
-    uint64_t again_changes;     // `changes` when it was chosen
+    uint64_t again_changes;     // `changes` when the last read of what comes again was chosen
     struct ox_pos again_from;   // where it began: nothing that waits before could go then
-    bool failed;                // the last read failed, or the rate is used up: wait for `retry`
     bool look;                  // something of the replay set may have become deliverable
     uint64_t changes;           // grows when a consumer or a key may have become free
-    struct ox_op kick;          // deliveries that must not happen inside the owner's call
-    struct converter converter; // while it is busy, all entries wait
-    struct ox_timer retry;
-    uint64_t retry_ns;      // the last waiting time, 0 after a read that worked
-    struct ox_op *stopping; // finished when nothing is in flight
     uint32_t *waiting; // Key_Shared: how many of the replay set have a hash % SHARED_WAITING_SLOTS; NULL while none has waited
     size_t oversized_count;           // the entries that are marked as oversized
     struct ox_map stopped_keys;       // Key_Shared: the marked entry of each hash that has one
@@ -170,22 +163,16 @@ void shared_delay_clear(struct shared *d);
 bool shared_may_look_ahead(const struct shared *d);
 
 // Starts what can be read now.
-void shared_go(struct shared *d);
-// Likewise, from the loop.
-void shared_kick(struct shared *d);
-// Ends the stopping if nothing is in flight.
-void shared_stopped(struct shared *d);
-// Prepares operations and timers.
-void shared_read_init(struct shared *d);
+void shared_go(struct pump *pump);
 // What is being read is not wanted any more.
 void shared_read_discard(struct shared *d);
 static inline bool shared_reading(const struct shared *d)
 {
-    return ox_op_pending(&d->read.op);
+    return ox_op_pending(&d->pump.read.op);
 }
 static inline bool shared_rereading(const struct shared *d)
 {
-    return d->again;
+    return d->pump.rereading;
 }
 
 #endif

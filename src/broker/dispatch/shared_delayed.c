@@ -99,7 +99,7 @@ static void delay_due(struct ox_timer *timer)
 {
     struct shared *d = CONTAINER_OF(timer, struct shared, due);
     d->due_ms = UINT64_MAX;
-    shared_go(d);
+    shared_go(&d->pump);
 }
 
 void shared_delay_init(struct shared *d)
@@ -116,7 +116,7 @@ void shared_delay_forget(struct shared *d, struct ox_pos upto)
 
 void shared_delay_clear(struct shared *d)
 {
-    ox_delayed_clear(&d->delayed);
+    ox_delayed_fini(&d->delayed);
     shared_sub(d)->delayed = 0;
     d->due_ms = UINT64_MAX;
     ox_timer_stop(&d->due);

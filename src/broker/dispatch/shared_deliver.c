@@ -55,7 +55,7 @@ bool shared_might_go(struct shared *d, const struct pending *p)
 
 struct ox_consumer *shared_pick(struct shared *d, const struct pending *p)
 {
-    if (!shared_might_go(d, p) || converter_busy(&d->converter) || dispatch_wait_ns(shared_sub(d)))
+    if (!shared_might_go(d, p) || converter_busy(&d->pump.converter) || dispatch_wait_ns(shared_sub(d)))
         return NULL;
     return entry_is_bound(d, p) ? pick_bound(d, p) : pick_by_turn(d);
 }
@@ -68,7 +68,7 @@ static bool shared_deliver(struct shared *d, struct pending *p, struct ox_consum
     struct ox_subscription *s = shared_sub(d);
     view->out.redelivery_count = p->redeliveries;
     view->out.consumer_epoch = c->epoch;
-    enum dispatch_outcome outcome = dispatch_send(c, view, &d->converter);
+    enum dispatch_outcome outcome = dispatch_send(c, view, &d->pump.converter);
     if (outcome == DISPATCH_OVERSIZED)
         shared_withhold(d, p);
     if (outcome != DISPATCH_SENT)

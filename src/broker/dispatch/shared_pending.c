@@ -243,7 +243,7 @@ void shared_clear(struct shared *d)
     ox_pos_set_fini(&d->replay);
     ox_subscription_disinherit(shared_sub(d));
     shared_chunks_clear(d);
-    converter_reset(&d->converter);
+    converter_reset(&d->pump.converter);
     pending_clear(&d->known);
     shared_delay_clear(d);
     ox_free(d->waiting);

@@ -16,23 +16,6 @@ static struct ox_loop *shared_loop(const struct shared *d)
     return shared_sub(d)->topic->shard->loop;
 }
 
-void shared_stopped(struct shared *d)
-{
-    if (!d->stopping || shared_reading(d) || shared_rereading(d) || ox_op_pending(&d->kick))
-        return;
-    struct ox_op *op = d->stopping;
-    d->stopping = NULL;
-    ox_op_finish(op, OX_OK);
-}
-
-static void shared_read_failed(struct shared *d, enum ox_err err)
-{
-    if (!dispatch_retries(shared_sub(d), err, &d->retry_ns))
-        return;
-    d->failed = true;
-    ox_timer_start(&d->retry, d->retry_ns);
-}
-
 // How many entries those that are ready will take.
 static uint32_t shared_room(const struct shared *d)
 {
@@ -63,20 +46,19 @@ static void again_done(struct ox_op *op)
 {
     struct shared_again *again = CONTAINER_OF(op, struct shared_again, read.op);
     struct shared *d = again->dispatcher;
-    d->again = NULL;
+    d->pump.rereading = false;
     if (again->reload && (op->err == OX_OK || op->err == OX_E_NO_ENTRY)) {
         shared_delay_reload(d, &again->read);
     } else if (op->err) {
-        shared_read_failed(d, op->err);
+        pump_read_failed(&d->pump, op->err);
     } else {
-        d->retry_ns = 0;
+        d->pump.backoff = (struct ox_backoff){0};
         shared_deliver_again(d, again->read.entries, again->read.count);
         again_lost(d, &again->read);
     }
     ox_ml_read_fini(&again->read);
     ox_free(again);
-    shared_go(d);
-    shared_stopped(d);
+    pump_run(&d->pump);
 }
 
 // Chooses a run of neighbours that can go now; 0: there is none. Those that were acknowledged meanwhile are forgotten.
@@ -113,13 +95,14 @@ static bool shared_read_again(struct shared *d)
     }
     if (!count)
         return false;
-    d->again = ox_malloc(sizeof *d->again);
-    d->again->dispatcher = d;
-    d->again->read = (struct ox_ml_read){
+    struct shared_again *again = ox_malloc(sizeof *again);
+    d->pump.rereading = true;
+    again->dispatcher = d;
+    again->read = (struct ox_ml_read){
         .from = from, .entries_max = count, .bytes_max = shared_sub(d)->topic->shard->config.dispatch_bytes_max};
-    d->again->reload = !d->look;
-    ox_op_init(&d->again->read.op, shared_loop(d), again_done, "dispatch.again");
-    ox_mledger_read(shared_sub(d)->topic->ml, &d->again->read);
+    again->reload = !d->look;
+    ox_op_init(&again->read.op, shared_loop(d), again_done, "dispatch.again");
+    ox_mledger_read(shared_sub(d)->topic->ml, &again->read);
     return true;
 }
 
@@ -134,29 +117,28 @@ static void shared_unread(struct shared *d)
 
 static void read_done(struct ox_op *op)
 {
-    struct shared *d = CONTAINER_OF(op, struct shared, read.op);
+    struct shared *d = CONTAINER_OF(op, struct shared, pump.read.op);
     if (op->err) {
-        shared_read_failed(d, op->err);
+        pump_read_failed(&d->pump, op->err);
     } else {
-        d->retry_ns = 0;
+        d->pump.backoff = (struct ox_backoff){0};
         size_t delayed = d->delayed.count;
         if (!d->discard)
-            shared_deliver_new(d, d->read.entries, d->read.count);
-        d->skipping = d->delayed.count == delayed + d->read.count;
-        ox_cursor_read_fini(&d->read);
+            shared_deliver_new(d, d->pump.read.entries, d->pump.read.count);
+        d->skipping = d->delayed.count == delayed + d->pump.read.count;
+        ox_cursor_read_fini(&d->pump.read);
     }
     shared_unread(d);
-    shared_go(d);
-    shared_stopped(d);
+    pump_run(&d->pump);
 }
 
 static void shared_read_new(struct shared *d)
 {
-    d->read = (struct ox_cursor_read){.entries_max = d->skipping ? SKIP_ENTRIES : shared_room(d),
-                                      .bytes_max = shared_sub(d)->topic->shard->config.dispatch_bytes_max};
+    d->pump.read = (struct ox_cursor_read){.entries_max = d->skipping ? SKIP_ENTRIES : shared_room(d),
+                                           .bytes_max = shared_sub(d)->topic->shard->config.dispatch_bytes_max};
     d->discard = false;
-    ox_op_init(&d->read.op, shared_loop(d), read_done, "dispatch.read");
-    ox_cursor_read(shared_sub(d)->cursor, &d->read);
+    ox_op_init(&d->pump.read.op, shared_loop(d), read_done, "dispatch.read");
+    ox_cursor_read(shared_sub(d)->cursor, &d->pump.read);
 }
 
 static size_t shared_look_ahead_max(const struct shared *d)
@@ -171,22 +153,12 @@ bool shared_may_look_ahead(const struct shared *d)
 
 // ---- going on
 
-// The rate is used up.
-static bool shared_throttled(struct shared *d)
+void shared_go(struct pump *pump)
 {
-    uint64_t wait_ns = dispatch_wait_ns(shared_sub(d));
-    if (!wait_ns)
-        return false;
-    d->failed = true;
-    ox_timer_start(&d->retry, wait_ns);
-    return true;
-}
-
-void shared_go(struct shared *d)
-{
+    struct shared *d = CONTAINER_OF(pump, struct shared, pump);
     const struct ox_subscription *s = shared_sub(d);
-    if (d->failed || d->stopping || s->held_back || ox_list_empty(&d->ready) || s->topic->state != OX_TOPIC_OPEN ||
-        converter_busy(&d->converter) || shared_throttled(d))
+    if (pump_paused(&d->pump) || d->pump.stopping || s->held_back || ox_list_empty(&d->ready) ||
+        s->topic->state != OX_TOPIC_OPEN || converter_busy(&d->pump.converter) || pump_throttled(&d->pump))
         return;
     shared_take_due(d);
     if (shared_rereading(d) || shared_read_again(d))
@@ -201,45 +173,9 @@ void shared_go(struct shared *d)
         shared_log_limit(d, "lookAheadEntries", shared_look_ahead_max(d));
 }
 
-static void shared_kicked(struct ox_op *op)
-{
-    struct shared *d = CONTAINER_OF(op, struct shared, kick);
-    shared_go(d);
-    shared_stopped(d);
-}
-
-void shared_kick(struct shared *d)
-{
-    if (ox_op_pending(&d->kick) || ox_list_empty(&shared_sub(d)->consumers)) // without consumers it may be freed any time
-        return;
-    ox_op_begin(&d->kick);
-    ox_op_finish(&d->kick, OX_OK);
-}
-
-static void shared_retry(struct ox_timer *timer)
-{
-    struct shared *d = CONTAINER_OF(timer, struct shared, retry);
-    d->failed = false;
-    shared_go(d);
-}
-
-static void shared_converted(struct converter *converter)
-{
-    shared_kick(CONTAINER_OF(converter, struct shared, converter));
-}
-
-void shared_read_init(struct shared *d)
-{
-    d->converter.resume = shared_converted;
-    ox_op_init(&d->kick, shared_loop(d), shared_kicked, "dispatch.kick");
-    ox_timer_init(&d->retry, shared_loop(d), shared_retry);
-    shared_delay_init(d);
-}
-
 void shared_read_discard(struct shared *d)
 {
     d->discard = shared_reading(d);
     ox_cursor_rewind(shared_sub(d)->cursor);
-    if (shared_reading(d))
-        ox_op_cancel(&d->read.op);
+    ox_op_cancel(&d->pump.read.op);
 }

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/encoding/varint.h"
-#include "base/mem.h"
 
 const struct avro_type avro_bool = {.kind = AVRO_BOOL};
 const struct avro_type avro_int = {.kind = AVRO_INT};
@@ -95,13 +95,10 @@ static enum ox_err put_map(const struct avro_type *type, const json_t *value, st
 {
     if (value && !json_is_object(value))
         return OX_E_INVALID;
-    const char *key;
-    json_t *item;
     enum ox_err err = OX_OK;
     if (json_object_size(value))
         put_long(out, (int64_t)json_object_size(value));
-    json_object_foreach((json_t *)(uintptr_t)value, key, item)
-    {
+    OX_JSON_MEMBERS(value, key, item) {
         put_text(out, key, strlen(key));
         if (!err)
             err = avro_encode(type->items, item, out);

@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "base/encoding/varint.h"
-#include "base/mem.h"
 #include "broker/format/entry.h"
 #include "wire/budget.h"
 #include "wire/compress.h"

@@ -1,39 +1,32 @@
 // partitions_node.c - reads and writes the JSON of a partitioned topic's node.
 #include "broker/format/partitions_node.h"
 
-#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/mem.h"
+#include "base/encoding/json.h"
 
 enum ox_err ox_partitions_decode(struct ox_buf node, uint32_t *ret_count, bool *ret_deleted)
 {
-    json_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
-    json_t *count = json_object_get(root, "partitions");
-    bool good = json_is_integer(count) && json_integer_value(count) >= 0 && json_integer_value(count) <= INT32_MAX;
-    if (good) {
-        *ret_count = (uint32_t)json_integer_value(count);
-        *ret_deleted = json_is_true(json_object_get(root, "deleted"));
-    }
-    json_decref(root);
-    return good ? OX_OK : OX_E_CORRUPT;
+    json_auto_t *root = ox_json_parse(node);
+    json_int_t count = ox_json_int_or(root, "partitions", -1);
+    if (count < 0 || count > INT32_MAX)
+        return OX_E_CORRUPT;
+    *ret_count = (uint32_t)count;
+    *ret_deleted = ox_json_true(root, "deleted");
+    return OX_OK;
 }
 
 struct ox_buf ox_partitions_encode(struct ox_buf before, uint32_t count, bool deleted)
 {
-    json_t *root = json_loadb((const char *)before.data, before.len, 0, NULL);
+    json_auto_t *root = ox_json_parse(before);
     if (!json_is_object(root)) {
         json_decref(root);
         root = json_object();
     }
     json_object_set_new(root, "partitions", json_integer(count));
     json_object_set_new(root, "deleted", json_boolean(deleted));
-    char *text = json_dumps(root, JSON_COMPACT);
-    struct ox_buf node = ox_buf_copy(text, strlen(text));
-    json_decref(root);
-    free(text);
-    return node;
+    return ox_json_encode(root, 0);
 }
 
 struct ox_mirror_mark ox_mirror_mark_parse(const char *text)
@@ -49,17 +42,12 @@ struct ox_mirror_mark ox_mirror_mark_parse(const char *text)
 
 struct ox_mirror_mark ox_partitions_mark(struct ox_buf node)
 {
-    json_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
-    const json_t *text = json_object_get(json_object_get(root, "properties"), OX_MIRROR_MARK_PROPERTY);
-    struct ox_mirror_mark mark = ox_mirror_mark_parse(json_string_value(text));
-    json_decref(root);
-    return mark;
+    json_auto_t *root = ox_json_parse(node);
+    return ox_mirror_mark_parse(ox_json_text(json_object_get(root, "properties"), OX_MIRROR_MARK_PROPERTY));
 }
 
 bool ox_partitions_have_kafka_id(struct ox_buf node)
 {
-    json_t *root = node.len ? json_loadb((const char *)node.data, node.len, 0, NULL) : NULL;
-    bool found = json_object_get(json_object_get(root, "properties"), OX_PARTITION_ID_PROPERTY);
-    json_decref(root);
-    return found;
+    json_auto_t *root = ox_json_parse(node);
+    return json_object_get(json_object_get(root, "properties"), OX_PARTITION_ID_PROPERTY);
 }

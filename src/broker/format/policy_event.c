@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/format/entry.h"
 #include "broker/format/policy_schema.h"
@@ -76,15 +77,6 @@ static json_t *event_json(const struct ox_topic_name *topic, const json_t *polic
     return event;
 }
 
-static enum ox_err event_payload(const struct ox_topic_name *topic, const json_t *policies, const char *cluster,
-                                 struct ox_str *out)
-{
-    json_t *event = event_json(topic, policies, cluster);
-    enum ox_err err = avro_encode(&policy_event_schema, event, out);
-    json_decref(event);
-    return err;
-}
-
 enum ox_err policy_event_build(const struct ox_topic_name *topic, const json_t *policies,
                                const struct policy_event_from *from, struct ox_buf *ret)
 {
@@ -103,7 +95,8 @@ enum ox_err policy_event_build(const struct ox_topic_name *topic, const json_t *
     meta.schema_version = (ProtobufCBinaryData){.data = version, .len = sizeof version};
     meta.has_null_value = policies == NULL;
     meta.null_value = policies == NULL;
-    enum ox_err err = policies ? event_payload(topic, policies, from->cluster, &payload) : OX_OK;
+    json_auto_t *event = policies ? event_json(topic, policies, from->cluster) : NULL;
+    enum ox_err err = event ? avro_encode(&policy_event_schema, event, &payload) : OX_OK;
     if (!err)
         *ret = ox_entry_build(&meta, ox_str_get(&payload), payload.len);
     return err;
@@ -117,12 +110,10 @@ static enum ox_err event_policies_of(const void *payload, size_t len, json_t **r
     enum ox_err err = avro_decode(&policy_event_schema, payload, len, &event);
     if (err)
         return err;
-    const char *type = json_string_value(json_object_get(event, "eventType"));
-    const char *action = json_string_value(json_object_get(event, "actionType"));
     json_t *policies = json_object_get(json_object_get(event, "topicPoliciesEvent"), "policies");
-    if (!type || strcmp(type, "TOPIC_POLICY") != 0)
+    if (!ox_json_text_is(event, "eventType", "TOPIC_POLICY"))
         err = OX_E_UNSUPPORTED;
-    else if (action && strcmp(action, "DELETE") == 0)
+    else if (ox_json_text_is(event, "actionType", "DELETE"))
         *ret = NULL;
     else if (!policies)
         err = OX_E_MALFORMED;

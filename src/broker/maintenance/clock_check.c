@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "broker/core/topic_int.h"
 #include "io/age.h"
 
 #define CLOCKS_PATH "/oxbow/clocks"
@@ -128,10 +127,8 @@ static ox_step check_read(struct ox_seq *s)
     struct clock_check *c = check_of(s);
     if (c->next == c->brokers.count)
         return OX_FINISH(s, c->store_ms ? OX_OK : OX_E_NOT_FOUND);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(CLOCKS_PATH "/%s", c->brokers.names[c->next]);
     ox_seq_bind(s, &c->get.op, "clock.read");
-    ox_meta_get(c->shared, &c->get, path);
+    ox_meta_getf(c->shared, &c->get, CLOCKS_PATH "/%s", c->brokers.names[c->next]);
     return OX_WAIT(s, check_node_read);
 }
 

@@ -35,7 +35,7 @@ static bool topic_is_retained(const struct ox_topic *t, uint64_t idle_ns)
 
 struct removal {
     struct ox_topic *topic;
-    struct policing_round *round;
+    struct topic_round *round;
     struct ox_op step;
     struct ox_meta_children children;
     struct ox_topic_name base; // of a partition: its partitioned topic
@@ -92,10 +92,8 @@ static ox_step removal_deleted(struct ox_seq *s)
     enum ox_err err = ox_topic_name_parse(&r->base, base);
     if (err)
         return OX_FINISH(s, err);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/managed-ledgers/%s/persistent", r->base.ns);
     ox_seq_bind(s, &r->children.op, "topics.children");
-    ox_meta_children(t->shard->meta, &r->children, path);
+    ox_meta_childrenf(t->shard->meta, &r->children, "/managed-ledgers/%s/persistent", r->base.ns);
     return OX_WAIT(s, removal_listed);
 }
 
@@ -116,13 +114,13 @@ static void removal_done(struct ox_seq *s, enum ox_err err)
     if (err)
         ox_warn(r->topic->shard->log, "topic.inactive.failed", "topic=%s step=%s error=%s", r->topic->name.full,
                 s->step, ox_err_name(err));
-    policing_idle(r->round);
+    topic_round_idle(r->round);
     ox_topic_name_fini(&r->base);
     ox_topic_put(r->topic);
     ox_free(r);
 }
 
-void inactive_look(struct policing_round *round, struct ox_topic *t)
+void inactive_look(struct topic_round *round, struct ox_topic *t)
 {
     uint64_t now = ox_now_ns(t->shard->loop);
     if (topic_is_active(t))
@@ -135,7 +133,7 @@ void inactive_look(struct policing_round *round, struct ox_topic *t)
     r->topic = t;
     r->round = round;
     ox_topic_hold(t);
-    policing_busy(round);
+    topic_round_busy(round);
     ox_seq_start(&r->seq, t->shard->loop, "topic.inactive", removal_start, removal_done);
 }
 
@@ -144,7 +142,7 @@ void inactive_look(struct policing_round *round, struct ox_topic *t)
 struct parting {
     struct ox_unsubscribe unsubscribe;
     struct ox_topic *topic;
-    struct policing_round *round;
+    struct topic_round *round;
 };
 
 static void parting_done(struct ox_op *op)
@@ -153,7 +151,7 @@ static void parting_done(struct ox_op *op)
     if (op->err)
         ox_warn(p->topic->shard->log, "subscription.inactive.failed", "topic=%s error=%s", p->topic->name.full,
                 ox_err_name(op->err));
-    policing_idle(p->round);
+    topic_round_idle(p->round);
     ox_topic_put(p->topic);
     ox_free(p);
 }
@@ -164,7 +162,7 @@ static uint64_t subscription_seen_ms(const struct ox_subscription *s)
     return OX_MAX(OX_MAX(used, s->seen_ms), s->cursor->last_active_ms);
 }
 
-static void subscription_look(struct policing_round *round, struct ox_subscription *s)
+static void subscription_look(struct topic_round *round, struct ox_subscription *s)
 {
     struct ox_topic *t = s->topic;
     uint64_t now = ox_age_now_ms(t->shard->loop), limit = (uint64_t)t->policies.subscription_expiry_s * 1000;
@@ -178,12 +176,12 @@ static void subscription_look(struct policing_round *round, struct ox_subscripti
     p->topic = t;
     p->round = round;
     ox_topic_hold(t);
-    policing_busy(round);
+    topic_round_busy(round);
     ox_op_init(&p->unsubscribe.op, t->shard->loop, parting_done, "subscription.inactive");
     ox_subscription_unsubscribe(s, &p->unsubscribe, NULL);
 }
 
-void subscriptions_look(struct policing_round *round, struct ox_topic *t)
+void subscriptions_look(struct topic_round *round, struct ox_topic *t)
 {
     if (ox_topic_name_is_system(&t->name) || !t->ml)
         return;

@@ -1,17 +1,12 @@
 // policing.c - rounds over the loaded topics, and what follows at once from changed policies.
 #include "broker/maintenance/policing.h"
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "broker/compaction/compaction.h"
 #include "broker/core/policy_scope.h"
 #include "broker/core/restore_hold.h"
 #include "broker/subscription/subscription_int.h"
 #include "io/age.h"
-
-#define TURN_TOPICS 128u         // looked at before other work has its turn
-#define TURN_PAUSE_NS OX_MS      // until the next portion
-#define ROUND_OPERATIONS_MAX 16u // of one round, under way at once
 
 // ---- changed policies
 
@@ -30,7 +25,7 @@ static void policing_retention(struct ox_topic *t)
 
 struct ttl {
     struct ox_topic_expire expire;
-    struct policing_round *round;
+    struct topic_round *round;
 };
 
 static void ttl_done(struct ox_op *op)
@@ -40,12 +35,12 @@ static void ttl_done(struct ox_op *op)
     if (op->err && ox_err_class(op->err) != OX_CLASS_CLIENT)
         ox_warn(t->shard->log, "topic.expire.failed", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
     t->maintenance.expiring = false;
-    policing_idle(ttl->round);
+    topic_round_idle(ttl->round);
     ox_topic_put(t);
     ox_free(ttl);
 }
 
-void policing_expire(struct policing_round *r, struct ox_topic *t, uint64_t seconds)
+void policing_expire(struct topic_round *r, struct ox_topic *t, uint64_t seconds)
 {
     uint64_t now = ox_age_now_ms(t->shard->loop);
     if (t->maintenance.expiring || seconds >= now / 1000)
@@ -55,12 +50,12 @@ void policing_expire(struct policing_round *r, struct ox_topic *t, uint64_t seco
     ttl->expire.before_ms = now - seconds * 1000;
     t->maintenance.expiring = true;
     ox_topic_hold(t);
-    policing_busy(r);
+    topic_round_busy(r);
     ox_op_init(&ttl->expire.op, t->shard->loop, ttl_done, "topic.expire");
     ox_topic_expire(t, &ttl->expire);
 }
 
-static void ttl_look(struct policing_round *r, struct ox_topic *t)
+static void ttl_look(struct topic_round *r, struct ox_topic *t)
 {
     if (t->policies.ttl_s > 0 && t->ml && !ox_topic_name_is_system(&t->name))
         policing_expire(r, t, (uint64_t)t->policies.ttl_s);
@@ -68,88 +63,48 @@ static void ttl_look(struct policing_round *r, struct ox_topic *t)
 
 // ---- rounds
 
-static void round_fire(struct ox_timer *timer)
+static void policing_visit(struct topic_round *r, struct ox_topic *t)
 {
-    struct policing_round *r = CONTAINER_OF(timer, struct policing_round, timer);
-    struct ox_list *topics = &r->policing->topics;
-    if (!r->next)
-        r->next = ox_list_first(topics);
-    for (unsigned n = 0; r->next && n < TURN_TOPICS && r->running < ROUND_OPERATIONS_MAX; n++) {
-        struct ox_topic *t = CONTAINER_OF(r->next, struct ox_topic, maintenance.in_policing);
-        r->next = ox_list_next(topics, r->next);
-        if (t->state == OX_TOPIC_OPEN && !scope_in_doubt(t) && !topic_has_restore_hold(t))
-            r->look(r, t);
-    }
-    ox_timer_start(timer, r->next ? TURN_PAUSE_NS : r->interval_ns);
-}
-
-void policing_busy(struct policing_round *r)
-{
-    r->running++;
-    shard_work_begin(r->policing->shard);
-}
-
-void policing_idle(struct policing_round *r)
-{
-    OX_ASSERT(r->running > 0);
-    r->running--;
-    shard_work_end(r->policing->shard);
-}
-
-void ox_policing_check_quotas(struct ox_shard *sh)
-{
-    struct policing_round *r = &sh->maintenance.policing->rounds[POLICING_QUOTA];
-    if (r->interval_ns)
-        ox_timer_start(&r->timer, 0);
-}
-
-static void policing_opened(struct ox_topic *t)
-{
-    t->maintenance.active_ns = ox_now_ns(t->shard->loop);
-    ox_list_push_back(&t->shard->maintenance.policing->topics, &t->maintenance.in_policing);
-}
-
-static void policing_closing(struct ox_topic *t)
-{
-    if (!ox_link_linked(&t->maintenance.in_policing))
-        return;
-    struct ox_policing *p = t->shard->maintenance.policing;
-    for (size_t i = 0; i < POLICING_COUNT; i++)
-        if (p->rounds[i].next == &t->maintenance.in_policing)
-            p->rounds[i].next = ox_list_next(&p->topics, &t->maintenance.in_policing);
-    ox_list_remove(&p->topics, &t->maintenance.in_policing);
-}
-
-const struct ox_topic_hooks policing_hooks = {
-    .policies_changed = policing_retention,
-    .opened = policing_opened,
-    .closing = policing_closing,
-};
-
-struct ox_policing *policing_new(struct ox_shard *sh)
-{
-    static void (*const looks[])(struct policing_round *, struct ox_topic *) = {
+    static void (*const looks[])(struct topic_round *, struct ox_topic *) = {
         [POLICING_TTL] = ttl_look,
         [POLICING_QUOTA] = quota_look,
         [POLICING_INACTIVE] = inactive_look,
         [POLICING_SUBSCRIPTIONS] = subscriptions_look,
     };
+    if (t->state == OX_TOPIC_OPEN && !scope_in_doubt(t) && !topic_has_restore_hold(t))
+        looks[r - r->shard->maintenance.policing->rounds](r, t);
+}
+
+void ox_policing_check_quotas(struct ox_shard *sh)
+{
+    struct topic_round *r = &sh->maintenance.policing->rounds[POLICING_QUOTA];
+    if (r->interval_ns)
+        topic_round_start(r);
+}
+
+static void policing_opened(struct ox_topic *t)
+{
+    t->maintenance.active_ns = ox_now_ns(t->shard->loop);
+}
+
+const struct ox_topic_hooks policing_hooks = {
+    .policies_changed = policing_retention,
+    .opened = policing_opened,
+};
+
+struct ox_policing *policing_new(struct ox_shard *sh)
+{
     struct ox_policing *p = ox_malloc(sizeof *p);
     p->shard = sh;
     p->clock = clock_check_new(sh);
-    ox_list_init(&p->topics);
-    for (size_t i = 0; i < POLICING_COUNT; i++) {
-        p->rounds[i].policing = p;
-        p->rounds[i].look = looks[i];
-        ox_timer_init(&p->rounds[i].timer, sh->loop, round_fire);
-    }
+    for (size_t i = 0; i < POLICING_COUNT; i++)
+        p->rounds[i] = (struct topic_round){.shard = sh, .visit = policing_visit};
     return p;
 }
 
 void policing_free(struct ox_policing *p)
 {
     policing_stop(p);
-    OX_ASSERT(ox_list_empty(&p->topics));
     clock_check_free(p->clock);
     ox_free(p);
 }
@@ -164,27 +119,15 @@ void policing_start(struct ox_policing *p, struct ox_op *op)
 void policing_follow(struct ox_policing *p)
 {
     const struct ox_broker_config *c = &p->shard->config;
-    const uint64_t wanted[] = {
-        [POLICING_TTL] = c->ttl_check_ns,
-        [POLICING_QUOTA] = c->quota_check_ns,
-        [POLICING_INACTIVE] = c->inactive_check_ns,
-        [POLICING_SUBSCRIPTIONS] = c->expiry_check_ns,
-    };
-    for (size_t i = 0; i < POLICING_COUNT; i++) {
-        struct policing_round *r = &p->rounds[i];
-        if (r->interval_ns == wanted[i])
-            continue;
-        r->interval_ns = wanted[i];
-        if (r->interval_ns)
-            ox_timer_start(&r->timer, r->interval_ns);
-        else
-            ox_timer_stop(&r->timer);
-    }
+    topic_round_every(&p->rounds[POLICING_TTL], c->ttl_check_ns);
+    topic_round_every(&p->rounds[POLICING_QUOTA], c->quota_check_ns);
+    topic_round_every(&p->rounds[POLICING_INACTIVE], c->inactive_check_ns);
+    topic_round_every(&p->rounds[POLICING_SUBSCRIPTIONS], c->expiry_check_ns);
 }
 
 void policing_stop(struct ox_policing *p)
 {
     for (size_t i = 0; i < POLICING_COUNT; i++)
-        ox_timer_stop(&p->rounds[i].timer);
+        topic_round_stop(&p->rounds[i]);
     clock_check_stop(p->clock);
 }

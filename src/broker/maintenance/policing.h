@@ -18,20 +18,10 @@ enum policing_kind {
         POLICING_COUNT
 };
 
-struct policing_round {
-    struct ox_policing *policing;
-    struct ox_timer timer;
-    uint64_t interval_ns; // 0: never
-    struct ox_link *next; // the topic to look at next; NULL: the round is over
-    unsigned running;     // operations that looks have begun
-    void (*look)(struct policing_round *r, struct ox_topic *t);
-};
-
 struct ox_policing {
     struct ox_shard *shard;
     struct clock_check *clock;
-    struct ox_list topics; // open ones, in_policing
-    struct policing_round rounds[POLICING_COUNT];
+    struct topic_round rounds[POLICING_COUNT];
 };
 
 // Made with the shard; freed when no operation is under way.
@@ -45,17 +35,14 @@ void policing_stop(struct ox_policing *p);
 void policing_follow(struct ox_policing *p);
 // Begins a round over the quotas of backlogs now, unless they are switched off.
 void ox_policing_check_quotas(struct ox_shard *sh);
-// Applies retention to the log, and keeps the list of open topics.
+// Applies retention to the log, and notes when a topic opens.
 extern const struct ox_topic_hooks policing_hooks;
-// An operation of a round begins, or has ended: the round waits while too many are under way.
-void policing_busy(struct policing_round *r);
-void policing_idle(struct policing_round *r);
 
 // Lets messages older than that expire in all subscriptions of a topic, as an operation of the round; no effect while that is under way.
-void policing_expire(struct policing_round *r, struct ox_topic *t, uint64_t seconds);
+void policing_expire(struct topic_round *r, struct ox_topic *t, uint64_t seconds);
 // The looks of the other files.
-void quota_look(struct policing_round *r, struct ox_topic *t);
-void inactive_look(struct policing_round *r, struct ox_topic *t);
-void subscriptions_look(struct policing_round *r, struct ox_topic *t);
+void quota_look(struct topic_round *r, struct ox_topic *t);
+void inactive_look(struct topic_round *r, struct ox_topic *t);
+void subscriptions_look(struct topic_round *r, struct ox_topic *t);
 
 #endif

@@ -537,9 +537,9 @@ static void test_namespace_takes_no_more_topics_than_it_may_have(void **state)
 }
 // ---- settings that change
 
-static void settings_changed(struct rig *r, const struct ox_broker_config *before)
+static void settings_changed(struct rig *r)
 {
-    ox_shard_settings_changed(&r->shard, before);
+    ox_shard_settings_changed(&r->shard);
     rig_settle(r);
 }
 
@@ -550,11 +550,10 @@ static void test_settings_of_policies_reach_loaded_topics(void **state)
     struct rig_producer p;
     rig_init(&r);
     struct ox_topic *t = subscribed(&r, &p, "s");
-    struct ox_broker_config before = r.shard.config;
     r.shard.config.policies.ttl_s = 77;
     r.shard.config.policies.publish.messages = 10;
     r.factory.settings.retention_bytes = 4711;
-    settings_changed(&r, &before);
+    settings_changed(&r);
     assert_int_equal(t->policies.ttl_s, 77);
     assert_int_equal(t->policies.retention_bytes, 4711);
     assert_non_null(t->producer.limits);
@@ -562,7 +561,7 @@ static void test_settings_of_policies_reach_loaded_topics(void **state)
     rig_settle(&r);
     r.shard.config.policies.ttl_s = 99;
     r.shard.config.policies.publish.messages = 0;
-    settings_changed(&r, &before);
+    settings_changed(&r);
     assert_int_equal(t->policies.ttl_s, 5);
     assert_null(t->producer.limits);
     ox_topic_put(t);
@@ -580,16 +579,14 @@ static void test_settings_of_rounds_count_from_now_on(void **state)
     send_old(&p, 0, 2, 60000);
     ox_sim_run_for(r.sim, 10 * OX_SEC);
     assert_int_equal(backlog(t, "s"), 2); // the next round is minutes away
-    struct ox_broker_config before = r.shard.config;
     r.shard.config.ttl_check_ns = OX_SEC;
     r.shard.config.quota_check_ns = 0;
-    settings_changed(&r, &before);
+    settings_changed(&r);
     ox_sim_run_for(r.sim, 2 * OX_SEC);
     assert_int_equal(backlog(t, "s"), 0);
     assert_false(ox_timer_started(&r.shard.maintenance.policing->rounds[POLICING_QUOTA].timer));
-    before = r.shard.config;
     r.shard.config.quota_check_ns = OX_SEC;
-    settings_changed(&r, &before);
+    settings_changed(&r);
     assert_true(ox_timer_started(&r.shard.maintenance.policing->rounds[POLICING_QUOTA].timer));
     ox_topic_put(t);
     rig_fini(&r);
@@ -602,14 +599,34 @@ static void test_settings_of_rates_wake_who_waits(void **state)
     struct rig_producer p;
     rig_init(&r);
     struct ox_topic *t = subscribed(&r, &p, "s");
-    struct ox_broker_config before = r.shard.config;
     r.shard.config.publish_messages_per_s = 0.001;
-    settings_changed(&r, &before);
+    settings_changed(&r);
     assert_true(r.shard.producer.publish_limited);
     send_old(&p, 0, 3, 0);
     assert_true(p.producer->blocked);
     r.shard.config.publish_messages_per_s = 0;
-    settings_changed(&r, &before);
+    settings_changed(&r);
+    assert_false(p.producer->blocked);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
+static void test_settings_of_rates_shorten_a_long_wait(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct rig_producer p;
+    rig_init(&r);
+    struct ox_topic *t = subscribed(&r, &p, "s");
+    r.shard.config.publish_messages_per_s = 0.001;
+    settings_changed(&r);
+    send_old(&p, 0, 3, 0);
+    r.shard.config.publish_messages_per_s = 1;
+    settings_changed(&r);
+    for (uint64_t i = 3; i < 9; i++)
+        (void)rig_send_keyed(&p, i, "more", "k", 0);
+    assert_true(p.producer->blocked);
+    ox_sim_run_for(r.sim, 6 * OX_SEC);
     assert_false(p.producer->blocked);
     ox_topic_put(t);
     rig_fini(&r);
@@ -640,6 +657,7 @@ int main(void)
         cmocka_unit_test(test_settings_of_policies_reach_loaded_topics),
         cmocka_unit_test(test_settings_of_rounds_count_from_now_on),
         cmocka_unit_test(test_settings_of_rates_wake_who_waits),
+        cmocka_unit_test(test_settings_of_rates_shorten_a_long_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

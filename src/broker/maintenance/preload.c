@@ -1,9 +1,6 @@
 // preload.c - walks over all managed ledgers and loads those with a subscription, a few at a time.
 #include "broker/maintenance/preload.h"
 
-#include <string.h>
-
-#include "broker/core/topic_int.h"
 #include "broker/subscription/subscription_int.h"
 #include "mledger/places.h"
 
@@ -45,6 +42,7 @@ static void preload_advance(struct preload *p)
     ox_timer_stop(&p->pause);
     ox_ml_walk_end(&p->walk);
     sh->maintenance.preload = NULL;
+    ox_op_finish_all(&sh->maintenance.preloaded, OX_OK);
     if (p->again)
         ox_preload_again(sh);
     ox_free(p);
@@ -101,13 +99,11 @@ static void preload_topic(struct preload *p, const char *log)
     if (p->walk.observed && p->shard->extension)
         p->shard->extension->load_later(p->shard, &name);
     struct preload_topic *t = ox_malloc(sizeof *t);
-    char *path = ox_asprintf("/managed-ledgers/%s", log);
     t->preload = p;
     t->name = name;
     p->running++;
     ox_op_init(&t->cursors.op, p->shard->loop, preload_topic_listed, "preload.cursors");
-    ox_meta_children(p->shard->meta, &t->cursors, path);
-    ox_free(path);
+    ox_meta_childrenf(p->shard->meta, &t->cursors, "/managed-ledgers/%s", log);
 }
 
 static void preload_walked(struct ox_op *op)
@@ -163,12 +159,13 @@ void preload_stop(struct ox_shard *sh)
     preload_advance(sh->maintenance.preload);
 }
 
-bool ox_preload_hurry(struct ox_shard *sh)
+uint64_t ox_preload_hurry(struct ox_shard *sh)
 {
     struct preload *p = sh->maintenance.preload;
-    if (p && p->repeat)
-        return false;
-    if (p && !p->began)
+    if (!p || p->repeat)
+        return 0;
+    if (!p->began)
         ox_timer_start(&p->pause, 0);
-    return p && (!p->began || ox_now_ns(sh->loop) - p->began_ns < PRELOAD_WAIT_NS);
+    uint64_t spent_ns = p->began ? ox_now_ns(sh->loop) - p->began_ns : 0;
+    return PRELOAD_WAIT_NS - OX_MIN(spent_ns, PRELOAD_WAIT_NS);
 }

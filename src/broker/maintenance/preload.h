@@ -14,7 +14,8 @@ void preload_start(struct ox_shard *sh);
 void ox_preload_again(struct ox_shard *sh);
 // Ends it. The shard's stop waits for the operations in flight.
 void preload_stop(struct ox_shard *sh);
-// Starts a scheduled preload now. True while it is worth waiting for: until it is over, for a few seconds at most.
-bool ox_preload_hurry(struct ox_shard *sh);
+// Starts a scheduled preload now. Returns how long it is worth parking on sh->maintenance.preloaded: a few seconds from
+// the preload's start at most, and 0 once it is over.
+uint64_t ox_preload_hurry(struct ox_shard *sh);
 
 #endif

@@ -63,7 +63,7 @@ static void quota_evict(struct ox_topic *t)
 struct quota_age {
     struct ox_ml_read read;
     struct ox_topic *topic;
-    struct policing_round *round;
+    struct topic_round *round;
 };
 
 static bool quota_is_old(const struct ox_topic *t, const struct ox_ml_read *read)
@@ -87,24 +87,24 @@ static void quota_aged(struct ox_op *op)
     }
     if (t->state == OX_TOPIC_OPEN)
         quota_apply(t);
-    policing_idle(q->round);
+    topic_round_idle(q->round);
     ox_topic_unpin(t);
     ox_free(q);
 }
 
-static void quota_look_at_age(struct policing_round *r, struct ox_topic *t)
+static void quota_look_at_age(struct topic_round *r, struct ox_topic *t)
 {
     struct ox_pos oldest = topic_oldest(t, NULL, true);
     struct quota_age *q = ox_malloc(sizeof *q);
     *q = (struct quota_age){
         .topic = t, .round = r, .read = {.from = ox_ml_next(t->ml, oldest), .entries_max = 1, .bytes_max = 1}};
     ox_topic_pin(t);
-    policing_busy(r);
+    topic_round_busy(r);
     ox_op_init(&q->read.op, t->shard->loop, quota_aged, "quota.oldest");
     ox_mledger_read(t->ml, &q->read);
 }
 
-void quota_look(struct policing_round *r, struct ox_topic *t)
+void quota_look(struct topic_round *r, struct ox_topic *t)
 {
     if (!t->ml || ox_topic_name_is_system(&t->name))
         return;

@@ -1,9 +1,9 @@
 // policies.c - Pulsar's defaults, and reading the JSON of namespace and topic policies.
 #include "broker/model/policies.h"
 
-#include <jansson.h>
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/model/config.h"
 #include "broker/model/sub_type.h"
@@ -64,8 +64,8 @@ static void read_bool(const json_t *object, const char *key, bool *value)
 // Below 0: as if it were not there.
 static void read_count(const json_t *object, const char *key, uint32_t *value)
 {
-    int64_t v;
-    if (read_int(object, key, &v) && v >= 0)
+    int64_t v = ox_json_int_or(object, key, -1);
+    if (v >= 0)
         *value = (uint32_t)OX_MIN(v, (int64_t)UINT32_MAX);
 }
 
@@ -96,10 +96,9 @@ static void read_retention(const json_t *r, struct ox_policies *p)
 
 static enum ox_quota_policy read_quota_policy(const json_t *quota)
 {
-    const char *name = json_string_value(json_object_get(quota, "policy"));
-    if (name && !strcmp(name, "producer_exception"))
+    if (ox_json_text_is(quota, "policy", "producer_exception"))
         return OX_QUOTA_EXCEPTION;
-    return name && !strcmp(name, "consumer_backlog_eviction") ? OX_QUOTA_EVICT : OX_QUOTA_HOLD;
+    return ox_json_text_is(quota, "policy", "consumer_backlog_eviction") ? OX_QUOTA_EVICT : OX_QUOTA_HOLD;
 }
 
 static void read_quotas(const json_t *map, struct ox_policies *p)
@@ -155,7 +154,7 @@ static void read_inactive(const json_t *i, struct ox_policies *p)
     read_bool(i, "deleteWhileInactive", &p->inactive_delete);
     if (read_int(i, "maxInactiveDurationSeconds", &seconds) && seconds > 0)
         p->inactive_s = (uint64_t)seconds;
-    const char *mode = json_string_value(json_object_get(i, "inactiveTopicDeleteMode"));
+    const char *mode = ox_json_text(i, "inactiveTopicDeleteMode");
     if (mode)
         p->inactive_mode =
             strcmp(mode, "delete_when_subscriptions_caught_up") ? OX_INACTIVE_NO_SUBSCRIPTIONS : OX_INACTIVE_CAUGHT_UP;
@@ -165,12 +164,9 @@ static void read_inactive(const json_t *i, struct ox_policies *p)
 static void read_types(const json_t *list, struct ox_policies *p)
 {
     uint8_t types = 0;
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const char *name = json_string_value(json_array_get(list, i));
-        for (unsigned type = OX_SUB_EXCLUSIVE; name && type <= OX_SUB_KEY_SHARED; type++)
-            if (!strcmp(name, ox_sub_type_name((enum ox_sub_type)type)))
-                types |= (uint8_t)(1u << type);
-    }
+    for (unsigned type = OX_SUB_EXCLUSIVE; type <= OX_SUB_KEY_SHARED; type++)
+        if (ox_json_index(list, ox_sub_type_name((enum ox_sub_type)type)) >= 0)
+            types |= (uint8_t)(1u << type);
     if (types)
         p->subscription_types = types;
 }
@@ -191,13 +187,13 @@ static void read_persistence(const json_t *persistence, struct ox_policies *p)
     read_count(persistence, "bookkeeperEnsemble", &p->quorums.ensemble);
     read_count(persistence, "bookkeeperWriteQuorum", &p->quorums.write);
     read_count(persistence, "bookkeeperAckQuorum", &p->quorums.ack);
-    double rate = json_number_value(json_object_get(persistence, "managedLedgerMaxMarkDeleteRate"));
+    double rate = ox_json_number(persistence, "managedLedgerMaxMarkDeleteRate");
     p->mark_delete_interval_ns = rate > 0 ? (uint64_t)((double)OX_SEC / OX_MAX(rate, MARK_DELETE_RATE_MIN)) : 0;
 }
 
 static void read_schema_rules(const json_t *object, const char *strategy_key, const char *required_key, struct ox_policies *p)
 {
-    const char *name = json_string_value(json_object_get(object, strategy_key));
+    const char *name = ox_json_text(object, strategy_key);
     enum ox_schema_strategy strategy;
     if (name && ox_schema_strategy_find(name, &strategy) && strategy != OX_SCHEMA_UNDEFINED)
         p->schema_strategy = strategy;
@@ -220,7 +216,7 @@ static void namespace_schemas(struct ox_policies *p, const json_t *ns)
         [OX_SCHEMA_FORWARD_TRANSITIVE] = "ForwardTransitive",
         [OX_SCHEMA_FULL_TRANSITIVE] = "FullTransitive",
     };
-    const char *name = json_string_value(json_object_get(ns, "schema_auto_update_compatibility_strategy"));
+    const char *name = ox_json_text(ns, "schema_auto_update_compatibility_strategy");
     for (size_t i = 0; name && i < OX_COUNT(legacy); i++)
         if (legacy[i] && !strcmp(name, legacy[i]))
             p->schema_strategy = (enum ox_schema_strategy)i;
@@ -272,7 +268,7 @@ void ox_policies_apply_namespace(struct ox_policies *p, const json_t *ns, const 
     if (read_int(ns, "subscription_expiration_time_minutes", &minutes) && minutes >= 0)
         p->subscription_expiry_s = scaled(minutes, 60);
     // A namespace cannot lift the broker's requirement.
-    p->encryption_required |= json_is_true(json_object_get(ns, "encryption_required"));
+    p->encryption_required |= ox_json_true(ns, "encryption_required");
 }
 
 static bool is_absent(const json_t *v)
@@ -294,8 +290,9 @@ static bool is_clear_retention(const json_t *r)
 
 static bool is_clear_quota(const json_t *q)
 {
-    return is_absent(q) || (json_is_object(q) && is_clear_number(json_object_get(q, "limit")) &&
-                            is_clear_number(json_object_get(q, "limitSize")) && is_clear_number(json_object_get(q, "limitTime")));
+    return is_absent(q) ||
+           (json_is_object(q) && is_clear_number(json_object_get(q, "limit")) &&
+            is_clear_number(json_object_get(q, "limitSize")) && is_clear_number(json_object_get(q, "limitTime")));
 }
 
 static bool is_clear_quotas(const json_t *map)

@@ -2,11 +2,9 @@
 #include "broker/model/setup.h"
 
 #include <inttypes.h>
-#include <jansson.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 
 #define SYSTEM_BUNDLES 16u
@@ -16,10 +14,7 @@
 static void setup_add(struct shard_setup *setup, char *take_path, json_t *take_value)
 {
     OX_ASSERT(setup->count < OX_COUNT(setup->nodes) && take_value);
-    char *text = json_dumps(take_value, JSON_COMPACT);
-    OX_ASSERT(text);
-    setup->nodes[setup->count++] = (struct setup_node){take_path, ox_strdup(text)};
-    free(text);
+    setup->nodes[setup->count++] = (struct setup_node){take_path, ox_json_encode(take_value, 0)};
     json_decref(take_value);
 }
 
@@ -48,10 +43,8 @@ json_t *setup_bundles(uint32_t count)
 {
     json_t *boundaries = json_array();
     for (uint32_t i = 0; i <= count; i++) {
-        char text[16];
         uint64_t at = (UINT64_C(1) << 32) / count * i;
-        snprintf(text, sizeof text, "0x%08" PRIx32, i == count ? UINT32_MAX : (uint32_t)at);
-        json_array_append_new(boundaries, json_string(text));
+        json_array_append_new(boundaries, json_sprintf("0x%08" PRIx32, i == count ? UINT32_MAX : (uint32_t)at));
     }
     return json_pack("{s:o, s:i}", "boundaries", boundaries, "numBundles", (int)count);
 }
@@ -96,7 +89,7 @@ void setup_free(struct shard_setup *setup)
 {
     for (size_t i = 0; i < setup->count; i++) {
         ox_free(setup->nodes[i].path);
-        ox_free(setup->nodes[i].value);
+        ox_buf_unref(&setup->nodes[i].value);
     }
     ox_free(setup);
 }

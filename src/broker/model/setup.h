@@ -9,7 +9,8 @@
 #define OX_SCHEMAS_SINCE_PATH "/oxbow/schemas/since"
 
 struct setup_node {
-    char *path, *value;
+    char *path;
+    struct ox_buf value;
 };
 // All nodes in order, and how far the start has come.
 struct shard_setup {

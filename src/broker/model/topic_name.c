@@ -167,6 +167,13 @@ char *ox_topic_name_storage(const struct ox_topic_name *name)
     return ox_str_take(&s);
 }
 
+char *ox_topic_name_log_path(const struct ox_topic_name *name)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *storage = ox_topic_name_storage(name);
+    return ox_asprintf("/managed-ledgers/%s", storage);
+}
+
 enum ox_err ox_topic_name_from_storage(struct ox_topic_name *ret, const char *log)
 {
     OX_CLEANUP(ox_free_ptr)

@@ -34,7 +34,10 @@ void ox_topic_name_copy(struct ox_topic_name *to, const struct ox_topic_name *fr
 char *ox_topic_name_base(const struct ox_topic_name *name);
 // The managed ledger's name: "public/default/persistent/<encoded local>". To be given to ox_free.
 char *ox_topic_name_storage(const struct ox_topic_name *name);
-// The reverse: "public/default/persistent/a%2Fb" is persistent://public/default/a/b. Fails if it is no topic's log.
+// The metadata path of that managed ledger. To be given to ox_free.
+char *ox_topic_name_log_path(const struct ox_topic_name *name);
+// The reverse of ox_topic_name_storage: "public/default/persistent/a%2Fb" is persistent://public/default/a/b.
+// Fails if it is no topic's log.
 enum ox_err ox_topic_name_from_storage(struct ox_topic_name *ret, const char *log) OX_CHECKED;
 // The metadata path of the base name's partition count: "/admin/partitioned-topics/<ns>/<domain>/<encoded base local>". To be given to ox_free.
 char *ox_topic_name_partitions_path(const struct ox_topic_name *name);

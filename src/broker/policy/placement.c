@@ -1,8 +1,8 @@
 // placement.c - looks up the quorums, the bookie groups and the racks for a new ledger.
 #include "broker/policy/placement.h"
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
-#include "base/str.h"
 #include "broker/core/policy_scope.h"
 
 #define RACKS_PATH "/bookies"
@@ -48,24 +48,17 @@ static enum ox_err lookup_parse(struct lookup *l, json_t **ret)
     if (l->seq.err)
         return l->seq.err == OX_E_NOT_FOUND ? OX_OK : l->seq.err;
     bool empty = l->get.value.len == 0;
-    *ret = empty ? NULL : json_loadb((const char *)l->get.value.data, l->get.value.len, 0, NULL);
-    ox_buf_unref(&l->get.value);
+    *ret = ox_json_parse_take(&l->get.value);
     return empty || json_is_object(*ret) ? OX_OK : OX_E_CORRUPT;
 }
 
 // The node is {"group": {"bookie id": {"rack": "/r1"}}}.
 static void racks_replace(struct ox_racks *racks, json_t *groups)
 {
-    const char *group, *bookie;
-    json_t *bookies, *info;
     ox_racks_fini(racks);
-    json_object_foreach(groups, group, bookies)
-    {
-        json_object_foreach(bookies, bookie, info)
-        {
-            ox_racks_add(racks, bookie, group, json_string_value(json_object_get(info, "rack")));
-        }
-    }
+    OX_JSON_MEMBERS(groups, group, bookies)
+        OX_JSON_MEMBERS(bookies, bookie, info)
+            ox_racks_add(racks, bookie, group, ox_json_text(info, "rack"));
 }
 
 static void placer_keep(struct placer *p, struct policy_scope *give_scope)
@@ -92,11 +85,10 @@ static ox_step lookup_racks(struct ox_seq *s)
 static ox_step lookup_affinity(struct ox_seq *s)
 {
     struct lookup *l = lookup_of(s);
-    json_t *groups = NULL;
+    json_auto_t *groups = NULL;
     enum ox_err err = lookup_parse(l, &groups);
     if (!err)
         racks_replace(&l->placer->shard->router->racks, groups);
-    json_decref(groups);
     if (err || !l->topic.full)
         return OX_FINISH(s, err);
     lookup_read(l, ox_asprintf("/admin/local-policies/%s", l->topic.ns));
@@ -137,8 +129,8 @@ static void lookup_done(struct ox_seq *s, enum ox_err err)
     const json_t *groups = json_object_get(l->local_policies, "bookieAffinityGroup");
     struct ox_placement placement = {
         .quorums = l->quorums,
-        .primary = json_string_value(json_object_get(groups, "bookkeeperAffinityGroupPrimary")),
-        .secondary = json_string_value(json_object_get(groups, "bookkeeperAffinityGroupSecondary")),
+        .primary = ox_json_text(groups, "bookkeeperAffinityGroupPrimary"),
+        .secondary = ox_json_text(groups, "bookkeeperAffinityGroupSecondary"),
     };
     if (err && err != OX_E_SHUTDOWN)
         ox_warn(l->placer->shard->log, "placement.failed", "unreadable=%s error=%s", l->path ? l->path : l->topic.ns,

@@ -7,6 +7,7 @@
 // cannot apply global policies, so it gets a doubt about each topic that has some.
 #include "broker/policy/replica.h"
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/format/policy_event.h"
 
@@ -75,8 +76,7 @@ struct ox_pos replica_next(const json_t *answer)
 
 int32_t replica_partition(const json_t *args)
 {
-    const json_t *partition = json_object_get(args, "partition");
-    return json_is_integer(partition) ? (int32_t)json_integer_value(partition) : -1;
+    return (int32_t)ox_json_int_or(args, "partition", -1);
 }
 
 json_t *replica_request(const struct topic_events *e)
@@ -89,10 +89,7 @@ json_t *replica_request(const struct topic_events *e)
 static json_t *export_doubts(const struct topic_events *e, json_t *keys, bool knows_global)
 {
     json_t *doubts = json_object();
-    const char *key;
-    json_t *value;
-    json_object_foreach(keys, key, value)
-    {
+    OX_JSON_MEMBERS(keys, key, value) {
         json_t *doubt = json_object_get(e->scope->topic_doubts, key);
         if (doubt)
             json_object_set(doubts, key, doubt);
@@ -106,18 +103,14 @@ static json_t *export_from(const struct topic_events *e, struct ox_pos from, boo
 {
     bool complete = ox_pos_equal(from, OX_POS_EARLIEST) || ox_pos_cmp(from, e->recent_from) < 0;
     bool needs_keys = complete || !knows_global || json_object_size(e->scope->topic_doubts) > 0;
-    json_t *keys = needs_keys ? topic_events_keys(e) : json_object();
+    json_auto_t *keys = needs_keys ? topic_events_keys(e) : json_object();
     json_t *changed = complete ? keys : e->recent;
     json_t *topics = json_object();
-    const char *key;
-    json_t *value;
-    json_object_foreach(changed, key, value)
-    {
+    OX_JSON_MEMBERS(changed, key, value) {
         json_t *own = scope_own(e->scope, key);
         json_object_set(topics, key, own ? own : json_null());
     }
     json_t *doubts = export_doubts(e, keys, knows_global);
-    json_decref(keys);
     return json_pack("{s:o, s:b, s:b, s:o, s:o}", "next", position_json(e->next), "complete", complete, "manyDoubts",
                      e->doubts_all, "doubts", doubts, "topics", topics);
 }
@@ -140,9 +133,8 @@ struct serving {
 static void serving_run(struct ox_topic_policies_update *u, struct ox_op *op)
 {
     const struct serving *v = CONTAINER_OF(u, struct serving, update);
-    *v->ret = export_from(u->log, replica_next(v->request), json_is_true(json_object_get(v->request, "global")));
-    ox_op_begin(op);
-    ox_op_finish(op, OX_OK);
+    *v->ret = export_from(u->log, replica_next(v->request), ox_json_true(v->request, "global"));
+    ox_op_complete(op, OX_OK);
 }
 
 static void serving_done(struct ox_op *op)
@@ -169,27 +161,22 @@ enum ox_err replica_import(struct topic_events *e, const json_t *answer)
     struct policy_scope *scope = e->scope;
     json_t *topics = json_object_get(answer, "topics");
     json_t *doubts = json_object_get(answer, "doubts");
-    const char *key;
-    json_t *value;
-    void *next;
     if (!json_is_object(topics) || !json_is_object(doubts))
         return OX_E_MALFORMED;
-    if (json_is_true(json_object_get(answer, "complete")))
+    if (ox_json_true(answer, "complete"))
         topic_events_unconfirm(e);
-    json_object_foreach(topics, key, value)
-    {
+    OX_JSON_MEMBERS(topics, key, value) {
         json_object_del(e->unconfirmed, key);
         if (!json_equal(value, scope_own(scope, key)))
             scope_set_own(scope, key, json_is_object(value) ? value : NULL);
     }
     topic_events_sweep(e);
-    json_object_foreach_safe(scope->topic_doubts, next, key, value)
-    {
+    OX_JSON_MEMBERS(scope->topic_doubts, key, value) {
         if (topic_events_holds(e, key))
             json_object_del(scope->topic_doubts, key);
     }
     json_object_update(scope->topic_doubts, doubts);
-    e->doubts_all = json_is_true(json_object_get(answer, "manyDoubts"));
+    e->doubts_all = ox_json_true(answer, "manyDoubts");
     e->next = replica_next(answer);
     e->horizon = OX_POS_EARLIEST;
     replica_forget(e);

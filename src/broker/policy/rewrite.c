@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/core/checkpoint.h"
-#include "broker/format/policy_event.h"
 #include "broker/policy/replica.h"
 #include "mledger/checkpoint.h"
 
@@ -24,10 +24,9 @@ static json_t *property_parse(const struct ox_mledger *ml)
 
 struct ox_pos rewrite_position(const struct ox_mledger *ml)
 {
-    json_t *property = property_parse(ml);
+    json_auto_t *property = property_parse(ml);
     json_int_t ledger = -1, entry = -1;
     bool given = property && json_unpack(property, "{s:[II]}", "from", &ledger, &entry) == 0;
-    json_decref(property);
     given &= !ox_gaps_from(&ml->lost, (struct ox_pos){ledger, entry}); // the originals may have what a repeat has lost
     const struct ox_ml_ledger *l = given ? ox_ml_ledger(ml, ledger) : NULL;
     return l && entry >= 0 && entry < l->entries ? (struct ox_pos){ledger, entry} : OX_POS_EARLIEST;
@@ -35,17 +34,15 @@ struct ox_pos rewrite_position(const struct ox_mledger *ml)
 
 void rewrite_restore_doubts(struct topic_events *e)
 {
-    json_t *property = property_parse(e->topic->ml);
-    const json_t *keys = json_object_get(property, "doubts");
-    e->doubts_all |= json_is_true(json_object_get(property, "doubtAll"));
-    for (size_t i = 0; i < json_array_size(keys); i++) {
-        const char *key = json_string_value(json_array_get(keys, i));
+    json_auto_t *property = property_parse(e->topic->ml);
+    e->doubts_all |= ox_json_true(property, "doubtAll");
+    OX_JSON_EACH(json_object_get(property, "doubts"), doubt) {
+        const char *key = json_string_value(doubt);
         if (!key)
             continue;
         json_object_del(e->unconfirmed, key);
         scope_doubt_topic(e->scope, key, DOUBT_EVENT, true);
     }
-    json_decref(property);
 }
 
 // Without a checkpoint, a log that Pulsar has trimmed also depends on its compacted ledger.
@@ -71,12 +68,8 @@ struct rewrite {
     json_t *doubts; // the keys that were left out
     struct ox_pos from;
     struct ox_ml_property property;
-    struct rewrite_append {
-        struct ox_ml_append append;
-        struct rewrite *rewrite;
-    } batch[BATCH_EVENTS];
-    unsigned count, pending;
-    enum ox_err err;
+    struct ox_ml_append batch[BATCH_EVENTS];
+    unsigned count;
 };
 
 static ox_step rewrite_batch(struct ox_seq *s);
@@ -86,25 +79,16 @@ static struct rewrite *rewrite_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct rewrite, seq);
 }
 
-static void append_done(struct ox_op *op)
-{
-    struct rewrite *r = CONTAINER_OF(op, struct rewrite_append, append.op)->rewrite;
-    r->err = r->err ? r->err : op->err;
-    if (--r->pending == 0)
-        ox_seq_resume(&r->seq, r->err);
-}
-
 static enum ox_err rewrite_append(struct rewrite *r, const char *key, const json_t *policies)
 {
     struct ox_buf entry;
     enum ox_err err = topic_policies_entry(&r->update, key, policies, &entry);
     if (err)
         return err;
-    struct rewrite_append *a = &r->batch[r->count++];
-    *a = (struct rewrite_append){.append = {.messages = 1, .body = entry}, .rewrite = r};
-    r->pending++;
-    ox_op_init(&a->append.op, r->seq.loop, append_done, "topic.policies.rewrite.append");
-    ox_mledger_append(r->update.events.topic->ml, &a->append);
+    struct ox_ml_append *a = &r->batch[r->count++];
+    *a = (struct ox_ml_append){.messages = 1, .body = entry};
+    ox_seq_fork(&r->seq, &a->op, "topic.policies.rewrite.append");
+    ox_mledger_append(r->update.events.topic->ml, a);
     ox_buf_unref(&entry);
     return OX_OK;
 }
@@ -124,13 +108,12 @@ static ox_step rewrite_publish(struct ox_seq *s)
 {
     struct rewrite *r = rewrite_of(s);
     bool all = r->update.log->doubts_all || json_array_size(r->doubts) > DOUBTS_MAX;
-    json_t *property = json_pack("{s:[I, I], s:o, s:b}", "from", (json_int_t)r->from.ledger, (json_int_t)r->from.entry,
-                                 "doubts", all ? json_array() : json_incref(r->doubts), "doubtAll", all);
+    json_auto_t *property = json_pack("{s:[I, I], s:o, s:b}", "from", (json_int_t)r->from.ledger, (json_int_t)r->from.entry,
+                                      "doubts", all ? json_array() : json_incref(r->doubts), "doubtAll", all);
     char *text = json_dumps(property, JSON_COMPACT);
     ox_seq_bind(s, &r->property.op, "topic.policies.rewrite.publish");
     ox_mledger_set_property(r->update.events.topic->ml, &r->property, OX_PROPERTY_POLICIES, text);
     free(text);
-    json_decref(property);
     return OX_WAIT(s, rewrite_published);
 }
 
@@ -143,9 +126,9 @@ static ox_step rewrite_appended(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     }
     if (ox_pos_equal(r->from, OX_POS_EARLIEST))
-        r->from = r->batch[0].append.pos;
+        r->from = r->batch[0].pos;
     ox_seq_bind(s, &r->step, "topic.policies.rewrite.read");
-    topic_events_wait(r->update.log, &r->step, r->batch[r->count - 1].append.pos);
+    topic_events_wait(r->update.log, &r->step, r->batch[r->count - 1].pos);
     return OX_WAIT(s, rewrite_batch);
 }
 
@@ -168,7 +151,7 @@ static ox_step rewrite_batch(struct ox_seq *s)
         if (json_object_get(e->scope->topic_doubts, key) || rewrite_append(r, key, scope_own(e->scope, key)) != OX_OK)
             json_array_append_new(r->doubts, json_string(key));
     }
-    return r->count ? OX_WAIT(s, rewrite_appended) : OX_GOTO(s, rewrite_publish);
+    return r->count ? OX_JOIN(s, rewrite_appended) : OX_GOTO(s, rewrite_publish);
 }
 
 // A log that an offer has opened is in its target already. One that was open before may still be rolling over.
@@ -230,7 +213,6 @@ struct offer {
     struct ox_seq seq;
     struct ox_meta_get signal;
     struct ox_peer_call call;
-    struct ox_timer pause;
     json_t *args;
     unsigned tries;
 };
@@ -248,11 +230,6 @@ static bool offer_is_possible(const struct topic_events *e)
            !ox_pos_equal(e->next, OX_POS_EARLIEST) && json_object_size(e->unconfirmed) == 0;
 }
 
-static void offer_pause_over(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct offer, pause)->seq, OX_OK);
-}
-
 static ox_step offer_answered(struct ox_seq *s)
 {
     struct offer *o = offer_of(s);
@@ -260,8 +237,7 @@ static ox_step offer_answered(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     if (s->err == OX_E_UNSUPPORTED || s->err == OX_E_SHUTDOWN || ++o->tries == OFFER_TRIES)
         return OX_FINISH(s, s->err);
-    ox_timer_start(&o->pause, OFFER_PAUSE_NS);
-    return OX_WAIT(s, offer_sync);
+    return OX_SLEEP(s, OFFER_PAUSE_NS, offer_sync);
 }
 
 static ox_step offer_here(struct ox_seq *s)
@@ -301,10 +277,8 @@ static ox_step offer_send(struct ox_seq *s)
 static ox_step offer_sync(struct ox_seq *s)
 {
     struct offer *o = offer_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(OX_POLICY_SIGNAL_PATH "/%s", o->log->scope->ns);
     ox_seq_bind(s, &o->signal.op, "topic.policies.offer.sync");
-    ox_meta_get(o->log->scope->shard->meta, &o->signal, path);
+    ox_meta_getf(o->log->scope->shard->meta, &o->signal, OX_POLICY_SIGNAL_PATH "/%s", o->log->scope->ns);
     return OX_WAIT(s, offer_send);
 }
 
@@ -330,6 +304,5 @@ void rewrite_offer(struct topic_events *e)
     o->log = e;
     e->scope->refs++;
     checkpoints_job_begin(sh);
-    ox_timer_init(&o->pause, sh->loop, offer_pause_over);
     ox_seq_start(&o->seq, sh->loop, "topic.policies.offer", offer_sync, offer_done);
 }

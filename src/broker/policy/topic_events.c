@@ -1,12 +1,10 @@
 // topic_events.c - reading the log of topics' own policies: all of it when the namespace is first used, then what is added.
 #include "broker/policy/topic_events.h"
 
-#include <string.h>
-
 #include "base/assert.h"
+#include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/compaction/compaction.h"
-#include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
 #include "broker/policy/replica.h"
 #include "broker/policy/rewrite.h"
@@ -32,15 +30,12 @@ bool topic_events_holds(const struct topic_events *e, const char *key)
 json_t *topic_events_keys(const struct topic_events *e)
 {
     json_t *keys = json_object();
-    const char *key;
-    json_t *value;
     OX_MAP_EACH(&e->scope->own, node) {
-        key = CONTAINER_OF(node, struct own_policies, by_topic)->topic;
+        const char *key = CONTAINER_OF(node, struct own_policies, by_topic)->topic;
         if (topic_events_holds(e, key))
             json_object_set_new_nocheck(keys, key, json_null());
     }
-    json_object_foreach(e->scope->topic_doubts, key, value)
-    {
+    OX_JSON_MEMBERS(e->scope->topic_doubts, key, value) {
         if (topic_events_holds(e, key))
             json_object_set_new_nocheck(keys, key, json_null());
     }
@@ -55,10 +50,7 @@ void topic_events_unconfirm(struct topic_events *e)
 
 void topic_events_sweep(struct topic_events *e)
 {
-    const char *key;
-    json_t *value;
-    json_object_foreach(e->unconfirmed, key, value)
-    {
+    OX_JSON_MEMBERS(e->unconfirmed, key, value) {
         scope_set_own(e->scope, key, NULL);
         scope_doubt_topic(e->scope, key, DOUBT_EVENT | DOUBT_GLOBAL_EVENT, false);
     }
@@ -265,12 +257,6 @@ static void events_release(struct topic_events *e)
     events_tell(e, OX_E_TOPIC_FENCED);
 }
 
-static void events_finish_all(struct ox_list *ops, enum ox_err err)
-{
-    for (struct ox_link *l = ox_list_pop_front(ops); l; l = ox_list_pop_front(ops))
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), err);
-}
-
 static void events_read_over(struct ox_seq *s, enum ox_err err)
 {
     struct topic_events *e = events_of(s);
@@ -296,7 +282,7 @@ static void events_read_over(struct ox_seq *s, enum ox_err err)
     }
     if (t)
         ox_topic_unpin(t);
-    events_finish_all(&e->refreshing, err);
+    ox_op_finish_all(&e->refreshing, err);
     e->in_doubt = e->loaded && (err || (e->again && !e->topic));
     topic_logs_doubts_changed(scope);
     if (e->again)
@@ -391,10 +377,8 @@ static ox_step load_start(struct ox_seq *s)
     struct topic_events *e = events_of(s);
     if (!ox_owners_clustered(&e->scope->shard->owners))
         return OX_GOTO(s, load_topic);
-    char *path = ox_asprintf("/managed-ledgers/%s/persistent/%s", e->scope->ns, e->name.local);
     ox_seq_bind(s, &e->log_node.op, "topic.policies.node");
-    ox_meta_get(e->scope->shard->meta, &e->log_node, path);
-    ox_free(path);
+    ox_meta_getf(e->scope->shard->meta, &e->log_node, "/managed-ledgers/%s/persistent/%s", e->scope->ns, e->name.local);
     return OX_WAIT(s, load_node_read);
 }
 
@@ -431,7 +415,7 @@ void topic_events_refresh(struct topic_events *e, struct ox_op *op)
         return;
     ox_list_splice(&e->refreshing, &e->waiting);
     if (!e->wanted) {
-        events_finish_all(&e->refreshing, OX_OK);
+        ox_op_finish_all(&e->refreshing, OX_OK);
     } else if (e->topic) {
         ox_mledger_unwait(e->topic->ml, &e->waiter);
         events_follow(e, e->topic);

@@ -33,12 +33,13 @@ void topic_logs_doubts_changed(struct policy_scope *scope)
 
 // ---- finding the logs
 
-static void logs_signalled(struct ox_meta_watch *w, enum ox_meta_event event)
+// The first call is no signal: it comes from logs_new, before the scope has its logs.
+static void logs_signalled(struct subtree *t, struct ox_op *op)
 {
-    (void)event;
-    const struct topic_logs *logs = CONTAINER_OF(w, struct topic_logs, signal);
-    for (struct topic_events *e = logs->all; e < logs->all + logs->count; e++)
+    const struct topic_logs *logs = CONTAINER_OF(t, struct topic_logs, signal);
+    for (struct topic_events *e = logs->all; logs->scope->logs && e < logs->all + logs->count; e++)
         topic_events_suspect(e);
+    ox_op_complete(op, OX_OK);
 }
 
 static struct topic_logs *logs_new(struct policy_scope *scope, uint32_t partitions)
@@ -57,8 +58,9 @@ static struct topic_logs *logs_new(struct policy_scope *scope, uint32_t partitio
     if (logs->count && ox_owners_clustered(&scope->shard->owners)) {
         OX_CLEANUP(ox_free_ptr)
         char *path = ox_asprintf(OX_POLICY_SIGNAL_PATH "/%s", scope->ns);
-        logs->signal.fired = logs_signalled;
-        ox_meta_watch(scope->shard->meta, &logs->signal, path);
+        logs->signal =
+            (struct subtree){.meta = scope->shard->meta, .path = path, .read = logs_signalled, .rotate_ns = OX_FOREVER};
+        subtree_sync(&logs->signal, NULL, "");
     }
     return logs;
 }
@@ -68,8 +70,7 @@ static void logs_free(struct policy_scope *scope)
     struct topic_logs *logs = scope->logs;
     if (!logs)
         return;
-    if (logs->signal.fired)
-        ox_meta_unwatch(&logs->signal);
+    subtree_close(&logs->signal, NULL);
     for (struct topic_events *e = logs->all; e < logs->all + logs->count; e++)
         topic_events_fini(e);
     ox_free(logs->all);
@@ -103,101 +104,76 @@ static void discovery_done(struct ox_op *op)
 
 void topic_logs_discover(struct policy_scope *scope, struct ox_op *op)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/partitioned-topics/%s/persistent/" POLICY_EVENTS_LOCAL, scope->ns);
     struct discovery *d = ox_malloc(sizeof *d);
     *d = (struct discovery){.scope = scope, .op = op};
     ox_op_begin(op);
     ox_op_init(&d->get.op, scope->shard->loop, discovery_done, "topic.policies.partitions");
-    ox_meta_get_cached(scope->shard->meta, &d->get, path);
+    ox_meta_get_cachedf(scope->shard->meta, &d->get, "/admin/partitioned-topics/%s/persistent/" POLICY_EVENTS_LOCAL,
+                        scope->ns);
 }
 
 // ---- reading all of them
 
 struct reading {
-    struct ox_op *op;
-    enum ox_err err;
-    uint32_t pending;
-    struct reading_part {
-        struct ox_op op;
-        struct reading *reading;
-    } parts[];
+    struct ox_seq seq;
+    struct policy_scope *scope; // with a reference
+    struct ox_op *op;           // NULL if the scope is loading
+    struct ox_op discovery;
+    struct ox_op *parts; // one for each log
 };
 
-static void reading_part_done(struct ox_op *op)
+static ox_step reading_refresh(struct ox_seq *s)
 {
-    struct reading *r = CONTAINER_OF(op, struct reading_part, op)->reading;
-    r->err = r->err ? r->err : op->err;
-    if (--r->pending > 0)
-        return;
-    ox_op_finish(r->op, r->err);
+    struct reading *r = CONTAINER_OF(s, struct reading, seq);
+    const struct topic_logs *logs = r->scope->logs;
+    if (s->err || !logs)
+        return OX_FINISH(s, s->err);
+    r->parts = ox_calloc(logs->count, sizeof *r->parts);
+    for (uint32_t i = 0; i < logs->count; i++) {
+        logs->all[i].wanted |= !r->op;
+        ox_seq_fork(s, &r->parts[i], "topic.policies.log");
+        topic_events_refresh(&logs->all[i], &r->parts[i]);
+    }
+    return OX_JOIN(s, ox_seq_end);
+}
+
+static ox_step reading_discover(struct ox_seq *s)
+{
+    struct reading *r = CONTAINER_OF(s, struct reading, seq);
+    ox_seq_bind(s, &r->discovery, "topic.policies.logs");
+    topic_logs_discover(r->scope, &r->discovery);
+    return OX_WAIT(s, reading_refresh);
+}
+
+static void reading_done(struct ox_seq *s, enum ox_err err)
+{
+    struct reading *r = CONTAINER_OF(s, struct reading, seq);
+    if (r->op)
+        ox_op_finish(r->op, err);
+    else
+        scope_loaded(r->scope, err);
+    scope_put(r->scope);
+    ox_free(r->parts);
     ox_free(r);
+}
+
+static void reading_start(struct policy_scope *scope, struct ox_op *op, ox_step_fn first)
+{
+    struct reading *r = ox_malloc(sizeof *r);
+    *r = (struct reading){.scope = scope, .op = op};
+    scope->refs++;
+    ox_seq_start(&r->seq, scope->shard->loop, "topic.policies.logs.read", first, reading_done);
 }
 
 void topic_logs_refresh(struct policy_scope *scope, struct ox_op *op)
 {
-    uint32_t count = scope->logs ? scope->logs->count : 0;
     ox_op_begin(op);
-    if (!count) {
-        ox_op_finish(op, OX_OK);
-        return;
-    }
-    struct reading *r = ox_malloc(sizeof *r + count * sizeof *r->parts);
-    r->op = op;
-    r->pending = count;
-    for (uint32_t i = 0; i < count; i++) {
-        r->parts[i].reading = r;
-        ox_op_init(&r->parts[i].op, op->loop, reading_part_done, "topic.policies.log");
-        topic_events_refresh(&scope->logs->all[i], &r->parts[i].op);
-    }
-}
-
-struct loading {
-    struct policy_scope *scope;
-    struct ox_seq seq;
-    struct ox_op step;
-};
-
-static ox_step loading_finish(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
-static ox_step loading_read(struct ox_seq *s)
-{
-    struct loading *l = CONTAINER_OF(s, struct loading, seq);
-    if (s->err)
-        return OX_FINISH(s, s->err);
-    const struct topic_logs *logs = l->scope->logs;
-    for (struct topic_events *e = logs->all; e < logs->all + logs->count; e++)
-        e->wanted = true;
-    ox_seq_bind(s, &l->step, "topic.policies.logs.read");
-    topic_logs_refresh(l->scope, &l->step);
-    return OX_WAIT(s, loading_finish);
-}
-
-static ox_step loading_start(struct ox_seq *s)
-{
-    struct loading *l = CONTAINER_OF(s, struct loading, seq);
-    ox_seq_bind(s, &l->step, "topic.policies.logs");
-    topic_logs_discover(l->scope, &l->step);
-    return OX_WAIT(s, loading_read);
-}
-
-static void loading_done(struct ox_seq *s, enum ox_err err)
-{
-    struct loading *l = CONTAINER_OF(s, struct loading, seq);
-    scope_loaded(l->scope, err);
-    scope_put(l->scope);
-    ox_free(l);
+    reading_start(scope, op, reading_refresh);
 }
 
 static void logs_load(struct policy_scope *scope)
 {
-    struct loading *l = ox_malloc(sizeof *l);
-    l->scope = scope;
-    scope->refs++;
-    ox_seq_start(&l->seq, scope->shard->loop, "topic.policies.logs.load", loading_start, loading_done);
+    reading_start(scope, NULL, reading_discover);
 }
 
 static void logs_resume(struct policy_scope *scope)

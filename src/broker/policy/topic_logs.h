@@ -7,10 +7,10 @@
 
 struct topic_logs {
     struct policy_scope *scope;
-    uint32_t partitions;         // of __change_events; 0 if it is not partitioned
-    uint32_t count;              // of `all`; 0 if the namespace's name is too long to have a log
-    struct topic_events *all;    // by partition
-    struct ox_meta_watch signal; // with several brokers (replica.h)
+    uint32_t partitions;      // of __change_events; 0 if it is not partitioned
+    uint32_t count;           // of `all`; 0 if the namespace's name is too long to have a log
+    struct topic_events *all; // by partition
+    struct subtree signal;    // with several brokers (replica.h)
 };
 
 // Reads a scope's topic policies from its logs.

@@ -2,13 +2,11 @@
 #include "broker/policy/topic_policies.h"
 
 #include "base/mem.h"
-#include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
 #include "broker/policy/replica.h"
 #include "broker/policy/topic_logs.h"
 #include "broker/schema/schemas.h"
 
-#define FORGET_CHECK_NS (5 * OX_MS)
 #define FORGET_TRIES 5U
 
 // ---- reading
@@ -46,11 +44,6 @@ static struct ox_topic_policies_update *update_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_topic_policies_update, seq);
 }
 
-static ox_step update_finish(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 // Releases the log and lets the next update of the namespace start.
 static void update_leave(struct ox_topic_policies_update *u)
 {
@@ -84,7 +77,7 @@ static ox_step update_applied(struct ox_seq *s)
     ox_free(path);
     ox_seq_bind(s, &u->peers.op, "topic.policies.peers");
     ox_peer_call_all(u->shard, &u->peers, "apply-topic-policies", args);
-    return OX_WAIT(s, update_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 // If the log has closed before the event was read, the event is fetched from the log's next owner.
@@ -160,7 +153,7 @@ static ox_step update_run(struct ox_seq *s)
     struct ox_topic_policies_update *u = update_of(s);
     ox_seq_bind(s, &u->applied, "topic.policies.request");
     u->run(u, &u->applied);
-    return OX_WAIT(s, update_finish);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step update_append(struct ox_seq *s)
@@ -337,11 +330,18 @@ void topic_policies_request(struct ox_shard *sh, struct ox_topic_policies_update
 
 struct forget {
     struct ox_topic_policies_update update;
-    struct ox_topic *topic; // held
-    struct ox_op *op;       // NULL once the deletion no longer waits
-    struct ox_timer check;
+    struct ox_topic *topic;            // held
+    struct ox_op *op;                  // NULL once the deletion no longer waits
+    struct ox_shard_listener listener; // listed while the deletion waits
     unsigned tries;
 };
+
+static void forget_answer(struct forget *f, enum ox_err err)
+{
+    ox_list_remove(&f->topic->shard->listeners, &f->listener.link);
+    ox_op_finish(f->op, err);
+    f->op = NULL;
+}
 
 static void forget_done(struct ox_op *op)
 {
@@ -355,8 +355,7 @@ static void forget_done(struct ox_op *op)
         ox_warn(t->shard->log, "topic.policies.kept", "topic=%s error=%s", t->name.full, ox_err_name(op->err));
     bool moving = op->err && t->name.domain == OX_DOMAIN_PERSISTENT && !ox_owner_is_local(&t->shard->owners, &t->name);
     if (f->op)
-        ox_op_finish(f->op, moving ? OX_E_NOT_OWNER : OX_OK);
-    ox_timer_stop(&f->check);
+        forget_answer(f, moving ? OX_E_NOT_OWNER : OX_OK);
     shard_work_end(t->shard);
     ox_topic_put(t);
     ox_free(f);
@@ -364,17 +363,14 @@ static void forget_done(struct ox_op *op)
 
 // A transfer waits for the topic, and the removal may wait for that transfer. The next owner repeats the deletion of a
 // persistent topic. It knows nothing of a non-persistent one, whose removal therefore goes on in the background.
-static void forget_check(struct ox_timer *timer)
+static void forget_check(struct ox_shard_listener *listener)
 {
-    struct forget *f = CONTAINER_OF(timer, struct forget, check);
+    struct forget *f = CONTAINER_OF(listener, struct forget, listener);
     const struct ox_topic *t = f->topic;
-    if (ox_owner_is_local(&t->shard->owners, &t->name)) {
-        ox_timer_start(timer, FORGET_CHECK_NS);
+    if (ox_owner_is_local(&t->shard->owners, &t->name))
         return;
-    }
     f->update.only_here = t->name.domain == OX_DOMAIN_PERSISTENT;
-    ox_op_finish(f->op, f->update.only_here ? OX_E_NOT_OWNER : OX_OK);
-    f->op = NULL;
+    forget_answer(f, f->update.only_here ? OX_E_NOT_OWNER : OX_OK);
 }
 
 // A topic that is created again starts without policies. Those of a partition belong to its partitioned topic.
@@ -383,13 +379,12 @@ void topic_policies_forget(struct ox_topic *t, struct ox_op *op)
     if (!t->own_policies || t->name.partition >= 0)
         return;
     struct forget *f = ox_malloc(sizeof *f);
-    f->topic = t;
-    f->op = op;
+    *f = (struct forget){.topic = t, .op = op, .listener.changed = forget_check};
+    ox_list_push_back(&t->shard->listeners, &f->listener.link);
     ox_topic_hold(t);
     shard_work_begin(t->shard);
-    ox_timer_init(&f->check, t->shard->loop, forget_check);
-    ox_timer_start(&f->check, FORGET_CHECK_NS);
     ox_op_begin(op);
     ox_op_init(&f->update.op, t->shard->loop, forget_done, "topic.policies.remove");
     ox_topic_policies_update(t->shard, &f->update, &t->name);
+    forget_check(&f->listener);
 }

@@ -392,6 +392,66 @@ static void test_undecodable_event_suspends_deletion_for_its_topic(void **state)
     rig_fini(&r);
 }
 
+// Only one topic is local, and lookups wait until the test answers them.
+struct moving_owners {
+    struct ox_owners_ops ops;
+    uint32_t local_hash;
+    struct ox_list lookups;
+};
+
+static struct ox_owner moving_check(const struct ox_owners *o, const char *ns, uint32_t hash)
+{
+    (void)ns;
+    const struct moving_owners *m = o->ctx;
+    return (struct ox_owner){.state = hash == m->local_hash ? OX_OWNER_LOCAL : OX_OWNER_MOVING};
+}
+
+static void moving_lookup(struct ox_owners *o, struct ox_owner_lookup *lookup, const char *ns, uint32_t hash)
+{
+    (void)ns;
+    (void)hash;
+    struct moving_owners *m = o->ctx;
+    ox_list_push_back(&m->lookups, &lookup->op.link);
+}
+
+static void test_deletion_that_waits_for_the_policy_log_gives_way_to_a_transfer(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_op unload;
+    struct ox_topic_delete deletion = {0};
+    int ttl = 5;
+    rig_init(&r);
+    struct ox_topic *t = rig_topic(&r, "t");
+    assert_int_equal(update(&r, "t", &ttl), OX_OK);
+    rig_op(&r, &unload);
+    ox_topic_unload(&r.shard, &unload, "persistent://public/default/__change_events");
+    assert_int_equal(rig_wait(&r, &unload), OX_OK);
+
+    const struct ox_owners_ops *alone = r.shard.owners.ops;
+    struct moving_owners m = {.ops = *alone, .local_hash = t->hash};
+    m.ops.check = moving_check;
+    m.ops.lookup = moving_lookup;
+    ox_list_init(&m.lookups);
+    r.shard.owners.ops = &m.ops;
+    r.shard.owners.ctx = &m;
+    rig_op(&r, &deletion.op);
+    ox_topic_delete(&r.shard, &deletion, &t->name);
+    rig_settle(&r);
+    assert_int_equal(t->state, OX_TOPIC_DELETING);
+
+    m.local_hash = 0;
+    ox_shard_notify(&r.shard);
+    rig_settle(&r);
+    assert_int_equal(t->state, OX_TOPIC_GONE);
+
+    r.shard.owners.ops = alone;
+    ox_op_finish_all(&m.lookups, OX_E_TIMEOUT);
+    assert_int_equal(rig_wait(&r, &deletion.op), OX_E_TIMEOUT);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 static void test_topic_policies_of_system_topics_are_refused(void **state)
 {
     (void)state;
@@ -482,6 +542,7 @@ int main(void)
         cmocka_unit_test(test_unread_namespace_policies_suspend_deletion_and_are_read_again),
         cmocka_unit_test(test_unread_events_suspend_deletion_and_are_read_again),
         cmocka_unit_test(test_undecodable_event_suspends_deletion_for_its_topic),
+        cmocka_unit_test(test_deletion_that_waits_for_the_policy_log_gives_way_to_a_transfer),
         cmocka_unit_test(test_topic_policies_of_system_topics_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

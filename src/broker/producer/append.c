@@ -72,8 +72,12 @@ void blocked_wake(struct ox_shard *sh)
     OX_LIST_EACH(&sh->producer.blocked, l) {
         struct ox_append_waiter *w = CONTAINER_OF(l, struct ox_append_waiter, link);
         if (w->topic->inflight_bytes > sh->config.topic_inflight_bytes / 2 ||
-            sh->inflight_bytes > sh->config.total_inflight_bytes / 2 || !limits_ready(w->topic))
+            sh->inflight_bytes > sh->config.total_inflight_bytes / 2)
             continue;
+        if (!limits_ready(w->topic)) {
+            limits_wait(w->topic);
+            continue;
+        }
         ox_append_waiter_cancel(w);
         w->resume(w);
     }

@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "broker/core/topic_int.h"
 #include "broker/format/entry.h"
 #include "broker/producer/dedup_int.h"
 #include "mledger/checkpoint.h"
@@ -14,17 +13,11 @@
 
 static void dedup_read(struct ox_dedup *d);
 
-static void dedup_answer(struct ox_dedup *d, enum ox_err err)
-{
-    for (struct ox_link *l = ox_list_pop_front(&d->waiters); l; l = ox_list_pop_front(&d->waiters))
-        ox_op_finish(CONTAINER_OF(l, struct ox_op, link), err);
-}
-
 // A step is over: the topic may close, or the policy has changed meanwhile.
 static void dedup_rest(struct ox_dedup *d, enum ox_err err)
 {
     struct ox_topic *t = d->topic;
-    dedup_answer(d, err);
+    ox_op_finish_all(&d->waiters, err);
     if (!err)
         dedup_follow(d);
     else

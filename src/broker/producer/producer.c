@@ -10,7 +10,6 @@
 #include "broker/core/topic_int.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
-#include "mledger/observer.h"
 
 #define PRODUCER_OF(l) CONTAINER_OF(l, struct ox_producer, link)
 

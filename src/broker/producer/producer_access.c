@@ -1,8 +1,5 @@
 // producer_access.c - who may be alone on a topic: exclusive producers, those who wait for it, topic epochs.
-#include <stdio.h>
 
-#include "base/assert.h"
-#include "broker/core/topic_int.h"
 #include "broker/producer/producer_int.h"
 
 static const char *const stale_text =
@@ -40,12 +37,11 @@ static void access_throw_out(struct ox_topic *t)
 {
     for (struct ox_link *l = ox_list_pop_front(&t->producer.queued); l; l = ox_list_pop_front(&t->producer.queued)) {
         joining_of(l)->fenced = true;
-        opening_woken(joining_of(l), OX_OK);
+        ox_seq_resume(&joining_of(l)->seq, OX_OK);
     }
     OX_LIST_EACH(&t->producer.joining, m)
         joining_of(m)->fenced = true;
-    while (!ox_list_empty(&t->producers))
-        producer_throw_out(CONTAINER_OF(ox_list_first(&t->producers), struct ox_producer, link), OX_E_PRODUCER_FENCED);
+    producers_close(t, OX_E_PRODUCER_FENCED);
 }
 
 static enum access_answer access_ask_shared(struct ox_topic *t, struct ox_producer_open *o, const char **ret_why)
@@ -112,7 +108,7 @@ void access_next(struct ox_topic *t)
         if (!closes)
             ox_list_push_back(&t->producer.joining, l);
         o->fenced |= !closes && access_is_stale(t, o);
-        opening_woken(o, closes ? OX_E_TOPIC_FENCED : OX_OK);
+        ox_seq_resume(&o->seq, closes ? OX_E_TOPIC_FENCED : OX_OK);
         if (!closes)
             return;
     }

@@ -2,7 +2,6 @@
 #ifndef BROKER_PRODUCER_PRODUCER_INT_H
 #define BROKER_PRODUCER_PRODUCER_INT_H
 
-#include "base/stats/token_bucket.h"
 #include "broker/producer/dedup.h"
 #include "broker/producer/producer.h"
 
@@ -19,13 +18,8 @@ struct publish {
     struct dedup_name *dedup; // with a reference; NULL: nobody asks
     struct dedup_send seen;   // valid with dedup
     bool duplicate;           // nothing is stored: it is the same as an earlier send
-    bool over;           // the outcome is known; earlier sends of the producer may not be
-    struct ox_link link; // in producer->publishes, or in the pool
-};
-
-// How fast a topic may be published to.
-struct publish_limits {
-    struct ox_token_bucket messages, bytes;
+    bool over;                // the outcome is known; earlier sends of the producer may not be
+    struct ox_link link;      // in producer->publishes, or in the pool
 };
 
 // The producer leaves its sends: they end without a receipt.
@@ -60,8 +54,6 @@ void access_leave(struct ox_topic *t, struct ox_producer_open *o);
 void access_next(struct ox_topic *t);
 // The topic epoch that an exclusive one draws.
 int64_t access_epoch(const struct ox_topic *t, const struct ox_producer_open *o);
-// Goes on with one that waited.
-void opening_woken(struct ox_producer_open *o, enum ox_err err);
 
 // ---- rates (publish_limits.c)
 
@@ -73,7 +65,7 @@ bool limits_ready(struct ox_topic *t);
 void limits_wait(struct ox_topic *t);
 // t->policies.publish may have changed.
 void limits_follow(struct ox_topic *t);
-// Those who may go on now do (append.c).
+// Those who may go on now do, and the timer is set for those who wait only for a rate (append.c).
 void blocked_wake(struct ox_shard *sh);
 
 // ---- all producers of a topic or shard

@@ -208,11 +208,6 @@ static ox_step opening_access(struct ox_seq *s)
     return OX_WAIT(s, opening_turn);
 }
 
-void opening_woken(struct ox_producer_open *o, enum ox_err err)
-{
-    ox_seq_resume(&o->seq, err);
-}
-
 // ---- the name
 
 static ox_step opening_probed(struct ox_seq *s)
@@ -349,7 +344,7 @@ void ox_producer_open_cancel(struct ox_producer_open *o)
     OX_LIST_EACH(&t->producer.queued, l)
         if (l == &o->join) {
             ox_list_remove(&t->producer.queued, l);
-            opening_woken(o, OX_E_CANCELED);
+            ox_seq_resume(&o->seq, OX_E_CANCELED);
             return;
         }
 }

@@ -73,7 +73,8 @@ static void publish_free(struct publish *pub)
 void publish_pool_free(struct ox_shard *sh)
 {
     ox_timer_stop(&sh->producer.unblock);
-    for (struct ox_link *l = ox_list_pop_front(&sh->producer.free_publishes); l; l = ox_list_pop_front(&sh->producer.free_publishes))
+    for (struct ox_link *l = ox_list_pop_front(&sh->producer.free_publishes); l;
+         l = ox_list_pop_front(&sh->producer.free_publishes))
         ox_free(CONTAINER_OF(l, struct publish, link));
 }
 
@@ -181,8 +182,7 @@ static void publish_appended(struct ox_topic_append *a, enum ox_err err)
 // Answers a send without storing anything; the receipt waits for those of earlier sends.
 static void publish_answer(struct publish *pub, enum ox_err err)
 {
-    ox_op_begin(&pub->answer);
-    ox_op_finish(&pub->answer, err);
+    ox_op_complete(&pub->answer, err);
 }
 
 // Is it the re-send of a stored entry? Re-sends come in log order, so an entry answers at most one of them.

@@ -1,5 +1,4 @@
 // terminate.c - ending a topic for good: the log first, then its producers and consumers are told.
-#include "broker/core/topic_int.h"
 #include "broker/producer/append.h"
 #include "broker/producer/producer_int.h"
 #include "broker/subscription/subscription_int.h"

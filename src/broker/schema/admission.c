@@ -92,9 +92,7 @@ static ox_step admission_read_topic_age(struct ox_seq *s)
     a->since_ms = a->get.stat.created_ms;
     ox_buf_unref(&a->get.value);
     OX_CLEANUP(ox_free_ptr)
-    char *log = ox_topic_name_storage(&a->topic->name);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/managed-ledgers/%s", log);
+    char *path = ox_topic_name_log_path(&a->topic->name);
     ox_seq_bind(s, &a->get.op, "schema.admit.topic");
     ox_meta_get(a->topic->shard->meta, &a->get, path);
     return OX_WAIT(s, admission_compare_ages);

@@ -67,10 +67,8 @@ static ox_step deletion_find_namesake(struct ox_seq *s)
     if (d->at == OX_COUNT(roots))
         return OX_GOTO(s, deletion_purge);
     const char *local = strrchr(d->name, '/');
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("%s/%.*s/persistent%s", roots[d->at++], (int)(local - d->name), d->name, local);
     ox_seq_bind(s, &d->get.op, "schema.delete.namesake");
-    ox_meta_get(d->shard->meta, &d->get, path);
+    ox_meta_getf(d->shard->meta, &d->get, "%s/%.*s/persistent%s", roots[d->at++], (int)(local - d->name), d->name, local);
     return OX_WAIT(s, deletion_find_namesake);
 }
 
@@ -104,10 +102,8 @@ static ox_step deletion_purge_next(struct ox_seq *s)
 static ox_step deletion_list(struct ox_seq *s)
 {
     struct deletion *d = deletion_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(OX_SCHEMAS_ROOT "/%s", d->name);
     ox_seq_bind(s, &d->list.op, "schema.delete.list");
-    ox_meta_children(d->shard->meta, &d->list, path);
+    ox_meta_childrenf(d->shard->meta, &d->list, OX_SCHEMAS_ROOT "/%s", d->name);
     return OX_WAIT(s, deletion_purge_next);
 }
 

@@ -4,14 +4,12 @@
 #include <math.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "broker/compaction/compaction.h"
 #include "broker/dispatch/delayed.h"
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"
 #include "broker/producer/producer.h"
-#include "broker/stats/stats_int.h"
 #include "broker/subscription/subscription_int.h"
 
 #define STEPS_A_LOOK 8u // between two looks at the clock
@@ -35,8 +33,7 @@ struct gauges_walk {
     bool by_topic, by_consumer, by_producer, by_log, split;
     uint64_t began_ns;
     struct ox_map namespaces;    // of struct gauges_namespace
-    struct ox_map_node *next;    // of the shard's topics; NULL: that was all
-    struct ox_link in_shard;     // in shard->stats.walks
+    struct topic_scan scan;      // of the shard's topics
     struct ox_topic *topic;      // at work, held; NULL: none
     struct gauges_namespace *ns; // of it
     struct ox_str subscriptions; // names of it, each with its zero
@@ -420,20 +417,10 @@ static void walk_let_go(struct gauges_walk *w)
     w->topic = NULL;
 }
 
-void gauges_topic_gone(struct ox_topic *t)
-{
-    OX_LIST_EACH(&t->shard->stats.walks, link) {
-        struct gauges_walk *w = CONTAINER_OF(link, struct gauges_walk, in_shard);
-        if (w->next == &t->by_name)
-            w->next = ox_map_next(w->next);
-    }
-}
-
 static void walk_begin_topic(struct ox_gauges *g)
 {
     struct gauges_walk *w = g->walk;
-    struct ox_topic *t = CONTAINER_OF(w->next, struct ox_topic, by_name);
-    w->next = ox_map_next(w->next);
+    struct ox_topic *t = topic_scan_take(&w->scan);
     if (t->state != OX_TOPIC_OPEN || t->loaded_ns > w->began_ns)
         return; // one that was loaded meanwhile may have had its lines already
     ox_topic_hold(t);
@@ -477,7 +464,7 @@ static void walk_end_topic(struct ox_gauges *g)
 static bool walk_step(struct ox_gauges *g)
 {
     struct gauges_walk *w = g->walk;
-    if (!w->topic && !w->next)
+    if (!w->topic && !w->scan.next)
         return false;
     if (!w->topic)
         walk_begin_topic(g);
@@ -510,7 +497,7 @@ static void walk_free(struct ox_gauges *g)
     if (!w)
         return;
     walk_let_go(w);
-    ox_list_remove(&w->shard->stats.walks, &w->in_shard);
+    topic_scan_end(w->shard, &w->scan);
     OX_MAP_EACH(&w->namespaces, node)
         namespace_free(w, CONTAINER_OF(node, struct gauges_namespace, by_name));
     ox_str_fini(&w->subscriptions);
@@ -564,8 +551,7 @@ static void walk_begin(struct ox_gauges *g, struct ox_shard *sh)
     w->by_producer = c->metrics_producers;
     w->by_log = c->metrics_logs;
     w->split = c->metrics_split;
-    w->next = ox_map_first(&sh->topics);
-    ox_list_push_back(&sh->stats.walks, &w->in_shard);
+    topic_scan_begin(sh, &w->scan);
 }
 
 struct ox_gauges *ox_gauges_new(struct ox_shard *sh)

@@ -57,35 +57,19 @@ static void shard_end_interval(struct ox_shard *sh, double seconds)
     ox_metrics_tick(sh->metrics);
 }
 
-static void stats_topic_gone(struct ox_topic *t)
+static void shard_tick_begin(struct topic_round *round)
 {
-    struct ox_shard *sh = t->shard;
-    if (sh->stats.tick_next == &t->by_name)
-        sh->stats.tick_next = ox_map_next(sh->stats.tick_next);
-    gauges_topic_gone(t);
-}
-
-static void shard_tick_begin(struct ox_shard *sh)
-{
+    struct ox_shard *sh = round->shard;
     uint64_t now = ox_now_ns(sh->loop);
     double seconds = (double)(now - sh->stats.tick_ns) / (double)OX_SEC;
     sh->stats.tick_ns = now;
-    sh->stats.tick_next = ox_map_first(&sh->topics);
     shard_end_interval(sh, seconds);
 }
 
 // Many topics have their turns one portion after another; each is as long after its last one as any other.
-static void shard_tick(struct ox_timer *timer)
+static void shard_tick(struct topic_round *round, struct ox_topic *t)
 {
-    struct ox_shard *sh = CONTAINER_OF(timer, struct ox_shard, stats.tick);
-    if (!sh->stats.tick_next)
-        shard_tick_begin(sh);
-    for (unsigned n = 0; sh->stats.tick_next && n < TICK_TOPICS; n++) {
-        struct ox_topic *t = CONTAINER_OF(sh->stats.tick_next, struct ox_topic, by_name);
-        sh->stats.tick_next = ox_map_next(sh->stats.tick_next);
-        topic_tick(t, sh->stats.last.seconds);
-    }
-    ox_timer_start(&sh->stats.tick, sh->stats.tick_next ? OX_MS : sh->config.stats_interval_ns);
+    topic_tick(t, round->shard->stats.last.seconds);
 }
 
 // The metrics with labels.
@@ -126,8 +110,8 @@ static void shard_summaries(struct ox_shard *sh)
 
 void shard_stats_init(struct ox_shard *sh)
 {
-    ox_list_init(&sh->stats.walks);
-    ox_timer_init(&sh->stats.tick, sh->loop, shard_tick);
+    sh->stats.round =
+        (struct topic_round){.shard = sh, .begin = shard_tick_begin, .visit = shard_tick, .batch = TICK_TOPICS};
     for (size_t i = 0; i < OX_COUNT(shard_metrics); i++) {
         const struct shard_metric *m = &shard_metrics[i];
         ox_metric_init(shard_metric(sh, m), sh->metrics, m->kind, m->name, m->help, NULL);
@@ -138,7 +122,7 @@ void shard_stats_init(struct ox_shard *sh)
 
 void shard_stats_fini(struct ox_shard *sh)
 {
-    ox_timer_stop(&sh->stats.tick);
+    topic_round_stop(&sh->stats.round);
     for (size_t i = 0; i < OX_COUNT(shard_metrics); i++)
         ox_metric_fini(shard_metric(sh, &shard_metrics[i]));
     shard_traffic_fini(sh);
@@ -151,4 +135,4 @@ static void stats_topic_freed(struct ox_topic *t)
     ox_free(t->stats.hist);
 }
 
-const struct ox_topic_hooks stats_hooks = {.gone = stats_topic_gone, .freed = stats_topic_freed};
+const struct ox_topic_hooks stats_hooks = {.freed = stats_topic_freed};

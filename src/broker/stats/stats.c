@@ -1,5 +1,4 @@
 // stats.c - figures of topics and subscriptions, and the end of a statistics interval.
-#include "broker/core/topic_int.h"
 #include "broker/dispatch/nonpersistent.h"
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"

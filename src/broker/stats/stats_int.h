@@ -4,7 +4,7 @@
 
 #include "broker/core/topic_int.h"
 
-// Keeps running scans valid when a topic leaves the table.
+// Frees a topic's statistics.
 extern const struct ox_topic_hooks stats_hooks;
 
 // Register and remove the broker's metrics.
@@ -12,7 +12,5 @@ void shard_stats_init(struct ox_shard *sh);
 void shard_stats_fini(struct ox_shard *sh);
 // Computes the rates of a topic and its clients at the end of an interval.
 void topic_tick(struct ox_topic *t, double seconds);
-// Moves the scans for the metrics page past a topic that is about to leave the table.
-void gauges_topic_gone(struct ox_topic *t);
 
 #endif

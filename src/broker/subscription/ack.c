@@ -3,10 +3,8 @@
 
 static void ack_finish(struct ox_cursor_ack *ack, enum ox_err err)
 {
-    if (!ack)
-        return;
-    ox_op_begin(&ack->op);
-    ox_op_finish(&ack->op, err);
+    if (ack)
+        ox_op_complete(&ack->op, err);
 }
 
 static bool pos_exists(const struct ox_topic *t, struct ox_pos pos)
@@ -42,6 +40,7 @@ static void ack_cumulative(struct ox_subscription *s, struct ox_cursor_ack *ack,
     }
     if (id->words && !before_a_ledger && ox_pos_cmp(pos, s->cursor->mark_delete) > 0)
         pos = cumulative_part(s, id);
+    ack_told(s, pos, true, 0);
     ox_cursor_mark_delete(s->cursor, ack, pos);
 }
 

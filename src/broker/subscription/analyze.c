@@ -1,7 +1,6 @@
 // analyze.c - looking through a backlog and counting it, without consuming anything.
 #include "broker/format/entry.h"
 #include "broker/subscription/subscription_admin.h"
-#include "broker/subscription/subscription_int.h"
 
 #define ANALYZE_ENTRIES 100u         // of a portion
 #define ANALYZE_BYTES (1024u * 1024) // of a portion
@@ -42,11 +41,6 @@ static void analyze_count(struct ox_backlog_analysis *o, const struct ox_cursor 
     ox_ml_read_fini(&o->read);
 }
 
-static void analyze_rested(struct ox_timer *t)
-{
-    ox_seq_resume(&CONTAINER_OF(t, struct ox_backlog_analysis, rest)->seq, OX_OK);
-}
-
 static ox_step analyze_got(struct ox_seq *q)
 {
     struct ox_backlog_analysis *o = analyze_of(q);
@@ -61,8 +55,7 @@ static ox_step analyze_got(struct ox_seq *q)
     o->aborted = analyze_is_over(o);
     if (o->aborted)
         return OX_FINISH(q, OX_OK);
-    ox_timer_start(&o->rest, ANALYZE_REST_NS);
-    return OX_WAIT(q, analyze_read);
+    return OX_SLEEP(q, ANALYZE_REST_NS, analyze_read);
 }
 
 static ox_step analyze_read(struct ox_seq *q)
@@ -107,6 +100,5 @@ void ox_backlog_analyze(struct ox_topic *t, struct ox_backlog_analysis *o)
     o->next = o->has_from ? o->from : ox_ml_next(t->ml, c->mark_delete);
     o->began_ns = ox_now_ns(t->shard->loop);
     o->first = o->last = OX_POS_EARLIEST;
-    ox_timer_init(&o->rest, t->shard->loop, analyze_rested);
     ox_seq_start(&o->seq, t->shard->loop, "backlog.analyze", analyze_read, analyze_done);
 }

@@ -60,10 +60,10 @@ struct ox_consumer {
     int32_t priority;
     uint64_t connected_ms;
     struct ox_kv metadata;
-    int64_t permits; // messages that may be sent; below 0 after a batch larger than what was left
-    uint64_t epoch;  // of the last redelivery request
+    int64_t permits;         // messages that may be sent; below 0 after a batch larger than what was left
+    uint64_t epoch;          // of the last redelivery request
     struct ox_pos last_sent; // Exclusive, Failover: the client has the entries up to here
-    bool blocked;    // the connection takes no more now
+    bool blocked;            // the connection takes no more now
     struct ox_rate out;
     uint32_t unacked;        // messages delivered and not acknowledged (Shared and Key_Shared)
     uint64_t hashes_cleared; // Key_Shared: hashes of its that others waited for and of which it has none left
@@ -115,7 +115,6 @@ struct ox_subscribe {
     struct ox_op wait;                       // private
     struct ox_cursor_ack marked;             // private
     struct ox_seq seq;                       // private
-    struct ox_link link;                     // private
     char *own_subscription;                  // private
     struct ox_kv own_properties;             // private
     uint64_t before_ms;                      // private
@@ -166,10 +165,7 @@ void ox_subscription_seek(struct ox_subscription *s, struct ox_seek *op);
 // Removes a subscription. Errors: SUBSCRIPTION_BUSY (consumers other than `self` are attached and force is false), TOPIC_FENCED, those of the log.
 struct ox_unsubscribe {
     struct ox_op op;
-    bool force;                  // in: other consumers are closed
-    struct ox_subscription *sub; // private
-    struct ox_seq seq;           // private
-    struct ox_op step;           // private
+    bool force; // in: other consumers are closed
 };
 // self (may be NULL): the consumer whose client asks; it is closed too, with OK.
 void ox_subscription_unsubscribe(struct ox_subscription *s, struct ox_unsubscribe *op, struct ox_consumer *self);

@@ -10,11 +10,7 @@ static int delivered_compare(const void *a, const void *b)
 
 void ox_deliveries_add(struct ox_deliveries *d, struct ox_delivered entry)
 {
-    if (d->count == d->capacity) {
-        d->capacity = d->capacity ? 2 * d->capacity : 16;
-        d->entries = ox_realloc(d->entries, d->capacity, sizeof *d->entries);
-    }
-    d->entries[d->count++] = entry;
+    *OX_APPEND(d->entries, d->count, d->capacity) = entry;
 }
 
 struct ox_delivered *ox_deliveries_find(const struct ox_deliveries *d, struct ox_pos pos)

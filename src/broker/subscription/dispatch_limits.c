@@ -2,12 +2,7 @@
 #include <math.h>
 
 #include "base/mem.h"
-#include "base/stats/token_bucket.h"
 #include "broker/subscription/limits.h"
-
-struct dispatch_limits {
-    struct ox_token_bucket messages, bytes;
-};
 
 static double per_second(int64_t amount, const struct ox_rate_limit *rate, double published)
 {
@@ -16,26 +11,11 @@ static double per_second(int64_t amount, const struct ox_rate_limit *rate, doubl
     return (double)amount / OX_MAX(rate->period_s, 1u) + (rate->relative ? published : 0);
 }
 
-static void bucket_refresh(struct ox_token_bucket *b, double per_s, uint64_t now)
-{
-    if (b->per_s < per_s || b->per_s > per_s)
-        ox_token_bucket_set(b, per_s, per_s, now);
-}
-
-static void limits_refresh(struct dispatch_limits **at, const struct ox_rate_limit *rate, const struct ox_topic *t)
+static void limits_refresh(struct limiter **at, const struct ox_rate_limit *rate, const struct ox_topic *t)
 {
     double messages = per_second(rate->messages, rate, t->in.messages_per_s);
     double bytes = per_second(rate->bytes, rate, t->in.bytes_per_s);
-    if (messages <= 0 && bytes <= 0) {
-        ox_free(*at);
-        *at = NULL;
-        return;
-    }
-    if (!*at)
-        *at = ox_malloc(sizeof **at);
-    uint64_t now = ox_now_ns(t->shard->loop);
-    bucket_refresh(&(*at)->messages, messages, now);
-    bucket_refresh(&(*at)->bytes, bytes, now);
+    (void)limiter_follow(at, messages, bytes, ox_now_ns(t->shard->loop));
 }
 
 void dispatch_limits_refresh(struct ox_subscription *s)
@@ -56,7 +36,7 @@ void dispatch_limits_follow(struct ox_subscription *s)
         s->dispatcher->body->kick(s->dispatcher); // who waits by the old rate looks again
 }
 
-static uint64_t limits_wait_ns(struct dispatch_limits *l, struct ox_throttled *count, uint64_t now)
+static uint64_t limits_wait_ns(struct limiter *l, struct ox_throttled *count, uint64_t now)
 {
     uint64_t messages = ox_token_bucket_wait_ns(&l->messages, now), bytes = ox_token_bucket_wait_ns(&l->bytes, now);
     count->messages += messages > 0;
@@ -74,7 +54,7 @@ uint64_t dispatch_limits_wait_ns(struct ox_subscription *s)
     return wait;
 }
 
-static double limits_room(const struct dispatch_limits *l)
+static double limits_room(const struct limiter *l)
 {
     return l && l->messages.per_s > 0 ? OX_MAX(l->messages.tokens, 1.0) : INFINITY;
 }
@@ -84,17 +64,9 @@ double dispatch_limits_room(struct ox_subscription *s)
     return OX_MIN(limits_room(s->limits), limits_room(s->topic->subscription.dispatch_limits));
 }
 
-static void limits_take(struct dispatch_limits *l, uint32_t messages, uint64_t bytes, uint64_t now)
-{
-    if (!l)
-        return;
-    ox_token_bucket_take(&l->messages, messages, now);
-    ox_token_bucket_take(&l->bytes, (double)bytes, now);
-}
-
 void dispatch_limits_take(struct ox_subscription *s, uint32_t messages, uint64_t bytes)
 {
     uint64_t now = ox_now_ns(s->topic->shard->loop);
-    limits_take(s->limits, messages, bytes, now);
-    limits_take(s->topic->subscription.dispatch_limits, messages, bytes, now);
+    limiter_take(s->limits, messages, bytes, now);
+    limiter_take(s->topic->subscription.dispatch_limits, messages, bytes, now);
 }

@@ -1,6 +1,5 @@
 // last_id.c - the id of a topic's last message: the last entry, and its place in the batch.
 #include "broker/compaction/compaction.h"
-#include "broker/core/topic_int.h"
 #include "broker/format/entry.h"
 #include "broker/subscription/subscription.h"
 #include "mledger/observer.h"

@@ -245,12 +245,6 @@ struct ox_reset_effect ox_subscription_reset_effect(const struct ox_subscription
     return effect;
 }
 
-static bool entry_is_older(void *ctx, const struct ox_entry *entry)
-{
-    const struct ox_time_find *o = (const struct ox_time_find *)ctx;
-    return ox_entry_publish_ms(entry->data) < o->time_ms;
-}
-
 static void time_found(struct ox_op *op)
 {
     struct ox_time_find *o = CONTAINER_OF(op, struct ox_time_find, find.op);
@@ -265,7 +259,7 @@ void ox_topic_find_time(struct ox_topic *t, struct ox_time_find *o)
     if (!peek_begin(t, &o->op))
         return;
     o->topic = t;
-    o->find = (struct ox_ml_find){.before = entry_is_older, .ctx = o};
+    o->find = (struct ox_ml_find){.before = entry_is_published_before, .ctx = &o->time_ms};
     ox_op_init(&o->find.op, t->shard->loop, time_found, "peek.find");
     ox_mledger_find(t->ml, &o->find);
 }

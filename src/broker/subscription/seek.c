@@ -1,5 +1,4 @@
 // seek.c - moving a subscription's cursor, and removing a subscription: consumers first, then reads, then the cursor.
-#include <string.h>
 
 #include "base/mem.h"
 #include "broker/format/entry.h"
@@ -8,12 +7,6 @@
 static struct ox_seek *seek_of(struct ox_seq *q)
 {
     return CONTAINER_OF(q, struct ox_seek, seq);
-}
-
-static bool seek_is_before(void *ctx, const struct ox_entry *entry)
-{
-    const struct ox_seek *o = ctx;
-    return ox_entry_publish_ms(entry->data) < o->time_ms;
 }
 
 static ox_step seek_reset(struct ox_seq *q)
@@ -74,8 +67,7 @@ static ox_step seek_stopped(struct ox_seq *q)
     }
     if (!o->by_time)
         return seek_to(o, subscription_mark_before(ml, o->pos));
-    o->find.before = seek_is_before;
-    o->find.ctx = o;
+    o->find = (struct ox_ml_find){.before = entry_is_published_before, .ctx = &o->time_ms};
     ox_seq_bind(q, &o->find.op, "mledger.find");
     ox_mledger_find(ml, &o->find);
     return OX_WAIT(q, seek_found);
@@ -124,47 +116,6 @@ void ox_subscription_seek(struct ox_subscription *s, struct ox_seek *o)
 
 // ---- unsubscribing
 
-static struct ox_unsubscribe *unsubscribe_of(struct ox_seq *q)
-{
-    return CONTAINER_OF(q, struct ox_unsubscribe, seq);
-}
-
-static ox_step unsubscribe_removed(struct ox_seq *q)
-{
-    return OX_FINISH(q, q->err);
-}
-
-static ox_step unsubscribe_stopped(struct ox_seq *q)
-{
-    struct ox_unsubscribe *o = unsubscribe_of(q);
-    struct ox_cursor *cursor = o->sub->cursor;
-    o->sub->cursor = NULL; // it is freed before the subscription, which can still be found then
-    if (!cursor)
-        return OX_FINISH(q, OX_OK);
-    ox_seq_bind(q, &o->step, "cursor.remove");
-    ox_cursor_remove(cursor, &o->step);
-    return OX_WAIT(q, unsubscribe_removed);
-}
-
-static ox_step unsubscribe_start(struct ox_seq *q)
-{
-    struct ox_unsubscribe *o = unsubscribe_of(q);
-    ox_seq_bind(q, &o->step, "dispatcher.stop");
-    subscription_stop(o->sub, &o->step);
-    return OX_WAIT(q, unsubscribe_stopped);
-}
-
-static void unsubscribe_done(struct ox_seq *q, enum ox_err err)
-{
-    struct ox_unsubscribe *o = unsubscribe_of(q);
-    struct ox_topic *t = o->sub->topic;
-    subscription_free(o->sub);
-    if (err)
-        ox_topic_fail(t, err);
-    ox_topic_unpin(t);
-    ox_op_finish(&o->op, err);
-}
-
 static enum ox_err unsubscribe_refused(const struct ox_subscription *s, bool force, const struct ox_consumer *self)
 {
     if (s->topic->state != OX_TOPIC_OPEN)
@@ -182,14 +133,11 @@ void ox_subscription_unsubscribe(struct ox_subscription *s, struct ox_unsubscrib
         ox_op_finish(&o->op, err);
         return;
     }
-    ox_topic_pin(s->topic);
-    o->sub = s;
-    subscription_set_state(s, OX_SUBSCRIPTION_REMOVING, "unsubscribed");
+    subscription_remove(s, &o->op, "unsubscribed");
     subscription_close_consumers(s, OX_E_SUBSCRIPTION_NOT_FOUND, self);
     if (self) {
         consumer_detach(self);
         self->events->closed(self, OX_OK);
         consumer_free(self);
     }
-    ox_seq_start(&o->seq, s->topic->shard->loop, "subscription.remove", unsubscribe_start, unsubscribe_done);
 }

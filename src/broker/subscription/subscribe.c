@@ -1,8 +1,6 @@
 // subscribe.c - attaching consumers: finding or making the subscription, the start position, who holds it.
-#include <stdio.h>
 
 #include "base/mem.h"
-#include "broker/format/entry.h"
 #include "broker/subscription/limits.h"
 #include "broker/subscription/subscription_int.h"
 
@@ -56,10 +54,8 @@ static ox_step subscribe_find(struct ox_seq *q)
     struct ox_subscription *s = ox_subscription_find(o->topic, o->own_subscription);
     if (!s)
         return subscribe_make(o);
-    if (s->state != OX_SUBSCRIPTION_OPEN) {
-        ox_list_push_back(&s->waiters, &o->link);
-        return OX_WAIT(q, subscribe_find);
-    }
+    if (s->state != OX_SUBSCRIPTION_OPEN)
+        return OX_PARK(q, &s->waiters, OX_FOREVER, subscribe_find);
     o->sub = s;
     return OX_GOTO(q, subscribe_admit);
 }
@@ -105,12 +101,6 @@ static struct ox_pos subscribe_position(const struct ox_subscribe *o)
     return subscription_mark_before(ml, o->start);
 }
 
-static bool entry_is_before(void *ctx, const struct ox_entry *entry)
-{
-    const struct ox_subscribe *o = ctx;
-    return ox_entry_publish_ms(entry->data) < o->before_ms;
-}
-
 static ox_step subscribe_found(struct ox_seq *q)
 {
     struct ox_subscribe *o = subscribe_of(q);
@@ -142,8 +132,7 @@ static ox_step subscribe_make(struct ox_subscribe *o)
         return subscribe_make_at(o, subscribe_position(o));
     uint64_t now = ox_wall_ms(t->shard->loop);
     o->before_ms = now > o->rollback_ms ? now - o->rollback_ms : 0;
-    o->find.before = entry_is_before;
-    o->find.ctx = o;
+    o->find = (struct ox_ml_find){.before = entry_is_published_before, .ctx = &o->before_ms};
     ox_seq_bind(&o->seq, &o->find.op, "mledger.find");
     ox_mledger_find(t->ml, &o->find);
     return OX_WAIT(&o->seq, subscribe_found);
@@ -243,15 +232,10 @@ static ox_step subscribe_marked(struct ox_seq *q)
 
 static ox_step subscribe_mark(struct ox_subscribe *o)
 {
-    struct ox_cursor *c = o->sub->cursor;
-    struct ox_kv properties = {0};
     ox_warn(o->sub->topic->shard->log, "subscription.not_replicated", "topic=%s hint=" OX_LOG_Q,
             o->sub->topic->name.full, "the replicated flag is stored but not enforced");
-    ox_kv_copy(&properties, &c->position_properties);
-    ox_kv_set(&properties, OX_REPLICATED_PROPERTY, "1");
     ox_seq_bind(&o->seq, &o->marked.op, "cursor.replicated");
-    ox_cursor_mark_delete_with(c, &o->marked, c->mark_delete, &properties);
-    ox_kv_fini(&properties);
+    subscription_set_replicated(o->sub, &o->marked, true);
     return OX_WAIT(&o->seq, subscribe_marked);
 }
 
@@ -315,7 +299,6 @@ void ox_subscribe(struct ox_topic *t, struct ox_subscribe *o)
     o->sub = NULL;
     o->why = NULL;
     o->probed = false;
-    o->link = (struct ox_link){0};
     o->own_subscription = ox_strdup(o->subscription);
     o->start_words = OX_MIN(o->start_words, (size_t)OX_BATCH_WORDS_MAX);
     o->own_set = o->start_words ? ox_memdup(o->start_set, o->start_words * sizeof *o->start_set) : NULL;

@@ -35,10 +35,7 @@ static struct subscribe_count *limits_count(struct subscribe_limits *l, uint64_t
             return &l->of[i];
     if (l->count == OX_SUBSCRIBERS_COUNTED_MAX)
         return NULL;
-    if (l->count == l->cap) {
-        l->cap = l->cap ? 2 * l->cap : 8;
-        l->of = ox_realloc(l->of, l->cap, sizeof *l->of);
-    }
+    OX_RESERVE(l->of, l->cap, l->count + 1);
     l->of[l->count] = (struct subscribe_count){.key = key};
     return &l->of[l->count++];
 }

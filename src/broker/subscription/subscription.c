@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "broker/subscription/limits.h"
+#include "broker/format/entry.h"
 #include "io/age.h"
 
 const char *ox_sub_state_name(enum ox_sub_state state)
@@ -24,6 +24,18 @@ bool ox_subscription_is_replicated(const struct ox_subscription *s)
     return mark && strcmp(mark, "1") == 0;
 }
 
+void subscription_set_replicated(struct ox_subscription *s, struct ox_cursor_ack *ack, bool replicated)
+{
+    struct ox_kv properties = {0};
+    ox_kv_copy(&properties, &s->cursor->position_properties);
+    if (replicated)
+        ox_kv_set(&properties, OX_REPLICATED_PROPERTY, "1");
+    else
+        (void)ox_kv_remove(&properties, OX_REPLICATED_PROPERTY);
+    ox_cursor_mark_delete_with(s->cursor, ack, s->cursor->mark_delete, &properties);
+    ox_kv_fini(&properties);
+}
+
 void subscription_set_state(struct ox_subscription *s, enum ox_sub_state to, const char *why)
 {
     static const unsigned allowed[] = {
@@ -37,8 +49,7 @@ void subscription_set_state(struct ox_subscription *s, enum ox_sub_state to, con
     ox_debug(s->topic->shard->log, "subscription.state", "topic=%s from=%s to=%s why=%s", s->topic->name.full,
              ox_sub_state_name(s->state), ox_sub_state_name(to), why);
     s->state = to;
-    for (struct ox_link *l = ox_list_pop_front(&s->waiters); l; l = ox_list_pop_front(&s->waiters))
-        ox_seq_resume(&CONTAINER_OF(l, struct ox_subscribe, link)->seq, OX_OK);
+    ox_op_finish_all(&s->waiters, OX_OK);
 }
 
 struct ox_subscription *ox_subscription_find(struct ox_topic *t, const char *name)
@@ -54,6 +65,11 @@ struct ox_pos subscription_mark_before(const struct ox_mledger *ml, struct ox_po
     if (ox_pos_cmp(p, ml->last) > 0)
         return ml->last;
     return ox_ml_clamp(ml, (struct ox_pos){p.ledger, p.entry > 0 ? p.entry - 1 : -1});
+}
+
+bool entry_is_published_before(void *time_ms, const struct ox_entry *entry)
+{
+    return ox_entry_publish_ms(entry->data) < *(const uint64_t *)time_ms;
 }
 
 bool cursor_is_internal(const char *name)
@@ -115,12 +131,10 @@ void subscription_free(struct ox_subscription *s)
 
 void subscription_stop(struct ox_subscription *s, struct ox_op *op)
 {
-    if (s->dispatcher) {
+    if (s->dispatcher)
         s->dispatcher->body->stop(s->dispatcher, op);
-        return;
-    }
-    ox_op_begin(op);
-    ox_op_finish(op, OX_OK);
+    else
+        ox_op_complete(op, OX_OK);
 }
 
 void subscription_close_consumers(struct ox_subscription *s, enum ox_err why, const struct ox_consumer *except)
@@ -147,48 +161,55 @@ void subscription_tell_end(struct ox_subscription *s)
     }
 }
 
-// ---- a reader's subscription goes with its consumer
+// ---- removing
 
-static ox_step abandon_closed(struct ox_seq *q)
-{
-    return OX_FINISH(q, q->err);
-}
-
-static ox_step abandon_stopped(struct ox_seq *q)
+static ox_step removal_stopped(struct ox_seq *q)
 {
     struct ox_subscription *s = CONTAINER_OF(q, struct ox_subscription, seq);
     struct ox_cursor *cursor = s->cursor;
     s->cursor = NULL; // it is freed before the subscription, which can still be found then
     if (!cursor)
         return OX_FINISH(q, OX_OK);
-    ox_seq_bind(q, &s->step, "cursor.close");
-    ox_cursor_close(cursor, &s->step);
-    return OX_WAIT(q, abandon_closed);
+    ox_seq_bind(q, &s->step, s->unsubscribe ? "cursor.remove" : "cursor.close");
+    (s->unsubscribe ? ox_cursor_remove : ox_cursor_close)(cursor, &s->step);
+    return OX_WAIT(q, ox_seq_end);
 }
 
-static ox_step abandon_start(struct ox_seq *q)
+static ox_step removal_start(struct ox_seq *q)
 {
     struct ox_subscription *s = CONTAINER_OF(q, struct ox_subscription, seq);
     ox_seq_bind(q, &s->step, "dispatcher.stop");
     subscription_stop(s, &s->step);
-    return OX_WAIT(q, abandon_stopped);
+    return OX_WAIT(q, removal_stopped);
 }
 
-static void abandon_done(struct ox_seq *q, enum ox_err err)
+static void removal_done(struct ox_seq *q, enum ox_err err)
 {
     struct ox_subscription *s = CONTAINER_OF(q, struct ox_subscription, seq);
     struct ox_topic *t = s->topic;
-    if (err)
-        ox_warn(t->shard->log, "subscription.close.failed", "topic=%s error=%s", t->name.full, ox_err_name(err));
+    struct ox_op *op = s->unsubscribe;
     subscription_free(s);
+    if (err && op)
+        ox_topic_fail(t, err);
+    else if (err)
+        ox_warn(t->shard->log, "subscription.close.failed", "topic=%s error=%s", t->name.full, ox_err_name(err));
     ox_topic_unpin(t);
+    if (op)
+        ox_op_finish(op, err);
 }
 
+void subscription_remove(struct ox_subscription *s, struct ox_op *unsubscribe, const char *why)
+{
+    ox_topic_pin(s->topic);
+    s->unsubscribe = unsubscribe;
+    subscription_set_state(s, OX_SUBSCRIPTION_REMOVING, why);
+    ox_seq_start(&s->seq, s->topic->shard->loop, "subscription.remove", removal_start, removal_done);
+}
+
+// A reader's subscription goes with its consumer.
 void subscription_abandon(struct ox_subscription *s)
 {
     if (s->durable || s->state != OX_SUBSCRIPTION_OPEN || !ox_list_empty(&s->consumers) || s->topic->state != OX_TOPIC_OPEN)
         return;
-    ox_topic_pin(s->topic);
-    subscription_set_state(s, OX_SUBSCRIPTION_REMOVING, "reader disconnected");
-    ox_seq_start(&s->seq, s->topic->shard->loop, "subscription.abandon", abandon_start, abandon_done);
+    subscription_remove(s, NULL, "reader disconnected");
 }

@@ -31,9 +31,9 @@ struct ox_subscription {
     struct ox_cursor *cursor;  // NULL while OPENING
     struct ox_list consumers;  // of struct ox_consumer, link
     struct ox_dispatcher *dispatcher;
-    struct ox_rate out;             // of all consumers, past ones too
-    uint32_t unacked;               // messages delivered and not acknowledged (Shared and Key_Shared)
-    struct dispatch_limits *limits; // private: of its own deliveries; NULL: none
+    struct ox_rate out;     // of all consumers, past ones too
+    uint32_t unacked;       // messages delivered and not acknowledged (Shared and Key_Shared)
+    struct limiter *limits; // private: of its own deliveries; NULL: none
     struct ox_throttled {
         uint64_t messages, bytes;   // how often there was no room in the rate
     } throttled, throttled_topic;   // deliveries that waited for its own rate, for the topic's
@@ -48,7 +48,8 @@ struct ox_subscription {
     struct ox_deliveries *inherited; // private: redelivery counts from before the load, or NULL
     struct ox_map_node by_name;      // private: in topic->subscriptions
     struct ox_list waiters;          // private: ox_subscribe waiting for OPEN
-    struct ox_seq seq;               // private: removing a non-durable one
+    struct ox_seq seq;               // private: removing it
+    struct ox_op *unsubscribe;       // private: waits for that, or NULL
     struct ox_op step;               // private
     struct ox_timer linger;          // private: a sought reader's subscription waits for its client to come back
 };

@@ -139,22 +139,13 @@ void ox_subscription_replicate(struct ox_subscription *s, struct ox_subscription
         ox_op_finish(&o->op, err);
         return;
     }
-    struct ox_kv properties = {0};
     o->topic = s->topic;
     ox_topic_pin(o->topic);
-    ox_kv_copy(&properties, &s->cursor->position_properties);
-    if (o->replicated)
-        ox_kv_set(&properties, OX_REPLICATED_PROPERTY, "1");
-    else
-        (void)ox_kv_remove(&properties, OX_REPLICATED_PROPERTY);
     ox_op_init(&o->step.op, o->topic->shard->loop, replicate_done, "cursor.replicated");
-    ox_cursor_mark_delete_with(s->cursor, &o->step, s->cursor->mark_delete, &properties);
-    ox_kv_fini(&properties);
+    subscription_set_replicated(s, &o->step, o->replicated);
 }
 
 // ---- emptying a topic
-
-static ox_step truncate_next(struct ox_seq *q);
 
 static struct ox_topic_truncate *truncate_of(struct ox_seq *q)
 {
@@ -170,14 +161,11 @@ static ox_step truncate_rolled(struct ox_seq *q)
     return OX_FINISH(q, q->err == OX_E_BUSY ? OX_OK : q->err);
 }
 
-static ox_step truncate_skipped(struct ox_seq *q)
-{
-    return q->err ? OX_FINISH(q, q->err) : OX_GOTO(q, truncate_next);
-}
-
 static ox_step truncate_next(struct ox_seq *q)
 {
     struct ox_topic_truncate *o = truncate_of(q);
+    if (q->err)
+        return OX_FINISH(q, q->err);
     while (o->at < o->count) {
         struct ox_subscription *s = ox_subscription_find(o->topic, o->names[o->at++]);
         if (!s || !s->durable)
@@ -185,7 +173,7 @@ static ox_step truncate_next(struct ox_seq *q)
         o->skip.count = UINT64_MAX;
         ox_seq_bind(q, &o->skip.op, "subscription.skip");
         ox_subscription_skip(s, &o->skip);
-        return OX_WAIT(q, truncate_skipped);
+        return OX_WAIT(q, truncate_next);
     }
     if (o->topic->ml->last.entry < 0)
         return OX_FINISH(q, OX_OK);

@@ -63,7 +63,6 @@ struct ox_backlog_analysis {
     struct ox_pos next;        // private
     struct ox_topic *topic;    // private
     struct ox_ml_read read;    // private
-    struct ox_timer rest;      // private: between two portions
     struct ox_seq seq;         // private
 };
 void ox_backlog_analyze(struct ox_topic *t, struct ox_backlog_analysis *op);

@@ -18,6 +18,10 @@ extern const struct ox_topic_hooks subscription_hooks;
 bool cursor_is_internal(const char *name);
 // The mark-delete position that makes `p` the next entry, limited to what the log holds.
 struct ox_pos subscription_mark_before(const struct ox_mledger *ml, struct ox_pos p);
+// For ox_ml_find, whose `ctx` points to a publish time as a uint64_t.
+bool entry_is_published_before(void *time_ms, const struct ox_entry *entry);
+// Stores or removes the mark of a replicated subscription.
+void subscription_set_replicated(struct ox_subscription *s, struct ox_cursor_ack *ack, bool replicated);
 // A new subscription in the topic's map, OPENING.
 struct ox_subscription *subscription_new(struct ox_topic *t, const char *name, bool durable);
 // The subscription of a durable cursor that was opened with the log.
@@ -30,6 +34,9 @@ void subscription_close_consumers(struct ox_subscription *s, enum ox_err why, co
 void subscription_stop(struct ox_subscription *s, struct ox_op *op);
 // Takes it out of the map and frees it; its cursor is the caller's or the log's to close.
 void subscription_free(struct ox_subscription *s);
+// Removes an OPEN subscription from the loop; its consumers must be gone by then. With `unsubscribe`, which has begun and
+// is finished here, its cursor is deleted. Otherwise it is only closed.
+void subscription_remove(struct ox_subscription *s, struct ox_op *unsubscribe, const char *why);
 // A non-durable subscription without consumers goes.
 void subscription_abandon(struct ox_subscription *s);
 // After a seek its consumers were closed and come back at once, to the place that was sought: a non-durable subscription is abandoned only if they don't.
