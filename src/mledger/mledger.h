@@ -89,6 +89,7 @@ struct ox_ml_read {
     struct ox_ledger_open open;  // private
     struct ox_ml_ledger *ledger; // private
     bool single;                 // private: one entry at a time, to find the damaged one
+    size_t cap;                  // private: of entries
     bool has_copies;             // private: the open or read under way can fall back to a copy
 };
 // Frees a read's result.

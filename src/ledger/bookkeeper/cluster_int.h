@@ -96,15 +96,10 @@ struct bk_bookie {
     uint64_t no_batch_until_ns; // it dropped the connection instead, as bookies before 4.17 do
 };
 
-// Reads of many nodes at once. The operation fails with any error except NOT_FOUND, which each read shows by itself.
+// Reads of many nodes at once.
 struct bk_gets {
-    struct ox_op op;
-    struct bk_get {
-        struct ox_meta_get get;
-        struct bk_gets *all;
-    } * items;
-    size_t count, pending;
-    enum ox_err err;
+    struct ox_meta_get *items;
+    size_t count, cap;
 };
 
 // Follows the registrations of the bookies.
@@ -190,9 +185,11 @@ void bk_background_ended(struct bk_cluster *c);
 char *bk_ledger_path(const struct bk_cluster *c, int64_t id);
 // What a caller is told for the outcome of a metadata request about a ledger.
 enum ox_err bk_meta_error(const struct bk_cluster *c, enum ox_err err);
-// Begins g->op for `count` reads, which bk_gets_add then starts one by one; bk_gets_fini frees the results.
+// Makes room for `count` reads, which bk_gets_add then forks one by one; bk_gets_fini frees the results.
 void bk_gets_begin(struct bk_gets *g, size_t count);
-void bk_gets_add(struct bk_gets *g, struct ox_meta *meta, char *give_path);
+void bk_gets_add(struct ox_seq *s, struct bk_gets *g, struct ox_meta *meta, char *give_path);
+// After OX_JOIN: the first error other than NOT_FOUND, which each read shows by itself.
+enum ox_err bk_gets_outcome(const struct bk_gets *g) OX_CHECKED;
 void bk_gets_fini(struct bk_gets *g);
 // Lists a node; bk_children_fini frees the names and may be called again.
 void bk_children(struct ox_seq *s, struct ox_meta *meta, struct ox_meta_children *children, char *give_path);

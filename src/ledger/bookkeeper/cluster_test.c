@@ -254,11 +254,25 @@ static void test_new_ledgers_avoid_a_frozen_bookie(void **state)
     assert_int_equal(bookies_used(r, NULL, NULL, 2), 0x05);
 }
 
+static void test_open_ends_when_the_probes_are_answered(void **state)
+{
+    struct rig *r = *state;
+    rig_init(r, 1, 3, (struct ox_quorums){2, 2, 2});
+    struct ox_loop *loop = ox_sim_net(r->nodes[0])->loop;
+    uint64_t began_ns = ox_now_ns(loop);
+    struct bk_cluster *c = bk_cluster_of(rig_place(r, 0));
+    assert_true(ox_now_ns(loop) - began_ns < OX_SEC);
+    assert_int_equal(ox_map_count(&c->bookies), 3);
+    OX_MAP_EACH(&c->bookies, node)
+        assert_true(bk_bookie_of(node)->total_bytes > 0 && !bk_bookie_of(node)->frame_limit.trying);
+}
+
 int main(void)
 {
     struct rig rig;
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_open_names_what_is_wrong, &rig),
+        RIG_TEST(test_open_ends_when_the_probes_are_answered, &rig),
         RIG_TEST(test_cluster_that_pulsar_formatted_opens, &rig),
         RIG_TEST(test_paths_follow_the_layout, &rig),
         RIG_TEST(test_capacity_says_why_nothing_can_be_written, &rig),

@@ -30,15 +30,16 @@ static ox_step directory_apply(struct ox_seq *s)
 {
     struct bk_cluster *c = directory_cluster(s);
     struct bk_directory *d = &c->directory;
-    if (s->err != OX_OK || bk_stopping(c))
-        return OX_FINISH(s, s->err);
-    const struct bk_get *node = d->nodes.items;
-    bk_cluster_identify(c, &node++->get);
+    enum ox_err err = bk_gets_outcome(&d->nodes);
+    if (err != OX_OK || bk_stopping(c))
+        return OX_FINISH(s, err);
+    const struct ox_meta_get *node = d->nodes.items;
+    bk_cluster_identify(c, node++);
     d->refreshes++;
     for (size_t i = 0; i < d->read_only.count && !c->reformatted; i++)
-        directory_note(c, d->read_only.names[i], &node++->get, BK_READ_ONLY);
+        directory_note(c, d->read_only.names[i], node++, BK_READ_ONLY);
     for (size_t i = 0; i < d->writable.count && !c->reformatted; i++)
-        directory_note(c, d->writable.names[i], &node++->get, BK_WRITABLE);
+        directory_note(c, d->writable.names[i], node++, BK_WRITABLE);
     OX_MAP_EACH(&c->bookies, known)
         if (bk_bookie_of(known)->listed != d->refreshes)
             bk_bookie_register(bk_bookie_of(known), BK_UNREGISTERED, NULL, 0, 0);
@@ -51,14 +52,13 @@ static ox_step directory_read(struct ox_seq *s)
     struct bk_directory *d = &c->directory;
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
-    ox_seq_bind(s, &d->nodes.op, "bookkeeper.directory.read");
     bk_gets_begin(&d->nodes, 1 + d->read_only.count + d->writable.count);
-    bk_gets_add(&d->nodes, c->meta, ox_asprintf(BK_IDENTITY_PATH, c->root));
+    bk_gets_add(s, &d->nodes, c->meta, ox_asprintf(BK_IDENTITY_PATH, c->root));
     for (size_t i = 0; i < d->read_only.count; i++)
-        bk_gets_add(&d->nodes, c->meta, ox_asprintf(DIRECTORY_READ_ONLY "/%s", c->root, d->read_only.names[i]));
+        bk_gets_add(s, &d->nodes, c->meta, ox_asprintf(DIRECTORY_READ_ONLY "/%s", c->root, d->read_only.names[i]));
     for (size_t i = 0; i < d->writable.count; i++)
-        bk_gets_add(&d->nodes, c->meta, ox_asprintf(DIRECTORY_WRITABLE "/%s", c->root, d->writable.names[i]));
-    return OX_WAIT(s, directory_apply);
+        bk_gets_add(s, &d->nodes, c->meta, ox_asprintf(DIRECTORY_WRITABLE "/%s", c->root, d->writable.names[i]));
+    return OX_JOIN(s, directory_apply);
 }
 
 static ox_step directory_list_read_only(struct ox_seq *s)

@@ -41,10 +41,10 @@ __attribute__((format(printf, 3, 4))) static ox_step join_fail(struct join *j, e
     return OX_WAIT(&j->seq, join_closed);
 }
 
-static ox_step join_unreadable(struct join *j)
+static ox_step join_unreadable(struct join *j, enum ox_err err)
 {
-    return join_fail(j, bk_meta_error(j->cluster, j->seq.err), "the ledger root %s cannot be read from ZooKeeper: %s",
-                     j->cluster->root, ox_err_text(j->seq.err));
+    return join_fail(j, bk_meta_error(j->cluster, err), "the ledger root %s cannot be read from ZooKeeper: %s",
+                     j->cluster->root, ox_err_text(err));
 }
 
 // Callers check the capacity and the frame limit right after opening, so both should be known by then.
@@ -67,7 +67,7 @@ static ox_step join_probe(struct ox_seq *s)
 static ox_step join_listed(struct ox_seq *s)
 {
     join_of(s)->deadline_ns = ox_now_ns(s->loop) + JOIN_PROBE_NS;
-    return s->err == OX_OK ? OX_GOTO(s, join_probe) : join_unreadable(join_of(s));
+    return s->err == OX_OK ? OX_GOTO(s, join_probe) : join_unreadable(join_of(s), s->err);
 }
 
 static bool join_names(struct ox_buf layout, const char *factory)
@@ -89,15 +89,16 @@ static ox_step join_check(struct ox_seq *s)
 {
     struct join *j = join_of(s);
     struct bk_cluster *c = j->cluster;
-    if (s->err != OX_OK)
-        return join_unreadable(j);
-    const struct ox_meta_get *instance = &j->nodes.items[1].get;
+    enum ox_err err = bk_gets_outcome(&j->nodes);
+    if (err != OX_OK)
+        return join_unreadable(j, err);
+    const struct ox_meta_get *instance = &j->nodes.items[1];
     if (instance->op.err != OX_OK)
         return join_fail(j, OX_E_NOT_FOUND,
                          "the ledger root %s is not formatted (it has no INSTANCEID node); check the path, or run "
                          "'bookkeeper shell initnewcluster'",
                          c->root);
-    enum ox_bk_layout found = join_layout(&j->nodes.items[0].get);
+    enum ox_bk_layout found = join_layout(&j->nodes.items[0]);
     if (found == OX_BK_LAYOUT_ANY)
         return join_fail(j, OX_E_UNSUPPORTED,
                          "%s/LAYOUT names a ledger layout other than hierarchical or longhierarchical", c->root);
@@ -125,11 +126,10 @@ static ox_step join_read(struct ox_seq *s)
             j, OX_E_INVALID,
             "the default quorums %u/%u/%u must satisfy %u >= ensemble size >= write quorum >= ack quorum >= 1",
             q.ensemble, q.write, q.ack, OX_BK_ENSEMBLE_MAX);
-    ox_seq_bind(s, &j->nodes.op, "bookkeeper.join.read");
     bk_gets_begin(&j->nodes, 2);
-    bk_gets_add(&j->nodes, c->meta, ox_asprintf("%s/LAYOUT", c->root));
-    bk_gets_add(&j->nodes, c->meta, ox_asprintf(BK_IDENTITY_PATH, c->root));
-    return OX_WAIT(s, join_check);
+    bk_gets_add(s, &j->nodes, c->meta, ox_asprintf("%s/LAYOUT", c->root));
+    bk_gets_add(s, &j->nodes, c->meta, ox_asprintf(BK_IDENTITY_PATH, c->root));
+    return OX_JOIN(s, join_check);
 }
 
 static void join_done(struct ox_seq *s, enum ox_err err)

@@ -46,16 +46,17 @@ static ox_step list_from_root(struct ox_seq *s);
 static ox_step list_decode(struct ox_seq *s)
 {
     struct list *l = list_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
+    enum ox_err err = bk_gets_outcome(&l->nodes);
+    if (err != OX_OK)
+        return OX_FINISH(s, err);
     l->op->items = ox_realloc(l->op->items, l->op->count + l->nodes.count + 1, sizeof *l->op->items);
     for (size_t i = 0; i < l->nodes.count; i++) {
-        if (l->nodes.items[i].get.op.err != OX_OK)
+        if (l->nodes.items[i].op.err != OX_OK)
             continue;
         struct ox_ledger_info *info = &l->op->items[l->op->count++];
         struct ox_bk_metadata m = {0};
         *info = (struct ox_ledger_info){.id = l->ids[i], .last_entry = -1};
-        if (ox_bk_metadata_decode(l->nodes.items[i].get.value, &m) == OX_OK)
+        if (ox_bk_metadata_decode(l->nodes.items[i].value, &m) == OX_OK)
             bk_info_fill(info, &m);
         ox_bk_metadata_fini(&m);
     }
@@ -71,11 +72,10 @@ static ox_step list_read(struct ox_seq *s)
         if (list_child(l, l->children.names[i], &id))
             l->ids[count++] = (int64_t)id;
     l->from = count < wanted ? l->end : id + 1;
-    ox_seq_bind(s, &l->nodes.op, "bookkeeper.list.read");
     bk_gets_begin(&l->nodes, count);
     for (size_t i = 0; i < count; i++)
-        bk_gets_add(&l->nodes, l->cluster->meta, bk_ledger_path(l->cluster, l->ids[i]));
-    return OX_WAIT(s, list_decode);
+        bk_gets_add(s, &l->nodes, l->cluster->meta, bk_ledger_path(l->cluster, l->ids[i]));
+    return OX_JOIN(s, list_decode);
 }
 
 // A node below the root disappears with its last ledger, and then counts as empty.

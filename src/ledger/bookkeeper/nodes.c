@@ -24,40 +24,34 @@ enum ox_err bk_meta_error(const struct bk_cluster *c, enum ox_err err)
     return err;
 }
 
-static void gets_done(struct ox_op *op)
-{
-    struct bk_gets *g = CONTAINER_OF(op, struct bk_get, get.op)->all;
-    if (op->err != OX_OK && op->err != OX_E_NOT_FOUND)
-        g->err = op->err;
-    if (--g->pending == 0)
-        ox_op_finish(&g->op, g->err);
-}
-
 void bk_gets_begin(struct bk_gets *g, size_t count)
 {
     bk_gets_fini(g);
-    ox_op_begin(&g->op);
     g->items = ox_calloc(count, sizeof *g->items);
-    g->pending = count;
-    g->err = OX_OK;
-    if (count == 0)
-        ox_op_finish(&g->op, OX_OK);
+    g->cap = count;
 }
 
-void bk_gets_add(struct bk_gets *g, struct ox_meta *meta, char *give_path)
+void bk_gets_add(struct ox_seq *s, struct bk_gets *g, struct ox_meta *meta, char *give_path)
 {
-    OX_ASSERT(g->count < g->pending);
-    struct bk_get *item = &g->items[g->count++];
-    item->all = g;
-    ox_op_init(&item->get.op, g->op.loop, gets_done, g->op.name);
-    ox_meta_get(meta, &item->get, give_path);
+    OX_ASSERT(g->count < g->cap);
+    struct ox_meta_get *get = &g->items[g->count++];
+    ox_seq_fork(s, &get->op, "bookkeeper.get");
+    ox_meta_get(meta, get, give_path);
     ox_free(give_path);
+}
+
+enum ox_err bk_gets_outcome(const struct bk_gets *g)
+{
+    for (size_t i = 0; i < g->count; i++)
+        if (g->items[i].op.err != OX_OK && g->items[i].op.err != OX_E_NOT_FOUND)
+            return g->items[i].op.err;
+    return OX_OK;
 }
 
 void bk_gets_fini(struct bk_gets *g)
 {
     while (g->count > 0)
-        ox_buf_unref(&g->items[--g->count].get.value);
+        ox_buf_unref(&g->items[--g->count].value);
     ox_free(g->items);
     g->items = NULL;
 }

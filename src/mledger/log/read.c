@@ -58,7 +58,7 @@ void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r)
     ox_op_begin(&r->op);
     r->ml = ml;
     r->entries = NULL;
-    r->count = 0;
+    r->count = r->cap = 0;
     r->next = r->from;
     r->ledger = NULL;
     r->single = false;
@@ -94,9 +94,7 @@ static struct ox_ml_ledger *read_locate(struct ox_ml_read *r)
 
 static void read_take(struct ox_ml_read *r, struct ox_buf take_entry)
 {
-    if ((r->count & (r->count - 1)) == 0) // a power of two: full
-        r->entries = ox_realloc(r->entries, r->count ? 2 * r->count : 1, sizeof *r->entries);
-    r->entries[r->count++] = (struct ox_entry){r->next, take_entry};
+    *OX_APPEND(r->entries, r->count, r->cap) = (struct ox_entry){r->next, take_entry};
     r->next.entry++;
 }
 
