@@ -406,15 +406,9 @@ static void gone_filled(struct ox_stream *s, size_t n)
     (void)s, (void)n;
 }
 
-static void gone_writable(struct ox_stream *s)
-{
-    (void)s;
-}
-
 static void gone_closed(struct ox_stream *s, enum ox_err err)
 {
     (void)s, (void)err;
 }
 
-static const struct ox_stream_events gone_events = {
-    .space = gone_space, .filled = gone_filled, .writable = gone_writable, .closed = gone_closed};
+static const struct ox_stream_events gone_events = {.space = gone_space, .filled = gone_filled, .closed = gone_closed};
