@@ -5,7 +5,6 @@
 #include "kafka/data/data.h"
 #include "kafka/groups/groups.h"
 #include "kafka/mirror/api/handlers.h"
-#include "kafka/mirror/api/host.h"
 #include "kafka/security/security.h"
 #include "kafka/state/coordinator.h"
 #include "kafka/state/departed.h"
@@ -24,7 +23,6 @@ const struct ox_kafka_service *const ox_kafka_services[] = {
     &ox_kafka_groups_service,      // groups and offsets
     &ox_kafka_txn_service,         // producer ids and transactions
     &ox_kafka_admin_service,       // Metadata and administration
-    &ox_kafka_mirror_host_service, // runs the mirrors
-    &ox_kafka_mirror_service,      // the APIs of KIP-1279
+    &ox_kafka_mirror_service,      // mirrors, and the APIs of KIP-1279
     NULL,
 };

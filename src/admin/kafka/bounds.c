@@ -34,8 +34,8 @@ void admin_bounds_fini(struct admin_bounds *b)
 
 void admin_bounds_want(struct admin_bounds *b, const json_t *rows)
 {
-    for (size_t i = 0; i < json_array_size(rows); i++)
-        json_object_set(b->topics, json_string_value(json_object_get(json_array_get(rows, i), "topic")), json_true());
+    OX_JSON_EACH(rows, row)
+        json_object_set(b->topics, ox_json_text(row, "topic"), json_true());
 }
 
 static void survey_release(struct survey *survey)
@@ -108,19 +108,19 @@ static void probe_done(struct ox_seq *s, enum ox_err err)
 static void survey_peers_answered(struct ox_op *op)
 {
     struct survey *survey = CONTAINER_OF(op, struct survey, peers.op);
-    for (size_t i = 0; i < json_array_size(survey->peers.result); i++)
-        json_object_update(survey->bounds->found, json_array_get(survey->peers.result, i));
+    OX_JSON_EACH(survey->peers.result, found)
+        json_object_update(survey->bounds->found, found);
     json_decref(survey->peers.result);
     survey_release(survey);
 }
 
 void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b)
 {
-    ox_op_begin(&b->op);
     if (!k->serving || json_object_size(b->topics) == 0) {
-        ox_op_finish(&b->op, OX_OK);
+        ox_op_complete(&b->op, OX_OK);
         return;
     }
+    ox_op_begin(&b->op);
     struct survey *survey = ox_malloc_raw(sizeof *survey);
     *survey = (struct survey){.server = k, .bounds = b, .next_topic = json_object_iter(b->topics), .running = PROBES};
     ox_kafka_hold(k);
@@ -136,11 +136,10 @@ void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b)
                      json_pack("{s:O, s:I}", "topics", b->topics, "timestamp", (json_int_t)b->timestamp));
 }
 
-bool admin_bounds_find(const struct admin_bounds *b, const json_t *row, struct admin_bound *ret)
+bool admin_bounds_find(const struct admin_bounds *b, const char *topic, int64_t partition, struct admin_bound *ret)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *key = ox_asprintf("%s:%lld", json_string_value(json_object_get(row, "topic")),
-                            json_integer_value(json_object_get(row, "partition")));
+    char *key = ox_asprintf("%s:%lld", topic, (long long)partition);
     json_int_t start, end, at_time;
     if (json_unpack(json_object_get(b->found, key), "[III]", &start, &end, &at_time) != 0)
         return false;
@@ -153,10 +152,10 @@ void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group)
     json_t *rows = json_object_get(group, "partitions");
     int64_t total = 0;
     bool complete = true;
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        json_t *row = json_array_get(rows, i), *offset = json_object_get(row, "offset");
+    OX_JSON_EACH(rows, row) {
+        json_t *offset = json_object_get(row, "offset");
         struct admin_bound bound;
-        if (!admin_bounds_find(b, row, &bound)) {
+        if (!admin_bounds_find(b, ox_json_text(row, "topic"), ox_json_int(row, "partition"), &bound)) {
             complete &= !offset;
             continue;
         }

@@ -2,8 +2,7 @@
 #ifndef ADMIN_KAFKA_BOUNDS_H
 #define ADMIN_KAFKA_BOUNDS_H
 
-#include <jansson.h>
-
+#include "base/encoding/json.h"
 #include "kafka/server/server.h"
 
 // Loads the partitions if necessary. A partition whose leader does not answer is left out; op.err is always OK.
@@ -28,8 +27,8 @@ void admin_bounds_fini(struct admin_bounds *b);
 void admin_bounds_want(struct admin_bounds *b, const json_t *rows);
 // Starts the operation.
 void admin_bounds_start(struct ox_kafka *k, struct admin_bounds *b);
-// The offsets of a row's partition; false if they are not known.
-bool admin_bounds_find(const struct admin_bounds *b, const json_t *row, struct admin_bound *ret) OX_CHECKED;
+// The offsets of a partition; false if they are not known.
+bool admin_bounds_find(const struct admin_bounds *b, const char *topic, int64_t partition, struct admin_bound *ret) OX_CHECKED;
 // Adds offsets and lag to the "partitions" of a reported group, and the total lag to the group if every part is known.
 void admin_bounds_add_lag(const struct admin_bounds *b, json_t *group);
 

@@ -10,7 +10,7 @@
 #include "kafka/groups/manage.h"
 #include "kafka/topics/catalog.h"
 
-#define CATALOG_PAUSES_MAX 10000 // of a millisecond each
+#define CATALOG_NS (10 * OX_SEC) // how long a request waits for the list of topics
 
 // A step that ends without an error has answered the request.
 struct job {
@@ -25,8 +25,6 @@ struct job {
     struct ox_peer_call peers;
     struct ox_arena arena;
     ox_step_fn first;
-    struct admin_pause pause;
-    unsigned pauses;
 };
 
 static struct job *job_of(struct ox_seq *s)
@@ -65,16 +63,21 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     ox_free(job);
 }
 
+static ox_step job_run(struct ox_seq *s)
+{
+    struct job *job = job_of(s);
+    if (!s->err && job->server->serving)
+        return job->first(s);
+    admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "the broker has not read the list of topics yet; try again");
+    return OX_FINISH(s, OX_OK);
+}
+
 // The catalog is read at its first use.
 static ox_step job_await_catalog(struct ox_seq *s)
 {
-    struct job *job = job_of(s);
-    if (job->server->serving && ox_kafka_catalog_service.ready(job->server))
-        return job->first(s);
-    if (job->server->serving && job->pauses++ < CATALOG_PAUSES_MAX)
-        return admin_rest(&job->pause, s, job_await_catalog, "job_await_catalog");
-    admin_fail(job->r, HTTP_SERVICE_UNAVAILABLE, "the broker has not read the list of topics yet; try again");
-    return OX_FINISH(s, OX_OK);
+    struct ox_kafka *k = job_of(s)->server;
+    struct ox_list *waiters = k->serving ? ox_kafka_catalog_waiters(k) : NULL;
+    return waiters ? OX_PARK(s, waiters, CATALOG_NS, job_run) : OX_GOTO(s, job_run);
 }
 
 static void job_start(struct admin_request *r, ox_step_fn first)
@@ -132,11 +135,9 @@ static int row_compare(const void *left, const void *right)
 {
     const json_t *a = *(json_t *const *)left, *b = *(json_t *const *)right;
     const char *key = json_object_get(a, "topic") ? "topic" : "group";
-    const char *a_name = json_string_value(json_object_get(a, key)), *b_name = json_string_value(json_object_get(b, key));
+    const char *a_name = ox_json_text(a, key), *b_name = ox_json_text(b, key);
     int order = a_name && b_name ? strcmp(a_name, b_name) : 0;
-    return order ? order
-                 : (int)(json_integer_value(json_object_get(a, "partition")) -
-                         json_integer_value(json_object_get(b, "partition")));
+    return order ? order : (int)(ox_json_int(a, "partition") - ox_json_int(b, "partition"));
 }
 
 // A sorted copy of a list of groups or partitions. A group that moved and was reported twice is listed once.
@@ -248,12 +249,11 @@ static ox_step reset_answer(struct ox_seq *s)
 
 static struct oxk_offsets_record reset_record(struct job *job, const json_t *row)
 {
-    struct oxk_offsets_record record = {.group_id = job->group_id,
-                                        .topic = json_string_value(json_object_get(row, "topic"))};
+    struct oxk_offsets_record record = {.group_id = job->group_id, .topic = ox_json_text(row, "topic")};
     record.topic_id = ox_kafka_topic_find(job->server, record.topic)->id;
     struct oxk_offsets_record_commit *commit = OX_KAFKA_APPEND(&job->arena, &record, commits);
-    commit->partition = (int32_t)json_integer_value(json_object_get(row, "partition"));
-    commit->offset = json_integer_value(json_object_get(row, "newOffset"));
+    commit->partition = (int32_t)ox_json_int(row, "partition");
+    commit->offset = ox_json_int(row, "newOffset");
     commit->time_ms = (int64_t)ox_age_stamp_ms(job->seq.loop);
     commit->producer_id = commit->retention_ms = commit->leader_epoch = -1;
     return record;
@@ -317,7 +317,7 @@ static ox_step peer_start(struct ox_seq *s)
     if (!admin_body(job->r, &args))
         return OX_FINISH(s, OX_OK);
     job->bounds.only_here = true;
-    job->bounds.timestamp = json_integer_value(json_object_get(args, "timestamp"));
+    job->bounds.timestamp = ox_json_int(args, "timestamp");
     json_object_update(job->bounds.topics, json_object_get(args, "topics"));
     if (strcmp(job->r->segments[job->r->count - 1], "kafka-groups") == 0)
         job_report(job);

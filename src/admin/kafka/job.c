@@ -4,7 +4,7 @@
 #include "kafka/topics/catalog.h"
 
 #define NAME_SEGMENT 3           // admin/v2/mirrors/NAME
-#define CATALOG_PAUSES_MAX 10000 // of a millisecond each
+#define CATALOG_NS (10 * OX_SEC) // how long a request waits for the Kafka server to start and read its topics
 
 static unsigned job_status(enum ox_err err)
 {
@@ -26,7 +26,11 @@ static unsigned job_status(enum ox_err err)
 static void job_done(struct ox_seq *s, enum ox_err err)
 {
     struct mirror_job *job = mirror_job_of(s);
-    if (err && *job->change.why)
+    const char *unknown = job->describe.unknown;
+    if (unknown)
+        admin_fail(job->r, HTTP_NOT_FOUND, "topic '%.*s' is not in mirror '%s'", (int)strcspn(unknown, ","), unknown,
+                   job->name);
+    else if (err && *job->change.why)
         admin_fail(job->r, job_status(err), "%s", job->change.why);
     else if (err == OX_E_NOT_FOUND && job->name)
         admin_fail(job->r, HTTP_NOT_FOUND, "no mirror has this name");
@@ -34,23 +38,28 @@ static void job_done(struct ox_seq *s, enum ox_err err)
         admin_error(job->r, err, "the mirror's state is not available", NULL);
     ox_kv_fini(&job->config);
     ox_free(job->change.topics);
-    json_decref(job->describe.mirrors);
-    json_decref(job->survey.offsets);
-    json_decref(job->rows);
-    json_decref(job->last_batches);
+    ox_mirror_describe_fini(&job->describe);
+    survey_fini(&job->source.survey);
+    for (size_t i = 0; i < job->n_verifications; i++)
+        ox_mirror_verification_fini(&job->verifications[i]);
+    ox_free(job->verifications);
     admin_bounds_fini(&job->bounds);
     ox_kafka_release(job->server);
     ox_free(job);
 }
 
+static ox_step job_continue(struct ox_seq *s)
+{
+    return s->err ? OX_FINISH(s, s->err) : mirror_job_of(s)->next(s);
+}
+
 static ox_step job_await_server(struct ox_seq *s)
 {
-    struct mirror_job *job = mirror_job_of(s);
-    if (job->server->serving && ox_kafka_catalog_service.ready(job->server))
-        return job->next(s);
-    if (job->server->stopping || job->pauses++ == CATALOG_PAUSES_MAX)
-        return OX_FINISH(s, job->server->stopping ? OX_E_SHUTDOWN : OX_E_TIMEOUT);
-    return admin_rest(&job->pause, s, job_await_server, "job_await_server");
+    struct ox_kafka *k = mirror_job_of(s)->server;
+    if (k->stopping)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    struct ox_list *waiters = ox_kafka_catalog_waiters(k);
+    return waiters ? OX_PARK(s, waiters, CATALOG_NS, job_continue) : OX_GOTO(s, job_continue);
 }
 
 void mirror_job_start(struct admin_request *r, ox_step_fn first)
@@ -64,54 +73,41 @@ void mirror_job_start(struct admin_request *r, ox_step_fn first)
         admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "the broker is stopping");
     } else if ((!name || admin_name_is_text(r, name)) && admin_body(r, &body)) {
         struct mirror_job *job = ox_malloc_raw(sizeof *job);
-        *job = (struct mirror_job){.r = r, .server = k, .name = name, .body = body, .rows = json_array(), .next = first};
+        *job = (struct mirror_job){.r = r, .server = k, .name = name, .body = body, .next = first};
         admin_bounds_init(&job->bounds);
         ox_kafka_hold(k);
         ox_seq_start(&job->seq, k->shard->loop, "admin.mirror", job_await_server, job_done);
     }
 }
 
-static ox_step job_select_topics(struct ox_seq *s)
-{
-    struct mirror_job *job = mirror_job_of(s);
-    const char *list = admin_query(job->r, "topics");
-    if (s->err || !job->name || !list || !*list)
-        return s->err ? OX_FINISH(s, s->err) : job->next(s);
-    json_auto_t *known = member_topics_by_name(mirror_job_mirror(job));
-    json_t *selected = json_array();
-    json_object_set_new(mirror_job_mirror(job), "topics", selected);
-    for (size_t len; *list; list += len + (list[len] == ',')) {
-        len = strcspn(list, ",");
-        json_t *topic = json_object_getn(known, list, len);
-        if (!topic) {
-            admin_fail(job->r, HTTP_NOT_FOUND, "topic '%.*s' is not in mirror '%s'", (int)len, list, job->name);
-            return OX_FINISH(s, OX_OK);
-        }
-        if (!json_is_null(topic))
-            json_array_append(selected, topic);
-        json_object_setn(known, list, len, json_null());
-    }
-    return job->next(s);
-}
-
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next)
 {
+    const char *topics = admin_query(job->r, "topics");
     job->next = next;
-    json_decrefp(&job->describe.mirrors);
     job->describe.mirror = job->name;
+    job->describe.topics = job->name && topics && *topics ? topics : NULL;
     ox_seq_bind(&job->seq, &job->describe.op, "admin.mirror.describe");
     ox_mirror_describe(job->server->mirrors, &job->describe);
-    return OX_WAIT(&job->seq, job_select_topics);
+    return OX_WAIT(&job->seq, job_continue);
 }
 
 ox_step mirror_job_survey(struct mirror_job *job, bool starts, ox_step_fn next)
 {
-    const json_t *topics = json_object_get(mirror_job_mirror(job), "topics");
-    json_decref(job->survey.offsets);
-    job->survey = (struct ox_mirror_survey){.mirror = job->name, .topics = topics, .starts = starts};
-    ox_seq_bind(&job->seq, &job->survey.op, "admin.mirror.survey");
-    ox_mirror_survey(job->server, &job->survey);
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    survey_fini(&job->source.survey);
+    job->source = (struct source_offsets){.starts = starts};
+    for (size_t i = 0; i < mirror->n_topics; i++)
+        survey_want(&job->source.survey, mirror->topics[i].name);
+    ox_seq_bind(&job->seq, &job->source.op, "admin.mirror.survey");
+    source_offsets_start(&job->source, ox_mirror_source(job->server->mirrors, job->name));
     return OX_WAIT(&job->seq, next);
+}
+
+struct ox_mirror_verification *mirror_job_add_verification(struct mirror_job *job, const char *topic, int32_t partition)
+{
+    struct ox_mirror_verification *v = OX_APPEND(job->verifications, job->n_verifications, job->verifications_cap);
+    *v = (struct ox_mirror_verification){.mirror = job->name, .topic = ox_strdup(topic), .partition = partition};
+    return v;
 }
 
 ox_step mirror_job_answer(struct mirror_job *job, json_t *take_json)

@@ -4,9 +4,9 @@
 
 #include "admin/kafka/bounds.h"
 #include "admin/rest/request.h"
-#include "kafka/mirror/member.h"
-#include "kafka/mirror/sync/survey.h"
-#include "kafka/mirror/sync/task.h"
+#include "kafka/mirror/api/verify.h"
+#include "kafka/mirror/control/describe.h"
+#include "kafka/mirror/source/offsets.h"
 
 // A step that finishes without an error has answered the request. The job frees all of its members.
 struct mirror_job {
@@ -17,20 +17,23 @@ struct mirror_job {
     json_t *body;     // borrowed; may be NULL
     struct ox_kv config;
     struct ox_mirror_change change;
-    struct ox_mirror_describe describe;
-    struct ox_mirror_survey survey;
+    struct ox_mirror_describe describe; // of one mirror if the job has a name
+    struct source_offsets source;
     struct admin_bounds bounds;
-    struct ox_mirror_task task;
-    json_t *rows;         // of the answer
-    size_t at;            // in `rows`
-    json_t *last_batches; // the partitions whose last batches are compared
-    struct ox_op step;
-    struct ox_timer grace;
+    struct ox_peer_request served;
+    struct ox_mirror_verification *verifications; // of whole partitions, or of their last batches
+    size_t n_verifications, verifications_cap, at;
+    struct ox_mirror_verify verify;
+    // A few last batches are compared at a time, so that a distant source does not cost a round trip for each.
+    struct mirror_lane {
+        struct ox_op op; // finishes when no verification is left
+        struct ox_mirror_verify verify;
+        struct mirror_job *job;
+    } lanes[16];
+    bool lane_failed; // the other last batches are passed over, because each could wait for the same timeout
     bool catching_up; // only the records count, and those on their way get a moment to arrive
 
-    ox_step_fn next;          // private
-    struct admin_pause pause; // private
-    unsigned pauses;          // private
+    ox_step_fn next; // private
 };
 
 // Runs `first` once the Kafka front end is ready, or answers with the reason that it is not.
@@ -39,6 +42,8 @@ void mirror_job_start(struct admin_request *r, ox_step_fn first);
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next);
 // Asks the source for the offsets of the described topics.
 ox_step mirror_job_survey(struct mirror_job *job, bool starts, ox_step_fn next);
+// Adds a verification of a partition of the mirror. Earlier ones may move.
+struct ox_mirror_verification *mirror_job_add_verification(struct mirror_job *job, const char *topic, int32_t partition);
 // Answers 200 and finishes.
 ox_step mirror_job_answer(struct mirror_job *job, json_t *take_json);
 
@@ -46,12 +51,6 @@ ox_step mirror_job_answer(struct mirror_job *job, json_t *take_json);
 static inline struct mirror_job *mirror_job_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct mirror_job, seq);
-}
-
-// The mirror that was described.
-static inline json_t *mirror_job_mirror(const struct mirror_job *job)
-{
-    return json_array_get(job->describe.mirrors, 0);
 }
 
 // The handlers in ready.c and verify.c.

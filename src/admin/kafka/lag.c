@@ -12,7 +12,7 @@ struct admin_lag {
     struct ox_admin *admin;
     struct ox_kafka_groups_report report;
     struct admin_bounds bounds;
-    uint64_t deadline_ns;
+    struct ox_list waiters; // for the end of the collection
     bool running, wanted;
 };
 
@@ -42,6 +42,7 @@ static void lag_bounded(struct ox_op *op)
 {
     struct admin_lag *lag = CONTAINER_OF(op, struct admin_lag, bounds.op);
     lag->running = false;
+    ox_op_finish_all(&lag->waiters, OX_OK);
     ox_kafka_release(lag->admin->kafka);
     lag_release(lag);
 }
@@ -49,8 +50,8 @@ static void lag_bounded(struct ox_op *op)
 static void lag_reported(struct ox_op *op)
 {
     struct admin_lag *lag = CONTAINER_OF(op, struct admin_lag, report.op);
-    for (size_t i = 0; i < json_array_size(lag->report.groups); i++)
-        admin_bounds_want(&lag->bounds, json_object_get(json_array_get(lag->report.groups, i), "partitions"));
+    OX_JSON_EACH(lag->report.groups, group)
+        admin_bounds_want(&lag->bounds, json_object_get(group, "partitions"));
     ox_op_init(&lag->bounds.op, op->loop, lag_bounded, "admin.lag.bounds");
     admin_bounds_start(lag->admin->kafka, &lag->bounds);
 }
@@ -67,10 +68,10 @@ struct admin_lag *admin_lag_begin(struct ox_admin *admin)
     *lag = (struct admin_lag){
         .admin = admin,
         .report = {.detailed = true, .groups = json_array()},
-        .deadline_ns = ox_now_ns(k->shard->loop) + PATIENCE_NS,
         .running = true,
         .wanted = true,
     };
+    ox_list_init(&lag->waiters);
     admin_bounds_init(&lag->bounds);
     ox_kafka_hold(k);
     ox_op_init(&lag->report.op, k->shard->loop, lag_reported, "admin.lag.report");
@@ -78,16 +79,16 @@ struct admin_lag *admin_lag_begin(struct ox_admin *admin)
     return lag;
 }
 
-bool admin_lag_is_busy(const struct admin_lag *lag)
+ox_step admin_lag_await(struct admin_lag *lag, struct ox_seq *s, ox_step_fn next)
 {
-    return lag && lag->running && ox_now_ns(lag->admin->shard->loop) < lag->deadline_ns;
+    return lag && lag->running ? OX_PARK(s, &lag->waiters, PATIENCE_NS, next) : OX_GOTO(s, next);
 }
 
 static void family_print_group(struct ox_str *page, const struct family *f, const json_t *group)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str id = {0};
-    ox_metric_escape(&id, json_string_value(json_object_get(group, "group")));
+    ox_metric_escape(&id, ox_json_text(group, "group"));
     const json_t *rows = json_object_get(group, "partitions");
     size_t count = f->by_partition ? json_array_size(rows) : 1;
     for (size_t i = 0; i < count && id.len <= (size_t)OX_METRIC_LABELS_BYTES_MAX; i++) {
@@ -96,8 +97,7 @@ static void family_print_group(struct ox_str *page, const struct family *f, cons
             continue;
         ox_str_addf(page, "%s{group=\"%s\"", f->name, ox_str_get(&id));
         if (f->by_partition)
-            ox_str_addf(page, ",topic=\"%s\",partition=\"%lld\"", json_string_value(json_object_get(row, "topic")),
-                        json_integer_value(json_object_get(row, "partition")));
+            ox_str_addf(page, ",topic=\"%s\",partition=\"%lld\"", ox_json_text(row, "topic"), ox_json_int(row, "partition"));
         ox_str_addf(page, "} %lld\n", json_integer_value(value));
     }
 }
@@ -106,15 +106,15 @@ void admin_lag_end(struct admin_lag *lag, struct ox_str *page)
 {
     if (!lag)
         return;
-    size_t count = json_array_size(lag->report.groups);
-    for (size_t i = 0; i < count; i++)
-        admin_bounds_add_lag(&lag->bounds, json_array_get(lag->report.groups, i));
-    for (const struct family *f = families; count && f < families + OX_COUNT(families); f++) {
+    const json_t *groups = lag->report.groups;
+    OX_JSON_EACH(groups, group)
+        admin_bounds_add_lag(&lag->bounds, group);
+    for (const struct family *f = families; json_array_size(groups) && f < families + OX_COUNT(families); f++) {
         if (f->by_partition && !lag->admin->shard->config.metrics_topics)
             continue;
         ox_str_addf(page, "# HELP %s %s\n# TYPE %s gauge\n", f->name, f->help, f->name);
-        for (size_t i = 0; i < count; i++)
-            family_print_group(page, f, json_array_get(lag->report.groups, i));
+        OX_JSON_EACH(groups, group)
+            family_print_group(page, f, group);
     }
     lag->wanted = false;
     lag_release(lag);

@@ -6,8 +6,8 @@
 
 // Starts to collect. NULL, which the other functions accept, if there are no groups or too many collections are stuck.
 struct admin_lag *admin_lag_begin(struct ox_admin *admin);
-// True while the collection is worth waiting for: for two seconds at most.
-bool admin_lag_is_busy(const struct admin_lag *lag);
+// Runs `next` when the collection has ended, or after two seconds with TIMEOUT.
+ox_step admin_lag_await(struct admin_lag *lag, struct ox_seq *s, ox_step_fn next);
 // Appends what is known by now, and gives the collection up. A lag that is not known has no line.
 void admin_lag_end(struct admin_lag *lag, struct ox_str *page);
 

@@ -1,9 +1,9 @@
-// mirrors.c - /admin/v2/mirrors, and the tasks that other brokers send for it.
+// mirrors.c - /admin/v2/mirrors, and the requests that other brokers send for it.
 #include "admin/kafka/job.h"
 #include "gen/rest_routes.h"
-#include "kafka/mirror/api/verify.h"
+#include "kafka/mirror/api/description.h"
+#include "kafka/mirror/sync/group_import.h"
 #include "kafka/mirror/sync/group_rewind.h"
-#include "kafka/mirror/sync/group_sync.h"
 
 #define PROPERTIES_MAX 1000u
 #define TOPICS_MAX 20000u
@@ -11,33 +11,13 @@
 
 // ---- describing
 
-// Gives a topic or a mirror the total lag of its parts. It is unknown, -1, if that of any part is.
-static void lag_add_up(json_t *whole, const char *parts, bool with_stopped)
-{
-    json_int_t records = 0, ms = 0;
-    const json_t *part;
-    for (size_t i = 0; (part = member_at(whole, parts, i)); i++) {
-        json_int_t part_records = member_number(part, "lag"), part_ms = member_number(part, "lagMs");
-        if (!with_stopped && member_state_is(part, OX_MIRROR_STOPPED))
-            continue;
-        if (records < 0 || part_records < 0 || __builtin_add_overflow(records, part_records, &records))
-            records = -1;
-        ms = ms < 0 || part_ms < 0 ? -1 : OX_MAX(ms, part_ms);
-    }
-    json_object_set_new(whole, "lag", json_integer(records));
-    json_object_set_new(whole, "lagMs", json_integer(ms));
-}
-
 static ox_step describe_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    json_t *mirror, *topic;
-    for (size_t m = 0; !job->describe.brief && (mirror = json_array_get(job->describe.mirrors, m)); m++) {
-        for (size_t t = 0; (topic = member_at(mirror, "topics", t)); t++)
-            lag_add_up(topic, "partitions", true);
-        lag_add_up(mirror, "topics", false);
-    }
-    return mirror_job_answer(job, json_incref(job->name ? mirror_job_mirror(job) : job->describe.mirrors));
+    json_auto_t *all = json_array();
+    for (size_t i = 0; i < job->describe.n_mirrors; i++)
+        json_array_append_new(all, ox_mirror_view_encode(&job->describe.mirrors[i], job->describe.brief));
+    return mirror_job_answer(job, json_incref(job->name ? json_array_get(all, 0) : all));
 }
 
 static ox_step describe_start(struct ox_seq *s)
@@ -57,12 +37,10 @@ static void mirrors_describe(struct admin_request *r)
 // These return what is wrong with the body, or NULL.
 static const char *change_read_config(struct mirror_job *job)
 {
-    json_t *config = json_object_get(job->body, "config"), *value;
-    const char *key;
+    json_t *config = json_object_get(job->body, "config");
     if (!json_is_object(config) || json_object_size(config) > PROPERTIES_MAX)
         return "the body needs \"config\", an object of at most 1,000 properties";
-    json_object_foreach(config, key, value)
-    {
+    OX_JSON_MEMBERS(config, key, value) {
         if (!json_is_string(value) && !json_is_null(value))
             return "the value of each property must be a string, or null to remove it";
         ox_kv_add(&job->config, key, json_is_null(value) ? "" : json_string_value(value));
@@ -123,26 +101,27 @@ static void mirrors_change(struct admin_request *r)
     mirror_job_start(r, change_start);
 }
 
-// ---- for other brokers (kafka/mirror/sync/task.h)
+// ---- for other brokers (broker/core/peer.h)
 
-static ox_step task_answer(struct ox_seq *s)
+static ox_step peer_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    return mirror_job_answer(job, json_pack("{s:s, s:o*}", "error", ox_err_name(s->err), "result", job->task.result));
+    return mirror_job_answer(job, json_pack("{s:s, s:o*}", "error", ox_err_name(s->err), "result", job->served.result));
 }
 
-static ox_step task_start(struct ox_seq *s)
+static ox_step peer_start(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    job->task = (struct ox_mirror_task){.kind = job->r->route->arg, .server = job->server, .args = job->body};
-    ox_seq_bind(s, &job->task.op, "admin.mirror.task");
-    ox_mirror_task_start(&job->task, NULL);
-    return OX_WAIT(s, task_answer);
+    const struct ox_peer_service *service = job->r->route->arg;
+    ox_seq_bind(s, &job->served.op, service->name);
+    ox_op_begin(&job->served.op);
+    service->serve(job->server, &job->served, job->body);
+    return OX_WAIT(s, peer_answer);
 }
 
 static void mirrors_serve_peer(struct admin_request *r)
 {
-    mirror_job_start(r, task_start);
+    mirror_job_start(r, peer_start);
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_MIRRORS};

@@ -49,13 +49,12 @@ static const char *target_parse(struct admin_reset *reset, const char *name, con
 
 bool admin_reset_parse(struct admin_request *r, struct admin_reset *reset)
 {
-    json_t *body, *value;
-    const char *name, *mistake;
+    json_t *body;
+    const char *mistake;
     size_t targets = 0;
     if (!admin_body(r, &body))
         return false;
-    json_object_foreach(body, name, value)
-    {
+    OX_JSON_MEMBERS(body, name, value) {
         if (strcmp(name, "execute") == 0 || strcmp(name, "allTopics") == 0) {
             mistake = json_is_boolean(value) ? NULL : "must be true or false";
         } else if (strcmp(name, "topics") == 0) {
@@ -69,10 +68,10 @@ bool admin_reset_parse(struct admin_request *r, struct admin_reset *reset)
             return false;
         }
     }
-    reset->execute = json_is_true(json_object_get(body, "execute"));
+    reset->execute = ox_json_true(body, "execute");
     if (targets != 1)
         admin_fail(r, HTTP_BAD_REQUEST, "give exactly one of to, offset, shiftBy, timestamp and datetime");
-    else if (json_is_true(json_object_get(body, "allTopics")) == (json_object_get(body, "topics") != NULL))
+    else if (ox_json_true(body, "allTopics") == (json_object_get(body, "topics") != NULL))
         admin_fail(r, HTTP_BAD_REQUEST, "give either topics (--topic) or allTopics (--all-topics)");
     return !r->answered;
 }
@@ -114,20 +113,19 @@ static bool selection_add(struct admin_request *r, json_t *selection, const char
 
 bool admin_reset_select(struct admin_request *r, struct admin_reset *reset, const json_t *group)
 {
-    json_t *topics = json_object_get(r->json, "topics"), *row;
+    json_t *topics = json_object_get(r->json, "topics");
     json_auto_t *selection = json_object();
-    for (size_t i = 0; i < json_array_size(topics); i++)
-        if (!selection_add(r, selection, json_string_value(json_array_get(topics, i))))
+    OX_JSON_EACH(topics, topic)
+        if (!selection_add(r, selection, json_string_value(topic)))
             return false;
-    for (size_t i = 0; (row = json_array_get(json_object_get(group, "partitions"), i)); i++) {
-        json_t *selected = selection_row(selection, json_string_value(json_object_get(row, "topic")),
-                                         json_integer_value(json_object_get(row, "partition")), !topics);
+    OX_JSON_EACH(json_object_get(group, "partitions"), row) {
+        json_t *selected = selection_row(selection, ox_json_text(row, "topic"), ox_json_int(row, "partition"), !topics);
         if (selected && json_object_get(row, "offset"))
             json_object_set(selected, "offset", json_object_get(row, "offset"));
     }
-    const char *key;
     reset->rows = json_array();
-    json_object_foreach(selection, key, row) json_array_append(reset->rows, row);
+    OX_JSON_MEMBERS(selection, key, row)
+        json_array_append(reset->rows, row);
     if (json_array_size(reset->rows) == 0)
         admin_fail(r, HTTP_NOT_FOUND, "the group %s; name the topics to reset", group ? "has no offsets" : "does not exist");
     return !r->answered;
@@ -135,12 +133,12 @@ bool admin_reset_select(struct admin_request *r, struct admin_reset *reset, cons
 
 bool admin_reset_compute(struct admin_request *r, struct admin_reset *reset, const struct admin_bounds *bounds)
 {
-    for (size_t i = 0; i < json_array_size(reset->rows); i++) {
-        json_t *row = json_array_get(reset->rows, i), *current = json_object_get(row, "offset");
-        const char *topic = json_string_value(json_object_get(row, "topic"));
-        json_int_t index = json_integer_value(json_object_get(row, "partition"));
+    OX_JSON_EACH(reset->rows, row) {
+        json_t *current = json_object_get(row, "offset");
+        const char *topic = ox_json_text(row, "topic");
+        json_int_t index = ox_json_int(row, "partition");
         struct admin_bound bound;
-        if (!admin_bounds_find(bounds, row, &bound) || !ox_kafka_topic_find(r->admin->kafka, topic)) {
+        if (!admin_bounds_find(bounds, topic, index, &bound) || !ox_kafka_topic_find(r->admin->kafka, topic)) {
             admin_fail(r, HTTP_SERVICE_UNAVAILABLE, "partition %lld of %s is unavailable; no offset was changed", index,
                        topic);
             return false;

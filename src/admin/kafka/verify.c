@@ -1,28 +1,30 @@
-// verify.c - has the owner of each partition compare it with the source. A row of the answer is also the task's input.
-#include "kafka/mirror/api/verify.h"
-
+// verify.c - has the owner of each partition compare it with the source, one partition after another.
 #include "admin/kafka/job.h"
-#include "kafka/topics/catalog.h"
 
-static const char *const counters[] = {"identicalBatches", "compactedBatches", "bytes"};
-
-static bool row_has_failed(const json_t *row)
+// A leader may have found a difference that compaction hides by now.
+static const char *partition_failure(const struct mirror_job *job, const struct ox_mirror_verification *v)
 {
-    return member_text(row, "difference") || member_text(row, "error");
+    const struct ox_mirror_partition_view *p =
+        &ox_mirror_view_find(job->describe.mirrors, v->topic)->partitions[v->partition];
+    return p->row.suspect && !p->retrying ? p->error : NULL;
 }
 
 static ox_step verify_answer(struct mirror_job *job)
 {
+    json_t *rows = json_array();
     bool equal = true;
-    json_t *row;
-    for (size_t i = 0; (row = json_array_get(job->rows, i)); i++) {
-        if (!row_has_failed(row) && member_text(row, "failure"))
-            json_object_set(row, "error", json_object_get(row, "failure"));
-        json_object_del(row, "failure");
-        json_object_del(row, "ticket");
-        equal &= !row_has_failed(row);
+    for (size_t i = 0; i < job->n_verifications; i++) {
+        const struct ox_mirror_verification *v = &job->verifications[i];
+        const char *error = v->error || v->difference ? v->error : partition_failure(job, v);
+        json_t *row = json_pack("{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:I, s:o*, s:s*, s:s*}", "mirror", v->mirror,
+                                "topic", v->topic, "partition", v->partition, "next", (json_int_t)v->next, "to",
+                                (json_int_t)v->to, "identicalBatches", (json_int_t)v->identical, "compactedBatches",
+                                (json_int_t)v->compacted, "bytes", (json_int_t)v->bytes, "from",
+                                v->begun ? json_integer(v->from) : NULL, "difference", v->difference, "error", error);
+        json_array_append_new(rows, row);
+        equal &= !v->difference && !error;
     }
-    return mirror_job_answer(job, json_pack("{s:b, s:O}", "equal", equal, "partitions", job->rows));
+    return mirror_job_answer(job, json_pack("{s:b, s:o}", "equal", equal, "partitions", rows));
 }
 
 static ox_step verify_next(struct ox_seq *s);
@@ -31,89 +33,61 @@ static ox_step verify_next(struct ox_seq *s);
 static ox_step verify_skip_deleted(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    json_t *row = job->task.args;
-    json_t *start = member_at(job->survey.offsets, member_text(row, "topic"), (size_t)member_number(row, "partition"));
-    if (json_integer_value(start) > member_number(row, "next")) {
-        json_object_set(row, "next", start);
-        json_object_del(row, "from");
-        json_object_del(row, "error");
+    struct ox_mirror_verification *v = job->verify.verification;
+    int64_t start = source_offsets_find(&job->source, v->topic, v->partition);
+    if (start > v->next) {
+        v->next = start;
+        v->begun = false;
+        ox_free_ptr(&v->error);
     } else {
         job->at++;
     }
     return OX_GOTO(s, verify_next);
 }
 
-static ox_step verify_merge(struct ox_seq *s)
+static ox_step verify_sliced(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    json_t *row = job->task.args;
-    json_auto_t *slice = s->err ? json_pack("{s:s}", "error", ox_err_text(s->err)) : job->task.result;
-    for (size_t i = 0; i < OX_COUNT(counters); i++)
-        json_integer_set(json_object_get(slice, counters[i]),
-                         member_number(slice, counters[i]) + member_number(row, counters[i]));
-    if (json_object_get(row, "from"))
-        json_object_del(slice, "from");
-    json_object_update(row, slice);
-    const char *error = member_text(row, "error");
-    if (error && strcmp(error, ox_kafka_error_name(OX_KAFKA_OFFSET_OUT_OF_RANGE)) == 0)
+    const struct ox_mirror_verification *v = job->verify.verification;
+    if (ox_mirror_verification_is_out_of_range(v))
         return mirror_job_survey(job, true, verify_skip_deleted);
-    job->at += row_has_failed(row) || member_number(row, "next") >= member_number(row, "to");
+    job->at += v->difference || v->error || v->next >= v->to;
     return OX_GOTO(s, verify_next);
 }
 
 static ox_step verify_next(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    json_t *row = json_array_get(job->rows, job->at);
     if (!job->r->connection || !job->server->serving)
         return OX_FINISH(s, OX_E_SHUTDOWN);
-    if (!row)
+    if (job->at == job->n_verifications)
         return verify_answer(job);
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(job->server, member_text(row, "topic"));
-    int32_t index = (int32_t)member_number(row, "partition");
-    bool here = ox_kafka_topic_has(topic, index);
-    if (!here || member_number(row, "next") < 0) {
-        json_object_set_new(row, "error", json_string(here ? "the source does not serve it" : "it does not exist here"));
-        job->at++;
-        return OX_GOTO(s, verify_next);
-    }
-    struct ox_topic_name name;
-    ox_kafka_partition_name(&name, topic, index);
-    job->task = (struct ox_mirror_task){.kind = &ox_mirror_verify_slice, .server = job->server, .args = row};
-    ox_seq_bind(s, &job->task.op, "admin.mirror.verify");
-    ox_mirror_task_start(&job->task, &name);
-    ox_topic_name_fini(&name);
-    return OX_WAIT(s, verify_merge);
+    job->verify.verification = &job->verifications[job->at];
+    ox_seq_bind(s, &job->verify.op, "admin.mirror.verify");
+    ox_mirror_verify(job->server, &job->verify);
+    return OX_WAIT(s, verify_sliced);
 }
 
-// After a failover, only the copied part is compared. A leader may have found a difference that compaction hides by now.
-static void verify_plan_topic(struct mirror_job *job, const json_t *topic)
+// After a failover, only the copied part is compared.
+static void verify_plan_topic(struct mirror_job *job, const struct ox_mirror_topic_view *topic)
 {
-    const char *name = member_text(topic, "name");
-    const json_t *p;
-    for (size_t i = 0; (p = member_at(topic, "partitions", i)); i++) {
-        const json_t *start = member_at(job->survey.offsets, name, i);
-        json_t *row = json_pack("{s:s, s:s, s:I, s:I, s:I}", "mirror", job->name, "topic", name, "partition",
-                                (json_int_t)i, "next", json_is_integer(start) ? json_integer_value(start) : -1, "to",
-                                member_state_is(p, OX_MIRROR_STOPPED) ? member_number(p, "lastMirroredOffset") : -1);
-        for (size_t c = 0; c < OX_COUNT(counters); c++)
-            json_object_set_new(row, counters[c], json_integer(0));
-        if (json_is_true(json_object_get(p, "suspect")) && !json_is_true(json_object_get(p, "retrying")))
-            json_object_set(row, "failure", json_object_get(p, "error"));
-        json_array_append_new(job->rows, row);
+    for (int32_t i = 0; i < topic->n_partitions; i++) {
+        const struct ox_mirror_partition_view *p = &topic->partitions[i];
+        struct ox_mirror_verification *v = mirror_job_add_verification(job, topic->name, i);
+        v->next = source_offsets_find(&job->source, topic->name, i);
+        v->to = p->state == OX_MIRROR_STOPPED ? p->row.last_mirrored_offset : -1;
     }
 }
 
 static ox_step verify_plan(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    const json_t *topic;
     if (s->err) {
-        admin_fail(job->r, HTTP_PRECONDITION_FAILED, "nothing was compared: %s", job->survey.why);
+        admin_fail(job->r, HTTP_PRECONDITION_FAILED, "nothing was compared: %s", job->source.why);
         return OX_FINISH(s, OX_OK);
     }
-    for (size_t i = 0; (topic = member_at(mirror_job_mirror(job), "topics", i)); i++)
-        verify_plan_topic(job, topic);
+    for (size_t i = 0; i < job->describe.mirrors->n_topics; i++)
+        verify_plan_topic(job, &job->describe.mirrors->topics[i]);
     return OX_GOTO(s, verify_next);
 }
 

@@ -158,8 +158,6 @@ static struct admin_metrics *metrics_of(struct ox_seq *s)
 static ox_step walk_groups(struct ox_seq *s)
 {
     struct admin_metrics *m = metrics_of(s);
-    if (admin_lag_is_busy(m->lag))
-        return admin_rest(&m->pause, s, walk_groups, "walk_groups");
     admin_lag_end(m->lag, &m->gauges->text);
     return OX_FINISH(s, OX_OK);
 }
@@ -170,7 +168,7 @@ static ox_step walk_topics(struct ox_seq *s)
     if (ox_gauges_collect(m->gauges, METRICS_TURN_NS))
         return admin_rest(&m->pause, s, walk_topics, "walk_topics");
     m->lag = admin_lag_begin(m->admin);
-    return OX_GOTO(s, walk_groups);
+    return admin_lag_await(m->lag, s, walk_groups);
 }
 
 static void job_look(struct ox_job *job)

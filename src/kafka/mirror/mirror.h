@@ -1,17 +1,22 @@
 // mirror.h - cluster mirroring: topics that follow another Kafka cluster with the same offsets and bytes.
 //
-// Every call works on any broker. host.h says what the module needs from the Kafka front end, and how it is started.
+// Every call works on any broker. control/describe.h shows the state of the mirrors.
 #ifndef KAFKA_MIRROR_MIRROR_H
 #define KAFKA_MIRROR_MIRROR_H
-
-#include <jansson.h>
 
 #include "base/kv.h"
 #include "base/str.h"
 #include "io/op.h"
 #include "wire/kafka/uuid.h"
 
+struct ox_kafka;
 struct ox_mirrors;
+
+// The life cycle of k->mirrors, as the functions of a struct ox_kafka_service. `start` resumes the stored mirrors.
+void ox_mirrors_init(struct ox_kafka *k);
+void ox_mirrors_start(struct ox_kafka *k);
+void ox_mirrors_stop(struct ox_kafka *k);
+void ox_mirrors_fini(struct ox_kafka *k);
 
 #define OX_MIRROR_STATE_TOPIC "__mirror_state"
 
@@ -35,7 +40,7 @@ const char *ox_mirror_state_name(int state);
 #define OX_MIRROR_CONFIGS_EXCLUDE "mirror.topic.properties.exclude" // patterns of topic configs that are not copied
 #define OX_MIRROR_GROUPS_INCLUDE "mirror.groups.include"            // patterns; default: ".*"
 #define OX_MIRROR_GROUPS_EXCLUDE "mirror.groups.exclude"            // patterns
-#define OX_MIRROR_ACLS_INCLUDE "mirror.acl.include"                 // for the host's ACL sync
+#define OX_MIRROR_ACLS_INCLUDE "mirror.acl.include"                 // rules; see source/acl_rules.h
 #define OX_MIRROR_THROTTLE "mirror.replication.throttled.rate"      // bytes per second on each broker; 0: no limit
 #define OX_MIRROR_REFRESH_MS "mirror.metadata.refresh.interval.ms"  // of topics, configs and groups; default: 3000
 #define OX_MIRROR_UNCLEAN "mirror.unclean.leader.election.enable"   // true: truncate with the source instead of failing
@@ -81,28 +86,6 @@ struct ox_mirror_change {
 };
 // Starts the operation.
 void ox_mirror_change(struct ox_mirrors *m, struct ox_mirror_change *change);
-
-// Describes mirrors as a JSON array. Unknown offsets and times are -1, and absent errors and warnings are null.
-//
-//     mirror:    name, bootstrapServers, sourceClusterId, config {secrets are "[hidden]"}, topicCount (not STOPPED),
-//                topics [], warning, and unless `brief`: sourceReachable, error, skippedTopics {name: why}, and one
-//                member for each of the host's syncers that has run
-//     topic:     name, id, partitionCount, state, paused, error, warning, failedOverAt, and unless `brief`: partitions []
-//     partition: partition, state, stateCode, error, retrying, leaderEpoch, stateEpoch, sourceOffset, startOffset,
-//                destinationOffset, lag, lagMs, openTransactions, abortedTransactions, lastMirroredOffset,
-//                lastMirroredEpoch, gaps, gapRecords, gapFrom, gapTo, divergentRecords, divergentFrom, divergentTo,
-//                divergentTopic, throttled, suspect (the copy may differ from the source, and has not been cleared)
-//
-// Ranges exclude their end. lastMirroredOffset is the end of the copy at failover.
-// Errors: NOT_FOUND, those of the metadata store, and unless `brief` those of a coordinator that is unavailable.
-struct ox_mirror_describe {
-    struct ox_op op;
-    const char *mirror; // in: borrowed until done; NULL for all
-    bool brief;         // in: do not ask the coordinators
-    json_t *mirrors;    // result: the caller releases it
-};
-// Starts the operation.
-void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describe);
 
 // Overwrites the last mirrored offset of a stopped partition, which decides where a failback truncates.
 // Errors: NOT_FOUND, TOPIC_NOT_FOUND, FENCED (it is not STOPPED, so its state belongs to its leader), BAD_VERSION (the

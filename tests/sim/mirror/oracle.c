@@ -1,7 +1,7 @@
 // oracle.c - the rules of README.md. It shares no code with the broker's own comparison.
 #include <string.h>
 
-#include "kafka/mirror/member.h"
+#include "base/encoding/json.h"
 #include "pair.h"
 
 // ---- no record is removed
@@ -174,19 +174,20 @@ void oracle_verified(struct site *copy, const json_t *answer)
     struct pair *p = copy->pair;
     bool current = pair_look_at_both(p);
     const json_t *row;
-    for (size_t i = 0; (row = member_at(answer, "partitions", i)); i++) {
+    for (size_t i = 0; (row = json_array_get(json_object_get(answer, "partitions"), i)); i++) {
         if (current && json_is_true(json_object_get(answer, "equal")))
-            views_check_equal(copy, (int32_t)member_number(row, "partition"), member_number(row, "to"), "equal");
-        if (member_text(row, "difference") && pair_is_calm(p))
-            pair_violation(p, "%s finds a difference without a cause: %s", copy->name, member_text(row, "difference"));
+            views_check_equal(copy, (int32_t)ox_json_int_or(row, "partition", -1), ox_json_int_or(row, "to", -1), "equal");
+        if (ox_json_text(row, "difference") && pair_is_calm(p))
+            pair_violation(p, "%s finds a difference without a cause: %s", copy->name, ox_json_text(row, "difference"));
     }
 }
 
 void oracle_described(struct site *copy, const json_t *mirror)
 {
     const json_t *row;
-    for (size_t i = 0; (row = member_at(member_at(mirror, "topics", 0), "partitions", i)); i++)
-        if (member_state_is(row, OX_MIRROR_FAILED) && !json_is_true(json_object_get(row, "retrying")) &&
+    for (size_t i = 0;
+         (row = json_array_get(json_object_get(json_array_get(json_object_get(mirror, "topics"), 0), "partitions"), i)); i++)
+        if (ox_json_text_is(row, "state", "FAILED") && !json_is_true(json_object_get(row, "retrying")) &&
             pair_is_calm(copy->pair))
-            pair_violation(copy->pair, "%s has failed without a cause: %s", copy->name, member_text(row, "error"));
+            pair_violation(copy->pair, "%s has failed without a cause: %s", copy->name, ox_json_text(row, "error"));
 }

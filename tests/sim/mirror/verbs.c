@@ -2,8 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding/json.h"
 #include "client/http/call.h"
-#include "kafka/mirror/member.h"
+#include "kafka/mirror/mirror.h"
 #include "kafka/topics/change.h"
 #include "pair.h"
 
@@ -50,9 +51,9 @@ static bool verb_create(struct site *s)
 static bool verb_describe(struct site *s)
 {
     json_auto_t *mirror = site_ask(s, "GET", "", NULL);
-    const json_t *topic = member_at(mirror, "topics", 0);
+    const json_t *topic = json_array_get(json_object_get(mirror, "topics"), 0);
     oracle_described(s, mirror);
-    return topic && !member_state_is(topic, OX_MIRROR_STOPPED) && !member_state_is(topic, OX_MIRROR_STOPPING);
+    return topic && !ox_json_text_is(topic, "state", "STOPPED") && !ox_json_text_is(topic, "state", "STOPPING");
 }
 
 static bool verb_ready(struct site *s)

@@ -1,6 +1,5 @@
 // handle_change.c - the APIs that create and delete mirrors and change their topics.
 #include "kafka/mirror/api/handlers.h"
-#include "kafka/mirror/member.h"
 #include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
@@ -149,26 +148,32 @@ static void topics_permit(struct changing *c, enum ox_acl_resource resource)
     c->count = kept;
 }
 
+// The name of the mirror in which a topic is not STOPPED, or NULL.
+static const char *mirror_copying(const struct ox_mirror_describe *all, const char *topic)
+{
+    for (size_t i = all->n_mirrors; i-- > 0;) {
+        const struct ox_mirror_topic_view *t = ox_mirror_view_find(&all->mirrors[i], topic);
+        if (t && t->state != OX_MIRROR_STOPPED)
+            return all->mirrors[i].name;
+    }
+    return NULL;
+}
+
 // Fills in a missing topic name from the id, and a missing mirror name from the topic.
 static ox_step topics_complete(struct ox_seq *s)
 {
     struct changing *c = ox_kafka_each_state(s);
     struct ox_kafka_request *r = c->each.r;
-    json_auto_t *mirrors = c->describe.mirrors, *copying = json_object();
-    const json_t *mirror, *topic;
     while (s->err && c->count)
         changing_answer(c, s->err, "");
-    for (size_t m = 0; (mirror = json_array_get(mirrors, m)); m++)
-        for (size_t t = 0; (topic = member_at(mirror, "topics", t)); t++)
-            if (!member_state_is(topic, OX_MIRROR_STOPPED))
-                json_object_set(copying, member_text(topic, "name"), json_object_get(mirror, "name"));
     for (struct entry *e = c->entries; e < c->entries + c->count; e++) {
         const struct ox_kafka_topic *by_id = ox_kafka_topic_find_id(r->server, e->id);
         if (!*e->name && by_id)
             e->name = ox_kafka_strdup(r, by_id->name);
         if (!e->mirror || !*e->mirror)
-            e->mirror = ox_kafka_strdup(r, member_text(copying, e->name));
+            e->mirror = ox_kafka_strdup(r, mirror_copying(&c->describe, e->name));
     }
+    ox_mirror_describe_fini(&c->describe);
     topics_permit(c, OX_ACL_TOPIC);
     c->items = ox_kafka_alloc(r, OX_MIN(c->count, TOPICS_PER_CHANGE_MAX), sizeof *c->items);
     return OX_GOTO(s, topics_change);

@@ -1,6 +1,5 @@
 // handle_describe.c - ListMirrors and DescribeMirrors.
 #include "kafka/mirror/api/handlers.h"
-#include "kafka/mirror/member.h"
 #include "kafka/security/permit.h"
 
 // What ALTER on the cluster allows on every mirror.
@@ -8,47 +7,43 @@
 
 struct describing {
     struct ox_kafka_each each;
-    struct ox_mirror_describe list, describe;
-    size_t at; // in the response's mirrors
+    struct ox_mirror_describe describe; // first the list, then each mirror
+    size_t at;                          // in the response's mirrors
 };
-
-static const char *text_of(struct ox_kafka_request *r, const json_t *object, const char *name)
-{
-    return ox_kafka_strdup(r, member_text(object, name));
-}
 
 static ox_step list_answer(struct ox_seq *s)
 {
     struct describing *d = ox_kafka_each_state(s);
     struct ox_kafka_request *r = d->each.r;
     struct oxk_list_mirrors_response *response = r->response;
-    const json_t *mirror;
     response->error_code = kafka_mirror_error(s->err);
-    for (size_t i = 0; (mirror = json_array_get(d->list.mirrors, i)); i++)
+    for (size_t i = 0; i < d->describe.n_mirrors; i++) {
+        const struct ox_mirror_view *mirror = &d->describe.mirrors[i];
         *OX_KAFKA_APPEND(&r->arena, response, mirrors) = (struct oxk_list_mirrors_response_mirror){
-            .mirror_name = text_of(r, mirror, "name"),
-            .source_bootstrap = text_of(r, mirror, "bootstrapServers"),
-            .topic_count = (int32_t)member_number(mirror, "topicCount"),
-            .source_cluster_id = text_of(r, mirror, "sourceClusterId"),
+            .mirror_name = ox_kafka_strdup(r, mirror->name),
+            .source_bootstrap = ox_kafka_strdup(r, mirror->bootstrap),
+            .topic_count = mirror->active_topics,
+            .source_cluster_id = ox_kafka_strdup(r, mirror->source_cluster_id),
         };
-    json_decref(d->list.mirrors);
+    }
+    ox_mirror_describe_fini(&d->describe);
     return OX_FINISH(s, OX_OK);
 }
 
-static void describe_topic(struct ox_kafka_request *r, const json_t *topic, struct oxk_describe_mirrors_response_topic *out)
+static void describe_topic(struct ox_kafka_request *r, const struct ox_mirror_topic_view *topic,
+                           struct oxk_describe_mirrors_response_topic *out)
 {
-    const json_t *p;
-    out->topic_name = text_of(r, topic, "name");
-    for (size_t i = 0; (p = member_at(topic, "partitions", i)); i++)
+    out->topic_name = ox_kafka_strdup(r, topic->name);
+    for (const struct ox_mirror_partition_view *p = topic->partitions; p < topic->partitions + topic->n_partitions; p++)
         *OX_KAFKA_APPEND(&r->arena, out, partitions) = (struct oxk_describe_mirrors_response_partition){
-            .partition_index = (int32_t)member_number(p, "partition"),
-            .source_offset = member_number(p, "sourceOffset"),
-            .destination_offset = member_number(p, "destinationOffset"),
-            .lag = member_number(p, "lag"),
-            .state = text_of(r, p, "state"),
-            .paused = json_is_true(json_object_get(topic, "paused")),
-            .lag_ms = member_number(p, "lagMs"),
-            .error_message = text_of(r, p, "error"),
+            .partition_index = p->row.partition,
+            .source_offset = p->row.source_end,
+            .destination_offset = p->row.end,
+            .lag = p->lag.records,
+            .state = ox_mirror_state_name((int)p->state),
+            .paused = topic->paused,
+            .lag_ms = p->lag.ms,
+            .error_message = ox_kafka_strdup(r, p->error),
         };
 }
 
@@ -61,16 +56,16 @@ static ox_step describe_answer(struct ox_seq *s)
     const struct oxk_describe_mirrors_request *request = r->body;
     struct oxk_describe_mirrors_response *response = r->response;
     struct oxk_describe_mirrors_response_mirror *out = &response->mirrors[d->at++];
-    const json_t *mirror = json_array_get(d->describe.mirrors, 0), *topic;
+    const struct ox_mirror_view *mirror = d->describe.mirrors;
     out->error_code = kafka_mirror_error(s->err);
     if (mirror)
-        out->source_cluster_id = text_of(r, mirror, "sourceClusterId");
+        out->source_cluster_id = ox_kafka_strdup(r, mirror->source_cluster_id);
     if (mirror && request->include_authorized_operations)
         out->authorized_operations =
             1 << OX_ACL_DESCRIBE | (ox_kafka_may(r, OX_ACL_ALTER, OX_ACL_CLUSTER, NULL) ? MIRROR_CHANGES : 0);
-    for (size_t i = 0; (topic = member_at(mirror, "topics", i)); i++)
-        describe_topic(r, topic, OX_KAFKA_APPEND(&r->arena, out, topics));
-    json_decref(d->describe.mirrors);
+    for (size_t i = 0; mirror && i < mirror->n_topics; i++)
+        describe_topic(r, &mirror->topics[i], OX_KAFKA_APPEND(&r->arena, out, topics));
+    ox_mirror_describe_fini(&d->describe);
     return OX_GOTO(s, describe_next);
 }
 
@@ -93,24 +88,26 @@ static ox_step describe_select(struct ox_seq *s)
     struct ox_kafka_request *r = d->each.r;
     const struct oxk_describe_mirrors_request *request = r->body;
     struct oxk_describe_mirrors_response *response = r->response;
-    json_auto_t *all = d->list.mirrors, *seen = json_object();
+    OX_CLEANUP(notes_fini)
+    struct ox_map seen = {0};
     size_t named = request->n_mirror_names;
     r->disconnect = s->err && !named;
-    for (size_t i = 0; i < (named ? named : json_array_size(all)); i++) {
-        const char *name = named ? request->mirror_names[i] : text_of(r, json_array_get(all, i), "name");
-        if (!json_object_get(seen, name))
+    for (size_t i = 0; i < (named ? named : d->describe.n_mirrors); i++) {
+        const char *name = named ? request->mirror_names[i] : ox_kafka_strdup(r, d->describe.mirrors[i].name);
+        if (!notes_last(&seen, name))
             OX_KAFKA_APPEND(&r->arena, response, mirrors)->mirror_name = name;
-        json_object_set(seen, name, json_true());
+        notes_add(&seen, name, "");
     }
+    ox_mirror_describe_fini(&d->describe);
     return OX_GOTO(s, describe_next);
 }
 
 static ox_step list_start(struct ox_seq *s)
 {
     struct describing *d = ox_kafka_each_state(s);
-    d->list.brief = true;
-    ox_seq_bind(s, &d->list.op, "kafka.mirror.list");
-    ox_mirror_describe(d->each.r->server->mirrors, &d->list);
+    d->describe.brief = true;
+    ox_seq_bind(s, &d->describe.op, "kafka.mirror.list");
+    ox_mirror_describe(d->each.r->server->mirrors, &d->describe);
     return d->each.r->api->key == OX_KAFKA_API_LIST_MIRRORS ? OX_WAIT(s, list_answer) : OX_WAIT(s, describe_select);
 }
 

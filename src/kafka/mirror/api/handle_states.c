@@ -1,23 +1,25 @@
 // handle_states.c - LastMirroredOffsets, ReadMirrorStates and WriteMirrorStates.
 #include "kafka/mirror/api/handlers.h"
-#include "kafka/mirror/member.h"
 
 // ---- reading
 
 struct reading {
     struct ox_kafka_each each;
     struct ox_mirror_describe describe;
-    void (*answer)(struct ox_kafka_request *r, const json_t *topics, enum ox_err err);
+    void (*answer)(struct ox_kafka_request *r, const struct ox_mirror_view *mirror, enum ox_err err);
 };
 
-static const json_t *partition_find(const json_t *topics, const char *name, int32_t index, int16_t *ret_code)
+// NULL if the mirror does not have the partition.
+static const struct ox_mirror_partition_view *partition_find(const struct ox_mirror_view *mirror, const char *name,
+                                                             int32_t index, int16_t *ret_code)
 {
-    const json_t *partition = member_at(json_object_get(topics, name), "partitions", (size_t)index);
-    *ret_code = partition ? OX_KAFKA_NONE : OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    return partition;
+    const struct ox_mirror_topic_view *topic = ox_mirror_view_find(mirror, name);
+    bool known = topic && index >= 0 && index < topic->n_partitions;
+    *ret_code = known ? OX_KAFKA_NONE : OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    return known ? &topic->partitions[index] : NULL;
 }
 
-static void offsets_answer(struct ox_kafka_request *r, const json_t *topics, enum ox_err err)
+static void offsets_answer(struct ox_kafka_request *r, const struct ox_mirror_view *mirror, enum ox_err err)
 {
     const struct oxk_last_mirrored_offsets_request *request = r->body;
     struct oxk_last_mirrored_offsets_response *response = r->response;
@@ -29,14 +31,15 @@ static void offsets_answer(struct ox_kafka_request *r, const json_t *topics, enu
         for (size_t i = 0; i < request->topics[t].n_partitions; i++) {
             struct oxk_last_mirrored_offsets_response_partition *out = OX_KAFKA_APPEND(&r->arena, topic, partitions);
             out->partition_index = request->topics[t].partitions[i].partition_index;
-            const json_t *p = partition_find(topics, topic->name, out->partition_index, &out->error_code);
-            out->last_mirrored_offset = member_number(p, "lastMirroredOffset");
-            out->last_mirrored_epoch = (int32_t)member_number(p, "lastMirroredEpoch");
+            const struct ox_mirror_partition_view *p =
+                partition_find(mirror, topic->name, out->partition_index, &out->error_code);
+            out->last_mirrored_offset = p ? p->row.last_mirrored_offset : -1;
+            out->last_mirrored_epoch = p ? p->row.last_mirrored_epoch : -1;
         }
     }
 }
 
-static void states_answer(struct ox_kafka_request *r, const json_t *topics, enum ox_err err)
+static void states_answer(struct ox_kafka_request *r, const struct ox_mirror_view *mirror, enum ox_err err)
 {
     const struct oxk_read_mirror_states_request *request = r->body;
     struct oxk_read_mirror_states_response *response = r->response;
@@ -48,11 +51,12 @@ static void states_answer(struct ox_kafka_request *r, const json_t *topics, enum
         for (size_t i = 0; i < request->topics[t].n_partitions; i++) {
             struct oxk_read_mirror_states_response_partition *out = OX_KAFKA_APPEND(&r->arena, topic, partitions);
             out->partition_index = request->topics[t].partitions[i].partition_index;
-            const json_t *p = partition_find(topics, topic->name, out->partition_index, &out->error_code);
-            out->last_mirrored_offset = member_number(p, "lastMirroredOffset");
-            out->last_mirrored_epoch = (int32_t)member_number(p, "lastMirroredEpoch");
-            out->state = (int8_t)member_number(p, "stateCode");
-            out->state_epoch = (int32_t)member_number(p, "stateEpoch");
+            const struct ox_mirror_partition_view *p =
+                partition_find(mirror, topic->name, out->partition_index, &out->error_code);
+            out->last_mirrored_offset = p ? p->row.last_mirrored_offset : -1;
+            out->last_mirrored_epoch = p ? p->row.last_mirrored_epoch : -1;
+            out->state = (int8_t)(p ? (int)p->state : -1);
+            out->state_epoch = p ? p->row.state_epoch : -1;
         }
     }
 }
@@ -60,8 +64,8 @@ static void states_answer(struct ox_kafka_request *r, const json_t *topics, enum
 static ox_step reading_answer(struct ox_seq *s)
 {
     struct reading *g = ox_kafka_each_state(s);
-    json_auto_t *mirrors = g->describe.mirrors, *topics = member_topics_by_name(json_array_get(mirrors, 0));
-    g->answer(g->each.r, topics, s->err);
+    g->answer(g->each.r, g->describe.mirrors, s->err);
+    ox_mirror_describe_fini(&g->describe);
     return OX_FINISH(s, OX_OK);
 }
 

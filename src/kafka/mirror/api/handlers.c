@@ -1,4 +1,4 @@
-// handlers.c - the table of the mirroring APIs, and their error codes.
+// handlers.c - mirroring as a service of the Kafka server, and the error codes of its APIs.
 #include "kafka/mirror/api/handlers.h"
 
 static const struct ox_kafka_handler handlers[] = {
@@ -16,7 +16,14 @@ static const struct ox_kafka_handler handlers[] = {
     {OX_KAFKA_API_WRITE_MIRROR_STATES, .handle = kafka_handle_write_mirror_states},
 };
 
-const struct ox_kafka_service ox_kafka_mirror_service = {.handlers = handlers, .n_handlers = OX_COUNT(handlers)};
+const struct ox_kafka_service ox_kafka_mirror_service = {
+    .handlers = handlers,
+    .n_handlers = OX_COUNT(handlers),
+    .init = ox_mirrors_init,
+    .start = ox_mirrors_start,
+    .stop = ox_mirrors_stop,
+    .fini = ox_mirrors_fini,
+};
 
 enum ox_kafka_error kafka_mirror_error(enum ox_err err)
 {

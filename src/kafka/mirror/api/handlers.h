@@ -2,6 +2,7 @@
 #ifndef KAFKA_MIRROR_API_HANDLERS_H
 #define KAFKA_MIRROR_API_HANDLERS_H
 
+#include "kafka/mirror/control/describe.h"
 #include "kafka/server/each.h"
 
 extern const struct ox_kafka_service ox_kafka_mirror_service;

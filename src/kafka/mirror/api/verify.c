@@ -1,15 +1,19 @@
-// verify.c - runs one step of an audit, which waits on this broker for the next request.
+// verify.c - a request that runs one step of an audit, which waits on the owner for the next request.
 #include "kafka/mirror/api/verify.h"
 
 #include "kafka/data/target.h"
 #include "kafka/mirror/audit/parking.h"
 #include "kafka/mirror/audit/probe.h"
 #include "kafka/mirror/copy/worker.h"
-#include "kafka/mirror/member.h"
+#include "kafka/topics/catalog.h"
+
+// ---- on the owner
 
 struct slice {
     struct ox_seq seq;
-    struct ox_mirror_task *task;
+    struct ox_peer_request *request;
+    struct ox_mirrors *all;
+    struct ox_mirror_verification asked;
     struct ox_kafka_target target;
     struct ox_mirror_probe probe;
     struct ox_audit *audit;
@@ -49,30 +53,27 @@ static ox_step slice_answer(struct ox_seq *s)
     if (!result)
         return OX_FINISH(s, OX_E_MALFORMED);
     if (c->difference)
-        ox_mirror_take_difference(v->task->server->mirrors, member_text(v->task->args, "mirror"),
-                                  member_text(v->task->args, "topic"),
-                                  (int32_t)member_number(v->task->args, "partition"), a);
+        ox_mirror_take_difference(v->all, v->asked.mirror, v->asked.topic, v->asked.partition, a);
     bool continues = !a->finished && !a->error;
-    json_object_set_new(result, "ticket", json_integer(continues ? ox_audit_park(v->task->server->mirrors, a) : 0));
+    json_object_set_new(result, "ticket", json_integer(continues ? ox_audit_park(v->all, a) : 0));
     v->audit = continues ? NULL : a;
-    v->task->result = result;
+    v->request->result = result;
     return OX_FINISH(s, OX_OK);
 }
 
 // If the audit of a compacted topic was lost, the keys that it had seen are unknown, so it starts over.
 static struct ox_audit *slice_new_audit(const struct slice *v)
 {
-    const json_t *args = v->task->args;
-    struct ox_source *source = ox_mirror_source(v->task->server->mirrors, member_text(args, "mirror"));
+    struct ox_source *source = ox_mirror_source(v->all, v->asked.mirror);
     if (!source)
         return NULL;
     struct ox_audit *a = ox_audit_new(source, v->target.name, v->target.index);
     ox_source_unref(source);
-    a->scope = json_is_true(json_object_get(args, "batchesOnly")) ? OX_AUDIT_BATCHES : OX_AUDIT_ALL;
+    a->scope = v->asked.batches_only ? OX_AUDIT_BATCHES : OX_AUDIT_ALL;
     a->compacted = ox_partition_is_compacted(v->target.partition);
     a->stopped = !ox_partition_mark(v->target.partition).read_only;
-    a->from = member_number(args, a->compacted && json_object_get(args, "from") ? "from" : "next");
-    a->to = member_number(args, "to");
+    a->from = a->compacted && v->asked.begun ? v->asked.from : v->asked.next;
+    a->to = v->asked.to;
     return a;
 }
 
@@ -80,7 +81,7 @@ static ox_step slice_step(struct ox_seq *s)
 {
     struct slice *v = slice_of(s);
     v->start = v->target.partition->start;
-    v->audit = ox_audit_unpark(v->task->server->mirrors, member_number(v->task->args, "ticket"));
+    v->audit = ox_audit_unpark(v->all, v->asked.ticket);
     if (!v->audit)
         v->audit = slice_new_audit(v);
     if (!v->audit)
@@ -101,7 +102,7 @@ static ox_step slice_probed(struct ox_seq *s)
     json_t *why = v->probe.ledger < 0
                       ? json_sprintf("its first batch cannot be read: %s", ox_err_text(s->err))
                       : json_sprintf("its ledger %lld cannot be read: %s", (long long)v->probe.ledger, ox_err_text(s->err));
-    v->task->result = json_pack("{s:o}", "unreadable", why);
+    v->request->result = json_pack("{s:o}", "unreadable", why);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -110,7 +111,7 @@ static ox_step slice_probe(struct ox_seq *s)
     struct slice *v = slice_of(s);
     if (!v->target.partition)
         return OX_FINISH(s, OX_E_NOT_OWNER);
-    if (!json_is_true(json_object_get(v->task->args, "probe")))
+    if (!v->asked.probe)
         return OX_GOTO(s, slice_step);
     ox_seq_bind(s, &v->probe.op, "mirror.verify.probe");
     ox_mirror_probe(&v->probe, v->target.partition);
@@ -125,11 +126,7 @@ static void slice_opened(struct ox_kafka_target *target)
 static ox_step slice_open(struct ox_seq *s)
 {
     struct slice *v = slice_of(s);
-    const char *mirror;
-    json_int_t next, to;
-    if (json_unpack(v->task->args, "{s:s, s:s, s:i, s:I, s:I}", "mirror", &mirror, "topic", &v->target.name,
-                    "partition", &v->target.index, "next", &next, "to", &to))
-        return OX_FINISH(s, OX_E_INVALID);
+    v->target = (struct ox_kafka_target){v->all->server, v->asked.topic, .index = v->asked.partition, .ready = slice_opened};
     ox_kafka_target_open(&v->target);
     return OX_WAIT(s, slice_probe);
 }
@@ -137,17 +134,113 @@ static ox_step slice_open(struct ox_seq *s)
 static void slice_done(struct ox_seq *s, enum ox_err err)
 {
     struct slice *v = slice_of(s);
-    ox_op_finish(&v->task->op, err);
+    ox_op_finish(&v->request->op, err);
     ox_kafka_target_release(&v->target);
     ox_audit_free(v->audit);
+    ox_mirror_verification_fini(&v->asked);
     ox_free(v);
 }
 
-static void slice_start(struct ox_mirror_task *task)
+static bool arguments_decode(const json_t *args, struct ox_mirror_verification *ret)
 {
-    struct slice *v = ox_malloc_raw(sizeof *v);
-    *v = (struct slice){.task = task, .target = {.server = task->server, .ready = slice_opened}};
-    ox_seq_start(&v->seq, task->server->shard->loop, "mirror.verify", slice_open, slice_done);
+    *ret = (struct ox_mirror_verification){
+        .mirror = ox_json_text(args, "mirror"),
+        .batches_only = ox_json_true(args, "batchesOnly"),
+        .probe = ox_json_true(args, "probe"),
+        .next = ox_json_int_or(args, "next", INT64_MIN),
+        .to = ox_json_int_or(args, "to", INT64_MIN),
+        .begun = json_object_get(args, "from") != NULL,
+        .from = ox_json_int_or(args, "from", -1),
+        .ticket = ox_json_int(args, "ticket"),
+    };
+    const json_t *partition = json_object_get(args, "partition");
+    const char *topic = ox_json_text(args, "topic");
+    if (!ret->mirror || !topic || !json_is_integer(partition) || ret->next == INT64_MIN || ret->to == INT64_MIN)
+        return false;
+    ret->topic = ox_strdup(topic);
+    ret->partition = (int32_t)json_integer_value(partition);
+    return true;
 }
 
-const struct ox_mirror_task_kind ox_mirror_verify_slice = {"mirror-verify", slice_start};
+static void slice_serve(void *server, struct ox_peer_request *request, const json_t *args)
+{
+    struct ox_kafka *k = server;
+    struct ox_mirror_verification asked;
+    if (!k->serving || !arguments_decode(args, &asked)) {
+        ox_op_finish(&request->op, k->serving ? OX_E_INVALID : OX_E_SHUTDOWN);
+        return;
+    }
+    struct slice *v = ox_malloc_raw(sizeof *v);
+    *v = (struct slice){.request = request, .all = k->mirrors, .asked = asked};
+    ox_seq_start(&v->seq, k->shard->loop, "mirror.verify", slice_open, slice_done);
+}
+
+const struct ox_peer_service ox_mirror_verify_slice = {"mirror-verify", slice_serve};
+
+// ---- on the broker that asks
+
+static json_t *arguments_encode(const struct ox_mirror_verification *v)
+{
+    return json_pack("{s:s, s:s, s:i, s:I, s:I, s:o*, s:I, s:b, s:b}", "mirror", v->mirror, "topic", v->topic,
+                     "partition", v->partition, "next", (json_int_t)v->next, "to", (json_int_t)v->to, "from",
+                     v->begun ? json_integer(v->from) : NULL, "ticket", (json_int_t)v->ticket, "batchesOnly",
+                     v->batches_only, "probe", v->probe);
+}
+
+static void result_decode(const json_t *result, struct ox_mirror_verification *v)
+{
+    v->from = v->begun ? v->from : ox_json_int(result, "from");
+    v->begun |= json_object_get(result, "from") != NULL;
+    v->next = ox_json_int_or(result, "next", v->next);
+    v->to = ox_json_int_or(result, "to", v->to);
+    v->identical += ox_json_int(result, "identicalBatches");
+    v->compacted += ox_json_int(result, "compactedBatches");
+    v->bytes += ox_json_int(result, "bytes");
+    v->ticket = ox_json_int(result, "ticket");
+    if (ox_json_text(result, "difference"))
+        status_set_text(&v->difference, ox_json_text(result, "difference"));
+    status_set_text(&v->error, ox_json_text(result, "error"));
+    status_set_text(&v->unreadable, ox_json_text(result, "unreadable"));
+}
+
+static void verify_answered(struct ox_op *op)
+{
+    struct ox_mirror_verify *verify = CONTAINER_OF(op, struct ox_mirror_verify, call.op);
+    json_auto_t *result = verify->call.result;
+    if (op->err)
+        status_set_text(&verify->verification->error, ox_err_text(op->err));
+    else
+        result_decode(result, verify->verification);
+    ox_op_finish(&verify->op, op->err);
+}
+
+void ox_mirror_verify(struct ox_kafka *k, struct ox_mirror_verify *verify)
+{
+    struct ox_mirror_verification *v = verify->verification;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, v->topic);
+    bool here = ox_kafka_topic_has(topic, v->partition);
+    if (!here || v->next < 0) {
+        status_set_text(&v->error, here ? "the source does not serve it" : "it does not exist here");
+        ox_op_complete(&verify->op, OX_E_TOPIC_NOT_FOUND);
+        return;
+    }
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_partition_name(&name, topic, v->partition);
+    ox_op_begin(&verify->op);
+    ox_op_init(&verify->call.op, k->shard->loop, verify_answered, "mirror.verify");
+    ox_peer_call_service(k->shard, &verify->call, &name, &ox_mirror_verify_slice, k, arguments_encode(v));
+}
+
+bool ox_mirror_verification_is_out_of_range(const struct ox_mirror_verification *v)
+{
+    return v->error && strcmp(v->error, ox_kafka_error_name(OX_KAFKA_OFFSET_OUT_OF_RANGE)) == 0;
+}
+
+void ox_mirror_verification_fini(struct ox_mirror_verification *v)
+{
+    ox_free(v->topic);
+    ox_free(v->difference);
+    ox_free(v->error);
+    ox_free(v->unreadable);
+}

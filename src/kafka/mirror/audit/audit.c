@@ -35,8 +35,7 @@ static void transactions_list(struct ox_audit *a, const struct ox_partition *p)
     for (const struct ox_partition_producer *at = NULL; (at = ox_partition_next_producer(p, at));) {
         if (at->transaction_start < 0)
             continue;
-        a->transactions = ox_realloc(a->transactions, a->n_transactions + 1, sizeof *a->transactions);
-        a->transactions[a->n_transactions++] =
+        *OX_APPEND(a->transactions, a->n_transactions, a->transactions_cap) =
             (struct audit_transaction){at->id, OX_MAX(at->transaction_start, a->from), false};
     }
 }
@@ -168,16 +167,6 @@ static ox_step audit_take(struct ox_audit *a, const struct oxk_fetch_response_pa
     return audit_conclude(a, stuck || (a->uncommitted && c->next >= c->limit));
 }
 
-static ox_step audit_rested(struct ox_seq *s)
-{
-    return OX_FINISH(s, OX_OK);
-}
-
-static void audit_pause_over(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct ox_audit, pause)->seq, OX_OK);
-}
-
 // The step ends after a short pause, because another broker may be waiting for it. Kafka enforces the rest itself.
 static ox_step audit_throttled(struct ox_audit *a, int32_t throttle_ms)
 {
@@ -186,9 +175,7 @@ static ox_step audit_throttled(struct ox_audit *a, int32_t throttle_ms)
         a->throttled_ns = now;
     if (a->scope == OX_AUDIT_BATCHES || now - a->throttled_ns >= THROTTLE_PATIENCE_NS)
         return audit_fail(a, "the source withholds its records, because the mirror exceeds a quota there");
-    ox_timer_init(&a->pause, a->op.loop, audit_pause_over);
-    ox_timer_start(&a->pause, OX_MIN((uint64_t)throttle_ms * OX_MS, OX_SEC));
-    return OX_WAIT(&a->seq, audit_rested);
+    return OX_SLEEP(&a->seq, OX_MIN((uint64_t)throttle_ms * OX_MS, OX_SEC), ox_seq_end);
 }
 
 static ox_step audit_fetched(struct ox_seq *s)

@@ -39,12 +39,11 @@ struct ox_audit {
     int64_t stable, source_stable; // of the two logs, at the last step
     struct audit_keys keys;
     struct audit_transaction *transactions;
-    size_t n_transactions;
+    size_t n_transactions, transactions_cap;
     bool begun, repeating; // `repeating`: this is not the first pass
     bool uncommitted;      // the next fetch goes beyond the source's last stable offset
     bool local_only;       // the source has been read to its end, and the copy's own later records follow
     uint64_t throttled_ns; // since when the source has been withholding records; 0: it has not
-    struct ox_timer pause;
     struct survey survey;
     struct ox_source_call fetch;
     struct oxk_fetch_request request;

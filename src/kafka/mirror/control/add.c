@@ -5,15 +5,16 @@
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/source/pattern.h"
 #include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/sync/lineage.h"
 
-#define CREATION_POLL_NS (10 * OX_MS)
-#define CREATION_POLLS 1000u
+#define CREATION_NS (10 * OX_SEC) // how long the coordinator gets to create the topics
 
 // A topic that the source has. Its lineage has the same index.
 struct candidate {
     const struct surveyed_topic *source;
     struct ox_mirror_topic_edit local;
-    json_t *keep;
+    int64_t *keep; // as in struct planned_topic, for the partitions that have been checked so far
+    int32_t n_keep;
     bool fails_back;
 };
 
@@ -28,8 +29,7 @@ struct adding {
     size_t at;
     struct mirror_request rows, end;
     struct registry_update update;
-    struct ox_timer pause;
-    unsigned polls;
+    uint64_t deadline_ns; // for the creation of the topics
 };
 
 static ox_step add_next_topic(struct ox_seq *s);
@@ -48,24 +48,24 @@ static ox_step add_refuse(struct ox_seq *s, const char *what)
 
 // ---- the plan
 
-static void add_polled(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct adding, pause)->seq, OX_OK);
-}
-
 // If the coordinator takes too long, the topics are added all the same, and describe shows what is in the way.
 static ox_step add_await_topics(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     const struct mirror *mirror = registry_find(a->all, a->change->mirror);
-    for (size_t i = 0; !s->err && mirror && a->all->running && i < a->lineage.n_topics; i++) {
+    uint64_t now = ox_now_ns(s->loop);
+    for (size_t i = 0; mirror && a->all->running && now < a->deadline_ns && i < a->lineage.n_topics; i++) {
         const struct planned_topic *t = plan_find(&mirror->plan, a->candidates[i].source->name);
-        if (t && t->phase == PHASE_ADDING && a->polls++ < CREATION_POLLS) {
-            ox_timer_start(&a->pause, CREATION_POLL_NS);
-            return OX_WAIT(s, add_await_topics);
-        }
+        if (t && t->phase == PHASE_ADDING)
+            return OX_PARK(s, &a->all->plan_waiters, a->deadline_ns - now, add_await_topics);
     }
-    return OX_FINISH(s, s->err);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step add_written(struct ox_seq *s)
+{
+    adding_of(s)->deadline_ns = ox_now_ns(s->loop) + CREATION_NS;
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, add_await_topics);
 }
 
 static void plan_take(struct adding *a, struct plan *plan, const struct candidate *c, int64_t earlier_run)
@@ -78,7 +78,8 @@ static void plan_take(struct adding *a, struct plan *plan, const struct candidat
     t->partitions = c->source->n_partitions;
     t->run = OX_MAX((int64_t)ox_wall_ms(loop), OX_MAX(earlier_run, c->local.mark.run) + 1);
     t->truncates = c->fails_back || a->change->truncate;
-    t->keep = json_incref(c->keep);
+    t->keep = c->keep ? ox_memdup(c->keep, (size_t)c->n_keep * sizeof *c->keep) : NULL;
+    t->n_keep = c->n_keep;
 }
 
 static enum ox_err add_edit(struct registry_update *u, struct plan *plan)
@@ -113,7 +114,7 @@ static ox_step add_check_partition(struct ox_seq *s)
         return s->err ? add_refuse(s, "a local topic of the same name cannot be loaded") : OX_FINISH(s, OX_E_MALFORMED);
     struct candidate *c = &a->candidates[a->at];
     const struct ox_mirror_lineage_topic *lineage = &a->lineage.topics[a->at];
-    int32_t partition = (int32_t)json_array_size(c->keep);
+    int32_t partition = c->n_keep;
     const struct oxk_mirror_record_row *own = add_earlier_row(a, c, partition);
     int64_t theirs = lineage->offsets[partition], end = a->end.reply->rows->end;
     int64_t keep = OX_MAX(OX_MAX(theirs, own->last_mirrored_offset), 0);
@@ -126,7 +127,7 @@ static ox_step add_check_partition(struct ox_seq *s)
                "source. Delete the topic, or add it with --truncate to set these records aside",
                (long long)keep, (long long)end - 1, partition);
     c->fails_back |= theirs == keep;
-    json_array_append_new(c->keep, json_integer(OX_MIN(keep, end)));
+    c->keep[c->n_keep++] = OX_MIN(keep, end);
     return OX_GOTO(s, add_next_partition);
 }
 
@@ -134,7 +135,7 @@ static ox_step add_next_partition(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     const struct candidate *c = &a->candidates[a->at];
-    struct oxk_mirror_record_row row = {.topic = c->source->name, .partition = (int32_t)json_array_size(c->keep)};
+    struct oxk_mirror_record_row row = {.topic = c->source->name, .partition = c->n_keep};
     if (a->lineage.topics[a->at].item->err || !c->keep || row.partition == c->local.partitions) {
         a->at++;
         return OX_GOTO(s, add_next_topic);
@@ -164,7 +165,7 @@ static ox_step add_check_topic(struct ox_seq *s)
         REFUSE(item, OX_E_EXISTS, "the local topic has %d partitions, but the source's has only %d",
                c->local.partitions, c->source->n_partitions);
     else if (!s->err)
-        c->keep = json_array();
+        c->keep = ox_calloc((size_t)c->local.partitions, sizeof *c->keep);
     return OX_GOTO(s, add_next_partition);
 }
 
@@ -177,12 +178,12 @@ static ox_step add_next_topic(struct ox_seq *s)
         a->update = (struct registry_update){.name = a->change->mirror, .edit = add_edit};
         ox_seq_bind(s, &a->update.op, "mirror.add.write");
         registry_update(a->all, &a->update);
-        return OX_WAIT(s, add_await_topics);
+        return OX_WAIT(s, add_written);
     }
     struct candidate *c = &a->candidates[a->at];
     c->local = (struct ox_mirror_topic_edit){.name = c->source->name, .id = c->source->id};
     ox_seq_bind(s, &c->local.op, "mirror.add.topic");
-    a->all->host.topic_edit(a->all->host.ctx, &c->local);
+    ox_mirror_topic_edit(a->all->server, &c->local);
     return OX_WAIT(s, add_check_topic);
 }
 
@@ -238,11 +239,10 @@ static ox_step add_surveyed(struct ox_seq *s)
         if (t)
             add_consider(a, &a->change->topics[i], t);
     }
-    if (!a->all->host.lineage || !a->lineage.n_topics)
+    if (!a->lineage.n_topics)
         return OX_GOTO(s, add_read_rows);
     ox_seq_bind(s, &a->lineage.op, "mirror.add.lineage");
-    ox_op_begin(&a->lineage.op);
-    a->all->host.lineage(a->all->host.ctx, &a->lineage);
+    ox_kafka_mirror_lineage(a->all->server, &a->lineage);
     return OX_WAIT(s, add_read_rows);
 }
 
@@ -260,7 +260,7 @@ static ox_step add_survey(struct ox_seq *s)
 // False if the item is refused, or is being mirrored already.
 static bool item_is_new(const struct mirror *mirror, const struct ox_patterns *excluded, struct ox_mirror_item *item)
 {
-    const char *wrong = mirror->all->host.name_check(item->name);
+    const char *wrong = mirror_name_check(item->name);
     if (wrong || ox_patterns_match(excluded, item->name)) {
         REFUSE(item, OX_E_INVALID_TOPIC_NAME, "%s", wrong ? wrong : "the topic matches " OX_MIRROR_TOPICS_EXCLUDE);
         return false;
@@ -284,7 +284,7 @@ static void add_done(struct ox_seq *s, enum ox_err err)
     ox_op_finish(a->op, err);
     for (size_t i = 0; i < a->lineage.n_topics; i++) {
         ox_free(a->lineage.topics[i].offsets);
-        json_decref(a->candidates[i].keep);
+        ox_free(a->candidates[i].keep);
     }
     mirror_request_fini(&a->rows);
     mirror_request_fini(&a->end);
@@ -308,6 +308,5 @@ void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct o
         if (item_is_new(mirror, &excluded, &change->topics[i]))
             survey_want(&a->survey, change->topics[i].name);
     ox_op_begin(op);
-    ox_timer_init(&a->pause, op->loop, add_polled);
     ox_seq_start(&a->seq, op->loop, "mirror.add", add_survey, add_done);
 }

@@ -119,11 +119,6 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
 
 // ---- the steps
 
-static ox_step change_end(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
-}
-
 static ox_step change_write(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
@@ -133,7 +128,7 @@ static ox_step change_write(struct ox_seq *s)
                                          .edit = edit_plan};
     ox_seq_bind(s, &g->update.op, "mirror.change.write");
     registry_update(g->all, &g->update);
-    return OX_WAIT(s, change_end);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step change_refuse(struct ox_seq *s, enum ox_err err, const char *why)
@@ -151,7 +146,7 @@ static ox_step change_probed(struct ox_seq *s)
     if (!id || !ox_utf8_valid(id, strlen(id)))
         return change_refuse(s, OX_E_UNSUPPORTED,
                              "the source has no cluster id, so it could not be told from another cluster");
-    if (strcmp(id, g->all->host.cluster_id.text) == 0)
+    if (strcmp(id, g->all->cluster_id.text) == 0)
         return change_refuse(s, OX_E_CONFLICT, "the address leads to this cluster itself, which would be a mirror loop");
     return OX_GOTO(s, change_write);
 }
@@ -172,7 +167,7 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
         return OX_FINISH(s, OX_E_INVALID);
     if (mirror && plan_connects_alike(&plan, &mirror->plan))
         return OX_GOTO(s, change_write);
-    if (ox_source_new(&g->all->host, &plan.config, plan.cluster_id, &g->probed, &why))
+    if (ox_source_new(g->all->server, &plan.config, plan.cluster_id, &g->probed, &why))
         return change_refuse(s, OX_E_INVALID, ox_str_get(&why));
     ox_seq_bind(s, &g->survey.op, "mirror.change.probe");
     survey_start(&g->survey, g->probed);
@@ -195,13 +190,13 @@ static ox_step change_dispatch(struct ox_seq *s)
         return change_refuse(s, OX_E_INVALID, "this broker cannot use the mirror's properties: see its log");
     ox_seq_bind(s, &g->step, "mirror.change.add");
     change_add(mirror, g->change, &g->step);
-    return OX_WAIT(s, change_end);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step change_start(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
-    const char *name = g->change->mirror, *wrong = g->all->host.name_check(name), *suffix = strrchr(name, '.');
+    const char *name = g->change->mirror, *wrong = mirror_name_check(name), *suffix = strrchr(name, '.');
     if (!wrong && suffix && strcmp(suffix, RESERVED_SUFFIX) == 0)
         wrong = "It must not end in " RESERVED_SUFFIX ".";
     if (wrong && g->change->verb == OX_MIRROR_CREATE) {
@@ -242,7 +237,7 @@ static void change_done(struct ox_seq *s, enum ox_err err)
     survey_fini(&g->survey);
     ox_source_unref(g->probed);
     ox_list_remove(&g->all->changes, &g->link);
-    mirrors_release(g->all);
+    ox_kafka_release(g->all->server);
     ox_free(g);
 }
 
@@ -255,7 +250,7 @@ void ox_mirror_change(struct ox_mirrors *m, struct ox_mirror_change *change)
     change->why[0] = 0;
     for (size_t i = 0; i < change->n_topics; i++)
         REFUSE(&change->topics[i], OX_OK, "%s", "");
-    mirrors_hold(m);
+    ox_kafka_hold(m->server);
     ox_list_push_back(&m->changes, &g->link);
     ox_seq_start(&g->seq, m->loop, "mirror.change", change_start, change_done);
 }

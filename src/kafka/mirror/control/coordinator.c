@@ -20,13 +20,13 @@ struct discovery {
 static void discovery_done(struct ox_op *op)
 {
     struct discovery *d = CONTAINER_OF(op, struct discovery, change.op);
-    json_t *skipped = json_object();
+    struct ox_map *skipped = &d->coordinator->mirror->status.skipped_topics;
+    notes_fini(skipped);
     for (size_t i = 0; i < d->names.count; i++) {
         const struct ox_mirror_item *item = &d->change.topics[i];
         if (op->err || item->err)
-            json_object_set_new(skipped, item->name, mirror_json_text(item->err ? item->why : d->change.why));
+            notes_add(skipped, item->name, item->err ? item->why : d->change.why);
     }
-    json_object_set_new(d->coordinator->mirror->status, "skippedTopics", skipped);
     d->coordinator->discovering = false;
     ox_kv_fini(&d->names);
     ox_free(d->change.topics);
@@ -51,7 +51,7 @@ void coordinator_discover(struct coordinator *c, const struct oxk_metadata_respo
             ox_kv_add(&names, name, "");
     }
     if (names.count == 0) {
-        json_object_del(c->mirror->status, "skippedTopics");
+        notes_fini(&c->mirror->status.skipped_topics);
         return;
     }
     struct discovery *d = ox_malloc(sizeof *d);
@@ -80,7 +80,7 @@ static void coordinator_connect(struct coordinator *c)
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     if (!c->source && mirror->source &&
-        ox_source_new(&mirror->all->host, &mirror->plan.config, mirror->plan.cluster_id, &c->source, &why) == OX_OK)
+        ox_source_new(mirror->all->server, &mirror->plan.config, mirror->plan.cluster_id, &c->source, &why) == OX_OK)
         c->model = ox_source_ref(mirror->source);
 }
 
@@ -112,7 +112,7 @@ static void coordinator_resume(struct coordinator *c, enum ox_err err)
 {
     c->after_ns = err ? ox_now_ns(c->round.loop) + RETRY_NS : 0;
     c->changed |= err != OX_OK;
-    mirrors_release(c->mirror->all);
+    ox_kafka_release(c->mirror->all->server);
     coordinator_tick(c->mirror);
 }
 
@@ -145,7 +145,7 @@ void coordinator_tick(struct mirror *mirror)
     int32_t partition = ox_state_partition(mirror->name);
     enum ox_owner_state owner = OX_OWNER_REMOTE;
     if (m->running && mirror->plan.cluster_id)
-        owner = ox_owner_check(&m->host.shard->owners, &m->logs.names[partition]).state;
+        owner = ox_owner_check(&m->shard->owners, &m->logs.names[partition]).state;
     bool ours = owner == OX_OWNER_LOCAL || owner == OX_OWNER_NONE;
     if (!ours && !mirror->coordinator)
         return;
@@ -159,11 +159,11 @@ void coordinator_tick(struct mirror *mirror)
     if (ox_op_pending(&c->round) || ox_op_pending(&c->state.op))
         return;
     if (!ours && !c->discovering) {
-        json_object_clear(mirror->status);
+        status_fini(&mirror->status);
         mirror->coordinator = NULL;
         ox_free(c);
     } else if (ours && now >= c->after_ns && (!log || c->changed || now >= c->refresh_ns)) {
-        mirrors_hold(m);
+        ox_kafka_hold(m->server);
         c->changed = !log;
         coordinator_connect(c);
         if (log)

@@ -1,4 +1,6 @@
 // describe.c - shows plans together with the coordinators' rows, and lets the operator overwrite a row.
+#include "kafka/mirror/control/describe.h"
+
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/copy/worker.h"
 
@@ -25,39 +27,20 @@ const char *ox_mirror_state_name(int state)
     }
 }
 
-static json_t *partition_json(const struct oxk_mirror_record_row *row, enum ox_mirror_state state, int64_t now_ms)
+// A copy in valid UTF-8, because the text may come from the source. NULL if it is NULL or empty.
+static const char *text_keep(struct ox_arena *arena, const char *text)
 {
-    const struct {
-        const char *name;
-        int64_t value;
-    } numbers[] = {
-        {"stateCode", state},
-        {"leaderEpoch", row->leader_epoch},
-        {"stateEpoch", row->state_epoch},
-        {"sourceOffset", row->source_end},
-        {"startOffset", row->start},
-        {"destinationOffset", row->end},
-        {"lag", row_lag(row)},
-        {"lagMs", row_lag_ms(row, now_ms)},
-        {"openTransactions", row->open_transactions},
-        {"abortedTransactions", row->aborted_transactions},
-        {"lastMirroredOffset", row->last_mirrored_offset},
-        {"lastMirroredEpoch", row->last_mirrored_epoch},
-        {"gaps", row->gaps},
-        {"gapRecords", row->gap_records},
-        {"gapFrom", row->gap_from},
-        {"gapTo", row->gap_to},
-        {"divergentRecords", row->divergent_records},
-        {"divergentFrom", row->divergent_from},
-        {"divergentTo", row->divergent_to},
-    };
-    json_t *out = json_pack("{s:i, s:s, s:o, s:b, s:b, s:b}", "partition", row->partition, "state",
-                            ox_mirror_state_name((int)state), "error", mirror_json_text(row->error), "retrying",
-                            *row->error && !row->failed, "throttled", row->throttled, "suspect", row->suspect);
-    for (size_t i = 0; i < OX_COUNT(numbers); i++)
-        json_object_set_new(out, numbers[i].name, json_integer(numbers[i].value));
-    json_object_set_new(out, "divergentTopic", mirror_json_text(row->divergent_topic));
-    return out;
+    if (!text || !*text)
+        return NULL;
+    json_auto_t *valid = ox_json_string(text);
+    return ox_arena_strndup(arena, json_string_value(valid), json_string_length(valid));
+}
+
+static void lag_add(struct ox_mirror_lag *total, struct ox_mirror_lag part)
+{
+    if (total->records < 0 || part.records < 0 || __builtin_add_overflow(total->records, part.records, &total->records))
+        total->records = -1;
+    total->ms = total->ms < 0 || part.ms < 0 ? -1 : OX_MAX(total->ms, part.ms);
 }
 
 static int row_compare(const void *left, const void *right)
@@ -79,66 +62,127 @@ static struct oxk_mirror_record_row row_of(const struct mirror *mirror, const st
     return row && row->run == t->run ? *row : blank;
 }
 
-// A topic has the state of its worst partition.
-static json_t *topic_json(const struct mirror *mirror, const struct mirror_request *rows, const struct planned_topic *t)
+static struct ox_mirror_partition_view partition_view(const struct describing *d, const struct planned_topic *t,
+                                                      struct oxk_mirror_record_row row)
 {
-    static const enum ox_mirror_state by_phase[] = {OX_MIRROR_INITIALIZING, OX_MIRROR_MIRRORING, OX_MIRROR_STOPPING,
-                                                    OX_MIRROR_STOPPING, OX_MIRROR_STOPPED};
-    enum ox_mirror_state state = by_phase[t->phase];
-    const char *error = json_string_value(json_object_get(json_object_get(rows->status, "topicErrors"), t->name));
-    json_t *partitions = rows->reply ? json_array() : NULL;
-    for (int32_t i = 0; rows->reply && i < t->partitions; i++) {
-        struct oxk_mirror_record_row row = row_of(mirror, rows->reply, t, i);
-        if (error && t->phase == PHASE_ADDING)
-            row.error = error;
-        enum ox_mirror_state own = row_state(&row, t);
-        bool differs = t->phase >= PHASE_STOPPING && row.failed && row.suspect; // a failover does not repair that
-        if (own != OX_MIRROR_FAILED && (own != OX_MIRROR_STOPPING || row.failed) && !differs)
-            row.error = "";
-        if (*row.error)
-            error = row.error;
-        if (own == OX_MIRROR_FAILED || (own < state && state != OX_MIRROR_FAILED))
-            state = own;
-        json_array_append_new(partitions, partition_json(&row, own, (int64_t)ox_wall_ms(mirror->all->loop)));
-    }
-    json_t *warning = json_object_get(json_object_get(rows->status, "topicWarnings"), t->name);
-    return json_pack("{s:s, s:s, s:i, s:s, s:b, s:o, s:O?, s:I, s:o*}", "name", t->name, "id",
-                     ox_kafka_uuid_format(t->id).text, "partitionCount", t->partitions, "state",
-                     ox_mirror_state_name((int)state), "paused", t->paused, "error", mirror_json_text(error), "warning",
-                     warning, "failedOverAt", (json_int_t)(t->failed_over_ms ? t->failed_over_ms : -1), "partitions",
-                     partitions);
+    struct ox_arena *arena = &d->describe->arena;
+    enum ox_mirror_state state = row_state(&row, t);
+    bool differs = t->phase >= PHASE_STOPPING && row.failed && row.suspect; // a failover does not repair that
+    bool shows_error = state == OX_MIRROR_FAILED || (state == OX_MIRROR_STOPPING && !row.failed) || differs;
+    struct ox_mirror_lag lag = {row_lag(&row), row_lag_ms(&row, (int64_t)ox_wall_ms(d->all->loop))};
+    row.topic = NULL;
+    row.error = shows_error ? text_keep(arena, row.error) : NULL;
+    row.divergent_topic = text_keep(arena, row.divergent_topic);
+    return (struct ox_mirror_partition_view){state, row.error, row.error && !row.failed, lag, row};
 }
 
-static json_t *mirror_json(const struct mirror *mirror, const struct mirror_request *rows)
+static void topic_add_partitions(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
+                                 struct ox_mirror_topic_view *view)
+{
+    view->partitions = ox_arena_calloc(&d->describe->arena, (size_t)t->partitions, sizeof *view->partitions);
+    for (int32_t i = 0; i < t->partitions; i++) {
+        struct oxk_mirror_record_row row = row_of(mirror, d->rows.reply, t, i);
+        struct ox_mirror_partition_view *p = &view->partitions[i];
+        if (view->error && t->phase == PHASE_ADDING)
+            row.error = view->error;
+        *p = partition_view(d, t, row);
+        if (p->error)
+            view->error = p->error;
+        if (p->state == OX_MIRROR_FAILED || (p->state < view->state && view->state != OX_MIRROR_FAILED))
+            view->state = p->state;
+        lag_add(&view->lag, p->lag);
+    }
+}
+
+static void view_add_topic(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
+                           struct ox_mirror_view *whole)
+{
+    static const enum ox_mirror_state by_phase[] = {
+        [PHASE_ADDING] = OX_MIRROR_INITIALIZING, [PHASE_COPYING] = OX_MIRROR_MIRRORING, [PHASE_STOPPING] = OX_MIRROR_STOPPING, [PHASE_RELEASED] = OX_MIRROR_STOPPING, [PHASE_STOPPED] = OX_MIRROR_STOPPED};
+    struct ox_arena *arena = &d->describe->arena;
+    struct ox_mirror_topic_view *view = &whole->topics[whole->n_topics++];
+    *view = (struct ox_mirror_topic_view){
+        .name = text_keep(arena, t->name),
+        .id = t->id,
+        .state = by_phase[t->phase],
+        .paused = t->paused,
+        .error = text_keep(arena, notes_last(&whole->status.topic_errors, t->name)),
+        .warning = text_keep(arena, notes_last(&whole->status.topic_warnings, t->name)),
+        .failed_over_ms = t->failed_over_ms ? t->failed_over_ms : -1,
+        .n_partitions = t->partitions,
+    };
+    ox_map_put_str(&whole->by_name, &view->node, view->name);
+    if (!d->describe->brief)
+        topic_add_partitions(d, mirror, t, view);
+    if (view->state != OX_MIRROR_STOPPED)
+        lag_add(&whole->lag, view->lag);
+}
+
+static enum ox_err view_add_topics(const struct describing *d, const struct mirror *mirror, struct ox_mirror_view *view)
+{
+    const char *list = d->describe->topics;
+    view->topics = ox_kafka_values(&d->describe->arena, NULL, sizeof *view->topics, ox_map_count(&mirror->plan.topics));
+    PLAN_EACH(&mirror->plan, t) {
+        view->active_topics += t->phase != PHASE_STOPPED;
+        if (!list)
+            view_add_topic(d, mirror, t, view);
+    }
+    for (size_t len; list && *list; list += len + (list[len] == ',')) {
+        len = strcspn(list, ",");
+        const struct planned_topic *t = plan_find(&mirror->plan, ox_arena_strndup(&d->describe->arena, list, len));
+        if (!t) {
+            d->describe->unknown = list;
+            return OX_E_TOPIC_NOT_FOUND;
+        }
+        if (!ox_mirror_view_find(view, t->name))
+            view_add_topic(d, mirror, t, view);
+    }
+    return OX_OK;
+}
+
+static enum ox_err describe_mirror(struct describing *d, const struct mirror *mirror)
 {
     const struct plan *plan = &mirror->plan;
-    const char *bootstrap = ox_kv_find(&plan->config, OX_MIRROR_BOOTSTRAP);
-    json_t *config = json_object(), *topics = json_array();
-    int active = 0;
-    for (size_t i = 0; i < plan->config.count; i++) {
-        const struct ox_kv_pair *pair = &plan->config.pairs[i];
-        json_object_set_new(config, pair->key,
-                            json_string(ox_kafka_property_is_secret(pair->key) ? "[hidden]" : pair->value));
-    }
-    PLAN_EACH(plan, t) {
-        json_array_append_new(topics, topic_json(mirror, rows, t));
-        active += t->phase != PHASE_STOPPED;
-    }
-    json_t *out = json_pack("{s:s, s:s, s:s, s:o, s:i, s:o}", "name", mirror->name, "bootstrapServers",
-                            bootstrap ? bootstrap : "", "sourceClusterId", plan->cluster_id ? plan->cluster_id : "",
-                            "config", config, "topicCount", active, "topics", topics);
+    struct ox_arena *arena = &d->describe->arena;
+    const char *bootstrap = text_keep(arena, ox_kv_find(&plan->config, OX_MIRROR_BOOTSTRAP));
+    const char *cluster_id = text_keep(arena, plan->cluster_id);
     OX_CLEANUP(ox_free_ptr)
     char *warning = change_dup_warning(&plan->config);
-    json_object_set_new(out, "warning", mirror_json_text(warning));
-    if (rows->reply) {
-        const char *error = mirror->source ? NULL : "this broker cannot use the mirror's properties: see its log";
-        json_object_update_new(out,
-                               json_pack("{s:b, s:s?, s:{}}", "sourceReachable", !error, "error", error, "skippedTopics"));
-        json_object_update(out, rows->status);
-        json_object_del(out, "topicErrors");
-        json_object_del(out, "topicWarnings");
+    struct ox_mirror_view *view = &d->describe->mirrors[d->describe->n_mirrors++];
+    *view = (struct ox_mirror_view){
+        .name = text_keep(arena, mirror->name),
+        .bootstrap = bootstrap ? bootstrap : "",
+        .source_cluster_id = cluster_id ? cluster_id : "",
+        .warning = text_keep(arena, warning),
+        .status = d->rows.status,
+    };
+    d->rows.status = (struct ox_mirror_status){0};
+    if (!view->status.surveyed && !mirror->source)
+        status_set_text(&view->status.error, "this broker cannot use the mirror's properties: see its log");
+    for (size_t i = 0; i < plan->config.count; i++) {
+        const struct ox_kv_pair *pair = &plan->config.pairs[i];
+        ox_kv_add(&view->config, pair->key, ox_kafka_property_is_secret(pair->key) ? "[hidden]" : pair->value);
     }
-    return out;
+    return view_add_topics(d, mirror, view);
+}
+
+const struct ox_mirror_topic_view *ox_mirror_view_find(const struct ox_mirror_view *mirror, const char *topic)
+{
+    struct ox_map_node *n = ox_map_find_str(&mirror->by_name, topic);
+    return n ? CONTAINER_OF(n, struct ox_mirror_topic_view, node) : NULL;
+}
+
+void ox_mirror_describe_fini(struct ox_mirror_describe *describe)
+{
+    for (; describe->n_mirrors; describe->n_mirrors--) {
+        struct ox_mirror_view *view = &describe->mirrors[describe->n_mirrors - 1];
+        OX_MAP_EACH(&view->by_name, n)
+            ox_map_remove(&view->by_name, n);
+        ox_kv_fini(&view->config);
+        status_fini(&view->status);
+    }
+    ox_arena_fini(&describe->arena);
+    describe->mirrors = NULL;
 }
 
 // ---- the steps
@@ -153,16 +197,15 @@ static ox_step describe_show(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     if (d->rows.reply)
         qsort(d->rows.reply->rows, d->rows.reply->n_rows, sizeof *d->rows.reply->rows, row_compare);
-    if (mirror)
-        json_array_append_new(d->describe->mirrors, mirror_json(mirror, &d->rows));
-    return OX_GOTO(s, describe_next);
+    enum ox_err err = mirror ? describe_mirror(d, mirror) : OX_OK;
+    return err ? OX_FINISH(s, err) : OX_GOTO(s, describe_next);
 }
 
 static ox_step describe_next(struct ox_seq *s)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);
     if (d->at == d->names.count)
-        return OX_FINISH(s, d->describe->mirror && !json_array_size(d->describe->mirrors) ? OX_E_NOT_FOUND : OX_OK);
+        return OX_FINISH(s, d->describe->mirror && !d->describe->n_mirrors ? OX_E_NOT_FOUND : OX_OK);
     if (d->describe->brief)
         return OX_GOTO(s, describe_show);
     ox_seq_bind(s, &d->rows.op, "mirror.describe.rows");
@@ -176,6 +219,7 @@ static ox_step describe_list(struct ox_seq *s)
     OX_MAP_EACH(&d->all->mirrors, n)
         if (MIRROR_OF(n)->exists && (!d->describe->mirror || strcmp(d->describe->mirror, MIRROR_OF(n)->name) == 0))
             ox_kv_add(&d->names, MIRROR_OF(n)->name, "");
+    d->describe->mirrors = ox_kafka_values(&d->describe->arena, NULL, sizeof *d->describe->mirrors, d->names.count);
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, describe_next);
 }
 
@@ -191,11 +235,11 @@ static void describe_done(struct ox_seq *s, enum ox_err err)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);
     if (err)
-        json_decrefp(&d->describe->mirrors);
+        ox_mirror_describe_fini(d->describe);
     ox_op_finish(&d->describe->op, err);
     mirror_request_fini(&d->rows);
     ox_kv_fini(&d->names);
-    mirrors_release(d->all);
+    ox_kafka_release(d->all->server);
     ox_free(d);
 }
 
@@ -204,9 +248,11 @@ void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describ
     struct describing *d = ox_malloc(sizeof *d);
     d->all = m;
     d->describe = describe;
-    describe->mirrors = json_array();
+    ox_mirror_describe_fini(describe);
+    ox_arena_init(&describe->arena, SIZE_MAX);
+    describe->unknown = NULL;
     ox_op_begin(&describe->op);
-    mirrors_hold(m);
+    ox_kafka_hold(m->server);
     ox_seq_start(&d->seq, m->loop, "mirror.describe", describe_start, describe_done);
 }
 
@@ -214,6 +260,7 @@ void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describ
 
 struct writing {
     struct mirror_request request;
+    struct ox_kafka *server;
     struct ox_op *op;
 };
 
@@ -221,7 +268,7 @@ static void write_done(struct ox_op *op)
 {
     struct writing *w = CONTAINER_OF(op, struct writing, request.op);
     ox_op_finish(w->op, op->err);
-    mirrors_release(w->request.all);
+    ox_kafka_release(w->server);
     mirror_request_fini(&w->request);
     ox_free(w);
 }
@@ -234,8 +281,9 @@ void ox_mirror_write(struct ox_mirrors *m, struct ox_mirror_write *write)
                                         .state_epoch = write->state_epoch,
                                         .last_mirrored_offset = write->last_mirrored_offset};
     struct writing *w = ox_malloc(sizeof *w);
+    w->server = m->server;
     ox_op_begin(w->op = &write->op);
-    mirrors_hold(m);
+    ox_kafka_hold(m->server);
     ox_op_init(&w->request.op, m->loop, write_done, "mirror.write");
     mirror_request(m, &w->request, REQUEST_OVERWRITE, &(struct oxk_mirror_record){write->mirror, &row, 1});
 }

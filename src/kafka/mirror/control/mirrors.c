@@ -3,6 +3,7 @@
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/mirror/copy/worker.h"
+#include "kafka/topics/names.h"
 
 #define TICK_NS (100 * OX_MS)
 
@@ -34,36 +35,40 @@ static void mirrors_plan_changed(struct mirror *mirror)
 {
     worker_follow_plan(mirror);
     coordinator_wake(mirror);
+    ox_op_finish_all(&mirror->all->plan_waiters, OX_OK);
     if (!ox_timer_started(&mirror->all->tick))
         ox_timer_start(&mirror->all->tick, TICK_NS);
 }
 
-struct ox_mirrors *ox_mirrors_new(const struct ox_mirror_host *host)
+void ox_mirrors_init(struct ox_kafka *k)
 {
-    struct ox_mirrors *m = ox_malloc(sizeof *m);
-    *m = (struct ox_mirrors){.host = *host,
-                             .loop = host->shard->loop,
-                             .log = host->shard->log,
-                             .peers = {"mirror", mirror_request_serve},
+    struct ox_mirrors *m = k->mirrors = ox_malloc(sizeof *m);
+    *m = (struct ox_mirrors){.server = k,
+                             .shard = k->shard,
+                             .loop = k->shard->loop,
+                             .log = k->shard->log,
+                             .cluster_id = ox_kafka_uuid_format(ox_kafka_name_id(k->settings.instance)),
                              .plan_changed = mirrors_plan_changed,
                              .rows_changed = coordinator_wake};
-    host->shard->mirror_service = &m->peers;
-    host->shard->mirror_context = m;
+    m->shard->mirror_service = &mirror_request_service;
+    m->shard->mirror_context = m;
     ox_list_init(&m->changes);
     ox_list_init(&m->audits);
+    ox_list_init(&m->plan_waiters);
     ox_timer_init(&m->tick, m->loop, mirrors_tick);
-    ox_state_logs_init(&m->logs, host->shard, &table_machine);
-    return m;
+    ox_state_logs_init(&m->logs, m->shard, &table_machine);
 }
 
-void ox_mirrors_start(struct ox_mirrors *m)
+void ox_mirrors_start(struct ox_kafka *k)
 {
+    struct ox_mirrors *m = k->mirrors;
     m->running = true;
     registry_start(m);
 }
 
-void ox_mirrors_stop(struct ox_mirrors *m)
+void ox_mirrors_stop(struct ox_kafka *k)
 {
+    struct ox_mirrors *m = k->mirrors;
     if (!m->running)
         return;
     m->running = false;
@@ -74,11 +79,12 @@ void ox_mirrors_stop(struct ox_mirrors *m)
     ox_timer_stop(&m->tick);
 }
 
-void ox_mirrors_free(struct ox_mirrors *m)
+void ox_mirrors_fini(struct ox_kafka *k)
 {
+    struct ox_mirrors *m = k->mirrors;
     mirrors_advance(m);
     OX_ASSERT(ox_map_count(&m->mirrors) == 0);
-    m->host.shard->mirror_service = NULL;
+    m->shard->mirror_service = NULL;
     ox_state_logs_fini(&m->logs);
-    ox_free(m);
+    ox_free_ptr(&k->mirrors);
 }

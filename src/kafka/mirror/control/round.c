@@ -1,7 +1,8 @@
-// round.c - one pass of the coordinator: survey the source, update the local topics, run the syncers, release the
-// topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
+// round.c - one pass of the coordinator: survey the source, update the local topics, sync groups and ACLs, release
+// the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/mirror/source/pattern.h"
+#include "kafka/mirror/sync/sync.h"
 
 #define EPOCH_MARGIN 10             // so that not every election at the source changes the leader epoch here
 #define NOTICE_NS (5 * OX_SEC)      // how long the leaders get to confirm that a topic is writable
@@ -17,6 +18,7 @@ struct task {
     int32_t source_epoch;                // the highest
     bool behind;                         // a leader waits for a higher epoch
     struct ox_mirror_topic_edit edit;
+    struct ox_mirror_sync_topic offered;
 };
 
 struct round {
@@ -29,16 +31,14 @@ struct round {
     size_t n_tasks, at, pending;
     bool surveyed, releasing, advanced;
     enum ox_err err;
-    json_t *errors, *warnings; // by topic
+    struct ox_map errors, warnings; // notes, by topic
     struct ox_op stored;
     struct survey survey;
     struct ox_mirror_sync sync;
-    const struct ox_mirror_syncer *syncer;
     struct registry_update update;
 };
 
 static ox_step round_edit_topics(struct ox_seq *s);
-static ox_step round_sync(struct ox_seq *s);
 
 static struct round *round_of(struct ox_seq *s)
 {
@@ -115,7 +115,9 @@ static void task_edited(struct ox_op *op)
         task_set_phase(k, k->edit.mark.run == t->run ? PHASE_RELEASED : PHASE_STOPPED);
     } else if (op->err) {
         const char *why = foreign ? "it is not the topic that was added to this mirror" : ox_err_text(op->err);
-        json_object_set_new(r->errors, t->name, json_sprintf("the local topic cannot be updated: %s", why));
+        OX_CLEANUP(ox_free_ptr)
+        char *text = ox_asprintf("the local topic cannot be updated: %s", why);
+        notes_add(&r->errors, t->name, text);
         r->err = t->phase == PHASE_STOPPING ? op->err : r->err;
     } else if (t->phase == PHASE_ADDING) {
         task_set_phase(k, PHASE_COPYING);
@@ -149,7 +151,7 @@ static void task_edit(struct task *k)
     };
     r->pending++;
     ox_op_init(&k->edit.op, r->all->loop, task_edited, "mirror.topic");
-    r->all->host.topic_edit(r->all->host.ctx, &k->edit);
+    ox_mirror_topic_edit(r->all->server, &k->edit);
 }
 
 // The topic is copied all the same, because few topics have batches as large as they allow.
@@ -159,16 +161,16 @@ static void task_check_size(const struct task *k)
     const struct mirror *mirror = k->round->coordinator->mirror;
     const char *name = k->planned->name, *limit = ox_kv_find(&k->source->configs, "max.message.bytes");
     int64_t bytes;
-    if (!limit || ox_parse_i64(limit, 0, INT64_MAX, &bytes) || bytes <= m->host.shard->config.message_bytes_max)
+    if (!limit || ox_parse_i64(limit, 0, INT64_MAX, &bytes) || bytes <= m->shard->config.message_bytes_max)
         return;
     OX_CLEANUP(ox_str_fini)
     struct ox_str text = {0};
     ox_str_addf(&text, "max.message.bytes at the source is %lld", (long long)bytes);
     mirror_explain_size(m, bytes, &text);
     ox_str_adds(&text, ". Until then a larger batch stops the copy, and is refused after the failover");
-    if (!json_object_get(json_object_get(mirror->status, "topicWarnings"), name))
+    if (!notes_last(&mirror->status.topic_warnings, name))
         ox_warn(m->log, "mirror.topic.size", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, text.data);
-    json_object_set_new(k->round->warnings, name, json_string(text.data));
+    notes_add(&k->round->warnings, name, text.data);
 }
 
 static void task_take_survey(struct task *k)
@@ -179,8 +181,7 @@ static void task_take_survey(struct task *k)
     int16_t error = t->error ? t->error : t->configs_error;
     bool same = !t->error && (!k->planned->shares_id || ox_kafka_uuid_equal(t->id, k->planned->id));
     if ((error || !same) && k->planned->phase < PHASE_STOPPING)
-        json_object_set_new(k->round->errors, t->name,
-                            json_string(error ? survey_error_text(error) : "the topic was re-created at the source"));
+        notes_add(&k->round->errors, t->name, error ? survey_error_text(error) : "the topic was re-created at the source");
     if (same) {
         k->source = t;
         k->source_epoch = OX_MAX(k->source_epoch, t->epoch);
@@ -189,7 +190,7 @@ static void task_take_survey(struct task *k)
 }
 
 // The offsets of a partition that has not been compared with the source, or has diverged, mean something else there.
-static void task_offer(const struct task *k, struct ox_mirror_sync *sync)
+static void task_offer(struct task *k, struct ox_mirror_sync *sync)
 {
     const struct planned_topic *t = k->planned;
     if (!k->source && task_is_sealed(k))
@@ -205,8 +206,9 @@ static void task_offer(const struct task *k, struct ox_mirror_sync *sync)
         ranges[i] = usable ? (struct ox_mirror_range){row->start, row->end} : (struct ox_mirror_range){-1, -1};
     }
     sync->final |= task_is_sealed(k);
-    sync->topics[sync->n_topics++] = (struct ox_mirror_sync_topic){
+    k->offered = (struct ox_mirror_sync_topic){
         .name = t->name, .id = t->id, .added_ms = t->run, .n_partitions = t->partitions, .partitions = ranges};
+    ox_map_put_str(&sync->topics, &k->offered.node, t->name);
 }
 
 // ---- the steps, last to first
@@ -235,7 +237,7 @@ static ox_step round_record(struct ox_seq *s)
 {
     struct round *r = round_of(s);
     if (r->surveyed)
-        json_object_set(r->coordinator->mirror->status, "topicErrors", r->errors);
+        notes_move(&r->coordinator->mirror->status.topic_errors, &r->errors);
     if (!r->advanced)
         return OX_FINISH(s, r->err);
     OX_CRASHPOINT(s->loop, "mirror.after_mark");
@@ -245,33 +247,38 @@ static ox_step round_record(struct ox_seq *s)
     return OX_WAIT(s, round_end);
 }
 
-static ox_step round_synced(struct ox_seq *s)
-{
-    struct round *r = round_of(s);
-    if (r->sync.report)
-        json_object_set_new(r->coordinator->mirror->status, r->syncer->name, r->sync.report);
-    r->sync.report = NULL;
-    r->syncer++;
-    return OX_GOTO(s, round_sync);
-}
-
-static ox_step round_sync(struct ox_seq *s)
+static ox_step round_release(struct ox_seq *s)
 {
     struct round *r = round_of(s);
     r->coordinator->asked_ns = 0;
-    if (!r->sync.n_topics || !r->syncer->name || !r->all->running) {
-        r->releasing = true;
-        r->at = 0;
-        return OX_GOTO(s, round_edit_topics);
-    }
-    r->coordinator->asked_ns = ox_now_ns(s->loop);
-    ox_seq_bind(s, &r->sync.op, r->syncer->name);
-    ox_op_begin(&r->sync.op);
-    r->syncer->run(r->all->host.ctx, &r->sync);
-    return OX_WAIT(s, round_synced);
+    r->releasing = true;
+    r->at = 0;
+    return OX_GOTO(s, round_edit_topics);
 }
 
-// Runs twice: before the syncers, and after them to release topics.
+static ox_step round_sync_acls(struct ox_seq *s)
+{
+    struct round *r = round_of(s);
+    if (!r->all->running)
+        return OX_GOTO(s, round_release);
+    r->coordinator->asked_ns = ox_now_ns(s->loop);
+    ox_seq_bind(s, &r->sync.op, "mirror.round.acls");
+    ox_kafka_sync_acls(r->all->server, &r->sync);
+    return OX_WAIT(s, round_release);
+}
+
+static ox_step round_sync_groups(struct ox_seq *s)
+{
+    struct round *r = round_of(s);
+    if (ox_map_count(&r->sync.topics) == 0)
+        return OX_GOTO(s, round_release);
+    r->coordinator->asked_ns = ox_now_ns(s->loop);
+    ox_seq_bind(s, &r->sync.op, "mirror.round.groups");
+    ox_kafka_sync_groups(r->all->server, &r->sync);
+    return OX_WAIT(s, round_sync_acls);
+}
+
+// Runs twice: before the syncs, and after them to release topics.
 static ox_step round_edit_topics(struct ox_seq *s)
 {
     struct round *r = round_of(s);
@@ -285,7 +292,7 @@ static ox_step round_edit_topics(struct ox_seq *s)
         return OX_GOTO(s, round_record);
     for (size_t i = 0; i < r->n_tasks; i++)
         task_offer(&r->tasks[i], &r->sync);
-    return OX_GOTO(s, round_sync);
+    return OX_GOTO(s, round_sync_groups);
 }
 
 static ox_step round_surveyed(struct ox_seq *s)
@@ -302,12 +309,12 @@ static ox_step round_surveyed(struct ox_seq *s)
     c->detours = s->err ? c->detours : 0;
     c->silent = s->err != OX_OK;
     r->surveyed = true;
-    json_object_set_new(c->mirror->status, "sourceReachable", json_boolean(!s->err));
-    json_object_set_new(c->mirror->status, "error", mirror_json_text(s->err ? why : NULL));
+    c->mirror->status.surveyed = true;
+    status_set_text(&c->mirror->status.error, s->err ? why : NULL);
     for (size_t i = 0; !s->err && i < r->n_tasks; i++)
         task_take_survey(&r->tasks[i]);
     if (!s->err) {
-        json_object_set(c->mirror->status, "topicWarnings", r->warnings);
+        notes_move(&c->mirror->status.topic_warnings, &r->warnings);
         coordinator_discover(c, r->survey.listing);
     }
     return OX_GOTO(s, round_edit_topics);
@@ -365,13 +372,14 @@ static void round_done(struct ox_seq *s, enum ox_err err)
 {
     struct round *r = round_of(s);
     ox_op_finish(&r->coordinator->round, err);
-    for (size_t i = 0; i < r->sync.n_topics; i++)
-        ox_free(r->sync.topics[i].partitions);
-    ox_free(r->sync.topics);
+    OX_MAP_EACH(&r->sync.topics, n) {
+        ox_map_remove(&r->sync.topics, n);
+        ox_free(SYNC_TOPIC_OF(n)->partitions);
+    }
     ox_source_unref(r->sync.source);
     survey_fini(&r->survey);
-    json_decref(r->errors);
-    json_decref(r->warnings);
+    notes_fini(&r->errors);
+    notes_fini(&r->warnings);
     plan_fini(&r->plan);
     ox_topic_put(r->log->topic);
     ox_free(r->tasks);
@@ -381,15 +389,13 @@ static void round_done(struct ox_seq *s, enum ox_err err)
 void round_start(struct coordinator *c, struct ox_state_log *log)
 {
     struct round *r = ox_malloc(sizeof *r);
-    *r = (struct round){
-        .coordinator = c, .all = c->mirror->all, .log = log, .errors = json_object(), .warnings = json_object()};
+    *r = (struct round){.coordinator = c, .all = c->mirror->all, .log = log};
     plan_copy(&r->plan, &c->mirror->plan);
     r->tasks = ox_calloc(ox_map_count(&r->plan.topics), sizeof *r->tasks);
-    r->syncer = r->all->host.syncers;
     r->sync = (struct ox_mirror_sync){.mirror = c->mirror->name,
                                       .config = &r->plan.config,
                                       .source = c->source ? ox_source_ref(c->source) : NULL,
-                                      .topics = ox_calloc(ox_map_count(&r->plan.topics), sizeof *r->sync.topics)};
+                                      .status = &c->mirror->status};
     ox_topic_hold(log->topic);
     ox_op_begin(&c->round);
     ox_seq_start(&r->seq, r->all->loop, "mirror.round", round_read_rows, round_done);

@@ -20,13 +20,8 @@ struct aside {
     struct ox_mirror_topic_edit edit;
     struct ox_partition_get get;
     struct ox_partition_read read;
-    struct aside_append {
-        struct ox_partition_append append;
-        struct aside *aside;
-    } * appends;
-    size_t pending;
-    enum ox_err err;
-    int64_t records; // from the cut on
+    struct ox_partition_append *appends; // one for each batch of `read`
+    int64_t records;                     // from the cut on
 };
 
 static ox_step aside_read(struct ox_seq *s);
@@ -57,14 +52,6 @@ static void aside_report(const struct aside *a)
             row->partition, (long long)row->divergent_from, (long long)c->partition->end, (long long)a->records, a->name);
 }
 
-static void aside_appended(struct ox_op *op)
-{
-    struct aside *a = CONTAINER_OF(op, struct aside_append, append.op)->aside;
-    a->err = a->err ? a->err : op->err;
-    if (--a->pending == 0)
-        ox_seq_resume(&a->seq, a->err);
-}
-
 static ox_step aside_write(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
@@ -79,13 +66,12 @@ static ox_step aside_write(struct ox_seq *s)
             a->records += b.count;
         if (b.base_offset < tail)
             continue;
-        struct aside_append *one = &a->appends[a->pending++];
-        *one = (struct aside_append){{.origin = OX_FROM_MIRROR, .batch = a->read.batches[i], .follows = tail}, a};
+        a->appends[i] = (struct ox_partition_append){.origin = OX_FROM_MIRROR, .batch = a->read.batches[i], .follows = tail};
         tail = ox_kbatch_end(&b);
-        ox_op_init(&one->append.op, s->loop, aside_appended, "mirror.aside.append");
-        ox_partition_append(a->get.partition, &one->append);
+        ox_seq_fork(s, &a->appends[i].op, "mirror.aside.append");
+        ox_partition_append(a->get.partition, &a->appends[i]);
     }
-    return a->pending ? OX_WAIT(s, aside_read) : OX_GOTO(s, aside_read);
+    return OX_JOIN(s, aside_read);
 }
 
 static ox_step aside_read(struct ox_seq *s)
@@ -109,7 +95,7 @@ static ox_step aside_load(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     ox_seq_bind(s, &a->get.op, "mirror.aside.load");
-    ox_partition_get(a->copy->worker->all->host.shard, &a->get, &a->stored, false);
+    ox_partition_get(a->copy->worker->all->shard, &a->get, &a->stored, false);
     return OX_WAIT(s, aside_read);
 }
 
@@ -125,8 +111,8 @@ static bool aside_choose_name(struct aside *a)
         ox_free(a->name);
         ox_topic_name_fini(&a->stored);
         a->name = ox_asprintf("%.225s.diverged-%d-%08x", c->row.topic, c->row.partition, first + i);
-        mirror_partition_name(m, &a->stored, a->name, 0);
-        if (ox_owner_is_local(&m->host.shard->owners, &a->stored))
+        mirror_partition_name(&a->stored, a->name, 0);
+        if (ox_owner_is_local(&m->shard->owners, &a->stored))
             return true;
     }
     return false;
@@ -136,7 +122,6 @@ static ox_step aside_create(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
     const struct ox_partition *p = a->copy->partition;
-    const struct ox_mirror_host *host = &a->copy->worker->all->host;
     if (p->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     a->copy->kept_from = ox_partition_truncation_point(p, a->copy->cut);
@@ -148,7 +133,7 @@ static ox_step aside_create(struct ox_seq *s)
     ox_kv_add(&a->configs, "retention.ms", "-1");
     a->edit = (struct ox_mirror_topic_edit){.name = a->name, .partitions = 1, .configs = &a->configs};
     ox_seq_bind(s, &a->edit.op, "mirror.aside.create");
-    host->topic_edit(host->ctx, &a->edit);
+    ox_mirror_topic_edit(a->copy->worker->all->server, &a->edit);
     return OX_WAIT(s, aside_load);
 }
 

@@ -1,6 +1,8 @@
 // copy.c - the life of a copy. Each step looks only at the plan, the row and the log, so any leader can continue it.
 #include "kafka/mirror/copy/copy.h"
 
+#include "kafka/mirror/sync/group_rewind.h"
+
 #define SHOWN_AFTER_NS (5 * OX_SEC) // a leader election at the source is no failure
 #define RETRY_NS_MIN (50 * OX_MS)
 #define RETRY_NS_MAX (3 * OX_SEC)
@@ -204,17 +206,17 @@ static void copy_loaded(struct ox_op *op)
 static void copy_load(struct copy *c)
 {
     struct ox_mirrors *m = c->worker->all;
-    enum ox_owner_state owner = ox_owner_check_hash(&m->host.shard->owners, m->logs.base.ns, c->hash).state;
+    enum ox_owner_state owner = ox_owner_check_hash(&m->shard->owners, m->logs.base.ns, c->hash).state;
     if (owner != OX_OWNER_LOCAL && owner != OX_OWNER_NONE) {
         c->troubled_ns = 0;
         return;
     }
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
-    mirror_partition_name(m, &name, c->row.topic, c->row.partition);
+    mirror_partition_name(&name, c->row.topic, c->row.partition);
     ox_op_begin(copy_wait(c, "load the partition", NULL));
     ox_op_init(&c->get.op, m->loop, copy_loaded, "mirror.partition");
-    ox_partition_get(m->host.shard, &c->get, &name, false);
+    ox_partition_get(m->shard, &c->get, &name, false);
 }
 
 static void copy_unload(struct copy *c)
@@ -328,9 +330,8 @@ static void copy_rewound(struct copy *c)
 
 static void copy_rewind_groups(struct copy *c)
 {
-    const struct ox_mirror_host *host = &c->worker->all->host;
     struct ox_op *op = copy_wait(c, "lower the offsets of the groups", copy_rewound);
-    host->rewind_groups(host->ctx, &(struct ox_mirror_rewind){op, c->row.topic, c->key.id, c->key.partition, c->cut});
+    ox_kafka_rewind_groups(c->worker->all->server, op, c->row.topic, c->key.id, c->key.partition, c->cut);
 }
 
 // The groups come before the truncation, because nothing would show after a crash that they are still due.
@@ -511,7 +512,7 @@ void copy_new(struct worker *w, const struct planned_topic *t, int32_t partition
 {
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
-    mirror_partition_name(w->all, &name, t->name, partition);
+    mirror_partition_name(&name, t->name, partition);
     struct copy *c = ox_malloc(sizeof *c);
     *c = (struct copy){.key = {t->id, partition}, .worker = w, .planned = t, .attempt = t->attempt};
     c->cut = c->kept_from = c->audited_end = c->leader.node = -1;

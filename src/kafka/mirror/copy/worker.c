@@ -76,13 +76,13 @@ void ox_mirror_take_difference(struct ox_mirrors *m, const char *mirror, const c
 void worker_hold(struct worker *w)
 {
     if (w->pending++ == 0)
-        mirrors_hold(w->all);
+        ox_kafka_hold(w->all->server);
 }
 
 void worker_release(struct worker *w)
 {
     if (--w->pending == 0)
-        mirrors_release(w->all);
+        ox_kafka_release(w->all->server);
 }
 
 void worker_flush(struct worker *w)
@@ -229,9 +229,8 @@ static struct worker *worker_new(struct mirror *mirror)
     OX_CLEANUP(ox_free_ptr)
     char *labels = ox_asprintf("mirror=\"%s\"", mirror->name);
     for (size_t i = 0; i < WORKER_METRICS; i++)
-        ox_metric_init(&w->metrics[i], w->all->host.shard->metrics,
-                       i < METRIC_PARTITIONS ? OX_METRIC_COUNTER : OX_METRIC_GAUGE, metrics[i].name, metrics[i].help,
-                       labels);
+        ox_metric_init(&w->metrics[i], w->all->shard->metrics, i < METRIC_PARTITIONS ? OX_METRIC_COUNTER : OX_METRIC_GAUGE,
+                       metrics[i].name, metrics[i].help, labels);
     return w;
 }
 

@@ -1,6 +1,5 @@
 // damage_test.c - a copy whose own ledgers are unreadable or have been given up is not taken for complete.
 #include "kafka/mirror/api/verify.h"
-#include "kafka/mirror/member.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "mledger/loss.h"
 
@@ -24,15 +23,14 @@ static void start_with_ledgers(struct kafka_world *from, struct kafka_world *to,
 // Runs one step of a comparison of partition 0, and returns a member of its result. It is empty if there is none.
 static struct shown compared(struct kafka_world *w, int64_t next, bool probe, const char *member)
 {
-    json_auto_t *row = json_pack("{s:s, s:s, s:i, s:I, s:i, s:b}", "mirror", "m", "topic", "t", "partition", 0, "next",
-                                 (json_int_t)next, "to", -1, "probe", probe);
-    struct ox_mirror_task task = {.kind = &ox_mirror_verify_slice, .server = &w->kafka, .args = row};
+    OX_CLEANUP(ox_mirror_verification_fini)
+    struct ox_mirror_verification v = verification_from(next);
+    v.probe = probe;
+    verify_slice(w, &v);
+    json_auto_t *result =
+        json_pack("{s:s*, s:s*, s:s*}", "difference", v.difference, "error", v.error, "unreadable", v.unreadable);
     struct shown out = {0};
-    rig_op(&w->rig, &task.op);
-    ox_mirror_task_start(&task, NULL);
-    assert_err(rig_wait(&w->rig, &task.op), OK);
-    snprintf(out.text, sizeof out.text, "%s", member_text(task.result, member) ? member_text(task.result, member) : "");
-    json_decref(task.result);
+    snprintf(out.text, sizeof out.text, "%s", ox_json_text_or(result, member, ""));
     return out;
 }
 

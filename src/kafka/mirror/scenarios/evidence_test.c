@@ -29,19 +29,15 @@ static void compact_and_expire(struct kafka_world *w)
 // What `verify` says about partition 0: a difference, an error, or nothing.
 static struct shown verified(struct kafka_world *w)
 {
-    json_auto_t *row =
-        json_pack("{s:s, s:s, s:i, s:i, s:i}", "mirror", "m", "topic", "t", "partition", 0, "next", 0, "to", -1);
-    const json_t *why = NULL;
+    OX_CLEANUP(ox_mirror_verification_fini)
+    struct ox_mirror_verification v = verification_from(0);
+    const char *why = NULL;
     do {
-        struct ox_mirror_task task = {.kind = &ox_mirror_verify_slice, .server = &w->kafka, .args = row};
-        rig_op(&w->rig, &task.op);
-        ox_mirror_task_start(&task, NULL);
-        assert_err(rig_wait(&w->rig, &task.op), OK);
-        json_object_update_new(row, task.result);
-        why = json_object_get(row, json_object_get(row, "difference") ? "difference" : "error");
-    } while (!why && json_integer_value(json_object_get(row, "next")) < json_integer_value(json_object_get(row, "to")));
+        verify_slice(w, &v);
+        why = v.difference ? v.difference : v.error;
+    } while (!why && v.next < v.to);
     struct shown out = {0};
-    snprintf(out.text, sizeof out.text, "%s", why ? json_string_value(why) : "");
+    snprintf(out.text, sizeof out.text, "%s", why ? why : "");
     return out;
 }
 

@@ -2,7 +2,6 @@
 #include "base/bytes.h"
 #include "base/encoding/crc32c.h"
 #include "kafka/mirror/api/verify.h"
-#include "kafka/mirror/member.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 
 #define RESPONSE_BYTES 150 // of a partition, so that most responses end inside a message
@@ -105,19 +104,13 @@ static void stop_old(struct kafka_world *to, struct old_source *s)
 // The batches of partition 0 that `verify` finds equal, or -1 if it finds a difference.
 static int64_t verified_batches(struct kafka_world *w)
 {
-    json_auto_t *row =
-        json_pack("{s:s, s:s, s:i, s:i, s:i}", "mirror", "m", "topic", "t", "partition", 0, "next", 0, "to", -1);
-    int64_t count = 0;
+    OX_CLEANUP(ox_mirror_verification_fini)
+    struct ox_mirror_verification v = verification_from(0);
     do {
-        struct ox_mirror_task task = {.kind = &ox_mirror_verify_slice, .server = &w->kafka, .args = row};
-        rig_op(&w->rig, &task.op);
-        ox_mirror_task_start(&task, NULL);
-        assert_err(rig_wait(&w->rig, &task.op), OK);
-        json_object_update_new(row, task.result);
-        assert_null(member_text(row, "error"));
-        count += member_number(row, "identicalBatches");
-    } while (!member_text(row, "difference") && member_number(row, "next") < member_number(row, "to"));
-    return member_text(row, "difference") ? -1 : count;
+        verify_slice(w, &v);
+        assert_null(v.error);
+    } while (!v.difference && v.next < v.to);
+    return v.difference ? -1 : v.identical;
 }
 
 static void test_old_messages_are_copied_and_verified(void **state)

@@ -6,7 +6,8 @@
 #include "kafka/fixture.h"
 #include "kafka/groups/manage.h"
 #include "kafka/log/rig_test.h"
-#include "kafka/mirror/host.h"
+#include "kafka/mirror/api/description.h"
+#include "kafka/mirror/api/verify.h"
 #include "kafka/server/request.h"
 #include "kafka/topics/change.h"
 #include "sim/sim_net.h"
@@ -84,12 +85,28 @@ static inline struct shown shown(struct kafka_world *w, int partition, const cha
     rig_op(&w->rig, &d.op);
     ox_mirror_describe(w->kafka.mirrors, &d);
     rig_wait(&w->rig, &d.op);
-    const json_t *of = json_array_get(json_object_get(json_array_get(d.mirrors, 0), "topics"), 0);
+    json_auto_t *mirror = d.n_mirrors ? ox_mirror_view_encode(d.mirrors, false) : NULL;
+    const json_t *of = json_array_get(json_object_get(mirror, "topics"), 0);
     of = json_object_get(partition < 0 ? of : json_array_get(json_object_get(of, "partitions"), (size_t)partition), member);
     struct shown out = {.number = json_integer_value(of)};
     snprintf(out.text, sizeof out.text, "%s", json_is_string(of) ? json_string_value(of) : "");
-    json_decref(d.mirrors);
+    ox_mirror_describe_fini(&d);
     return out;
+}
+
+// A comparison of partition 0 with its source, from an offset to the end.
+static inline struct ox_mirror_verification verification_from(int64_t next)
+{
+    return (struct ox_mirror_verification){.mirror = "m", .topic = ox_strdup("t"), .next = next, .to = -1};
+}
+
+// Runs its next step.
+static inline void verify_slice(struct kafka_world *w, struct ox_mirror_verification *v)
+{
+    struct ox_mirror_verify verify = {.verification = v};
+    rig_op(&w->rig, &verify.op);
+    ox_mirror_verify(&w->kafka, &verify);
+    assert_err(rig_wait(&w->rig, &verify.op), OK);
 }
 
 // Waits until the topic has a state.

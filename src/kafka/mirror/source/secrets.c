@@ -9,7 +9,7 @@
 static enum ox_err secrets_read_file(void *context, const char *path, struct ox_str *contents, struct ox_str *why)
 {
     const struct source_secrets *s = context;
-    enum ox_err err = ox_confined_read(s->host->secret_directories, path, contents, why);
+    enum ox_err err = ox_confined_read(s->server->settings.secret_directories, path, contents, why);
     if (err == OX_E_ACCESS)
         ox_str_addf(why,
                     "%.150s is outside the directories that the broker's setting mirrorSecretDirectories allows. Move "
@@ -29,7 +29,7 @@ static void secrets_read(struct ox_job *job)
 static void secrets_adopt(struct source_secrets *s)
 {
     struct ox_kafka_security *security;
-    if (ox_kv_contains(&s->used, &s->read) || ox_kafka_security_new(s->host->net, &s->read, &security, &s->read_fault))
+    if (ox_kv_contains(&s->used, &s->read) || ox_kafka_security_new(s->server->net, &s->read, &security, &s->read_fault))
         return;
     if (s->security)
         ox_info(s->op.loop->log, "mirror.secrets.reloaded", "source=" OX_LOG_Q, ox_kv_find(&s->read, OX_MIRROR_BOOTSTRAP));
@@ -60,15 +60,15 @@ static void secrets_were_read(struct ox_op *op)
     ox_op_finish(&s->op, op->err);
 }
 
-enum ox_err source_secrets_init(struct source_secrets *s, const struct ox_mirror_host *host,
-                                const struct ox_kv *properties, struct ox_str *why)
+enum ox_err source_secrets_init(struct source_secrets *s, struct ox_kafka *server, const struct ox_kv *properties,
+                                struct ox_str *why)
 {
-    s->host = host;
+    s->server = server;
     if (!ox_kafka_references_exist(properties))
-        return ox_kafka_security_new(host->net, properties, &s->security, why);
+        return ox_kafka_security_new(server->net, properties, &s->security, why);
     ox_kv_copy(&s->properties, properties);
     s->job = (struct ox_job){.run = secrets_read, .lane = OX_LANE_TLS};
-    ox_op_init(&s->job.op, host->shard->loop, secrets_were_read, "mirror.secrets.read");
+    ox_op_init(&s->job.op, server->shard->loop, secrets_were_read, "mirror.secrets.read");
     return OX_OK;
 }
 

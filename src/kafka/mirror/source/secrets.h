@@ -3,7 +3,8 @@
 #define KAFKA_MIRROR_SOURCE_SECRETS_H
 
 #include "client/kafka/security.h"
-#include "kafka/mirror/host.h"
+#include "kafka/mirror/mirror.h"
+#include "kafka/server/server.h"
 
 // Zero it before source_secrets_init.
 struct source_secrets {
@@ -11,7 +12,7 @@ struct source_secrets {
     struct ox_kafka_security *security; // read-only: from the last usable files; NULL until there have been any
     struct ox_str why;                  // read-only: why the last read was unusable, or empty
 
-    const struct ox_mirror_host *host;   // private
+    struct ox_kafka *server;             // private
     struct ox_kv properties, used, read; // private: with references; behind `security`; the job's result
     struct ox_str read_fault;            // private
     struct ox_job job;                   // private
@@ -19,8 +20,8 @@ struct source_secrets {
 };
 
 // Copies the properties. Without references, `security` is set at once. Errors: INVALID, with a sentence in `why`.
-enum ox_err source_secrets_init(struct source_secrets *s, const struct ox_mirror_host *host,
-                                const struct ox_kv *properties, struct ox_str *why) OX_CHECKED;
+enum ox_err source_secrets_init(struct source_secrets *s, struct ox_kafka *server, const struct ox_kv *properties,
+                                struct ox_str *why) OX_CHECKED;
 // Starts to read the files off the loop, unless there are none, a read is running, or the last good one is recent. True
 // if it has begun s->op.
 bool source_secrets_refresh(struct source_secrets *s) OX_CHECKED;

@@ -22,7 +22,7 @@ struct source_conn {
     char *key;
     struct address address;
     struct ox_source *source;
-    const struct ox_mirror_host *host;
+    struct ox_kafka *server;
     struct ox_kafka_client *client;
     const struct ox_kafka_security *security; // the client's
     unsigned calls;                           // that use the connection or wait for it
@@ -32,12 +32,12 @@ struct source_conn {
 };
 
 struct ox_source {
-    const struct ox_mirror_host *host;
+    struct ox_kafka *server;
     struct source_secrets secrets;
     struct ox_list waiting; // calls that wait for the first usable secrets, by op.link
     char *cluster_id, *client_id;
     struct address *addresses; // the configured ones, then the brokers
-    size_t n_addresses, n_bootstrap, preferred;
+    size_t n_addresses, addresses_cap, n_bootstrap, preferred;
     struct ox_map conns;
     uint64_t answered_ns;
     unsigned refs;
@@ -54,8 +54,7 @@ static bool address_add(struct ox_source *s, int32_t node, const char *host, int
     if (!*host || strlen(host) >= sizeof a.host || port < 1 || port > UINT16_MAX || s->n_addresses == ADDRESSES_MAX)
         return false;
     snprintf(a.host, sizeof a.host, "%s", host);
-    s->addresses = ox_realloc(s->addresses, s->n_addresses + 1, sizeof a);
-    s->addresses[s->n_addresses++] = a;
+    *OX_APPEND(s->addresses, s->n_addresses, s->addresses_cap) = a;
     return true;
 }
 
@@ -212,7 +211,7 @@ static void conn_negotiated(struct ox_op *op)
 static void conn_closed(struct ox_op *op)
 {
     struct source_conn *conn = CONTAINER_OF(op, struct source_conn, close);
-    conn->host->release(conn->host->ctx);
+    ox_kafka_release(conn->server);
     ox_kafka_call_fini(&conn->versions);
     ox_free(conn->key);
     ox_free(conn);
@@ -236,16 +235,16 @@ static struct source_conn *conn_get(struct ox_source *s, const struct address *a
     if (conn)
         conn_close(conn);
     conn = ox_malloc(sizeof *conn);
-    *conn = (struct source_conn){.key = ox_strdup(key), .address = *a, .source = s, .host = s->host};
-    conn->client = ox_kafka_client_new(s->host->net, a->host, a->port, s->client_id);
+    *conn = (struct source_conn){.key = ox_strdup(key), .address = *a, .source = s, .server = s->server};
+    conn->client = ox_kafka_client_new(s->server->net, a->host, a->port, s->client_id);
     conn->security = s->secrets.security;
     ox_kafka_client_secure(conn->client, s->secrets.security);
     conn->versions = (struct ox_kafka_call){.key = OX_KAFKA_API_API_VERSIONS, .timeout_ns = VERSIONS_TIMEOUT_NS};
-    ox_op_init(&conn->versions.op, s->host->shard->loop, conn_negotiated, "mirror.source.versions");
-    ox_op_init(&conn->close, s->host->shard->loop, conn_closed, "mirror.source.close");
+    ox_op_init(&conn->versions.op, s->server->shard->loop, conn_negotiated, "mirror.source.versions");
+    ox_op_init(&conn->close, s->server->shard->loop, conn_closed, "mirror.source.close");
     ox_list_init(&conn->waiting);
     ox_map_put_str(&s->conns, &conn->node, conn->key);
-    s->host->hold(s->host->ctx);
+    ox_kafka_hold(s->server);
     return conn;
 }
 
@@ -291,7 +290,7 @@ static void source_secrets_read(struct ox_op *op)
 {
     struct ox_source *s = CONTAINER_OF(op, struct ox_source, secrets.op);
     source_resume_waiting(s);
-    s->host->release(s->host->ctx);
+    ox_kafka_release(s->server);
     ox_source_unref(s);
 }
 
@@ -306,7 +305,7 @@ void ox_source_call(struct ox_source *s, struct ox_source_call *call, const void
     call->conn = NULL;
     if (!s->closed && source_secrets_refresh(&s->secrets)) {
         ox_source_ref(s);
-        s->host->hold(s->host->ctx);
+        ox_kafka_hold(s->server);
     }
     if (s->secrets.security || s->closed)
         call_attempt(call);
@@ -316,18 +315,18 @@ void ox_source_call(struct ox_source *s, struct ox_source_call *call, const void
 
 // ---- the life cycle
 
-enum ox_err ox_source_new(const struct ox_mirror_host *host, const struct ox_kv *config, const char *cluster_id,
+enum ox_err ox_source_new(struct ox_kafka *server, const struct ox_kv *config, const char *cluster_id,
                           struct ox_source **ret, struct ox_str *why)
 {
     const char *client_id = ox_kv_find(config, "client.id");
     struct ox_source *s = ox_malloc(sizeof *s);
-    *s = (struct ox_source){.host = host, .client_id = ox_strdup(client_id ? client_id : "oxbow-mirror"), .refs = 1};
+    *s = (struct ox_source){.server = server, .client_id = ox_strdup(client_id ? client_id : "oxbow-mirror"), .refs = 1};
     s->cluster_id = cluster_id ? ox_strdup(cluster_id) : NULL;
     ox_list_init(&s->waiting);
-    ox_op_init(&s->secrets.op, host->shard->loop, source_secrets_read, "mirror.source.secrets");
+    ox_op_init(&s->secrets.op, server->shard->loop, source_secrets_read, "mirror.source.secrets");
     enum ox_err err = addresses_parse(s, ox_kv_find(config, OX_MIRROR_BOOTSTRAP), why);
     if (!err)
-        err = source_secrets_init(&s->secrets, host, config, why);
+        err = source_secrets_init(&s->secrets, server, config, why);
     if (err)
         ox_source_unref(s);
     else
@@ -339,8 +338,8 @@ bool ox_source_take_over(struct ox_source *s, const struct ox_source *former)
 {
     size_t count = s->n_addresses = former->n_addresses;
     const struct address *last = &former->addresses[former->preferred % count];
-    ox_free(s->addresses);
-    s->addresses = ox_memdup(former->addresses, count * sizeof *s->addresses);
+    OX_RESERVE(s->addresses, s->addresses_cap, count);
+    memcpy(s->addresses, former->addresses, count * sizeof *s->addresses);
     for (size_t i = 1; i <= count; i++) {
         s->preferred = (former->preferred + i) % count;
         const struct address *next = &s->addresses[s->preferred];

@@ -3,7 +3,8 @@
 #define KAFKA_MIRROR_SOURCE_SOURCE_H
 
 #include "client/kafka/client.h"
-#include "kafka/mirror/host.h"
+#include "kafka/mirror/mirror.h"
+#include "kafka/server/server.h"
 
 #define OX_SOURCE_ANY (-1) // in place of a node id: the first broker that answers
 
@@ -35,7 +36,7 @@ void ox_source_call(struct ox_source *s, struct ox_source_call *call, const void
 
 // A source with one reference, which connects when it is used. `cluster_id` is the id that it must have, or NULL.
 // Errors: INVALID, with a sentence in `why`.
-enum ox_err ox_source_new(const struct ox_mirror_host *host, const struct ox_kv *config, const char *cluster_id,
+enum ox_err ox_source_new(struct ox_kafka *server, const struct ox_kv *config, const char *cluster_id,
                           struct ox_source **ret, struct ox_str *why) OX_CHECKED;
 // Gives a new source the addresses of one with the same properties, and makes it start at another address than that
 // one last used. False if there is no other.

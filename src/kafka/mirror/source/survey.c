@@ -78,11 +78,11 @@ static void topic_take(struct surveyed_topic *t, const struct oxk_metadata_respo
     t->n_partitions = (int32_t)in->n_partitions;
     t->leaders = ox_realloc(t->leaders, in->n_partitions, sizeof *t->leaders);
     for (size_t i = 0; i < in->n_partitions; i++)
-        t->leaders[i] = (struct surveyed_leader){-1, -1};
+        t->leaders[i] = (struct surveyed_leader){-1, -1, -1};
     for (const struct oxk_metadata_response_partition *p = in->partitions; p < in->partitions + in->n_partitions; p++) {
         if (p->partition_index < 0 || p->partition_index >= t->n_partitions || p->leader_epoch > SURVEY_EPOCH_MAX)
             continue;
-        t->leaders[p->partition_index] = (struct surveyed_leader){p->leader_id, p->leader_epoch};
+        t->leaders[p->partition_index] = (struct surveyed_leader){p->leader_id, p->leader_epoch, -1};
         t->epoch = OX_MAX(t->epoch, p->leader_epoch);
     }
 }

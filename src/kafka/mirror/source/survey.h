@@ -14,6 +14,7 @@ struct surveyed_topic {
     int32_t n_partitions;
     struct surveyed_leader {
         int32_t node, epoch; // -1: none
+        int64_t offset;      // -1 until offsets.h has asked the leader
     } * leaders;
     int32_t epoch;         // the highest of the leaders
     bool unreadable;       // with `permissions`: the source says that it would refuse a fetch

@@ -1,8 +1,7 @@
 // plan.c - a mirror's properties and topics, and their stored form.
 #include "kafka/mirror/state/plan.h"
 
-#include <stdlib.h>
-
+#include "base/encoding/json.h"
 #include "broker/catalog/partitions.h"
 #include "kafka/mirror/source/acl_rules.h"
 #include "kafka/mirror/source/pattern.h"
@@ -36,15 +35,14 @@ struct planned_topic *plan_add(struct plan *p, const char *name)
 void plan_remove(struct plan *p, struct planned_topic *t)
 {
     ox_map_remove(&p->topics, &t->node);
-    json_decref(t->keep);
+    ox_free(t->keep);
     ox_free(t->name);
     ox_free(t);
 }
 
 int64_t plan_keep(const struct planned_topic *t, int32_t partition)
 {
-    const json_t *offset = json_array_get(t->keep, (size_t)partition);
-    return json_is_integer(offset) ? json_integer_value(offset) : INT64_MAX;
+    return partition < t->n_keep ? t->keep[partition] : INT64_MAX;
 }
 
 void plan_copy(struct plan *to, const struct plan *from)
@@ -58,7 +56,7 @@ void plan_copy(struct plan *to, const struct plan *from)
         struct planned_topic *copy = ox_memdup(t, sizeof *t);
         copy->node = (struct ox_map_node){0};
         copy->name = ox_strdup(t->name);
-        json_incref(copy->keep);
+        copy->keep = t->keep ? ox_memdup(t->keep, (size_t)t->n_keep * sizeof *t->keep) : NULL;
         ox_map_put_str(&to->topics, &copy->node, copy->name);
     }
 }
@@ -166,31 +164,32 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->paused = paused;
     t->truncates = truncates;
     t->attempt = attempt;
-    t->failed_over_ms = json_integer_value(json_object_get(in, "failedOverMs"));
-    t->recopies = json_is_true(json_object_get(in, "recopies"));
-    t->keep = json_incref(json_object_get(in, "keep"));
+    t->failed_over_ms = ox_json_int(in, "failedOverMs");
+    t->recopies = ox_json_true(in, "recopies");
+    const json_t *keep = json_object_get(in, "keep");
+    t->keep = keep ? ox_calloc(json_array_size(keep), sizeof *t->keep) : NULL;
+    OX_JSON_EACH(keep, offset)
+        t->keep[t->n_keep++] = json_is_integer(offset) ? json_integer_value(offset) : INT64_MAX;
     return ox_kafka_uuid_parse(id, &t->id) && phase >= 0 && phase <= PHASE_STOPPED && t->partitions > 0 &&
            t->partitions <= (int32_t)OX_PARTITIONS_MAX;
 }
 
 enum ox_err plan_decode(struct plan *p, struct ox_buf node)
 {
-    json_auto_t *root = json_loadb((const char *)node.data, node.len, 0, NULL);
-    json_t *config, *topics, *value;
-    const char *cluster_id, *key;
-    if (json_integer_value(json_object_get(root, "format")) > FORMAT)
+    json_auto_t *root = ox_json_parse(node);
+    json_t *config, *topics;
+    const char *cluster_id;
+    if (ox_json_int(root, "format") > FORMAT)
         return OX_E_UNSUPPORTED;
     if (json_unpack(root, "{s:s, s:o, s:o}", "clusterId", &cluster_id, "config", &config, "topics", &topics))
         return OX_E_CORRUPT;
     p->cluster_id = ox_strdup(cluster_id);
-    json_object_foreach(config, key, value)
-    {
+    OX_JSON_MEMBERS(config, key, value) {
         if (!json_is_string(value))
             return OX_E_CORRUPT;
         ox_kv_add(&p->config, key, json_string_value(value));
     }
-    json_object_foreach(topics, key, value)
-    {
+    OX_JSON_MEMBERS(topics, key, value) {
         if (!topic_decode(plan_add(p, key), value))
             return OX_E_CORRUPT;
     }
@@ -205,10 +204,13 @@ struct ox_buf plan_encode(const struct plan *p)
     for (size_t i = 0; i < p->config.count; i++)
         json_object_set_new(config, p->config.pairs[i].key, json_string(p->config.pairs[i].value));
     PLAN_EACH(p, t) {
-        json_t *out = json_pack("{s:s, s:b, s:i, s:I, s:i, s:b, s:b, s:I, s:O*}", "id",
+        json_t *keep = t->keep ? json_array() : NULL;
+        for (int32_t i = 0; i < t->n_keep; i++)
+            json_array_append_new(keep, json_integer(t->keep[i]));
+        json_t *out = json_pack("{s:s, s:b, s:i, s:I, s:i, s:b, s:b, s:I, s:o*}", "id",
                                 ox_kafka_uuid_format(t->id).text, "sharesId", t->shares_id, "partitions", t->partitions,
                                 "run", (json_int_t)t->run, "phase", t->phase, "paused", t->paused, "truncates",
-                                t->truncates, "attempt", (json_int_t)t->attempt, "keep", t->keep);
+                                t->truncates, "attempt", (json_int_t)t->attempt, "keep", keep);
         json_object_set_new(out, "failedOverMs", json_integer(t->failed_over_ms));
         if (t->recopies)
             json_object_set_new(out, "recopies", json_true());
@@ -216,8 +218,5 @@ struct ox_buf plan_encode(const struct plan *p)
     }
     json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o}", "format", FORMAT, "clusterId", p->cluster_id, "config",
                                   config, "topics", topics);
-    char *text = json_dumps(root, JSON_COMPACT);
-    struct ox_buf node = ox_buf_copy(text, strlen(text));
-    free(text);
-    return node;
+    return ox_json_encode(root, 0);
 }

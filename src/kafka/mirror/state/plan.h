@@ -4,7 +4,9 @@
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
-#include "kafka/mirror/host.h"
+#include "base/buf.h"
+#include "base/map.h"
+#include "kafka/mirror/mirror.h"
 
 // The numbers are stored. Within a run, the phase only rises.
 enum topic_phase {
@@ -28,7 +30,10 @@ struct planned_topic {
     bool truncates;  // records that the first fetch finds to be divergent are set aside
     int64_t attempt; // counts the recoveries
     bool recopies;   // the last recovery may set aside the records that differ from the source's
-    json_t *keep;    // for each partition that existed before the run, the offset up to which it equals the source
+    // For each partition that existed before the run, the offset up to which it equals the source. NULL if the topic
+    // did not exist.
+    int64_t *keep;
+    int32_t n_keep;
 };
 
 struct plan {

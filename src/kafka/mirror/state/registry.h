@@ -2,11 +2,13 @@
 #ifndef KAFKA_MIRROR_STATE_REGISTRY_H
 #define KAFKA_MIRROR_STATE_REGISTRY_H
 
-#include "broker/catalog/peer_requests.h"
 #include "kafka/mirror/source/source.h"
 #include "kafka/mirror/state/plan.h"
+#include "kafka/mirror/state/status.h"
+#include "kafka/mirror/state/topic.h"
 #include "kafka/state/state_log.h"
 #include "metastore/subtree.h"
+#include "metastore/update.h"
 
 // It lives while it exists or has a worker or a coordinator.
 struct mirror {
@@ -18,20 +20,21 @@ struct mirror {
     struct ox_source *source;        // NULL if the mirror does not exist, or its properties cannot be used
     struct worker *worker;           // copy/
     struct coordinator *coordinator; // control/; NULL unless this broker coordinates the mirror
-    json_t *status;                  // the coordinator's members of the mirror's description
+    struct ox_mirror_status status;  // empty unless this broker coordinates the mirror
 };
 #define MIRROR_OF(n) CONTAINER_OF(n, struct mirror, node)
 
 struct ox_mirrors {
-    struct ox_mirror_host host;
+    struct ox_kafka *server; // background work holds it, which keeps the module from being freed
+    struct ox_shard *shard;
     struct ox_loop *loop;
     struct ox_log *log;
+    struct ox_kafka_uuid_text cluster_id; // of this cluster
     bool running;
     struct ox_map mirrors;
     struct subtree nodes;
-    struct ox_op nodes_close;
+    struct ox_list plan_waiters; // for OX_PARK: woken when any plan changes, and when the module stops
     struct ox_state_logs logs;
-    struct ox_peer_service peers;
     struct ox_list changes; // control/
     struct ox_list audits;  // audit/
     struct ox_timer tick;
@@ -39,18 +42,6 @@ struct ox_mirrors {
     void (*rows_changed)(struct mirror *mirror); // on its coordinator, in a way that must be durable
 };
 
-// Keeps the module from being freed until mirrors_release.
-static inline void mirrors_hold(struct ox_mirrors *m)
-{
-    m->host.hold(m->host.ctx);
-}
-// Releases a hold. The module is not freed inside the call.
-static inline void mirrors_release(struct ox_mirrors *m)
-{
-    m->host.release(m->host.ctx);
-}
-// A JSON string for text that may come from the source, or JSON's null if the text is NULL or empty.
-json_t *mirror_json_text(const char *text);
 // Continues a sentence about a size above this broker's maxMessageSize with that limit and the remedy.
 void mirror_explain_size(const struct ox_mirrors *m, int64_t bytes, struct ox_str *text);
 
@@ -73,13 +64,9 @@ struct registry_update {
     // in: is called again after each conflict. Nothing is written if it fails or changes nothing.
     enum ox_err (*edit)(struct registry_update *u, struct plan *plan);
 
-    struct ox_mirrors *all; // private
-    struct ox_seq seq;      // private
-    struct ox_meta_get get; // private
-    struct ox_meta_put put; // private
-    struct ox_meta_del del; // private
-    struct ox_op sync;      // private
-    char *path;             // private
+    struct ox_mirrors *all;     // private
+    struct ox_meta_update node; // private
+    struct ox_op sync;          // private
 };
 // Starts the operation.
 void registry_update(struct ox_mirrors *m, struct registry_update *u);

@@ -2,18 +2,9 @@
 #include "kafka/mirror/state/request.h"
 
 #include "base/encoding/base64.h"
-#include "broker/catalog/partitions.h"
 #include "kafka/log/partition.h"
 
 #define ARENA_BYTES ((size_t)1 << 30)
-
-void mirror_partition_name(const struct ox_mirrors *m, struct ox_topic_name *ret, const char *topic, int32_t partition)
-{
-    OX_CLEANUP(ox_topic_name_fini)
-    struct ox_topic_name base;
-    m->host.name_to_broker(&base, topic);
-    ox_partition_name(ret, &base, (uint32_t)partition);
-}
 
 // A record that cannot be encoded is sent empty, and the receiver refuses it.
 static json_t *message_encode(enum request_verb verb, const struct oxk_mirror_record *record)
@@ -29,7 +20,7 @@ static json_t *message_encode(enum request_verb verb, const struct oxk_mirror_re
 
 static enum ox_err message_decode(const json_t *message, struct ox_arena *arena, struct oxk_mirror_record **ret)
 {
-    const char *text = json_string_value(json_object_get(message, "record"));
+    const char *text = ox_json_text(message, "record");
     OX_CLEANUP(ox_str_fini)
     struct ox_str bytes = {0};
     ox_arena_init(arena, ARENA_BYTES);
@@ -56,11 +47,6 @@ struct serving {
 static struct serving *serving_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct serving, seq);
-}
-
-static ox_step serve_synced(struct ox_seq *s)
-{
-    return OX_FINISH(s, s->err);
 }
 
 // The strings of an answer are copied, because a later row of the request may replace them.
@@ -94,10 +80,10 @@ static ox_step serve_table(struct ox_seq *s)
         table_list(v->state.log, &v->arena, record);
     v->request->result = message_encode(v->verb, record);
     if (v->verb == REQUEST_LIST && mirror)
-        json_object_set_new(v->request->result, "status", json_deep_copy(mirror->status));
+        json_object_set_new(v->request->result, "status", status_encode(&mirror->status));
     ox_seq_bind(s, &v->state.op, "mirror.state.sync");
     ox_state_sync(v->state.log, &v->state.op);
-    return OX_WAIT(s, serve_synced);
+    return OX_WAIT(s, ox_seq_end);
 }
 
 static ox_step serve_end(struct ox_seq *s)
@@ -113,14 +99,14 @@ static ox_step serve_end(struct ox_seq *s)
 
 static bool serve_is_valid(struct serving *v)
 {
-    json_int_t verb = json_integer_value(json_object_get(v->args, "verb"));
+    json_int_t verb = ox_json_int(v->args, "verb");
     if (verb < 0 || verb > REQUEST_END || message_decode(v->args, &v->arena, &v->record))
         return false;
     v->verb = (enum request_verb)verb;
     const struct oxk_mirror_record *r = v->record;
     if (verb != REQUEST_REPORT && r->n_rows != (verb == REQUEST_LIST ? 0 : 1))
         return false;
-    return verb != REQUEST_END || (!v->all->host.name_check(r->rows->topic) && r->rows->partition >= 0);
+    return verb != REQUEST_END || (!mirror_name_check(r->rows->topic) && r->rows->partition >= 0);
 }
 
 static ox_step serve_start(struct ox_seq *s)
@@ -135,9 +121,9 @@ static ox_step serve_start(struct ox_seq *s)
     }
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
-    mirror_partition_name(v->all, &name, v->record->rows->topic, v->record->rows->partition);
+    mirror_partition_name(&name, v->record->rows->topic, v->record->rows->partition);
     ox_seq_bind(s, &v->partition.op, "mirror.partition");
-    ox_partition_get(v->all->host.shard, &v->partition, &name, false);
+    ox_partition_get(v->all->shard, &v->partition, &name, false);
     return OX_WAIT(s, serve_end);
 }
 
@@ -147,26 +133,28 @@ static void serve_done(struct ox_seq *s, enum ox_err err)
     ox_op_finish(&v->request->op, err);
     if (v->state.log)
         ox_topic_put(v->state.log->topic);
-    mirrors_release(v->all);
+    ox_kafka_release(v->all->server);
     ox_arena_fini(&v->arena);
     ox_free(v);
 }
 
-void mirror_request_serve(void *context, struct ox_peer_request *request, const json_t *args)
+static void serve_request(void *mirrors, struct ox_peer_request *request, const json_t *args)
 {
     struct serving *v = ox_malloc(sizeof *v);
-    *v = (struct serving){.all = context, .request = request, .args = args};
-    mirrors_hold(v->all);
+    *v = (struct serving){.all = mirrors, .request = request, .args = args};
+    ox_kafka_hold(v->all->server);
     ox_seq_start(&v->seq, v->all->loop, "mirror.serve", serve_start, serve_done);
 }
+
+const struct ox_peer_service mirror_request_service = {"mirror", serve_request};
 
 // ---- sending
 
 static void request_answered(struct ox_op *op)
 {
-    struct mirror_request *r = CONTAINER_OF(op, struct mirror_request, remote.op);
-    json_auto_t *result = r->remote.result;
-    r->status = json_incref(json_object_get(result, "status"));
+    struct mirror_request *r = CONTAINER_OF(op, struct mirror_request, call.op);
+    json_auto_t *result = r->call.result;
+    status_decode(&r->status, json_object_get(result, "status"));
     ox_op_finish(&r->op, op->err ? op->err : message_decode(result, &r->arena, &r->reply));
 }
 
@@ -174,25 +162,24 @@ void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request
                     const struct oxk_mirror_record *record)
 {
     mirror_request_fini(r);
-    ox_op_begin(&r->op);
-    r->all = m;
-    r->args = message_encode(verb, record);
+    if (!m->running) {
+        ox_op_complete(&r->op, OX_E_SHUTDOWN);
+        return;
+    }
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name topic;
     if (verb == REQUEST_END)
-        mirror_partition_name(m, &r->topic, record->rows->topic, record->rows->partition);
+        mirror_partition_name(&topic, record->rows->topic, record->rows->partition);
     else
-        ox_topic_name_copy(&r->topic, &m->logs.names[ox_state_partition(record->mirror_name)]);
-    ox_op_init(&r->remote.op, m->loop, request_answered, "mirror.request");
-    if (m->running)
-        ox_peer_call_service(m->host.shard, &r->remote, &r->topic, &m->peers, m, json_incref(r->args));
-    else
-        ox_op_finish(&r->op, OX_E_SHUTDOWN);
+        ox_topic_name_copy(&topic, &m->logs.names[ox_state_partition(record->mirror_name)]);
+    ox_op_begin(&r->op);
+    ox_op_init(&r->call.op, m->loop, request_answered, "mirror.request");
+    ox_peer_call_service(m->shard, &r->call, &topic, &mirror_request_service, m, message_encode(verb, record));
 }
 
 void mirror_request_fini(struct mirror_request *r)
 {
-    json_decref(r->args);
-    json_decref(r->status);
+    status_fini(&r->status);
     ox_arena_fini(&r->arena);
-    ox_topic_name_fini(&r->topic);
     *r = (struct mirror_request){.op = r->op};
 }

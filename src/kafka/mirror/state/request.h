@@ -4,6 +4,7 @@
 #ifndef KAFKA_MIRROR_STATE_REQUEST_H
 #define KAFKA_MIRROR_STATE_REQUEST_H
 
+#include "broker/core/peer.h"
 #include "kafka/mirror/state/table.h"
 
 #define REQUEST_ROWS_MAX 500u // fit into the body of an HTTP request
@@ -16,27 +17,21 @@ enum request_verb {
     REQUEST_END,       // to the leader of the only row: its log end offset
 };
 
-// Zero it before its first use. Errors: those of the verb, of ox_peer_call_owner and of loading the topic.
+// Zero it before its first use. Errors: those of the verb, of ox_peer_call_service and of loading the topic.
 struct mirror_request {
     struct ox_op op;
     struct oxk_mirror_record *reply; // result: lives until the next request or mirror_request_fini
-    json_t *status;                  // result, may be NULL: likewise
+    struct ox_mirror_status status;  // result of REQUEST_LIST: likewise
 
-    struct ox_mirrors *all;     // private
-    struct ox_topic_name topic; // private
-    json_t *args;               // private
-    struct ox_peer_call remote; // private
-    struct ox_arena arena;      // private
+    struct ox_peer_call call; // private
+    struct ox_arena arena;    // private
 };
 // Starts a request. The record is borrowed for the call.
 void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request_verb verb,
                     const struct oxk_mirror_record *record);
 // Frees the result.
 void mirror_request_fini(struct mirror_request *r);
-// The function of ox_mirrors.peers.
-void mirror_request_serve(void *context, struct ox_peer_request *request, const json_t *args);
-
-// The broker's name of a partition of a valid Kafka topic. Free it with ox_topic_name_fini.
-void mirror_partition_name(const struct ox_mirrors *m, struct ox_topic_name *ret, const char *topic, int32_t partition);
+// Serves the requests. Its context is the struct ox_mirrors.
+extern const struct ox_peer_service mirror_request_service;
 
 #endif

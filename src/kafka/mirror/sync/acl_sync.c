@@ -1,20 +1,15 @@
 // acl_sync.c - replaces a mirror's own ACLs with those that the source has now.
-#include "kafka/mirror/sync/acl_sync.h"
-
-#include <jansson.h>
 #include <string.h>
 
 #include "kafka/acl/store.h"
 #include "kafka/mirror/source/acl_rules.h"
-#include "kafka/mirror/source/source.h"
-#include "kafka/server/server.h"
+#include "kafka/mirror/sync/sync.h"
 
 struct acl_sync {
     struct ox_seq seq;
     struct ox_kafka *server;
     struct ox_mirror_sync *sync;
     struct ox_acl_rules rules;
-    json_t *topics; // the names of sync->topics, as keys
     struct ox_source_call describe;
     struct ox_arena arena;
     struct oxk_access_record wanted;
@@ -28,13 +23,13 @@ static bool acl_is_in_scope(const struct acl_sync *a, const struct oxk_access_re
 {
     if (acl->resource != OX_ACL_TOPIC)
         return acl->resource == OX_ACL_GROUP || acl->resource == OX_ACL_TRANSACTIONAL_ID;
-    for (size_t i = 0; acl->pattern == OX_ACL_PREFIXED && i < a->sync->n_topics; i++)
-        if (ox_acl_covers(acl, a->sync->topics[i].name))
+    for (struct ox_map_node *n = ox_map_first(&a->sync->topics); n && acl->pattern == OX_ACL_PREFIXED; n = ox_map_next(n))
+        if (ox_acl_covers(acl, SYNC_TOPIC_OF(n)->name))
             return true;
     for (size_t i = 0; acl->permission == OX_ACL_DENY && i < a->broad.n_acls; i++)
         if (ox_acl_covers(&a->broad.acls[i], acl->name))
             return true;
-    return ox_acl_covers(acl, "") || json_object_get(a->topics, acl->name);
+    return ox_acl_covers(acl, "") || ox_map_find_str(&a->sync->topics, acl->name);
 }
 
 static bool acl_is_wanted(const struct acl_sync *a, const struct oxk_access_record_acl *acl)
@@ -103,8 +98,11 @@ static void sync_replace(struct ox_access_edit *e, struct oxk_access_record *rec
 
 static ox_step sync_report(struct acl_sync *a, const char *error, const char *skipped)
 {
-    a->sync->report = json_pack("{sI sI ss? ss?}", "at", (json_int_t)ox_wall_ms(a->seq.loop), "synced",
-                                (json_int_t)(error ? 0 : a->wanted.n_acls), "error", error, "skipped", skipped);
+    struct ox_mirror_acls_report *report = &a->sync->status->acls;
+    report->at_ms = (int64_t)ox_wall_ms(a->seq.loop);
+    report->synced = error ? 0 : (int64_t)a->wanted.n_acls;
+    status_set_text(&report->error, error);
+    status_set_text(&report->skipped, skipped);
     return OX_FINISH(&a->seq, error ? OX_E_IO : OX_OK);
 }
 
@@ -143,10 +141,6 @@ static ox_step sync_describe(struct ox_seq *s)
         return sync_report(a, NULL, "authorizationEnabled is false");
     if (!ox_acl_rules_init(&a->rules, include ? include : "*") || !a->rules.count)
         return sync_report(a, NULL, OX_MIRROR_ACLS_INCLUDE " selects nothing");
-    if (!a->sync->n_topics)
-        return sync_report(a, NULL, "no topic is being mirrored");
-    for (size_t i = 0; i < a->sync->n_topics; i++)
-        json_object_set(a->topics, a->sync->topics[i].name, json_true());
     a->describe = (struct ox_source_call){
         .key = OX_KAFKA_API_DESCRIBE_ACLS, .version_min = 1, .version_max = 3, .node = OX_SOURCE_ANY};
     ox_seq_bind(s, &a->describe.op, "mirror.acls.describe");
@@ -158,19 +152,17 @@ static void sync_done(struct ox_seq *s, enum ox_err err)
 {
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
     ox_op_finish(&a->sync->op, err);
-    ox_kafka_release(a->server);
     ox_kafka_call_fini(&a->describe.call);
     ox_acl_rules_fini(&a->rules);
     ox_arena_fini(&a->arena);
-    json_decref(a->topics);
     ox_free(a);
 }
 
-void ox_kafka_sync_acls(void *server, struct ox_mirror_sync *sync)
+void ox_kafka_sync_acls(struct ox_kafka *k, struct ox_mirror_sync *sync)
 {
     struct acl_sync *a = ox_malloc_raw(sizeof *a);
-    *a = (struct acl_sync){.server = server, .sync = sync, .topics = json_object()};
+    *a = (struct acl_sync){.server = k, .sync = sync};
+    ox_op_begin(&sync->op);
     ox_arena_init(&a->arena, SIZE_MAX);
-    ox_kafka_hold(server);
     ox_seq_start(&a->seq, a->server->shard->loop, "mirror.acls", sync_describe, sync_done);
 }

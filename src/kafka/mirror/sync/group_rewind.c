@@ -1,13 +1,14 @@
 // group_rewind.c - asks every state log of the group coordinator, because any group may have read the partition.
 #include "kafka/mirror/sync/group_rewind.h"
 
+#include "base/encoding/json.h"
 #include "kafka/groups/model/offsets.h"
 
 // ---- on a coordinator
 
 struct lowering {
     struct ox_kafka_task on_log;
-    struct ox_mirror_task *task;
+    struct ox_peer_request *request;
     const char *topic;
     struct ox_kafka_uuid id;
     int32_t partition;
@@ -24,7 +25,7 @@ static void lowering_apply(const struct lowering *l, const struct group *g)
     OX_CLEANUP(ox_free_ptr)
     char *metadata = ox_strdup(old->metadata);
     struct oxk_offsets_record_commit commit = *old;
-    ox_warn(l->task->server->shard->log, "mirror.group.lowered", "group=" OX_LOG_Q " topic=%s partition=%d from=%lld to=%lld",
+    ox_warn(l->on_log.server->shard->log, "mirror.group.lowered", "group=" OX_LOG_Q " topic=%s partition=%d from=%lld to=%lld",
             g->r.group_id, l->topic, l->partition, (long long)old->offset, l->offset);
     commit.offset = l->offset;
     commit.leader_epoch = -1;
@@ -42,34 +43,36 @@ static void lowering_run(struct ox_kafka_task *t)
 static void lowering_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 {
     struct lowering *l = CONTAINER_OF(t, struct lowering, on_log);
-    l->task->result = error ? NULL : json_object();
-    ox_op_finish(&l->task->op, error ? OX_E_TOPIC_FENCED : OX_OK);
+    l->request->result = error ? NULL : json_object();
+    ox_op_finish(&l->request->op, error ? OX_E_TOPIC_FENCED : OX_OK);
     ox_free(l);
 }
 
-static void lowering_start(struct ox_mirror_task *task)
+static void lowering_serve(void *server, struct ox_peer_request *request, const json_t *args)
 {
-    struct lowering in = {.on_log = {.run = lowering_run, .done = lowering_done}, .task = task};
-    const char *id;
-    int32_t log;
-    if (json_unpack(task->args, "{s:i, s:s, s:s, s:i, s:I}", "log", &log, "topic", &in.topic, "id", &id, "partition",
-                    &in.partition, "offset", &in.offset) ||
-        !ox_kafka_uuid_parse(id, &in.id) || log < 0 || log >= OX_STATE_PARTITIONS || in.offset < 0) {
-        ox_op_finish(&task->op, OX_E_INVALID);
+    struct ox_kafka *k = server;
+    struct lowering in = {.on_log = {.run = lowering_run, .done = lowering_done}, .request = request};
+    json_int_t log = ox_json_int_or(args, "log", -1), partition = ox_json_int_or(args, "partition", -1);
+    in.topic = ox_json_text(args, "topic");
+    in.partition = (int32_t)partition;
+    in.offset = ox_json_int_or(args, "offset", -1);
+    if (!k->serving || !in.topic || !ox_kafka_uuid_parse(ox_json_text_or(args, "id", ""), &in.id) || log < 0 ||
+        log >= OX_STATE_PARTITIONS || partition < 0 || partition > INT32_MAX || in.offset < 0) {
+        ox_op_finish(&request->op, k->serving ? OX_E_INVALID : OX_E_SHUTDOWN);
         return;
     }
     struct lowering *l = ox_memdup(&in, sizeof in);
-    ox_kafka_task_start(&task->server->groups->coordinator, &l->on_log, log);
+    ox_kafka_task_start(&k->groups->coordinator, &l->on_log, (int32_t)log);
 }
 
-const struct ox_mirror_task_kind ox_mirror_rewind_offsets = {"mirror-rewind", lowering_start};
+const struct ox_peer_service ox_mirror_rewind_offsets = {"mirror-rewind", lowering_serve};
 
 // ---- on the partition's leader
 
 struct rewinding {
     struct ox_op *op;
     struct rewinding_part {
-        struct ox_mirror_task task;
+        struct ox_peer_call call;
         struct rewinding *whole;
     } parts[OX_STATE_PARTITIONS];
     size_t pending;
@@ -78,30 +81,28 @@ struct rewinding {
 
 static void rewinding_part_done(struct ox_op *op)
 {
-    struct rewinding_part *part = CONTAINER_OF(op, struct rewinding_part, task.op);
+    struct rewinding_part *part = CONTAINER_OF(op, struct rewinding_part, call.op);
     struct rewinding *r = part->whole;
     r->err = r->err ? r->err : op->err;
-    json_decref(part->task.args);
-    json_decref(part->task.result);
+    json_decref(part->call.result);
     if (--r->pending > 0)
         return;
     ox_op_finish(r->op, r->err);
     ox_free(r);
 }
 
-void ox_kafka_rewind_groups(void *server, struct ox_mirror_rewind *rewind)
+void ox_kafka_rewind_groups(struct ox_kafka *k, struct ox_op *op, const char *topic, struct ox_kafka_uuid id,
+                            int32_t partition, int64_t offset)
 {
-    struct ox_kafka *k = server;
     struct rewinding *r = ox_malloc(sizeof *r);
-    ox_op_begin(r->op = rewind->op);
+    ox_op_begin(r->op = op);
     r->pending = OX_STATE_PARTITIONS;
     for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
         struct rewinding_part *part = &r->parts[i];
-        *part = (struct rewinding_part){{.kind = &ox_mirror_rewind_offsets, .server = k}, r};
-        part->task.args = json_pack("{s:i, s:s, s:s, s:i, s:I}", "log", i, "topic", rewind->topic, "id",
-                                    ox_kafka_uuid_format(rewind->id).text, "partition", rewind->partition, "offset",
-                                    (json_int_t)rewind->offset);
-        ox_op_init(&part->task.op, k->shard->loop, rewinding_part_done, "mirror.rewind");
-        ox_mirror_task_start(&part->task, &k->groups->coordinator.logs.names[i]);
+        json_t *args = json_pack("{s:i, s:s, s:s, s:i, s:I}", "log", i, "topic", topic, "id",
+                                 ox_kafka_uuid_format(id).text, "partition", partition, "offset", (json_int_t)offset);
+        part->whole = r;
+        ox_op_init(&part->call.op, k->shard->loop, rewinding_part_done, "mirror.rewind");
+        ox_peer_call_service(k->shard, &part->call, &k->groups->coordinator.logs.names[i], &ox_mirror_rewind_offsets, k, args);
     }
 }

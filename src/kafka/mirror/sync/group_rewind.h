@@ -2,14 +2,17 @@
 #ifndef KAFKA_MIRROR_SYNC_GROUP_REWIND_H
 #define KAFKA_MIRROR_SYNC_GROUP_REWIND_H
 
-#include "kafka/mirror/host.h"
-#include "kafka/mirror/sync/task.h"
+#include "broker/core/peer.h"
+#include "kafka/server/server.h"
 
-// The host's `rewind_groups`; `server` is the struct ox_kafka.
-void ox_kafka_rewind_groups(void *server, struct ox_mirror_rewind *rewind);
+// Lowers the committed offsets of all local groups in one partition to `offset`, if they are higher. The topic's name
+// is borrowed for the call. Errors: those of a group coordinator that is unavailable.
+void ox_kafka_rewind_groups(struct ox_kafka *k, struct ox_op *op, const char *topic, struct ox_kafka_uuid id,
+                            int32_t partition, int64_t offset);
 
-// Does it for one state log of the group coordinator. The arguments are log, topic, id (of the topic), partition and
-// offset. Errors: INVALID, TOPIC_FENCED (the coordinator is unavailable).
-extern const struct ox_mirror_task_kind ox_mirror_rewind_offsets;
+// The request that does it for one state log of the group coordinator; its context is the struct ox_kafka. The
+// arguments are log, topic, id (of the topic), partition and offset.
+// Errors: INVALID, TOPIC_FENCED (the coordinator is unavailable), SHUTDOWN.
+extern const struct ox_peer_service ox_mirror_rewind_offsets;
 
 #endif

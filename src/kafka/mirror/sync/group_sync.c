@@ -2,21 +2,16 @@
 //
 // Each source broker is read independently, so a silent one delays only its own groups. It has one worker for each
 // state log of the group coordinator, so the offsets of many groups share one write.
-#include "kafka/mirror/sync/group_sync.h"
-
 #include <stdio.h>
 #include <string.h>
 
 #include "base/log/printable.h"
-#include "kafka/groups/manage.h"
 #include "kafka/mirror/source/pattern.h"
-#include "kafka/mirror/sync/survey.h"
+#include "kafka/mirror/sync/group_import.h"
 
-#define CHUNK_BYTES_MAX (512u << 10) // of one import, well below the limit of an HTTP body
-#define ROW_BYTES 100u               // of JSON around the strings of a row and its topic
-#define ESCAPE_BYTES 6u              // of JSON for one byte of a string, at most
-#define NAMED_MAX 100u               // groups in one list of the report
-#define FINAL_ATTEMPTS 10            // no later run follows the one at failover, so it outlasts a coordinator's move
+#define NAMED_MAX 100u     // groups in one list of the report
+#define FINAL_ATTEMPTS 10  // no later run follows the one at failover, so it outlasts a coordinator's move
+#define WITHOUT_CREATION 4 // the first version of Metadata that can forbid the creation of topics
 #define BROKERS_MAX 1000u
 #define RETRY_NS (200 * OX_MS)
 
@@ -24,13 +19,17 @@ struct worker {
     struct ox_seq seq;
     struct run *run;
     struct lister *lister;
-    json_t *groups; // [[id, has members]]
-    json_t *chunks; // the arguments of imports
-    size_t at, chunk_bytes;
+    struct listed_group {
+        const char *id; // in the lister's response
+        bool active;    // it has members at the source
+    } * groups;
+    size_t n_groups, groups_cap, at;
+    struct imported_offset *offsets; // fetched and not yet stored
+    size_t n_offsets, offsets_cap, offsets_bytes;
     char what[200]; // the current group, for errors
     struct oxk_offset_fetch_request request;
     struct ox_source_call call;
-    struct ox_mirror_task import;
+    struct group_import import;
 };
 
 // One source broker.
@@ -46,25 +45,23 @@ struct run {
     struct ox_kafka *server;
     struct ox_mirror_sync *sync;
     struct ox_patterns include, exclude;
-    json_t *topics; // {name: index in sync->topics}
-    json_t *synced; // a set of group ids
+    struct ox_mirror_groups_report report;
+    struct ox_map synced; // notes, of which only the names count: group ids
     struct ox_source_call metadata;
     size_t listers;
     int attempts;
     bool retriable;
-    struct ox_timer pause;
 };
 
 // ---- the report
 
 static void report_error(struct run *run, const char *what, const char *why)
 {
-    if (json_is_string(json_object_get(run->sync->report, "error")))
+    if (run->report.error)
         return;
-    char *text = ox_asprintf("%s: %s", what, why), *printable = ox_printable_dup(text);
-    json_object_set_new(run->sync->report, "error", json_string(printable));
-    ox_free(printable);
-    ox_free(text);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%s: %s", what, why);
+    run->report.error = ox_printable_dup(text);
 }
 
 static void report_code(struct run *run, const char *what, int16_t code)
@@ -75,16 +72,10 @@ static void report_code(struct run *run, const char *what, int16_t code)
         report_error(run, what, ox_kafka_error_name(code));
 }
 
-static void report_group(struct run *run, const char *list, const json_t *row)
+static void report_group(struct run *run, enum ox_mirror_group_list list, const struct imported_offset *o)
 {
-    json_t *topics = json_object_get(run->sync->report, list), *group = json_array_get(row, 0);
-    const char *topic = json_string_value(json_array_get(row, 1));
-    if (!json_object_get(topics, topic))
-        json_object_set_new(topics, topic, json_array());
-    json_t *groups = json_object_get(topics, topic);
-    size_t count = json_array_size(groups);
-    if (count < NAMED_MAX && !json_equal(json_array_get(groups, count - 1), group))
-        json_array_append(groups, group);
+    if (notes_get(&run->report.lists[list], o->topic->name)->count < NAMED_MAX)
+        notes_add(&run->report.lists[list], o->topic->name, o->group);
 }
 
 // ---- workers
@@ -92,11 +83,6 @@ static void report_group(struct run *run, const char *list, const json_t *row)
 static struct worker *worker_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct worker, seq);
-}
-
-static const char *row_group(const json_t *rows, size_t index)
-{
-    return json_string_value(json_array_get(json_array_get(rows, index), 0));
 }
 
 static ox_step worker_fetch(struct ox_seq *s);
@@ -109,51 +95,32 @@ static ox_step worker_imported(struct ox_seq *s)
         report_error(w->run, "storing the offsets", ox_err_text(s->err));
         return OX_FINISH(s, s->err);
     }
-    const json_t *rows = json_object_get(w->import.args, "rows");
-    for (size_t i = 0, skips = 0; i < json_array_size(rows); i++) {
-        const json_t *skip = json_array_get(w->import.result, skips);
-        if (skip && json_integer_value(skip) == (json_int_t)i) {
-            report_group(w->run, "skipped", json_array_get(rows, i));
-            skips++;
-        } else {
-            json_object_set(w->run->synced, row_group(rows, i), json_true());
-        }
+    for (struct imported_offset *o = w->offsets; o < w->offsets + w->import.count; o++) {
+        if (o->skipped)
+            report_group(w->run, OX_MIRROR_GROUPS_SKIPPED, o);
+        else
+            notes_add(&w->run->synced, o->group, "");
+        w->offsets_bytes -= imported_offset_bytes(o);
+        ox_free(o->metadata);
     }
-    json_decref(w->import.result);
-    json_array_remove(w->chunks, 0);
+    w->n_offsets -= w->import.count;
+    memmove(w->offsets, w->offsets + w->import.count, w->n_offsets * sizeof *w->offsets);
     return OX_GOTO(s, worker_fetch);
 }
 
 static ox_step worker_import(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
-    struct ox_kafka *k = w->run->server;
-    w->import = (struct ox_mirror_task){.kind = &ox_mirror_import_offsets, .server = k};
-    w->import.args = json_array_get(w->chunks, 0);
+    w->import = (struct group_import){.offsets = w->offsets, .count = w->n_offsets};
     ox_seq_bind(s, &w->import.op, "mirror.groups.import");
-    ox_mirror_task_start(&w->import, ox_kafka_group_log(k, row_group(w->groups, 0)));
+    group_import_start(w->run->server, &w->import);
     return OX_WAIT(s, worker_imported);
-}
-
-static void worker_queue(struct worker *w, const struct ox_mirror_sync_topic *topic, json_t *take_row, size_t bytes)
-{
-    if (json_array_size(w->chunks) == 0 || w->chunk_bytes + bytes > CHUNK_BYTES_MAX) {
-        json_array_append_new(w->chunks, json_pack("{s:{}, s:[]}", "topics", "rows"));
-        w->chunk_bytes = 0;
-    }
-    json_t *chunk = json_array_get(w->chunks, json_array_size(w->chunks) - 1);
-    json_t *topics = json_object_get(chunk, "topics");
-    if (!json_object_get(topics, topic->name))
-        json_object_set_new(topics, topic->name,
-                            json_pack("[sI]", ox_kafka_uuid_format(topic->id).text, (json_int_t)topic->added_ms));
-    json_array_append_new(json_object_get(chunk, "rows"), take_row);
-    w->chunk_bytes += bytes;
 }
 
 static void worker_take(struct worker *w, const struct ox_mirror_sync_topic *topic,
                         const struct oxk_offset_fetch_response_partition *p)
 {
-    const char *group = w->request.group_id;
+    const struct listed_group *group = &w->groups[w->at];
     report_code(w->run, w->what, p->error_code);
     if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
         return;
@@ -162,13 +129,14 @@ static void worker_take(struct worker *w, const struct ox_mirror_sync_topic *top
         return;
     const char *metadata = p->metadata && ox_utf8_valid(p->metadata, strlen(p->metadata)) ? p->metadata : "";
     int64_t offset = OX_MIN(p->committed_offset, range.end);
-    json_t *row =
-        json_pack("[ssiIs]", group, topic->name, p->partition_index, (json_int_t)OX_MAX(offset, range.start), metadata);
+    struct imported_offset *o = OX_APPEND(w->offsets, w->n_offsets, w->offsets_cap);
+    *o = (struct imported_offset){group->id, topic, p->partition_index, OX_MAX(offset, range.start),
+                                  .metadata = ox_strdup(metadata)};
+    w->offsets_bytes += imported_offset_bytes(o);
     if (p->committed_offset > range.end)
-        report_group(w->run, "ahead", row);
-    if (json_is_true(json_array_get(json_array_get(w->groups, w->at), 1)))
-        report_group(w->run, "activeAtSource", row);
-    worker_queue(w, topic, row, ROW_BYTES + 2 * strlen(topic->name) + ESCAPE_BYTES * (strlen(group) + strlen(metadata)));
+        report_group(w->run, OX_MIRROR_GROUPS_AHEAD, o);
+    if (group->active)
+        report_group(w->run, OX_MIRROR_GROUPS_ACTIVE, o);
 }
 
 // After a failed call, the other groups of that broker are passed over: each would wait for the same timeout.
@@ -178,15 +146,15 @@ static ox_step worker_fetched(struct ox_seq *s)
     if (s->err) {
         report_error(w->run, w->what, w->call.why);
         w->run->retriable |= s->err == OX_E_DISCONNECTED;
-        w->at = json_array_size(w->groups);
+        w->at = w->n_groups;
         return OX_GOTO(s, worker_fetch);
     }
     const struct oxk_offset_fetch_response *response = w->call.call.response;
     report_code(w->run, w->what, response->error_code);
     for (size_t t = 0; t < response->n_topics; t++) {
-        const json_t *index = json_object_get(w->run->topics, response->topics[t].name);
-        for (size_t p = 0; index && p < response->topics[t].n_partitions; p++)
-            worker_take(w, &w->run->sync->topics[json_integer_value(index)], &response->topics[t].partitions[p]);
+        struct ox_map_node *n = ox_map_find_str(&w->run->sync->topics, response->topics[t].name);
+        for (size_t p = 0; n && p < response->topics[t].n_partitions; p++)
+            worker_take(w, SYNC_TOPIC_OF(n), &response->topics[t].partitions[p]);
     }
     w->at++;
     return OX_GOTO(s, worker_fetch);
@@ -195,15 +163,15 @@ static ox_step worker_fetched(struct ox_seq *s)
 static ox_step worker_fetch(struct ox_seq *s)
 {
     struct worker *w = worker_of(s);
-    const json_t *group = json_array_get(w->groups, w->at);
+    bool more = w->at < w->n_groups;
     ox_kafka_call_fini(&w->call.call);
     w->call = (struct ox_source_call){.key = OX_KAFKA_API_OFFSET_FETCH, .version_min = 2, .version_max = 7};
-    if (json_array_size(w->chunks) > (group ? 1 : 0))
+    if (w->offsets_bytes > (more ? IMPORT_BYTES_MAX : 0))
         return OX_GOTO(s, worker_import);
-    if (!group)
+    if (!more)
         return OX_FINISH(s, OX_OK);
     w->request = OX_KAFKA_DEFAULTS(oxk_offset_fetch_request);
-    w->request.group_id = row_group(w->groups, w->at);
+    w->request.group_id = w->groups[w->at].id;
     w->request.topics = NULL;
     snprintf(w->what, sizeof w->what, "group '%.180s'", w->request.group_id);
     w->call.node = w->lister->listing.node;
@@ -216,12 +184,15 @@ static void worker_done(struct ox_seq *s, enum ox_err err)
 {
     struct worker *w = worker_of(s);
     (void)err;
-    json_decref(w->groups);
-    json_decref(w->chunks);
+    for (size_t i = 0; i < w->n_offsets; i++)
+        ox_free(w->offsets[i].metadata);
+    ox_free(w->offsets);
+    ox_free(w->groups);
     if (--w->lister->working > 0)
         return;
     if (--w->run->listers == 0)
         ox_seq_resume(&w->run->seq, OX_OK);
+    ox_kafka_call_fini(&w->lister->listing.call);
     ox_free(w->lister);
 }
 
@@ -235,9 +206,9 @@ static void lister_assign(struct lister *l, const struct oxk_list_groups_respons
         !ox_patterns_match(&run->include, g->group_id) || ox_patterns_match(&run->exclude, g->group_id))
         return;
     bool active = *g->group_state && strcmp(g->group_state, "Empty") != 0 && strcmp(g->group_state, "Dead") != 0;
-    json_t *group = json_pack("[sb]", g->group_id, active);
-    if (group)
-        json_array_append_new(l->workers[ox_state_partition(g->group_id)].groups, group);
+    struct worker *w = &l->workers[ox_state_partition(g->group_id)];
+    if (ox_utf8_valid(g->group_id, strlen(g->group_id)))
+        *OX_APPEND(w->groups, w->n_groups, w->groups_cap) = (struct listed_group){g->group_id, active};
     else
         report_error(run, g->group_id, "the group id is not UTF-8");
 }
@@ -254,7 +225,6 @@ static void lister_answered(struct ox_op *op)
         for (size_t i = 0; i < response->n_groups; i++)
             lister_assign(l, &response->groups[i]);
     }
-    ox_kafka_call_fini(&l->listing.call);
     for (; l->working < OX_STATE_PARTITIONS; l->working++)
         ox_seq_start(&l->workers[l->working].seq, op->loop, "mirror.groups.worker", worker_fetch, worker_done);
 }
@@ -264,7 +234,7 @@ static void lister_start(struct run *run, int32_t node)
     struct lister *l = ox_malloc_raw(sizeof *l);
     *l = (struct lister){.run = run, .listing = {.key = OX_KAFKA_API_LIST_GROUPS, .version_max = 5, .node = node}};
     for (size_t i = 0; i < OX_STATE_PARTITIONS; i++)
-        l->workers[i] = (struct worker){.run = run, .lister = l, .groups = json_array(), .chunks = json_array()};
+        l->workers[i] = (struct worker){.run = run, .lister = l};
     ox_op_init(&l->listing.op, run->seq.loop, lister_answered, "mirror.groups.list");
     ox_source_call(run->sync->source, &l->listing, &OX_KAFKA_DEFAULTS(oxk_list_groups_request));
 }
@@ -278,19 +248,13 @@ static struct run *run_of(struct ox_seq *s)
 
 static ox_step run_begin(struct ox_seq *s);
 
-static void run_paused(struct ox_timer *timer)
-{
-    ox_seq_resume(&CONTAINER_OF(timer, struct run, pause)->seq, OX_OK);
-}
-
 static ox_step run_end(struct ox_seq *s)
 {
     struct run *run = run_of(s);
     ox_kafka_call_fini(&run->metadata.call);
     if (!run->sync->final || !run->retriable || !run->server->serving || ++run->attempts == FINAL_ATTEMPTS)
         return OX_FINISH(s, OX_OK);
-    ox_timer_start(&run->pause, RETRY_NS);
-    return OX_WAIT(s, run_begin);
+    return OX_SLEEP(s, RETRY_NS, run_begin);
 }
 
 static ox_step run_found_brokers(struct ox_seq *s)
@@ -310,11 +274,11 @@ static ox_step run_found_brokers(struct ox_seq *s)
 static ox_step run_begin(struct ox_seq *s)
 {
     struct run *run = run_of(s);
-    json_decref(run->sync->report);
-    run->sync->report = json_pack("{s:I, s:n, s:{}, s:{}, s:{}}", "at", (json_int_t)ox_wall_ms(s->loop), "error",
-                                  "skipped", "ahead", "activeAtSource");
+    groups_report_fini(&run->report);
+    run->report.at_ms = (int64_t)ox_wall_ms(s->loop);
     run->retriable = false;
-    run->metadata = OX_MIRROR_METADATA_CALL;
+    run->metadata = (struct ox_source_call){
+        .key = OX_KAFKA_API_METADATA, .version_min = WITHOUT_CREATION, .version_max = 12, .node = OX_SOURCE_ANY};
     ox_seq_bind(s, &run->metadata.op, "mirror.groups.brokers");
     ox_source_call(run->sync->source, &run->metadata, &OX_KAFKA_DEFAULTS(oxk_metadata_request));
     return OX_WAIT(s, run_found_brokers);
@@ -323,30 +287,26 @@ static ox_step run_begin(struct ox_seq *s)
 static void run_done(struct ox_seq *s, enum ox_err err)
 {
     struct run *run = run_of(s);
-    const char *error = json_string_value(json_object_get(run->sync->report, "error"));
+    const char *error = run->report.error;
     if (error && run->sync->final)
         ox_warn(run->server->shard->log, "mirror.groups.stale", "mirror=%s error=" OX_LOG_Q, run->sync->mirror, error);
-    json_object_set_new(run->sync->report, "synced", json_integer((json_int_t)json_object_size(run->synced)));
+    run->report.synced = (int64_t)ox_map_count(&run->synced);
+    groups_report_fini(&run->sync->status->groups);
+    run->sync->status->groups = run->report;
     ox_op_finish(&run->sync->op, err);
     ox_patterns_fini(&run->include);
     ox_patterns_fini(&run->exclude);
-    json_decref(run->topics);
-    json_decref(run->synced);
-    ox_kafka_release(run->server);
+    notes_fini(&run->synced);
     ox_free(run);
 }
 
-void ox_kafka_sync_groups(void *server, struct ox_mirror_sync *sync)
+void ox_kafka_sync_groups(struct ox_kafka *k, struct ox_mirror_sync *sync)
 {
     struct run *run = ox_malloc_raw(sizeof *run);
-    *run = (struct run){.server = server, .sync = sync, .topics = json_object(), .synced = json_object()};
+    *run = (struct run){.server = k, .sync = sync};
     const char *include = ox_kv_find(sync->config, OX_MIRROR_GROUPS_INCLUDE);
     ox_patterns_init(&run->include, include ? include : ".*");
     ox_patterns_init(&run->exclude, ox_kv_find(sync->config, OX_MIRROR_GROUPS_EXCLUDE));
-    for (size_t i = 0; i < sync->n_topics; i++)
-        json_object_set_new(run->topics, sync->topics[i].name, json_integer((json_int_t)i));
-    ox_timer_init(&run->pause, run->server->shard->loop, run_paused);
-    ox_kafka_hold(server);
-    sync->report = NULL;
+    ox_op_begin(&sync->op);
     ox_seq_start(&run->seq, run->server->shard->loop, "mirror.groups", run_begin, run_done);
 }

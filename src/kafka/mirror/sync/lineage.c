@@ -4,15 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "kafka/mirror/source/source.h"
-#include "kafka/server/server.h"
-#include "kafka/topics/names.h"
+#include "kafka/mirror/state/registry.h"
 
 struct inquiry {
     struct ox_seq seq;
     struct ox_kafka *server;
     struct ox_mirror_lineage *lineage;
-    json_t *topics; // {name: index in lineage->topics}
+    struct ox_map topics; // those of the lineage, by name
     struct ox_source_call describe, offsets;
     struct oxk_last_mirrored_offsets_request request;
     struct ox_arena arena;
@@ -26,8 +24,8 @@ static struct inquiry *inquiry_of(struct ox_seq *s)
 
 static struct ox_mirror_lineage_topic *inquiry_find(const struct inquiry *q, const char *name)
 {
-    const json_t *index = json_object_get(q->topics, name);
-    return index ? &q->lineage->topics[json_integer_value(index)] : NULL;
+    struct ox_map_node *n = ox_map_find_str(&q->topics, name);
+    return n ? CONTAINER_OF(n, struct ox_mirror_lineage_topic, node) : NULL;
 }
 
 static void inquiry_note(struct inquiry *q, const struct oxk_describe_mirrors_response_topic *described, bool from_here)
@@ -86,10 +84,10 @@ static ox_step inquiry_next(struct ox_seq *s)
     const struct oxk_describe_mirrors_response_mirror *mirror = &response->mirrors[q->at++];
     if (mirror->error_code && mirror->error_code != OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED)
         return OX_FINISH(s, inquiry_error(mirror->error_code));
-    struct ox_kafka_uuid_text here = ox_kafka_uuid_format(ox_kafka_name_id(q->server->settings.instance));
+    bool from_here = strcmp(mirror->source_cluster_id, q->server->mirrors->cluster_id.text) == 0;
     q->request = (struct oxk_last_mirrored_offsets_request){.mirror_name = mirror->mirror_name};
     for (size_t i = 0; i < mirror->n_topics; i++)
-        inquiry_note(q, &mirror->topics[i], strcmp(mirror->source_cluster_id, here.text) == 0);
+        inquiry_note(q, &mirror->topics[i], from_here);
     if (q->request.n_topics == 0)
         return OX_GOTO(s, inquiry_next);
     ox_seq_bind(s, &q->offsets.op, "mirror.lineage.offsets");
@@ -112,22 +110,24 @@ static void inquiry_done(struct ox_seq *s, enum ox_err err)
     ox_kafka_call_fini(&q->describe.call);
     ox_kafka_call_fini(&q->offsets.call);
     ox_arena_fini(&q->arena);
-    json_decref(q->topics);
+    OX_MAP_EACH(&q->topics, n)
+        ox_map_remove(&q->topics, n);
     ox_free(q);
 }
 
-void ox_kafka_mirror_lineage(void *server, struct ox_mirror_lineage *lineage)
+void ox_kafka_mirror_lineage(struct ox_kafka *k, struct ox_mirror_lineage *lineage)
 {
     struct inquiry *q = ox_malloc_raw(sizeof *q);
     *q = (struct inquiry){
-        .server = server,
+        .server = k,
         .lineage = lineage,
-        .topics = json_object(),
         .describe = {.key = OX_KAFKA_API_DESCRIBE_MIRRORS, .node = OX_SOURCE_ANY},
         .offsets = {.key = OX_KAFKA_API_LAST_MIRRORED_OFFSETS, .node = OX_SOURCE_ANY},
     };
-    for (size_t i = 0; i < lineage->n_topics; i++)
-        json_object_set_new(q->topics, lineage->topics[i].item->name, json_integer((json_int_t)i));
+    ox_op_begin(&lineage->op);
+    for (size_t i = lineage->n_topics; i-- > 0;)
+        if (!inquiry_find(q, lineage->topics[i].item->name))
+            ox_map_put_str(&q->topics, &lineage->topics[i].node, lineage->topics[i].item->name);
     ox_arena_init(&q->arena, SIZE_MAX);
     ox_seq_start(&q->seq, q->server->shard->loop, "mirror.lineage", inquiry_describe, inquiry_done);
 }

@@ -1,22 +1,11 @@
-// host.c - the implementation of kafka/mirror/host.h.
-#include "kafka/mirror/api/host.h"
+// topic.c - changes a topic's mark, configs and partition count, and creates the topic if it is missing.
+#include "kafka/mirror/state/topic.h"
 
-#include "kafka/mirror/host.h"
 #include "kafka/mirror/source/pattern.h"
-#include "kafka/mirror/sync/acl_sync.h"
-#include "kafka/mirror/sync/group_rewind.h"
-#include "kafka/mirror/sync/group_sync.h"
-#include "kafka/mirror/sync/lineage.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 
 #define NEVER "9223372036854775807"
-
-static const struct ox_mirror_syncer syncers[] = {
-    {"groups", ox_kafka_sync_groups},
-    {"acls", ox_kafka_sync_acls},
-    {NULL, NULL},
-};
 
 struct editing {
     struct ox_seq seq;
@@ -28,6 +17,19 @@ struct editing {
     struct ox_kafka_topic_create create;
     struct ox_partitions_update grow;
 };
+
+const char *mirror_name_check(const char *topic)
+{
+    return ox_kafka_name_is_internal(topic) ? "An internal topic cannot be mirrored." : ox_kafka_name_check(topic);
+}
+
+void mirror_partition_name(struct ox_topic_name *ret, const char *topic, int32_t partition)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name base;
+    ox_kafka_name_to_broker(&base, topic);
+    ox_partition_name(ret, &base, (uint32_t)partition);
+}
 
 static struct editing *editing_of(struct ox_seq *s)
 {
@@ -149,15 +151,10 @@ static ox_step editing_configured(struct ox_seq *s)
     return OX_WAIT(s, editing_end);
 }
 
-static const char *host_name_check(const char *name)
-{
-    return ox_kafka_name_is_internal(name) ? "An internal topic cannot be mirrored." : ox_kafka_name_check(name);
-}
-
 static ox_step editing_start(struct ox_seq *s)
 {
     struct editing *g = editing_of(s);
-    if (host_name_check(g->edit->name))
+    if (mirror_name_check(g->edit->name))
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     g->configure = (struct ox_kafka_topic_configure){.name = g->edit->name, .edit = editing_change};
     ox_seq_bind(s, &g->configure.op, "mirror.topic.configure");
@@ -173,65 +170,11 @@ static void editing_done(struct ox_seq *s, enum ox_err err)
     ox_free(g);
 }
 
-static void host_topic_edit(void *ctx, struct ox_mirror_topic_edit *edit)
+void ox_mirror_topic_edit(struct ox_kafka *k, struct ox_mirror_topic_edit *edit)
 {
     struct editing *g = ox_malloc(sizeof *g);
-    g->server = ctx;
+    g->server = k;
     g->edit = edit;
     ox_op_begin(&edit->op);
     ox_seq_start(&g->seq, g->server->shard->loop, "mirror.topic", editing_start, editing_done);
 }
-
-// ---- the life cycle
-
-static void host_hold(void *ctx)
-{
-    ox_kafka_hold(ctx);
-}
-
-static void host_release(void *ctx)
-{
-    ox_kafka_release(ctx);
-}
-
-static void host_init(struct ox_kafka *k)
-{
-    k->mirrors = ox_mirrors_new(&(struct ox_mirror_host){
-        .ctx = k,
-        .shard = k->shard,
-        .net = k->net,
-        .cluster_id = ox_kafka_uuid_format(ox_kafka_name_id(k->settings.instance)),
-        .secret_directories = k->settings.secret_directories,
-        .name_check = host_name_check,
-        .name_to_broker = ox_kafka_name_to_broker,
-        .topic_edit = host_topic_edit,
-        .lineage = ox_kafka_mirror_lineage,
-        .rewind_groups = ox_kafka_rewind_groups,
-        .syncers = syncers,
-        .hold = host_hold,
-        .release = host_release,
-    });
-}
-
-static void host_start(struct ox_kafka *k)
-{
-    ox_mirrors_start(k->mirrors);
-}
-
-static void host_stop(struct ox_kafka *k)
-{
-    ox_mirrors_stop(k->mirrors);
-}
-
-static void host_fini(struct ox_kafka *k)
-{
-    ox_mirrors_free(k->mirrors);
-    k->mirrors = NULL;
-}
-
-const struct ox_kafka_service ox_kafka_mirror_host_service = {
-    .init = host_init,
-    .start = host_start,
-    .stop = host_stop,
-    .fini = host_fini,
-};

@@ -1,0 +1,75 @@
+// description.c - encodes the views of control/describe.h.
+#include "kafka/mirror/api/description.h"
+
+static void lag_encode(json_t *out, struct ox_mirror_lag lag)
+{
+    json_object_set_new(out, "lag", json_integer(lag.records));
+    json_object_set_new(out, "lagMs", json_integer(lag.ms));
+}
+
+static json_t *partition_encode(const struct ox_mirror_partition_view *p)
+{
+    const struct oxk_mirror_record_row *row = &p->row;
+    const struct {
+        const char *name;
+        int64_t value;
+    } numbers[] = {
+        {"stateCode", p->state},
+        {"leaderEpoch", row->leader_epoch},
+        {"stateEpoch", row->state_epoch},
+        {"sourceOffset", row->source_end},
+        {"startOffset", row->start},
+        {"destinationOffset", row->end},
+        {"lag", p->lag.records},
+        {"lagMs", p->lag.ms},
+        {"openTransactions", row->open_transactions},
+        {"abortedTransactions", row->aborted_transactions},
+        {"lastMirroredOffset", row->last_mirrored_offset},
+        {"lastMirroredEpoch", row->last_mirrored_epoch},
+        {"gaps", row->gaps},
+        {"gapRecords", row->gap_records},
+        {"gapFrom", row->gap_from},
+        {"gapTo", row->gap_to},
+        {"divergentRecords", row->divergent_records},
+        {"divergentFrom", row->divergent_from},
+        {"divergentTo", row->divergent_to},
+    };
+    json_t *out = json_pack("{s:i, s:s, s:s?, s:b, s:b, s:b}", "partition", row->partition, "state",
+                            ox_mirror_state_name((int)p->state), "error", p->error, "retrying", p->retrying,
+                            "throttled", row->throttled, "suspect", row->suspect);
+    for (size_t i = 0; i < OX_COUNT(numbers); i++)
+        json_object_set_new(out, numbers[i].name, json_integer(numbers[i].value));
+    json_object_set_new(out, "divergentTopic", ox_json_string(row->divergent_topic));
+    return out;
+}
+
+static json_t *topic_encode(const struct ox_mirror_topic_view *t)
+{
+    json_t *partitions = t->partitions ? json_array() : NULL;
+    for (int32_t i = 0; t->partitions && i < t->n_partitions; i++)
+        json_array_append_new(partitions, partition_encode(&t->partitions[i]));
+    json_t *out = json_pack("{s:s, s:s, s:i, s:s, s:b, s:s?, s:s?, s:I, s:o*}", "name", t->name, "id",
+                            ox_kafka_uuid_format(t->id).text, "partitionCount", t->n_partitions, "state",
+                            ox_mirror_state_name((int)t->state), "paused", t->paused, "error", t->error, "warning",
+                            t->warning, "failedOverAt", (json_int_t)t->failed_over_ms, "partitions", partitions);
+    if (t->partitions)
+        lag_encode(out, t->lag);
+    return out;
+}
+
+json_t *ox_mirror_view_encode(const struct ox_mirror_view *mirror, bool brief)
+{
+    json_t *config = json_object(), *topics = json_array();
+    for (size_t i = 0; i < mirror->config.count; i++)
+        json_object_set_new(config, mirror->config.pairs[i].key, json_string(mirror->config.pairs[i].value));
+    for (size_t i = 0; i < mirror->n_topics; i++)
+        json_array_append_new(topics, topic_encode(&mirror->topics[i]));
+    json_t *out = json_pack("{s:s, s:s, s:s, s:o, s:i, s:o, s:s?}", "name", mirror->name, "bootstrapServers",
+                            mirror->bootstrap, "sourceClusterId", mirror->source_cluster_id, "config", config,
+                            "topicCount", mirror->active_topics, "topics", topics, "warning", mirror->warning);
+    if (!brief) {
+        status_encode_shown(&mirror->status, out);
+        lag_encode(out, mirror->lag);
+    }
+    return out;
+}

@@ -1,0 +1,68 @@
+// describe.h - the state of mirrors, as operators and clients see it.
+//
+// Unknown offsets, lags and times are -1, and absent errors and warnings are NULL. All text is UTF-8.
+#ifndef KAFKA_MIRROR_CONTROL_DESCRIBE_H
+#define KAFKA_MIRROR_CONTROL_DESCRIBE_H
+
+#include "kafka/mirror/mirror.h"
+#include "kafka/mirror/state/status.h"
+#include "wire/kafka/codec.h"
+
+// How far a copy is behind its source. A total is unknown if any of its parts is.
+struct ox_mirror_lag {
+    int64_t records, ms;
+};
+
+struct ox_mirror_partition_view {
+    enum ox_mirror_state state;
+    const char *error;
+    bool retrying; // the error needs no operator
+    struct ox_mirror_lag lag;
+    struct oxk_mirror_record_row row; // see spec/kafka/state/MirrorRecord.json. Empty strings and `topic` are NULL
+};
+
+struct ox_mirror_topic_view {
+    struct ox_map_node node; // private
+    const char *name;
+    struct ox_kafka_uuid id;
+    enum ox_mirror_state state; // that of its worst partition
+    bool paused;
+    const char *error, *warning;
+    int64_t failed_over_ms;
+    int32_t n_partitions;
+    struct ox_mirror_partition_view *partitions; // NULL if the description is brief
+    struct ox_mirror_lag lag;                    // not in a brief description
+};
+
+struct ox_mirror_view {
+    const char *name, *bootstrap, *source_cluster_id, *warning;
+    struct ox_kv config;   // secrets are "[hidden]"
+    int32_t active_topics; // all that are not STOPPED, whether or not they are described
+    struct ox_mirror_topic_view *topics;
+    size_t n_topics;
+    struct ox_map by_name;          // private
+    struct ox_mirror_status status; // not in a brief description
+    struct ox_mirror_lag lag;       // likewise: of the described topics that are not STOPPED
+};
+
+// Zero it before its first use. The inputs are borrowed until done.
+// Errors: NOT_FOUND, TOPIC_NOT_FOUND (with `unknown`), those of the metadata store, and unless `brief` those of a
+// coordinator that is unavailable.
+struct ox_mirror_describe {
+    struct ox_op op;
+    const char *mirror;             // in: NULL for all
+    const char *topics;             // in: the names of the topics to describe, separated by commas; NULL for all
+    bool brief;                     // in: do not ask the coordinators
+    struct ox_mirror_view *mirrors; // result: lives until the next start or ox_mirror_describe_fini
+    size_t n_mirrors;               // result: 0 after an error
+    const char *unknown;            // result, else NULL: the place in `topics` of a name that the mirror lacks
+    struct ox_arena arena;          // private
+};
+// Starts the operation.
+void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describe);
+// Frees the result.
+void ox_mirror_describe_fini(struct ox_mirror_describe *describe);
+// The described topic of a name, or NULL.
+const struct ox_mirror_topic_view *ox_mirror_view_find(const struct ox_mirror_view *mirror, const char *topic);
+
+#endif

@@ -1,0 +1,28 @@
+// notes.h - texts that are filed under a name, such as the error of each topic. A zeroed struct ox_map has none.
+#ifndef KAFKA_MIRROR_STATE_NOTES_H
+#define KAFKA_MIRROR_STATE_NOTES_H
+
+#include "base/map.h"
+#include "base/mem.h"
+
+// All members are read-only.
+struct note {
+    struct ox_map_node node;
+    char *name;
+    char **texts; // oldest first
+    size_t count, cap;
+};
+#define NOTE_OF(n) CONTAINER_OF(n, struct note, node)
+
+// Adds a text under a name, unless it repeats the last one. Both are copied.
+void notes_add(struct ox_map *notes, const char *name, const char *text);
+// The texts of a name. Their count is 0 if it has none.
+const struct note *notes_get(const struct ox_map *notes, const char *name);
+// The last text of a name, or NULL.
+const char *notes_last(const struct ox_map *notes, const char *name);
+// Replaces the notes of `to` by those of `from`, which is left empty.
+void notes_move(struct ox_map *to, struct ox_map *from);
+// Frees all notes.
+void notes_fini(struct ox_map *notes);
+
+#endif

@@ -1,0 +1,111 @@
+// status.c - a mirror's status and its JSON form.
+#include "kafka/mirror/state/status.h"
+
+const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource"};
+
+void status_set_text(char **member, const char *text)
+{
+    ox_free(*member);
+    *member = text ? ox_strdup(text) : NULL;
+}
+
+void groups_report_fini(struct ox_mirror_groups_report *report)
+{
+    for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
+        notes_fini(&report->lists[i]);
+    ox_free(report->error);
+    *report = (struct ox_mirror_groups_report){0};
+}
+
+void status_fini(struct ox_mirror_status *status)
+{
+    ox_free(status->error);
+    notes_fini(&status->skipped_topics);
+    notes_fini(&status->topic_errors);
+    notes_fini(&status->topic_warnings);
+    groups_report_fini(&status->groups);
+    ox_free(status->acls.error);
+    ox_free(status->acls.skipped);
+    *status = (struct ox_mirror_status){0};
+}
+
+// {name: [text]} with `lists`, else {name: the last text}.
+static json_t *notes_encode(const struct ox_map *notes, bool lists)
+{
+    json_t *out = json_object();
+    OX_MAP_EACH(notes, n) {
+        const struct note *note = NOTE_OF(n);
+        json_t *value = lists ? json_array() : ox_json_string(note->texts[note->count - 1]);
+        for (size_t i = 0; lists && i < note->count; i++)
+            json_array_append_new(value, ox_json_string(note->texts[i]));
+        json_object_set_new(out, note->name, value);
+    }
+    return out;
+}
+
+static void notes_decode(struct ox_map *notes, const json_t *in)
+{
+    OX_JSON_MEMBERS(in, name, value) {
+        if (json_is_string(value))
+            notes_add(notes, name, json_string_value(value));
+        OX_JSON_EACH(value, text)
+            if (json_is_string(text))
+                notes_add(notes, name, json_string_value(text));
+    }
+}
+
+json_t *groups_report_encode(const struct ox_mirror_groups_report *report)
+{
+    if (!report->at_ms)
+        return NULL;
+    json_t *out = json_pack("{s:I, s:o}", "at", (json_int_t)report->at_ms, "error", ox_json_string(report->error));
+    for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
+        json_object_set_new(out, ox_mirror_group_list_names[i], notes_encode(&report->lists[i], true));
+    json_object_set_new(out, "synced", json_integer(report->synced));
+    return out;
+}
+
+void status_encode_shown(const struct ox_mirror_status *status, json_t *out)
+{
+    const struct ox_mirror_acls_report *acls = &status->acls;
+    json_object_set_new(out, "sourceReachable", json_boolean(!status->error));
+    json_object_set_new(out, "error", ox_json_string(status->error));
+    json_object_set_new(out, "skippedTopics", notes_encode(&status->skipped_topics, false));
+    if (status->groups.at_ms)
+        json_object_set_new(out, "groups", groups_report_encode(&status->groups));
+    if (acls->at_ms)
+        json_object_set_new(out, "acls",
+                            json_pack("{s:I, s:I, s:o, s:o}", "at", (json_int_t)acls->at_ms, "synced", (json_int_t)acls->synced,
+                                      "error", ox_json_string(acls->error), "skipped", ox_json_string(acls->skipped)));
+}
+
+json_t *status_encode(const struct ox_mirror_status *status)
+{
+    json_t *out = json_pack("{s:o, s:o}", "topicErrors", notes_encode(&status->topic_errors, false), "topicWarnings",
+                            notes_encode(&status->topic_warnings, false));
+    status_encode_shown(status, out);
+    if (!status->surveyed) {
+        json_object_del(out, "sourceReachable");
+        json_object_del(out, "error");
+    }
+    return out;
+}
+
+void status_decode(struct ox_mirror_status *status, const json_t *in)
+{
+    const json_t *groups = json_object_get(in, "groups"), *acls = json_object_get(in, "acls");
+    status->surveyed = json_object_get(in, "sourceReachable") != NULL;
+    status_set_text(&status->error, ox_json_text(in, "error"));
+    notes_decode(&status->skipped_topics, json_object_get(in, "skippedTopics"));
+    notes_decode(&status->topic_errors, json_object_get(in, "topicErrors"));
+    notes_decode(&status->topic_warnings, json_object_get(in, "topicWarnings"));
+    status->groups.at_ms = ox_json_int(groups, "at");
+    status->groups.synced = ox_json_int(groups, "synced");
+    status_set_text(&status->groups.error, ox_json_text(groups, "error"));
+    for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
+        notes_decode(&status->groups.lists[i], json_object_get(groups, ox_mirror_group_list_names[i]));
+    status->acls.at_ms = ox_json_int(acls, "at");
+    status->acls.synced = ox_json_int(acls, "synced");
+    status_set_text(&status->acls.error, ox_json_text(acls, "error"));
+    status_set_text(&status->acls.skipped, ox_json_text(acls, "skipped"));
+}

@@ -1,0 +1,53 @@
+// status.h - what the coordinator has found out about a mirror. It is kept only in memory, and sent to other brokers.
+#ifndef KAFKA_MIRROR_STATE_STATUS_H
+#define KAFKA_MIRROR_STATE_STATUS_H
+
+#include "base/encoding/json.h"
+#include "kafka/mirror/state/notes.h"
+
+enum ox_mirror_group_list {
+    OX_MIRROR_GROUPS_SKIPPED, // the group has members here, or has committed a higher offset since the topic was added
+    OX_MIRROR_GROUPS_AHEAD,   // its offset is beyond the copy, and was lowered to the end of the copy
+    OX_MIRROR_GROUPS_ACTIVE,  // it has members at the source
+    OX_MIRROR_GROUP_LISTS
+};
+extern const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS]; // in JSON
+
+// The outcome of one sync of group offsets.
+struct ox_mirror_groups_report {
+    int64_t at_ms;                              // wall time; 0: there has been none
+    int64_t synced;                             // groups
+    char *error;                                // the first, or NULL
+    struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
+};
+
+// A zeroed status is empty. It owns its strings.
+struct ox_mirror_status {
+    bool surveyed;                              // the source has been asked for its topics
+    char *error;                                // why that failed the last time, or NULL
+    struct ox_map skipped_topics;               // notes: why a topic that matches a pattern is not mirrored
+    struct ox_map topic_errors, topic_warnings; // notes
+    struct ox_mirror_groups_report groups;
+    struct ox_mirror_acls_report {
+        int64_t at_ms;         // wall time of the last sync; 0: there has been none
+        int64_t synced;        // ACLs
+        char *error, *skipped; // a sentence each, or NULL
+    } acls;
+};
+
+// Replaces a string of a status by a copy of `text`, which may be NULL.
+void status_set_text(char **member, const char *text);
+// Free and zero a report or a status.
+void groups_report_fini(struct ox_mirror_groups_report *report);
+void status_fini(struct ox_mirror_status *status);
+
+// The form in which brokers exchange a status.
+json_t *status_encode(const struct ox_mirror_status *status);
+// Adds the members of that form that REST shows for a mirror to the object `out`.
+void status_encode_shown(const struct ox_mirror_status *status, json_t *out);
+// The member "groups" of that form, or NULL if there has been no sync.
+json_t *groups_report_encode(const struct ox_mirror_groups_report *report);
+// Fills an empty status. `in` may be NULL, and members that cannot be read are left empty.
+void status_decode(struct ox_mirror_status *status, const json_t *in);
+
+#endif

@@ -1,0 +1,32 @@
+// topic.h - reads, creates and changes the local topics of a mirror.
+#ifndef KAFKA_MIRROR_STATE_TOPIC_H
+#define KAFKA_MIRROR_STATE_TOPIC_H
+
+#include "kafka/log/mirrored.h"
+#include "kafka/mirror/mirror.h"
+#include "kafka/server/server.h"
+
+// NULL if a topic of this name can be mirrored, else a sentence that says why not.
+const char *mirror_name_check(const char *topic);
+// The broker's name of a partition of a valid Kafka topic. Free it with ox_topic_name_fini.
+void mirror_partition_name(struct ox_topic_name *ret, const char *topic, int32_t partition);
+
+// Reads a local topic and optionally changes it, by compare-and-set. The inputs are borrowed until done.
+// Errors: TOPIC_NOT_FOUND, IDENTITY_MISMATCH (it has another id), EXISTS (another topic has the id), INVALID_TOPIC_NAME,
+// CANCELED (by `edit`), those of the metadata store.
+struct ox_mirror_topic_edit {
+    struct ox_op op;
+    const char *name;            // in
+    struct ox_kafka_uuid id;     // in: zero for any. Result: the id
+    int32_t partitions;          // in: create or grow the topic to this count; 0: do neither. Result: the count
+    const struct ox_kv *configs; // in, may be NULL: the configs to have. Invalid ones are skipped
+    const char *configs_exclude; // in, may be NULL: patterns of the configs to leave alone
+    // in, may be NULL: changes `mark`, again after each conflict. False leaves the whole topic unchanged.
+    bool (*edit)(struct ox_mirror_topic_edit *e);
+    struct ox_mirror_mark mark; // result
+    bool existed;               // result, also for `edit`
+};
+// Starts the operation.
+void ox_mirror_topic_edit(struct ox_kafka *k, struct ox_mirror_topic_edit *edit);
+
+#endif
