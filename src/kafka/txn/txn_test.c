@@ -61,6 +61,42 @@ static void test_the_timeout_keeps_running_across_restarts(void **state)
     assert_int_equal(commit(w, id, 0)->error_code, OX_KAFKA_PRODUCER_FENCED);
 }
 
+static struct ox_owner owner_is_remote(const struct ox_owners *o, const char *ns, uint32_t hash)
+{
+    (void)o, (void)ns, (void)hash;
+    return (struct ox_owner){.state = OX_OWNER_REMOTE};
+}
+
+static void unload(struct kafka_world *w)
+{
+    struct ox_op op;
+    rig_op(&w->rig, &op);
+    ox_topic_unload(w->kafka.shard, &op, w->kafka.txns->coordinator.logs.names[ox_state_partition(ID)].full);
+    assert_int_equal(rig_wait(&w->rig, &op), OX_OK);
+}
+
+static void test_a_log_loads_again_without_a_request(void **state)
+{
+    struct kafka_world *w = *state;
+    struct ox_owners *owners = &w->kafka.shard->owners;
+    const struct ox_owners_ops *alone = owners->ops;
+    struct ox_owners_ops elsewhere = *alone;
+    elsewhere.check = owner_is_remote;
+    begin(w);
+    run_for_seconds(w, 5);
+    unload(w);
+    run_for_seconds(w, 5);
+    assert_int_equal(w->kafka.txns->open.value, 1);
+    unload(w);
+    owners->ops = &elsewhere;
+    run_for_seconds(w, 5);
+    assert_int_equal(w->kafka.txns->open.value, 0);
+    owners->ops = alone;
+    ox_shard_notify(w->kafka.shard);
+    run_for_seconds(w, 2);
+    assert_int_equal(w->kafka.txns->open.value, 1);
+}
+
 static void test_only_an_idle_id_expires(void **state)
 {
     struct kafka_world *w = *state;
@@ -138,6 +174,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         KAFKA_TEST(test_the_timeout_keeps_running_across_restarts),
+        KAFKA_TEST(test_a_log_loads_again_without_a_request),
         KAFKA_TEST(test_only_an_idle_id_expires),
         KAFKA_TEST(test_the_last_epoch_leads_to_a_new_producer_id),
         KAFKA_TEST(test_an_unreadable_topic_is_not_taken_for_a_deleted_one),
