@@ -1,6 +1,7 @@
 // handle_schema.c - GET_SCHEMA and GET_OR_CREATE_SCHEMA, and the schemas in PRODUCER and SUBSCRIBE.
 #include "base/bytes.h"
 #include "pulsar/handlers/handlers.h"
+#include "wire/message_build.h"
 
 // Java's producer repeats a failed registration at once, so the broker sets the pace.
 #define RETRY_DELAY_NS (200 * OX_MS)
@@ -112,22 +113,13 @@ static void fetch_done(struct ox_op *op)
     const struct ox_schema *schema = &f->get.versions[0]->schema;
     OX_CLEANUP(ox_free_ptr)
     char *id = ox_schema_id(&f->request.name);
-    OX_CLEANUP(ox_free_ptr)
-    Oxpb__KeyValue *pairs = ox_calloc(schema->properties.count, sizeof *pairs);
-    OX_CLEANUP(ox_free_ptr)
-    Oxpb__KeyValue **list = ox_calloc(schema->properties.count, sizeof(Oxpb__KeyValue *));
-    for (size_t i = 0; i < schema->properties.count; i++) {
-        oxpb__key_value__init(&pairs[i]);
-        pairs[i].key = schema->properties.pairs[i].key;
-        pairs[i].value = schema->properties.pairs[i].value;
-        list[i] = &pairs[i];
-    }
     Oxpb__Schema m = OXPB__SCHEMA__INIT;
+    OX_CLEANUP(ox_free_ptr)
+    Oxpb__KeyValue **properties = ox_key_values_dup(&schema->properties, &m.n_properties);
     m.name = id;
     m.type = (Oxpb__Schema__Type)schema->type;
     m.schema_data = (ProtobufCBinaryData){schema->data.len, (uint8_t *)schema->data.data};
-    m.properties = list;
-    m.n_properties = schema->properties.count;
+    m.properties = properties;
     uint8_t version[SCHEMA_VERSION_BYTES];
     Oxpb__CommandGetSchemaResponse answer = OXPB__COMMAND_GET_SCHEMA_RESPONSE__INIT;
     answer.request_id = f->request.id;
