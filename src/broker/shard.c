@@ -276,7 +276,6 @@ static void stop_done(struct ox_seq *s, enum ox_err err)
 
 void ox_shard_notify(struct ox_shard *sh)
 {
-    ox_op_finish_all(&sh->owners.waiters, OX_OK);
     OX_LIST_EACH(&sh->listeners, link) {
         struct ox_shard_listener *l = CONTAINER_OF(link, struct ox_shard_listener, link);
         l->changed(l);

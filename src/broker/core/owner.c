@@ -43,7 +43,6 @@ static const struct ox_owners_ops sole_ops = {
 void ox_owners_init(struct ox_owners *o, const struct ox_broker_config *config)
 {
     *o = (struct ox_owners){.ops = &sole_ops, .config = config};
-    ox_list_init(&o->waiters);
 }
 
 bool ox_owners_clustered(const struct ox_owners *o)

@@ -83,7 +83,6 @@ struct ox_owners {
     const struct ox_broker_config *config; // private
 
     struct ox_kafka_peer_addresses kafka_peer; // public: of this broker, borrowed
-    struct ox_list waiters; // public: for OX_PARK; woken when the live brokers or a bundle's owner may have changed
 };
 
 // Installs the default implementation. `config` is borrowed for the life of `o` and read at each use.

@@ -118,7 +118,7 @@ void ox_shard_fini(struct ox_shard *sh);
 // The state's name, as in logs and on the health page.
 const char *ox_shard_state_name(enum ox_shard_state state);
 
-// Calls the listeners and wakes owners.waiters. A cluster's owner lookup must call it after its answers have changed.
+// Calls the listeners. A cluster's owner lookup must call it after its answers have changed.
 void ox_shard_notify(struct ox_shard *sh);
 
 // Bracket a background job that ox_shard_stop must wait for.
