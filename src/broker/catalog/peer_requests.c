@@ -105,10 +105,8 @@ static ox_step serve_namespace_policies_read(struct ox_seq *s)
 static ox_step serve_apply_namespace_policies(struct ox_seq *s)
 {
     struct serve *v = serve_of(s);
-    char *path = ox_asprintf("/admin/policies/%s", v->ns);
     ox_seq_bind(s, &v->get.op, "namespace.get");
-    ox_meta_get(v->shard->meta, &v->get, path);
-    ox_free(path);
+    ox_meta_getf(v->shard->meta, &v->get, "/admin/policies/%s", v->ns);
     return OX_WAIT(s, serve_namespace_policies_read);
 }
 

@@ -41,11 +41,9 @@ static struct nodes *nodes_of(struct ox_seq *s)
 // Reads the holder's node, or with `cursor` that of a cursor.
 static ox_step nodes_get(struct nodes *n, const char *cursor, ox_step_fn then)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("%s%s%s", n->holder->path, cursor ? "/" : "", cursor ? cursor : "");
     ox_buf_unref(&n->get.value);
     ox_seq_bind(&n->seq, &n->get.op, "restore.get");
-    ox_meta_get(n->restore->factory->meta, &n->get, path);
+    ox_meta_getf(n->restore->factory->meta, &n->get, "%s%s%s", n->holder->path, cursor ? "/" : "", cursor ? cursor : "");
     return ox_seq_goto(&n->seq, then, "restore.get", OX_STEP_WAIT);
 }
 

@@ -156,10 +156,8 @@ static ox_step join_read_node_id(struct ox_seq *s)
     enum ox_err err = join_take_number(j, &j->next_id);
     if (err != OX_OK)
         return OX_FINISH(s, err);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf(NODE_IDS_PATH "/%s", j->ownership->self);
     ox_seq_bind(s, &j->get.op, "ownership.node_id");
-    ox_meta_get(j->ownership->config.meta, &j->get, path);
+    ox_meta_getf(j->ownership->config.meta, &j->get, NODE_IDS_PATH "/%s", j->ownership->self);
     return OX_WAIT(s, join_read_others);
 }
 
