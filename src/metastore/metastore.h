@@ -138,11 +138,13 @@ void ox_meta_put(struct ox_meta *meta, struct ox_meta_put *op, const char *path,
 void ox_meta_del(struct ox_meta *meta, struct ox_meta_del *op, const char *path, int64_t expected);
 // Lists the names below a node.
 void ox_meta_children(struct ox_meta *meta, struct ox_meta_children *op, const char *path);
-// Like ox_meta_get, ox_meta_get_cached and ox_meta_children, with the path given as for printf.
+// Like ox_meta_get, with the path given as for printf.
 void ox_meta_getf(struct ox_meta *meta, struct ox_meta_get *op, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+// Likewise for ox_meta_get_cached.
 void ox_meta_get_cachedf(struct ox_meta *meta, struct ox_meta_get *op, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+// Likewise for ox_meta_children.
 void ox_meta_childrenf(struct ox_meta *meta, struct ox_meta_children *op, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 // Runs all steps or none.
