@@ -88,8 +88,6 @@ void ox_tenant_namespaces_fini(struct ox_tenant_namespaces *o)
 
 // ---- deleting
 
-static ox_step delete_next(struct ox_seq *s);
-
 static struct ox_tenant_delete *delete_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ox_tenant_delete, seq);
@@ -103,24 +101,18 @@ static ox_step delete_gone(struct ox_seq *s)
     return OX_FINISH(s, s->err == OX_E_NOT_EMPTY ? OX_E_CONFLICT : s->err);
 }
 
-static ox_step delete_namespace_gone(struct ox_seq *s)
-{
-    struct ox_tenant_delete *o = delete_of(s);
-    o->why = o->delete_.why;
-    if (s->err && s->err != OX_E_NAMESPACE_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    o->at++;
-    return OX_GOTO(s, delete_next);
-}
-
 static ox_step delete_next(struct ox_seq *s)
 {
     struct ox_tenant_delete *o = delete_of(s);
+    if (s->err && s->err != OX_E_NAMESPACE_NOT_FOUND) {
+        o->why = o->delete_.why;
+        return OX_FINISH(s, s->err);
+    }
     if (o->at < o->list.count) {
         o->delete_.force = true;
         ox_seq_bind(s, &o->delete_.op, "namespace.delete");
-        ox_namespace_delete(o->shard, &o->delete_, o->list.names[o->at]);
-        return OX_WAIT(s, delete_namespace_gone);
+        ox_namespace_delete(o->shard, &o->delete_, o->list.names[o->at++]);
+        return OX_WAIT(s, delete_next);
     }
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("/admin/policies/%s", o->tenant);

@@ -60,7 +60,6 @@ void compacted_retire(struct compacted_ledger *l)
 static ox_step compacted_begin(struct ox_seq *s);
 static ox_step compacted_opened(struct ox_seq *s);
 static ox_step compacted_search(struct ox_seq *s);
-static ox_step compacted_probed(struct ox_seq *s);
 static ox_step compacted_fetch(struct ox_seq *s);
 static ox_step compacted_fetched(struct ox_seq *s);
 

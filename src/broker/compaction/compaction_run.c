@@ -22,7 +22,6 @@
 // A compression, or the reverse.
 struct compaction_pack {
     struct ox_job job;
-    struct compaction_run *run;
     bool unpack;
     uint32_t compression;
     struct ox_buf in, out;
@@ -255,7 +254,6 @@ static void pack_work(struct ox_job *job)
 static struct compaction_pack *pack_new(struct compaction_run *run, bool unpack, struct ox_buf take_in, size_t plain_len)
 {
     struct compaction_pack *p = ox_malloc(sizeof *p);
-    p->run = run;
     p->unpack = unpack;
     p->compression = run->entry.meta.compression;
     p->in = take_in;

@@ -14,7 +14,7 @@ struct topic_scan {
     struct ox_map_node *next; // read-only: in shard->topics; NULL once the scan is over
     struct ox_link link;      // private: in shard->scans until then
 };
-// Starts a scan that is over at the first topic.
+// Puts a scan at the first topic. The scan must be over.
 void topic_scan_begin(struct ox_shard *sh, struct topic_scan *scan);
 // Returns the next topic, of whatever state, and moves past it. The scan must not be over.
 struct ox_topic *topic_scan_take(struct topic_scan *scan);

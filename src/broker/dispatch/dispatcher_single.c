@@ -258,22 +258,14 @@ static void single_activate(struct single *d, struct ox_consumer *c)
 
 // ---- the body
 
-static enum ox_err exclusive_admit(struct ox_dispatcher *base, struct ox_subscribe *o, struct ox_consumer **ret_holder)
+static enum ox_err single_admit(struct ox_dispatcher *base, struct ox_subscribe *o, struct ox_consumer **ret_holder)
 {
     struct single *d = single_of(base);
-    if (!d->active)
+    if (base->body->type == OX_SUB_FAILOVER || !d->active)
         return OX_OK;
     *ret_holder = d->active;
     o->why = "Exclusive consumer is already connected";
     return OX_E_CONSUMER_BUSY;
-}
-
-static enum ox_err failover_admit(struct ox_dispatcher *base, struct ox_subscribe *o, struct ox_consumer **ret_holder)
-{
-    (void)base;
-    (void)o;
-    (void)ret_holder;
-    return OX_OK;
 }
 
 static void single_attached(struct ox_dispatcher *base, struct ox_consumer *c, const struct ox_subscribe *o)
@@ -365,14 +357,14 @@ static void single_free(struct ox_dispatcher *base)
     ox_free(d);
 }
 
-#define SINGLE_BODY(TYPE, ADMIT)                                                                                     \
-    {                                                                                                                \
-        .type = TYPE, .admit = ADMIT, .attached = single_attached, .detached = single_detached, .more = single_more, \
-        .redeliver = single_redeliver, .restart = single_restart, .kick = single_body_kick, .stop = single_stop,     \
-        .free = single_free, .skipped = single_skipped, .acked = single_acked,                                       \
+#define SINGLE_BODY(TYPE)                                                                                        \
+    {                                                                                                            \
+        .type = TYPE, .admit = single_admit, .attached = single_attached, .detached = single_detached,           \
+        .more = single_more, .redeliver = single_redeliver, .restart = single_restart, .kick = single_body_kick, \
+        .stop = single_stop, .free = single_free, .skipped = single_skipped, .acked = single_acked,              \
     }
-static const struct ox_dispatcher_body exclusive_body = SINGLE_BODY(OX_SUB_EXCLUSIVE, exclusive_admit);
-static const struct ox_dispatcher_body failover_body = SINGLE_BODY(OX_SUB_FAILOVER, failover_admit);
+static const struct ox_dispatcher_body exclusive_body = SINGLE_BODY(OX_SUB_EXCLUSIVE);
+static const struct ox_dispatcher_body failover_body = SINGLE_BODY(OX_SUB_FAILOVER);
 
 struct ox_dispatcher *ox_dispatcher_single_new(struct ox_subscription *s, enum ox_sub_type type)
 {

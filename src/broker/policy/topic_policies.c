@@ -27,7 +27,6 @@ static void get_done(struct ox_op *op)
 void ox_topic_policies_get(struct ox_shard *sh, struct ox_topic_policies_get *g, const struct ox_topic_name *name)
 {
     ox_op_begin(&g->op);
-    g->shard = sh;
     g->own = NULL;
     g->base_name = ox_topic_name_base(name);
     g->scope.system = ox_topic_name_is_system(name);

@@ -12,7 +12,6 @@ struct ox_topic_policies_get {
     struct ox_op op;
     json_t *own;                // result: the topic's own, the caller's reference; NULL if it has none
     struct ox_policies applied; // result: the values in force
-    struct ox_shard *shard;     // private
     char *base_name;            // private
     struct scope_get scope;     // private
 };
@@ -46,8 +45,8 @@ struct ox_topic_policies_update {
 
     // Private to this folder: a request that concerns a whole log has its turn among the changes.
     void (*run)(struct ox_topic_policies_update *u, struct ox_op *op); // called with the log pinned and read to its end
-    bool appends;        // `run` needs schema_version
-    int32_t partition;   // of the log, or -1
+    bool appends;                                                      // `run` needs schema_version
+    int32_t partition;                                                 // of the log, or -1
     const json_t *offer; // another broker's copy of the policies (replica.h), or NULL; borrowed
 };
 // The name is copied. Whoever deletes a topic (or a partitioned topic) removes its policies first.

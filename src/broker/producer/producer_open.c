@@ -172,20 +172,15 @@ static ox_step opening_turn(struct ox_seq *s)
                      : OX_GOTO(s, opening_name);
 }
 
-static ox_step opening_holder_asked(struct ox_seq *s)
-{
-    opening_of(s)->probed = true;
-    return OX_GOTO(s, opening_access);
-}
-
 static ox_step opening_denied(struct ox_producer_open *o, enum ox_err err, const char *why)
 {
     struct ox_producer *holder = o->topic->producer.exclusive;
     if (!holder || o->probed || holder->connection == o->connection)
         return opening_fail(o, err, why);
+    o->probed = true;
     ox_seq_bind(&o->seq, &o->probe, "producer.probe");
     holder->events->probe(holder, &o->probe);
-    return OX_WAIT(&o->seq, opening_holder_asked);
+    return OX_WAIT(&o->seq, opening_access);
 }
 
 static ox_step opening_access(struct ox_seq *s)
@@ -209,12 +204,6 @@ static ox_step opening_access(struct ox_seq *s)
 }
 
 // ---- the name
-
-static ox_step opening_probed(struct ox_seq *s)
-{
-    opening_of(s)->probed = true;
-    return OX_GOTO(s, opening_name);
-}
 
 // Waits until the topic has ended every append that was in flight when this producer came: some may be its own of before.
 static ox_step opening_drain(struct ox_seq *s)
@@ -241,9 +230,10 @@ static ox_step opening_name(struct ox_seq *s)
         return OX_GOTO(s, opening_drain);
     if (o->probed || holder->connection == o->connection)
         return opening_fail(o, OX_E_PRODUCER_BUSY, NULL);
+    o->probed = true;
     ox_seq_bind(s, &o->probe, "producer.probe");
     holder->events->probe(holder, &o->probe);
-    return OX_WAIT(s, opening_probed);
+    return OX_WAIT(s, opening_name);
 }
 
 static ox_step opening_drained(struct ox_seq *s)

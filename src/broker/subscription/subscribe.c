@@ -148,19 +148,14 @@ static ox_step subscribe_make_at(struct ox_subscribe *o, struct ox_pos start)
 
 // ---- attaching
 
-static ox_step subscribe_probed(struct ox_seq *q)
-{
-    subscribe_of(q)->probed = true;
-    return OX_GOTO(q, subscribe_find);
-}
-
 static ox_step subscribe_probe(struct ox_subscribe *o, struct ox_consumer *holder, enum ox_err err)
 {
     if (o->probed || !holder)
         return OX_FINISH(&o->seq, err);
+    o->probed = true;
     ox_seq_bind(&o->seq, &o->wait, "consumer.probe");
     holder->events->probe(holder, &o->wait);
-    return OX_WAIT(&o->seq, subscribe_probed);
+    return OX_WAIT(&o->seq, subscribe_find);
 }
 
 // ---- a dispatcher of another type is replaced when nobody uses it
