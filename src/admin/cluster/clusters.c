@@ -181,10 +181,9 @@ static ox_step delete_domain(struct ox_seq *s)
 static ox_step delete_start(struct ox_seq *s)
 {
     struct cluster_delete *d = delete_of(s);
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/clusters/%s/failureDomain", d->request->segments[CLUSTER_AT]);
     ox_seq_bind(s, &d->domains.op, "cluster.domains");
-    ox_meta_children(d->request->admin->shard->meta, &d->domains, path);
+    ox_meta_childrenf(d->request->admin->shard->meta, &d->domains, "/admin/clusters/%s/failureDomain",
+                      d->request->segments[CLUSTER_AT]);
     return OX_WAIT(s, delete_domain);
 }
 

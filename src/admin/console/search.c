@@ -125,13 +125,11 @@ static ox_step search_list(struct ox_seq *s)
     struct search *q = search_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    OX_CLEANUP(ox_free_ptr)
-    char *path =
-        ox_asprintf("%s/%s/persistent", q->partitioned ? "/admin/partitioned-topics" : "/managed-ledgers", q->request->ns);
+    const char *root = q->partitioned ? "/admin/partitioned-topics" : "/managed-ledgers";
     q->at = 0;
     q->children = (struct ox_meta_children){0};
     ox_seq_bind(s, &q->children.op, "topics.children");
-    ox_meta_children(q->request->admin->shard->meta, &q->children, path);
+    ox_meta_childrenf(q->request->admin->shard->meta, &q->children, "%s/%s/persistent", root, q->request->ns);
     return OX_WAIT(s, search_scan);
 }
 

@@ -56,10 +56,9 @@ static ox_step node_tenant_got(struct ox_seq *s)
 // A namespace that is not there: is it the tenant that is missing?
 static ox_step node_tenant(struct admin_node *n)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_strndup(n->path, (size_t)(strrchr(n->path, '/') - n->path));
+    int parent_len = (int)(strrchr(n->path, '/') - n->path);
     ox_seq_bind(&n->seq, &n->get.op, "node.tenant");
-    ox_meta_get(n->request->admin->shard->meta, &n->get, path);
+    ox_meta_getf(n->request->admin->shard->meta, &n->get, "%.*s", parent_len, n->path);
     return OX_WAIT(&n->seq, node_tenant_got);
 }
 
@@ -256,15 +255,13 @@ void admin_cluster_check(struct admin_request *r, size_t segment, unsigned statu
 {
     if (!admin_node_name(r, segment, "Cluster"))
         return;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/clusters/%s", r->segments[segment]);
     struct node_call *c = ox_malloc(sizeof *c);
     c->request = r;
     c->status = status;
     c->name = r->segments[segment];
     c->go = go;
     ox_op_init(&c->get.op, r->admin->shard->loop, cluster_looked, "cluster.get");
-    ox_meta_get(r->admin->shard->meta, &c->get, path);
+    ox_meta_getf(r->admin->shard->meta, &c->get, "/admin/clusters/%s", c->name);
 }
 
 bool admin_node_name(struct admin_request *r, size_t segment, const char *what)

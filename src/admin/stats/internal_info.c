@@ -44,14 +44,9 @@ static ox_step info_got(struct ox_seq *s);
 // The node of the log, or of a cursor, tells when it was made and written.
 static ox_step info_look(struct admin_each *e, const char *cursor)
 {
-    struct ox_str path = {0};
-    ox_str_adds(&path, e->topic->ml->path);
-    if (cursor)
-        ox_str_addf(&path, "/%s", cursor);
     memset(&e->u.node, 0, sizeof e->u.node);
     each_bind(e, &e->u.node.op);
-    ox_meta_get(e->topic->shard->meta, &e->u.node, ox_str_get(&path));
-    ox_str_fini(&path);
+    ox_meta_getf(e->topic->shard->meta, &e->u.node, "%s%s%s", e->topic->ml->path, cursor ? "/" : "", cursor ? cursor : "");
     return OX_WAIT(&e->seq, info_got);
 }
 
