@@ -67,12 +67,6 @@ char *admin_twice(const struct admin_request *r, size_t segment);
 char *admin_dup_subscription(const struct admin_request *r);
 // Answers 204, or the error with its status, naming `what`.
 void admin_done(struct admin_request *r, enum ox_err err, const char *what, const char *why);
-// Long work over many topics lets the loop do other things: `next` runs a millisecond later. `pause` lies beside the sequence, zeroed once.
-struct admin_pause {
-    struct ox_timer timer;
-    struct ox_seq *seq;
-};
-ox_step admin_rest(struct admin_pause *pause, struct ox_seq *s, ox_step_fn next, const char *step);
 // Long work sleeps this long between its batches, so that the loop serves other clients.
 #define ADMIN_PAUSE_NS OX_MS
 // The topics in such a batch.

@@ -35,7 +35,6 @@ struct admin_metrics {
     struct admin_request **waiting;
     size_t count, cap;
     struct ox_seq seq;
-    struct admin_pause pause;
     struct ox_job job; // looks at the process
     struct ox_admin_process process;
 };
@@ -166,7 +165,7 @@ static ox_step walk_topics(struct ox_seq *s)
 {
     struct admin_metrics *m = metrics_of(s);
     if (ox_gauges_collect(m->gauges, METRICS_TURN_NS))
-        return admin_rest(&m->pause, s, walk_topics, "walk_topics");
+        return OX_SLEEP(s, ADMIN_PAUSE_NS, walk_topics);
     m->lag = admin_lag_begin(m->admin);
     return admin_lag_await(m->lag, s, walk_groups);
 }
@@ -256,11 +255,7 @@ static void metrics_show(struct admin_request *r)
         return;
     }
     struct admin_metrics *m = walk_get(admin);
-    if (m->count == m->cap) {
-        m->cap = m->cap ? m->cap * 2 : 4;
-        m->waiting = ox_realloc(m->waiting, m->cap, sizeof(struct admin_request *));
-    }
-    m->waiting[m->count++] = r;
+    *OX_APPEND(m->waiting, m->count, m->cap) = r;
 }
 
 static const struct admin_route routes[] = {ADMIN_ROUTES_METRICS};
