@@ -73,12 +73,12 @@ static void peer_review(struct ox_shard_listener *listener)
         ox_timer_start(&p->grace, PEER_GRACE_NS);
 }
 
-enum ox_err ox_peer_error(const char *name, enum ox_err fallback)
+static enum ox_err error_named(const char *name)
 {
     for (enum ox_err err = OX_OK; name && err < OX_ERR_COUNT; err++)
         if (strcmp(ox_err_name(err), name) == 0)
             return err;
-    return fallback;
+    return OX_E_MALFORMED;
 }
 
 static enum ox_err peer_take_response(struct peer *p)
@@ -97,7 +97,7 @@ static enum ox_err peer_take_response(struct peer *p)
         return OX_E_ACCESS;
     }
     json_t *result = json_object_get(response, "result");
-    enum ox_err err = ox_peer_error(ox_json_text(response, "error"), OX_E_MALFORMED);
+    enum ox_err err = error_named(ox_json_text(response, "error"));
     if (!err && !p->call->result)
         p->call->result = json_incref(result);
     else if (!err)

@@ -54,8 +54,6 @@ void ox_peer_call_once(struct ox_shard *sh, struct ox_peer_call *call, const str
                        const struct ox_broker_info *broker, const char *path, struct json_t *take_args);
 // Makes a request wait on the other broker until that broker has seen this version of a node. Returns `args`.
 struct json_t *ox_peer_after(struct json_t *args, const char *path, int64_t version);
-// The error that has this ox_err_name, or `fallback`. The name may be NULL.
-enum ox_err ox_peer_error(const char *name, enum ox_err fallback);
 // True if another broker is live.
 bool ox_peers_exist(const struct ox_shard *sh);
 
