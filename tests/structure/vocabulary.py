@@ -18,8 +18,8 @@ PRIVATE = {
     r"\b(somebody|nobody)\b": "the name of the actor",
     r"\bis no (JSON|whole number|list|path|directory)\b": "is not",
 }
-# The name of an internal operation, which only a debugger shows.
-ALLOWED = {"close place"}
+# The name of an internal operation, which only a debugger shows, and two lists of JSON members.
+ALLOWED = {"close place", "topic cursor ledger entry place tries", "place ledger physical"}
 
 STRING = r'"(?:\\.|[^"\\\n])*"'
 TOKEN = re.compile(rf"//[^\n]*|/\*.*?\*/|'(?:\\.|[^'\\\n])*'|(?P<strings>{STRING}(?:\s*{STRING})*)", re.DOTALL)
