@@ -1,4 +1,4 @@
-// dispatch_int.h - what all dispatchers do with an entry: taking it apart, counting it.
+// dispatch_int.h - what all dispatchers share: taking an entry apart, counting it, choosing the active consumer.
 #ifndef BROKER_DISPATCH_DISPATCH_INT_H
 #define BROKER_DISPATCH_DISPATCH_INT_H
 
@@ -28,5 +28,11 @@ enum dispatch_outcome dispatch_offer(struct ox_consumer *c, const struct ox_disp
 enum dispatch_outcome dispatch_send(struct ox_consumer *c, const struct dispatch_view *view, struct converter *converter);
 // Counts a delivery: permits and rates.
 void dispatch_count(struct ox_consumer *c, const struct ox_dispatch *dispatch);
+
+// ---- Failover (failover.c)
+
+// Of those with the lowest priority number, sorted by name: number n modulo their count for partition n of a topic; for a plain topic the one whose points on a
+// ring of hashes follow the topic's. NULL if none is there but `leaving` (may be NULL).
+struct ox_consumer *failover_choose(struct ox_subscription *s, const struct ox_consumer *leaving);
 
 #endif

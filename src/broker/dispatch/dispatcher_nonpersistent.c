@@ -2,7 +2,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "broker/dispatch/dispatch_int.h"
-#include "broker/dispatch/failover.h"
 #include "broker/dispatch/nonpersistent.h"
 #include "broker/dispatch/selector.h"
 #include "broker/format/entry.h"

@@ -1,6 +1,5 @@
 // dispatcher_single.c - one active consumer gets all entries in order: read a batch, write it, read the next while the former leaves. Failover has others in wait.
 #include "broker/compaction/compaction.h"
-#include "broker/dispatch/failover.h"
 #include "broker/dispatch/pump.h"
 #include "broker/subscription/limits.h"
 

@@ -1,10 +1,9 @@
 // failover.c - Failover: which of several consumers is the active one.
-#include "broker/dispatch/failover.h"
-
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "broker/dispatch/dispatch_int.h"
 #include "broker/format/key_hash.h"
 
 #define RING_POINTS 100u // of each consumer

@@ -1,5 +1,5 @@
 // failover_test.c - Failover subscriptions: who is active, what it gets and when.
-#include "broker/dispatch/failover.h"
+#include "broker/dispatch/dispatch_int.h"
 
 #include <stdio.h>
 #include <string.h>
