@@ -3,7 +3,6 @@
 // A local topic may have records only as far as they are known to equal the source's. In a failback the source says
 // how far that is, and the records after that offset are set aside.
 #include "kafka/mirror/control/change.h"
-#include "kafka/mirror/source/pattern.h"
 #include "kafka/mirror/source/survey.h"
 #include "kafka/mirror/sync/lineage.h"
 
@@ -258,10 +257,10 @@ static ox_step add_survey(struct ox_seq *s)
 }
 
 // False if the item is refused, or is being mirrored already.
-static bool item_is_new(const struct mirror *mirror, const struct ox_patterns *excluded, struct ox_mirror_item *item)
+static bool item_is_new(const struct mirror *mirror, struct ox_mirror_item *item)
 {
     const char *wrong = mirror_name_check(item->name);
-    if (wrong || ox_patterns_match(excluded, item->name)) {
+    if (wrong || ox_patterns_match(&mirror->plan.filters.topics_exclude, item->name)) {
         REFUSE(item, OX_E_INVALID_TOPIC_NAME, "%s", wrong ? wrong : "the topic matches " OX_MIRROR_TOPICS_EXCLUDE);
         return false;
     }
@@ -301,11 +300,8 @@ void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct o
     *a = (struct adding){.all = mirror->all, .change = change, .op = op, .lineage.source = ox_source_ref(mirror->source)};
     a->candidates = ox_calloc(change->n_topics, sizeof *a->candidates);
     a->lineage.topics = ox_calloc(change->n_topics, sizeof *a->lineage.topics);
-    OX_CLEANUP(ox_patterns_fini)
-    struct ox_patterns excluded;
-    ox_patterns_init(&excluded, ox_kv_find(&mirror->plan.config, OX_MIRROR_TOPICS_EXCLUDE));
     for (size_t i = 0; i < change->n_topics; i++)
-        if (item_is_new(mirror, &excluded, &change->topics[i]))
+        if (item_is_new(mirror, &change->topics[i]))
             survey_want(&a->survey, change->topics[i].name);
     ox_op_begin(op);
     ox_seq_start(&a->seq, op->loop, "mirror.add", add_survey, add_done);

@@ -1,8 +1,6 @@
 // coordinator.c - decides when a round runs, and discovers topics.
 #include "kafka/mirror/control/coordinator.h"
 
-#include "kafka/mirror/source/pattern.h"
-
 #define RETRY_NS OX_SEC
 #define PATIENCE_NS (5 * OX_SEC)         // how long a failover waits for each answer of the source
 #define SILENT_PATIENCE_NS (300 * OX_MS) // likewise, if the source has failed before
@@ -40,14 +38,10 @@ void coordinator_discover(struct coordinator *c, const struct oxk_metadata_respo
     struct ox_kv names = {0};
     if (c->discovering)
         return;
-    OX_CLEANUP(ox_patterns_fini)
-    struct ox_patterns included, excluded;
-    ox_patterns_init(&included, ox_kv_find(&plan->config, OX_MIRROR_TOPICS_INCLUDE));
-    ox_patterns_init(&excluded, ox_kv_find(&plan->config, OX_MIRROR_TOPICS_EXCLUDE));
     for (size_t i = 0; i < listing->n_topics; i++) {
         const char *name = listing->topics[i].name;
-        if (name && strncmp(name, "__", 2) != 0 && !plan_find(plan, name) && ox_patterns_match(&included, name) &&
-            !ox_patterns_match(&excluded, name))
+        if (name && strncmp(name, "__", 2) != 0 && !plan_find(plan, name) &&
+            ox_patterns_match(&plan->filters.topics_include, name) && !ox_patterns_match(&plan->filters.topics_exclude, name))
             ox_kv_add(&names, name, "");
     }
     if (names.count == 0) {

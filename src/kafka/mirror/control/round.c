@@ -1,7 +1,6 @@
 // round.c - one pass of the coordinator: survey the source, update the local topics, sync groups and ACLs, release
 // the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
 #include "kafka/mirror/control/coordinator.h"
-#include "kafka/mirror/source/pattern.h"
 #include "kafka/mirror/sync/sync.h"
 
 #define EPOCH_MARGIN 10             // so that not every election at the source changes the leader epoch here
@@ -71,7 +70,7 @@ static void task_set_phase(struct task *k, enum topic_phase phase)
     }
 }
 
-static void task_init(struct task *k, struct round *r, struct planned_topic *t, const struct ox_patterns *excluded)
+static void task_init(struct task *k, struct round *r, struct planned_topic *t)
 {
     *k = (struct task){.round = r, .planned = t, .stage = STAGE_STOPPED};
     for (int32_t i = 0; i < t->partitions; i++) {
@@ -83,7 +82,7 @@ static void task_init(struct task *k, struct round *r, struct planned_topic *t, 
     bool noticed = k->stage == STAGE_STOPPED || ox_now_ns(r->all->loop) - r->coordinator->released_ns > NOTICE_NS;
     if (t->phase == PHASE_RELEASED && noticed)
         task_set_phase(k, PHASE_STOPPED);
-    if (t->phase < PHASE_STOPPING && ox_patterns_match(excluded, t->name))
+    if (t->phase < PHASE_STOPPING && ox_patterns_match(&r->plan.filters.topics_exclude, t->name))
         task_set_phase(k, PHASE_STOPPING);
 }
 
@@ -146,7 +145,7 @@ static void task_edit(struct task *k)
         .id = t->id,
         .partitions = follows ? k->source->n_partitions : 0,
         .configs = follows && configured ? &k->source->configs : NULL,
-        .configs_exclude = ox_kv_find(&r->plan.config, OX_MIRROR_CONFIGS_EXCLUDE),
+        .configs_exclude = &r->plan.filters.configs_exclude,
         .edit = task_mark,
     };
     r->pending++;
@@ -353,13 +352,10 @@ static ox_step round_survey(struct ox_seq *s)
 static ox_step round_read_rows(struct ox_seq *s)
 {
     struct round *r = round_of(s);
-    OX_CLEANUP(ox_patterns_fini)
-    struct ox_patterns excluded;
-    ox_patterns_init(&excluded, ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_EXCLUDE));
     PLAN_EACH(&r->plan, t) {
         if (t->phase == PHASE_STOPPED)
             continue;
-        task_init(&r->tasks[r->n_tasks++], r, t, &excluded);
+        task_init(&r->tasks[r->n_tasks++], r, t);
         if (t->phase == PHASE_RELEASED)
             r->coordinator->refresh_ns = OX_MIN(r->coordinator->refresh_ns, ox_now_ns(s->loop) + NOTICE_NS);
     }
@@ -393,7 +389,7 @@ void round_start(struct coordinator *c, struct ox_state_log *log)
     plan_copy(&r->plan, &c->mirror->plan);
     r->tasks = ox_calloc(ox_map_count(&r->plan.topics), sizeof *r->tasks);
     r->sync = (struct ox_mirror_sync){.mirror = c->mirror->name,
-                                      .config = &r->plan.config,
+                                      .filters = &r->plan.filters,
                                       .source = c->source ? ox_source_ref(c->source) : NULL,
                                       .status = &c->mirror->status};
     ox_topic_hold(log->topic);

@@ -6,7 +6,6 @@
 // may also have written an equal last batch again, so the offsets before it are compared while the copying continues.
 #include "kafka/mirror/audit/audit.h"
 #include "kafka/mirror/copy/copy.h"
-#include "kafka/mirror/source/pattern.h"
 
 #define CHECKS_AT_ONCE 4u // for each worker
 #define RECENT_OFFSETS 100
@@ -27,10 +26,7 @@ struct check {
 // The local configs follow the source's, unless they are excluded.
 static bool config_is_followed(const struct plan *plan, const char *name)
 {
-    OX_CLEANUP(ox_patterns_fini)
-    struct ox_patterns excluded;
-    ox_patterns_init(&excluded, ox_kv_find(&plan->config, OX_MIRROR_CONFIGS_EXCLUDE));
-    return !ox_patterns_match(&excluded, name);
+    return !ox_patterns_match(&plan->filters.configs_exclude, name);
 }
 
 static bool copy_may_be_compacted(const struct copy *c)

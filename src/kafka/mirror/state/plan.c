@@ -3,8 +3,6 @@
 
 #include "base/encoding/json.h"
 #include "broker/catalog/partitions.h"
-#include "kafka/mirror/source/acl_rules.h"
-#include "kafka/mirror/source/pattern.h"
 
 #define FORMAT 1
 #define PREFIX "mirror."
@@ -51,7 +49,12 @@ void plan_copy(struct plan *to, const struct plan *from)
     to->cluster_id = ox_strdup(from->cluster_id);
     to->config = (struct ox_kv){0};
     to->topics = (struct ox_map){0};
+    to->filters = (struct plan_filters){0};
     ox_kv_copy(&to->config, &from->config);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    enum ox_err err = plan_configure(to, &why);
+    OX_ASSERT(err == OX_OK);
     PLAN_EACH(from, t) {
         struct planned_topic *copy = ox_memdup(t, sizeof *t);
         copy->node = (struct ox_map_node){0};
@@ -61,8 +64,20 @@ void plan_copy(struct plan *to, const struct plan *from)
     }
 }
 
+static void filters_fini(struct plan_filters *f)
+{
+    ox_patterns_fini(&f->topics_include);
+    ox_patterns_fini(&f->topics_exclude);
+    ox_patterns_fini(&f->configs_exclude);
+    ox_patterns_fini(&f->groups_include);
+    ox_patterns_fini(&f->groups_exclude);
+    ox_acl_rules_fini(&f->acls);
+    *f = (struct plan_filters){0};
+}
+
 void plan_fini(struct plan *p)
 {
+    filters_fini(&p->filters);
     OX_MAP_EACH(&p->topics, n)
         plan_remove(p, CONTAINER_OF(n, struct planned_topic, node));
     ox_kv_fini(&p->config);
@@ -86,20 +101,23 @@ static const char *flag_parse(const char *value, bool *ret)
 // Returns what is wrong with the property, or NULL.
 static const char *property_parse(struct plan *p, const char *key, const char *value)
 {
-    static const char *const lists[] = {OX_MIRROR_TOPICS_INCLUDE, OX_MIRROR_TOPICS_EXCLUDE, OX_MIRROR_CONFIGS_EXCLUDE,
-                                        OX_MIRROR_GROUPS_INCLUDE, OX_MIRROR_GROUPS_EXCLUDE};
+    const struct {
+        const char *key;
+        struct ox_patterns *patterns;
+    } lists[] = {
+        {OX_MIRROR_TOPICS_INCLUDE, &p->filters.topics_include},
+        {OX_MIRROR_TOPICS_EXCLUDE, &p->filters.topics_exclude},
+        {OX_MIRROR_CONFIGS_EXCLUDE, &p->filters.configs_exclude},
+        {OX_MIRROR_GROUPS_INCLUDE, &p->filters.groups_include},
+        {OX_MIRROR_GROUPS_EXCLUDE, &p->filters.groups_exclude},
+    };
     for (size_t i = 0; i < OX_COUNT(lists); i++)
-        if (strcmp(key, lists[i]) == 0) {
-            OX_CLEANUP(ox_patterns_fini)
-            struct ox_patterns patterns;
-            return ox_patterns_init(&patterns, value) ? NULL : "must be a list of regular expressions, such as a.*,b";
-        }
-    if (strcmp(key, OX_MIRROR_ACLS_INCLUDE) == 0) {
-        OX_CLEANUP(ox_acl_rules_fini)
-        struct ox_acl_rules rules;
-        return ox_acl_rules_init(&rules, value) ? NULL
-                                                : "must be none, or a list of TYPE;NAME;OPERATION;PERMISSION;PRINCIPAL";
-    }
+        if (strcmp(key, lists[i].key) == 0)
+            return ox_patterns_init(lists[i].patterns, value) ? NULL : "must be a list of regular expressions, such as a.*,b";
+    if (strcmp(key, OX_MIRROR_ACLS_INCLUDE) == 0)
+        return ox_acl_rules_init(&p->filters.acls, value)
+                   ? NULL
+                   : "must be none, or a list of TYPE;NAME;OPERATION;PERMISSION;PRINCIPAL";
     if (strcmp(key, OX_MIRROR_THROTTLE) == 0)
         return ox_parse_bytes(value, &p->throttle) ? "must be bytes per second, such as 1048576 or 50M" : NULL;
     if (strcmp(key, OX_MIRROR_UNCLEAN) == 0)
@@ -119,6 +137,11 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
 enum ox_err plan_configure(struct plan *p, struct ox_str *why)
 {
     p->refresh_ns = REFRESH_MS * OX_MS;
+    filters_fini(&p->filters);
+    if (!ox_kv_find(&p->config, OX_MIRROR_GROUPS_INCLUDE))
+        ox_patterns_init(&p->filters.groups_include, ".*");
+    if (!ox_kv_find(&p->config, OX_MIRROR_ACLS_INCLUDE))
+        ox_acl_rules_init(&p->filters.acls, "*");
     for (size_t i = 0; i < p->config.count; i++) {
         const char *key = p->config.pairs[i].key, *value = p->config.pairs[i].value;
         bool named = ox_utf8_valid(key, strlen(key));

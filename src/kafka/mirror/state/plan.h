@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/map.h"
 #include "kafka/mirror/mirror.h"
+#include "kafka/mirror/source/acl_rules.h"
 
 // The numbers are stored. Within a run, the phase only rises.
 enum topic_phase {
@@ -43,6 +44,10 @@ struct plan {
     // Parsed from `config` by plan_configure.
     uint64_t throttle, refresh_ns;
     bool unclean, fail_on_gap;
+    struct plan_filters {
+        struct ox_patterns topics_include, topics_exclude, configs_exclude, groups_include, groups_exclude;
+        struct ox_acl_rules acls;
+    } filters;
 };
 #define PLAN_EACH(plan, t) for (struct planned_topic *t = plan_next(plan, NULL); t; t = plan_next(plan, t))
 

@@ -1,7 +1,6 @@
 // topic.c - changes a topic's mark, configs and partition count, and creates the topic if it is missing.
 #include "kafka/mirror/state/topic.h"
 
-#include "kafka/mirror/source/pattern.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
 
@@ -68,14 +67,11 @@ static char *config_dup_valid(const struct ox_kafka_config *c, const char *value
 // from the default are stored.
 static void configs_follow(struct ox_kv *configs, const struct ox_mirror_topic_edit *e)
 {
-    OX_CLEANUP(ox_patterns_fini)
-    struct ox_patterns excluded;
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
-    ox_patterns_init(&excluded, e->configs_exclude);
     for (const struct ox_kafka_config *c = ox_kafka_configs; e->configs && c->name; c++) {
         const char *theirs = config_at_source(e->configs, configs, c->name);
-        if (!theirs || !c->help || ox_patterns_match(&excluded, c->name))
+        if (!theirs || !c->help || (e->configs_exclude && ox_patterns_match(e->configs_exclude, c->name)))
             continue;
         OX_CLEANUP(ox_free_ptr)
         char *value = config_dup_valid(c, theirs);

@@ -4,6 +4,7 @@
 
 #include "kafka/log/mirrored.h"
 #include "kafka/mirror/mirror.h"
+#include "kafka/mirror/source/pattern.h"
 #include "kafka/server/server.h"
 
 // NULL if a topic of this name can be mirrored, else a sentence that says why not.
@@ -20,7 +21,7 @@ struct ox_mirror_topic_edit {
     struct ox_kafka_uuid id;     // in: zero for any. Result: the id
     int32_t partitions;          // in: create or grow the topic to this count; 0: do neither. Result: the count
     const struct ox_kv *configs; // in, may be NULL: the configs to have. Invalid ones are skipped
-    const char *configs_exclude; // in, may be NULL: patterns of the configs to leave alone
+    const struct ox_patterns *configs_exclude; // in, may be NULL: the configs to leave alone
     // in, may be NULL: changes `mark`, again after each conflict. False leaves the whole topic unchanged.
     bool (*edit)(struct ox_mirror_topic_edit *e);
     struct ox_mirror_mark mark; // result

@@ -2,14 +2,12 @@
 #include <string.h>
 
 #include "kafka/acl/store.h"
-#include "kafka/mirror/source/acl_rules.h"
 #include "kafka/mirror/sync/sync.h"
 
 struct acl_sync {
     struct ox_seq seq;
     struct ox_kafka *server;
     struct ox_mirror_sync *sync;
-    struct ox_acl_rules rules;
     struct ox_source_call describe;
     struct ox_arena arena;
     struct oxk_access_record wanted;
@@ -38,7 +36,7 @@ static bool acl_is_wanted(const struct acl_sync *a, const struct oxk_access_reco
         return false;
     const char *fields[] = {ox_acl_resource_name(acl->resource), acl->name, ox_acl_operation_name(acl->operation),
                             acl->permission == OX_ACL_DENY ? "DENY" : "ALLOW", acl->principal};
-    return ox_acl_rules_match(&a->rules, fields);
+    return ox_acl_rules_match(&a->sync->filters->acls, fields);
 }
 
 // "User:app" for "User:CN=app,O=Example". NULL if the principal is not a certificate's subject.
@@ -136,10 +134,9 @@ static ox_step sync_describe(struct ox_seq *s)
     static const struct oxk_describe_acls_request everything = {OX_ACL_ANY, .pattern_type_filter = OX_ACL_ANY,
                                                                 .operation = OX_ACL_ANY, .permission_type = OX_ACL_ANY};
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
-    const char *include = ox_kv_find(a->sync->config, OX_MIRROR_ACLS_INCLUDE);
     if (!ox_auth_authorizes(a->server->shard->auth))
         return sync_report(a, NULL, "authorizationEnabled is false");
-    if (!ox_acl_rules_init(&a->rules, include ? include : "*") || !a->rules.count)
+    if (!a->sync->filters->acls.count)
         return sync_report(a, NULL, OX_MIRROR_ACLS_INCLUDE " selects nothing");
     a->describe = (struct ox_source_call){
         .key = OX_KAFKA_API_DESCRIBE_ACLS, .version_min = 1, .version_max = 3, .node = OX_SOURCE_ANY};
@@ -153,7 +150,6 @@ static void sync_done(struct ox_seq *s, enum ox_err err)
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
     ox_op_finish(&a->sync->op, err);
     ox_kafka_call_fini(&a->describe.call);
-    ox_acl_rules_fini(&a->rules);
     ox_arena_fini(&a->arena);
     ox_free(a);
 }

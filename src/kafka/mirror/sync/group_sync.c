@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/log/printable.h"
-#include "kafka/mirror/source/pattern.h"
 #include "kafka/mirror/sync/group_import.h"
 
 #define NAMED_MAX 100u     // groups in one list of the report
@@ -44,7 +43,6 @@ struct run {
     struct ox_seq seq;
     struct ox_kafka *server;
     struct ox_mirror_sync *sync;
-    struct ox_patterns include, exclude;
     struct ox_mirror_groups_report report;
     struct ox_map synced; // notes, of which only the names count: group ids
     struct ox_source_call metadata;
@@ -203,7 +201,8 @@ static void lister_assign(struct lister *l, const struct oxk_list_groups_respons
 {
     struct run *run = l->run;
     if (strcmp(g->protocol_type, "share") == 0 || strcmp(g->protocol_type, "connect") == 0 ||
-        !ox_patterns_match(&run->include, g->group_id) || ox_patterns_match(&run->exclude, g->group_id))
+        !ox_patterns_match(&run->sync->filters->groups_include, g->group_id) ||
+        ox_patterns_match(&run->sync->filters->groups_exclude, g->group_id))
         return;
     bool active = *g->group_state && strcmp(g->group_state, "Empty") != 0 && strcmp(g->group_state, "Dead") != 0;
     struct worker *w = &l->workers[ox_state_partition(g->group_id)];
@@ -294,8 +293,6 @@ static void run_done(struct ox_seq *s, enum ox_err err)
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
     ox_op_finish(&run->sync->op, err);
-    ox_patterns_fini(&run->include);
-    ox_patterns_fini(&run->exclude);
     notes_fini(&run->synced);
     ox_free(run);
 }
@@ -304,9 +301,6 @@ void ox_kafka_sync_groups(struct ox_kafka *k, struct ox_mirror_sync *sync)
 {
     struct run *run = ox_malloc_raw(sizeof *run);
     *run = (struct run){.server = k, .sync = sync};
-    const char *include = ox_kv_find(sync->config, OX_MIRROR_GROUPS_INCLUDE);
-    ox_patterns_init(&run->include, include ? include : ".*");
-    ox_patterns_init(&run->exclude, ox_kv_find(sync->config, OX_MIRROR_GROUPS_EXCLUDE));
     ox_op_begin(&sync->op);
     ox_seq_start(&run->seq, run->server->shard->loop, "mirror.groups", run_begin, run_done);
 }

@@ -9,7 +9,7 @@
 struct ox_mirror_sync {
     struct ox_op op;
     const char *mirror;
-    const struct ox_kv *config;
+    const struct plan_filters *filters;
     struct ox_source *source;
     struct ox_map topics; // of struct ox_mirror_sync_topic, by name; not empty
     // The topics fail over when this run is finished. If the source is slow, its calls fail after a few seconds.
