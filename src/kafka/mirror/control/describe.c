@@ -14,19 +14,6 @@ struct describing {
     struct mirror_request rows;
 };
 
-const char *ox_mirror_state_name(int state)
-{
-    switch (state) {
-    case OX_MIRROR_INITIALIZING: return "INITIALIZING";
-    case OX_MIRROR_PREPARING: return "PREPARING";
-    case OX_MIRROR_MIRRORING: return "MIRRORING";
-    case OX_MIRROR_STOPPING: return "STOPPING";
-    case OX_MIRROR_STOPPED: return "STOPPED";
-    case OX_MIRROR_FAILED: return "FAILED";
-    default: return NULL;
-    }
-}
-
 // A copy in valid UTF-8, because the text may come from the source. NULL if it is NULL or empty.
 static const char *text_keep(struct ox_arena *arena, const char *text)
 {

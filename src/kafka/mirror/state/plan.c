@@ -172,6 +172,13 @@ bool plan_connects_alike(const struct plan *a, const struct plan *b)
 
 // ---- the stored form
 
+static void keep_decode(struct planned_topic *t, const json_t *in)
+{
+    t->keep = ox_calloc(json_array_size(in), sizeof *t->keep);
+    OX_JSON_EACH(in, offset)
+        t->keep[t->n_keep++] = json_is_integer(offset) ? json_integer_value(offset) : INT64_MAX;
+}
+
 static bool topic_decode(struct planned_topic *t, json_t *in)
 {
     const char *id;
@@ -189,10 +196,8 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->attempt = attempt;
     t->failed_over_ms = ox_json_int(in, "failedOverMs");
     t->recopies = ox_json_true(in, "recopies");
-    const json_t *keep = json_object_get(in, "keep");
-    t->keep = keep ? ox_calloc(json_array_size(keep), sizeof *t->keep) : NULL;
-    OX_JSON_EACH(keep, offset)
-        t->keep[t->n_keep++] = json_is_integer(offset) ? json_integer_value(offset) : INT64_MAX;
+    if (json_object_get(in, "keep"))
+        keep_decode(t, json_object_get(in, "keep"));
     return ox_kafka_uuid_parse(id, &t->id) && phase >= 0 && phase <= PHASE_STOPPED && t->partitions > 0 &&
            t->partitions <= (int32_t)OX_PARTITIONS_MAX;
 }
@@ -228,7 +233,7 @@ struct ox_buf plan_encode(const struct plan *p)
         json_object_set_new(config, p->config.pairs[i].key, json_string(p->config.pairs[i].value));
     PLAN_EACH(p, t) {
         json_t *keep = t->keep ? json_array() : NULL;
-        for (int32_t i = 0; i < t->n_keep; i++)
+        for (int32_t i = 0; t->keep && i < t->n_keep; i++)
             json_array_append_new(keep, json_integer(t->keep[i]));
         json_t *out = json_pack("{s:s, s:b, s:i, s:I, s:i, s:b, s:b, s:I, s:o*}", "id",
                                 ox_kafka_uuid_format(t->id).text, "sharesId", t->shares_id, "partitions", t->partitions,

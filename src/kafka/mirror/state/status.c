@@ -1,7 +1,22 @@
-// status.c - a mirror's status and its JSON form.
+// status.c - a mirror's status and its JSON form, and the names of states.
 #include "kafka/mirror/state/status.h"
 
+#include "kafka/mirror/mirror.h"
+
 const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource"};
+
+const char *ox_mirror_state_name(int state)
+{
+    switch (state) {
+    case OX_MIRROR_INITIALIZING: return "INITIALIZING";
+    case OX_MIRROR_PREPARING: return "PREPARING";
+    case OX_MIRROR_MIRRORING: return "MIRRORING";
+    case OX_MIRROR_STOPPING: return "STOPPING";
+    case OX_MIRROR_STOPPED: return "STOPPED";
+    case OX_MIRROR_FAILED: return "FAILED";
+    default: return NULL;
+    }
+}
 
 void status_set_text(char **member, const char *text)
 {
