@@ -126,7 +126,8 @@ static void slice_opened(struct ox_kafka_target *target)
 static ox_step slice_open(struct ox_seq *s)
 {
     struct slice *v = slice_of(s);
-    v->target = (struct ox_kafka_target){v->all->server, v->asked.topic, .index = v->asked.partition, .ready = slice_opened};
+    v->target = (struct ox_kafka_target){
+        .server = v->all->server, .name = v->asked.topic, .index = v->asked.partition, .ready = slice_opened};
     ox_kafka_target_open(&v->target);
     return OX_WAIT(s, slice_probe);
 }

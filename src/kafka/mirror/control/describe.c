@@ -85,7 +85,10 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
                            struct ox_mirror_view *whole)
 {
     static const enum ox_mirror_state by_phase[] = {
-        [PHASE_ADDING] = OX_MIRROR_INITIALIZING, [PHASE_COPYING] = OX_MIRROR_MIRRORING, [PHASE_STOPPING] = OX_MIRROR_STOPPING, [PHASE_RELEASED] = OX_MIRROR_STOPPING, [PHASE_STOPPED] = OX_MIRROR_STOPPED};
+        [PHASE_ADDING] = OX_MIRROR_INITIALIZING, [PHASE_COPYING] = OX_MIRROR_MIRRORING,
+        [PHASE_STOPPING] = OX_MIRROR_STOPPING,   [PHASE_RELEASED] = OX_MIRROR_STOPPING,
+        [PHASE_STOPPED] = OX_MIRROR_STOPPED,
+    };
     struct ox_arena *arena = &d->describe->arena;
     struct ox_mirror_topic_view *view = &whole->topics[whole->n_topics++];
     *view = (struct ox_mirror_topic_view){

@@ -98,7 +98,8 @@ static void import_serve(void *server, struct ox_peer_request *request, const js
         return;
     }
     struct import *im = ox_malloc_raw(sizeof *im);
-    *im = (struct import){{.run = import_rows, .done = import_done}, request, args, .skipped = json_array()};
+    *im = (struct import){
+        .on_log = {.run = import_rows, .done = import_done}, .request = request, .args = args, .skipped = json_array()};
     ox_kafka_task_start(&k->groups->coordinator, &im->on_log, ox_state_partition(group_id));
 }
 
