@@ -330,20 +330,41 @@ static void fail_policy_reads(struct ox_meta_memory_faults *f, bool write, const
         fault->outcome = OX_META_FAIL_BEFORE;
 }
 
+static void put_node(struct rig *r, const char *path, const char *text)
+{
+    struct ox_meta_put put;
+    rig_op(r, &put.op);
+    ox_meta_put(r->meta, &put, path, ox_buf_static(text, strlen(text)), OX_META_ANY, 0);
+    assert_int_equal(rig_wait(r, &put.op), OX_OK);
+    ox_free(put.path);
+}
+
+static void test_damaged_namespace_policies_suspend_deletion_until_they_are_repaired(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r);
+    struct ox_topic *t = rig_topic(&r, "t");
+    put_node(&r, "/admin/policies/public/default", "{");
+    assert_true(keeps_data(&r, t));
+    put_node(&r, "/admin/policies/public/default/child", ""); // causes a read that finds the node unchanged
+    ox_sim_run_for(r.sim, 5 * OX_SEC);
+    assert_true(keeps_data(&r, t));
+    put_node(&r, "/admin/policies/public/default", "{}");
+    assert_false(keeps_data(&r, t));
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 static void test_unread_namespace_policies_suspend_deletion_and_are_read_again(void **state)
 {
     (void)state;
-    static const char path[] = "/admin/policies/public/default", text[] = "{\"message_ttl_in_seconds\":12}";
     struct rig r;
-    struct ox_meta_put put;
     rig_init(&r);
     struct ox_topic *t = rig_topic(&r, "t");
     r.meta_faults.choose = fail_policy_reads;
     r.ctx = &r;
-    rig_op(&r, &put.op);
-    ox_meta_put(r.meta, &put, path, ox_buf_static(text, strlen(text)), OX_META_ANY, 0);
-    assert_int_equal(rig_wait(&r, &put.op), OX_OK);
-    ox_free(put.path);
+    put_node(&r, "/admin/policies/public/default", "{\"message_ttl_in_seconds\":12}");
     assert_true(keeps_data(&r, t));
     r.ctx = NULL;
     ox_sim_run_for(r.sim, 5 * OX_SEC);
@@ -539,6 +560,7 @@ int main(void)
         cmocka_unit_test(test_topic_policies_survive_the_unloading_of_their_log),
         cmocka_unit_test(test_topic_policies_published_by_a_client_are_followed),
         cmocka_unit_test(test_topic_policies_that_cannot_be_read_keep_topics_from_loading),
+        cmocka_unit_test(test_damaged_namespace_policies_suspend_deletion_until_they_are_repaired),
         cmocka_unit_test(test_unread_namespace_policies_suspend_deletion_and_are_read_again),
         cmocka_unit_test(test_unread_events_suspend_deletion_and_are_read_again),
         cmocka_unit_test(test_undecodable_event_suspends_deletion_for_its_topic),
