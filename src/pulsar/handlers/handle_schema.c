@@ -6,6 +6,7 @@
 // Java's producer repeats a failed registration at once, so the broker sets the pace.
 #define RETRY_DELAY_NS (200 * OX_MS)
 
+// Copies a command's schema, which may be NULL, into an admission.
 static void schema_from_command(struct ox_schema_admission *a, const Oxpb__Schema *m)
 {
     a->typed = m && m->type != OXPB__SCHEMA__TYPE__AutoConsume;
