@@ -30,6 +30,13 @@ static int file_compare_names(const void *name, const void *key)
     return strcmp(name, ((const struct ox_config_pulsar_key *)key)->name);
 }
 
+static bool file_is_default(const char *value, const char *standard)
+{
+    char *value_end, *standard_end;
+    bool same_number = strtod(value, &value_end) == strtod(standard, &standard_end);
+    return !*value || strcasecmp(value, standard) == 0 || (same_number && *standard && !*value_end && !*standard_end);
+}
+
 // True for an invented switch such as enableTls=true.
 static bool file_sounds_protective(const char *name, const char *value)
 {
@@ -40,30 +47,27 @@ static bool file_sounds_protective(const char *name, const char *value)
 }
 
 // The reason why a line must not be ignored, or NULL. An operator who sets one of these believes it protects the data.
-static const char *file_protection(const char *name, const char *value, bool is_pulsars)
+static const char *file_protection(const char *name, const char *value, const struct ox_config_pulsar_key *pulsar)
 {
     static const char no_security[] =
         "this security setting is not supported; oxbowd --help-config lists those that are";
+    static const char no_factory[] = "this version takes TLS keys and certificates only from files; remove the line";
     static const char *const protections[][2] = {
         {"bookkeeperClientAuthenticationPlugin", "this version authenticates to bookies only with a TLS certificate"},
         {"managedLedgerPassword", "this version cannot protect ledgers with a password; remove the line"},
         {"brokerEntryPayloadProcessors", "this version stores payloads as they arrive; remove the line"},
+        {"sslFactoryPlugin", no_factory},
+        {"brokerClientSslFactoryPlugin", no_factory},
+        {"bookkeeperTLSProviderFactoryClass", no_factory},
     };
-    if (!*value || strcasecmp(value, "false") == 0)
+    if (file_is_default(value, pulsar ? pulsar->default_text : "") || strcasecmp(value, "false") == 0)
         return NULL;
     for (size_t i = 0; i < OX_COUNT(protections); i++)
-        if (is_pulsars ? strcmp(name, protections[i][0]) == 0 : ox_config_is_typo(name, protections[i][0]))
+        if (pulsar ? strcmp(name, protections[i][0]) == 0 : ox_config_is_typo(name, protections[i][0]))
             return protections[i][1];
-    if (is_pulsars)
+    if (pulsar)
         return strcmp(name, "bindAddresses") == 0 && strstr(value, "+ssl:") ? no_security : NULL;
     return file_sounds_protective(name, value) ? no_security : NULL;
-}
-
-static bool file_is_default(const char *value, const char *standard)
-{
-    char *value_end, *standard_end;
-    bool same_number = strtod(value, &value_end) == strtod(standard, &standard_end);
-    return !*value || strcasecmp(value, standard) == 0 || (same_number && *standard && !*value_end && !*standard_end);
 }
 
 static void file_note_pulsar_key(struct config_file *f, const struct ox_config_pulsar_key *key)
@@ -111,7 +115,7 @@ static void file_setting(struct config_file *f)
     const struct ox_config_pulsar_key *pulsar =
         bsearch(name, ox_config_pulsar, OX_CONFIG_PULSAR_COUNT, sizeof *pulsar, file_compare_names);
     bool is_own = !pulsar && ox_config_resembles_key(name);
-    const char *protection = is_own ? NULL : file_protection(name, f->line.value, pulsar != NULL);
+    const char *protection = is_own ? NULL : file_protection(name, f->line.value, pulsar);
     struct ox_str why = {0};
     if (is_own || pulsar)
         f->after_secret = ox_redact_is_secret_name(name, strlen(name));

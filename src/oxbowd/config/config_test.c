@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/mem.h"
 #include "oxbowd/config/config.h"
 
 static void test_config_defaults_are_in_range(void **state)
@@ -97,6 +98,30 @@ static void test_config_lenient_passes_over_pulsars_keys_but_no_slips_and_no_pro
     ox_config_trouble_fini(&good);
     ox_config_trouble_fini(&bad);
     ox_config_fini(&c);
+}
+
+static void test_config_lenient_takes_only_the_default_tls_factories(void **state)
+{
+    (void)state;
+    static const char *const factories[][2] = {
+        {"sslFactoryPlugin", "org.apache.pulsar.common.util.DefaultPulsarSslFactory"},
+        {"brokerClientSslFactoryPlugin", "org.apache.pulsar.common.util.DefaultPulsarSslFactory"},
+        {"bookkeeperTLSProviderFactoryClass", "org.apache.bookkeeper.tls.TLSContextFactory"},
+    };
+    for (size_t i = 0; i < OX_COUNT(factories); i++) {
+        struct ox_config c;
+        struct ox_config_trouble trouble = {.lenient = true};
+        OX_CLEANUP(ox_free_ptr)
+        char *stock = ox_asprintf("%s=%s", factories[i][0], factories[i][1]);
+        OX_CLEANUP(ox_free_ptr)
+        char *custom = ox_asprintf("%s=com.example.VaultFactory", factories[i][0]);
+        ox_config_init(&c);
+        assert_int_equal(ox_config_parse(&c, "f", stock, &trouble), OX_OK);
+        assert_int_equal(ox_config_parse(&c, "f", custom, &trouble), OX_E_INVALID);
+        assert_non_null(strstr(ox_str_get(&trouble.errors), factories[i][0]));
+        ox_config_trouble_fini(&trouble);
+        ox_config_fini(&c);
+    }
 }
 
 static void test_config_an_empty_value_is_the_default(void **state)
@@ -211,6 +236,7 @@ int main(void)
         cmocka_unit_test(test_config_bad_values_name_what_is_allowed),
         cmocka_unit_test(test_config_everything_wrong_is_said_at_once),
         cmocka_unit_test(test_config_lenient_passes_over_pulsars_keys_but_no_slips_and_no_protection),
+        cmocka_unit_test(test_config_lenient_takes_only_the_default_tls_factories),
         cmocka_unit_test(test_config_an_empty_value_is_the_default),
         cmocka_unit_test(test_config_values_as_text_and_one_by_one),
         cmocka_unit_test(test_config_environment_ignores_case_and_underscores),
