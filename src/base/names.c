@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/str.h"
+#include "base/text.h"
 
 static bool name_plain(unsigned char c)
 {
@@ -24,7 +25,7 @@ void ox_name_encode(struct ox_str *out, const char *name)
     }
 }
 
-static int hex_digit(char c)
+int ox_hex_digit(char c)
 {
     if (c >= '0' && c <= '9')
         return c - '0';
@@ -40,7 +41,7 @@ static int percent_byte(const char *p, const char *end)
 {
     if (end - p < 3)
         return -1;
-    int high = hex_digit(p[1]), low = hex_digit(p[2]);
+    int high = ox_hex_digit(p[1]), low = ox_hex_digit(p[2]);
     int byte = high * 16 + low;
     return high < 0 || low < 0 || byte == 0 ? -1 : byte;
 }
@@ -69,6 +70,13 @@ enum ox_err ox_name_decode(struct ox_str *out, const char *encoded)
     return name_unescape(out, encoded, strlen(encoded), ' ');
 }
 
+void ox_percent_encode(struct ox_str *out, const char *text)
+{
+    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
+    for (; *text; text++)
+        ox_str_addf(out, strchr(plain, *text) ? "%c" : "%%%02X", (unsigned char)*text);
+}
+
 enum ox_err ox_percent_decode(struct ox_str *out, const char *encoded, size_t len)
 {
     return memchr(encoded, 0, len) ? OX_E_INVALID : name_unescape(out, encoded, len, '+');
@@ -84,22 +92,27 @@ static size_t utf8_opens(unsigned char c, uint32_t *ret_least, uint32_t *ret_bit
     return n;
 }
 
+size_t ox_utf8_char_len(const char *s, size_t len)
+{
+    uint32_t least, point;
+    size_t n = len ? utf8_opens((unsigned char)*s, &least, &point) : 0;
+    if (n == 0 || n > len)
+        return 0;
+    for (size_t k = 1; k < n; k++) {
+        unsigned char c = (unsigned char)s[k];
+        if ((c & 0xc0) != 0x80)
+            return 0;
+        point = point << 6 | (c & 0x3f);
+    }
+    return point < least || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff) ? 0 : n;
+}
+
 bool ox_utf8_valid(const char *s, size_t len)
 {
-    for (size_t i = 0; i < len;) {
-        uint32_t least, point;
-        size_t n = utf8_opens((unsigned char)s[i], &least, &point);
-        if (n == 0 || n > len - i)
+    for (size_t i = 0, n; i < len; i += n) {
+        n = (unsigned char)s[i] < 0x80 ? 1 : ox_utf8_char_len(s + i, len - i);
+        if (n == 0)
             return false;
-        for (size_t k = 1; k < n; k++) {
-            unsigned char c = (unsigned char)s[i + k];
-            if ((c & 0xc0) != 0x80)
-                return false;
-            point = point << 6 | (c & 0x3f);
-        }
-        if (point < least || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff))
-            return false;
-        i += n;
     }
     return true;
 }

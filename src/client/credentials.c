@@ -6,15 +6,11 @@
 #include "base/encoding/base64.h"
 #include "base/encoding/json.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "io/tls/tls.h"
 
 #define PADDING " \t\r\n\"'"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
-
-static const char *text_skip(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : text;
-}
 
 static char *text_dup_trimmed(const char *text, size_t len, const char *padding)
 {
@@ -34,7 +30,7 @@ static char *parameter_dup(const char *parameters, const char *name)
         return value ? ox_strdup(value) : NULL;
     }
     for (const char *item = parameters; *(item += strspn(item, ", ")); item += strcspn(item, ",")) {
-        const char *rest = text_skip(item, name);
+        const char *rest = ox_skip_prefix(item, name);
         if (rest != item && *rest == ':')
             return text_dup_trimmed(rest + 1, strcspn(rest + 1, ","), " ");
     }
@@ -44,8 +40,8 @@ static char *parameter_dup(const char *parameters, const char *name)
 // The token goes into an HTTP header, so it must be one word.
 static bool token_set(struct ox_credentials *c, const char *text, struct ox_str *why)
 {
-    text = text_skip(text, BYTE_ORDER_MARK);
-    text = text_skip(text + strspn(text, PADDING), "Bearer ");
+    text = ox_skip_prefix(text, BYTE_ORDER_MARK);
+    text = ox_skip_prefix(text + strspn(text, PADDING), "Bearer ");
     char *token = text_dup_trimmed(text, strlen(text), PADDING);
     bool valid = *token != 0;
     for (const unsigned char *at = (const unsigned char *)token; *at; at++)
@@ -73,10 +69,10 @@ static bool plugin_token(struct ox_credentials *c, const char *parameters, struc
     OX_CLEANUP(ox_free_ptr)
     char *member = *parameters == '{' ? parameter_dup(parameters, "token") : ox_strdup(parameters);
     const char *value = member ? member : "";
-    const char *path = text_skip(value, "file:");
+    const char *path = ox_skip_prefix(value, "file:");
     if (path == value)
-        return token_set(c, text_skip(value, "token:"), why);
-    c->token_path = ox_strdup(text_skip(path, "//"));
+        return token_set(c, ox_skip_prefix(value, "token:"), why);
+    c->token_path = ox_strdup(ox_skip_prefix(path, "//"));
     return token_read(c, why);
 }
 
@@ -124,7 +120,7 @@ bool ox_credentials_parse(struct ox_credentials *c, const char *plugin, const ch
         {"AuthenticationTls", "tls", plugin_tls},
         {"AuthenticationKeyStoreTls", "tls", plugin_key_store},
     };
-    const char *name = text_skip(plugin, "org.apache.pulsar.client.impl.auth.");
+    const char *name = ox_skip_prefix(plugin, "org.apache.pulsar.client.impl.auth.");
     if ((!*name && !*parameters) || strcmp(name, "AuthenticationDisabled") == 0)
         return true;
     for (size_t i = 0; i < OX_COUNT(plugins); i++) {

@@ -1,23 +1,14 @@
 // lines.c - the pieces that output lines are made of.
 #include <string.h>
 
+#include "base/text.h"
 #include "inspect/inspect_int.h"
-
-// Bytes of the UTF-8 character at s, 0 if it is broken.
-static size_t line_char_bytes(const char *s)
-{
-    size_t max = strlen(s);
-    for (size_t n = 1; n <= 4 && n <= max; n++)
-        if (ox_utf8_valid(s, n))
-            return n;
-    return 0;
-}
 
 void line_string(struct ox_str *out, const char *text)
 {
     ox_str_adds(out, "\"");
     while (*text) {
-        size_t n = line_char_bytes(text);
+        size_t n = ox_utf8_char_len(text, strnlen(text, 4));
         if (n == 0)
             ox_str_adds(out, "\xEF\xBF\xBD");
         else if (*text == '"' || *text == '\\')

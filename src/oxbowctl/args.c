@@ -5,6 +5,7 @@
 
 #include "base/log/redact.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/cli.h"
 #include "oxbowctl/requests/requests.h"
 
@@ -141,10 +142,10 @@ static bool parse_option(struct parser *p, const char *word)
 {
     size_t len = strcspn(word, "=");
     for (size_t i = 0; p->ctl->row && i < p->ctl->row->word_count; i++)
-        if (ctl_names_have(p->ctl->row->words[i].names, ' ', word, len))
+        if (ox_words_have(p->ctl->row->words[i].names, " ", word, len))
             return row_option(p, &p->ctl->row->words[i], &p->typed[i], word);
     for (size_t i = 0; i < OX_COUNT(globals); i++)
-        if (ctl_names_have(globals[i], ' ', word, len))
+        if (ox_words_have(globals[i], " ", word, len))
             return global_option(p, (enum global)i, word);
     const struct ox_client_option *option = ox_client_option_find(word, len);
     return option ? connection_option(p, option, word) : unknown_option(p, word);
@@ -287,14 +288,11 @@ static size_t given_of(const struct ctl *ctl, const char *list)
 {
     size_t count = 0;
     for (size_t i = 0; i < ctl->row->word_count; i++) {
-        const char *names = ctl->row->words[i].names;
-        while (names && *names && ctl->given[i]) {
-            size_t len = strcspn(names, " ");
-            if (ctl_names_have(list, ' ', names, len)) {
+        for (struct ox_word w = {.at = ctl->row->words[i].names}; ctl->given[i] && ox_word_next(&w, " ");) {
+            if (ox_words_have(list, " ", w.at, w.len)) {
                 count++;
                 break;
             }
-            names += names[len] ? len + 1 : len;
         }
     }
     return count;
@@ -323,7 +321,7 @@ static void names_fill(struct ctl *ctl)
         char *text = ctl_value_text(ctl->values[i]);
         struct ox_str encoded = {0};
         if (w->twice)
-            ctl_encode(&encoded, text);
+            ox_percent_encode(&encoded, text);
         json_object_set_new(ctl->names, w->to + 5, json_string(w->twice ? ox_str_get(&encoded) : text));
         ox_str_fini(&encoded);
     }

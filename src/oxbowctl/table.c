@@ -6,6 +6,7 @@
 #include "oxbowctl/verbs/bookie_clusters.h"
 #include "oxbowctl/verbs/mirrors.h"
 
+#include "base/text.h"
 #include "gen/ctl_commands.h"
 
 const struct ctl_noun *ctl_nouns(size_t *ret_count)
@@ -16,7 +17,7 @@ const struct ctl_noun *ctl_nouns(size_t *ret_count)
 
 static bool named(const char *name, const char *aliases, const char *typed)
 {
-    return strcmp(name, typed) == 0 || ctl_names_have(aliases, ' ', typed, strlen(typed));
+    return strcmp(name, typed) == 0 || ox_words_have(aliases, " ", typed, strlen(typed));
 }
 
 const struct ctl_noun *ctl_noun_find(const char *name)

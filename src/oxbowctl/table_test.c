@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/capture_test.h"
 #include "oxbowctl/cli.h"
 #include "oxbowctl/requests/requests.h"
@@ -118,10 +119,10 @@ static void test_overviews_name_what_there_is(void **state)
 static void test_names_and_aliases(void **state)
 {
     (void)state;
-    assert_true(ctl_names_have("-s --subscription", ' ', "--subscription", 14));
-    assert_true(ctl_names_have("-s --subscription", ' ', "-s=x", 2));
-    assert_false(ctl_names_have("-s --subscription", ' ', "--sub", 5));
-    assert_false(ctl_names_have(NULL, ' ', "-s", 2));
+    assert_true(ox_words_have("-s --subscription", " ", "--subscription", 14));
+    assert_true(ox_words_have("-s --subscription", " ", "-s=x", 2));
+    assert_false(ox_words_have("-s --subscription", " ", "--sub", 5));
+    assert_false(ox_words_have(NULL, " ", "-s", 2));
     const struct ctl_noun *brokers = ctl_noun_find("brokers");
     assert_non_null(brokers);
     assert_ptr_equal(ctl_row_find(brokers, "healthcheck"), ctl_row_find(brokers, "health"));

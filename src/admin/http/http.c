@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 
 #define CHUNK_DIGITS_MAX 8
 #define CHUNK_TRAILER_MAX 8192u
@@ -186,11 +187,9 @@ static bool header_encoding(struct http_head *h, const char *value)
 
 static void header_connection(struct http_head *h, const char *value)
 {
-    while (*value) {
-        size_t len = strcspn(value, ", \t");
-        h->closes |= len == 5 && strncasecmp(value, "close", 5) == 0;
-        h->keep_alive |= len == 10 && strncasecmp(value, "keep-alive", 10) == 0;
-        value += len + strspn(value + len, ", \t");
+    for (struct ox_word w = {.at = value}; ox_word_next(&w, ", \t");) {
+        h->closes |= ox_word_is_nocase(w, "close");
+        h->keep_alive |= ox_word_is_nocase(w, "keep-alive");
     }
     h->keep_alive &= !h->closes;
 }
@@ -346,17 +345,9 @@ enum {
     CHUNK_END_LF
 };
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    char lower = (char)(c | 32);
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 static bool chunk_size_byte(struct http_chunks *c, char byte)
 {
-    int digit = hex_digit(byte);
+    int digit = ox_hex_digit(byte);
     if (digit >= 0) {
         c->left = c->left * 16 + (uint64_t)digit;
         return ++c->digits <= CHUNK_DIGITS_MAX;

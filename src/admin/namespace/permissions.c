@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
+#include "base/search.h"
 #include "broker/catalog/partitions.h"
 #include "broker/core/grants.h"
 #include "gen/rest_routes.h"
@@ -22,20 +23,11 @@ static json_t *actions_of(const json_t *list)
     return sorted;
 }
 
-static bool action_known(const char *action)
-{
-    for (size_t i = 0; i < OX_COUNT(actions); i++) {
-        if (action && strcmp(actions[i], action) == 0)
-            return true;
-    }
-    return false;
-}
-
 static bool actions_known(const json_t *list)
 {
     bool known = json_is_array(list);
     OX_JSON_EACH(list, value)
-        known &= action_known(json_string_value(value));
+        known &= ox_strings_have(actions, OX_COUNT(actions), json_string_value(value));
     return known;
 }
 

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/text.h"
+
 #define FORWARD_PARTITION_NS (30 * OX_SEC)
 #define FORWARD_BUNDLE_NS (300 * OX_SEC) // it may have to load all topics of a bundle
 
@@ -15,7 +17,7 @@ void admin_forward(struct admin_request *r, struct ox_http_call *call, const str
     struct ox_broker_info to = owner.state == OX_OWNER_REMOTE ? owner.broker : ox_owners_self(owners);
     for (size_t i = 0; i < part->count; i++) {
         ox_str_adds(&url, "/");
-        ox_http_escape(&url, part->segments[i]);
+        ox_percent_encode(&url, part->segments[i]);
     }
     if (r->head.query)
         ox_str_addf(&url, "?%s", r->head.query);

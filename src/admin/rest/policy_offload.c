@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "admin/rest/policy.h"
+#include "base/text.h"
 
 static const char *const read_priorities[] = {"bookkeeper-first", "tiered-storage-first", "BOOKKEEPER_FIRST",
                                               "TIERED_STORAGE_FIRST", NULL};
@@ -52,13 +53,9 @@ static const struct policy_field offload_fields[] = {
 // True if one of the names, parted by commas, is `name`; letters' case does not count.
 static bool driver_among(const char *names, const char *name)
 {
-    size_t len = name ? strlen(name) : 0;
-    while (len && *names) {
-        size_t n = strcspn(names, ",");
-        if (n == len && strncasecmp(names, name, n) == 0)
+    for (struct ox_word w = {.at = names}; name && ox_word_next(&w, ",");)
+        if (ox_word_is_nocase(w, name))
             return true;
-        names += n + (names[n] == ',');
-    }
     return false;
 }
 

@@ -1,13 +1,13 @@
 // read.c - what a request brings, taken apart: query, body, segments; and what many answers are made of.
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "admin/rest/request.h"
 #include "admin/rest/warning.h"
 #include "base/log/printable.h"
 #include "base/log/redact.h"
 #include "base/pos.h"
+#include "base/text.h"
 
 const char *admin_query_raw(const struct admin_request *r, const char *name, size_t *ret_len)
 {
@@ -214,16 +214,11 @@ bool admin_name_valid(const char *name)
 
 void admin_time(uint64_t ms, char out[40])
 {
-    time_t seconds = (time_t)(ms / 1000);
-    struct tm tm;
-    gmtime_r(&seconds, &tm);
-    size_t n = strftime(out, 32, "%Y-%m-%dT%H:%M:%S", &tm);
-    if (ms % 1000) {
-        n += (size_t)snprintf(out + n, 40 - n, ".%03u", (unsigned)(ms % 1000));
-        while (out[n - 1] == '0')
-            n--;
-    }
-    snprintf(out + n, 40 - n, "Z");
+    size_t n = ox_time_text(ms, out) - strlen("Z");
+    while (out[n - 1] == '0') // stops at the decimal point at the latest
+        n--;
+    n -= out[n - 1] == '.';
+    memcpy(out + n, "Z", sizeof "Z");
 }
 
 json_t *admin_message_id(struct ox_pos pos, int32_t partition, int32_t batch_index)

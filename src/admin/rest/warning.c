@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/log/printable.h"
+#include "base/text.h"
 
 #define WARNING_HEADER "X-Oxbow-Warning"
 #define WARNING_BYTES_MAX 1000u // a longer header, or list of names, is not extended
@@ -33,20 +34,12 @@ void admin_warn_if_not_enforced(struct admin_request *r)
         admin_warn(r, "quorums, racks and bookie affinity have no effect while the active bookie cluster is embedded");
 }
 
-static bool warning_list_has(const char *list, const char *name)
-{
-    for (; *(list += strspn(list, ", ")); list += strcspn(list, ","))
-        if (strncmp(list, name, strcspn(list, ",")) == 0 && !name[strcspn(list, ",")])
-            return true;
-    return false;
-}
-
 bool admin_members_check(struct admin_request *r, const json_t *object, const char *known)
 {
     struct ox_str unknown = {0};
     bool any_known = false, any_ignored = false;
     OX_JSON_MEMBERS(object, name, value) {
-        if (warning_list_has(known, name)) {
+        if (ox_words_have(known, ", ", name, strlen(name))) {
             any_known = true;
         } else if (unknown.len < WARNING_BYTES_MAX) {
             any_ignored |= !json_is_null(value);

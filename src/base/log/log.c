@@ -3,23 +3,14 @@
 
 #include <stdarg.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/log/printable.h"
 #include "base/log/redact.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/text.h"
 
 #define LIMIT_INTERVAL_MS 60000u
-
-static void log_add_time(struct ox_str *line, uint64_t wall_ms)
-{
-    time_t seconds = (time_t)(wall_ms / 1000);
-    struct tm tm;
-    gmtime_r(&seconds, &tm);
-    ox_str_addf(line, "%04d-%02d-%02dT%02d:%02d:%02d.%03uZ", tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour,
-                tm.tm_min, tm.tm_sec, (unsigned)(wall_ms % 1000));
-}
 
 void ox_log_quote(struct ox_str *out, const char *text)
 {
@@ -56,7 +47,7 @@ void ox_log_line(struct ox_log *log, enum ox_log_level level, const char *event,
     if (log->priorities)
         ox_str_adds(&line, priorities[level]);
     size_t begin = line.len;
-    log_add_time(&line, log->wall_ms(log->ctx));
+    ox_str_grew(&line, ox_time_text(log->wall_ms(log->ctx), ox_str_reserve(&line, OX_TIME_TEXT_BYTES)));
     ox_str_addf(&line, " %s %s", names[level], event);
     va_list args;
     va_start(args, format);

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 
 #define BLANKS " \t\r\n"
 #define MEDIA_TYPE_BYTES_MAX 64U
@@ -14,11 +15,6 @@
 struct span {
     const char *start, *end;
 };
-
-static bool text_starts(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 static bool text_ends(const char *text, size_t len, const char *suffix)
 {
@@ -30,8 +26,8 @@ static bool text_ends(const char *text, size_t len, const char *suffix)
 static struct span span_until(const char *start, const char *stops)
 {
     const char *end = start;
-    while (*end && *end != '"' && !text_starts(end, "\\\"") && !strchr(stops, *end))
-        end += text_starts(end, "\\\\") ? 2 : 1;
+    while (*end && *end != '"' && !ox_starts_with(end, "\\\"") && !strchr(stops, *end))
+        end += ox_starts_with(end, "\\\\") ? 2 : 1;
     return (struct span){start, end};
 }
 
@@ -53,7 +49,7 @@ static struct span find_named_value(const char *text, const char *separator)
     if (!ox_redact_is_secret_name(text, len - quote))
         return (struct span){0};
     const char *value = separator + 1 + (quote && separator[1] == ' ');
-    const char *quoted = value + (text_starts(value, "\\\"") ? 2 : *value == '"');
+    const char *quoted = value + (ox_starts_with(value, "\\\"") ? 2 : *value == '"');
     return span_until(quoted, quoted == value || *quoted == ' ' ? BLANKS : "");
 }
 
@@ -71,7 +67,7 @@ static struct span find_user_info(const char *authority)
     const char *last = authority;
     bool password = false;
     for (const char *at = authority_skip_address(authority); *at && !strchr(BLANKS "\"", *at); at++) {
-        if (text_starts(at, "://") || (at > authority && strncasecmp(at, "zk:", 3) == 0) || (*at == '/' && !password))
+        if (ox_starts_with(at, "://") || (at > authority && strncasecmp(at, "zk:", 3) == 0) || (*at == '/' && !password))
             break;
         if (*at == '@') {
             last = at;
@@ -107,7 +103,7 @@ static bool text_ends_with_word(const char *text, size_t len, const char *word)
 static struct span find_after_colon(const char *text, const char *colon)
 {
     size_t len = (size_t)(colon - text);
-    if (text_starts(colon, "://")) // the name of a topic is no URL
+    if (ox_starts_with(colon, "://")) // the name of a topic is no URL
         return text_ends(text, len, "persistent") ? (struct span){0} : find_user_info(colon + 3);
     if (text_ends_with_word(text, len, "zk"))
         return find_user_info(colon + 1);
@@ -120,7 +116,7 @@ static struct span find_after_colon(const char *text, const char *colon)
 static struct span find_private_key(const char *start)
 {
     const char *end = start;
-    while (*end && *end != '"' && !text_starts(end, "\\\"") && !text_starts(end, "-----END"))
+    while (*end && *end != '"' && !ox_starts_with(end, "\\\"") && !ox_starts_with(end, "-----END"))
         end++;
     return (struct span){start, end};
 }
@@ -133,9 +129,9 @@ static struct span find_at(const char *text, const char *at)
     case ':': return find_after_colon(text, at);
     case '=': return find_named_value(text, at);
     case ',': return text_ends(text, len, "base64") ? span_until(at + 1, BLANKS) : (struct span){0};
-    case '.': return text_starts(at, ".eyJ") ? span_until(at + 1, BLANKS "':;,") : (struct span){0};
+    case '.': return ox_starts_with(at, ".eyJ") ? span_until(at + 1, BLANKS "':;,") : (struct span){0};
     case '$': return text_ends(text, len, "$apr1") ? span_until(at + 1, BLANKS) : (struct span){0};
-    case 'P': return text_starts(at, key_start) ? find_private_key(at + strlen(key_start)) : (struct span){0};
+    case 'P': return ox_starts_with(at, key_start) ? find_private_key(at + strlen(key_start)) : (struct span){0};
     default: return (struct span){0};
     }
 }
@@ -147,9 +143,9 @@ static bool span_is_placeholder(struct span s)
     size_t len = (size_t)(s.end - s.start);
     len -= strchr(",;.)", s.end[-1]) != NULL;
     for (size_t i = 0; i < OX_COUNT(placeholders); i++)
-        if (len == strlen(placeholders[i]) && text_starts(s.start, placeholders[i]))
+        if (len == strlen(placeholders[i]) && ox_starts_with(s.start, placeholders[i]))
             return true;
-    return text_starts(s.start, "${") && s.start[len - 1] == '}';
+    return ox_starts_with(s.start, "${") && s.start[len - 1] == '}';
 }
 
 void ox_redact(struct ox_str *text)

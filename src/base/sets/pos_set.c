@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 
 #define CHUNK_WORDS 4
 #define CHUNK_BITS (CHUNK_WORDS * 64)
@@ -23,16 +24,8 @@ void ox_pos_set_fini(struct ox_pos_set *s)
 // Index of the first chunk that is not before (ledger, number).
 static size_t set_index(const struct ox_pos_set *s, int64_t ledger, int64_t number)
 {
-    size_t low = 0, high = s->chunk_count;
-    while (low < high) {
-        size_t mid = (low + high) / 2;
-        const struct ox_pos_chunk *c = &s->chunks[mid];
-        if (c->ledger < ledger || (c->ledger == ledger && c->number < number))
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    const struct ox_pos_chunk *c = s->chunks;
+    return OX_LOWER_BOUND(i, s->chunk_count, c[i].ledger < ledger || (c[i].ledger == ledger && c[i].number < number));
 }
 
 static struct ox_pos_chunk *set_find(const struct ox_pos_set *s, struct ox_pos p, size_t *ret_index)

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/search.h"
 
 static uint64_t range_width(int64_t first, int64_t last)
 {
@@ -14,15 +15,7 @@ static uint64_t range_width(int64_t first, int64_t last)
 // The index of the first interval that ends at or after v.
 static size_t ranges_search(const struct ox_ranges *r, int64_t v)
 {
-    size_t low = 0, high = r->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (r->items[middle].last < v)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, r->count, r->items[i].last < v);
 }
 
 static struct ox_range *ranges_memory(const struct ox_ranges *r)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 
 #define HEAP_CAP_MIN 32u
 #define HEAP_PROBES 16u // leaves that are compared to find a late item
@@ -80,15 +81,7 @@ static struct ox_pos block_start(struct ox_pos pos)
 // The index of the block of a position, or of the first block after it.
 static size_t block_index(const struct ox_delayed *d, struct ox_pos pos)
 {
-    size_t low = 0, high = d->block_count;
-    while (low < high) {
-        size_t mid = (low + high) / 2;
-        if (ox_pos_cmp(d->blocks[mid].pos, block_start(pos)) < 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, d->block_count, ox_pos_cmp(d->blocks[i].pos, block_start(pos)) < 0);
 }
 
 static void block_insert(struct ox_delayed *d, size_t i, struct ox_delayed_item item)

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "base/search.h"
 #include "broker/format/key_hash.h"
 #include "broker/subscription/consumer.h"
 
@@ -67,15 +68,7 @@ static void slices_merge(struct ox_selector *s, const struct slice *more, size_t
 // The first slice that ends at `at` or after it; count if there is none.
 static size_t slice_at(const struct ox_selector *s, uint32_t at)
 {
-    size_t low = 0, high = s->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (s->slices[middle].to < at)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, s->count, s->slices[i].to < at);
 }
 
 // ---- auto split

@@ -8,6 +8,7 @@
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "mledger/pulsar.h"
 
 #define PARTITION_MARK "-partition-"
@@ -210,15 +211,9 @@ bool ox_namespace_valid(const char *text)
     }
 }
 
-static bool ends_with(const char *s, const char *end)
-{
-    size_t n = strlen(s), m = strlen(end);
-    return n >= m && !strcmp(s + n - m, end);
-}
-
 bool ox_topic_name_is_system(const struct ox_topic_name *name)
 {
     OX_CLEANUP(ox_free_ptr)
     char *base = ox_strndup(name->local, name_base_len(name->local, name->partition));
-    return !strncmp(base, "__", 2) || ends_with(base, "__transaction_pending_ack") || !strcmp(name->ns, "pulsar/system");
+    return !strncmp(base, "__", 2) || ox_ends_with(base, "__transaction_pending_ack") || !strcmp(name->ns, "pulsar/system");
 }

@@ -2,6 +2,7 @@
 #include "broker/subscription/peek.h"
 
 #include "base/limits.h"
+#include "base/search.h"
 #include "broker/compaction/compaction.h"
 #include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"
@@ -193,15 +194,8 @@ static uint64_t unacked_in(const struct ox_cursor *c, const struct ox_ml_ledger 
 static int64_t unacked_nth(const struct ox_cursor *c, const struct ox_ml_ledger *l, int64_t first, uint64_t n)
 {
     uint64_t all = unacked_in(c, l, first);
-    int64_t low = first, high = l->entries - 1;
-    while (low < high) {
-        int64_t mid = low + (high - low) / 2;
-        if (all - unacked_in(c, l, mid + 1) >= n)
-            high = mid;
-        else
-            low = mid + 1;
-    }
-    return low;
+    size_t before_last = (size_t)OX_MAX(l->entries - 1 - first, 0);
+    return first + (int64_t)OX_LOWER_BOUND(i, before_last, all - unacked_in(c, l, first + (int64_t)i + 1) < n);
 }
 
 struct ox_pos ox_subscription_nth(const struct ox_subscription *s, uint64_t n)

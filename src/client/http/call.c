@@ -1,7 +1,6 @@
 // call.c - connects, sends one request, and reads until the server closes the connection.
 #include "client/http/call.h"
 
-#include <ctype.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -157,14 +156,4 @@ void ox_http_call_fini(struct ox_http_call *call)
 {
     ox_str_fini(&call->body);
     call->status = 0;
-}
-
-void ox_http_escape(struct ox_str *url, const char *text)
-{
-    for (const unsigned char *c = (const unsigned char *)text; *c; c++) {
-        if (*c < 0x80 && (isalnum(*c) || strchr("-._~", *c)))
-            ox_str_add(url, c, 1);
-        else
-            ox_str_addf(url, "%%%02X", *c);
-    }
 }

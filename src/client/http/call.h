@@ -36,7 +36,5 @@ struct ox_http_call {
 void ox_http_call(struct ox_net *net, struct ox_http_call *call, const char *method, const char *url, const char *json);
 // Frees the result.
 void ox_http_call_fini(struct ox_http_call *call);
-// Appends text to a URL, percent-encoded as one path segment or one query value.
-void ox_http_escape(struct ox_str *url, const char *text);
 
 #endif

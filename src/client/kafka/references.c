@@ -5,6 +5,7 @@
 
 #include "base/encoding/base64.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "client/kafka/security.h"
 
 #define PROVIDERS "config.providers"
@@ -49,17 +50,6 @@ struct resolver {
 
 // ---- finding
 
-static bool provider_is_declared(const struct ox_kv *properties, const char *name)
-{
-    const char *list = ox_kv_find(properties, PROVIDERS);
-    for (size_t len; list && *(list += strspn(list, ", ")); list += len) {
-        len = strcspn(list, ", ");
-        if (len == strlen(name) && strncmp(list, name, len) == 0)
-            return true;
-    }
-    return false;
-}
-
 // `at` starts with "${". Text that names no provider is part of the value, as in Kafka.
 static enum provider provider_at(const struct ox_kv *properties, const char *at)
 {
@@ -70,7 +60,7 @@ static enum provider provider_at(const struct ox_kv *properties, const char *at)
     char *name = ox_strndup(at + 2, len);
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_asprintf(PROVIDERS ".%s.class", name);
-    bool declared = provider_is_declared(properties, name);
+    bool declared = ox_words_have(ox_kv_find(properties, PROVIDERS), ", ", name, strlen(name));
     const char *class = declared ? ox_kv_find(properties, key) : NULL;
     if (class ? strcmp(class, PROVIDER_PACKAGE "FileConfigProvider") == 0 : strcmp(name, "file") == 0)
         return PROVIDER_FILE;

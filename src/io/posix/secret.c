@@ -6,6 +6,7 @@
 
 #include "base/encoding/base64.h"
 #include "base/mem.h"
+#include "base/search.h"
 #include "io/whole_file.h"
 
 #define SECRET_BYTES_MAX (4U << 20)
@@ -16,10 +17,8 @@ static bool secret_is_path(const char *name)
 {
     static const char *const endings[] = {".key",   ".pem", ".der",  ".pub",     ".jwt",
                                           ".token", ".txt", ".conf", ".htpasswd"};
-    const char *ending = strrchr(name, '.');
-    for (size_t i = 0; ending && i < OX_COUNT(endings); i++)
-        if (strcmp(ending, endings[i]) == 0)
-            return true;
+    if (ox_strings_have(endings, OX_COUNT(endings), strrchr(name, '.')))
+        return true;
     OX_CLEANUP(ox_free_ptr)
     char *first = ox_strndup(name, strspn(name, "/") + strcspn(name + strspn(name, "/"), "/"));
     return access(first, F_OK) == 0;

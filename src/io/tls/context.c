@@ -2,6 +2,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text.h"
 #include "io/tls/tls_int.h"
 
 #define SEPARATORS ", "
@@ -23,15 +24,12 @@ const char *tls_error_take(void)
 static struct versions context_versions(const char *list)
 {
     struct versions on = {!*list, !*list};
-    OX_CLEANUP(ox_free_ptr)
-    char *copy = ox_strdup(list);
-    char *rest = NULL;
-    for (const char *name = strtok_r(copy, SEPARATORS, &rest); name; name = strtok_r(NULL, SEPARATORS, &rest)) {
-        if (strcasecmp(name, "TLSv1.2") == 0)
+    for (struct ox_word w = {.at = list}; ox_word_next(&w, SEPARATORS);) {
+        if (ox_word_is_nocase(w, "TLSv1.2"))
             on.v1_2 = true;
-        else if (strcasecmp(name, "TLSv1.3") == 0)
+        else if (ox_word_is_nocase(w, "TLSv1.3"))
             on.v1_3 = true;
-        else if (strcasecmp(name, "TLSv1") != 0 && strcasecmp(name, "TLSv1.1") != 0)
+        else if (!ox_word_is_nocase(w, "TLSv1") && !ox_word_is_nocase(w, "TLSv1.1"))
             return (struct versions){0};
     }
     return on;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 
 #define IPV6_GROUPS 8
 #define IPV4_IN_IPV6 "[::ffff:"
@@ -198,15 +199,7 @@ static int acl_compare_key(const struct oxk_access_record_acl *acl, const struct
 
 static size_t acls_lower_bound(const struct oxk_access_record *record, const struct oxk_access_record_acl *key)
 {
-    size_t low = 0, high = record->n_acls;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (acl_compare_key(&record->acls[middle], key) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, record->n_acls, acl_compare_key(&record->acls[i], key) < 0);
 }
 
 const struct oxk_access_record_acl *ox_acls_find(const struct oxk_access_record *record, const char *role,

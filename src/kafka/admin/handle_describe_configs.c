@@ -1,6 +1,7 @@
 // handle_describe_configs.c - DescribeConfigs and ListConfigResources.
 #include <inttypes.h>
 
+#include "base/search.h"
 #include "kafka/admin/handlers.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
@@ -16,10 +17,8 @@ struct description {
 
 static bool description_wants(const struct description *d, const char *name)
 {
-    for (size_t i = 0; i < d->resource->n_configuration_keys; i++)
-        if (strcmp(d->resource->configuration_keys[i], name) == 0)
-            return true;
-    return d->resource->n_configuration_keys == 0;
+    size_t count = d->resource->n_configuration_keys;
+    return count == 0 || ox_strings_have(d->resource->configuration_keys, count, name);
 }
 
 // The values of a config, in order of precedence. Either may be NULL.

@@ -6,6 +6,7 @@
 
 #include "base/encoding/json.h"
 #include "base/mem.h"
+#include "base/search.h"
 #include "kafka/log/partition.h"
 
 #define HOUR_MS INT64_C(3600000)
@@ -22,10 +23,7 @@ static int64_t config_number(const char *text, int64_t absent)
 static int config_codec(const char *text)
 {
     static const char *const names[OX_KCODECS] = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
-    for (int i = 0; text && i < OX_KCODECS; i++)
-        if (strcmp(text, names[i]) == 0)
-            return i;
-    return -1;
+    return ox_strings_index(names, OX_KCODECS, text);
 }
 
 // The configs in a topic's properties, which may be NULL. A value that cannot be read is replaced by one that deletes

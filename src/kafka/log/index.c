@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/search.h"
+
 static void span_absorb(struct span *s, const struct span *next)
 {
     s->max_timestamp = OX_MAX(s->max_timestamp, next->max_timestamp);
@@ -52,15 +54,7 @@ void spans_split(struct spans *all, size_t i, struct ox_pos pos, int64_t offset)
 
 static size_t spans_upto(const struct spans *all, int64_t offset, struct ox_pos pos)
 {
-    size_t low = 0, high = all->count;
-    while (low < high) {
-        size_t mid = (low + high) / 2;
-        if (all->items[mid].offset <= offset && ox_pos_cmp(all->items[mid].pos, pos) <= 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, all->count, all->items[i].offset <= offset && ox_pos_cmp(all->items[i].pos, pos) <= 0);
 }
 
 size_t spans_upto_offset(const struct spans *all, int64_t offset)

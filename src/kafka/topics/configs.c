@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/text.h"
 
 #define BOOLEAN OX_KAFKA_CONFIG_BOOLEAN
 #define STRING OX_KAFKA_CONFIG_STRING
@@ -90,12 +91,7 @@ static char *text_trim(char *text)
 
 static bool list_has(const char *list, const char *item)
 {
-    for (size_t length; *list; list += length + (list[length] == ',')) {
-        length = strcspn(list, ",");
-        if (length == strlen(item) && strncmp(list, item, length) == 0)
-            return true;
-    }
-    return false;
+    return ox_words_have(list, ",", item, strlen(item));
 }
 
 // Adds the items of `list` that are neither in `out` nor in `except`. False if one is not valid.

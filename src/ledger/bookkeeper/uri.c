@@ -1,9 +1,9 @@
 // uri.c - metadata service URIs and their canonical form.
 #include <ctype.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/search.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 
 #define URI_SERVERS_MAX 32
@@ -50,11 +50,6 @@ static char *uri_server(char *text)
     return ox_asprintf("%.*s:%d", (int)host, text, (int)port);
 }
 
-static int uri_compare(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 // The sorted servers, separated by commas, or NULL.
 static char *uri_servers(const char *text, size_t len, char why[OX_BK_WHY_BYTES])
 {
@@ -68,7 +63,7 @@ static char *uri_servers(const char *text, size_t len, char why[OX_BK_WHY_BYTES]
         snprintf(why, OX_BK_WHY_BYTES, "the URI cannot have a user or a password; " URI_FORM);
     else if (item)
         snprintf(why, OX_BK_WHY_BYTES, "'%s' is not the HOST:PORT of a ZooKeeper server; " URI_FORM, item);
-    qsort(servers, count, sizeof *servers, uri_compare);
+    ox_strings_sort(servers, count);
     struct ox_str joined = {0};
     for (size_t i = 0; i < count; i++) {
         if (!item)

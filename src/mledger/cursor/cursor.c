@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/search.h"
 #include "mledger/nodes/named.h"
 
 struct cursor_impl *cursor_impl(const struct ox_cursor *c)
@@ -114,15 +115,7 @@ void cursor_custom(const struct ox_cursor *c, struct ox_kv *ret)
 // Index of the first hole record at or behind a ledger.
 static size_t cursor_hole_index(const struct ox_cursor *c, int64_t ledger)
 {
-    size_t low = 0, high = c->hole_count;
-    while (low < high) {
-        size_t mid = (low + high) / 2;
-        if (c->holes[mid].ledger < ledger)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, c->hole_count, c->holes[i].ledger < ledger);
 }
 
 static struct ox_ranges *cursor_find_hole(const struct ox_cursor *c, int64_t ledger)

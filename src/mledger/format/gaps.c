@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 #include "base/str.h"
 
 void ox_gaps_fini(struct ox_gaps *g)
@@ -15,15 +16,7 @@ void ox_gaps_fini(struct ox_gaps *g)
 // The index of the first gap that does not end before a position.
 static size_t gaps_index(const struct ox_gaps *g, struct ox_pos from)
 {
-    size_t low = 0, high = g->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (ox_pos_cmp((struct ox_pos){g->items[middle].ledger, g->items[middle].last}, from) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, g->count, ox_pos_cmp((struct ox_pos){g->items[i].ledger, g->items[i].last}, from) < 0);
 }
 
 void ox_gaps_remove(struct ox_gaps *g, size_t i)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/text.h"
 #include "mledger/log/mledger_int.h"
 #include "mledger/nodes/named.h"
 #include "mledger/pulsar.h"
@@ -52,16 +53,9 @@ struct scan {
     struct ox_read read;
 };
 
-static bool transactions_is_pending_ack(const char *local)
-{
-    size_t len = strlen(local), suffix = strlen(PENDING_ACK);
-    return len >= suffix && strcmp(local + len - suffix, PENDING_ACK) == 0;
-}
-
 bool ml_transactions_own(const char *local)
 {
-    return strncmp(local, SNAPSHOTS, strlen(SNAPSHOTS)) == 0 ||
-           strncmp(local, COORDINATOR_LOG, strlen(COORDINATOR_LOG)) == 0 || transactions_is_pending_ack(local);
+    return ox_starts_with(local, SNAPSHOTS) || ox_starts_with(local, COORDINATOR_LOG) || ox_ends_with(local, PENDING_ACK);
 }
 
 static void transactions_set(struct ml_transactions *t, const void *text, size_t len, bool present)
@@ -170,9 +164,9 @@ static ox_step scan_log(struct ox_seq *s)
     struct scan *k = scan_of(s);
     for (; k->log < k->logs.count; k->log++) {
         const char *local = k->logs.names[k->log];
-        if (transactions_is_pending_ack(local)) {
+        if (ox_ends_with(local, PENDING_ACK)) {
             transactions_set(k->state, local, strlen(local), true);
-        } else if (strncmp(local, SNAPSHOTS, strlen(SNAPSHOTS)) == 0 && !strstr(local, "_segments")) {
+        } else if (ox_starts_with(local, SNAPSHOTS) && !strstr(local, "_segments")) {
             scan_get(k, "");
             return OX_WAIT(s, scan_record_read);
         }

@@ -3,17 +3,11 @@
 
 #include <string.h>
 
+#include "base/search.h"
+
 size_t ml_list_at(const struct ox_mledger *ml, int64_t id)
 {
-    size_t low = 0, high = ml->ledger_count;
-    while (low < high) {
-        size_t mid = (low + high) / 2;
-        if (ml->ledgers[mid]->where.id < id)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, ml->ledger_count, ml->ledgers[i]->where.id < id);
 }
 
 const struct ox_ml_ledger *ox_ml_ledger(const struct ox_mledger *ml, int64_t id)
@@ -152,14 +146,8 @@ int64_t ml_number_of(const struct ox_mledger *ml, struct ox_pos p)
 struct ox_pos ml_position_of(const struct ox_mledger *ml, int64_t number)
 {
     int64_t left = OX_MAX(number - ml_impl(ml)->entries_trimmed, 0);
-    size_t low = 0, high = ml->ledger_count; // the last ledger that begins at or before `left` and holds something
-    while (high - low > 1) {
-        size_t mid = (low + high) / 2;
-        if ((int64_t)ml->ledgers[mid]->entries_before <= left)
-            low = mid;
-        else
-            high = mid;
-    }
+    size_t after = OX_LOWER_BOUND(i, ml->ledger_count, (int64_t)ml->ledgers[i]->entries_before <= left);
+    size_t low = after ? after - 1 : 0; // the last ledger that begins at or before `left` and holds something
     OX_ASSERT(low < ml->ledger_count);
     while (low > 0 && ml->ledgers[low]->entries == 0)
         low--;

@@ -84,8 +84,6 @@ struct ctl_noun {
     size_t row_count;
 };
 
-// True if a list of names, separated by a character, has this one. NULL has none.
-bool ctl_names_have(const char *names, char separator, const char *name, size_t len);
 // What an option is called in messages: its last name; an argument: the name of its value. To be freed.
 char *ctl_word_label(const struct ctl_word *word);
 

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "oxbowctl/command/ctl.h"
 
 static const char *const domains[] = {"persistent", "non-persistent"};
@@ -96,21 +97,12 @@ static void json_byte(struct ox_str *out, unsigned char c)
         ox_str_add(out, &c, 1);
 }
 
-// Bytes of the UTF-8 sequence at p; 0 if it is none.
-static size_t utf8_length(const char *p, size_t left)
-{
-    for (size_t n = 1; n <= 4 && n <= left; n++)
-        if (ox_utf8_valid(p, n))
-            return n;
-    return 0;
-}
-
 void ctl_json_string(struct ox_str *out, const void *data, size_t len)
 {
     const char *p = data, *end = p + len;
     ox_str_adds(out, "\"");
     while (p < end) {
-        size_t n = utf8_length(p, (size_t)(end - p));
+        size_t n = ox_utf8_char_len(p, (size_t)(end - p));
         if (n == 1)
             json_byte(out, (unsigned char)*p);
         else if (n > 1)

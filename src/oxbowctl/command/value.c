@@ -8,6 +8,7 @@
 
 #include "base/encoding/json_comments.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "io/whole_file.h"
 #include "oxbowctl/command/ctl.h"
 
@@ -57,12 +58,9 @@ static json_t *value_number(const char *text, char **ret_wants)
 
 static json_t *value_enum(const struct ctl_word *w, const char *text, char **ret_wants)
 {
-    for (const char *at = w->values; *at;) {
-        const char *end = strchrnul(at, '|');
-        if (strlen(text) == (size_t)(end - at) && strncasecmp(text, at, strlen(text)) == 0)
-            return json_stringn(at, (size_t)(end - at));
-        at = *end ? end + 1 : end;
-    }
+    for (struct ox_word name = {.at = w->values}; ox_word_next(&name, "|");)
+        if (ox_word_is_nocase(name, text))
+            return json_stringn(name.at, name.len);
     struct ox_str list = {0};
     for (const char *at = w->values; *at; at++)
         ox_str_addf(&list, *at == '|' ? ", " : "%c", *at);
@@ -174,9 +172,8 @@ static json_t *value_file(const char *path, char **ret_wants)
         return value_wants(ret_wants, "a file with JSON in UTF-8 (this one contains zero bytes, as UTF-16 does)");
     if (text.len)
         ox_json_blank_comments(text.data);
-    size_t mark = strncmp(ox_str_get(&text), BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0 ? strlen(BYTE_ORDER_MARK) : 0;
     json_error_t error;
-    json_t *value = json_loads(ox_str_get(&text) + mark, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    json_t *value = json_loads(ox_skip_prefix(ox_str_get(&text), BYTE_ORDER_MARK), JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
     if (!value)
         *ret_wants = ox_asprintf("a file with JSON in UTF-8 (line %d: %s)", error.line, error.text);
     return value;
@@ -186,17 +183,13 @@ static json_t *value_list(const struct ctl_word *w, const char *const *texts, si
 {
     json_t *list = json_array();
     for (size_t i = 0; i < count; i++)
-        for (const char *at = texts[i]; *at;) {
-            const char *end = strchrnul(at, ',');
+        for (struct ox_word part = {.at = texts[i]}; ox_word_next(&part, ",");) {
             OX_CLEANUP(ox_free_ptr)
-            char *text = ox_strndup(at, (size_t)(end - at));
-            json_t *item = w->values && *text ? value_enum(w, text, ret_wants) : value_text(text, ret_wants);
+            char *text = ox_strndup(part.at, part.len);
+            json_t *item = w->values ? value_enum(w, text, ret_wants) : value_text(text, ret_wants);
             if (!item)
                 return json_decref(list), NULL;
-            if (*text)
-                json_array_append(list, item);
-            json_decref(item);
-            at = *end ? end + 1 : end;
+            json_array_append_new(list, item);
         }
     return list;
 }

@@ -2,20 +2,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/command/ctl.h"
 
 #define NEAREST_MAX ((size_t)3) // letters that may be wrong
-
-bool ctl_names_have(const char *names, char separator, const char *name, size_t len)
-{
-    while (names && *names) {
-        const char *end = strchrnul(names, separator);
-        if ((size_t)(end - names) == len && memcmp(names, name, len) == 0)
-            return true;
-        names = *end ? end + 1 : end;
-    }
-    return false;
-}
 
 char *ctl_word_label(const struct ctl_word *word)
 {
@@ -66,7 +56,7 @@ json_t *ctl_value(const struct ctl *ctl, const char *name)
 {
     for (size_t i = 0; i < ctl->row->word_count; i++) {
         const struct ctl_word *w = &ctl->row->words[i];
-        if (ctl_names_have(w->names, ' ', name, strlen(name)) || (w->positional && strcmp(w->name, name) == 0))
+        if (ox_words_have(w->names, " ", name, strlen(name)) || (w->positional && strcmp(w->name, name) == 0))
             return ctl->values[i];
     }
     return NULL;

@@ -6,6 +6,7 @@
 
 #include "base/log/printable.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/output/output.h"
 
 // The unit in which a size has up to four digits before the point; divides it.
@@ -97,10 +98,9 @@ void ctl_table_head(struct ctl_table *t, const char *const *names)
 
 void ctl_table_members(struct ctl_table *t, const json_t *object, const char *names)
 {
-    for (size_t len; *names; names += len + (names[len] == ' ')) {
-        len = strcspn(names, " ");
+    for (struct ox_word w = {.at = names}; ox_word_next(&w, " ");) {
         OX_CLEANUP(ox_free_ptr)
-        char *name = ox_strndup(names, len);
+        char *name = ox_strndup(w.at, w.len);
         if (json_is_integer(json_object_get(object, name)))
             ctl_table_add(t, "%lld", ox_json_int(object, name));
         else

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/requests/requests.h"
 
 #define PATIENT_MS (24L * 24 * 3600 * 1000) // curl's limit: a cleanup reads everything; Ctrl-C ends the waiting
@@ -25,7 +26,7 @@ static bool path_fill(struct ox_str *out, const char *path, const json_t *names,
             return false;
         }
         ox_free(name);
-        ctl_encode(out, value);
+        ox_percent_encode(out, value);
         path += len + 2;
     }
     return true;
@@ -53,7 +54,7 @@ static void query_add(struct ctl_request *r, const char *name, const json_t *val
     OX_CLEANUP(ox_free_ptr)
     char *text = ctl_value_text(value);
     ox_str_addf(&r->path, "%c%s=", strchr(ox_str_get(&r->path), '?') ? '&' : '?', name);
-    ctl_encode(&r->path, text);
+    ox_percent_encode(&r->path, text);
 }
 
 // Sets a.b.c of the body.

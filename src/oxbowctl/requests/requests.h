@@ -33,8 +33,6 @@ void ctl_answer_fini(struct ctl_answer *answer);
 char *ctl_answer_header(const struct ctl_answer *answer, const char *name);
 // Appends "/" and a segment, percent-encoded, to a path.
 void ctl_path_add(struct ox_str *path, const char *segment);
-// Appends a text, percent-encoded.
-void ctl_encode(struct ox_str *out, const char *text);
 // Prints what the server said about a failed request, and what to do where one can tell; returns CTL_FAILED.
 int ctl_rest_failed(const struct ctl *ctl, const struct ctl_answer *answer, const char *what);
 // Prints why there is no answer, or what the server said; returns CTL_FAILED, or CTL_DONE if only the request was shown.

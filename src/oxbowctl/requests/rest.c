@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/requests/requests.h"
 
 #define REST_CONNECT_MS 10000L // libcurl gives each address of a name half of the time that is left
@@ -227,17 +228,10 @@ char *ctl_answer_header(const struct ctl_answer *answer, const char *name)
     return NULL;
 }
 
-void ctl_encode(struct ox_str *out, const char *text)
-{
-    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
-    for (; *text; text++)
-        ox_str_addf(out, strchr(plain, *text) ? "%c" : "%%%02X", (unsigned char)*text);
-}
-
 void ctl_path_add(struct ox_str *path, const char *segment)
 {
     ox_str_adds(path, "/");
-    ctl_encode(path, segment);
+    ox_percent_encode(path, segment);
 }
 
 // ---- failures -------------------------------------------------------------------------------------------------------
@@ -263,7 +257,7 @@ static void advise_missing(const struct ctl *ctl, const char *reason, struct ox_
 static bool can_force(const struct ctl *ctl)
 {
     for (size_t i = 0; i < ctl->row->word_count; i++)
-        if (ctl_names_have(ctl->row->words[i].names, ' ', "--force", 7))
+        if (ox_words_have(ctl->row->words[i].names, " ", "--force", 7))
             return !json_is_true(ctl->values[i]);
     return false;
 }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "client/kafka/properties.h"
 #include "io/whole_file.h"
 
@@ -186,7 +187,7 @@ static char *follower_confirmation_path(const struct follower *f)
     ox_str_addf(&path, "%s/caught-up", f->path);
     OX_JSON_MEMBERS(json_object_size(f->wanted) <= NAMED_TOPICS_MAX ? f->wanted : NULL, name, value) {
         ox_str_addf(&path, "%s", separator);
-        ctl_encode(&path, name);
+        ox_percent_encode(&path, name);
         separator = ",";
     }
     return path.data;

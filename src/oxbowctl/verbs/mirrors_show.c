@@ -2,14 +2,14 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowctl/verbs/mirrors.h"
 
 // Adds a cell for each member, whose names are separated by spaces. A negative number is unknown.
 static void table_add_members(struct ctl_table *table, const json_t *object, const char *names)
 {
-    for (size_t len; *names; names += len + (names[len] == ' ')) {
-        len = strcspn(names, " ");
-        const json_t *value = json_object_getn(object, names, len);
+    for (struct ox_word w = {.at = names}; ox_word_next(&w, " ");) {
+        const json_t *value = json_object_getn(object, w.at, w.len);
         if (json_is_integer(value) && json_integer_value(value) >= 0)
             ctl_table_add(table, "%lld", json_integer_value(value));
         else

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/encoding/properties.h"
+#include "base/text.h"
 #include "io/posix/secret.h"
 
 #define PROVIDER_CLASS "org.apache.pulsar.broker.authentication.AuthenticationProvider"
@@ -65,10 +66,9 @@ static unsigned providers_parse(const char *list, struct ox_str *errors)
     unsigned methods = 0;
     if (!list[strspn(list, ", ")])
         ox_config_complain(errors, "authenticationEnabled needs authenticationProviders: token, tls or basic");
-    for (; *(list += strspn(list, ", ")); list += strcspn(list, ", ")) {
-        char *name = ox_strndup(list, strcspn(list, ", "));
-        size_t skip = strncmp(name, PROVIDER_CLASS, strlen(PROVIDER_CLASS)) == 0 ? strlen(PROVIDER_CLASS) : 0;
-        enum ox_auth_method method = ox_auth_method_find(name + skip);
+    for (struct ox_word w = {.at = list}; ox_word_next(&w, ", ");) {
+        char *name = ox_strndup(w.at, w.len);
+        enum ox_auth_method method = ox_auth_method_find(ox_skip_prefix(name, PROVIDER_CLASS));
         if (method == OX_AUTH_ANONYMOUS)
             ox_config_complain(errors, "authenticationProviders: %s is not supported; use token, tls or basic", name);
         methods |= 1U << method;

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "broker/subscription/subscription.h"
 #include "metastore/zookeeper/zookeeper.h"
 #include "oxbowd/settings/kafka.h"
@@ -68,18 +69,16 @@ void settings_storage(const struct ox_config *c, struct ox_storage_config *ret)
 static uint8_t settings_types(const char *list)
 {
     uint8_t types = 0;
-    for (const char *p = list; *p;) {
-        size_t len = strcspn(p, ", ");
+    for (struct ox_word w = {.at = list}; ox_word_next(&w, ", ");) {
         uint8_t bit = 0;
         for (unsigned type = OX_SUB_EXCLUSIVE; type <= OX_SUB_KEY_SHARED; type++) {
             const char *name = ox_sub_type_name((enum ox_sub_type)type);
-            if (strlen(name) == len && strncmp(name, p, len) == 0)
+            if (strlen(name) == w.len && strncmp(name, w.at, w.len) == 0)
                 bit = (uint8_t)(1u << type);
         }
-        if (len && !bit)
+        if (!bit)
             return 0;
         types |= bit;
-        p += len + (p[len] != 0);
     }
     return types;
 }
@@ -266,16 +265,14 @@ static bool settings_interceptor_known(const char *name, size_t len)
 
 static enum ox_err settings_check_interceptors(const char *list, struct ox_str *error)
 {
-    for (const char *p = list; *p;) {
-        size_t len = strcspn(p, ", ");
-        if (len > 0 && !settings_interceptor_known(p, len)) {
+    for (struct ox_word w = {.at = list}; ox_word_next(&w, ", ");) {
+        if (!settings_interceptor_known(w.at, w.len)) {
             ox_str_addf(error,
                         "brokerEntryMetadataInterceptors: %.*s is not supported; use "
                         "AppendIndexMetadataInterceptor or AppendBrokerTimestampMetadataInterceptor",
-                        (int)len, p);
+                        (int)w.len, w.at);
             return OX_E_INVALID;
         }
-        p += len + (p[len] != 0);
     }
     return OX_OK;
 }

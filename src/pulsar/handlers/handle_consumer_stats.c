@@ -1,24 +1,13 @@
 // handle_consumer_stats.c - CONSUMER_STATS: a consumer's figures.
-#include <stdio.h>
-#include <time.h>
-
+#include "base/text.h"
 #include "pulsar/handlers/handlers.h"
-
-static void stats_since(char *out, size_t n, uint64_t ms)
-{
-    time_t seconds = (time_t)(ms / 1000);
-    struct tm tm;
-    gmtime_r(&seconds, &tm);
-    size_t len = strftime(out, n, "%Y-%m-%dT%H:%M:%S", &tm);
-    snprintf(out + len, n - len, ".%03uZ", (unsigned)(ms % 1000));
-}
 
 static void stats_answer(struct session *s, uint64_t request_id, const struct ox_consumer *c)
 {
     Oxpb__CommandConsumerStatsResponse a = OXPB__COMMAND_CONSUMER_STATS_RESPONSE__INIT;
     struct ox_subscription_stats stats;
-    char since[48];
-    stats_since(since, sizeof since, c->connected_ms);
+    char since[OX_TIME_TEXT_BYTES];
+    ox_time_text(c->connected_ms, since);
     ox_subscription_stats(c->subscription, &stats);
     a.request_id = request_id;
     a.has_msg_rate_out = a.has_msg_throughput_out = a.has_msg_rate_redeliver = a.has_msg_rate_expired =

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "schema/compat/definition_int.h"
 
 static bool compat_reads(const struct ox_schema_def *reader, const struct ox_schema_def *writer, const char *direction,
@@ -77,13 +78,11 @@ static uint32_t compat_checker_bit(const char *name, size_t len)
 const char *ox_schema_checkers_parse(const char *list, uint32_t *unchecked)
 {
     *unchecked = 1U << OX_SCHEMA_JSON | 1U << OX_SCHEMA_AVRO | 1U << OX_SCHEMA_PROTOBUF | 1U << OX_SCHEMA_PROTOBUF_NATIVE;
-    for (list += strspn(list, ", "); *list; list += strspn(list, ", ")) {
-        size_t len = strcspn(list, ", ");
-        uint32_t bit = compat_checker_bit(list, len);
+    for (struct ox_word w = {.at = list}; ox_word_next(&w, ", ");) {
+        uint32_t bit = compat_checker_bit(w.at, w.len);
         if (!bit)
-            return list;
+            return w.at;
         *unchecked &= ~bit;
-        list += len;
     }
     return NULL;
 }

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 #include "schema/compat/compat.h"
 
 #define TYPE_NAME(name) #name,
@@ -11,14 +12,6 @@ static const char *const strategy_names[] = {
     "FULL",      "BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE",
 };
 
-static int names_index(const char *const *names, size_t count, const char *name)
-{
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(names[i], name) == 0)
-            return (int)i;
-    return -1;
-}
-
 const char *ox_schema_type_name(enum ox_schema_type type)
 {
     return type < OX_SCHEMA_TYPE_COUNT ? type_names[type] : "UNKNOWN";
@@ -26,7 +19,7 @@ const char *ox_schema_type_name(enum ox_schema_type type)
 
 bool ox_schema_type_find(const char *name, enum ox_schema_type *ret)
 {
-    int index = strcmp(name, "BYTES") == 0 ? OX_SCHEMA_NONE : names_index(type_names, OX_COUNT(type_names), name);
+    int index = strcmp(name, "BYTES") == 0 ? OX_SCHEMA_NONE : ox_strings_index(type_names, OX_COUNT(type_names), name);
     if (index >= 0)
         *ret = (enum ox_schema_type)index;
     return index >= 0;
@@ -39,7 +32,7 @@ const char *ox_schema_strategy_name(enum ox_schema_strategy strategy)
 
 bool ox_schema_strategy_find(const char *name, enum ox_schema_strategy *ret)
 {
-    int index = names_index(strategy_names, OX_COUNT(strategy_names), name);
+    int index = ox_strings_index(strategy_names, OX_COUNT(strategy_names), name);
     if (index >= 0)
         *ret = (enum ox_schema_strategy)index;
     return index >= 0;

@@ -1,8 +1,9 @@
 // consumer.c - moving a member of a consumer group towards its target.
 #include "kafka/groups/membership/consumer.h"
 
-#include <stdlib.h>
 #include <string.h>
+
+#include "base/search.h"
 
 void consumer_raise_epoch(struct group *g)
 {
@@ -28,15 +29,9 @@ static bool subscription_equal(const struct oxk_member_record *a, const struct o
            text_equal(a->role, b->role);
 }
 
-static int name_compare(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 struct member *consumer_subscribe(struct group *g, const struct member *previous, const struct oxk_member_record *next)
 {
-    if (next->n_topics) // clients send a set, in any order
-        qsort(next->topics, next->n_topics, sizeof *next->topics, name_compare);
+    ox_strings_sort(next->topics, next->n_topics); // clients send a set, in any order
     bool changed = !previous || !subscription_equal(previous->r, next);
     if (changed)
         membership_log(g, next->member_id, previous ? "a subscription changed" : "a member joined");
