@@ -4,8 +4,7 @@
 
 #include "auth/auth_int.h"
 #include "base/encoding/json.h"
-
-#define PARTITION_MARK "-partition-"
+#include "base/text.h"
 
 // One role's request.
 struct question {
@@ -40,21 +39,6 @@ __attribute__((format(printf, 3, 4))) static bool because(const struct question 
         ox_str_addv(q->rule, format, args);
     va_end(args);
     return result;
-}
-
-// The length of a topic's name without its partition suffix.
-static size_t topic_base_len(const char *topic)
-{
-    const char *dash = strrchr(topic, '-');
-    const char *digits = dash ? dash + 1 : topic;
-    size_t before = (size_t)(digits - topic);
-    size_t mark = strlen(PARTITION_MARK);
-    int64_t partition = 0;
-    bool canonical = (*digits >= '1' && *digits <= '9') || strcmp(digits, "0") == 0;
-    if (canonical && before >= mark && memcmp(digits - mark, PARTITION_MARK, mark) == 0 &&
-        ox_parse_i64(digits, 0, INT32_MAX, &partition) == OX_OK)
-        return before - mark;
-    return strlen(topic);
 }
 
 static json_t *policies_part(const struct question *q, const char *name)
@@ -108,7 +92,7 @@ static bool role_is_granted(const struct question *q)
     if (r->ns && roles_grant(q, policies_part(q, "namespace_auth"), r->ns, strlen(r->ns)))
         return true;
     if (r->topic)
-        return topic_grants(q, r->topic, strlen(r->topic)) || topic_grants(q, r->topic, topic_base_len(r->topic));
+        return topic_grants(q, r->topic, strlen(r->topic)) || topic_grants(q, r->topic, ox_partition_base_len(r->topic));
     json_t *topics = r->any_topic ? policies_part(q, "destination_auth") : NULL;
     OX_JSON_MEMBERS(topics, topic, roles)
         if (topic_grants(q, topic, strlen(topic)))
@@ -159,7 +143,7 @@ static bool request_uses(const struct ox_auth_request *r, const char *ending)
 {
     if (!r->topic || r->action == OX_AUTH_LOOKUP || !strstr(r->topic, ending))
         return false;
-    size_t len = topic_base_len(r->topic);
+    size_t len = ox_partition_base_len(r->topic);
     return memcmp(r->topic + len - strlen(ending), ending, strlen(ending)) == 0;
 }
 

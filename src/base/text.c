@@ -5,6 +5,8 @@
 #include <string.h>
 #include <time.h>
 
+#define PARTITION_MARK "-partition" // before the last dash
+
 bool ox_starts_with(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
@@ -19,6 +21,24 @@ bool ox_ends_with(const char *text, const char *suffix)
 const char *ox_skip_prefix(const char *text, const char *prefix)
 {
     return ox_starts_with(text, prefix) ? text + strlen(prefix) : text;
+}
+
+int32_t ox_partition_suffix(const char *topic)
+{
+    const char *dash = strrchr(topic, '-');
+    size_t mark = strlen(PARTITION_MARK);
+    if (!dash || (size_t)(dash - topic) < mark || !ox_starts_with(dash - mark, PARTITION_MARK))
+        return -1;
+    int64_t n;
+    bool leading_zero = dash[1] == '0' && dash[2];
+    return !leading_zero && ox_parse_i64(dash + 1, 0, INT32_MAX, &n) == OX_OK ? (int32_t)n : -1;
+}
+
+size_t ox_partition_base_len(const char *topic)
+{
+    if (ox_partition_suffix(topic) < 0)
+        return strlen(topic);
+    return (size_t)(strrchr(topic, '-') - topic) - strlen(PARTITION_MARK);
 }
 
 bool ox_word_next(struct ox_word *w, const char *separators)

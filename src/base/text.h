@@ -11,6 +11,11 @@ bool ox_ends_with(const char *text, const char *suffix);
 // The text after `prefix`, or all of it if it begins otherwise.
 const char *ox_skip_prefix(const char *text, const char *prefix);
 
+// N of a topic name that ends in "-partition-N", or -1. A number with a leading zero or a sign is no partition.
+int32_t ox_partition_suffix(const char *topic);
+// The length of a topic name without that suffix.
+size_t ox_partition_base_len(const char *topic);
+
 // A word in a list: `for (struct ox_word w = {.at = list}; ox_word_next(&w, ", ");)`. A NULL list has no words.
 struct ox_word {
     const char *at; // not terminated after the word

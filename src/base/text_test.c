@@ -19,6 +19,19 @@ static void test_prefixes_and_suffixes(void **state)
     assert_string_equal(ox_skip_prefix("x", "file:"), "x");
 }
 
+static void test_partition_suffix(void **state)
+{
+    (void)state;
+    const char *const plain[] = {
+        "t", "t-1", "partition-1", "t-partition-", "t-partition-01", "t-partition--1", "t-partition-+1", "t-partition-1x", "t-partition-2147483648"};
+    for (size_t i = 0; i < sizeof plain / sizeof *plain; i++)
+        assert_int_equal(ox_partition_suffix(plain[i]), -1);
+    assert_int_equal(ox_partition_suffix("-partition-0"), 0);
+    assert_int_equal(ox_partition_suffix("t-partition-1-partition-20"), 20);
+    assert_int_equal(ox_partition_base_len("t-partition-1-partition-20"), 13);
+    assert_int_equal(ox_partition_base_len("t-partition-01"), 14);
+}
+
 static void test_words_are_never_empty(void **state)
 {
     (void)state;
@@ -53,7 +66,7 @@ static void test_time_has_milliseconds(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_prefixes_and_suffixes),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_prefixes_and_suffixes), cmocka_unit_test(test_partition_suffix),
                                        cmocka_unit_test(test_words_are_never_empty), cmocka_unit_test(test_characters),
                                        cmocka_unit_test(test_time_has_milliseconds)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,7 +2,6 @@
 #include "broker/model/topic_name.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/encoding/crc32c.h"
@@ -10,8 +9,6 @@
 #include "base/str.h"
 #include "base/text.h"
 #include "mledger/pulsar.h"
-
-#define PARTITION_MARK "-partition-"
 
 static const char *const domain_names[] = {[OX_DOMAIN_PERSISTENT] = "persistent", [OX_DOMAIN_NON_PERSISTENT] = "non-persistent"};
 
@@ -31,21 +28,6 @@ static bool local_valid(const char *s)
 {
     size_t len = strlen(s);
     return len > strspn(s, " \t\r\n") && ox_utf8_valid(s, len);
-}
-
-// N of a name that ends in "-partition-N"; -1 otherwise (leading zeros and signs are no partition).
-static int32_t name_partition(const char *local)
-{
-    const char *at = NULL;
-    for (const char *p = strstr(local, PARTITION_MARK); p; p = strstr(p + 1, PARTITION_MARK))
-        at = p;
-    if (!at)
-        return -1;
-    const char *digits = at + strlen(PARTITION_MARK);
-    int64_t n;
-    if (digits[0] < '0' || digits[0] > '9' || (digits[0] == '0' && digits[1]) || ox_parse_i64(digits, 0, INT32_MAX, &n) != OX_OK)
-        return -1;
-    return (int32_t)n;
 }
 
 struct name_parts {
@@ -104,7 +86,7 @@ static void name_fill(struct ox_topic_name *ret, const struct name_parts *p)
     ret->ns = p->count ? ox_strndup(p->at[0], whole) : ox_strdup("public/default");
     ret->local = ox_strdup(p->local);
     ret->full = ox_asprintf("%s://%s/%s", domain_names[p->domain], ret->ns, ret->local);
-    ret->partition = name_partition(ret->local);
+    ret->partition = ox_partition_suffix(ret->local);
 }
 
 enum ox_err ox_topic_name_parse(struct ox_topic_name *ret, const char *text)
@@ -145,19 +127,9 @@ void ox_topic_name_copy(struct ox_topic_name *to, const struct ox_topic_name *fr
                                  .partition = from->partition};
 }
 
-// Bytes of a name without its partition's suffix.
-static size_t name_base_len(const char *name, int32_t partition)
-{
-    char suffix[40];
-    if (partition < 0)
-        return strlen(name);
-    int n = snprintf(suffix, sizeof suffix, PARTITION_MARK "%" PRId32, partition);
-    return strlen(name) - (size_t)n;
-}
-
 char *ox_topic_name_base(const struct ox_topic_name *name)
 {
-    return ox_strndup(name->full, name_base_len(name->full, name->partition));
+    return ox_strndup(name->full, ox_partition_base_len(name->full));
 }
 
 char *ox_topic_name_storage(const struct ox_topic_name *name)
@@ -186,7 +158,7 @@ char *ox_topic_name_partitions_path(const struct ox_topic_name *name)
 {
     struct ox_str s = {0};
     OX_CLEANUP(ox_free_ptr)
-    char *base = ox_strndup(name->local, name_base_len(name->local, name->partition));
+    char *base = ox_strndup(name->local, ox_partition_base_len(name->local));
     ox_str_addf(&s, "/admin/partitioned-topics/%s/%s/", name->ns, domain_names[name->domain]);
     ox_name_encode(&s, base);
     return ox_str_take(&s);
@@ -214,6 +186,6 @@ bool ox_namespace_valid(const char *text)
 bool ox_topic_name_is_system(const struct ox_topic_name *name)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *base = ox_strndup(name->local, name_base_len(name->local, name->partition));
+    char *base = ox_strndup(name->local, ox_partition_base_len(name->local));
     return !strncmp(base, "__", 2) || ox_ends_with(base, "__transaction_pending_ack") || !strcmp(name->ns, "pulsar/system");
 }
