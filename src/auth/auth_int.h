@@ -23,7 +23,6 @@ struct ox_auth {
 
     struct ox_seq seq; // start or close
     struct ox_op step;
-    struct ox_op *user_op;
 };
 
 #endif

@@ -147,17 +147,10 @@ static ox_step start_tenants(struct ox_seq *s)
     return OX_WAIT(s, start_namespaces);
 }
 
-static void start_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(AUTH_OF(s)->user_op, err);
-}
-
 void ox_auth_start(struct ox_auth *auth, struct ox_meta *meta, struct ox_op *op)
 {
-    ox_op_begin(op);
-    auth->user_op = op;
     auth->tenants.meta = auth->namespaces.meta = meta;
-    ox_seq_start(&auth->seq, auth->loop, "auth.start", start_tenants, start_done);
+    ox_seq_start_op(&auth->seq, auth->loop, op, "auth.start", start_tenants, NULL);
 }
 
 // ---- Close
@@ -176,10 +169,9 @@ static ox_step close_tenants(struct ox_seq *s)
     return OX_WAIT(s, close_namespaces);
 }
 
-static void close_done(struct ox_seq *s, enum ox_err err)
+static void close_done(struct ox_seq *s)
 {
     struct ox_auth *auth = AUTH_OF(s);
-    ox_op_finish(auth->user_op, err);
     ox_turn_end_cancel(auth->loop, &auth->announce);
     ox_auth_config_fini(&auth->config);
     json_decref(auth->superusers);
@@ -191,7 +183,5 @@ static void close_done(struct ox_seq *s, enum ox_err err)
 void ox_auth_close(struct ox_auth *auth, struct ox_op *op)
 {
     OX_ASSERT(ox_list_empty(&auth->listeners));
-    ox_op_begin(op);
-    auth->user_op = op;
-    ox_seq_start(&auth->seq, auth->loop, "auth.close", close_tenants, close_done);
+    ox_seq_start_op(&auth->seq, auth->loop, op, "auth.close", close_tenants, close_done);
 }

@@ -33,6 +33,22 @@ void ox_seq_start(struct ox_seq *s, struct ox_loop *loop, const char *name, ox_s
     ox_op_complete(&s->kick, OX_OK);
 }
 
+static void seq_finish_op(struct ox_seq *s, enum ox_err err)
+{
+    ox_op_finish(s->op, err);
+    if (s->cleanup)
+        s->cleanup(s);
+}
+
+void ox_seq_start_op(struct ox_seq *s, struct ox_loop *loop, struct ox_op *op, const char *name, ox_step_fn first,
+                     void (*cleanup)(struct ox_seq *s))
+{
+    ox_op_begin(op);
+    ox_seq_start(s, loop, name, first, seq_finish_op);
+    s->op = op;
+    s->cleanup = cleanup;
+}
+
 static void seq_op_done(struct ox_op *op)
 {
     seq_run(op->seq, op->err);

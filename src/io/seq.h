@@ -16,6 +16,8 @@ struct ox_seq {
     const char *step;                                // read-only, static: the step waited in, or running
     ox_step_fn next;                                 // private
     void (*done)(struct ox_seq *s, enum ox_err err); // private: called once, from the loop
+    void (*cleanup)(struct ox_seq *s);               // private: of ox_seq_start_op
+    struct ox_op *op;                                // read-only: of ox_seq_start_op
     bool active;                                     // read-only
     struct ox_op kick;                               // private
     struct ox_deadline deadline;                     // private: limits the current wait
@@ -26,6 +28,11 @@ struct ox_seq {
 // Starts a job at `first`, which runs from the ready queue (not inside this call). `done` is called exactly once when a step returns OX_FINISH.
 void ox_seq_start(struct ox_seq *s, struct ox_loop *loop, const char *name, ox_step_fn first,
                   void (*done)(struct ox_seq *s, enum ox_err err));
+// Like ox_seq_start, for a job that implements the operation `op`: begins it, and finishes it with the job's outcome.
+// `cleanup` (may be NULL) then runs with that outcome in s->err, and may free the sequence. It runs before the
+// operation's owner is called, so it may still fill in results.
+void ox_seq_start_op(struct ox_seq *s, struct ox_loop *loop, struct ox_op *op, const char *name, ox_step_fn first,
+                     void (*cleanup)(struct ox_seq *s));
 // Prepares an operation (also one inside a typed operation: `&get.op`) whose completion resumes the sequence with the operation's outcome. Use it instead of
 // ox_op_init right before the call that starts it; that step returns OX_WAIT.
 void ox_seq_bind(struct ox_seq *s, struct ox_op *op, const char *what);

@@ -12,7 +12,7 @@
 
 struct work {
     struct ox_seq seq;
-    struct ox_op wait;
+    struct ox_op wait, answer;
     char trace[16];
     enum ox_err err;
     int done_count;
@@ -71,6 +71,38 @@ static void test_seq_steps_run_in_order_and_see_the_outcome(void **state)
     assert_int_equal(w.done_count, 1);
     assert_int_equal(w.err, OX_E_NO_SPACE);
     assert_false(w.seq.active);
+    ox_loop_fini(&t.loop);
+}
+
+static void work_cleanup(struct ox_seq *s)
+{
+    work_note(CONTAINER_OF(s, struct work, seq), s->err == OX_E_NO_SPACE ? 'd' : '?');
+}
+
+static void work_answered(struct ox_op *op)
+{
+    struct work *w = CONTAINER_OF(op, struct work, answer);
+    work_note(w, 'e');
+    w->err = op->err;
+}
+
+static void test_seq_finishes_its_operation_and_cleans_up_first(void **state)
+{
+    (void)state;
+    struct test_loop t;
+    test_loop_init(&t);
+    for (int cleans = 0; cleans < 2; cleans++) {
+        struct work w = {0};
+        ox_op_init(&w.answer, &t.loop, work_answered, "answer");
+        ox_seq_start_op(&w.seq, &t.loop, &w.answer, "work", work_first, cleans ? work_cleanup : NULL);
+        assert_true(ox_op_pending(&w.answer));
+        ox_loop_turn(&t.loop);
+        ox_op_finish(&w.wait, OX_E_NO_SPACE);
+        while (ox_op_pending(&w.answer))
+            ox_loop_turn(&t.loop);
+        assert_string_equal(w.trace, cleans ? "abcde" : "abce");
+        assert_int_equal(w.err, OX_E_NO_SPACE);
+    }
     ox_loop_fini(&t.loop);
 }
 
@@ -239,6 +271,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_seq_steps_run_in_order_and_see_the_outcome),
+        cmocka_unit_test(test_seq_finishes_its_operation_and_cleans_up_first),
         cmocka_unit_test(test_seq_resume_by_hand_goes_through_the_loop),
         cmocka_unit_test(test_seq_sleep_ends_on_time_or_when_woken),
         cmocka_unit_test(test_seq_park_leaves_the_list_however_it_ends),

@@ -78,22 +78,20 @@ static ox_step create_start(struct ox_seq *s)
     return OX_WAIT(s, create_tenant_got);
 }
 
-static void create_done(struct ox_seq *s, enum ox_err err)
+static void create_done(struct ox_seq *s)
 {
     struct ox_namespace_create *o = create_of(s);
     ox_free(o->ns);
     ox_free(o->policies);
-    ox_op_finish(&o->op, err);
 }
 
 void ox_namespace_create(struct ox_shard *sh, struct ox_namespace_create *o, const char *ns, const char *policies)
 {
-    ox_op_begin(&o->op);
     o->shard = sh;
     o->why = NULL;
     o->ns = ox_strdup(ns);
     o->policies = policies && *policies ? ox_strdup(policies) : NULL;
-    ox_seq_start(&o->seq, sh->loop, "namespace.create", create_start, create_done);
+    ox_seq_start_op(&o->seq, sh->loop, &o->op, "namespace.create", create_start, create_done);
 }
 
 // ---- deleting a namespace
@@ -341,26 +339,25 @@ static ox_step delete_start(struct ox_seq *s)
     return OX_WAIT(s, delete_looked);
 }
 
-static void delete_done(struct ox_seq *s, enum ox_err err)
+static void delete_done(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
-    if (err)
-        ox_warn(o->shard->log, "namespace.delete.failed", "namespace=%s step=%s error=%s", o->ns, s->step, ox_err_name(err));
+    if (s->err)
+        ox_warn(o->shard->log, "namespace.delete.failed", "namespace=%s step=%s error=%s", o->ns, s->step,
+                ox_err_name(s->err));
     ox_buf_unref(&o->before);
     ox_topics_list_fini(&o->list);
     ox_free(o->path);
     ox_free(o->ns);
-    ox_op_finish(&o->op, err);
 }
 
 void ox_namespace_delete(struct ox_shard *sh, struct ox_namespace_delete *o, const char *ns)
 {
-    ox_op_begin(&o->op);
     o->shard = sh;
     o->why = NULL;
     o->before = ox_buf_empty();
     o->list = (struct ox_topics_list){0};
     o->path = ox_asprintf("/admin/policies/%s", ns);
     o->ns = ox_strdup(ns);
-    ox_seq_start(&o->seq, sh->loop, "namespace.delete", delete_start, delete_done);
+    ox_seq_start_op(&o->seq, sh->loop, &o->op, "namespace.delete", delete_start, delete_done);
 }

@@ -352,7 +352,7 @@ static ox_step seed_write(struct ox_seq *s)
     return OX_WAIT(s, seed_written);
 }
 
-static void seed_done(struct ox_seq *s, enum ox_err err)
+static void seed_done(struct ox_seq *s)
 {
     struct ox_seed *e = seed_of(s);
     for (uint32_t i = 0; i < e->count; i++)
@@ -361,12 +361,10 @@ static void seed_done(struct ox_seq *s, enum ox_err err)
     while (e->subscription_count)
         seed_forget(e, e->subscription_count - 1);
     ox_free(e->subscriptions);
-    ox_op_finish(&e->op, err);
 }
 
 void partition_seed(struct ox_seed *e)
 {
-    ox_op_begin(&e->op);
     e->parts = ox_calloc(e->count, sizeof *e->parts);
-    ox_seq_start(&e->seq, e->shard->loop, "partitions.seed", seed_look, seed_done);
+    ox_seq_start_op(&e->seq, e->shard->loop, &e->op, "partitions.seed", seed_look, seed_done);
 }

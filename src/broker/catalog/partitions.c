@@ -197,25 +197,23 @@ static ox_step get_plain(struct ox_seq *s)
     return OX_WAIT(s, get_plain_got);
 }
 
-static void get_done(struct ox_seq *s, enum ox_err err)
+static void get_done(struct ox_seq *s)
 {
     struct ox_partitions_get *p = get_of(s);
     p->why = p->why ? p->why : p->room.why;
     ox_free(p->path);
     ox_topic_name_fini(&p->name);
-    ox_op_finish(&p->op, err);
 }
 
 void ox_partitions_get(struct ox_shard *sh, struct ox_partitions_get *p, const struct ox_topic_name *name)
 {
-    ox_op_begin(&p->op);
     p->shard = sh;
     p->partitions = 0;
     p->why = NULL;
     p->room = (struct ox_topic_room){0};
     ox_topic_name_copy(&p->name, name);
     p->path = ox_topic_name_partitions_path(name);
-    ox_seq_start(&p->seq, sh->loop, "partitions.get", get_start, get_done);
+    ox_seq_start_op(&p->seq, sh->loop, &p->op, "partitions.get", get_start, get_done);
 }
 
 // ---- making
@@ -687,23 +685,21 @@ static ox_step delete_start(struct ox_seq *s)
     return OX_WAIT(s, delete_got);
 }
 
-static void delete_done(struct ox_seq *s, enum ox_err err)
+static void delete_done(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    if (err)
+    if (s->err)
         ox_warn(p->shard->log, "partitions.delete.failed", "topic=%s partition=%u of=%u step=%s error=%s", p->name.full,
-                (unsigned)p->at, (unsigned)p->count, s->step, ox_err_name(err));
+                (unsigned)p->at, (unsigned)p->count, s->step, ox_err_name(s->err));
     ox_free(p->forget);
     ox_free(p->parts);
     ox_buf_unref(&p->get.value);
     ox_free(p->path);
     ox_topic_name_fini(&p->name);
-    ox_op_finish(&p->op, err);
 }
 
 void ox_partitions_delete(struct ox_shard *sh, struct ox_partitions_delete *p, const struct ox_topic_name *name)
 {
-    ox_op_begin(&p->op);
     p->shard = sh;
     p->at = p->count = p->running = 0;
     p->err = OX_OK;
@@ -712,5 +708,5 @@ void ox_partitions_delete(struct ox_shard *sh, struct ox_partitions_delete *p, c
     p->forget = NULL;
     ox_topic_name_copy(&p->name, name);
     p->path = ox_topic_name_partitions_path(name);
-    ox_seq_start(&p->seq, sh->loop, "partitions.delete", delete_start, delete_done);
+    ox_seq_start_op(&p->seq, sh->loop, &p->op, "partitions.delete", delete_start, delete_done);
 }

@@ -57,26 +57,24 @@ static ox_step list_start(struct ox_seq *s)
     return OX_WAIT(s, list_children_got);
 }
 
-static void list_done(struct ox_seq *s, enum ox_err err)
+static void list_done(struct ox_seq *s)
 {
     struct ox_tenant_namespaces *o = list_of(s);
     ox_meta_names_free(o->children.names, o->children.count);
     ox_free(o->tenant);
-    if (err)
+    if (s->err)
         ox_tenant_namespaces_fini(o);
-    ox_op_finish(&o->op, err);
 }
 
 void ox_tenant_namespaces(struct ox_shard *sh, struct ox_tenant_namespaces *o, const char *tenant)
 {
-    ox_op_begin(&o->op);
     o->shard = sh;
     o->names = NULL;
     o->count = o->at = 0;
     o->children.names = NULL;
     o->children.count = 0;
     o->tenant = ox_strdup(tenant);
-    ox_seq_start(&o->seq, sh->loop, "tenant.namespaces", list_start, list_done);
+    ox_seq_start_op(&o->seq, sh->loop, &o->op, "tenant.namespaces", list_start, list_done);
 }
 
 void ox_tenant_namespaces_fini(struct ox_tenant_namespaces *o)
@@ -141,20 +139,18 @@ static ox_step delete_start(struct ox_seq *s)
     return OX_WAIT(s, delete_listed);
 }
 
-static void delete_done(struct ox_seq *s, enum ox_err err)
+static void delete_done(struct ox_seq *s)
 {
     struct ox_tenant_delete *o = delete_of(s);
     ox_tenant_namespaces_fini(&o->list);
     ox_free(o->tenant);
-    ox_op_finish(&o->op, err);
 }
 
 void ox_tenant_delete(struct ox_shard *sh, struct ox_tenant_delete *o, const char *tenant)
 {
-    ox_op_begin(&o->op);
     o->shard = sh;
     o->why = NULL;
     o->at = 0;
     o->tenant = ox_strdup(tenant);
-    ox_seq_start(&o->seq, sh->loop, "tenant.delete", delete_start, delete_done);
+    ox_seq_start_op(&o->seq, sh->loop, &o->op, "tenant.delete", delete_start, delete_done);
 }

@@ -172,23 +172,21 @@ static bool list_is_sorted(const struct ox_topics_list *l)
     return true;
 }
 
-static void list_done(struct ox_seq *s, enum ox_err err)
+static void list_done(struct ox_seq *s)
 {
     struct ox_topics_list *l = list_of(s);
     ox_free(l->ns);
     ox_str_fini(&l->full);
-    if (err)
+    if (s->err)
         ox_topics_list_fini(l);
     else if (l->pattern)
         list_filter(l);
     if (!list_is_sorted(l))
         qsort(l->names, l->count, sizeof *l->names, name_order);
-    ox_op_finish(&l->op, err);
 }
 
 void ox_topics_list(struct ox_shard *sh, struct ox_topics_list *l, const char *ns)
 {
-    ox_op_begin(&l->op);
     l->shard = sh;
     l->names = NULL;
     l->count = l->cap = 0;
@@ -197,7 +195,7 @@ void ox_topics_list(struct ox_shard *sh, struct ox_topics_list *l, const char *n
     l->full = (struct ox_str){0};
     l->get.policies = (struct ox_namespace_policies){0};
     l->ns = ox_strdup(ns);
-    ox_seq_start(&l->seq, sh->loop, "topics.list", list_start, list_done);
+    ox_seq_start_op(&l->seq, sh->loop, &l->op, "topics.list", list_start, list_done);
 }
 
 void ox_topics_list_fini(struct ox_topics_list *l)

@@ -104,20 +104,18 @@ static ox_step room_start(struct ox_seq *s)
     return OX_WAIT(s, room_scoped);
 }
 
-static void room_done(struct ox_seq *s, enum ox_err err)
+static void room_done(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
     ox_topic_name_fini(&o->name);
-    ox_op_finish(&o->op, err);
 }
 
 void ox_topic_room(struct ox_shard *sh, struct ox_topic_room *o, const struct ox_topic_name *name)
 {
-    ox_op_begin(&o->op);
     o->shard = sh;
     o->why = NULL;
     ox_topic_name_copy(&o->name, name);
-    ox_seq_start(&o->seq, sh->loop, "topic.room", room_start, room_done);
+    ox_seq_start_op(&o->seq, sh->loop, &o->op, "topic.room", room_start, room_done);
 }
 
 void ox_topic_room_release(struct ox_topic_room *room, bool created)

@@ -9,7 +9,6 @@
 struct repair {
     struct ox_seq seq;
     struct ox_topic *topic;
-    struct ox_op *op;
     struct ox_cursor *cursor;
     int64_t named;             // the ledger that the cursor names, or -1
     struct ox_copies listed;   // the ledgers on record, oldest first
@@ -135,9 +134,8 @@ static void repair_free(struct repair *r)
     ox_free(r);
 }
 
-static void repair_done(struct ox_seq *s, enum ox_err err)
+static void repair_done(struct ox_seq *s)
 {
-    ox_op_finish(repair_of(s)->op, err);
     repair_free(repair_of(s));
 }
 
@@ -147,7 +145,7 @@ static void repair_load(struct ox_topic *t, struct ox_op *op)
     if (!cursor)
         return;
     struct repair *r = ox_malloc(sizeof *r);
-    *r = (struct repair){.topic = t, .op = op, .cursor = cursor};
+    *r = (struct repair){.topic = t, .cursor = cursor};
     const char *number = ox_kv_find(&cursor->position_properties, COMPACTION_PROPERTY);
     if (!number || ox_parse_i64(number, 0, INT64_MAX, &r->named) != OX_OK)
         r->named = -1;
@@ -156,8 +154,7 @@ static void repair_load(struct ox_topic *t, struct ox_op *op)
         return;
     }
     r->left = r->listed.count;
-    ox_op_begin(op);
-    ox_seq_start(&r->seq, t->shard->loop, "compaction.repair", repair_open, repair_done);
+    ox_seq_start_op(&r->seq, t->shard->loop, op, "compaction.repair", repair_open, repair_done);
 }
 
 const struct ox_topic_hooks compaction_repair_hooks = {.load = repair_load};

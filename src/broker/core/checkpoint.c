@@ -46,25 +46,23 @@ static ox_step job_next(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
-static void job_done(struct ox_seq *s, enum ox_err err)
+static void job_done(struct ox_seq *s)
 {
     struct checkpoint_job *job = CONTAINER_OF(s, struct checkpoint_job, seq);
-    ox_op_finish(job->op, err);
     ox_topic_unpin(job->topic);
     ox_free(job);
 }
 
 static void job_start(struct ox_topic *t, struct ox_op *op, bool only_due)
 {
-    ox_op_begin(op);
     if (!t || t->state != OX_TOPIC_OPEN || !t->ml) {
-        ox_op_finish(op, OX_E_TOPIC_FENCED);
+        ox_op_complete(op, OX_E_TOPIC_FENCED);
         return;
     }
     struct checkpoint_job *job = ox_malloc(sizeof *job);
-    *job = (struct checkpoint_job){.topic = t, .op = op, .only_due = only_due};
+    *job = (struct checkpoint_job){.topic = t, .only_due = only_due};
     ox_topic_pin(t);
-    ox_seq_start(&job->seq, t->shard->loop, "topic.checkpoint", job_next, job_done);
+    ox_seq_start_op(&job->seq, t->shard->loop, op, "topic.checkpoint", job_next, job_done);
 }
 
 void ox_topic_checkpoint(struct ox_topic *t, struct ox_op *op)

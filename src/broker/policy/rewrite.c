@@ -59,8 +59,7 @@ bool rewrite_is_due(const struct topic_events *e)
 
 struct rewrite {
     struct ox_topic_policies_update update;
-    struct ox_op *op;   // the caller's
-    struct ox_op *turn; // the update's
+    struct ox_op *op; // the caller's
     struct ox_seq seq;
     struct ox_op step;
     json_t *keys;
@@ -173,17 +172,10 @@ static ox_step rewrite_begin(struct ox_seq *s)
     return OX_GOTO(s, rewrite_batch);
 }
 
-static void rewrite_turn_over(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(rewrite_of(s)->turn, err);
-}
-
 static void rewrite_run(struct ox_topic_policies_update *u, struct ox_op *op)
 {
     struct rewrite *r = CONTAINER_OF(u, struct rewrite, update);
-    r->turn = op;
-    ox_op_begin(op);
-    ox_seq_start(&r->seq, op->loop, "topic.policies.rewrite", rewrite_begin, rewrite_turn_over);
+    ox_seq_start_op(&r->seq, op->loop, op, "topic.policies.rewrite", rewrite_begin, NULL);
 }
 
 static void rewrite_done(struct ox_op *op)

@@ -111,11 +111,6 @@ static ox_step admission_compare_ages(struct ox_seq *s)
     return OX_FINISH(s, OX_E_CONFLICT);
 }
 
-static void admission_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&admission_of(s)->op, err);
-}
-
 bool ox_schema_admit(struct ox_topic *t, struct ox_schema_admission *a)
 {
     a->version = -1;
@@ -123,8 +118,7 @@ bool ox_schema_admit(struct ox_topic *t, struct ox_schema_admission *a)
         return false;
     ox_step_fn producer = a->typed ? admission_register : admission_untyped;
     a->topic = t;
-    ox_op_begin(&a->op);
-    ox_seq_start(&a->seq, t->shard->loop, "schema.admit", a->consumer ? admission_consumer : producer, admission_done);
+    ox_seq_start_op(&a->seq, t->shard->loop, &a->op, "schema.admit", a->consumer ? admission_consumer : producer, NULL);
     return true;
 }
 

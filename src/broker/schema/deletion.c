@@ -7,7 +7,6 @@
 struct deletion {
     struct ox_seq seq;
     struct ox_shard *shard;
-    struct ox_op *op;
     char *name; // a schema's id, or a namespace
     size_t at;  // in `roots`, or in the list
     struct ox_meta_get get;
@@ -21,10 +20,9 @@ static struct deletion *deletion_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct deletion, seq);
 }
 
-static void deletion_done(struct ox_seq *s, enum ox_err err)
+static void deletion_done(struct ox_seq *s)
 {
     struct deletion *d = deletion_of(s);
-    ox_op_finish(d->op, err);
     ox_schema_request_fini(&d->purge);
     ox_meta_names_free(d->list.names, d->list.count);
     ox_buf_unref(&d->get.value);
@@ -35,10 +33,9 @@ static void deletion_done(struct ox_seq *s, enum ox_err err)
 static void deletion_start(struct ox_shard *sh, struct ox_op *op, char *give_name, ox_step_fn first)
 {
     struct deletion *d = ox_malloc(sizeof *d);
-    *d = (struct deletion){.shard = sh, .op = op, .purge.action = OX_SCHEMA_PURGE};
+    *d = (struct deletion){.shard = sh, .purge.action = OX_SCHEMA_PURGE};
     d->name = give_name;
-    ox_op_begin(op);
-    ox_seq_start(&d->seq, sh->loop, "schema.delete", first, deletion_done);
+    ox_seq_start_op(&d->seq, sh->loop, op, "schema.delete", first, deletion_done);
 }
 
 // INVALID means that the name is not a valid path, so no schema can have been stored under it.

@@ -148,18 +148,17 @@ static ox_step login_ask_versions(struct ox_seq *s)
     return OX_WAIT(s, login_choose_version);
 }
 
-static void login_done(struct ox_seq *s, enum ox_err err)
+static void login_done(struct ox_seq *s)
 {
     struct kafka_login *l = login_of(s);
     ox_kafka_call_fini(&l->call);
     ox_scram_fini(&l->scram);
     ox_str_fini(&l->message);
-    ox_op_finish(&l->op, err);
 }
 
 void kafka_login_start(struct kafka_login *login, bool again)
 {
-    ox_op_begin(&login->op);
     login->why[0] = 0;
-    ox_seq_start(&login->seq, login->op.loop, "kafka.login", again ? login_handshake : login_ask_versions, login_done);
+    ox_seq_start_op(&login->seq, login->op.loop, &login->op, "kafka.login",
+                    again ? login_handshake : login_ask_versions, login_done);
 }

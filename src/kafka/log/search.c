@@ -110,10 +110,9 @@ static ox_step search_next(struct ox_seq *s)
     return OX_GOTO(s, search_next);
 }
 
-static void search_done(struct ox_seq *s, enum ox_err err)
+static void search_done(struct ox_seq *s)
 {
     struct search *x = search_of(s);
-    ox_op_finish(&x->caller->op, err);
     ox_topic_put(x->partition->pub.topic);
     ox_free(x);
 }
@@ -121,12 +120,11 @@ static void search_done(struct ox_seq *s, enum ox_err err)
 void ox_partition_search(struct ox_partition *p, struct ox_partition_search *caller)
 {
     struct search *x = ox_malloc(sizeof *x);
-    ox_op_begin(&caller->op);
     x->partition = PARTITION_OF(p);
     x->caller = caller;
     x->largest = caller->timestamp == OX_PARTITION_MAX_TIMESTAMP;
     x->wanted = x->largest ? INT64_MAX : caller->timestamp;
     x->passed = caller->offset = caller->timestamp = -1;
     ox_topic_hold(p->topic);
-    ox_seq_start(&x->seq, p->topic->shard->loop, "partition.search", search_next, search_done);
+    ox_seq_start_op(&x->seq, p->topic->shard->loop, &caller->op, "partition.search", search_next, search_done);
 }

@@ -11,7 +11,6 @@ struct replay {
     struct ox_seq seq;
     struct state_log *log;
     struct ox_mledger *ml;
-    struct ox_op *op;
     struct ox_ml_read read;
     struct ox_pos next;
     struct ox_str batch;
@@ -123,15 +122,14 @@ static ox_step replay_locate(struct ox_seq *s)
     return OX_WAIT(s, replay_read);
 }
 
-static void replay_done(struct ox_seq *s, enum ox_err err)
+static void replay_done(struct ox_seq *s)
 {
     struct replay *r = replay_of(s);
-    if (err == OX_E_UNSUPPORTED)
+    if (s->err == OX_E_UNSUPPORTED)
         ox_topic_load_explain(r->log->pub.topic, "the state log was written by a newer version of the broker");
-    if (err == OX_E_CORRUPT)
+    if (s->err == OX_E_CORRUPT)
         ox_topic_load_explain(r->log->pub.topic, "the state log is damaged, or its snapshot is missing: restore it, or "
                                                  "run `oxbowctl bookie-clusters give-up`");
-    ox_op_finish(r->op, err);
     ox_str_fini(&r->batch);
     ox_free(r);
 }
@@ -139,7 +137,6 @@ static void replay_done(struct ox_seq *s, enum ox_err err)
 void state_replay(struct state_log *log, struct ox_op *op)
 {
     struct replay *r = ox_malloc_raw(sizeof *r);
-    *r = (struct replay){.log = log, .ml = log->pub.topic->ml, .op = op};
-    ox_op_begin(op);
-    ox_seq_start(&r->seq, op->loop, "state.replay", replay_locate, replay_done);
+    *r = (struct replay){.log = log, .ml = log->pub.topic->ml};
+    ox_seq_start_op(&r->seq, op->loop, op, "state.replay", replay_locate, replay_done);
 }

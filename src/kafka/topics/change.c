@@ -106,16 +106,10 @@ static ox_step create_read_policy(struct ox_seq *s)
     return OX_WAIT(s, create_apply_policy);
 }
 
-static void create_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&create_of(s)->op, err);
-}
-
 void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c)
 {
-    ox_op_begin(&c->op);
     c->server = k;
-    ox_seq_start(&c->seq, k->shard->loop, "kafka.topic.create", create_read_policy, create_done);
+    ox_seq_start_op(&c->seq, k->shard->loop, &c->op, "kafka.topic.create", create_read_policy, NULL);
 }
 
 // ---- configuring
@@ -168,14 +162,8 @@ static ox_step configure_update(struct ox_seq *s)
     return OX_WAIT(s, configure_refresh);
 }
 
-static void configure_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&configure_of(s)->op, err);
-}
-
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c)
 {
-    ox_op_begin(&c->op);
     c->server = k;
-    ox_seq_start(&c->seq, k->shard->loop, "kafka.topic.configure", configure_update, configure_done);
+    ox_seq_start_op(&c->seq, k->shard->loop, &c->op, "kafka.topic.configure", configure_update, NULL);
 }

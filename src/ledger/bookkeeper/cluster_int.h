@@ -108,7 +108,6 @@ struct bk_directory {
     struct subtree writable_tree, read_only_tree;
     struct ox_meta_children writable, read_only;
     struct bk_gets nodes;
-    struct ox_op *op; // of the refresh under way
     uint64_t refreshes;
 };
 

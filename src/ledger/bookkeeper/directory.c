@@ -78,14 +78,13 @@ static ox_step directory_list_writable(struct ox_seq *s)
 }
 
 // While the store is away, the last known registrations stay in use.
-static void directory_refreshed(struct ox_seq *s, enum ox_err err)
+static void directory_refreshed(struct ox_seq *s)
 {
     struct bk_cluster *c = directory_cluster(s);
     struct bk_directory *d = &c->directory;
     bk_children_fini(&d->writable);
     bk_children_fini(&d->read_only);
     bk_gets_fini(&d->nodes);
-    ox_op_finish(d->op, err);
     if (bk_stopping(c))
         bk_directory_stop(c);
     bk_background_ended(c);
@@ -94,10 +93,9 @@ static void directory_refreshed(struct ox_seq *s, enum ox_err err)
 static void directory_refresh(struct subtree *t, struct ox_op *op)
 {
     struct bk_cluster *c = CONTAINER_OF(t, struct bk_cluster, directory.writable_tree);
-    ox_op_begin(op);
-    c->directory.op = op;
     c->background++;
-    ox_seq_start(&c->directory.seq, c->place.loop, "bookkeeper.directory", directory_list_writable, directory_refreshed);
+    ox_seq_start_op(&c->directory.seq, c->place.loop, op, "bookkeeper.directory", directory_list_writable,
+                    directory_refreshed);
 }
 
 // A bookie moves from one list to the other, so both are always read together.

@@ -132,11 +132,10 @@ static ox_step join_read(struct ox_seq *s)
     return OX_JOIN(s, join_check);
 }
 
-static void join_done(struct ox_seq *s, enum ox_err err)
+static void join_done(struct ox_seq *s)
 {
     struct join *j = join_of(s);
-    j->op->place = err == OX_OK ? &j->cluster->place : NULL;
-    ox_op_finish(&j->op->op, err);
+    j->op->place = s->err == OX_OK ? &j->cluster->place : NULL;
     bk_gets_fini(&j->nodes);
     ox_free(j);
 }
@@ -144,9 +143,8 @@ static void join_done(struct ox_seq *s, enum ox_err err)
 void ox_bk_open(struct ox_bk_open *op, const struct ox_bk_params *params)
 {
     struct join *j = ox_malloc(sizeof *j);
-    ox_op_begin(&op->op);
     op->why[0] = 0;
     j->op = op;
     j->cluster = bk_cluster_new(params);
-    ox_seq_start(&j->seq, params->net->loop, "bookkeeper.join", join_read, join_done);
+    ox_seq_start_op(&j->seq, params->net->loop, &op->op, "bookkeeper.join", join_read, join_done);
 }

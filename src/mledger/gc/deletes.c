@@ -184,7 +184,6 @@ void ml_intent_get(struct ox_ml_factory *f, struct ox_meta_get *get, const char 
 struct deletes_retry {
     struct ox_seq seq;
     struct ox_ml_factory *factory;
-    struct ox_op *op;
     uint32_t place;
     char *folder;
     struct ox_meta_children children;
@@ -238,15 +237,13 @@ static void retry_clear(struct deletes_retry *d)
     d->path = d->owner_path = NULL;
 }
 
-static void retry_done(struct ox_seq *s, enum ox_err err)
+static void retry_done(struct ox_seq *s)
 {
     struct deletes_retry *d = retry_of(s);
-    struct ox_op *op = d->op;
     retry_clear(d);
     ox_meta_names_free(d->children.names, d->children.count);
     ox_free(d->folder);
     ox_free(d);
-    ox_op_finish(op, err);
 }
 
 static ox_step retry_list(struct ox_seq *s)
@@ -260,12 +257,10 @@ static ox_step retry_list(struct ox_seq *s)
 void ox_ml_deletes_retry(struct ox_ml_factory *f, struct ox_op *op, uint32_t place)
 {
     struct deletes_retry *d = ox_malloc(sizeof *d);
-    ox_op_begin(op);
     d->factory = f;
-    d->op = op;
     d->place = place;
     d->folder = ox_ml_intents_path(ox_router_name(f->router, place));
-    ox_seq_start(&d->seq, f->loop, "mledger.deletes", retry_list, retry_done);
+    ox_seq_start_op(&d->seq, f->loop, op, "mledger.deletes", retry_list, retry_done);
 }
 
 static ox_step retry_listed(struct ox_seq *s)

@@ -110,22 +110,20 @@ static struct ml_node_edit *edit_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ml_node_edit, seq);
 }
 
-static void edit_done(struct ox_seq *s, enum ox_err err)
+static void edit_done(struct ox_seq *s)
 {
     struct ml_node_edit *e = edit_of(s);
     ox_buf_unref(&e->value);
-    ox_op_finish(&e->op, err);
 }
 
 void ml_node_edit_start(struct ox_ml_factory *f, struct ml_node_edit *e, const char *path)
 {
-    ox_op_begin(&e->op);
     e->factory = f;
     e->path = path;
     e->unsure = e->nothing = false;
     e->value = ox_buf_empty();
     e->tries = 0;
-    ox_seq_start(&e->seq, f->loop, "mledger.node_edit", edit_read, edit_done);
+    ox_seq_start_op(&e->seq, f->loop, &e->op, "mledger.node_edit", edit_read, edit_done);
 }
 
 static ox_step edit_read(struct ox_seq *s)

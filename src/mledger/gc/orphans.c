@@ -21,7 +21,6 @@ struct sweep_bound {
 
 struct sweep {
     struct ox_ml_factory *factory;
-    struct ox_op *op;
     struct ox_seq seq;
     uint32_t place, end;        // places from `place` on, before `end`
     bool late;                  // not the start's, nor that again
@@ -58,17 +57,15 @@ static struct sweep *sweep_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct sweep, seq);
 }
 
-static void sweep_done(struct ox_seq *s, enum ox_err err)
+static void sweep_done(struct ox_seq *s)
 {
     struct sweep *w = sweep_of(s);
-    struct ox_op *op = w->op;
     ox_ledger_list_fini(&w->list);
     ox_free(w->bounds);
     ox_buf_unref(&w->known);
     ox_free(w->known_path);
     ox_free(w->path);
     ox_free(w);
-    ox_op_finish(op, err);
 }
 
 static void sweep_bounded(struct ox_op *op)
@@ -115,9 +112,7 @@ static void sweep_begin(struct ox_ml_factory *f, struct ox_op *op, uint32_t firs
 {
     OX_ASSERT(f->instance);
     struct sweep *w = ox_malloc(sizeof *w);
-    ox_op_begin(op);
     w->factory = f;
-    w->op = op;
     w->place = first;
     w->end = end;
     w->late = late;
@@ -127,7 +122,7 @@ static void sweep_begin(struct ox_ml_factory *f, struct ox_op *op, uint32_t firs
         f->sweep_bounds = ox_calloc(end, sizeof *f->sweep_bounds);
         f->sweep_bound_count = end;
     }
-    ox_seq_start(&w->seq, f->loop, "mledger.sweep", sweep_start, sweep_done);
+    ox_seq_start_op(&w->seq, f->loop, op, "mledger.sweep", sweep_start, sweep_done);
     for (uint32_t place = first; place < end; place++)
         sweep_ask_bound(w, place, start);
 }

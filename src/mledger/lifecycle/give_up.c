@@ -86,15 +86,14 @@ static void giving_up_report(const struct giving_up *g, const struct ox_ml_loss 
              (long long)loss->where.id, (long long)loss->entries, ranges ? ranges : "all");
 }
 
-static void giving_up_done(struct ox_seq *s, enum ox_err err)
+static void giving_up_done(struct ox_seq *s)
 {
     struct giving_up *g = giving_up_of(s);
     for (size_t i = 0; i < g->request->count; i++) {
-        if (err == OX_OK && g->request->losses[i].outcome == OX_OK)
+        if (s->err == OX_OK && g->request->losses[i].outcome == OX_OK)
             giving_up_report(g, &g->request->losses[i]);
         ox_copies_fini(&g->dropped[i]);
     }
-    ox_op_finish(&g->request->op, err);
     ox_record_free(g->record);
     ox_kv_fini(&g->owner);
     ox_free(g->dropped);
@@ -158,7 +157,6 @@ static ox_step giving_up_claim(struct ox_seq *s)
 void ox_ml_give_up(struct ox_ml_factory *f, struct ox_ml_give_up *request)
 {
     struct giving_up *g = ox_malloc(sizeof *g);
-    ox_op_begin(&request->op);
     g->factory = f;
     g->request = request;
     g->rewound.physical = -1;
@@ -167,7 +165,7 @@ void ox_ml_give_up(struct ox_ml_factory *f, struct ox_ml_give_up *request)
     g->dropped = ox_calloc(request->count, sizeof *g->dropped);
     g->outcomes = ox_calloc(request->count, sizeof *g->outcomes);
     ox_ml_owner(f, request->log, NULL, &g->owner);
-    ox_seq_start(&g->seq, f->loop, "mledger.give_up", giving_up_claim, giving_up_done);
+    ox_seq_start_op(&g->seq, f->loop, &request->op, "mledger.give_up", giving_up_claim, giving_up_done);
 }
 
 // ---- one loss after another: whatever must happen before the record changes

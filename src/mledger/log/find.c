@@ -9,23 +9,21 @@ static struct ox_ml_find *find_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_ml_find, seq);
 }
 
-static void find_done(struct ox_seq *s, enum ox_err err)
+static void find_done(struct ox_seq *s)
 {
     struct ox_ml_find *f = find_of(s);
     ml_impl(f->ml)->reads--;
-    ox_op_finish(&f->op, err);
     ml_poke(f->ml);
 }
 
 void ox_mledger_find(struct ox_mledger *ml, struct ox_ml_find *f)
 {
     struct mledger_impl *impl = ml_impl(ml);
-    ox_op_begin(&f->op);
     f->ml = ml;
     impl->reads++;
     f->low = impl->entries_trimmed - 1; // numbers: `before` holds at low (or low is before the log), not at high
     f->high = ml_number_of(ml, (struct ox_pos){ml->last.ledger, ml->last.entry + 1});
-    ox_seq_start(&f->seq, ml->factory->loop, "mledger.find", find_probe, find_done);
+    ox_seq_start_op(&f->seq, ml->factory->loop, &f->op, "mledger.find", find_probe, find_done);
 }
 
 static ox_step find_end(struct ox_seq *s)

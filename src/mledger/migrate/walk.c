@@ -114,7 +114,7 @@ void ox_ml_walk_end(struct ox_ml_walk *w)
     w->private_ = NULL;
 }
 
-static void walk_step_done(struct ox_seq *s, enum ox_err err)
+static void walk_step_done(struct ox_seq *s)
 {
     struct walk *k = walk_of(s);
     struct ox_mledger *ml;
@@ -125,13 +125,11 @@ static void walk_step_done(struct ox_seq *s, enum ox_err err)
     const char *observer = w->log ? ox_record_find_property(k->record, OX_PROPERTY_OBSERVER) : NULL;
     w->observed = observer && observer[0] == OX_OBSERVER_RETAINS;
     w->loaded = w->log && ml_presence(k->factory, w->log, &ml) == ML_HERE;
-    ox_op_finish(&w->op, err);
 }
 
 void ox_ml_walk_next(struct ox_ml_walk *w)
 {
     struct walk *k = w->private_;
-    ox_op_begin(&w->op);
     walk_clear(k);
     if (ox_now_ns(k->factory->loop) - k->ahead_ns > WALK_FRESH_NS) {
         ml_prefetch_clear(&k->ahead);
@@ -139,7 +137,7 @@ void ox_ml_walk_next(struct ox_ml_walk *w)
     }
     w->log_err = OX_OK;
     w->cursor = NULL;
-    ox_seq_start(&k->seq, k->factory->loop, "mledger.walk", walk_on, walk_step_done);
+    ox_seq_start_op(&k->seq, k->factory->loop, &w->op, "mledger.walk", walk_on, walk_step_done);
 }
 
 // The node at the present names of the levels above and at `level`.

@@ -13,7 +13,6 @@
 struct inventory {
     struct ox_seq seq;
     struct restore *restore;
-    struct ox_op *op;
     uint32_t place;
     struct ox_ledger_list list;
     struct ox_meta_children intents;
@@ -252,24 +251,21 @@ static ox_step inventory_next_cluster(struct ox_seq *s)
     return r->checking ? OX_FINISH(s, OX_OK) : OX_GOTO(s, inventory_next_log);
 }
 
-static void inventory_done(struct ox_seq *s, enum ox_err err)
+static void inventory_done(struct ox_seq *s)
 {
     struct inventory *v = inventory_of(s);
     storage_walk_end(&v->walk);
-    ox_op_finish(v->op, err);
     ox_free(v);
 }
 
 void inventory_take(struct restore *r, struct ox_op *op)
 {
     struct inventory *v = ox_malloc(sizeof *v);
-    ox_op_begin(op);
     v->restore = r;
-    v->op = op;
     r->unclear = ox_calloc(r->factory->router->count, sizeof *r->unclear);
     r->listed = ox_calloc(r->factory->router->count, sizeof *r->listed);
     storage_walk_begin(r->factory, &v->walk, false);
-    ox_seq_start(&v->seq, r->factory->loop, "restore.inventory", inventory_next_cluster, inventory_done);
+    ox_seq_start_op(&v->seq, r->factory->loop, op, "restore.inventory", inventory_next_cluster, inventory_done);
 }
 
 void inventory_fini(struct restore *r)

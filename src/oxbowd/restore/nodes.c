@@ -12,7 +12,7 @@
 struct nodes {
     struct ox_seq seq;
     struct restore *restore;
-    struct ox_op *op, step;
+    struct ox_op step;
     struct ox_map_node *next;
 
     const struct holder *holder; // being compared
@@ -298,13 +298,12 @@ static ox_step nodes_next(struct ox_seq *s)
     return nodes_get(n, NULL, nodes_read);
 }
 
-static void nodes_done(struct ox_seq *s, enum ox_err err)
+static void nodes_done(struct ox_seq *s)
 {
     struct nodes *n = nodes_of(s);
-    if (err != OX_OK)
+    if (s->err != OX_OK)
         ox_str_addf(n->restore->trouble, "cannot compare %s with its ledgers: %s; try again", n->holder->path,
-                    ox_err_text(err));
-    ox_op_finish(n->op, err);
+                    ox_err_text(s->err));
     ox_record_free(n->record);
     ox_kv_fini(&n->cursors_done);
     ox_buf_unref(&n->stored);
@@ -317,11 +316,10 @@ static void nodes_done(struct ox_seq *s, enum ox_err err)
 void nodes_compare(struct restore *r, struct ox_op *op)
 {
     struct nodes *n = ox_malloc(sizeof *n);
-    ox_op_begin(op);
-    *n = (struct nodes){.restore = r, .op = op, .next = ox_map_first(&r->holders), .record = ox_record_new()};
+    *n = (struct nodes){.restore = r, .next = ox_map_first(&r->holders), .record = ox_record_new()};
     ox_str_fini(&r->losses);
     ox_str_fini(&r->notes);
     ox_kv_fini(&r->newer);
     r->adopted = r->extended = 0;
-    ox_seq_start(&n->seq, r->factory->loop, "restore.nodes", nodes_next, nodes_done);
+    ox_seq_start_op(&n->seq, r->factory->loop, op, "restore.nodes", nodes_next, nodes_done);
 }

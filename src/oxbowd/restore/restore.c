@@ -11,7 +11,7 @@
 struct run {
     struct ox_seq seq;
     struct restore restore;
-    struct ox_op *op, step;
+    struct ox_op step;
     struct restore_request *request; // NULL in a check
     struct ox_meta_children brokers;
     struct ox_meta_put put;
@@ -213,13 +213,12 @@ static ox_step run_list_brokers(struct ox_seq *s)
     return OX_WAIT(s, run_brokers_listed);
 }
 
-static void run_done(struct ox_seq *s, enum ox_err err)
+static void run_done(struct ox_seq *s)
 {
     struct run *u = run_of(s);
     struct restore *r = &u->restore;
-    if (err != OX_OK && r->trouble->len == 0)
-        ox_str_addf(r->trouble, "cannot compare the metadata with the ledgers: %s; try again", ox_err_text(err));
-    ox_op_finish(u->op, err);
+    if (s->err != OX_OK && r->trouble->len == 0)
+        ox_str_addf(r->trouble, "cannot compare the metadata with the ledgers: %s; try again", ox_err_text(s->err));
     inventory_fini(r);
     ox_str_fini(&r->losses);
     ox_str_fini(&r->notes);
@@ -232,9 +231,8 @@ static void run_done(struct ox_seq *s, enum ox_err err)
 static void run_start(struct ox_op *op, struct restore restore, struct restore_request *request, ox_step_fn first)
 {
     struct run *u = ox_malloc(sizeof *u);
-    ox_op_begin(op);
-    *u = (struct run){.restore = restore, .op = op, .request = request};
-    ox_seq_start(&u->seq, restore.factory->loop, "oxbowd.restore", first, run_done);
+    *u = (struct run){.restore = restore, .request = request};
+    ox_seq_start_op(&u->seq, restore.factory->loop, op, "oxbowd.restore", first, run_done);
 }
 
 void restore_run(struct ox_ml_factory *f, struct ox_op *op, struct restore_request *request, struct ox_str *trouble)

@@ -9,7 +9,6 @@
 
 struct check {
     struct ox_seq seq;
-    struct ox_op *op;
     struct ox_str *trouble;
     struct ox_place *place;
     struct ox_meta_children identities;
@@ -103,12 +102,11 @@ static ox_step check_identities(struct ox_seq *s)
     return OX_WAIT(s, check_identities_listed);
 }
 
-static void check_done(struct ox_seq *s, enum ox_err err)
+static void check_done(struct ox_seq *s)
 {
     struct check *c = check_of(s);
-    if (err != OX_OK && c->trouble->len == 0)
-        ox_str_addf(c->trouble, "cannot check that %s holds the existing topics: %s", c->place->uri, ox_err_text(err));
-    ox_op_finish(c->op, err);
+    if (s->err != OX_OK && c->trouble->len == 0)
+        ox_str_addf(c->trouble, "cannot check that %s holds the existing topics: %s", c->place->uri, ox_err_text(s->err));
     ox_ml_walk_end(&c->walk);
     ox_ml_factory_fini(&c->factory);
     ox_meta_names_free(c->identities.names, c->identities.count);
@@ -119,13 +117,11 @@ static void check_done(struct ox_seq *s, enum ox_err err)
 void first_start_check(struct ox_meta *meta, struct ox_router *router, struct ox_op *op, struct ox_str *trouble)
 {
     struct check *c = ox_malloc(sizeof *c);
-    ox_op_begin(op);
-    c->op = op;
     c->trouble = trouble;
     c->place = ox_router_place(router, router->active);
     c->factory = (struct ox_ml_factory){.loop = meta->loop, .meta = meta, .router = router, .metrics = &c->metrics};
     ox_metrics_init(&c->metrics);
     ox_ml_factory_init(&c->factory, 0);
     ox_ml_walk_begin(&c->factory, &c->walk, false);
-    ox_seq_start(&c->seq, meta->loop, "first_start", check_identities, check_done);
+    ox_seq_start_op(&c->seq, meta->loop, op, "first_start", check_identities, check_done);
 }

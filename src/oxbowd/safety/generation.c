@@ -166,17 +166,15 @@ static ox_step job_settled(struct ox_seq *s)
     return OX_FINISH(s, s->err == OX_E_BAD_VERSION ? OX_OK : s->err);
 }
 
-static void job_done(struct ox_seq *s, enum ox_err err)
+static void job_done(struct ox_seq *s)
 {
     struct generation_job *j = job_of(s);
     ox_buf_unref(&j->step.value);
     ox_free(j->path);
-    ox_op_finish(&j->op, err);
 }
 
 void generation_job_start(struct generation_job *job)
 {
-    ox_op_begin(&job->op);
     job->path = ox_asprintf(GENERATION_NODE_PREFIX "%s", job_place(job)->identity);
-    ox_seq_start(&job->seq, job->meta->loop, "oxbowd.generation", job_read_node, job_done);
+    ox_seq_start_op(&job->seq, job->meta->loop, &job->op, "oxbowd.generation", job_read_node, job_done);
 }

@@ -16,7 +16,6 @@
 struct check {
     struct ox_seq seq;
     struct guard *guard;
-    struct ox_op *caller;
     char *name, *uri;
     const char *dir; // in uri; NULL for a BookKeeper cluster
     bool existing;
@@ -262,12 +261,11 @@ static ox_step check_closed(struct ox_seq *s)
     return OX_FINISH(s, check_of(s)->refusal);
 }
 
-static void check_done(struct ox_seq *s, enum ox_err err)
+static void check_done(struct ox_seq *s)
 {
     struct check *c = check_of(s);
-    if (err == OX_OK)
+    if (s->err == OX_OK)
         *c->ret = c->place;
-    ox_op_finish(c->caller, err);
     ox_dirlist_fini(&c->list);
     ox_free(c->name);
     ox_free(c->uri);
@@ -279,12 +277,11 @@ static void guard_open(struct ox_place_opener *opener, struct ox_op *op, const c
 {
     struct guard *g = CONTAINER_OF(opener, struct guard, opener);
     struct check *c = ox_malloc(sizeof *c);
-    *c = (struct check){.guard = g, .caller = op, .existing = existing, .why = why, .ret = ret};
+    *c = (struct check){.guard = g, .existing = existing, .why = why, .ret = ret};
     c->name = ox_strdup(name);
     c->uri = ox_strdup(uri);
     c->dir = owner_dir(c->uri);
-    ox_op_begin(op);
-    ox_seq_start(&c->seq, g->fs->loop, "oxbowd.guard", c->dir ? check_list : check_open, check_done);
+    ox_seq_start_op(&c->seq, g->fs->loop, op, "oxbowd.guard", c->dir ? check_list : check_open, check_done);
 }
 
 static char *guard_canonical(struct ox_place_opener *opener, const char *uri, const char **why)

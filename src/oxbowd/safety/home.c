@@ -71,16 +71,9 @@ static struct home *home_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct home, seq);
 }
 
-static void home_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(home_of(s)->op, err);
-}
-
 static void home_begin(struct home *h, struct ox_op *op, ox_step_fn first)
 {
-    ox_op_begin(op);
-    h->op = op;
-    ox_seq_start(&h->seq, h->fs->loop, "oxbowd.home", first, home_done);
+    ox_seq_start_op(&h->seq, h->fs->loop, op, "oxbowd.home", first, NULL);
 }
 
 static void file_open(struct home *h, const char *name, int flags)

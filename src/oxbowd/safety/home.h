@@ -41,7 +41,7 @@ struct home {
     // private
     struct home_record record;
     struct ox_seq seq;
-    struct ox_op *op, step;
+    struct ox_op step;
     struct ox_meta *meta;
     struct ox_meta_get get;
     struct ox_meta_update update;

@@ -52,7 +52,6 @@ void ox_schema_owner(const char *id, const char *token, struct ox_kv *ret)
 struct resolve {
     struct ox_seq seq;
     const struct ox_schema_store *store;
-    struct ox_op *op;
     struct intent *intent;
     struct ox_meta_put put;
     struct ox_meta_get get;
@@ -135,13 +134,12 @@ static ox_step resolve_forgotten(struct ox_seq *s)
     return OX_FINISH(s, s->err == OX_E_BAD_VERSION || s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
 }
 
-static void resolve_done(struct ox_seq *s, enum ox_err err)
+static void resolve_done(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
-    if (err && err != OX_E_SHUTDOWN)
+    if (s->err && s->err != OX_E_SHUTDOWN)
         ox_warn(r->store->log, "schema.delete_postponed", "schema=%s intent=%s error=%s", r->intent->id,
-                r->intent->path, ox_err_name(err));
-    ox_op_finish(r->op, err);
+                r->intent->path, ox_err_name(s->err));
     ox_buf_unref(&r->get.value);
     intent_free(r->intent);
     ox_free(r);
@@ -150,9 +148,8 @@ static void resolve_done(struct ox_seq *s, enum ox_err err)
 void intent_resolve(const struct ox_schema_store *store, struct ox_op *op, struct intent *give_intent)
 {
     struct resolve *r = ox_malloc(sizeof *r);
-    *r = (struct resolve){.store = store, .op = op, .intent = give_intent};
-    ox_op_begin(op);
-    ox_seq_start(&r->seq, store->loop, "schema.intent", resolve_fence, resolve_done);
+    *r = (struct resolve){.store = store, .intent = give_intent};
+    ox_seq_start_op(&r->seq, store->loop, op, "schema.intent", resolve_fence, resolve_done);
 }
 
 // ---- sweeping
@@ -162,7 +159,6 @@ void intent_resolve(const struct ox_schema_store *store, struct ox_op *op, struc
 struct sweep {
     struct ox_seq seq;
     const struct ox_schema_store *store;
-    struct ox_op *op;
     uint32_t place, failures;
     uint64_t before_ms;
     const bool *stop;
@@ -232,10 +228,9 @@ static ox_step sweep_resolve(struct ox_seq *s)
     return OX_WAIT(s, sweep_next);
 }
 
-static void sweep_done(struct ox_seq *s, enum ox_err err)
+static void sweep_done(struct ox_seq *s)
 {
     struct sweep *w = sweep_of(s);
-    ox_op_finish(w->op, err);
     ox_meta_names_free(w->list.names, w->list.count);
     ox_free(w->path);
     ox_free(w);
@@ -245,8 +240,7 @@ void ox_schema_sweep(const struct ox_schema_store *store, struct ox_op *op, uint
                      const bool *stop)
 {
     struct sweep *w = ox_malloc(sizeof *w);
-    *w = (struct sweep){.store = store, .op = op, .place = place, .before_ms = before_ms, .stop = stop};
+    *w = (struct sweep){.store = store, .place = place, .before_ms = before_ms, .stop = stop};
     w->path = ox_schema_intents_path(ox_router_name(store->router, place));
-    ox_op_begin(op);
-    ox_seq_start(&w->seq, store->loop, "schema.sweep", sweep_list, sweep_done);
+    ox_seq_start_op(&w->seq, store->loop, op, "schema.sweep", sweep_list, sweep_done);
 }

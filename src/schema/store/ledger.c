@@ -15,7 +15,6 @@ struct ox_location ox_schema_locate(const struct ox_schema_store *store, const s
 struct reader {
     struct ox_seq seq;
     struct ox_router *router;
-    struct ox_op *op;
     const char *id;
     struct ox_location where;
     struct ox_copies copies;
@@ -89,12 +88,11 @@ static ox_step reader_release(struct ox_seq *s)
     return OX_FINISH(s, s->err);
 }
 
-static void reader_done(struct ox_seq *s, enum ox_err err)
+static void reader_done(struct ox_seq *s)
 {
     struct reader *r = reader_of(s);
     if (r->copies.count == 0 && r->where.place < r->router->count)
-        ox_router_note_read(r->router, r->where.place, err);
-    ox_op_finish(r->op, err);
+        ox_router_note_read(r->router, r->where.place, s->err);
     ox_copies_fini(&r->copies);
     ox_free(r->digest);
     ox_free(r);
@@ -104,13 +102,12 @@ void ox_schema_item_read(const struct ox_schema_store *store, struct ox_op *op, 
                          const struct ox_locator_item *item, struct ox_buf *ret)
 {
     struct reader *r = ox_malloc(sizeof *r);
-    *r = (struct reader){.router = store->router, .op = op, .id = id, .where = ox_schema_locate(store, item), .ret = ret};
+    *r = (struct reader){.router = store->router, .id = id, .where = ox_schema_locate(store, item), .ret = ret};
     r->read = (struct ox_read){.first = item->entry, .last = item->entry, .bytes_max = 1};
     const char *digest = ox_kv_find(&item->properties, OX_STAMP_DIGEST);
     r->digest = digest ? ox_strdup(digest) : NULL;
     ox_copies_copy(&r->copies, &item->copies);
-    ox_op_begin(op);
-    ox_seq_start(&r->seq, store->loop, "schema.ledger.read", reader_open, reader_done);
+    ox_seq_start_op(&r->seq, store->loop, op, "schema.ledger.read", reader_open, reader_done);
 }
 
 // ---- writing

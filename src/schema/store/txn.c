@@ -87,7 +87,6 @@ void ox_schema_txn_begin(const struct ox_schema_store *store, struct ox_schema_t
 struct commit {
     struct ox_seq seq;
     struct ox_schema_txn *txn;
-    struct ox_op *op;
     char *path, *generation_path;
     struct ox_buf value;
     struct ox_list adopted, dropped; // struct intent, in the order of their steps; the dropped ones come last
@@ -230,13 +229,12 @@ static ox_step commit_cleaned(struct ox_seq *s)
     return s->err ? OX_FINISH(s, commit_of(s)->outcome) : OX_GOTO(s, commit_clean);
 }
 
-static void commit_done(struct ox_seq *s, enum ox_err err)
+static void commit_done(struct ox_seq *s)
 {
     struct commit *c = commit_of(s);
     ox_list_splice(&c->adopted, &c->dropped);
     OX_LIST_EACH(&c->adopted, link)
         intent_free(CONTAINER_OF(link, struct intent, link));
-    ox_op_finish(c->op, err);
     ox_buf_unref(&c->value);
     ox_free(c->multi.steps);
     ox_free(c->generation_path);
@@ -247,11 +245,10 @@ static void commit_done(struct ox_seq *s, enum ox_err err)
 static void commit_start(struct ox_schema_txn *t, struct ox_op *op, ox_step_fn first)
 {
     struct commit *c = ox_malloc(sizeof *c);
-    *c = (struct commit){.txn = t, .op = op};
+    *c = (struct commit){.txn = t};
     ox_list_init(&c->adopted);
     ox_list_init(&c->dropped);
-    ox_op_begin(op);
-    ox_seq_start(&c->seq, t->store->loop, "schema.txn", first, commit_done);
+    ox_seq_start_op(&c->seq, t->store->loop, op, "schema.txn", first, commit_done);
 }
 
 void ox_schema_txn_commit(struct ox_schema_txn *t, struct ox_op *op)

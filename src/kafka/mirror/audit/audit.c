@@ -270,24 +270,22 @@ static ox_step audit_read(struct ox_seq *s)
     return OX_WAIT(s, audit_find_leader);
 }
 
-static void audit_step_done(struct ox_seq *s, enum ox_err err)
+static void audit_step_done(struct ox_seq *s)
 {
     struct ox_audit *a = audit_of(s);
     ox_partition_read_fini(&a->read);
     ox_kafka_call_fini(&a->fetch.call);
-    ox_op_finish(&a->op, err);
 }
 
 void ox_audit_step(struct ox_audit *a, struct ox_partition *p)
 {
     OX_ASSERT(!a->finished);
-    ox_op_begin(&a->op);
     ox_topic_hold(p->topic);
     a->partition = p;
     a->error = NULL;
     a->out_of_range = false;
     a->fetched_bytes = 0;
-    ox_seq_start(&a->seq, a->op.loop, "mirror.audit", audit_read, audit_step_done);
+    ox_seq_start_op(&a->seq, a->op.loop, &a->op, "mirror.audit", audit_read, audit_step_done);
 }
 
 struct ox_audit *ox_audit_new(struct ox_source *source, const char *topic, int32_t index)

@@ -49,25 +49,23 @@ static ox_step probe_next_ledger(struct ox_seq *s)
     return OX_GOTO(s, probe_first_batch);
 }
 
-static void probe_done(struct ox_seq *s, enum ox_err err)
+static void probe_done(struct ox_seq *s)
 {
     struct ox_mirror_probe *probe = probe_of(s);
     ox_partition_read_fini(&probe->batch);
-    ox_op_finish(&probe->op, err);
     ox_topic_unpin(probe->partition->topic);
 }
 
 void ox_mirror_probe(struct ox_mirror_probe *probe, struct ox_partition *p)
 {
-    ox_op_begin(&probe->op);
     probe->partition = p;
     probe->ledger = -1;
     probe->entry = (struct ox_ml_read){0};
     probe->batch = (struct ox_partition_read){0};
     if (p->topic->state != OX_TOPIC_OPEN) {
-        ox_op_finish(&probe->op, OX_E_TOPIC_FENCED);
+        ox_op_complete(&probe->op, OX_E_TOPIC_FENCED);
         return;
     }
     ox_topic_pin(p->topic);
-    ox_seq_start(&probe->seq, probe->op.loop, "mirror.probe", probe_next_ledger, probe_done);
+    ox_seq_start_op(&probe->seq, probe->op.loop, &probe->op, "mirror.probe", probe_next_ledger, probe_done);
 }

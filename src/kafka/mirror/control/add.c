@@ -21,7 +21,6 @@ struct adding {
     struct ox_seq seq;
     struct ox_mirrors *all;
     struct ox_mirror_change *change;
-    struct ox_op *op;
     struct survey survey;
     struct ox_mirror_lineage lineage;
     struct candidate *candidates;
@@ -277,10 +276,9 @@ static bool item_is_new(const struct mirror *mirror, struct ox_mirror_item *item
     return true;
 }
 
-static void add_done(struct ox_seq *s, enum ox_err err)
+static void add_done(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
-    ox_op_finish(a->op, err);
     for (size_t i = 0; i < a->lineage.n_topics; i++) {
         ox_free(a->lineage.topics[i].offsets);
         ox_free(a->candidates[i].keep);
@@ -297,12 +295,11 @@ static void add_done(struct ox_seq *s, enum ox_err err)
 void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct ox_op *op)
 {
     struct adding *a = ox_malloc(sizeof *a);
-    *a = (struct adding){.all = mirror->all, .change = change, .op = op, .lineage.source = ox_source_ref(mirror->source)};
+    *a = (struct adding){.all = mirror->all, .change = change, .lineage.source = ox_source_ref(mirror->source)};
     a->candidates = ox_calloc(change->n_topics, sizeof *a->candidates);
     a->lineage.topics = ox_calloc(change->n_topics, sizeof *a->lineage.topics);
     for (size_t i = 0; i < change->n_topics; i++)
         if (item_is_new(mirror, &change->topics[i]))
             survey_want(&a->survey, change->topics[i].name);
-    ox_op_begin(op);
-    ox_seq_start(&a->seq, op->loop, "mirror.add", add_survey, add_done);
+    ox_seq_start_op(&a->seq, op->loop, op, "mirror.add", add_survey, add_done);
 }

@@ -364,10 +364,9 @@ static ox_step round_read_rows(struct ox_seq *s)
     return OX_WAIT(s, round_survey);
 }
 
-static void round_done(struct ox_seq *s, enum ox_err err)
+static void round_done(struct ox_seq *s)
 {
     struct round *r = round_of(s);
-    ox_op_finish(&r->coordinator->round, err);
     OX_MAP_EACH(&r->sync.topics, n) {
         ox_map_remove(&r->sync.topics, n);
         ox_free(SYNC_TOPIC_OF(n)->partitions);
@@ -393,6 +392,5 @@ void round_start(struct coordinator *c, struct ox_state_log *log)
                                       .source = c->source ? ox_source_ref(c->source) : NULL,
                                       .status = &c->mirror->status};
     ox_topic_hold(log->topic);
-    ox_op_begin(&c->round);
-    ox_seq_start(&r->seq, r->all->loop, "mirror.round", round_read_rows, round_done);
+    ox_seq_start_op(&r->seq, r->all->loop, &c->round, "mirror.round", round_read_rows, round_done);
 }

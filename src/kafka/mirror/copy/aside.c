@@ -13,7 +13,6 @@
 struct aside {
     struct ox_seq seq;
     struct copy *copy;
-    struct ox_op *op;
     char *name;
     struct ox_topic_name stored;
     struct ox_kv configs;
@@ -137,12 +136,11 @@ static ox_step aside_create(struct ox_seq *s)
     return OX_WAIT(s, aside_load);
 }
 
-static void aside_done(struct ox_seq *s, enum ox_err err)
+static void aside_done(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
-    if (err)
+    if (s->err)
         a->copy->kept_from = -1;
-    ox_op_finish(a->op, err);
     if (a->get.partition)
         ox_topic_put(a->get.partition->topic);
     ox_topic_name_fini(&a->stored);
@@ -156,6 +154,5 @@ void copy_keep_aside(struct copy *c, struct ox_op *op)
 {
     struct aside *a = ox_malloc(sizeof *a);
     a->copy = c;
-    ox_op_begin(a->op = op);
-    ox_seq_start(&a->seq, op->loop, "mirror.aside", aside_create, aside_done);
+    ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_create, aside_done);
 }

@@ -104,10 +104,9 @@ static ox_step listing_survey(struct ox_seq *s)
     return OX_WAIT(s, listing_surveyed);
 }
 
-static void listing_done(struct ox_seq *s, enum ox_err err)
+static void listing_done(struct ox_seq *s)
 {
     struct listing *l = listing_of(s);
-    ox_op_finish(&l->offsets->op, err);
     ox_kafka_call_fini(&l->call.call);
     ox_arena_fini(&l->arena);
     ox_source_unref(l->source);
@@ -123,6 +122,5 @@ void source_offsets_start(struct source_offsets *o, struct ox_source *give_sourc
         .call = {.key = OX_KAFKA_API_LIST_OFFSETS, .version_min = 1, .version_max = 7},
     };
     ox_arena_init(&l->arena, SIZE_MAX);
-    ox_op_begin(&o->op);
-    ox_seq_start(&l->seq, o->op.loop, "mirror.offsets", listing_survey, listing_done);
+    ox_seq_start_op(&l->seq, o->op.loop, &o->op, "mirror.offsets", listing_survey, listing_done);
 }

@@ -158,10 +158,9 @@ static ox_step editing_start(struct ox_seq *s)
     return OX_WAIT(s, editing_configured);
 }
 
-static void editing_done(struct ox_seq *s, enum ox_err err)
+static void editing_done(struct ox_seq *s)
 {
     struct editing *g = editing_of(s);
-    ox_op_finish(&g->edit->op, err);
     ox_kv_fini(&g->create.configs);
     ox_free(g);
 }
@@ -171,6 +170,5 @@ void ox_mirror_topic_edit(struct ox_kafka *k, struct ox_mirror_topic_edit *edit)
     struct editing *g = ox_malloc(sizeof *g);
     g->server = k;
     g->edit = edit;
-    ox_op_begin(&edit->op);
-    ox_seq_start(&g->seq, g->server->shard->loop, "mirror.topic", editing_start, editing_done);
+    ox_seq_start_op(&g->seq, g->server->shard->loop, &edit->op, "mirror.topic", editing_start, editing_done);
 }

@@ -145,10 +145,9 @@ static ox_step sync_describe(struct ox_seq *s)
     return OX_WAIT(s, sync_store);
 }
 
-static void sync_done(struct ox_seq *s, enum ox_err err)
+static void sync_done(struct ox_seq *s)
 {
     struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
-    ox_op_finish(&a->sync->op, err);
     ox_kafka_call_fini(&a->describe.call);
     ox_arena_fini(&a->arena);
     ox_free(a);
@@ -158,7 +157,6 @@ void ox_kafka_sync_acls(struct ox_kafka *k, struct ox_mirror_sync *sync)
 {
     struct acl_sync *a = ox_malloc_raw(sizeof *a);
     *a = (struct acl_sync){.server = k, .sync = sync};
-    ox_op_begin(&sync->op);
     ox_arena_init(&a->arena, SIZE_MAX);
-    ox_seq_start(&a->seq, a->server->shard->loop, "mirror.acls", sync_describe, sync_done);
+    ox_seq_start_op(&a->seq, a->server->shard->loop, &sync->op, "mirror.acls", sync_describe, sync_done);
 }

@@ -103,10 +103,9 @@ static ox_step inquiry_describe(struct ox_seq *s)
     return OX_WAIT(s, inquiry_next);
 }
 
-static void inquiry_done(struct ox_seq *s, enum ox_err err)
+static void inquiry_done(struct ox_seq *s)
 {
     struct inquiry *q = inquiry_of(s);
-    ox_op_finish(&q->lineage->op, err);
     ox_kafka_call_fini(&q->describe.call);
     ox_kafka_call_fini(&q->offsets.call);
     ox_arena_fini(&q->arena);
@@ -124,10 +123,9 @@ void ox_kafka_mirror_lineage(struct ox_kafka *k, struct ox_mirror_lineage *linea
         .describe = {.key = OX_KAFKA_API_DESCRIBE_MIRRORS, .node = OX_SOURCE_ANY},
         .offsets = {.key = OX_KAFKA_API_LAST_MIRRORED_OFFSETS, .node = OX_SOURCE_ANY},
     };
-    ox_op_begin(&lineage->op);
     for (size_t i = lineage->n_topics; i-- > 0;)
         if (!inquiry_find(q, lineage->topics[i].item->name))
             ox_map_put_str(&q->topics, &lineage->topics[i].node, lineage->topics[i].item->name);
     ox_arena_init(&q->arena, SIZE_MAX);
-    ox_seq_start(&q->seq, q->server->shard->loop, "mirror.lineage", inquiry_describe, inquiry_done);
+    ox_seq_start_op(&q->seq, q->server->shard->loop, &lineage->op, "mirror.lineage", inquiry_describe, inquiry_done);
 }

@@ -17,17 +17,11 @@ static struct data_job *job_of(struct ox_seq *q)
     return CONTAINER_OF(q, struct data_job, seq);
 }
 
-static void job_done(struct ox_seq *q, enum ox_err err)
-{
-    ox_op_finish(&job_of(q)->op, err);
-}
-
 void data_job_start(struct data_job *j, struct storage_data *d)
 {
-    ox_op_begin(&j->op);
     j->fetch.st = d->st;
     j->bad_entry = -1;
-    ox_seq_start(&j->seq, d->st->p.loop, "storage.job", job_begin, job_done);
+    ox_seq_start_op(&j->seq, d->st->p.loop, &j->op, "storage.job", job_begin, NULL);
 }
 
 void data_job_free(struct data_job *j)

@@ -120,17 +120,11 @@ static ox_step fetch_copied(struct ox_seq *q)
     return !final && fetch_next(f, false, &from) ? fetch_copy(f, from) : OX_FINISH(q, f->err);
 }
 
-static void fetch_done(struct ox_seq *q, enum ox_err err)
-{
-    ox_op_finish(&fetch_of(q)->op, err);
-}
-
 void data_fetch_start(struct data_fetch *f)
 {
-    ox_op_begin(&f->op);
     f->bad_entry = -1;
     fetch_rewind(f);
-    ox_seq_start(&f->seq, f->st->p.loop, "storage.fetch", fetch_prove, fetch_done);
+    ox_seq_start_op(&f->seq, f->st->p.loop, &f->op, "storage.fetch", fetch_prove, NULL);
 }
 
 void data_fetch_fini(struct data_fetch *f)

@@ -117,10 +117,9 @@ static ox_step listing_opened(struct ox_seq *q)
     return OX_GOTO(q, listing_next);
 }
 
-static void listing_done(struct ox_seq *q, enum ox_err err)
+static void listing_done(struct ox_seq *q)
 {
     struct listing *l = listing_of(q);
-    ox_op_finish(&l->list->op, err);
     ox_meta_names_free(l->names.names, l->names.count);
     ox_free(l->intents);
     ox_free(l);
@@ -135,8 +134,7 @@ void data_list_candidates(struct ox_storage *st, uint32_t index, struct ox_ledge
     }
     struct listing *l = ox_malloc(sizeof *l);
     *l = (struct listing){.st = st, .list = list, .where.place = index, .intents = data_intents_path(place)};
-    ox_op_begin(&list->op);
     list->items = ox_calloc(list->max, sizeof *list->items);
     list->count = 0;
-    ox_seq_start(&l->seq, st->p.loop, "storage.intents", listing_begin, listing_done);
+    ox_seq_start_op(&l->seq, st->p.loop, &list->op, "storage.intents", listing_begin, listing_done);
 }

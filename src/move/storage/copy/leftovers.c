@@ -11,18 +11,16 @@ static struct data_leftovers *leftovers_of(struct ox_seq *q)
     return CONTAINER_OF(q, struct data_leftovers, seq);
 }
 
-static void leftovers_done(struct ox_seq *q, enum ox_err err)
+static void leftovers_done(struct ox_seq *q)
 {
     struct data_leftovers *l = leftovers_of(q);
     ox_ledger_list_fini(&l->list);
-    ox_op_finish(&l->op, err);
 }
 
 void data_leftovers_start(struct data_leftovers *l)
 {
-    ox_op_begin(&l->op);
     l->list = (struct ox_ledger_list){.after = -1, .max = DATA_LIST_PAGE};
-    ox_seq_start(&l->seq, l->st->p.loop, "storage.leftovers", leftovers_page, leftovers_done);
+    ox_seq_start_op(&l->seq, l->st->p.loop, &l->op, "storage.leftovers", leftovers_page, leftovers_done);
 }
 
 static ox_step leftovers_page(struct ox_seq *q)

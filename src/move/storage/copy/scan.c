@@ -12,24 +12,22 @@ static struct data_scan *scan_of(struct ox_seq *q)
     return CONTAINER_OF(q, struct data_scan, seq);
 }
 
-static void scan_done(struct ox_seq *q, enum ox_err err)
+static void scan_done(struct ox_seq *q)
 {
     struct data_scan *s = scan_of(q);
-    if (err == OX_OK) {
+    if (q->err == OX_OK) {
         s->entry = s->count;
         ox_digest_text(&s->hash, s->digest);
     }
     ox_digest_fini(&s->hash);
-    ox_op_finish(&s->op, err);
 }
 
 void data_scan_start(struct data_scan *s)
 {
-    ox_op_begin(&s->op);
     s->entry = -1;
     ox_list_init(&s->hashing);
     ox_digest_init(&s->hash);
-    ox_seq_start(&s->seq, s->d->st->p.loop, "storage.scan", scan_look, scan_done);
+    ox_seq_start_op(&s->seq, s->d->st->p.loop, &s->op, "storage.scan", scan_look, scan_done);
 }
 
 void data_scan_fail(struct data_scan *s, enum ox_err err)

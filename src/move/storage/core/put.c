@@ -67,12 +67,11 @@ static ox_step put_write(struct ox_seq *s)
     return OX_WAIT(s, put_written);
 }
 
-static void put_done(struct ox_seq *s, enum ox_err err)
+static void put_done(struct ox_seq *s)
 {
     struct storage_put *p = put_of(s);
     ox_buf_unref(&p->steps[0].value);
     ox_free(p->path);
-    ox_op_finish(&p->op, err);
 }
 
 static void put_start(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path, struct ox_meta_step step)
@@ -80,8 +79,7 @@ static void put_start(struct ox_storage *st, struct ox_seq *s, struct storage_pu
     step.path = give_path;
     *p = (struct storage_put){.guard = p->guard, .steps = {step, p->guard}, .st = st, .path = give_path};
     ox_seq_bind(s, &p->op, "storage.put");
-    ox_op_begin(&p->op);
-    ox_seq_start(&p->seq, st->p.loop, "storage.put", put_write, put_done);
+    ox_seq_start_op(&p->seq, st->p.loop, &p->op, "storage.put", put_write, put_done);
 }
 
 void storage_put(struct ox_storage *st, struct ox_seq *s, struct storage_put *p, char *give_path,

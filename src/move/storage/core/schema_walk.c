@@ -148,11 +148,6 @@ static ox_step walk_advance(struct ox_seq *s)
     return OX_WAIT(s, walk_listed);
 }
 
-static void walk_step_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&walk_of(s)->result->op, err);
-}
-
 void storage_walk_begin(struct ox_ml_factory *f, struct ox_ml_walk *w, bool cursors)
 {
     struct schema_walk *k = ox_malloc(sizeof *k);
@@ -165,8 +160,7 @@ void storage_walk_begin(struct ox_ml_factory *f, struct ox_ml_walk *w, bool curs
 void storage_walk_next(struct ox_ml_walk *w)
 {
     struct schema_walk *k = w->private_;
-    ox_op_begin(&w->op);
-    ox_seq_start(&k->seq, k->store.loop, "storage.walk.step", walk_advance, walk_step_done);
+    ox_seq_start_op(&k->seq, k->store.loop, &w->op, "storage.walk.step", walk_advance, NULL);
 }
 
 void storage_walk_end(struct ox_ml_walk *w)

@@ -12,19 +12,17 @@ static struct data_walk *walk_of(struct ox_seq *q)
     return CONTAINER_OF(q, struct data_walk, seq);
 }
 
-static void walk_done(struct ox_seq *q, enum ox_err err)
+static void walk_done(struct ox_seq *q)
 {
     struct data_walk *w = walk_of(q);
     storage_walk_end(&w->walk);
-    ox_op_finish(&w->op, err);
 }
 
 void data_walk_start(struct data_walk *w, bool cursors)
 {
-    ox_op_begin(&w->op);
     ox_list_init(&w->waiter);
     storage_walk_begin(w->factory ? w->factory : w->st->factory, &w->walk, cursors);
-    ox_seq_start(&w->seq, w->st->p.loop, "storage.walk", walk_next, walk_done);
+    ox_seq_start_op(&w->seq, w->st->p.loop, &w->op, "storage.walk", walk_next, walk_done);
 }
 
 void data_walk_fail(struct data_walk *w, enum ox_err err)

@@ -14,12 +14,11 @@ static const char *change_place(const struct loss_change *c, struct ox_location 
     return ox_router_name(c->st->p.router, where.place);
 }
 
-static void change_done(struct ox_seq *s, enum ox_err err)
+static void change_done(struct ox_seq *s)
 {
     struct loss_change *c = change_of(s);
     ox_storage_call_fini(&c->call);
     ox_schema_txn_fini(&c->txn);
-    ox_op_finish(&c->op, err);
 }
 
 static ox_step change_tried(struct ox_seq *s)
@@ -88,7 +87,6 @@ static ox_step change_try(struct ox_seq *s)
 
 void loss_change_start(struct loss_change *c)
 {
-    ox_op_begin(&c->op);
     c->store = storage_schema_store(c->st->factory);
-    ox_seq_start(&c->seq, c->st->p.loop, "storage.loss.change", change_try, change_done);
+    ox_seq_start_op(&c->seq, c->st->p.loop, &c->op, "storage.loss.change", change_try, change_done);
 }

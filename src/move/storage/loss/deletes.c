@@ -8,7 +8,6 @@
 struct deletes {
     struct ox_seq seq;
     struct ox_storage *st;
-    struct ox_op *op;
     struct ox_ml_deletes_count *result, all;
     char *folders[2]; // of the logs' and the schemas' intents
     size_t folder, at;
@@ -25,10 +24,9 @@ static struct deletes *deletes_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct deletes, seq);
 }
 
-static void deletes_done(struct ox_seq *s, enum ox_err err)
+static void deletes_done(struct ox_seq *s)
 {
     struct deletes *d = deletes_of(s);
-    ox_op_finish(d->op, err);
     ox_meta_names_free(d->children.names, d->children.count);
     ox_free(d->folders[0]);
     ox_free(d->folders[1]);
@@ -60,11 +58,10 @@ static struct deletes *deletes_start(struct ox_storage *st, struct ox_op *op, co
                                      ox_step_fn visit)
 {
     struct deletes *d = ox_malloc(sizeof *d);
-    *d = (struct deletes){.st = st, .op = op, .visit = visit};
+    *d = (struct deletes){.st = st, .visit = visit};
     d->folders[0] = ox_ml_intents_path(place);
     d->folders[1] = ox_schema_intents_path(place);
-    ox_op_begin(op);
-    ox_seq_start(&d->seq, st->p.loop, "storage.deletes", first, deletes_done);
+    ox_seq_start_op(&d->seq, st->p.loop, op, "storage.deletes", first, deletes_done);
     return d;
 }
 

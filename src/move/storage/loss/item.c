@@ -372,22 +372,20 @@ static ox_step item_examine(struct ox_seq *s)
     return OX_WAIT(s, item_examined);
 }
 
-static void item_done(struct ox_seq *s, enum ox_err err)
+static void item_done(struct ox_seq *s)
 {
     struct loss_item *i = item_of(s);
     if (!i->due)
         item_forget(i);
-    ox_op_finish(&i->op, err);
 }
 
 void loss_item_start(struct loss_item *i)
 {
-    ox_op_begin(&i->op);
     item_forget(i);
     i->due = false;
     i->examined = 0;
     i->exams = ox_calloc(i->count, sizeof *i->exams);
     for (size_t k = 0; k < i->count; k++)
         i->exams[k].proof.verdict = DATA_INTERRUPTED; // until it is read
-    ox_seq_start(&i->seq, i->search->st->p.loop, "storage.loss.item", item_examine, item_done);
+    ox_seq_start_op(&i->seq, i->search->st->p.loop, &i->op, "storage.loss.item", item_examine, item_done);
 }

@@ -43,16 +43,15 @@ void loss_search_fini(struct loss_search *s)
     ox_str_fini(&s->why);
 }
 
-static void search_done(struct ox_seq *q, enum ox_err err)
+static void search_done(struct ox_seq *q)
 {
     struct loss_search *s = search_of(q);
-    if (err != OX_OK) {
+    if (q->err != OX_OK) {
         ox_str_truncate(&s->why, 0);
         ox_str_addf(&s->why, "the ledgers of bookie cluster %s could not be checked: %s; try again", search_name(s),
-                    err == s->opening.op.err ? ox_str_get(&s->opening.why) : ox_err_text(err));
+                    q->err == s->opening.op.err ? ox_str_get(&s->opening.why) : ox_err_text(q->err));
     }
     ox_str_fini(&s->opening.why);
-    ox_op_finish(&s->op, err);
 }
 
 static ox_step search_walked(struct ox_seq *q)
@@ -110,10 +109,9 @@ static ox_step search_open(struct ox_seq *q)
 
 void loss_search_start(struct loss_search *s)
 {
-    ox_op_begin(&s->op);
     s->lost = json_array();
     s->promoted = json_array();
     s->left = json_array();
     s->listed = loss_listed_index(s->how.ledgers);
-    ox_seq_start(&s->seq, s->st->p.loop, "storage.loss", search_open, search_done);
+    ox_seq_start_op(&s->seq, s->st->p.loop, &s->op, "storage.loss", search_open, search_done);
 }

@@ -209,10 +209,9 @@ static ox_step sweep_compared(struct ox_seq *q)
     return k->list_over ? OX_GOTO(q, sweep_place) : OX_GOTO(q, sweep_page);
 }
 
-static void sweep_done(struct ox_seq *q, enum ox_err err)
+static void sweep_done(struct ox_seq *q)
 {
     struct sweep *k = sweep_of(q);
-    ox_op_finish(&k->cleanup->part, err);
     ox_ledger_list_fini(&k->list);
     for (size_t i = 0; i < k->window_count; i++)
         cleanup_target_fini(&k->window[i]);
@@ -226,6 +225,5 @@ void cleanup_leftovers_start(struct cleanup *k)
     struct sweep *sweep = ox_malloc(sizeof *sweep);
     sweep->st = k->st;
     sweep->cleanup = k;
-    ox_op_begin(&k->part);
-    ox_seq_start(&sweep->seq, k->st->p.loop, "storage.cleanup.leftovers", sweep_place, sweep_done);
+    ox_seq_start_op(&sweep->seq, k->st->p.loop, &k->part, "storage.cleanup.leftovers", sweep_place, sweep_done);
 }

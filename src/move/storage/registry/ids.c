@@ -24,14 +24,8 @@ static struct storage_ids *ids_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct storage_ids, seq);
 }
 
-static void ids_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&ids_of(s)->op, err);
-}
-
 void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_place *extra, uint32_t target)
 {
-    ox_op_begin(&ids->op);
     ids->st = st;
     ids->extra = extra;
     ids->target = target;
@@ -39,7 +33,7 @@ void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_
     ids->incomplete = false;
     ids->target_next = -1;
     ids->largest = ids->others = OX_MAX(st->p.router->id_floor, st->bootstrap_record.max_ledger);
-    ox_seq_start(&ids->seq, st->p.loop, "storage.ids", ids_ask, ids_done);
+    ox_seq_start_op(&ids->seq, st->p.loop, &ids->op, "storage.ids", ids_ask, NULL);
 }
 
 // The place whose turn it is: those of the router, then the extra one; NULL at the end.

@@ -21,18 +21,16 @@ static struct storage_opening *opening_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct storage_opening, seq);
 }
 
-static void opening_done(struct ox_seq *s, enum ox_err err)
+static void opening_done(struct ox_seq *s)
 {
     struct storage_opening *o = opening_of(s);
     ox_free(o->name);
     ox_free(o->uri);
-    ox_op_finish(&o->op, err);
 }
 
 void storage_opening_start(const struct ox_storage_ports *ports, struct storage_opening *o, const char *name,
                            const char *uri, const char *identity)
 {
-    ox_op_begin(&o->op);
     o->ports = ports;
     o->name = ox_strdup(name);
     o->uri = ox_strdup(uri ? uri : "");
@@ -40,7 +38,7 @@ void storage_opening_start(const struct ox_storage_ports *ports, struct storage_
     o->meta_failed = false;
     memcpy(o->identity, identity, strlen(identity) + 1);
     ox_str_truncate(&o->why, 0);
-    ox_seq_start(&o->seq, ports->loop, "storage.open", opening_open, opening_done);
+    ox_seq_start_op(&o->seq, ports->loop, &o->op, "storage.open", opening_open, opening_done);
 }
 
 static ox_step opening_open(struct ox_seq *s)

@@ -10,19 +10,13 @@ static struct storage_brokers *brokers_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct storage_brokers, seq);
 }
 
-static void brokers_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&brokers_of(s)->op, err);
-}
-
 void storage_brokers_ask(struct ox_storage *st, struct storage_brokers *b)
 {
-    ox_op_begin(&b->op);
     b->st = st;
     b->acked = json_array();
     b->missing = json_array();
     b->epoch = st->directive.epoch;
-    ox_seq_start(&b->seq, st->p.loop, "storage.brokers", brokers_live, brokers_done);
+    ox_seq_start_op(&b->seq, st->p.loop, &b->op, "storage.brokers", brokers_live, NULL);
 }
 
 void storage_brokers_fini(struct storage_brokers *b)

@@ -91,7 +91,6 @@ void storage_trigger_stop(struct storage_trigger *t);
 struct storage_watch {
     struct ox_seq seq;
     struct ox_storage *st;
-    struct ox_op *round;                     // to be finished at its end
     struct storage_trigger registry, header; // only with peers
     int64_t header_epoch;                    // whose header is watched; 0: none
     struct ox_meta_listener listener;

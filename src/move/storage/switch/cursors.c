@@ -28,18 +28,12 @@ static bool cursors_live(void *ctx)
     return storage_may_work(c->st) && c->epoch == c->st->directive.epoch;
 }
 
-static void cursors_done(struct ox_seq *s, enum ox_err err)
-{
-    ox_op_finish(&cursors_of(s)->op, err);
-}
-
 void storage_cursors_run(struct ox_storage *st, struct storage_cursors *c)
 {
-    ox_op_begin(&c->op);
     c->st = st;
     c->epoch = st->directive.epoch;
     c->failed_passes = 0;
-    ox_seq_start(&c->seq, st->p.loop, "storage.cursors", cursors_pass, cursors_done);
+    ox_seq_start_op(&c->seq, st->p.loop, &c->op, "storage.cursors", cursors_pass, NULL);
 }
 
 void storage_cursors_wake(struct storage_cursors *c)

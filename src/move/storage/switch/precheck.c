@@ -61,15 +61,13 @@ static struct ox_place *pre_place(struct storage_precheck *k)
     return p ? ox_router_place(k->st->p.router, p->index) : NULL;
 }
 
-static void pre_done(struct ox_seq *s, enum ox_err err)
+static void pre_done(struct ox_seq *s)
 {
     pre_of(s)->st->prechecks--;
-    ox_op_finish(&pre_of(s)->op, err);
 }
 
 void storage_precheck_run(struct ox_storage *st, struct storage_precheck *k, const char *target, bool supersede)
 {
-    ox_op_begin(&k->op);
     st->prechecks++;
     k->st = st;
     k->target = ox_strdup(target);
@@ -79,7 +77,7 @@ void storage_precheck_run(struct ox_storage *st, struct storage_precheck *k, con
                           "sourceClusterName", storage_active(st), "targetClusterName", target, "sourceMaxHighOrderBit",
                           (json_int_t)0, "targetMaxHighOrderBit", (json_int_t)0, "sourceMaxLedgerId", (json_int_t)-1,
                           "targetNextLedgerId", (json_int_t)-1, "checks");
-    ox_seq_start(&k->seq, st->p.loop, "storage.precheck", pre_entry, pre_done);
+    ox_seq_start_op(&k->seq, st->p.loop, &k->op, "storage.precheck", pre_entry, pre_done);
 }
 
 void storage_precheck_fini(struct storage_precheck *k)

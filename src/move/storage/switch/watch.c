@@ -4,7 +4,7 @@
 // What cannot be done now is left to the next round.
 #include "move/storage/switch/watch_int.h"
 
-static void look_done(struct ox_seq *s, enum ox_err err)
+static void look_done(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
     ox_meta_names_free(w->entries.names, w->entries.count);
@@ -12,16 +12,13 @@ static void look_done(struct ox_seq *s, enum ox_err err)
     storage_directive_fini(&w->next);
     ox_str_fini(&w->opening.why);
     ox_free_ptr(&w->opening_name);
-    ox_op_finish(w->round, err);
     storage_settle(w->st);
 }
 
 static void look_start(struct subtree *rounds, struct ox_op *op)
 {
     struct storage_watch *w = &CONTAINER_OF(rounds, struct ox_storage, rounds)->control->watch;
-    ox_op_begin(op);
-    w->round = op;
-    ox_seq_start(&w->seq, op->loop, "storage.watch", look_bootstrap, look_done);
+    ox_seq_start_op(&w->seq, op->loop, op, "storage.watch", look_bootstrap, look_done);
 }
 
 static void look_session(struct ox_meta_listener *l, enum ox_meta_session state)
