@@ -156,9 +156,7 @@ static ox_step start_check(struct ox_seq *s)
 static ox_step start_node_put(struct ox_seq *s)
 {
     struct ox_shard *sh = CONTAINER_OF(s, struct ox_shard, seq);
-    if (s->err == OX_OK)
-        ox_free(sh->put.path);
-    else if (s->err != OX_E_BAD_VERSION)
+    if (s->err != OX_OK && s->err != OX_E_BAD_VERSION)
         return OX_FINISH(s, s->err);
     sh->setup->at++;
     return OX_GOTO(s, start_node);

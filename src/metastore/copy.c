@@ -132,7 +132,6 @@ static void visit_done(struct ox_seq *s, enum ox_err err)
     ox_buf_unref(&v->copied.value);
     ox_meta_names_free(v->children.names, v->children.count);
     ox_meta_names_free(v->copied_children.names, v->copied_children.count);
-    ox_free(v->put.path);
     ox_free(v->path);
     ox_free(v);
     run->visits--;

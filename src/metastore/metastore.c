@@ -219,6 +219,13 @@ static struct ox_list *meta_watches(struct ox_meta *meta, const char *path)
     return &meta->watches[ox_crc32c(0, path, strlen(path)) % OX_COUNT(meta->watches)];
 }
 
+void ox_meta_children_fini(struct ox_meta_children *op)
+{
+    ox_meta_names_free(op->names, op->count);
+    op->names = NULL;
+    op->count = 0;
+}
+
 void ox_meta_watch(struct ox_meta *meta, struct ox_meta_watch *w, const char *path)
 {
     OX_ASSERT(ox_meta_path_valid(path));

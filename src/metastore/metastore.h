@@ -46,7 +46,7 @@ struct ox_meta_get {
 struct ox_meta_put {
     struct ox_op op;
     struct ox_meta_stat stat; // result
-    char *path;               // result: the real path (sequential); owned by the caller after success
+    char *path;               // result: the real path of a sequential node, owned by the caller; otherwise NULL
 };
 // delete. Errors: NOT_FOUND, BAD_VERSION, NOT_EMPTY, UNKNOWN_OUTCOME.
 struct ox_meta_del {
@@ -151,6 +151,8 @@ void ox_meta_childrenf(struct ox_meta *meta, struct ox_meta_children *op, const 
 void ox_meta_multi(struct ox_meta *meta, struct ox_meta_multi *op);
 // Frees what a children operation returned.
 void ox_meta_names_free(char **names, size_t count);
+// Frees the names of a children operation that is zeroed or done, and leaves it empty.
+void ox_meta_children_fini(struct ox_meta_children *op);
 // Starts a watch (path copied).
 void ox_meta_watch(struct ox_meta *meta, struct ox_meta_watch *w, const char *path);
 // Ends a watch; it doesn't fire any more.

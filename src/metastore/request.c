@@ -56,8 +56,11 @@ static void put_deliver(struct ox_meta_request *r)
 {
     struct ox_meta_put *op = CONTAINER_OF(r->op, struct ox_meta_put, op);
     op->stat = r->edits[0].stat;
-    op->path = r->edits[0].real_path;
-    r->edits[0].real_path = NULL;
+    op->path = NULL;
+    if (r->edits[0].flags & OX_META_SEQUENTIAL) {
+        op->path = r->edits[0].real_path;
+        r->edits[0].real_path = NULL;
+    }
 }
 
 void ox_meta_request_put(struct ox_meta *meta, struct ox_meta_put *op, const char *path, struct ox_buf value,

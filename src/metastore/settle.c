@@ -26,8 +26,8 @@ static void settle_compare(struct settle *s);
 static void settle_finish(struct settle *s, enum ox_err err)
 {
     if (s->user_put && err == OX_OK) {
-        s->user_put->stat = s->put.path ? s->put.stat : s->get.stat;
-        s->user_put->path = s->put.path ? s->put.path : ox_strdup(s->path);
+        s->user_put->stat = s->put.op.err == OX_OK ? s->put.stat : s->get.stat;
+        s->user_put->path = s->put.path;
     }
     if (s->user_multi)
         s->user_multi->failed = s->multi.failed;

@@ -65,8 +65,7 @@ static enum ox_err put(struct rig *r, const char *fates, const char *letter, int
     ox_meta_put_settled(r->meta, &op, "/a", ox_buf_static(letter, 1), expected, flags);
     if (fixture_wait(&r->f, &op.op) == OX_OK) {
         assert_int_equal(op.stat.version, expected + 1);
-        expect_node(&r->f, r->meta, op.path, letter, expected + 1);
-        ox_free(op.path);
+        expect_node(&r->f, r->meta, "/a", letter, expected + 1);
     }
     return op.op.err;
 }

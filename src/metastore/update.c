@@ -25,10 +25,8 @@ static void update_written(struct ox_meta_update *u, enum ox_err err)
 static void update_put_done(struct ox_op *op)
 {
     struct ox_meta_update *u = CONTAINER_OF(op, struct ox_meta_update, put.op);
-    if (op->err == OX_OK) {
+    if (op->err == OX_OK)
         u->stat = u->put.stat;
-        ox_free(u->put.path);
-    }
     update_written(u, op->err);
 }
 

@@ -77,15 +77,12 @@ static bool cluster_body(struct admin_request *r, json_t **ret)
 
 static void cluster_put(struct admin_request *r, struct ox_op *op)
 {
-    struct ox_meta_put *put = CONTAINER_OF(op, struct ox_meta_put, op);
-    if (op->err == OX_OK) {
-        ox_free(put->path);
+    if (op->err == OX_OK)
         admin_empty(r, HTTP_OK);
-    } else if (op->err == OX_E_BAD_VERSION) {
+    else if (op->err == OX_E_BAD_VERSION)
         admin_fail(r, HTTP_CONFLICT, "Cluster already exists: %s", r->segments[CLUSTER_AT]);
-    } else {
+    else
         admin_error(r, op->err, r->segments[CLUSTER_AT], NULL);
-    }
 }
 
 static void cluster_defaults(json_t *body)

@@ -113,7 +113,7 @@ static ox_step search_scan(struct ox_seq *s)
     ox_str_fini(&local);
     if (q->at < q->children.count)
         return OX_SLEEP(s, ADMIN_PAUSE_NS, search_scan);
-    ox_meta_names_free(q->children.names, q->children.count);
+    ox_meta_children_fini(&q->children);
     if (q->partitioned)
         return OX_SLEEP(s, ADMIN_PAUSE_NS, search_next_row);
     q->partitioned = true;
@@ -127,7 +127,6 @@ static ox_step search_list(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     const char *root = q->partitioned ? "/admin/partitioned-topics" : "/managed-ledgers";
     q->at = 0;
-    q->children = (struct ox_meta_children){0};
     ox_seq_bind(s, &q->children.op, "topics.children");
     ox_meta_childrenf(q->request->admin->shard->meta, &q->children, "%s/%s/persistent", root, q->request->ns);
     return OX_WAIT(s, search_scan);

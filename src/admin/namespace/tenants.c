@@ -84,8 +84,6 @@ static void tenant_created(struct admin_request *r, struct ox_op *op)
 static void tenant_put(struct admin_request *r, struct ox_op *op)
 {
     struct ox_auth *auth = r->admin->shard->auth;
-    if (op->err == OX_OK)
-        ox_free(CONTAINER_OF(op, struct ox_meta_put, op)->path);
     if (op->err || !auth) {
         tenant_created(r, op);
         return;

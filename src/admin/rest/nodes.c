@@ -23,7 +23,7 @@ static void nodes_found(struct admin_nodes *n)
     for (size_t i = 0; i < n->children.count; i++)
         *OX_APPEND(n->next, n->next_count, n->next_cap) =
             *above ? ox_asprintf("%s/%s", above, n->children.names[i]) : ox_strdup(n->children.names[i]);
-    ox_meta_names_free(n->children.names, n->children.count);
+    ox_meta_children_fini(&n->children);
 }
 
 static ox_step nodes_listed(struct ox_seq *s)
@@ -58,7 +58,6 @@ static ox_step nodes_down(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     OX_CLEANUP(ox_free_ptr)
     char *path = nodes_path(n);
-    n->children = (struct ox_meta_children){0};
     ox_seq_bind(s, &n->children.op, "nodes.children");
     ox_meta_children(n->request->admin->shard->meta, &n->children, path);
     return OX_WAIT(s, nodes_listed);

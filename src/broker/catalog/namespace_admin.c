@@ -44,8 +44,6 @@ static struct ox_buf create_policies(const struct ox_namespace_create *o)
 static ox_step create_put(struct ox_seq *s)
 {
     struct ox_namespace_create *o = create_of(s);
-    if (!s->err)
-        ox_free(o->put.path);
     return s->err == OX_E_BAD_VERSION ? create_fail(o, OX_E_EXISTS, "Namespace already exists") : OX_FINISH(s, s->err);
 }
 
@@ -252,7 +250,6 @@ static ox_step delete_unmarked(struct ox_seq *s)
     enum ox_err err = o->peers.op.err;
     if (s->err)
         return OX_FINISH(s, s->err);
-    ox_free(o->put.path);
     return err && err != OX_E_CONFLICT ? OX_FINISH(s, err) : delete_fail(o, OX_E_CONFLICT, not_empty_text);
 }
 

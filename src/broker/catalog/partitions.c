@@ -94,8 +94,6 @@ static ox_step get_put(struct ox_seq *s)
     ox_topic_room_release(&p->room, !s->err);
     if (s->err == OX_E_BAD_VERSION)
         return OX_GOTO(s, get_node);
-    if (!s->err)
-        ox_free(p->put.path);
     return OX_FINISH(s, s->err);
 }
 
@@ -455,8 +453,6 @@ static struct ox_partitions_delete *delete_of(struct ox_seq *s)
 static ox_step delete_unmarked(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    if (!s->err)
-        ox_free(p->put.path);
     return OX_FINISH(s, p->err);
 }
 
@@ -597,7 +593,6 @@ static ox_step delete_marked(struct ox_seq *s)
     struct ox_partitions_delete *p = delete_of(s);
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_BAD_VERSION ? OX_E_BUSY : s->err);
-    ox_free(p->put.path);
     p->version = p->put.stat.version;
     OX_CRASHPOINT(s->loop, "partitions.after_mark");
     p->marked = true;

@@ -60,7 +60,7 @@ static ox_step list_start(struct ox_seq *s)
 static void list_done(struct ox_seq *s)
 {
     struct ox_tenant_namespaces *o = list_of(s);
-    ox_meta_names_free(o->children.names, o->children.count);
+    ox_meta_children_fini(&o->children);
     ox_free(o->tenant);
     if (s->err)
         ox_tenant_namespaces_fini(o);

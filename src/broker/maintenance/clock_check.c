@@ -143,7 +143,6 @@ static ox_step check_written(struct ox_seq *s)
     struct clock_check *c = check_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    ox_free(c->put.path);
     c->written_ns = ox_now_ns(s->loop);
     ox_seq_bind(s, &c->brokers.op, "clock.list");
     ox_meta_children(c->shared, &c->brokers, CLOCKS_PATH);
@@ -180,9 +179,7 @@ static void check_done(struct ox_seq *s, enum ox_err err)
     struct clock_check *c = check_of(s);
     if (!err && ox_now_ns(s->loop) - c->started_ns < (uint64_t)INTERVAL_MS * OX_MS)
         check_conclude(c);
-    ox_meta_names_free(c->brokers.names, c->brokers.count);
-    c->brokers.names = NULL;
-    c->brokers.count = 0;
+    ox_meta_children_fini(&c->brokers);
     check_end(c);
     shard_work_end(c->shard);
 }

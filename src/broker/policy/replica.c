@@ -31,8 +31,6 @@ static void late_signal_done(struct ox_op *op)
     if (op->err)
         ox_warn(late->scope->shard->log, "topic.policies.signal.failed", "namespace=%s error=%s", late->scope->ns,
                 ox_err_name(op->err));
-    else
-        ox_free(late->put.path);
     scope_put(late->scope);
     ox_free(late);
 }

@@ -191,7 +191,6 @@ static ox_step update_signalled(struct ox_seq *s)
     struct ox_topic_policies_update *u = update_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
-    ox_free(u->signal.path);
     u->signalled = true;
     return OX_GOTO(s, update_register_schema);
 }

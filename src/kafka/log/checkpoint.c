@@ -232,7 +232,6 @@ static ox_step save_part_written(struct ox_seq *s)
 {
     if (s->err)
         return OX_FINISH(s, s->err);
-    ox_free(checkpoint_of(s)->put.path);
     OX_CRASHPOINT(s->loop, "checkpoint.after_part");
     return OX_GOTO(s, save_part);
 }

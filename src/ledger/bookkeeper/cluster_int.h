@@ -190,9 +190,8 @@ void bk_gets_add(struct ox_seq *s, struct bk_gets *g, struct ox_meta *meta, char
 // After OX_JOIN: the first error other than NOT_FOUND, which each read shows by itself.
 enum ox_err bk_gets_outcome(const struct bk_gets *g) OX_CHECKED;
 void bk_gets_fini(struct bk_gets *g);
-// Lists a node; bk_children_fini frees the names and may be called again.
+// Lists a node; ox_meta_children_fini frees the names and may be called again.
 void bk_children(struct ox_seq *s, struct ox_meta *meta, struct ox_meta_children *children, char *give_path);
-void bk_children_fini(struct ox_meta_children *children);
 
 // ---- directory.c
 

@@ -82,8 +82,8 @@ static void directory_refreshed(struct ox_seq *s)
 {
     struct bk_cluster *c = directory_cluster(s);
     struct bk_directory *d = &c->directory;
-    bk_children_fini(&d->writable);
-    bk_children_fini(&d->read_only);
+    ox_meta_children_fini(&d->writable);
+    ox_meta_children_fini(&d->read_only);
     bk_gets_fini(&d->nodes);
     if (bk_stopping(c))
         bk_directory_stop(c);

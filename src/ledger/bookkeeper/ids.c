@@ -107,7 +107,7 @@ static void ids_done(struct ox_seq *s, enum ox_err err)
 {
     struct ids *g = ids_of(s);
     ox_op_finish(g->op, bk_meta_error(g->cluster, err));
-    bk_children_fini(&g->highs);
+    ox_meta_children_fini(&g->highs);
     bk_call_ended(g->cluster);
     ox_free(g);
 }

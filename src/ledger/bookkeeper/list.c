@@ -127,7 +127,7 @@ static void list_done(struct ox_seq *s, enum ox_err err)
     if (err != OX_OK)
         ox_ledger_list_fini(l->op);
     ox_op_finish(&l->op->op, err);
-    bk_children_fini(&l->children);
+    ox_meta_children_fini(&l->children);
     bk_gets_fini(&l->nodes);
     ox_str_fini(&l->path);
     bk_call_ended(l->cluster);

@@ -58,14 +58,8 @@ void bk_gets_fini(struct bk_gets *g)
 
 void bk_children(struct ox_seq *s, struct ox_meta *meta, struct ox_meta_children *children, char *give_path)
 {
-    bk_children_fini(children);
+    ox_meta_children_fini(children);
     ox_seq_bind(s, &children->op, "bookkeeper.children");
     ox_meta_children(meta, children, give_path);
     ox_free(give_path);
-}
-
-void bk_children_fini(struct ox_meta_children *children)
-{
-    ox_meta_names_free(children->names, children->count);
-    *children = (struct ox_meta_children){0};
 }

@@ -175,9 +175,7 @@ enum ox_err rig_put(struct rig *r, const char *path, struct ox_buf value, int64_
     struct ox_meta_put put = {0};
     ox_op_init(&put.op, r->cluster->meta->loop, ox_sim_done, "put");
     ox_meta_put(r->cluster->meta, &put, path, value, version, 0);
-    enum ox_err err = ox_sim_wait(r->sim, &put.op);
-    ox_free(put.path);
-    return err;
+    return ox_sim_wait(r->sim, &put.op);
 }
 
 int64_t rig_metadata(struct rig *r, int64_t ledger, struct ox_bk_metadata *ret)

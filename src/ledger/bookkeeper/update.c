@@ -61,10 +61,8 @@ static ox_step update_written(struct ox_seq *s)
     struct update *u = update_of(s);
     if (s->err != OX_OK)
         return OX_GOTO(s, update_retry);
-    if (u->kind == UPDATE_EDIT) {
-        ox_free(u->put.path);
+    if (u->kind == UPDATE_EDIT)
         update_adopt(u, u->put.stat.version);
-    }
     return OX_FINISH(s, OX_OK);
 }
 

@@ -205,8 +205,6 @@ static ox_step cursor_node_written(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
     if (s->err == OX_OK) {
-        ox_free(impl->io->put.path);
-        impl->io->put.path = NULL;
         impl->node_version = impl->io->put.stat.version;
         return OX_GOTO(s, cursor_after_node);
     }

@@ -128,8 +128,6 @@ static void intent_put_done(struct ox_op *op)
 {
     struct ml_intent *i = CONTAINER_OF(op, struct ml_intent, put.op);
     enum ox_err err = op->err;
-    if (err == OX_OK)
-        ox_free(i->put.path);
     if (err == OX_E_BAD_VERSION) // if it is there by now, that is what was wanted
         err = OX_OK;
     if (err == OX_OK)
@@ -408,8 +406,6 @@ static ox_step retry_fence(struct ox_seq *s)
 static ox_step retry_fenced(struct ox_seq *s)
 {
     struct deletes_retry *d = retry_of(s);
-    ox_free(d->fence.path);
-    d->fence.path = NULL;
     if (s->err != OX_OK || ml_journal_holds(d->factory, d->path) || ml_is_discarded(d->factory, retry_where(d)))
         return retry_next(s, s->err);
     return d->named ? OX_GOTO(s, retry_forget) : OX_GOTO(s, retry_delete);

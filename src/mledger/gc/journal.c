@@ -153,7 +153,6 @@ static void change_put_done(struct ox_op *op)
 {
     struct journal_change *c = CONTAINER_OF(op, struct journal_change, put.op);
     c->result->stat = c->put.stat;
-    c->result->path = c->put.path;
     change_finish(c, op->err);
 }
 

@@ -174,8 +174,6 @@ static ox_step edit_written(struct ox_seq *s)
 {
     struct ml_node_edit *e = edit_of(s);
     bool unknown = s->err == OX_E_UNKNOWN_OUTCOME || s->err == OX_E_TIMEOUT || s->err == OX_E_IO;
-    if (s->err == OX_OK)
-        ox_free(e->put.path);
     if (!unknown && s->err != OX_E_BAD_VERSION)
         return OX_FINISH(s, s->err);
     e->unsure |= unknown;

@@ -99,10 +99,7 @@ static ox_step opening_node_make(struct ox_seq *s)
 
 static ox_step opening_node_written(struct ox_seq *s)
 {
-    struct ml_opening *o = opening_of(s);
-    if (s->err == OX_OK)
-        ox_free(o->put.path);
-    else if (s->err != OX_E_BAD_VERSION && s->err != OX_E_UNKNOWN_OUTCOME)
+    if (s->err != OX_OK && s->err != OX_E_BAD_VERSION && s->err != OX_E_UNKNOWN_OUTCOME)
         return opening_fail(s, s->err);
     OX_CRASHPOINT(s->loop, "open.after_node");
     return OX_GOTO(s, opening_node);

@@ -122,11 +122,8 @@ static ox_step writer_answered(struct ox_seq *s)
 {
     struct mledger_impl *impl = writer_impl(s);
     struct ml_writer *w = &impl->writer;
-    if (s->err == OX_OK) {
-        ox_free(w->put.path);
-        w->put.path = NULL;
+    if (s->err == OX_OK)
         return writer_written(s, w->put.stat.version);
-    }
     if (s->err == OX_E_UNKNOWN_OUTCOME || s->err == OX_E_TIMEOUT || s->err == OX_E_IO) {
         ox_warn(impl->ml->factory->log, "mledger.write.unknown", "log=%s version=%lld", impl->ml->name,
                 (long long)impl->ml->node_version);

@@ -24,16 +24,9 @@ static struct membership *membership_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct membership, seq);
 }
 
-static void membership_forget_names(struct membership *m)
-{
-    ox_meta_names_free(m->children.names, m->children.count);
-    m->children.names = NULL;
-    m->children.count = 0;
-}
-
 static ox_step membership_list(struct membership *m, const char *path, ox_step_fn then)
 {
-    membership_forget_names(m);
+    ox_meta_children_fini(&m->children);
     ox_seq_bind(&m->seq, &m->children.op, "membership.list");
     ox_meta_children(m->meta, &m->children, path);
     return ox_seq_goto(&m->seq, then, path, OX_STEP_WAIT);
@@ -267,6 +260,6 @@ void membership_lost(struct membership *m)
 
 void membership_fini(struct membership *m)
 {
-    membership_forget_names(m);
+    ox_meta_children_fini(&m->children);
     session_file_close(&m->file);
 }

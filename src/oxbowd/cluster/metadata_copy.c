@@ -64,9 +64,7 @@ static enum ox_err call_create(struct command *c, const char *path, struct ox_bu
     struct ox_meta_put put = {0};
     call_prepare(c, &put.op);
     ox_meta_put_settled(c->copy.target, &put, path, value, OX_META_ABSENT, flags);
-    enum ox_err err = call_wait(&put.op);
-    ox_free(put.path);
-    return err;
+    return call_wait(&put.op);
 }
 
 static enum ox_err call_delete(struct command *c, const char *path)

@@ -195,7 +195,7 @@ static ox_step inventory_intents_listed(struct ox_seq *s)
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
     inventory_note_intents(v->restore, v->place++, &v->intents);
-    ox_meta_names_free(v->intents.names, v->intents.count);
+    ox_meta_children_fini(&v->intents);
     return OX_GOTO(s, inventory_next_cluster);
 }
 
@@ -220,7 +220,6 @@ static ox_step inventory_page_listed(struct ox_seq *s)
     r->listed[v->place] = s->err == OX_OK;
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_ml_intents_path(name);
-    v->intents = (struct ox_meta_children){0};
     ox_seq_bind(s, &v->intents.op, "restore.intents");
     ox_meta_children(r->factory->meta, &v->intents, path);
     return OX_WAIT(s, inventory_intents_listed);

@@ -52,7 +52,6 @@ static ox_step nodes_put(struct nodes *n, const char *cursor, struct ox_buf give
 {
     OX_CLEANUP(ox_free_ptr)
     char *path = ox_asprintf("%s%s%s", n->holder->path, cursor ? "/" : "", cursor ? cursor : "");
-    ox_free_ptr(&n->put.path);
     ox_seq_bind(&n->seq, &n->put.op, "restore.put");
     ox_meta_put(n->restore->factory->meta, &n->put, path, give_value, OX_META_ANY, 0);
     ox_buf_unref(&give_value);
@@ -309,7 +308,6 @@ static void nodes_done(struct ox_seq *s)
     ox_buf_unref(&n->stored);
     ox_buf_unref(&n->entry);
     ox_buf_unref(&n->get.value);
-    ox_free(n->put.path);
     ox_free(n);
 }
 

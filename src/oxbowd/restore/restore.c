@@ -53,7 +53,6 @@ static ox_step run_report(struct ox_seq *s)
     struct run *u = run_of(s);
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    ox_free(u->put.path);
     const struct restore *r = &u->restore;
     struct ox_str text = r->notes;
     u->restore.notes = (struct ox_str){0};

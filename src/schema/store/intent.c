@@ -82,7 +82,6 @@ static ox_step resolve_read(struct ox_seq *s)
     struct resolve *r = resolve_of(s);
     if (s->err)
         return OX_GOTO(s, resolve_forgotten);
-    ox_free(r->put.path);
     r->intent->version = r->put.stat.version;
     if (r->intent->version == 0) // a commit or a sweep had removed the node, and the put has created it again
         return OX_GOTO(s, resolve_fence);

@@ -174,7 +174,6 @@ static ox_step writer_create(struct ox_seq *s)
         intent_free(w->intent);
         return OX_FINISH(s, s->err == OX_E_BAD_VERSION ? OX_E_LEDGER_EXISTS : s->err);
     }
-    ox_free(w->put.path);
     ox_list_push_back(&w->txn->intents, &w->intent->link);
     OX_CRASHPOINT(s->loop, "schema.after_intent");
     OX_CLEANUP(ox_kv_fini)

@@ -319,7 +319,6 @@ static void cluster_put_done(struct ox_op *op)
 {
     struct ox_meta_put *put = CONTAINER_OF(op, struct ox_meta_put, op);
     OX_ASSERT(op->err == OX_OK);
-    ox_free(put->path);
     ox_free(put);
 }
 

@@ -88,9 +88,7 @@ static bool report_is_due(const struct ox_balancer *b, const json_t *report)
 static void report_written(struct ox_op *op)
 {
     struct ox_balancer *b = CONTAINER_OF(op, struct ox_balancer, report.put.op);
-    if (op->err == OX_OK) {
-        ox_free(b->report.put.path);
-    } else { // the next report is then due in any case
+    if (op->err != OX_OK) { // the next report is then due in any case
         json_decref(b->report.published);
         b->report.published = NULL;
     }

@@ -420,9 +420,7 @@ static ox_step copy_intend(struct ox_seq *q)
 static ox_step copy_intended(struct ox_seq *q)
 {
     struct data_copy *c = copy_of(q);
-    if (q->err == OX_OK)
-        ox_free(c->intend.path);
-    else if (q->err != OX_E_BAD_VERSION)
+    if (q->err != OX_OK && q->err != OX_E_BAD_VERSION)
         return copy_fail(c, q->err, true, "the copy cannot be recorded in the metadata store");
     return OX_GOTO(q, copy_create);
 }

@@ -27,7 +27,7 @@ static struct deletes *deletes_of(struct ox_seq *s)
 static void deletes_done(struct ox_seq *s)
 {
     struct deletes *d = deletes_of(s);
-    ox_meta_names_free(d->children.names, d->children.count);
+    ox_meta_children_fini(&d->children);
     ox_free(d->folders[0]);
     ox_free(d->folders[1]);
     ox_free(d);
@@ -46,8 +46,7 @@ static ox_step deletes_list(struct ox_seq *s)
     struct deletes *d = deletes_of(s);
     if (d->folder == OX_COUNT(d->folders))
         return OX_FINISH(s, OX_OK);
-    ox_meta_names_free(d->children.names, d->children.count);
-    d->children = (struct ox_meta_children){0};
+    ox_meta_children_fini(&d->children);
     d->at = 0;
     ox_seq_bind(s, &d->children.op, "storage.deletes.list");
     ox_meta_children(d->st->p.meta, &d->children, d->folders[d->folder++]);

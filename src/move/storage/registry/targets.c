@@ -210,7 +210,7 @@ static void load_done(struct ox_seq *s, enum ox_err err)
         targets_changed(st);
     }
     targets_clear(&l->fresh);
-    ox_meta_names_free(l->children.names, l->children.count);
+    ox_meta_children_fini(&l->children);
     ox_op_finish(&l->op, err);
 }
 

@@ -18,10 +18,8 @@ static struct storage_copy_reads news_own(const struct ox_storage *st)
 static ox_step news_told(struct ox_seq *s)
 {
     struct storage_copy_news *n = &look_watch(s)->st->control->copy_news;
-    if (s->err == OX_OK) {
-        ox_free(n->put.path);
+    if (s->err == OX_OK)
         n->told = n->telling;
-    }
     return OX_FINISH(s, OX_OK);
 }
 

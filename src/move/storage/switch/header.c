@@ -174,9 +174,7 @@ static ox_step save_failures(struct ox_seq *s)
 static ox_step save_failures_written(struct ox_seq *s)
 {
     struct ox_storage *st = save_of(s);
-    if (s->err == OX_OK)
-        ox_free(st->control->saver.put.path);
-    else
+    if (s->err != OX_OK)
         ox_warn(st->p.log, "storage.failures.failed", "switch=%s error=%s", st->control->saver.switch_id,
                 ox_err_name(s->err));
     return save_next(s);

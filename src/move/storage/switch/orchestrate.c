@@ -177,9 +177,7 @@ static ox_step stage_lease(struct ox_seq *s)
 static ox_step stage_lease_written(struct ox_seq *s)
 {
     struct storage_stages *o = stages_of(s);
-    if (s->err == OX_OK)
-        ox_free(o->put.path);
-    else if (s->err != OX_E_BAD_VERSION && s->err != OX_E_UNKNOWN_OUTCOME)
+    if (s->err != OX_OK && s->err != OX_E_BAD_VERSION && s->err != OX_E_UNKNOWN_OUTCOME)
         return stages_sleep(s, STORAGE_RETRY_NS, stage_lease);
     storage_read(o->st, s, &o->get, stages_lease_path(o));
     return OX_WAIT(s, stage_lease_read);

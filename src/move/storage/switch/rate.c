@@ -47,7 +47,6 @@ static void rate_written(struct ox_op *op)
         ox_free(r);
         return;
     }
-    ox_free(r->put.path);
     rate_note_in_header(r); // the first switch may have been made meanwhile
 }
 

@@ -7,8 +7,7 @@
 static void look_done(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
-    ox_meta_names_free(w->entries.names, w->entries.count);
-    w->entries = (struct ox_meta_children){0};
+    ox_meta_children_fini(&w->entries);
     storage_directive_fini(&w->next);
     ox_str_fini(&w->opening.why);
     ox_free_ptr(&w->opening_name);
