@@ -67,6 +67,7 @@ struct ox_router {
     uint32_t count;               // read-only: slots, whatever their state
     uint32_t active;              // read-only: index of the place where new ledgers are made; ox_router_activate
     int64_t id_floor;             // private: largest id seen in this process
+    bool inherited;               // public: the bootstrap place is or was shared, even if it is unregistered now
     struct ox_racks racks;        // public: read by every place when it chooses bookies; freed by ox_router_close
 
     struct ox_create_journal *journal; // public, borrowed; may be NULL

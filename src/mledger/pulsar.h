@@ -4,7 +4,8 @@
 
 #include "mledger/factory.h"
 
-// True if Pulsar may have written logs of this instance: the bootstrap place is, or may be, a BookKeeper cluster.
+// True if Pulsar may have written logs of this instance: the bootstrap place is, or may be, a BookKeeper cluster,
+// or was one when it was unregistered.
 bool ox_ml_may_inherit(const struct ox_ml_factory *f);
 // The full topic name of a log, to be freed: "t/ns/persistent/a%2Fb" gives "persistent://t/ns/a/b". NULL if it has none.
 char *ox_ml_topic_dup(const char *log);

@@ -22,7 +22,7 @@ void ox_ml_owner(const struct ox_ml_factory *f, const char *log, const char *cur
 
 bool ox_ml_may_inherit(const struct ox_ml_factory *f)
 {
-    return ml_is_journaled(f, 0);
+    return f->router->inherited || ml_is_journaled(f, 0);
 }
 
 char *ox_ml_topic_dup(const char *log)

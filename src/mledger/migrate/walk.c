@@ -3,13 +3,13 @@
 
 #include "base/limits.h"
 #include "mledger/format/compacted_record.h"
+#include "mledger/gc/journal.h"
 #include "mledger/gc/offline.h"
 #include "mledger/log/mledger_int.h"
 #include "mledger/nodes/named.h"
 #include "mledger/nodes/prefetch.h"
 #include "mledger/observer.h"
 #include "mledger/places.h"
-#include "mledger/pulsar.h"
 
 #define WALK_TOPICS 3 // level of the tree whose nodes are logs: tenant, namespace, domain, topic
 #define WALK_CURSORS 4
@@ -68,7 +68,7 @@ void ox_ml_walk_begin(struct ox_ml_factory *f, struct ox_ml_walk *w, bool cursor
     k->factory = f;
     k->walk = w;
     k->ahead.meta = f->meta;
-    k->cursors = cursors || ox_ml_may_inherit(f);
+    k->cursors = cursors || ml_is_journaled(f, 0);
     k->report_cursors = cursors;
     k->record = ox_record_new();
     ox_arena_init(&k->arena, WALK_ARENA_BYTES);
@@ -404,11 +404,12 @@ static void walk_take_cursor(struct walk *k, char *take_name, const struct ml_cu
     k->count++;
 }
 
-// Until its topic is first loaded, the record does not list a compacted ledger that Pulsar wrote.
+// Until its topic is first loaded, the record does not list a compacted ledger that Pulsar wrote. Such a ledger is in
+// the bootstrap place, so there is none once that has been unregistered.
 static void walk_note_compacted(struct walk *k, const Mldata__ManagedCursorInfo *info)
 {
     int64_t id = ml_compacted_id(info->properties, info->n_properties);
-    if (id >= 0 && k->compacted.count == 0 && ox_ml_may_inherit(k->factory))
+    if (id >= 0 && k->compacted.count == 0 && ml_is_journaled(k->factory, 0))
         (void)ox_compacted_list_add(&k->compacted, ox_router_name(k->factory->router, 0), id);
 }
 

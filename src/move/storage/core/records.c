@@ -115,6 +115,7 @@ enum ox_err storage_bootstrap_read(struct ox_buf value, struct storage_bootstrap
     good = record_ms(root, "recordedAt", &b.recorded_ms) && good;
     good = record_integer(root, "maxLedgerId", -1, &b.max_ledger) && good;
     b.handed_back = ox_json_true(root, "handedBack");
+    b.inherited = ox_json_true(root, "inherited");
     json_decref(root);
     if (!good || !b.name || !storage_name_valid(b.name, &why) || (b.identity && strlen(b.identity) >= OX_IDENTITY_BYTES)) {
         storage_bootstrap_fini(&b);
@@ -139,6 +140,8 @@ struct ox_buf storage_bootstrap_text(const struct storage_bootstrap *b)
     record_set(root, "identity", b->identity);
     if (b->handed_back)
         json_object_set_new(root, "handedBack", json_true());
+    if (b->inherited)
+        json_object_set_new(root, "inherited", json_true());
     if (b->max_ledger >= 0)
         record_set_number(root, "maxLedgerId", (uint64_t)b->max_ledger);
     return record_text(root);

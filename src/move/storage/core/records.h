@@ -17,7 +17,7 @@ void storage_entry_fini(struct storage_entry *e);
 // The bytes of a place's node: the fields of p over what p->raw held. The caller owns the slice.
 struct ox_buf storage_entry_text(const struct storage_place *p);
 
-// <root>/bootstrap: {bootstrapClusterName, identity, recordedAt, maxLedgerId}.
+// <root>/bootstrap: {bootstrapClusterName, identity, recordedAt, maxLedgerId, handedBack?, inherited?}.
 // Errors: CORRUPT.
 enum ox_err storage_bootstrap_read(struct ox_buf value, struct storage_bootstrap *ret) OX_CHECKED;
 void storage_bootstrap_fini(struct storage_bootstrap *b);

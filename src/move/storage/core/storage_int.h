@@ -39,6 +39,7 @@ struct storage_bootstrap {
     uint64_t recorded_ms;
     int64_t max_ledger; // largest id given out then; -1: not known
     bool handed_back;   // handedBack: a hand-back has replaced the first record
+    bool inherited;     // Pulsar may have served the topics; stored before a shared bootstrap place is unregistered
 };
 
 // The directive as last read or written. version -1: there is none.

@@ -195,6 +195,7 @@ static ox_step resolve_bootstrap_read(struct ox_seq *s)
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return resolve_unreadable(s, err, "bootstrap");
     r->bootstrap_found = r->st->activated = err == OX_OK;
+    r->st->p.router->inherited = r->st->bootstrap_record.inherited;
     storage_list(r->st, s, &r->entries, ox_strdup(r->st->p.config.root));
     return OX_WAIT(s, resolve_names_read);
 }

@@ -20,6 +20,7 @@ struct leaving {
     struct ox_ml_deletes_count count;
     struct ox_op op;
     struct ox_meta_del del;
+    struct storage_put mark; // of the bootstrap record
     struct loss_search search;
     bool searched;
     struct audit audit; // `bad` is NULL until it has begun
@@ -257,6 +258,34 @@ static ox_step leave_held(struct ox_seq *s, const struct storage_place *p)
     return step;
 }
 
+static ox_step leave_audit(struct ox_seq *s)
+{
+    struct leaving *l = leave_of(s);
+    if (s->err != OX_OK)
+        return leave_refuse(s, s->err, "the bootstrap record could not be updated: %s; try again", ox_err_text(s->err));
+    l->audit = (struct audit){.st = l->st, .place = AUDIT_PRIMARIES};
+    ox_seq_bind(s, &l->audit.op, "storage.unregister.audit");
+    audit_start(&l->audit);
+    return OX_WAIT(s, leave_audited);
+}
+
+// Once the place is gone, only this mark tells that Pulsar may have served the topics, and so keeps some of them
+// refused. Other brokers read it during the poll that follows the audit.
+static enum ox_err leave_mark_inherited(struct ox_meta_update *u)
+{
+    json_auto_t *record = ox_json_parse(u->value);
+    if (json_object_set_new(record, "inherited", json_true()) != 0)
+        return u->exists ? OX_E_CORRUPT : OX_E_NOT_FOUND;
+    storage_inherit(CONTAINER_OF(u, struct leaving, mark.update)->st);
+    return ox_meta_update_put(u, ox_json_encode(record, 0));
+}
+
+// After a hand-back, and until the next start, the record names another place than the router's first.
+static bool leave_is_bootstrap(const struct ox_storage *st, const struct storage_place *p)
+{
+    return st->activated && (p->index == 0 || !strcmp(p->name, st->bootstrap_record.name));
+}
+
 static ox_step leave_close(struct ox_seq *s)
 {
     struct leaving *l = leave_of(s);
@@ -271,10 +300,10 @@ static ox_step leave_close(struct ox_seq *s)
         return leave_held(s, p);
     if (l->audit.bad)
         return OX_GOTO(s, leave_detach);
-    l->audit = (struct audit){.st = l->st, .place = AUDIT_PRIMARIES};
-    ox_seq_bind(s, &l->audit.op, "storage.unregister.audit");
-    audit_start(&l->audit);
-    return OX_WAIT(s, leave_audited);
+    if (!leave_is_bootstrap(l->st, p) || storage_is_embedded(l->st, p))
+        return OX_GOTO(s, leave_audit);
+    storage_update(l->st, s, &l->mark, storage_path(l->st, "bootstrap"), leave_mark_inherited);
+    return OX_WAIT(s, leave_audit);
 }
 
 static ox_step leave_detach(struct ox_seq *s)

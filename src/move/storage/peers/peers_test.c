@@ -1,6 +1,7 @@
 // peers_test.c - several brokers: none fences an owner, and none loses data, even with a stale view of owner and leader.
 #include <string.h>
 
+#include "mledger/pulsar.h"
 #include "move/storage/peers_fixture.h"
 
 #define LOG "public/default/persistent/t"
@@ -445,6 +446,26 @@ static void test_a_name_that_is_registered_again_means_the_new_cluster_everywher
     rig_check_and_fini(&r, "1 2 3 4 5");
 }
 
+// Topics that are refused for one of Pulsar's policies would otherwise be served and trimmed.
+static void test_every_broker_remembers_pulsar_after_its_cluster_is_unregistered(void **state)
+{
+    (void)state;
+    struct team t;
+    team_init(&t, 1);
+    assert_err(broker_register(t.leader, "b", "sim:b"), OX_OK);
+    broker_switch_done(t.leader, "b");
+    assert_err(broker_unregister(t.leader, "default"), OX_OK);
+    cluster_sleep(&t.c, OX_SEC);
+    for (int i = 0; i < CLUSTER_BROKERS; i++) {
+        assert_null(storage_place_find(t.c.brokers[i].st, "default"));
+        assert_true(ox_ml_may_inherit(&t.c.brokers[i].factory));
+    }
+    broker_stop(&t.c, 1);
+    team_start(&t, 1);
+    assert_true(ox_ml_may_inherit(&t.owner->factory));
+    cluster_fini(&t.c);
+}
+
 static void target_namespace(struct ox_storage *st, struct ox_storage_call *c, const char *place)
 {
     ox_storage_target_set(st, c, "public/default", place);
@@ -512,6 +533,7 @@ int main(void)
         cmocka_unit_test(test_the_next_leader_knows_the_pause_and_the_failures),
         cmocka_unit_test(test_a_switch_is_refused_unless_every_broker_can_open_the_target),
         cmocka_unit_test(test_a_name_that_is_registered_again_means_the_new_cluster_everywhere),
+        cmocka_unit_test(test_every_broker_remembers_pulsar_after_its_cluster_is_unregistered),
         cmocka_unit_test(test_a_namespace_target_holds_on_every_broker_once_it_is_answered),
         cmocka_unit_test(test_an_embedded_store_and_a_second_broker_exclude_each_other),
     };

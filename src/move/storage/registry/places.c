@@ -102,6 +102,11 @@ void storage_activate(struct ox_storage *st, struct storage_bootstrap *take_reco
     storage_stamp(st);
 }
 
+void storage_inherit(struct ox_storage *st)
+{
+    st->bootstrap_record.inherited = st->p.router->inherited = true;
+}
+
 const char *storage_active(const struct ox_storage *st)
 {
     return ox_router_name(st->p.router, st->p.router->active);

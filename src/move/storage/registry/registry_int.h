@@ -59,6 +59,8 @@ const char *storage_active(const struct ox_storage *st);
 void storage_stamp(struct ox_storage *st);
 // Puts a stored bootstrap record into force, so that new ledgers are stamped. The record is left zeroed.
 void storage_activate(struct ox_storage *st, struct storage_bootstrap *take_record);
+// Notes that the bootstrap record is marked as inherited, which keeps ox_ml_may_inherit true.
+void storage_inherit(struct ox_storage *st);
 // A place of ours; the caller sets index. uri may be NULL. Strings are copied.
 struct storage_place *storage_place_new(struct ox_storage *st, const char *name, const char *uri, const char *identity);
 void storage_place_free(struct ox_storage *st, struct storage_place *p);

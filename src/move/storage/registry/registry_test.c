@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "mledger/pulsar.h"
+
 static struct broker *one(struct cluster *c)
 {
     return &c->brokers[0];
@@ -487,6 +489,7 @@ static void test_the_bootstrap_place_may_go_when_it_is_empty(void **state)
     assert_string_equal(broker_active(b), "b");
     assert_string_equal(ox_router_name(&b->router, 0), "default");
     assert_string_equal(ox_err_name(b->router.slots[0].err), "NO_PLACE");
+    assert_false(ox_ml_may_inherit(&b->factory)); // Pulsar cannot have used an embedded store
     assert_err(b, broker_register(b, "default", "sim:c"), "INVALID", "belongs to the bootstrap bookie cluster");
     assert_ok(b, broker_register(b, "default", "sim:a")); // the same storage as ever
     assert_non_null(ox_router_place(&b->router, 0));

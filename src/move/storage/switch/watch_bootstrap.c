@@ -50,10 +50,13 @@ static ox_step look_bootstrap_read(struct ox_seq *s)
     struct storage_bootstrap record;
     bool good = storage_bootstrap_read(w->get.value, &record) == OX_OK;
     ox_buf_unref(&w->get.value);
+    bool inherited = good && record.inherited;
     if (good && !st->activated)
         look_activated(st, &record);
     else if (good)
         storage_bootstrap_fini(&record);
+    if (inherited)
+        storage_inherit(st);
     if (good)
         w->bootstrap_alarm = false;
     else if (look_alarm(w, &w->bootstrap_alarm))
