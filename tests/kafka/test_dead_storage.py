@@ -155,6 +155,12 @@ def test_the_copy_serves_a_damaged_entry_until_a_move_replaces_it(broker, disk):
     assert "copyReads" not in status_of(broker)
 
 
+def test_the_precheck_notices_at_once_that_the_store_was_removed(broker, disk):
+    clusters(broker, "precheck", "new")
+    shutil.rmtree(disk)
+    assert "were removed" in clusters(broker, "precheck", "new", status=1)
+
+
 def test_a_second_rollback_changes_nothing(broker):
     clusters(broker, "switch", "new", "--wait")
     clusters(broker, "rollback", "--wait")

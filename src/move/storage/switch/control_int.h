@@ -40,6 +40,7 @@ struct storage_precheck {
     struct ox_meta_get get;
     struct storage_opening opening;
     struct ox_op close_place;
+    struct ox_ledger_list list;
     struct ox_next_id next;
     struct ox_ledger_create create;
     struct ox_ledger_open reopen;

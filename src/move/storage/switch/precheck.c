@@ -9,6 +9,7 @@
 static ox_step pre_entry(struct ox_seq *s);
 static ox_step pre_entry_read(struct ox_seq *s);
 static ox_step pre_reopened(struct ox_seq *s);
+static ox_step pre_files(struct ox_seq *s);
 static ox_step pre_writable(struct ox_seq *s);
 static ox_step pre_canary(struct ox_seq *s);
 static ox_step pre_canary_intend(struct ox_seq *s);
@@ -89,6 +90,7 @@ void storage_precheck_fini(struct storage_precheck *k)
     ox_free(k->intent);
     ox_free(k->target);
     ox_kv_fini(&k->custom);
+    ox_ledger_list_fini(&k->list);
 }
 
 // ---- reachable, and the one that was registered ----------------------------------------------------------------------
@@ -138,7 +140,7 @@ static ox_step pre_entry_read(struct ox_seq *s)
     }
     pre_note(k, "reachable", "pass", "open at %s", place->uri);
     pre_identity(k, &entry, place);
-    return OX_GOTO(s, pre_writable);
+    return OX_GOTO(s, pre_files);
 }
 
 // It was not open here: closed by hand, or out of reach until now.
@@ -154,11 +156,11 @@ static ox_step pre_reopened(struct ox_seq *s)
         storage_place_attach(k->st, p, k->opening.place);
         pre_note(k, "reachable", "pass", "opened at %s", p->uri);
         pre_note(k, "identity", "pass", "%s", k->opening.place->identity);
-        return OX_GOTO(s, pre_writable);
+        return OX_GOTO(s, pre_files);
     }
     ox_seq_bind(s, &k->close_place, "storage.precheck.close"); // opened by somebody else meanwhile, or gone
     ox_place_close(k->opening.place, &k->close_place);
-    return OX_WAIT(s, pre_writable);
+    return OX_WAIT(s, pre_files);
 }
 
 // What the placement policies in use ask for, and what the target has.
@@ -210,6 +212,19 @@ static void pre_placement(struct storage_precheck *k, struct ox_place *place)
     ox_kv_fini(&b.groups);
 }
 
+// An embedded store keeps writing to open files that were removed. A listing makes it look at its directory.
+static ox_step pre_files(struct ox_seq *s)
+{
+    struct storage_precheck *k = pre_of(s);
+    struct ox_place *place = pre_place(k);
+    if (!place || place->shared)
+        return OX_GOTO(s, pre_writable);
+    k->list = (struct ox_ledger_list){.after = -1, .max = 1};
+    ox_seq_bind(s, &k->list.op, "storage.precheck.files");
+    ox_ledger_list(place, &k->list);
+    return OX_WAIT(s, pre_writable);
+}
+
 static ox_step pre_writable(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
@@ -218,6 +233,11 @@ static ox_step pre_writable(struct ox_seq *s)
     if (!place)
         return OX_GOTO(s, pre_unfinished);
     ox_place_capacity(place, &capacity);
+    if (k->list.op.err != OX_OK) {
+        pre_note(k, "writable", "fail", "%s has failed, or its files were removed: %s; see the broker's log", k->target,
+                 ox_err_text(k->list.op.err));
+        return OX_GOTO(s, pre_unfinished);
+    }
     if (!capacity.writable && *capacity.why) {
         pre_note(k, "writable", "fail", "%s rejects writes: %s", k->target, capacity.why);
         return OX_GOTO(s, pre_unfinished);
