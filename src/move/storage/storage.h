@@ -145,7 +145,7 @@ void ox_storage_promote_cursor(struct ox_storage *st, struct ox_storage_call *c,
 // {name, target, source: topic|namespace|cluster}: which one holds now, and whose it is.
 void ox_storage_target_get(struct ox_storage *st, struct ox_storage_call *c, const char *name);
 // From now on new ledgers are made there; what is open follows at once, sealed ledgers with the next move_data. The answer is that of get. NO_PLACE, PLACE_CLOSED,
-// CONFLICT (a lost compare-and-set; only one place is registered).
+// CONFLICT (a lost compare-and-set; only one place is registered; the place takes no writes).
 void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *place);
 // NOT_FOUND: it has none of its own. CONFLICT: a lost compare-and-set.
 void ox_storage_target_remove(struct ox_storage *st, struct ox_storage_call *c, const char *name);

@@ -258,9 +258,8 @@ void ctl_show_status(const json_t *status)
     const json_t *elsewhere = json_object_get(status, "openElsewhere"),
                  *last = json_object_get(elsewhere, "lastFailure");
     if (last)
-        ctl_print_line("%lld topics cannot write to %s yet and are being retried; the last one: %s: %s",
-                       ox_json_int(elsewhere, "failing"), ctl_text_of(status, "active"), ctl_text_of(last, "log"),
-                       ctl_text_of(last, "reason"));
+        ctl_print_line("%lld topics cannot write to their target yet and are being retried; the last one: %s: %s",
+                       ox_json_int(elsewhere, "failing"), ctl_text_of(last, "log"), ctl_text_of(last, "reason"));
 }
 
 // ---- data -----------------------------------------------------------------------------------------------------------

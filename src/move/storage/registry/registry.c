@@ -16,8 +16,7 @@ const char *storage_status(const struct ox_storage *st, const struct storage_pla
     return p->status && !strcmp(p->status, "DEPRECATED") ? "DEPRECATED" : "STANDBY";
 }
 
-// Why a place takes no writes, or NULL if it does.
-static const char *capacity_reason(const struct ox_capacity *capacity)
+const char *storage_capacity_reason(const struct ox_capacity *capacity)
 {
     if (capacity->writable)
         return NULL;
@@ -32,7 +31,7 @@ json_t *storage_place_json(const struct ox_storage *st, const struct storage_pla
         ox_place_capacity((struct ox_place *)(uintptr_t)place, &capacity);
     enum ox_err err = st->p.router->slots[p->index].err;
     const char *state = !place ? ox_err_name(err) : capacity.unreachable ? "UNREACHABLE" : "OPEN";
-    const char *reason = place ? capacity_reason(&capacity) : ox_err_text(err);
+    const char *reason = place ? storage_capacity_reason(&capacity) : ox_err_text(err);
     return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I}", "name", p->name, "metadataServiceUri", p->uri,
                      "status", storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state", state,
                      "writable", place && capacity.writable, "reason", reason, "bytesTotal", (json_int_t)capacity.total,

@@ -61,6 +61,8 @@ void storage_stamp(struct ox_storage *st);
 void storage_activate(struct ox_storage *st, struct storage_bootstrap *take_record);
 // Notes that the bootstrap record is marked as inherited, which keeps ox_ml_may_inherit true.
 void storage_inherit(struct ox_storage *st);
+// Why a place takes no writes, or NULL if it does. Borrowed from `capacity`.
+const char *storage_capacity_reason(const struct ox_capacity *capacity);
 // A place of ours; the caller sets index. uri may be NULL. Strings are copied.
 struct storage_place *storage_place_new(struct ox_storage *st, const char *name, const char *uri, const char *identity);
 void storage_place_free(struct ox_storage *st, struct storage_place *p);

@@ -451,6 +451,16 @@ static ox_step targeting_written(struct ox_seq *s)
     return s->err == OX_OK ? OX_GOTO(s, targeting_announce) : OX_FINISH(s, s->err);
 }
 
+// False (and answered CONFLICT) if the place takes no writes. The poll asks only the other brokers.
+static bool target_check_writable(struct ox_storage *st, struct ox_storage_call *c, const struct storage_place *p)
+{
+    struct ox_capacity capacity;
+    ox_place_capacity(ox_router_place(st->p.router, p->index), &capacity);
+    if (!capacity.writable)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s rejects writes: %s", p->name, storage_capacity_reason(&capacity));
+    return capacity.writable;
+}
+
 void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *place)
 {
     char *key = target_begin(st, c, name);
@@ -464,7 +474,7 @@ void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, con
     else if (!ox_router_place(st->p.router, p->index))
         storage_call_fail(st, c, OX_E_PLACE_CLOSED,
                           "bookie cluster %s is not open on this broker: see the log for the reason", place);
-    else if (storage_turn_take(st, c, "target change")) {
+    else if (target_check_writable(st, c, p) && storage_turn_take(st, c, "target change")) {
         targeting_start(st, c, name, key, p);
         return;
     }

@@ -339,6 +339,22 @@ static void test_unknown_outcomes_are_reread(void **state)
     cluster_fini(&c);
 }
 
+static void test_a_target_must_take_writes(void **state)
+{
+    (void)state;
+    struct cluster c;
+    cluster_init(&c);
+    struct broker *b = one(&c);
+    c.room[1] = (struct ox_capacity){.total = 8000, .available = 4000, .writable = true};
+    assert_ok(b, broker_register(b, "b", "sim:b"));
+    c.room[1].writable = false;
+    assert_err(b, ask(b, SET, NS, "b"), "CONFLICT", "b rejects writes: its disk is full");
+    assert_string_equal(storage_home_name(b->st, LOG_T), "default");
+    c.room[1].writable = true;
+    assert_ok(b, ask(b, SET, NS, "b"));
+    cluster_fini(&c);
+}
+
 static void test_refusals_name_the_reason(void **state)
 {
     (void)state;
@@ -391,6 +407,7 @@ int main(void)
         cmocka_unit_test(test_cursors_follow_and_a_closed_target_is_waited_for),
         cmocka_unit_test(test_restarts_keep_targets_and_other_brokers_learn_of_them),
         cmocka_unit_test(test_unknown_outcomes_are_reread),
+        cmocka_unit_test(test_a_target_must_take_writes),
         cmocka_unit_test(test_refusals_name_the_reason),
         cmocka_unit_test(test_records_that_are_not_right),
     };
