@@ -315,7 +315,6 @@ static void channel_filled(struct ox_stream *s, size_t n)
     channel_wake(ch, OX_OK);
 }
 
-// The queue is bounded by the unanswered requests, not by the stream's marks.
 static void channel_closed(struct ox_stream *s, enum ox_err err)
 {
     channel_free(s->owner, err);
@@ -325,6 +324,7 @@ static void channel_closed(struct ox_stream *s, enum ox_err err)
 
 static void channel_connected(struct ox_op *op)
 {
+    // The queue is bounded by the unanswered requests, not by the stream's marks.
     static const struct ox_stream_events events = {channel_space, channel_filled, NULL, channel_closed};
     struct bk_channel *ch = CONTAINER_OF(op, struct bk_channel, connect);
     if (op->err != OX_OK) {
