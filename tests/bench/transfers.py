@@ -29,7 +29,7 @@ from brokers import Brokers, Member  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
 from report import Report  # noqa: E402
-from rest import Answer, request, topic_path  # noqa: E402
+from rest import REDIRECTS, Answer, request, topic_path  # noqa: E402
 from waiting import wait_for  # noqa: E402
 from workloads import go_program  # noqa: E402
 
@@ -57,7 +57,11 @@ def progress(text: str) -> None:
 
 
 def call(node: Node, method: str, path: str) -> Answer:
-    return request(method, node.web_url + path)
+    """Follows any number of redirects: during a move, two brokers may name each other for a while."""
+    answer = request(method, node.web_url + path, follow=False)
+    while answer.status in REDIRECTS:
+        answer = request(method, answer.headers["Location"], follow=False)
+    return answer
 
 
 def lookups(nodes: Sequence[Node]) -> float:
