@@ -1,7 +1,6 @@
 // request.c - turns calls on a store into requests and their results back into typed operations.
 #include "metastore/request.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -187,15 +186,4 @@ void ox_meta_request_note(struct ox_meta_request *r, const char *path, size_t pa
 void ox_meta_request_add_name(struct ox_meta_request *r, const char *name, size_t len)
 {
     *OX_APPEND(r->names, r->name_count, r->name_cap) = ox_strndup(name, len);
-}
-
-static int request_compare_names(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
-void ox_meta_request_sort_names(struct ox_meta_request *r)
-{
-    if (r->name_count)
-        qsort(r->names, r->name_count, sizeof *r->names, request_compare_names);
 }

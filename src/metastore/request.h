@@ -79,8 +79,6 @@ void ox_meta_request_finish(struct ox_meta_request *give_r);
 void ox_meta_request_note(struct ox_meta_request *r, const char *path, size_t path_len, enum ox_meta_event event);
 // Adds a child's name to the results.
 void ox_meta_request_add_name(struct ox_meta_request *r, const char *name, size_t len);
-// Sorts the names bytewise.
-void ox_meta_request_sort_names(struct ox_meta_request *r);
 
 // Prepares the shared part of a store.
 void ox_meta_init(struct ox_meta *meta, const struct ox_meta_body *body, struct ox_loop *loop);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 
 // Where a walk along a path ended.
 struct tree_walk {
@@ -71,7 +72,7 @@ static enum ox_err tree_children(struct ox_meta_nodes *n, struct ox_meta_request
     if (err == OX_OK)
         err = n->body->children(n, node.id, r);
     if (err == OX_OK)
-        ox_meta_request_sort_names(r);
+        ox_strings_sort(r->names, r->name_count);
     return err;
 }
 

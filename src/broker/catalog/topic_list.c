@@ -2,13 +2,13 @@
 #include "broker/catalog/topic_list.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "auth/auth.h"
 #include "base/encoding/crc32c.h"
 #include "base/encoding/json.h"
 #include "base/mem.h"
+#include "base/search.h"
 #include "base/str.h"
 #include "broker/core/topic.h"
 
@@ -20,11 +20,6 @@ static ox_step list_domain(struct ox_seq *s);
 static struct ox_topics_list *list_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct ox_topics_list, seq);
-}
-
-static int name_order(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 static void list_add(struct ox_topics_list *l, const char *full)
@@ -182,7 +177,7 @@ static void list_done(struct ox_seq *s)
     else if (l->pattern)
         list_filter(l);
     if (!list_is_sorted(l))
-        qsort(l->names, l->count, sizeof *l->names, name_order);
+        ox_strings_sort(l->names, l->count);
 }
 
 void ox_topics_list(struct ox_shard *sh, struct ox_topics_list *l, const char *ns)

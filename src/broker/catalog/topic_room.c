@@ -1,8 +1,7 @@
 // topic_room.c - the checks before a creation, cheapest first. Topics are counted only where there is a limit.
 #include "broker/catalog/topic_room.h"
 
-#include <string.h>
-
+#include "base/search.h"
 #include "broker/catalog/partition_census.h"
 #include "broker/core/lifecycle_int.h"
 #include "broker/model/internal_topic.h"
@@ -50,21 +49,14 @@ static ox_step room_count_cluster(struct ox_seq *s)
     return OX_WAIT(s, room_reserve);
 }
 
-static bool room_has(const struct ox_topic_room *o)
-{
-    for (size_t i = 0; i < o->list.count; i++)
-        if (!strcmp(o->list.names[i], o->name.full))
-            return true;
-    return false;
-}
-
 static ox_step room_listed(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
     if (s->err)
         return OX_FINISH(s, s->err);
     uint64_t more = OX_MAX(o->partitions, 1u);
-    bool room = o->list.count + more <= o->max || (!o->partitions && room_has(o));
+    bool room = o->list.count + more <= o->max ||
+                (!o->partitions && ox_strings_have(o->list.names, o->list.count, o->name.full));
     if (!room)
         ox_log_limit(o->shard->log, "maxTopicsPerNamespace", o->max, "topic=%s", o->name.full);
     ox_topics_list_fini(&o->list);

@@ -1,6 +1,7 @@
 // calls.c - the pipeline: admits calls, sends reads, and answers in call order.
 #include <string.h>
 
+#include "base/search.h"
 #include "metastore/zookeeper/zookeeper_int.h"
 
 #define CALLS_ACTIVE_MAX 256u // a server throttles all its clients at 1,000 outstanding requests
@@ -76,7 +77,7 @@ static void call_listed(int rc, const struct String_vector *names, const void *c
     struct zk_call *call = zk_context(context);
     for (int i = 0; rc == ZOK && i < names->count; i++)
         ox_meta_request_add_name(call->request, names->data[i], strlen(names->data[i]));
-    ox_meta_request_sort_names(call->request);
+    ox_strings_sort(call->request->names, call->request->name_count);
     if (rc == ZOK)
         zk_watch_listed(call->zk, call->request->path, (size_t)names->count);
     call_read_over(call, rc);

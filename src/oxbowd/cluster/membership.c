@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 #include "move/ownership/ownership.h"
 #include "oxbowd/cluster/metadata_copy.h"
 #include "oxbowd/network/network.h"
@@ -39,14 +40,6 @@ static const char *membership_find_other(const struct membership *m, const char 
         if (strcmp(m->children.names[i], name) != 0)
             return m->children.names[i];
     return NULL;
-}
-
-static bool names_contain(char *const *names, size_t count, const char *name)
-{
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(names[i], name) == 0)
-            return true;
-    return false;
 }
 
 static void membership_done(struct ox_seq *s, enum ox_err err)
@@ -147,7 +140,7 @@ static ox_step open_clusters_listed(struct ox_seq *s)
     struct membership *m = membership_of(s);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
         return OX_FINISH(s, s->err);
-    if (names_contain(m->children.names, m->children.count, m->config->clusterName))
+    if (ox_strings_have(m->children.names, m->children.count, m->config->clusterName))
         return OX_GOTO(s, open_brokers);
     const char *cluster = membership_find_other(m, "global");
     if (!cluster)
@@ -182,7 +175,7 @@ static ox_step open_topics_listed(struct ox_seq *s)
 static void open_brokers_changed(struct subtree *t, char *const *names, size_t count)
 {
     struct membership *m = CONTAINER_OF(t, struct membership, brokers);
-    m->address_taken = names_contain(names, count, m->broker_id);
+    m->address_taken = ox_strings_have(names, count, m->broker_id);
     if (!m->address_taken)
         ox_seq_wake(&m->seq, OX_OK);
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/search.h"
 #include "mledger/loss.h"
 #include "move/storage/core/references.h"
 #include "oxbowd/restore/restore_int.h"
@@ -31,14 +32,8 @@ bool holder_is_internal(const struct holder *h)
 
 const struct held *holder_find(const struct holder *h, uint32_t place, int64_t physical)
 {
-    size_t low = 0;
-    for (size_t high = h->count; low < high;) { // nearly always, the logical id is the physical one
-        size_t middle = low + (high - low) / 2;
-        if (h->ledgers[middle].where.id < physical)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    // nearly always, the logical id is the physical one
+    size_t low = OX_LOWER_BOUND(i, h->count, h->ledgers[i].where.id < physical);
     for (size_t i = 0; i < h->count; i++) {
         const struct held *l = &h->ledgers[(low + i) % h->count];
         if (l->where.place == place && l->where.physical == physical)

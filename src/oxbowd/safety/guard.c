@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowd/safety/owner.h"
 
 #define GUARD_INITIALIZED "initialized" // an empty file in the data directory
@@ -46,20 +47,15 @@ static struct check *check_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct check, seq);
 }
 
-static bool name_starts(const char *name, const char *prefix)
-{
-    return strncmp(name, prefix, strlen(prefix)) == 0;
-}
-
 static bool name_is_store(const char *name)
 {
-    return strcmp(name, "table.mdb") == 0 || name_starts(name, "seg-0") || name_starts(name, "spare-0");
+    return strcmp(name, "table.mdb") == 0 || ox_starts_with(name, "seg-0") || ox_starts_with(name, "spare-0");
 }
 
 static bool name_is_foreign(const char *name)
 {
     return !name_is_store(name) && strcmp(name, "lock") != 0 && strcmp(name, "lost+found") != 0 &&
-           !(name_starts(name, OWNER_FILE_PREFIX) && strlen(name) > OX_IDENTITY_BYTES);
+           !(ox_starts_with(name, OWNER_FILE_PREFIX) && strlen(name) > OX_IDENTITY_BYTES);
 }
 
 static const char *check_find(const struct check *c, bool (*matches)(const char *name))
