@@ -132,8 +132,6 @@ const struct ox_auth_config *ox_auth_config_get(const struct ox_auth *auth)
 static ox_step start_namespaces(struct ox_seq *s)
 {
     struct ox_auth *auth = AUTH_OF(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &auth->step, "auth.namespaces.read");
     permissions_sync(auth, &auth->namespaces, &auth->step, "");
     return OX_WAIT(s, ox_seq_end);
@@ -144,7 +142,7 @@ static ox_step start_tenants(struct ox_seq *s)
     struct ox_auth *auth = AUTH_OF(s);
     ox_seq_bind(s, &auth->step, "auth.tenants.read");
     permissions_sync(auth, &auth->tenants, &auth->step, "");
-    return OX_WAIT(s, start_namespaces);
+    return OX_THEN(s, start_namespaces);
 }
 
 void ox_auth_start(struct ox_auth *auth, struct ox_meta *meta, struct ox_op *op)

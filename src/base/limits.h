@@ -10,7 +10,6 @@
 #define OX_COMMAND_BYTES_MAX (1024u * 1024)         // one command without payload
 #define OX_TOPIC_INFLIGHT_BYTES (16u * 1024 * 1024) // appends in flight, one topic
 #define OX_TOTAL_INFLIGHT_BYTES (64u * 1024 * 1024) // appends in flight, all topics
-#define OX_TAIL_CACHE_BYTES (32u * 1024 * 1024)     // tail cache
 #define OX_PEEK_BYTES_MAX (16u * 1024 * 1024)       // a message that an administrator looks at, decompressed
 #define OX_INDEX_CACHE_BYTES (16u * 1024 * 1024)    // index blocks of sealed segments
 #define OX_SEGMENT_BYTES (64u * 1024 * 1024)        // one segment file

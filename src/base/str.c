@@ -1,7 +1,6 @@
 // str.c - growing strings, and the small parsers that configuration and paths need.
 #include "base/str.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

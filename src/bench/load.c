@@ -8,7 +8,6 @@
 #include "bench/kafka.h"
 #include "client/client.h"
 #include "io/posix/posix.h"
-#include "wire/compress.h"
 
 #define LOAD_DRAIN_NS (30 * OX_SEC)
 #define LOAD_STAMP_BYTES 8 // the intended time at the front of each payload

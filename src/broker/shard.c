@@ -181,14 +181,12 @@ static ox_step start_counter(struct ox_seq *s)
     ox_seq_bind(s, &sh->put.op, "setup.producer_names");
     ox_meta_put_settled(sh->meta, &sh->put, "/counters/producer-name/-", ox_buf_empty(), OX_META_ABSENT,
                         OX_META_EPHEMERAL | OX_META_SEQUENTIAL);
-    return OX_WAIT(s, start_numbered);
+    return OX_THEN(s, start_numbered);
 }
 
 static ox_step start_numbered(struct ox_seq *s)
 {
     struct ox_shard *sh = CONTAINER_OF(s, struct ox_shard, seq);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     const char *digits = strrchr(sh->put.path, '-');
     int64_t number = 0;
     enum ox_err err = digits ? ox_parse_i64(digits + 1, 0, INT64_MAX, &number) : OX_E_CORRUPT;

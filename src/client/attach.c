@@ -108,8 +108,6 @@ static void attach_got(struct client_request *r, enum ox_err err, uint32_t type,
 static ox_step attach_ask(struct ox_seq *s)
 {
     struct attach *a = attach_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     struct conn *conn = ox_client_conn_find(a->client, a->host, a->port);
     if (!conn || a->closing)
         return OX_FINISH(s, a->closing ? OX_E_CLOSED : OX_E_DISCONNECTED);
@@ -129,7 +127,7 @@ static ox_step attach_connect(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     ox_seq_bind(s, &a->conn_op, "client.connect");
     ox_client_conn_get(a->client, &a->conn_op, a->host, a->port);
-    return OX_WAIT(s, attach_ask);
+    return OX_THEN(s, attach_ask);
 }
 
 static ox_step attach_find(struct ox_seq *s)

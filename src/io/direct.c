@@ -7,8 +7,6 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "base/mem.h"
-
 #define DIRECT_STREAM_MIN 16384u // shorter copies gain nothing
 
 void *ox_direct_alloc(size_t n, size_t *ret_bytes)

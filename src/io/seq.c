@@ -7,8 +7,8 @@
 static void seq_run(struct ox_seq *s, enum ox_err err)
 {
     OX_ASSERT(s->active && s->next);
-    ox_step how = OX_STEP_NEXT;
     s->err = ox_deadline_end(&s->deadline, err);
+    ox_step how = s->needs_success && s->err != OX_OK ? OX_FINISH(s, s->err) : OX_STEP_NEXT;
     while (how == OX_STEP_NEXT) {
         ox_step_fn step = s->next;
         OX_ASSERT(step);
@@ -128,6 +128,7 @@ ox_step ox_seq_goto(struct ox_seq *s, ox_step_fn fn, const char *step, ox_step h
     OX_ASSERT(s->active && !s->next);
     s->next = fn;
     s->step = step;
+    s->needs_success = how == OX_STEP_THEN;
     return how;
 }
 

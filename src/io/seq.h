@@ -5,10 +5,15 @@
 #include "io/deadline.h"
 
 struct ox_seq;
-typedef enum { OX_STEP_WAIT, OX_STEP_NEXT, OX_STEP_DONE } ox_step; // how a step left; made by the macros below only
+typedef enum {
+    OX_STEP_WAIT,
+    OX_STEP_THEN,
+    OX_STEP_NEXT,
+    OX_STEP_DONE
+} ox_step; // how a step left; made by the macros below only
 typedef ox_step (*ox_step_fn)(struct ox_seq *s);
 
-// Embedded in the job's owner. A step looks at s->err (the outcome of the operation waited for) first.
+// Embedded in the job's owner. A step after OX_WAIT looks at s->err (the outcome of the operation waited for) first.
 struct ox_seq {
     enum ox_err err;                                 // read-only for steps: outcome of what was last waited for
     struct ox_loop *loop;                            // read-only
@@ -18,6 +23,7 @@ struct ox_seq {
     void (*done)(struct ox_seq *s, enum ox_err err); // private: called once, from the loop
     void (*cleanup)(struct ox_seq *s);               // private: of ox_seq_start_op
     struct ox_op *op;                                // read-only: of ox_seq_start_op
+    bool needs_success;                              // private: the wait is an OX_THEN
     bool active;                                     // read-only
     struct ox_op kick;                               // private
     struct ox_deadline deadline;                     // private: limits the current wait
@@ -56,6 +62,8 @@ ox_step ox_seq_finish(struct ox_seq *s, enum ox_err err);
 
 // Wait for the bound operation, then run fn.
 #define OX_WAIT(s, fn) ox_seq_goto((s), (fn), #fn, OX_STEP_WAIT)
+// Like OX_WAIT, but fn runs only if the operation succeeds. Otherwise the job ends with the operation's error.
+#define OX_THEN(s, fn) ox_seq_goto((s), (fn), #fn, OX_STEP_THEN)
 // Wait for all forked operations (there may be none), then run fn with the first error among them, or OX_OK.
 #define OX_JOIN(s, fn) ox_seq_join((s), (fn), #fn)
 // Like OX_WAIT for the bound and started operation `op`, with a deadline (see ox_deadline_start). fn may see TIMEOUT.

@@ -127,6 +127,32 @@ static void test_seq_resume_by_hand_goes_through_the_loop(void **state)
     ox_loop_fini(&t.loop);
 }
 
+static ox_step work_then(struct ox_seq *s)
+{
+    return OX_THEN(s, work_middle);
+}
+
+static void test_seq_then_runs_its_step_only_after_a_success(void **state)
+{
+    (void)state;
+    struct test_loop t;
+    test_loop_init(&t);
+    for (int fails = 0; fails < 2; fails++) {
+        struct work w = {0};
+        ox_seq_start(&w.seq, &t.loop, "work", work_then, work_done);
+        ox_loop_turn(&t.loop);
+        ox_seq_resume(&w.seq, fails ? OX_E_BUSY : OX_OK);
+        ox_loop_turn(&t.loop);
+        if (!fails)
+            ox_op_finish(&w.wait, OX_E_IO); // the OX_WAIT that follows still delivers errors
+        ox_loop_turn(&t.loop);
+        assert_string_equal(w.trace, fails ? "" : "bc");
+        assert_int_equal(w.err, fails ? OX_E_BUSY : OX_E_IO);
+        assert_int_equal(w.done_count, 1);
+    }
+    ox_loop_fini(&t.loop);
+}
+
 struct nap {
     struct work w;
     struct test_loop t;
@@ -273,6 +299,7 @@ int main(void)
         cmocka_unit_test(test_seq_steps_run_in_order_and_see_the_outcome),
         cmocka_unit_test(test_seq_finishes_its_operation_and_cleans_up_first),
         cmocka_unit_test(test_seq_resume_by_hand_goes_through_the_loop),
+        cmocka_unit_test(test_seq_then_runs_its_step_only_after_a_success),
         cmocka_unit_test(test_seq_sleep_ends_on_time_or_when_woken),
         cmocka_unit_test(test_seq_park_leaves_the_list_however_it_ends),
         cmocka_unit_test(test_seq_deadline_cancels_only_a_late_operation),

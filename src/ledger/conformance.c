@@ -2,7 +2,6 @@
 #include "ledger/conformance.h"
 
 #include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -2,9 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
-#include "base/str.h"
 #include "ledger/sealed_int.h"
 
 #define SEALED_PATIENCE_NS (5 * OX_SEC)

@@ -2,7 +2,6 @@
 #include "metastore/conformance.h"
 
 #include <setjmp.h>
-#include <stdarg.h>
 #include <stddef.h>
 #include <string.h>
 

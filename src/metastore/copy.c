@@ -66,8 +66,6 @@ static bool visit_has_extra_child(const struct visit *v)
 static ox_step visit_compare(struct ox_seq *s)
 {
     struct visit *v = visit_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     if (!ox_buf_equal(v->original.value, v->copied.value) || visit_has_extra_child(v))
         return OX_FINISH(s, OX_E_CONFLICT);
     v->run->copy->nodes++;
@@ -78,11 +76,9 @@ static ox_step visit_compare(struct ox_seq *s)
 static ox_step visit_list_target(struct ox_seq *s)
 {
     struct visit *v = visit_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &v->copied_children.op, "copy.list_target");
     ox_meta_children(v->run->copy->target, &v->copied_children, v->path);
-    return OX_WAIT(s, visit_compare);
+    return OX_THEN(s, visit_compare);
 }
 
 static ox_step visit_target(struct ox_seq *s)
@@ -93,7 +89,7 @@ static ox_step visit_target(struct ox_seq *s)
     if (v->run->verifying) {
         ox_seq_bind(s, &v->copied.op, "copy.read_target");
         ox_meta_get(v->run->copy->target, &v->copied, v->path);
-        return OX_WAIT(s, visit_list_target);
+        return OX_THEN(s, visit_list_target);
     }
     ox_seq_bind(s, &v->put.op, "copy.write");
     ox_meta_put_settled(v->run->copy->target, &v->put, v->path, v->original.value, OX_META_ANY, 0);

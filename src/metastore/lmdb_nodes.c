@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "base/mem.h"
 
 #define META_FORMAT 1

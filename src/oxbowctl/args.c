@@ -1,5 +1,4 @@
 // args.c - reading the command line by the table.
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,7 +6,6 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "oxbowctl/cli.h"
-#include "oxbowctl/requests/requests.h"
 
 #define TIMEOUT_SECONDS_MAX (30 * 86400)
 

@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "oxbowctl/cli.h"
-#include "oxbowctl/verbs/bookie_clusters.h"
 #include "oxbowctl/verbs/mirrors.h"
 
 #include "base/text.h"

@@ -159,14 +159,12 @@ static ox_step start_home(struct ox_seq *s)
                             .trouble = &b->trouble};
     ox_seq_bind(s, &b->op, "oxbowd.home.open");
     home_open(&b->home, &b->op);
-    return OX_WAIT(s, start_metadata);
+    return OX_THEN(s, start_metadata);
 }
 
 static ox_step start_metadata(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     if (b->take_meta) {
         if (b->shares_meta)
             return start_cluster(b, (uint64_t)b->config->metadataStoreSessionTimeoutMillis);

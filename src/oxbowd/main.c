@@ -14,7 +14,6 @@
 #include "oxbowd/cluster/metadata_copy.h"
 #include "oxbowd/reports.h"
 #include "oxbowd/service.h"
-#include "oxbowd/settings/settings.h"
 #include "oxbowd/settings/sources.h"
 
 #define EXIT_USAGE 2

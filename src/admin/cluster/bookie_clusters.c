@@ -84,7 +84,6 @@ static struct cluster_call *cluster_begin(struct admin_request *r, unsigned good
 }
 
 // Answers 400 and frees the call.
-static bool cluster_refuse(struct cluster_call *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static bool cluster_refuse(struct cluster_call *c, const char *format, ...)
 {
     struct ox_str why = {0};

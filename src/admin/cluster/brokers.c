@@ -1,5 +1,4 @@
 // brokers.c - the broker itself: health, readiness, version, who is there, settings.
-#include <string.h>
 
 #include "admin/rest/op.h"
 #include "base/version.h"

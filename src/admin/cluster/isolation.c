@@ -1,9 +1,7 @@
 // isolation.c - /admin/v2/clusters/{cluster}/namespaceIsolationPolicies: which namespaces are for which brokers.
 #include <stdlib.h>
-#include <string.h>
 
 #include "admin/rest/node.h"
-#include "admin/rest/policy.h"
 #include "broker/model/topic_pattern.h"
 #include "gen/rest_routes.h"
 #include "move/ownership/balance/balance.h"

@@ -1,5 +1,4 @@
 // publish.c - publishes one message through a producer that lives as long as the request.
-#include <string.h>
 
 #include "admin/console/handlers.h"
 #include "admin/console/target.h"

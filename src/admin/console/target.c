@@ -16,8 +16,6 @@ static ox_step target_load(struct ox_seq *s)
 {
     struct admin_target *t = CONTAINER_OF(s, struct admin_target, seq);
     struct admin_request *r = t->request;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (t->partitions.partitions || r->topic.domain != OX_DOMAIN_PERSISTENT) {
         admin_fail(r, HTTP_METHOD_NOT_ALLOWED, "%s %s", r->topic.full,
                    t->partitions.partitions ? "is partitioned; name one of its partitions" : "stores no messages");
@@ -33,7 +31,7 @@ static ox_step target_count_partitions(struct ox_seq *s)
     struct admin_target *t = CONTAINER_OF(s, struct admin_target, seq);
     ox_seq_bind(s, &t->partitions.op, "partitions.get");
     ox_partitions_get(t->request->admin->shard, &t->partitions, &t->request->topic);
-    return OX_WAIT(s, target_load);
+    return OX_THEN(s, target_load);
 }
 
 void admin_target_start(struct admin_target *t, struct admin_request *r, ox_step_fn first,

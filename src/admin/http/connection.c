@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#include "base/assert.h"
-
 #define CONN_WRITE_BYTES (256u * 1024) // of a long answer, before the others have their turn
 #define CONN_CHUNK_HEAD 10u            // its length in eight digits, and the line's end
 

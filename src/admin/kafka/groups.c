@@ -168,8 +168,6 @@ static ox_step list_answer(struct ox_seq *s)
 static ox_step list_ask_peers(struct ox_seq *s)
 {
     struct job *job = job_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &job->peers.op, "admin.groups.peers");
     ox_peer_call_all(job->server->shard, &job->peers, "kafka-groups", json_object());
     return OX_WAIT(s, list_answer);
@@ -178,7 +176,7 @@ static ox_step list_ask_peers(struct ox_seq *s)
 static ox_step list_start(struct ox_seq *s)
 {
     job_report(job_of(s));
-    return OX_WAIT(s, list_ask_peers);
+    return OX_THEN(s, list_ask_peers);
 }
 
 static void groups_list(struct admin_request *r)

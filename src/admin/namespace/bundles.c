@@ -105,8 +105,6 @@ static ox_step bundle_hash(struct ox_seq *s)
 static ox_step bundle_listed(struct ox_seq *s)
 {
     struct bundle_call *c = bundle_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     c->hashes = ox_malloc((c->list.count + 1) * sizeof *c->hashes);
     return OX_GOTO(s, bundle_hash);
 }
@@ -119,7 +117,7 @@ static ox_step bundle_list(struct ox_seq *s)
     c->list.viewer = c->use == BUNDLE_SHOW ? &c->request->principal : NULL;
     ox_seq_bind(s, &c->list.op, "topics.list");
     ox_topics_list(c->request->admin->shard, &c->list, c->request->ns);
-    return OX_WAIT(s, bundle_listed);
+    return OX_THEN(s, bundle_listed);
 }
 
 static void split_by_topics(const struct bundle_call *c);

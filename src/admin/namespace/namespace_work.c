@@ -95,18 +95,13 @@ static ox_step work_next(struct ox_seq *s)
     return ++w->worked_on % ADMIN_TOPICS_A_TURN ? OX_GOTO(s, work_go) : OX_SLEEP(s, ADMIN_PAUSE_NS, work_go);
 }
 
-static ox_step work_listed(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, work_next);
-}
-
 static ox_step work_list(struct ox_seq *s)
 {
     struct ns_work *w = work_of(s);
     w->list.mode = OX_TOPICS_ALL;
     ox_seq_bind(s, &w->list.op, "topics.list");
     ox_topics_list(w->request->admin->shard, &w->list, w->request->ns);
-    return OX_WAIT(s, work_listed);
+    return OX_THEN(s, work_next);
 }
 
 static void work_done(struct ox_seq *s, enum ox_err err)

@@ -196,8 +196,6 @@ static ox_step each_topic(struct ox_seq *s)
 static ox_step each_partitions_got(struct ox_seq *s)
 {
     struct admin_each *e = each_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     e->count = e->partitions.partitions;
     if (!e->count && e->verb->only_partitioned) {
         e->verb->plain(e);
@@ -222,7 +220,7 @@ static ox_step each_begin(struct ox_seq *s)
     e->partitions.create = e->verb->may_create;
     ox_seq_bind(s, &e->partitions.op, "partitions.get");
     ox_partitions_get(e->request->admin->shard, &e->partitions, &e->request->topic);
-    return OX_WAIT(s, each_partitions_got);
+    return OX_THEN(s, each_partitions_got);
 }
 
 struct admin_each *each_new(struct admin_request *r, const struct admin_verb *verb)

@@ -1,8 +1,6 @@
 // nodes.c - walking over the nodes below one.
 #include "admin/rest/nodes.h"
 
-#include <string.h>
-
 static ox_step nodes_down(struct ox_seq *s);
 static ox_step nodes_get(struct ox_seq *s);
 

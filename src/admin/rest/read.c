@@ -1,5 +1,4 @@
 // read.c - what a request brings, taken apart: query, body, segments; and what many answers are made of.
-#include <stdio.h>
 #include <string.h>
 
 #include "admin/rest/request.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "admin/http/connection.h"
-#include "admin/rest/node.h"
 #include "broker/core/policy_scope.h"
 #include "broker/subscription/subscription.h"
 #include "move/ownership/ownership.h"

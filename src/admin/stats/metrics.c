@@ -48,8 +48,6 @@ struct metrics_page {
     uint64_t bytes;       // printed so far
 };
 
-static ox_step walk_topics(struct ox_seq *s);
-
 // ---- pages
 
 static size_t page_print(struct metrics_page *page, char *data, size_t cap)

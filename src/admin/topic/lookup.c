@@ -1,5 +1,4 @@
 // lookup.c - /lookup/v2: which broker serves a topic, and in which bundle it is.
-#include <string.h>
 
 #include "admin/namespace/namespace.h"
 #include "broker/core/namespaces.h"

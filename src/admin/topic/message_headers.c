@@ -2,7 +2,6 @@
 #include "admin/topic/message_headers.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "admin/rest/request.h"
 #include "base/encoding/base64.h"

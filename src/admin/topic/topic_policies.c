@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
-#include "admin/rest/each.h"
 #include "admin/rest/policy.h"
 #include "gen/rest_routes.h"
 
@@ -417,8 +416,6 @@ static ox_step tp_got(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     const struct tp_policy *p = c->policy;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     json_t *own = tp_own(c, c->get.own), *value = p->show ? json_copy(own) : json_incref(own);
     json_decref(own);
     if (!value && p->in_force && admin_query_true(c->request, "applied"))
@@ -436,7 +433,7 @@ static ox_step tp_read(struct ox_seq *s)
     struct tp_call *c = tp_of(s);
     ox_seq_bind(s, &c->get.op, "topic.policies.get");
     ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
-    return OX_WAIT(s, tp_got);
+    return OX_THEN(s, tp_got);
 }
 
 // ---- setting and removing

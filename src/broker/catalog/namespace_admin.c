@@ -192,11 +192,6 @@ static ox_step delete_node(struct ox_seq *s)
     return OX_WAIT(s, delete_child);
 }
 
-static ox_step delete_schemas_gone(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_node);
-}
-
 static ox_step delete_topic(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
@@ -208,7 +203,7 @@ static ox_step delete_topic(struct ox_seq *s)
         o->at = 0;
         ox_seq_bind(s, &o->del.op, "namespace.schemas");
         schemas_delete_namespace(o->shard, &o->del.op, o->ns);
-        return OX_WAIT(s, delete_schemas_gone);
+        return OX_THEN(s, delete_node);
     }
     if (ox_topic_name_parse(&o->name, o->list.names[o->at++]) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);
@@ -270,7 +265,7 @@ static ox_step delete_peers_checked(struct ox_seq *s)
     if (o->force)
         return OX_GOTO(s, delete_list);
     delete_list_start(o, (struct ox_topics_list){.mode = OX_TOPICS_ALL});
-    return OX_WAIT(s, delete_relooked);
+    return OX_THEN(s, delete_relooked);
 }
 
 static ox_step delete_marked(struct ox_seq *s)
@@ -299,8 +294,6 @@ bool namespace_has_loaded(struct ox_shard *sh, const char *ns)
 static ox_step delete_relooked(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     bool empty = o->list.count == 0 && !namespace_has_loaded(o->shard, o->ns);
     return empty ? OX_GOTO(s, delete_list) : OX_GOTO(s, delete_unmark);
 }
@@ -320,8 +313,6 @@ static enum ox_err delete_mark(struct ox_meta_update *u)
 static ox_step delete_looked(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (o->list.count > 0 && !o->force)
         return delete_fail(o, OX_E_CONFLICT, not_empty_text);
     o->mark = (struct ox_meta_update){.attempts_max = 1};
@@ -333,7 +324,7 @@ static ox_step delete_looked(struct ox_seq *s)
 static ox_step delete_start(struct ox_seq *s)
 {
     delete_list_start(delete_of(s), (struct ox_topics_list){.mode = OX_TOPICS_ALL});
-    return OX_WAIT(s, delete_looked);
+    return OX_THEN(s, delete_looked);
 }
 
 static void delete_done(struct ox_seq *s)

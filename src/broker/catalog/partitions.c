@@ -100,8 +100,6 @@ static ox_step get_put(struct ox_seq *s)
 static ox_step get_room_got(struct ox_seq *s)
 {
     struct ox_partitions_get *p = get_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     struct ox_buf value = ox_partitions_encode(ox_buf_empty(), p->partitions, false);
     ox_seq_bind(&p->seq, &p->put.op, "partitions.put");
     ox_meta_put_settled(p->shard->meta, &p->put, p->path, value, OX_META_ABSENT, 0);
@@ -152,7 +150,7 @@ static ox_step get_make(struct ox_partitions_get *p)
     p->room.partitions = p->partitions;
     ox_seq_bind(&p->seq, &p->room.op, "topic.room");
     ox_topic_room(p->shard, &p->room, &p->name);
-    return OX_WAIT(&p->seq, get_room_got);
+    return OX_THEN(&p->seq, get_room_got);
 }
 
 static ox_step get_plain_got(struct ox_seq *s)
@@ -265,8 +263,6 @@ static ox_step create_node_got(struct ox_seq *s)
 static ox_step create_room_got(struct ox_seq *s)
 {
     struct ox_partitions_create *p = create_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &p->get.op, "partitions.get");
     ox_meta_get(p->shard->meta, &p->get, p->path);
     return OX_WAIT(s, create_node_got);
@@ -275,12 +271,10 @@ static ox_step create_room_got(struct ox_seq *s)
 static ox_step create_namespace_got(struct ox_seq *s)
 {
     struct ox_partitions_create *p = create_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     p->room.partitions = p->partitions;
     ox_seq_bind(s, &p->room.op, "topic.room");
     ox_topic_room(p->shard, &p->room, &p->name);
-    return OX_WAIT(s, create_room_got);
+    return OX_THEN(s, create_room_got);
 }
 
 static ox_step create_start(struct ox_seq *s)
@@ -290,7 +284,7 @@ static ox_step create_start(struct ox_seq *s)
         return OX_FINISH(s, OX_E_INVALID);
     ox_seq_bind(s, &p->ns.op, "namespace.get");
     ox_namespace_get(p->shard, &p->ns, p->name.ns);
-    return OX_WAIT(s, create_namespace_got);
+    return OX_THEN(s, create_namespace_got);
 }
 
 static void create_done(struct ox_seq *s, enum ox_err err)
@@ -389,8 +383,6 @@ static ox_step update_got(struct ox_seq *s)
 static ox_step update_namespace_got(struct ox_seq *s)
 {
     struct ox_partitions_update *p = update_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &p->get.op, "partitions.get");
     ox_meta_get(p->shard->meta, &p->get, p->path);
     return OX_WAIT(s, update_got);
@@ -408,7 +400,7 @@ static ox_step update_start(struct ox_seq *s)
                            "topic's policies are stored");
     ox_seq_bind(s, &p->ns.op, "namespace.get");
     ox_namespace_get(p->shard, &p->ns, p->name.ns);
-    return OX_WAIT(s, update_namespace_got);
+    return OX_THEN(s, update_namespace_got);
 }
 
 static void update_done(struct ox_seq *s, enum ox_err err)

@@ -41,8 +41,6 @@ static ox_step list_next(struct ox_seq *s)
 static ox_step list_children_got(struct ox_seq *s)
 {
     struct ox_tenant_namespaces *o = list_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     o->names = ox_calloc(o->children.count + 1, sizeof *o->names);
     return OX_GOTO(s, list_next);
 }
@@ -54,7 +52,7 @@ static ox_step list_start(struct ox_seq *s)
         return OX_FINISH(s, OX_E_NOT_FOUND);
     ox_seq_bind(s, &o->children.op, "tenant.children");
     ox_meta_childrenf(o->shard->meta, &o->children, "/admin/policies/%s", o->tenant);
-    return OX_WAIT(s, list_children_got);
+    return OX_THEN(s, list_children_got);
 }
 
 static void list_done(struct ox_seq *s)
@@ -122,8 +120,6 @@ static ox_step delete_next(struct ox_seq *s)
 static ox_step delete_listed(struct ox_seq *s)
 {
     struct ox_tenant_delete *o = delete_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (o->list.count && !o->force) {
         o->why = "The tenant still has active namespaces";
         return OX_FINISH(s, OX_E_CONFLICT);
@@ -136,7 +132,7 @@ static ox_step delete_start(struct ox_seq *s)
     struct ox_tenant_delete *o = delete_of(s);
     ox_seq_bind(s, &o->list.op, "tenant.namespaces");
     ox_tenant_namespaces(o->shard, &o->list, o->tenant);
-    return OX_WAIT(s, delete_listed);
+    return OX_THEN(s, delete_listed);
 }
 
 static void delete_done(struct ox_seq *s)

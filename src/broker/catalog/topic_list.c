@@ -88,8 +88,6 @@ json_t *topics_non_persistent(struct ox_shard *sh, const char *ns, bool with_sys
 static ox_step list_loaded(struct ox_seq *s)
 {
     struct ox_topics_list *l = list_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     json_auto_t *names = topics_non_persistent(l->shard, l->ns, l->with_system), *seen = json_object();
     json_array_extend(names, l->peers.result);
     OX_JSON_EACH(names, item) {
@@ -109,7 +107,7 @@ static ox_step list_domain(struct ox_seq *s)
         ox_seq_bind(s, &l->peers.op, "topics.peers");
         ox_peer_call_all(l->shard, &l->peers, "list-non-persistent",
                          json_pack("{s:s, s:b}", "namespace", l->ns, "withSystem", l->with_system));
-        return OX_WAIT(s, list_loaded);
+        return OX_THEN(s, list_loaded);
     }
     OX_CLEANUP(ox_free_ptr)
     char *path = l->partitioned

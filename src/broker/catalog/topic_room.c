@@ -30,8 +30,6 @@ const char *ox_request_partitions_refusal(struct ox_shard *sh, uint64_t partitio
 static ox_step room_reserve(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (!census_reserve(o->shard, o->partitions, o->name.full))
         return room_refuse(o, "The cluster would have more partitions than maxPartitionsPerCluster allows. Delete "
                               "topics, or raise that setting.");
@@ -46,14 +44,12 @@ static ox_step room_count_cluster(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &o->census, "partitions.census");
     census_refresh(o->shard, &o->census);
-    return OX_WAIT(s, room_reserve);
+    return OX_THEN(s, room_reserve);
 }
 
 static ox_step room_listed(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     uint64_t more = OX_MAX(o->partitions, 1u);
     bool room = o->list.count + more <= o->max ||
                 (!o->partitions && ox_strings_have(o->list.names, o->list.count, o->name.full));
@@ -66,8 +62,6 @@ static ox_step room_listed(struct ox_seq *s)
 static ox_step room_scoped(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     o->max = scope_base(o->scope.scope)->max_topics;
     scope_put(o->scope.scope);
     if (!o->max)
@@ -75,7 +69,7 @@ static ox_step room_scoped(struct ox_seq *s)
     o->list = (struct ox_topics_list){.mode = OX_TOPICS_ALL};
     ox_seq_bind(s, &o->list.op, "topics.list");
     ox_topics_list(o->shard, &o->list, o->name.ns);
-    return OX_WAIT(s, room_listed);
+    return OX_THEN(s, room_listed);
 }
 
 static ox_step room_start(struct ox_seq *s)
@@ -93,7 +87,7 @@ static ox_step room_start(struct ox_seq *s)
     o->scope.system = true; // the namespace's own policies are enough
     ox_seq_bind(s, &o->scope.op, "policies.get");
     scope_get(o->shard, &o->scope, o->name.ns);
-    return OX_WAIT(s, room_scoped);
+    return OX_THEN(s, room_scoped);
 }
 
 static void room_done(struct ox_seq *s)

@@ -159,8 +159,6 @@ static ox_step peer_serve_here(struct ox_seq *s)
 static ox_step peer_owner_found(struct ox_seq *s)
 {
     struct peer *p = peer_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (p->lookup.owner.state == OX_OWNER_LOCAL)
         return OX_GOTO(s, peer_serve_here);
     ox_broker_info_fini(&p->broker);
@@ -179,7 +177,7 @@ static ox_step peer_attempt(struct ox_seq *s)
         return !p->name || peer_matters(p) ? OX_GOTO(s, peer_send) : OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &p->lookup.op, "peer.owner");
     ox_owner_lookup(&p->shard->owners, &p->lookup, &p->topic);
-    return OX_WAIT(s, peer_owner_found);
+    return OX_THEN(s, peer_owner_found);
 }
 
 static void call_begin(struct ox_peer_call *call)

@@ -34,11 +34,6 @@ static ox_step close_purge(struct ox_seq *s)
     return !s->err && hooks_wait(impl, HOOK(purge)) ? OX_WAIT(s, close_purge) : close_log(impl);
 }
 
-static ox_step close_emptied(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, close_purge);
-}
-
 // No message may outlive its schema or its policies, and no new topic may inherit them. They are therefore purged after
 // the messages, and before the node that makes the topic exist.
 static ox_step close_delete(struct ox_seq *s)
@@ -52,7 +47,7 @@ static ox_step close_delete(struct ox_seq *s)
     impl->topic->ml = NULL;
     ox_seq_bind(s, &impl->op, "mledger.empty");
     ox_mledger_empty(impl->emptied, &impl->op);
-    return OX_WAIT(s, close_emptied);
+    return OX_THEN(s, close_purge);
 }
 
 static ox_step close_features(struct ox_seq *s)

@@ -2,7 +2,6 @@
 #include "broker/format/partitions_node.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/encoding/json.h"
 

@@ -132,21 +132,14 @@ static ox_step check_read(struct ox_seq *s)
     return OX_WAIT(s, check_node_read);
 }
 
-static ox_step check_listed(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, check_read);
-}
-
 // The result of a write that creates the node does not have the store's time, so the node is read back.
 static ox_step check_written(struct ox_seq *s)
 {
     struct clock_check *c = check_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     c->written_ns = ox_now_ns(s->loop);
     ox_seq_bind(s, &c->brokers.op, "clock.list");
     ox_meta_children(c->shared, &c->brokers, CLOCKS_PATH);
-    return OX_WAIT(s, check_listed);
+    return OX_THEN(s, check_read);
 }
 
 static ox_step check_write(struct ox_seq *s)
@@ -160,7 +153,7 @@ static ox_step check_write(struct ox_seq *s)
     c->next = c->store_ms = c->agreeing = c->differing = 0;
     ox_seq_bind(s, &c->put.op, "clock.write");
     ox_meta_put(c->shared, &c->put, c->path, value, OX_META_ANY, OX_META_EPHEMERAL);
-    return OX_WAIT(s, check_written);
+    return OX_THEN(s, check_written);
 }
 
 static void check_end(struct clock_check *c)

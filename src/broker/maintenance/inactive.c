@@ -68,8 +68,6 @@ static bool removal_has_partitions(const struct removal *r)
 static ox_step removal_listed(struct ox_seq *s)
 {
     struct removal *r = removal_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     bool left = removal_has_partitions(r);
     ox_meta_names_free(r->children.names, r->children.count);
     if (left)
@@ -94,7 +92,7 @@ static ox_step removal_deleted(struct ox_seq *s)
         return OX_FINISH(s, err);
     ox_seq_bind(s, &r->children.op, "topics.children");
     ox_meta_childrenf(t->shard->meta, &r->children, "/managed-ledgers/%s/persistent", r->base.ns);
-    return OX_WAIT(s, removal_listed);
+    return OX_THEN(s, removal_listed);
 }
 
 static ox_step removal_start(struct ox_seq *s)

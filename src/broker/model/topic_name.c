@@ -1,7 +1,6 @@
 // topic_name.c - names of topics: parsing by splitting at slashes, and what is derived from a name.
 #include "broker/model/topic_name.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/encoding/crc32c.h"

@@ -95,8 +95,6 @@ static enum ox_err rewrite_append(struct rewrite *r, const char *key, const json
 static ox_step rewrite_published(struct ox_seq *s)
 {
     struct rewrite *r = rewrite_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     r->update.log->checkpoint = r->from;
     ox_info(r->update.shard->log, "topic.policies.rewritten", "topic=%s policies=%zu from=" OX_POS_FMT,
             r->update.log->name.full, json_object_size(r->keys), OX_POS_ARG(r->from));
@@ -113,7 +111,7 @@ static ox_step rewrite_publish(struct ox_seq *s)
     ox_seq_bind(s, &r->property.op, "topic.policies.rewrite.publish");
     ox_mledger_set_property(r->update.events.topic->ml, &r->property, OX_PROPERTY_POLICIES, text);
     free(text);
-    return OX_WAIT(s, rewrite_published);
+    return OX_THEN(s, rewrite_published);
 }
 
 // The checkpoint counts only once its events have been read back.

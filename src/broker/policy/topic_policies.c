@@ -189,8 +189,6 @@ static ox_step update_register_schema(struct ox_seq *s)
 static ox_step update_signalled(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     u->signalled = true;
     return OX_GOTO(s, update_register_schema);
 }
@@ -211,7 +209,7 @@ static ox_step update_caught_up(struct ox_seq *s)
         return OX_GOTO(s, update_register_schema);
     ox_seq_bind(s, &u->signal.op, "topic.policies.signal");
     replica_signal(u->scope.scope, &u->signal);
-    return OX_WAIT(s, update_signalled);
+    return OX_THEN(s, update_signalled);
 }
 
 static ox_step update_forwarded(struct ox_seq *s)
@@ -255,8 +253,6 @@ static ox_step update_turn(struct ox_seq *s)
 static ox_step update_logs_found(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     const struct topic_logs *logs = u->scope.scope->logs;
     u->log = topic_logs_find(logs, u->run ? u->partition : policy_key_partition(u->name.full, logs->partitions));
     if (!u->log)
@@ -269,11 +265,9 @@ static ox_step update_logs_found(struct ox_seq *s)
 static ox_step update_scope_got(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &u->applied, "topic.policies.logs");
     topic_logs_discover(u->scope.scope, &u->applied);
-    return OX_WAIT(s, update_logs_found);
+    return OX_THEN(s, update_logs_found);
 }
 
 // A request does not wait for the other partitions of the log, because their owners may be waiting for this one.
@@ -285,7 +279,7 @@ static ox_step update_start(struct ox_seq *s)
     u->scope.system = u->run != NULL;
     ox_seq_bind(s, &u->scope.op, "policies.get");
     scope_get(u->shard, &u->scope, u->name.ns);
-    return OX_WAIT(s, update_scope_got);
+    return OX_THEN(s, update_scope_got);
 }
 
 static void update_done(struct ox_seq *s, enum ox_err err)

@@ -17,7 +17,6 @@
 static ox_step opening_access(struct ox_seq *s);
 static ox_step opening_name(struct ox_seq *s);
 static ox_step opening_drained(struct ox_seq *s);
-static ox_step opening_scanned(struct ox_seq *s);
 static ox_step opening_epoch(struct ox_seq *s);
 static ox_step opening_attach(struct ox_seq *s);
 
@@ -166,8 +165,6 @@ static ox_step opening_start(struct ox_seq *s)
 static ox_step opening_turn(struct ox_seq *s)
 {
     struct ox_producer_open *o = opening_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     return o->fenced ? opening_fail(o, OX_E_PRODUCER_FENCED, "the producer was fenced while it waited for exclusive access")
                      : OX_GOTO(s, opening_name);
 }
@@ -200,7 +197,7 @@ static ox_step opening_access(struct ox_seq *s)
     }
     if (o->queued)
         o->queued(o);
-    return OX_WAIT(s, opening_turn);
+    return OX_THEN(s, opening_turn);
 }
 
 // ---- the name
@@ -247,12 +244,7 @@ static ox_step opening_drained(struct ox_seq *s)
     scan->returning = o->epoch > 0;
     ox_seq_bind(s, &scan->op, "resend.scan");
     ox_resend_scan(o->topic, scan);
-    return OX_WAIT(s, opening_scanned);
-}
-
-static ox_step opening_scanned(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, opening_epoch);
+    return OX_THEN(s, opening_epoch);
 }
 
 // ---- the topic epoch of an exclusive one is on record before it is told
@@ -260,8 +252,6 @@ static ox_step opening_scanned(struct ox_seq *s)
 static ox_step opening_epoch_stored(struct ox_seq *s)
 {
     struct ox_producer_open *o = opening_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     o->topic->producer.epoch = o->drawn_epoch;
     return OX_GOTO(s, opening_attach);
 }
@@ -284,7 +274,7 @@ static ox_step opening_epoch(struct ox_seq *s)
     snprintf(text, sizeof text, "%lld", (long long)o->drawn_epoch);
     ox_seq_bind(s, &o->property.op, "topic.epoch");
     ox_mledger_set_property(t->ml, &o->property, OX_EPOCH_PROPERTY, text);
-    return OX_WAIT(s, opening_epoch_stored);
+    return OX_THEN(s, opening_epoch_stored);
 }
 
 static ox_step opening_attach(struct ox_seq *s)

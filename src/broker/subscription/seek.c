@@ -13,8 +13,6 @@ static ox_step seek_reset(struct ox_seq *q)
 {
     struct ox_seek *o = seek_of(q);
     struct ox_subscription *s = o->sub;
-    if (q->err)
-        return OX_FINISH(q, q->err);
     if (s->dispatcher)
         s->dispatcher->body->restart(s->dispatcher);
     return OX_FINISH(q, OX_OK);
@@ -25,7 +23,7 @@ static ox_step seek_to(struct ox_seek *o, struct ox_pos mark)
     bool into_batch = !o->by_time && o->sub->topic->shard->config.batch_index_acks;
     ox_seq_bind(&o->seq, &o->step, "cursor.reset");
     ox_cursor_reset_into(o->sub->cursor, &o->step, mark, o->pos, o->own_set, into_batch ? o->ack_words : 0);
-    return OX_WAIT(&o->seq, seek_reset);
+    return OX_THEN(&o->seq, seek_reset);
 }
 
 static ox_step seek_found(struct ox_seq *q)
@@ -38,8 +36,6 @@ static ox_step seek_found(struct ox_seq *q)
 static ox_step seek_counted(struct ox_seq *q)
 {
     struct ox_seek *o = seek_of(q);
-    if (q->err)
-        return OX_FINISH(q, q->err);
     bool found = o->read.count && ox_pos_equal(o->read.entries[0].pos, o->pos);
     uint32_t count = found ? ox_entry_messages(o->read.entries[0].data) : 0;
     ox_ml_read_fini(&o->read);
@@ -63,7 +59,7 @@ static ox_step seek_stopped(struct ox_seq *q)
         o->read = (struct ox_ml_read){.from = o->pos, .entries_max = 1, .bytes_max = 1};
         ox_seq_bind(q, &o->read.op, "seek.batch");
         ox_mledger_read(ml, &o->read);
-        return OX_WAIT(q, seek_counted);
+        return OX_THEN(q, seek_counted);
     }
     if (!o->by_time)
         return seek_to(o, subscription_mark_before(ml, o->pos));

@@ -131,8 +131,6 @@ static ox_step login_choose_version(struct ox_seq *s)
 {
     struct kafka_login *l = login_of(s);
     const struct oxk_api_versions_response *response = l->call.response;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     for (size_t i = 0; i < response->n_api_keys; i++) {
         if (response->api_keys[i].api_key == OX_KAFKA_API_SASL_AUTHENTICATE) {
             l->version = (int16_t)(response->api_keys[i].max_version > 0);
@@ -145,7 +143,7 @@ static ox_step login_choose_version(struct ox_seq *s)
 static ox_step login_ask_versions(struct ox_seq *s)
 {
     login_call(login_of(s), OX_KAFKA_API_API_VERSIONS, 0, oxk_api_versions_request_type.defaults);
-    return OX_WAIT(s, login_choose_version);
+    return OX_THEN(s, login_choose_version);
 }
 
 static void login_done(struct ox_seq *s)

@@ -1,6 +1,5 @@
 // context.c - builds an OpenSSL context from a configuration.
 #include <string.h>
-#include <strings.h>
 
 #include "base/text.h"
 #include "io/tls/tls_int.h"

@@ -143,14 +143,12 @@ static ox_step edit_update(struct ox_seq *s)
     e->update.attempts_max = CONFLICTS_MAX;
     ox_seq_bind(s, &e->update.op, "kafka.access.update");
     ox_meta_update(e->access->tree.meta, &e->update, path, edit_change);
-    return OX_WAIT(s, edit_next);
+    return OX_THEN(s, edit_next);
 }
 
 static ox_step edit_next(struct ox_seq *s)
 {
     struct ox_access_edit *e = edit_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (++e->node < OX_ACCESS_NODES)
         return OX_GOTO(s, edit_update);
     ox_seq_bind(s, &e->update.op, "kafka.access.sync");

@@ -144,18 +144,13 @@ static enum ox_err creation_claim_node(struct ox_meta_update *u)
     return u->exists || request->validate_only ? OX_OK : ox_meta_update_put(u, ox_buf_copy(name.data, name.len));
 }
 
-static ox_step creation_claimed(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, creation_write);
-}
-
 static ox_step creation_claim(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
     const char *path = ox_kafka_printf(c->job.each.r, ID_CLAIMS_PATH "%s", ox_kafka_uuid_format(c->create.id).text);
     ox_seq_bind(s, &c->claim.op, "kafka.topic.claim");
     ox_meta_update(c->job.each.r->server->shard->meta, &c->claim, path, creation_claim_node);
-    return OX_WAIT(s, creation_claimed);
+    return OX_THEN(s, creation_write);
 }
 
 static ox_step creation_check(struct ox_seq *s)

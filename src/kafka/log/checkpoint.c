@@ -225,13 +225,11 @@ static ox_step save_part(struct ox_seq *s)
     char *path = checkpoint_next_part_dup(c);
     ox_seq_bind(s, &c->put.op, "checkpoint.write");
     ox_meta_put(checkpoint_topic(c)->shard->meta, &c->put, path, part, OX_META_ANY, 0);
-    return OX_WAIT(s, save_part_written);
+    return OX_THEN(s, save_part_written);
 }
 
 static ox_step save_part_written(struct ox_seq *s)
 {
-    if (s->err)
-        return OX_FINISH(s, s->err);
     OX_CRASHPOINT(s->loop, "checkpoint.after_part");
     return OX_GOTO(s, save_part);
 }
@@ -255,15 +253,13 @@ static ox_step save_commit(struct ox_seq *s)
         ox_mledger_truncate(checkpoint_topic(c)->ml, &c->property, c->last, OX_PROPERTY_OBSERVER, text.data);
     else
         ox_mledger_set_property(checkpoint_topic(c)->ml, &c->property, OX_PROPERTY_OBSERVER, text.data);
-    return OX_WAIT(s, save_committed);
+    return OX_THEN(s, save_committed);
 }
 
 static ox_step save_committed(struct ox_seq *s)
 {
     struct checkpoint *c = checkpoint_of(s);
     struct partition *p = c->partition;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     OX_CRASHPOINT(s->loop, "checkpoint.after_commit");
     p->saved.last = c->last;
     if (c->start > p->pub.start) {

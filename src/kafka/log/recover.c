@@ -68,14 +68,12 @@ static ox_step recovery_start(struct ox_seq *s)
         return OX_GOTO(s, recovery_save);
     ox_seq_bind(s, &r->step, "partition.config");
     log_config_read(p->pub.topic, &r->step, &p->config, true);
-    return OX_WAIT(s, recovery_configured);
+    return OX_THEN(s, recovery_configured);
 }
 
 static ox_step recovery_configured(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     recovery_reset(r->partition);
     ox_seq_bind(s, &r->step, "partition.snapshot");
     checkpoint_load(r->partition, &r->step);
@@ -115,7 +113,7 @@ static ox_step recovery_read(struct ox_seq *s)
     r->read = (struct ox_ml_read){.from = from, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &r->read.op, "partition.replay");
     ox_mledger_read(t->ml, &r->read);
-    return OX_WAIT(s, recovery_apply);
+    return OX_THEN(s, recovery_apply);
 }
 
 static void recovery_end_transaction(struct partition *p, const struct kproducer *open, struct ox_pos pos, bool commit)
@@ -224,8 +222,6 @@ static void recovery_pass_end(struct recovery *r)
 static ox_step recovery_apply(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     r->end_unknown |= r->read.count == 0;
     for (size_t i = 0; i < r->read.count; i++) {
         const struct ox_entry *entry = &r->read.entries[i];

@@ -25,8 +25,6 @@ static struct state_getting *getting_of(struct ox_seq *s)
 static ox_step getting_loaded(struct ox_seq *s)
 {
     struct state_getting *g = getting_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     return OX_FINISH(s, state_log_of_topic(g->topic.topic) ? OX_OK : OX_E_CONFLICT);
 }
 
@@ -72,7 +70,7 @@ static ox_step getting_load(struct ox_seq *s)
     g->topic.create = true;
     ox_seq_bind(s, &g->topic.op, "state.topic");
     ox_topic_get(g->logs->shard, &g->topic, &g->logs->names[g->partition]);
-    return OX_WAIT(s, getting_loaded);
+    return OX_THEN(s, getting_loaded);
 }
 
 static ox_step getting_count(struct ox_seq *s)

@@ -83,8 +83,6 @@ static ox_step create_write(struct ox_seq *s)
 static ox_step create_apply_policy(struct ox_seq *s)
 {
     struct ox_kafka_topic_create *c = create_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     const struct ox_namespace_policies *ns = &c->ns.policies;
     const struct ox_broker_config *broker = &c->server->shard->config;
     bool overridden = c->automatic && ns->auto_topic_creation >= 0;
@@ -103,7 +101,7 @@ static ox_step create_read_policy(struct ox_seq *s)
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     ox_seq_bind(s, &c->ns.op, "kafka.topic.namespace");
     ox_namespace_get(c->server->shard, &c->ns, OX_KAFKA_NAMESPACE);
-    return OX_WAIT(s, create_apply_policy);
+    return OX_THEN(s, create_apply_policy);
 }
 
 void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c)
@@ -130,8 +128,6 @@ static ox_step configure_report(struct ox_seq *s)
 static ox_step configure_refresh(struct ox_seq *s)
 {
     struct ox_kafka_topic_configure *c = configure_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &c->step, "kafka.topic.read");
     ox_kafka_topic_read(c->server, &c->step, c->name);
     return OX_WAIT(s, configure_report);
@@ -159,7 +155,7 @@ static ox_step configure_update(struct ox_seq *s)
     c->update = (struct ox_meta_update){0};
     ox_seq_bind(s, &c->update.op, "kafka.configs.update");
     ox_meta_update(c->server->shard->meta, &c->update, path, configure_edit);
-    return OX_WAIT(s, configure_refresh);
+    return OX_THEN(s, configure_refresh);
 }
 
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c)

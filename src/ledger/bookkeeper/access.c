@@ -45,8 +45,6 @@ static ox_step access_prune(struct ox_seq *s)
 static ox_step access_removed(struct ox_seq *s)
 {
     struct access *a = access_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     a->path = bk_ledger_path(a->ledger->cluster, a->ledger->handle.info.id);
     return OX_GOTO(s, access_prune);
 }
@@ -60,7 +58,7 @@ static ox_step access_remove(struct ox_seq *s)
     bk_id_note_deleted(a->ledger->cluster, a->ledger->handle.info.id);
     ox_seq_bind(s, &a->step, "bookkeeper.delete.remove");
     bk_remove(a->ledger, &a->step);
-    return OX_WAIT(s, access_removed);
+    return OX_THEN(s, access_removed);
 }
 
 // Bookies accept an entry again. With a single segment, every entry goes to the bookies that had it before.
@@ -81,8 +79,6 @@ static ox_step access_check(struct ox_seq *s)
     struct access *a = access_of(s);
     struct bk_ledger *l = a->ledger;
     struct ox_ledger_info *info = &l->handle.info;
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     bk_info_fill(info, &l->metadata);
     if (!ox_ledger_matches(&l->cluster->place, &info->custom, &a->expected))
         return OX_FINISH(s, OX_E_IDENTITY_MISMATCH);
@@ -107,7 +103,7 @@ static ox_step access_read(struct ox_seq *s)
     struct access *a = access_of(s);
     ox_seq_bind(s, &a->step, "bookkeeper.access.read");
     bk_refresh(a->ledger, &a->step);
-    return OX_WAIT(s, access_check);
+    return OX_THEN(s, access_check);
 }
 
 static void access_done(struct ox_seq *s, enum ox_err err)

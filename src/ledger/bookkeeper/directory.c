@@ -1,5 +1,4 @@
 // directory.c - follows which bookies are registered, and at which addresses.
-#include <string.h>
 
 #include "ledger/bookkeeper/cluster_int.h"
 

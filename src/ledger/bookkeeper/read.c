@@ -246,8 +246,6 @@ static ox_step read_round(struct ox_seq *s);
 static ox_step read_refreshed(struct ox_seq *s)
 {
     struct read *r = read_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     bool moved = r->ledger->version != r->version;
     if (++r->attempts == READ_ATTEMPTS_MAX)
         return OX_FINISH(s, OX_E_BOOKIES_UNAVAILABLE);
@@ -300,7 +298,7 @@ static ox_step read_round_over(struct ox_seq *s)
         return OX_SLEEP(s, READ_PAUSE_NS / 2 + ox_loop_random(s->loop) % READ_PAUSE_NS, read_round);
     ox_seq_bind(s, &r->refresh, "bookkeeper.read.refresh");
     bk_refresh(r->ledger, &r->refresh);
-    return OX_WAIT(s, read_refreshed);
+    return OX_THEN(s, read_refreshed);
 }
 
 // A round stays within one segment, and asks for about as many bytes as the caller still wants.

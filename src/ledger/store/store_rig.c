@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/mem.h"
 #include "ledger/store/store_int.h"
 
 void store_rig_init(struct store_rig *rig, uint64_t seed)

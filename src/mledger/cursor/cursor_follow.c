@@ -40,15 +40,13 @@ static ox_step follow_make(struct ox_seq *s)
 {
     struct cursor_follow *w = follow_of(s);
     cursor_create_ledger(s, &w->create, w->impl->cursor);
-    return OX_WAIT(s, follow_made);
+    return OX_THEN(s, follow_made);
 }
 
 // Its first entry is the position that is stored now: it also shows that the place takes entries, before anybody's acknowledgement depends on that.
 static ox_step follow_made(struct ox_seq *s)
 {
     struct cursor_follow *w = follow_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     OX_CRASHPOINT(s->loop, "follow.after_cursor_create");
     w->handle = w->create.ledger;
     w->where = w->create.location;

@@ -1,7 +1,6 @@
 // cursor_parts.c - batches that are acknowledged in part: their sets beside the position, in memory and in Pulsar's records.
 #include <string.h>
 
-#include "base/limits.h"
 #include "mledger/cursor/cursor_impl.h"
 
 #define PART_WORD_BYTES_MAX 11 // of one word in a record: tag and varint

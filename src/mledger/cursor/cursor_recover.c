@@ -30,7 +30,6 @@ struct cursor_recovery {
     int64_t entry; // of the cursor ledger, being tried
 };
 
-static ox_step recovery_next(struct ox_seq *s);
 static ox_step recovery_node(struct ox_seq *s);
 static ox_step recovery_opened(struct ox_seq *s);
 static ox_step recovery_try_entry(struct ox_seq *s);

@@ -15,8 +15,6 @@
 
 static void cursor_job_done(struct ox_seq *s, enum ox_err err);
 static ox_step cursor_flush_start(struct ox_seq *s);
-static ox_step cursor_close_start(struct ox_seq *s);
-static ox_step cursor_remove_start(struct ox_seq *s);
 
 static struct cursor_impl *cursor_of(struct ox_seq *s)
 {

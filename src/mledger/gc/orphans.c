@@ -163,14 +163,12 @@ static ox_step sweep_page(struct ox_seq *s)
     w->list.max = SWEEP_PAGE;
     ox_seq_bind(s, &w->list.op, "mledger.sweep.list");
     ox_ledger_list(ox_router_place(w->factory->router, w->place), &w->list);
-    return OX_WAIT(s, sweep_listed);
+    return OX_THEN(s, sweep_listed);
 }
 
 static ox_step sweep_listed(struct ox_seq *s)
 {
     struct sweep *w = sweep_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     w->at = 0;
     return OX_GOTO(s, sweep_ledger);
 }

@@ -114,17 +114,15 @@ static ox_step admit_transactions(struct ox_seq *s)
     struct admit *a = admit_of(s);
     ox_seq_bind(s, &a->load, "mledger.admit.transactions");
     a->transactions = ml_transactions_load(a->factory, &a->load, a->log);
-    return OX_WAIT(s, admit_transactions_loaded);
+    return OX_THEN(s, admit_transactions_loaded);
 }
 
 static ox_step admit_transactions_loaded(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &a->cursors.op, "mledger.admit.cursors");
     ox_meta_children(a->factory->meta, &a->cursors, a->path);
-    return OX_WAIT(s, admit_cursors_listed);
+    return OX_THEN(s, admit_cursors_listed);
 }
 
 static const char *admit_cursors_refusal(const struct admit *a)
@@ -141,8 +139,6 @@ static const char *admit_cursors_refusal(const struct admit *a)
 static ox_step admit_cursors_listed(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     const char *refusal = admit_cursors_refusal(a);
     ox_meta_names_free(a->cursors.names, a->cursors.count);
     return refusal ? admit_refuse(a, refusal) : OX_FINISH(s, OX_OK);

@@ -204,7 +204,7 @@ static ox_step scan_open(struct scan *k, enum scan_part part, int64_t id)
     ox_router_open(k->factory->router, &k->open, (struct ox_location){0, id, id}, OX_OPEN_RECOVER, &owner);
     ox_kv_fini(&owner);
     ox_free(log);
-    return OX_WAIT(&k->seq, scan_opened);
+    return OX_THEN(&k->seq, scan_opened);
 }
 
 static ox_step scan_cursor_read(struct ox_seq *s)
@@ -235,8 +235,6 @@ static ox_step scan_ledger(struct ox_seq *s)
 static ox_step scan_opened(struct ox_seq *s)
 {
     struct scan *k = scan_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     k->read.first = k->part == SCAN_CURSOR ? OX_MAX(k->open.ledger->info.last_entry, 0) : 0;
     return OX_GOTO(s, scan_entries);
 }

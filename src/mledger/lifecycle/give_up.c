@@ -2,7 +2,6 @@
 //
 // Clients keep trying to load such a log, so an opening may be under way at any time. One that began after the claim
 // waits for it. An earlier one either loses its compare-and-set or is unloaded again at the end.
-#include <string.h>
 
 #include "mledger/compacted.h"
 #include "mledger/cursor/cursor_impl.h"

@@ -1,8 +1,6 @@
 // open.c - opening a log: places, node, last ledger, a fresh ledger, one compare-and-set, cursors.
 #include "mledger/lifecycle/open.h"
 
-#include <string.h>
-
 #include "mledger/lifecycle/loss.h"
 
 static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail};

@@ -65,8 +65,6 @@ static ox_step check_read(struct ox_seq *s)
 static ox_step check_opened(struct ox_seq *s)
 {
     struct check *c = check_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     c->handle = c->open.ledger;
     return OX_GOTO(s, check_read);
 }
@@ -89,7 +87,7 @@ static ox_step check_open(struct ox_seq *s)
     ox_seq_bind(s, &c->open.op, "mledger.compacted.open");
     ox_router_open(f->router, &c->open, where, OX_OPEN_READ_ONLY, &owner);
     ox_kv_fini(&owner);
-    return OX_WAIT(s, check_opened);
+    return OX_THEN(s, check_opened);
 }
 
 // A compaction or a move may have replaced the ledger while it was read.

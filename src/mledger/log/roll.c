@@ -76,7 +76,6 @@ static void roll_done(struct ox_seq *s, enum ox_err err)
 }
 
 static ox_step roll_begin(struct ox_seq *s);
-static ox_step roll_remake(struct ox_seq *s);
 static ox_step roll_make(struct ox_seq *s);
 static ox_step roll_made(struct ox_seq *s);
 static ox_step roll_close(struct ox_seq *s);

@@ -194,14 +194,12 @@ static ox_step move_read(struct ox_seq *s)
     ox_buf_unref(&v->entry);
     ox_seq_bind(s, &v->get.op, "cursor.move.node");
     ox_meta_get(v->factory->meta, &v->get, v->path);
-    return OX_WAIT(s, move_node);
+    return OX_THEN(s, move_node);
 }
 
 static ox_step move_node(struct ox_seq *s)
 {
     struct cursor_move *v = move_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     v->node = v->get.value;
     enum ox_err err = cursor_node_find(v->factory, v->node, &v->from);
     if (err != OX_OK)

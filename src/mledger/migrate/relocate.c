@@ -50,11 +50,9 @@ struct move {
 
 static ox_step move_claimed(struct ox_seq *s);
 static ox_step move_looked(struct ox_seq *s);
-static ox_step move_change(struct ox_seq *s);
 static ox_step move_recorded(struct ox_seq *s);
 static ox_step move_written(struct ox_seq *s);
 static ox_step drop_intend(struct ox_seq *s);
-static ox_step drop_intended(struct ox_seq *s);
 static ox_step drop_changed(struct ox_seq *s);
 static ox_step drop_deleted(struct ox_seq *s);
 static ox_step drop_over(struct ox_seq *s);
@@ -374,14 +372,12 @@ static ox_step move_look(struct ox_seq *s)
     ox_seq_bind(s, &m->open.op, "mledger.move.look");
     ox_router_open(m->factory->router, &m->open, m->relocate->to, OX_OPEN_READ_ONLY, m->compacted ? &compacted : &m->owner);
     ox_kv_fini(&compacted);
-    return OX_WAIT(s, move_looked);
+    return OX_THEN(s, move_looked);
 }
 
 static ox_step move_looked(struct ox_seq *s)
 {
     struct move *m = move_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     const struct ox_ledger_info *info = &m->open.ledger->info;
     m->there = info->state == OX_LEDGER_CLOSED ? info->last_entry + 1 : -1;
     m->there_bytes = info->length;
@@ -400,8 +396,6 @@ static ox_step move_intent_read(struct ox_seq *s)
 static ox_step move_version_read(struct ox_seq *s)
 {
     struct move *m = move_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     ox_buf_unref(&m->node.value);
     ox_seq_bind(s, &m->doomed.op, "mledger.move.intent");
     ml_intent_get(m->factory, &m->doomed, move_name(m, m->relocate->to), m->relocate->to.physical, &m->owner);
@@ -426,7 +420,7 @@ static ox_step move_claimed(struct ox_seq *s)
         return OX_GOTO(s, move_look);
     ox_seq_bind(s, &m->node.op, "mledger.move.version");
     ox_meta_get(m->factory->meta, &m->node, m->path);
-    return OX_WAIT(s, move_version_read);
+    return OX_THEN(s, move_version_read);
 }
 
 // ---- a copy leaves its place -----------------------------------------------------------------------------------------
@@ -440,12 +434,7 @@ static ox_step drop_intend(struct ox_seq *s)
     if (m->drop->copy_of) // a ledger that a rollover has yet to record lacks this marker
         ox_kv_set(&m->owner, OX_COPY_OF, m->drop->copy_of);
     ml_intent_write_at(m->factory, &m->intent, m->intent_path, m->ledger, m->drop->physical, &m->owner);
-    return OX_WAIT(s, drop_intended);
-}
-
-static ox_step drop_intended(struct ox_seq *s)
-{
-    return s->err == OX_OK ? OX_GOTO(s, move_change) : OX_FINISH(s, s->err);
+    return OX_THEN(s, move_change);
 }
 
 static ox_step drop_forget(struct ox_seq *s)

@@ -1,7 +1,6 @@
 // data_rig.c - the world of the data half's tests.
 #include "move/storage/data_rig.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/encoding/crc32c.h"

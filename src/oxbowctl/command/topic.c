@@ -1,5 +1,4 @@
 // topic.c - topic names as people type them, and JSON strings.
-#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"

@@ -1,7 +1,6 @@
 // figures.c - sizes, times and tables for people, and reading members of answers.
 #include <inttypes.h>
 #include <stdarg.h>
-#include <string.h>
 #include <time.h>
 
 #include "base/log/printable.h"

@@ -1,7 +1,6 @@
 // say.c - results, warnings and errors, one line each.
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "base/log/printable.h"
 #include "base/log/redact.h"

@@ -1,5 +1,4 @@
 // session.c - the loop and the client around produce and consume.
-#include <stdio.h>
 
 #include "base/mem.h"
 #include "oxbowctl/requests/requests.h"

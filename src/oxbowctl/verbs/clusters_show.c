@@ -1,7 +1,6 @@
 // clusters_show.c - the answers about bookie clusters as tables for people.
 #include <string.h>
 
-#include "base/mem.h"
 #include "oxbowctl/verbs/bookie_clusters.h"
 
 static void cell_size(struct ctl_table *t, const json_t *o, const char *name)

@@ -55,8 +55,6 @@ struct consume {
     bool unwritten; // standard output failed: what was printed may not have left
 };
 
-static void consume_end(struct consume *c);
-
 static void consume_closed(struct ox_op *op)
 {
     struct consume *c = CONTAINER_OF(op, struct consume_part, close)->c;

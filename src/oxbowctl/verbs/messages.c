@@ -1,7 +1,6 @@
 // messages.c - verbs that show single messages: the broker answers an entry's payload, with the rest in headers.
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"

@@ -1,7 +1,6 @@
 // mirrors_show.c - prints mirrors, their lag, and the results of `ready` and `verify`.
 #include <string.h>
 
-#include "base/mem.h"
 #include "base/text.h"
 #include "oxbowctl/verbs/mirrors.h"
 

@@ -8,7 +8,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "oxbowctl/verbs/verbs.h"
-#include "wire/compress.h"
 
 #define PRODUCE_READ_BYTES (64u << 10)
 #define PRODUCE_WINDOW 1000

@@ -1,6 +1,5 @@
 // schemas.c - the verbs of `oxbowctl schemas` that need more than their row.
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/mem.h"
 #include "oxbowctl/verbs/verbs.h"

@@ -12,7 +12,6 @@
 #include "base/encoding/json.h"
 #include "base/log/redact.h"
 #include "broker/model/setup.h"
-#include "io/posix/log.h"
 #include "io/posix/posix.h"
 #include "metastore/copy.h"
 #include "metastore/settle.h"

@@ -34,8 +34,6 @@ static ox_step probe_read(struct ox_seq *s)
 static ox_step probe_opened(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     const struct ox_ledger_info *info = &p->open.ledger->info;
     if (p->update) {
         p->update->closed = true;
@@ -56,7 +54,7 @@ static ox_step probe_open(struct ox_seq *s)
     struct probe *p = probe_of(s);
     ox_seq_bind(s, &p->open.op, "restore.probe.open");
     ox_router_open(p->router, &p->open, p->where, p->mode, NULL);
-    return OX_WAIT(s, probe_opened);
+    return OX_THEN(s, probe_opened);
 }
 
 static void probe_done(struct ox_seq *s, enum ox_err err)

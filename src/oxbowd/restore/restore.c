@@ -51,8 +51,6 @@ static size_t run_say(const struct run *u, const char *prefix, const char *lines
 static ox_step run_report(struct ox_seq *s)
 {
     struct run *u = run_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     const struct restore *r = &u->restore;
     struct ox_str text = r->notes;
     u->restore.notes = (struct ox_str){0};
@@ -79,7 +77,7 @@ static ox_step run_note_time(struct ox_seq *s)
     ox_seq_bind(s, &u->put.op, "restore.time");
     ox_meta_put(u->restore.factory->meta, &u->put, GENERATION_RESTORED_PATH, value, OX_META_ANY, 0);
     ox_buf_unref(&value);
-    return OX_WAIT(s, run_report);
+    return OX_THEN(s, run_report);
 }
 
 // A generator that went back with the backup would give out ids under which bookies still hold entries. The leap is
@@ -127,8 +125,6 @@ static ox_step run_compare(struct ox_seq *s)
 
 static ox_step run_probe(struct ox_seq *s)
 {
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     probe_all(&run_of(s)->restore, run_step(run_of(s), "restore.probe"));
     return OX_WAIT(s, run_compare);
 }
@@ -201,7 +197,7 @@ static ox_step run_brokers_listed(struct ox_seq *s)
     }
     run_note_blind_spots(u);
     inventory_take(&u->restore, run_step(u, "restore.inventory"));
-    return OX_WAIT(s, run_probe);
+    return OX_THEN(s, run_probe);
 }
 
 static ox_step run_list_brokers(struct ox_seq *s)

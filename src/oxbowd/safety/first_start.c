@@ -55,8 +55,6 @@ static ox_step check_ledger_opened(struct ox_seq *s)
 static ox_step check_topic_found(struct ox_seq *s)
 {
     struct check *c = check_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     if (!c->walk.log)
         return OX_GOTO(s, check_verdict);
     c->ledger = NULL;
@@ -78,7 +76,7 @@ static ox_step check_next_topic(struct ox_seq *s)
     struct check *c = check_of(s);
     ox_seq_bind(s, &c->walk.op, "first_start.walk");
     ox_ml_walk_next(&c->walk);
-    return OX_WAIT(s, check_topic_found);
+    return OX_THEN(s, check_topic_found);
 }
 
 static ox_step check_identities_listed(struct ox_seq *s)

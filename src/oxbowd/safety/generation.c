@@ -40,7 +40,6 @@ enum generation_verdict generation_compare(struct generation_range range, uint64
     return generation < range.previous ? GENERATION_BEHIND : GENERATION_MATCHES;
 }
 
-static ox_step job_read_node(struct ox_seq *s);
 static ox_step job_node_read(struct ox_seq *s);
 static ox_step job_compare(struct ox_seq *s);
 static ox_step job_found_ahead(struct ox_seq *s);

@@ -350,11 +350,6 @@ static ox_step advance_save(struct ox_seq *s)
     return h->saved ? OX_FINISH(s, OX_OK) : OX_GOTO(s, save_begin);
 }
 
-static ox_step advance_written(struct ox_seq *s)
-{
-    return s->err == OX_OK ? OX_GOTO(s, advance_save) : OX_FINISH(s, s->err);
-}
-
 // After a lost race, the other broker's generation is as good as a new one.
 static enum ox_err advance_change(struct ox_meta_update *u)
 {
@@ -377,7 +372,7 @@ static ox_step advance_node(struct ox_seq *s)
     h->update.attempts_max = h->restoring ? 1 : 0;
     ox_seq_bind(s, &h->update.op, "home.advance");
     ox_meta_update(h->meta, &h->update, HOME_GENERATION_PATH, advance_change);
-    return OX_WAIT(s, advance_written);
+    return OX_THEN(s, advance_save);
 }
 
 void home_advance(struct home *h, struct ox_op *op, struct ox_meta *meta, const char *instance, bool restoring)

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "broker/subscription/subscription.h"
 #include "metastore/zookeeper/zookeeper.h"
 #include "oxbowd/settings/kafka.h"
 #include "oxbowd/storage/opener.h"

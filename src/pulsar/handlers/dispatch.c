@@ -1,5 +1,4 @@
 // dispatch.c - the table of commands: which handler, decoded how, allowed when.
-#include <string.h>
 
 #include "gen/pulsar_permissions.h"
 #include "pulsar/handlers/handlers.h"
@@ -17,7 +16,8 @@ struct command {
 #define TYPE(name) OXPB__BASE_COMMAND__TYPE__##name
 #define RAW(NAME, fn) [TYPE(NAME)] = {.name = #NAME, .raw = (fn), .permission = PERMISSION_##NAME}
 #define COMMAND(NAME, fn, message) \
-    [TYPE(NAME)] = {.name = #NAME, .handle = (fn), .type = &oxpb__command_##message##__descriptor, .permission = PERMISSION_##NAME}
+    [TYPE(NAME)] = {               \
+        .name = #NAME, .handle = (fn), .type = &oxpb__command_##message##__descriptor, .permission = PERMISSION_##NAME}
 
 static const struct command commands[COMMAND_TYPES] = {
     COMMAND(CONNECT, handle_connect, connect),

@@ -1,5 +1,4 @@
 // handle_send.c - SEND: checks the entry and publishes it as it is.
-#include "broker/format/entry.h"
 #include "pulsar/handlers/handlers.h"
 #include "wire/message_meta.h"
 

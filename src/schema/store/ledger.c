@@ -48,7 +48,7 @@ static ox_step reader_open(struct ox_seq *s)
                                .check_primary = true};
     ox_seq_bind(s, &r->open.op, "schema.ledger.open");
     ox_sealed_open(r->router, &r->open, &sealed);
-    return OX_WAIT(s, reader_read);
+    return OX_THEN(s, reader_read);
 }
 
 static ox_step reader_recover(struct ox_seq *s)
@@ -60,15 +60,13 @@ static ox_step reader_recover(struct ox_seq *s)
     r->recovered = true;
     ox_seq_bind(s, &r->open.op, "schema.ledger.recover");
     ox_router_open(r->router, &r->open, r->where, OX_OPEN_RECOVER, &owner);
-    return OX_WAIT(s, reader_read);
+    return OX_THEN(s, reader_read);
 }
 
 // Pulsar records a ledger without waiting for its close, and the entry of an open ledger is invisible to readers.
 static ox_step reader_read(struct ox_seq *s)
 {
     struct reader *r = reader_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (r->open.ledger->info.state != OX_LEDGER_CLOSED && !r->recovered) {
         ox_ledger_release(r->open.ledger);
         return OX_GOTO(s, reader_recover);
@@ -146,15 +144,13 @@ static ox_step writer_choose_id(struct ox_seq *s)
         return OX_FINISH(s, OX_E_PLACE_CLOSED);
     ox_seq_bind(s, &w->next.op, "schema.ledger.id");
     ox_place_next_id(place, &w->next);
-    return OX_WAIT(s, writer_announce);
+    return OX_THEN(s, writer_announce);
 }
 
 static ox_step writer_announce(struct ox_seq *s)
 {
     struct writer *w = writer_of(s);
     const struct ox_schema_store *store = w->txn->store;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     OX_CLEANUP(ox_free_ptr)
     char *token = ox_asprintf("%016llx", (unsigned long long)ox_loop_random(s->loop));
     w->where->id = w->where->physical = w->next.id;
@@ -187,26 +183,22 @@ static ox_step writer_create(struct ox_seq *s)
         ox_seq_bind(s, &w->placed.op, "schema.ledger.create");
         ox_router_create_copy(router, &w->placed, w->where->place, w->where->physical, &custom);
     }
-    return OX_WAIT(s, writer_append);
+    return OX_THEN(s, writer_append);
 }
 
 static ox_step writer_append(struct ox_seq *s)
 {
     struct writer *w = writer_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     w->ledger = w->create.ledger ? w->create.ledger : w->placed.ledger;
     OX_CRASHPOINT(s->loop, "schema.after_create");
     ox_seq_bind(s, &w->append.op, "schema.ledger.append");
     ox_ledger_append(w->ledger, &w->append);
-    return OX_WAIT(s, writer_close);
+    return OX_THEN(s, writer_close);
 }
 
 static ox_step writer_close(struct ox_seq *s)
 {
     struct writer *w = writer_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &w->close.op, "schema.ledger.close");
     ox_ledger_close(w->ledger, &w->close);
     return OX_WAIT(s, writer_closed);

@@ -1,5 +1,4 @@
 // handle_consumer.c - ConsumerGroupHeartbeat. A null field of the request means that it has not changed.
-#include <string.h>
 
 #include "auth/auth.h"
 #include "broker/model/topic_pattern.h"

@@ -1,8 +1,6 @@
 // mixed.c - translating between the classic consumer protocol and consumer groups.
 #include "kafka/groups/membership/mixed.h"
 
-#include <string.h>
-
 #include "base/bytes.h"
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/membership/consumer.h"

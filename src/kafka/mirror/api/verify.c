@@ -44,8 +44,6 @@ static ox_step slice_answer(struct ox_seq *s)
     struct slice *v = slice_of(s);
     struct ox_audit *a = v->audit;
     const struct ox_mirror_comparison *c = &a->comparison;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     json_t *result = json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:s*, s:s*}", "from", (json_int_t)a->from, "next",
                                (json_int_t)audit_shown_next(a), "to", (json_int_t)a->to, "identicalBatches",
                                (json_int_t)c->identical, "compactedBatches", (json_int_t)c->cleaned, "bytes",
@@ -89,7 +87,7 @@ static ox_step slice_step(struct ox_seq *s)
     ox_seq_bind(s, &v->audit->op, "mirror.verify.step");
     ox_audit_step(v->audit, v->target.partition);
     ox_kafka_target_release(&v->target);
-    return OX_WAIT(s, slice_answer);
+    return OX_THEN(s, slice_answer);
 }
 
 static ox_step slice_probed(struct ox_seq *s)

@@ -54,8 +54,6 @@ static void aside_report(const struct aside *a)
 static ox_step aside_write(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     int64_t tail = a->get.partition->end;
     a->appends = ox_realloc(a->appends, a->read.count, sizeof *a->appends);
     for (size_t i = 0; i < a->read.count; i++) {
@@ -85,14 +83,12 @@ static ox_step aside_read(struct ox_seq *s)
     a->read = (struct ox_partition_read){.offset = a->read.next, .limit = p->end, .bytes_max = READ_BYTES};
     ox_seq_bind(s, &a->read.op, "mirror.aside.read");
     ox_partition_read(p, &a->read);
-    return OX_WAIT(s, aside_write);
+    return OX_THEN(s, aside_write);
 }
 
 static ox_step aside_load(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &a->get.op, "mirror.aside.load");
     ox_partition_get(a->copy->worker->all->shard, &a->get, &a->stored, false);
     return OX_WAIT(s, aside_read);
@@ -133,7 +129,7 @@ static ox_step aside_create(struct ox_seq *s)
     a->edit = (struct ox_mirror_topic_edit){.name = a->name, .partitions = 1, .configs = &a->configs};
     ox_seq_bind(s, &a->edit.op, "mirror.aside.create");
     ox_mirror_topic_edit(a->copy->worker->all->server, &a->edit);
-    return OX_WAIT(s, aside_load);
+    return OX_THEN(s, aside_load);
 }
 
 static void aside_done(struct ox_seq *s)

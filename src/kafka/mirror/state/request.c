@@ -89,8 +89,6 @@ static ox_step serve_table(struct ox_seq *s)
 static ox_step serve_end(struct ox_seq *s)
 {
     struct serving *v = serving_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     v->record->rows->end = v->partition.partition->end;
     ox_topic_put(v->partition.partition->topic);
     v->request->result = message_encode(v->verb, v->record);
@@ -124,7 +122,7 @@ static ox_step serve_start(struct ox_seq *s)
     mirror_partition_name(&name, v->record->rows->topic, v->record->rows->partition);
     ox_seq_bind(s, &v->partition.op, "mirror.partition");
     ox_partition_get(v->all->shard, &v->partition, &name, false);
-    return OX_WAIT(s, serve_end);
+    return OX_THEN(s, serve_end);
 }
 
 static void serve_done(struct ox_seq *s, enum ox_err err)

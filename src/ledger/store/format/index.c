@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
 
 void ox_index_fini(struct ox_index *x)

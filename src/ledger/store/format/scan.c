@@ -1,9 +1,6 @@
 // scan.c - walks the batches of a segment; tells damage below a durable mark from the end.
 #include "ledger/store/format/scan.h"
 
-#include <string.h>
-
-#include "base/bytes.h"
 #include "base/encoding/crc32c.h"
 #include "base/mem.h"
 

@@ -90,8 +90,6 @@ static ox_step join_finish(struct ox_seq *s)
 static ox_step join_read_registry(struct ox_seq *s)
 {
     struct join *j = join_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     join_sync(j, &j->ownership->registry);
     return OX_WAIT(s, join_finish);
 }
@@ -105,7 +103,7 @@ static ox_step join_read_channel(struct ox_seq *s)
         return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, join_read_counter) : OX_FINISH(s, s->err);
     subtree_sync(&j->ownership->election, NULL, "");
     join_sync(j, &j->ownership->channel);
-    return OX_WAIT(s, join_read_registry);
+    return OX_THEN(s, join_read_registry);
 }
 
 static void join_written(void *ctx, enum ox_err err)

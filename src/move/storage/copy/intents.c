@@ -3,7 +3,6 @@
 //   /oxbow/copies/<identity>/<physical id>   empty: a copy or canary may exist under this id that no record references
 //   /oxbow/copies/<identity>                 decimal: cleanup has deleted ids up to this one; empty: none
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"

@@ -1,5 +1,4 @@
 // leftovers.c - copies that a crash has left in a place: those under another id than their source are found again.
-#include <string.h>
 
 #include "move/storage/copy/data_int.h"
 
@@ -31,7 +30,7 @@ static ox_step leftovers_page(struct ox_seq *q)
         return OX_FINISH(q, OX_E_PLACE_CLOSED);
     ox_seq_bind(q, &l->list.op, "storage.list");
     data_list_candidates(l->st, l->place, &l->list);
-    return OX_WAIT(q, leftovers_look);
+    return OX_THEN(q, leftovers_look);
 }
 
 static void leftovers_note(struct data_leftovers *l, const struct ox_ledger_info *info)
@@ -58,8 +57,6 @@ void data_remapped_fini(struct ox_map *remapped)
 static ox_step leftovers_look(struct ox_seq *q)
 {
     struct data_leftovers *l = leftovers_of(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     if (l->st->stopping)
         return OX_FINISH(q, OX_E_SHUTDOWN);
     for (size_t i = 0; i < l->list.count; i++) {

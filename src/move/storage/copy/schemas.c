@@ -5,10 +5,7 @@
 // copy is safe to promote if, after the locator was read, it has no intent and still exists.
 #include "move/storage/copy/schemas.h"
 
-#include <string.h>
-
 #include "io/age.h"
-#include "mledger/format/record.h"
 #include "move/storage/copy/fetch.h"
 
 #define PROMOTE_TRIES 8                 // in one pass; the next pass adopts the copies and tries again
@@ -46,7 +43,6 @@ struct job {
     struct version versions[];
 };
 
-static ox_step build_next(struct ox_seq *s);
 static ox_step build_copied(struct ox_seq *s);
 static ox_step promote_read(struct ox_seq *s);
 static ox_step promote_check(struct ox_seq *s);
@@ -188,14 +184,12 @@ static ox_step promote_read(struct ox_seq *s)
         return OX_FINISH(s, OX_E_BUSY);
     ox_seq_bind(s, &j->op, "storage.schema.read");
     ox_schema_txn_begin(&j->store, &j->txn, &j->op, storage_schema_id(j->log));
-    return OX_WAIT(s, promote_check);
+    return OX_THEN(s, promote_check);
 }
 
 static ox_step promote_check(struct ox_seq *s)
 {
     struct job *j = job_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     for (struct version *v = j->versions; v < j->versions + j->count; v++) {
         v->usable = false;
         v->referenced = promote_find(j, v) != NULL;

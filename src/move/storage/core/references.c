@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "base/str.h"
 #include "mledger/compacted.h"
 
 const char *storage_schema_id(const char *log)

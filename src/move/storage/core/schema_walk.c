@@ -1,6 +1,5 @@
 // schema_walk.c - a depth-first walk over /schemas/<tenant>/<namespace>/<topic>, followed by mledger's walk over the logs.
 #include "base/str.h"
-#include "mledger/format/record.h"
 #include "mledger/nodes/prefetch.h"
 #include "move/storage/core/references.h"
 

@@ -75,11 +75,6 @@ static ox_step batch_ask(struct ox_seq *s)
     return OX_WAIT(s, batch_answered);
 }
 
-static ox_step batch_examined(struct ox_seq *s)
-{
-    return s->err == OX_OK ? OX_GOTO(s, batch_next) : OX_FINISH(s, s->err);
-}
-
 static ox_step batch_next(struct ox_seq *s)
 {
     struct batch *b = batch_of(s);
@@ -92,7 +87,7 @@ static ox_step batch_next(struct ox_seq *s)
     b->items[b->at].wanted = false;
     ox_seq_bind(s, &b->items[b->at].op, "storage.loss.item");
     loss_item_start(&b->items[b->at++]);
-    return OX_WAIT(s, batch_examined);
+    return OX_THEN(s, batch_next);
 }
 
 void loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)

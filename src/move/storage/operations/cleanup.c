@@ -230,14 +230,12 @@ static ox_step cleanup_copies(struct ox_seq *q)
     k->walk = (struct data_walk){.st = k->st, .visit = cleanup_visit, .ctx = k};
     ox_seq_bind(q, &k->walk.op, "storage.cleanup.walk");
     data_walk_start(&k->walk, false);
-    return OX_WAIT(q, cleanup_copies_found);
+    return OX_THEN(q, cleanup_copies_found);
 }
 
 static ox_step cleanup_copies_found(struct ox_seq *q)
 {
     struct cleanup *k = cleanup_of(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     k->round_deleted = 0;
     k->place = 0;
     if (k->count == 0 || (k->dry && !k->accept_loss))

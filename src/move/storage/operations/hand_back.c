@@ -103,7 +103,7 @@ static ox_step hand_back_check(struct ox_seq *s)
     h->walk = (struct data_walk){.st = h->st, .visit = hand_back_visit, .ctx = h};
     ox_seq_bind(s, &h->walk.op, "storage.hand_back.check");
     data_walk_start(&h->walk, true);
-    return OX_WAIT(s, hand_back_decide);
+    return OX_THEN(s, hand_back_decide);
 }
 
 // Other brokers would keep writing guards.
@@ -120,8 +120,6 @@ static ox_step hand_back_decide(struct ox_seq *s)
 {
     struct hand_back *h = hand_back_of(s);
     struct ox_str *why = &h->call->why;
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     for (int i = 0; i < OBSTACLES; i++)
         if (h->counts[i] > 0)
             ox_str_addf(why, "there are %s (%llu, for example %s): %s; ", obstacles[i].what,
@@ -131,7 +129,7 @@ static ox_step hand_back_decide(struct ox_seq *s)
     if (!h->st->activated)
         return OX_FINISH(s, OX_OK); // no record has ever pointed elsewhere
     storage_update(h->st, s, &h->put, storage_path(h->st, "bootstrap"), hand_back_record);
-    return OX_WAIT(s, hand_back_recorded);
+    return OX_THEN(s, hand_back_recorded);
 }
 
 // ---- the bootstrap record
@@ -147,8 +145,6 @@ static ox_step hand_back_recorded(struct ox_seq *s)
 {
     struct hand_back *h = hand_back_of(s);
     struct ox_storage *st = h->st;
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     storage_activate(st, &h->bootstrap);
     st->factory->pulsar_place = h->place;
     st->control->guarded = -1;

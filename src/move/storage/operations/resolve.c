@@ -67,9 +67,6 @@ static void resolve_done(struct ox_seq *s, enum ox_err err)
 }
 
 static ox_step resolve_fail(struct ox_seq *s, enum ox_err err, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static ox_step resolve_fail(struct ox_seq *s, enum ox_err err, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -210,7 +210,6 @@ static json_t *survey_inventory(const struct survey *s)
 
 // ---- safe to release
 
-static void release_reason(json_t *reasons, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void release_reason(json_t *reasons, const char *format, ...)
 {
     struct ox_str text = {0};
@@ -294,8 +293,6 @@ static void survey_show(const struct survey *s)
 static ox_step survey_audited(struct ox_seq *q)
 {
     struct survey *s = survey_of(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     for (uint32_t i = 0; i < s->count; i++) {
         ox_free(s->places[i].last_topic);
         s->places[i] = (struct survey_place){.name = s->places[i].name};
@@ -312,7 +309,7 @@ static ox_step survey_audit(struct ox_seq *q)
     s->audit = (struct audit){.st = s->st, .place = AUDIT_PRIMARIES};
     ox_seq_bind(q, &s->audit.op, "storage.survey.audit");
     audit_start(&s->audit);
-    return OX_WAIT(q, survey_audited);
+    return OX_THEN(q, survey_audited);
 }
 
 // Copies that cannot be read are of no use, so unregister forgets them if their primaries are intact.

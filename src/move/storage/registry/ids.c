@@ -74,8 +74,6 @@ static void ids_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_
 static ox_step ids_walked(struct ox_seq *s)
 {
     struct storage_ids *ids = ids_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     if (ids->others < INT64_MAX - IDS_LEAD)
         ids->largest = OX_MAX(ids->largest, ids->others + IDS_LEAD);
     return OX_GOTO(s, ids_push);
@@ -94,7 +92,7 @@ static ox_step ids_all_asked(struct ox_seq *s)
     ids->walk = (struct data_walk){.st = ids->st, .each = ids_visit, .ctx = ids};
     ox_seq_bind(s, &ids->walk.op, "storage.ids.walk");
     data_walk_start(&ids->walk, true);
-    return OX_WAIT(s, ids_walked);
+    return OX_THEN(s, ids_walked);
 }
 
 static ox_step ids_ask(struct ox_seq *s)

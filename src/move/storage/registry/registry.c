@@ -125,8 +125,6 @@ static void reg_done(struct ox_seq *s, enum ox_err err)
     storage_reread(st);
 }
 
-static ox_step reg_fail(struct ox_seq *s, enum ox_err err, const char *format, ...) __attribute__((format(printf, 3, 4)));
-
 // The sentence is kept; what was opened is closed again.
 static ox_step reg_fail(struct ox_seq *s, enum ox_err err, const char *format, ...)
 {

@@ -1,6 +1,5 @@
 // copy_reads.c - the latest read that any broker has served from a retained copy.
 #include <stdio.h>
-#include <string.h>
 
 #include "move/storage/switch/watch_int.h"
 

@@ -36,9 +36,6 @@ static struct storage_precheck *pre_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct storage_precheck, seq);
 }
 
-static void pre_note(struct storage_precheck *k, const char *name, const char *result, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
-
 // Adds a check to the report; a failed one makes the whole not ready.
 static void pre_note(struct storage_precheck *k, const char *name, const char *result, const char *format, ...)
 {

@@ -65,9 +65,6 @@ static void switch_done(struct ox_seq *s, enum ox_err err)
 }
 
 static ox_step switch_refuse(struct ox_seq *s, enum ox_err err, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static ox_step switch_refuse(struct ox_seq *s, enum ox_err err, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
