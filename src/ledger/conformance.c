@@ -2,6 +2,7 @@
 #include "ledger/conformance.h"
 
 #include <setjmp.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 

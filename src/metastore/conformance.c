@@ -2,6 +2,7 @@
 #include "metastore/conformance.h"
 
 #include <setjmp.h>
+#include <stdarg.h>
 #include <stddef.h>
 #include <string.h>
 
