@@ -87,6 +87,8 @@ static void probe_end(struct ox_op *op)
     if (probe->paused) {
         probe->paused->writes.paused--;
         writes_pump(probe->paused);
+        if (!ox_list_empty(&probe->paused->watches)) // the leader epoch may have risen
+            partition_publish(probe->paused);
     }
     if (probe->load)
         ox_op_finish(probe->load, op->err);

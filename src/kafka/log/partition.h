@@ -119,7 +119,8 @@ struct ox_partition_search {
 };
 void ox_partition_search(struct ox_partition *p, struct ox_partition_search *s);
 
-// Is told whenever one of the partition's offsets moves, and when the topic starts to close.
+// Is told whenever one of the partition's offsets moves, when its configs were read again, and when the topic
+// starts to close.
 struct ox_partition_watch {
     void (*changed)(struct ox_partition_watch *w); // public: must not call the partition or end a watch
     struct ox_link link;                           // private

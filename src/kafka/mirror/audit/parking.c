@@ -14,6 +14,7 @@ int64_t ox_audit_park(struct ox_mirrors *m, struct ox_audit *give_audit)
     give_audit->ticket = (int64_t)(ox_loop_random(m->loop) >> 12) + 1;
     give_audit->parked_ns = ox_now_ns(m->loop);
     ox_list_push_back(&m->audits, &give_audit->parked);
+    mirrors_wake_at(m, give_audit->parked_ns + PARKED_NS);
     return give_audit->ticket;
 }
 
@@ -30,6 +31,8 @@ struct ox_audit *ox_audit_unpark(struct ox_mirrors *m, int64_t ticket)
 void audits_expire(struct ox_mirrors *m)
 {
     OX_LIST_EACH(&m->audits, l)
-        if (!m->running || ox_now_ns(m->loop) - AUDIT_OF(l)->parked_ns > PARKED_NS)
+        if (!m->running || ox_now_ns(m->loop) - AUDIT_OF(l)->parked_ns >= PARKED_NS)
             ox_audit_free(ox_audit_unpark(m, AUDIT_OF(l)->ticket));
+        else
+            mirrors_wake_at(m, AUDIT_OF(l)->parked_ns + PARKED_NS);
 }

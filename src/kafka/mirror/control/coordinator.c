@@ -26,6 +26,7 @@ static void discovery_done(struct ox_op *op)
             notes_add(skipped, item->name, item->err ? item->why : d->change.why);
     }
     d->coordinator->discovering = false;
+    mirrors_wake(d->coordinator->mirror->all);
     ox_kv_fini(&d->names);
     ox_free(d->change.topics);
     ox_free(d);
@@ -78,17 +79,22 @@ static void coordinator_connect(struct coordinator *c)
         c->model = ox_source_ref(mirror->source);
 }
 
-static bool coordinator_is_impatient(const struct coordinator *c, uint64_t now)
+// When a failover stops waiting for the source's answer, or OX_FOREVER.
+static uint64_t coordinator_patience_end(const struct coordinator *c)
 {
     if (!c->source || !c->asked_ns)
-        return false;
+        return OX_FOREVER;
     uint64_t patience = c->detour ? DETOUR_PATIENCE_NS : c->silent ? SILENT_PATIENCE_NS : PATIENCE_NS;
-    if (now - OX_MAX(c->asked_ns, ox_source_answered_ns(c->source)) < patience)
-        return false;
     PLAN_EACH(&c->mirror->plan, t)
         if (t->phase == PHASE_STOPPING || t->phase == PHASE_RELEASED)
-            return true;
-    return false;
+            return OX_MAX(c->asked_ns, ox_source_answered_ns(c->source)) + patience;
+    return OX_FOREVER;
+}
+
+void coordinator_note_asking(struct coordinator *c)
+{
+    c->asked_ns = ox_now_ns(c->round.loop);
+    mirrors_wake_at(c->mirror->all, coordinator_patience_end(c));
 }
 
 // One silent broker must not cancel the final sync.
@@ -107,7 +113,7 @@ static void coordinator_resume(struct coordinator *c, enum ox_err err)
     c->after_ns = err ? ox_now_ns(c->round.loop) + RETRY_NS : 0;
     c->changed |= err != OX_OK;
     ox_kafka_release(c->mirror->all->server);
-    coordinator_tick(c->mirror);
+    coordinator_advance(c->mirror);
 }
 
 static void coordinator_round_done(struct ox_op *op)
@@ -133,7 +139,7 @@ static struct coordinator *coordinator_new(struct mirror *mirror)
     return c;
 }
 
-void coordinator_tick(struct mirror *mirror)
+void coordinator_advance(struct mirror *mirror)
 {
     struct ox_mirrors *m = mirror->all;
     int32_t partition = ox_state_partition(mirror->name);
@@ -148,15 +154,20 @@ void coordinator_tick(struct mirror *mirror)
     uint64_t now = ox_now_ns(m->loop);
     if (!log || c->model != mirror->source)
         coordinator_disconnect(c);
-    else if (coordinator_is_impatient(c, now))
+    else if (now >= coordinator_patience_end(c))
         coordinator_interrupt(c);
+    mirrors_wake_at(m, coordinator_patience_end(c));
     if (ox_op_pending(&c->round) || ox_op_pending(&c->state.op))
         return;
+    uint64_t due_ns = !log || c->changed ? c->after_ns : OX_MAX(c->after_ns, c->refresh_ns);
     if (!ours && !c->discovering) {
         status_fini(&mirror->status);
         mirror->coordinator = NULL;
         ox_free(c);
-    } else if (ours && now >= c->after_ns && (!log || c->changed || now >= c->refresh_ns)) {
+        mirrors_wake(m); // a deleted mirror can be forgotten now
+    } else if (ours && now < due_ns) {
+        mirrors_wake_at(m, due_ns);
+    } else if (ours) {
         ox_kafka_hold(m->server);
         c->changed = !log;
         coordinator_connect(c);
@@ -171,5 +182,5 @@ void coordinator_wake(struct mirror *mirror)
 {
     if (mirror->coordinator)
         mirror->coordinator->changed = true;
-    coordinator_tick(mirror);
+    coordinator_advance(mirror);
 }

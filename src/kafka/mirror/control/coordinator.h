@@ -25,8 +25,10 @@ struct coordinator {
 
 // Call it when the plan or a row has changed.
 void coordinator_wake(struct mirror *mirror);
-// Call it periodically. It creates the coordinator on the right broker, and frees it elsewhere.
-void coordinator_tick(struct mirror *mirror);
+// Call it in every pass. It creates the coordinator on the right broker, and frees it elsewhere.
+void coordinator_advance(struct mirror *mirror);
+// Call it when the round begins to wait for the source.
+void coordinator_note_asking(struct coordinator *c);
 // Adds the topics of a listing that the patterns ask for, in the background.
 void coordinator_discover(struct coordinator *c, const struct oxk_metadata_response *listing);
 

@@ -1,44 +1,58 @@
-// mirrors.c - the module's life cycle, and the tick that drives all retries. It starts with the first mirror.
+// mirrors.c - the module's life cycle, and the pass over all mirrors that follows an event or a due retry.
+#include "broker/core/hooks.h"
 #include "kafka/mirror/audit/parking.h"
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/mirror/copy/worker.h"
 #include "kafka/topics/names.h"
 
-#define TICK_NS (100 * OX_MS)
+static const struct ox_topic_hooks hooks;
 
 static void mirrors_advance(struct ox_mirrors *m)
 {
     audits_expire(m);
     OX_MAP_EACH(&m->mirrors, n) {
         struct mirror *mirror = MIRROR_OF(n);
-        worker_tick(mirror);
-        coordinator_tick(mirror);
+        worker_advance(mirror);
+        coordinator_advance(mirror);
         if ((!mirror->exists || !m->running) && !mirror->worker && !mirror->coordinator)
             registry_forget(mirror);
     }
 }
 
-static void mirrors_tick(struct ox_timer *timer)
+static void mirrors_pass(struct ox_timer *timer)
 {
-    struct ox_mirrors *m = CONTAINER_OF(timer, struct ox_mirrors, tick);
+    struct ox_mirrors *m = CONTAINER_OF(timer, struct ox_mirrors, pass);
     if (timer->loop->dead)
         return;
+    m->passed_ns = ox_now_ns(m->loop);
     mirrors_advance(m);
     for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++)
         if (ox_state_find(&m->logs, i))
             table_sweep(ox_state_find(&m->logs, i));
-    ox_timer_start(timer, TICK_NS);
 }
 
 static void mirrors_plan_changed(struct mirror *mirror)
 {
+    mirror->all->used = true;
     worker_follow_plan(mirror);
     coordinator_wake(mirror);
     ox_op_finish_all(&mirror->all->plan_waiters, OX_OK);
-    if (!ox_timer_started(&mirror->all->tick))
-        ox_timer_start(&mirror->all->tick, TICK_NS);
+    mirrors_wake(mirror->all);
 }
+
+static void mirrors_owners_changed(struct ox_shard_listener *l)
+{
+    mirrors_wake(CONTAINER_OF(l, struct ox_mirrors, owners));
+}
+
+// The topic may be a mirrored partition, or the state log of a coordinator.
+static void mirrors_topic_closing(struct ox_topic *t)
+{
+    mirrors_wake(ox_topic_hooks_ctx(t->shard, &hooks));
+}
+
+static const struct ox_topic_hooks hooks = {.closing = mirrors_topic_closing};
 
 void ox_mirrors_init(struct ox_kafka *k)
 {
@@ -49,13 +63,15 @@ void ox_mirrors_init(struct ox_kafka *k)
                              .log = k->shard->log,
                              .cluster_id = ox_kafka_uuid_format(ox_kafka_name_id(k->settings.instance)),
                              .plan_changed = mirrors_plan_changed,
-                             .rows_changed = coordinator_wake};
+                             .rows_changed = coordinator_wake,
+                             .owners.changed = mirrors_owners_changed};
     m->shard->mirror_service = &mirror_request_service;
     m->shard->mirror_context = m;
     ox_list_init(&m->changes);
     ox_list_init(&m->audits);
     ox_list_init(&m->plan_waiters);
-    ox_timer_init(&m->tick, m->loop, mirrors_tick);
+    ox_timer_init(&m->pass, m->loop, mirrors_pass);
+    ox_topic_hooks_add(m->shard, &hooks, m);
     ox_state_logs_init(&m->logs, m->shard, &table_machine);
 }
 
@@ -63,6 +79,7 @@ void ox_mirrors_start(struct ox_kafka *k)
 {
     struct ox_mirrors *m = k->mirrors;
     m->running = true;
+    ox_list_push_back(&m->shard->listeners, &m->owners.link);
     registry_start(m);
 }
 
@@ -72,11 +89,12 @@ void ox_mirrors_stop(struct ox_kafka *k)
     if (!m->running)
         return;
     m->running = false;
+    ox_list_remove(&m->shard->listeners, &m->owners.link);
     changes_stop(m);
     registry_stop(m);
     OX_MAP_EACH(&m->mirrors, n)
         mirrors_plan_changed(MIRROR_OF(n));
-    ox_timer_stop(&m->tick);
+    ox_timer_stop(&m->pass);
 }
 
 void ox_mirrors_fini(struct ox_kafka *k)

@@ -260,7 +260,7 @@ static ox_step round_sync_acls(struct ox_seq *s)
     struct round *r = round_of(s);
     if (!r->all->running)
         return OX_GOTO(s, round_release);
-    r->coordinator->asked_ns = ox_now_ns(s->loop);
+    coordinator_note_asking(r->coordinator);
     ox_seq_bind(s, &r->sync.op, "mirror.round.acls");
     ox_kafka_sync_acls(r->all->server, &r->sync);
     return OX_WAIT(s, round_release);
@@ -271,7 +271,7 @@ static ox_step round_sync_groups(struct ox_seq *s)
     struct round *r = round_of(s);
     if (ox_map_count(&r->sync.topics) == 0)
         return OX_GOTO(s, round_release);
-    r->coordinator->asked_ns = ox_now_ns(s->loop);
+    coordinator_note_asking(r->coordinator);
     ox_seq_bind(s, &r->sync.op, "mirror.round.groups");
     ox_kafka_sync_groups(r->all->server, &r->sync);
     return OX_WAIT(s, round_sync_acls);
@@ -342,7 +342,7 @@ static ox_step round_survey(struct ox_seq *s)
         survey_want(&r->survey, r->tasks[i].planned->name);
     r->survey.all = ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_INCLUDE) != NULL;
     r->survey.configs = true;
-    c->asked_ns = now;
+    coordinator_note_asking(c);
     ox_seq_bind(s, &r->survey.op, "mirror.round.survey");
     survey_start(&r->survey, r->sync.source);
     return OX_WAIT(s, round_surveyed);

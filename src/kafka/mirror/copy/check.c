@@ -107,7 +107,8 @@ bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction)
 
 static void check_free(struct check *k)
 {
-    k->worker->checks--;
+    if (k->worker->checks-- == CHECKS_AT_ONCE) // another copy may be waiting for its turn
+        mirrors_wake(k->worker->all);
     ox_audit_free(k->audit);
     ox_free(k);
 }
@@ -299,8 +300,13 @@ void check_advance(struct copy *c)
     if (!c->check && check_wanted(c) && w->checks < CHECKS_AT_ONCE && w->mirror->source)
         check_start(c, check_wanted(c));
     struct check *k = c->check;
-    if (!k || ox_op_pending(&k->audit->op) || ox_now_ns(c->op.loop) < OX_MAX(k->after_ns, w->throttled_ns))
+    if (!k || ox_op_pending(&k->audit->op))
         return;
+    uint64_t due_ns = OX_MAX(k->after_ns, w->throttled_ns);
+    if (ox_now_ns(c->op.loop) < due_ns) {
+        mirrors_wake_at(w->all, due_ns);
+        return;
+    }
     worker_hold(w);
     ox_audit_step(k->audit, c->partition);
 }

@@ -80,6 +80,7 @@ void copy_trouble(struct copy *c, const char *why)
     c->audited_end = c->leader.node = -1;
     c->confirmed_ms = 0;
     c->retry_ns = now + OX_MIN(RETRY_NS_MIN + (now - c->troubled_ns) / 2, RETRY_NS_MAX);
+    mirrors_wake_at(c->worker->all, c->retry_ns);
 }
 
 void copy_recovered(struct copy *c)
@@ -181,6 +182,11 @@ static struct ox_op *copy_wait(struct copy *c, const char *what, void (*then)(st
     c->then = then;
     ox_op_init(&c->op, c->worker->all->loop, copy_waited, what);
     return &c->op;
+}
+
+static void copy_log_changed(struct ox_partition_watch *watch)
+{
+    mirrors_wake(CONTAINER_OF(watch, struct copy, watch)->worker->all);
 }
 
 static bool copy_has_mark(const struct copy *c)
@@ -397,19 +403,23 @@ static void copy_start_fetching(struct copy *c)
 
 static void copy_connect(struct copy *c)
 {
-    bool stale = copy_now_ns(c) - c->listed_ns >= c->worker->mirror->plan.refresh_ns;
+    uint64_t stale_ns = c->listed_ns + c->worker->mirror->plan.refresh_ns;
     if (!c->worker->mirror->source) {
         copy_trouble(c, "this broker cannot use the mirror's properties: see its log");
     } else if (c->leader.node < 0) {
         c->wants_leader = true;
         worker_flush(c->worker);
     } else if (c->out_of_range || c->planned->paused) {
-        if (!c->listing && (c->out_of_range || stale))
+        if (!c->listing && (c->out_of_range || copy_now_ns(c) >= stale_ns))
             copy_list_offset(c);
+        else if (!c->listing)
+            mirrors_wake_at(c->worker->all, stale_ns);
     } else if (!copy_knows_last_batch(c)) {
         copy_read_last_batch(c);
-    } else if (c->row.source_epoch < ox_partition_epoch(c->partition)) { // or else the coordinator raises it
+    } else if (c->row.source_epoch < ox_partition_epoch(c->partition)) {
         copy_start_fetching(c);
+    } else {
+        ox_partition_watch(c->partition, &c->watch); // until the coordinator has raised the epoch
     }
 }
 
@@ -471,7 +481,7 @@ static void copy_act(struct copy *c)
     if (!copy_has_mark(c))
         ox_partition_refresh(c->partition, copy_wait(c, "read the topic's properties", copy_refreshed));
     else if (!c->fetcher && (c->appends || (c->partition->topic->inflight && c->row.stage < STAGE_SEALED)))
-        return; // the end of the log is not known yet
+        ox_partition_watch(c->partition, &c->watch); // the end of the log is not known yet
     else if (stops)
         failover_advance(c);
     else if (!c->row.failed && c->row.stage < STAGE_STOPPING)
@@ -480,6 +490,8 @@ static void copy_act(struct copy *c)
 
 void copy_advance(struct copy *c)
 {
+    if (ox_link_linked(&c->watch.link))
+        ox_partition_unwatch(c->partition, &c->watch);
     bool lost = c->partition && (!c->planned || c->fenced || c->partition->topic->state != OX_TOPIC_OPEN);
     if (lost || !c->planned || c->planned->paused || c->planned->phase != PHASE_COPYING) {
         fetcher_leave(c);
@@ -491,6 +503,7 @@ void copy_advance(struct copy *c)
     if (lost)
         copy_unload(c);
     if (!c->planned) {
+        mirrors_wake(c->worker->all); // its successor can be added
         ox_map_remove(&c->worker->copies, &c->node);
         row_fini(&c->row);
         ox_free(c);
@@ -498,9 +511,11 @@ void copy_advance(struct copy *c)
     }
     if (c->retry_ns && c->retry_ns <= copy_now_ns(c))
         c->retry_ns = 0;
-    if (!c->retry_ns && !c->partition)
+    if (c->retry_ns)
+        mirrors_wake_at(c->worker->all, c->retry_ns);
+    else if (!c->partition)
         copy_load(c);
-    else if (!c->retry_ns && copy_is_stored(c))
+    else if (copy_is_stored(c))
         copy_act(c);
     if (c->partition && !copy_is_stored(c) && !c->in_report) {
         c->report_due = true;
@@ -517,6 +532,7 @@ void copy_new(struct worker *w, const struct planned_topic *t, int32_t partition
     *c = (struct copy){.key = {t->id, partition}, .worker = w, .planned = t, .attempt = t->attempt};
     c->cut = c->kept_from = c->audited_end = c->leader.node = -1;
     c->last.last_offset_delta = -1;
+    c->watch.changed = copy_log_changed;
     c->hash = ox_topic_name_hash(&name);
     row_copy(&c->row, &OX_KAFKA_DEFAULTS(oxk_mirror_record_row));
     row_set_text(&c->row.topic, t->name);

@@ -38,7 +38,8 @@ struct worker {
     unsigned pending;      // operations that refer to the worker
     struct ox_timer flush; // starts the next report and the next survey
     struct mirror_request report;
-    uint64_t report_all_ns, report_after_ns;
+    struct ox_timer stocktaking; // periodic while there are copies; waits for a report that is on its way
+    uint64_t report_after_ns;
     unsigned stocktakings, checks;
     struct survey survey;
     bool legacy;                     // the source cannot report a diverging epoch
@@ -63,7 +64,8 @@ struct copy {
     uint64_t retry_ns;    // nothing is tried before this time
     uint64_t troubled_ns; // since when it has made no progress; 0: it has
 
-    struct ox_partition *partition; // held
+    struct ox_partition *partition;  // held
+    struct ox_partition_watch watch; // only while it waits for the log, because a watch counts as a reader
     struct ox_partition_get get;
     struct ox_op op;              // the one local operation that it waits for. It never waits for the source
     void (*then)(struct copy *c); // runs if that succeeds; may be NULL

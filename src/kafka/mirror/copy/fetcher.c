@@ -195,6 +195,7 @@ void fetcher_leave(struct copy *c)
     ox_list_remove(&c->fetcher->copies, &c->in_fetcher);
     c->fetcher = NULL;
     c->proven = false;
+    mirrors_wake(c->worker->all);
 }
 
 int64_t fetcher_answered_ms(const struct fetcher *f)

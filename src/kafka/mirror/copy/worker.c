@@ -81,8 +81,11 @@ void worker_hold(struct worker *w)
 
 void worker_release(struct worker *w)
 {
-    if (--w->pending == 0)
-        ox_kafka_release(w->all->server);
+    if (--w->pending > 0)
+        return;
+    if (!w->mirror->exists)
+        mirrors_wake(w->all);
+    ox_kafka_release(w->all->server);
 }
 
 void worker_flush(struct worker *w)
@@ -119,6 +122,8 @@ static void report_answered(struct ox_op *op)
 {
     struct worker *w = CONTAINER_OF(op, struct worker, report.op);
     w->report_after_ns = op->err ? ox_now_ns(op->loop) + REPORT_NS : 0;
+    if (op->err || !ox_timer_started(&w->stocktaking))
+        ox_timer_start(&w->stocktaking, op->err ? REPORT_NS : 0);
     for (size_t i = 0; !op->err && i < w->report.reply->n_rows; i++)
         report_take(w, &w->report.reply->rows[i]);
     mirror_request_fini(&w->report);
@@ -219,12 +224,40 @@ static void worker_flushed(struct ox_timer *timer)
 
 // ---- the life cycle
 
+static void worker_take_stock(struct ox_timer *timer)
+{
+    struct worker *w = CONTAINER_OF(timer, struct worker, stocktaking);
+    if (!w->all->running || timer->loop->dead || ox_op_pending(&w->report.op))
+        return;
+    if (ox_map_count(&w->copies) > 0)
+        ox_timer_start(timer, REPORT_NS);
+    struct ox_metric *all = w->metrics;
+    int64_t now_ms = (int64_t)ox_wall_ms(w->all->loop);
+    bool idle_too = ++w->stocktakings % IDLE_REPORT_EVERY == 0;
+    for (size_t i = METRIC_PARTITIONS; i < WORKER_METRICS; i++)
+        all[i].value = 0;
+    OX_MAP_EACH(&w->copies, n) {
+        struct copy *c = COPY_OF(n);
+        if (!c->planned || !worker_row(w->mirror, c->planned, c->key.partition))
+            continue;
+        c->report_due |= c->row.claim && (idle_too || c->reported != row_digest(&c->row));
+        all[METRIC_PARTITIONS].value++;
+        all[METRIC_FAILED].value += row_state(&c->row, c->planned) == OX_MIRROR_FAILED;
+        all[METRIC_LAG].value += OX_MIN(OX_MAX(row_lag(&c->row), 0), INT64_MAX - all[METRIC_LAG].value);
+        all[METRIC_LAG_SECONDS].value = OX_MAX(all[METRIC_LAG_SECONDS].value, row_lag_ms(&c->row, now_ms) / 1000);
+        if (c->fetcher && fetcher_is_held(c->fetcher)) // no fetch shows the source's end, so the copy asks for it
+            copy_advance(c);
+    }
+    worker_flush(w);
+}
+
 static struct worker *worker_new(struct mirror *mirror)
 {
     struct worker *w = ox_malloc(sizeof *w);
     w->mirror = mirror;
     w->all = mirror->all;
     ox_timer_init(&w->flush, w->all->loop, worker_flushed);
+    ox_timer_init(&w->stocktaking, w->all->loop, worker_take_stock);
     ox_op_init(&w->report.op, w->all->loop, report_answered, "mirror.report");
     OX_CLEANUP(ox_free_ptr)
     char *labels = ox_asprintf("mirror=\"%s\"", mirror->name);
@@ -240,6 +273,7 @@ static void worker_free(struct worker *w)
     for (size_t i = 0; i < WORKER_METRICS; i++)
         ox_metric_fini(&w->metrics[i]);
     ox_timer_stop(&w->flush);
+    ox_timer_stop(&w->stocktaking);
     fetchers_free(w);
     ox_free(w);
 }
@@ -258,37 +292,14 @@ static void worker_add_copies(struct worker *w)
                 copy_new(w, t, i);
 }
 
-static void worker_take_stock(struct worker *w)
-{
-    struct ox_metric *all = w->metrics;
-    int64_t now_ms = (int64_t)ox_wall_ms(w->all->loop);
-    bool idle_too = ++w->stocktakings % IDLE_REPORT_EVERY == 0;
-    for (size_t i = METRIC_PARTITIONS; i < WORKER_METRICS; i++)
-        all[i].value = 0;
-    OX_MAP_EACH(&w->copies, n) {
-        struct copy *c = COPY_OF(n);
-        if (!c->planned || !worker_row(w->mirror, c->planned, c->key.partition))
-            continue;
-        c->report_due |= c->row.claim && (idle_too || c->reported != row_digest(&c->row));
-        all[METRIC_PARTITIONS].value++;
-        all[METRIC_FAILED].value += row_state(&c->row, c->planned) == OX_MIRROR_FAILED;
-        all[METRIC_LAG].value += OX_MIN(OX_MAX(row_lag(&c->row), 0), INT64_MAX - all[METRIC_LAG].value);
-        all[METRIC_LAG_SECONDS].value = OX_MAX(all[METRIC_LAG_SECONDS].value, row_lag_ms(&c->row, now_ms) / 1000);
-    }
-    worker_flush(w);
-}
-
-void worker_tick(struct mirror *mirror)
+void worker_advance(struct mirror *mirror)
 {
     struct worker *w = mirror->worker;
     if (!w)
         return;
-    uint64_t now = ox_now_ns(w->all->loop);
-    if (now >= w->report_all_ns && !ox_op_pending(&w->report.op)) {
-        w->report_all_ns = now + REPORT_NS;
-        worker_add_copies(w);
-        worker_take_stock(w);
-    }
+    worker_add_copies(w);
+    if (ox_map_count(&w->copies) > 0 && !ox_timer_started(&w->stocktaking))
+        ox_timer_start(&w->stocktaking, 0);
     OX_MAP_EACH(&w->copies, n)
         copy_advance(COPY_OF(n));
     if ((!mirror->exists || !w->all->running) && !w->pending)

@@ -8,8 +8,8 @@ struct ox_audit;
 
 // Call it whenever the plan has been replaced, and when the module stops.
 void worker_follow_plan(struct mirror *mirror);
-// Call it periodically. It frees a worker that is no longer needed, once its operations have ended.
-void worker_tick(struct mirror *mirror);
+// Call it in every pass. It frees a worker that is no longer needed, once its operations have ended.
+void worker_advance(struct mirror *mirror);
 // The current row of a partition that this broker leads, or NULL. Borrowed until the caller returns to the loop.
 const struct oxk_mirror_record_row *worker_row(const struct mirror *mirror, const struct planned_topic *t, int32_t partition);
 // Fails a partition that this broker leads, because an audit for the operator has found it to differ from its source.

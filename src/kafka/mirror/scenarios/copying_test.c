@@ -40,6 +40,27 @@ static void test_a_copy_is_identical_and_read_only(void **state)
     assert_int_equal(delete_topic(b), OX_KAFKA_NONE);
 }
 
+static void test_an_idle_mirror_sleeps_until_its_partition_closes(void **state)
+{
+    PAIR;
+    start(a, b, 1, 3);
+    pass(b, 5000);
+    unsigned passes = 0;
+    for (int i = 0; i < 200; i++) {
+        uint64_t before_ns = b->kafka.mirrors->passed_ns;
+        pass(b, 100);
+        passes += b->kafka.mirrors->passed_ns != before_ns;
+    }
+    assert_in_range(passes, 0, 8); // for a survey of the source every 3 s, and the sweep of the rows
+    struct ox_op op;
+    rig_op(&b->rig, &op);
+    ox_topic_unload(&b->rig.shard, &op, PART(b, 0)->topic->name.full);
+    assert_err(rig_wait(&b->rig, &op), OK);
+    SEND(a, 0, NULL, "k=v");
+    pass(b, 1000);
+    assert_int_equal(PART(b, 0)->end, 4);
+}
+
 // The forced deletion of a namespace depends on this.
 static void test_a_copy_that_was_deleted_by_force_can_be_added_again(void **state)
 {
@@ -458,6 +479,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_a_copy_is_identical_and_read_only),
+        PAIR_TEST(test_an_idle_mirror_sleeps_until_its_partition_closes),
         PAIR_TEST(test_a_copy_that_was_deleted_by_force_can_be_added_again),
         PAIR_TEST(test_patterns_add_and_stop_topics),
         PAIR_TEST(test_groups_are_synced_after_add_and_not_rewound_by_a_restart),

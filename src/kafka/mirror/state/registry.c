@@ -3,6 +3,19 @@
 
 #define ROOT "/oxbow/mirrors"
 #define MESSAGE_SETTING_MAX (64 << 20) // the highest maxMessageSize
+#define PASS_GAP_NS (50 * OX_MS)       // a pass visits every partition, so a burst of events shares one
+
+void mirrors_wake_at(struct ox_mirrors *m, uint64_t when_ns)
+{
+    uint64_t now = ox_now_ns(m->loop), due = OX_MAX(when_ns, m->passed_ns + PASS_GAP_NS);
+    if (m->running && m->used && due != OX_FOREVER && (!ox_timer_started(&m->pass) || due < m->pass.due_ns))
+        ox_timer_start(&m->pass, due > now ? due - now : 0);
+}
+
+void mirrors_wake(struct ox_mirrors *m)
+{
+    mirrors_wake_at(m, 0);
+}
 
 void mirror_explain_size(const struct ox_mirrors *m, int64_t bytes, struct ox_str *text)
 {

@@ -37,10 +37,19 @@ struct ox_mirrors {
     struct ox_state_logs logs;
     struct ox_list changes; // control/
     struct ox_list audits;  // audit/
-    struct ox_timer tick;
+    struct ox_shard_listener owners;
+    struct ox_timer pass; // see mirrors_wake_at
+    uint64_t passed_ns;   // when the last pass began
+    bool used;            // a plan has been seen; until then no pass runs
     void (*plan_changed)(struct mirror *mirror);
     void (*rows_changed)(struct mirror *mirror); // on its coordinator, in a way that must be durable
 };
+
+// Asks for a pass at this time, unless that is OX_FOREVER. A pass advances every copy, coordinator and expiry.
+// Only the earliest request is kept, so whatever still waits for a later time must ask again during the pass.
+void mirrors_wake_at(struct ox_mirrors *m, uint64_t when_ns);
+// Asks for a pass as soon as possible.
+void mirrors_wake(struct ox_mirrors *m);
 
 // Continues a sentence about a size above this broker's maxMessageSize with that limit and the remedy.
 void mirror_explain_size(const struct ox_mirrors *m, int64_t bytes, struct ox_str *text);

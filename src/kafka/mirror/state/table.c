@@ -188,11 +188,14 @@ static bool entry_is_orphaned(const struct entry *e, const struct mirror *mirror
 // The view of the plans may lag, so one miss is not enough.
 void table_sweep(struct ox_state_log *log)
 {
-    const struct ox_mirrors *m = CONTAINER_OF(log->logs, struct ox_mirrors, logs);
+    struct ox_mirrors *m = CONTAINER_OF(log->logs, struct ox_mirrors, logs);
     struct table *table = log->state;
-    if (table_now_ns(log) - table->swept_ns < SWEEP_NS)
+    bool due = table_now_ns(log) - table->swept_ns >= SWEEP_NS;
+    if (due)
+        table->swept_ns = table_now_ns(log);
+    mirrors_wake_at(m, table->swept_ns + SWEEP_NS);
+    if (!due)
         return;
-    table->swept_ns = table_now_ns(log);
     OX_MAP_EACH(&table->entries, n) {
         struct entry *e = ENTRY_OF(n);
         bool before = e->orphaned;
@@ -231,10 +234,9 @@ static void machine_init(struct ox_state_log *log)
     log->state = ox_malloc(sizeof(struct table));
 }
 
-// The coordinators look at their logs on the module's tick.
-static void machine_ignore(struct ox_state_log *log)
+static void machine_wake(struct ox_state_log *log)
 {
-    (void)log;
+    mirrors_wake(CONTAINER_OF(log->logs, struct ox_mirrors, logs));
 }
 
 static void machine_snapshot(struct ox_state_log *log)
@@ -260,8 +262,8 @@ const struct ox_state_machine table_machine = {
     .records = records,
     .n_records = OX_COUNT(records),
     .init = machine_init,
-    .start = machine_ignore,
+    .start = machine_wake,
     .snapshot = machine_snapshot,
-    .stop = machine_ignore,
+    .stop = machine_wake,
     .fini = machine_fini,
 };

@@ -36,7 +36,7 @@ bool table_report(struct ox_state_log *log, const char *mirror, struct oxk_mirro
 enum ox_err table_overwrite(struct ox_state_log *log, const char *mirror, const struct oxk_mirror_record_row *row) OX_CHECKED;
 // Appends the rows of record->mirror_name, whose strings are borrowed. A row without a recent report has an error.
 void table_list(const struct ox_state_log *log, struct ox_arena *arena, struct oxk_mirror_record *record);
-// Deletes the rows whose topic has not been in a plan for a while, or only with an earlier run. Call it periodically.
+// Deletes the rows whose topic has not been in a plan for a while, or only with an earlier run. Call it in every pass.
 void table_sweep(struct ox_state_log *log);
 
 #endif
