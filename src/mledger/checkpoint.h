@@ -23,6 +23,8 @@ struct ox_ml_checkpoints {
 
 // Attaches the higher layer, which is borrowed until it is replaced by NULL.
 void ox_ml_set_checkpoints(struct ox_ml_factory *f, struct ox_ml_checkpoints *c);
+// Call when `pending` has fallen.
+void ox_ml_follow_announce(struct ox_ml_factory *f);
 // Call when `is_due` may have become true for another reason than a change of the target or a rollover.
 void ox_ml_checkpoint_check(struct ox_mledger *ml);
 // True if the log has an entry after `after` in a ledger outside its target.

@@ -29,6 +29,8 @@ struct ox_ml_left {
 };
 // How much is left to follow. O(open logs and cursors), so with thousands of them an answer is reused for a while.
 void ox_ml_follow_left(const struct ox_ml_factory *f, struct ox_ml_left *ret);
+// For OX_PARK: woken when less may be left to follow, and no rollover is running or queued.
+struct ox_list *ox_ml_follow_waiters(struct ox_ml_factory *f);
 
 // ---- where everything is
 

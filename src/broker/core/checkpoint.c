@@ -133,6 +133,7 @@ void checkpoints_job_begin(struct ox_shard *sh)
 void checkpoints_job_end(struct ox_shard *sh)
 {
     checkpoints_of(sh)->ops.pending--;
+    ox_ml_follow_announce(sh->mledgers);
     shard_work_end(sh);
 }
 

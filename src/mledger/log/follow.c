@@ -18,6 +18,20 @@ static bool follower_is_free(const struct ml_follower *w)
     return w->cursor || w->ml->state == OX_ML_OPEN;
 }
 
+void ox_ml_follow_announce(struct ox_ml_factory *f)
+{
+    struct ml_follow *t = f->follow;
+    if (ox_list_empty(&t->waiters) || t->running > 0 || t->scan || !ox_list_empty(&t->queue))
+        return;
+    t->left_until_ns = 0;
+    ox_op_finish_all(&t->waiters, OX_OK);
+}
+
+struct ox_list *ox_ml_follow_waiters(struct ox_ml_factory *f)
+{
+    return &f->follow->waiters;
+}
+
 // ---- turns -----------------------------------------------------------------------------------------------------------
 
 static void follow_pump(struct ml_follow *t);
@@ -103,6 +117,7 @@ static void follow_pump(struct ml_follow *t)
     if (looked > ML_FOLLOW_SLICE && !ox_timer_started(&t->slice))
         ox_timer_start(&t->slice, ML_FOLLOW_YIELD_NS);
     follow_arm(t);
+    ox_ml_follow_announce(t->factory);
 }
 
 static void follow_again(struct ox_timer *timer)
@@ -174,10 +189,14 @@ static void follower_over(struct ox_op *op)
 
 void ml_follower_check(struct ml_follower *w)
 {
-    if (w->state != ML_FOLLOW_IDLE || !ox_link_linked(&w->all) || !follower_is_elsewhere(w))
+    if (!ox_link_linked(&w->all))
         return;
-    follower_queue(w);
-    follow_pump(w->factory->follow);
+    if (w->state == ML_FOLLOW_IDLE && follower_is_elsewhere(w)) {
+        follower_queue(w);
+        follow_pump(w->factory->follow);
+    } else {
+        ox_ml_follow_announce(w->factory);
+    }
 }
 
 void ml_follower_now(struct ml_follower *w, struct ox_op *op)
@@ -285,6 +304,7 @@ void ml_follower_fini(struct ml_follower *w, enum ox_err err)
     if (t->last == w)
         t->last = NULL;
     ox_list_remove(&t->all, &w->all);
+    ox_ml_follow_announce(w->factory);
 }
 
 void ml_follow_init(struct ox_ml_factory *f)
@@ -297,6 +317,7 @@ void ml_follow_init(struct ox_ml_factory *f)
     ox_list_init(&t->queue);
     ox_list_init(&t->paused);
     ox_list_init(&t->moves);
+    ox_list_init(&t->waiters);
     ox_timer_init(&t->slice, f->loop, follow_look);
     ox_timer_init(&t->again, f->loop, follow_again);
     ox_metric_init(&t->rolled, f->metrics, OX_METRIC_COUNTER, "oxbow_ml_followed_total",

@@ -51,6 +51,7 @@ struct ml_follow {
     struct ox_list all;               // every follower, in order of opening
     struct ox_list queue;             // those whose turn comes
     struct ox_list paused;            // those that have failed, the longest ago first
+    struct ox_list waiters;           // ox_ml_follow_waiters
     struct ox_link *scan;             // the next in `all` to be looked at; NULL: all have been
     struct ox_timer slice, again;     // the next slice of the scan; the next try
     struct ox_meta_listener listener; // while the queue waits for the session

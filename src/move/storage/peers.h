@@ -23,6 +23,8 @@ struct ox_storage_peers {
 
 // Tells the storage that other brokers may exist. Call it before ox_storage_start; peers is borrowed from then on.
 void ox_storage_set_peers(struct ox_storage *st, struct ox_storage_peers *peers);
+// Call it whenever the answer of `leads` may have changed.
+void ox_storage_leader_changed(struct ox_storage *st);
 
 // Runs a request of another broker; verb and body are borrowed for the call. Every request may be repeated.
 //

@@ -83,6 +83,8 @@ void team_set_roles(struct team *t, int leader, int owner)
     for (int i = 0; i < CLUSTER_BROKERS; i++) {
         t->peers[i].leader = leader;
         t->peers[i].owner = owner;
+        if (t->c.brokers[i].up && t->c.brokers[i].st)
+            ox_storage_leader_changed(t->c.brokers[i].st);
     }
 }
 

@@ -158,6 +158,11 @@ static bool peers_leads(struct ox_storage_peers *peers)
     return ox_owners_leader(owners, &leader) && strcmp(leader.id, ox_owners_self(owners).id) == 0;
 }
 
+static void peers_owners_changed(struct ox_shard_listener *l)
+{
+    ox_storage_leader_changed(CONTAINER_OF(l, struct storage_peers, listener)->storage);
+}
+
 static void peers_send(struct ox_storage_peers *peers, struct ox_storage_call *c, const struct ox_storage_request *request)
 {
     struct storage_peers *p = CONTAINER_OF(peers, struct storage_peers, peers);
@@ -180,6 +185,8 @@ void storage_peers_start(struct storage_peers *p, struct ox_storage *storage, st
         .peers = {{peers_owns, peers_assign}, peers_leads, peers_send}, .storage = storage, .shard = shard};
     ox_list_init(&p->queued);
     ox_list_init(&p->running);
+    p->listener.changed = peers_owners_changed;
+    ox_list_push_back(&shard->listeners, &p->listener.link);
     ox_storage_set_peers(storage, &p->peers);
 }
 
@@ -187,6 +194,8 @@ void storage_peers_stop(struct storage_peers *p)
 {
     if (!p->storage)
         return;
+    if (!p->stopped)
+        ox_list_remove(&p->shard->listeners, &p->listener.link);
     p->stopped = true;
     ox_kv_fini(&p->ownerless);
     OX_LIST_EACH(&p->running, link) {

@@ -10,6 +10,7 @@ struct storage_peers {
     struct ox_storage_peers peers;
     struct ox_storage *storage;
     struct ox_shard *shard;
+    struct ox_shard_listener listener;
     struct ox_list queued, running; // requests
     struct ox_kv ownerless;         // keys: namespaces that do not exist, so that no broker can load their topics
     uint64_t ownerless_until_ns;

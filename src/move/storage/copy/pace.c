@@ -145,7 +145,6 @@ static void pace_tick(struct ox_timer *t)
     d->rate = (d->rate * n + rate) / (n + 1);
     pace_yield(d, d->rate);
     pace_measure(d);
-    storage_data_interrupt(d->st); // no event tells that this broker has stopped leading
     ox_timer_start(&d->tick, DATA_TICK_NS);
 }
 

@@ -285,6 +285,7 @@ static void test_a_frozen_leader_does_not_undo_its_successors_work(void **state)
     assert_err(broker_call_on(t->leader, ox_storage_move_data, "b"), OX_OK);
     run_until_call(&r, t->leader, OX_SIM_CALL_READ);
     t->peers[1].leader = t->peers[2].leader = 2;
+    ox_storage_leader_changed(t->c.brokers[2].st);
     cluster_sleep(&t->c, 10 * OX_SEC);
     assert_int_equal(t->other->st->state, STORAGE_DONE);
     assert_err(broker_call(t->other, verb_cleanup), OX_OK);

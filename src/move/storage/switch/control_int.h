@@ -173,6 +173,7 @@ struct storage_stages {
     struct ox_seq seq;
     struct ox_storage *st;
     bool again;
+    bool standby;  // it waits for this broker to become the leader
     int64_t epoch; // that it works for
     char *switch_id;
     uint64_t lease_session; // that holds the lease; 0: none

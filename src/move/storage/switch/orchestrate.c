@@ -4,8 +4,8 @@
 
 #include "move/storage/switch/control_int.h"
 
-#define STAGES_WRITES_NS (50 * OX_MS) // between two looks at what still writes elsewhere
 #define STAGES_PEERS_NS (200 * OX_MS) // between two questions about the other brokers
+#define STAGES_PROGRESS_NS OX_SEC     // between two updates of the progress while this broker's logs roll over
 
 static ox_step stage_lease(struct ox_seq *s);
 static ox_step stage_lease_written(struct ox_seq *s);
@@ -122,8 +122,16 @@ static void stages_start(struct ox_storage *st)
     ox_seq_start(&o->seq, st->p.loop, "storage.stages", stage_lease, stages_done);
 }
 
+void ox_storage_leader_changed(struct ox_storage *st)
+{
+    storage_data_interrupt(st);
+    if (st->control->stages.standby)
+        ox_seq_wake(&st->control->stages.seq, OX_OK);
+}
+
 void storage_orchestrate(struct ox_storage *st)
 {
+    ox_storage_leader_changed(st); // another broker may have paused or finished the switch, which ends the same waits
     if (!st->factory || !st->directive.switch_id || !stages_wanted(st))
         return;
     ox_ml_follow_pause(st->factory, false);
@@ -160,10 +168,11 @@ static ox_step stage_lease(struct ox_seq *s)
 {
     struct storage_stages *o = stages_of(s);
     struct ox_storage *st = o->st;
+    o->standby = !storage_leads(st);
     if (!stages_live(o))
         return OX_FINISH(s, OX_E_CANCELED);
-    if (!storage_leads(st))
-        return stages_sleep(s, STORAGE_RETRY_NS, stage_lease);
+    if (o->standby)
+        return stages_sleep(s, OX_FOREVER, stage_lease);
     OX_CLEANUP(ox_free_ptr)
     char *path = stages_lease_path(o);
     struct ox_buf value = ox_buf_copy(st->p.config.broker, strlen(st->p.config.broker));
@@ -276,8 +285,12 @@ static ox_step stage_writes_polled(struct ox_seq *s)
     p->done = p->total - count;
     p->failures = left.failing;
     p->over = count == 0 && s->err == OX_OK;
-    if (!p->over)
-        return stages_sleep(s, o->poll.brokers > 0 ? STAGES_PEERS_NS : STAGES_WRITES_NS, stage_writes);
+    if (!p->over && (o->poll.brokers > 0 || s->err != OX_OK))
+        return stages_sleep(s, STAGES_PEERS_NS, stage_writes);
+    if (!p->over) {
+        stages_gauges(o->st);
+        return OX_PARK(s, ox_ml_follow_waiters(o->st->factory), STAGES_PROGRESS_NS, stage_writes);
+    }
     OX_CRASHPOINT(s->loop, "switch.after_writes");
     return OX_GOTO(s, stage_metadata);
 }
