@@ -39,8 +39,8 @@ struct worker {
     struct ox_timer flush; // starts the next report and the next survey
     struct mirror_request report;
     struct ox_timer stocktaking; // periodic while there are copies; waits for a report that is on its way
-    uint64_t report_after_ns;
-    unsigned stocktakings, checks;
+    uint64_t report_after_ns, report_idle_ns;
+    unsigned checks;
     struct survey survey;
     bool legacy;                     // the source cannot report a diverging epoch
     uint64_t buffered;               // bytes that are fetched and not yet stored

@@ -2,7 +2,7 @@
 #include "kafka/mirror/copy/copy.h"
 
 #define REPORT_NS (500 * OX_MS)
-#define IDLE_REPORT_EVERY 5u // an idle partition is in every fifth periodic report
+#define IDLE_REPORT_NS (5 * REPORT_NS) // between two reports on an idle partition
 
 static const struct {
     const char *name, *help;
@@ -233,7 +233,9 @@ static void worker_take_stock(struct ox_timer *timer)
         ox_timer_start(timer, REPORT_NS);
     struct ox_metric *all = w->metrics;
     int64_t now_ms = (int64_t)ox_wall_ms(w->all->loop);
-    bool idle_too = ++w->stocktakings % IDLE_REPORT_EVERY == 0;
+    bool idle_too = ox_now_ns(timer->loop) >= w->report_idle_ns;
+    if (idle_too)
+        w->report_idle_ns = ox_now_ns(timer->loop) + IDLE_REPORT_NS;
     for (size_t i = METRIC_PARTITIONS; i < WORKER_METRICS; i++)
         all[i].value = 0;
     OX_MAP_EACH(&w->copies, n) {
@@ -321,4 +323,5 @@ void worker_follow_plan(struct mirror *mirror)
         copy_advance(c);
     }
     fetchers_wake(w);
+    ox_timer_start(&w->stocktaking, 0); // no group offsets must be imported for a copy that has to be proven again
 }
