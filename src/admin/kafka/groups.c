@@ -219,16 +219,15 @@ static void groups_describe(struct admin_request *r)
 
 static ox_step delete_answer(struct ox_seq *s)
 {
-    if (!s->err)
-        admin_empty(job_of(s)->r, HTTP_NO_CONTENT);
-    return OX_FINISH(s, s->err);
+    admin_empty(job_of(s)->r, HTTP_NO_CONTENT);
+    return OX_FINISH(s, OX_OK);
 }
 
 static ox_step delete_start(struct ox_seq *s)
 {
     job_of(s)->change.delete = true;
     job_change(job_of(s));
-    return OX_WAIT(s, delete_answer);
+    return OX_THEN(s, delete_answer);
 }
 
 static void groups_remove(struct admin_request *r)

@@ -72,9 +72,8 @@ static const char *change_read_topics(struct mirror_job *job)
 
 static ox_step change_answer(struct ox_seq *s)
 {
-    if (!s->err)
-        admin_empty(mirror_job_of(s)->r, HTTP_NO_CONTENT);
-    return OX_FINISH(s, s->err);
+    admin_empty(mirror_job_of(s)->r, HTTP_NO_CONTENT);
+    return OX_FINISH(s, OX_OK);
 }
 
 static ox_step change_start(struct ox_seq *s)
@@ -93,7 +92,7 @@ static ox_step change_start(struct ox_seq *s)
     }
     ox_seq_bind(s, &job->change.op, "admin.mirror.change");
     ox_mirror_change(job->server->mirrors, &job->change);
-    return OX_WAIT(s, change_answer);
+    return OX_THEN(s, change_answer);
 }
 
 static void mirrors_change(struct admin_request *r)

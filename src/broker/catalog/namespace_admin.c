@@ -243,8 +243,6 @@ static ox_step delete_unmarked(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
     enum ox_err err = o->peers.op.err;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     return err && err != OX_E_CONFLICT ? OX_FINISH(s, err) : delete_fail(o, OX_E_CONFLICT, not_empty_text);
 }
 
@@ -253,7 +251,7 @@ static ox_step delete_unmark(struct ox_seq *s)
     struct ox_namespace_delete *o = delete_of(s);
     ox_seq_bind(s, &o->put.op, "namespace.unmark");
     ox_meta_put_settled(o->shard->meta, &o->put, o->path, o->before, o->mark.stat.version, 0);
-    return OX_WAIT(s, delete_unmarked);
+    return OX_THEN(s, delete_unmarked);
 }
 
 // Every other broker has seen the mark, and none was creating a topic.

@@ -237,11 +237,6 @@ static ox_step seed_check_empty(struct ox_seq *s)
 
 // ---- writing
 
-static ox_step seed_unloaded(struct ox_seq *s)
-{
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, seed_unload);
-}
-
 static ox_step seed_unload_elsewhere(struct ox_seed *e, uint32_t part)
 {
     struct ox_topic_name name;
@@ -249,7 +244,7 @@ static ox_step seed_unload_elsewhere(struct ox_seed *e, uint32_t part)
     ox_seq_bind(&e->seq, &e->peers.op, "partitions.unload.peers");
     ox_peer_call_all(e->shard, &e->peers, "unload-topic", json_pack("{s:s}", "topic", name.full));
     ox_topic_name_fini(&name);
-    return OX_WAIT(&e->seq, seed_unloaded);
+    return OX_THEN(&e->seq, seed_unload);
 }
 
 // A plain topic of a new partition's name may be loaded: it would not see the subscriptions that are made behind its back.
@@ -270,7 +265,7 @@ static ox_step seed_unload(struct ox_seq *s)
             continue;
         ox_seq_bind(s, &e->step, "partitions.unload");
         topic_close(t, &e->step);
-        return OX_WAIT(s, seed_unloaded);
+        return OX_THEN(s, seed_unload);
     }
     e->at = 0;
     e->sub_at = 0;

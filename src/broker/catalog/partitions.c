@@ -287,26 +287,24 @@ static ox_step create_start(struct ox_seq *s)
     return OX_THEN(s, create_namespace_got);
 }
 
-static void create_done(struct ox_seq *s, enum ox_err err)
+static void create_done(struct ox_seq *s)
 {
     struct ox_partitions_create *p = create_of(s);
     p->why = p->seed && p->seed->why ? p->seed->why : p->room.why;
-    ox_topic_room_release(&p->room, !err);
+    ox_topic_room_release(&p->room, !s->err);
     ox_free(p->seed);
     ox_free(p->path);
     ox_topic_name_fini(&p->name);
-    ox_op_finish(&p->op, err);
 }
 
 void ox_partitions_create(struct ox_shard *sh, struct ox_partitions_create *p, const struct ox_topic_name *name)
 {
-    ox_op_begin(&p->op);
     p->shard = sh;
     p->seed = NULL;
     p->room = (struct ox_topic_room){.by_broker = p->by_broker};
     ox_topic_name_copy(&p->name, name);
     p->path = ox_topic_name_partitions_path(name);
-    ox_seq_start(&p->seq, sh->loop, "partitions.create", create_start, create_done);
+    ox_seq_start_op(&p->seq, sh->loop, &p->op, "partitions.create", create_start, create_done);
 }
 
 // ---- growing
@@ -403,23 +401,21 @@ static ox_step update_start(struct ox_seq *s)
     return OX_THEN(s, update_namespace_got);
 }
 
-static void update_done(struct ox_seq *s, enum ox_err err)
+static void update_done(struct ox_seq *s)
 {
     struct ox_partitions_update *p = update_of(s);
-    if (err)
+    if (s->err)
         ox_warn(p->shard->log, "partitions.update.failed", "topic=%s had=%u wanted=%u step=%s error=%s", p->name.full,
-                (unsigned)p->had, (unsigned)p->partitions, s->step, ox_err_name(err));
-    ox_topic_room_release(&p->room, !err);
+                (unsigned)p->had, (unsigned)p->partitions, s->step, ox_err_name(s->err));
+    ox_topic_room_release(&p->room, !s->err);
     ox_free(p->seed);
     ox_buf_unref(&p->get.value);
     ox_free(p->path);
     ox_topic_name_fini(&p->name);
-    ox_op_finish(&p->op, err);
 }
 
 void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *p, const struct ox_topic_name *name)
 {
-    ox_op_begin(&p->op);
     p->shard = sh;
     p->seed = NULL;
     p->get.value = ox_buf_empty();
@@ -428,7 +424,7 @@ void ox_partitions_update(struct ox_shard *sh, struct ox_partitions_update *p, c
     p->room = (struct ox_topic_room){.by_broker = p->by_broker};
     ox_topic_name_copy(&p->name, name);
     p->path = ox_topic_name_partitions_path(name);
-    ox_seq_start(&p->seq, sh->loop, "partitions.update", update_start, update_done);
+    ox_seq_start_op(&p->seq, sh->loop, &p->op, "partitions.update", update_start, update_done);
 }
 
 // ---- deleting
@@ -513,11 +509,11 @@ static ox_step delete_node(struct ox_seq *s)
 static ox_step delete_grants(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    if (s->err || !p->shard->auth || p->only_empty)
-        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_policies);
+    if (!p->shard->auth || p->only_empty)
+        return OX_GOTO(s, delete_policies);
     ox_seq_bind(s, &p->del.op, "partitions.revoke");
     grants_remove(p->shard, &p->del.op, &p->name);
-    return OX_WAIT(s, delete_policies);
+    return OX_THEN(s, delete_policies);
 }
 
 static ox_step delete_schema(struct ox_seq *s)
@@ -525,7 +521,7 @@ static ox_step delete_schema(struct ox_seq *s)
     struct ox_partitions_delete *p = delete_of(s);
     ox_seq_bind(s, &p->del.op, "partitions.schema");
     schemas_delete_topic(p->shard, &p->del.op, &p->name);
-    return OX_WAIT(s, delete_grants);
+    return OX_THEN(s, delete_grants);
 }
 
 static ox_step delete_part(struct ox_seq *s)
@@ -572,8 +568,6 @@ static ox_step delete_policies_got(struct ox_seq *s)
 static ox_step delete_policies(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     p->forget = ox_malloc(sizeof *p->forget);
     ox_seq_bind(s, &p->forget->get.op, "partitions.policies");
     ox_topic_policies_get(p->shard, &p->forget->get, &p->name);

@@ -68,29 +68,26 @@ static struct compacted_job *job_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct compacted_job, seq);
 }
 
-static void compacted_done(struct ox_seq *s, enum ox_err err)
+static void compacted_done(struct ox_seq *s)
 {
     struct compacted_job *j = job_of(s);
-    struct ox_op *op = &j->result->op;
     struct compacted_ledger *l = j->ledger;
     if (--l->uses == 0 && l->retired)
         compacted_free(l);
     ox_free(j);
-    ox_op_finish(op, err);
 }
 
 static void compacted_start(struct ox_compaction *c, struct ox_ml_read *r, bool last)
 {
     struct compacted_job *j = ox_malloc(sizeof *j);
     OX_ASSERT(c->ledger && r->entries_max > 0);
-    ox_op_begin(&r->op);
     r->entries = NULL;
     r->count = 0;
     j->ledger = c->ledger;
     j->result = r;
     j->last = last;
     c->ledger->uses++;
-    ox_seq_start(&j->seq, c->topic->shard->loop, "compaction.read", compacted_begin, compacted_done);
+    ox_seq_start_op(&j->seq, c->topic->shard->loop, &r->op, "compaction.read", compacted_begin, compacted_done);
 }
 
 void compacted_read(struct ox_cursor_view *v, struct ox_ml_read *r)

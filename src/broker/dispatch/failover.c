@@ -8,11 +8,6 @@
 
 #define RING_POINTS 100u // of each consumer
 
-static int candidate_cmp(const struct ox_consumer *a, const struct ox_consumer *b)
-{
-    return strcmp(a->name, b->name);
-}
-
 // Those that may be active, sorted by name (equal names in order of attaching); returns how many.
 static size_t candidates(struct ox_subscription *s, const struct ox_consumer *leaving, struct ox_consumer **ret)
 {
@@ -24,7 +19,7 @@ static size_t candidates(struct ox_subscription *s, const struct ox_consumer *le
         if (n && c->priority < ret[0]->priority)
             n = 0;
         size_t at = n++;
-        for (; at > 0 && candidate_cmp(ret[at - 1], c) > 0; at--)
+        for (; at > 0 && strcmp(ret[at - 1]->name, c->name) > 0; at--)
             ret[at] = ret[at - 1];
         ret[at] = c;
     }

@@ -5,6 +5,7 @@
 
 #include "base/encoding/json.h"
 #include "base/encoding/varint.h"
+#include "base/search.h"
 
 const struct avro_type avro_bool = {.kind = AVRO_BOOL};
 const struct avro_type avro_int = {.kind = AVRO_INT};
@@ -68,14 +69,11 @@ static enum ox_err put_string(const json_t *value, struct ox_str *out)
 
 static enum ox_err put_enum(const struct avro_type *type, const json_t *value, struct ox_str *out)
 {
-    const char *name = json_string_value(value);
-    for (size_t i = 0; name && i < type->count; i++) {
-        if (strcmp(type->symbols[i], name) == 0) {
-            put_long(out, (int64_t)i);
-            return OX_OK;
-        }
-    }
-    return OX_E_INVALID;
+    int index = ox_strings_index(type->symbols, type->count, json_string_value(value));
+    if (index < 0)
+        return OX_E_INVALID;
+    put_long(out, index);
+    return OX_OK;
 }
 
 static enum ox_err put_array(const struct avro_type *type, const json_t *value, struct ox_str *out)
@@ -226,10 +224,9 @@ static json_t *take_map(struct reader *r, const struct avro_type *type)
     json_t *map = json_object();
     for (int64_t n = take_block(r); n > 0 && !r->bad; n = take_block(r)) {
         for (; n > 0 && !r->bad; n--) {
-            json_t *key = take_text(r);
+            json_auto_t *key = take_text(r);
             if (key)
                 json_object_set_new(map, json_string_value(key), take_value(r, type->items));
-            json_decref(key);
         }
     }
     return map;

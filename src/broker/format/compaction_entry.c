@@ -93,7 +93,6 @@ static bool single_next(const struct compaction_entry *e, size_t *at, struct com
     *ret = (struct compaction_message){.key = m->partition_key, .tombstone = single_is_tombstone(e), .index = -1};
     if (m->is_chunk && m->uuid.data) {
         ret->uuid = m->uuid;
-        ret->is_first_chunk = m->chunk_id == 0;
         ret->is_last_chunk = m->chunk_id == m->num_chunks - 1;
     }
     return true;

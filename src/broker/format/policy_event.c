@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/encoding/json.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "broker/format/entry.h"
 #include "broker/format/policy_schema.h"
 #include "wire/compress.h"
@@ -27,8 +28,7 @@ bool policy_events_is_log(const struct ox_topic_name *name)
 
 const char *policy_key_topic(const char *key)
 {
-    size_t len = strlen(POLICY_GLOBAL_PREFIX);
-    return strncmp(key, POLICY_GLOBAL_PREFIX, len) == 0 ? key + len : key;
+    return ox_skip_prefix(key, POLICY_GLOBAL_PREFIX);
 }
 
 // Java hashes UTF-16 code units.
@@ -106,21 +106,18 @@ enum ox_err policy_event_build(const struct ox_topic_name *topic, const json_t *
 
 static enum ox_err event_policies_of(const void *payload, size_t len, json_t **ret)
 {
-    json_t *event;
+    json_auto_t *event = NULL;
     enum ox_err err = avro_decode(&policy_event_schema, payload, len, &event);
     if (err)
         return err;
     json_t *policies = json_object_get(json_object_get(event, "topicPoliciesEvent"), "policies");
     if (!ox_json_text_is(event, "eventType", "TOPIC_POLICY"))
-        err = OX_E_UNSUPPORTED;
-    else if (ox_json_text_is(event, "actionType", "DELETE"))
-        *ret = NULL;
-    else if (!policies)
-        err = OX_E_MALFORMED;
-    else
-        *ret = json_incref(policies);
-    json_decref(event);
-    return err;
+        return OX_E_UNSUPPORTED;
+    bool deletes = ox_json_text_is(event, "actionType", "DELETE");
+    if (!deletes && !policies)
+        return OX_E_MALFORMED;
+    *ret = deletes ? NULL : json_incref(policies);
+    return OX_OK;
 }
 
 // Policies for all clusters have a mark before the name. `err` says whether the message's payload could be extracted.

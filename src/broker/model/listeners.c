@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 
 #define SEPARATORS ", "
 
@@ -27,16 +28,11 @@ static bool listener_next(const char **at, struct listener *ret)
     return len > 0;
 }
 
-static bool listener_has_scheme(const struct listener *l, const char *scheme)
-{
-    return strncmp(l->url, scheme, strlen(scheme)) == 0;
-}
-
 // An empty name matches every listener.
 static bool listener_find(const char *list, const char *name, const char *scheme, struct listener *ret)
 {
     while (listener_next(&list, ret))
-        if ((!*name || strcmp(ret->name, name) == 0) && listener_has_scheme(ret, scheme))
+        if ((!*name || strcmp(ret->name, name) == 0) && ox_starts_with(ret->url, scheme))
             return true;
     return false;
 }
@@ -60,9 +56,9 @@ static const char *listener_fault(const struct listener *l, const char *list, co
     static const char *const schemes[] = {"pulsar+ssl://", "http://", "https://"};
     const char *scheme = "pulsar://";
     for (size_t i = 0; i < OX_COUNT(schemes); i++)
-        if (listener_has_scheme(l, schemes[i]))
+        if (ox_starts_with(l->url, schemes[i]))
             scheme = schemes[i];
-    if (!listener_has_scheme(l, scheme) || !address_is_valid(l->url + strlen(scheme)))
+    if (!ox_starts_with(l->url, scheme) || !address_is_valid(l->url + strlen(scheme)))
         return "is not of the form NAME:pulsar://HOST:PORT";
     if (listener_find(rest, l->name, scheme, &other))
         return "is listed twice";
@@ -100,7 +96,7 @@ char *ox_listeners_dup_name(const struct ox_listeners *l, const char *scheme, co
 {
     struct listener item;
     for (const char *at = l->list; address && listener_next(&at, &item);)
-        if (listener_has_scheme(&item, scheme) && strcmp(item.url + strlen(scheme), address) == 0)
+        if (ox_starts_with(item.url, scheme) && strcmp(item.url + strlen(scheme), address) == 0)
             return ox_strdup(item.name);
     return NULL;
 }

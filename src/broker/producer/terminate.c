@@ -4,12 +4,6 @@
 #include "broker/subscription/subscription_int.h"
 #include "mledger/observer.h"
 
-static void terminate_finish(struct ox_topic_terminate *o, enum ox_err err)
-{
-    ox_topic_unpin(o->topic);
-    ox_op_finish(&o->op, err);
-}
-
 static void terminate_done(struct ox_op *op)
 {
     struct ox_topic_terminate *o = CONTAINER_OF(op, struct ox_topic_terminate, step);
@@ -27,7 +21,8 @@ static void terminate_done(struct ox_op *op)
     } else {
         producers_disconnect(t, op->err); // what they sent meanwhile was dropped: they send it again
     }
-    terminate_finish(o, op->err);
+    ox_topic_unpin(t);
+    ox_op_finish(&o->op, op->err);
 }
 
 // Clients give up on a producer that is told of a failed send first, and lose the send itself: they must be told to go before anything.

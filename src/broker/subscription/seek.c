@@ -29,7 +29,7 @@ static ox_step seek_to(struct ox_seek *o, struct ox_pos mark)
 static ox_step seek_found(struct ox_seq *q)
 {
     struct ox_seek *o = seek_of(q);
-    return q->err ? OX_FINISH(q, q->err) : seek_to(o, o->find.found);
+    return seek_to(o, o->find.found);
 }
 
 // Turns `skip` into a position and an ack set. A batch that is too large for a set is delivered whole.
@@ -66,7 +66,7 @@ static ox_step seek_stopped(struct ox_seq *q)
     o->find = (struct ox_ml_find){.before = entry_is_published_before, .ctx = &o->time_ms};
     ox_seq_bind(q, &o->find.op, "mledger.find");
     ox_mledger_find(ml, &o->find);
-    return OX_WAIT(q, seek_found);
+    return OX_THEN(q, seek_found);
 }
 
 static ox_step seek_start(struct ox_seq *q)

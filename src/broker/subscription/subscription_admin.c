@@ -164,8 +164,6 @@ static ox_step truncate_rolled(struct ox_seq *q)
 static ox_step truncate_next(struct ox_seq *q)
 {
     struct ox_topic_truncate *o = truncate_of(q);
-    if (q->err)
-        return OX_FINISH(q, q->err);
     while (o->at < o->count) {
         struct ox_subscription *s = ox_subscription_find(o->topic, o->names[o->at++]);
         if (!s || !s->durable)
@@ -173,7 +171,7 @@ static ox_step truncate_next(struct ox_seq *q)
         o->skip.count = UINT64_MAX;
         ox_seq_bind(q, &o->skip.op, "subscription.skip");
         ox_subscription_skip(s, &o->skip);
-        return OX_WAIT(q, truncate_next);
+        return OX_THEN(q, truncate_next);
     }
     if (o->topic->ml->last.entry < 0)
         return OX_FINISH(q, OX_OK);
@@ -185,9 +183,7 @@ static ox_step truncate_next(struct ox_seq *q)
 static void truncate_done(struct ox_seq *q, enum ox_err err)
 {
     struct ox_topic_truncate *o = truncate_of(q);
-    for (size_t i = 0; i < o->count; i++)
-        ox_free(o->names[i]);
-    ox_free(o->names);
+    ox_meta_names_free(o->names, o->count);
     ox_topic_unpin(o->topic);
     ox_op_finish(&o->op, err);
 }

@@ -81,8 +81,6 @@ static ox_step replay_apply(struct ox_seq *s)
 static ox_step replay_read(struct ox_seq *s)
 {
     struct replay *r = replay_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     if (ox_ml_count(r->ml, (struct ox_pos){r->next.ledger, r->next.entry - 1}, r->ml->last) == 0)
         return OX_FINISH(s, r->needs_snapshot && !replay_accepts_loss(r) ? OX_E_CORRUPT : OX_OK);
     r->read = (struct ox_ml_read){.from = r->next, .entries_max = READ_ENTRIES_MAX, .bytes_max = READ_BYTES_MAX};
@@ -119,7 +117,7 @@ static ox_step replay_locate(struct ox_seq *s)
         return OX_GOTO(s, replay_read);
     ox_seq_bind(s, &log->snapshot.publish.op, "state.mark");
     ox_mledger_set_property(r->ml, &log->snapshot.publish, OX_PROPERTY_STATE_LOG, STATE_NO_SNAPSHOT);
-    return OX_WAIT(s, replay_read);
+    return OX_THEN(s, replay_read);
 }
 
 static void replay_done(struct ox_seq *s)

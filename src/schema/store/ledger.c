@@ -113,7 +113,6 @@ void ox_schema_item_read(const struct ox_schema_store *store, struct ox_op *op, 
 struct writer {
     struct ox_seq seq;
     struct ox_schema_txn *txn;
-    struct ox_op *op;
     struct ox_location *where;
     struct intent *intent;
     struct ox_next_id next;
@@ -210,20 +209,18 @@ static ox_step writer_closed(struct ox_seq *s)
     return OX_FINISH(s, s->err);
 }
 
-static void writer_done(struct ox_seq *s, enum ox_err err)
+static void writer_done(struct ox_seq *s)
 {
     struct writer *w = writer_of(s);
     if (w->ledger)
         ox_ledger_release(w->ledger);
     ox_buf_unref(&w->append.parts[0]);
-    ox_op_finish(w->op, err);
     ox_free(w);
 }
 
 void ox_schema_txn_write(struct ox_schema_txn *t, struct ox_op *op, struct ox_location *where, struct ox_buf entry)
 {
     struct writer *w = ox_malloc(sizeof *w);
-    *w = (struct writer){.txn = t, .op = op, .where = where, .append = {.parts = {ox_buf_ref(entry)}, .part_count = 1}};
-    ox_op_begin(op);
-    ox_seq_start(&w->seq, t->store->loop, "schema.ledger.write", writer_choose_id, writer_done);
+    *w = (struct writer){.txn = t, .where = where, .append = {.parts = {ox_buf_ref(entry)}, .part_count = 1}};
+    ox_seq_start_op(&w->seq, t->store->loop, op, "schema.ledger.write", writer_choose_id, writer_done);
 }

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/search.h"
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/membership/mixed.h"
@@ -130,9 +131,8 @@ bool membership_subscribes(const struct group *g, const char *topic)
         if ((member_is_classic(m) && !m->r->topics) || (untried && consumer_regex_matches(m->r->regex, topic)))
             return true;
         tried = untried ? m->r->regex : tried;
-        for (size_t i = 0; m->r->topics && i < m->r->n_topics; i++)
-            if (strcmp(m->r->topics[i], topic) == 0)
-                return true;
+        if (m->r->topics && ox_strings_have(m->r->topics, m->r->n_topics, topic))
+            return true;
     }
     return false;
 }

@@ -220,20 +220,19 @@ static void change_log_warning(const struct ox_mirrors *m, const struct ox_mirro
     ox_warn(m->log, "mirror.secrets.clear", "mirror=%s reason=%s", change->mirror, quoted.data);
 }
 
-static void change_done(struct ox_seq *s, enum ox_err err)
+static void change_done(struct ox_seq *s)
 {
     static const char *const verbs[] = {"create", "configure", "delete",  "add",   "remove",
                                         "pause",  "resume",    "recover", "forget"};
     struct changing *g = changing_of(s);
     struct ox_mirror_change *change = g->change;
-    if (err && !*change->why)
-        EXPLAIN(change, "%s", err == OX_E_TOO_BIG ? "the mirror is too large: use several mirrors" : ox_err_text(err));
-    if (!err && change->verb != OX_MIRROR_ADD)
+    if (s->err && !*change->why)
+        EXPLAIN(change, "%s", s->err == OX_E_TOO_BIG ? "the mirror is too large: use several mirrors" : ox_err_text(s->err));
+    if (!s->err && change->verb != OX_MIRROR_ADD)
         ox_info(g->all->log, "mirror.changed", "mirror=%s verb=%s topics=%zu", change->mirror, verbs[change->verb],
                 change->n_topics);
-    if (!err)
+    if (!s->err)
         change_log_warning(g->all, change);
-    ox_op_finish(&change->op, err);
     survey_fini(&g->survey);
     ox_source_unref(g->probed);
     ox_list_remove(&g->all->changes, &g->link);
@@ -246,13 +245,12 @@ void ox_mirror_change(struct ox_mirrors *m, struct ox_mirror_change *change)
     struct changing *g = ox_malloc(sizeof *g);
     g->all = m;
     g->change = change;
-    ox_op_begin(&change->op);
     change->why[0] = 0;
     for (size_t i = 0; i < change->n_topics; i++)
         REFUSE(&change->topics[i], OX_OK, "%s", "");
     ox_kafka_hold(m->server);
     ox_list_push_back(&m->changes, &g->link);
-    ox_seq_start(&g->seq, m->loop, "mirror.change", change_start, change_done);
+    ox_seq_start_op(&g->seq, m->loop, &change->op, "mirror.change", change_start, change_done);
 }
 
 void changes_stop(struct ox_mirrors *m)

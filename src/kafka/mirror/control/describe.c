@@ -221,12 +221,11 @@ static ox_step describe_start(struct ox_seq *s)
     return OX_WAIT(s, describe_list);
 }
 
-static void describe_done(struct ox_seq *s, enum ox_err err)
+static void describe_done(struct ox_seq *s)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);
-    if (err)
+    if (s->err)
         ox_mirror_describe_fini(d->describe);
-    ox_op_finish(&d->describe->op, err);
     mirror_request_fini(&d->rows);
     ox_kv_fini(&d->names);
     ox_kafka_release(d->all->server);
@@ -241,9 +240,8 @@ void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describ
     ox_mirror_describe_fini(describe);
     ox_arena_init(&describe->arena, SIZE_MAX);
     describe->unknown = NULL;
-    ox_op_begin(&describe->op);
     ox_kafka_hold(m->server);
-    ox_seq_start(&d->seq, m->loop, "mirror.describe", describe_start, describe_done);
+    ox_seq_start_op(&d->seq, m->loop, &describe->op, "mirror.describe", describe_start, describe_done);
 }
 
 // ---- overwriting

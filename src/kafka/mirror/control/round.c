@@ -325,8 +325,6 @@ static ox_step round_survey(struct ox_seq *s)
     struct coordinator *c = r->coordinator;
     uint64_t now = ox_now_ns(s->loop);
     bool due = now >= c->refresh_ns;
-    if (s->err)
-        return OX_FINISH(s, s->err);
     size_t copying = 0;
     for (size_t i = 0; i < r->n_tasks; i++) {
         due |= r->tasks[i].planned->phase == PHASE_ADDING || task_is_sealed(&r->tasks[i]);
@@ -361,7 +359,7 @@ static ox_step round_read_rows(struct ox_seq *s)
     }
     ox_seq_bind(s, &r->stored, "mirror.round.stored");
     ox_state_sync(r->log, &r->stored);
-    return OX_WAIT(s, round_survey);
+    return OX_THEN(s, round_survey);
 }
 
 static void round_done(struct ox_seq *s)

@@ -283,7 +283,7 @@ static ox_step run_begin(struct ox_seq *s)
     return OX_WAIT(s, run_found_brokers);
 }
 
-static void run_done(struct ox_seq *s, enum ox_err err)
+static void run_done(struct ox_seq *s)
 {
     struct run *run = run_of(s);
     const char *error = run->report.error;
@@ -292,7 +292,6 @@ static void run_done(struct ox_seq *s, enum ox_err err)
     run->report.synced = (int64_t)ox_map_count(&run->synced);
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
-    ox_op_finish(&run->sync->op, err);
     notes_fini(&run->synced);
     ox_free(run);
 }
@@ -301,6 +300,5 @@ void ox_kafka_sync_groups(struct ox_kafka *k, struct ox_mirror_sync *sync)
 {
     struct run *run = ox_malloc_raw(sizeof *run);
     *run = (struct run){.server = k, .sync = sync};
-    ox_op_begin(&sync->op);
-    ox_seq_start(&run->seq, run->server->shard->loop, "mirror.groups", run_begin, run_done);
+    ox_seq_start_op(&run->seq, run->server->shard->loop, &sync->op, "mirror.groups", run_begin, run_done);
 }
