@@ -74,12 +74,10 @@ static const struct ox_client_consumer_events drain_events = {.message = drain_r
 
 static void drain_opened(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct drain_consumer *c =
-        CONTAINER_OF(CONTAINER_OF(call, struct ox_client_consumer_open, call), struct drain_consumer, open);
+    struct drain_consumer *c = CONTAINER_OF(op, struct drain_consumer, open.call.op);
     c->consumer = c->open.consumer;
     if (op->err != OX_OK)
-        drain_fail(c->drain, "a consumer", call->text);
+        drain_fail(c->drain, "a consumer", c->open.call.text);
     else if (c->kafka)
         bench_kafka_consume(c->kafka, true, drain_consumed, c);
 }

@@ -147,8 +147,7 @@ static void batch_done(struct ox_op *op)
                 ox_kafka_error_name(r->responses->partition_responses->error_code));
         err = OX_E_IO;
     }
-    while (!ox_list_empty(&b->sends))
-        ox_op_finish(CONTAINER_OF(ox_list_pop_front(&b->sends), struct ox_op, link), err);
+    ox_op_finish_all(&b->sends, err);
     ox_kafka_call_fini(&b->call);
     ox_list_push_front(&b->kafka->spare, &b->link);
     b->kafka->requests--;

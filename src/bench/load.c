@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 #include "bench/kafka.h"
 #include "client/client.h"
 #include "io/posix/posix.h"
@@ -51,7 +52,7 @@ struct load {
     struct ox_client **clients;
     struct load_producer *producers;
     struct load_consumer *consumers;
-    size_t producer_count, consumer_count, client_count;
+    size_t producer_count, consumer_count;
     size_t opening, closing; // operations that are not done
     char *payload;
     struct ox_list spare;
@@ -96,7 +97,7 @@ static void load_close(struct load *l);
 
 static void load_sent(struct ox_op *op)
 {
-    struct load_message *m = CONTAINER_OF(CONTAINER_OF(op, struct ox_client_send, op), struct load_message, send);
+    struct load_message *m = CONTAINER_OF(op, struct load_message, send.op);
     struct load_producer *p = m->producer;
     struct load *l = p->load;
     load_count(l, m, op->err);
@@ -197,7 +198,11 @@ static const struct ox_client_consumer_events load_events = {.message = load_rec
 
 // ---- closing
 
-static void load_stop_when_closed(struct load *l);
+static void load_stop_when_closed(struct load *l)
+{
+    if (--l->closing == 0)
+        ox_posix_stop(l->loop); // the process ends: connections go with it
+}
 
 static void load_producer_closed(struct ox_op *op)
 {
@@ -207,12 +212,6 @@ static void load_producer_closed(struct ox_op *op)
 static void load_consumer_closed(struct ox_op *op)
 {
     load_stop_when_closed(CONTAINER_OF(op, struct load_consumer, close)->load);
-}
-
-static void load_stop_when_closed(struct load *l)
-{
-    if (--l->closing == 0)
-        ox_posix_stop(l->loop); // the process ends: connections go with it
 }
 
 static void load_close(struct load *l)
@@ -293,38 +292,22 @@ static void load_opened(struct load *l)
 
 static void load_producer_opened(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct load_producer *p =
-        CONTAINER_OF(CONTAINER_OF(call, struct ox_client_producer_open, call), struct load_producer, open);
+    struct load_producer *p = CONTAINER_OF(op, struct load_producer, open.call.op);
     p->producer = p->open.producer;
     if (op->err != OX_OK)
-        load_fail(p->load, "a producer", op->err, call->text);
+        load_fail(p->load, "a producer", op->err, p->open.call.text);
     load_opened(p->load);
 }
 
 static void load_consumer_opened(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct load_consumer *c =
-        CONTAINER_OF(CONTAINER_OF(call, struct ox_client_consumer_open, call), struct load_consumer, open);
+    struct load_consumer *c = CONTAINER_OF(op, struct load_consumer, open.call.op);
     c->consumer = c->open.consumer;
     if (op->err != OX_OK)
-        load_fail(c->load, "a consumer", op->err, call->text);
+        load_fail(c->load, "a consumer", op->err, c->open.call.text);
     else if (c->kafka)
         bench_kafka_consume(c->kafka, false, load_consumed, c);
     load_opened(c->load);
-}
-
-static bool load_compression(const char *name, uint32_t *ret)
-{
-    const char *names[] = {"none", "lz4", "zlib", "zstd", "snappy"};
-    for (uint32_t i = 0; i < OX_COUNT(names); i++)
-        if (strcmp(names[i], name) == 0) {
-            *ret = i;
-            return true;
-        }
-    fprintf(stderr, "oxbow-bench: unknown compression '%s': use none, lz4, zlib, zstd or snappy\n", name);
-    return false;
 }
 
 static void load_open_producer(struct load *l, size_t i, uint32_t compression)
@@ -346,7 +329,7 @@ static void load_open_producer(struct load *l, size_t i, uint32_t compression)
     if (bench_is_kafka(l->o))
         p->kafka = bench_kafka_open(l->o, &p->open.call, topic);
     else
-        ox_client_producer_open(l->clients[i % l->client_count], &p->open, &config);
+        ox_client_producer_open(l->clients[i % (size_t)l->o->connections], &p->open, &config);
 }
 
 static void load_open_consumer(struct load *l, size_t i)
@@ -364,16 +347,7 @@ static void load_open_consumer(struct load *l, size_t i)
     if (bench_is_kafka(l->o))
         c->kafka = bench_kafka_open(l->o, &c->open.call, topic);
     else
-        ox_client_consumer_open(l->clients[i % l->client_count], &c->open, &config);
-}
-
-static bool load_make_clients(struct load *l)
-{
-    l->client_count = (size_t)l->o->connections;
-    l->clients = ox_calloc(l->client_count, sizeof *l->clients);
-    if (!bench_clients_new(l->o, ox_posix_net(l->loop), l->clients, l->client_count))
-        return false;
-    return true;
+        ox_client_consumer_open(l->clients[i % (size_t)l->o->connections], &c->open, &config);
 }
 
 static void load_open_all(struct load *l, uint32_t compression)
@@ -391,7 +365,8 @@ static void load_open_all(struct load *l, uint32_t compression)
 
 static bool load_setup(struct load *l)
 {
-    uint32_t compression;
+    const char *names[] = {"none", "lz4", "zlib", "zstd", "snappy"};
+    int compression = ox_strings_index(names, OX_COUNT(names), l->o->compression);
     ox_posix_log_init(&l->log, OX_LOG_WARN);
     l->loop = ox_posix_loop_new(&l->log);
     l->payload = ox_malloc(l->o->size);
@@ -402,9 +377,14 @@ static bool load_setup(struct load *l)
     l->tick = ox_posix_watch_new(l->loop, l->tick_fd, load_tick, l);
     for (uint64_t i = 0; i < l->o->size; i++) // neither constant nor random: compresses to about a half
         l->payload[i] = (char)((i * 2654435761u >> 13) & (i % 16 < 8 ? 0xff : 0x07));
-    if (!load_compression(l->o->compression, &compression) || !load_make_clients(l))
+    if (compression < 0) {
+        fprintf(stderr, "oxbow-bench: unknown compression '%s': use none, lz4, zlib, zstd or snappy\n", l->o->compression);
         return false;
-    load_open_all(l, compression);
+    }
+    l->clients = ox_calloc((size_t)l->o->connections, sizeof *l->clients);
+    if (!bench_clients_new(l->o, ox_posix_net(l->loop), l->clients, (size_t)l->o->connections))
+        return false;
+    load_open_all(l, (uint32_t)compression);
     return true;
 }
 

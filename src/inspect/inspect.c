@@ -26,9 +26,9 @@ ox_step inspect_failed(struct inspect *i, enum ox_err err, const char *what)
     return OX_FINISH(&i->seq, err);
 }
 
-ox_step inspect_finished(struct inspect *i)
+ox_step inspect_finished(struct ox_seq *s)
 {
-    return OX_FINISH(&i->seq, i->outcome);
+    return OX_FINISH(s, inspect_of(s)->outcome);
 }
 
 static void inspect_done(struct ox_seq *s, enum ox_err err)

@@ -15,8 +15,8 @@ static inline struct inspect *inspect_of(struct ox_seq *s)
 ox_step inspect_failed(struct inspect *i, enum ox_err err, const char *what);
 // Something went wrong, the dump goes on and ends with err.
 void inspect_note(struct inspect *i, enum ox_err err, const char *what);
-// All has been dumped.
-ox_step inspect_finished(struct inspect *i);
+// The last step: all has been dumped.
+ox_step inspect_finished(struct ox_seq *s);
 
 // nodes.c, ledgers.c: the first steps, and giving memory back.
 ox_step inspect_nodes_start(struct ox_seq *s);

@@ -32,7 +32,6 @@ static ox_step ledgers_one_opened(struct ox_seq *s);
 static ox_step ledgers_read(struct ox_seq *s);
 static ox_step ledgers_read_got(struct ox_seq *s);
 static ox_step ledgers_close(struct ox_seq *s);
-static ox_step ledgers_closed(struct ox_seq *s);
 
 // Looks before it opens: opening makes a store where there is none.
 ox_step inspect_ledgers_start(struct ox_seq *s)
@@ -221,12 +220,7 @@ static ox_step ledgers_close(struct ox_seq *s)
     struct inspect *i = inspect_of(s);
     ox_seq_bind(s, &i->op, "inspect.store.close");
     ox_place_close(i->ledgers->place, &i->op);
-    return OX_WAIT(s, ledgers_closed);
-}
-
-static ox_step ledgers_closed(struct ox_seq *s)
-{
-    return inspect_finished(inspect_of(s));
+    return OX_WAIT(s, inspect_finished);
 }
 
 void inspect_ledgers_free(struct inspect_ledgers *l)

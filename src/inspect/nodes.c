@@ -20,12 +20,6 @@ static ox_step nodes_opened(struct ox_seq *s);
 static ox_step nodes_next(struct ox_seq *s);
 static ox_step nodes_got(struct ox_seq *s);
 static ox_step nodes_children(struct ox_seq *s);
-static ox_step nodes_closed(struct ox_seq *s);
-
-static void nodes_push(struct inspect_nodes *n, char *give_path)
-{
-    *OX_APPEND(n->stack, n->count, n->cap) = give_path;
-}
 
 // "/a/" is "/a".
 static char *nodes_first_path(const char *prefix)
@@ -44,6 +38,7 @@ ox_step inspect_nodes_start(struct ox_seq *s)
     n->path = nodes_first_path(i->prefix ? i->prefix : "/");
     if (!ox_meta_path_valid(n->path) && strcmp(n->path, "/") != 0)
         return inspect_failed(i, OX_E_INVALID, n->path);
+    *OX_APPEND(n->stack, n->count, n->cap) = ox_strdup(n->path);
     struct ox_meta_lmdb_config config = {.dir = n->dir, .readonly = true};
     ox_seq_bind(s, &i->op, "inspect.metadata.open");
     ox_meta_lmdb_open(i->loop, &i->op, &config, &n->meta);
@@ -55,8 +50,6 @@ static ox_step nodes_opened(struct ox_seq *s)
     struct inspect *i = inspect_of(s);
     if (s->err != OX_OK)
         return inspect_failed(i, s->err, i->nodes->dir);
-    nodes_push(i->nodes, i->nodes->path);
-    i->nodes->path = NULL;
     return OX_GOTO(s, nodes_next);
 }
 
@@ -67,8 +60,9 @@ static ox_step nodes_next(struct ox_seq *s)
     if (n->count == 0) {
         ox_seq_bind(s, &i->op, "inspect.metadata.close");
         ox_meta_close(n->meta, &i->op);
-        return OX_WAIT(s, nodes_closed);
+        return OX_WAIT(s, inspect_finished);
     }
+    ox_free(n->path);
     n->path = n->stack[--n->count];
     ox_seq_bind(s, &n->get.op, "inspect.node");
     ox_meta_get(n->meta, &n->get, n->path);
@@ -96,8 +90,6 @@ static ox_step nodes_skip(struct inspect *i, enum ox_err err)
     OX_CLEANUP(ox_free_ptr)
     char *what = ox_asprintf("%s: node %s", n->dir, n->path);
     inspect_note(i, err, what);
-    ox_free(n->path);
-    n->path = NULL;
     return OX_GOTO(&i->seq, nodes_next);
 }
 
@@ -121,16 +113,9 @@ static ox_step nodes_children(struct ox_seq *s)
         return nodes_skip(i, s->err);
     const char *parent = strcmp(n->path, "/") == 0 ? "" : n->path;
     for (size_t c = n->children.count; c-- > 0;)
-        nodes_push(n, ox_asprintf("%s/%s", parent, n->children.names[c]));
+        *OX_APPEND(n->stack, n->count, n->cap) = ox_asprintf("%s/%s", parent, n->children.names[c]);
     ox_meta_names_free(n->children.names, n->children.count);
-    ox_free(n->path);
-    n->path = NULL;
     return OX_GOTO(s, nodes_next);
-}
-
-static ox_step nodes_closed(struct ox_seq *s)
-{
-    return inspect_finished(inspect_of(s));
 }
 
 void inspect_nodes_free(struct inspect_nodes *n)

@@ -170,7 +170,7 @@ static void table_row(struct ctl_table *t, const char *name, const json_t *item,
 static bool show_table(const char *const *names, const json_t *const *items, size_t count)
 {
     struct ctl_table t = {0};
-    json_t *columns = columns_of(items, count);
+    json_auto_t *columns = columns_of(items, count);
     bool fits = count > 0 && json_object_size(columns) > 0 && json_object_size(columns) < COLUMNS_MAX;
     if (fits) {
         table_head(&t, names != NULL, columns);
@@ -178,7 +178,6 @@ static bool show_table(const char *const *names, const json_t *const *items, siz
             table_row(&t, names ? names[i] : NULL, items[i], columns);
         ctl_table_print(&t, stdout);
     }
-    json_decref(columns);
     return fits;
 }
 

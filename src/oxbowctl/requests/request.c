@@ -100,9 +100,8 @@ static bool value_yields(const struct ctl *ctl, const struct ctl_request *r, siz
 static void values_place(const struct ctl *ctl, struct ctl_request *r, bool whole)
 {
     for (size_t i = 0; i < ctl->row->fixed_count; i++) {
-        json_t *value = json_loads(ctl->row->fixed[i].json, JSON_DECODE_ANY, NULL);
+        json_auto_t *value = json_loads(ctl->row->fixed[i].json, JSON_DECODE_ANY, NULL);
         value_place(r, ctl->row->fixed[i].to, value, whole);
-        json_decref(value);
     }
     for (size_t i = 0; i < ctl->row->word_count; i++)
         if (ctl->values[i] && !value_yields(ctl, r, i))
@@ -272,12 +271,11 @@ int ctl_row_run(struct ctl *ctl)
 
 int ctl_row_ask_and_show(struct ctl *ctl)
 {
-    json_t *answer;
+    json_auto_t *answer = NULL;
     int status = ctl_row_ask(ctl, &answer);
     if (answer && ctl->json)
         print_raw(ctl, answer);
     if (answer)
         status = ctl->json ? answer_status(ctl, answer) : ctl_row_show(ctl, answer);
-    json_decref(answer);
     return status;
 }

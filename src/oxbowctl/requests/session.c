@@ -53,15 +53,14 @@ static void session_unanswered(struct ctl_session *s, enum ox_err err, const cha
 
 static void session_checked(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct ox_client_partitions *ask = CONTAINER_OF(call, struct ox_client_partitions, call);
-    struct ctl_session *s = CONTAINER_OF(ask, struct ctl_session, partitions);
+    struct ctl_session *s = CONTAINER_OF(op, struct ctl_session, partitions.call.op);
+    struct ox_client_partitions *ask = &s->partitions;
     if (op->err == OX_E_TOPIC_NOT_FOUND && ask->existing_only && !ctl_flag(s->ctl, "--no-create")) {
         s->missing = true;
         ask->existing_only = false;
         ox_client_partitions(s->client, ask, s->topic);
     } else if (op->err != OX_OK) {
-        session_unanswered(s, op->err, call->text);
+        session_unanswered(s, op->err, ask->call.text);
         ctl_session_end(s, CTL_FAILED);
     } else {
         s->part_count = ask->count ? ask->count : 1;

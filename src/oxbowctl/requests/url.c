@@ -165,7 +165,7 @@ static char *url_from_lookup(const struct ctl *ctl, const char *broker_url, cons
 
 int ctl_service_url_find(struct ctl *ctl, const char *topic)
 {
-    json_t *answer = NULL;
+    json_auto_t *answer = NULL;
     OX_CLEANUP(ox_free_ptr)
     char *path = ctl_path_make(ctl, "/lookup/v2/topic/{domain}/{tenant}/{namespace}/{topic}");
     int status = path ? ctl_get(ctl, path, topic, &answer) : CTL_USAGE;
@@ -179,6 +179,5 @@ int ctl_service_url_find(struct ctl *ctl, const char *topic)
     else if (answer)
         status = ctl_fail("%s names no %s for %s: give --service-url", ctl->url, secure ? "TLS port" : "broker", topic);
     ctl->service_url = ctl->found_url;
-    json_decref(answer);
     return status;
 }

@@ -14,7 +14,7 @@ int ctl_clusters_ask(struct ctl *ctl, const char *path, const char *what, json_t
 
 int ctl_clusters_unregister(struct ctl *ctl)
 {
-    json_t *entry = NULL, *answer = NULL;
+    json_auto_t *entry = NULL, *answer = NULL;
     const char *name = ctl_text(ctl, "NAME");
     struct ox_str path = {0};
     ctl_path_add(&path, name);
@@ -28,8 +28,6 @@ int ctl_clusters_unregister(struct ctl *ctl)
         ctl_print_line("%s: unregistered; the broker no longer uses %s: %s", name, uri ? uri : "its storage",
                        uri && strncmp(uri, "zk", 2) == 0 ? "its bookies can be stopped, unless other systems use them"
                                                          : "it can be deleted");
-    json_decref(entry);
-    json_decref(answer);
     ox_str_fini(&path);
     return status;
 }
@@ -37,7 +35,7 @@ int ctl_clusters_unregister(struct ctl *ctl)
 // Gives an order; with --wait, watches it until a stage is over.
 static int order_run(struct ctl *ctl, const char *until)
 {
-    json_t *answer;
+    json_auto_t *answer = NULL;
     int status = ctl_row_ask(ctl, &answer);
     if (!answer)
         return status;
@@ -47,7 +45,6 @@ static int order_run(struct ctl *ctl, const char *until)
         status = ctl_progress_run(ctl, until, ox_json_text(answer, "switchId"));
     else if (!ctl->json)
         printf("'oxbowctl bookie-clusters watch' shows the progress\n");
-    json_decref(answer);
     return status;
 }
 
@@ -74,7 +71,7 @@ static void reading_waiting(const struct ctl *ctl)
     struct ctl plain = *ctl;
     struct ctl_answer answer;
     plain.waiting = NULL;
-    json_t *status = ctl_rest_send(&plain, &ask, &answer) ? ctl_answer_json(&answer) : NULL;
+    json_auto_t *status = ctl_rest_send(&plain, &ask, &answer) ? ctl_answer_json(&answer) : NULL;
     const json_t *cleanup = json_object_get(status, "cleanup"), *reading = json_object_get(status, "reading");
     const double mib = 1024 * 1024;
     double done = ox_json_number(cleanup, "done"), total = ox_json_number(cleanup, "total");
@@ -86,7 +83,6 @@ static void reading_waiting(const struct ctl *ctl)
     else if (reading)
         fprintf(stderr, "read %.0f ledgers, %.0f MiB\n", ox_json_number(reading, "ledgers"),
                 ox_json_number(reading, "bytes") / mib);
-    json_decref(status);
     ctl_answer_fini(&answer);
 }
 
@@ -125,7 +121,7 @@ static void cleanup_print_losses(const struct ctl *ctl, const json_t *answer)
 // Lists the losses with a dry run, and limits the order to them: a cluster that fails in between must not add to them.
 static int cleanup_list_losses(struct ctl *ctl, struct ctl_request *request)
 {
-    json_t *listing = NULL;
+    json_auto_t *listing = NULL;
     json_object_set_new(request->body, "dryRun", json_true());
     int status = ctl_request_send(ctl, request, &listing);
     if (status != CTL_DONE)
@@ -135,7 +131,6 @@ static int cleanup_list_losses(struct ctl *ctl, struct ctl_request *request)
     json_object_set_new(request->body, "dryRun", json_false());
     json_object_set_new(request->body, "acceptLoss", json_boolean(count > 0));
     (void)ctl_clusters_limit_loss(request->body, listing); // those that do not fit are refused and reported
-    json_decref(listing);
     return CTL_DONE;
 }
 
@@ -174,7 +169,7 @@ static int cleanup_show(const struct ctl *ctl, const json_t *answer)
 int ctl_clusters_cleanup(struct ctl *ctl)
 {
     struct ctl_request request;
-    json_t *answer = NULL;
+    json_auto_t *answer = NULL;
     ctl->waiting = ctl->json ? NULL : reading_waiting;
     int status = ctl_request_make(ctl, &request);
     if (status == CTL_DONE && ctl_flag(ctl, "--accept-loss") && !ctl_flag(ctl, "--dry-run") && !ctl->print_request)
@@ -183,7 +178,6 @@ int ctl_clusters_cleanup(struct ctl *ctl)
         status = ctl_request_send(ctl, &request, &answer);
     if (answer)
         status = cleanup_show(ctl, answer);
-    json_decref(answer);
     ctl_request_fini(&request);
     return status;
 }

@@ -29,12 +29,11 @@ static int drain_wait(struct ctl *ctl, const char *id)
     int64_t timeout_s = ctl_integer(ctl, "--timeout");
     int64_t left = 0;
     for (int64_t waited_ms = 0; timeout_s < 0 || waited_ms / 1000 < timeout_s || !left; waited_ms += CTL_POLL_MS) {
-        json_t *brokers;
+        json_auto_t *brokers = NULL;
         ctl_poll_pause();
         int status = ctl_get(ctl, "/admin/v2/ownership/brokers", id, &brokers);
         if (status == CTL_DONE)
             status = drain_judge(ctl, id, json_object_get(brokers, id), &left);
-        json_decref(brokers);
         if (status != DRAIN_GOES_ON)
             return status;
     }
@@ -47,13 +46,12 @@ int ctl_brokers_drain(struct ctl *ctl)
 {
     const char *id = ctl_text(ctl, "BROKER");
     const char *scheme_end = strstr(id, "://");
-    json_t *answer;
+    json_auto_t *answer = NULL;
     if (!ctl_flag(ctl, "--wait"))
         return ctl_row_ask_and_show(ctl);
     int status = ctl_row_ask(ctl, &answer);
     if (answer)
         status = drain_wait(ctl, scheme_end ? scheme_end + strlen("://") : id);
-    json_decref(answer);
     return status;
 }
 

@@ -95,11 +95,10 @@ bool ctl_clusters_limit_loss(json_t *body, const json_t *plan)
     size_t bytes = 0;
     for (size_t k = 0; k < OX_COUNT(lists); k++) {
         OX_JSON_EACH(json_object_get(plan, lists[k]), row) {
-            json_t *identity = loss_identity(row);
+            json_auto_t *identity = loss_identity(row);
             bytes += json_dumpb(identity, NULL, 0, JSON_COMPACT) + 1;
             if (bytes <= LOSS_ORDER_BYTES_MAX)
                 json_array_append(ledgers, identity);
-            json_decref(identity);
         }
     }
     json_object_set_new(body, "ledgers", ledgers);
@@ -122,7 +121,7 @@ static int loss_accept(struct ctl *ctl, const json_t *plan, bool *complete, json
 
 int ctl_clusters_accept_loss(struct ctl *ctl, bool whole_ledgers, json_t **ret)
 {
-    json_t *plan = NULL;
+    json_auto_t *plan = NULL;
     *ret = NULL;
     if (ctl->print_request)
         return ctl_row_ask(ctl, ret);
@@ -137,7 +136,6 @@ int ctl_clusters_accept_loss(struct ctl *ctl, bool whole_ledgers, json_t **ret)
                          : ctl_fail("the list could not be printed, so nothing was given up");
     if (*ret)
         ctl_print(ctl, *ret, loss_show_result);
-    json_decref(plan);
     return status == CTL_DONE && (!complete || ox_json_int(*ret, "leftCount") > 0)
                ? ctl_fail("some ledgers could not be given up: see above, and run the command again")
                : status;
@@ -145,7 +143,7 @@ int ctl_clusters_accept_loss(struct ctl *ctl, bool whole_ledgers, json_t **ret)
 
 int ctl_clusters_give_up(struct ctl *ctl)
 {
-    json_t *answer = NULL;
+    json_auto_t *answer = NULL;
     bool accepts = ctl_flag(ctl, "--accept-loss");
     int status =
         accepts ? ctl_clusters_accept_loss(ctl, ctl_flag(ctl, "--whole-ledgers"), &answer) : ctl_row_ask(ctl, &answer);
@@ -156,6 +154,5 @@ int ctl_clusters_give_up(struct ctl *ctl)
         if (ox_json_int(answer, "lostCount") + ox_json_int(answer, "promotedCount") > 0)
             ctl_print_line("nothing was changed; if these ledgers will never be readable again, add --accept-loss");
     }
-    json_decref(answer);
     return status;
 }

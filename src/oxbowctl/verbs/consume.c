@@ -70,10 +70,9 @@ static void consume_close(struct consume_part *part)
 
 static void consume_acked(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct consume_part *part = CONTAINER_OF(call, struct consume_part, ack);
+    struct consume_part *part = CONTAINER_OF(op, struct consume_part, ack.op);
     if (op->err != OX_OK) {
-        ctl_session_fail(&part->c->session, "the acknowledgement", op->err, call->text);
+        ctl_session_fail(&part->c->session, "the acknowledgement", op->err, part->ack.text);
         part->c->failed = true;
     }
     consume_close(part);
@@ -296,14 +295,13 @@ static const struct ox_client_consumer_events consume_events = {
 // All brokers answered: silence means that nothing is left, unless something came meanwhile.
 static void consume_alive(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct consume_part *part = CONTAINER_OF(CONTAINER_OF(call, struct ox_client_last_id, call), struct consume_part, alive);
+    struct consume_part *part = CONTAINER_OF(op, struct consume_part, alive.call.op);
     struct consume *c = part->c;
     c->asked--;
     if (c->ending)
         return;
     if (op->err != OX_OK) {
-        ctl_session_fail(&c->session, part->topic, op->err, call->text);
+        ctl_session_fail(&c->session, part->topic, op->err, part->alive.call.text);
         c->failed = true;
         consume_end(c);
     } else if (c->asked == 0 && c->received == c->received_at_idle) {
@@ -330,13 +328,12 @@ static void consume_idle(struct ox_timer *timer)
 
 static void consume_last_known(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct consume_part *part = CONTAINER_OF(CONTAINER_OF(call, struct ox_client_last_id, call), struct consume_part, last);
+    struct consume_part *part = CONTAINER_OF(op, struct consume_part, last.call.op);
     struct consume *c = part->c;
     if (c->ending)
         return;
     if (op->err != OX_OK) {
-        ctl_session_fail(&c->session, part->topic, op->err, call->text);
+        ctl_session_fail(&c->session, part->topic, op->err, part->last.call.text);
         c->failed = true;
         consume_end(c);
         return;
@@ -350,9 +347,7 @@ static void consume_last_known(struct ox_op *op)
 
 static void consume_opened(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct consume_part *part =
-        CONTAINER_OF(CONTAINER_OF(call, struct ox_client_consumer_open, call), struct consume_part, open);
+    struct consume_part *part = CONTAINER_OF(op, struct consume_part, open.call.op);
     struct consume *c = part->c;
     bool ending = c->ending;
     c->busy--;
@@ -360,7 +355,7 @@ static void consume_opened(struct ox_op *op)
         part->consumer = part->open.consumer;
     } else {
         if (!c->failed)
-            ctl_session_fail(&c->session, part->topic, op->err, call->text);
+            ctl_session_fail(&c->session, part->topic, op->err, part->open.call.text);
         c->failed = true;
         consume_end(c);
     }

@@ -18,7 +18,7 @@ static json_t *names_marked(const json_t *names, const char *own)
 
 int ctl_cluster_names(struct ctl *ctl)
 {
-    json_t *names, *settings = NULL, *marked = NULL;
+    json_auto_t *names = NULL, *settings = NULL, *marked = NULL;
     int status = ctl_row_ask(ctl, &names);
     if (status == CTL_DONE && ctl_flag(ctl, "-c"))
         status = ctl_get(ctl, "/admin/v2/brokers/configuration/runtime", "the broker's cluster", &settings);
@@ -26,9 +26,6 @@ int ctl_cluster_names(struct ctl *ctl)
         marked = names_marked(names, ox_json_text(settings, "clusterName"));
     if (status == CTL_DONE && names)
         status = ctl_row_show(ctl, marked ? marked : names);
-    json_decref(names);
-    json_decref(settings);
-    json_decref(marked);
     return status;
 }
 
@@ -39,7 +36,7 @@ int ctl_each_option(struct ctl *ctl)
     size_t option = 0;
     for (size_t i = 0; i < ctl->row->word_count && status == CTL_DONE; i++) {
         const struct ctl_word *w = &ctl->row->words[i];
-        json_t *answer = NULL;
+        json_auto_t *answer = NULL;
         if (w->positional || option >= ctl->row->route_count)
             continue;
         const struct ctl_route *route = &ctl->row->routes[option++];
@@ -50,7 +47,6 @@ int ctl_each_option(struct ctl *ctl)
         char *path = ctl_path_make(ctl, route->path);
         ox_str_adds(&request.path, path ? path : "");
         status = path ? ctl_request_send(ctl, &request, &answer) : CTL_USAGE;
-        json_decref(answer);
         ctl_request_fini(&request);
     }
     return status;
@@ -59,7 +55,7 @@ int ctl_each_option(struct ctl *ctl)
 // The answers of all of the row's routes as one object, each named as the end of its path.
 int ctl_each_route(struct ctl *ctl)
 {
-    json_t *all = json_object();
+    json_auto_t *all = json_object();
     int status = CTL_DONE;
     for (size_t i = 0; i < ctl->row->route_count && status == CTL_DONE; i++) {
         json_t *answer;
@@ -70,6 +66,5 @@ int ctl_each_route(struct ctl *ctl)
     }
     if (status == CTL_DONE && json_object_size(all))
         status = ctl_row_show(ctl, all);
-    json_decref(all);
     return status;
 }

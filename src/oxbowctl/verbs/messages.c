@@ -46,9 +46,8 @@ static json_t *properties_of(struct ox_span metadata, uint32_t field)
     struct ox_property_iter at = ox_property_iter(metadata.data, metadata.len, field);
     json_t *properties = json_object();
     for (struct ox_span key, value; ox_property_next(&at, &key, &value);) {
-        json_t *name = text_of(key.data, key.len);
+        json_auto_t *name = text_of(key.data, key.len);
         json_object_setn_new(properties, json_string_value(name), json_string_length(name), text_of(value.data, value.len));
-        json_decref(name);
     }
     return properties;
 }
@@ -69,14 +68,13 @@ static void set_properties(json_t *o, const struct shown *s)
     struct ox_span metadata = entry_metadata(s->answer);
     OX_CLEANUP(ox_free_ptr)
     char *header = ctl_answer_header(s->answer, "X-Pulsar-PROPERTY");
-    json_t *properties = s->message     ? properties_of(s->message->metadata, OX_PROPERTIES_OF_SINGLE)
-                         : metadata.len ? properties_of(metadata, OX_PROPERTIES_OF_MESSAGE)
-                                        : json_loads(header ? header : "{}", JSON_ALLOW_NUL, NULL);
+    json_auto_t *properties = s->message     ? properties_of(s->message->metadata, OX_PROPERTIES_OF_SINGLE)
+                              : metadata.len ? properties_of(metadata, OX_PROPERTIES_OF_MESSAGE)
+                                             : json_loads(header ? header : "{}", JSON_ALLOW_NUL, NULL);
     if (!properties)
         ctl_warn("the message's properties cannot be read: %.200s", header);
     if (json_object_size(properties))
         json_object_set(o, "properties", properties);
-    json_decref(properties);
 }
 
 static void set_metadata(json_t *o, const struct shown *s)
@@ -121,9 +119,8 @@ static json_t *message_json(const struct shown *s)
 
 static void message_print(const struct ctl *ctl, const struct shown *s)
 {
-    json_t *o = message_json(s);
+    json_auto_t *o = message_json(s);
     ctl_print(ctl, o, ctl_show_auto);
-    json_decref(o);
 }
 
 // The number of a topic "...-partition-N", else -1.

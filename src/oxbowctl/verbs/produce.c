@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/search.h"
 #include "base/str.h"
 #include "oxbowctl/verbs/verbs.h"
 
@@ -111,8 +112,7 @@ static void produce_fail(struct produce_part *part, enum ox_err err)
 
 static void produce_sent(struct ox_op *op)
 {
-    struct ox_client_send *send = CONTAINER_OF(op, struct ox_client_send, op);
-    struct outgoing *out = CONTAINER_OF(send, struct outgoing, send);
+    struct outgoing *out = CONTAINER_OF(op, struct outgoing, send.op);
     struct produce *p = out->part->p;
     p->pending--;
     p->pending_bytes -= out->len;
@@ -121,7 +121,7 @@ static void produce_sent(struct ox_op *op)
     if (op->err == OX_OK) {
         p->stored++;
         if (p->session.ctl->json)
-            produce_print(out->part, &send->id);
+            produce_print(out->part, &out->send.id);
     }
     ox_free(out);
     produce_more(p);
@@ -255,14 +255,12 @@ static void produce_more(struct produce *p)
 
 static void produce_opened(struct ox_op *op)
 {
-    struct ox_client_call *call = CONTAINER_OF(op, struct ox_client_call, op);
-    struct produce_part *part =
-        CONTAINER_OF(CONTAINER_OF(call, struct ox_client_producer_open, call), struct produce_part, open);
+    struct produce_part *part = CONTAINER_OF(op, struct produce_part, open.call.op);
     struct produce *p = part->p;
     if (op->err == OX_OK)
         part->producer = part->open.producer;
     else if (!p->failed)
-        ctl_session_fail(&p->session, part->topic, op->err, call->text);
+        ctl_session_fail(&p->session, part->topic, op->err, part->open.call.text);
     p->failed |= op->err != OX_OK;
     if (--p->busy == 0)
         produce_more(p);
@@ -286,10 +284,9 @@ static void produce_start(struct ctl_session *s)
 static uint32_t produce_compression(const char *name)
 {
     const char *names[] = {"none", "lz4", "zlib", "zstd", "snappy"};
-    for (uint32_t i = 0; i < OX_COUNT(names); i++)
-        if (strcmp(names[i], name) == 0)
-            return i;
-    OX_UNREACHABLE("a compression of the table");
+    int number = ox_strings_index(names, OX_COUNT(names), name);
+    OX_ASSERT(number >= 0);
+    return (uint32_t)number;
 }
 
 static bool produce_properties(struct produce *p, const struct ctl *ctl)

@@ -364,14 +364,13 @@ static bool progress_wait(struct progress *p)
 
 static void progress_end_failed(struct progress *p, const json_t *status)
 {
-    json_t *failures;
+    json_auto_t *failures = NULL;
     if (ctl_clusters_ask(p->ctl, "/failures", "failures", &failures) != CTL_DONE)
         return;
     ctl_print(p->ctl, failures, ctl_show_failures);
     ctl_fail("%zu could not be moved and stay readable where they are; remove the cause, then "
              "'oxbowctl bookie-clusters switch %s --wait' tries them again",
              json_array_size(failures), ctl_text_of(status, "active"));
-    json_decref(failures);
 }
 
 static void progress_end_over(const struct progress *p, const json_t *status)
@@ -417,14 +416,13 @@ static int progress_end(struct progress *p, const json_t *status, enum ctl_verdi
 static int progress_loop(struct progress *p)
 {
     for (bool again;;) {
-        json_t *status = progress_ask(p, &again);
+        json_auto_t *status = progress_ask(p, &again);
         if (!status && !again)
             return CTL_FAILED;
         if (status)
             progress_show(p, status);
         enum ctl_verdict verdict = status ? ctl_progress_judge(status, p->until, p->switch_id) : CTL_VERDICT_GO_ON;
         int exit_status = verdict == CTL_VERDICT_GO_ON ? CTL_DONE : progress_end(p, status, verdict);
-        json_decref(status);
         if (verdict != CTL_VERDICT_GO_ON)
             return exit_status;
         if (!progress_wait(p))

@@ -33,7 +33,7 @@ static int partitions_ask(struct ctl *ctl, const char *topic, int64_t count, jso
     const char *full = ctl_text(ctl, "TOPIC");
     int status = CTL_DONE;
     for (int64_t i = 0; i < count && status == CTL_DONE; i++) {
-        json_t *answer;
+        json_auto_t *answer = NULL;
         json_object_set_new(ctl->names, "topic", json_sprintf("%s-partition-%lld", topic, (long long)i));
         OX_CLEANUP(ox_free_ptr)
         char *path = ctl_path_make(ctl, lookup_path);
@@ -42,7 +42,6 @@ static int partitions_ask(struct ctl *ctl, const char *topic, int64_t count, jso
         status = ctl_get(ctl, path, name, &answer);
         if (answer)
             json_object_set(brokers, name, json_object_get(answer, "brokerUrl"));
-        json_decref(answer);
     }
     return status;
 }
@@ -62,7 +61,7 @@ static json_t *by_broker(const json_t *brokers)
 
 int ctl_topics_partitioned_lookup(struct ctl *ctl)
 {
-    json_t *metadata, *brokers = json_object();
+    json_auto_t *metadata = NULL, *brokers = json_object();
     OX_CLEANUP(ox_free_ptr)
     char *topic = ctl_value_text(json_object_get(ctl->names, "topic"));
     int status = ctl_row_ask(ctl, &metadata);
@@ -72,12 +71,9 @@ int ctl_topics_partitioned_lookup(struct ctl *ctl)
     if (metadata && count > 0)
         status = partitions_ask(ctl, topic, count, brokers);
     if (count > 0 && status == CTL_DONE) {
-        json_t *shown = ctl_flag(ctl, "--sort-by-broker") ? by_broker(brokers) : json_incref(brokers);
+        json_auto_t *shown = ctl_flag(ctl, "--sort-by-broker") ? by_broker(brokers) : json_incref(brokers);
         status = ctl_row_show(ctl, shown);
-        json_decref(shown);
     }
-    json_decref(metadata);
-    json_decref(brokers);
     return status;
 }
 
@@ -118,16 +114,13 @@ static bool time_parse(const char *text, int64_t *ret_ms)
 int ctl_topics_message_id(struct ctl *ctl)
 {
     int64_t ms;
-    json_t *answer;
+    json_auto_t *answer = NULL;
     const char *text = ctl_text(ctl, "--datetime");
     if (!time_parse(text, &ms))
         return ctl_misuse(ctl, "--datetime expects a time such as 2026-01-31T12:00:00Z or ms since 1970, not '%s'", text);
     json_object_set_new(ctl->names, "time", json_sprintf("%lld", (long long)ms));
     int status = ctl_row_ask(ctl, &answer);
-    if (answer)
-        status = ctl_row_show(ctl, answer);
-    json_decref(answer);
-    return status;
+    return answer ? ctl_row_show(ctl, answer) : status;
 }
 
 // ---- shadow topics --------------------------------------------------------------------------------------------------
@@ -136,7 +129,7 @@ int ctl_topics_message_id(struct ctl *ctl)
 static int shadow_make(struct ctl *ctl, const char *source, int64_t partitions)
 {
     struct ctl_request request;
-    json_t *answer = NULL;
+    json_auto_t *answer = NULL;
     int status = ctl_request_make(ctl, &request);
     if (status == CTL_DONE) {
         json_t *properties = request.body ? request.body : json_object();
@@ -149,7 +142,6 @@ static int shadow_make(struct ctl *ctl, const char *source, int64_t partitions)
         }
         status = ctl_request_send(ctl, &request, &answer);
     }
-    json_decref(answer);
     ctl_request_fini(&request);
     return status;
 }
@@ -157,13 +149,11 @@ static int shadow_make(struct ctl *ctl, const char *source, int64_t partitions)
 int ctl_topics_shadow_create(struct ctl *ctl)
 {
     struct ctl_topic source;
-    json_t *metadata = NULL, *own = json_incref(ctl->names);
-    if (!ctl_topic_parse(ctl_text(ctl, "--source"), &source)) {
-        json_decref(own);
+    json_auto_t *metadata = NULL;
+    if (!ctl_topic_parse(ctl_text(ctl, "--source"), &source))
         return ctl_misuse(ctl, "--source expects a topic, not '%s'", ctl_text(ctl, "--source"));
-    }
-    json_t *text = json_string(source.full);
-    json_decref(ctl->names);
+    json_auto_t *text = json_string(source.full);
+    json_t *own = ctl->names;
     ctl->names = json_object();
     ctl_value_names(text, CTL_TOPIC, ctl->names);
     OX_CLEANUP(ox_free_ptr)
@@ -173,21 +163,16 @@ int ctl_topics_shadow_create(struct ctl *ctl)
     int status = ctl_get(ctl, path, source.full, &metadata);
     if (status == CTL_DONE)
         status = shadow_make(ctl, source.full, ox_json_int(metadata, "partitions"));
-    json_decref(metadata);
-    json_decref(text);
     ctl_topic_fini(&source);
     return status;
 }
 
 int ctl_topics_shadow_source(struct ctl *ctl)
 {
-    json_t *properties;
+    json_auto_t *properties = NULL;
     int status = ctl_row_ask(ctl, &properties);
-    json_t *source = json_object_get(properties, SHADOW_SOURCE), *none = json_null();
-    if (properties)
-        status = ctl_row_show(ctl, source ? source : none);
-    json_decref(properties);
-    return status;
+    json_t *source = json_object_get(properties, SHADOW_SOURCE);
+    return properties ? ctl_row_show(ctl, source ? source : json_null()) : status;
 }
 
 // ---- compactions and offloads ---------------------------------------------------------------------------------------
@@ -203,7 +188,7 @@ void ctl_poll_pause(void)
 // How a task of a topic went; with --wait-complete when it is over. Exit status 1: it failed.
 int ctl_topics_task(struct ctl *ctl)
 {
-    json_t *answer;
+    json_auto_t *answer = NULL;
     int status = ctl_row_ask(ctl, &answer);
     while (answer && ctl_flag(ctl, "--wait-complete") && ox_json_text_is(answer, "status", "RUNNING")) {
         ctl_poll_pause();
@@ -216,7 +201,6 @@ int ctl_topics_task(struct ctl *ctl)
     if (answer && ox_json_text_is(answer, "status", "ERROR"))
         status = ctl_fail("%s: the last run failed: %s", ctl_text(ctl, "TOPIC"),
                           error && *error ? error : "see the broker's log");
-    json_decref(answer);
     return status;
 }
 
@@ -250,7 +234,7 @@ static int offload_start(struct ctl *ctl, int64_t first)
 // What lies before the newest ledgers, which together are not larger than --size-threshold, goes.
 int ctl_topics_offload(struct ctl *ctl)
 {
-    json_t *stats;
+    json_auto_t *stats = NULL;
     OX_CLEANUP(ox_free_ptr)
     char *what = ctl_subject(ctl);
     int status = ctl_route_get(ctl, "/admin/v2/{domain}/{tenant}/{namespace}/{topic}/internalStats", &stats);
@@ -259,6 +243,5 @@ int ctl_topics_offload(struct ctl *ctl)
         status = offload_start(ctl, first);
     else if (stats && !ctl->json)
         ctl_print_line("%s: nothing to offload", what);
-    json_decref(stats);
     return status;
 }

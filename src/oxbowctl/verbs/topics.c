@@ -7,14 +7,13 @@
 
 int ctl_brokers_health(struct ctl *ctl)
 {
-    json_t *answer;
+    json_auto_t *answer = NULL;
     int status = ctl_row_ask(ctl, &answer);
     const char *text = json_string_value(answer);
     if (answer && (!text || strcasecmp(text, "ok") != 0))
         status = ctl_fail("%s failed its health check: %s", ctl->url, ctl->raw);
     else if (answer)
         printf(ctl->json ? "{\"health\":\"ok\"}\n" : "ok\n");
-    json_decref(answer);
     return status;
 }
 
@@ -23,7 +22,7 @@ int ctl_brokers_health(struct ctl *ctl)
 // The topics of one domain are added to *list, which is made by the first of them.
 static int list_domain(struct ctl *ctl, const char *domain, json_t **list)
 {
-    json_t *answer;
+    json_auto_t *answer = NULL;
     json_object_set_new(ctl->names, "domain", json_string(domain));
     int status = ctl_row_ask(ctl, &answer);
     if (!answer)
@@ -32,14 +31,13 @@ static int list_domain(struct ctl *ctl, const char *domain, json_t **list)
         *list = json_array();
     if (json_array_extend(*list, answer) != 0)
         status = ctl_fail("%s does not answer with a list of topics", ctl->url);
-    json_decref(answer);
     return status;
 }
 
 int ctl_topics_list(struct ctl *ctl)
 {
     const char *domain = ctl_text(ctl, "--topic-domain");
-    json_t *list = NULL;
+    json_auto_t *list = NULL;
     int status = CTL_DONE;
     if (!domain || strcmp(domain, "non_persistent") == 0)
         status = list_domain(ctl, "non-persistent", &list);
@@ -47,7 +45,6 @@ int ctl_topics_list(struct ctl *ctl)
         status = list_domain(ctl, "persistent", &list);
     if (status == CTL_DONE && list)
         status = ctl_row_show(ctl, list);
-    json_decref(list);
     return status;
 }
 
@@ -155,13 +152,12 @@ static int stats_ask(const struct ctl *ctl, const char *path, json_t **ret)
 int ctl_topics_stats(struct ctl *ctl)
 {
     struct ctl_request request;
-    json_t *stats = NULL;
+    json_auto_t *stats = NULL;
     int status = ctl_request_make(ctl, &request);
     if (status == CTL_DONE)
         status = stats_ask(ctl, ox_str_get(&request.path), &stats);
     if (stats)
         status = ctl_row_show(ctl, stats);
-    json_decref(stats);
     ctl_request_fini(&request);
     return status;
 }
