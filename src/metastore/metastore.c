@@ -29,8 +29,7 @@ void ox_meta_open(struct ox_loop *loop, struct ox_op *op, const char *url, struc
         return;
     }
     ox_error(loop->log, "metastore.url", "url=\"%s\" reason=\"unknown scheme, use lmdb:DIR or memory:\"", url);
-    ox_op_begin(op);
-    ox_op_finish(op, OX_E_INVALID);
+    ox_op_complete(op, OX_E_INVALID);
 }
 
 void ox_meta_close(struct ox_meta *meta, struct ox_op *op)

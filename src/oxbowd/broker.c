@@ -214,15 +214,13 @@ static ox_step start_home_check(struct ox_seq *s)
         return OX_GOTO(s, start_places);
     ox_seq_bind(s, &b->op, "oxbowd.home.check");
     home_check(&b->home, &b->op, b->meta, b->restore != NULL);
-    return OX_WAIT(s, start_places);
+    return OX_THEN(s, start_places);
 }
 
 // Which places there are and which of them is active: read from the metadata, or the configured one alone.
 static ox_step start_places(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     if (!*b->config->metadataStoreUrl && !b->take_meta)
         guard_metadata_opened(b->data_dir);
     if (b->restore && !b->home.instance)
@@ -265,20 +263,18 @@ static ox_step start_check(struct ox_seq *s)
         return OX_GOTO(s, start_instance);
     ox_seq_bind(s, &b->op, "oxbowd.check");
     first_start_check(b->meta, &b->router, &b->op, &b->trouble);
-    return OX_WAIT(s, start_sharing);
+    return OX_THEN(s, start_sharing);
 }
 
 // The last step before the first write to the metadata store: a start that fails up to here has changed nothing.
 static ox_step start_sharing(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     if (!b->ownership)
         return OX_GOTO(s, start_instance);
     ox_seq_bind(s, &b->op, "oxbowd.sharing.check");
     ox_ownership_check(b->ownership, &b->op);
-    return OX_WAIT(s, start_instance);
+    return OX_THEN(s, start_instance);
 }
 
 // It runs again if another broker was first.
@@ -297,8 +293,6 @@ static enum ox_err start_instance_choose(struct ox_meta_update *u)
 static ox_step start_instance(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     ox_seq_bind(s, &b->instance_node.op, "oxbowd.instance");
     ox_meta_update(b->meta, &b->instance_node, HOME_INSTANCE_PATH, start_instance_choose);
     return OX_WAIT(s, start_settings);
@@ -376,15 +370,13 @@ static ox_step start_compare(struct ox_seq *s)
     } else {
         restore_check(&b->mledgers, &b->op, &b->trouble);
     }
-    return OX_WAIT(s, start_generations);
+    return OX_THEN(s, start_generations);
 }
 
 // From here on, an older copy of the metadata cannot start with these stores.
 static ox_step start_generations(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     b->guard.started = true;
     b->guard.instance = b->instance;
     if (!metadata_lasts(b))

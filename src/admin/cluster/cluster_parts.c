@@ -182,9 +182,8 @@ static bool domain_compare(struct admin_nodes *n, const char *name, const json_t
     struct admin_request *r = n->request;
     if (strcmp(name, r->segments[DOMAIN_AT]) == 0)
         return true;
-    json_t *others = admin_text_set(json_object_get(value, "brokers"));
+    json_auto_t *others = admin_text_set(json_object_get(value, "brokers"));
     const char *taken = first_of(json_object_get(r->json, "brokers"), others, true);
-    json_decref(others);
     if (taken)
         admin_fail(r, HTTP_CONFLICT, "[%s] already exists in %s", taken, name);
     return !taken;

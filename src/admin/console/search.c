@@ -123,8 +123,6 @@ static ox_step search_scan(struct ox_seq *s)
 static ox_step search_list(struct ox_seq *s)
 {
     struct search *q = search_of(s);
-    if (s->err)
-        return OX_FINISH(s, s->err);
     const char *root = q->partitioned ? "/admin/partitioned-topics" : "/managed-ledgers";
     q->at = 0;
     ox_seq_bind(s, &q->children.op, "topics.children");
@@ -137,7 +135,7 @@ static ox_step search_start(struct ox_seq *s)
     struct search *q = search_of(s);
     ox_seq_bind(s, &q->namespace.op, "namespace.get");
     ox_namespace_get(q->request->admin->shard, &q->namespace, q->request->ns);
-    return OX_WAIT(s, search_list);
+    return OX_THEN(s, search_list);
 }
 
 static void search_done(struct ox_seq *s, enum ox_err err)

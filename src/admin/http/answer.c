@@ -110,9 +110,8 @@ void admin_add_text(struct admin_request *r, const char *text)
         admin_add(r, "\"", 1);
         return;
     }
-    json_t *json = json_string(text);
+    json_auto_t *json = json_string(text);
     admin_add_json(r, json);
-    json_decref(json);
 }
 
 void admin_add_member(struct admin_request *r, bool first, const char *name, const json_t *json)

@@ -351,13 +351,12 @@ static void ns_property_remove(struct admin_request *r)
 // A cluster that is replicated to must be among those that are allowed. False: answered.
 static bool clusters_cover(struct admin_node *n)
 {
-    json_t *allowed = admin_text_set(n->request->json);
+    json_auto_t *allowed = admin_text_set(n->request->json);
     const char *missing = NULL;
     OX_JSON_EACH(json_object_get(n->value, part_clusters.member), needed) {
         if (!missing && !json_object_get(allowed, json_string_value(needed)))
             missing = json_string_value(needed);
     }
-    json_decref(allowed);
     if (missing)
         admin_fail(
             n->request, HTTP_BAD_REQUEST,

@@ -138,11 +138,10 @@ static ox_step each_forwarded(struct ox_seq *s)
     enum ox_err err = each_remote_soft(&e->remote);
     if (err || !admin_forwarded(e->request, &e->remote, e->name.full) || !e->verb->merge)
         return each_next(e, err);
-    json_t *answer = json_loadb(ox_str_get(&e->remote.body), e->remote.body.len, JSON_ALLOW_NUL, NULL);
+    json_auto_t *answer = json_loadb(ox_str_get(&e->remote.body), e->remote.body.len, JSON_ALLOW_NUL, NULL);
     if (!answer)
         return each_next(e, OX_E_MALFORMED);
     e->verb->merge(e, answer);
-    json_decref(answer);
     return each_next(e, OX_OK);
 }
 

@@ -229,13 +229,12 @@ static bool field_read(const struct policy_field *f, const json_t *given, json_t
             json_object_set_new(to, f->name, field_default(f));
         return true;
     }
-    json_t *value = f->kind != FIELD_WORD ? value_of_text(given)
-                    : f->words            ? json_incref((json_t *)(uintptr_t)given)
-                                          : text_of_value(given);
+    json_auto_t *value = f->kind != FIELD_WORD ? value_of_text(given)
+                         : f->words            ? json_incref((json_t *)(uintptr_t)given)
+                                               : text_of_value(given);
     bool fits = field_fits(f, value);
     if (fits)
         json_object_set_new(to, f->name, f->kind == FIELD_REAL ? json_real(json_number_value(value)) : json_incref(value));
-    json_decref(value);
     return fits;
 }
 

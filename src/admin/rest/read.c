@@ -134,9 +134,8 @@ json_t *admin_string(const char *text, size_t len)
 
 void admin_put(json_t *object, const char *name, size_t name_len, json_t *take_value)
 {
-    json_t *key = admin_string(name, name_len);
+    json_auto_t *key = admin_string(name, name_len);
     json_object_setn_new(object, json_string_value(key), json_string_length(key), take_value);
-    json_decref(key);
 }
 
 bool admin_name_is_text(struct admin_request *r, const char *name)

@@ -95,7 +95,7 @@ static void header_base64(struct ox_kv *headers, const char *name, struct ox_spa
 static void header_properties(struct ox_kv *headers, struct ox_buf metadata)
 {
     struct ox_property_iter it = ox_property_iter(metadata.data, metadata.len, OX_PROPERTIES_OF_MESSAGE);
-    json_t *object = json_object();
+    json_auto_t *object = json_object();
     for (struct ox_span key, value; ox_property_next(&it, &key, &value);)
         admin_put(object, (const char *)key.data, key.len, admin_string((const char *)value.data, value.len));
     struct ox_str json = {0};
@@ -106,7 +106,6 @@ static void header_properties(struct ox_kv *headers, struct ox_buf metadata)
     ox_kv_set(headers, "X-Pulsar-PROPERTY", ox_str_get(&text));
     ox_str_fini(&text);
     ox_str_fini(&json);
-    json_decref(object);
 }
 
 void admin_message_text_headers(struct ox_kv *headers, const struct ox_message_meta *meta, struct ox_buf metadata)

@@ -293,12 +293,11 @@ static void terminate_merge(struct admin_each *e, json_t *id)
 
 static void terminate_collect(struct admin_each *e)
 {
-    json_t *id = admin_message_id(e->u.terminate.last, -1, -1);
+    json_auto_t *id = admin_message_id(e->u.terminate.last, -1, -1);
     if (e->count)
         terminate_merge(e, id);
     else
         e->result = json_incref(id);
-    json_decref(id);
 }
 
 static void terminate_plain(struct admin_each *e)

@@ -114,10 +114,8 @@ static ox_step update_identified(struct ox_seq *s)
 static ox_step update_missing(struct ox_seq *s)
 {
     struct update *u = update_of(s);
-    char *path = ox_asprintf(BK_IDENTITY_PATH, u->ledger->cluster->root);
     ox_seq_bind(s, &u->get.op, "bookkeeper.update.identify");
-    ox_meta_get(u->ledger->cluster->meta, &u->get, path);
-    ox_free(path);
+    ox_meta_getf(u->ledger->cluster->meta, &u->get, BK_IDENTITY_PATH, u->ledger->cluster->root);
     return OX_WAIT(s, update_identified);
 }
 

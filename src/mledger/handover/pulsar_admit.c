@@ -49,7 +49,7 @@ static ox_step admit_start(struct ox_seq *s)
         return admit_refuse(a, REFUSAL("the topic holds the state of Pulsar's transactions"));
     ox_seq_bind(s, &a->get.op, "mledger.admit.node");
     ox_meta_get(a->factory->meta, &a->get, a->path);
-    return OX_WAIT(s, admit_record_read);
+    return OX_THEN(s, admit_record_read);
 }
 
 // The node of the topic that a shadow topic's property names, or NULL.
@@ -76,8 +76,6 @@ static ox_step admit_record_read(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
     struct ox_pos end;
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     a->record = ox_record_new();
     if (ox_record_decode(a->record, a->get.value) != OX_OK)
         return OX_GOTO(s, admit_transactions);

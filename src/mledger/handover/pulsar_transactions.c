@@ -152,10 +152,8 @@ static ox_step scan_listed(struct ox_seq *s)
 
 static void scan_get(struct scan *k, const char *suffix)
 {
-    char *path = ox_asprintf("%s/%s%s", k->state->path, k->logs.names[k->log], suffix);
     ox_seq_bind(&k->seq, &k->get.op, "mledger.transactions.node");
-    ox_meta_get(k->factory->meta, &k->get, path);
-    ox_free(path);
+    ox_meta_getf(k->factory->meta, &k->get, "%s/%s%s", k->state->path, k->logs.names[k->log], suffix);
 }
 
 // Segmented snapshots have an index log with the same keys, so the segments need not be read.

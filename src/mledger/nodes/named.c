@@ -141,10 +141,8 @@ static void named_read(struct ox_op *op)
 
 void ox_ml_named(struct ox_ml_factory *f, struct ox_ml_named *n)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/managed-ledgers/%s", n->log);
     ox_op_begin(&n->op);
     n->factory = f;
     ox_op_init(&n->get.op, f->loop, named_read, "mledger.named");
-    ox_meta_get(f->meta, &n->get, path);
+    ox_meta_getf(f->meta, &n->get, "/managed-ledgers/%s", n->log);
 }

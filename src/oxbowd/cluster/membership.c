@@ -42,13 +42,12 @@ static const char *membership_find_other(const struct membership *m, const char 
     return NULL;
 }
 
-static void membership_done(struct ox_seq *s, enum ox_err err)
+static void membership_done(struct ox_seq *s)
 {
     struct membership *m = membership_of(s);
-    if (err != OX_OK && m->trouble->len == 0)
-        ox_str_addf(m->trouble, "cannot join the cluster at %s: %s", m->config->metadataStoreUrl, ox_err_text(err));
+    if (s->err != OX_OK && m->trouble->len == 0)
+        ox_str_addf(m->trouble, "cannot join the cluster at %s: %s", m->config->metadataStoreUrl, ox_err_text(s->err));
     subtree_close(&m->brokers, NULL);
-    ox_op_finish(m->op, err);
 }
 
 static bool membership_rejoins(const struct membership *m)
@@ -229,9 +228,7 @@ void membership_cancel(struct membership *m)
 void membership_open(struct membership *m, struct ox_op *op)
 {
     m->brokers = (struct subtree){.path = OX_BROKERS_PATH, .listed = open_brokers_changed};
-    ox_op_begin(op);
-    m->op = op;
-    ox_seq_start(&m->seq, m->net->loop, "membership", open_lock_directory, membership_done);
+    ox_seq_start_op(&m->seq, m->net->loop, op, "membership", open_lock_directory, membership_done);
 }
 
 void membership_registered(struct membership *m)

@@ -29,7 +29,6 @@ struct membership {
     size_t failed_opens;
     uint64_t wait_until_ns;
     struct ox_seq seq;
-    struct ox_op *op;
     struct ox_op step;
     struct subtree brokers;
     bool address_taken; // `brokers` lists this broker's id

@@ -8,7 +8,6 @@
 struct probe {
     struct ox_seq seq;
     struct ox_router *router;
-    struct ox_op *op;
     struct ox_location where;
     enum ox_open_mode mode;
     struct held *update; // or NULL
@@ -57,22 +56,20 @@ static ox_step probe_open(struct ox_seq *s)
     return OX_THEN(s, probe_opened);
 }
 
-static void probe_done(struct ox_seq *s, enum ox_err err)
+static void probe_free(struct ox_seq *s)
 {
     struct probe *p = probe_of(s);
     if (p->open.ledger)
         ox_ledger_release(p->open.ledger);
-    ox_op_finish(p->op, err);
     ox_free(p);
 }
 
 static struct probe *probe_start(struct restore *r, struct ox_op *op, const struct held *ledger)
 {
     struct probe *p = ox_malloc(sizeof *p);
-    ox_op_begin(op);
-    *p = (struct probe){.router = r->factory->router, .op = op, .where = ledger->where};
+    *p = (struct probe){.router = r->factory->router, .where = ledger->where};
     p->mode = ledger->closed ? OX_OPEN_READ_ONLY : OX_OPEN_RECOVER;
-    ox_seq_start(&p->seq, r->factory->loop, "restore.probe", probe_open, probe_done);
+    ox_seq_start_op(&p->seq, r->factory->loop, op, "restore.probe", probe_open, probe_free);
     return p;
 }
 

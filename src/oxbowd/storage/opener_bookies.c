@@ -40,14 +40,12 @@ static ox_step join_connect(struct ox_seq *s)
     };
     ox_seq_bind(s, &j->connect, "opener.zookeeper");
     ox_meta_zk_open(s->loop, &j->connect, &config, &j->meta);
-    return OX_WAIT(s, join_connected);
+    return OX_THEN(s, join_connected);
 }
 
 static ox_step join_connected(struct ox_seq *s)
 {
     struct joining *j = join_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     struct ox_bk_params params = {
         .net = j->opener->net,
         .give_meta = j->meta,

@@ -9,7 +9,6 @@
 struct join {
     struct ox_ownership *ownership;
     const char *storage;
-    struct ox_op *op;
     struct ox_seq seq;
     struct ox_op sync;
     struct ox_meta_get get;
@@ -171,13 +170,12 @@ static ox_step join_read_counter(struct ox_seq *s)
     return OX_WAIT(s, join_read_node_id);
 }
 
-static void join_done(struct ox_seq *s, enum ox_err err)
+static void join_done(struct ox_seq *s)
 {
     struct join *j = join_of(s);
-    if (err != OX_OK && j->ownership->config.trouble->len == 0)
-        ox_str_addf(j->ownership->config.trouble, "cannot join the cluster: %s", ox_err_text(err));
+    if (s->err != OX_OK && j->ownership->config.trouble->len == 0)
+        ox_str_addf(j->ownership->config.trouble, "cannot join the cluster: %s", ox_err_text(s->err));
     ownership_wake(j->ownership);
-    ox_op_finish(j->op, err);
     ox_free(j);
 }
 
@@ -185,9 +183,7 @@ static struct join *join_run(struct ox_ownership *o, struct ox_op *op, ox_step_f
 {
     struct join *j = ox_malloc(sizeof *j);
     j->ownership = o;
-    j->op = op;
-    ox_op_begin(op);
-    ox_seq_start(&j->seq, o->loop, "ownership.join", first, join_done);
+    ox_seq_start_op(&j->seq, o->loop, op, "ownership.join", first, join_done);
     return j;
 }
 

@@ -149,14 +149,13 @@ json_t *bundle_parts_new(struct ox_bundle range, const uint32_t *boundaries, siz
     if (count == 0)
         return NULL;
     json_t *parts = json_object();
-    json_t *cut = json_pack("{s:{s:[o, o]}}", "bundles", "boundaries", json_sprintf("0x%08x", range.low),
-                            json_sprintf("0x%08x", range.high));
+    json_auto_t *cut = json_pack("{s:{s:[o, o]}}", "bundles", "boundaries", json_sprintf("0x%08x", range.low),
+                                 json_sprintf("0x%08x", range.high));
     ox_bundles_split(cut, boundaries, count);
     char name[OX_BUNDLE_NAME_BYTES];
     struct ox_bundle part;
     for (size_t i = 0; ox_bundles_at(cut, i, &part); i++)
         json_object_set_new(parts, ox_bundle_format(part, name), json_null());
-    json_decref(cut);
     return parts;
 }
 
@@ -168,10 +167,8 @@ uint32_t *bundle_parts_boundaries(json_t *parts, struct ox_bundle range)
     OX_JSON_MEMBERS(parts, name, owner)
         if (ox_bundle_parse(name, &part) && part.low != range.low)
             boundaries[count++] = part.low;
-    json_t *expected = bundle_parts_new(range, boundaries, count);
-    bool tiles = json_equal(expected, parts);
-    json_decref(expected);
-    if (tiles)
+    json_auto_t *expected = bundle_parts_new(range, boundaries, count);
+    if (json_equal(expected, parts))
         return boundaries;
     ox_free(boundaries);
     return NULL;

@@ -103,11 +103,9 @@ static void check_start(struct version *v)
 {
     struct job *j = v->job;
     char *parent = ox_schema_intents_path(job_place(j, v->to));
-    char *path = ox_asprintf("%s/%lld", parent, (long long)v->to.physical);
     j->checks++;
     ox_op_init(&v->doomed.op, j->st->p.loop, check_intent_read, "storage.schema.intent");
-    ox_meta_get(j->st->p.meta, &v->doomed, path);
-    ox_free(path);
+    ox_meta_getf(j->st->p.meta, &v->doomed, "%s/%lld", parent, (long long)v->to.physical);
     ox_free(parent);
 }
 

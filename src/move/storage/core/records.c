@@ -108,7 +108,7 @@ enum ox_err storage_bootstrap_read(struct ox_buf value, struct storage_bootstrap
 {
     struct storage_bootstrap b = {0};
     const char *why;
-    json_t *root = record_load(value);
+    json_auto_t *root = record_load(value);
     bool good = root != NULL;
     good = record_string(root, "bootstrapClusterName", &b.name) && good;
     good = record_string(root, "identity", &b.identity) && good;
@@ -116,7 +116,6 @@ enum ox_err storage_bootstrap_read(struct ox_buf value, struct storage_bootstrap
     good = record_integer(root, "maxLedgerId", -1, &b.max_ledger) && good;
     b.handed_back = ox_json_true(root, "handedBack");
     b.inherited = ox_json_true(root, "inherited");
-    json_decref(root);
     if (!good || !b.name || !storage_name_valid(b.name, &why) || (b.identity && strlen(b.identity) >= OX_IDENTITY_BYTES)) {
         storage_bootstrap_fini(&b);
         return OX_E_CORRUPT;
@@ -316,14 +315,13 @@ enum ox_err storage_header_read(struct ox_buf value, struct storage_header *ret)
 {
     struct storage_header h = {0};
     const char *why;
-    json_t *root = record_load(value);
+    json_auto_t *root = record_load(value);
     bool good = root != NULL;
     good = record_string(root, "switchId", &h.switch_id) && good;
     good = record_string(root, "to", &h.to) && good;
     good = record_string(root, "from", &h.from) && good;
     good = header_numbers(root, &h) && good;
     good = header_state(root, &h.state) && good;
-    json_decref(root);
     good = good && h.switch_id && h.to && storage_name_valid(h.to, &why) && directive_id_valid(h.switch_id);
     if (!good || (h.from && !storage_name_valid(h.from, &why))) {
         storage_header_fini(&h);
@@ -375,10 +373,9 @@ struct ox_buf storage_header_text(const struct storage_header *h, const json_t *
 enum ox_err storage_throttle_read(struct ox_buf value, struct storage_throttle *ret)
 {
     struct storage_throttle t;
-    json_t *root = record_load(value);
+    json_auto_t *root = record_load(value);
     bool good = root && record_integer(root, "bytesPerSecond", -1, &t.bytes_per_s) &&
                 record_integer(root, "opsPerSecond", -1, &t.ops_per_s);
-    json_decref(root);
     if (!good)
         return OX_E_CORRUPT;
     *ret = t;
@@ -395,7 +392,7 @@ struct ox_buf storage_throttle_text(struct storage_throttle t)
 enum ox_err storage_copy_reads_read(struct ox_buf value, struct storage_copy_reads *ret)
 {
     struct storage_copy_reads r = {0};
-    json_t *root = record_load(value);
+    json_auto_t *root = record_load(value);
     const char *broker = ox_json_text(root, "broker");
     const char *last = ox_json_text(root, "last");
     bool good = broker && last && record_integer(root, "count", 0, &r.count) && record_ms(root, "lastAt", &r.last_ms);
@@ -404,7 +401,6 @@ enum ox_err storage_copy_reads_read(struct ox_buf value, struct storage_copy_rea
         (void)snprintf(r.last, sizeof r.last, "%s", last);
         *ret = r;
     }
-    json_decref(root);
     return good ? OX_OK : OX_E_CORRUPT;
 }
 
@@ -462,7 +458,7 @@ static struct storage_failure *failure_read(const json_t *o)
 
 enum ox_err storage_failures_read(struct ox_buf value, struct ox_list *list)
 {
-    json_t *root = ox_json_parse(value);
+    json_auto_t *root = ox_json_parse(value);
     enum ox_err err = json_is_array(root) ? OX_OK : OX_E_CORRUPT;
     for (size_t i = 0; err == OX_OK && i < json_array_size(root) && list->count < STORAGE_FAILURES_MAX; i++) {
         struct storage_failure *f = failure_read(json_array_get(root, i));
@@ -471,6 +467,5 @@ enum ox_err storage_failures_read(struct ox_buf value, struct ox_list *list)
         else
             err = OX_E_CORRUPT;
     }
-    json_decref(root);
     return err;
 }

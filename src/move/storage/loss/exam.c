@@ -15,14 +15,13 @@ static struct loss_exam *exam_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct loss_exam, seq);
 }
 
-static void exam_done(struct ox_seq *s, enum ox_err err)
+static void exam_done(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
     if (e->open.ledger)
         ox_ledger_release(e->open.ledger);
     if (e->holes.count == 1 && e->holes.items[0].first == 0 && e->holes.items[0].last == e->count - 1)
         e->whole = e->entries >= 0 || e->proof.kind != OX_ML_KIND_DATA; // a writer may still add to an open ledger
-    ox_op_finish(&e->op, err);
 }
 
 static ox_step exam_ask(struct ox_seq *s, int64_t first, int64_t last, ox_step_fn then, const char *name)
@@ -148,7 +147,6 @@ static ox_step exam_prove(struct ox_seq *s)
 
 void loss_exam_start(struct loss_exam *e)
 {
-    ox_op_begin(&e->op);
     e->entries = e->proof.entries > 0 ? e->proof.entries : -1;
-    ox_seq_start(&e->seq, e->proof.st->p.loop, "storage.exam", exam_prove, exam_done);
+    ox_seq_start_op(&e->seq, e->proof.st->p.loop, &e->op, "storage.exam", exam_prove, exam_done);
 }

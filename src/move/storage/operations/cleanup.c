@@ -123,10 +123,9 @@ static void cleanup_note_failure(struct cleanup *k, const char *log, const char 
 {
     if (k->dry)
         return;
-    json_t *item = json_pack("{s:s, s:I, s:s, s:b, s:s}", "place", place, "ledger", (json_int_t)ledger, "topic", log,
-                             "leftover", leftover, "reason", reason);
+    json_auto_t *item = json_pack("{s:s, s:I, s:s, s:b, s:s}", "place", place, "ledger", (json_int_t)ledger, "topic",
+                                  log, "leftover", leftover, "reason", reason);
     cleanup_list(k->failed_items, item);
-    json_decref(item);
     k->undeleted++;
     k->undeleted_leftovers += leftover;
 }
@@ -321,7 +320,7 @@ json_t *cleanup_row(const struct cleanup *k, const struct cleanup_target *t)
 static void cleanup_item(struct cleanup *k, const struct cleanup_target *t)
 {
     bool refused = t->doubt && !t->lost;
-    json_t *item = cleanup_row(k, t);
+    json_auto_t *item = cleanup_row(k, t);
     cleanup_list(k->items, item);
     k->refused += refused;
     k->losses -= t->lost && t->err != OX_OK;
@@ -332,7 +331,6 @@ static void cleanup_item(struct cleanup *k, const struct cleanup_target *t)
     else if (t->err != OX_OK && t->err != OX_E_CONFLICT) // CONFLICT: it is the primary again
         cleanup_note_failure(k, t->log, ox_router_name(k->st->p.router, t->where.place), t->where.id, t->leftover,
                              cleanup_failure_text(t));
-    json_decref(item);
 }
 
 static json_t *cleanup_result(const struct cleanup *k)

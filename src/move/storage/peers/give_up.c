@@ -58,7 +58,7 @@ static enum ox_err give_up_parse_row(const struct ox_storage *st, json_t *row, s
 
 static void give_up_finish(struct give_up *g, enum ox_err err)
 {
-    json_t *outcomes = json_array();
+    json_auto_t *outcomes = json_array();
     for (struct ox_ml_loss *loss = g->request.losses; loss < g->request.losses + g->request.count; loss++) {
         json_array_append_new(outcomes, json_pack("{s:s, s:I, s:I}", "outcome", ox_err_name(loss->outcome), "entries",
                                                   (json_int_t)loss->entries, "bytes", (json_int_t)loss->bytes));
@@ -67,7 +67,6 @@ static void give_up_finish(struct give_up *g, enum ox_err err)
     if (err == OX_OK)
         *g->answer = json_pack("{s:O}", "outcomes", outcomes);
     ox_op_finish(g->op, err);
-    json_decref(outcomes);
     ox_free(g->request.losses);
     ox_free(g);
 }

@@ -150,13 +150,12 @@ static void poll_ask(struct storage_poll *p, const char *broker)
                   p->writable, broker);
         return;
     }
-    json_t *body = json_pack("{s:b, s:b, s:s*}", "reread", p->reread, "stamps", p->stamps, "open", p->writable);
+    json_auto_t *body = json_pack("{s:b, s:b, s:s*}", "reread", p->reread, "stamps", p->stamps, "open", p->writable);
     struct poll_call *c = ox_malloc(sizeof *c);
     *c = (struct poll_call){.poll = p, .broker = broker};
     p->pending++;
     ox_op_init(&c->call.op, p->st->p.loop, poll_answered, "storage.poll.report");
     p->st->peers->send(p->st->peers, &c->call, &(struct ox_storage_request){"report", body, broker});
-    json_decref(body);
 }
 
 static void poll_listed(struct ox_op *op)

@@ -259,9 +259,8 @@ json_t *storage_promote_body(const char *topic, const char *cursor, const char *
 void ox_storage_promote_cursor(struct ox_storage *st, struct ox_storage_call *c, const char *topic, const char *cursor,
                                const char *target, int64_t expected)
 {
-    json_t *body = storage_promote_body(topic, cursor, target, expected);
+    json_auto_t *body = storage_promote_body(topic, cursor, target, expected);
     ox_storage_serve(st, c, "promote-cursor", body);
-    json_decref(body);
 }
 
 // ---- sending

@@ -286,11 +286,9 @@ static ox_step load_read(struct ox_seq *s)
     }
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    json_t *record = json_loadb((const char *)l->get.value.data, l->get.value.len, JSON_REJECT_DUPLICATES, NULL);
+    json_auto_t *record = json_loadb((const char *)l->get.value.data, l->get.value.len, JSON_REJECT_DUPLICATES, NULL);
     ox_buf_unref(&l->get.value);
-    ox_step step = load_take(s, record);
-    json_decref(record);
-    return step;
+    return load_take(s, record);
 }
 
 // ---- verbs -----------------------------------------------------------------------------------------------------------------
@@ -399,7 +397,7 @@ static ox_step targeting_check(struct ox_seq *s)
     t->poll = (struct storage_poll){.reread = true, .writable = t->place};
     ox_seq_bind(s, &t->poll.op, "storage.target.poll");
     storage_poll(t->st, &t->poll);
-    return OX_WAIT(s, targeting_put);
+    return OX_THEN(s, targeting_put);
 }
 
 // A broker that was not reached reads the change within STORAGE_REREAD_NS.
@@ -435,20 +433,16 @@ static ox_step targeting_put(struct ox_seq *s)
 {
     struct targeting *t = targeting_of(s);
     const struct storage_target *now = target_at(&t->st->targets, t->key, strlen(t->key));
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
-    json_t *record = json_pack("{s:s,s:s}", "name", t->name, "target", t->place);
+    json_auto_t *record = json_pack("{s:s,s:s}", "name", t->name, "target", t->place);
     t->put.guard = t->poll.alone;
     storage_put(t->st, s, &t->put, target_path(t->st, t->key), ox_json_encode(record, 0), now ? now->version : OX_META_ABSENT);
-    json_decref(record);
-    return OX_WAIT(s, targeting_written);
+    return OX_THEN(s, targeting_written);
 }
 
 static ox_step targeting_written(struct ox_seq *s)
 {
-    if (s->err == OX_OK)
-        OX_CRASHPOINT(s->loop, "target.after_record");
-    return s->err == OX_OK ? OX_GOTO(s, targeting_announce) : OX_FINISH(s, s->err);
+    OX_CRASHPOINT(s->loop, "target.after_record");
+    return OX_GOTO(s, targeting_announce);
 }
 
 // False (and answered CONFLICT) if the place takes no writes. The poll asks only the other brokers.

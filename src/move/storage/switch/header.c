@@ -98,10 +98,8 @@ static struct ox_buf save_text(const struct ox_storage *st, struct ox_buf stored
         .ops_per_s = (int64_t)st->ops_per_s,
         .failures = storage_failures_count(st),
     };
-    json_t *raw = ox_json_parse(stored);
-    struct ox_buf text = storage_header_text(&h, raw);
-    json_decref(raw);
-    return text;
+    json_auto_t *raw = ox_json_parse(stored);
+    return storage_header_text(&h, raw);
 }
 
 static bool save_same_switch(const struct ox_storage *st)
@@ -159,9 +157,8 @@ static ox_step save_failures(struct ox_seq *s)
     if (ox_list_empty(&st->failures) && !v->failures_noted)
         return save_next(s);
     v->failures_noted = !ox_list_empty(&st->failures);
-    json_t *list = storage_failures_json(st);
+    json_auto_t *list = storage_failures_json(st);
     struct ox_buf value = ox_json_encode(list, 0);
-    json_decref(list);
     OX_CLEANUP(ox_free_ptr)
     char *path = storage_path(st, "orchestrator/%s/failures", v->switch_id);
     ox_seq_bind(s, &v->put.op, "storage.failures.put");

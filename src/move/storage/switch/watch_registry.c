@@ -24,7 +24,7 @@ ox_step look_names(struct ox_seq *s)
     if (!look_may_touch(w) || !w->st->activated)
         return OX_GOTO(s, look_header);
     storage_list(w->st, s, &w->entries, ox_strdup(w->st->p.config.root));
-    return OX_WAIT(s, look_names_read);
+    return OX_THEN(s, look_names_read);
 }
 
 // A place that is known here and no longer listed is checked too: another broker may have unregistered it.
@@ -45,8 +45,6 @@ static void look_add_unlisted(struct storage_watch *w)
 static ox_step look_names_read(struct ox_seq *s)
 {
     struct storage_watch *w = look_watch(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, s->err);
     w->entry_at = 0;
     if (w->st->peers)
         look_add_unlisted(w);
