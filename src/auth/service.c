@@ -11,10 +11,8 @@
 
 static void auth_announce(struct ox_turn_hook *hook)
 {
-    OX_LIST_EACH(&CONTAINER_OF(hook, struct ox_auth, announce)->listeners, l) {
-        struct ox_auth_listener *listener = CONTAINER_OF(l, struct ox_auth_listener, link);
+    OX_LIST_EACH_OF(&CONTAINER_OF(hook, struct ox_auth, announce)->listeners, struct ox_auth_listener, link, listener)
         listener->changed(listener);
-    }
 }
 
 void ox_auth_changed(struct ox_auth *auth)

@@ -83,7 +83,7 @@ static inline struct ox_link *ox_list_last(struct ox_list *list)
 }
 
 // The link after `link`, or NULL.
-static inline struct ox_link *ox_list_next(struct ox_list *list, struct ox_link *link)
+static inline struct ox_link *ox_list_next(const struct ox_list *list, const struct ox_link *link)
 {
     return link->next == &list->head ? NULL : link->next;
 }
@@ -114,5 +114,15 @@ static inline void ox_list_splice(struct ox_list *to, struct ox_list *from)
 #define OX_LIST_EACH(list, link)                                                                     \
     for (struct ox_link *link = (list)->head.next, *link##_next = link->next; link != &(list)->head; \
          link = link##_next, link##_next = link->next)
+
+// Likewise, but declares `type *item` for the owner of each link, which is its `member`.
+#define OX_LIST_EACH_OF(list, type, member, item)                                                          \
+    for (type * item, *item##_next = CONTAINER_OR_NULL(ox_list_next((list), &(list)->head), type, member); \
+         (item = item##_next) &&                                                                           \
+         (item##_next = CONTAINER_OR_NULL(ox_list_next((list), &item->member), type, member), true);)
+
+// Takes the first item out and runs the body on it, until the list is empty. The body may change the list in any way.
+#define OX_LIST_DRAIN(list, type, member, item) \
+    for (type * item; (item = CONTAINER_OR_NULL(ox_list_pop_front(list), type, member));)
 
 #endif

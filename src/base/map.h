@@ -8,6 +8,8 @@
 
 #include <uthash.h>
 
+#include "base/mem.h"
+
 // A node, embedded in what is mapped. The key's bytes belong to the owner and must live and stay unchanged while mapped.
 struct ox_map_node {
     const void *key; // read-only
@@ -46,5 +48,10 @@ struct ox_map_node *ox_map_next(const struct ox_map_node *node);
 #define OX_MAP_EACH(map, node)                                                                               \
     for (struct ox_map_node *node = ox_map_first(map), *node##_next = node ? ox_map_next(node) : NULL; node; \
          node = node##_next, node##_next = node ? ox_map_next(node) : NULL)
+
+// Likewise, but declares `type *item` for the owner of each node, which is its `member`.
+#define OX_MAP_EACH_OF(map, type, member, item)                                          \
+    for (type * item, *item##_next = CONTAINER_OR_NULL(ox_map_first(map), type, member); \
+         (item = item##_next) && (item##_next = CONTAINER_OR_NULL(ox_map_next(&item->member), type, member), true);)
 
 #endif

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
 
@@ -56,11 +57,46 @@ static void test_map_iterates_in_insertion_order_while_removing(void **state)
     assert_null(ox_map_first(&map));
 }
 
+struct walked {
+    int value;
+    struct ox_link link;
+    struct ox_map_node node;
+};
+
+static void test_typed_walks_allow_removal_and_break(void **state)
+{
+    (void)state;
+    struct walked items[4] = {0};
+    struct ox_map map = {0};
+    struct ox_list list;
+    int seen = 0;
+    ox_list_init(&list);
+    for (int i = 0; i < 4; i++) {
+        items[i].value = i + 1;
+        ox_map_put_u64(&map, &items[i].node, (uint64_t)i);
+    }
+    assert_null(CONTAINER_OR_NULL(ox_map_find_u64(&map, 9), struct walked, node));
+    OX_MAP_EACH_OF(&map, struct walked, node, w) {
+        ox_map_remove(&map, &w->node);
+        ox_list_push_back(&list, &w->link);
+    }
+    OX_LIST_EACH_OF(&list, struct walked, link, w) {
+        if (w->value == 3)
+            break;
+        ox_list_remove(&list, &w->link);
+    }
+    OX_LIST_DRAIN(&list, struct walked, link, w)
+        seen = seen * 10 + w->value;
+    assert_int_equal(seen, 34);
+    assert_true(ox_map_count(&map) == 0 && ox_list_empty(&list));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_map_finds_strings_numbers_and_bytes),
         cmocka_unit_test(test_map_iterates_in_insertion_order_while_removing),
+        cmocka_unit_test(test_typed_walks_allow_removal_and_break),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

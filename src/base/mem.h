@@ -40,6 +40,13 @@ void ox_free_ptr(void *pointer_to_pointer);
 
 // The struct that embeds `member`, given a pointer to the member.
 #define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
+// Like CONTAINER_OF, but NULL for NULL. It evaluates `ptr` once.
+#define CONTAINER_OR_NULL(ptr, type, member) ((type *)ox_container((ptr), offsetof(type, member)))
+// For CONTAINER_OR_NULL.
+static inline void *ox_container(void *member, size_t offset)
+{
+    return member ? (char *)member - offset : NULL;
+}
 #define OX_COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define OX_MIN(a, b) ((a) < (b) ? (a) : (b))
 #define OX_MAX(a, b) ((a) > (b) ? (a) : (b))

@@ -255,8 +255,8 @@ static ox_step stop_topic(struct ox_seq *s)
 static ox_step stop_begin(struct ox_seq *s)
 {
     struct ox_shard *sh = CONTAINER_OF(s, struct ox_shard, seq);
-    OX_MAP_EACH(&sh->topics, n)
-        topic_close(CONTAINER_OF(n, struct ox_topic, by_name), NULL);
+    OX_MAP_EACH_OF(&sh->topics, struct ox_topic, by_name, topic)
+        topic_close(topic, NULL);
     ox_seq_bind(s, &sh->step, "schemas.stop");
     ox_schemas_stop(sh->schemas, &sh->step);
     return OX_WAIT(s, stop_topic);
@@ -272,10 +272,8 @@ static void stop_done(struct ox_seq *s, enum ox_err err)
 
 void ox_shard_notify(struct ox_shard *sh)
 {
-    OX_LIST_EACH(&sh->listeners, link) {
-        struct ox_shard_listener *l = CONTAINER_OF(link, struct ox_shard_listener, link);
+    OX_LIST_EACH_OF(&sh->listeners, struct ox_shard_listener, link, l)
         l->changed(l);
-    }
 }
 
 void ox_shard_stop(struct ox_shard *sh, struct ox_op *op)

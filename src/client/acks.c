@@ -63,6 +63,6 @@ bool ox_client_acks_note(struct batch_acks *b, const struct ox_message_id *id, b
 
 void ox_client_acks_clear(struct batch_acks *b)
 {
-    OX_MAP_EACH(&b->map, node)
-        batch_ack_drop(b, CONTAINER_OF(node, struct batch_ack, node));
+    OX_MAP_EACH_OF(&b->map, struct batch_ack, node, ack)
+        batch_ack_drop(b, ack);
 }

@@ -79,8 +79,8 @@ const char *ox_client_failed_broker(const struct ox_client *client)
 
 void ox_client_break(struct ox_client *client)
 {
-    OX_LIST_EACH(&client->conns, link)
-        ox_client_conn_break(CONTAINER_OF(link, struct conn, link), OX_E_DISCONNECTED);
+    OX_LIST_EACH_OF(&client->conns, struct conn, link, conn)
+        ox_client_conn_break(conn, OX_E_DISCONNECTED);
 }
 
 void ox_client_conn_gone(struct ox_client *client)
@@ -98,8 +98,8 @@ void ox_client_close(struct ox_client *client, struct ox_op *op)
     OX_ASSERT(client->attached == 0 && !client->closing);
     ox_op_begin(op);
     client->closing = op;
-    OX_LIST_EACH(&client->conns, link)
-        ox_client_conn_break(CONTAINER_OF(link, struct conn, link), OX_E_CLOSED);
+    OX_LIST_EACH_OF(&client->conns, struct conn, link, conn)
+        ox_client_conn_break(conn, OX_E_CLOSED);
     ox_client_conn_gone(client);
 }
 

@@ -21,11 +21,9 @@ static bool conn_is(const struct conn *conn, const char *host, uint16_t port)
 
 static struct conn *conn_lookup(struct ox_client *client, const char *host, uint16_t port)
 {
-    OX_LIST_EACH(&client->conns, link) {
-        struct conn *conn = CONTAINER_OF(link, struct conn, link);
+    OX_LIST_EACH_OF(&client->conns, struct conn, link, conn)
         if (conn_is(conn, host, port) && conn->state != CONN_CLOSED && !conn->broken)
             return conn;
-    }
     return NULL;
 }
 

@@ -82,9 +82,8 @@ static void parcel_finish(struct ox_client_producer *p, struct parcel *parcel, e
 
 static void producer_fail_parcels(struct ox_client_producer *p, enum ox_err err)
 {
-    struct ox_link *link;
-    while ((link = ox_list_pop_front(&p->parcels)))
-        parcel_finish(p, CONTAINER_OF(link, struct parcel, link), err, NULL);
+    OX_LIST_DRAIN(&p->parcels, struct parcel, link, parcel)
+        parcel_finish(p, parcel, err, NULL);
     if (p->filling)
         parcel_finish(p, p->filling, err, NULL);
     p->filling = NULL;
@@ -275,8 +274,7 @@ static void producer_turn_end(struct ox_turn_hook *hook)
 
 static struct parcel *producer_first(struct ox_client_producer *p)
 {
-    struct ox_link *link = ox_list_first(&p->parcels);
-    return link ? CONTAINER_OF(link, struct parcel, link) : NULL;
+    return CONTAINER_OR_NULL(ox_list_first(&p->parcels), struct parcel, link);
 }
 
 static void producer_time_out(struct ox_timer *timer)
@@ -328,8 +326,8 @@ static void producer_on(struct attach *a, void *message)
         p->name = ox_strdup(m->producer_name);
         p->next_sequence = (uint64_t)(m->last_sequence_id + 1);
     }
-    OX_LIST_EACH(&p->parcels, link)
-        producer_transmit(p, CONTAINER_OF(link, struct parcel, link));
+    OX_LIST_EACH_OF(&p->parcels, struct parcel, link, parcel)
+        producer_transmit(p, parcel);
     if (a->open)
         CONTAINER_OF(a->open, struct ox_client_producer_open, call)->producer = p;
 }

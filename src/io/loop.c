@@ -99,8 +99,7 @@ void ox_turn_end_cancel(struct ox_loop *loop, struct ox_turn_hook *hook)
 
 static void loop_run_ready(struct ox_loop *loop)
 {
-    for (struct ox_link *link; (link = ox_list_pop_front(&loop->ready));) {
-        struct ox_op *op = CONTAINER_OF(link, struct ox_op, link);
+    OX_LIST_DRAIN(&loop->ready, struct ox_op, link, op) {
         op->state = OX_OP_IDLE;
         op->done(op);
     }

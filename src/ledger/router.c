@@ -160,8 +160,8 @@ size_t ox_router_holders(const struct ox_router *r, uint32_t index, void (*visit
     if (!place)
         return 0;
     if (visit)
-        OX_LIST_EACH(&place->handles, link)
-            visit(ctx, CONTAINER_OF(link, struct ox_ledger, link));
+        OX_LIST_EACH_OF(&place->handles, struct ox_ledger, link, ledger)
+            visit(ctx, ledger);
     return place->handles.count;
 }
 

@@ -78,14 +78,12 @@ static char *memory_key(uint64_t parent, const char *name, size_t len, size_t *r
 
 static struct memory_node *memory_find_key(const struct ox_meta_memory_tree *t, const char *key, size_t key_len)
 {
-    struct ox_map_node *found = ox_map_find(&t->by_key, key, key_len);
-    return found ? CONTAINER_OF(found, struct memory_node, by_key) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(&t->by_key, key, key_len), struct memory_node, by_key);
 }
 
 static struct memory_node *memory_find_id(const struct ox_meta_memory_tree *t, uint64_t id)
 {
-    struct ox_map_node *found = ox_map_find_u64(&t->by_id, id);
-    return found ? CONTAINER_OF(found, struct memory_node, by_id) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&t->by_id, id), struct memory_node, by_id);
 }
 
 static struct memory_node *memory_add(struct ox_meta_memory_tree *t, const char *key, size_t key_len, uint64_t id)
@@ -220,10 +218,8 @@ static enum ox_err memory_children(struct ox_meta_nodes *n, uint64_t id, struct 
     if (!r)
         return ox_list_empty(&node->children) ? OX_E_NOT_FOUND : OX_OK;
     struct ox_list *children = &memory_find_id(tree_of(n), id)->children;
-    OX_LIST_EACH(children, link) {
-        const struct memory_node *child = CONTAINER_OF(link, struct memory_node, sibling);
+    OX_LIST_EACH_OF(children, const struct memory_node, sibling, child)
         ox_meta_request_add_name(r, child->key + 8, child->key_len - 8);
-    }
     return OX_OK;
 }
 
@@ -249,8 +245,7 @@ struct ox_meta_memory_tree *ox_meta_memory_tree_new(void)
 
 static void memory_clear(struct ox_meta_memory_tree *t)
 {
-    OX_MAP_EACH(&t->by_key, mapped) {
-        struct memory_node *node = CONTAINER_OF(mapped, struct memory_node, by_key);
+    OX_MAP_EACH_OF(&t->by_key, struct memory_node, by_key, node) {
         ox_map_remove(&t->by_key, &node->by_key);
         ox_map_remove(&t->by_id, &node->by_id);
         ox_buf_unref(&node->node.value);
@@ -287,8 +282,7 @@ void ox_meta_memory_tree_copy(struct ox_meta_memory_tree *to, const struct ox_me
 static void memory_visit_children(struct memory_node *parent, const char *parent_path,
                                   void (*visit)(void *ctx, const char *path, struct ox_buf value), void *ctx)
 {
-    OX_LIST_EACH(&parent->children, link) {
-        struct memory_node *node = CONTAINER_OF(link, struct memory_node, sibling);
+    OX_LIST_EACH_OF(&parent->children, struct memory_node, sibling, node) {
         char *path = ox_asprintf("%s/%.*s", parent_path, (int)(node->key_len - 8), node->key + 8);
         visit(ctx, path, node->node.value);
         memory_visit_children(node, path, visit, ctx);
@@ -329,8 +323,8 @@ static void memory_push_event(struct memory *m, const char *path, enum ox_meta_e
 static void memory_publish(struct ox_meta_memory_tree *t, const struct ox_meta_request *r, uint64_t delay_ns)
 {
     for (size_t i = 0; i < r->note_count; i++)
-        OX_LIST_EACH(&t->stores, link)
-            memory_push_event(CONTAINER_OF(link, struct memory, link), r->notes[i].path, r->notes[i].event, delay_ns);
+        OX_LIST_EACH_OF(&t->stores, struct memory, link, memory)
+            memory_push_event(memory, r->notes[i].path, r->notes[i].event, delay_ns);
 }
 
 static void memory_event_free(struct memory_event *e)
@@ -341,9 +335,8 @@ static void memory_event_free(struct memory_event *e)
 
 static void memory_drop_events(struct memory *m)
 {
-    struct ox_link *link;
-    while ((link = ox_list_pop_front(&m->events)))
-        memory_event_free(CONTAINER_OF(link, struct memory_event, link));
+    OX_LIST_DRAIN(&m->events, struct memory_event, link, event)
+        memory_event_free(event);
     ox_timer_stop(&m->notify);
 }
 
@@ -379,8 +372,7 @@ static char *memory_path(const struct ox_meta_memory_tree *t, const struct memor
 
 static void memory_remove_ephemerals(struct ox_meta_memory_tree *t, uint64_t session_id)
 {
-    OX_MAP_EACH(&t->by_key, mapped) {
-        struct memory_node *node = CONTAINER_OF(mapped, struct memory_node, by_key);
+    OX_MAP_EACH_OF(&t->by_key, struct memory_node, by_key, node) {
         if (node->node.stat.ephemeral_session != session_id)
             continue;
         struct ox_meta_edit edit = {.kind = OX_META_DELETE, .path = memory_path(t, node), .expected = OX_META_ANY};
@@ -445,11 +437,10 @@ static void memory_free(struct memory *m)
 static void memory_fail_list(struct memory *m, struct ox_list *list, enum ox_err read_err, enum ox_err write_err)
 {
     (void)m;
-    OX_LIST_EACH(list, link) {
-        struct ox_meta_request *r = CONTAINER_OF(link, struct ox_meta_request, link);
+    OX_LIST_EACH_OF(list, struct ox_meta_request, link, r) {
         if (r->kind == OX_META_REQ_CLOSE)
             continue;
-        ox_list_remove(list, link);
+        ox_list_remove(list, &r->link);
         r->err = r->kind == OX_META_REQ_WRITE ? write_err : read_err;
         ox_meta_request_finish(r);
     }
@@ -607,8 +598,8 @@ void ox_meta_memory_reconnect(struct ox_meta *meta)
 void ox_meta_memory_tree_set_down(struct ox_meta_memory_tree *tree, bool down)
 {
     tree->down = down;
-    OX_LIST_EACH(&tree->stores, link) {
-        struct ox_meta *meta = &CONTAINER_OF(link, struct memory, link)->store.base;
+    OX_LIST_EACH_OF(&tree->stores, struct memory, link, memory) {
+        struct ox_meta *meta = &memory->store.base;
         if (!meta->loop->dead)
             (down ? ox_meta_memory_disconnect : ox_meta_memory_reconnect)(meta);
     }
@@ -616,8 +607,8 @@ void ox_meta_memory_tree_set_down(struct ox_meta_memory_tree *tree, bool down)
 
 void ox_meta_memory_tree_went_back(struct ox_meta_memory_tree *tree, const struct ox_meta *except)
 {
-    OX_LIST_EACH(&tree->stores, link) {
-        struct ox_meta *meta = &CONTAINER_OF(link, struct memory, link)->store.base;
+    OX_LIST_EACH_OF(&tree->stores, struct memory, link, memory) {
+        struct ox_meta *meta = &memory->store.base;
         if (meta != except && !meta->loop->dead)
             ox_meta_declare_stale(meta, "the simulated ZooKeeper was restored from an older copy");
     }
@@ -626,8 +617,7 @@ void ox_meta_memory_tree_went_back(struct ox_meta_memory_tree *tree, const struc
 void ox_meta_memory_expire(struct ox_meta_memory_tree *tree, uint64_t session_id)
 {
     memory_remove_ephemerals(tree, session_id);
-    OX_LIST_EACH(&tree->stores, link) {
-        struct memory *m = CONTAINER_OF(link, struct memory, link);
+    OX_LIST_EACH_OF(&tree->stores, struct memory, link, m) {
         if (m->store.base.session_id != session_id || m->store.base.loop->dead)
             continue;
         memory_fail_list(m, &m->waiting, OX_E_SESSION_EXPIRED, OX_E_SESSION_EXPIRED);

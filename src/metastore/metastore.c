@@ -270,8 +270,8 @@ void ox_meta_init(struct ox_meta *meta, const struct ox_meta_body *body, struct 
 void ox_meta_fini(struct ox_meta *meta)
 {
     for (size_t i = 0; i < OX_COUNT(meta->watches); i++)
-        OX_LIST_EACH(&meta->watches[i], link)
-            ox_meta_unwatch(CONTAINER_OF(link, struct ox_meta_watch, link));
+        OX_LIST_EACH_OF(&meta->watches[i], struct ox_meta_watch, link, watch)
+            ox_meta_unwatch(watch);
     OX_LIST_EACH(&meta->listeners, link)
         ox_list_remove(&meta->listeners, link);
 }
@@ -308,10 +308,8 @@ void ox_meta_set_session(struct ox_meta *meta, enum ox_meta_session state)
     if (meta->session == state || meta->session == OX_META_STALE)
         return;
     meta->session = state;
-    OX_LIST_EACH(&meta->listeners, link) {
-        struct ox_meta_listener *l = CONTAINER_OF(link, struct ox_meta_listener, link);
+    OX_LIST_EACH_OF(&meta->listeners, struct ox_meta_listener, link, l)
         l->session(l, state);
-    }
 }
 
 void ox_meta_declare_stale(struct ox_meta *meta, const char *why)

@@ -56,20 +56,17 @@ static void node_read(struct subtree_node *n)
 static void node_owe(struct subtree_node *n, uint64_t ticket, int change)
 {
     for (; n; n = n->parent) {
-        OX_LIST_EACH(&n->waiters, link) {
-            struct subtree_waiter *w = CONTAINER_OF(link, struct subtree_waiter, link);
+        OX_LIST_EACH_OF(&n->waiters, struct subtree_waiter, link, w)
             w->owed += w->number >= ticket ? change : 0;
-        }
     }
 }
 
 static void node_answer(struct subtree_node *n, enum ox_err err)
 {
-    OX_LIST_EACH(&n->waiters, link) {
-        struct subtree_waiter *w = CONTAINER_OF(link, struct subtree_waiter, link);
+    OX_LIST_EACH_OF(&n->waiters, struct subtree_waiter, link, w) {
         if (err == OX_OK && w->owed > 0)
             continue;
-        ox_list_remove(&n->waiters, link);
+        ox_list_remove(&n->waiters, &w->link);
         ox_op_finish(w->op, err);
         ox_free(w);
     }

@@ -53,11 +53,9 @@ static void owned_add(json_t *o, const char *ns, const char *bundle, bool active
 static void owned_done(struct admin_walk *w)
 {
     json_t *o = json_object();
-    OX_MAP_EACH(&w->namespaces, node) {
-        const struct walk_namespace *ns = WALK_NAMESPACE_OF(node);
-        OX_MAP_EACH(&ns->bundles, inner)
-            owned_add(o, ns->name, WALK_BUNDLE_OF(inner)->name, true);
-    }
+    OX_MAP_EACH_OF(&w->namespaces, const struct walk_namespace, by_ns, ns)
+        OX_MAP_EACH_OF(&ns->bundles, struct walk_bundle, by_name, bundle)
+            owned_add(o, ns->name, bundle->name, true);
     admin_json(w->request, HTTP_OK, o);
 }
 

@@ -83,10 +83,9 @@ void admin_request_dispatch(struct admin_request *r)
 // Requests that a handler has and that have no answer yet.
 static bool admin_busy(struct http_server *server)
 {
-    OX_LIST_EACH(&server->requests, link) {
-        if (CONTAINER_OF(link, struct admin_request, link)->dispatched)
+    OX_LIST_EACH_OF(&server->requests, struct admin_request, link, request)
+        if (request->dispatched)
             return true;
-    }
     return false;
 }
 
@@ -137,8 +136,7 @@ void admin_request_answered(struct admin_request *r)
 
 static void server_answer(struct http_server *server)
 {
-    OX_LIST_EACH(&server->answered, link) {
-        struct admin_request *r = CONTAINER_OF(link, struct admin_request, link);
+    OX_LIST_EACH_OF(&server->answered, struct admin_request, link, r) {
         server->finish(r);
         if (r->connection)
             http_connection_answer(r->connection, r);
@@ -359,8 +357,8 @@ void http_server_close(struct http_server *server)
     server->listener = NULL;
     server_answer(server);
     for (int state = 0; state < CONN_STATE_COUNT; state++) {
-        OX_LIST_EACH(&server->in[state], link)
-            http_connection_end(CONTAINER_OF(link, struct http_connection, link), true);
+        OX_LIST_EACH_OF(&server->in[state], struct http_connection, link, connection)
+            http_connection_end(connection, true);
     }
     OX_ASSERT(ox_list_empty(&server->requests) && server->answer_bytes == 0 && server->body_bytes == 0);
     ox_timer_stop(&server->rest);

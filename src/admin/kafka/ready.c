@@ -140,9 +140,8 @@ static ox_step ready_answer(struct ox_seq *s)
             job, json_pack("{s:b, s:O}", "caughtUp", json_array_size(problems) == 0, "problems", problems));
     if (json_array_size(rows) == 0)
         ready_note(problems, "empty", NULL, "no topic is being mirrored");
-    OX_MAP_EACH(&mirror->status.skipped_topics, n)
-        ready_note(warnings, "notMirrored", NOTE_OF(n)->name, "it matches a pattern but is not mirrored: %s",
-                   NOTE_OF(n)->texts[0]);
+    OX_MAP_EACH_OF(&mirror->status.skipped_topics, struct note, node, note)
+        ready_note(warnings, "notMirrored", note->name, "it matches a pattern but is not mirrored: %s", note->texts[0]);
     return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?}", "ready", json_array_size(problems) == 0,
                                             "topics", rows, "problems", problems, "warnings", warnings, "groups",
                                             groups_report_encode(groups)));

@@ -51,9 +51,9 @@ static struct walk_bundle *walk_bundle(struct walk_namespace *ns, const struct o
 static uint64_t walk_backlog(const struct ox_topic *t)
 {
     uint64_t entries = 0;
-    OX_MAP_EACH(&t->subscriptions, node) {
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription) {
         struct ox_subscription_stats one;
-        ox_subscription_stats(CONTAINER_OF(node, struct ox_subscription, by_name), &one);
+        ox_subscription_stats(subscription, &one);
         entries += one.backlog_entries;
     }
     return entries;
@@ -113,9 +113,8 @@ static ox_step walk_step(struct ox_seq *s)
 
 static void walk_namespace_free(struct admin_walk *w, struct walk_namespace *ns)
 {
-    OX_MAP_EACH(&ns->bundles, node) {
-        struct walk_bundle *bundle = WALK_BUNDLE_OF(node);
-        ox_map_remove(&ns->bundles, node);
+    OX_MAP_EACH_OF(&ns->bundles, struct walk_bundle, by_name, bundle) {
+        ox_map_remove(&ns->bundles, &bundle->by_name);
         ox_str_fini(&bundle->text[0]);
         ox_str_fini(&bundle->text[1]);
         ox_free(bundle);
@@ -128,8 +127,8 @@ static void walk_namespace_free(struct admin_walk *w, struct walk_namespace *ns)
 static void walk_free(struct admin_walk *w)
 {
     ox_list_remove(&w->request->admin->walks, &w->link);
-    OX_MAP_EACH(&w->namespaces, node)
-        walk_namespace_free(w, WALK_NAMESPACE_OF(node));
+    OX_MAP_EACH_OF(&w->namespaces, struct walk_namespace, by_ns, namespace)
+        walk_namespace_free(w, namespace);
     ox_meta_names_free(w->names, w->count);
     json_decref(w->result);
     ox_free(w);
@@ -140,8 +139,8 @@ static ox_step walk_begin(struct ox_seq *s)
     struct admin_walk *w = walk_of(s);
     const struct ox_shard *sh = w->request->admin->shard;
     w->names = ox_calloc(ox_map_count(&sh->topics) + 1, sizeof *w->names);
-    OX_MAP_EACH(&sh->topics, node)
-        w->names[w->count++] = ox_strdup(CONTAINER_OF(node, struct ox_topic, by_name)->name.full);
+    OX_MAP_EACH_OF(&sh->topics, struct ox_topic, by_name, topic)
+        w->names[w->count++] = ox_strdup(topic->name.full);
     return OX_SLEEP(s, ADMIN_PAUSE_NS, walk_step);
 }
 
@@ -168,13 +167,10 @@ static bool walk_left(struct admin_walk *w)
 // Who comes next: the first one whose client is there, else the first one. NULL: nobody waits.
 static struct admin_walk *walk_first(struct ox_admin *admin)
 {
-    OX_LIST_EACH(&admin->walks, link) {
-        struct admin_walk *w = CONTAINER_OF(link, struct admin_walk, link);
+    OX_LIST_EACH_OF(&admin->walks, struct admin_walk, link, w)
         if (!walk_left(w))
             return w;
-    }
-    struct ox_link *link = ox_list_first(&admin->walks);
-    return link ? CONTAINER_OF(link, struct admin_walk, link) : NULL;
+    return CONTAINER_OR_NULL(ox_list_first(&admin->walks), struct admin_walk, link);
 }
 
 // Begins a walk that waits. One at a time: many at once would fill turn and memory. None for a client that has gone, nor while the broker ends.
@@ -224,16 +220,16 @@ void walk_add(struct walk_sums *to, const struct walk_sums *from)
 struct walk_sums walk_namespace_sums(const struct walk_namespace *ns)
 {
     struct walk_sums sums = {0};
-    OX_MAP_EACH(&ns->bundles, node)
-        walk_add(&sums, &WALK_BUNDLE_OF(node)->sums);
+    OX_MAP_EACH_OF(&ns->bundles, struct walk_bundle, by_name, bundle)
+        walk_add(&sums, &bundle->sums);
     return sums;
 }
 
 struct walk_sums walk_all_sums(const struct admin_walk *w)
 {
     struct walk_sums sums = {0};
-    OX_MAP_EACH(&w->namespaces, node) {
-        struct walk_sums one = walk_namespace_sums(WALK_NAMESPACE_OF(node));
+    OX_MAP_EACH_OF(&w->namespaces, struct walk_namespace, by_ns, namespace) {
+        struct walk_sums one = walk_namespace_sums(namespace);
         walk_add(&sums, &one);
     }
     return sums;

@@ -77,8 +77,8 @@ static json_t *topics_subscription(const struct ox_subscription *s)
     struct ox_subscription_stats figures;
     json_t *o = json_object(), *consumers = json_array();
     ox_subscription_stats(s, &figures);
-    OX_LIST_EACH(&s->consumers, link)
-        json_array_append_new(consumers, topics_consumer(CONTAINER_OF(link, struct ox_consumer, link)));
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, consumer)
+        json_array_append_new(consumers, topics_consumer(consumer));
     put(o, "consumers", consumers);
     put_count(o, "msgBacklog", figures.backlog_entries);
     put_real(o, "msgRateExpired", s->expired_per_s);
@@ -114,12 +114,10 @@ static json_t *topics_one(const struct ox_topic *t)
     struct ox_topic_stats figures;
     json_t *o = json_object(), *publishers = json_array(), *subscriptions = json_object();
     ox_topic_stats(t, &figures);
-    OX_LIST_EACH(&t->producers, link)
-        json_array_append_new(publishers, topics_publisher(CONTAINER_OF(link, struct ox_producer, link)));
-    OX_MAP_EACH(&t->subscriptions, node) {
-        const struct ox_subscription *s = CONTAINER_OF(node, struct ox_subscription, by_name);
+    OX_LIST_EACH_OF(&t->producers, struct ox_producer, link, producer)
+        json_array_append_new(publishers, topics_publisher(producer));
+    OX_MAP_EACH_OF(&t->subscriptions, const struct ox_subscription, by_name, s)
         admin_put(subscriptions, s->name, strlen(s->name), topics_subscription(s));
-    }
     put(o, "publishers", publishers);
     put(o, "replication", json_object());
     put(o, "subscriptions", subscriptions);
@@ -158,8 +156,7 @@ static void topics_join(struct admin_walk *w, struct walk_namespace *ns)
     struct admin_request *r = w->request;
     const char *between = "";
     admin_addf(r, "%s\"%s\":{", r->answer.bytes ? "," : "{", ns->name);
-    OX_MAP_EACH(&ns->bundles, node) {
-        struct walk_bundle *bundle = WALK_BUNDLE_OF(node);
+    OX_MAP_EACH_OF(&ns->bundles, struct walk_bundle, by_name, bundle) {
         admin_addf(r, "%s\"%s\":{\"persistent\":{", between, bundle->name);
         admin_add(r, bundle->text[0].data, bundle->text[0].len);
         admin_adds(r, bundle->text[1].len ? "},\"non-persistent\":{" : "");
@@ -194,8 +191,7 @@ static json_t *pending_one(const struct ox_mledger *ml)
                                         "cursorLedgerDeleteOp"};
     json_t *o = json_object();
     uint64_t switching = 0, closing = 0;
-    OX_LIST_EACH(&ml->cursors, link) {
-        const struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
         switching += c->state == OX_CURSOR_SWITCHING;
         closing += c->state == OX_CURSOR_CLOSING;
     }
@@ -220,8 +216,8 @@ static void pending_join(struct admin_walk *w, struct walk_namespace *ns)
     struct admin_request *r = w->request;
     const char *between = "";
     admin_addf(r, "%s\"%s\":{", r->answer.bytes ? "," : "{", ns->name);
-    OX_MAP_EACH(&ns->bundles, node) {
-        const struct ox_str *text = &WALK_BUNDLE_OF(node)->text[0];
+    OX_MAP_EACH_OF(&ns->bundles, struct walk_bundle, by_name, bundle) {
+        const struct ox_str *text = &bundle->text[0];
         admin_adds(r, text->len ? between : "");
         admin_add(r, text->data, text->len);
         between = text->len ? "," : between;
@@ -266,10 +262,8 @@ static json_t *load_bundle(const struct walk_sums *s)
 static void load_bundles(const struct admin_walk *w, json_t *report)
 {
     json_t *stats = json_object(), *names = json_array();
-    OX_MAP_EACH(&w->namespaces, node) {
-        const struct walk_namespace *ns = WALK_NAMESPACE_OF(node);
-        OX_MAP_EACH(&ns->bundles, inner) {
-            const struct walk_bundle *bundle = WALK_BUNDLE_OF(inner);
+    OX_MAP_EACH_OF(&w->namespaces, const struct walk_namespace, by_ns, ns) {
+        OX_MAP_EACH_OF(&ns->bundles, const struct walk_bundle, by_name, bundle) {
             OX_CLEANUP(ox_free_ptr)
             char *name = ox_asprintf("%s/%s", ns->name, bundle->name);
             put(stats, name, load_bundle(&bundle->sums));
@@ -410,8 +404,8 @@ static void metrics_done(struct admin_walk *w)
     admin_load_now(r->admin, &load);
     metrics_logs(list, w, &load);
     metrics_broker(list, r, &load);
-    OX_MAP_EACH(&w->namespaces, node)
-        metrics_namespace(list, WALK_NAMESPACE_OF(node));
+    OX_MAP_EACH_OF(&w->namespaces, struct walk_namespace, by_ns, namespace)
+        metrics_namespace(list, namespace);
     admin_json(r, HTTP_OK, list);
 }
 

@@ -29,8 +29,7 @@ static json_t *info_log(const struct ox_mledger *ml)
     json_t *ledgers = json_array(), *cursors = json_object();
     for (size_t i = 0; i < ml->ledger_count; i++)
         json_array_append_new(ledgers, info_ledger(ml, ml->ledgers[i]));
-    OX_LIST_EACH(&ml->cursors, link) {
-        const struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
         OX_CLEANUP(ox_free_ptr)
         char *name = internal_name(c);
         if (c->durable)

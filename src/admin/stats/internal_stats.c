@@ -98,8 +98,7 @@ static json_t *internal_topic(const struct ox_topic *t, bool metadata)
     const struct ox_mledger *ml = t->ml;
     json_t *o = json_object(), *cursors = json_object();
     const struct ox_ml_ledger *current = ml->ledger_count ? ml->ledgers[ml->ledger_count - 1] : NULL;
-    OX_LIST_EACH(&ml->cursors, link) {
-        const struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
         OX_CLEANUP(ox_free_ptr)
         char *name = internal_name(c);
         put(cursors, name, internal_cursor(t, c));
@@ -129,8 +128,8 @@ static json_t *internal_nothing(const struct ox_topic *t)
         "numberOfEntries",        "totalSize", "currentLedgerEntries", "currentLedgerSize", "waitingCursorsCount",
         "pendingAddEntriesCount", NULL};
     json_t *o = json_object(), *cursors = json_object();
-    OX_MAP_EACH(&t->subscriptions, node)
-        put(cursors, CONTAINER_OF(node, struct ox_subscription, by_name)->name,
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        put(cursors, subscription->name,
             json_pack("{s:b, s:i, s:i, s:i, s:i, s:b, s:i, s:i, s:b, s:b}", "waitingReadOp", 0, "pendingReadOps", 0,
                       "messagesConsumedCounter", 0, "cursorLedger", 0, "cursorLedgerLastEntry", 0, "active", 0,
                       "numberOfEntriesSinceFirstNotAckedMessage", 0, "totalNonContiguousDeletedMessagesRange", 0,

@@ -237,8 +237,8 @@ static struct metrics_snapshot *metrics_share(struct ox_admin *admin)
     size_t count = admin->snapshots.count, n = 0;
     if (count < METRICS_SNAPSHOTS)
         return NULL;
-    OX_LIST_EACH(&admin->snapshots, link)
-        CONTAINER_OF(link, struct metrics_snapshot, link)->given_up |= n++ + METRICS_SNAPSHOTS <= count;
+    OX_LIST_EACH_OF(&admin->snapshots, struct metrics_snapshot, link, snapshot)
+        snapshot->given_up |= n++ + METRICS_SNAPSHOTS <= count;
     struct metrics_snapshot *newest = CONTAINER_OF(ox_list_last(&admin->snapshots), struct metrics_snapshot, link);
     bool young = ox_now_ns(admin->shard->loop) - newest->made_ns < METRICS_SHARE_NS;
     return !newest->given_up && (young || count >= METRICS_SNAPSHOTS_MAX) ? newest : NULL;

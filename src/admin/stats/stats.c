@@ -69,8 +69,7 @@ static ox_step stats_run(struct admin_each *e)
     const struct ox_subscription *slowest = NULL;
     json_decref(e->notes);
     e->notes = json_object();
-    OX_MAP_EACH(&e->topic->subscriptions, node) {
-        const struct ox_subscription *s = CONTAINER_OF(node, struct ox_subscription, by_name);
+    OX_MAP_EACH_OF(&e->topic->subscriptions, const struct ox_subscription, by_name, s) {
         if (!s->cursor || !e->topic->ml || ox_pos_cmp(s->cursor->mark_delete, e->topic->ml->last) >= 0)
             continue;
         if (all)

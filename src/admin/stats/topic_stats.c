@@ -133,11 +133,9 @@ static json_t *stats_consumer(const struct ox_consumer *c)
 
 static const struct ox_consumer *active_consumer(const struct ox_subscription *s)
 {
-    OX_LIST_EACH(&s->consumers, link) {
-        const struct ox_consumer *c = CONTAINER_OF(link, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, const struct ox_consumer, link, c)
         if (c->is_active || s->type == OX_SUB_EXCLUSIVE)
             return c;
-    }
     return NULL;
 }
 
@@ -191,10 +189,9 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
     struct ox_subscription_stats figures;
     json_t *o = json_object(), *consumers = json_array();
     ox_subscription_stats(s, &figures);
-    OX_LIST_EACH(&s->consumers, link) {
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, consumer)
         if (!options->no_consumers)
-            json_array_append_new(consumers, stats_consumer(CONTAINER_OF(link, struct ox_consumer, link)));
-    }
+            json_array_append_new(consumers, stats_consumer(consumer));
     put_subscription_state(o, s);
     put_throttled(o, s);
     put_draining(o, s, NULL);
@@ -224,10 +221,8 @@ static json_t *stats_subscription(struct ox_subscription *s, const struct stats_
 static json_t *stats_subscriptions(struct ox_topic *t, const struct stats_options *options)
 {
     json_t *object = json_object();
-    OX_MAP_EACH(&t->subscriptions, node) {
-        struct ox_subscription *s = CONTAINER_OF(node, struct ox_subscription, by_name);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, s)
         admin_put(object, s->name, strlen(s->name), stats_subscription(s, options));
-    }
     return object;
 }
 
@@ -235,8 +230,8 @@ static json_t *stats_subscriptions(struct ox_topic *t, const struct stats_option
 static double stats_drops(const struct ox_topic *t)
 {
     double drops = 0;
-    OX_MAP_EACH(&t->subscriptions, node) {
-        const struct ox_rate *dropped = ox_subscription_dropped(CONTAINER_OF(node, struct ox_subscription, by_name));
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription) {
+        const struct ox_rate *dropped = ox_subscription_dropped(subscription);
         drops += dropped ? dropped->messages_per_s : 0;
     }
     return drops;
@@ -259,8 +254,7 @@ static void put_oldest(json_t *o, struct ox_topic *t, const struct stats_options
 {
     const struct ox_subscription *slowest = NULL;
     uint64_t oldest = 0, now = ox_wall_ms(t->shard->loop);
-    OX_MAP_EACH(&t->subscriptions, node) {
-        const struct ox_subscription *s = CONTAINER_OF(node, struct ox_subscription, by_name);
+    OX_MAP_EACH_OF(&t->subscriptions, const struct ox_subscription, by_name, s) {
         uint64_t ms = s->durable ? stats_oldest(options, s) : 0;
         if (ms && (!oldest || ms < oldest)) {
             oldest = ms;
@@ -307,10 +301,9 @@ json_t *stats_topic(struct ox_topic *t, struct stats_options options)
     struct ox_topic_stats figures;
     json_t *o = json_object(), *publishers = json_array();
     ox_topic_stats(t, &figures);
-    OX_LIST_EACH(&t->producers, link) {
+    OX_LIST_EACH_OF(&t->producers, struct ox_producer, link, producer)
         if (!options.no_publishers)
-            json_array_append_new(publishers, stats_publisher(CONTAINER_OF(link, struct ox_producer, link)));
-    }
+            json_array_append_new(publishers, stats_publisher(producer));
     put_rate(o, &t->in, &names_in);
     put_rate(o, &t->out, &names_out);
     put_real(o, "averageMsgSize", figures.mean_message_bytes);

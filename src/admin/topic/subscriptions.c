@@ -424,8 +424,8 @@ static void subscription_analyze(struct admin_request *r)
 
 static ox_step list_run(struct admin_each *e)
 {
-    OX_MAP_EACH(&e->topic->subscriptions, node) {
-        const char *name = CONTAINER_OF(node, struct ox_subscription, by_name)->name;
+    OX_MAP_EACH_OF(&e->topic->subscriptions, struct ox_subscription, by_name, subscription) {
+        const char *name = subscription->name;
         admin_put(each_result(e), name, strlen(name), json_null());
     }
     return each_ran(e, OX_OK);

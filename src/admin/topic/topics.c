@@ -369,8 +369,7 @@ static void backlog_cursors(const struct ox_mledger *ml, json_t *answer)
 {
     json_t *cursors = json_object_get(answer, "cursorDetails");
     uint64_t all = 0;
-    OX_LIST_EACH(&ml->cursors, link) {
-        const struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
         uint64_t entries = c->durable ? ox_cursor_backlog(c) : 0;
         all += entries;
         if (c->durable)

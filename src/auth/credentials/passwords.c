@@ -100,9 +100,9 @@ void ox_passwords_free(struct ox_passwords *passwords)
 {
     if (!passwords)
         return;
-    OX_MAP_EACH(&passwords->users, node) {
-        ox_map_remove(&passwords->users, node);
-        ox_free(USER_OF(node));
+    OX_MAP_EACH_OF(&passwords->users, struct user, by_name, user) {
+        ox_map_remove(&passwords->users, &user->by_name);
+        ox_free(user);
     }
     ox_free(passwords->text);
     ox_free(passwords);

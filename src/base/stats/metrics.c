@@ -30,11 +30,9 @@ void ox_metrics_init(struct ox_metrics *registry)
 
 static struct family *family_find(struct ox_metrics *registry, const char *name)
 {
-    OX_LIST_EACH(&registry->families, link) {
-        struct family *f = CONTAINER_OF(link, struct family, link);
+    OX_LIST_EACH_OF(&registry->families, struct family, link, f)
         if (f->name == name || strcmp(f->name, name) == 0)
             return f;
-    }
     return NULL;
 }
 
@@ -123,8 +121,7 @@ static void head_print(const char *name, const char *help, const char *type, str
 static void family_print(const struct ox_metrics *registry, struct family *f, struct ox_str *out)
 {
     head_print(f->name, f->help, f->kind == OX_METRIC_COUNTER ? "counter" : "gauge", out);
-    OX_LIST_EACH(&f->metrics, link) {
-        struct ox_metric *m = CONTAINER_OF(link, struct ox_metric, link);
+    OX_LIST_EACH_OF(&f->metrics, struct ox_metric, link, m) {
         labels_print(registry, m->name, m->labels, out);
         ox_str_addf(out, " %lld\n", (long long)m->value);
     }
@@ -166,10 +163,10 @@ static void summary_print(const struct ox_summary *s, struct ox_str *out)
 
 void ox_metrics_print(const struct ox_metrics *registry, struct ox_str *out)
 {
-    OX_LIST_EACH(&registry->families, link)
-        family_print(registry, CONTAINER_OF(link, struct family, link), out);
-    OX_LIST_EACH(&registry->summaries, link)
-        summary_print(CONTAINER_OF(link, struct ox_summary, link), out);
+    OX_LIST_EACH_OF(&registry->families, struct family, link, family)
+        family_print(registry, family, out);
+    OX_LIST_EACH_OF(&registry->summaries, struct ox_summary, link, summary)
+        summary_print(summary, out);
 }
 
 // ---- summaries
@@ -203,8 +200,7 @@ void ox_summary_add(struct ox_summary *s, uint64_t us)
 
 void ox_metrics_tick(struct ox_metrics *registry)
 {
-    OX_LIST_EACH(&registry->summaries, link) {
-        struct ox_summary *s = CONTAINER_OF(link, struct ox_summary, link);
+    OX_LIST_EACH_OF(&registry->summaries, struct ox_summary, link, s) {
         struct ox_hist *emptied = s->last;
         s->last = s->now;
         s->now = emptied;

@@ -280,11 +280,9 @@ static ox_step delete_marked(struct ox_seq *s)
 
 bool namespace_has_loaded(struct ox_shard *sh, const char *ns)
 {
-    OX_MAP_EACH(&sh->topics, n) {
-        const struct ox_topic *t = CONTAINER_OF(n, struct ox_topic, by_name);
+    OX_MAP_EACH_OF(&sh->topics, const struct ox_topic, by_name, t)
         if (!strcmp(t->name.ns, ns) && !ox_topic_name_is_system(&t->name))
             return true;
-    }
     return false;
 }
 

@@ -76,11 +76,9 @@ static ox_step list_children(struct ox_seq *s)
 json_t *topics_non_persistent(struct ox_shard *sh, const char *ns, bool with_system)
 {
     json_t *names = json_array();
-    OX_LIST_EACH(&sh->nonpersistent, link) {
-        const struct ox_topic *t = CONTAINER_OF(link, struct ox_topic, in_nonpersistent);
+    OX_LIST_EACH_OF(&sh->nonpersistent, const struct ox_topic, in_nonpersistent, t)
         if (t->state == OX_TOPIC_OPEN && !strcmp(t->name.ns, ns) && (with_system || !t->is_system))
             json_array_append_new(names, json_string(t->name.full));
-    }
     return names;
 }
 

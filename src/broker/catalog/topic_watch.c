@@ -152,8 +152,8 @@ static void board_take(struct topic_board *b)
     b->names = l->names;
     b->count = l->count;
     if (added.count || removed.count)
-        OX_LIST_EACH(&b->watchers, link)
-            watch_update(CONTAINER_OF(link, struct ox_topics_watch, link), &added, &removed);
+        OX_LIST_EACH_OF(&b->watchers, struct ox_topics_watch, link, watch)
+            watch_update(watch, &added, &removed);
     ox_meta_names_free(removed.at, removed.count);
     ox_free(added.at);
 }
@@ -169,8 +169,8 @@ static void board_looked(struct ox_op *op)
         ox_warn(b->shard->log, "topics.watch.failed", "namespace=%s error=%s", b->ns, ox_err_name(err));
     else
         board_take(b);
-    for (struct ox_link *l = ox_list_pop_front(&asking); l; l = ox_list_pop_front(&asking))
-        watch_begin(CONTAINER_OF(l, struct ox_topics_watch, link), err);
+    OX_LIST_DRAIN(&asking, struct ox_topics_watch, link, watch)
+        watch_begin(watch, err);
     subtree_pace(&b->tree, b->count);
     ox_op_finish(b->looking, err);
     b->looking = NULL;

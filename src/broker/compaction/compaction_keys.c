@@ -43,8 +43,7 @@ void compaction_keys_fini(struct compaction_keys *k)
 
 static struct key_node *key_find(const struct ox_map *map, struct ox_span key)
 {
-    struct ox_map_node *n = ox_map_find(map, key.data, key.len);
-    return n ? KEY_OF(n) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(map, key.data, key.len), struct key_node, node);
 }
 
 static void key_forget(struct compaction_keys *k, struct ox_map *map, struct ox_span key)

@@ -45,11 +45,9 @@ static bool message_is_tombstone(const struct compaction_message *m)
 // Readers count too, although they do not hold back trimming.
 static struct ox_pos cursors_passed(const struct ox_cursor *compaction, struct ox_pos upto)
 {
-    OX_LIST_EACH(&compaction->ml->cursors, link) {
-        const struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&compaction->ml->cursors, const struct ox_cursor, link, c)
         if (ox_pos_cmp(c->mark_delete, upto) < 0)
             upto = c->mark_delete;
-    }
     return upto;
 }
 

@@ -99,8 +99,8 @@ static void checkpoints_write(struct ox_ml_checkpoints *c, struct ox_mledger *ml
 static void checkpoints_targets_changed(struct ox_ml_checkpoints *c)
 {
     struct ox_shard *sh = CONTAINER_OF(c, struct checkpoints, ops)->shard;
-    OX_MAP_EACH(&sh->scopes, node)
-        sh->scope_source->targets_changed(CONTAINER_OF(node, struct policy_scope, by_ns));
+    OX_MAP_EACH_OF(&sh->scopes, struct policy_scope, by_ns, scope)
+        sh->scope_source->targets_changed(scope);
 }
 
 static bool checkpoints_knows_end(struct ox_ml_checkpoints *c, const char *log, struct ox_pos *ret_next)

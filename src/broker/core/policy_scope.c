@@ -125,8 +125,7 @@ void scope_leave(struct ox_topic *t)
 
 static struct own_policies *own_find(const struct policy_scope *scope, const char *base_name)
 {
-    struct ox_map_node *n = ox_map_find_str(&scope->own, base_name);
-    return n ? CONTAINER_OF(n, struct own_policies, by_topic) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&scope->own, base_name), struct own_policies, by_topic);
 }
 
 json_t *scope_own(const struct policy_scope *scope, const char *base_name)
@@ -162,11 +161,9 @@ static bool own_is_for(const struct ox_topic *t, const char *base_name)
 
 static void own_refresh(struct policy_scope *scope, const char *base_name)
 {
-    OX_LIST_EACH(&scope->topics, l) {
-        struct ox_topic *t = CONTAINER_OF(l, struct ox_topic, in_scope);
+    OX_LIST_EACH_OF(&scope->topics, struct ox_topic, in_scope, t)
         if (own_is_for(t, policy_key_topic(base_name)))
             topic_refresh(t);
-    }
 }
 
 void scope_set_own(struct policy_scope *scope, const char *base_name, json_t *policies)
@@ -226,11 +223,9 @@ static void scope_answer(struct policy_scope *scope, struct scope_get *g, enum o
 
 static void scope_fail(struct policy_scope *scope, enum ox_err err, bool system_too)
 {
-    OX_LIST_EACH(&scope->waiters, l) {
-        struct scope_get *g = CONTAINER_OF(l, struct scope_get, link);
+    OX_LIST_EACH_OF(&scope->waiters, struct scope_get, link, g)
         if (system_too || !g->system)
             scope_answer(scope, g, err);
-    }
 }
 
 // A node that is gone or damaged leaves in force what was.
@@ -261,8 +256,7 @@ static void scope_node_read(struct subtree *t, enum ox_err err)
 void scopes_settings_changed(struct ox_shard *sh)
 {
     unsigned count = 0;
-    OX_MAP_EACH(&sh->scopes, n) {
-        struct policy_scope *scope = CONTAINER_OF(n, struct policy_scope, by_ns);
+    OX_MAP_EACH_OF(&sh->scopes, struct policy_scope, by_ns, scope) {
         if (!scope->policies)
             continue;
         scope->stale = true;
@@ -326,11 +320,9 @@ static void scope_go(struct policy_scope *scope)
 {
     if (scope->state == SCOPE_READ && !scope->shard->config.topic_policies)
         scope_set_state(scope, SCOPE_READY);
-    OX_LIST_EACH(&scope->waiters, l) {
-        struct scope_get *g = CONTAINER_OF(l, struct scope_get, link);
+    OX_LIST_EACH_OF(&scope->waiters, struct scope_get, link, g)
         if (scope->state == SCOPE_READY || (g->system && scope->state >= SCOPE_READ))
             scope_answer(scope, g, OX_OK);
-    }
     if (ox_list_empty(&scope->waiters))
         return;
     if (scope->state == SCOPE_NEW) {
@@ -357,8 +349,7 @@ void scope_loaded(struct policy_scope *scope, enum ox_err err)
 
 struct policy_scope *scope_find(struct ox_shard *sh, const char *ns)
 {
-    struct ox_map_node *n = ox_map_find_str(&sh->scopes, ns);
-    return n ? CONTAINER_OF(n, struct policy_scope, by_ns) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&sh->scopes, ns), struct policy_scope, by_ns);
 }
 
 static struct policy_scope *scope_new(struct ox_shard *sh, const char *ns)
@@ -390,8 +381,8 @@ void scope_put(struct policy_scope *scope)
     OX_ASSERT(ox_list_empty(&scope->topics));
     ox_timer_stop(&scope->refresh);
     ox_timer_stop(&scope->retry);
-    OX_MAP_EACH(&scope->own, n)
-        own_free(scope, CONTAINER_OF(n, struct own_policies, by_topic));
+    OX_MAP_EACH_OF(&scope->own, struct own_policies, by_topic, policies)
+        own_free(scope, policies);
     json_decref(scope->topic_doubts);
     scope->shard->scope_source->free(scope);
     subtree_close(&scope->node, NULL);

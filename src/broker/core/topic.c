@@ -33,8 +33,7 @@ void topic_set_state(struct ox_topic *t, enum ox_topic_state to, const char *why
 
 struct ox_topic *ox_topic_find(struct ox_shard *sh, const char *full_name)
 {
-    struct ox_map_node *n = ox_map_find_str(&sh->topics, full_name);
-    return n ? CONTAINER_OF(n, struct ox_topic, by_name) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&sh->topics, full_name), struct ox_topic, by_name);
 }
 
 static struct ox_topic *topic_new(struct ox_shard *sh, const struct ox_topic_name *name)

@@ -32,11 +32,9 @@ void topic_scan_end(struct ox_shard *sh, struct topic_scan *scan)
 
 void topic_scans_pass(struct ox_shard *sh, const struct ox_topic *t)
 {
-    OX_LIST_EACH(&sh->scans, link) {
-        struct topic_scan *scan = CONTAINER_OF(link, struct topic_scan, link);
+    OX_LIST_EACH_OF(&sh->scans, struct topic_scan, link, scan)
         if (scan->next == &t->by_name)
             topic_scan_take(scan);
-    }
 }
 
 // While too many operations are under way, the timer stays off until topic_round_idle.

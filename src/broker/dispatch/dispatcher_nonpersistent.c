@@ -54,11 +54,9 @@ static bool consumer_can(struct ox_consumer *c)
 static struct ox_consumer *pick_by_turn(struct ox_subscription *s)
 {
     struct ox_consumer *best = NULL;
-    OX_LIST_EACH(&s->consumers, l) {
-        struct ox_consumer *c = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, c)
         if ((!best || c->priority < best->priority) && consumer_can(c))
             best = c;
-    }
     if (best) {
         ox_list_remove(&s->consumers, &best->link);
         ox_list_push_back(&s->consumers, &best->link);
@@ -115,8 +113,8 @@ static void lossy_give(struct ox_subscription *s, struct lossy_message *m)
 void nonpersistent_publish(struct ox_topic *t, struct ox_buf entry, uint32_t messages)
 {
     struct lossy_message m = {.out = {.pos = NONPERSISTENT_POS, .entry = entry, .messages = messages}};
-    OX_MAP_EACH(&t->subscriptions, n)
-        lossy_give(SUBSCRIPTION_OF(n), &m);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        lossy_give(subscription, &m);
 }
 
 // ---- the body
@@ -150,8 +148,7 @@ static void lossy_activate(struct lossy *d, struct ox_consumer *c)
     d->active = c;
     if (!changed || d->base.body->type != OX_SUB_FAILOVER)
         return;
-    OX_LIST_EACH(&d->base.subscription->consumers, l) {
-        struct ox_consumer *each = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&d->base.subscription->consumers, struct ox_consumer, link, each) {
         each->is_active = each == c;
         each->events->active(each, each->is_active);
     }

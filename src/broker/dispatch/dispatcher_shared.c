@@ -106,8 +106,8 @@ static void shared_restart(struct ox_dispatcher *base)
 static void shared_body_kick(struct ox_dispatcher *base)
 {
     struct shared *d = shared_of(base);
-    OX_LIST_EACH(&shared_sub(d)->consumers, l)
-        shared_release(d, CONTAINER_OF(l, struct ox_consumer, link));
+    OX_LIST_EACH_OF(&shared_sub(d)->consumers, struct ox_consumer, link, consumer)
+        shared_release(d, consumer);
     pump_follow(&d->pump);
 }
 
@@ -124,10 +124,10 @@ static void shared_save(struct ox_dispatcher *base, struct ox_deliveries *to)
     struct shared *d = shared_of(base);
     for (struct ox_pos p = OX_POS_EARLIEST; ox_pos_set_at_or_after(&d->replay, p, &p); p.entry++)
         shared_save_entry(pending_find(&d->known, p), to);
-    OX_LIST_EACH(&shared_sub(d)->consumers, l) {
-        struct shared_consumer *sc = CONTAINER_OF(l, struct ox_consumer, link)->pending;
-        OX_LIST_EACH(&sc->held, h)
-            shared_save_entry(CONTAINER_OF(h, struct pending, link), to);
+    OX_LIST_EACH_OF(&shared_sub(d)->consumers, struct ox_consumer, link, consumer) {
+        struct shared_consumer *sc = consumer->pending;
+        OX_LIST_EACH_OF(&sc->held, struct pending, link, pending)
+            shared_save_entry(pending, to);
     }
 }
 

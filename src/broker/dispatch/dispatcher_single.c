@@ -219,8 +219,8 @@ static void single_changed(struct ox_timer *timer)
     if (!d->active)
         return;
     single_back(d);
-    OX_LIST_EACH(&single_sub(d)->consumers, l)
-        single_tell(d, CONTAINER_OF(l, struct ox_consumer, link));
+    OX_LIST_EACH_OF(&single_sub(d)->consumers, struct ox_consumer, link, consumer)
+        single_tell(d, consumer);
     single_go(&d->pump);
 }
 

@@ -18,8 +18,7 @@ struct ox_draining {
 
 static struct held *held_find(const struct ox_draining *d, uint32_t hash)
 {
-    struct ox_map_node *node = ox_map_find_u64(&d->held, hash);
-    return node ? CONTAINER_OF(node, struct held, by_hash) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&d->held, hash), struct held, by_hash);
 }
 
 struct ox_draining *ox_draining_new(void)
@@ -31,9 +30,9 @@ void ox_draining_free(struct ox_draining *d)
 {
     if (!d)
         return;
-    OX_MAP_EACH(&d->held, node) {
-        ox_map_remove(&d->held, node);
-        ox_free(CONTAINER_OF(node, struct held, by_hash));
+    OX_MAP_EACH_OF(&d->held, struct held, by_hash, held) {
+        ox_map_remove(&d->held, &held->by_hash);
+        ox_free(held);
     }
     ox_free(d);
 }

@@ -12,8 +12,7 @@
 static size_t candidates(struct ox_subscription *s, const struct ox_consumer *leaving, struct ox_consumer **ret)
 {
     size_t n = 0;
-    OX_LIST_EACH(&s->consumers, l) {
-        struct ox_consumer *c = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, c) {
         if (c == leaving || (n && c->priority > ret[0]->priority))
             continue;
         if (n && c->priority < ret[0]->priority)

@@ -73,8 +73,8 @@ void shared_chunk_unlink(struct shared *d, struct pending *p)
 
 void shared_chunks_clear(struct shared *d)
 {
-    OX_LIST_EACH(&d->chunks, l)
-        shared_chunk_unlink(d, CONTAINER_OF(l, struct shared_chunk, link)->entry);
+    OX_LIST_EACH_OF(&d->chunks, struct shared_chunk, link, chunk)
+        shared_chunk_unlink(d, chunk->entry);
 }
 
 struct pending *shared_chunk_prev(const struct pending *p)

@@ -113,8 +113,7 @@ struct stopped_key {
 
 static struct stopped_key *stopped_key_find(const struct shared *d, uint32_t hash)
 {
-    struct ox_map_node *node = ox_map_find_u64(&d->stopped_keys, hash);
-    return node ? CONTAINER_OF(node, struct stopped_key, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&d->stopped_keys, hash), struct stopped_key, node);
 }
 
 static void shared_unwithhold(struct shared *d, struct pending *p)
@@ -190,8 +189,7 @@ void shared_give_back(struct shared *d, struct pending *p)
 
 void shared_give_back_all(struct shared *d, struct ox_consumer *c, bool count)
 {
-    OX_LIST_EACH(&consumer_state(c)->held, l) {
-        struct pending *p = CONTAINER_OF(l, struct pending, link);
+    OX_LIST_EACH_OF(&consumer_state(c)->held, struct pending, link, p) {
         if (count) {
             p->redeliveries++;
             ox_rate_add(&c->again, p->messages, 0);
@@ -227,13 +225,11 @@ void shared_forget_upto(struct shared *d, struct ox_pos upto)
     struct ox_pos p = OX_POS_EARLIEST;
     while (ox_pos_set_at_or_after(&d->replay, p, &p) && ox_pos_cmp(p, upto) <= 0)
         shared_forget(d, pending_find(&d->known, p));
-    OX_LIST_EACH(&shared_sub(d)->consumers, l) {
-        struct shared_consumer *sc = consumer_state(CONTAINER_OF(l, struct ox_consumer, link));
-        OX_LIST_EACH(&sc->held, h) {
-            struct pending *held = CONTAINER_OF(h, struct pending, link);
+    OX_LIST_EACH_OF(&shared_sub(d)->consumers, struct ox_consumer, link, consumer) {
+        struct shared_consumer *sc = consumer_state(consumer);
+        OX_LIST_EACH_OF(&sc->held, struct pending, link, held)
             if (ox_pos_cmp(held->pos, upto) <= 0)
                 shared_forget(d, held);
-        }
     }
 }
 

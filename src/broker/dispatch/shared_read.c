@@ -21,8 +21,8 @@ static uint32_t shared_room(const struct shared *d)
 {
     uint32_t most = shared_sub(d)->topic->shard->config.dispatch_entries_max;
     double messages = 0;
-    OX_LIST_EACH((struct ox_list *)(uintptr_t)&d->ready, l) {
-        messages += (double)CONTAINER_OF(l, struct shared_consumer, ready)->consumer->permits;
+    OX_LIST_EACH_OF(&d->ready, struct shared_consumer, ready, consumer) {
+        messages += (double)consumer->consumer->permits;
         if (messages >= most * d->mean_messages)
             break;
     }

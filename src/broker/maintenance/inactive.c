@@ -183,6 +183,6 @@ void subscriptions_look(struct topic_round *round, struct ox_topic *t)
 {
     if (ox_topic_name_is_system(&t->name) || !t->ml)
         return;
-    OX_MAP_EACH(&t->subscriptions, n)
-        subscription_look(round, SUBSCRIPTION_OF(n));
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        subscription_look(round, subscription);
 }

@@ -30,8 +30,8 @@ bool topic_events_holds(const struct topic_events *e, const char *key)
 json_t *topic_events_keys(const struct topic_events *e)
 {
     json_t *keys = json_object();
-    OX_MAP_EACH(&e->scope->own, node) {
-        const char *key = CONTAINER_OF(node, struct own_policies, by_topic)->topic;
+    OX_MAP_EACH_OF(&e->scope->own, struct own_policies, by_topic, policies) {
+        const char *key = policies->topic;
         if (topic_events_holds(e, key))
             json_object_set_new_nocheck(keys, key, json_null());
     }
@@ -105,11 +105,10 @@ static void events_apply(void *ctx, const struct policy_event *event)
 
 static void events_tell(struct topic_events *e, enum ox_err err)
 {
-    OX_LIST_EACH(&e->applied, l) {
-        struct events_wait *w = CONTAINER_OF(l, struct events_wait, link);
+    OX_LIST_EACH_OF(&e->applied, struct events_wait, link, w) {
         if (!err && ox_pos_cmp(w->pos, e->next) >= 0)
             continue;
-        ox_list_remove(&e->applied, l);
+        ox_list_remove(&e->applied, &w->link);
         ox_op_finish(w->op, err);
         ox_free(w);
     }

@@ -69,8 +69,7 @@ void ox_append_waiter_cancel(struct ox_append_waiter *w)
 
 void blocked_wake(struct ox_shard *sh)
 {
-    OX_LIST_EACH(&sh->producer.blocked, l) {
-        struct ox_append_waiter *w = CONTAINER_OF(l, struct ox_append_waiter, link);
+    OX_LIST_EACH_OF(&sh->producer.blocked, struct ox_append_waiter, link, w) {
         if (w->topic->inflight_bytes > sh->config.topic_inflight_bytes / 2 ||
             sh->inflight_bytes > sh->config.total_inflight_bytes / 2)
             continue;

@@ -51,8 +51,7 @@ static void name_free(struct ox_dedup *d, struct dedup_name *n)
 static void names_shrink(struct ox_dedup *d)
 {
     size_t max = d->topic->shard->config.dedup_names_max;
-    OX_LIST_EACH(&d->order, l) {
-        struct dedup_name *n = CONTAINER_OF(l, struct dedup_name, link);
+    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, n) {
         if (d->order.count <= max)
             return;
         if (n->refs == 0)
@@ -96,8 +95,7 @@ void ox_dedup_unref(struct ox_topic *t, struct dedup_name *n)
 
 void dedup_forget(struct ox_dedup *d)
 {
-    OX_LIST_EACH(&d->order, l) {
-        struct dedup_name *n = CONTAINER_OF(l, struct dedup_name, link);
+    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, n) {
         n->pushed = n->stored = DEDUP_NONE;
         if (n->refs == 0)
             name_free(d, n);
@@ -109,8 +107,7 @@ void dedup_forget(struct ox_dedup *d)
 static void names_expire(struct ox_dedup *d)
 {
     uint64_t now = ox_now_ns(d->topic->shard->loop), idle = d->topic->shard->config.dedup_idle_ns;
-    OX_LIST_EACH(&d->order, l) {
-        struct dedup_name *n = CONTAINER_OF(l, struct dedup_name, link);
+    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, n) {
         if (n->refs)
             continue;
         if (now - n->left_ns < idle)
@@ -172,8 +169,7 @@ static void snapshot_fill(const struct ox_dedup *d, struct ox_kv *kv)
 {
     size_t skip = d->order.count, max = d->topic->shard->config.dedup_names_max;
     skip = skip > max ? skip - max : 0;
-    OX_LIST_EACH((struct ox_list *)(uintptr_t)&d->order, l) {
-        const struct dedup_name *n = CONTAINER_OF(l, struct dedup_name, link);
+    OX_LIST_EACH_OF((struct ox_list *)(uintptr_t)&d->order, const struct dedup_name, link, n) {
         char number[24];
         if (skip) {
             skip--;
@@ -294,7 +290,7 @@ void ox_dedup_free(struct ox_topic *t)
         return;
     ox_timer_stop(&d->snapshot_timer);
     t->producer.dedup = NULL;
-    OX_LIST_EACH(&d->order, l)
-        name_free(d, CONTAINER_OF(l, struct dedup_name, link));
+    OX_LIST_EACH_OF(&d->order, struct dedup_name, link, name)
+        name_free(d, name);
     ox_free(d);
 }

@@ -147,8 +147,8 @@ static void producers_follow_dedup(struct ox_topic *t, struct ox_op *op)
         ox_dedup_start(t, op);
     else
         ox_dedup_stop(t);
-    OX_LIST_EACH(&t->producers, l)
-        producer_join_dedup(PRODUCER_OF(l));
+    OX_LIST_EACH_OF(&t->producers, struct ox_producer, link, producer)
+        producer_join_dedup(producer);
 }
 
 void producers_policies(struct ox_topic *t)

@@ -41,11 +41,9 @@ static enum ox_err opening_spoilt(const struct ox_producer_open *o)
 
 static struct ox_producer *producer_named(struct ox_topic *t, const char *name)
 {
-    OX_LIST_EACH(&t->producers, l) {
-        struct ox_producer *p = CONTAINER_OF(l, struct ox_producer, link);
+    OX_LIST_EACH_OF(&t->producers, struct ox_producer, link, p)
         if (!strcmp(p->name, name))
             return p;
-    }
     return NULL;
 }
 
@@ -331,10 +329,9 @@ void ox_producer_open_cancel(struct ox_producer_open *o)
 
 void producers_drained(struct ox_topic *t)
 {
-    OX_LIST_EACH(&t->producer.drain_waiters, l) {
-        struct ox_producer_open *o = CONTAINER_OF(l, struct ox_producer_open, link);
+    OX_LIST_EACH_OF(&t->producer.drain_waiters, struct ox_producer_open, link, o) {
         if (t->producer.appends_done >= o->wait_for || t->state != OX_TOPIC_OPEN) {
-            ox_list_remove(&t->producer.drain_waiters, l);
+            ox_list_remove(&t->producer.drain_waiters, &o->link);
             ox_seq_resume(&o->seq, OX_OK);
         }
     }

@@ -73,15 +73,13 @@ static void publish_free(struct publish *pub)
 void publish_pool_free(struct ox_shard *sh)
 {
     ox_timer_stop(&sh->producer.unblock);
-    for (struct ox_link *l = ox_list_pop_front(&sh->producer.free_publishes); l;
-         l = ox_list_pop_front(&sh->producer.free_publishes))
-        ox_free(CONTAINER_OF(l, struct publish, link));
+    OX_LIST_DRAIN(&sh->producer.free_publishes, struct publish, link, publish)
+        ox_free(publish);
 }
 
 void publishes_orphan(struct ox_producer *p)
 {
-    for (struct ox_link *l = ox_list_pop_front(&p->publishes); l; l = ox_list_pop_front(&p->publishes)) {
-        struct publish *pub = CONTAINER_OF(l, struct publish, link);
+    OX_LIST_DRAIN(&p->publishes, struct publish, link, pub) {
         pub->producer = NULL;
         p->unanswered = true;
         if (pub->over)

@@ -58,9 +58,9 @@ void ox_resend_free(struct ox_resend *r)
 {
     if (!r)
         return;
-    OX_MAP_EACH(&r->names, n) {
-        ox_map_remove(&r->names, n);
-        ox_free(CONTAINER_OF(n, struct resend_name, node));
+    OX_MAP_EACH_OF(&r->names, struct resend_name, node, name) {
+        ox_map_remove(&r->names, &name->node);
+        ox_free(name);
     }
     ox_free(r->slots);
     ox_free(r);

@@ -5,8 +5,8 @@
 #include "broker/format/entry.h"
 #include "broker/producer/resend_int.h"
 
-#define NAMES_MAX 10000u // producers of one topic; the others cause a scan
-#define BRIEF_MS 2500u   // of publish time
+#define NAMES_MAX 10000u                                      // producers of one topic; the others cause a scan
+#define BRIEF_MS 2500u                                        // of publish time
 #define BRIEF_PRODUCER_MS (2 * (uint64_t)OX_RESEND_REPEAT_MS) // a producer whose entries in it span less causes a scan
 #define CHUNK_ENTRIES 256u
 #define CHUNK_BYTES (1024u * 1024)
@@ -17,8 +17,7 @@ static void scan_read(struct ox_resend_scan *scan);
 
 static struct resend_name *name_find(const struct ox_resend *r, const void *name, size_t len)
 {
-    struct ox_map_node *node = len ? ox_map_find(&r->names, name, len) : NULL;
-    return node ? CONTAINER_OF(node, struct resend_name, node) : NULL;
+    return CONTAINER_OR_NULL(len ? ox_map_find(&r->names, name, len) : NULL, struct resend_name, node);
 }
 
 // NULL at a limit.
@@ -69,12 +68,11 @@ static void scan_finish(struct ox_resend_scan *scan, enum ox_err err)
         r->completing = r->completing == scan ? NULL : r->completing;
     }
     if (r && err && scan->brief) // what it has read may have a gap
-        OX_MAP_EACH(&r->names, node)
-            CONTAINER_OF(node, struct resend_name, node)->latest_ms = 0;
+        OX_MAP_EACH_OF(&r->names, struct resend_name, node, name)
+            name->latest_ms = 0;
     if (r && r->count == 0 && !r->partial && err == OX_OK)
         ox_resend_drop(t); // after a failure the log's end must stay: the next producer's scan reads it
-    for (struct ox_link *l; (l = ox_list_pop_front(&scan->followers));) {
-        struct ox_resend_scan *follower = CONTAINER_OF(l, struct ox_resend_scan, op.link);
+    OX_LIST_DRAIN(&scan->followers, struct ox_resend_scan, op.link, follower) {
         if (err)
             ox_op_finish(&follower->op, err);
         else
@@ -93,7 +91,8 @@ bool ox_resend_key_of(struct ox_buf entry, struct ox_resend_key *ret)
     *ret = (struct ox_resend_key){.name = view.meta.producer_name.data,
                                   .name_len = view.meta.producer_name.len,
                                   .sequence_id = view.meta.sequence_id,
-                                  .crc = parts->has_checksum ? parts->checksum : ox_crc32c(0, parts->plain.data, parts->plain.len),
+                                  .crc = parts->has_checksum ? parts->checksum
+                                                             : ox_crc32c(0, parts->plain.data, parts->plain.len),
                                   .len = parts->plain.len,
                                   .content = ox_crc32c(chunk, parts->payload.data, parts->payload.len),
                                   .publish_ms = view.meta.publish_time_ms};
@@ -264,7 +263,8 @@ static void resend_begin(struct ox_topic *t)
 
 void ox_resend_expect(struct ox_topic *t)
 {
-    if (t->producer.resend || t->state != OX_TOPIC_OPEN || !t->ml || t->shard->config.resend_ns == 0 || t->ml->total_entries == 0)
+    if (t->producer.resend || t->state != OX_TOPIC_OPEN || !t->ml || t->shard->config.resend_ns == 0 ||
+        t->ml->total_entries == 0)
         return;
     resend_begin(t);
 }

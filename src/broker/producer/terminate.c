@@ -12,11 +12,9 @@ static void terminate_done(struct ox_op *op)
     if (op->err == OX_OK) {
         o->last = t->ml->last;
         producers_close(t, OX_E_TOPIC_TERMINATED);
-        OX_MAP_EACH(&t->subscriptions, n) {
-            struct ox_subscription *sub = SUBSCRIPTION_OF(n);
+        OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, sub)
             if (sub->dispatcher && sub->state == OX_SUBSCRIPTION_OPEN) // else it is being stopped, and looks when it goes on
                 sub->dispatcher->body->kick(sub->dispatcher);
-        }
         ox_info(t->shard->log, "topic.terminated", "topic=%s last=" OX_POS_FMT, t->name.full, OX_POS_ARG(o->last));
     } else {
         producers_disconnect(t, op->err); // what they sent meanwhile was dropped: they send it again

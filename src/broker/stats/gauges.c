@@ -234,8 +234,7 @@ static void producers_put(struct ox_gauges *g)
     struct gauges_walk *w = g->walk;
     if (!w->by_producer || !w->by_topic)
         return;
-    OX_LIST_EACH(&w->topic->producers, link) {
-        const struct ox_producer *p = CONTAINER_OF(link, struct ox_producer, link);
+    OX_LIST_EACH_OF(&w->topic->producers, const struct ox_producer, link, p) {
         double v[OX_GAUGES_OF_PRODUCER] = {[OX_GAUGE_PRODUCER_MSG_RATE_IN] = p->in.messages_per_s,
                                            [OX_GAUGE_PRODUCER_MSG_THROUGHPUT_IN] = p->in.bytes_per_s,
                                            [OX_GAUGE_PRODUCER_MSG_AVERAGE_SIZE] = ox_rate_mean_bytes(&p->in)};
@@ -315,11 +314,11 @@ static void subscription_put(struct ox_gauges *g, const struct ox_subscription *
     if (w->by_topic && !w->by_consumer)
         return;
     struct ox_map rows = {0};
-    OX_LIST_EACH(&s->consumers, link)
-        consumer_put(g, &rows, CONTAINER_OF(link, struct ox_consumer, link), labels);
-    OX_MAP_EACH(&rows, node) {
-        ox_map_remove(&rows, node);
-        ox_free(CONTAINER_OF(node, struct consumer_row, by_labels));
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, consumer)
+        consumer_put(g, &rows, consumer, labels);
+    OX_MAP_EACH_OF(&rows, struct consumer_row, by_labels, row) {
+        ox_map_remove(&rows, &row->by_labels);
+        ox_free(row);
     }
 }
 
@@ -430,8 +429,8 @@ static void walk_begin_topic(struct ox_gauges *g)
     w->ns = namespace_get(g, w->topic->name.ns);
     topic_labels(w);
     topic_fill(w->topic, w->values);
-    OX_MAP_EACH(&w->topic->subscriptions, node) {
-        const char *name = SUBSCRIPTION_OF(node)->name;
+    OX_MAP_EACH_OF(&w->topic->subscriptions, struct ox_subscription, by_name, subscription) {
+        const char *name = subscription->name;
         ox_str_add(&w->subscriptions, name, strlen(name) + 1);
     }
 }
@@ -498,8 +497,8 @@ static void walk_free(struct ox_gauges *g)
         return;
     walk_let_go(w);
     topic_scan_end(w->shard, &w->scan);
-    OX_MAP_EACH(&w->namespaces, node)
-        namespace_free(w, CONTAINER_OF(node, struct gauges_namespace, by_name));
+    OX_MAP_EACH_OF(&w->namespaces, struct gauges_namespace, by_name, namespace)
+        namespace_free(w, namespace);
     ox_str_fini(&w->subscriptions);
     ox_str_fini(&w->labels);
     ox_str_fini(&w->line);

@@ -19,8 +19,7 @@ void ox_subscription_stats(const struct ox_subscription *s, struct ox_subscripti
     ret->mark_delete = c->mark_delete;
     ret->read = c->read;
     uint64_t behind = ox_ml_count(s->topic->ml, c->mark_delete, ox_ml_prev(s->topic->ml, c->read));
-    OX_LIST_EACH(&s->consumers, l) {
-        const struct ox_consumer *consumer = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, const struct ox_consumer, link, consumer) {
         ret->acks_per_s += consumer->acks.messages_per_s;
         ret->again_per_s += consumer->again.messages_per_s;
     }
@@ -80,9 +79,9 @@ void ox_topic_stats(const struct ox_topic *t, struct ox_topic_stats *ret)
                                    .mean_message_bytes = ox_rate_mean_bytes(&t->in)};
     ret->storage_bytes = t->ml ? t->ml->total_bytes : 0;
     ret->entries = t->ml ? t->ml->total_entries : 0;
-    OX_MAP_EACH(&t->subscriptions, n) {
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription) {
         struct ox_subscription_stats one;
-        ox_subscription_stats(SUBSCRIPTION_OF(n), &one);
+        ox_subscription_stats(subscription, &one);
         ret->consumers += one.consumers;
         ret->backlog_entries = OX_MAX(ret->backlog_entries, one.backlog_entries);
         ret->backlog_bytes = OX_MAX(ret->backlog_bytes, one.backlog_bytes);
@@ -93,8 +92,7 @@ static void subscription_tick(struct ox_subscription *s, double seconds)
 {
     ox_rate_tick(&s->out, seconds);
     nonpersistent_tick(s, seconds);
-    OX_LIST_EACH(&s->consumers, l) {
-        struct ox_consumer *c = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, c) {
         ox_rate_tick(&c->out, seconds);
         ox_rate_tick(&c->acks, seconds);
         ox_rate_tick(&c->again, seconds);
@@ -122,8 +120,8 @@ void topic_tick(struct ox_topic *t, double seconds)
     publish_hist_tick(&t->stats.hist);
     topic_tick_reads(t, seconds);
     ox_resend_expire(t);
-    OX_LIST_EACH(&t->producers, l)
-        ox_rate_tick(&CONTAINER_OF(l, struct ox_producer, link)->in, seconds);
-    OX_MAP_EACH(&t->subscriptions, n)
-        subscription_tick(SUBSCRIPTION_OF(n), seconds);
+    OX_LIST_EACH_OF(&t->producers, struct ox_producer, link, producer)
+        ox_rate_tick(&producer->in, seconds);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        subscription_tick(subscription, seconds);
 }

@@ -53,8 +53,7 @@ static uint64_t subscription_skip_to(struct ox_subscription *s, struct ox_pos to
 static void expire_upto(struct ox_topic_expire *e, struct ox_pos upto)
 {
     struct ox_topic *t = e->topic;
-    OX_MAP_EACH(&t->subscriptions, n) {
-        struct ox_subscription *s = SUBSCRIPTION_OF(n);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, s) {
         if (!expire_concerns(e, s))
             continue;
         uint64_t expired = subscription_skip_to(s, upto);
@@ -106,8 +105,7 @@ static ox_step expire_looked(struct ox_seq *q)
 struct ox_pos topic_oldest(const struct ox_topic *t, const struct ox_topic_expire *e, bool durable_only)
 {
     struct ox_pos oldest = OX_POS_LATEST;
-    OX_MAP_EACH(&t->subscriptions, n) {
-        const struct ox_subscription *s = SUBSCRIPTION_OF(n);
+    OX_MAP_EACH_OF(&t->subscriptions, const struct ox_subscription, by_name, s) {
         bool concerned = e ? expire_concerns(e, s) : s->state == OX_SUBSCRIPTION_OPEN;
         if (concerned && (s->durable || !durable_only) && ox_cursor_backlog(s->cursor) > 0 &&
             ox_pos_cmp(s->cursor->mark_delete, oldest) < 0)

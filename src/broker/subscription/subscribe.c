@@ -66,8 +66,8 @@ static bool subscribe_topic_is_full(struct ox_subscribe *o)
     size_t n = 0;
     if (!t->policies.max_consumers || ox_topic_name_is_system(&t->name))
         return false;
-    OX_MAP_EACH(&t->subscriptions, node)
-        n += SUBSCRIPTION_OF(node)->consumers.count;
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        n += subscription->consumers.count;
     if (!topic_exceeds(t, "maxConsumersPerTopic", n + 1, t->policies.max_consumers))
         return false;
     o->why = "Topic reached max consumers limit";
@@ -184,8 +184,7 @@ static ox_step subscribe_replace(struct ox_subscribe *o)
 
 static struct ox_consumer *first_consumer(struct ox_subscription *s)
 {
-    struct ox_link *l = ox_list_first(&s->consumers);
-    return l ? CONTAINER_OF(l, struct ox_consumer, link) : NULL;
+    return CONTAINER_OR_NULL(ox_list_first(&s->consumers), struct ox_consumer, link);
 }
 
 static enum ox_err subscribe_too_many(struct ox_subscribe *o)

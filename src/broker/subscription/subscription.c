@@ -54,8 +54,7 @@ void subscription_set_state(struct ox_subscription *s, enum ox_sub_state to, con
 
 struct ox_subscription *ox_subscription_find(struct ox_topic *t, const char *name)
 {
-    struct ox_map_node *n = ox_map_find_str(&t->subscriptions, name);
-    return n ? SUBSCRIPTION_OF(n) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&t->subscriptions, name), struct ox_subscription, by_name);
 }
 
 struct ox_pos subscription_mark_before(const struct ox_mledger *ml, struct ox_pos p)
@@ -139,8 +138,7 @@ void subscription_stop(struct ox_subscription *s, struct ox_op *op)
 
 void subscription_close_consumers(struct ox_subscription *s, enum ox_err why, const struct ox_consumer *except)
 {
-    OX_LIST_EACH(&s->consumers, l) {
-        struct ox_consumer *c = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, c) {
         if (c == except)
             continue;
         consumer_detach(c);
@@ -153,8 +151,7 @@ void subscription_tell_end(struct ox_subscription *s)
 {
     if (!s->cursor || s->state != OX_SUBSCRIPTION_OPEN || ox_cursor_backlog(s->cursor))
         return;
-    OX_LIST_EACH(&s->consumers, l) {
-        struct ox_consumer *c = CONTAINER_OF(l, struct ox_consumer, link);
+    OX_LIST_EACH_OF(&s->consumers, struct ox_consumer, link, c) {
         if (!c->told_end)
             c->events->end_of_topic(c);
         c->told_end = true;

@@ -199,7 +199,7 @@ void ox_topic_truncate(struct ox_topic *t, struct ox_topic_truncate *o)
     o->topic = t;
     o->at = o->count = 0;
     o->names = ox_calloc(ox_map_count(&t->subscriptions) + 1, sizeof *o->names);
-    OX_MAP_EACH(&t->subscriptions, n)
-        o->names[o->count++] = ox_strdup(SUBSCRIPTION_OF(n)->name);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        o->names[o->count++] = ox_strdup(subscription->name);
     ox_seq_start(&o->seq, t->shard->loop, "topic.truncate", truncate_next, truncate_done);
 }

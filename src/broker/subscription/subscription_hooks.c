@@ -7,11 +7,9 @@ static void subscriptions_load(struct ox_topic *t, struct ox_op *op)
     (void)op;
     if (!t->ml)
         return;
-    OX_LIST_EACH(&t->ml->cursors, l) {
-        struct ox_cursor *c = CONTAINER_OF(l, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&t->ml->cursors, struct ox_cursor, link, c)
         if (!cursor_is_internal(c->name))
             subscription_adopt(t, c);
-    }
 }
 
 // A dispatcher that is stopped, or on its way there, is not woken any more.
@@ -28,22 +26,22 @@ static void subscription_follow(struct ox_subscription *s)
 
 static void subscriptions_follow(struct ox_topic *t)
 {
-    OX_MAP_EACH(&t->subscriptions, n)
-        subscription_follow(SUBSCRIPTION_OF(n));
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        subscription_follow(subscription);
 }
 
 static bool subscriptions_in_use(const struct ox_topic *t)
 {
-    OX_MAP_EACH(&t->subscriptions, n)
-        if (!ox_list_empty(&SUBSCRIPTION_OF(n)->consumers))
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        if (!ox_list_empty(&subscription->consumers))
             return true;
     return false;
 }
 
 static void subscriptions_closing(struct ox_topic *t)
 {
-    OX_MAP_EACH(&t->subscriptions, n)
-        subscription_close_consumers(SUBSCRIPTION_OF(n), topic_close_reason(t), NULL);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        subscription_close_consumers(subscription, topic_close_reason(t), NULL);
 }
 
 static void subscription_stopped(struct ox_op *op)
@@ -62,8 +60,7 @@ static void subscriptions_close(struct ox_topic *t, struct ox_op *op)
         return;
     ox_op_begin(op);
     t->subscription.close = op;
-    OX_MAP_EACH(&t->subscriptions, n) {
-        struct ox_subscription *s = SUBSCRIPTION_OF(n);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, s) {
         ox_op_init(&s->step, t->shard->loop, subscription_stopped, "dispatcher.stop");
         subscription_stop(s, &s->step);
     }

@@ -9,7 +9,6 @@
 #define SUBSCRIPTION_MAGIC OX_MAGIC('S', 'u', 'b', 's')
 #define CONSUMER_MAGIC OX_MAGIC('C', 'o', 'n', 's')
 #define SUBSCRIPTION_LINGER_NS (60 * OX_SEC)
-#define SUBSCRIPTION_OF(n) CONTAINER_OF(n, struct ox_subscription, by_name)
 
 // Creates the subscriptions of a loaded topic, and closes them with their consumers.
 extern const struct ox_topic_hooks subscription_hooks;

@@ -93,8 +93,8 @@ static void job_give(struct posix_loop *p, struct file_job *j)
 
 void posix_file_fini(struct posix_loop *p)
 {
-    for (struct ox_link *link; (link = ox_list_pop_front(&p->spare));)
-        job_free(CONTAINER_OF(link, struct file_job, spare));
+    OX_LIST_DRAIN(&p->spare, struct file_job, spare, job)
+        job_free(job);
     ox_free(p->zeros);
 }
 

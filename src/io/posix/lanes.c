@@ -107,8 +107,7 @@ static void lanes_finished(uv_async_t *async)
     uv_mutex_lock(&p->done_mutex);
     ox_list_splice(&done, &p->done);
     uv_mutex_unlock(&p->done_mutex);
-    for (struct ox_link *link; (link = ox_list_pop_front(&done));) {
-        struct ox_job *job = CONTAINER_OF(link, struct ox_job, op.link);
+    OX_LIST_DRAIN(&done, struct ox_job, op.link, job) {
         if (p->lanes[job->lane].journal)
             lane_journal_over(p);
         ox_op_finish(&job->op, OX_OK);

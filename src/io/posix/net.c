@@ -186,8 +186,8 @@ static void connect_finish(struct net_connect *k, enum ox_err err)
     ox_list_remove(&k->p->connects, &k->link);
     if (k->looking_up)
         (void)uv_cancel((uv_req_t *)&k->look_up);
-    OX_LIST_EACH(&k->attempts, link)
-        posix_stream_kill(CONTAINER_OF(link, struct net_attempt, link)->stream, OX_E_CANCELED);
+    OX_LIST_EACH_OF(&k->attempts, struct net_attempt, link, attempt)
+        posix_stream_kill(attempt->stream, OX_E_CANCELED);
     ox_op_finish(op, err);
 }
 
@@ -267,8 +267,7 @@ static void connect_timed_out(struct ox_timer *timer)
 
 static void connect_cancel(struct ox_op *op)
 {
-    OX_LIST_EACH(&posix_of(op->loop)->connects, link) {
-        struct net_connect *k = CONTAINER_OF(link, struct net_connect, link);
+    OX_LIST_EACH_OF(&posix_of(op->loop)->connects, struct net_connect, link, k) {
         if (k->op != op)
             continue;
         connect_finish(k, OX_E_CANCELED);

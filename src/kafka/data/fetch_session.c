@@ -97,8 +97,7 @@ static void session_close(struct fetch_session *s)
     s->id = 0;
     if (s->request)
         return;
-    OX_MAP_EACH(&s->topics, node) {
-        struct fetch_topic *topic = CONTAINER_OF(node, struct fetch_topic, by_key);
+    OX_MAP_EACH_OF(&s->topics, struct fetch_topic, by_key, topic) {
         OX_MAP_EACH(&topic->parts, part)
             part_remove(part);
         topic_remove_if_empty(s, topic);
@@ -114,14 +113,13 @@ static void session_expire(struct ox_timer *timer)
 
 void fetch_sessions_close(struct ox_kafka *k)
 {
-    OX_MAP_EACH(&k->data->sessions, node)
-        session_close(CONTAINER_OF(node, struct fetch_session, by_id));
+    OX_MAP_EACH_OF(&k->data->sessions, struct fetch_session, by_id, session)
+        session_close(session);
 }
 
 static struct fetch_session *session_find(const struct ox_kafka *k, int32_t id)
 {
-    struct ox_map_node *node = ox_map_find_u64(&k->data->sessions, (uint32_t)id);
-    return node ? CONTAINER_OF(node, struct fetch_session, by_id) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&k->data->sessions, (uint32_t)id), struct fetch_session, by_id);
 }
 
 static struct fetch_session *session_new(struct ox_kafka_request *r, bool cached)

@@ -188,8 +188,7 @@ static ox_step fetch_open(struct ox_seq *s)
     f->bytes_max = (size_t)OX_MIN(OX_MAX(f->request->max_bytes, 0), RESPONSE_BYTES_MAX);
     f->visited = f->wave = &f->session->active.head;
     f->pending = 1;
-    OX_LIST_EACH(&f->session->active, l) {
-        struct fetch_part *part = FETCH_PART_OF(l);
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
         part->target.error = ox_kafka_permit_topic(f->r, part->target.name, part->target.id);
         if (part->target.error || part_is_open(part))
             continue;
@@ -224,8 +223,8 @@ static ox_step fetch_collect(struct ox_seq *s)
     bool has_enough = (int64_t)(f->bytes - f->empty_bytes) >= f->request->min_bytes;
     if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max))
         return OX_FINISH(s, OX_OK);
-    OX_LIST_EACH(&f->session->active, l)
-        ox_partition_read_fini(&FETCH_PART_OF(l)->read);
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
+        ox_partition_read_fini(&part->read);
     return OX_GOTO(s, fetch_wait);
 }
 
@@ -233,8 +232,7 @@ static ox_step fetch_collect(struct ox_seq *s)
 static bool fetch_may_succeed(struct fetch *f)
 {
     uint64_t bytes = f->bytes - f->empty_bytes;
-    OX_LIST_EACH(&f->session->active, l) {
-        const struct fetch_part *part = FETCH_PART_OF(l);
+    OX_LIST_EACH_OF(&f->session->active, const struct fetch_part, active, part) {
         const struct ox_partition *p = part->target.partition;
         if (!part_is_open(part) || (part->seen_stable >= 0 && p->stable > part->seen_stable))
             return true;
@@ -257,8 +255,7 @@ static void fetch_respond(struct fetch *f)
     struct oxk_fetch_response_topic *out = NULL;
     const struct fetch_topic *topic = NULL;
     response->session_id = f->session->id;
-    OX_LIST_EACH(&f->session->active, l) {
-        struct fetch_part *part = FETCH_PART_OF(l);
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
         if (!part_has_news(part))
             continue;
         if (!out || part->topic != topic) {
@@ -281,13 +278,12 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
     ox_timer_stop(&f->deadline);
     fetch_respond(f);
     ox_list_init(&served);
-    OX_LIST_EACH(active, l) {
-        struct fetch_part *part = FETCH_PART_OF(l);
+    OX_LIST_EACH_OF(active, struct fetch_part, active, part) {
         bool rests = part_is_open(part) && !part_has_news(part) && part->wanted.fetch_offset == part->told_end;
         if (rests || part->read.count)
-            ox_list_remove(active, l);
+            ox_list_remove(active, &part->active);
         if (part->read.count)
-            ox_list_push_back(&served, l);
+            ox_list_push_back(&served, &part->active);
         ox_partition_read_fini(&part->read);
     }
     ox_list_splice(active, &served);

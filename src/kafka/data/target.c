@@ -56,8 +56,8 @@ static void load_done(struct ox_op *op)
         return;
     }
     ox_map_remove(&k->data->loads, &load->by_name);
-    for (struct ox_link *l; (l = ox_list_pop_front(&load->targets));)
-        target_ready(CONTAINER_OF(l, struct ox_kafka_target, link), load->get.partition, ox_kafka_partition_error(op->err));
+    OX_LIST_DRAIN(&load->targets, struct ox_kafka_target, link, target)
+        target_ready(target, load->get.partition, ox_kafka_partition_error(op->err));
     if (load->get.partition)
         ox_topic_put(load->get.partition->topic);
     ox_topic_name_fini(&load->name);

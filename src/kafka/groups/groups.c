@@ -21,8 +21,8 @@ static void table_init(struct ox_state_log *log)
 
 static void table_each_group(struct group_table *table, void (*visit)(struct group *g))
 {
-    OX_MAP_EACH(&table->groups, node)
-        visit(GROUP_OF(node));
+    OX_MAP_EACH_OF(&table->groups, struct group, by_id, group)
+        visit(group);
 }
 
 static void table_start(struct ox_state_log *log)
@@ -33,16 +33,16 @@ static void table_start(struct ox_state_log *log)
 static void table_snapshot_group(struct group *g)
 {
     ox_state_write(g->table->log, RECORD_GROUP, &g->r);
-    OX_MAP_EACH(&g->members, node)
-        ox_state_write(g->table->log, RECORD_MEMBER, MEMBER_OF(node)->r);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        ox_state_write(g->table->log, RECORD_MEMBER, member->r);
     offsets_snapshot(g);
 }
 
 static void table_snapshot(struct ox_state_log *log)
 {
     struct group_table *table = log->state;
-    OX_MAP_EACH(&table->producers, node)
-        ox_state_write(log, RECORD_OFFSET_PRODUCER, &OFFSET_PRODUCER_OF(node)->r);
+    OX_MAP_EACH_OF(&table->producers, struct offset_producer, by_id, producer)
+        ox_state_write(log, RECORD_OFFSET_PRODUCER, &producer->r);
     table_each_group(table, table_snapshot_group);
 }
 
@@ -56,8 +56,8 @@ static void table_fini(struct ox_state_log *log)
 {
     struct group_table *table = log->state;
     table_each_group(table, group_forget);
-    OX_MAP_EACH(&table->producers, node)
-        offset_producer_free(table, OFFSET_PRODUCER_OF(node));
+    OX_MAP_EACH_OF(&table->producers, struct offset_producer, by_id, producer)
+        offset_producer_free(table, producer);
     ox_free(table);
 }
 

@@ -31,8 +31,7 @@ static void list_run(struct ox_kafka_task *t)
     const struct oxk_list_groups_request *request = r->body;
     struct oxk_list_groups_response *response = r->response;
     const struct group_table *table = t->log->state;
-    OX_MAP_EACH(&table->groups, node) {
-        const struct group *g = GROUP_OF(node);
+    OX_MAP_EACH_OF(&table->groups, const struct group, by_id, g) {
         const char *state = group_state_name(g), *type = group_type_name(g);
         if (filter_admits(request->states_filter, request->n_states_filter, state) &&
             filter_admits(request->types_filter, request->n_types_filter, type) &&
@@ -103,8 +102,8 @@ static enum ox_kafka_error describe_run(struct group_call *c)
         return OX_KAFKA_NONE;
     out->protocol_type = ox_kafka_strdup(c->r, g->r.protocol_type);
     out->protocol_data = g->r.phase == PHASE_STABLE ? ox_kafka_strdup(c->r, g->r.protocol) : "";
-    OX_MAP_EACH(&g->members, node)
-        *OX_KAFKA_APPEND(&c->r->arena, out, members) = describe_member(c, MEMBER_OF(node)->r);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        *OX_KAFKA_APPEND(&c->r->arena, out, members) = describe_member(c, member->r);
     return OX_KAFKA_NONE;
 }
 
@@ -176,8 +175,8 @@ static enum ox_kafka_error consumer_describe_run(struct group_call *c)
     out->error_message = describe_refusal(c, GROUP_CONSUMER);
     if (!g || out->error_message)
         return OX_KAFKA_GROUP_ID_NOT_FOUND;
-    OX_MAP_EACH(&g->members, node) {
-        const struct oxk_member_record *m = MEMBER_OF(node)->r;
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
+        const struct oxk_member_record *m = member->r;
         if (consumer_set_is_hidden(c->r, m->assigned) || consumer_set_is_hidden(c->r, m->target))
             return OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }

@@ -40,8 +40,8 @@ static json_t *report_row(json_t *topics, const char *topic, int32_t index)
 
 static void report_offsets(json_t *topics, const struct offset_topic *topic)
 {
-    OX_MAP_EACH(&topic->partitions, node) {
-        const struct oxk_offsets_record_commit *commit = offset_committed(OFFSET_PARTITION_OF(node));
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
+        const struct oxk_offsets_record_commit *commit = offset_committed(partition);
         if (!commit || commit->offset < 0)
             continue;
         json_t *row = report_row(topics, topic->name, commit->partition);
@@ -74,8 +74,8 @@ static void report_details(json_t *out, const struct group *g)
     OX_MAP_EACH(&g->topics, node)
         if (ox_kafka_topic_find_id(g->table->server, OFFSET_TOPIC_OF(node)->id))
             report_offsets(topics, OFFSET_TOPIC_OF(node));
-    OX_MAP_EACH(&g->members, node)
-        json_array_append_new(members, report_member(topics, MEMBER_OF(node)));
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        json_array_append_new(members, report_member(topics, member));
     OX_JSON_MEMBERS(topics, topic, rows)
         OX_JSON_MEMBERS(rows, index, row)
             json_array_append(partitions, row);
@@ -101,8 +101,8 @@ static void report_run(struct ox_kafka_task *t)
     const struct group_table *table = t->log->state;
     const char *id = part->report->group_id;
     if (!id)
-        OX_MAP_EACH(&table->groups, node)
-            report_group(part, GROUP_OF(node));
+        OX_MAP_EACH_OF(&table->groups, struct group, by_id, group)
+            report_group(part, group);
     else if (group_find(table, id))
         report_group(part, group_find(table, id));
 }

@@ -29,10 +29,8 @@ void partition_publish(struct partition *p)
     p->pub.stable = oldest ? OX_MAX(oldest->info.transaction_start, p->pub.start) : p->state.end;
     p->observer.undecided = oldest ? oldest->first_pos : OX_POS_LATEST;
     p->observer.last_visible = p->state.last_visible;
-    OX_LIST_EACH(&p->watches, l) {
-        struct ox_partition_watch *w = CONTAINER_OF(l, struct ox_partition_watch, link);
+    OX_LIST_EACH_OF(&p->watches, struct ox_partition_watch, link, w)
         w->changed(w);
-    }
 }
 
 static bool partition_hides(struct ox_ml_observer *o, struct ox_buf entry)

@@ -108,8 +108,8 @@ void kproducers_init(struct kproducers *all)
 
 void kproducers_clear(struct kproducers *all)
 {
-    OX_MAP_EACH(&all->by_id, n)
-        kproducers_remove(all, CONTAINER_OF(n, struct kproducer, by_id));
+    OX_MAP_EACH_OF(&all->by_id, struct kproducer, by_id, kproducer)
+        kproducers_remove(all, kproducer);
 }
 
 void kproducers_fini(struct kproducers *all)
@@ -120,8 +120,7 @@ void kproducers_fini(struct kproducers *all)
 
 struct kproducer *kproducers_find(const struct kproducers *all, int64_t id)
 {
-    struct ox_map_node *n = ox_map_find_u64(&all->by_id, (uint64_t)id);
-    return n ? CONTAINER_OF(n, struct kproducer, by_id) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&all->by_id, (uint64_t)id), struct kproducer, by_id);
 }
 
 struct kproducer *kproducers_add(struct kproducers *all, const struct ox_partition_producer *info)
@@ -140,10 +139,10 @@ struct kproducer *kproducers_oldest_open(struct kproducers *all)
 
 void kproducers_expire(struct kproducers *all, int64_t now_ms)
 {
-    OX_LIST_EACH(&all->idle, l) {
-        if (all->idle.count < KPRODUCERS_MAX && KPRODUCER_OF(l)->written_ms > now_ms - KPRODUCER_IDLE_MS)
+    OX_LIST_EACH_OF(&all->idle, struct kproducer, link, kproducer) {
+        if (all->idle.count < KPRODUCERS_MAX && kproducer->written_ms > now_ms - KPRODUCER_IDLE_MS)
             break;
-        kproducers_remove(all, KPRODUCER_OF(l));
+        kproducers_remove(all, kproducer);
     }
 }
 

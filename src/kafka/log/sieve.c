@@ -14,8 +14,7 @@ struct key {
 
 static struct key *key_find(const struct ox_map *map, struct ox_span bytes)
 {
-    struct ox_map_node *n = ox_map_find(map, bytes.data, bytes.len);
-    return n ? CONTAINER_OF(n, struct key, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(map, bytes.data, bytes.len), struct key, node);
 }
 
 static struct key *key_get(struct sieve *s, struct ox_map *map, struct ox_span bytes)

@@ -117,9 +117,9 @@ void snapshot_encode(struct log_state *s, struct ox_str *out)
     struct ox_list *lists[] = {&s->producers.open, &s->producers.idle};
     code_state(&c, s);
     for (size_t i = 0; i < OX_COUNT(lists); i++)
-        OX_LIST_EACH(lists[i], l) {
-            code_producer_info(&c, &KPRODUCER_OF(l)->info);
-            code_producer_history(&c, KPRODUCER_OF(l), s);
+        OX_LIST_EACH_OF(lists[i], struct kproducer, link, kproducer) {
+            code_producer_info(&c, &kproducer->info);
+            code_producer_history(&c, kproducer, s);
         }
 }
 

@@ -105,8 +105,7 @@ void ox_kafka_wake(struct ox_kafka *k)
 
 bool ox_kafka_close_idle(struct ox_kafka *k, const char *peer)
 {
-    OX_LIST_EACH(&k->sessions, link) {
-        struct kafka_session *s = CONTAINER_OF(link, struct kafka_session, link);
+    OX_LIST_EACH_OF(&k->sessions, struct kafka_session, link, s) {
         if (!s->ended && ox_list_empty(&s->requests) && !s->buffered_bytes && strcmp(s->peer, peer) == 0) {
             kafka_session_end(s);
             return true;
@@ -123,8 +122,8 @@ void ox_kafka_stop(struct ox_kafka *k)
     k->stopping = true;
     ox_net_unlisten(k->listener);
     k->listener = NULL;
-    OX_LIST_EACH(&k->sessions, link)
-        kafka_session_cancel(CONTAINER_OF(link, struct kafka_session, link));
+    OX_LIST_EACH_OF(&k->sessions, struct kafka_session, link, session)
+        kafka_session_cancel(session);
     for (size_t i = server_count_services(k); i--;)
         if (k->services[i]->stop)
             k->services[i]->stop(k);
@@ -150,8 +149,8 @@ void ox_kafka_close(struct ox_kafka *k, struct ox_op *op)
     ox_op_begin(op);
     k->close_op = op;
     ox_kafka_hold(k);
-    OX_LIST_EACH(&k->sessions, link)
-        kafka_session_end(CONTAINER_OF(link, struct kafka_session, link));
+    OX_LIST_EACH_OF(&k->sessions, struct kafka_session, link, session)
+        kafka_session_end(session);
     ox_kafka_release(k);
 }
 

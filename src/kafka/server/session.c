@@ -129,8 +129,7 @@ static void session_start_requests(struct kafka_session *s)
 
 static void session_write_responses(struct kafka_session *s)
 {
-    OX_LIST_EACH(&s->requests, link) {
-        struct ox_kafka_request *r = CONTAINER_OF(link, struct ox_kafka_request, link);
+    OX_LIST_EACH_OF(&s->requests, struct ox_kafka_request, link, r) {
         if (r->replies_due && !r->answered)
             return;
         if (r->disconnect)
@@ -141,8 +140,8 @@ static void session_write_responses(struct kafka_session *s)
             kafka_session_end(s);
         s->active_ns = ox_now_ns(s->idle.loop);
         if (r->replies_due) {
-            ox_list_remove(&s->requests, link);
-            ox_list_push_back(&s->overdue, link);
+            ox_list_remove(&s->requests, &r->link);
+            ox_list_push_back(&s->overdue, &r->link);
             r->written = true;
         } else {
             kafka_request_free(r);
@@ -152,11 +151,9 @@ static void session_write_responses(struct kafka_session *s)
 
 static void session_free_overdue(struct kafka_session *s)
 {
-    OX_LIST_EACH(&s->overdue, link) {
-        struct ox_kafka_request *r = CONTAINER_OF(link, struct ox_kafka_request, link);
+    OX_LIST_EACH_OF(&s->overdue, struct ox_kafka_request, link, r)
         if (!r->replies_due)
             kafka_request_free(r);
-    }
 }
 
 static bool session_has_requests(const struct kafka_session *s)
@@ -193,8 +190,7 @@ void kafka_session_schedule(struct kafka_session *s)
 
 static void requests_cancel(struct ox_list *requests)
 {
-    OX_LIST_EACH(requests, link) {
-        struct ox_kafka_request *r = CONTAINER_OF(link, struct ox_kafka_request, link);
+    OX_LIST_EACH_OF(requests, struct ox_kafka_request, link, r) {
         if (r->canceled || !r->replies_due)
             continue;
         r->canceled = true;

@@ -39,11 +39,9 @@ static void departed_note(struct ox_kafka_departed *d, struct ox_kafka_node node
 {
     if (node.id < 0)
         return;
-    OX_LIST_EACH(&d->listeners, link) {
-        struct listener *old = CONTAINER_OF(link, struct listener, link);
+    OX_LIST_EACH_OF(&d->listeners, struct listener, link, old)
         if (old->secure == secure && listener_overlaps(old, &node))
             departed_forget(d, old);
-    }
     struct listener *l = ox_malloc(sizeof *l);
     *l = (struct listener){.node = node, .secure = secure, .until_ns = OX_FOREVER};
     ox_list_push_back(&d->listeners, &l->link);
@@ -53,8 +51,7 @@ static void departed_note(struct ox_kafka_departed *d, struct ox_kafka_node node
 static void departed_scan(struct ox_kafka *k)
 {
     uint64_t now_ns = ox_now_ns(k->shard->loop);
-    OX_LIST_EACH(&k->departed->listeners, link) {
-        struct listener *l = CONTAINER_OF(link, struct listener, link);
+    OX_LIST_EACH_OF(&k->departed->listeners, struct listener, link, l) {
         l->until_ns = OX_MIN(l->until_ns, now_ns + OX_KAFKA_DEPARTED_NS);
         if (l->until_ns < now_ns)
             departed_forget(k->departed, l);
@@ -68,8 +65,7 @@ static void departed_scan(struct ox_kafka *k)
 bool ox_kafka_departed_at(const struct ox_kafka *k, size_t index, bool secure, struct ox_kafka_node *ret)
 {
     uint64_t now_ns = ox_now_ns(k->shard->loop);
-    OX_LIST_EACH(&k->departed->listeners, link) {
-        const struct listener *l = CONTAINER_OF(link, struct listener, link);
+    OX_LIST_EACH_OF(&k->departed->listeners, const struct listener, link, l) {
         if (l->secure == secure && now_ns <= l->until_ns && !listener_is_taken(k, l) && index-- == 0) {
             *ret = l->node;
             return true;
@@ -86,8 +82,8 @@ static void service_init(struct ox_kafka *k)
 
 static void service_fini(struct ox_kafka *k)
 {
-    OX_LIST_EACH(&k->departed->listeners, link)
-        departed_forget(k->departed, CONTAINER_OF(link, struct listener, link));
+    OX_LIST_EACH_OF(&k->departed->listeners, struct listener, link, listener)
+        departed_forget(k->departed, listener);
     ox_free(k->departed);
 }
 

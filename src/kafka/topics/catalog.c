@@ -45,8 +45,7 @@ static void catalog_advance(struct ox_kafka_catalog *c);
 
 static struct entry *entry_find(const struct ox_kafka_catalog *c, const char *name)
 {
-    struct ox_map_node *node = ox_map_find_str(&c->by_name, name);
-    return node ? CONTAINER_OF(node, struct entry, by_name) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&c->by_name, name), struct entry, by_name);
 }
 
 static struct entry *entry_get(struct ox_kafka_catalog *c, const char *name)
@@ -259,8 +258,7 @@ static void listing_apply(struct subtree *tree, char *const *nodes, size_t count
     struct listing *l = CONTAINER_OF(tree, struct listing, tree);
     for (size_t i = 0; i < count; i++)
         listing_note(l, nodes[i]);
-    OX_MAP_EACH(&l->catalog->by_name, node) {
-        struct entry *e = CONTAINER_OF(node, struct entry, by_name);
+    OX_MAP_EACH_OF(&l->catalog->by_name, struct entry, by_name, e) {
         if (!e->listed && e->visible && e->topic.partitioned == l->partitioned)
             entry_mark_stale(e);
         e->listed = false;
@@ -354,8 +352,8 @@ static void catalog_stop(struct ox_kafka *k)
 static void catalog_fini(struct ox_kafka *k)
 {
     struct ox_kafka_catalog *c = k->catalog;
-    OX_MAP_EACH(&c->by_name, node)
-        entry_free(CONTAINER_OF(node, struct entry, by_name));
+    OX_MAP_EACH_OF(&c->by_name, struct entry, by_name, entry)
+        entry_free(entry);
     ox_timer_stop(&c->retry);
     ox_free(c);
 }

@@ -113,11 +113,10 @@ static void ending_complete(struct txn *t)
     struct ox_kafka_txns *txns = t->server->txns;
     struct ox_list blocked;
     ox_list_init(&blocked);
-    OX_LIST_EACH(&t->waiters, link) {
-        struct txn_command *c = CONTAINER_OF(link, struct txn_command, link);
+    OX_LIST_EACH_OF(&t->waiters, struct txn_command, link, c) {
         command_stop_waiting(t, c);
         if (c->error)
-            ox_list_push_back(&blocked, link);
+            ox_list_push_back(&blocked, &c->link);
         else
             ox_kafka_task_resume(&c->task);
     }
@@ -246,8 +245,7 @@ static void txn_advance(struct txn *t)
 
 static void log_start(struct ox_state_log *log)
 {
-    OX_MAP_EACH(log->state, node) {
-        struct txn *t = TXN_OF(node);
+    OX_MAP_EACH_OF(log->state, struct txn, by_id, t) {
         t->server->txns->open.value += txn_is_open(&t->status);
         txn_advance(t);
     }
@@ -256,12 +254,11 @@ static void log_start(struct ox_state_log *log)
 static void log_stop(struct ox_state_log *log)
 {
     ox_kafka_coordinator_wake(CONTAINER_OF(log->logs, struct ox_kafka_coordinator, logs));
-    OX_MAP_EACH(log->state, node) {
-        struct txn *t = TXN_OF(node);
+    OX_MAP_EACH_OF(log->state, struct txn, by_id, t) {
         t->server->txns->open.value -= txn_is_open(&t->status);
         ox_timer_stop(&t->timer);
-        OX_LIST_EACH(&t->waiters, link)
-            command_lose_patience(&CONTAINER_OF(link, struct txn_command, link)->patience);
+        OX_LIST_EACH_OF(&t->waiters, struct txn_command, link, command)
+            command_lose_patience(&command->patience);
     }
 }
 

@@ -121,8 +121,7 @@ static void list_run(struct ox_kafka_task *task)
 {
     struct ox_kafka_request *r = CONTAINER_OF(task, struct inquiry, task)->r;
     struct oxk_list_transactions_response *response = r->response;
-    OX_MAP_EACH(task->log->state, node) {
-        const struct txn *t = TXN_OF(node);
+    OX_MAP_EACH_OF(task->log->state, const struct txn, by_id, t) {
         if (ox_kafka_permits(r, OX_ACL_TRANSACTIONAL_ID, t->id) && filter_admits(r, t))
             *OX_KAFKA_APPEND(&r->arena, response, transaction_states) =
                 (struct oxk_list_transactions_response_transaction){ox_kafka_strdup(r, t->id), t->status.current.id,

@@ -86,9 +86,8 @@ void txn_peers_call(struct ox_kafka *k, struct ox_map *peers, const struct ox_ka
 
 void txn_peers_close(struct ox_map *peers)
 {
-    OX_MAP_EACH(peers, node) {
-        struct peer *peer = CONTAINER_OF(node, struct peer, node);
-        ox_map_remove(peers, node);
+    OX_MAP_EACH_OF(peers, struct peer, node, peer) {
+        ox_map_remove(peers, &peer->node);
         ox_kafka_client_close(peer->client, &peer->close);
     }
 }

@@ -42,16 +42,15 @@ struct oxk_transaction_record_partition *txn_dup_partitions(const struct txn *t)
 {
     struct oxk_transaction_record_partition *all = ox_calloc(ox_map_count(&t->partitions), sizeof *all);
     size_t count = 0;
-    OX_MAP_EACH(&t->partitions, node)
-        all[count++] = CONTAINER_OF(node, struct member, node)->partition;
+    OX_MAP_EACH_OF(&t->partitions, struct member, node, member)
+        all[count++] = member->partition;
     qsort(all, count, sizeof *all, partition_compare);
     return all;
 }
 
 struct txn *txn_find(const struct ox_state_log *log, const char *id)
 {
-    struct ox_map_node *node = ox_map_find_str(log->state, id);
-    return node ? TXN_OF(node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(log->state, id), struct txn, by_id);
 }
 
 static struct txn *txn_new(struct ox_state_log *log, const char *id)
@@ -71,9 +70,8 @@ static void txn_set_status(struct txn *t, struct oxk_transaction_record_status s
     t->status = status;
     if (txn_is_open(&status))
         return;
-    OX_MAP_EACH(&t->partitions, node) {
-        struct member *m = CONTAINER_OF(node, struct member, node);
-        ox_map_remove(&t->partitions, node);
+    OX_MAP_EACH_OF(&t->partitions, struct member, node, m) {
+        ox_map_remove(&t->partitions, &m->node);
         ox_free(m->key);
         ox_free(m);
     }
@@ -112,8 +110,7 @@ void txn_store_init(struct ox_state_log *log)
 
 void txn_store_snapshot(struct ox_state_log *log)
 {
-    OX_MAP_EACH(log->state, node) {
-        const struct txn *t = TXN_OF(node);
+    OX_MAP_EACH_OF(log->state, const struct txn, by_id, t) {
         struct oxk_transaction_record record = {t->id, t->status, txn_dup_partitions(t), ox_map_count(&t->partitions)};
         ox_state_write(log, 0, &record);
         ox_free(record.partitions);
@@ -122,7 +119,7 @@ void txn_store_snapshot(struct ox_state_log *log)
 
 void txn_store_fini(struct ox_state_log *log)
 {
-    OX_MAP_EACH(log->state, node)
-        txn_set_status(TXN_OF(node), txn_status_dead());
+    OX_MAP_EACH_OF(log->state, struct txn, by_id, txn)
+        txn_set_status(txn, txn_status_dead());
     ox_free(log->state);
 }

@@ -28,7 +28,6 @@ struct txn {
     bool marking;                  // its markers are being written
     struct txn_reminder *reminder; // NULL unless announced offsets are awaited
 };
-#define TXN_OF(node) CONTAINER_OF(node, struct txn, by_id)
 
 // The transactional id, or NULL.
 struct txn *txn_find(const struct ox_state_log *log, const char *id);

@@ -69,8 +69,8 @@ static void channel_grow_index(struct bk_channel *ch)
     ox_free(ch->buckets);
     ch->bucket_count = OX_MAX(2 * ch->bucket_count, 4u);
     ch->buckets = ox_calloc(ch->bucket_count, sizeof *ch->buckets);
-    OX_LIST_EACH(&ch->requests, link)
-        channel_index(ch, CONTAINER_OF(link, struct request, in_channel));
+    OX_LIST_EACH_OF(&ch->requests, struct request, in_channel, request)
+        channel_index(ch, request);
 }
 
 static bool subject_equal(const struct ox_bk_subject *a, const struct ox_bk_subject *b)
@@ -432,12 +432,12 @@ void bk_sender_init(struct bk_sender *s, void (*replied)(struct bk_sender *, con
 
 void bk_sender_abandon(struct bk_sender *s)
 {
-    for (struct ox_link *link; (link = ox_list_pop_front(&s->requests));)
-        CONTAINER_OF(link, struct request, in_sender)->sender = NULL;
+    OX_LIST_DRAIN(&s->requests, struct request, in_sender, request)
+        request->sender = NULL;
 }
 
 void bk_sender_suspect(struct bk_sender *s)
 {
-    OX_LIST_EACH(&s->requests, link)
-        bk_bookie_suspect(CONTAINER_OF(link, struct request, in_sender)->ticket.bookie);
+    OX_LIST_EACH_OF(&s->requests, struct request, in_sender, request)
+        bk_bookie_suspect(request->ticket.bookie);
 }

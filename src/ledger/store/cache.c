@@ -37,8 +37,7 @@ void ox_index_cache_fini(struct ox_index_cache *c)
 static struct cache_block *cache_lookup(struct ox_index_cache *c, uint64_t segment, uint32_t block)
 {
     uint64_t key[2] = {segment, block};
-    struct ox_map_node *node = ox_map_find(&c->blocks, key, sizeof key);
-    return node ? CONTAINER_OF(node, struct cache_block, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(&c->blocks, key, sizeof key), struct cache_block, node);
 }
 
 const uint8_t *ox_index_cache_find(struct ox_index_cache *c, uint64_t segment, uint32_t block)

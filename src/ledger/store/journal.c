@@ -572,8 +572,8 @@ void journal_fini(struct store *s)
     OX_ASSERT(journal_idle(s) && ox_list_empty(&j->batches));
     ox_turn_end_cancel(s->loop, &j->hook);
     ox_timer_stop(&j->sync_timer);
-    for (struct ox_link *link; (link = ox_list_pop_front(&j->spares));)
-        batch_free(CONTAINER_OF(link, struct batch, link));
+    OX_LIST_DRAIN(&j->spares, struct batch, link, batch)
+        batch_free(batch);
     ox_free(j->waiting);
 }
 

@@ -9,8 +9,7 @@
 
 struct sledger *sledger_find(const struct store *s, int64_t id)
 {
-    struct ox_map_node *node = ox_map_find_u64(&s->ledgers, (uint64_t)id);
-    return node ? CONTAINER_OF(node, struct sledger, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&s->ledgers, (uint64_t)id), struct sledger, node);
 }
 
 static struct sledger *sledger_new(struct store *s, int64_t id)
@@ -77,8 +76,7 @@ void sledger_unref(struct sledger *sl)
 // Handles see what has happened to their ledger.
 static void sledger_publish(struct sledger *sl)
 {
-    OX_LIST_EACH(&sl->handles, link) {
-        struct handle *h = CONTAINER_OF(link, struct handle, link);
+    OX_LIST_EACH_OF(&sl->handles, struct handle, link, h) {
         h->base.info.last_entry = sl->last;
         h->base.info.length = sl->length;
         h->base.info.state = sl->state;
@@ -611,9 +609,9 @@ static int64_t listing_bound(const struct listing *g, int64_t to)
 {
     size_t max = OX_MIN(g->user->max, (size_t)UINT16_MAX) + 1, count = 0;
     int64_t *ids = ox_calloc(2 * max, sizeof *ids);
-    OX_LIST_EACH(&g->store->tails, link) {
-        OX_MAP_EACH(&CONTAINER_OF(link, struct tail, link)->rows, node) {
-            const struct ox_table_row *change = &CONTAINER_OF(node, struct tail_row, node)->row;
+    OX_LIST_EACH_OF(&g->store->tails, struct tail, link, tail) {
+        OX_MAP_EACH_OF(&tail->rows, struct tail_row, node, row) {
+            const struct ox_table_row *change = &row->row;
             if (change->created && change->id > g->from && change->id <= to)
                 ids[count++] = change->id;
             if (count < 2 * max)
@@ -656,8 +654,8 @@ static void listing_page(struct ox_op *op)
     int64_t to = listing_bound(g, more ? g->rows[g->count - 1].id : INT64_MAX);
     more = op->err == OX_OK && to < INT64_MAX;
     if (op->err == OX_OK) {
-        OX_LIST_EACH(&g->store->tails, link)
-            listing_add_new(g, CONTAINER_OF(link, struct tail, link), to);
+        OX_LIST_EACH_OF(&g->store->tails, struct tail, link, tail)
+            listing_add_new(g, tail, to);
     }
     for (size_t i = 0; i < g->count; i++) {
         if (op->err == OX_OK && g->rows[i].id <= to)

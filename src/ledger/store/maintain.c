@@ -64,8 +64,7 @@ void maintain_init(struct store *s)
 
 static struct tail *maintain_sealable(struct store *s)
 {
-    struct ox_link *first = ox_list_first(&s->tails);
-    struct tail *t = first ? CONTAINER_OF(first, struct tail, link) : NULL;
+    struct tail *t = CONTAINER_OR_NULL(ox_list_first(&s->tails), struct tail, link);
     bool sealable = t && t->seg->state == SEGMENT_SEALING && t->writes == 0 && !t->filling;
     return sealable && !s->failed ? t : NULL; // a segment with a hole is for the next start to judge
 }

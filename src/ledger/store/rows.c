@@ -4,8 +4,7 @@
 
 static struct tail_row *rows_find(const struct tail *t, int64_t id)
 {
-    struct ox_map_node *node = ox_map_find_u64(&t->rows, (uint64_t)id);
-    return node ? CONTAINER_OF(node, struct tail_row, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&t->rows, (uint64_t)id), struct tail_row, node);
 }
 
 static struct ox_table_row *rows_get(struct tail *t, int64_t id)
@@ -46,8 +45,8 @@ static void rows_overlay_one(const struct ox_table_row *change, struct ox_table_
 enum rows_known rows_overlay(const struct store *s, int64_t id, struct ox_table_row *row, bool *found)
 {
     enum rows_known known = ROWS_NOTHING;
-    for (struct ox_link *link = s->tails.head.next; link != &s->tails.head; link = link->next) {
-        struct tail_row *change = rows_find(CONTAINER_OF(link, struct tail, link), id);
+    OX_LIST_EACH_OF(&s->tails, struct tail, link, tail) {
+        struct tail_row *change = rows_find(tail, id);
         if (change)
             rows_overlay_one(&change->row, row, found, &known);
     }
@@ -70,8 +69,7 @@ static void rows_create(struct store *s, struct tail *t, int64_t id, const struc
 
 static void rows_delete(struct store *s, struct tail *t, int64_t id)
 {
-    OX_LIST_EACH(&s->tails, link) {
-        struct tail *older = CONTAINER_OF(link, struct tail, link);
+    OX_LIST_EACH_OF(&s->tails, struct tail, link, older) {
         struct tail_row *row = rows_find(older, id);
         if (row) {
             row->row.deleted = true;

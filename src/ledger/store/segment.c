@@ -1,5 +1,6 @@
 // segment.c - the set of segments: states, files that open on demand, pins; and the memory of unsealed ones.
 #include "base/assert.h"
+#include "base/search.h"
 #include "ledger/store/store_int.h"
 
 static const char *const segment_state_names[] = {
@@ -31,15 +32,7 @@ void segment_set_state(struct store *s, struct segment *seg, enum segment_state 
 // Where a number is or would be.
 static size_t segment_at(const struct store *s, uint64_t number)
 {
-    size_t low = 0, high = s->seg_count;
-    while (low < high) {
-        size_t mid = low + (high - low) / 2;
-        if (s->segs[mid]->number < number)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return OX_LOWER_BOUND(i, s->seg_count, s->segs[i]->number < number);
 }
 
 struct segment *segment_find(const struct store *s, uint64_t number)
@@ -180,9 +173,8 @@ void tail_free(struct tail *t)
     if (t->journal_file)
         ox_file_close(t->journal_file);
     ox_index_fini(&t->index);
-    OX_MAP_EACH(&t->rows, node) {
-        struct tail_row *row = CONTAINER_OF(node, struct tail_row, node);
-        ox_map_remove(&t->rows, node);
+    OX_MAP_EACH_OF(&t->rows, struct tail_row, node, row) {
+        ox_map_remove(&t->rows, &row->node);
         ox_table_row_fini(&row->row);
         ox_free(row);
     }

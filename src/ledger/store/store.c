@@ -111,9 +111,8 @@ void ox_store_settings_changed(struct ox_place *place, const struct ox_store_con
 
 static void store_free_tails(struct store *s)
 {
-    struct ox_link *link;
-    while ((link = ox_list_pop_front(&s->tails)) != NULL)
-        tail_free(CONTAINER_OF(link, struct tail, link));
+    OX_LIST_DRAIN(&s->tails, struct tail, link, tail)
+        tail_free(tail);
     if (s->next)
         tail_free(s->next);
 }
@@ -157,8 +156,8 @@ void store_capacity(struct ox_place *p, struct ox_capacity *ret)
                                 .writable = s->open && !s->failed && !s->full && !stuck};
     for (size_t i = 0; i < s->seg_count; i++)
         ret->used_live += s->segs[i]->live;
-    for (struct ox_link *link = s->tails.head.next; link != &s->tails.head; link = link->next)
-        ret->used_live += CONTAINER_OF(link, struct tail, link)->planned;
+    OX_LIST_EACH_OF(&s->tails, struct tail, link, tail)
+        ret->used_live += tail->planned;
 }
 
 // Closing.

@@ -19,8 +19,7 @@ struct cache_entry {
 
 static struct cache_entry *cache_find(const struct zk_store *zk, const char *path)
 {
-    struct ox_map_node *node = ox_map_find_str(&zk->cache, path);
-    return node ? CONTAINER_OF(node, struct cache_entry, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&zk->cache, path), struct cache_entry, node);
 }
 
 static void cache_remove(struct zk_store *zk, struct cache_entry *entry)
@@ -83,6 +82,6 @@ void zk_cache_invalidate(struct zk_store *zk, const char *path)
 
 void zk_cache_clear(struct zk_store *zk)
 {
-    OX_MAP_EACH(&zk->cache, node)
-        cache_remove(zk, CONTAINER_OF(node, struct cache_entry, node));
+    OX_MAP_EACH_OF(&zk->cache, struct cache_entry, node, entry)
+        cache_remove(zk, entry);
 }

@@ -138,11 +138,9 @@ static bool calls_may_admit(struct zk_store *zk, const struct zk_call *next)
 {
     if (zk->active.count >= CALLS_ACTIVE_MAX)
         return false;
-    OX_LIST_EACH(&zk->active, link) {
-        const struct zk_call *call = CONTAINER_OF(link, struct zk_call, link);
+    OX_LIST_EACH_OF(&zk->active, const struct zk_call, link, call)
         if (call->state != ZK_CALL_DONE && calls_conflict(call->request, next->request))
             return false;
-    }
     return true;
 }
 
@@ -154,11 +152,9 @@ void zk_calls_send(struct zk_store *zk)
         ox_list_remove(&zk->waiting, link);
         ox_list_push_back(&zk->active, link);
     }
-    OX_LIST_EACH(&zk->active, link) {
-        struct zk_call *call = CONTAINER_OF(link, struct zk_call, link);
+    OX_LIST_EACH_OF(&zk->active, struct zk_call, link, call)
         if (call->state == ZK_CALL_UNSENT && zk->connection.failure.err == OX_OK)
             call_send(call);
-    }
 }
 
 void zk_calls_add(struct zk_store *zk, struct ox_meta_request *give_request)
@@ -172,11 +168,10 @@ void zk_calls_add(struct zk_store *zk, struct ox_meta_request *give_request)
 
 void zk_calls_answer(struct zk_store *zk)
 {
-    OX_LIST_EACH(&zk->active, link) {
-        struct zk_call *call = CONTAINER_OF(link, struct zk_call, link);
+    OX_LIST_EACH_OF(&zk->active, struct zk_call, link, call) {
         if (call->state != ZK_CALL_DONE)
             return;
-        ox_list_remove(&zk->active, link);
+        ox_list_remove(&zk->active, &call->link);
         ox_meta_request_finish(call->request);
         zk_write_forget(call);
         ox_free(call);
@@ -186,8 +181,7 @@ void zk_calls_answer(struct zk_store *zk)
 void zk_calls_fail(struct zk_store *zk, enum ox_err err)
 {
     ox_list_splice(&zk->active, &zk->waiting);
-    OX_LIST_EACH(&zk->active, link) {
-        struct zk_call *call = CONTAINER_OF(link, struct zk_call, link);
+    OX_LIST_EACH_OF(&zk->active, struct zk_call, link, call) {
         OX_ASSERT(call->state != ZK_CALL_SENT);
         if (call->state == ZK_CALL_UNSENT)
             zk_call_finish(call, err);

@@ -22,8 +22,7 @@ struct watched_path {
 
 static struct watched_path *watch_find(const struct zk_store *zk, const char *path)
 {
-    struct ox_map_node *node = ox_map_find_str(&zk->watched, path);
-    return node ? CONTAINER_OF(node, struct watched_path, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&zk->watched, path), struct watched_path, node);
 }
 
 // These two may run on the helper thread that closes the session, so they must not touch the store.

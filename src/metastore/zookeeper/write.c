@@ -152,8 +152,7 @@ static void write_probed(int rc, const struct Stat *stat, const void *context)
 static void write_probe(struct zk_call *call)
 {
     call->probes = ox_map_count(&call->nodes);
-    OX_MAP_EACH(&call->nodes, entry) {
-        struct write_node *node = CONTAINER_OF(entry, struct write_node, node);
+    OX_MAP_EACH_OF(&call->nodes, struct write_node, node, node) {
         int rc = zoo_aexists(call->zk->connection.handle, node->path, 0, write_probed, node);
         if (rc != ZOK)
             write_probed(rc, NULL, node);

@@ -34,8 +34,7 @@ static struct cache_ledger *ledger_find(const struct ox_tail_cache *c, int64_t i
 {
     if (c->newest && c->newest->id == id)
         return c->newest;
-    struct ox_map_node *node = ox_map_find_u64(&c->ledgers, (uint64_t)id);
-    return node ? CONTAINER_OF(node, struct cache_ledger, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&c->ledgers, (uint64_t)id), struct cache_ledger, node);
 }
 
 static struct cache_ledger *ledger_new(struct ox_tail_cache *c, struct ox_pos pos)

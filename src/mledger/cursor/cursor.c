@@ -99,11 +99,9 @@ void cursor_free(struct ox_cursor *c)
 
 struct ox_cursor *ox_cursor_find(struct ox_mledger *ml, const char *name)
 {
-    OX_LIST_EACH(&ml->cursors, link) {
-        struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, struct ox_cursor, link, c)
         if (strcmp(c->name, name) == 0 && c->state != OX_CURSOR_CLOSING && c->state != OX_CURSOR_CLOSED)
             return c;
-    }
     return NULL;
 }
 
@@ -427,8 +425,7 @@ void ox_cursor_figures(const struct ox_cursor *c, struct ox_cursor_figures *ret)
 
 void ox_cursors_ledger_gone(struct ox_mledger *ml, int64_t ledger)
 {
-    OX_LIST_EACH(&ml->cursors, link) {
-        struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, struct ox_cursor, link, c) {
         size_t i = cursor_hole_index(c, ledger);
         bool had = i < c->hole_count && c->holes[i].ledger == ledger;
         struct ox_pos before = c->mark_delete;
@@ -455,8 +452,7 @@ static struct ox_pos cursor_passed(const struct ox_cursor *c)
 bool ox_cursors_slowest(const struct ox_mledger *ml, struct ox_pos *ret)
 {
     bool found = false;
-    OX_LIST_EACH(&ml->cursors, link) {
-        const struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, const struct ox_cursor, link, c) {
         struct ox_pos passed = cursor_passed(c);
         if (!c->durable || (found && ox_pos_cmp(passed, *ret) >= 0))
             continue;

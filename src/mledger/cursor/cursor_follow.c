@@ -22,8 +22,8 @@ bool ox_cursor_is_elsewhere(const struct ox_cursor *c)
 
 void ox_cursors_check(struct ox_mledger *ml)
 {
-    OX_LIST_EACH(&ml->cursors, link)
-        ml_follower_check(&cursor_impl(CONTAINER_OF(link, struct ox_cursor, link))->follower);
+    OX_LIST_EACH_OF(&ml->cursors, struct ox_cursor, link, cursor)
+        ml_follower_check(&cursor_impl(cursor)->follower);
 }
 
 // ---- the next ledger, begun -------------------------------------------------------------------------------------------

@@ -258,8 +258,7 @@ struct cursor_ending {
 // False if every cursor has ended or is ending.
 static bool ending_next(struct cursor_ending *e, struct ox_op *op)
 {
-    OX_LIST_EACH(&e->ml->cursors, link) {
-        struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&e->ml->cursors, struct ox_cursor, link, c) {
         const struct ox_op *ending = cursor_impl(c)->ending;
         if (ending && ending->done == op->done)
             continue;
@@ -313,8 +312,7 @@ void ox_cursors_remove(struct ox_mledger *ml, struct ox_op *op)
 
 void ox_cursors_fail(struct ox_mledger *ml, enum ox_err err)
 {
-    OX_LIST_EACH(&ml->cursors, link) {
-        struct ox_cursor *c = CONTAINER_OF(link, struct ox_cursor, link);
+    OX_LIST_EACH_OF(&ml->cursors, struct ox_cursor, link, c) {
         struct cursor_impl *impl = cursor_impl(c);
         if (impl->failed == OX_OK)
             impl->failed = err;

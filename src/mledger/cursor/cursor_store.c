@@ -51,11 +51,10 @@ static void cursor_set_state(struct ox_cursor *c, enum ox_cursor_state state)
 void cursor_answer(struct ox_cursor *c, enum ox_err err)
 {
     struct cursor_impl *impl = cursor_impl(c);
-    OX_LIST_EACH(&impl->acks, link) {
-        struct ox_cursor_ack *ack = CONTAINER_OF(link, struct ox_cursor_ack, link);
+    OX_LIST_EACH_OF(&impl->acks, struct ox_cursor_ack, link, ack) {
         if (err == OX_OK && ack->version > impl->stored_version)
             return;
-        ox_list_remove(&impl->acks, link);
+        ox_list_remove(&impl->acks, &ack->link);
         ox_op_finish(&ack->op, err);
     }
 }

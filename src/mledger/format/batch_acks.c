@@ -6,8 +6,6 @@
 
 #include "base/mem.h"
 
-#define ACK_OF(n) CONTAINER_OF(n, struct ox_batch_ack, node)
-
 static void batch_drop(struct ox_batch_acks *b, struct ox_batch_ack *a)
 {
     ox_map_remove(&b->map, &a->node);
@@ -17,14 +15,13 @@ static void batch_drop(struct ox_batch_acks *b, struct ox_batch_ack *a)
 
 void ox_batch_acks_fini(struct ox_batch_acks *b)
 {
-    OX_MAP_EACH(&b->map, n)
-        batch_drop(b, ACK_OF(n));
+    OX_MAP_EACH_OF(&b->map, struct ox_batch_ack, node, ack)
+        batch_drop(b, ack);
 }
 
 static struct ox_batch_ack *batch_find(const struct ox_batch_acks *b, struct ox_pos pos)
 {
-    struct ox_map_node *n = ox_map_find(&b->map, &pos, sizeof pos);
-    return n ? ACK_OF(n) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(&b->map, &pos, sizeof pos), struct ox_batch_ack, node);
 }
 
 const struct ox_batch_ack *ox_batch_acks_find(const struct ox_batch_acks *b, struct ox_pos pos)
@@ -89,8 +86,8 @@ const struct ox_batch_ack **ox_batch_acks_sorted(const struct ox_batch_acks *b, 
 {
     size_t n = 0, count = ox_map_count(&b->map);
     const struct ox_batch_ack **list = ox_calloc(count + 1, sizeof(const struct ox_batch_ack *));
-    OX_MAP_EACH(&b->map, node)
-        list[n++] = ACK_OF(node);
+    OX_MAP_EACH_OF(&b->map, struct ox_batch_ack, node, ack)
+        list[n++] = ack;
     qsort(list, count, sizeof(const struct ox_batch_ack *), batch_compare);
     *ret_count = OX_MIN(count, max);
     return list;
@@ -113,7 +110,7 @@ void ox_batch_acks_forget(struct ox_batch_acks *b, struct ox_pos pos)
 
 void ox_batch_acks_forget_upto(struct ox_batch_acks *b, struct ox_pos pos)
 {
-    OX_MAP_EACH(&b->map, n)
-        if (ox_pos_cmp(ACK_OF(n)->pos, pos) <= 0)
-            batch_drop(b, ACK_OF(n));
+    OX_MAP_EACH_OF(&b->map, struct ox_batch_ack, node, ack)
+        if (ox_pos_cmp(ack->pos, pos) <= 0)
+            batch_drop(b, ack);
 }

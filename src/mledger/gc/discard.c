@@ -38,8 +38,8 @@ static void discard_free(struct ml_discard *d)
 static void discard_drained(struct ox_ml_factory *f)
 {
     struct ox_op *op = f->drain;
-    OX_LIST_EACH(&f->discards, link)
-        if (discard_is_pending(CONTAINER_OF(link, struct ml_discard, link)))
+    OX_LIST_EACH_OF(&f->discards, struct ml_discard, link, discard)
+        if (discard_is_pending(discard))
             return;
     f->drain = NULL;
     if (op)
@@ -57,9 +57,9 @@ void ox_ml_factory_drain(struct ox_ml_factory *f, struct ox_op *op)
 {
     ox_op_begin(op);
     f->drain = op;
-    OX_LIST_EACH(&f->discards, link)
-        if (CONTAINER_OF(link, struct ml_discard, link)->tries == 0)
-            discard_try(CONTAINER_OF(link, struct ml_discard, link));
+    OX_LIST_EACH_OF(&f->discards, struct ml_discard, link, discard)
+        if (discard->tries == 0)
+            discard_try(discard);
     discard_drained(f);
 }
 
@@ -145,33 +145,29 @@ void ml_discard_copies(struct ox_ml_factory *f, const struct ox_copies *copies, 
 
 bool ml_is_discarded(const struct ox_ml_factory *f, struct ox_location where)
 {
-    OX_LIST_EACH(&f->discards, link) {
-        const struct ml_discard *d = CONTAINER_OF(link, struct ml_discard, link);
+    OX_LIST_EACH_OF(&f->discards, const struct ml_discard, link, d)
         if (d->where.place == where.place && d->where.physical == where.physical)
             return true;
-    }
     return false;
 }
 
 size_t ml_discard_count(const struct ox_ml_factory *f, const char *place)
 {
     size_t count = 0;
-    OX_LIST_EACH(&f->discards, link)
-        count += strcmp(CONTAINER_OF(link, struct ml_discard, link)->place, place) == 0;
+    OX_LIST_EACH_OF(&f->discards, struct ml_discard, link, discard)
+        count += strcmp(discard->place, place) == 0;
     return count;
 }
 
 void ox_ml_discards_forget(struct ox_ml_factory *f, const char *place)
 {
-    OX_LIST_EACH(&f->discards, link) {
-        struct ml_discard *d = CONTAINER_OF(link, struct ml_discard, link);
+    OX_LIST_EACH_OF(&f->discards, struct ml_discard, link, d)
         if (strcmp(d->place, place) == 0 && !discard_is_pending(d))
             discard_free(d);
-    }
 }
 
 void ml_discard_fini(struct ox_ml_factory *f)
 {
-    OX_LIST_EACH(&f->discards, link)
-        discard_free(CONTAINER_OF(link, struct ml_discard, link));
+    OX_LIST_EACH_OF(&f->discards, struct ml_discard, link, discard)
+        discard_free(discard);
 }

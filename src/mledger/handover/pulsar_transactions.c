@@ -316,11 +316,10 @@ const struct ml_transactions *ml_transactions_load(struct ox_ml_factory *f, stru
 
 void ml_transactions_fini(struct ox_ml_factory *f)
 {
-    OX_MAP_EACH(&f->transactions, node) {
-        struct ml_transactions *t = CONTAINER_OF(node, struct ml_transactions, by_path);
+    OX_MAP_EACH_OF(&f->transactions, struct ml_transactions, by_path, t) {
         OX_MAP_EACH(&t->names, name)
             transactions_set(t, name->key, name->key_len, false);
-        ox_map_remove(&f->transactions, node);
+        ox_map_remove(&f->transactions, &t->by_path);
         ox_free(t->path);
         ox_free(t);
     }

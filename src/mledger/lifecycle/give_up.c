@@ -43,8 +43,7 @@ static struct ox_ml_loss *giving_up_loss(const struct giving_up *g)
 
 static struct ox_mledger *giving_up_find_log(const struct giving_up *g)
 {
-    struct ox_map_node *node = ox_map_find_str(&g->factory->open, g->request->log);
-    return node ? CONTAINER_OF(node, struct ox_mledger, by_name) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&g->factory->open, g->request->log), struct ox_mledger, by_name);
 }
 
 static bool giving_up_may_edit(const struct giving_up *g)

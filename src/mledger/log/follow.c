@@ -261,8 +261,7 @@ void ox_ml_follow_left(const struct ox_ml_factory *f, struct ox_ml_left *ret)
         return;
     }
     *ret = (struct ox_ml_left){.logs = t->checkpoints ? t->checkpoints->pending : 0};
-    OX_LIST_EACH(&t->all, link) {
-        const struct ml_follower *w = CONTAINER_OF(link, struct ml_follower, all);
+    OX_LIST_EACH_OF(&t->all, const struct ml_follower, all, w) {
         if (!follower_is_elsewhere(w))
             continue;
         ret->logs += !w->cursor;

@@ -125,8 +125,7 @@ static void trim_rolled(struct ox_op *op)
 static void trim_relieve(struct ox_ml_factory *f, uint32_t place)
 {
     unsigned rolls = 0;
-    OX_MAP_EACH(&f->open, node) {
-        struct ox_mledger *ml = CONTAINER_OF(node, struct ox_mledger, by_name);
+    OX_MAP_EACH_OF(&f->open, struct ox_mledger, by_name, ml) {
         const struct ox_ml_ledger *current = ml_impl(ml)->current;
         if (ml->state != OX_ML_OPEN || !current || current->where.place != place)
             continue;

@@ -14,8 +14,7 @@ struct answer {
 
 static struct answer *answer_find(const struct ox_map *map, const char *path)
 {
-    struct ox_map_node *node = ox_map_find_str(map, path);
-    return node ? CONTAINER_OF(node, struct answer, by_path) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(map, path), struct answer, by_path);
 }
 
 // NULL if the node was requested already.
@@ -121,14 +120,12 @@ void ml_prefetch_children(struct ml_prefetch *p, struct ox_meta_children *list, 
 
 void ml_prefetch_clear(struct ml_prefetch *p)
 {
-    OX_MAP_EACH(&p->values, node) {
-        struct answer *a = CONTAINER_OF(node, struct answer, by_path);
+    OX_MAP_EACH_OF(&p->values, struct answer, by_path, a) {
         if (a->get.op.err == OX_OK)
             ox_buf_unref(&a->get.value);
         answer_free(&p->values, a);
     }
-    OX_MAP_EACH(&p->lists, node) {
-        struct answer *a = CONTAINER_OF(node, struct answer, by_path);
+    OX_MAP_EACH_OF(&p->lists, struct answer, by_path, a) {
         if (a->list.op.err == OX_OK)
             ox_meta_names_free(a->list.names, a->list.count);
         answer_free(&p->lists, a);

@@ -23,10 +23,9 @@ void ctl_chunked_free(struct ctl_chunked *m)
 // Takes the message out of the list, or begins a new one.
 static struct ctl_chunked *chunks_take(struct ctl_chunks *c, struct ox_span uuid)
 {
-    OX_LIST_EACH(&c->messages, link) {
-        struct ctl_chunked *m = CONTAINER_OF(link, struct ctl_chunked, link);
+    OX_LIST_EACH_OF(&c->messages, struct ctl_chunked, link, m) {
         if (m->uuid.len == uuid.len && (uuid.len == 0 || memcmp(m->uuid.data, uuid.data, uuid.len) == 0)) {
-            ox_list_remove(&c->messages, link);
+            ox_list_remove(&c->messages, &m->link);
             c->bytes -= chunked_bytes(m);
             return m;
         }
@@ -83,6 +82,6 @@ enum ox_err ctl_chunks_add(struct ctl_chunks *c, const struct ox_received *chunk
 
 void ctl_chunks_fini(struct ctl_chunks *c)
 {
-    for (struct ox_link *link; (link = ox_list_pop_front(&c->messages));)
-        ctl_chunked_free(CONTAINER_OF(link, struct ctl_chunked, link));
+    OX_LIST_DRAIN(&c->messages, struct ctl_chunked, link, chunked)
+        ctl_chunked_free(chunked);
 }

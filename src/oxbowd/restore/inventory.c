@@ -59,8 +59,7 @@ bool holder_has_own_topic(const struct restore *r, const struct holder *schema)
     for (size_t i = 0; local >= id && i < OX_COUNT(suffixes); i++) {
         OX_CLEANUP(ox_free_ptr)
         char *path = ox_asprintf(LOGS_ROOT "%.*s/persistent%s%s", (int)(local - id), id, local, suffixes[i]);
-        struct ox_map_node *found = ox_map_find_str(&r->holders, path);
-        const struct holder *h = found ? CONTAINER_OF(found, struct holder, by_path) : NULL;
+        const struct holder *h = CONTAINER_OR_NULL(ox_map_find_str(&r->holders, path), struct holder, by_path);
         if (h && h->count > 0 && h->ledgers[h->count - 1].ours)
             return true;
     }
@@ -142,11 +141,9 @@ static void inventory_note_intents(struct restore *r, uint32_t place, const stru
         if (r->checking || strcmp(rest, "-new") != 0)
             ox_ranges_add(&ids, id, id);
     }
-    OX_MAP_EACH(&r->holders, node) {
-        struct holder *h = CONTAINER_OF(node, struct holder, by_path);
+    OX_MAP_EACH_OF(&r->holders, struct holder, by_path, h)
         for (struct held *l = h->ledgers; l != NULL && l < h->ledgers + h->count; l++)
             l->has_intent |= l->where.place == place && ox_ranges_has(&ids, l->where.physical);
-    }
     ox_ranges_fini(&ids);
 }
 
@@ -238,10 +235,8 @@ static ox_step inventory_next_cluster(struct ox_seq *s)
     v->list = (struct ox_ledger_list){.after = -1, .max = INVENTORY_PAGE};
     if (v->place < router->count)
         return OX_GOTO(s, inventory_next_page);
-    OX_MAP_EACH(&r->holders, node) {
-        struct holder *h = CONTAINER_OF(node, struct holder, by_path);
+    OX_MAP_EACH_OF(&r->holders, struct holder, by_path, h)
         qsort(h->ledgers, h->count, sizeof *h->ledgers, held_compare);
-    }
     return r->checking ? OX_FINISH(s, OX_OK) : OX_GOTO(s, inventory_next_log);
 }
 
@@ -264,9 +259,8 @@ void inventory_take(struct restore *r, struct ox_op *op)
 
 void inventory_fini(struct restore *r)
 {
-    OX_MAP_EACH(&r->holders, node) {
-        struct holder *h = CONTAINER_OF(node, struct holder, by_path);
-        ox_map_remove(&r->holders, node);
+    OX_MAP_EACH_OF(&r->holders, struct holder, by_path, h) {
+        ox_map_remove(&r->holders, &h->by_path);
         for (size_t i = 0; i < h->count; i++)
             ox_free(h->ledgers[i].cursor);
         ox_free(h->ledgers);

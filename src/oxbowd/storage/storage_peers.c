@@ -198,8 +198,7 @@ void storage_peers_stop(struct storage_peers *p)
         ox_list_remove(&p->shard->listeners, &p->listener.link);
     p->stopped = true;
     ox_kv_fini(&p->ownerless);
-    OX_LIST_EACH(&p->running, link) {
-        struct request *r = CONTAINER_OF(link, struct request, link);
+    OX_LIST_EACH_OF(&p->running, struct request, link, r) {
         ox_op_cancel(&r->lookup.op);
         ox_op_cancel(&r->peer.op);
     }

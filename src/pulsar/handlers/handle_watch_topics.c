@@ -24,8 +24,8 @@ static void watcher_close(struct session_watcher *w)
 
 void session_watchers_close(struct session *s)
 {
-    OX_MAP_EACH(&s->watchers, n)
-        watcher_close(CONTAINER_OF(n, struct session_watcher, node));
+    OX_MAP_EACH_OF(&s->watchers, struct session_watcher, node, watcher)
+        watcher_close(watcher);
 }
 
 // The array is owned, and the names are borrowed.
@@ -126,8 +126,7 @@ static void watching_opened(struct ox_op *op)
 
 static struct session_watcher *watcher_find(struct session *s, uint64_t id)
 {
-    struct ox_map_node *n = ox_map_find_u64(&s->watchers, id);
-    return n ? CONTAINER_OF(n, struct session_watcher, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&s->watchers, id), struct session_watcher, node);
 }
 
 static struct session_watcher *watcher_new(struct session *s, const Oxpb__CommandWatchTopicList *c,

@@ -120,8 +120,8 @@ enum ox_err ox_pulsar_listen(struct ox_pulsar *p)
 
 void ox_pulsar_serve(struct ox_pulsar *p)
 {
-    OX_LIST_EACH(&p->sessions, l)
-        session_throttle(CONTAINER_OF(l, struct session, link));
+    OX_LIST_EACH_OF(&p->sessions, struct session, link, session)
+        session_throttle(session);
 }
 
 void ox_pulsar_unlisten(struct ox_pulsar *p)
@@ -135,8 +135,8 @@ void ox_pulsar_close(struct ox_pulsar *p, struct ox_op *op)
 {
     ox_op_begin(op);
     ox_pulsar_unlisten(p);
-    OX_LIST_EACH(&p->sessions, l)
-        session_end(CONTAINER_OF(l, struct session, link), "the broker is shutting down");
+    OX_LIST_EACH_OF(&p->sessions, struct session, link, session)
+        session_end(session, "the broker is shutting down");
     if (ox_list_empty(&p->closing))
         ox_op_finish(op, OX_OK);
     else

@@ -92,16 +92,16 @@ void access_review_consumer(struct session_consumer *sc)
 // The commands of a parked client are relayed with the broker's own role, so it cannot wait for the transfer's end.
 static void access_review_session(struct session *s)
 {
-    OX_MAP_EACH(&s->producers, node)
-        access_review_producer(CONTAINER_OF(node, struct session_producer, node));
-    OX_MAP_EACH(&s->consumers, node)
-        access_review_consumer(CONTAINER_OF(node, struct session_consumer, node));
+    OX_MAP_EACH_OF(&s->producers, struct session_producer, node, producer)
+        access_review_producer(producer);
+    OX_MAP_EACH_OF(&s->consumers, struct session_consumer, node, consumer)
+        access_review_consumer(consumer);
     if (s->parked_count && !s->server->transfer->permitted(s))
         session_end(s, "a permission was revoked during a transfer");
 }
 
 void access_changed(struct ox_auth_listener *listener)
 {
-    OX_LIST_EACH(&CONTAINER_OF(listener, struct ox_pulsar, permissions)->sessions, l)
-        access_review_session(CONTAINER_OF(l, struct session, link));
+    OX_LIST_EACH_OF(&CONTAINER_OF(listener, struct ox_pulsar, permissions)->sessions, struct session, link, session)
+        access_review_session(session);
 }

@@ -101,8 +101,7 @@ void message_size_withheld(struct ox_consumer *c, struct ox_pos pos, struct ox_f
 
 void ox_pulsar_message_size_changed(struct ox_pulsar *p)
 {
-    OX_LIST_EACH(&p->sessions, l) {
-        struct session *s = CONTAINER_OF(l, struct session, link);
+    OX_LIST_EACH_OF(&p->sessions, struct session, link, s) {
         // The C++ client has one size for the whole process, and any new connection overwrites it.
         if (s->size.library == LIBRARY_CPP)
             s->size.bytes_max = OX_MIN(s->size.bytes_max, p->shard->config.message_bytes_max);

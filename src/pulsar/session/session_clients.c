@@ -3,13 +3,9 @@
 #include "base/mem.h"
 #include "pulsar/session/session.h"
 
-#define PRODUCER_OF(n) CONTAINER_OF(n, struct session_producer, node)
-#define CONSUMER_OF(n) CONTAINER_OF(n, struct session_consumer, node)
-
 struct session_producer *session_find_producer(struct session *s, uint64_t id)
 {
-    struct ox_map_node *n = ox_map_find_u64(&s->producers, id);
-    return n ? PRODUCER_OF(n) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&s->producers, id), struct session_producer, node);
 }
 
 struct session_producer *session_find_sender(struct session *s, uint64_t id)
@@ -21,8 +17,7 @@ struct session_producer *session_find_sender(struct session *s, uint64_t id)
 
 struct session_consumer *session_find_consumer(struct session *s, uint64_t id)
 {
-    struct ox_map_node *n = ox_map_find_u64(&s->consumers, id);
-    return n ? CONSUMER_OF(n) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&s->consumers, id), struct session_consumer, node);
 }
 
 struct ox_consumer *session_open_consumer(struct session *s, uint64_t id)
@@ -120,16 +115,14 @@ enum ox_err session_unknown_producer(struct session *s, uint64_t id)
 // Those that are still being opened are closed by their requests.
 void session_detach_all(struct session *s)
 {
-    OX_MAP_EACH(&s->producers, n) {
-        struct session_producer *sp = PRODUCER_OF(n);
+    OX_MAP_EACH_OF(&s->producers, struct session_producer, node, sp) {
         session_cancel_producer(sp);
         if (!sp->producer)
             continue;
         ox_producer_lost(sp->producer);
         session_drop_producer(sp);
     }
-    OX_MAP_EACH(&s->consumers, m) {
-        struct session_consumer *sc = CONSUMER_OF(m);
+    OX_MAP_EACH_OF(&s->consumers, struct session_consumer, node, sc) {
         sc->canceled = true;
         if (!sc->consumer)
             continue;

@@ -53,11 +53,9 @@ void session_writable(struct session *s)
 {
     s->clogged = false;
     s->starved = false;
-    OX_MAP_EACH(&s->consumers, n) {
-        struct session_consumer *sc = CONTAINER_OF(n, struct session_consumer, node);
+    OX_MAP_EACH_OF(&s->consumers, struct session_consumer, node, sc)
         if (sc->consumer)
             ox_consumer_writable(sc->consumer);
-    }
     session_throttle(s);
 }
 

@@ -91,8 +91,8 @@ bool hold_command(struct session *s, uint32_t type, struct ox_buf sub, struct ox
         return false;
     struct parked *p = CONTAINER_OF(node, struct parked, by_id);
     if (p->dismissed && (type == TYPE(SUBSCRIBE) || type == TYPE(PRODUCER))) {
-        OX_LIST_EACH(&p->relayed, l)
-            held_refuse(HELD_OF(l), OX_E_TOPIC_FENCED);
+        OX_LIST_EACH_OF(&p->relayed, struct held, link, held)
+            held_refuse(held, OX_E_TOPIC_FENCED);
         hold_end(p); // the id is in use again
         group_wake(p->group);
         return false;

@@ -152,11 +152,11 @@ static void park_subscription(struct transfer *x, struct ox_subscription *sub)
     g->shared = sub->type == OX_SUB_SHARED || sub->type == OX_SUB_KEY_SHARED;
     g->mark_delete = sub->cursor ? sub->cursor->mark_delete : OX_POS_EARLIEST;
     g->acked_ns = x->fenced_ns;
-    OX_LIST_EACH(&sub->consumers, l)
-        park_consumer(g, CONTAINER_OF(l, struct ox_consumer, link));
+    OX_LIST_EACH_OF(&sub->consumers, struct ox_consumer, link, consumer)
+        park_consumer(g, consumer);
     park_deliveries(g, sub);
-    OX_LIST_EACH(&g->clients, l) {
-        struct session_consumer *sc = session_find_consumer(PARKED_OF(l)->session, PARKED_OF(l)->id);
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, parked) {
+        struct session_consumer *sc = session_find_consumer(parked->session, parked->id);
         ox_consumer_close(sc->consumer);
         session_drop_consumer(sc);
     }
@@ -166,14 +166,12 @@ void park_topic(struct transfer *x, struct ox_topic *t)
 {
     if (!ox_list_empty(&t->producers)) {
         struct group *g = group_new(x, t);
-        OX_LIST_EACH(&t->producers, l)
-            park_producer(g, CONTAINER_OF(l, struct ox_producer, link));
+        OX_LIST_EACH_OF(&t->producers, struct ox_producer, link, producer)
+            park_producer(g, producer);
     }
-    OX_MAP_EACH(&t->subscriptions, n) {
-        struct ox_subscription *sub = CONTAINER_OF(n, struct ox_subscription, by_name);
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, sub)
         if (!ox_list_empty(&sub->consumers))
             park_subscription(x, sub);
-    }
 }
 
 // ---- letting go
@@ -183,11 +181,11 @@ static void parked_replay(struct parked *p, struct session *s)
     struct ox_list commands;
     ox_list_init(&commands);
     ox_list_splice(&commands, &p->held);
-    OX_LIST_EACH(&commands, l) {
-        enum ox_err err = s && session_alive(s) ? session_dispatch(s, HELD_OF(l)->frame) : OX_OK;
+    OX_LIST_EACH_OF(&commands, struct held, link, held) {
+        enum ox_err err = s && session_alive(s) ? session_dispatch(s, held->frame) : OX_OK;
         if (err)
             session_end(s, ox_err_name(err));
-        held_free(HELD_OF(l), &commands);
+        held_free(held, &commands);
     }
 }
 
@@ -210,9 +208,9 @@ void parked_dismiss(struct parked *p)
 void parked_release(struct parked *p)
 {
     struct session *s = p->session;
-    OX_LIST_EACH(&p->relayed, l) {
-        held_refuse(HELD_OF(l), OX_E_TOPIC_FENCED);
-        held_free(HELD_OF(l), &p->relayed);
+    OX_LIST_EACH_OF(&p->relayed, struct held, link, held) {
+        held_refuse(held, OX_E_TOPIC_FENCED);
+        held_free(held, &p->relayed);
     }
     hold_end(p);
     parked_replay(p, s);
@@ -220,8 +218,7 @@ void parked_release(struct parked *p)
 
 void group_free(struct group *g)
 {
-    OX_LIST_EACH(&g->clients, l) {
-        struct parked *p = PARKED_OF(l);
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, p) {
         parked_dismiss(p);
         parked_release(p);
         ox_client_conn_request_drop(&p->request);

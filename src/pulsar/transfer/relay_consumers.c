@@ -168,8 +168,7 @@ void relay_consumers(struct group *g)
     uint64_t deadline_ns = g->state_ns + (g->state == GROUP_LOADED ? ACK_WAITS_MAX * wait_ns : LINGER_NS);
     bool unanswered = g->request.conn;
     bool unacked = false;
-    OX_LIST_EACH(&g->clients, l) {
-        struct parked *p = PARKED_OF(l);
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, p) {
         commands_handle(p);
         unanswered |= !ox_list_empty(&p->relayed) && HELD_OF(ox_list_first(&p->relayed))->since_ns <= deadline_ns;
         unacked |= g->stored && p->session && p->unacked && !held_first(p);
@@ -178,7 +177,7 @@ void relay_consumers(struct group *g)
         deadline_ns = OX_MIN(deadline_ns, g->acked_ns + wait_ns);
     if (unanswered || (unacked && !transfer_due(&g->timer, deadline_ns)) || counts_send(g))
         return;
-    OX_LIST_EACH(&g->clients, l)
-        parked_dismiss(PARKED_OF(l));
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, parked)
+        parked_dismiss(parked);
     group_set_state(g, g->state == GROUP_LOADED ? GROUP_LINGERING : GROUP_OVER);
 }

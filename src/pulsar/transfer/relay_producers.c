@@ -147,8 +147,7 @@ static bool relay_advance(struct parked *p)
 void relay_producers(struct group *g)
 {
     bool over = true;
-    OX_LIST_EACH(&g->clients, l) {
-        struct parked *p = PARKED_OF(l);
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, p) {
         if (relay_advance(p)) {
             parked_dismiss(p);
             parked_release(p);

@@ -51,8 +51,7 @@ static void resume_loaded(struct ox_op *op)
     group_set_state(g, op->err ? GROUP_OVER : GROUP_LOADED);
     if (op->err)
         return;
-    OX_LIST_EACH(&g->clients, l) {
-        struct parked *p = PARKED_OF(l);
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, p) {
         if (p->name && p->session && !p->broken && !p->resending && p->session->pongs >= p->ping)
             ox_resend_vouch(g->get.topic, p->name);
         reattach(p);
@@ -76,10 +75,10 @@ static struct ox_consumer *resumed_consumer(const struct parked *p)
 static void resume_orphaned_acks(struct parked *p, struct ox_subscription *sub)
 {
     struct ox_arena *arena = &p->group->transfer->server->arena;
-    OX_LIST_EACH(&p->held, l) {
+    OX_LIST_EACH_OF(&p->held, struct held, link, held) {
         struct ox_command_ack ack;
         ox_arena_reset(arena);
-        const struct ox_ack_id *ids = held_is_storable_ack(HELD_OF(l), &ack) ? ack_ids(arena, &ack) : NULL;
+        const struct ox_ack_id *ids = held_is_storable_ack(held, &ack) ? ack_ids(arena, &ack) : NULL;
         if (ids)
             ox_subscription_ack(sub, NULL, ack.is_cumulative, ids, ack.id_count);
     }
@@ -96,19 +95,19 @@ static void resume_deliveries(struct group *g, struct ox_subscription *sub)
         else if (entry->redeliveries)
             ox_subscription_inherit(sub, entry->pos, entry->redeliveries);
     }
-    OX_LIST_EACH(&g->clients, l) {
-        struct ox_consumer *c = resumed_consumer(PARKED_OF(l));
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, parked) {
+        struct ox_consumer *c = resumed_consumer(parked);
         if (c)
-            ox_consumer_restore(c, &PARKED_OF(l)->progress);
+            ox_consumer_restore(c, &parked->progress);
         else
-            resume_orphaned_acks(PARKED_OF(l), sub);
+            resume_orphaned_acks(parked, sub);
     }
 }
 
 void resume_advance(struct group *g)
 {
-    OX_LIST_EACH(&g->clients, l)
-        if (ox_op_pending(&PARKED_OF(l)->reattach))
+    OX_LIST_EACH_OF(&g->clients, struct parked, link, parked)
+        if (ox_op_pending(&parked->reattach))
             return;
     bool open = g->get.topic->state == OX_TOPIC_OPEN;
     struct ox_subscription *sub = open && g->subscription ? ox_subscription_find(g->get.topic, g->subscription) : NULL;

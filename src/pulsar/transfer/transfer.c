@@ -32,8 +32,8 @@ static void transfer_set_phase(struct transfer *x, enum transfer_phase phase)
 {
     OX_ASSERT(phase >= x->phase);
     x->phase = phase;
-    OX_LIST_EACH(&x->active, l)
-        group_wake(GROUP_OF(l));
+    OX_LIST_EACH_OF(&x->active, struct group, link, group)
+        group_wake(group);
     transfer_wake(x);
 }
 
@@ -197,8 +197,8 @@ static bool outcome_advance(struct transfer *x)
         return false;
     while (x->loading < LOADS_MAX && !ox_list_empty(&x->waiting))
         group_start(GROUP_OF(ox_list_pop_front(&x->waiting)));
-    for (struct ox_link *l; (l = ox_list_pop_front(&x->woken));)
-        group_advance(CONTAINER_OF(l, struct group, woken));
+    OX_LIST_DRAIN(&x->woken, struct group, woken, group)
+        group_advance(group);
     return !transfer_has_clients(x) && link_close(x) && !ox_op_pending(&x->close.op) && !ox_op_pending(&x->wake);
 }
 
@@ -338,15 +338,14 @@ const struct ox_handover_ops ox_pulsar_handover = {
 
 static void transfer_session_ponged(struct session *s)
 {
-    OX_MAP_EACH(&s->parked[false], node)
-        group_wake(CONTAINER_OF(node, struct parked, by_id)->group);
+    OX_MAP_EACH_OF(&s->parked[false], struct parked, by_id, parked)
+        group_wake(parked->group);
 }
 
 static void transfer_session_ended(struct session *s)
 {
     for (size_t i = 0; i < OX_COUNT(s->parked); i++) {
-        OX_MAP_EACH(&s->parked[i], node) {
-            struct parked *p = CONTAINER_OF(node, struct parked, by_id);
+        OX_MAP_EACH_OF(&s->parked[i], struct parked, by_id, p) {
             hold_end(p);
             group_wake(p->group);
         }
@@ -357,8 +356,8 @@ static void transfer_session_ended(struct session *s)
 static bool transfer_session_permitted(struct session *s)
 {
     for (size_t i = 0; i < OX_COUNT(s->parked); i++) {
-        OX_MAP_EACH(&s->parked[i], node) {
-            const struct group *g = CONTAINER_OF(node, struct parked, by_id)->group;
+        OX_MAP_EACH_OF(&s->parked[i], struct parked, by_id, parked) {
+            const struct group *g = parked->group;
             if (!access_remains(s, &g->topic, g->subscription))
                 return false;
         }

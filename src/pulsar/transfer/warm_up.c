@@ -98,8 +98,8 @@ void warm_up_start(struct session *s, const struct ox_topic_name *first, const O
 
 bool warm_up_is_in_use(const struct transfer *x)
 {
-    OX_LIST_EACH(&x->server->sessions, l) {
-        const struct warm_up *w = CONTAINER_OF(l, struct session, link)->warm_up;
+    OX_LIST_EACH_OF(&x->server->sessions, struct session, link, session) {
+        const struct warm_up *w = session->warm_up;
         if (w && w->policies.scope && ox_bundle_holds(x->handover->bundle, w->hash) &&
             strcmp(w->policies.scope->ns, x->handover->ns) == 0)
             return true;

@@ -215,8 +215,7 @@ static void parse_members(struct parser *p, struct scope at, struct avro_type *t
 
 const struct avro_type *avro_schema_find(const struct avro_schema *schema, const char *name)
 {
-    struct ox_map_node *node = ox_map_find_str(&schema->named, name);
-    return node ? CONTAINER_OF(node, struct avro_type, by_name) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&schema->named, name), struct avro_type, by_name);
 }
 
 static void parse_name(struct parser *p, struct scope at, struct avro_type *type, const json_t *json)

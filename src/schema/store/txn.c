@@ -145,12 +145,11 @@ static void commit_plan_locator(struct commit *c)
 
 static void commit_plan_adoptions(struct commit *c)
 {
-    OX_LIST_EACH(&c->txn->intents, link) {
-        struct intent *i = CONTAINER_OF(link, struct intent, link);
+    OX_LIST_EACH_OF(&c->txn->intents, struct intent, link, i) {
         if (!txn_references(c->txn, i->place, i->physical))
             continue;
-        ox_list_remove(&c->txn->intents, link);
-        ox_list_push_back(&c->adopted, link);
+        ox_list_remove(&c->txn->intents, &i->link);
+        ox_list_push_back(&c->adopted, &i->link);
         commit_step(c, OX_META_DELETE, i->path, ox_buf_empty(), 0);
     }
 }
@@ -207,8 +206,8 @@ static ox_step commit_stored(struct ox_seq *s)
     OX_CRASHPOINT(s->loop, "schema.after_commit");
     c->outcome = s->err == OX_E_NOT_FOUND ? OX_E_BAD_VERSION : s->err;
     size_t step = c->multi.count - c->dropped.count;
-    OX_LIST_EACH(&c->dropped, link)
-        CONTAINER_OF(link, struct intent, link)->version = c->multi.steps[step++].ret_version;
+    OX_LIST_EACH_OF(&c->dropped, struct intent, link, intent)
+        intent->version = c->multi.steps[step++].ret_version;
     ox_list_splice(&c->txn->intents, s->err ? &c->adopted : &c->dropped);
     return OX_GOTO(s, commit_clean);
 }
@@ -233,8 +232,8 @@ static void commit_done(struct ox_seq *s)
 {
     struct commit *c = commit_of(s);
     ox_list_splice(&c->adopted, &c->dropped);
-    OX_LIST_EACH(&c->adopted, link)
-        intent_free(CONTAINER_OF(link, struct intent, link));
+    OX_LIST_EACH_OF(&c->adopted, struct intent, link, intent)
+        intent_free(intent);
     ox_buf_unref(&c->value);
     ox_free(c->multi.steps);
     ox_free(c->generation_path);

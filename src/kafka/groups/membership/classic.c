@@ -24,11 +24,9 @@ const struct oxk_member_record_protocol *classic_protocol_find(const struct oxk_
 
 static bool protocol_is_common(const struct group *g, const char *name, const struct member *except)
 {
-    OX_MAP_EACH(&g->members, node) {
-        const struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m)
         if (m != except && member_is_classic(m) && !classic_protocol_find(m->r, name))
             return false;
-    }
     return true;
 }
 
@@ -48,8 +46,8 @@ static const char *protocol_elect(const struct member *leader)
     size_t *votes = ox_calloc(ballot->n_protocols, sizeof *votes); // 0: not a candidate
     for (size_t i = 0; i < ballot->n_protocols; i++)
         votes[i] = protocol_is_common(leader->group, ballot->protocols[i].name, NULL);
-    OX_MAP_EACH(&leader->group->members, node) {
-        const struct oxk_member_record *voter = MEMBER_OF(node)->r;
+    OX_MAP_EACH_OF(&leader->group->members, struct member, by_id, member) {
+        const struct oxk_member_record *voter = member->r;
         for (size_t i = 0; i < voter->n_protocols; i++) {
             const struct oxk_member_record_protocol *choice = classic_protocol_find(ballot, voter->protocols[i].name);
             if (choice && votes[choice - ballot->protocols]) {
@@ -112,8 +110,8 @@ bool classic_uninvite(struct group *g, const char *id)
 void classic_stop(struct group *g)
 {
     ox_timer_stop(&g->join_timer);
-    OX_MAP_EACH(&g->invited, node)
-        invitation_free(CONTAINER_OF(node, struct invitation, by_id));
+    OX_MAP_EACH_OF(&g->invited, struct invitation, by_id, invitation)
+        invitation_free(invitation);
 }
 
 // ---- the join phase
@@ -133,8 +131,8 @@ static void phase_set(struct group *g, enum group_phase phase)
 static uint64_t phase_timeout_ns(const struct group *g)
 {
     int32_t timeout_ms = 1;
-    OX_MAP_EACH(&g->members, node)
-        timeout_ms = OX_MAX(timeout_ms, MEMBER_OF(node)->r->rebalance_timeout_ms);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        timeout_ms = OX_MAX(timeout_ms, member->r->rebalance_timeout_ms);
     return (uint64_t)timeout_ms * OX_MS;
 }
 
@@ -148,8 +146,8 @@ static void join_respond(struct group_call *c, const struct member *m, const cha
     response->leader = ox_kafka_strdup(c->r, leader);
     if (strcmp(m->id, leader) != 0)
         return;
-    OX_MAP_EACH(&g->members, node) {
-        const struct oxk_member_record *other = MEMBER_OF(node)->r;
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
+        const struct oxk_member_record *other = member->r;
         const struct oxk_member_record_protocol *protocol = classic_protocol_find(other, g->r.protocol);
         struct oxk_join_group_response_member *entry = OX_KAFKA_APPEND(&c->r->arena, response, members);
         entry->member_id = ox_kafka_strdup(c->r, other->member_id);
@@ -162,8 +160,7 @@ static void join_respond(struct group_call *c, const struct member *m, const cha
 static struct member *join_take_attendance(struct group *g)
 {
     struct member *leader = NULL;
-    OX_MAP_EACH(&g->members, node) {
-        struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, m) {
         if (m->joined && (!leader || (m->waiting && (!leader->waiting || member_leads(m)))))
             leader = m;
         if (!m->joined && !m->r->instance_id) {
@@ -189,8 +186,7 @@ static void join_end(struct ox_timer *timer)
     next.protocol = leader ? protocol_elect(leader) : "";
     next.empty_since_ms = group_table_now_ms(g->table);
     group_store(g, &next);
-    OX_MAP_EACH(&g->members, node) {
-        struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, m) {
         if (m->waiting)
             join_respond(m->waiting, m, g->r.leader);
         group_call_answer(m->waiting, OX_KAFKA_NONE);
@@ -209,8 +205,7 @@ static void join_begin(struct group *g)
     ox_timer_start(&g->join_timer, phase_timeout_ns(g));
     g->gather_until_ns = g->r.phase == PHASE_EMPTY ? g->join_timer.due_ns : 0;
     phase_set(g, PHASE_JOINING);
-    OX_MAP_EACH(&g->members, node) {
-        struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, m) {
         if (m->waiting)
             member_touch(m);
         group_call_answer(m->waiting, OX_KAFKA_REBALANCE_IN_PROGRESS);
@@ -223,8 +218,8 @@ void classic_advance(struct group *g)
 {
     if (!ox_timer_started(&g->join_timer) || (group_size(g) > 0 && (g->gather_until_ns || ox_map_count(&g->invited))))
         return;
-    OX_MAP_EACH(&g->members, node)
-        if (!MEMBER_OF(node)->joined)
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        if (!member->joined)
             return;
     join_end(&g->join_timer);
 }
@@ -321,8 +316,8 @@ static void sync_store(struct group_call *c)
         share->assignment = request->assignments[i].assignment;
         ox_map_put_str(&shares, &share->by_member, id);
     }
-    OX_MAP_EACH(&c->group->members, node) {
-        struct oxk_member_record next = *MEMBER_OF(node)->r;
+    OX_MAP_EACH_OF(&c->group->members, struct member, by_id, member) {
+        struct oxk_member_record next = *member->r;
         struct ox_map_node *found = ox_map_find_str(&shares, next.member_id);
         next.assignment = found ? CONTAINER_OF(found, struct share, by_member)->assignment : ox_buf_empty();
         member_store(c->group, &next);
@@ -343,7 +338,7 @@ void classic_sync(struct group_call *c, struct member *m)
         sync_store(c);
         phase_set(g, PHASE_STABLE);
         membership_log(g, "", "the leader assigned the partitions");
-        OX_MAP_EACH(&g->members, node)
-            sync_answer(MEMBER_OF(node));
+        OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+            sync_answer(member);
     }
 }

@@ -44,8 +44,8 @@ struct member *consumer_subscribe(struct group *g, const struct member *previous
 
 static bool partition_is_held(const struct member *asker, struct oxk_member_record_partition p)
 {
-    OX_MAP_EACH(&asker->group->members, node) {
-        const struct oxk_member_record *m = MEMBER_OF(node)->r;
+    OX_MAP_EACH_OF(&asker->group->members, struct member, by_id, member) {
+        const struct oxk_member_record *m = member->r;
         if (m != asker->r && (set_find(m->assigned, p.topic_id, p.index) || set_find(m->revoking, p.topic_id, p.index)))
             return true;
     }

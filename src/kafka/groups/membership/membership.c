@@ -90,10 +90,10 @@ struct oxk_member_record member_draft(struct group_call *c, const struct member 
 
 void membership_start(struct group *g)
 {
-    OX_MAP_EACH(&g->members, node) {
-        member_touch(MEMBER_OF(node));
-        if (MEMBER_OF(node)->r->revoking.n_items)
-            member_set_deadline(MEMBER_OF(node));
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
+        member_touch(member);
+        if (member->r->revoking.n_items)
+            member_set_deadline(member);
     }
     if (g->r.type == GROUP_CLASSIC && (g->r.phase == PHASE_JOINING || g->r.phase == PHASE_SYNCING))
         classic_rebalance(g);
@@ -102,8 +102,7 @@ void membership_start(struct group *g)
 void membership_stop(struct group *g)
 {
     classic_stop(g);
-    OX_MAP_EACH(&g->members, node) {
-        struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, m) {
         ox_timer_stop(&m->session);
         ox_timer_stop(&m->deadline);
         group_call_answer(m->waiting, OX_KAFKA_NOT_COORDINATOR);
@@ -125,8 +124,7 @@ bool membership_is_full(const struct group *g)
 bool membership_subscribes(const struct group *g, const char *topic)
 {
     const char *tried = ""; // members usually share one regular expression, and compiling it is costly
-    OX_MAP_EACH(&g->members, node) {
-        const struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m) {
         bool untried = m->r->regex && strcmp(m->r->regex, tried) != 0;
         if ((member_is_classic(m) && !m->r->topics) || (untried && consumer_regex_matches(m->r->regex, topic)))
             return true;

@@ -96,14 +96,13 @@ static struct oxk_member_record_set subscription_owned(struct ox_arena *arena, c
 
 bool mixed_upgrade(struct ox_arena *arena, struct group *g)
 {
-    OX_MAP_EACH(&g->members, node) {
-        const struct oxk_consumer_protocol_assignment *assignment = assignment_decode(arena, MEMBER_OF(node));
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
+        const struct oxk_consumer_protocol_assignment *assignment = assignment_decode(arena, member);
         if (!assignment || assignment->user_data.len > 0)
             return false;
     }
     ox_timer_stop(&g->join_timer);
-    OX_MAP_EACH(&g->members, node) {
-        struct member *m = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, m) {
         struct oxk_member_record next = *m->r;
         next.epoch = next.previous_epoch = g->r.epoch;
         next.assigned = next.target = mixed_assigned(arena, m);
@@ -123,8 +122,8 @@ bool mixed_upgrade(struct ox_arena *arena, struct group *g)
 
 bool mixed_downgrade(struct group *g)
 {
-    OX_MAP_EACH(&g->members, node)
-        if (!member_is_classic(MEMBER_OF(node)))
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        if (!member_is_classic(member))
             return false;
     if (group_size(g) == 0)
         return false;

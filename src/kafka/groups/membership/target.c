@@ -44,8 +44,7 @@ bool consumer_regex_matches(const char *regex, const char *topic)
 
 static struct plan_topic *plan_find(const struct plan *plan, struct ox_kafka_uuid id)
 {
-    struct ox_map_node *node = ox_map_find(&plan->topics, &id, sizeof id);
-    return node ? PLAN_TOPIC_OF(node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(&plan->topics, &id, sizeof id), struct plan_topic, by_id);
 }
 
 static struct plan_topic *plan_include(struct plan *plan, const struct ox_kafka_topic *topic)
@@ -142,8 +141,8 @@ static void plan_init(struct plan *plan, struct group *g)
     *plan = (struct plan){.group = g};
     ox_arena_init(&plan->arena, SIZE_MAX);
     plan->members = ox_kafka_values(&plan->arena, NULL, sizeof(struct member *), group_size(g));
-    OX_MAP_EACH(&g->members, node)
-        plan->members[plan->n_members++] = MEMBER_OF(node);
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        plan->members[plan->n_members++] = member;
     qsort(plan->members, plan->n_members, sizeof(struct member *), member_compare);
     for (uint32_t i = 0; i < plan->n_members; i++)
         plan_add_member(plan, i);
@@ -181,11 +180,9 @@ static void plan_assign(struct plan *plan, const struct assignor *assignor)
     assignor->assign(topics, n_topics, plan->n_members);
 
     struct oxk_member_record_set *targets = ox_kafka_values(&plan->arena, NULL, sizeof *targets, plan->n_members);
-    OX_MAP_EACH(&plan->topics, node) {
-        const struct plan_topic *topic = PLAN_TOPIC_OF(node);
+    OX_MAP_EACH_OF(&plan->topics, const struct plan_topic, by_id, topic)
         for (int32_t i = 0; (size_t)i < topic->shares.n_partitions; i++)
             set_add(&plan->arena, &targets[topic->shares.owners[i]], (struct oxk_member_record_partition){topic->id, i, 0});
-    }
     for (uint32_t i = 0; i < plan->n_members; i++) {
         struct oxk_member_record next = *plan->members[i]->r;
         set_sort(&targets[i]);

@@ -22,8 +22,7 @@ int64_t group_table_now_ms(const struct group_table *table)
 
 struct member *member_find(const struct group *g, const char *id)
 {
-    struct ox_map_node *node = ox_map_find_str(&g->members, id);
-    return node ? MEMBER_OF(node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&g->members, id), struct member, by_id);
 }
 
 struct member *member_find_instance(const struct group *g, const char *instance_id)
@@ -133,8 +132,7 @@ void member_delete(struct member *m)
 
 struct group *group_find(const struct group_table *table, const char *id)
 {
-    struct ox_map_node *node = ox_map_find_str(&table->groups, id);
-    return node ? GROUP_OF(node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&table->groups, id), struct group, by_id);
 }
 
 static void group_drop_strings(const struct oxk_group_record *record)
@@ -166,8 +164,8 @@ void group_forget(struct group *g)
 {
     OX_ASSERT(ox_map_count(&g->invited) == 0);
     ox_timer_stop(&g->join_timer);
-    OX_MAP_EACH(&g->members, node)
-        member_free(MEMBER_OF(node));
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
+        member_free(member);
     offsets_free(g);
     ox_map_remove(&g->table->groups, &g->by_id);
     group_drop_strings(&g->r);
@@ -220,8 +218,8 @@ const char *group_state_name(const struct group *g)
         return g->r.phase == PHASE_JOINING ? "PreparingRebalance" : "CompletingRebalance";
     if (g->r.target_epoch != g->r.epoch)
         return "Assigning";
-    OX_MAP_EACH(&g->members, node) {
-        const struct oxk_member_record *m = MEMBER_OF(node)->r;
+    OX_MAP_EACH_OF(&g->members, struct member, by_id, member) {
+        const struct oxk_member_record *m = member->r;
         if (m->epoch != g->r.epoch || !set_equal(m->assigned, m->target))
             return "Reconciling";
     }

@@ -10,12 +10,10 @@ struct commit {
     struct ox_link in_partition, in_producer;
     char metadata[];
 };
-#define COMMIT_OF(link) CONTAINER_OF(link, struct commit, in_partition)
 
 struct offset_topic *offset_topic_find(const struct group *g, const char *name)
 {
-    struct ox_map_node *node = g ? ox_map_find_str(&g->topics, name) : NULL;
-    return node ? OFFSET_TOPIC_OF(node) : NULL;
+    return CONTAINER_OR_NULL(g ? ox_map_find_str(&g->topics, name) : NULL, struct offset_topic, by_name);
 }
 
 struct offset_partition *offset_partition_find(const struct offset_topic *topic, int32_t index)
@@ -26,15 +24,14 @@ struct offset_partition *offset_partition_find(const struct offset_topic *topic,
 
 struct offset_producer *offset_producer_find(const struct group_table *table, int64_t id)
 {
-    struct ox_map_node *node = ox_map_find_u64(&table->producers, (uint64_t)id);
-    return node ? OFFSET_PRODUCER_OF(node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&table->producers, (uint64_t)id), struct offset_producer, by_id);
 }
 
 static struct commit *commit_find(struct offset_partition *p, const struct offset_producer *producer)
 {
-    OX_LIST_EACH(&p->commits, link)
-        if (COMMIT_OF(link)->producer == producer)
-            return COMMIT_OF(link);
+    OX_LIST_EACH_OF(&p->commits, struct commit, in_partition, commit)
+        if (commit->producer == producer)
+            return commit;
     return NULL;
 }
 
@@ -61,16 +58,16 @@ static void commit_free(struct commit *c)
 
 static void partition_free(struct offset_partition *p)
 {
-    OX_LIST_EACH(&p->commits, link)
-        commit_free(COMMIT_OF(link));
+    OX_LIST_EACH_OF(&p->commits, struct commit, in_partition, commit)
+        commit_free(commit);
     ox_map_remove(&p->topic->partitions, &p->by_index);
     ox_free(p);
 }
 
 static void topic_free(struct offset_topic *topic)
 {
-    OX_MAP_EACH(&topic->partitions, node)
-        partition_free(OFFSET_PARTITION_OF(node));
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition)
+        partition_free(partition);
     ox_map_remove(&topic->group->topics, &topic->by_name);
     ox_free(topic->name);
     ox_free(topic);
@@ -86,8 +83,8 @@ static void partition_remove(struct offset_partition *p)
 
 void offsets_free(struct group *g)
 {
-    OX_MAP_EACH(&g->topics, node)
-        topic_free(OFFSET_TOPIC_OF(node));
+    OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
+        topic_free(topic);
 }
 
 void offsets_apply_removal(struct ox_state_log *log, const void *record)
@@ -156,8 +153,8 @@ void offsets_apply_producer(struct ox_state_log *log, const void *record)
     if (next->outcome == OUTCOME_NONE)
         return;
     producer->markers++;
-    OX_LIST_EACH(&producer->pending, link)
-        (next->outcome == OUTCOME_COMMIT ? commit_confirm : commit_abort)(CONTAINER_OF(link, struct commit, in_producer));
+    OX_LIST_EACH_OF(&producer->pending, struct commit, in_producer, commit)
+        (next->outcome == OUTCOME_COMMIT ? commit_confirm : commit_abort)(commit);
 }
 
 // ---- adding
@@ -223,14 +220,14 @@ static void topic_snapshot(const struct offset_topic *topic)
     struct ox_arena arena;
     ox_arena_init(&arena, SIZE_MAX);
     struct oxk_offsets_record record = {.group_id = topic->group->r.group_id, .topic = topic->name, .topic_id = topic->id};
-    OX_MAP_EACH(&topic->partitions, node)
-        OX_LIST_EACH(&OFFSET_PARTITION_OF(node)->commits, link)
-            *OX_KAFKA_APPEND(&arena, &record, commits) = COMMIT_OF(link)->r;
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition)
+        OX_LIST_EACH_OF(&partition->commits, struct commit, in_partition, commit)
+            *OX_KAFKA_APPEND(&arena, &record, commits) = commit->r;
     ox_state_write(topic->group->table->log, RECORD_OFFSETS, &record);
 }
 
 void offsets_snapshot(const struct group *g)
 {
-    OX_MAP_EACH(&g->topics, node)
-        topic_snapshot(OFFSET_TOPIC_OF(node));
+    OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
+        topic_snapshot(topic);
 }

@@ -36,7 +36,6 @@ struct offset_producer {
 
 #define OFFSET_TOPIC_OF(node) CONTAINER_OF(node, struct offset_topic, by_name)
 #define OFFSET_PARTITION_OF(node) CONTAINER_OF(node, struct offset_partition, by_index)
-#define OFFSET_PRODUCER_OF(node) CONTAINER_OF(node, struct offset_producer, by_id)
 
 // A topic of a group, or NULL. The group may be NULL.
 struct offset_topic *offset_topic_find(const struct group *g, const char *name);

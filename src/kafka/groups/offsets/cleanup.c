@@ -32,12 +32,12 @@ static bool offset_is_old(struct offset_partition *p)
 static size_t expire_topic(struct offset_topic *topic)
 {
     size_t expired = 0;
-    OX_MAP_EACH(&topic->partitions, node) {
-        if (!offset_is_old(OFFSET_PARTITION_OF(node)))
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
+        if (!offset_is_old(partition))
             continue;
         if (!expired && membership_subscribes(topic->group, topic->name))
             break;
-        offsets_delete(topic, OFFSET_PARTITION_OF(node)->index);
+        offsets_delete(topic, partition->index);
         expired++;
     }
     return expired;
@@ -48,8 +48,8 @@ static void expire_group(struct group *g)
     if (ox_map_count(&g->invited) || (g->r.type == GROUP_CLASSIC && g->r.phase == PHASE_JOINING))
         return; // the subscriptions are not known yet
     size_t expired = 0;
-    OX_MAP_EACH(&g->topics, node)
-        expired += expire_topic(OFFSET_TOPIC_OF(node));
+    OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
+        expired += expire_topic(topic);
     if (expired)
         membership_log(g, "", "offsets expired");
     if (!group_size(g) && !ox_map_count(&g->topics) && age_ms(g->table, g->r.empty_since_ms) >= IDLE_GROUP_MS)
@@ -58,13 +58,11 @@ static void expire_group(struct group *g)
 
 void cleanup_expire(struct group_table *table)
 {
-    OX_MAP_EACH(&table->groups, node)
-        expire_group(GROUP_OF(node));
-    OX_MAP_EACH(&table->producers, node) {
-        struct offset_producer *producer = OFFSET_PRODUCER_OF(node);
+    OX_MAP_EACH_OF(&table->groups, struct group, by_id, group)
+        expire_group(group);
+    OX_MAP_EACH_OF(&table->producers, struct offset_producer, by_id, producer)
         if (ox_list_empty(&producer->pending) && age_ms(table, producer->r.time_ms) >= IDLE_PRODUCER_MS)
             offset_producer_free(table, producer);
-    }
 }
 
 // ---- deleted topics
@@ -90,8 +88,8 @@ static struct suspect *pruning_first(const struct pruning *p)
 
 static void prune_topic(struct group_table *table, const struct suspect *suspect)
 {
-    OX_MAP_EACH(&table->groups, node) {
-        struct offset_topic *topic = offset_topic_find(GROUP_OF(node), suspect->name);
+    OX_MAP_EACH_OF(&table->groups, struct group, by_id, group) {
+        struct offset_topic *topic = offset_topic_find(group, suspect->name);
         if (topic && ox_kafka_uuid_equal(topic->id, suspect->id))
             offsets_delete(topic, OFFSET_ALL_PARTITIONS);
     }
@@ -126,8 +124,7 @@ static void pruning_read(struct ox_op *op)
 
 static void suspects_collect(struct ox_map *suspects, const struct group *g)
 {
-    OX_MAP_EACH(&g->topics, node) {
-        const struct offset_topic *topic = OFFSET_TOPIC_OF(node);
+    OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic) {
         if (ox_kafka_topic_find_id(g->table->server, topic->id) || ox_map_find(suspects, &topic->id, sizeof topic->id))
             continue;
         struct suspect *suspect = ox_malloc_raw(sizeof *suspect);
@@ -140,8 +137,8 @@ static void pruning_start(struct group_table *table)
 {
     struct ox_map suspects = {0};
     table->pruned_generation = ox_kafka_catalog_generation(table->server);
-    OX_MAP_EACH(&table->groups, node)
-        suspects_collect(&suspects, GROUP_OF(node));
+    OX_MAP_EACH_OF(&table->groups, struct group, by_id, group)
+        suspects_collect(&suspects, group);
     if (ox_map_count(&suspects) == 0)
         return;
     struct pruning *p = table->pruning = ox_malloc_raw(sizeof *p);

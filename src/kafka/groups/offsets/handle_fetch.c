@@ -30,8 +30,7 @@ static void fetch_whole_topic(struct group_call *c, const struct offset_topic *t
 {
     struct oxk_offset_fetch_response_group *group = c->out;
     struct oxk_offset_fetch_response_group_topic out = {.name = ox_kafka_strdup(c->r, topic->name), .topic_id = topic->id};
-    OX_MAP_EACH(&topic->partitions, node) {
-        struct offset_partition *p = OFFSET_PARTITION_OF(node);
+    OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, p) {
         struct oxk_offset_fetch_response_group_partition result = fetch_partition(c, p, p->index);
         if (offset_committed(p) || result.error_code)
             *OX_KAFKA_APPEND(&c->r->arena, &out, partitions) = result;
@@ -93,8 +92,8 @@ static enum ox_kafka_error fetch_group(struct group_call *c)
     for (size_t i = 0; i < in->n_topics; i++)
         fetch_named_topic(c, g, &in->topics[i], OX_KAFKA_NONE);
     if (g && !in->topics)
-        OX_MAP_EACH(&g->topics, node)
-            fetch_whole_topic(c, OFFSET_TOPIC_OF(node));
+        OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
+            fetch_whole_topic(c, topic);
     return OX_KAFKA_NONE;
 }
 

@@ -20,19 +20,19 @@ int64_t ox_audit_park(struct ox_mirrors *m, struct ox_audit *give_audit)
 
 struct ox_audit *ox_audit_unpark(struct ox_mirrors *m, int64_t ticket)
 {
-    OX_LIST_EACH(&m->audits, l)
-        if (AUDIT_OF(l)->ticket == ticket) {
-            ox_list_remove(&m->audits, l);
-            return AUDIT_OF(l);
+    OX_LIST_EACH_OF(&m->audits, struct ox_audit, parked, audit)
+        if (audit->ticket == ticket) {
+            ox_list_remove(&m->audits, &audit->parked);
+            return audit;
         }
     return NULL;
 }
 
 void audits_expire(struct ox_mirrors *m)
 {
-    OX_LIST_EACH(&m->audits, l)
-        if (!m->running || ox_now_ns(m->loop) - AUDIT_OF(l)->parked_ns >= PARKED_NS)
-            ox_audit_free(ox_audit_unpark(m, AUDIT_OF(l)->ticket));
+    OX_LIST_EACH_OF(&m->audits, struct ox_audit, parked, audit)
+        if (!m->running || ox_now_ns(m->loop) - audit->parked_ns >= PARKED_NS)
+            ox_audit_free(ox_audit_unpark(m, audit->ticket));
         else
-            mirrors_wake_at(m, AUDIT_OF(l)->parked_ns + PARKED_NS);
+            mirrors_wake_at(m, audit->parked_ns + PARKED_NS);
 }

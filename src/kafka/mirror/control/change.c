@@ -88,8 +88,8 @@ static const char *edit_topic(const struct ox_mirror_change *change, struct plan
 static enum ox_err edit_topics(struct ox_mirror_change *change, struct plan *plan)
 {
     if (change->n_topics == 0)
-        OX_MAP_EACH(&plan->topics, n)
-            edit_topic(change, plan, CONTAINER_OF(n, struct planned_topic, node));
+        OX_MAP_EACH_OF(&plan->topics, struct planned_topic, node, topic)
+            edit_topic(change, plan, topic);
     for (size_t i = 0; i < change->n_topics; i++) {
         struct ox_mirror_item *item = &change->topics[i];
         struct planned_topic *t = plan_find(plan, item->name);
@@ -255,6 +255,6 @@ void ox_mirror_change(struct ox_mirrors *m, struct ox_mirror_change *change)
 
 void changes_stop(struct ox_mirrors *m)
 {
-    OX_LIST_EACH(&m->changes, l)
-        ox_source_close(CONTAINER_OF(l, struct changing, link)->probed);
+    OX_LIST_EACH_OF(&m->changes, struct changing, link, changing)
+        ox_source_close(changing->probed);
 }

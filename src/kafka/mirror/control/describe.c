@@ -158,8 +158,7 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
 
 const struct ox_mirror_topic_view *ox_mirror_view_find(const struct ox_mirror_view *mirror, const char *topic)
 {
-    struct ox_map_node *n = ox_map_find_str(&mirror->by_name, topic);
-    return n ? CONTAINER_OF(n, struct ox_mirror_topic_view, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&mirror->by_name, topic), struct ox_mirror_topic_view, node);
 }
 
 void ox_mirror_describe_fini(struct ox_mirror_describe *describe)
@@ -206,9 +205,9 @@ static ox_step describe_next(struct ox_seq *s)
 static ox_step describe_list(struct ox_seq *s)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);
-    OX_MAP_EACH(&d->all->mirrors, n)
-        if (MIRROR_OF(n)->exists && (!d->describe->mirror || strcmp(d->describe->mirror, MIRROR_OF(n)->name) == 0))
-            ox_kv_add(&d->names, MIRROR_OF(n)->name, "");
+    OX_MAP_EACH_OF(&d->all->mirrors, struct mirror, node, mirror)
+        if (mirror->exists && (!d->describe->mirror || strcmp(d->describe->mirror, mirror->name) == 0))
+            ox_kv_add(&d->names, mirror->name, "");
     d->describe->mirrors = ox_kafka_values(&d->describe->arena, NULL, sizeof *d->describe->mirrors, d->names.count);
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, describe_next);
 }

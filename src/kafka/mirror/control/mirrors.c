@@ -11,8 +11,7 @@ static const struct ox_topic_hooks hooks;
 static void mirrors_advance(struct ox_mirrors *m)
 {
     audits_expire(m);
-    OX_MAP_EACH(&m->mirrors, n) {
-        struct mirror *mirror = MIRROR_OF(n);
+    OX_MAP_EACH_OF(&m->mirrors, struct mirror, node, mirror) {
         worker_advance(mirror);
         coordinator_advance(mirror);
         if ((!mirror->exists || !m->running) && !mirror->worker && !mirror->coordinator)
@@ -92,8 +91,8 @@ void ox_mirrors_stop(struct ox_kafka *k)
     ox_list_remove(&m->shard->listeners, &m->owners.link);
     changes_stop(m);
     registry_stop(m);
-    OX_MAP_EACH(&m->mirrors, n)
-        mirrors_plan_changed(MIRROR_OF(n));
+    OX_MAP_EACH_OF(&m->mirrors, struct mirror, node, mirror)
+        mirrors_plan_changed(mirror);
     ox_timer_stop(&m->pass);
 }
 

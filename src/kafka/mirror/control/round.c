@@ -365,9 +365,9 @@ static ox_step round_read_rows(struct ox_seq *s)
 static void round_done(struct ox_seq *s)
 {
     struct round *r = round_of(s);
-    OX_MAP_EACH(&r->sync.topics, n) {
-        ox_map_remove(&r->sync.topics, n);
-        ox_free(SYNC_TOPIC_OF(n)->partitions);
+    OX_MAP_EACH_OF(&r->sync.topics, struct ox_mirror_sync_topic, node, topic) {
+        ox_map_remove(&r->sync.topics, &topic->node);
+        ox_free(topic->partitions);
     }
     ox_source_unref(r->sync.source);
     survey_fini(&r->survey);

@@ -108,7 +108,6 @@ struct copy {
     int64_t hole_end;    // of the hole that CHECK_TRANSACTIONS is about
     int64_t cleared_to;  // no hole below this offset has held the marker of an open transaction
 };
-#define COPY_OF(n) CONTAINER_OF(n, struct copy, node)
 
 // True for a batch that only stands for a gap. The gap may span elections, so the epoch before it says nothing.
 static inline bool batch_hides_epochs(const struct ox_kbatch *b)

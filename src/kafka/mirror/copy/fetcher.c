@@ -26,7 +26,6 @@ struct fetcher {
     uint64_t connected_ns; // of the connection that carried the last response
     int64_t answered_ms, throttled_ms;
 };
-#define MEMBER_OF(l) CONTAINER_OF(l, struct copy, in_fetcher)
 
 static void fetcher_add_partition(struct fetcher *f, struct copy *c)
 {
@@ -62,8 +61,7 @@ static void fetcher_send(struct fetcher *f)
     f->changed = false;
     f->call.version_min = w->legacy ? WITH_ZSTD : WITH_DIVERGING_EPOCH;
     f->call.version_max = WITH_IDS;
-    OX_LIST_EACH(&f->copies, l) {
-        struct copy *c = MEMBER_OF(l);
+    OX_LIST_EACH_OF(&f->copies, struct copy, in_fetcher, c) {
         if (!c->planned->shares_id)
             f->call.version_max = WITH_IDS - 1;
         if (f->session_epoch == 0 || c->asked != c->next)
@@ -88,8 +86,8 @@ static void fetcher_advance(struct ox_timer *timer)
 
 void fetchers_wake(struct worker *w)
 {
-    OX_MAP_EACH(&w->fetchers, n)
-        fetcher_advance(&CONTAINER_OF(n, struct fetcher, node)->timer);
+    OX_MAP_EACH_OF(&w->fetchers, struct fetcher, node, fetcher)
+        fetcher_advance(&fetcher->timer);
 }
 
 // A partition that got records goes to the back, so that a source without sessions serves all in turn.
@@ -119,10 +117,10 @@ static void fetcher_note_connection(struct fetcher *f)
     if (f->connected_ns == f->call.call.connected_ns)
         return;
     f->connected_ns = f->call.call.connected_ns;
-    OX_LIST_EACH(&f->copies, l)
-        if (MEMBER_OF(l)->proven) {
-            MEMBER_OF(l)->audited_end = -1;
-            fetcher_leave(MEMBER_OF(l));
+    OX_LIST_EACH_OF(&f->copies, struct copy, in_fetcher, copy)
+        if (copy->proven) {
+            copy->audited_end = -1;
+            fetcher_leave(copy);
         }
 }
 
@@ -151,8 +149,8 @@ static void fetcher_answered(struct ox_op *op)
     const struct oxk_fetch_response *r = f->call.call.response;
     f->worker->legacy |= op->err == OX_E_UNSUPPORTED;
     if (op->err || r->error_code) {
-        OX_LIST_EACH(&f->copies, l)
-            copy_trouble(MEMBER_OF(l), op->err ? f->call.why : survey_error_text(r->error_code));
+        OX_LIST_EACH_OF(&f->copies, struct copy, in_fetcher, copy)
+            copy_trouble(copy, op->err ? f->call.why : survey_error_text(r->error_code));
     } else {
         fetcher_take(f, r);
     }
@@ -221,9 +219,8 @@ void fetchers_charge(struct worker *w, uint64_t bytes)
 
 void fetchers_free(struct worker *w)
 {
-    OX_MAP_EACH(&w->fetchers, n) {
-        struct fetcher *f = CONTAINER_OF(n, struct fetcher, node);
-        ox_map_remove(&w->fetchers, n);
+    OX_MAP_EACH_OF(&w->fetchers, struct fetcher, node, f) {
+        ox_map_remove(&w->fetchers, &f->node);
         ox_timer_stop(&f->timer);
         ox_arena_fini(&f->arena);
         ox_free(f);

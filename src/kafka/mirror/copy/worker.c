@@ -47,8 +47,7 @@ int64_t row_lag_ms(const struct oxk_mirror_record_row *row, int64_t now_ms)
 struct copy *worker_find(const struct worker *w, struct ox_kafka_uuid id, int32_t partition)
 {
     struct copy_key key = {id, partition};
-    struct ox_map_node *n = ox_map_find(&w->copies, &key, sizeof key);
-    return n ? COPY_OF(n) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find(&w->copies, &key, sizeof key), struct copy, node);
 }
 
 const struct oxk_mirror_record_row *worker_row(const struct mirror *mirror, const struct planned_topic *t, int32_t partition)
@@ -127,10 +126,10 @@ static void report_answered(struct ox_op *op)
     for (size_t i = 0; !op->err && i < w->report.reply->n_rows; i++)
         report_take(w, &w->report.reply->rows[i]);
     mirror_request_fini(&w->report);
-    OX_MAP_EACH(&w->copies, n)
-        if (COPY_OF(n)->in_report) {
-            COPY_OF(n)->in_report = false;
-            copy_advance(COPY_OF(n));
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, copy)
+        if (copy->in_report) {
+            copy->in_report = false;
+            copy_advance(copy);
         }
     worker_flush(w);
     worker_release(w);
@@ -139,8 +138,7 @@ static void report_answered(struct ox_op *op)
 static void report_send(struct worker *w)
 {
     struct oxk_mirror_record record = {w->mirror->name, ox_malloc_raw(REQUEST_ROWS_MAX * sizeof *record.rows), 0};
-    OX_MAP_EACH(&w->copies, n) {
-        struct copy *c = COPY_OF(n);
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
         if (!c->report_due || record.n_rows == REQUEST_ROWS_MAX)
             continue;
         c->report_due = false;
@@ -180,8 +178,7 @@ static void leader_take(struct copy *c, const struct surveyed_topic *t)
 static void leaders_answered(struct ox_op *op)
 {
     struct worker *w = CONTAINER_OF(op, struct worker, survey.op);
-    OX_MAP_EACH(&w->copies, n) {
-        struct copy *c = COPY_OF(n);
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
         const struct surveyed_topic *t = c->wants_leader ? survey_find(&w->survey, c->row.topic) : NULL;
         c->wants_leader &= !t;
         if (!t || !c->planned || c->planned->phase != PHASE_COPYING)
@@ -201,9 +198,9 @@ static void leaders_answered(struct ox_op *op)
 
 static void leaders_ask(struct worker *w)
 {
-    OX_MAP_EACH(&w->copies, n)
-        if (COPY_OF(n)->wants_leader)
-            survey_want(&w->survey, COPY_OF(n)->row.topic);
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, copy)
+        if (copy->wants_leader)
+            survey_want(&w->survey, copy->row.topic);
     if (ox_map_count(&w->survey.topics) == 0)
         return;
     worker_hold(w);
@@ -238,8 +235,7 @@ static void worker_take_stock(struct ox_timer *timer)
         w->report_idle_ns = ox_now_ns(timer->loop) + IDLE_REPORT_NS;
     for (size_t i = METRIC_PARTITIONS; i < WORKER_METRICS; i++)
         all[i].value = 0;
-    OX_MAP_EACH(&w->copies, n) {
-        struct copy *c = COPY_OF(n);
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
         if (!c->planned || !worker_row(w->mirror, c->planned, c->key.partition))
             continue;
         c->report_due |= c->row.claim && (idle_too || c->reported != row_digest(&c->row));
@@ -302,8 +298,8 @@ void worker_advance(struct mirror *mirror)
     worker_add_copies(w);
     if (ox_map_count(&w->copies) > 0 && !ox_timer_started(&w->stocktaking))
         ox_timer_start(&w->stocktaking, 0);
-    OX_MAP_EACH(&w->copies, n)
-        copy_advance(COPY_OF(n));
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, copy)
+        copy_advance(copy);
     if ((!mirror->exists || !w->all->running) && !w->pending)
         worker_free(w);
 }
@@ -315,8 +311,7 @@ void worker_follow_plan(struct mirror *mirror)
         w->throttled_ns = 0;
     w->throttle = mirror->plan.throttle;
     worker_add_copies(w);
-    OX_MAP_EACH(&w->copies, n) {
-        struct copy *c = COPY_OF(n);
+    OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
         const struct planned_topic *t = plan_find(&mirror->plan, c->row.topic);
         c->planned = t && t->run == c->row.run && worker_wants(w, t) ? t : NULL;
         c->retry_ns = 0;

@@ -73,8 +73,8 @@ static ox_step listing_ask_leader(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     l->call.node = survey->listing->brokers[l->broker++].node_id;
     l->request = (struct oxk_list_offsets_request){.replica_id = -1};
-    OX_MAP_EACH(&survey->topics, n)
-        listing_add_topic(l, CONTAINER_OF(n, struct surveyed_topic, node));
+    OX_MAP_EACH_OF(&survey->topics, struct surveyed_topic, node, topic)
+        listing_add_topic(l, topic);
     if (l->request.n_topics == 0)
         return OX_GOTO(s, listing_ask_leader);
     ox_seq_bind(s, &l->call.op, "mirror.offsets.list");

@@ -199,8 +199,7 @@ static void conn_negotiated(struct ox_op *op)
     ox_list_splice(&calls, &conn->waiting);
     if (!err)
         conn->source->answered_ns = ox_now_ns(op->loop);
-    for (struct ox_link *l; (l = ox_list_pop_front(&calls));) {
-        struct ox_source_call *c = CONTAINER_OF(l, struct ox_source_call, op.link);
+    OX_LIST_DRAIN(&calls, struct ox_source_call, op.link, c) {
         if (err)
             call_failed(c, err);
         else
@@ -228,8 +227,7 @@ static struct source_conn *conn_get(struct ox_source *s, const struct address *a
 {
     char key[sizeof a->host + 32];
     snprintf(key, sizeof key, "%s %u %u", a->host, a->port, lane);
-    struct ox_map_node *found = ox_map_find_str(&s->conns, key);
-    struct source_conn *conn = found ? CONTAINER_OF(found, struct source_conn, node) : NULL;
+    struct source_conn *conn = CONTAINER_OR_NULL(ox_map_find_str(&s->conns, key), struct source_conn, node);
     if (conn && (conn->security == s->secrets.security || conn->calls))
         return conn;
     if (conn)
@@ -275,8 +273,7 @@ static void call_attempt(struct ox_source_call *c)
 
 static void source_resume_waiting(struct ox_source *s)
 {
-    for (struct ox_link *l; (l = ox_list_pop_front(&s->waiting));) {
-        struct ox_source_call *c = CONTAINER_OF(l, struct ox_source_call, op.link);
+    OX_LIST_DRAIN(&s->waiting, struct ox_source_call, op.link, c) {
         if (s->secrets.security || s->closed) {
             call_attempt(c);
         } else {
@@ -358,8 +355,8 @@ struct ox_source *ox_source_ref(struct ox_source *s)
 static void source_disconnect(struct ox_source *s)
 {
     s->closed = true;
-    OX_MAP_EACH(&s->conns, node)
-        conn_close(CONTAINER_OF(node, struct source_conn, node));
+    OX_MAP_EACH_OF(&s->conns, struct source_conn, node, conn)
+        conn_close(conn);
 }
 
 void ox_source_unref(struct ox_source *s)

@@ -7,7 +7,6 @@
 #define READ_OPERATION (1 << 3)
 #define WITH_EPOCHS 7 // versions of Metadata
 #define WITH_PERMISSIONS 8
-#define TOPIC_OF(n) CONTAINER_OF(n, struct surveyed_topic, node)
 
 const char *survey_error_text(int16_t error)
 {
@@ -21,8 +20,7 @@ const char *survey_error_text(int16_t error)
 
 struct surveyed_topic *survey_find(const struct survey *v, const char *name)
 {
-    struct ox_map_node *n = name ? ox_map_find_str(&v->topics, name) : NULL;
-    return n ? TOPIC_OF(n) : NULL;
+    return CONTAINER_OR_NULL(name ? ox_map_find_str(&v->topics, name) : NULL, struct surveyed_topic, node);
 }
 
 void survey_want(struct survey *v, const char *name)
@@ -57,9 +55,9 @@ static void configs_ask(struct survey *v)
 {
     struct oxk_describe_configs_request *request = &v->configs_request;
     request->resources = ox_calloc(ox_map_count(&v->topics), sizeof *request->resources);
-    OX_MAP_EACH(&v->topics, n)
+    OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, topic)
         request->resources[request->n_resources++] =
-            (struct oxk_describe_configs_request_resource){TOPIC_RESOURCE, TOPIC_OF(n)->name, NULL, 0};
+            (struct oxk_describe_configs_request_resource){TOPIC_RESOURCE, topic->name, NULL, 0};
     v->configs_call = (struct ox_source_call){
         .key = OX_KAFKA_API_DESCRIBE_CONFIGS, .version_min = 1, .version_max = 4, .node = OX_SOURCE_ANY};
     ox_op_init(&v->configs_call.op, v->op.loop, configs_answered, "mirror.survey.configs");
@@ -122,8 +120,8 @@ void survey_start(struct survey *v, struct ox_source *source)
     v->source = ox_source_ref(source);
     if (!v->all) {
         request->topics = ox_calloc(ox_map_count(&v->topics), sizeof *request->topics);
-        OX_MAP_EACH(&v->topics, n)
-            request->topics[request->n_topics++].name = TOPIC_OF(n)->name;
+        OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, topic)
+            request->topics[request->n_topics++].name = topic->name;
     }
     v->metadata_call = (struct ox_source_call){.key = OX_KAFKA_API_METADATA, .version_max = 12, .node = OX_SOURCE_ANY};
     ox_op_init(&v->metadata_call.op, v->op.loop, metadata_answered, "mirror.survey");
@@ -132,9 +130,8 @@ void survey_start(struct survey *v, struct ox_source *source)
 
 void survey_fini(struct survey *v)
 {
-    OX_MAP_EACH(&v->topics, n) {
-        struct surveyed_topic *t = TOPIC_OF(n);
-        ox_map_remove(&v->topics, n);
+    OX_MAP_EACH_OF(&v->topics, struct surveyed_topic, node, t) {
+        ox_map_remove(&v->topics, &t->node);
         ox_kv_fini(&t->configs);
         ox_free(t->leaders);
         ox_free(t->name);

@@ -37,9 +37,8 @@ void notes_move(struct ox_map *to, struct ox_map *from)
 
 void notes_fini(struct ox_map *notes)
 {
-    OX_MAP_EACH(notes, n) {
-        struct note *note = NOTE_OF(n);
-        ox_map_remove(notes, n);
+    OX_MAP_EACH_OF(notes, struct note, node, note) {
+        ox_map_remove(notes, &note->node);
         for (size_t i = 0; i < note->count; i++)
             ox_free(note->texts[i]);
         ox_free(note->texts);

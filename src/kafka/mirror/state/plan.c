@@ -10,14 +10,12 @@
 
 struct planned_topic *plan_next(const struct plan *p, const struct planned_topic *t)
 {
-    struct ox_map_node *n = t ? ox_map_next(&t->node) : ox_map_first(&p->topics);
-    return n ? CONTAINER_OF(n, struct planned_topic, node) : NULL;
+    return CONTAINER_OR_NULL(t ? ox_map_next(&t->node) : ox_map_first(&p->topics), struct planned_topic, node);
 }
 
 struct planned_topic *plan_find(const struct plan *p, const char *name)
 {
-    struct ox_map_node *n = ox_map_find_str(&p->topics, name);
-    return n ? CONTAINER_OF(n, struct planned_topic, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&p->topics, name), struct planned_topic, node);
 }
 
 struct planned_topic *plan_add(struct plan *p, const char *name)
@@ -78,8 +76,8 @@ static void filters_fini(struct plan_filters *f)
 void plan_fini(struct plan *p)
 {
     filters_fini(&p->filters);
-    OX_MAP_EACH(&p->topics, n)
-        plan_remove(p, CONTAINER_OF(n, struct planned_topic, node));
+    OX_MAP_EACH_OF(&p->topics, struct planned_topic, node, topic)
+        plan_remove(p, topic);
     ox_kv_fini(&p->config);
     ox_free(p->cluster_id);
     *p = (struct plan){0};

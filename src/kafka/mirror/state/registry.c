@@ -99,8 +99,8 @@ void registry_start(struct ox_mirrors *m)
 void registry_stop(struct ox_mirrors *m)
 {
     subtree_close(&m->nodes, NULL);
-    OX_MAP_EACH(&m->mirrors, n)
-        mirror_disconnect(MIRROR_OF(n));
+    OX_MAP_EACH_OF(&m->mirrors, struct mirror, node, mirror)
+        mirror_disconnect(mirror);
 }
 
 void registry_sync(struct ox_mirrors *m, struct ox_op *op)

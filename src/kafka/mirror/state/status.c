@@ -48,8 +48,7 @@ void status_fini(struct ox_mirror_status *status)
 static json_t *notes_encode(const struct ox_map *notes, bool lists)
 {
     json_t *out = json_object();
-    OX_MAP_EACH(notes, n) {
-        const struct note *note = NOTE_OF(n);
+    OX_MAP_EACH_OF(notes, const struct note, node, note) {
         json_t *value = lists ? json_array() : ox_json_string(note->texts[note->count - 1]);
         for (size_t i = 0; lists && i < note->count; i++)
             json_array_append_new(value, ox_json_string(note->texts[i]));

@@ -165,8 +165,7 @@ enum ox_err table_overwrite(struct ox_state_log *log, const char *mirror, const 
 void table_list(const struct ox_state_log *log, struct ox_arena *arena, struct oxk_mirror_record *record)
 {
     uint64_t now = table_now_ns(log);
-    OX_MAP_EACH(table_entries(log), n) {
-        const struct entry *e = ENTRY_OF(n);
+    OX_MAP_EACH_OF(table_entries(log), const struct entry, node, e) {
         if (strcmp(e->mirror, record->mirror_name) != 0)
             continue;
         struct oxk_mirror_record_row *row = OX_KAFKA_APPEND(arena, record, rows);
@@ -196,8 +195,7 @@ void table_sweep(struct ox_state_log *log)
     mirrors_wake_at(m, table->swept_ns + SWEEP_NS);
     if (!due)
         return;
-    OX_MAP_EACH(&table->entries, n) {
-        struct entry *e = ENTRY_OF(n);
+    OX_MAP_EACH_OF(&table->entries, struct entry, node, e) {
         bool before = e->orphaned;
         e->orphaned = entry_is_orphaned(e, registry_find(m, e->mirror));
         if (before && e->orphaned) {
@@ -241,14 +239,14 @@ static void machine_wake(struct ox_state_log *log)
 
 static void machine_snapshot(struct ox_state_log *log)
 {
-    OX_MAP_EACH(table_entries(log), n)
-        entry_write(log, RECORD_ROWS, ENTRY_OF(n));
+    OX_MAP_EACH_OF(table_entries(log), struct entry, node, entry)
+        entry_write(log, RECORD_ROWS, entry);
 }
 
 static void machine_fini(struct ox_state_log *log)
 {
-    OX_MAP_EACH(table_entries(log), n)
-        entry_free(log, ENTRY_OF(n));
+    OX_MAP_EACH_OF(table_entries(log), struct entry, node, entry)
+        entry_free(log, entry);
     ox_free(log->state);
 }
 

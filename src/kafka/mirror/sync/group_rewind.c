@@ -36,8 +36,8 @@ static void lowering_apply(const struct lowering *l, const struct group *g)
 static void lowering_run(struct ox_kafka_task *t)
 {
     struct group_table *table = t->log->state;
-    OX_MAP_EACH(&table->groups, n)
-        lowering_apply(CONTAINER_OF(t, struct lowering, on_log), CONTAINER_OF(n, struct group, by_id));
+    OX_MAP_EACH_OF(&table->groups, struct group, by_id, group)
+        lowering_apply(CONTAINER_OF(t, struct lowering, on_log), group);
 }
 
 static void lowering_done(struct ox_kafka_task *t, enum ox_kafka_error error)

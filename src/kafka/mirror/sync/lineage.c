@@ -24,8 +24,7 @@ static struct inquiry *inquiry_of(struct ox_seq *s)
 
 static struct ox_mirror_lineage_topic *inquiry_find(const struct inquiry *q, const char *name)
 {
-    struct ox_map_node *n = ox_map_find_str(&q->topics, name);
-    return n ? CONTAINER_OF(n, struct ox_mirror_lineage_topic, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&q->topics, name), struct ox_mirror_lineage_topic, node);
 }
 
 static void inquiry_note(struct inquiry *q, const struct oxk_describe_mirrors_response_topic *described, bool from_here)

@@ -4,12 +4,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/search.h"
 
 void ox_index_fini(struct ox_index *x)
 {
-    OX_MAP_EACH(&x->ledgers, node) {
-        struct ox_index_ledger *l = CONTAINER_OF(node, struct ox_index_ledger, node);
-        ox_map_remove(&x->ledgers, node);
+    OX_MAP_EACH_OF(&x->ledgers, struct ox_index_ledger, node, l) {
+        ox_map_remove(&x->ledgers, &l->node);
         for (uint32_t i = 0; i < l->count; i++)
             ox_free(l->runs[i].items);
         ox_free(l->runs);
@@ -20,8 +20,7 @@ void ox_index_fini(struct ox_index *x)
 
 static struct ox_index_ledger *index_ledger(const struct ox_index *x, int64_t ledger)
 {
-    struct ox_map_node *node = ox_map_find_u64(&x->ledgers, (uint64_t)ledger);
-    return node ? CONTAINER_OF(node, struct ox_index_ledger, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_u64(&x->ledgers, (uint64_t)ledger), struct ox_index_ledger, node);
 }
 
 static struct ox_index_ledger *index_ledger_get(struct ox_index *x, int64_t ledger)
@@ -46,23 +45,12 @@ static struct ox_index_ledger *index_ledger_get(struct ox_index *x, int64_t ledg
 // The number of runs that begin at or before entry.
 static uint32_t index_runs_to(const struct ox_index_ledger *l, int64_t entry)
 {
-    uint32_t low = 0, high = l->count;
-    while (low < high) {
-        uint32_t mid = low + (high - low) / 2;
-        if (l->runs[mid].first <= entry)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return (uint32_t)OX_LOWER_BOUND(i, l->count, l->runs[i].first <= entry);
 }
 
 static struct ox_index_run *index_insert_run(struct ox_index *x, struct ox_index_ledger *l, uint32_t at, int64_t first)
 {
-    if (l->count == l->cap) {
-        l->cap = l->cap ? l->cap * 2 : 1;
-        l->runs = ox_realloc(l->runs, l->cap, sizeof *l->runs);
-    }
+    OX_RESERVE(l->runs, l->cap, l->count + 1);
     for (uint32_t i = l->count; i > at; i--)
         l->runs[i] = l->runs[i - 1];
     l->count++;
@@ -82,11 +70,7 @@ void ox_index_add(struct ox_index *x, int64_t ledger, int64_t entry, struct ox_i
     }
     if (!run || entry != run->first + run->count)
         run = index_insert_run(x, l, n, entry);
-    if (run->count == run->cap) {
-        run->cap = run->cap ? run->cap * 2 : 4;
-        run->items = ox_realloc(run->items, run->cap, sizeof *run->items);
-    }
-    run->items[run->count++] = item;
+    *OX_APPEND(run->items, run->count, run->cap) = item;
     x->items++;
 }
 
@@ -121,11 +105,9 @@ static struct ox_index_ledger **index_sorted(const struct ox_index *x, size_t *r
 {
     struct ox_index_ledger **all = ox_calloc(ox_map_count(&x->ledgers) + 1, sizeof(struct ox_index_ledger *));
     size_t n = 0;
-    OX_MAP_EACH(&x->ledgers, node) {
-        struct ox_index_ledger *l = CONTAINER_OF(node, struct ox_index_ledger, node);
+    OX_MAP_EACH_OF(&x->ledgers, struct ox_index_ledger, node, l)
         if (!l->dropped)
             all[n++] = l;
-    }
     qsort(all, n, sizeof *all, index_ledger_cmp);
     *ret_count = n;
     return all;

@@ -8,7 +8,8 @@
 // Neighbouring entries of one ledger: entry first+i is items[i].
 struct ox_index_run {
     int64_t first;
-    uint32_t count, cap;
+    uint32_t count;
+    size_t cap;
     struct ox_item *items;
 };
 // The runs of one ledger, sorted by first, never overlapping.
@@ -16,7 +17,8 @@ struct ox_index_ledger {
     struct ox_map_node node;
     int64_t ledger;
     struct ox_index_run *runs;
-    uint32_t count, cap;
+    uint32_t count;
+    size_t cap;
     bool dropped; // the ledger is deleted; memory stays until the index goes (a commit may be reading it)
 };
 struct ox_index {

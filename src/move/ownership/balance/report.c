@@ -24,8 +24,8 @@ static void report_count_topic(struct topic_round *round, struct ox_topic *t)
     char *key = balance_key(bundle.ns, bundle.range);
     json_t *load = ox_json_object_at(b->report.counting, key);
     size_t sessions = t->producers.count;
-    OX_MAP_EACH(&t->subscriptions, node)
-        sessions += CONTAINER_OF(node, struct ox_subscription, by_name)->consumers.count;
+    OX_MAP_EACH_OF(&t->subscriptions, struct ox_subscription, by_name, subscription)
+        sessions += subscription->consumers.count;
     load_add(load, "topics", 1);
     load_add(load, "sessions", (double)sessions);
     load_add(load, "messagesPerSecond", t->in.messages_per_s + t->out.messages_per_s);

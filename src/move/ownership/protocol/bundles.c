@@ -53,8 +53,7 @@ const char *bundle_destination_failure(const struct channel_bundle *b)
 
 static bool assign_is_blocked(const struct channel_bundle *b)
 {
-    OX_LIST_EACH(&b->ns->bundles, link) {
-        const struct channel_bundle *other = CONTAINER_OF(link, struct channel_bundle, link);
+    OX_LIST_EACH_OF(&b->ns->bundles, const struct channel_bundle, link, other) {
         if (other != b && other->node_version != OX_META_ABSENT && other->range.low < b->range.high &&
             b->range.low < other->range.high)
             return true;
@@ -200,15 +199,12 @@ size_t bundles_advance(struct ox_ownership *o)
     const struct member *self = members_find(o, o->self);
     struct drain drain = {.wanted = self && self->view.draining};
     bool active = !o->suspended && o->phase != OWNERSHIP_LEFT;
-    OX_MAP_EACH(&o->bundles, node) {
-        struct channel_bundle *b = BUNDLE_OF(node);
+    OX_MAP_EACH_OF(&o->bundles, struct channel_bundle, by_key, b) {
         departure_advance(b);
         drain.moving += b->departure || (active && drain.wanted && bundle_is_moving_here(b));
     }
-    OX_MAP_EACH(&o->bundles, node) {
-        struct channel_bundle *b = BUNDLE_OF(node);
+    OX_MAP_EACH_OF(&o->bundles, struct channel_bundle, by_key, b)
         if (active && !b->departure && !b->damaged && write_slot_ready(o, &b->slot))
             bundle_advance(b, &drain);
-    }
     return drain.moving + drain.waiting;
 }

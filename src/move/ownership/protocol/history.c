@@ -144,8 +144,7 @@ static void round_done(struct ox_op *op)
     enum ox_err err = op->err;
     for (; err == OX_OK && h->storing > 0; h->storing--)
         json_array_remove(h->unstored, 0);
-    for (struct ox_link *link; (link = ox_list_pop_front(&h->readers));) {
-        struct ox_ownership_moves *reader = CONTAINER_OF(link, struct ox_ownership_moves, op.link);
+    OX_LIST_DRAIN(&h->readers, struct ox_ownership_moves, op.link, reader) {
         reader->moves = err == OX_OK ? json_copy(h->moves) : NULL;
         ox_op_finish(&reader->op, err);
     }
@@ -171,8 +170,8 @@ static void history_update_gauges(struct history *h)
     h->gauges[GAUGE_LEADER].value = ox_ownership_leads(o);
     h->gauges[GAUGE_DRAINING].value = self && self->view.draining;
     h->gauges[GAUGE_BUNDLES].value = 0;
-    OX_MAP_EACH(&o->bundles, node)
-        h->gauges[GAUGE_BUNDLES].value += BUNDLE_OF(node)->held;
+    OX_MAP_EACH_OF(&o->bundles, struct channel_bundle, by_key, bundle)
+        h->gauges[GAUGE_BUNDLES].value += bundle->held;
 }
 
 bool history_advance(struct ox_ownership *o, bool moving)

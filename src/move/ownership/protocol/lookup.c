@@ -83,8 +83,7 @@ static enum ox_err waiter_advance(struct waiter *w, struct ox_owner *owner)
 
 void lookups_advance(struct ox_ownership *o)
 {
-    OX_LIST_EACH(&o->lookups, link) {
-        struct waiter *w = CONTAINER_OF(link, struct waiter, link);
+    OX_LIST_EACH_OF(&o->lookups, struct waiter, link, w) {
         struct ox_owner owner;
         enum ox_err err = waiter_advance(w, &owner);
         if (err == OX_E_BUSY)
@@ -94,7 +93,7 @@ void lookups_advance(struct ox_ownership *o)
         else
             ox_op_finish(&w->lookup->op, err);
         w->ns->users--;
-        ox_list_remove(&o->lookups, link);
+        ox_list_remove(&o->lookups, &w->link);
         ox_free(w);
     }
 }

@@ -59,8 +59,8 @@ static void pass_run(struct ox_ownership *o)
     ox_free(o->census);
     o->census = NULL;
     if (o->phase != OWNERSHIP_LEFT)
-        OX_MAP_EACH(&o->namespaces, node)
-            namespace_advance(CONTAINER_OF(node, struct channel_ns, by_name));
+        OX_MAP_EACH_OF(&o->namespaces, struct channel_ns, by_name, ns)
+            namespace_advance(ns);
     if (o->phase == OWNERSHIP_LEAVING) {
         leave_advance(o, unsettled, storing);
     } else if (o->leaving && !unsettled) {

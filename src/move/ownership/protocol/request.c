@@ -125,8 +125,7 @@ static void request_advance(struct request *q)
 
 void requests_advance(struct ox_ownership *o)
 {
-    OX_LIST_EACH(&o->requests, link) {
-        struct request *q = CONTAINER_OF(link, struct request, link);
+    OX_LIST_EACH_OF(&o->requests, struct request, link, q) {
         if (q->user)
             request_advance(q);
         if (!q->user && !q->busy)

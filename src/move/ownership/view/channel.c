@@ -8,8 +8,7 @@
 
 struct channel_ns *channel_ns_find(const struct ox_ownership *o, const char *name)
 {
-    struct ox_map_node *node = ox_map_find_str(&o->namespaces, name);
-    return node ? CONTAINER_OF(node, struct channel_ns, by_name) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&o->namespaces, name), struct channel_ns, by_name);
 }
 
 static bool channel_ns_name_valid(const char *name)
@@ -47,8 +46,8 @@ struct channel_ns *channel_ns_add(struct ox_ownership *o, const char *name)
 
 void channel_ns_free(struct channel_ns *ns)
 {
-    OX_LIST_EACH(&ns->bundles, link)
-        channel_bundle_free(CONTAINER_OF(link, struct channel_bundle, link));
+    OX_LIST_EACH_OF(&ns->bundles, struct channel_bundle, link, bundle)
+        channel_bundle_free(bundle);
     layout_fini(ns);
     ox_map_remove(&ns->ownership->namespaces, &ns->by_name);
     ox_free(ns->name);
@@ -77,8 +76,7 @@ struct channel_bundle *channel_bundle_find(struct channel_ns *ns, uint32_t hash)
     struct channel_bundle *best = NULL;
     if (!ns)
         return NULL;
-    OX_LIST_EACH(&ns->bundles, link) {
-        struct channel_bundle *b = CONTAINER_OF(link, struct channel_bundle, link);
+    OX_LIST_EACH_OF(&ns->bundles, struct channel_bundle, link, b) {
         if (b->node_version != OX_META_ABSENT && ox_bundle_holds(b->range, hash) &&
             (!best || b->range.high - b->range.low < best->range.high - best->range.low))
             best = b;

@@ -5,15 +5,14 @@
 
 struct member *members_find(const struct ox_ownership *o, const char *id)
 {
-    struct ox_map_node *node = id ? ox_map_find_str(&o->members, id) : NULL;
-    return node ? MEMBER_OF(node) : NULL;
+    return CONTAINER_OR_NULL(id ? ox_map_find_str(&o->members, id) : NULL, struct member, by_id);
 }
 
 struct member *members_find_spare(const struct ox_ownership *o, const char *id)
 {
-    OX_MAP_EACH(&o->members, node)
-        if (!MEMBER_OF(node)->view.draining && !broker_id_equal(MEMBER_OF(node)->id, id))
-            return MEMBER_OF(node);
+    OX_MAP_EACH_OF(&o->members, struct member, by_id, member)
+        if (!member->view.draining && !broker_id_equal(member->id, id))
+            return member;
     return NULL;
 }
 
@@ -88,9 +87,9 @@ struct ox_broker_view *ox_ownership_members(const struct ox_ownership *o, size_t
 {
     struct ox_broker_view *views = ox_calloc(ox_map_count(&o->members), sizeof *views);
     size_t count = 0;
-    OX_MAP_EACH(&o->members, node) {
-        views[count] = MEMBER_OF(node)->view;
-        views[count++].leader = broker_id_equal(MEMBER_OF(node)->id, o->leader);
+    OX_MAP_EACH_OF(&o->members, struct member, by_id, member) {
+        views[count] = member->view;
+        views[count++].leader = broker_id_equal(member->id, o->leader);
     }
     *ret_count = count;
     return views;
@@ -99,8 +98,8 @@ struct ox_broker_view *ox_ownership_members(const struct ox_ownership *o, size_t
 struct ox_broker_view *ox_ownership_brokers(const struct ox_ownership *o, size_t *ret_count)
 {
     struct ox_broker_view *views = ox_ownership_members(o, ret_count);
-    OX_MAP_EACH(&o->bundles, node)
-        census_add(views, *ret_count, BUNDLE_OF(node));
+    OX_MAP_EACH_OF(&o->bundles, struct channel_bundle, by_key, bundle)
+        census_add(views, *ret_count, bundle);
     return views;
 }
 
@@ -164,8 +163,8 @@ static const char *choose_within(const struct channel_bundle *b, enum tier worst
     struct ox_broker_view *candidates = ox_calloc(ox_map_count(&o->members), sizeof *candidates);
     const struct ox_broker_view *view = o->census;
     size_t count = 0;
-    OX_MAP_EACH(&o->members, node) {
-        if (MEMBER_OF(node) != owner && member_tier(o, MEMBER_OF(node)) <= worst)
+    OX_MAP_EACH_OF(&o->members, struct member, by_id, member) {
+        if (member != owner && member_tier(o, member) <= worst)
             candidates[count++] = *view;
         view++;
     }

@@ -14,10 +14,10 @@ void ownership_view_fini(struct ox_ownership *o)
     subtree_close(&o->registry, NULL);
     subtree_close(&o->election, NULL);
     subtree_close(&o->channel, NULL);
-    OX_MAP_EACH(&o->namespaces, node)
-        channel_ns_free(CONTAINER_OF(node, struct channel_ns, by_name));
-    OX_MAP_EACH(&o->members, node)
-        members_changed(&o->registry, MEMBER_OF(node)->id, NULL);
+    OX_MAP_EACH_OF(&o->namespaces, struct channel_ns, by_name, ns)
+        channel_ns_free(ns);
+    OX_MAP_EACH_OF(&o->members, struct member, by_id, member)
+        members_changed(&o->registry, member->id, NULL);
     ox_timer_stop(&o->pass);
     ox_free(o->foreign);
     ox_free(o->leader);
@@ -77,8 +77,8 @@ struct ox_bundle_view *ox_ownership_bundles(const struct ox_ownership *o, const 
     struct ox_bundle_view *views = ox_calloc(ns ? in_namespace : ox_map_count(&o->bundles), sizeof *views);
     *ret_count = 0;
     if (only)
-        OX_LIST_EACH(&only->bundles, link)
-            views_add(views, ret_count, CONTAINER_OF(link, struct channel_bundle, link));
+        OX_LIST_EACH_OF(&only->bundles, struct channel_bundle, link, bundle)
+            views_add(views, ret_count, bundle);
     if (!ns)
         OX_MAP_EACH(&o->bundles, node)
             views_add(views, ret_count, BUNDLE_OF(node));

@@ -67,8 +67,7 @@ static struct run_failed *run_failed_find(const struct data_run *r, const char *
         return NULL;
     OX_CLEANUP(ox_free_ptr)
     char *key = ox_asprintf("%s %lld", log, (long long)ledger);
-    struct ox_map_node *node = ox_map_find_str(&r->failed, key);
-    return node ? CONTAINER_OF(node, struct run_failed, node) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&r->failed, key), struct run_failed, node);
 }
 
 static struct run_failed *run_failed_get(struct data_run *r, const char *log, int64_t ledger)
@@ -98,8 +97,7 @@ static void run_failed_remove(struct data_run *r, struct run_failed *f)
 
 static void run_failed_free(struct data_run *r)
 {
-    OX_MAP_EACH(&r->failed, node) {
-        struct run_failed *f = CONTAINER_OF(node, struct run_failed, node);
+    OX_MAP_EACH_OF(&r->failed, struct run_failed, node, f) {
         f->noted = false; // the list of failures keeps them
         run_failed_remove(r, f);
     }
@@ -497,18 +495,15 @@ static ox_step run_drain(struct ox_seq *q)
 // Ledgers that failed and are on record no more are no failures.
 static void run_forget_gone(struct data_run *r)
 {
-    OX_MAP_EACH(&r->failed, node) {
-        struct run_failed *f = CONTAINER_OF(node, struct run_failed, node);
+    OX_MAP_EACH_OF(&r->failed, struct run_failed, node, f)
         if (f->pass != r->pass)
             run_failed_remove(r, f);
-    }
 }
 
 // Failures of earlier runs that this one, which has seen everything, did not meet.
 static void run_forget_earlier(struct data_run *r)
 {
-    OX_LIST_EACH(&r->st->failures, link) {
-        const struct storage_failure *f = CONTAINER_OF(link, struct storage_failure, link);
+    OX_LIST_EACH_OF(&r->st->failures, const struct storage_failure, link, f) {
         const struct run_failed *now = f->cursor ? NULL : run_failed_find(r, f->topic, f->ledger);
         bool full = ox_map_count(&r->failed) >= DATA_FAILED_MAX; // some of this run's are not remembered
         if (!f->cursor && !storage_schema_id(f->topic) && !full && !(now && now->noted))

@@ -46,9 +46,8 @@ static void leftovers_note(struct data_leftovers *l, const struct ox_ledger_info
 
 void data_remapped_fini(struct ox_map *remapped)
 {
-    OX_MAP_EACH(remapped, node) {
-        struct data_remapped *r = CONTAINER_OF(node, struct data_remapped, node);
-        ox_map_remove(remapped, node);
+    OX_MAP_EACH_OF(remapped, struct data_remapped, node, r) {
+        ox_map_remove(remapped, &r->node);
         ox_free(r->of);
         ox_free(r);
     }

@@ -40,8 +40,7 @@ void storage_data_fini(struct ox_storage *st)
     throttle_fini(&d->copy);
     throttle_fini(&d->verify);
     throttle_fini(&d->unlimited);
-    OX_LIST_EACH(&d->labelled, link) {
-        struct data_metric *m = CONTAINER_OF(link, struct data_metric, link);
+    OX_LIST_EACH_OF(&d->labelled, struct data_metric, link, m) {
         ox_metric_fini(&m->metric);
         ox_free(m);
     }
@@ -57,11 +56,9 @@ void storage_data_fini(struct ox_storage *st)
 static struct ox_metric *data_metric(struct storage_data *d, enum ox_metric_kind kind, const char *name,
                                      const char *help, const char *labels)
 {
-    OX_LIST_EACH(&d->labelled, link) {
-        struct data_metric *m = CONTAINER_OF(link, struct data_metric, link);
+    OX_LIST_EACH_OF(&d->labelled, struct data_metric, link, m)
         if (strcmp(m->metric.name, name) == 0 && strcmp(m->metric.labels, labels) == 0)
             return &m->metric;
-    }
     struct data_metric *m = ox_malloc(sizeof *m);
     ox_metric_init(&m->metric, d->st->p.metrics, kind, name, help, labels);
     ox_list_push_back(&d->labelled, &m->link);

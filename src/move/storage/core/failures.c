@@ -10,8 +10,7 @@ static bool failure_same(const char *a, const char *b)
 
 static struct storage_failure *failure_find(const struct ox_storage *st, const char *topic, const char *cursor, int64_t ledger)
 {
-    OX_LIST_EACH(&st->failures, link) {
-        struct storage_failure *f = CONTAINER_OF(link, struct storage_failure, link);
+    OX_LIST_EACH_OF(&st->failures, struct storage_failure, link, f) {
         // A cursor is one thing, whatever its ledger is called by now.
         if (failure_same(f->topic, topic) && failure_same(f->cursor, cursor) && (cursor || f->ledger == ledger))
             return f;
@@ -67,17 +66,16 @@ void storage_failure_clear(struct ox_storage *st, const char *topic, const char 
 
 void storage_failures_clear(struct ox_storage *st)
 {
-    struct ox_link *link;
-    while ((link = ox_list_pop_front(&st->failures)))
-        storage_failure_free(CONTAINER_OF(link, struct storage_failure, link));
+    OX_LIST_DRAIN(&st->failures, struct storage_failure, link, failure)
+        storage_failure_free(failure);
     st->failures_dropped = 0;
 }
 
 json_t *storage_failures_json(const struct ox_storage *st)
 {
     json_t *list = json_array();
-    OX_LIST_EACH(&st->failures, link)
-        json_array_append_new(list, storage_failure_json(CONTAINER_OF(link, struct storage_failure, link)));
+    OX_LIST_EACH_OF(&st->failures, struct storage_failure, link, failure)
+        json_array_append_new(list, storage_failure_json(failure));
     return list;
 }
 

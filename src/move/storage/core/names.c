@@ -37,8 +37,7 @@ bool storage_name_valid(const char *name, const char **ret_why)
 
 struct storage_place *storage_place_find(const struct ox_storage *st, const char *name)
 {
-    struct ox_map_node *node = ox_map_find_str(&st->places, name);
-    return node ? CONTAINER_OF(node, struct storage_place, by_name) : NULL;
+    return CONTAINER_OR_NULL(ox_map_find_str(&st->places, name), struct storage_place, by_name);
 }
 
 bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p)

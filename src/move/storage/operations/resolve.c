@@ -324,8 +324,7 @@ static const char *resolve_recorded_active(const struct ox_storage *st)
 {
     const char *active = NULL;
     uint32_t count = 0;
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p) {
         if (p->status && !strcmp(p->status, "ACTIVE")) {
             active = p->name;
             count++;
@@ -340,11 +339,9 @@ static const char *resolve_cut_off(struct resolve *r)
 {
     struct ox_storage *st = r->st;
     const char *active = resolve_recorded_active(st), *configured = NULL;
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
         if (p->uri && !strcmp(p->uri, st->p.config.default_uri))
             configured = p->name;
-    }
     return active ? active : configured ? configured : "default";
 }
 
@@ -386,11 +383,9 @@ static ox_step resolve_decide(struct ox_seq *s)
 // one that was left and then unregistered: an operator may update it before a rollback.
 static bool resolve_contradicts(const struct ox_storage *st, const struct storage_place *bootstrap)
 {
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
         if (st->directive.target && p->uri && strcmp(p->uri, st->p.config.default_uri) == 0)
             return false;
-    }
     if (st->directive.previous && !storage_place_find(st, st->directive.previous))
         return false;
     if (st->bootstrap_record.handed_back)
@@ -471,11 +466,9 @@ static struct storage_place *resolve_next(struct resolve *r)
     struct ox_storage *st = r->st;
     if (st->p.router->count == 0)
         return storage_place_find(st, st->bootstrap);
-    OX_MAP_EACH(&st->places, node) {
-        struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, struct storage_place, by_name, p)
         if (p->index == STORAGE_NO_INDEX)
             return p;
-    }
     return NULL;
 }
 

@@ -35,8 +35,7 @@ void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, s
 {
     bool registered = false;
     ox_op_begin(&c->op);
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p) {
         registered |= storage_is_embedded(st, p);
         if (storage_is_embedded(st, p) && storage_is_home(st, p->index) && c->why.len == 0)
             ox_str_addf(&c->why, "new ledgers go to the embedded store %s, which only one broker can use: switch to a BookKeeper cluster and move the data first",
@@ -75,10 +74,8 @@ static void confirmation_targets_read(struct ox_op *op)
 {
     struct confirmation *k = CONTAINER_OF(op, struct confirmation, targets.op);
     bool embedded = false;
-    OX_MAP_EACH(&k->st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&k->st->places, const struct storage_place, by_name, p)
         embedded |= storage_is_embedded(k->st, p) && storage_is_home(k->st, p->index);
-    }
     confirmation_finish(k, embedded ? OX_E_CONFLICT : op->err);
 }
 

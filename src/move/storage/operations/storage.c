@@ -114,8 +114,8 @@ void ox_storage_free(struct ox_storage *st)
     storage_data_fini(st);
     storage_failures_clear(st);
     storage_targets_fini(st);
-    OX_MAP_EACH(&st->places, node)
-        storage_place_free(st, CONTAINER_OF(node, struct storage_place, by_name));
+    OX_MAP_EACH_OF(&st->places, struct storage_place, by_name, place)
+        storage_place_free(st, place);
     storage_free_metrics(st->control);
     ox_metric_fini(&st->epoch);
     ox_metric_fini(&st->conflicts);

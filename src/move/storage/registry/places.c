@@ -73,8 +73,7 @@ void storage_refresh(struct ox_storage *st)
     struct ox_router *r = st->p.router;
     for (uint32_t i = 0; i < r->count; i++)
         ox_router_block_reads(r, i, storage_mode_blocks(st->read_mode, i == r->active));
-    OX_MAP_EACH(&st->places, node) {
-        struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, struct storage_place, by_name, p) {
         p->active.value = p->index == r->active;
         if (p->index < r->count && p->uri) {
             ox_free(r->slots[p->index].uri);

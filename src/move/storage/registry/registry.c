@@ -43,8 +43,8 @@ void ox_storage_list(struct ox_storage *st, struct ox_storage_call *c)
     if (!storage_call_begin(st, c))
         return;
     json_t *list = json_array();
-    OX_MAP_EACH(&st->places, node)
-        json_array_append_new(list, storage_place_json(st, CONTAINER_OF(node, struct storage_place, by_name)));
+    OX_MAP_EACH_OF(&st->places, struct storage_place, by_name, place)
+        json_array_append_new(list, storage_place_json(st, place));
     storage_call_answer(st, c, list);
 }
 
@@ -155,11 +155,9 @@ static bool reg_status_valid(const char *status)
 // The name of a registered place with this address, or NULL.
 static const char *reg_same_uri(const struct ox_storage *st, const char *uri)
 {
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
         if (p->uri && !strcmp(p->uri, uri))
             return p->name;
-    }
     return NULL;
 }
 
@@ -173,11 +171,9 @@ static bool reg_within(const char *inner, const char *outer)
 // The registered place that lies within this address, or around it, or NULL: whoever deletes one of the two one day would delete both.
 static const struct storage_place *reg_nested(const struct ox_storage *st, const char *uri)
 {
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
         if (p->uri && (reg_within(p->uri, uri) || reg_within(uri, p->uri)))
             return p;
-    }
     return NULL;
 }
 
@@ -341,11 +337,9 @@ static ox_step reg_reopened(struct ox_seq *s)
 
 static const char *reg_same_identity(const struct ox_storage *st, const char *identity)
 {
-    OX_MAP_EACH(&st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
         if (!strcmp(p->identity, identity))
             return p->name;
-    }
     return NULL;
 }
 

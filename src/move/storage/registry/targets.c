@@ -70,8 +70,7 @@ static size_t target_base(const char *log, size_t len)
 
 static struct storage_target *target_at(const struct ox_map *map, const char *key, size_t len)
 {
-    struct ox_map_node *node = len ? ox_map_find(map, key, len) : NULL;
-    return node ? CONTAINER_OF(node, struct storage_target, by_key) : NULL;
+    return CONTAINER_OR_NULL(len ? ox_map_find(map, key, len) : NULL, struct storage_target, by_key);
 }
 
 // The topic's own one, that of the topic whose partition it is, or its namespace's.
@@ -112,11 +111,9 @@ const char *storage_home_name(const struct ox_storage *st, const char *log)
 
 const char *storage_target_user(const struct ox_storage *st, uint32_t place)
 {
-    OX_MAP_EACH(&st->targets, node) {
-        const struct storage_target *t = CONTAINER_OF(node, struct storage_target, by_key);
+    OX_MAP_EACH_OF(&st->targets, const struct storage_target, by_key, t)
         if (t->place == place)
             return t->name;
-    }
     return NULL;
 }
 
@@ -157,8 +154,8 @@ static void target_drop(struct ox_map *map, struct storage_target *t)
 
 static void targets_clear(struct ox_map *map)
 {
-    OX_MAP_EACH(map, node)
-        target_drop(map, CONTAINER_OF(node, struct storage_target, by_key));
+    OX_MAP_EACH_OF(map, struct storage_target, by_key, target)
+        target_drop(map, target);
 }
 
 void storage_targets_fini(struct ox_storage *st)
@@ -170,8 +167,7 @@ static bool targets_equal(const struct ox_map *a, const struct ox_map *b)
 {
     if (ox_map_count(a) != ox_map_count(b))
         return false;
-    OX_MAP_EACH(a, node) {
-        const struct storage_target *t = CONTAINER_OF(node, struct storage_target, by_key);
+    OX_MAP_EACH_OF(a, const struct storage_target, by_key, t) {
         const struct storage_target *other = target_at(b, t->key, strlen(t->key));
         if (!other || other->place != t->place || other->version != t->version)
             return false;

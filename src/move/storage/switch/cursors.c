@@ -194,11 +194,9 @@ static ox_step cursors_pass(struct ox_seq *s)
 // Nothing is left, so the cursors and schemas that failed earlier have been deleted, repaired or moved by their owners.
 static void cursors_forget_failures(struct ox_storage *st)
 {
-    OX_LIST_EACH(&st->failures, link) {
-        const struct storage_failure *f = CONTAINER_OF(link, struct storage_failure, link);
+    OX_LIST_EACH_OF(&st->failures, const struct storage_failure, link, f)
         if (f->cursor || storage_schema_id(f->topic))
             storage_failure_clear(st, f->topic, f->cursor, f->ledger);
-    }
 }
 
 static ox_step cursors_judge(struct ox_seq *s)

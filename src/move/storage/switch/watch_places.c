@@ -29,8 +29,7 @@ ox_step look_attach(struct ox_seq *s, const char *name, ox_step_fn then)
 
 static struct storage_place *look_closed_next(struct storage_watch *w)
 {
-    OX_MAP_EACH(&w->st->places, node) {
-        struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&w->st->places, struct storage_place, by_name, p) {
         if (p->index >= w->place_at && p->uri && !ox_router_place(w->st->p.router, p->index) &&
             (!p->opened || storage_target_user(w->st, p->index)))
             return p;

@@ -30,8 +30,7 @@ ox_step look_names(struct ox_seq *s)
 // A place that is known here and no longer listed is checked too: another broker may have unregistered it.
 static void look_add_unlisted(struct storage_watch *w)
 {
-    OX_MAP_EACH(&w->st->places, node) {
-        const struct storage_place *p = CONTAINER_OF(node, struct storage_place, by_name);
+    OX_MAP_EACH_OF(&w->st->places, const struct storage_place, by_name, p) {
         size_t i = 0;
         while (i < w->entries.count && strcmp(w->entries.names[i], p->name) != 0)
             i++;
