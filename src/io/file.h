@@ -31,7 +31,7 @@ struct ox_dirent {
 };
 struct ox_dirlist {
     struct ox_dirent *items;
-    size_t count;
+    size_t count, cap;
 };
 void ox_dirlist_fini(struct ox_dirlist *list);
 

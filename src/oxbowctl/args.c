@@ -12,7 +12,7 @@
 // What was typed for a word of the row.
 struct typed {
     const char **texts;
-    size_t count;
+    size_t count, cap;
 };
 
 struct parser {
@@ -75,8 +75,7 @@ static bool option_value(struct parser *p, const char *word, const char **ret)
 
 static void typed_add(struct typed *t, const char *text)
 {
-    t->texts = ox_realloc(t->texts, t->count + 1, sizeof *t->texts);
-    t->texts[t->count++] = text;
+    *OX_APPEND(t->texts, t->count, t->cap) = text;
 }
 
 static bool row_option(struct parser *p, const struct ctl_word *w, struct typed *typed, const char *word)

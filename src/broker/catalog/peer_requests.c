@@ -6,7 +6,6 @@
 #include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/catalog/namespace_admin.h"
-#include "broker/core/topic_int.h"
 #include "broker/policy/replica.h"
 #include "broker/policy/rewrite.h"
 #include "broker/policy/topic_logs.h"

@@ -10,7 +10,6 @@
 #include "broker/dispatch/shared.h"
 #include "broker/model/publish_hist.h"
 #include "broker/producer/producer.h"
-#include "broker/subscription/subscription_int.h"
 
 #define STEPS_A_LOOK 8u // between two looks at the clock
 #define STEPS_MAX 4096u // in one portion, whatever the clock says

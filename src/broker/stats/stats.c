@@ -6,7 +6,6 @@
 #include "broker/producer/resend.h"
 #include "broker/stats/stats_int.h"
 #include "broker/subscription/limits.h"
-#include "broker/subscription/subscription_int.h"
 
 void ox_subscription_stats(const struct ox_subscription *s, struct ox_subscription_stats *ret)
 {

@@ -267,8 +267,7 @@ static enum ox_err list_add(struct ox_dirlist *list, DIR *dir, const char *name)
         return OX_OK;
     if (fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? OX_OK : last_error();
-    list->items = ox_realloc(list->items, list->count + 1, sizeof(*list->items));
-    list->items[list->count++] = (struct ox_dirent){
+    *OX_APPEND(list->items, list->count, list->cap) = (struct ox_dirent){
         .name = ox_strdup(name), .size = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0, .is_dir = S_ISDIR(st.st_mode)};
     return OX_OK;
 }

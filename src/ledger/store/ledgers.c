@@ -1,6 +1,5 @@
 // ledgers.c - the calls of places and ledgers: handles, fencing in the process, create, open, close, delete, list and ids.
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/assert.h"
 #include "ledger/store/store_int.h"

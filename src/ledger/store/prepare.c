@@ -2,7 +2,6 @@
 //
 // Order: file, space, header (synced), rename to its number, directory synced; from then on it may be used. Zeros are written into the next segment, before
 // its turn, because a sync behind a write into space that was only reserved has metadata to write as well; large batches gain nothing from them.
-#include "base/assert.h"
 #include "ledger/store/store_int.h"
 
 #define PREPARE_LIGHT_BATCH 8192        // bytes of an average batch up to which the load is light
@@ -18,7 +17,6 @@ static ox_step prepare_headed(struct ox_seq *q);
 static ox_step prepare_renamed(struct ox_seq *q);
 static ox_step prepare_listed(struct ox_seq *q);
 static ox_step prepare_ready(struct ox_seq *q);
-static ox_step prepare_fill(struct ox_seq *q);
 static ox_step prepare_pause(struct ox_seq *q);
 static ox_step prepare_filled(struct ox_seq *q);
 static ox_step prepare_synced(struct ox_seq *q);

@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "ledger/store/store_int.h"
 
 #define READ_ITEMS 256u // entries of one stretch

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "ledger/store/store_int.h"
 
 // A segment to be replayed.
@@ -50,7 +49,6 @@ struct store_opening {
     bool salvaged; // records may have been lost together with their names
 };
 
-static ox_step open_look(struct ox_seq *q);
 static ox_step open_looked(struct ox_seq *q);
 static ox_step open_mkdir(struct ox_seq *q);
 static ox_step open_sync_parent(struct ox_seq *q);

@@ -1,5 +1,4 @@
 // rows.c - ledgers as changed behind the table: records make rows and index items of the tail they stand in.
-#include "base/assert.h"
 #include "ledger/store/store_int.h"
 
 static struct tail_row *rows_find(const struct tail *t, int64_t id)

@@ -162,7 +162,6 @@ void store_capacity(struct ox_place *p, struct ox_capacity *ret)
 
 // Closing.
 
-static ox_step close_wait(struct ox_seq *q);
 static ox_step close_seal(struct ox_seq *q);
 static ox_step close_next(struct ox_seq *q);
 static ox_step close_table(struct ox_seq *q);

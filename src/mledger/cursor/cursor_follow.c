@@ -1,7 +1,6 @@
 // cursor_follow.c - a cursor leaves a place that isn't the active one: its next ledger is made and begun beside the flushes, which go on in the old one; only
 // then does a flush switch over (cursor_store.c). A failure on the way leaves it where it was.
 #include "mledger/cursor/cursor_impl.h"
-#include "mledger/log/mledger_int.h"
 
 static uint32_t cursor_target(const struct cursor_impl *impl)
 {

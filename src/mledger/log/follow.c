@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "mledger/checkpoint.h"
-#include "mledger/log/mledger_int.h"
 #include "mledger/places.h"
 
 static bool follower_is_elsewhere(const struct ml_follower *w)
@@ -33,8 +32,6 @@ struct ox_list *ox_ml_follow_waiters(struct ox_ml_factory *f)
 }
 
 // ---- turns -----------------------------------------------------------------------------------------------------------
-
-static void follow_pump(struct ml_follow *t);
 
 static void follower_unqueue(struct ml_follower *w)
 {

@@ -5,7 +5,6 @@
 #include "mledger/format/compacted_record.h"
 #include "mledger/gc/journal.h"
 #include "mledger/gc/offline.h"
-#include "mledger/log/mledger_int.h"
 #include "mledger/nodes/named.h"
 #include "mledger/nodes/prefetch.h"
 #include "mledger/observer.h"

@@ -38,8 +38,7 @@ static struct ctl_chunked *chunks_take(struct ctl_chunks *c, struct ox_span uuid
 // A producer that reconnects may start the message again, or repeat some of its chunks.
 static void chunked_add(struct ctl_chunked *m, const struct ox_received *chunk)
 {
-    m->ids = ox_realloc(m->ids, m->id_count + 1, sizeof *m->ids);
-    m->ids[m->id_count++] = chunk->id;
+    *OX_APPEND(m->ids, m->id_count, m->id_cap) = chunk->id;
     if (chunk->meta->chunk_id == 0) {
         ox_str_fini(&m->joined);
         m->next_chunk = 0;

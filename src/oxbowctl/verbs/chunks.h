@@ -16,6 +16,7 @@ struct ctl_chunks {
 struct ctl_chunked {
     struct ox_message_id *ids; // read-only
     size_t id_count;           // read-only
+    size_t id_cap;             // private
     struct ox_buf payload;     // read-only: decompressed, once the message is complete
     // private
     struct ox_link link;

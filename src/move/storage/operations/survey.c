@@ -3,7 +3,6 @@
 
 #include "move/storage/loss/loss_int.h"
 #include "move/storage/operations/audit.h"
-#include "move/storage/switch/control_int.h"
 
 // What is in one place.
 struct survey_place {

@@ -4,7 +4,6 @@
 
 #include "move/storage/loss/loss_int.h"
 #include "move/storage/operations/audit.h"
-#include "move/storage/switch/control_int.h"
 
 #define LEAVE_BUSY_TRIES 480 // pauses of DATA_BUSY_NS for the calls to a dead place to time out
 
