@@ -35,6 +35,12 @@ struct ox_dirlist {
 };
 void ox_dirlist_fini(struct ox_dirlist *list);
 
+// A part of a file.
+struct ox_file_range {
+    uint64_t offset;
+    size_t len;
+};
+
 // Free space of a file system.
 struct ox_space {
     uint64_t total, available; // bytes
@@ -53,7 +59,8 @@ struct ox_fs_body {
     void (*space)(struct ox_fs *fs, struct ox_op *op, const char *path, struct ox_space *ret_space);
     void (*lock)(struct ox_fs *fs, struct ox_op *op, const char *path,
                  struct ox_file **ret_lock); // exclusive, for the life of the file; LOCKED if another process holds it
-    void (*read)(struct ox_file *f, struct ox_op *op, void *buf, size_t len, uint64_t offset, size_t *ret_len);
+    void (*read)(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
+                 size_t *ret_len);
     void (*write)(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync);
     void (*sync)(struct ox_file *f, struct ox_op *op);
     void (*zero)(struct ox_file *f, struct ox_op *op, uint64_t offset, uint64_t len);
@@ -78,6 +85,10 @@ void ox_file_open(struct ox_fs *fs, struct ox_op *op, enum ox_lane lane, const c
                   struct ox_file **ret_file, uint64_t *ret_size);
 // Reads up to len bytes at offset; *ret_len is shorter only at the end of the file.
 void ox_file_read(struct ox_file *f, struct ox_op *op, void *buf, size_t len, uint64_t offset, size_t *ret_len);
+// Reads ascending ranges, which are copied, one after another into buf. The disk may fetch them all at once. *ret_len is
+// less than their sum only at the end of the file.
+void ox_file_read_ranges(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges,
+                         size_t count, size_t *ret_len);
 // Writes all parts at offset (at most OX_IOV_MAX), then, if `sync`, makes them durable (fdatasync) in the same job. After an error nothing is known of the range.
 void ox_file_write(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync);
 // fdatasync.

@@ -40,6 +40,8 @@ struct disk_task {
     uint64_t offset, len;
     bool sync;
     void *buf;
+    struct ox_file_range *ranges;
+    size_t range_count;
     union {
         struct ox_file **file;
         struct ox_dirlist *list;
@@ -113,6 +115,7 @@ static void disk_task_end(struct sim_task *task)
         ox_free(t->iov);
     ox_free(t->path);
     ox_free(t->to);
+    ox_free(t->ranges);
     ox_free(t);
 }
 
@@ -325,10 +328,14 @@ static enum ox_err read_run(struct sim_task *task)
     const struct sim_inode *inode = t->file->inode;
     if (disk_fails(t->disk, OX_SIM_DISK_READ))
         return OX_E_IO;
-    size_t there = t->offset < inode->size ? (size_t)OX_MIN(t->len, inode->size - t->offset) : 0;
-    if (there)
-        sim_inode_read(inode, t->buf, there, t->offset);
-    *t->ret.len = there;
+    size_t got = 0;
+    for (size_t i = 0; i < t->range_count && t->ranges[i].offset < inode->size; i++) {
+        size_t there = (size_t)OX_MIN(t->ranges[i].len, inode->size - t->ranges[i].offset);
+        if (there)
+            sim_inode_read(inode, (uint8_t *)t->buf + got, there, t->ranges[i].offset);
+        got += there;
+    }
+    *t->ret.len = got;
     return OX_OK;
 }
 
@@ -337,17 +344,20 @@ static struct sim_file *sim_file_of(struct ox_file *f)
     return CONTAINER_OF(f, struct sim_file, file);
 }
 
-static void file_read(struct ox_file *f, struct ox_op *op, void *buf, size_t len, uint64_t offset, size_t *ret_len)
+static void file_read(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
+                      size_t *ret_len)
 {
     struct disk_task *t = disk_task_new(f->fs, sim_file_of(f), op, read_run);
     t->buf = buf;
-    t->len = len;
-    t->offset = offset;
+    t->ranges = ox_memdup(ranges, count * sizeof *ranges);
+    t->range_count = count;
+    for (size_t i = 0; i < count; i++)
+        t->len += ranges[i].len;
     t->ret.len = ret_len;
     if (ox_random_below(&t->disk->sim->random, 2))
         disk_task_start_quick(t, f->fs, f->lane);
     else
-        disk_task_start_slow(t, f->fs, f->lane, len);
+        disk_task_start_slow(t, f->fs, f->lane, t->len);
 }
 
 // The first `bytes` of a write (of zeros if it has no parts) go to the cache.

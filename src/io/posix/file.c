@@ -16,7 +16,9 @@
 #define FILE_SPARE_MAX 256
 #define FILE_ZERO_BYTES (1u << 20) // of one write of zeros
 #define FILE_WRITE_BEHIND (1u << 20)
-#define FILE_IOV_KEEP 64 // a spare job keeps its array of parts up to this size
+#define FILE_READ_GAP (32U << 10)    // reading a gap up to this size costs a disk less than another request
+#define FILE_READ_AHEAD (128U << 10) // the kernel may cut longer announcements short
+#define FILE_IOV_KEEP 64             // a spare job keeps its array of parts up to this size
 
 struct posix_file {
     struct ox_file file;
@@ -42,6 +44,8 @@ struct file_job {
     uint64_t offset, len;
     bool sync;
     void *buf;
+    struct ox_file_range *ranges;
+    size_t range_count;
     size_t *ret_len;
     size_t got;
     struct ox_file **ret_file;
@@ -84,6 +88,7 @@ static void job_give(struct posix_loop *p, struct file_job *j)
 {
     ox_free(j->path);
     ox_free(j->to);
+    ox_free(j->ranges);
     j->path = j->to = NULL;
     if (j->iov_cap > FILE_IOV_KEEP || p->spare.count >= FILE_SPARE_MAX)
         job_free(j);
@@ -364,27 +369,63 @@ static void fs_space(struct ox_fs *fs, struct ox_op *op, const char *path, struc
     job_start(j);
 }
 
-static void read_run(struct ox_job *job)
+// False if the file ends within the range, or after an error.
+static bool read_range(struct file_job *j, struct ox_file_range range)
 {
-    struct file_job *j = CONTAINER_OF(job, struct file_job, job);
-    while (j->got < j->len) {
-        ssize_t n = pread(j->file->fd, (char *)j->buf + j->got, (size_t)j->len - j->got, (off_t)(j->offset + j->got));
+    for (size_t done = 0; done < range.len;) {
+        ssize_t n = pread(j->file->fd, (char *)j->buf + j->got, range.len - done, (off_t)(range.offset + done));
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)
             j->err = last_error();
         if (n <= 0)
-            return;
+            return false;
+        done += (size_t)n;
         j->got += (size_t)n;
+    }
+    return true;
+}
+
+static bool read_cached_range(struct file_job *j, struct ox_file_range range)
+{
+    struct iovec part = {(char *)j->buf + j->got, range.len};
+    bool whole = preadv2(j->file->fd, &part, 1, (off_t)range.offset, RWF_NOWAIT) == (ssize_t)range.len;
+    j->got += whole ? range.len : 0;
+    return whole;
+}
+
+// Starts the disk on all remaining ranges, so that it does not serve them one at a time.
+static void read_announce(const struct file_job *j, size_t from)
+{
+    const struct ox_file_range *r = j->ranges;
+    for (size_t first = from, last = from; first < j->range_count; first = ++last) {
+        while (last + 1 < j->range_count && r[last + 1].offset - r[last].offset - r[last].len <= FILE_READ_GAP &&
+               r[last].offset - r[first].offset < FILE_READ_AHEAD)
+            last++;
+        (void)posix_fadvise(j->file->fd, (off_t)r[first].offset,
+                            (off_t)(r[last].offset + r[last].len - r[first].offset), POSIX_FADV_WILLNEED);
     }
 }
 
-static void file_read(struct ox_file *f, struct ox_op *op, void *buf, size_t len, uint64_t offset, size_t *ret_len)
+static void read_run(struct ox_job *job)
+{
+    struct file_job *j = CONTAINER_OF(job, struct file_job, job);
+    size_t i = 0;
+    while (i + 1 < j->range_count && read_cached_range(j, j->ranges[i]))
+        i++;
+    if (i + 1 < j->range_count)
+        read_announce(j, i);
+    while (i < j->range_count && read_range(j, j->ranges[i]))
+        i++;
+}
+
+static void file_read(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
+                      size_t *ret_len)
 {
     struct file_job *j = job_new(f->fs, posix_file_of(f), op, read_run, f->lane);
     j->buf = buf;
-    j->len = len;
-    j->offset = offset;
+    j->ranges = ox_memdup(ranges, count * sizeof *ranges);
+    j->range_count = count;
     j->ret_len = ret_len;
     job_start(j);
 }
