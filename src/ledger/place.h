@@ -171,6 +171,7 @@ struct ox_capacity {
     uint64_t step;                        // the room that it takes at a time
     bool writable;                        // false: failed or below its reserve
     bool exhausted;                       // it has refused an append for lack of space and has found none since
+    bool pressed;                         // it is exhausted, or about to be, so deletes should not wait
     bool unreachable;                     // a bookie cluster whose ZooKeeper, or whose every bookie, does not answer
     char why[160];                        // why a bookie cluster is not writable, as a sentence; otherwise empty
 };
@@ -191,8 +192,8 @@ struct ox_place_body {
     void (*capacity)(struct ox_place *p, struct ox_capacity *ret);
     void (*close)(struct ox_place *p, struct ox_op *op);
     void (*bookies)(struct ox_place *p, ox_bookie_fn visit, void *ctx); // NULL: the place has none
-    bool (*under_replicated)(struct ox_ledger *l);                       // NULL: never
-    void (*mark)(struct ox_place *p, struct ox_place_mark *op);          // NULL: the place keeps no marks
+    bool (*under_replicated)(struct ox_ledger *l);                      // NULL: never
+    void (*mark)(struct ox_place *p, struct ox_place_mark *op);         // NULL: the place keeps no marks
 };
 
 // An open place; bodies embed it first.

@@ -108,6 +108,6 @@ def lmdb_parts(file: bytes) -> Iterator[Part]:
 def parts(name: str, content: bytes) -> list[Part]:
     if name.endswith(".mdb"):
         return list(lmdb_parts(content))
-    if "/seg-" in name:
+    if "/seg-" in name or "/pack-" in name:
         return list(segment_parts(content))
     return [("content", 0, len(content))] if content else []

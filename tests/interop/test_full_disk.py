@@ -58,6 +58,25 @@ def consume(broker, topic, count):
     client.close()
 
 
+def test_space_returns_after_a_restart_on_a_full_disk(broker):
+    subscription = "persistent/public/default/t/subscription/s"
+    broker.must("PUT", subscription)
+    assert send(broker, "t", 1000) < 1000
+    full = stored_bytes(broker)
+    broker.restart().must("POST", f"{subscription}/skip_all")
+    limit = (
+        64 << 20 if broker.data.parent.is_mount() else full + 1
+    )  # a simulated full disk has room for a whole segment
+    wait_for(lambda: stored_bytes(broker) < limit, "the space is back", 25, 0.1)  # below the trim delay of 30 s
+
+
+def stored_bytes(broker):
+    try:
+        return sum(file.stat().st_size for file in (broker.data / "store").glob("s*-*"))
+    except FileNotFoundError:  # renamed meanwhile
+        return stored_bytes(broker)
+
+
 @pytest.mark.parametrize("how", ["consume", "clear", "restart and clear"])
 def test_producers_return_when_the_backlog_is_gone(broker, how):
     for topic in ("kept", "idle", "busy"):

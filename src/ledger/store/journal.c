@@ -3,44 +3,15 @@
 // A record is encoded as it comes (header, checksum, payload copied into aligned memory) into the open batch. With nothing in flight the open batch is written at the end of
 // the turn; one that is large enough is written at once behind the one in flight, so at most two are. Batches are settled strictly in order, and when one fails, all
 // behind it fail, whatever became of their own writes: nobody is told OK for bytes behind a hole.
-#include <string.h>
-
 #include "base/assert.h"
-#include "base/bytes.h"
-#include "base/encoding/crc32c.h"
-#include "io/direct.h"
-#include "ledger/store/store_int.h"
+#include "ledger/store/batch.h"
 
 #define JOURNAL_SPARE_BYTES (6u << 20) // a batch with more memory is not kept: enough for the largest message
 #define JOURNAL_SPARES_MAX 3u          // two in flight and one open
-#define JOURNAL_MEMORY_MIN 65536u
-#define JOURNAL_EAGER_PIECES 4u // a batch goes out early with so much of all that is on its way ...
-#define JOURNAL_EAGER_MIN 32u   // ... but not with less than this part of the largest batch ...
-#define JOURNAL_EAGER_MAX 2u    // ... and surely with this part of it
-#define JOURNAL_SPARE_TIMES 8u  // memory of more than so many times what batches have used lately is given back
-
-struct batch_item {
-    struct ox_segment_record record;
-    uint32_t offset; // of the record in the batch
-    struct ox_append *append;
-    struct jrecord *jrecord;
-};
-struct batch {
-    struct ox_link link;
-    struct store *store;
-    struct tail *tail;
-    struct ox_op op;
-    uint64_t offset; // in the segment
-    uint64_t bytes;  // so far
-    uint8_t *memory; // for writes past the page cache
-    size_t cap;
-    struct batch_item *items;
-    size_t item_count, item_cap, settled;
-    struct iovec iov;
-    struct ox_journal_pos mark; // that its header carries
-    uint64_t sequence;
-    bool over, sync;
-};
+#define JOURNAL_EAGER_PIECES 4u        // a batch goes out early with so much of all that is on its way ...
+#define JOURNAL_EAGER_MIN 32u          // ... but not with less than this part of the largest batch ...
+#define JOURNAL_EAGER_MAX 2u           // ... and surely with this part of it
+#define JOURNAL_SPARE_TIMES 8u         // memory of more than so many times what batches have used lately is given back
 
 enum journal_room { ROOM_YES, ROOM_LATER, ROOM_NEVER };
 
@@ -56,107 +27,26 @@ void journal_init(struct store *s)
     ox_timer_init(&s->journal.sync_timer, s->loop, journal_sync_fire);
 }
 
-static void batch_free(struct batch *b)
-{
-    ox_free(b->memory);
-    ox_free(b->items);
-    ox_free(b);
-}
-
 // Keeps a batch's memory for a later one, unless it is far more than batches need now.
 static void batch_retire(struct store *s, struct batch *b)
 {
     struct journal *j = &s->journal;
     j->usual_bytes = OX_MAX(b->bytes, j->usual_bytes - j->usual_bytes / 8);
     bool large = b->cap > JOURNAL_SPARE_BYTES ||
-                 b->cap > OX_MAX(j->usual_bytes * JOURNAL_SPARE_TIMES, (uint64_t)JOURNAL_MEMORY_MIN);
+                 b->cap > OX_MAX(j->usual_bytes * JOURNAL_SPARE_TIMES, (uint64_t)BATCH_MEMORY_MIN);
     if (j->spares.count >= JOURNAL_SPARES_MAX || large)
         batch_free(b);
     else
         ox_list_push_back(&j->spares, &b->link);
 }
 
-static void batch_grow(struct batch *b, size_t len)
-{
-    uint8_t *memory = ox_direct_alloc(OX_MAX(b->cap * 2, OX_MAX(len, (size_t)JOURNAL_MEMORY_MIN)), &b->cap);
-    ox_direct_copy(memory, b->memory, b->bytes);
-    ox_free(b->memory);
-    b->memory = memory;
-}
-
-static uint8_t *batch_stage(struct batch *b, size_t len)
-{
-    if (b->bytes + len > b->cap)
-        batch_grow(b, b->bytes + len);
-    uint8_t *p = b->memory + b->bytes;
-    b->bytes += len;
-    return p;
-}
-
 static struct batch *batch_new(struct store *s, struct tail *t)
 {
     struct ox_link *spare = ox_list_pop_front(&s->journal.spares);
     struct batch *b = spare ? CONTAINER_OF(spare, struct batch, link) : ox_malloc(sizeof *b);
-    b->store = s;
-    b->tail = t;
-    b->offset = t->planned;
-    b->bytes = 0;
-    b->item_count = b->settled = 0;
-    b->over = b->sync = false;
-    memset(batch_stage(b, OX_BATCH_HEADER_BYTES), 0, OX_BATCH_HEADER_BYTES);
+    batch_begin(b, s, t);
     ox_list_push_back(&s->journal.batches, &b->link);
     return b;
-}
-
-static struct batch_item *batch_encode(struct batch *b, const struct ox_segment_record *record,
-                                       const struct ox_record_payload *payload)
-{
-    struct batch_item *item = OX_APPEND(b->items, b->item_count, b->item_cap);
-    *item = (struct batch_item){.record = *record, .offset = (uint32_t)b->bytes};
-    ox_segment_record_header_encode(batch_stage(b, OX_RECORD_HEADER_BYTES), b->store->salt, record, payload);
-    for (size_t i = 0; i < payload->count; i++) {
-        const struct ox_buf *part = &payload->parts[i];
-        ox_direct_copy(batch_stage(b, part->len), part->data, part->len);
-    }
-    size_t pad = (size_t)(ox_align8((uint32_t)b->bytes) - b->bytes);
-    if (pad)
-        memset(batch_stage(b, pad), 0, pad);
-    return item;
-}
-
-// The size of the batch on disk with one more record.
-static uint64_t batch_bytes_with(const struct batch *b, uint64_t payload)
-{
-    uint64_t bytes = b ? b->bytes : OX_BATCH_HEADER_BYTES, items = b ? b->item_count : 0;
-    return ox_align_block(bytes + OX_RECORD_HEADER_BYTES + payload + 7 + (items + 1) * OX_DIR_ITEM_BYTES);
-}
-
-// Adds directory, padding and header: the batch is as it will stand on disk.
-static void batch_seal(struct batch *b, uint32_t flags)
-{
-    struct store *s = b->store;
-    struct ox_batch_header h = {
-        .number = b->tail->seg->number,
-        .offset = (uint32_t)b->offset,
-        .directory = (uint32_t)b->bytes,
-        .records = (uint32_t)b->item_count,
-        .flags = flags,
-        .mark = s->journal.mark,
-        .sequence = s->journal.sequence++,
-    };
-    b->mark = h.mark;
-    b->sequence = h.sequence;
-    size_t len = b->item_count * OX_DIR_ITEM_BYTES;
-    uint8_t *directory = batch_stage(b, len);
-    for (size_t i = 0; i < b->item_count; i++)
-        ox_dir_item_encode(directory + i * OX_DIR_ITEM_BYTES, b->items[i].offset, &b->items[i].record);
-    h.directory_crc = ox_crc32c(s->salt, directory, len);
-    size_t pad = (size_t)(ox_align_block(b->bytes) - b->bytes);
-    if (pad)
-        memset(batch_stage(b, pad), 0, pad);
-    h.bytes = (uint32_t)b->bytes;
-    ox_batch_header_encode(b->memory, s->salt, &h);
-    b->iov = (struct iovec){b->memory, b->bytes};
 }
 
 // Writing.
@@ -173,7 +63,7 @@ static void journal_submit(struct store *s, struct batch *b)
     struct journal *j = &s->journal;
     OX_ASSERT(j->open == b && b->item_count > 0);
     j->open = NULL;
-    batch_seal(b, 0);
+    batch_seal(b, 0, s->journal.mark, s->journal.sequence++);
     b->tail->planned = b->offset + b->bytes;
     b->tail->writes++;
     b->sync = s->cfg.sync == OX_STORE_SYNC || j->sync_due;
@@ -615,7 +505,7 @@ void journal_write_cut(struct store *s, struct ox_op *op, const struct journal_c
         batch_encode(b, &r, &payload);
         ret_offsets[i] = (uint32_t)b->offset + b->items[i].offset;
     }
-    batch_seal(b, OX_BATCH_CUT);
+    batch_seal(b, OX_BATCH_CUT, s->journal.mark, s->journal.sequence++);
     b->tail->writes++;
     c->user = op;
     c->batch = b;

@@ -550,8 +550,8 @@ struct listing {
     struct ox_op op;
     struct ox_ledger_list *user;
     struct ox_dirlist files;
-    uint64_t newest; // segment that must be among the files
-    int64_t from;    // ids up to here are done
+    uint64_t begun; // segments that must be among the files
+    int64_t from;   // ids up to here are done
     struct ox_table_row *rows;
     size_t count;
 };
@@ -672,7 +672,7 @@ static void listing_page(struct ox_op *op)
 static void listing_files_listed(struct ox_op *op)
 {
     struct listing *g = CONTAINER_OF(op, struct listing, op);
-    enum ox_err err = presence_check(g->store, op->err, &g->files, g->newest);
+    enum ox_err err = presence_check(g->store, op->err, &g->files, g->begun);
     ox_dirlist_fini(&g->files);
     if (err == OX_OK)
         listing_ask(g);
@@ -691,7 +691,7 @@ static void ledgers_list(struct ox_place *p, struct ox_ledger_list *op)
     g->store = s;
     g->user = op;
     g->from = OX_MAX(op->after, -1);
-    g->newest = presence_newest(s);
+    g->begun = s->segments_begun;
     s->place.busy++;
     ox_op_init(&g->op, s->loop, listing_files_listed, "list files");
     ox_fs_list(s->fs, &g->op, s->dir, &g->files);

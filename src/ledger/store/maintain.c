@@ -72,17 +72,24 @@ static struct tail *maintain_sealable(struct store *s)
 // An emptied segment may go when nothing reads it and no delete that emptied it is still to be told.
 static struct segment *maintain_empty(struct store *s)
 {
-    for (size_t i = 0; i < s->seg_count; i++) {
+    for (size_t i = 0; s->empty_due && i < s->seg_count; i++) {
         struct segment *seg = s->segs[i];
         if (seg->state == SEGMENT_SEALED && seg->live_entries == 0 && seg->pins == 0)
             return seg;
     }
+    s->empty_due = false;
     return NULL;
+}
+
+static struct tail *maintain_sealable_pack(struct store *s)
+{
+    return s->pack && s->pack->seg->state == SEGMENT_SEALING && !s->failed ? s->pack : NULL;
 }
 
 static bool maintain_has_work(struct store *s)
 {
-    return s->delete_count > 0 || maintain_sealable(s) || maintain_empty(s) || s->checkpoint_due;
+    return s->delete_count > 0 || maintain_sealable(s) || maintain_empty(s) || s->checkpoint_due ||
+           maintain_sealable_pack(s);
 }
 
 void maintain_kick(struct store *s)
@@ -171,14 +178,15 @@ static ox_step maintain_seal(struct ox_seq *q)
     w->runs = ox_index_runs(&w->tail->index, &count, &w->items);
     w->changes.run_count = count;
     w->footer = ox_index_footer(w->runs, w->items, count, s->salt, w->seg->number, (uint32_t)w->tail->planned, &h);
-    w->row = (struct ox_table_segment){.number = w->seg->number, .used = h.offset, .items = h.items, .runs = h.runs};
+    w->row = (struct ox_table_segment){
+        .number = w->seg->number, .used = h.offset, .items = h.items, .runs = h.runs, .packed = w->seg->packed};
     w->row.file_bytes = OX_MAX(w->seg->file_bytes, (uint64_t)h.offset + h.bytes);
     w->iov = (struct iovec){w->footer, h.bytes};
     OX_CRASHPOINT(s->loop, "store.seal.before_footer");
     segment_pin(s, w->seg);
     ox_seq_bind(q, &s->maintain_op, "write footer");
     ox_file_write(w->seg->file, &s->maintain_op, &w->iov, 1, h.offset, true);
-    return OX_WAIT(q, maintain_seal_footer);
+    return OX_THEN(q, maintain_seal_footer);
 }
 
 static ox_step maintain_pick(struct ox_seq *q)
@@ -188,10 +196,16 @@ static ox_step maintain_pick(struct ox_seq *q)
     if (s->delete_count > 0)
         return OX_GOTO(q, maintain_deletes);
     w->tail = maintain_sealable(s);
-    w->seg = w->tail ? w->tail->seg : maintain_empty(s);
-    if (w->tail)
-        return OX_GOTO(q, maintain_seal);
-    return w->seg ? OX_GOTO(q, maintain_free) : OX_GOTO(q, maintain_checkpoint);
+    w->seg = w->tail ? NULL : maintain_empty(s);
+    if (w->seg)
+        return OX_GOTO(q, maintain_free);
+    // A pack comes last: on a full disk its commit may fail until the other jobs have freed space.
+    if (!w->tail && !s->checkpoint_due)
+        w->tail = maintain_sealable_pack(s);
+    if (!w->tail)
+        return OX_GOTO(q, maintain_checkpoint);
+    w->seg = w->tail->seg;
+    return OX_GOTO(q, maintain_seal);
 }
 
 // The rows of the tail, copied: the loop may change them while the table's thread reads.
@@ -215,20 +229,22 @@ static ox_step maintain_seal_footer(struct ox_seq *q)
 {
     struct store *s = maintain_store(q);
     struct maintain_work *w = s->work;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     OX_CRASHPOINT(s->loop, "store.seal.footer_written");
     // Deletes that came meanwhile are told with or after this commit; runs of deleted ledgers die there.
     maintain_copy_rows(w);
     maintain_meta(s, &w->changes.meta);
-    w->changes.meta.covered = w->seg->number + 1;
-    w->changes.meta.sequence = OX_MAX(w->changes.meta.sequence, w->tail->sequence);
+    if (w->seg->packed) {
+        w->changes.meta.has_packs = true;
+    } else {
+        w->changes.meta.covered = w->seg->number + 1;
+        w->changes.meta.sequence = OX_MAX(w->changes.meta.sequence, w->tail->sequence);
+    }
     w->changes.segment = &w->row;
     w->changes.runs = w->runs;
     w->changes.items = w->items;
     ox_seq_bind(q, &s->maintain_op, "tell the table");
     ox_table_commit(s->table, &s->maintain_op, &w->changes);
-    return OX_WAIT(q, maintain_seal_commit);
+    return OX_THEN(q, maintain_seal_commit);
 }
 
 static void maintain_take_live(struct store *s, const struct ox_table_changes *c)
@@ -241,24 +257,27 @@ static void maintain_take_live(struct store *s, const struct ox_table_changes *c
         }
     }
     s->extent_epoch++;
+    s->empty_due = s->sparse_due = true;
 }
 
 static ox_step maintain_seal_commit(struct ox_seq *q)
 {
     struct store *s = maintain_store(q);
     struct maintain_work *w = s->work;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     OX_CRASHPOINT(s->loop, "store.seal.committed");
     s->meta.covered = w->changes.meta.covered;
     s->meta.sequence = w->changes.meta.sequence;
+    s->meta.has_packs = w->changes.meta.has_packs;
     w->seg->used = w->row.used;
     w->seg->items = w->row.items;
     w->seg->runs = w->row.runs;
     w->seg->file_bytes = w->row.file_bytes;
     maintain_take_live(s, &w->changes);
     segment_set_state(s, w->seg, SEGMENT_SEALED);
-    ox_list_remove(&s->tails, &w->tail->link);
+    if (w->seg->packed)
+        s->pack = NULL;
+    else
+        ox_list_remove(&s->tails, &w->tail->link);
     tail_free(w->tail);
     w->tail = NULL;
     s->m_sealed.value++;
@@ -297,11 +316,12 @@ static ox_step maintain_free_unlink(struct ox_seq *q)
     struct segment *seg = w->seg;
     if (q->err != OX_OK) {
         seg->state = SEGMENT_SEALED; // not forgotten: as before
+        s->empty_due = true;
         return OX_FINISH(q, q->err);
     }
     OX_CRASHPOINT(s->loop, "store.recycle.forgotten");
     bool missing = seg->missing, whole = seg->file_bytes >= s->cfg.segment_bytes;
-    w->from = segment_path(s, seg->number);
+    w->from = segment_file_path(s, seg);
     w->to = whole ? segment_spare_path(s, seg->number) : NULL;
     if (!whole && !missing && !seg->overflow)
         space_freed(s, seg->file_bytes);
@@ -314,26 +334,22 @@ static ox_step maintain_free_unlink(struct ox_seq *q)
         ox_fs_rename(s->fs, &s->maintain_op, w->from, w->to);
     else
         ox_fs_unlink(s->fs, &s->maintain_op, w->from);
-    return OX_WAIT(q, maintain_free_sync);
+    return OX_THEN(q, maintain_free_sync);
 }
 
 static ox_step maintain_free_sync(struct ox_seq *q)
 {
     struct store *s = maintain_store(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     OX_CRASHPOINT(s->loop, "store.recycle.renamed");
     ox_seq_bind(q, &s->maintain_op, "sync directory");
     ox_fs_sync_dir(s->fs, &s->maintain_op, s->dir);
-    return OX_WAIT(q, maintain_freed);
+    return OX_THEN(q, maintain_freed);
 }
 
 static ox_step maintain_freed(struct ox_seq *q)
 {
     struct store *s = maintain_store(q);
     struct maintain_work *w = s->work;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     OX_CRASHPOINT(s->loop, "store.recycle.done");
     s->m_recycled.value++;
     if (w->to) {

@@ -19,7 +19,6 @@ static ox_step prepare_listed(struct ox_seq *q);
 static ox_step prepare_ready(struct ox_seq *q);
 static ox_step prepare_pause(struct ox_seq *q);
 static ox_step prepare_filled(struct ox_seq *q);
-static ox_step prepare_synced(struct ox_seq *q);
 static ox_step prepare_undo(struct ox_seq *q);
 static ox_step prepare_undone(struct ox_seq *q);
 static ox_step prepare_forgotten(struct ox_seq *q);
@@ -61,14 +60,12 @@ static ox_step prepare_space(struct ox_seq *q)
     struct store *s = prepare_store(q);
     ox_seq_bind(q, &s->prepare_op, "free space");
     ox_fs_space(s->fs, &s->prepare_op, s->dir, &s->space_new);
-    return OX_WAIT(q, prepare_spaced);
+    return OX_THEN(q, prepare_spaced);
 }
 
 static ox_step prepare_spare_dropped(struct ox_seq *q)
 {
     struct store *s = prepare_store(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     space_freed(s, s->plan.bytes);
     ox_seq_bind(q, &s->prepare_op, "sync directory");
     ox_fs_sync_dir(s->fs, &s->prepare_op, s->dir);
@@ -82,14 +79,12 @@ static ox_step prepare_drop_spare(struct ox_seq *q)
     char *path = s->spares[--s->spare_count];
     ox_seq_bind(q, &s->prepare_op, "remove spare");
     ox_fs_unlink(s->fs, &s->prepare_op, path);
-    return OX_WAIT(q, prepare_spare_dropped);
+    return OX_THEN(q, prepare_spare_dropped);
 }
 
 static ox_step prepare_spaced(struct ox_seq *q)
 {
     struct store *s = prepare_store(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     s->space = s->space_new;
     s->plan = space_plan(s);
     if (s->plan.source == SPACE_DROP_SPARE)
@@ -178,11 +173,7 @@ static ox_step prepare_header(struct ox_seq *q)
 {
     struct store *s = prepare_store(q);
     struct segment *seg = s->preparing->seg;
-    struct ox_segment_header h = {.number = seg->number, .file_bytes = seg->file_bytes, .made_ms = ox_wall_ms(s->loop)};
-    for (size_t i = 0; i < OX_IDENTITY_BYTES; i++)
-        h.identity[i] = s->meta.identity[i];
-    s->prepare_block = ox_malloc(OX_SEG_BLOCK);
-    ox_segment_header_encode(s->prepare_block, &h);
+    s->prepare_block = segment_header(s, seg);
     s->prepare_iov = (struct iovec){s->prepare_block, OX_SEG_BLOCK};
     ox_seq_bind(q, &s->prepare_op, "write header");
     ox_file_write(seg->file, &s->prepare_op, &s->prepare_iov, 1, 0, true);
@@ -333,14 +324,7 @@ static ox_step prepare_filled(struct ox_seq *q)
         return OX_GOTO(q, prepare_space_out);
     ox_seq_bind(q, &s->prepare_op, "sync zeros");
     ox_file_sync(t->seg->file, &s->prepare_op);
-    return OX_WAIT(q, prepare_synced);
-}
-
-static ox_step prepare_synced(struct ox_seq *q)
-{
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
-    return OX_GOTO(q, prepare_pause);
+    return OX_THEN(q, prepare_pause);
 }
 
 // It did not become ready: it is forgotten here; what became of its file, prepare_undo has seen to.

@@ -16,14 +16,6 @@ static bool segment_is_written(const struct segment *seg)
     return !seg->missing && seg->state != SEGMENT_READY && seg->state != SEGMENT_FREEING;
 }
 
-uint64_t presence_newest(const struct store *s)
-{
-    for (size_t i = s->seg_count; i-- > 0;)
-        if (segment_is_written(s->segs[i]))
-            return s->segs[i]->number;
-    return 0;
-}
-
 void presence_lost(struct store *s, const char *path)
 {
     if (!s->vanished)
@@ -34,16 +26,16 @@ void presence_lost(struct store *s, const char *path)
     journal_fail(s, OX_E_NOT_FOUND);
 }
 
-enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t newest)
+enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t begun)
 {
     if (list_err == OX_E_NOT_FOUND)
         presence_lost(s, s->dir);
-    for (size_t i = 0; list_err == OX_OK && !s->vanished && i < s->seg_count && s->segs[i]->number <= newest; i++) {
+    for (size_t i = 0; list_err == OX_OK && !s->vanished && i < s->seg_count; i++) {
         OX_CLEANUP(ox_free_ptr)
-        char *path = segment_path(s, s->segs[i]->number);
+        char *path = segment_file_path(s, s->segs[i]);
         bool listed = files->count > 0 &&
                       bsearch(strrchr(path, '/') + 1, files->items, files->count, sizeof *files->items, dirent_compare);
-        if (!listed && segment_is_written(s->segs[i]))
+        if (!listed && segment_is_written(s->segs[i]) && s->segs[i]->begun <= begun)
             presence_lost(s, path);
     }
     return s->vanished ? OX_E_PLACE_FAILED : list_err;

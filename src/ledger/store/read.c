@@ -1,4 +1,4 @@
-// read.c - reads entries: where each is (unsealed index, extent and index block), then one read per stretch of neighbours, every record checked.
+// read.c - reads entries: where each is (unsealed index, extent and index block), then one read for those of each segment, every record checked.
 #include <stdio.h>
 #include <string.h>
 
@@ -19,13 +19,17 @@ struct reading {
     struct segment *seg; // pinned during a stretch
     struct ox_table_extent extent;
     struct ox_item items[READ_ITEMS];
+    uint32_t item_at[READ_ITEMS]; // where each record will be in `data`
     uint32_t item_count;
+    uint64_t item_bytes; // of their payloads
+    struct ox_file_range ranges[READ_ITEMS];
+    uint32_t range_count;
     uint8_t *block; // an index block being read
     uint32_t block_index;
     size_t got;
     struct ox_buf data;
     uint8_t *into;
-    size_t want;
+    size_t want; // bytes of the ranges
 };
 
 static ox_step read_plan(struct ox_seq *q);
@@ -69,7 +73,7 @@ static ox_step read_end(struct reading *g, enum ox_err err)
 static ox_step read_corrupt(struct reading *g, const char *what, uint64_t offset)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *path = g->seg ? segment_path(g->store, g->seg->number) : ox_strdup("-");
+    char *path = g->seg ? segment_file_path(g->store, g->seg) : ox_strdup("-");
     if (g->read->count == 0) {
         const char *name = strrchr(path, '/');
         snprintf(g->read->where, sizeof g->read->where, "ledger=%lld entry=%lld file=%.60s offset=%llu: %s",
@@ -81,19 +85,25 @@ static ox_step read_corrupt(struct reading *g, const char *what, uint64_t offset
     return read_end(g, OX_E_CORRUPT);
 }
 
-// Takes items of neighbouring entries while they stand close together and the read still wants them.
+// Takes the item of the next entry while the read still wants it. Records that stand close together share a range.
 static bool read_take_item(struct reading *g, struct ox_item item)
 {
-    uint64_t end = (uint64_t)item.offset + OX_RECORD_HEADER_BYTES + item.length;
-    if (g->item_count > 0) {
-        struct ox_item first = g->items[0], before = g->items[g->item_count - 1];
-        uint64_t before_end = (uint64_t)before.offset + OX_RECORD_HEADER_BYTES + before.length;
-        if (g->item_count == READ_ITEMS || item.offset < before_end || item.offset - before_end > STORE_READ_GAP)
-            return false;
-        if (end - first.offset > STORE_READ_CHUNK || g->bytes + (before_end - first.offset) > g->read->bytes_max)
-            return false;
+    size_t len = OX_RECORD_HEADER_BYTES + (size_t)item.length;
+    struct ox_file_range *before = g->range_count ? &g->ranges[g->range_count - 1] : NULL;
+    if (before && (g->item_count == READ_ITEMS || item.offset < before->offset + before->len ||
+                   g->want + len > STORE_READ_CHUNK || g->bytes + g->item_bytes > g->read->bytes_max))
+        return false;
+    size_t gap = before ? item.offset - before->offset - before->len : SIZE_MAX;
+    if (gap <= STORE_READ_GAP) {
+        before->len += gap + len;
+        g->want += gap;
+    } else {
+        g->ranges[g->range_count++] = (struct ox_file_range){item.offset, len};
     }
+    g->item_at[g->item_count] = (uint32_t)g->want;
     g->items[g->item_count++] = item;
+    g->item_bytes += item.length;
+    g->want += len;
     return true;
 }
 
@@ -123,7 +133,8 @@ static ox_step read_plan(struct ox_seq *q)
 {
     struct reading *g = read_of(q);
     struct sledger *sl = g->sl;
-    g->item_count = 0;
+    g->item_count = g->range_count = 0;
+    g->item_bytes = g->want = 0;
     if (!read_wants_more(g))
         return read_end(g, OX_OK);
     if (sl->deleted)
@@ -252,14 +263,12 @@ static ox_step read_rebuilt(struct ox_seq *q)
 static ox_step read_data(struct ox_seq *q)
 {
     struct reading *g = read_of(q);
-    struct ox_item first = g->items[0], last = g->items[g->item_count - 1];
-    uint64_t end = (uint64_t)last.offset + OX_RECORD_HEADER_BYTES + last.length;
-    if (end > g->seg->file_bytes)
-        return read_corrupt(g, "the index points beyond the file", first.offset);
-    g->want = (size_t)(end - first.offset);
+    const struct ox_file_range *last = &g->ranges[g->range_count - 1];
+    if (last->offset + last->len > g->seg->file_bytes)
+        return read_corrupt(g, "the index points beyond the file", g->items[0].offset);
     g->data = ox_buf_new(g->want, &g->into);
     ox_seq_bind(q, &g->op, "read entries");
-    ox_file_read(g->seg->file, &g->op, g->into, g->want, first.offset, &g->got);
+    ox_file_read_ranges(g->seg->file, &g->op, g->into, g->ranges, g->range_count, &g->got);
     return OX_WAIT(q, read_data_got);
 }
 
@@ -273,10 +282,11 @@ static void read_give(struct reading *g, size_t from, size_t len)
 }
 
 // Checks one record of the stretch and gives it. False: damaged.
-static bool read_check(struct reading *g, struct ox_item item)
+static bool read_check(struct reading *g, uint32_t index)
 {
+    struct ox_item item = g->items[index];
     struct ox_segment_record rec;
-    size_t at = item.offset - g->items[0].offset, avail = OX_RECORD_HEADER_BYTES + (size_t)item.length;
+    size_t at = g->item_at[index], avail = OX_RECORD_HEADER_BYTES + (size_t)item.length;
     if (at + avail > g->got || ox_segment_record_decode(g->into + at, avail, g->store->salt, g->seg->number, &rec) != OX_OK)
         return false;
     bool named = rec.ledger == g->sl->id && rec.entry == g->entry && rec.length == item.length &&
@@ -292,7 +302,7 @@ static ox_step read_data_got(struct ox_seq *q)
     if (q->err != OX_OK)
         return read_end(g, q->err);
     for (uint32_t i = 0; i < g->item_count && read_wants_more(g); i++) {
-        if (!read_check(g, g->items[i]))
+        if (!read_check(g, i))
             return read_corrupt(g, "the record's checksum or its ledger and entry id are wrong", g->items[i].offset);
     }
     ox_buf_unref(&g->data);

@@ -44,9 +44,12 @@ struct store_opening {
     size_t copy_count, copy_cap;
     uint64_t copy_bytes;
     uint32_t *offsets;
-    bool in_place; // too much to copy: synced where it is
-    bool lost;     // a part of the journal that was durable is missing
-    bool salvaged; // records may have been lost together with their names
+    bool in_place;    // too much to copy: synced where it is
+    bool has_unknown; // the directory has segments or packs that the table does not reference
+    bool has_packs;   // the directory has such files
+    bool incomplete;  // the file of a sealed segment is missing
+    bool lost;        // a part of the journal that was durable is missing
+    bool salvaged;    // records may have been lost together with their names
 };
 
 static ox_step open_looked(struct ox_seq *q);
@@ -65,7 +68,6 @@ static ox_step open_replay_read(struct ox_seq *q);
 static ox_step open_replay_scan(struct ox_seq *q);
 static ox_step open_decide(struct ox_seq *q);
 static ox_step open_sync(struct ox_seq *q);
-static ox_step open_synced(struct ox_seq *q);
 static ox_step open_apply(struct ox_seq *q);
 static ox_step open_segment(struct ox_seq *q);
 static ox_step open_cut(struct ox_seq *q);
@@ -121,15 +123,13 @@ static ox_step open_mkdir(struct ox_seq *q)
     struct store_opening *o = opening_of(q);
     ox_seq_bind(q, &o->op, "make directory");
     ox_fs_mkdir(o->store->fs, &o->op, o->store->dir);
-    return OX_WAIT(q, open_sync_parent);
+    return OX_THEN(q, open_sync_parent);
 }
 
 // The directory's own name is made durable, too.
 static ox_step open_sync_parent(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     const char *slash = strrchr(o->store->dir, '/');
     OX_CLEANUP(ox_free_ptr)
     char *parent = slash ? ox_strndup(o->store->dir, OX_MAX((size_t)(slash - o->store->dir), (size_t)1)) : ox_strdup(".");
@@ -164,17 +164,15 @@ static ox_step open_locked(struct ox_seq *q)
         return OX_FINISH(q, q->err);
     ox_seq_bind(q, &o->op, "open table");
     ox_table_open(o->store->loop, &o->op, o->store->cfg.table, o->store->dir, &o->store->table);
-    return OX_WAIT(q, open_load);
+    return OX_THEN(q, open_load);
 }
 
 static ox_step open_load(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     ox_seq_bind(q, &o->op, "load table");
     ox_table_load(o->store->table, &o->op, &o->image);
-    return OX_WAIT(q, open_loaded);
+    return OX_THEN(q, open_loaded);
 }
 
 static void open_new_identity(struct store *s)
@@ -195,8 +193,6 @@ static ox_step open_loaded(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
     struct store *s = o->store;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     s->meta = o->image.meta;
     if (!o->image.fresh)
         return OX_GOTO(q, open_list);
@@ -218,7 +214,7 @@ static ox_step open_list(struct ox_seq *q)
         o->mark = s->meta.durable;
     ox_seq_bind(q, &o->op, "list directory");
     ox_fs_list(s->fs, &o->op, s->dir, &o->list);
-    return OX_WAIT(q, open_listed);
+    return OX_THEN(q, open_listed);
 }
 
 // The number in a name such as seg-00000000000000ff.
@@ -235,6 +231,12 @@ static bool open_name_number(const char *name, const char *prefix, uint64_t *ret
 static void open_garbage(struct store_opening *o, const char *name)
 {
     *OX_APPEND(o->garbage, o->garbage_count, o->garbage_cap) = ox_asprintf("%s/%s", o->store->dir, name);
+}
+
+static void open_unknown(struct store_opening *o, const char *name)
+{
+    o->has_unknown = true;
+    open_garbage(o, name);
 }
 
 static void open_spare(struct store *s, const char *name)
@@ -258,10 +260,18 @@ static void open_take_file(struct store_opening *o, const struct ox_dirent *file
         if (seg) {
             seg->missing = false;
         } else if (number < s->meta.covered) {
-            open_garbage(o, file->name); // forgotten by the table before its file was given away
+            open_unknown(o, file->name); // forgotten by the table before its file was given away
         } else {
             *OX_APPEND(o->replays, o->replay_count, o->replay_cap) = (struct replay){.number = number, .size = file->size};
         }
+    } else if (open_name_number(file->name, "pack-", &number)) {
+        struct segment *seg = segment_find(s, number);
+        s->last_number = OX_MAX(s->last_number, number);
+        o->has_packs = true;
+        if (seg && seg->packed)
+            seg->missing = false;
+        else
+            open_unknown(o, file->name); // it was never sealed, or the table has forgotten it
     }
 }
 
@@ -276,45 +286,56 @@ static void open_take_segments(struct store_opening *o)
         seg->used = row->used;
         seg->items = row->items;
         seg->runs = row->runs;
+        seg->packed = row->packed;
         seg->missing = true;
     }
+}
+
+static void open_report_missing(struct store_opening *o, const struct segment *seg)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = segment_file_path(o->store, seg);
+    o->incomplete = true;
+    ox_error(o->store->log, "store.segment.missing", "segment=%llu dir=\"%s\" file=%s entries=%llu",
+             (unsigned long long)seg->number, o->store->dir, strrchr(path, '/') + 1, (unsigned long long)seg->live_entries);
 }
 
 static ox_step open_listed(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
     struct store *s = o->store;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     open_take_segments(o);
     for (size_t i = 0; i < o->list.count; i++)
         open_take_file(o, &o->list.items[i]);
-    if (o->image.fresh && o->replay_count > 0) {
+    if (o->image.fresh && (o->replay_count > 0 || o->has_packs)) {
         ox_error(s->log, "store.table.missing",
                  "dir=\"%s\" hint=\"the directory has segment files but no ledger table: restore table.mdb\"", s->dir);
         return OX_FINISH(q, OX_E_CORRUPT);
     }
-    for (size_t i = 0; i < s->seg_count; i++) {
+    for (size_t i = 0; i < s->seg_count; i++)
         if (s->segs[i]->missing)
-            ox_error(s->log, "store.segment.missing", "segment=%llu dir=\"%s\" file=seg-%016llx entries=%llu",
-                     (unsigned long long)s->segs[i]->number, s->dir, (unsigned long long)s->segs[i]->number,
-                     (unsigned long long)s->segs[i]->live_entries);
-    }
+            open_report_missing(o, s->segs[i]);
     o->replay_index = o->replay_count;
     if (!o->image.fresh)
-        return OX_GOTO(q, open_clean);
+        return OX_GOTO(q, open_replay);
     // The identity is durable before the first segment carries it.
     o->changes.meta = s->meta;
     ox_seq_bind(q, &o->op, "write identity");
     ox_table_commit(s->table, &o->op, &o->changes);
-    return OX_WAIT(q, open_cleaned);
+    return OX_THEN(q, open_replay);
+}
+
+// Where something is missing, a file that the table does not know may be its only copy.
+static bool open_table_may_be_old(const struct store_opening *o)
+{
+    return o->has_unknown && (o->lost || o->incomplete);
 }
 
 static ox_step open_clean(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
-    if (o->garbage_count == 0)
-        return OX_GOTO(q, open_replay);
+    if (o->garbage_count == 0 || open_table_may_be_old(o))
+        return OX_GOTO(q, open_apply);
     OX_CLEANUP(ox_free_ptr)
     char *path = o->garbage[--o->garbage_count];
     ox_seq_bind(q, &o->op, "remove file");
@@ -571,7 +592,13 @@ static ox_step open_decide(struct ox_seq *q)
     struct store_opening *o = opening_of(q);
     open_sort_batches(o);
     open_check_mark(o);
-    if (o->lost && !o->store->cfg.accept_loss)
+    if (open_table_may_be_old(o))
+        ox_error(o->store->log, "store.table.old", "dir=\"%s\" reason=" OX_LOG_Q " hint=" OX_LOG_Q, o->store->dir,
+                 "files that the ledger table needs are missing, and others are there that it does not know",
+                 o->store->cfg.accept_loss ? "continuing without the missing files, and keeping the others"
+                                           : "restore the newest table.mdb or the missing files, or set "
+                                             "autoSkipNonRecoverableData=true to continue without them");
+    if ((o->lost || open_table_may_be_old(o)) && !o->store->cfg.accept_loss)
         return OX_FINISH(q, OX_E_CORRUPT);
     for (size_t i = 0; i < o->replay_count; i++) {
         struct replay *r = &o->replays[i];
@@ -583,7 +610,7 @@ static ox_step open_decide(struct ox_seq *q)
     }
     o->in_place = o->copy_bytes + 4 * OX_SEG_BLOCK > o->store->cfg.segment_bytes;
     o->replay_index = 0;
-    return o->in_place ? OX_GOTO(q, open_sync) : OX_GOTO(q, open_apply);
+    return o->in_place ? OX_GOTO(q, open_sync) : OX_GOTO(q, open_clean);
 }
 
 static ox_step open_sync(struct ox_seq *q)
@@ -591,18 +618,11 @@ static ox_step open_sync(struct ox_seq *q)
     struct store_opening *o = opening_of(q);
     if (o->replay_index == o->replay_count) {
         o->copy_count = 0;
-        return OX_GOTO(q, open_apply);
+        return OX_GOTO(q, open_clean);
     }
     ox_seq_bind(q, &o->op, "sync segment");
     ox_file_sync(o->replays[o->replay_index++].file, &o->op);
-    return OX_WAIT(q, open_synced);
-}
-
-static ox_step open_synced(struct ox_seq *q)
-{
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
-    return OX_GOTO(q, open_sync);
+    return OX_THEN(q, open_sync);
 }
 
 static void open_apply_record(struct store_opening *o, const struct replay *r, const struct ox_scan_record *rec)
@@ -709,15 +729,13 @@ static ox_step open_segment(struct ox_seq *q)
     o->offsets = ox_calloc(o->copy_count + 1, sizeof *o->offsets);
     ox_seq_bind(q, &o->op, "copy the journal's end");
     journal_write_cut(s, &o->op, o->copies, o->copy_count, o->offsets);
-    return OX_WAIT(q, open_cut);
+    return OX_THEN(q, open_cut);
 }
 
 static ox_step open_cut(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
     struct store *s = o->store;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     OX_CRASHPOINT(s->loop, "store.open.copied");
     for (size_t i = 0; i < o->copy_count; i++) {
         struct ox_kv custom = {0};

@@ -1,14 +1,15 @@
 // release.c - returns surplus spare files to the file system without stalling the journal.
 //
 // Freeing a file's blocks can hold up every sync on the disk, for tens of milliseconds per segment where the file system
-// discards them. So a file is truncated in steps, with long pauses while the journal is busy. A busy journal reuses the
-// waiting files, so they do not pile up.
+// discards them. So a file is truncated in short steps, which take a small share of the time while the journal is
+// busy.
 #include "ledger/store/store_int.h"
 
-#define RELEASE_STEP_BYTES (UINT64_C(4) << 20)
-#define RELEASE_PAUSE_FACTOR 400U     // beside a busy journal, a pause is this many times as long as the step before it
-#define RELEASE_CHECK_NS (50 * OX_MS) // a journal that writes nothing for this long is idle
-#define RELEASE_SCARCE_PARTS 10U      // no pauses while less than this part of the disk is free above the reserve
+#define RELEASE_STEP_BYTES (UINT64_C(2) << 20)
+#define RELEASE_PAUSE_FACTOR \
+    16U // beside a busy journal, a pause is at most this many times as long as the step before it
+#define RELEASE_WITHIN_NS (18 * OX_SEC) // pauses shrink, down to the length of a step, to finish in about this time
+#define RELEASE_CHECK_NS (50 * OX_MS)   // a journal that writes nothing for this long is idle
 
 struct release {
     struct ox_seq seq;
@@ -16,8 +17,9 @@ struct release {
     struct store *store;
     char *path;
     struct ox_file *file;
-    uint64_t bytes;    // left in the file
-    uint64_t began_ns; // of the step under way
+    uint64_t bytes;     // left in the file
+    size_t spares_most; // that were waiting at once
+    uint64_t began_ns;  // of the step under way
 };
 
 static ox_step release_open(struct ox_seq *q);
@@ -30,12 +32,12 @@ static struct release *release_of(struct ox_seq *q)
 
 static bool release_is_wanted(const struct store *s)
 {
-    return s->spare_count > STORE_SPARES_MAX && !s->closing && !s->loop->dead;
+    return s->spare_count > space_spares_wanted(s) && !s->closing && !s->loop->dead;
 }
 
 static bool release_is_urgent(const struct store *s)
 {
-    return s->full || s->closing || s->space.available < s->cfg.reserve_bytes + s->space.total / RELEASE_SCARCE_PARTS;
+    return s->closing || space_is_scarce(s);
 }
 
 // A file that could not be removed is found again at the next start.
@@ -44,6 +46,8 @@ static ox_step release_removed(struct ox_seq *q)
     struct release *r = release_of(q);
     if (q->err != OX_OK && q->err != OX_E_SHUTDOWN)
         ox_warn(r->store->log, "store.spare.not_removed", "file=" OX_LOG_Q " error=%s", r->path, ox_err_name(q->err));
+    if (q->err == OX_OK)
+        space_freed(r->store, r->store->cfg.segment_bytes);
     ox_free(r->path);
     return OX_GOTO(q, release_open);
 }
@@ -62,8 +66,12 @@ static ox_step release_remove(struct ox_seq *q)
 static ox_step release_stepped(struct ox_seq *q)
 {
     struct release *r = release_of(q);
-    uint64_t now = ox_now_ns(q->loop);
-    r->store->release_resume_ns = now + (now - r->began_ns) * RELEASE_PAUSE_FACTOR;
+    struct store *s = r->store;
+    uint64_t now = ox_now_ns(q->loop), step_ns = now - r->began_ns;
+    r->spares_most = OX_MAX(r->spares_most, s->spare_count + 1);
+    uint64_t period_ns = RELEASE_WITHIN_NS / (r->spares_most * s->cfg.segment_bytes / RELEASE_STEP_BYTES + 1);
+    uint64_t pause_ns = OX_MIN(step_ns * RELEASE_PAUSE_FACTOR, period_ns - OX_MIN(period_ns, step_ns));
+    s->release_resume_ns = now + OX_MAX(pause_ns, step_ns);
     return release_step(q);
 }
 
@@ -76,7 +84,7 @@ static ox_step release_step(struct ox_seq *q)
     r->began_ns = ox_now_ns(q->loop);
     bool busy = r->began_ns - s->journal.written_ns < RELEASE_CHECK_NS || !journal_idle(s);
     if (busy && r->began_ns < s->release_resume_ns && !release_is_urgent(s))
-        return OX_SLEEP(q, RELEASE_CHECK_NS, release_step);
+        return OX_SLEEP(q, OX_MIN(s->release_resume_ns - r->began_ns, RELEASE_CHECK_NS), release_step);
     r->bytes -= release_is_urgent(s) ? r->bytes : OX_MIN(r->bytes, RELEASE_STEP_BYTES);
     ox_seq_bind(q, &r->op, "truncate spare");
     ox_file_truncate(r->file, &r->op, r->bytes);

@@ -76,6 +76,8 @@ static void rows_delete(struct store *s, struct tail *t, int64_t id)
         }
         ox_index_drop(&older->index, id);
     }
+    if (s->pack)
+        ox_index_drop(&s->pack->index, id);
     rows_get(t, id)->deleted = true;
     maintain_delete(s, id);
 }
@@ -119,7 +121,7 @@ void rows_apply(struct store *s, struct tail *t, const struct ox_segment_record 
     case OX_REC_CLOSE: rows_close(t, r); break;
     case OX_REC_DELETE: rows_delete(s, t, r->ledger); break;
     case OX_REC_ID: s->id_ceiling = OX_MAX(s->id_ceiling, r->entry); break;
-    case OX_REC_MOVED: {
+    case OX_REC_MOVED: { // earlier releases compacted into the journal
         struct tail_row *row = rows_find(t, r->ledger);
         if (!row || !row->row.deleted)
             ox_index_add(&t->index, r->ledger, r->entry, (struct ox_item){offset, r->length});

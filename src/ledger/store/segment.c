@@ -1,4 +1,6 @@
 // segment.c - the set of segments: states, files that open on demand, pins; and the memory of unsealed ones.
+#include <string.h>
+
 #include "base/assert.h"
 #include "base/search.h"
 #include "ledger/store/store_int.h"
@@ -27,6 +29,8 @@ void segment_set_state(struct store *s, struct segment *seg, enum segment_state 
     ox_debug(s->log, "store.segment.state", "segment=%llu old=%s new=%s", (unsigned long long)seg->number,
              segment_state_names[seg->state], segment_state_names[to]);
     seg->state = to;
+    if (to == SEGMENT_CURRENT)
+        seg->begun = ++s->segments_begun;
 }
 
 // Where a number is or would be.
@@ -88,6 +92,21 @@ char *segment_spare_path(const struct store *s, uint64_t number)
     return ox_asprintf("%s/spare-%016llx", s->dir, (unsigned long long)number);
 }
 
+char *segment_file_path(const struct store *s, const struct segment *seg)
+{
+    return seg->packed ? ox_asprintf("%s/pack-%016llx", s->dir, (unsigned long long)seg->number)
+                       : segment_path(s, seg->number);
+}
+
+uint8_t *segment_header(const struct store *s, const struct segment *seg)
+{
+    struct ox_segment_header h = {.number = seg->number, .file_bytes = seg->file_bytes, .made_ms = ox_wall_ms(s->loop)};
+    uint8_t *block = ox_malloc(OX_SEG_BLOCK);
+    memcpy(h.identity, s->meta.identity, OX_IDENTITY_BYTES);
+    ox_segment_header_encode(block, &h);
+    return block;
+}
+
 // Closes the coldest file of a sealed segment when too many are open.
 static void segment_limit_files(struct store *s)
 {
@@ -142,7 +161,7 @@ void segment_open(struct store *s, struct segment *seg, struct ox_op *op)
     o->user = op;
     ox_op_init(&o->op, s->loop, segment_opened, "open segment");
     OX_CLEANUP(ox_free_ptr)
-    char *path = segment_path(s, seg->number);
+    char *path = segment_file_path(s, seg);
     ox_file_open(s->fs, &o->op, OX_LANE_POOL, path, OX_OPEN_READ | OX_OPEN_WRITE, &o->file, &o->size);
 }
 
@@ -155,8 +174,10 @@ void segment_pin(struct store *s, struct segment *seg)
 void segment_unpin(struct store *s, struct segment *seg)
 {
     OX_ASSERT(seg->pins > 0);
-    if (--seg->pins == 0 && seg->live_entries == 0)
-        store_woken(s);
+    if (--seg->pins > 0 || seg->live_entries > 0 || seg->state != SEGMENT_SEALED)
+        return;
+    s->empty_due = true;
+    store_woken(s);
 }
 
 struct tail *tail_new(struct segment *seg)

@@ -21,8 +21,7 @@ void ox_store_config_init(struct ox_store_config *config, const char *dir)
         .index_cache_bytes = OX_INDEX_CACHE_BYTES,
         .batch_bytes_max = UINT64_C(4) << 20,
         .inflight_bytes_max = 2 * (uint64_t)OX_TOTAL_INFLIGHT_BYTES,
-        .compaction_bytes_per_s = UINT64_C(16) << 20,
-        .compaction_percent = 40,
+        .compaction_percent = 75,
         .journal_lane = OX_LANE_JOURNAL,
         .table = ox_table_lmdb(),
     };
@@ -43,6 +42,10 @@ static void store_space_measured(struct ox_op *op)
     struct store *s = CONTAINER_OF(op, struct store, space_op);
     if (op->err == OX_OK)
         s->space = s->space_new2;
+    s->journal_recent = (uint64_t)s->m_batch_bytes.value - s->journal_seen;
+    s->journal_seen += s->journal_recent;
+    s->sparse_due = true;
+    s->cramped = s->cramped && s->space.available < s->cfg.reserve_bytes;
     if (op->err == OX_E_NOT_FOUND && s->open)
         presence_lost(s, s->dir);
     if (!s->closing && !s->loop->dead)
@@ -68,6 +71,7 @@ struct store *store_new(struct ox_loop *loop, struct ox_fs *fs, const struct ox_
 {
     struct store *s = ox_malloc(sizeof *s);
     s->loop = loop;
+    s->empty_due = true;
     s->fs = fs;
     s->log = loop->log;
     s->cfg = *config;
@@ -104,8 +108,8 @@ void ox_store_settings_changed(struct ox_place *place, const struct ox_store_con
     s->cfg.reserve_bytes = config->reserve_bytes;
     s->cfg.inflight_bytes_max = config->inflight_bytes_max;
     s->cfg.compaction_percent = config->compaction_percent;
-    if (config->compaction_bytes_per_s) // a run that is under way goes on at its old rate when there are to be no more
-        s->cfg.compaction_bytes_per_s = config->compaction_bytes_per_s;
+    s->cfg.compaction_bytes_per_s = config->compaction_bytes_per_s;
+    s->sparse_due = true;
     compact_kick(s);
 }
 
@@ -115,13 +119,14 @@ static void store_free_tails(struct store *s)
         tail_free(tail);
     if (s->next)
         tail_free(s->next);
+    if (s->pack)
+        tail_free(s->pack);
 }
 
 void store_free(struct store *s)
 {
     OX_ASSERT(ox_map_count(&s->ledgers) == 0); // every handle has been released
     journal_fini(s);
-    compact_fini(s);
     maintain_fini(s);
     ox_timer_stop(&s->prepare_timer);
     ox_timer_stop(&s->space_timer);
@@ -153,6 +158,7 @@ void store_capacity(struct ox_place *p, struct ox_capacity *ret)
                                 .reserve = s->cfg.reserve_bytes,
                                 .step = s->cfg.segment_bytes,
                                 .exhausted = s->exhausted,
+                                .pressed = s->full || s->cramped,
                                 .writable = s->open && !s->failed && !s->full && !stuck};
     for (size_t i = 0; i < s->seg_count; i++)
         ret->used_live += s->segs[i]->live;
@@ -174,7 +180,7 @@ static struct store *close_of(struct ox_seq *q)
 
 static bool close_quiet(const struct store *s)
 {
-    return journal_idle(s) && !prepare_active(s) && maintain_idle(s) && compact_idle(s) && s->place.busy == 0 &&
+    return journal_idle(s) && !prepare_active(s) && maintain_idle(s) && !s->compaction && s->place.busy == 0 &&
            !ox_op_pending(&s->space_op) && !s->release;
 }
 

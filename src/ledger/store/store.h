@@ -20,19 +20,19 @@ struct ox_store_config {
     uint64_t segment_bytes; // of one segment file, a multiple of 4096, 256 KiB to 1 GiB
     enum ox_store_sync sync;
     uint32_t sync_interval_ms;
-    uint64_t reserve_bytes;      // free bytes of the file system below which no new segment is made
-    uint64_t index_cache_bytes;  // index blocks of sealed segments
-    uint64_t batch_bytes_max;    // one write; an entry above it makes a batch of its own
-    uint64_t inflight_bytes_max; // appends that wait or are being written; beyond it an append fails with LIMIT
-    uint64_t compaction_bytes_per_s;
-    uint32_t compaction_percent; // segments whose live share of the file is below it are compacted; 0: never
-    enum ox_lane journal_lane;   // of writes and syncs; places that share one wait for each other's disks
-    struct ox_metrics *metrics;  // or NULL
+    uint64_t reserve_bytes;          // free bytes of the file system below which no new segment is made
+    uint64_t index_cache_bytes;      // index blocks of sealed segments
+    uint64_t batch_bytes_max;        // one write; an entry above it makes a batch of its own
+    uint64_t inflight_bytes_max;     // appends that wait or are being written; beyond it an append fails with LIMIT
+    uint64_t compaction_bytes_per_s; // 0: automatic, which is faster the more there is to copy
+    uint32_t compaction_percent;     // segments whose live share of the file is below it may be compacted; 0: never
+    enum ox_lane journal_lane;       // of writes and syncs; places that share one wait for each other's disks
+    struct ox_metrics *metrics;      // or NULL
     bool existing; // only one that is there already is opened: where nothing of a store is, NOT_FOUND, and nothing is made
-    bool accept_loss; // open even if a part of the journal that was durable is missing
+    bool accept_loss;             // open even if a part of the journal that was durable is missing
     struct ox_table_source table; // of the ledger table
 };
-// Defaults: OX_SEGMENT_BYTES, sync, 256 MiB reserve, OX_INDEX_CACHE_BYTES, 4 MiB batches, 2x OX_TOTAL_INFLIGHT_BYTES, 16 MiB/s below 40 %, LMDB.
+// Defaults: OX_SEGMENT_BYTES, sync, 256 MiB reserve, OX_INDEX_CACHE_BYTES, 4 MiB batches, 2x OX_TOTAL_INFLIGHT_BYTES, automatic compaction below 75 %, LMDB.
 void ox_store_config_init(struct ox_store_config *config, const char *dir);
 
 // Opens the store: makes what is missing, takes the directory's lock, replays the journal behind the table. *ret is closed with ox_place_close.

@@ -27,15 +27,15 @@
 #define STORE_NEXT_AT \
     8u // a part of a segment: when so much is taken, the next one is made, and zeros have come too late for this one
 #define STORE_ZERO_LOOK_NS (20 * OX_MS)  // until the next look at the batches' size
-#define STORE_READ_CHUNK (1024u * 1024u) // one read of neighbouring entries
-#define STORE_READ_GAP (16u * 1024u)     // read through gaps up to this
+#define STORE_READ_CHUNK (1024u * 1024u) // one read of a segment
+#define STORE_READ_GAP 4096u             // copying a gap up to this size costs less than another system call
 #define STORE_READ_ENTRIES_MAX 10000u    // of one read operation
 #define STORE_META_ROOM \
     (64u * 1024u) // at least kept in the last segment for closes and deletes while there is no next one
 #define STORE_SMALL_BYTES (64u * 1024u) // the least that start-up makes of its first segment when the disk is full
 #define STORE_ID_MAX (INT64_MAX - 1000000)
 #define STORE_IDS_AHEAD 1000        // ids that one record makes available
-#define STORE_SPARES_MAX 2u         // emptied files kept for reuse
+#define STORE_SPARES_MAX 2u         // emptied files that an idle store keeps for reuse
 #define STORE_OPEN_FILES_MAX 128u   // of sealed segments
 #define STORE_TAILS_MAX 6u          // unsealed segments before appends wait for the table
 #define STORE_IDLE_NS (200 * OX_MS) // a journal that rests this long has its durable position stored in the table
@@ -57,12 +57,14 @@ struct segment {
     uint64_t number;
     struct ox_file *file; // on the pool; NULL: not open
     uint64_t file_bytes, live, live_entries;
+    uint64_t begun;   // the store's `segments_begun` when its file came to matter (presence.c)
     uint64_t touched; // when last read, for closing the coldest file
     uint32_t used, items, runs;
     uint32_t pins; // reads and copies under way: not to be closed or freed
     enum segment_state state;
     bool keep;     // cannot be compacted: it holds damage
-    bool moved;    // compacted: what lived there lives in a tail
+    bool moved;    // compacted: what lives there has been copied into a pack
+    bool packed;   // a pack: written by compaction and not by the journal (pack.c)
     bool missing;  // the table knows it, the directory does not
     bool overflow; // taken out of the reserve of a full disk; it accepts no appends (space.c)
 };
@@ -190,6 +192,7 @@ struct store {
     struct ox_table_meta meta; // as the table holds it, or is being told
     struct segment **segs;     // sorted by number
     size_t seg_count, seg_cap;
+    uint64_t segments_begun;
     uint32_t open_files;
     uint64_t last_number; // of a segment, ever
     struct ox_list tails; // oldest first; the last one is current
@@ -206,13 +209,15 @@ struct store {
     bool open, closing, failed, full;
     bool vanished;              // a segment file was removed from outside (presence.c)
     bool exhausted;             // full, and the current segment takes no more appends either
-    uint64_t credit;            // bytes that the store has freed and may take again below the reserve
+    bool cramped;               // it started in the reserve, and has freed nothing since
+    int64_t credit;             // bytes that the store has freed and may take again below the reserve; negative: owed
     struct release *release;    // release.c; NULL while it rests
     uint64_t release_resume_ns; // the end of its pause
     struct ox_space space;
     struct ox_op space_op;
     struct ox_space space_new, space_new2; // of prepare.c, of the timer
     struct ox_timer space_timer;
+    uint64_t journal_seen, journal_recent; // bytes written up to the last measurement of space, and since the one before
     // prepare.c
     struct ox_seq prepare;
     struct ox_op prepare_op;
@@ -237,8 +242,12 @@ struct store {
     struct ox_timer idle_timer;
     struct ox_journal_pos idle_mark; // the durable position when that timer was started
     bool checkpoint_due;
-    bool stuck; // the last background job has failed and is tried again
+    bool stuck;      // the last background job has failed and is tried again
+    bool empty_due;  // a segment may have become empty since the last search
+    bool sparse_due; // a segment may have become worth compacting since the last search
     struct compaction *compaction;
+    struct tail *pack;             // being written by compaction, or waiting to be sealed
+    struct batch *pack_batch;      // the copies that are not written yet
     struct store_opening *opening; // recover.c; NULL once open
     bool current_needed;           // start-up may go below the reserve for its first segment
     // close
@@ -272,6 +281,10 @@ void segment_free(struct store *s, struct segment *seg);
 // DIR/seg-NUMBER, DIR/spare-NUMBER; to be freed.
 char *segment_path(const struct store *s, uint64_t number);
 char *segment_spare_path(const struct store *s, uint64_t number);
+// DIR/pack-NUMBER for a pack, and otherwise as segment_path.
+char *segment_file_path(const struct store *s, const struct segment *seg);
+// The first block of a segment's file; to be freed.
+uint8_t *segment_header(const struct store *s, const struct segment *seg);
 // Opens the file if it is not open (op finishes with OK). The segment must be pinned.
 void segment_open(struct store *s, struct segment *seg, struct ox_op *op);
 void segment_pin(struct store *s, struct segment *seg);
@@ -315,12 +328,11 @@ void journal_write_cut(struct store *s, struct ox_op *op, const struct journal_c
                        uint32_t *ret_offsets);
 
 // presence.c
-// The number of the newest segment whose file a listing of the directory must find if it begins now.
-uint64_t presence_newest(const struct store *s);
 // Fails the store for good, because this file or directory is gone. Reads continue.
 void presence_lost(struct store *s, const char *path);
-// Compares such a listing with the segments. Errors: PLACE_FAILED (a file is gone, or was earlier), list_err.
-enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t newest) OX_CHECKED;
+// Compares a listing of the directory with the segments. `begun` is s->segments_begun from before the listing.
+// Errors: PLACE_FAILED (a file is gone, or was earlier), list_err.
+enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t begun) OX_CHECKED;
 
 // space.c
 // The offset up to which records of a type may fill the current segment.
@@ -331,11 +343,17 @@ struct space_plan space_plan(struct store *s);
 void space_taken(struct store *s, struct space_plan plan);
 // A file that could hold appends was removed.
 void space_freed(struct store *s, uint64_t bytes);
-// False if copying a segment's entries cannot free space now.
-bool space_allows_compaction(struct store *s, const struct segment *seg);
+// True if little is free above the reserve, so that getting space back matters more than latency.
+bool space_is_scarce(const struct store *s);
+// How many spares to keep for the journal.
+size_t space_spares_wanted(const struct store *s);
+// The capacity of the next pack.
+uint64_t space_for_pack(const struct store *s);
+// A pack of this size was written.
+void space_packed(struct store *s, uint64_t bytes);
 
 // release.c
-// Starts removing the spares beyond STORE_SPARES_MAX; ends a pause when the store closes.
+// Starts removing the spares that are not wanted; ends a pause when the store closes.
 void release_kick(struct store *s);
 
 // prepare.c
@@ -355,10 +373,33 @@ bool maintain_idle(const struct store *s);
 // Closing: seals the current segment too.
 void maintain_fini(struct store *s);
 
+// sparse.c
+struct sparse_plan {
+    struct segment *sparsest; // of the candidates, or NULL
+    uint64_t backlog;         // bytes that copying all candidates would write
+    bool due;                 // compaction should start
+};
+struct sparse_plan sparse_plan(const struct store *s);
+// Bytes per second.
+uint64_t sparse_rate(const struct store *s, uint64_t backlog);
+
+// pack.c: one call at a time. After an error, only pack_abandon may follow.
+// Creates s->pack and its file, for about `backlog` bytes.
+void pack_open(struct store *s, struct ox_op *op, uint64_t backlog);
+// Adds a copy of an entry. Deleting its ledger takes it out again, until the pack is sealed.
+void pack_add(struct store *s, int64_t ledger, int64_t entry, struct ox_buf payload);
+bool pack_is_full(const struct store *s);
+bool pack_wants_flush(const struct store *s);
+// Makes the added copies durable.
+void pack_flush(struct store *s, struct ox_op *op);
+// Passes the flushed pack to maintain.c, which seals it and clears s->pack.
+void pack_finish(struct store *s, struct ox_op *op);
+// Clears s->pack at once, and removes its file.
+void pack_abandon(struct store *s, struct ox_op *op);
+
 // compact.c
+// Starts a run if one is due; ends a pause when the store closes.
 void compact_kick(struct store *s);
-void compact_fini(struct store *s);
-bool compact_idle(const struct store *s);
 
 // read.c: reads entries of any ledger; err_where as ox_read.where.
 void read_start(struct store *s, struct sledger *sl, struct handle *h, struct ox_read *r, int64_t last);

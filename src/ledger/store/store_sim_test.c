@@ -637,7 +637,7 @@ static const char *const crash_points[] = {
     "store.delete.recorded",    "store.delete.before_table",    "store.delete.told",         "store.recycle.forgotten",
     "store.recycle.renamed",    "store.recycle.done",           "store.compact.before_move", "store.compact.moved",
     "store.compact.done",       "store.create.before_record",   "store.open.fenced",         "store.open.replayed",
-    "store.open.copied",        "store.close.before_record",    "store.close.sealed",
+    "store.open.copied",        "store.close.before_record",    "store.close.sealed",        "store.pack.created",
 };
 
 static void test_every_crash_point_is_survived(void **state)

@@ -153,6 +153,7 @@ static void test_full_disk_refuses_appends_and_recovers_by_deletes(void **state)
     struct ox_capacity capacity;
     store_rig_init(&rig, 1);
     rig.config.reserve_bytes = 512 * 1024;
+    rig.config.compaction_percent = 40; // the padding of these batches is not to be compacted away
     ox_sim_disk_set_capacity(rig.node, 2 * 1024 * 1024);
     assert_int_equal(store_rig_open(&rig), OX_OK);
     enum ox_err err = OX_OK;
@@ -683,7 +684,7 @@ static void test_files_are_released_slowly_until_the_journal_rests(void **state)
     for (int64_t e = 0; store_rig_metric(&rig, "oxbow_store_segments_recycled_total") < 45; e++)
         rig_fill(&rig, l, e, e + 1, 100);
     assert_true(ox_sim_disk_used(rig.node) > used * 3 / 4);
-    ox_sim_run_for(rig.sim, OX_SEC);
+    ox_sim_run_for(rig.sim, 5 * OX_SEC); // until the store no longer expects to need them
     assert_int_equal(store_of(rig.place)->spare_count, STORE_SPARES_MAX);
     assert_true(ox_sim_disk_used(rig.node) < used / 4);
     ox_ledger_release(l);

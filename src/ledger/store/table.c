@@ -9,7 +9,10 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 
+// Version 2 is version 1 with checksums, which table_lmdb.c adds and marks. Version 3 has packs: a segment's row has one
+// more byte, 1, if it is a pack. The version stays 1 until there is a pack, and then stops programs that cannot find it.
 #define TABLE_VERSION 1u
+#define TABLE_VERSION_PACKS 3u
 #define TABLE_META_BYTES (4 + 4 * 8 + OX_IDENTITY_BYTES)
 #define TABLE_DURABLE_BYTES 16u
 #define TABLE_SEGMENT_BYTES 44u
@@ -156,7 +159,7 @@ void ox_table_open(struct ox_loop *loop, struct ox_op *op, struct ox_table_sourc
 
 static void table_meta_encode(uint8_t *p, const struct ox_table_meta *m)
 {
-    ox_put_le32(p, TABLE_VERSION);
+    ox_put_le32(p, m->has_packs ? TABLE_VERSION_PACKS : TABLE_VERSION);
     ox_put_le64(p + 4, m->covered);
     ox_put_le64(p + 12, (uint64_t)m->id_ceiling);
     ox_put_le64(p + 20, (uint64_t)m->id_max);
@@ -168,7 +171,8 @@ static enum ox_err table_meta_decode(struct ox_buf v, struct ox_table_meta *m)
 {
     if (v.len != TABLE_META_BYTES || v.data[v.len - 1] != 0)
         return OX_E_CORRUPT;
-    if (ox_get_le32(v.data) != TABLE_VERSION)
+    m->has_packs = ox_get_le32(v.data) == TABLE_VERSION_PACKS;
+    if (ox_get_le32(v.data) != TABLE_VERSION && !m->has_packs)
         return OX_E_UNSUPPORTED;
     m->covered = ox_get_le64(v.data + 4);
     m->id_ceiling = (int64_t)ox_get_le64(v.data + 12);
@@ -187,11 +191,13 @@ static void table_segment_encode(uint8_t *p, const struct ox_table_segment *s)
     ox_put_le32(p + 28, s->items);
     ox_put_le32(p + 32, s->runs);
     ox_put_le64(p + 36, s->live_entries);
+    p[TABLE_SEGMENT_BYTES] = s->packed;
 }
 
 static enum ox_err table_segment_decode(struct ox_buf v, struct ox_table_segment *s)
 {
-    if (v.len != TABLE_SEGMENT_BYTES)
+    s->packed = v.len == TABLE_SEGMENT_BYTES + 1 && v.data[TABLE_SEGMENT_BYTES] == 1;
+    if (v.len != TABLE_SEGMENT_BYTES && !s->packed)
         return OX_E_CORRUPT;
     s->number = ox_get_le64(v.data);
     s->file_bytes = ox_get_le64(v.data + 8);
@@ -475,10 +481,10 @@ static enum ox_err table_run_add(struct table_commit *c, const struct ox_run *ru
 
 static enum ox_err table_segment_put(struct ox_table_kv *kv, const struct ox_table_segment *s)
 {
-    uint8_t v[TABLE_SEGMENT_BYTES];
+    uint8_t v[TABLE_SEGMENT_BYTES + 1];
     struct table_key key = table_key1('S', s->number);
     table_segment_encode(v, s);
-    return kv->body->put(kv, table_buf(&key), ox_buf_static(v, sizeof v));
+    return kv->body->put(kv, table_buf(&key), ox_buf_static(v, TABLE_SEGMENT_BYTES + s->packed));
 }
 
 static enum ox_err table_segment_add(struct table_commit *c)

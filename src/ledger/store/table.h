@@ -43,11 +43,13 @@ struct ox_table_meta {
     uint64_t sequence;  // of the last batch that the table covers
     char identity[OX_IDENTITY_BYTES];
     struct ox_journal_pos durable; // the journal was synced at least up to here
+    bool has_packs;                // a pack has been sealed, which makes this a table of version 3 for good
 };
 struct ox_table_segment {
     uint64_t number, file_bytes;
     uint64_t live, live_entries; // payload bytes and entries that extents name; bytes are for choosing what to compact, entries are exact
     uint32_t used, items, runs; // used: where the footer is
+    bool packed;                // its file is a pack
 };
 // A ledger's row, or a change of it.
 struct ox_table_row {

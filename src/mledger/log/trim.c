@@ -46,7 +46,7 @@ static bool trim_place_is_full(const struct ox_ml_factory *f, uint32_t index)
     struct ox_capacity capacity = {0};
     if (place && !place->shared)
         ox_place_capacity(place, &capacity);
-    return capacity.exhausted;
+    return capacity.pressed;
 }
 
 static bool trim_is_urgent(const struct ox_mledger *ml, const struct ox_ml_ledger *l)

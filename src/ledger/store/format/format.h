@@ -43,6 +43,8 @@
 // Item blocks follow the footer header, run blocks follow them. Items of a run stand together: entry e of a run is item first_item + e - first_entry.
 // Custom metadata: u32 count, then per pair u32 key bytes, u32 value bytes, key, value.
 //
+// A pack has the same bytes. It holds only MOVED records, and its marks and sequence numbers refer to itself.
+//
 // The next version: give the segment header version 2 and raise the table's version (only that stops older programs),
 // keep decoding 1 for sealed segments (start-up always begins a new segment, so no segment mixes
 // versions), and let compaction carry old records over. New record types need a new version: an unknown type is damage.
