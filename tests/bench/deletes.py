@@ -1,6 +1,6 @@
-"""Publish p99 at 2,000 messages/s in the 5 s after topics are deleted, beside the p99 before.
+"""How soon the space of deleted topics returns beside a publisher of 2,000 messages/s, and what that does to its p99.
 
-Ends with status 1 if the median ratio is above its limit. OX_BUILD names the build directory.
+Ends with status 1 if a median is above its limit. OX_BUILD names the build directory.
 """
 
 import argparse
@@ -21,6 +21,7 @@ from waiting import wait_for
 
 TOPICS = 4
 RATIO_MAX = 3
+SECONDS_MAX = 30  # until nine tenths of the space are back; the publisher runs for as long
 
 
 def stored_gb(broker: Broker) -> float:
@@ -30,7 +31,7 @@ def stored_gb(broker: Broker) -> float:
         return stored_gb(broker)
 
 
-def measure(broker: Broker, gigabytes: float) -> float:
+def measure(broker: Broker, gigabytes: float) -> tuple[float, float]:
     paths = [f"persistent/public/default/old-{i}" for i in range(TOPICS)]
     for path in paths:
         assert broker.rest("PUT", f"{path}/subscription/s").status == 204
@@ -38,30 +39,33 @@ def measure(broker: Broker, gigabytes: float) -> float:
         finish(load(broker, 0, 0.3, topic="persistent://public/default/old", topics=TOPICS, size="64k", window=50))
     os.sync()
     finish(load(broker, 2000, 3))
-    before = float(finish(load(broker, 2000, 5))["latencyUs"]["p99"])
-    publisher = load(broker, 2000, 5)
+    before = float(finish(load(broker, 2000, 10))["latencyUs"]["p99"])
+    publisher = load(broker, 2000, SECONDS_MAX)
     time.sleep(0.4)  # its warm-up
+    left, began = stored_gb(broker) - 0.9 * gigabytes, time.monotonic()
     for path in paths:
         assert broker.rest("DELETE", f"{path}?force=true").status == 204
+    wait_for(lambda: stored_gb(broker) < left, "the space is released", 120, 0.25)
+    seconds = time.monotonic() - began
     after = float(finish(publisher)["latencyUs"]["p99"])
-    began = time.monotonic()
-    wait_for(lambda: stored_gb(broker) < 0.5, "the space is released", 120, 0.1)
-    print(f"p99 {before:.0f} us before, {after:.0f} us after; space back after {time.monotonic() - began:.1f} s idle")
-    return after / before
+    print(f"p99 {before:.0f} us before, {after:.0f} us after; nine tenths are back after {seconds:.1f} s")
+    return after / before, seconds
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--folder", help="where the data directory is created (default: the temporary directory)")
-    parser.add_argument("--gb", type=float, default=3, help="gigabytes to delete")
+    parser.add_argument("--gb", type=float, default=5, help="gigabytes to delete")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
     os.environ["OX_BUILD"] = str(BUILD)
-    ratios = []
+    rounds = []
     for _ in range(args.rounds):
         with tempfile.TemporaryDirectory(prefix="oxbow-deletes-", dir=args.folder) as folder, Broker(folder) as broker:
-            ratios.append(measure(broker.start(SEGMENT), args.gb))
+            rounds.append(measure(broker.start(SEGMENT), args.gb))
     report = Report()
+    ratios, seconds = zip(*rounds, strict=True)
+    report.line("nine tenths of the space are back after", statistics.median(seconds), "s", SECONDS_MAX)
     report.line("publish p99 after the deletes, times that before", statistics.median(ratios), "", RATIO_MAX)
     return 1 if report.missed else 0
 

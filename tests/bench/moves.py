@@ -44,7 +44,7 @@ def load(broker, rate, seconds, **options):
 def finish(process):
     output = process.communicate()[0]
     if process.returncode:
-        raise SystemExit("oxbow-bench failed")
+        raise SystemExit(f"oxbow-bench failed: {output}")
     result = json.loads(output)
     if result["failed"]:
         raise SystemExit(f"{result['failed']} messages failed")

@@ -1,0 +1,174 @@
+"""The embedded store in steady state: latency, disk use, bytes written and memory while retention deletes data.
+
+single  100 MB/s to a topic that keeps 500 MB
+mixed   the same, and 40 MB/s to a topic that keeps everything
+long    30 minutes of the mixed load with a consumer on each topic, where the second keeps 4 GB; writes a plot
+
+The exit status is 1 if a target is missed.
+"""
+
+import argparse
+import json
+import os
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+from beside_pulsar import resident_mb  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from moves import finish, load  # noqa: E402
+from oxbowd import Broker  # noqa: E402
+from report import Report  # noqa: E402
+
+# By default a ledger stays open for ten minutes, and retention can delete only whole ledgers.
+SETTINGS = ("managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerMaxSizePerLedgerMbytes=128")
+WINDOW_SECONDS = 30  # of one latency figure in the long run
+
+
+@dataclass(frozen=True)
+class Stream:
+    namespace: str
+    mb_per_second: int
+    keeps_mb: int  # -1: everything
+
+    @property
+    def topic(self) -> str:
+        return f"persistent://public/{self.namespace}/t"
+
+
+@dataclass
+class Sample:
+    minutes: float
+    disk_gb: float
+    live_gb: float
+    resident_mb: float
+    written_gb: float
+
+
+def disk_gb(broker: Broker) -> float:
+    """The space that the store's files take."""
+    try:
+        return sum(file.stat().st_blocks for file in Path(broker.data, "store").iterdir()) * 512 / 1e9
+    except FileNotFoundError:  # renamed meanwhile
+        return disk_gb(broker)
+
+
+def written_gb(broker: Broker) -> float:
+    return int(re.findall(r"\bwrite_bytes: (\d+)", Path(f"/proc/{broker.process.pid}/io").read_text())[0]) / 1e9
+
+
+class Run:
+    """Streams on one broker, which is sampled every second while they publish."""
+
+    def __init__(self, broker: Broker, streams: list[Stream], consumers: int) -> None:
+        self.broker, self.streams, self.consumers = broker, streams, consumers
+        self.samples: list[Sample] = []
+        self.began = time.monotonic()
+        for stream in streams:
+            retention = {"retentionTimeInMinutes": -1, "retentionSizeInMB": stream.keeps_mb}
+            broker.must("PUT", f"namespaces/public/{stream.namespace}")
+            broker.must("POST", f"namespaces/public/{stream.namespace}/retention", json.dumps(retention))
+
+    def start(self, stream: Stream, seconds: float) -> subprocess.Popen[str]:
+        rate = stream.mb_per_second * 10**6 // 1024
+        started: subprocess.Popen[str] = load(
+            self.broker, rate, seconds, topic=stream.topic, batch=100, consumers=self.consumers
+        )
+        return started
+
+    def sample(self) -> None:
+        live = sum(self.broker.stats(f"{stream.topic}-0")["storageSize"] for stream in self.streams) / 1e9
+        minutes = (time.monotonic() - self.began) / 60
+        self.samples.append(
+            Sample(minutes, disk_gb(self.broker), live, resident_mb(self.broker.process.pid), written_gb(self.broker))
+        )
+
+    def publish(self, seconds: float) -> dict[str, float]:
+        """Returns the worst of the streams' latencies, in ms."""
+        publishers = [self.start(stream, seconds) for stream in self.streams]
+        while time.sleep(1) or any(publisher.poll() is None for publisher in publishers):
+            self.sample()
+        results = [finish(publisher)["latencyUs"] for publisher in publishers]
+        return {key: max(result[key] for result in results) / 1e3 for key in ("p50", "p99", "p999")}
+
+
+def single(report: Report, broker: Broker, args: argparse.Namespace) -> None:
+    latency = Run(broker, [Stream("short", 100, 500)], 0).publish(args.seconds)
+    report.line("one topic: p99", latency["p99"], "ms", 5, f"p50 {latency['p50']:.2f} ms")
+    report.line("one topic: p99.9", latency["p999"], "ms", 25)
+
+
+def mixed(report: Report, broker: Broker, args: argparse.Namespace) -> None:
+    run = Run(broker, [Stream("short", 100, 500), Stream("long", 40, -1)], 0)
+    latency = run.publish(args.seconds)
+    # The first third fills the trim delay's worth of new files, which the store zeroes before it uses them.
+    first, last = run.samples[len(run.samples) // 3], run.samples[-2]
+    gb_per_minute = sum(stream.mb_per_second for stream in run.streams) * 60 / 1e3
+    steady = (last.written_gb - first.written_gb) / (last.minutes - first.minutes) / gb_per_minute
+    whole = f"{last.written_gb / last.minutes / gb_per_minute:.2f} from the start"
+    sizes = f"{last.disk_gb:.2f} GB for {last.live_gb:.2f} GB"
+    report.line("mixed retention: disk use, times the live data", last.disk_gb / last.live_gb, "", 1.2, sizes)
+    report.line("mixed retention: bytes written per byte, after the first third", steady, "", 1.4, whole)
+    report.line("mixed retention: p99", latency["p99"], "ms", 20, f"p99.9 {latency['p999']:.1f} ms")
+
+
+def plot(file: Path, samples: list[Sample], windows: list[tuple[float, dict[str, float]]]) -> None:
+    from matplotlib import pyplot
+
+    figure, (latency, disk, memory) = pyplot.subplots(3, figsize=(8, 6), sharex=True, layout="constrained")
+    minutes = [sample.minutes for sample in samples[::5]]
+    for key, label in (("p999", "p99.9"), ("p99", "p99"), ("p50", "p50")):
+        latency.plot([at for at, _ in windows], [figures[key] for _, figures in windows], label=label)
+    disk.plot(minutes, [sample.disk_gb for sample in samples[::5]], label="on disk")
+    disk.plot(minutes, [sample.live_gb for sample in samples[::5]], label="live data")
+    memory.plot(minutes, [sample.resident_mb for sample in samples[::5]], label="resident")
+    for axes, label in ((latency, "publish latency (ms)"), (disk, "GB"), (memory, "memory (MB)")):
+        axes.set(ylabel=label, ylim=(0, None))
+        axes.spines[["top", "right"]].set_visible(False)
+        axes.legend(frameon=False, ncols=3)
+    memory.set_xlabel("minutes")
+    file.parent.mkdir(exist_ok=True)
+    figure.savefig(file, metadata=dict.fromkeys(("Date", "Creator", "Format", "Type")))
+
+
+def long(report: Report, broker: Broker, args: argparse.Namespace) -> None:
+    """Flat means that the last third of the run needs no more than the third before it."""
+    run = Run(broker, [Stream("short", 100, 500), Stream("long", 40, 4000)], 1)
+    windows = []
+    while (minutes := (time.monotonic() - run.began) / 60) < args.minutes:
+        windows.append((minutes, run.publish(WINDOW_SECONDS)))
+    third = len(run.samples) // 3
+    for what, key, unit in (("disk use", "disk_gb", "GB"), ("resident memory", "resident_mb", "MB")):
+        values = [getattr(sample, key) for sample in run.samples]
+        growth = statistics.mean(values[2 * third :]) / statistics.mean(values[third : 2 * third])
+        spread = f"{min(values[third:]):.1f} to {max(values[third:]):.1f} {unit}"
+        report.line(f"long run: {what}, last third against the second", growth, "", 1.05, spread)
+    p99 = [figures["p99"] for _, figures in windows]
+    report.line("long run: p99, median of the windows", statistics.median(p99), "ms", 20, f"highest {max(p99):.1f} ms")
+    plot(args.plot, run.samples, windows)
+
+
+def main() -> None:
+    parts = {part.__name__: part for part in (single, mixed, long)}
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
+    parser.add_argument("--seconds", type=float, default=180, help="length of the parts single and mixed")
+    parser.add_argument("--minutes", type=float, default=30, help="length of the part long")
+    parser.add_argument("--plot", type=Path, default=BUILD / "bench/steady.svg")
+    args, report = parser.parse_args(), Report()
+    os.environ["OX_BUILD"] = str(BUILD)
+    print("Changed settings:", *SETTINGS)
+    for part in args.parts:
+        with tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp")) as work, Broker(work) as broker:
+            parts[part](report, broker.start(*SETTINGS), args)
+    sys.exit(report.missed > 0)
+
+
+if __name__ == "__main__":
+    main()
