@@ -116,12 +116,14 @@ static ox_step compact_flush_last(struct ox_seq *q)
     return OX_WAIT(q, compact_finish);
 }
 
-// Damage stays where it is, so that reads report it.
+// Damage stays where it is, so that reads report it. One unreadable segment must not stop the compaction of the others.
 static ox_step compact_keep_segment(struct ox_seq *q)
 {
     struct compaction *c = compact_of(q);
-    ox_warn(c->store->log, "store.compaction.skipped", "segment=%llu reason=" OX_LOG_Q,
-            (unsigned long long)c->seg->number, "it is damaged, so it stays until its ledgers are deleted");
+    if (q->loop->dead)
+        return compact_fail(q, OX_E_SHUTDOWN);
+    ox_warn(c->store->log, "store.compaction.skipped", "segment=%llu reason=" OX_LOG_Q, (unsigned long long)c->seg->number,
+            "it is damaged or cannot be read, so it is not tried again before the next start");
     c->seg->keep = true;
     q->err = OX_OK;
     return OX_GOTO(q, compact_next_segment);
@@ -154,7 +156,7 @@ static ox_step compact_entries_read(struct ox_seq *q)
     if (q->err == OX_E_NO_LEDGER || c->sl->deleted)
         return OX_GOTO(q, compact_next_run);
     if (q->err != OX_OK)
-        return q->err == OX_E_CORRUPT ? compact_keep_segment(q) : compact_fail(q, q->err);
+        return compact_keep_segment(q);
     for (size_t i = 0; i < c->read.count && !pack_is_full(s); i++)
         pack_add(s, c->run.ledger, c->entry++, c->read.entries[i]);
     if (pack_is_full(s))
@@ -209,7 +211,8 @@ static ox_step compact_ledger_found(struct ox_seq *q)
     if (!c->found || rows_overlay(c->store, c->run.ledger, &c->row, &c->found) == ROWS_WHOLE)
         return OX_GOTO(q, compact_next_run);
     c->sl = sledger_get(c->store, &c->row);
-    return OX_GOTO(q, compact_next_extent);
+    // A pending create of this id will be refused and drop its state, which would then not learn of a delete.
+    return c->sl->creating ? compact_fail(q, OX_E_BUSY) : OX_GOTO(q, compact_next_extent);
 }
 
 static ox_step compact_next_run(struct ox_seq *q)
@@ -238,7 +241,7 @@ static ox_step compact_runs_read(struct ox_seq *q)
 {
     struct compaction *c = compact_of(q);
     if (q->err != OX_OK)
-        return compact_fail(q, q->err);
+        return compact_keep_segment(q);
     uint32_t blocks = compact_run_blocks(c->seg), first = compact_item_blocks(c->seg);
     bool good = c->got == (size_t)blocks * OX_SEG_BLOCK;
     for (uint32_t i = 0; i < blocks && good; i++)
@@ -251,7 +254,7 @@ static ox_step compact_opened(struct ox_seq *q)
     struct compaction *c = compact_of(q);
     struct segment *seg = c->seg;
     if (q->err != OX_OK)
-        return q->err == OX_E_NOT_FOUND ? compact_keep_segment(q) : compact_fail(q, q->err);
+        return q->err == OX_E_NOT_FOUND || q->err == OX_E_ACCESS ? compact_keep_segment(q) : compact_fail(q, q->err);
     size_t len = (size_t)compact_run_blocks(seg) * OX_SEG_BLOCK;
     uint64_t offset = seg->used + OX_SEG_BLOCK * (1 + (uint64_t)compact_item_blocks(seg));
     c->blocks = ox_malloc(len);

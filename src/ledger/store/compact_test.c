@@ -169,19 +169,44 @@ static void test_pack_that_is_not_filled_gives_its_space_back(void **state)
     store_rig_fini(&rig);
 }
 
-static void test_unsealed_pack_is_removed_at_the_next_start(void **state)
+// A missing segment does not keep the store from opening, and an interrupted compaction must not change that.
+static void test_unfinished_pack_is_no_sign_of_an_older_table(void **state)
 {
     (void)state;
     struct store_rig rig;
+    struct ox_op op;
     rig_start(&rig);
     rig_make_sparse(&rig, 40);
     assert_true(ox_sim_run(rig.sim, pack_has_copies, &rig, 10 * OX_SEC));
     store_rig_crash(&rig, OX_SIM_CRASH_PROCESS);
-    assert_int_equal(rig_pack_files(&rig), 1);
+    ox_op_init(&op, ox_sim_loop(rig.node), ox_sim_done, "unlink");
+    ox_fs_unlink(ox_sim_fs(rig.node), &op, "store/seg-0000000000000002");
+    assert_int_equal(ox_sim_wait(rig.sim, &op), OX_OK);
     rig.config.compaction_percent = 0;
     assert_int_equal(store_rig_open(&rig), OX_OK);
     assert_int_equal(rig_pack_files(&rig), 0);
-    expect_entries(&rig, KEPT, 40, KEPT_BYTES);
+    store_rig_fini(&rig);
+}
+
+// All of the journal that is newer than the table has been freed, so the table misses nothing.
+static void test_pack_stays_if_it_is_newer_than_the_table(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_memory_table *backup = ox_memory_table_new();
+    rig_start(&rig);
+    assert_int_equal(store_rig_close(&rig), OX_OK);
+    ox_memory_table_copy(backup, rig.table);
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    rig_make_sparse(&rig, 40);
+    ox_sim_run_for(rig.sim, 10 * OX_SEC);
+    assert_int_equal(store_rig_close(&rig), OX_OK);
+    size_t packs = rig_pack_files(&rig);
+    assert_true(packs > 0);
+    ox_memory_table_copy(rig.table, backup);
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    assert_int_equal(rig_pack_files(&rig), packs);
+    ox_memory_table_free(backup);
     store_rig_fini(&rig);
 }
 
@@ -323,7 +348,8 @@ int main(void)
         cmocka_unit_test(test_little_waste_is_not_worth_a_copy),
         cmocka_unit_test(test_pack_does_not_replace_entries_of_a_recreated_ledger),
         cmocka_unit_test(test_pack_that_is_not_filled_gives_its_space_back),
-        cmocka_unit_test(test_unsealed_pack_is_removed_at_the_next_start),
+        cmocka_unit_test(test_unfinished_pack_is_no_sign_of_an_older_table),
+        cmocka_unit_test(test_pack_stays_if_it_is_newer_than_the_table),
         cmocka_unit_test(test_pack_stays_beside_an_older_table),
         cmocka_unit_test(test_damaged_segment_stays_and_the_others_are_compacted),
         cmocka_unit_test(test_small_packs_are_merged),

@@ -2,7 +2,8 @@
 //
 // Entries that outlived their neighbours tend to live on. Among new appends they would soon be in a sparse segment again,
 // and be copied again and again. A pack counts only once the table references it, which maintain.c does when it seals
-// it. Until then the originals are live, so start-up never replays a pack.
+// it. Until then the originals are live, so start-up never replays a pack. While it is being written, its file has
+// the name of a spare, which is what a crash leaves of it.
 #include <string.h>
 
 #include "ledger/store/batch.h"
@@ -38,7 +39,7 @@ static void pack_call_free(struct ox_seq *q)
 static struct pack_call *pack_call(struct store *s, struct ox_op *op, ox_step_fn first)
 {
     struct pack_call *c = ox_malloc(sizeof *c);
-    *c = (struct pack_call){.store = s, .path = segment_file_path(s, s->pack->seg)};
+    *c = (struct pack_call){.store = s, .path = segment_spare_path(s, s->pack->seg->number)};
     ox_seq_start_op(&c->seq, s->loop, op, op->name, first, pack_call_free);
     return c;
 }
@@ -181,8 +182,6 @@ static void pack_free_batch(struct store *s)
 static ox_step pack_hand_over(struct ox_seq *q)
 {
     struct store *s = pack_call_of(q)->store;
-    if (q->err != OX_OK)
-        return OX_FINISH(q, q->err);
     OX_CRASHPOINT(q->loop, "store.compact.done");
     pack_free_batch(s);
     space_packed(s, s->pack->planned);
@@ -191,16 +190,45 @@ static ox_step pack_hand_over(struct ox_seq *q)
     return OX_FINISH(q, OX_OK);
 }
 
+static ox_step pack_renamed(struct ox_seq *q)
+{
+    struct pack_call *c = pack_call_of(q);
+    ox_seq_bind(q, &c->op, "sync directory");
+    ox_fs_sync_dir(c->store->fs, &c->op, c->store->dir);
+    return OX_THEN(q, pack_hand_over);
+}
+
+static ox_step pack_rename(struct ox_seq *q)
+{
+    struct pack_call *c = pack_call_of(q);
+    OX_CLEANUP(ox_free_ptr)
+    char *to = segment_file_path(c->store, c->store->pack->seg);
+    ox_seq_bind(q, &c->op, "rename pack");
+    ox_fs_rename(c->store->fs, &c->op, c->path, to);
+    return OX_THEN(q, pack_renamed);
+}
+
+// A pack that has been handed over cannot be abandoned, so its seal must not wait for space.
+static ox_step pack_reserve_footer(struct ox_seq *q)
+{
+    struct pack_call *c = pack_call_of(q);
+    struct tail *t = c->store->pack;
+    t->seg->file_bytes = OX_MAX(t->seg->file_bytes, t->planned + ox_footer_bytes(t->index.items, t->index.runs));
+    ox_seq_bind(q, &c->op, "reserve footer");
+    ox_file_reserve(t->seg->file, &c->op, t->seg->file_bytes);
+    return OX_THEN(q, pack_rename);
+}
+
 static ox_step pack_trim(struct ox_seq *q)
 {
     struct pack_call *c = pack_call_of(q);
     struct tail *t = c->store->pack;
     if (t->planned >= t->seg->file_bytes - t->seg->file_bytes / 8)
-        return OX_GOTO(q, pack_hand_over);
+        return OX_GOTO(q, pack_reserve_footer);
     t->seg->file_bytes = t->planned;
     ox_seq_bind(q, &c->op, "truncate pack");
     ox_file_truncate(t->seg->file, &c->op, t->planned);
-    return OX_WAIT(q, pack_hand_over);
+    return OX_THEN(q, pack_reserve_footer);
 }
 
 void pack_finish(struct store *s, struct ox_op *op)

@@ -239,6 +239,14 @@ static void open_unknown(struct store_opening *o, const char *name)
     open_garbage(o, name);
 }
 
+// A crash may have interrupted the pack's seal. Or the table is older than the pack, which is then the only copy.
+static void open_keep(struct store_opening *o, const char *name)
+{
+    o->has_unknown = true;
+    ox_warn(o->store->log, "store.pack.unknown", "dir=\"%s\" file=%s hint=" OX_LOG_Q, o->store->dir, name,
+            "harmless after a crash; if table.mdb was restored alone, stop the broker and put the newest one back");
+}
+
 static void open_spare(struct store *s, const char *name)
 {
     *OX_APPEND(s->spares, s->spare_count, s->spare_cap) = ox_asprintf("%s/%s", s->dir, name);
@@ -270,8 +278,10 @@ static void open_take_file(struct store_opening *o, const struct ox_dirent *file
         o->has_packs = true;
         if (seg && seg->packed)
             seg->missing = false;
-        else
+        else if (number < s->meta.covered)
             open_unknown(o, file->name); // it was never sealed, or the table has forgotten it
+        else
+            open_keep(o, file->name);
     }
 }
 
@@ -295,7 +305,7 @@ static void open_report_missing(struct store_opening *o, const struct segment *s
 {
     OX_CLEANUP(ox_free_ptr)
     char *path = segment_file_path(o->store, seg);
-    o->incomplete = true;
+    o->incomplete |= seg->live_entries > 0;
     ox_error(o->store->log, "store.segment.missing", "segment=%llu dir=\"%s\" file=%s entries=%llu",
              (unsigned long long)seg->number, o->store->dir, strrchr(path, '/') + 1, (unsigned long long)seg->live_entries);
 }

@@ -49,7 +49,8 @@ static struct check *check_of(struct ox_seq *s)
 
 static bool name_is_store(const char *name)
 {
-    return strcmp(name, "table.mdb") == 0 || ox_starts_with(name, "seg-0") || ox_starts_with(name, "spare-0");
+    return strcmp(name, "table.mdb") == 0 || ox_starts_with(name, "seg-0") || ox_starts_with(name, "pack-0") ||
+           ox_starts_with(name, "spare-0");
 }
 
 static bool name_is_foreign(const char *name)
