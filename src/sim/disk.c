@@ -488,7 +488,7 @@ static void file_truncate(struct ox_file *f, struct ox_op *op, uint64_t size)
     struct disk_task *t = disk_task_new(f->fs, sim_file_of(f), op, truncate_run);
     t->task.cut = names_cut;
     t->len = size;
-    disk_task_start_quick(t, f->fs, f->lane);
+    disk_task_start_slow(t, f->fs, f->lane, 0);
 }
 
 static void file_close(struct ox_file *file)
