@@ -535,7 +535,8 @@ def test_no_new_segment_below_the_reserve(broker):
     broker.stop()
     if shutil.disk_usage(broker.folder).total > 2**40:
         pytest.skip("the disk is larger than the largest reserve")
-    broker.start(*SMALL, "storeReserveMB=1048576")
+    # Compaction would free the first segment, and the store may take again what it has freed.
+    broker.start(*SMALL, "storeReserveMB=1048576", "storeCompactionRateMBPerSecond=0")
     client = new_client(broker, operation_timeout_seconds=5)
     acknowledged, answer = fill_up(broker, "t")
     assert 10 < len(acknowledged) < 200 and answer.error() == "PersistenceError" and "full" in answer["message"], answer

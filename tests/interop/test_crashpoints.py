@@ -20,7 +20,7 @@ REACHED = [
     "store.delete.recorded", "store.delete.told", "store.open.copied", "store.open.fenced", "store.open.replayed", "store.recycle.done",
     "store.recycle.forgotten", "store.recycle.renamed", "store.seal.before_footer", "store.seal.committed", "store.seal.footer_written",
     "store.segment.created", "store.segment.header_written", "store.segment.listed", "store.segment.renamed", "store.segment.switched",
-    "store.segment.reserved", "sweep.after_delete", "trim.after_record",
+    "store.pack.created", "store.segment.reserved", "sweep.after_delete", "trim.after_record",
 ]
 # Those of a life in which the storage moves; the first few of them in every run, all in soak.
 MOVING = [
