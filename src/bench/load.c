@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "bench/kafka.h"
 #include "client/client.h"
 #include "io/posix/posix.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 // Where a walk along a path ended.
 struct tree_walk {

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "broker/catalog/partitions.h"
 #include "broker/core/grants.h"
 #include "gen/rest_routes.h"

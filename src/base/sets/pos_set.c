@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 #define CHUNK_WORDS 4
 #define CHUNK_BITS (CHUNK_WORDS * 64)

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 static uint64_t range_width(int64_t first, int64_t last)
 {

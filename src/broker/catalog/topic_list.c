@@ -8,7 +8,7 @@
 #include "base/encoding/crc32c.h"
 #include "base/encoding/json.h"
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "base/str.h"
 #include "broker/core/topic.h"
 

@@ -1,7 +1,7 @@
 // topic_room.c - the checks before a creation, cheapest first. Topics are counted only where there is a limit.
 #include "broker/catalog/topic_room.h"
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "broker/catalog/partition_census.h"
 #include "broker/core/lifecycle_int.h"
 #include "broker/model/internal_topic.h"

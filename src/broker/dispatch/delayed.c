@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 #define HEAP_CAP_MIN 32u
 #define HEAP_PROBES 16u // leaves that are compared to find a late item

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "broker/format/key_hash.h"
 #include "broker/subscription/consumer.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/encoding/json.h"
 #include "base/encoding/varint.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 const struct avro_type avro_bool = {.kind = AVRO_BOOL};
 const struct avro_type avro_int = {.kind = AVRO_INT};

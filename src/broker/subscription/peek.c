@@ -2,7 +2,7 @@
 #include "broker/subscription/peek.h"
 
 #include "base/limits.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "broker/compaction/compaction.h"
 #include "broker/format/entry.h"
 #include "broker/subscription/subscription_int.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 #define IPV6_GROUPS 8
 #define IPV4_IN_IPV6 "[::ffff:"

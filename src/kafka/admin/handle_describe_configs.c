@@ -1,7 +1,7 @@
 // handle_describe_configs.c - DescribeConfigs and ListConfigResources.
 #include <inttypes.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "kafka/admin/handlers.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"

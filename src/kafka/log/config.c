@@ -6,7 +6,7 @@
 
 #include "base/encoding/json.h"
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "kafka/log/partition.h"
 
 #define HOUR_MS INT64_C(3600000)

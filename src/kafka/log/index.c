@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 
 static void span_absorb(struct span *s, const struct span *next)
 {

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 
 #define URI_SERVERS_MAX 32

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "ledger/store/store_int.h"
 
 static const char *const segment_state_names[] = {

@@ -1,7 +1,7 @@
 // calls.c - the pipeline: admits calls, sends reads, and answers in call order.
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "metastore/zookeeper/zookeeper_int.h"
 
 #define CALLS_ACTIVE_MAX 256u // a server throttles all its clients at 1,000 outstanding requests

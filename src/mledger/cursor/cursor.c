@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "mledger/nodes/named.h"
 
 struct cursor_impl *cursor_impl(const struct ox_cursor *c)

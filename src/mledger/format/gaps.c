@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "base/str.h"
 
 void ox_gaps_fini(struct ox_gaps *g)

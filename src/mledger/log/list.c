@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 
 size_t ml_list_at(const struct ox_mledger *ml, int64_t id)
 {

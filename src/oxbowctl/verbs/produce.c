@@ -6,7 +6,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "base/str.h"
 #include "oxbowctl/verbs/verbs.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "move/ownership/ownership.h"
 #include "oxbowd/cluster/metadata_copy.h"
 #include "oxbowd/network/network.h"

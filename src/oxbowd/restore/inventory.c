@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "mledger/loss.h"
 #include "move/storage/core/references.h"
 #include "oxbowd/restore/restore_int.h"

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "schema/compat/compat.h"
 
 #define TYPE_NAME(name) #name,

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 
 void consumer_raise_epoch(struct group *g)
 {

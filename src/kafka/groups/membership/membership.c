@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/membership/consumer.h"
 #include "kafka/groups/membership/mixed.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/search.h"
+#include "base/sets/search.h"
 
 void ox_index_fini(struct ox_index *x)
 {

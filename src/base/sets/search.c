@@ -1,5 +1,5 @@
 // search.c - sorting and searching arrays of strings.
-#include "base/search.h"
+#include "base/sets/search.h"
 
 #include <stdlib.h>
 #include <string.h>

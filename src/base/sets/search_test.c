@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "base/search.h"
+#include "base/sets/search.h"
 
 static void test_lower_bound_finds_every_boundary(void **state)
 {
