@@ -15,7 +15,7 @@
 // What the command line asks for. Times in ns, sizes in bytes.
 struct bench_options {
     const char *service_url, *topic, *compression, *avro_schema, *dir, *host;
-    int64_t port;
+    int64_t port, kafka_partitions;
     const char *subscription;
     int64_t messages;
     int64_t topics, producers, connections, consumers;
@@ -54,10 +54,14 @@ void bench_pauses_fini(struct bench_pauses *p);
 
 // ---- null.c: a server that answers everything at once and stores nothing
 
+struct bench_null_config {
+    const char *host; // where it listens, and what lookups and metadata name; borrowed until the server is closed
+    uint16_t port;
+    size_t partitions; // of every Kafka topic; 0: it speaks Pulsar's protocol
+};
 struct bench_null;
-// Listens; url: what look-ups answer, "pulsar://host:port". Errors: those of ox_net_listen. Closed by the process's end, or bench_null_close once all clients are gone.
-enum ox_err bench_null_open(struct ox_net *net, const char *host, uint16_t port, const char *url,
-                            struct bench_null **ret) OX_CHECKED;
+// Listens until the process ends, or until bench_null_close once all clients are gone. Errors: those of ox_net_listen.
+enum ox_err bench_null_open(struct ox_net *net, const struct bench_null_config *config, struct bench_null **ret) OX_CHECKED;
 void bench_null_close(struct bench_null *n);
 
 // ---- what is printed

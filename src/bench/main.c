@@ -19,8 +19,9 @@ int bench_run_null(const struct bench_options *o)
     ox_posix_log_init(&log, OX_LOG_ERROR);
     struct ox_loop *loop = ox_posix_loop_new(&log);
     OX_CLEANUP(ox_free_ptr)
-    char *url = ox_asprintf("pulsar://%s:%lld", o->host, (long long)o->port);
-    enum ox_err err = bench_null_open(ox_posix_net(loop), o->host, (uint16_t)o->port, url, &n);
+    char *url = ox_asprintf("%s://%s:%lld", o->kafka_partitions ? "kafka" : "pulsar", o->host, (long long)o->port);
+    struct bench_null_config config = {o->host, (uint16_t)o->port, (size_t)o->kafka_partitions};
+    enum ox_err err = bench_null_open(ox_posix_net(loop), &config, &n);
     if (err != OX_OK) {
         fprintf(stderr, "oxbow-bench: %s: %s\n", url, ox_err_text(err));
         return 1;

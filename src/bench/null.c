@@ -2,12 +2,13 @@
 #include "base/encoding/varint.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "bench/bench.h"
+#include "bench/null_kafka.h"
 #include "wire/pulsar_command.h"
 #include "wire/pulsar_frame.h"
 
 struct bench_null {
     struct ox_listener *listener;
+    struct bench_null_config config;
     char *url;
     int64_t next_entry;
 };
@@ -126,6 +127,8 @@ static enum ox_err null_frame(struct null_conn *c, struct ox_buf frame)
 {
     struct ox_buf command, body, sub;
     uint32_t type;
+    if (c->n->config.partitions)
+        return bench_null_kafka_answer(&c->n->config, frame, c->stream);
     enum ox_err err = ox_frame_split(frame, &command, &body);
     if (err == OX_OK)
         err = ox_command_peek(command, &type, &sub);
@@ -187,22 +190,24 @@ static void null_accept(struct ox_listener *l, struct ox_stream *s)
     struct null_conn *c = ox_malloc(sizeof *c);
     c->n = l->owner;
     c->stream = s;
-    ox_frame_reader_init(&c->reader, OX_MESSAGE_BYTES_MAX + OX_FRAME_SLACK_BYTES, OX_COMMAND_BYTES_MAX);
+    ox_frame_reader_init(&c->reader, OX_MESSAGE_BYTES_MAX + OX_FRAME_SLACK_BYTES,
+                         c->n->config.partitions ? OX_FRAME_NO_COMMAND : OX_COMMAND_BYTES_MAX);
     s->events = &null_events;
     s->owner = c;
 }
 
-enum ox_err bench_null_open(struct ox_net *net, const char *host, uint16_t port, const char *url, struct bench_null **ret)
+enum ox_err bench_null_open(struct ox_net *net, const struct bench_null_config *config, struct bench_null **ret)
 {
     struct bench_null *n = ox_malloc(sizeof *n);
-    enum ox_err err = ox_net_listen(net, host, port, &n->listener);
+    enum ox_err err = ox_net_listen(net, config->host, config->port, &n->listener);
     if (err != OX_OK) {
         ox_free(n);
         return err;
     }
     n->listener->accept = null_accept;
     n->listener->owner = n;
-    n->url = ox_strdup(url);
+    n->config = *config;
+    n->url = ox_asprintf("pulsar://%s:%u", config->host, config->port);
     *ret = n;
     return OX_OK;
 }

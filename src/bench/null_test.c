@@ -1,4 +1,4 @@
-// null_test.c - the null server with the client: sends are answered in order, with rising ids.
+// null_test.c - the null server with the Pulsar and Kafka clients.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,6 +7,7 @@
 
 #include "bench/bench.h"
 #include "client/client.h"
+#include "client/kafka/client.h"
 #include "sim/sim.h"
 
 static enum ox_err wait_close(struct ox_sim *sim, struct ox_op *op)
@@ -27,7 +28,7 @@ static void test_null_answers_sends(void **state)
     struct ox_client_send sends[100] = {0};
     struct ox_client_config config = {.net = ox_sim_net(node), .service_url = "null:7000"};
     struct ox_client_producer_config producer = {.topic = "t", .batch_messages = 3};
-    assert_int_equal(bench_null_open(ox_sim_net(node), "0.0.0.0", 7000, "pulsar://null:7000", &n), OX_OK);
+    assert_int_equal(bench_null_open(ox_sim_net(node), &(struct bench_null_config){"null", 7000, 0}, &n), OX_OK);
     assert_int_equal(ox_client_new(&config, &client), OX_OK);
     ox_op_init(&open.call.op, loop, ox_sim_done, "open");
     ox_client_producer_open(client, &open, &producer);
@@ -51,8 +52,63 @@ static void test_null_answers_sends(void **state)
     ox_sim_free(sim);
 }
 
+static enum ox_err ask(struct ox_sim *sim, struct ox_kafka_client *client, struct ox_kafka_call *call,
+                       enum ox_kafka_api_key key, int16_t version, const void *request)
+{
+    call->key = key;
+    call->version = version;
+    ox_kafka_call(client, call, request);
+    return ox_sim_wait(sim, &call->op);
+}
+
+static void test_null_serves_a_kafka_producer(void **state)
+{
+    (void)state;
+    struct ox_sim *sim = ox_sim_new(1, NULL);
+    struct ox_sim_node *node = ox_sim_node_new(sim, "null");
+    struct bench_null *n;
+    struct ox_kafka_call call = {0};
+    assert_int_equal(bench_null_open(ox_sim_net(node), &(struct bench_null_config){"null", 7000, 16}, &n), OX_OK);
+    struct ox_kafka_client *client = ox_kafka_client_new(ox_sim_net(node), "null", 7000, "test");
+    ox_op_init(&call.op, ox_sim_loop(node), ox_sim_done, "call");
+
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_API_VERSIONS, 4, &OX_KAFKA_DEFAULTS(oxk_api_versions_request)),
+                     OX_OK);
+    assert_int_equal(((const struct oxk_api_versions_response *)call.response)->n_api_keys, 4);
+
+    struct oxk_metadata_request describe = {.topics = &(struct oxk_metadata_request_topic){.name = "t"}, .n_topics = 1};
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_METADATA, 12, &describe), OX_OK);
+    const struct oxk_metadata_response *metadata = call.response;
+    assert_int_equal(metadata->brokers->port, 7000);
+    assert_int_equal(metadata->topics->n_partitions, 16);
+    assert_int_equal(metadata->topics->partitions[15].partition_index, 15);
+
+    assert_int_equal(
+        ask(sim, client, &call, OX_KAFKA_API_INIT_PRODUCER_ID, 5, &OX_KAFKA_DEFAULTS(oxk_init_producer_id_request)), OX_OK);
+    assert_true(((const struct oxk_init_producer_id_response *)call.response)->producer_id >= 0);
+
+    struct oxk_produce_request_partition partitions[] = {{.index = 3}, {.index = 9}};
+    struct oxk_produce_request_topic topic = {.name = "t", .partition_data = partitions, .n_partition_data = 2};
+    struct oxk_produce_request produce = {.acks = -1, .topic_data = &topic, .n_topic_data = 1};
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_PRODUCE, 12, &produce), OX_OK);
+    const struct oxk_produce_response_topic *acked = ((const struct oxk_produce_response *)call.response)->responses;
+    assert_string_equal(acked->name, "t");
+    assert_int_equal(acked->n_partition_responses, 2);
+    assert_int_equal(acked->partition_responses[1].index, 9);
+
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_FETCH, 11, &OX_KAFKA_DEFAULTS(oxk_fetch_request)),
+                     OX_E_DISCONNECTED);
+    ox_kafka_call_fini(&call);
+    ox_kafka_client_close(client, &call.op);
+    assert_int_equal(ox_sim_wait(sim, &call.op), OX_OK);
+    ox_sim_run_for(sim, OX_SEC);
+    bench_null_close(n);
+    ox_sim_free(sim);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_null_answers_sends)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_null_answers_sends),
+                                       cmocka_unit_test(test_null_serves_a_kafka_producer)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,6 +46,8 @@ struct option {
              "disk: size of the file, which is overwritten cyclically"},                                                      \
             {"--host", OPTION_TEXT, &(o)->host, "127.0.0.1", "null: address to listen on"},                                   \
             {"--port", OPTION_COUNT, &(o)->port, "6650", "null: port to listen on"},                                          \
+            {"--kafka-partitions", OPTION_COUNT, &(o)->kafka_partitions, "0",                                                 \
+             "null: serve Kafka producers, with this many partitions per topic"},                                             \
             {"-o", OPTION_FORMAT, &(o)->json, "table", "table or json"},                                                      \
     }
 
@@ -62,7 +64,7 @@ void bench_usage(void)
           "\n",
           stdout);
     for (size_t i = 0; i < OX_COUNT(rows); i++)
-        printf("  %-16s %s (%s)\n", rows[i].name, rows[i].help, rows[i].standard);
+        printf("  %-18s %s (%s)\n", rows[i].name, rows[i].help, rows[i].standard);
     puts("\nFor the Pulsar protocol:");
     ox_client_options_print(stdout);
 }

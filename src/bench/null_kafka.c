@@ -1,0 +1,126 @@
+// null_kafka.c - a Kafka broker that leads every partition of every topic, and acknowledges records at once.
+#include "bench/null_kafka.h"
+
+#include "base/bytes.h"
+#include "wire/kafka/codec.h"
+
+#define DECODED_BYTES_MAX (1u << 20) // of a request, without its records
+#define DESCRIBED_PARTITIONS_MAX 1000000
+
+struct exchange {
+    const struct bench_null_config *config;
+    const void *request;
+    void *response;
+    struct ox_arena arena; // of the response
+    bool silent;
+};
+
+static enum ox_err answer_produce(struct exchange *x)
+{
+    const struct oxk_produce_request *request = x->request;
+    struct oxk_produce_response *response = x->response;
+    x->silent = request->acks == 0;
+    OX_KAFKA_ARRAY(&x->arena, response, responses, request->n_topic_data);
+    for (size_t t = 0; t < request->n_topic_data; t++) {
+        const struct oxk_produce_request_topic *sent = &request->topic_data[t];
+        struct oxk_produce_response_topic *topic = &response->responses[t];
+        topic->name = sent->name;
+        OX_KAFKA_ARRAY(&x->arena, topic, partition_responses, sent->n_partition_data);
+        for (size_t p = 0; p < sent->n_partition_data; p++)
+            topic->partition_responses[p].index = sent->partition_data[p].index;
+    }
+    return OX_OK;
+}
+
+static enum ox_err answer_metadata(struct exchange *x)
+{
+    const struct oxk_metadata_request *request = x->request;
+    struct oxk_metadata_response *response = x->response;
+    if (request->n_topics * x->config->partitions > DESCRIBED_PARTITIONS_MAX)
+        return OX_E_TOO_BIG;
+    *OX_KAFKA_ARRAY(&x->arena, response, brokers, 1) =
+        (struct oxk_metadata_response_broker){.host = x->config->host, .port = x->config->port};
+    OX_KAFKA_ARRAY(&x->arena, response, topics, request->n_topics);
+    for (size_t t = 0; t < request->n_topics; t++) {
+        struct oxk_metadata_response_topic *topic = &response->topics[t];
+        topic->name = request->topics[t].name;
+        OX_KAFKA_ARRAY(&x->arena, topic, partitions, x->config->partitions);
+        for (size_t p = 0; p < topic->n_partitions; p++) {
+            struct oxk_metadata_response_partition *partition = &topic->partitions[p];
+            partition->partition_index = (int32_t)p;
+            partition->leader_epoch = 0;
+            partition->replica_nodes = partition->isr_nodes = &partition->leader_id;
+            partition->n_replica_nodes = partition->n_isr_nodes = 1;
+        }
+    }
+    return OX_OK;
+}
+
+static enum ox_err answer_producer_id(struct exchange *x)
+{
+    struct oxk_init_producer_id_response *response = x->response;
+    response->producer_id = 1;
+    return OX_OK;
+}
+
+static enum ox_err answer_versions(struct exchange *x);
+
+static const struct route {
+    int16_t key, version_max;
+    enum ox_err (*answer)(struct exchange *x);
+} routes[] = {
+    {OX_KAFKA_API_PRODUCE, 12, answer_produce}, // later versions need topic ids
+    {OX_KAFKA_API_METADATA, 12, answer_metadata},
+    {OX_KAFKA_API_INIT_PRODUCER_ID, 5, answer_producer_id},
+    {OX_KAFKA_API_API_VERSIONS, 4, answer_versions},
+};
+
+static enum ox_err answer_versions(struct exchange *x)
+{
+    struct oxk_api_versions_response *response = x->response;
+    OX_KAFKA_ARRAY(&x->arena, response, api_keys, OX_COUNT(routes));
+    for (size_t i = 0; i < OX_COUNT(routes); i++)
+        response->api_keys[i] = (struct oxk_api_versions_response_api_key){
+            routes[i].key, ox_kafka_api_find(routes[i].key)->versions.min, routes[i].version_max};
+    return OX_OK;
+}
+
+static const struct route *route_find(int16_t key, int16_t version)
+{
+    for (size_t i = 0; i < OX_COUNT(routes); i++)
+        if (routes[i].key == key && version <= routes[i].version_max)
+            return &routes[i];
+    return NULL;
+}
+
+enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, struct ox_buf request, struct ox_stream *stream)
+{
+    if (request.len < 4)
+        return OX_E_MALFORMED;
+    int16_t version = (int16_t)ox_get_be16(request.data + 2);
+    const struct route *route = route_find((int16_t)ox_get_be16(request.data), version);
+    if (!route)
+        return OX_E_UNSUPPORTED;
+    const struct ox_kafka_api *api = ox_kafka_api_find(route->key);
+    const struct oxk_request_header *header;
+    struct exchange x = {.config = config};
+    struct ox_kafka_frame frame = {0};
+    struct ox_arena decoded;
+    ox_arena_init(&decoded, DECODED_BYTES_MAX);
+    ox_arena_init(&x.arena, SIZE_MAX); // the size of the request bounds that of the response
+    x.response = ox_kafka_values(&x.arena, api->response, api->response->size, 1);
+    enum ox_err err = ox_kafka_decode(&oxk_request_header_type, ox_kafka_request_header_version(api, version), &decoded,
+                                      &request, &header);
+    if (err == OX_OK)
+        err = ox_kafka_decode(api->request, version, &decoded, &request, &x.request);
+    if (err == OX_OK)
+        err = route->answer(&x);
+    if (err == OX_OK && !x.silent)
+        err = ox_kafka_frame_response(api, version, header->correlation_id, x.response, &frame);
+    if (frame.n_parts)
+        ox_stream_write(stream, frame.parts, frame.n_parts);
+    ox_kafka_frame_fini(&frame);
+    ox_arena_fini(&x.arena);
+    ox_arena_fini(&decoded);
+    return err;
+}

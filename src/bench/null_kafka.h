@@ -1,0 +1,13 @@
+// null_kafka.h - the null server's responses in Kafka's protocol.
+#ifndef BENCH_NULL_KAFKA_H
+#define BENCH_NULL_KAFKA_H
+
+#include "bench/bench.h"
+
+// Writes the response to one request, which is borrowed and comes without its length. It serves what a producer needs:
+// ApiVersions, Metadata, InitProducerId and Produce. Records are neither parsed nor verified.
+// Errors: UNSUPPORTED (another API or version), MALFORMED, TOO_BIG.
+enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, struct ox_buf request,
+                                    struct ox_stream *stream) OX_CHECKED;
+
+#endif
