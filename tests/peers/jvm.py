@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -99,16 +99,16 @@ def save_class_archive(part: str, pid: int) -> None:
             partial.rename(archive)
 
 
-def command(*parts: str, benchmark: bool = False) -> list[str]:
+def command(*parts: str, shipped: Sequence[str] = ()) -> list[str]:
     """The start of a Java command line; the caller adds further options and the main class.
 
-    Tests use only the quick compiler, which starts sooner. Benchmarks need the optimising compiler.
+    Benchmarks pass flags of shipped.py. Tests get the class archive and only the quick compiler, which start sooner.
     """
     archive = class_archive(parts[0])
+    sharing = f"-XX:SharedArchiveFile={archive}" if archive.exists() else "-XX:+RecordDynamicDumpInfo"
     return [
         str(_java()),
-        f"-XX:SharedArchiveFile={archive}" if archive.exists() else "-XX:+RecordDynamicDumpInfo",
-        *(["-XX:+UseG1GC"] if benchmark else ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]),
+        *(shipped or [sharing, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]),
         "-Xlog:disable",
         "-Xlog:all=error:stderr",
         *(f"--add-opens={package}=ALL-UNNAMED" for package in OPENED_PACKAGES),

@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import jvm
+import shipped
 from ports import HOST, free_port
 from server import Server
 
@@ -39,8 +40,8 @@ TOOLS = {"configs": "kafka.admin.ConfigCommand", "storage": "kafka.tools.Storage
 
 def tool_command(name: str, *arguments: object, benchmark: bool = False) -> list[str]:
     """The command line of bin/kafka-NAME.sh."""
-    options = ["-Xmx512m", "-Dpeers.log.level=WARN", "-Dpeers.log.target=SYSTEM_ERR"]
-    return [*jvm.command("kafka", benchmark=benchmark), *options, TOOLS[name], *map(str, arguments)]
+    java = jvm.command("kafka", shipped=shipped.KAFKA_TOOL_JVM) if benchmark else [*jvm.command("kafka"), "-Xmx512m"]
+    return [*java, "-Dpeers.log.level=WARN", "-Dpeers.log.target=SYSTEM_ERR", TOOLS[name], *map(str, arguments)]
 
 
 def tool(name: str, *arguments: object, stdin: str = "", check: bool = True) -> str:
@@ -56,6 +57,8 @@ def tool(name: str, *arguments: object, stdin: str = "", check: bool = True) -> 
 class Kafka(Server):
     """Broker and controller in one process, with node id 0. Like a stock Kafka, it does not sync its log."""
 
+    title, shipped_jvm, shipped_settings = "Kafka 4.3.1", shipped.KAFKA_JVM, shipped.KAFKA
+
     def __init__(self, directory: Path, benchmark: bool) -> None:
         super().__init__(directory, benchmark)
         self.bootstrap = self.address
@@ -67,20 +70,20 @@ class Kafka(Server):
             "controller.listener.names": "CONTROLLER",
             "controller.quorum.voters": f"0@{controller}",
             "log.dirs": directory / "data",
-            "log.cleaner.dedupe.buffer.size": 16 << 20,
-            "offsets.topic.num.partitions": 4,
-            "offsets.topic.replication.factor": 1,
-            "transaction.state.log.num.partitions": 4,
-            "transaction.state.log.replication.factor": 1,
-            "transaction.state.log.min.isr": 1,
             "group.initial.rebalance.delay.ms": 0,
+            **shipped.KAFKA,
         }
+        if not benchmark:
+            self.settings |= {
+                "log.cleaner.dedupe.buffer.size": 16 << 20,
+                "offsets.topic.num.partitions": 4,
+                "transaction.state.log.num.partitions": 4,
+            }
 
     def command(self, settings_file: str) -> list[str]:
         if not (self.directory / "data").exists():
             tool("storage", "format", "--cluster-id", f"kafka{self.port:016}A", "--config", settings_file)
-        heap = ["-Xms1g", "-Xmx1g"] if self.benchmark else ["-Xmx384m"]  # 1 GiB is the default of Kafka's scripts
-        return [*jvm.command("kafka", benchmark=self.benchmark), *heap, "kafka.Kafka", settings_file]
+        return [*self.java("kafka", in_tests=["-Xmx384m"]), "kafka.Kafka", settings_file]
 
     def ready(self) -> bool:
         """Whether the node lists a broker in its answer to Metadata version 1."""

@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import TypeVar
 
 import jvm
+import shipped
 from kafka_server import Kafka, tool
 from peers import Peers
 from server import Server
@@ -54,6 +55,8 @@ class OldKafka(Kafka):
 class MirrorMaker(Server):
     """Copies topics under their own names, and translates the offsets of consumer groups."""
 
+    title, shipped_jvm = "MirrorMaker 2", shipped.MIRROR_MAKER_JVM
+
     def __init__(self, directory: Path, source: str, target: str, topics: str, benchmark: bool = False) -> None:
         super().__init__(directory, benchmark)
         own_topics = (
@@ -77,8 +80,8 @@ class MirrorMaker(Server):
         }
 
     def command(self, settings_file: str) -> list[str]:
-        java = jvm.command("kafka", "mirrormaker", benchmark=self.benchmark)
-        return [*java, "-Xms256m", "-Xmx2g", "org.apache.kafka.connect.mirror.MirrorMaker", settings_file]
+        java = self.java("kafka", "mirrormaker", in_tests=["-Xms256m", "-Xmx2g"])
+        return [*java, "org.apache.kafka.connect.mirror.MirrorMaker", settings_file]
 
     def ready(self) -> bool:
         """It has no port to ask. Callers wait for records instead."""

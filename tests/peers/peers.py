@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Self, TypeVar
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 import jvm
+import shipped
 from kafka_server import Kafka
 from ports import HOST, free_port
 from rest import request
@@ -19,28 +20,29 @@ from server import Server, write_settings
 if TYPE_CHECKING:
     from kazoo.client import KazooClient
 
-# Pulsar's choice of storage and frame size, with small caches.
-BOOKIE_SETTINGS: dict[str, object] = {
+# For loopback, and for a disk with little free space.
+BOOKIE_SETTINGS = shipped.STORAGE | {
     "listeningInterface": "lo",
     "advertisedAddress": HOST,
     "allowLoopback": True,
-    "ledgerStorageClass": "org.apache.bookkeeper.bookie.storage.ldb.DbLedgerStorage",
-    "dbStorage_writeCacheMaxSizeMb": 64,
-    "dbStorage_readAheadCacheMaxSizeMb": 32,
-    "dbStorage_rocksDB_blockCacheSize": 16 << 20,
-    "nettyMaxFrameSizeBytes": 5253120,
-    "journalMaxGroupWaitMSec": 1,
     "journalMaxSizeMB": 256,
     "journalMaxBackups": 1,
     "diskUsageThreshold": 0.99,
     "diskUsageWarnThreshold": 0.985,
     "diskUsageLwmThreshold": 0.985,
 }
+SMALL_CACHES: dict[str, object] = {
+    "dbStorage_writeCacheMaxSizeMb": 64,
+    "dbStorage_readAheadCacheMaxSizeMb": 32,
+    "dbStorage_rocksDB_blockCacheSize": 16 << 20,
+}
 AnyServer = TypeVar("AnyServer", bound=Server)
 
 
 class ZooKeeper(Server):
     """Accepts session timeouts from 1 to 60 seconds. It syncs its log only in benchmarks."""
+
+    title, shipped_jvm = "ZooKeeper 3.9.3", shipped.ZOOKEEPER_JVM
 
     def __init__(self, directory: Path, benchmark: bool) -> None:
         super().__init__(directory, benchmark)
@@ -53,13 +55,13 @@ class ZooKeeper(Server):
             "maxClientCnxns": 0,
             "admin.enableServer": False,
             "4lw.commands.whitelist": "*",
-            "forceSync": "yes" if benchmark else "no",
-            "preAllocSize": 4096,
         }
+        if not benchmark:
+            self.settings |= {"forceSync": "no", "preAllocSize": 4096}
 
     def command(self, settings_file: str) -> list[str]:
         main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-        return [*jvm.command("pulsar", benchmark=self.benchmark), "-Xmx512m", main, settings_file]
+        return [*self.java("pulsar", in_tests=["-Xmx512m"]), main, settings_file]
 
     def ask(self, word: str) -> str:
         """The answer to a four-letter command."""
@@ -86,6 +88,8 @@ class ZooKeeper(Server):
 class Bookie(Server):
     """One bookie; its `address` is its id."""
 
+    title, shipped_jvm, shipped_settings = "BookKeeper 4.17.2", shipped.BOOKIE_JVM, shipped.BOOKIE
+
     def __init__(self, directory: Path, benchmark: bool, cluster: "BookieCluster") -> None:
         super().__init__(directory, benchmark)
         self.cluster = cluster
@@ -94,12 +98,13 @@ class Bookie(Server):
             "bookiePort": self.port,
             "journalDirectories": directory / "journal",
             "ledgerDirectories": directory / "ledgers",
-            "zkTimeout": 10000,
         }
+        if not benchmark:
+            self.settings |= SMALL_CACHES | {"zkTimeout": 10000}
 
     def command(self, settings_file: str) -> list[str]:
         http = ["pulsar"] if self.settings.get("httpServerEnabled") else []  # the HTTP server is among Pulsar's jars
-        java = [*jvm.command("bookkeeper", *http, benchmark=self.benchmark), "-Xmx256m", "-XX:MaxDirectMemorySize=1g"]
+        java = self.java("bookkeeper", *http, in_tests=["-Xmx256m", "-XX:MaxDirectMemorySize=1g"])
         return [*java, "org.apache.bookkeeper.server.Main", "--conf", settings_file]
 
     def _registrations(self) -> list[str]:
@@ -125,7 +130,7 @@ class BookieCluster:
         self.zookeeper, self.root = zookeeper, f"/{name}/ledgers"
         self.uri = f"zk+hierarchical://{zookeeper.address}{self.root}"
         self.bookies: list[Bookie] = []
-        settings = BOOKIE_SETTINGS | {"metadataServiceUri": self.uri}
+        settings = BOOKIE_SETTINGS | SMALL_CACHES | {"metadataServiceUri": self.uri}
         self.shell_settings = write_settings(directory / f"{name}-shell.conf", settings)
 
     def format(self) -> Self:
@@ -164,6 +169,8 @@ class BookieCluster:
 class Pulsar(Server):
     """A Pulsar broker. Without the setting metadataStoreUrl it is a standalone with its own bookie."""
 
+    title, shipped_jvm = "Pulsar 4.0.7", shipped.PULSAR_JVM
+
     def __init__(self, directory: Path, benchmark: bool) -> None:
         super().__init__(directory, benchmark)
         self.web_port, self.bookie_port = free_port(), free_port()
@@ -175,14 +182,14 @@ class Pulsar(Server):
             "bindAddress": HOST,
             "advertisedAddress": HOST,
             "loadBalancerAutoBundleSplitEnabled": False,
-            "managedLedgerCacheSizeMB": 64,
         }
+        if not benchmark:
+            self.settings["managedLedgerCacheSizeMB"] = 64
 
     def command(self, settings_file: str) -> list[str]:
         drivers = "org.apache.pulsar.metadata.bookkeeper.PulsarMetadata"
         java = [
-            *jvm.command("pulsar", benchmark=self.benchmark),
-            *("-Xms256m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m"),
+            *self.java("pulsar", in_tests=["-Xms256m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m"]),
             f"-Dbookkeeper.metadata.bookie.drivers={drivers}BookieDriver",
             f"-Dbookkeeper.metadata.client.drivers={drivers}ClientDriver",
         ]
@@ -276,14 +283,13 @@ class Peers:
         ).start()
 
     def standalone(self, **settings: object) -> Pulsar:
-        """A Pulsar standalone. Its bookie syncs the journal only in benchmarks."""
-        bookie: dict[str, object] = {
-            "allowEphemeralPorts": True,
-            "journalSyncData": self.benchmark,
-            "bookkeeperNumberOfChannelsPerBookie": 1,
-        }
-        settings = BOOKIE_SETTINGS | bookie | quorums(1, 1, 1) | settings
-        return self._add(Pulsar(self._directory("standalone"), self.benchmark), settings).start()
+        """A Pulsar standalone. Its bookie syncs the journal only in benchmarks; as it ships, it does not."""
+        server = Pulsar(self._directory("standalone"), self.benchmark)
+        server.title, server.shipped_settings = f"{server.title} standalone", shipped.STANDALONE
+        server.settings |= BOOKIE_SETTINGS | {"allowEphemeralPorts": True, "journalSyncData": self.benchmark}
+        if not self.benchmark:
+            server.settings |= SMALL_CACHES | quorums(1, 1, 1) | {"bookkeeperNumberOfChannelsPerBookie": 1}
+        return self._add(server, settings).start()
 
 
 def install() -> None:
