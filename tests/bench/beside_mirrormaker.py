@@ -1,10 +1,11 @@
 """Mirroring beside MirrorMaker 2, from one Kafka broker: 10 partitions, records of 1 KiB, lz4.
 
 MirrorMaker's figures include its destination, a Kafka broker that does not sync its log. Oxbow syncs unless --nosync is
-given. The exit status is 1 if a figure is outside its bound.
+given. Each round copies a new topic. The exit status is 1 if a target is missed.
 """
 
 import argparse
+import itertools
 import multiprocessing
 import os
 import random
@@ -17,18 +18,20 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
-from beside_kafka import Results, compare  # noqa: E402
-from beside_pulsar import Bench, cpu_seconds, resident_mb  # noqa: E402
+from beside_kafka import FREE_DELETED  # noqa: E402
+from beside_pulsar import SCRATCH, Bench, Results, Side, cpu_seconds, resident_mb, start_oxbow  # noqa: E402
 from confluent_kafka import Producer, TopicPartition  # noqa: E402
-from kafka_server import tool_command  # noqa: E402
+from kafka_server import Kafka, tool_command  # noqa: E402
 from kafka_variants import MirrorMaker, start  # noqa: E402
 from mirroring import LATEST, Log, Mirror  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
+from report import Median  # noqa: E402
 from waiting import wait_for  # noqa: E402
 
 PARTITIONS, RATE, DEADLINE = 10, 5000, 300
 WORDS = [random.randbytes(8).hex().encode() for _ in range(2000)]
+NUMBERS = itertools.count()
 PAYLOADS = [b"".join(random.choices(WORDS, k=64)) for _ in range(1009)]
 
 
@@ -114,69 +117,91 @@ def measure(bench: Bench, source: Log, copy: Log, pids: list[int], kill_and_star
     results = catch_up(source, copy, pids)
     results["lag"] = lag_p99_ms(source, copy, bench.args.seconds)
     results["mb"] = sum(resident_mb(pid, "VmHWM") for pid in pids)
-    results["repeated"] = repeated(source, copy, f"group-{pids[0]}")
+    results["repeated"] = repeated(source, copy, f"group-{source.name}")
     results["twice"] = written_twice(source, copy, kill_and_start)
-    print(results, file=sys.stderr, flush=True)
     return results
 
 
-def beside_mirrormaker(bench: Bench, peers: Peers, source: Log, mirror: Mirror) -> None:
-    fill(source, bench.args.records)
-    source.commit(0)  # starts the group coordinator
-    os.sync()
+def copy_with_oxbow(bench: Bench, source: Log, mirror: Mirror) -> Results:
     ceiling, oxbow = consumer_rate(source), mirror.broker
     mirror.ctl("add", "--topics", source.name)
-    ours = measure(bench, source, Log(oxbow, source.name), [oxbow.process.pid], lambda: oxbow.restart("kill"))
+    results = measure(bench, source, Log(oxbow, source.name), [oxbow.process.pid], lambda: oxbow.restart("kill"))
     mirror.fail_over()
-    target = peers.kafka()
-    maker = MirrorMaker(peers.directory / "maker", source.bootstrap, target.bootstrap, source.name, benchmark=True)
-    maker.settings |= {"target.producer.compression.type": "lz4", "target.producer.batch.size": 1 << 17}
-    maker.settings |= {"target.scheduled.rebalance.max.delay.ms": 0, "tasks.max": 2}
-    copy, pids = Log(target, source.name).create(PARTITIONS), [start(peers, maker).process.pid, target.process.pid]
-    theirs = measure(bench, source, copy, pids, lambda: maker.kill().start())
-    maker.kill()
-    target.kill()
-    ratio, part = ours["rate"] / theirs["rate"], ours["rate"] / ceiling
-    sides = f"{ours['rate']:,.0f}, Kafka {theirs['rate']:,.0f}, a consumer {ceiling:,.0f}"
+    return results | {"consumer": ceiling}
+
+
+def copy_with_mirrormaker(bench: Bench, source: Log, folder: Path) -> Results:
+    with tempfile.TemporaryDirectory(dir=folder) as work, Peers(Path(work), benchmark=True) as peers:
+        target = peers.kafka()
+        maker = MirrorMaker(peers.directory / "maker", source.bootstrap, target.bootstrap, source.name, benchmark=True)
+        maker.settings |= {"target.producer.compression.type": "lz4", "target.producer.batch.size": 1 << 17}
+        maker.settings |= {"target.scheduled.rebalance.max.delay.ms": 0, "tasks.max": 2}
+        copy, pids = Log(target, source.name).create(PARTITIONS), [start(peers, maker).process.pid, target.process.pid]
+        return measure(bench, source, copy, pids, lambda: maker.kill().start())
+
+
+def beside_mirrormaker(bench: Bench, kafka: Kafka, mirror: Mirror) -> None:
+    def copy(side: Side) -> Results:
+        source = Log(kafka, f"records-{next(NUMBERS)}").create(PARTITIONS)
+        fill(source, bench.args.records)
+        source.commit(0)  # starts the group coordinator
+        os.sync()
+        if side.name == "oxbow":
+            results = copy_with_oxbow(bench, source, mirror)
+        else:
+            results = copy_with_mirrormaker(bench, source, mirror.broker.folder)
+        source.delete()
+        return results
+
+    medians = bench.turns("copy", [Side("oxbow", 0, 0), Side("mirrormaker", 0, 0)], copy)
+    ours, theirs = medians.values()
+    ratio, part = ours["rate"] / theirs["rate"], ours["rate"] / ours["consumer"]
+    sides = f"oxbow {ours['rate']:,.0f}; mirrormaker {theirs['rate']:,.0f}; a consumer {ours['consumer']:,.0f}"
     bench.row(
-        "records/s", ">= 2, or >= 0.9 of a consumer", f"{ratio:.2f}, {part:.2f}", ratio >= 2 or part >= 0.9, sides
+        "records/s", ">= 2, or >= 0.9 of a consumer", f"{ratio:.2f}; {part:.2f}", ratio >= 2 or part >= 0.9, sides
     )
     for what, key, bound in (("CPU ms/MB", "cpu", 0.333), ("peak resident MB", "mb", 0.1), ("lag p99 ms", "lag", 0.25)):
-        compare(bench, what, {"oxbow": ours, "kafka": theirs}, key, bound)
+        bench.ratio(what, medians, key, most=bound)
     for what, key in (("records that a group repeats", "repeated"), ("records written twice after kill -9", "twice")):
-        bench.row(what, "0", ours[key], ours[key] == 0, f"{ours[key]:,}, Kafka {theirs[key]:,}")
+        bench.row(what, "0", f"{ours[key]:,.0f}", not any(ours[key].rounds), f"mirrormaker {theirs[key]:,.0f}")
 
 
 def failover_seconds(kafka: object, mirror: Mirror, partitions: int) -> float:
     """Of `mirrors remove --wait`, for topics of 10 partitions that all have records."""
-    logs = [Log(kafka, f"wide-{partitions}-{n}").create(PARTITIONS) for n in range(partitions // PARTITIONS)]
+    logs = [Log(kafka, f"wide-{next(NUMBERS)}").create(PARTITIONS) for _ in range(partitions // PARTITIONS)]
     for log in logs:
         fill(log, PARTITIONS)
     mirror.ctl("add", "--topics", ",".join(log.name for log in logs), "--wait")
     os.sync()
     started = time.monotonic()
     mirror.fail_over()
-    return time.monotonic() - started
+    seconds = time.monotonic() - started
+    for log in logs:
+        log.delete()
+    return seconds
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--parts", nargs="+", choices=["copy", "failover"], default=["copy", "failover"])
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--records", type=int, default=1000000, help="size of the backlog")
     parser.add_argument("--seconds", type=int, default=12, help="length of the load of 5,000 records/s")
     parser.add_argument("--partitions", type=int, default=100, help="size of the smaller failover")
     parser.add_argument("--nosync", action="store_true")
-    bench = Bench(args := parser.parse_args(), None)
-    work = tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp"))
+    bench = Bench(args := parser.parse_args())
+    work = tempfile.TemporaryDirectory(dir=SCRATCH)
     with work, Peers(Path(work.name), benchmark=True) as peers, Broker(work.name) as oxbow:
-        kafka = peers.kafka()
-        mirror = Mirror(oxbow.start(f"storeSyncPolicy={'none' if args.nosync else 'sync'}")).create(
-            kafka, refresh_ms=3000
-        )
+        kafka = peers.kafka(FREE_DELETED)
+        start_oxbow(oxbow, *(["storeSyncPolicy=none"] if args.nosync else []))
+        mirror = Mirror(oxbow).create(kafka, refresh_ms=3000)
         if "copy" in args.parts:
-            beside_mirrormaker(bench, peers, Log(kafka, "records").create(PARTITIONS), mirror)
+            beside_mirrormaker(bench, kafka, mirror)
         if "failover" in args.parts:
-            few, many = (failover_seconds(kafka, mirror, count) for count in (args.partitions, 10 * args.partitions))
+            few, many = (
+                Median(failover_seconds(kafka, mirror, count) for _ in range(args.rounds))
+                for count in (args.partitions, 10 * args.partitions)
+            )
             bench.row(f"failover of {args.partitions} partitions, s", "< 1", f"{few:.2f}", few < 1, "")
             bench.row("failover of ten times as many", "<= 12", f"{many / few:.1f}", many <= 12 * few, f"{many:.2f} s")
     bench.report()

@@ -1,201 +1,315 @@
-"""beside_pulsar.py - oxbowd beside a real Pulsar standalone, measured in turns in one run; prints a table of ratios.
+"""Oxbow beside a Pulsar standalone, both syncing before they answer, with oxbow-bench and 1 KiB messages.
 
-    scripts/bench beside_pulsar [--build BUILD] [--rounds 2] [--seconds 5] [--only publish,batched,latency,catchup,fanout,perf,memory]
+latency  publish latency at 2,000 messages/s, beside a bare loop of syncs and the null server
+consume  throughput of one topic with one consumer, unbatched and batched
+publish  throughput without a consumer, and with ten topics
+catchup  reading a backlog
+fanout   one topic with 100 subscriptions
+perf     pulsar-perf produce
+memory   peak resident memory after the other cases
 
-It installs and starts Pulsar 4.0.7 (standalone, fsync on, full JIT). The client is oxbow-bench, the same
-program on both sides, and once `pulsar-perf produce`. Policy `sync` on both. Processor time is the broker's own (user and
-system), per message published. A round in which Pulsar fails (its store may stop taking appends under this load) is said and done again on a fresh one. Exit status 1 if a figure is out of its bound (README.md of this folder).
+Pulsar's JIT compiler is warmed up first, and the brokers take turns. Topics are deleted after each measurement, so
+30 GB of free disk are enough. The exit status is 1 if a target is missed.
 """
+
 import argparse
+import itertools
 import json
 import os
-import pathlib
 import re
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, NoReturn
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
+from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
+from ports import HOST, free_port  # noqa: E402
+from report import Median  # noqa: E402
+from rest import request, topic_path  # noqa: E402
+from server import announce  # noqa: E402
 
 TICK = os.sysconf("SC_CLK_TCK")
-CELLS = [(batch, topics, consumers) for batch in (1, 1000) for topics in (1, 10) for consumers in (0, 1)]
+SCRATCH = os.environ.get("TMPDIR", "/var/tmp")
+CASES = ("latency", "consume", "publish", "catchup", "fanout", "perf", "memory")
+BATCHES = (1, 1000)
+Results = dict[str, float]
+Medians = dict[str, Results]  # by side
 
 
-def cpu_seconds(pid):
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / TICK
 
 
-def resident_mb(pid, what="VmRSS"):
-    return int(re.search(rf"{what}:\s+(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text()).group(1)) / 1024
+def resident_mb(pid: int, what: str = "VmRSS") -> float:
+    """ZGC maps its heap three times, and the kernel counts each mapping. Here, every page counts once."""
+    text = "".join(Path(f"/proc/{pid}/{file}").read_text() for file in ("status", "smaps_rollup"))
+    kib = {key: int(value) for key, value in re.findall(r"(\w+):\s+(\d+) kB", text)}
+    return (kib[what] - kib["RssShmem"] + kib["Pss_Shmem"]) / 1024
 
 
-class SideFailed(Exception):
+def wait_until_idle(seconds: float = 5) -> None:
+    """Lets the flushes, deletions and JIT compilation that one measurement caused end before the next one begins."""
+
+    def busy_seconds() -> float:
+        user, nice, system, _, iowait, *_ = map(int, Path("/proc/stat").read_text().split()[1:9])
+        return (user + nice + system + iowait) / TICK
+
+    os.sync()
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        before = busy_seconds()
+        time.sleep(0.25)
+        if busy_seconds() - before < 0.06:
+            return
+
+
+def start_oxbow(broker: Broker, *settings: str) -> Broker:
+    """Starts it with its defaults instead of the tests' small segments, and prints the changed settings."""
+    announce("Oxbow", dict(setting.split("=", 1) for setting in settings))
+    broker.settings = ()
+    return broker.start(*settings)
+
+
+class SideFailedError(Exception):
     """The client could not do its work with this broker."""
 
 
 class Side:
-    """One of the two brokers (or the null server): where it listens and its process."""
+    """A broker or a null server. With a `web_url`, Bench.turns deletes its topics after each measurement."""
 
-    def __init__(self, name, port, pid):
-        self.name, self.url, self.pid, self.run = name, f"pulsar://127.0.0.1:{port}", pid, 0
+    def __init__(self, name: str, port: int, pid: int, web_url: str = "") -> None:
+        self.name, self.url, self.pid, self.run = name, f"pulsar://{HOST}:{port}", pid, 0
+        self.port, self.web_url = port, web_url
 
-    def topic(self):
+    def topic(self) -> str:
         """A name that nobody has used."""
         self.run += 1
         return f"persistent://public/default/bench-{os.getpid()}-{self.run}"
 
+    def delete_topics(self) -> None:
+        if self.web_url:
+            for topic in request("GET", f"{self.web_url}/admin/v2/persistent/public/default").ok().json():
+                if "/bench-" in topic:
+                    request("DELETE", f"{self.web_url}/admin/v2/{topic_path(topic)}?force=true", timeout=60).ok()
+
+
+@contextmanager
+def null_server(*options: object) -> Iterator[Side]:
+    port = free_port()
+    command = [str(word) for word in (BUILD / "oxbow-bench", "null", "--port", port, *options)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        try:
+            assert process.stdout and process.stdout.readline(), "the null server did not start"
+            yield Side("null", port, process.pid)
+        finally:
+            process.kill()
+
 
 class Bench:
-    def __init__(self, args, fresh_pulsar):
-        self.args, self.fresh_pulsar, self.rows = args, fresh_pulsar, []
+    """Runs measurements in rounds, and collects the table of results."""
 
-    def bench(self, mode, side, *options):
-        out = subprocess.run([self.args.build / "oxbow-bench", mode, "--service-url", side.url, "--size", "1k", "-o", "json", *map(str, options)],
-                             capture_output=True, text=True, timeout=300)
+    def __init__(self, args: argparse.Namespace, fresh_pulsar: Callable[[], Side] | None = None) -> None:
+        self.args, self.fresh_pulsar = args, fresh_pulsar
+        self.rows: list[tuple[str, str, object, bool, str]] = []
+
+    def bench(self, mode: str, side: Side, *options: object) -> Any:
+        words = [mode, "--service-url", side.url, "--size", "1k", "-o", "json", *map(str, options)]
+        out = subprocess.run([self.args.build / "oxbow-bench", *words], capture_output=True, text=True, timeout=300)
         if out.returncode:
-            raise SideFailed(f"{side.name}: oxbow-bench {mode} {' '.join(map(str, options))}: {out.stdout}{out.stderr}")
+            raise SideFailedError(f"{side.name}: oxbow-bench {' '.join(words)}: {out.stdout}{out.stderr}")
         return json.loads(out.stdout)
 
-    def publish(self, side, batch, topics, consumers, rate=0, seconds=None):
+    def publish(
+        self, side: Side, batch: int, topics: int, consumers: int, rate: int = 0, seconds: float = 0
+    ) -> Results:
         before, seconds = cpu_seconds(side.pid), seconds or self.args.seconds
-        got = self.bench("publish", side, "--topic", side.topic(), "--topics", topics, "--consumers", consumers, "--rate", rate, "--batch", batch,
-                         "--window", 10000 // topics, "--duration", f"{round(seconds * 1000)}ms", "--warmup", "2s")
+        load = f"--topics {topics} --consumers {consumers} --rate {rate} --batch {batch} --window {10000 // topics}"
+        times = f"--duration {round(seconds * 1000)}ms --warmup 2s"
+        got = self.bench("publish", side, "--topic", side.topic(), *load.split(), *times.split())
         used = cpu_seconds(side.pid) - before
-        total = got["perSecond"] * (seconds + 2)  # the warm-up is not counted by the client but used the broker's processor
-        return {"rate": got["perSecond"], "us": used / max(1, total) * 1e6, "p50": got["latencyUs"]["p50"] / 1e3, "p99": got["latencyUs"]["p99"] / 1e3}
+        total = got["perSecond"] * (seconds + 2)  # the client does not count the warm-up, but the broker worked then
+        latencies = {key: got["latencyUs"][key] / 1e3 for key in ("p50", "p99")}
+        return {"rate": got["perSecond"], "us": used / max(1, total) * 1e6, **latencies}
 
-    def latency(self, side: Side) -> dict[str, float]:
-        """At 2,000/s. The side "disk" is a bare loop of write and fdatasync; it and the null server are the floor."""
-        if side.name != "disk":
-            return self.publish(side, 1, 1, 0, rate=2000, seconds=3 if side.name == "null" else 10)
-        got = self.bench("disk", side, "--dir", os.environ.get("TMPDIR", "/var/tmp"), "--size", "4k", "--rate", 2000,
-                         "--duration", "10s", "--warmup", "1s")
-        return {key: got["latencyUs"][key] / 1e3 for key in ("p50", "p99")}
+    def turns(self, what: str, sides: Sequence[Any], measure: Callable[[Any], Results]) -> Medians:
+        """Measures every side once per round, in alternating order. Each result is a Median."""
+        got: dict[str, list[Results]] = {side.name: [] for side in sides}
+        for number in range(self.args.rounds):
+            for side in sides[:: -1 if number % 2 else 1]:
+                wait_until_idle()
+                got[side.name].append(results := self.again(side, measure))
+                side.delete_topics()
+                rounded = {key: round(value, 3) for key, value in results.items()}
+                print(time.strftime("%T"), what, side.name, json.dumps(rounded), file=sys.stderr, flush=True)
+        return {side: {key: Median(r[key] for r in rounds) for key in rounds[0]} for side, rounds in got.items()}
 
-    def catchup(self, side, batch, count=200000):
-        topic = side.topic()
-        self.bench("publish", side, "--topic", topic, "--rate", 0, "--batch", batch, "--window", 10000, "--duration", "4s", "--warmup", "0s")
-        return {"rate": self.bench("drain", side, "--topic", topic, "--messages", count if batch > 1 else count // 5)["perSecond"]}
-
-    def fanout(self, side, subscriptions=100, count=5000):
-        topic = side.topic()
-        self.bench("publish", side, "--topic", topic, "--rate", 5000, "--duration", "2s", "--warmup", "0s")
-        return {"rate": self.bench("drain", side, "--topic", topic, "--messages", count, "--consumers", subscriptions, "--connections", 4)["perSecond"]}
-
-    def perf(self, side, seconds=8):
-        perf = [*jvm.command("tools", "pulsar", benchmark=True), "-Xmx512m", "org.apache.pulsar.testclient.PulsarPerfTestTool", os.devnull]
-        out = subprocess.run([*perf, "produce", "-u", side.url, "-r", "1000000", "-o", "5000", "-s", "1024", "-time", str(seconds), side.topic()],
-                             capture_output=True, text=True, timeout=120)
-        whole = re.search(r"Aggregated throughput stats --- *(\d+) records sent --- *([\d.]+) *msg/s", out.stdout + out.stderr)
-        return {"rate": float(whole.group(2)) if whole else 0.0}
-
-    def turns(self, what, sides, measure):
-        """Medians of each side, measured in turn."""
-        got = {side.name: [] for side in sides}
-        for _ in range(self.args.rounds):
-            for side in sides:
-                got[side.name].append(self.again(side, measure))
-                print(json.dumps({"what": what, "side": side.name, **got[side.name][-1]}), file=sys.stderr, flush=True)
-        return {name: {key: statistics.median(x[key] for x in values) for key in values[0]} for name, values in got.items()}
-
-    def again(self, side, measure):
-        """One measurement; a Pulsar that fails is replaced by a fresh one, once."""
+    def again(self, side: Side, measure: Callable[[Any], Results]) -> Results:
+        """One measurement. Pulsar may stop taking appends under this load; it is then replaced by a fresh one, once."""
         try:
             return measure(side)
-        except SideFailed as why:
-            if side.name != "pulsar":
+        except SideFailedError as why:
+            if side.name != "pulsar" or not self.fresh_pulsar:
                 raise
             print(why, file=sys.stderr, flush=True)
             fresh = self.fresh_pulsar()
-            side.url, side.pid = fresh.url, fresh.pid
+            side.url, side.pid, side.web_url = fresh.url, fresh.pid, fresh.web_url
             return measure(side)
 
-    def row(self, what, bound, value, holds, sides):
-        self.rows.append((what, bound, value, holds, sides))
+    def row(self, what: str, target: str, value: object, holds: bool, sides: str) -> None:
+        self.rows.append((what, target, value, holds, sides))
 
-    def report(self):
+    def ratio(self, what: str, medians: Medians, key: str, least: float = 0, most: float = 0) -> None:
+        """Adds the ratio of the first side to the second. 90 % of a side "null" also meets the target `least`."""
+        values = {side: results[key] for side, results in medians.items() if key in results}
+        ours, theirs, *_ = values.values()
+        ratio = ours / theirs
+        target = f">= {least:g}" if least else f"<= {most:.3g}" if most else ""
+        text, holds = f"{ratio:.2f}", ratio >= least and (not most or ratio <= most)
+        if least and "null" in values:
+            share = ours / values["null"]
+            target, text, holds = f"{target}, or >= 0.9 of null", f"{text}; of null {share:.2f}", holds or share >= 0.9
+        sides = (f"{side} {value:,.{0 if theirs >= 100 else 2}f}" for side, value in values.items())
+        self.row(what, target, text, holds, "; ".join(sides))
+
+    def report(self) -> NoReturn:
         """Prints the table and exits."""
-        print("| what | wanted | measured | the sides of it |\n|---|---|---|---|")
-        for what, bound, value, holds, sides in self.rows:
-            print(f"| {what} | {bound} | {value if holds else f'**{value}, missed**'} | {sides} |")
+        print("| measurement | target | result: median (range) | each side |\n|---|---|---|---|")
+        for what, target, value, holds, sides in self.rows:
+            print(f"| {what} | {target} | {value if holds else f'**{value}, missed**'} | {sides} |")
         sys.exit(not all(row[3] for row in self.rows))
 
-    def rates(self, what, median, ceiling=None, least=2.0):
-        ratio = median["oxbow"]["rate"] / max(1e-9, median["pulsar"]["rate"])
-        part = median["oxbow"]["rate"] / ceiling if ceiling else 0
-        sides = f"{median['oxbow']['rate']:.0f}/s, Pulsar {median['pulsar']['rate']:.0f}/s" + (f", null {ceiling:.0f}/s" if ceiling else "")
-        self.row(what, f">= {least} or >= 0.9 of the ceiling", f"{ratio:.1f}" + (f" ({part:.2f} of the ceiling)" if ceiling else ""), ratio >= least or part >= 0.9, sides)
+
+def name(batch: int, topics: int, consumers: int) -> str:
+    readers = f"{consumers} consumer{'' if consumers == 1 else 's'}"
+    return f"{'batched' if batch > 1 else 'unbatched'}, {topics} topic{'s' if topics > 1 else ''}, {readers}"
 
 
-def name(batch, topics, consumers):
-    return f"{'batched' if batch > 1 else 'one an entry'}, {topics} topic{'s' if topics > 1 else ''}, {consumers} consumer{'' if consumers == 1 else 's'}"
+def throughput(bench: Bench, sides: list[Side], batch: int, topics: int, consumers: int) -> None:
+    """The null server delivers nothing, so its rate is that of the producer alone."""
+
+    def publish(side: Side) -> Results:
+        if side.name == "null":
+            return bench.publish(side, batch, topics, 0, seconds=2)
+        return bench.publish(side, batch, topics, consumers)
+
+    what = name(batch, topics, consumers)
+    medians = bench.turns(what, sides, publish)
+    bench.ratio(f"{what}: messages/s", medians, "rate", least=5 if (topics, consumers) == (1, 1) else 2)
+    bench.ratio(f"{what}: broker CPU, us/message", medians, "us", most=0.25)
 
 
-def measure(b, oxbow, pulsar, null, only):
-    both = [oxbow, pulsar]
-    if "publish" in only or "batched" in only:
-        for batch, topics, consumers in CELLS if "publish" in only else CELLS[4:]:
-            what = name(batch, topics, consumers)
-            m = b.turns(what, both, lambda side: b.publish(side, batch, topics, consumers))
-            ceiling = b.publish(null, batch, topics, 0, seconds=2)["rate"] if not consumers else None
-            b.rates("publish, " + what, m, ceiling)
-            cost = m["oxbow"]["us"] / m["pulsar"]["us"]
-            b.row("processor a message, " + what, "<= 0.25", f"{cost:.2f}", cost <= 0.25, f"{m['oxbow']['us']:.2f} us, Pulsar {m['pulsar']['us']:.2f} us")
-    if "latency" in only:
-        for side in both:
-            b.publish(side, 1, 1, 0, rate=10000, seconds=10)  # so that Pulsar's JIT has done its work
-        m = b.turns("2,000/s", [*both, Side("disk", 0, 0), null], b.latency)
-        for key, bound in (("p50", 1 / 3), ("p99", 1 / 5)):
-            ratio = m["oxbow"][key] / m["pulsar"][key]
-            b.row(f"latency {key} at 2,000/s", f"<= {bound:.2f}", f"{ratio:.2f}", ratio <= bound, f"{m['oxbow'][key]:.2f} ms, Pulsar {m['pulsar'][key]:.2f} ms, "
-                  f"the disk's own sync {m['disk'][key]:.2f} ms, null server {m['null'][key]:.2f} ms")
-    if "catchup" in only:
-        for batch in (1, 1000):
-            b.rates("catch-up reads, " + ("batched" if batch > 1 else "one an entry"), b.turns("catch-up", both, lambda side: b.catchup(side, batch)))
-    if "fanout" in only:
-        b.rates("one topic to 100 subscriptions, deliveries", b.turns("fan-out", both, b.fanout))
-    if "perf" in only:
-        b.rates("pulsar-perf produce", b.turns("pulsar-perf", both, b.perf))
-    if "memory" in only:
-        mine, theirs = resident_mb(oxbow.pid, "VmHWM"), resident_mb(pulsar.pid, "VmHWM")
-        b.row("resident at most, after all this", "< 128 MB", f"{mine:.0f} MB", mine < 128, f"Pulsar {theirs:.0f} MB")
+def latency(bench: Bench, sides: list[Side]) -> None:
+    """The side "disk" is a bare loop of write and fdatasync. It and the null server together are the floor."""
+
+    def publish(side: Side) -> Results:
+        if side.name != "disk":
+            return bench.publish(side, 1, 1, 0, rate=2000, seconds=2 if side.name == "null" else 0)
+        load = f"--size 4k --rate 2000 --duration {round(bench.args.seconds * 1000)}ms --warmup 500ms"
+        got = bench.bench("disk", side, "--dir", SCRATCH, *load.split())
+        return {key: got["latencyUs"][key] / 1e3 for key in ("p50", "p99")}
+
+    medians = bench.turns("2,000/s", [*sides, Side("disk", 0, 0)], publish)
+    bench.ratio("p50 at 2,000/s, ms", medians, "p50", most=1 / 3)
+    p99 = {side: results["p99"] for side, results in medians.items()}
+    ratio, over_floor = p99["oxbow"] / p99["pulsar"], p99["oxbow"] / (p99["disk"] + p99["null"])
+    bench.row(
+        "p99 at 2,000/s, ms",
+        "<= 0.2, or <= 1.5 of (disk + null)",
+        f"{ratio:.2f}; of (disk + null) {over_floor:.2f}",
+        ratio <= 0.2 or over_floor <= 1.5,
+        "; ".join(f"{side} {value:.2f}" for side, value in p99.items()),
+    )
 
 
-def fresh_standalone(peers):
+def catch_up(bench: Bench, side: Side, batch: int) -> Results:
+    topic = "--topic", side.topic()
+    sent = bench.bench(
+        "publish", side, *topic, "--batch", batch, *"--rate 0 --window 10000 --duration 3s --warmup 0s".split()
+    )
+    count = min(sent["done"], 200000 if batch > 1 else 40000)
+    return {"rate": bench.bench("drain", side, *topic, "--messages", count)["perSecond"]}
+
+
+def fan_out(bench: Bench, side: Side) -> Results:
+    topic = "--topic", side.topic()
+    bench.bench("publish", side, *topic, "--rate", 5000, "--duration", "2s", "--warmup", "0s")
+    got = bench.bench("drain", side, *topic, "--messages", 5000, "--consumers", 100, "--connections", 4)
+    return {"rate": got["perSecond"]}
+
+
+def pulsar_perf(side: Side) -> Results:
+    java = jvm.command("tools", "pulsar", shipped=["-XX:+UseG1GC"])  # bin/pulsar-perf sets neither heap nor collector
+    load = f"produce -u {side.url} -r 1000000 -o 5000 -s 1024 -time 8 {side.topic()}"
+    output = jvm.run(
+        [*java, "org.apache.pulsar.testclient.PulsarPerfTestTool", os.devnull, *load.split()], "pulsar-perf"
+    )
+    return {"rate": float(re.findall(r"Aggregated throughput stats --- *\d+ records sent --- *([\d.]+)", output)[0])}
+
+
+def warm_up(bench: Bench, side: Side, seconds: float) -> None:
+    """Runs each kind of load, so that the JIT compiler has seen all of their code."""
+    for batch, rate, share in ((1, 0, 0.6), (1000, 0, 0.2), (1, 2000, 0.2)):
+        bench.publish(side, batch, 1, 1, rate=rate, seconds=seconds * share)
+        side.delete_topics()
+
+
+def measure(bench: Bench, sides: list[Side], cases: Sequence[str]) -> None:
+    brokers = sides[:2]
+    warm_up(bench, brokers[1], bench.args.warmup)
+    if "latency" in cases:
+        latency(bench, sides)
+    for topics, consumers, batch in itertools.product((1, 10), (1, 0), BATCHES):
+        if ("consume" if (topics, consumers) == (1, 1) else "publish") in cases:
+            throughput(bench, sides, batch, topics, consumers)
+    others: list[tuple[str, str, Callable[[Side], Results]]] = [
+        ("catchup", "unbatched catch-up reads", lambda side: catch_up(bench, side, 1)),
+        ("catchup", "batched catch-up reads", lambda side: catch_up(bench, side, 1000)),
+        ("fanout", "deliveries to 100 subscriptions", lambda side: fan_out(bench, side)),
+        ("perf", "pulsar-perf produce", pulsar_perf),
+    ]
+    for case, what, run in others:
+        if case in cases:
+            bench.ratio(f"{what}: messages/s", bench.turns(what, brokers, run), "rate", least=2)
+    if "memory" in cases:
+        ours, theirs = (resident_mb(side.pid, "VmHWM") for side in brokers)
+        bench.row("peak resident memory, MB", "< 128", f"{ours:.0f}", ours < 128, f"pulsar {theirs:,.0f}")
+
+
+def fresh_standalone(peers: Peers) -> Side:
     for earlier in peers.servers:
         shutil.rmtree(earlier.kill().directory, ignore_errors=True)
-    pulsar = peers.standalone()
-    return Side("pulsar", pulsar.port, pulsar.process.pid)
+    pulsar = peers.standalone(gcWaitTime=5000)  # deleted topics must leave the disk during the run
+    return Side("pulsar", pulsar.port, pulsar.process.pid, pulsar.web_url)
 
 
-def main():
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--build", type=pathlib.Path, default=pathlib.Path("build"))
-    p.add_argument("--peers", help="has no effect: tests/peers starts Pulsar")
-    p.add_argument("--rounds", type=int, default=2)
-    p.add_argument("--seconds", type=float, default=5)
-    p.add_argument("--only", default="publish,latency,catchup,fanout,perf,memory")
-    args = p.parse_args()
-    Broker.build = args.build
-    work = pathlib.Path(tempfile.mkdtemp(prefix="oxbow-beside-", dir=os.environ.get("TMPDIR", "/var/tmp")))
-    null = subprocess.Popen([args.build / "oxbow-bench", "null", "--port", "27650"], stdout=subprocess.DEVNULL)
-    try:
-        with Peers(work, benchmark=True) as peers, Broker(work) as broker:
-            b = Bench(args, lambda: fresh_standalone(peers))
-            pulsar = b.fresh_pulsar()
-            broker.start("clusterName=standalone")  # one setting, so that the tests' small segments are not taken
-            measure(b, Side("oxbow", broker.port, broker.process.pid), pulsar, Side("null", 27650, null.pid), args.only.split(","))
-    finally:
-        null.terminate()
-        subprocess.run(["rm", "-rf", str(work)])
-    b.report()
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--cases", nargs="+", choices=CASES, default=CASES)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=4, help="length of one measurement")
+    parser.add_argument("--warmup", type=float, default=30, help="seconds of load for Pulsar's JIT compiler")
+    args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
+    with (
+        tempfile.TemporaryDirectory(prefix="oxbow-beside-", dir=SCRATCH) as work,
+        Peers(Path(work), benchmark=True) as peers,
+        Broker(work) as broker,
+        null_server() as null,
+    ):
+        bench = Bench(args, lambda: fresh_standalone(peers))
+        pulsar = fresh_standalone(peers)
+        start_oxbow(broker)
+        measure(bench, [Side("oxbow", broker.port, broker.process.pid, broker.web_url), pulsar, null], args.cases)
+    bench.report()
 
 
 if __name__ == "__main__":

@@ -1,133 +1,245 @@
-"""Oxbow beside Kafka as it ships, measured with Kafka's own tools: 1 KiB records and acks=all.
+"""Oxbow beside Kafka as it ships, with 1 KiB records and acks=all.
 
-one    one broker each. Oxbow syncs before it answers, and Kafka does not.
-three  three copies: Oxbow on three bookies (3/3/2), and three Kafka brokers with min.insync.replicas=2.
+Parts:
+  one      one broker each. Oxbow syncs before it answers, and Kafka does not.
+  three    three copies: Oxbow on three bookies (3/3/2), and three Kafka brokers with min.insync.replicas=2.
+Cases:
+  16       kafka-producer-perf-test on 16 partitions. Then kafka-consumer-perf-test reads the records three times: right
+           after the writes, with a cold page cache, and cold again beside a producer of 2,000 records/s (oxbow-bench),
+           whose p99 is measured.
+  500      the same writes and the first of those reads, on 500 partitions
+  large    kafka-producer-perf-test on 16 partitions with batches of 256 KiB
+  latency  from produce to consume, one record at a time
 
-Kafka's JIT compiler is warmed up first, and the brokers take turns. The table shows the rounds' median ratio and
-their range. The exit status is 1 if a target is missed.
+Kafka's tools start in a new JVM each time, so their rates leave out the first third of the records. CPU times cover a
+tool's whole run, and the servers' include bookies and ZooKeeper. The servers' JIT compilers are warmed up first, and
+the sides take turns. The exit status is 1 if a target is missed.
 """
 
 import argparse
 import os
 import re
-import statistics
+import resource
 import subprocess
 import sys
 import tempfile
-from collections import defaultdict
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_kafka import KafkaSide  # noqa: E402
-from beside_pulsar import cpu_seconds  # noqa: E402
-from confluent_kafka import TopicPartition  # noqa: E402
-from confluent_kafka.admin import OffsetSpec  # noqa: E402
+import shipped  # noqa: E402
+from beside_kafka import FREE_DELETED, KafkaSide, write_to_each  # noqa: E402
+from beside_pulsar import SCRATCH, Bench, Results, cpu_seconds, null_server, start_oxbow, wait_until_idle  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
 from kafka_server import tool_command  # noqa: E402
 from kafka_variants import KafkaBroker, start  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from peers import BOOKIE_SETTINGS, Peers, quorums  # noqa: E402
-from waiting import wait_for  # noqa: E402
+from peers import Peers, quorums  # noqa: E402
+from ports import HOST  # noqa: E402
+from server import Server, announce  # noqa: E402
 
-# The partitions, the producer's batch.size, and whether the records are read back.
-CASES = {"16": (16, 16384, True), "large": (16, 262144, False), "500": (500, 16384, True)}
-TARGETS = {"one": {"produce": 1.5, "p99": 1.0}, "three": {"produce": 1.2, "p99": 0.5}}
-# Deleted topics must leave the disk before the next round.
-KAFKA_SETTINGS: dict[str, object] = {"log.segment.delete.delay.ms": 100, "log.initial.task.delay.ms": 0}
-Results = dict[str, float]
-
-
-def run_tool(name: str, *arguments: object) -> str:
-    command = tool_command(name, *arguments, benchmark=True)
-    return subprocess.check_output(command, text=True, timeout=900).splitlines()[-1]
+CASES = {"16": (16, 16384), "large": (16, 262144), "500": (500, 16384)}  # partitions, and the producer's batch.size
+RECORDS = {"one": 1_500_000, "three": 750_000}
+WARMUP_SECONDS = {"one": 25, "three": 60}
+PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.5, "three": 1.2}, {"one": 1.0, "three": 0.5}
+PAYLOAD = b"x" * 1024
+NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
 
 
-def drop_page_cache() -> None:
-    os.sync()
-    Path("/proc/sys/vm/drop_caches").write_text("1")
+class Cluster(KafkaSide):
+    """A side with all of its processes, and the directories of their data."""
+
+    def __init__(self, name: str, bootstrap: str, pids: list[int], folders: list[Path]) -> None:
+        super().__init__(name, bootstrap, pids[0])
+        self.pids, self.folders = pids, folders
+
+    def drop_page_cache(self) -> None:
+        """Only of this side's files, which needs no privileges and leaves the clients' jars in memory."""
+        for path in (path for folder in self.folders for path in folder.rglob("*")):
+            try:
+                with path.open("rb") as file:
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            except (FileNotFoundError, IsADirectoryError):
+                continue
+
+    @contextmanager
+    def cpu(self, results: Results, what: str) -> Iterator[None]:
+        """Records the CPU time of the servers, and of the tool that runs meanwhile."""
+
+        def used() -> tuple[float, float]:
+            return sum(map(cpu_seconds, self.pids)), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+        servers, client = used()
+        yield
+        results[f"{what}: server CPU, s"], results[f"{what}: client CPU, s"] = used()[0] - servers, used()[1] - client
 
 
-def wait_for_leaders(side: KafkaSide, topic: str, partitions: int) -> None:
-    """A producer that reaches a partition before its leader is ready can stall for minutes on Kafka."""
-    wanted = {TopicPartition(topic, index): OffsetSpec.latest() for index in range(partitions)}
-    wait_for(lambda: not any(f.exception() for f in side.admin.list_offsets(wanted).values()), "leaders", 120, 0.5)
+def perf_tool(name: str, side: Cluster, topic: str, records: int, options: str) -> list[str]:
+    common = "--bootstrap-server", side.bootstrap, "--topic", topic, "--num-records", records
+    return tool_command(f"{name}-perf-test", *common, *options.split(), benchmark=True)
 
 
-def throughput(side: KafkaSide, case: str, args: argparse.Namespace) -> Results:
-    """The first third of the records warms the producer up. Reading counts from the end of the group's rebalance."""
-    partitions, batch_bytes, reads = CASES[case]
-    name = f"{partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
-    with side.topics(1, partitions) as prefix, tempfile.NamedTemporaryFile("w") as payload:
-        print("x" * 1024, file=payload, flush=True)  # generating random payloads would be the bottleneck
-        common = "--bootstrap-server", side.bootstrap, "--topic", f"{prefix}-0", "--num-records", args.records
-        load = f"--payload-file {payload.name} --throughput -1 --warmup-records {args.records // 3}"
-        options = *load.split(), "--command-property", "acks=all", f"batch.size={batch_bytes}"
-        wait_for_leaders(side, f"{prefix}-0", partitions)
-        sent = run_tool("producer-perf-test", *common, *options)
-        results = {f"produce, {name}": float(re.findall(r"([\d.]+) records/sec", sent)[0])}
-        for cache in args.caches if reads else ():
-            if cache == "cold":
-                drop_page_cache()
-            before = cpu_seconds(side.pid)
-            results[f"catch up, {name}, {cache} cache"] = float(run_tool("consumer-perf-test", *common).split(",")[-1])
-            print(f"{side.name}: {cpu_seconds(side.pid) - before:.2f} s of CPU for the read", file=sys.stderr)
+def produce(side: Cluster, topic: str, records: int, batch_bytes: int) -> Results:
+    results: Results = {}
+    with tempfile.NamedTemporaryFile() as payload, side.cpu(results, "produce"):
+        Path(payload.name).write_bytes(PAYLOAD)  # generating random payloads would be the bottleneck
+        options = f"--payload-file {payload.name} --throughput -1 --warmup-records {records // 3}"
+        command = perf_tool("producer", side, topic, records, f"{options} --command-property batch.size={batch_bytes}")
+        output = subprocess.check_output(command, text=True, timeout=600)
+    sent, rate = re.findall(r"(\d+) steady state records sent, ([\d.]+) records/sec", output)[0]
+    assert int(sent) == records - records // 3, f"{side.name} did not acknowledge every record:\n{output}"
+    return {"produce: records/s": float(rate)} | results
+
+
+@contextmanager
+def consuming(side: Cluster, topic: str, records: int) -> Iterator[Results]:
+    """Enters when the first third of the records has been read. On exit, it fills in the rate of the rest.
+
+    The tool's own summary would include the time in which its JVM loads classes and interprets them.
+    """
+    options = "--show-detailed-stats --reporting-interval 50 --hide-header --date-format HH:mm:ss.SSS --timeout 60000"
+    with subprocess.Popen(
+        perf_tool("consumer", side, topic, records, options), stdout=subprocess.PIPE, text=True
+    ) as tool:
+
+        def progress() -> Iterator[tuple[float, int]]:
+            for line in tool.stdout or ():
+                assert not line.startswith("WARNING"), f"{side.name}: {line}"
+                clock, _, _, _, count, *_ = line.split(", ")
+                hours, minutes, seconds = map(float, clock.split(":"))
+                yield hours * 3600 + minutes * 60 + seconds, int(count)
+
+        lines, read = progress(), {}
+        began, first = next(line for line in lines if line[1] >= records // 3)
+        yield read
+        *_, (ended, last) = lines
+    read["rate"] = (last - first) / ((ended - began) % 86400)
+
+
+def catch_up(side: Cluster, topic: str, records: int, what: str) -> Results:
+    results: Results = {}
+    with side.cpu(results, what), consuming(side, topic, records) as read:
+        pass
+    return {f"{what}: records/s": read["rate"]} | results
+
+
+def cold_catch_up(bench: Bench, side: Cluster, topic: str, records: int) -> Results:
+    """The first read tells how long the producer can run without outlasting the second."""
+    side.drop_page_cache()
+    results = catch_up(side, topic, records, what := "catch up with a cold page cache")
+    ms = round(0.9 * (records * 2 / 3) / results[f"{what}: records/s"] * 1000)
+    with side.topics(1, 1) as prefix:
+        write_to_each(side.bootstrap, [f"{prefix}-0"], 1)
+        side.drop_page_cache()
+        load = f"--topic {prefix} --rate 2000 --batch 1000 --batch-bytes 16k --batch-delay 0 --warmup 0"
+        with consuming(side, topic, records):
+            got = bench.bench("publish", side, *load.split(), "--duration", f"{ms}ms")
+    return results | {"a producer's p99 during a cold catch-up, ms": got["latencyUs"]["p99"] / 1e3}
+
+
+def throughput(bench: Bench, side: Cluster, case: str, records: int) -> Results:
+    partitions, batch_bytes = CASES[case]
+    if side.name == "null":
+        return produce(side, "null", records, batch_bytes)
+    with side.topics(1, partitions) as prefix:
+        topic = f"{prefix}-0"
+        # An idempotent producer that reaches a partition before its leader is ready can stall for minutes on Kafka.
+        write_to_each(side.bootstrap, [topic], partitions)
+        wait_until_idle()
+        results = produce(side, topic, records, batch_bytes)
+        if case != "large":
+            wait_until_idle()
+            results |= catch_up(side, topic, records, "catch up")
+        if case == "16":
+            results |= cold_catch_up(bench, side, topic, records)
     return results
 
 
-def latency(side: KafkaSide) -> Results:
-    with side.topics(1, 1) as prefix:
-        options = f"--topic {prefix}-0 --num-records 5000 --producer-acks all --record-size 1024"
-        output = subprocess.check_output(
-            tool_command("e2e-latency", "--bootstrap-server", side.bootstrap, *options.split(), benchmark=True),
-            text=True,
-        )
-    return {"p99 from produce to consume, ms": float(re.findall(r"99th = ([\d.]+)", output)[0])}
+def latency(side: Cluster, seconds: float) -> Results:
+    """The loop of kafka-e2e-latency with librdkafka, because that tool cuts its percentiles to whole milliseconds."""
+    config = {"bootstrap.servers": side.bootstrap, "socket.nagle.disable": True, "log_level": 0}
+    reader = config | {"group.id": "latency", "enable.auto.commit": False}
+    times: list[float] = []
+    with side.topics(1, 1) as prefix, closing(Consumer(reader)) as consumer:
+        write_to_each(side.bootstrap, [topic := f"{prefix}-0"], 1)
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        assert not consumer.poll(60).error()
+        producer, deadline = Producer(config | {"linger.ms": 0, "acks": "all"}), time.perf_counter() + seconds
+        while (began := time.perf_counter()) < deadline or len(times) < 100:
+            producer.produce(topic, PAYLOAD, partition=0)
+            assert producer.poll(60) == 1 and consumer.poll(60).value() == PAYLOAD
+            times.append((time.perf_counter() - began) * 1e3)
+    times = sorted(times[len(times) // 5 :])
+    return {"p50": times[len(times) // 2], "p99": times[len(times) * 99 // 100]}
 
 
-def start_one(peers: Peers, oxbow: Broker) -> list[KafkaSide]:
-    kafka = peers.kafka(KAFKA_SETTINGS)
-    oxbow.start("kafkaGroupInitialRebalanceDelayMs=0")
-    return [KafkaSide(name, b.bootstrap, b.process.pid) for name, b in (("oxbow", oxbow), ("kafka", kafka))]
+def cluster_of(name: str, bootstrap: str, servers: list[Server], oxbow: Broker | None = None) -> Cluster:
+    pids = [server.process.pid for server in [*servers, oxbow] if server]
+    return Cluster(name, bootstrap, pids, [server.directory for server in servers] + ([oxbow.data] if oxbow else []))
 
 
-def start_three(peers: Peers, oxbow: Broker) -> list[KafkaSide]:
-    kafka = peers.kafka(KAFKA_SETTINGS | {"default.replication.factor": 3, "min.insync.replicas": 2})
+def start_one(peers: Peers, oxbow: Broker) -> list[Cluster]:
+    kafka = peers.kafka(FREE_DELETED)
+    start_oxbow(oxbow, NO_REBALANCE_DELAY)
+    return [cluster_of("oxbow", oxbow.bootstrap, [], oxbow), cluster_of("kafka", kafka.bootstrap, [kafka])]
+
+
+def start_three(peers: Peers, oxbow: Broker) -> list[Cluster]:
+    copies = {"default.replication.factor": 3, "offsets.topic.replication.factor": 3, "min.insync.replicas": 2}
+    kafka = peers.kafka(FREE_DELETED | copies)
     for node in (1, 2):
         start(peers, KafkaBroker(peers.directory / f"kafka-{node}", kafka, node))
     zookeeper = peers.zookeeper()
-    cluster = peers.bookkeeper(zookeeper, "bookies", 3)
-    print("Bookies:", *(f"{key}={value}" for key, value in BOOKIE_SETTINGS.items()))
-    oxbow.start(
-        "kafkaGroupInitialRebalanceDelayMs=0",
-        f"metadataStoreUrl=zk:{zookeeper.address}/oxbow",
-        f"bookkeeperMetadataServiceUri={cluster.uri}",
-        *(f"{key}={value}" for key, value in quorums(3, 3, 2).items()),
-    )
-    return [KafkaSide(name, b.bootstrap, b.process.pid) for name, b in (("oxbow", oxbow), ("kafka", kafka))]
+    bookies = peers.bookkeeper(zookeeper, "bookies", 3, gcWaitTime=5000)  # deleted topics must leave the disk
+    stores = f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", f"bookkeeperMetadataServiceUri={bookies.uri}"
+    start_oxbow(oxbow, NO_REBALANCE_DELAY, *stores, *(f"{key}={value}" for key, value in quorums(3, 3, 2).items()))
+    ours = cluster_of("oxbow", oxbow.bootstrap, [zookeeper, *bookies.bookies], oxbow)
+    return [ours, cluster_of("kafka", kafka.bootstrap, peers.servers[:3])]
 
 
-def measure(sides: list[KafkaSide], args: argparse.Namespace) -> dict[str, dict[str, list[float]]]:
-    """Returns the rounds' values by measurement and side."""
-    values: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-    for side in sides:
-        throughput(side, "16", argparse.Namespace(records=args.records, caches=["warm"]))
-    for number in range(args.rounds):
-        for case in args.cases:
-            for side in sides[:: -1 if number % 2 else 1]:
-                results = latency(side) if case == "latency" else throughput(side, case, args)
-                print(side.name, results, file=sys.stderr)
-                for what, value in results.items():
-                    values[what][side.name].append(value)
-    return values
+def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str, records: int) -> None:
+    """With three copies the servers are the bottleneck, so only the part "one" has the null server as a side."""
+    partitions, batch_bytes = CASES[case]
+    what = f"{part}, {partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
+    with null_server("--kafka-partitions", partitions) as null:
+        ceiling = [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])] if part == "one" else []
+        medians = bench.turns(what, sides + ceiling, lambda side: throughput(bench, side, case, records))
+    for key in medians["oxbow"]:
+        least = PRODUCE_TARGET[part] if key.startswith("produce") else 1
+        bench.ratio(f"{what}, {key}", medians, key, least=least if key.endswith("records/s") else 0)
 
 
-def report(part: str, what: str, ours: list[float], theirs: list[float]) -> bool:
-    ratios = [a / b for a, b in zip(ours, theirs, strict=True)]
-    ratio, target = statistics.median(ratios), TARGETS[part].get(what.split()[0].rstrip(","), 1.0)
-    holds = ratio <= target if what.startswith("p99") else ratio >= target
-    medians = f"{statistics.median(ours):,.0f} | {statistics.median(theirs):,.0f}"
-    spread = f"{ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
-    print(f"| {part} | {what} | {medians} | {spread} | {target}{'' if holds else ', missed'} |")
-    return holds
+def warm_up(bench: Bench, side: Cluster, records: int, seconds: float) -> None:
+    """The JIT compiler counts calls, so many small requests of a light client warm it soonest. Kafka's tools follow."""
+    with side.topics(4, 1) as prefix:
+        write_to_each(side.bootstrap, [f"{prefix}-{n}" for n in range(4)], 1)
+        load = f"--topic {prefix} --topics 4 --consumers 1 --rate 0 --batch 2 --window 10 --warmup 0"
+        bench.bench("publish", side, *load.split(), "--duration", f"{round(seconds * 1000)}ms")
+    with side.topics(1, 16) as prefix:
+        write_to_each(side.bootstrap, [topic := f"{prefix}-0"], 16)
+        produce(side, topic, records, 16384)
+        with consuming(side, topic, records):
+            pass
+
+
+def measure(bench: Bench, sides: list[Cluster], part: str) -> None:
+    args = bench.args
+    records, seconds = args.records or RECORDS[part], args.warmup or WARMUP_SECONDS[part]
+    if part == "three":
+        warm_up(bench, sides[0], records, seconds / 4)  # bookies have much less code than Kafka
+    warm_up(bench, sides[1], records, seconds)
+    for case in args.cases:
+        if case != "latency":
+            compare_throughput(bench, sides, part, case, records)
+            continue
+        for side in sides:
+            latency(side, args.seconds)
+        medians = bench.turns(f"{part}, latency", sides, lambda side: latency(side, args.seconds))
+        bench.ratio(f"{part}, produce to consume: p50, ms", medians, "p50")
+        bench.ratio(f"{part}, produce to consume: p99, ms", medians, "p99", most=LATENCY_TARGET[part])
 
 
 def main() -> None:
@@ -135,23 +247,20 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     parser.add_argument("--cases", nargs="+", choices=cases, default=cases)
-    parser.add_argument("--caches", nargs="*", choices=["warm", "cold"], default=["warm"], help="cold needs root")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--records", type=int, default=1_500_000)
-    args, held = parser.parse_args(), []
-    for part in args.parts:
+    parser.add_argument("--records", type=int, help=f"of one measurement; the defaults are {RECORDS}")
+    parser.add_argument("--warmup", type=float, help=f"seconds of load for Kafka's JIT compiler: {WARMUP_SECONDS}")
+    parser.add_argument("--seconds", type=float, default=4, help="length of one measurement of latency")
+    bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
+    announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)
+    for part in bench.args.parts:
         with (
-            tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp")) as work,
+            tempfile.TemporaryDirectory(dir=SCRATCH) as work,
             Peers(Path(work), benchmark=True) as peers,
             Broker(work) as oxbow,
         ):
-            sides = parts[part](peers, oxbow)
-            print("Oxbow:", *oxbow.settings)
-            print("Kafka:", *(f"{key}={value}" for key, value in peers.servers[0].settings.items()))
-            values = measure(sides, args)
-        print("| brokers | measurement | Oxbow | Kafka | ratio | target |\n|---|---|---|---|---|---|")
-        held += [report(part, what, by_side["oxbow"], by_side["kafka"]) for what, by_side in values.items()]
-    sys.exit(not all(held))
+            measure(bench, parts[part](peers, oxbow), part)
+    bench.report()
 
 
 if __name__ == "__main__":

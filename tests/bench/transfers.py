@@ -13,7 +13,6 @@ import bisect
 import dataclasses
 import functools
 import json
-import os
 import re
 import statistics
 import subprocess
@@ -28,8 +27,9 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in 
 from brokers import Brokers, Member  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
-from report import Report  # noqa: E402
+from report import Median, Report  # noqa: E402
 from rest import REDIRECTS, Answer, request, topic_path  # noqa: E402
+from server import announce  # noqa: E402
 from waiting import wait_for  # noqa: E402
 from workloads import go_program  # noqa: E402
 
@@ -46,6 +46,7 @@ class Result:
     publish_ms: list[float] = dataclasses.field(default_factory=list)
     delivery_ms: list[float] = dataclasses.field(default_factory=list)
     calm_ms: list[float] = dataclasses.field(default_factory=list)
+    longest_ms: list[float] = dataclasses.field(default_factory=list)  # publish pause of each move
     lookups: float = 0
     redelivered: int = 0
     failed: int = 0
@@ -144,6 +145,7 @@ def measure_move(client: "subprocess.Popen[str]", nodes: list[Node], rate: int, 
         result.failed += sum(seen["Failed"] for seen in windows)
     result.lookups += lookups(nodes)
     pauses = result.publish_ms[first:]
+    result.longest_ms.append(max(pauses or [0]))
     progress(
         f"moved in {time.monotonic() - began:.1f} s; {len(pauses)} topics paused for up to {max(pauses or [0]):.0f} ms"
     )
@@ -211,12 +213,13 @@ def judge(results: dict[str, Result], takeover: float, session: int) -> Report:
     report = Report()
     for name, result in results.items():
         none = 1 if name == "Oxbow" else None
+        report.line(f"{name}: longest publish pause of a move", Median(result.longest_ms), "ms")
         report.line(f"{name}: lookups during the moves", result.lookups, "", none)
         report.line(f"{name}: acknowledged messages redelivered", result.redelivered, "", none)
         report.line(f"{name}: failed sends", result.failed, "", none)
         report.line(f"{name}: topics still paused after 10 s (not in the table)", result.stalled, "", none)
     longest = max(results["Oxbow"].publish_ms)
-    report.line("Oxbow: longest publish pause", longest, "ms", 200)
+    report.line("Oxbow: longest publish pause of all moves", longest, "ms", 200)
     if "Pulsar" in results and results["Pulsar"].publish_ms:
         report.line("as a share of Pulsar's", longest / max(results["Pulsar"].publish_ms), "", 0.25)
     report.line(f"Oxbow: takeover after kill -9, with a session of {session} s", takeover, "s", session + 2)
@@ -234,7 +237,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--topics", type=int, default=1000)
     parser.add_argument("--producers", type=int, default=50, help="each has a topic and a consumer of its own")
     parser.add_argument("--rate", type=int, default=5000, help="messages per second, in all")
-    parser.add_argument("--moves", type=int, default=4)
+    parser.add_argument("--moves", type=int, default=4, help="each is one round")
     parser.add_argument("--warm-up", type=int, default=2, help="moves before the measured ones")
     parser.add_argument("--session", type=int, default=10, help="Oxbow's ZooKeeper session timeout, in seconds")
     parser.add_argument("--no-pulsar", action="store_true")
@@ -255,14 +258,13 @@ def main() -> None:
         }
         if not args.no_pulsar:
             progress("starting Pulsar")
-            os.environ["_JAVA_OPTIONS"] = "-Xms1g -Xmx2g"  # so that its pauses are not those of a small heap
             pulsar = SETTINGS | {"loadManagerClassName": EXTENSIBLE}
             nodes: list[Node] = [peers.pulsar(zookeeper, "/pulsar", bookies, **pulsar) for _ in range(2)]
             results["Pulsar"] = measure(nodes, topics, args)
             for node in nodes:
                 node.kill()
         with Brokers(Path(folder), *(f"{key}={value}" for key, value in settings.items())) as cluster:
-            progress("starting Oxbow")
+            announce("Oxbow", settings)
             nodes = list(cluster.start(2))
             cluster.callback(print_warnings, cluster)
             results["Oxbow"] = measure(nodes, topics, args)

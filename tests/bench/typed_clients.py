@@ -13,11 +13,12 @@ import time
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_pulsar import Bench, Side  # noqa: E402
+from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
+from report import Median  # noqa: E402
 from schemas import Body, Topic, attached, avro, outcome, wire  # noqa: E402
 
 
@@ -35,11 +36,8 @@ def publishing(bench: Bench, broker: Broker) -> None:
             assert topic.versions() == ([0] if typed else [])
             assert broker.rest("DELETE", f"{topic.path}?force=true").status == 204
             os.sync()
-    ratios = [typed / plain for typed, plain in zip(rates[True], rates[False], strict=True)]
-    ratio = statistics.median(ratios)
-    sides = f"{statistics.median(rates[True]):,.0f} msg/s, without {statistics.median(rates[False]):,.0f} msg/s"
-    spread = f"; rounds from {min(ratios):.2f} to {max(ratios):.2f}"
-    bench.row("publish throughput with a schema", ">= 0.98", f"{ratio:.3f}", ratio >= 0.98, sides + spread)
+    medians = {"with": {"rate": Median(rates[True])}, "without": {"rate": Median(rates[False])}}
+    bench.ratio("publishing with a schema, messages/s", medians, "rate", least=0.98)
 
 
 def creation_ms(topic: Topic, bodies: list[Body]) -> float:
@@ -56,25 +54,30 @@ def creation_ms(topic: Topic, bodies: list[Body]) -> float:
     return statistics.median(times)
 
 
-def creating(args: argparse.Namespace, broker: Broker) -> dict[str, float]:
-    topic = Topic(broker, "versions")
+def creating(args: argparse.Namespace, broker: Broker) -> Results:
+    """Each round has a topic of its own."""
     bodies = [avro(*"abcdefghij", f"field{n}") for n in range(args.versions + 10)]
     known, new = bodies[:-10], bodies[-10:]
-    assert [topic.produce(body) for body in known] == list(range(args.versions))
-    creation_ms(topic, known * 3)  # warms up Pulsar's JIT compiler
-    return {"a known schema": creation_ms(topic, known), "a new schema": creation_ms(topic, new)}
+    rounds = []
+    for number in range(args.creation_rounds):
+        topic = Topic(broker, f"versions-{number}")
+        assert [topic.produce(body) for body in known] == list(range(args.versions))
+        creation_ms(topic, known * 3)  # warms up Pulsar's JIT compiler
+        rounds.append((creation_ms(topic, known), creation_ms(topic, new)))
+    return dict(zip(("a known schema", "a new schema"), map(Median, zip(*rounds, strict=True)), strict=True))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=16, help="pairs of publishing runs")
     parser.add_argument("--duration", default="1500ms", help="length of one publishing run")
+    parser.add_argument("--creation-rounds", type=int, default=3)
     parser.add_argument("--versions", type=int, default=100)
     args = parser.parse_args(namespace=argparse.Namespace(build=BUILD))
-    bench = Bench(args, None)
-    with tempfile.TemporaryDirectory(prefix="oxbow-schemas-", dir=os.environ.get("TMPDIR", "/var/tmp")) as work:
+    bench = Bench(args)
+    with tempfile.TemporaryDirectory(prefix="oxbow-schemas-", dir=SCRATCH) as work:
         with Broker(Path(work, "embedded")) as embedded:
-            publishing(bench, embedded.start("brokerDeleteInactiveTopicsEnabled=false"))
+            publishing(bench, start_oxbow(embedded, "brokerDeleteInactiveTopicsEnabled=false"))
         with Peers(Path(work), benchmark=True) as peers, Broker(work) as oxbow:
             zookeeper = peers.zookeeper()
             cluster = peers.bookkeeper(zookeeper, "bookies", 3)
@@ -84,11 +87,10 @@ def main() -> None:
                 "metadataStoreUrl": f"zk:{zookeeper.address}/oxbow",
                 "bookkeeperMetadataServiceUri": cluster.uri,
             }
-            ours = creating(args, oxbow.start(*(f"{key}={value}" for key, value in settings.items())))
-    for case, ms in ours.items():
-        what = f"creating a producer with {case}, {args.versions} versions"
-        sides = f"{ms:.2f} ms, Pulsar {theirs[case]:.2f} ms"
-        bench.row(what, "<= 1", f"{ms / theirs[case]:.3f}", ms <= theirs[case], sides)
+            ours = creating(args, start_oxbow(oxbow, *(f"{key}={value}" for key, value in settings.items())))
+    for case in ours:
+        what = f"creating a producer with {case}, {args.versions} versions, ms"
+        bench.ratio(what, {"oxbow": ours, "pulsar": theirs}, case, most=1)
     bench.report()
 
 
