@@ -134,7 +134,7 @@ static enum ox_err journal_no_room(const struct store *s)
 static void journal_next_segment(struct store *s)
 {
     struct tail *old = tail_current(s), *t = s->next;
-    if (s->cfg.sync != OX_STORE_SYNC)
+    if (s->cfg.sync == OX_STORE_SYNC_INTERVAL) // the next segment's syncs must not move the mark past unsynced batches
         journal_submit_sync(s, old);
     s->next = NULL;
     segment_set_state(s, old->seg, SEGMENT_SEALING);

@@ -189,6 +189,35 @@ static ox_step maintain_seal(struct ox_seq *q)
     return OX_THEN(q, maintain_seal_footer);
 }
 
+// A failed sync is final, as in the journal: a second one could succeed without writing anything.
+static ox_step maintain_batches_synced(struct ox_seq *q)
+{
+    struct store *s = maintain_store(q);
+    struct tail *t = s->work->tail;
+    segment_unpin(s, t->seg);
+    if (q->err != OX_OK) {
+        s->work->seg = NULL;
+        journal_fail(s, q->err);
+        return OX_FINISH(q, q->err);
+    }
+    struct ox_journal_pos end = {t->seg->number, t->planned};
+    if (ox_journal_pos_cmp(end, s->journal.mark) > 0)
+        s->journal.mark = end;
+    t->unsynced = false;
+    s->m_syncs.value++;
+    return OX_GOTO(q, maintain_seal);
+}
+
+// A footer says that the batches before it are durable. If the journal never syncs, that is done here, beside the appends.
+static ox_step maintain_sync_batches(struct ox_seq *q)
+{
+    struct store *s = maintain_store(q);
+    segment_pin(s, s->work->seg);
+    ox_seq_bind(q, &s->maintain_op, "sync segment");
+    ox_file_sync(s->work->seg->file, &s->maintain_op);
+    return OX_WAIT(q, maintain_batches_synced);
+}
+
 static ox_step maintain_pick(struct ox_seq *q)
 {
     struct store *s = maintain_store(q);
@@ -205,7 +234,7 @@ static ox_step maintain_pick(struct ox_seq *q)
     if (!w->tail)
         return OX_GOTO(q, maintain_checkpoint);
     w->seg = w->tail->seg;
-    return OX_GOTO(q, maintain_seal);
+    return w->tail->unsynced ? OX_GOTO(q, maintain_sync_batches) : OX_GOTO(q, maintain_seal);
 }
 
 // The rows of the tail, copied: the loop may change them while the table's thread reads.
