@@ -30,15 +30,15 @@ void ox_file_open(struct ox_fs *fs, struct ox_op *op, enum ox_lane lane, const c
 }
 
 void ox_file_read_ranges(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges,
-                         size_t count, size_t *ret_len)
+                         size_t count, enum ox_read_mode mode, size_t *ret_len)
 {
     if (!file_refused(f->fs, op))
-        f->fs->body->read(f, op, buf, ranges, count, ret_len);
+        f->fs->body->read(f, op, buf, ranges, count, mode, ret_len);
 }
 
 void ox_file_read(struct ox_file *f, struct ox_op *op, void *buf, size_t len, uint64_t offset, size_t *ret_len)
 {
-    ox_file_read_ranges(f, op, buf, &(struct ox_file_range){offset, len}, 1, ret_len);
+    ox_file_read_ranges(f, op, buf, &(struct ox_file_range){offset, len}, 1, OX_READ_CACHED, ret_len);
 }
 
 void ox_file_write(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync)

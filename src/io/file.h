@@ -41,6 +41,11 @@ struct ox_file_range {
     size_t len;
 };
 
+enum ox_read_mode {
+    OX_READ_CACHED,
+    OX_READ_DIRECT, // a hint to bypass the page cache; the buffer and all ranges must be aligned to OX_DIRECT_ALIGN
+};
+
 // Free space of a file system.
 struct ox_space {
     uint64_t total, available; // bytes
@@ -60,7 +65,7 @@ struct ox_fs_body {
     void (*lock)(struct ox_fs *fs, struct ox_op *op, const char *path,
                  struct ox_file **ret_lock); // exclusive, for the life of the file; LOCKED if another process holds it
     void (*read)(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
-                 size_t *ret_len);
+                 enum ox_read_mode mode, size_t *ret_len);
     void (*write)(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync);
     void (*sync)(struct ox_file *f, struct ox_op *op);
     void (*zero)(struct ox_file *f, struct ox_op *op, uint64_t offset, uint64_t len);
@@ -88,7 +93,7 @@ void ox_file_read(struct ox_file *f, struct ox_op *op, void *buf, size_t len, ui
 // Reads ascending ranges, which are copied, one after another into buf. The disk may fetch them all at once. *ret_len is
 // less than their sum only at the end of the file.
 void ox_file_read_ranges(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges,
-                         size_t count, size_t *ret_len);
+                         size_t count, enum ox_read_mode mode, size_t *ret_len);
 // Writes all parts at offset (at most OX_IOV_MAX), then, if `sync`, makes them durable (fdatasync) in the same job. After an error nothing is known of the range.
 void ox_file_write(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync);
 // fdatasync.

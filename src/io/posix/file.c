@@ -16,9 +16,7 @@
 #define FILE_SPARE_MAX 256
 #define FILE_ZERO_BYTES (1u << 20) // of one write of zeros
 #define FILE_WRITE_BEHIND (1u << 20)
-#define FILE_READ_GAP (32U << 10)    // reading a gap up to this size costs a disk less than another request
-#define FILE_READ_AHEAD (128U << 10) // the kernel may cut longer announcements short
-#define FILE_IOV_KEEP 64             // a spare job keeps its array of parts up to this size
+#define FILE_IOV_KEEP 64 // a spare job keeps its array of parts up to this size
 
 struct posix_file {
     struct ox_file file;
@@ -44,10 +42,8 @@ struct file_job {
     uint64_t offset, len;
     bool sync;
     void *buf;
-    struct ox_file_range *ranges;
-    size_t range_count;
+    struct posix_read read;
     size_t *ret_len;
-    size_t got;
     struct ox_file **ret_file;
     uint64_t *ret_size;
     uint64_t size;
@@ -88,7 +84,7 @@ static void job_give(struct posix_loop *p, struct file_job *j)
 {
     ox_free(j->path);
     ox_free(j->to);
-    ox_free(j->ranges);
+    ox_free(j->read.ranges);
     j->path = j->to = NULL;
     if (j->iov_cap > FILE_IOV_KEEP || p->spare.count >= FILE_SPARE_MAX)
         job_free(j);
@@ -101,6 +97,8 @@ void posix_file_fini(struct posix_loop *p)
     OX_LIST_DRAIN(&p->spare, struct file_job, spare, job)
         job_free(job);
     ox_free(p->zeros);
+    for (int i = 0; i < POSIX_THREADS_MAX; i++)
+        posix_read_queue_fini(&p->read_queues[i]);
 }
 
 static struct file_job *job_new(struct ox_fs *fs, struct posix_file *f, struct ox_op *op,
@@ -160,7 +158,7 @@ static void job_hand_over(struct file_job *j)
     if (j->ret_size)
         *j->ret_size = j->size;
     if (j->ret_len)
-        *j->ret_len = j->got;
+        *j->ret_len = j->read.got;
     if (j->ret_list)
         *j->ret_list = j->list;
     if (j->ret_space)
@@ -369,63 +367,34 @@ static void fs_space(struct ox_fs *fs, struct ox_op *op, const char *path, struc
     job_start(j);
 }
 
-// False if the file ends within the range, or after an error.
-static bool read_range(struct file_job *j, struct ox_file_range range)
+// Opens a second descriptor for the file, which bypasses the page cache. Negative if that is not possible.
+static int fd_reopen_direct(int fd, int access)
 {
-    for (size_t done = 0; done < range.len;) {
-        ssize_t n = pread(j->file->fd, (char *)j->buf + j->got, range.len - done, (off_t)(range.offset + done));
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            j->err = last_error();
-        if (n <= 0)
-            return false;
-        done += (size_t)n;
-        j->got += (size_t)n;
-    }
-    return true;
-}
-
-static bool read_cached_range(struct file_job *j, struct ox_file_range range)
-{
-    struct iovec part = {(char *)j->buf + j->got, range.len};
-    bool whole = preadv2(j->file->fd, &part, 1, (off_t)range.offset, RWF_NOWAIT) == (ssize_t)range.len;
-    j->got += whole ? range.len : 0;
-    return whole;
-}
-
-// Starts the disk on all remaining ranges, so that it does not serve them one at a time.
-static void read_announce(const struct file_job *j, size_t from)
-{
-    const struct ox_file_range *r = j->ranges;
-    for (size_t first = from, last = from; first < j->range_count; first = ++last) {
-        while (last + 1 < j->range_count && r[last + 1].offset - r[last].offset - r[last].len <= FILE_READ_GAP &&
-               r[last].offset - r[first].offset < FILE_READ_AHEAD)
-            last++;
-        (void)posix_fadvise(j->file->fd, (off_t)r[first].offset,
-                            (off_t)(r[last].offset + r[last].len - r[first].offset), POSIX_FADV_WILLNEED);
-    }
+    char path[64];
+    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    return open(path, access | O_DIRECT | O_CLOEXEC);
 }
 
 static void read_run(struct ox_job *job)
 {
     struct file_job *j = CONTAINER_OF(job, struct file_job, job);
-    size_t i = 0;
-    while (i + 1 < j->range_count && read_cached_range(j, j->ranges[i]))
-        i++;
-    if (i + 1 < j->range_count)
-        read_announce(j, i);
-    while (i < j->range_count && read_range(j, j->ranges[i]))
-        i++;
+    int direct = j->direct_wanted ? fd_reopen_direct(j->read.fd, O_RDONLY) : -1;
+    bool done = false;
+    for (int i = 0; direct >= 0 && !done && i < POSIX_THREADS_MAX; i++)
+        done = posix_read_direct(&j->read, direct, &posix_of(job->op.loop)->read_queues[i]);
+    if (direct >= 0)
+        (void)close(direct);
+    if (!done)
+        j->err = posix_read_cached(&j->read);
 }
 
 static void file_read(struct ox_file *f, struct ox_op *op, void *buf, const struct ox_file_range *ranges, size_t count,
-                      size_t *ret_len)
+                      enum ox_read_mode mode, size_t *ret_len)
 {
     struct file_job *j = job_new(f->fs, posix_file_of(f), op, read_run, f->lane);
-    j->buf = buf;
-    j->ranges = ox_memdup(ranges, count * sizeof *ranges);
-    j->range_count = count;
+    j->read = (struct posix_read){.fd = j->file->fd, .buf = buf, .count = count};
+    j->read.ranges = ox_memdup(ranges, count * sizeof *ranges);
+    j->direct_wanted = mode == OX_READ_DIRECT;
     j->ret_len = ret_len;
     job_start(j);
 }
@@ -538,11 +507,7 @@ static enum ox_err fd_reserve(int fd, uint64_t offset, uint64_t len)
 // A second descriptor whose writes go past the page cache: zeros are many and nobody reads them. Falls back to the file's own.
 static int fd_direct(int fd, uint64_t offset, uint64_t len)
 {
-    char path[64];
-    if (offset % OX_DIRECT_ALIGN || len % OX_DIRECT_ALIGN)
-        return fd;
-    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
-    int direct = open(path, O_WRONLY | O_DIRECT | O_CLOEXEC);
+    int direct = offset % OX_DIRECT_ALIGN || len % OX_DIRECT_ALIGN ? -1 : fd_reopen_direct(fd, O_WRONLY);
     return direct < 0 ? fd : direct;
 }
 

@@ -88,6 +88,40 @@ static void test_posix_file_reads_what_many_parts_wrote(void **state)
     files_end(&t);
 }
 
+// There are more ranges than the kernel's queue takes at once. The second read ends in the middle of its last range.
+static void test_posix_direct_reads_are_like_others(void **state)
+{
+    (void)state;
+    enum { RANGES = 100 };
+    const size_t block = OX_DIRECT_ALIGN, bytes = block * 2 * RANGES;
+    struct files t;
+    struct ox_file *f;
+    struct ox_file_range ranges[RANGES];
+    files_start(&t);
+    assert_int_equal(files_open(&t, "f", OX_OPEN_WRITE | OX_OPEN_CREATE, &f, NULL), OX_OK);
+    uint8_t *data = malloc(bytes), *back = aligned_alloc(block, bytes);
+    for (size_t i = 0; i < bytes; i++)
+        data[i] = (uint8_t)(i % 251);
+    for (size_t i = 0; i < RANGES; i++)
+        ranges[i] = (struct ox_file_range){(2 * i + 1) * block, block};
+    for (size_t missing = 0, n = 0; missing <= 100; missing += 100) {
+        ox_file_truncate(f, &t.op, 0);
+        assert_int_equal(rig_wait(&t.op), OX_OK);
+        ox_file_write(f, &t.op, &(struct iovec){data, bytes - missing}, 1, 0, false);
+        assert_int_equal(rig_wait(&t.op), OX_OK);
+        memset(back, 0, bytes);
+        ox_file_read_ranges(f, &t.op, back, ranges, RANGES, OX_READ_DIRECT, &n);
+        assert_int_equal(rig_wait(&t.op), OX_OK);
+        assert_int_equal(n, RANGES * block - missing);
+        for (size_t i = 0; i < RANGES; i++)
+            assert_memory_equal(back + i * block, data + ranges[i].offset, OX_MIN(block, n - i * block));
+    }
+    free(data);
+    free(back);
+    ox_file_close(f);
+    files_end(&t);
+}
+
 // Whether the file system can write past the page cache or not, the bytes are the same.
 static void test_posix_direct_writes_are_like_others(void **state)
 {
@@ -242,6 +276,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_posix_file_reads_what_many_parts_wrote),
+        cmocka_unit_test(test_posix_direct_reads_are_like_others),
         cmocka_unit_test(test_posix_direct_writes_are_like_others),
         cmocka_unit_test(test_posix_reserve_never_shortens),
         cmocka_unit_test(test_posix_file_truncate_sets_the_size),

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "io/posix/posix.h"
+#include "io/posix/read.h"
 
 #define POSIX_THREADS_MAX 2
 #define POSIX_SCRATCH_BYTES 65536u
@@ -55,6 +56,7 @@ struct posix_loop {
     struct ox_list spare;    // file jobs for the next operations, of file.c
     void *zeros;             // that are written ahead, of file.c; NULL until needed
     char *scratch;           // for bytes nobody wants, of stream.c; NULL until needed
+    struct posix_read_queue read_queues[POSIX_THREADS_MAX];
     char *crash_name;
     unsigned long crash_nth;
     bool crash_stops; // the crash point suspends the process instead of ending it

@@ -4,7 +4,9 @@
 
 #include "ledger/store/store_int.h"
 
-#define READ_ITEMS 256u // entries of one stretch
+#define READ_ITEMS 256u              // entries of one stretch
+#define READ_BULK_BYTES (256U << 10) // a read of this size needs no read-ahead by the kernel
+#define READ_DIRECT_RANGE (8U << 10) // smaller ranges share too many of their blocks with other ledgers
 
 struct reading {
     struct ox_seq seq;
@@ -15,6 +17,7 @@ struct reading {
     struct ox_read *read;
     int64_t entry, last; // next wanted; last wanted
     uint64_t bytes;
+    bool is_bulk;
     size_t cap;
     struct segment *seg; // pinned during a stretch
     struct ox_table_extent extent;
@@ -57,6 +60,8 @@ void read_start(struct store *s, struct sledger *sl, struct handle *h, struct ox
     g->read = r;
     g->entry = r->first;
     g->last = last;
+    uint64_t average = sl->length / (uint64_t)OX_MAX(sl->last + 1, 1);
+    g->is_bulk = OX_MIN(r->bytes_max, average * (uint64_t)(last - r->first + 1)) >= READ_BULK_BYTES;
     sl->refs++;
     s->place.busy++;
     ox_seq_start(&g->seq, s->loop, "read entries", read_plan, read_done);
@@ -260,22 +265,52 @@ static ox_step read_rebuilt(struct ox_seq *q)
     return g->item_count > 0 ? OX_GOTO(q, read_data) : read_corrupt(g, "index and record are damaged", 0);
 }
 
+// Synced entries are not in the page cache, and filling it costs more than the read itself. That pays only for a ledger
+// that is read more than once.
+static bool read_is_direct(const struct reading *g)
+{
+    return g->is_bulk && g->store->cfg.sync == OX_STORE_SYNC && g->sl->read_bytes < g->sl->length &&
+           g->want / g->range_count >= READ_DIRECT_RANGE;
+}
+
+// Widens the ranges to whole blocks. They stay apart, because a gap between two is longer than a block.
+static void read_align(struct reading *g)
+{
+    _Static_assert(STORE_READ_GAP >= OX_DIRECT_ALIGN && OX_SEG_BLOCK == OX_DIRECT_ALIGN,
+                   "aligned ranges do not overlap");
+    g->want = 0;
+    for (uint32_t i = 0, item = 0; i < g->range_count; i++) {
+        struct ox_file_range *range = &g->ranges[i];
+        uint64_t from = range->offset - range->offset % OX_SEG_BLOCK, to = ox_align_block(range->offset + range->len);
+        for (; item < g->item_count && g->items[item].offset < to; item++)
+            g->item_at[item] = (uint32_t)(g->want + g->items[item].offset - from);
+        *range = (struct ox_file_range){from, to - from};
+        g->want += range->len;
+    }
+}
+
 static ox_step read_data(struct ox_seq *q)
 {
     struct reading *g = read_of(q);
     const struct ox_file_range *last = &g->ranges[g->range_count - 1];
     if (last->offset + last->len > g->seg->file_bytes)
         return read_corrupt(g, "the index points beyond the file", g->items[0].offset);
-    g->data = ox_buf_new(g->want, &g->into);
+    enum ox_read_mode mode = read_is_direct(g) ? OX_READ_DIRECT : OX_READ_CACHED;
+    size_t alignment = mode == OX_READ_DIRECT ? OX_DIRECT_ALIGN : 1;
+    if (mode == OX_READ_DIRECT)
+        read_align(g);
+    g->data = ox_buf_new(g->want + alignment - 1, &g->into);
+    g->into += -(uintptr_t)g->into % alignment;
     ox_seq_bind(q, &g->op, "read entries");
-    ox_file_read_ranges(g->seg->file, &g->op, g->into, g->ranges, g->range_count, &g->got);
+    ox_file_read_ranges(g->seg->file, &g->op, g->into, g->ranges, g->range_count, mode, &g->got);
     return OX_WAIT(q, read_data_got);
 }
 
 static void read_give(struct reading *g, size_t from, size_t len)
 {
     struct ox_read *r = g->read;
-    *OX_APPEND(r->entries, r->count, g->cap) = ox_buf_sub(g->data, from, len);
+    *OX_APPEND(r->entries, r->count, g->cap) = ox_buf_sub(g->data, (size_t)(g->into - g->data.data) + from, len);
+    g->sl->read_bytes += len;
     g->bytes += len;
     g->entry++;
     g->store->m_reads.value++;

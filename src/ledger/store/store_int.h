@@ -103,6 +103,7 @@ struct sledger {
     enum ox_ledger_state state;
     int64_t last, next, encoded; // confirmed; next to be accepted; last put into a batch
     uint64_t length, encoded_length;
+    uint64_t read_bytes;    // since it was opened
     enum ox_err append_err; // no append is encoded any more
     struct ox_kv custom;
     struct ox_table_extent extent;

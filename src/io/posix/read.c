@@ -1,0 +1,111 @@
+// read.c - reads of many ranges of a file, which the disk serves in parallel.
+#include "io/posix/read.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+
+#define READ_GAP (32U << 10)    // reading a gap up to this size costs a disk less than another request
+#define READ_AHEAD (128U << 10) // the kernel may cut longer announcements short
+#define READ_QUEUE_DEPTH 64U
+
+// False if the file ends within the range, or after an error.
+static bool read_range(struct posix_read *r, struct ox_file_range range, enum ox_err *err)
+{
+    for (size_t done = 0; done < range.len;) {
+        ssize_t n = pread(r->fd, r->buf + r->got, range.len - done, (off_t)(range.offset + done));
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n < 0)
+            *err = ox_err_from_errno(errno);
+        if (n <= 0)
+            return false;
+        done += (size_t)n;
+        r->got += (size_t)n;
+    }
+    return true;
+}
+
+static bool read_range_if_cached(struct posix_read *r, struct ox_file_range range)
+{
+    struct iovec part = {r->buf + r->got, range.len};
+    bool whole = preadv2(r->fd, &part, 1, (off_t)range.offset, RWF_NOWAIT) == (ssize_t)range.len;
+    r->got += whole ? range.len : 0;
+    return whole;
+}
+
+// Starts the disk on all remaining ranges, so that it does not serve them one at a time.
+static void read_announce(const struct posix_read *read, size_t from)
+{
+    const struct ox_file_range *r = read->ranges;
+    for (size_t first = from, last = from; first < read->count; first = ++last) {
+        while (last + 1 < read->count && r[last + 1].offset - r[last].offset - r[last].len <= READ_GAP &&
+               r[last].offset - r[first].offset < READ_AHEAD)
+            last++;
+        (void)posix_fadvise(read->fd, (off_t)r[first].offset, (off_t)(r[last].offset + r[last].len - r[first].offset),
+                            POSIX_FADV_WILLNEED);
+    }
+}
+
+enum ox_err posix_read_cached(struct posix_read *r)
+{
+    enum ox_err err = OX_OK;
+    size_t i = 0;
+    r->got = 0;
+    while (i + 1 < r->count && read_range_if_cached(r, r->ranges[i]))
+        i++;
+    if (i + 1 < r->count)
+        read_announce(r, i);
+    while (i < r->count && read_range(r, r->ranges[i], &err))
+        i++;
+    return err;
+}
+
+// Returns only when the kernel has finished with every buffer. True if all ranges were read whole.
+static bool read_wave(struct posix_read *r, int fd, aio_context_t context, size_t first, size_t count)
+{
+    struct iocb requests[READ_QUEUE_DEPTH], *list[READ_QUEUE_DEPTH];
+    struct io_event events[READ_QUEUE_DEPTH];
+    for (size_t i = 0; i < count; i++) {
+        struct ox_file_range range = r->ranges[first + i];
+        requests[i] = (struct iocb){.aio_data = range.len,
+                                    .aio_lio_opcode = IOCB_CMD_PREAD,
+                                    .aio_fildes = (uint32_t)fd,
+                                    .aio_buf = (uintptr_t)(r->buf + r->got),
+                                    .aio_nbytes = range.len,
+                                    .aio_offset = (int64_t)range.offset};
+        list[i] = &requests[i];
+        r->got += range.len;
+    }
+    long pending = syscall(SYS_io_submit, context, count, list);
+    bool whole = pending == (long)count;
+    while (pending > 0) {
+        long done = syscall(SYS_io_getevents, context, pending, pending, events, NULL);
+        OX_ASSERT(done >= 0 || errno == EINTR);
+        for (long i = 0; i < done; i++, pending--)
+            whole &= events[i].res == (int64_t)events[i].data;
+    }
+    return whole;
+}
+
+bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_queue *queue)
+{
+    if (atomic_exchange(&queue->taken, true))
+        return false;
+    bool whole = queue->context || syscall(SYS_io_setup, READ_QUEUE_DEPTH, &queue->context) == 0;
+    r->got = 0;
+    for (size_t i = 0; whole && i < r->count; i += READ_QUEUE_DEPTH)
+        whole = read_wave(r, direct_fd, queue->context, i, OX_MIN(r->count - i, (size_t)READ_QUEUE_DEPTH));
+    atomic_store(&queue->taken, false);
+    return whole;
+}
+
+void posix_read_queue_fini(struct posix_read_queue *queue)
+{
+    if (queue->context)
+        (void)syscall(SYS_io_destroy, queue->context);
+}
