@@ -353,6 +353,88 @@ static void test_session_reports_changes_fairly(void **state)
     assert_int_equal(w->kafka.data->session_parts, 0);
 }
 
+// Fetches one batch of the first partition within the session, and returns its offset, or minus the error code.
+static int64_t fetch_at(struct kafka_world *w, struct fetcher *f, int64_t offset)
+{
+    f->partitions[0].fetch_offset = offset;
+    f->partitions[0].partition_max_bytes = 69;
+    const struct oxk_fetch_response *response = kafka_ask(w, OX_KAFKA_API_FETCH, 18, &f->request);
+    const struct oxk_fetch_response_partition *p = response->responses[0].partitions;
+    struct ox_kbatch b;
+    f->request.session_id = response->session_id;
+    f->request.session_epoch++;
+    if (p->error_code)
+        return -p->error_code;
+    assert_false(ox_kbatch_parse(ox_span_of_buf(p->records.parts[0]), &b));
+    return b.base_offset;
+}
+
+static void slow_reads(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                       struct ox_sim_place_fault *fault)
+{
+    (void)r, (void)ledger, (void)entry;
+    fault->after_ns = call == OX_SIM_CALL_READ ? 100 * OX_MS : 0;
+}
+
+// Stores 20 batches that are not in the tail cache, and fetches the first two.
+static void start_catching_up(struct kafka_world *w, struct fetcher *f)
+{
+    fetcher_init(f, w, 1);
+    f->request.session_epoch = 0;
+    for (int i = 0; i < 20; i++)
+        produce(w, 0, "a");
+    kafka_world_restart(w);
+    w->rig.on_place = slow_reads;
+    assert_int_equal(fetch_at(w, f, 0), 0);
+    assert_int_equal(fetch_at(w, f, 1), 1);
+}
+
+static void test_storage_works_while_a_consumer_processes_records(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    start_catching_up(w, &f);
+    for (int64_t offset = 2; offset < 20; offset++) {
+        ox_sim_run_for(w->rig.sim, offset % 2 ? 200 * OX_MS : 70 * OX_MS); // after the read ahead, or during it
+        uint64_t start = ox_sim_now(w->rig.sim);
+        assert_int_equal(fetch_at(w, &f, offset), offset);
+        assert_true(ox_sim_now(w->rig.sim) - start < 70 * OX_MS);
+    }
+}
+
+static void test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    start_catching_up(w, &f);
+    assert_int_equal(fetch_at(w, &f, 7), 7);
+    assert_int_equal(fetch_at(w, &f, 3), 3);
+    assert_int_equal(delete_records(w, 5), 0);
+    assert_int_equal(fetch_at(w, &f, 4), -OX_KAFKA_OFFSET_OUT_OF_RANGE);
+    for (int64_t offset = 5; offset < 11; offset++) {
+        assert_int_equal(fetch_at(w, &f, offset), offset);
+        ox_sim_run_for(w->rig.sim, offset % 4 ? 0 : 200 * OX_MS);
+        if (offset % 2 == 0)
+            topic_close(ox_topic_find(&w->rig.shard, TOPIC), NULL);
+    }
+    assert_int_equal(fetch_at(w, &f, 11), 11); // the broker stops during the next read ahead
+}
+
+static void test_nothing_is_read_ahead_for_a_slow_consumer(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    start_catching_up(w, &f);
+    ox_sim_run_for(w->rig.sim, 2 * OX_SEC);
+    const struct ox_mledger *ml = ox_topic_find(&w->rig.shard, TOPIC)->ml;
+    uint64_t before = ml->read_entries;
+    for (int64_t offset = 2; offset < 5; offset++) {
+        assert_int_equal(fetch_at(w, &f, offset), offset);
+        ox_sim_run_for(w->rig.sim, 2 * OX_SEC);
+    }
+    assert_int_equal(ml->read_entries - before, 3);
+}
+
 static struct ox_owner owner_elsewhere(const struct ox_owners *o, const char *ns, uint32_t hash)
 {
     (void)ns, (void)hash;
@@ -407,6 +489,9 @@ int main(void)
         KAFKA_TEST(test_fetch_limits_and_errors),
         KAFKA_TEST(test_long_poll_waits_for_min_bytes_across_an_unload),
         KAFKA_TEST(test_session_reports_changes_fairly),
+        KAFKA_TEST(test_storage_works_while_a_consumer_processes_records),
+        KAFKA_TEST(test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads),
+        KAFKA_TEST(test_nothing_is_read_ahead_for_a_slow_consumer),
         KAFKA_TEST(test_former_leader_names_the_new_one),
         KAFKA_TEST(test_a_second_batch_does_not_overtake_a_refused_first_one),
         KAFKA_TEST(test_a_request_has_one_batch_for_a_partition),

@@ -40,6 +40,7 @@ struct fetch_session {
     struct ox_map topics;
     size_t part_count;
     struct ox_list active; // the parts that may have something to report; the least recently served is first
+    uint64_t answered_ns;  // when the last response was sent
     struct ox_timer expiry;
     struct ox_kafka_request *request;         // that uses it now, or NULL
     void (*wake)(struct ox_kafka_request *r); // public: tells that request that a part has changed

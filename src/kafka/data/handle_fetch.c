@@ -3,7 +3,8 @@
 #include "kafka/security/permit.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
-#define WAVE_READS_MAX 32 // each may return one batch beyond its share
+#define WAVE_READS_MAX 32          // each may return one batch beyond its share
+#define NEARLY_FULL_FROM (1 << 20) // smaller responses are filled to the last batch
 #define WITH_STORAGE_ERROR 6
 
 struct fetch {
@@ -19,6 +20,7 @@ struct fetch {
     size_t empty_bytes;       // of those, in partitions that return no record: they do not count towards min_bytes
     struct ox_buf no_records; // what an empty list points to: some clients cannot read a null one
     bool urgent;              // answer without waiting for more
+    bool is_prompt;           // it came soon enough after the last response to find what was read ahead
     bool changed;             // a change has happened during this attempt
 };
 
@@ -100,6 +102,11 @@ static void part_read_done(struct ox_op *op)
     fetch_join(part->session->request->state);
 }
 
+static size_t part_share(const struct fetch_part *part, size_t room)
+{
+    return OX_MIN(room, (size_t)OX_MAX(part->wanted.partition_max_bytes, 0));
+}
+
 // Starts a read if there is something to read, and returns how much of `room` it may take.
 static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
 {
@@ -109,7 +116,7 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
     }
     struct ox_partition *p = part->target.partition;
     int64_t limit = part_limit(f, part);
-    size_t share = OX_MIN(room, (size_t)OX_MAX(part->wanted.partition_max_bytes, 0));
+    size_t share = part_share(part, room);
     part->seen_bytes = p->bytes;
     part->seen_stable = limit < p->end ? limit : -1;
     if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0))
@@ -179,13 +186,18 @@ static ox_step fetch_read(struct ox_seq *s);
 static ox_step fetch_collect(struct ox_seq *s);
 static ox_step fetch_wait(struct ox_seq *s);
 
+static size_t fetch_bytes_max(const struct fetch *f)
+{
+    return (size_t)OX_MIN(OX_MAX(f->request->max_bytes, 0), RESPONSE_BYTES_MAX);
+}
+
 // A partition that has closed is opened again: an unload is invisible, and a transfer ends with the new leader known.
 static ox_step fetch_open(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
     f->changed = false;
     f->bytes = f->empty_bytes = 0;
-    f->bytes_max = (size_t)OX_MIN(OX_MAX(f->request->max_bytes, 0), RESPONSE_BYTES_MAX);
+    f->bytes_max = fetch_bytes_max(f);
     f->visited = f->wave = &f->session->active.head;
     f->pending = 1;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
@@ -218,9 +230,11 @@ static ox_step fetch_collect(struct ox_seq *s)
         f->visited = f->visited->next;
         part_accept(f, FETCH_PART_OF(f->visited));
     }
+    bool has_enough = (int64_t)(f->bytes - f->empty_bytes) >= f->request->min_bytes;
+    if (has_enough && f->bytes_max >= NEARLY_FULL_FROM && f->bytes >= f->bytes_max - f->bytes_max / 8)
+        f->bytes_max = 0; // the rest is not worth another wait for storage
     if (ox_list_next(&f->session->active, f->wave))
         return OX_GOTO(s, fetch_read);
-    bool has_enough = (int64_t)(f->bytes - f->empty_bytes) >= f->request->min_bytes;
     if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max))
         return OX_FINISH(s, OX_OK);
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
@@ -270,13 +284,11 @@ static void fetch_respond(struct fetch *f)
 }
 
 // Parts that were served move to the end, so that none starves. Those that have caught up rest until they change.
-static void fetch_done(struct ox_seq *s, enum ox_err err)
+// Returns whether a read left records behind.
+static bool fetch_rotate(struct fetch *f)
 {
-    (void)err;
-    struct fetch *f = fetch_of(s);
     struct ox_list served, *active = &f->session->active;
-    ox_timer_stop(&f->deadline);
-    fetch_respond(f);
+    bool is_behind = false;
     ox_list_init(&served);
     OX_LIST_EACH_OF(active, struct fetch_part, active, part) {
         bool rests = part_is_open(part) && !part_has_news(part) && part->wanted.fetch_offset == part->told_end;
@@ -284,9 +296,40 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
             ox_list_remove(active, &part->active);
         if (part->read.count)
             ox_list_push_back(&served, &part->active);
-        ox_partition_read_fini(&part->read);
+        is_behind |= part->read.count && part->read.next < part->read.limit;
     }
     ox_list_splice(active, &served);
+    return is_behind;
+}
+
+// Starts the first wave of the next request, so that storage works while the consumer processes this response.
+static void fetch_read_ahead(struct fetch *f)
+{
+    size_t room = fetch_bytes_max(f), reads = 0;
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
+        int64_t offset = part->read.count ? part->read.next : part->wanted.fetch_offset;
+        size_t share = part_share(part, room);
+        if (share == 0 || reads == WAVE_READS_MAX)
+            return;
+        if (part->target.error || !part_is_open(part) || offset >= part_limit(f, part))
+            continue;
+        ox_partition_read_ahead(part->target.partition, offset, share);
+        room -= share;
+        reads++;
+    }
+}
+
+static void fetch_done(struct ox_seq *s, enum ox_err err)
+{
+    (void)err;
+    struct fetch *f = fetch_of(s);
+    ox_timer_stop(&f->deadline);
+    fetch_respond(f);
+    if (fetch_rotate(f) && f->is_prompt && !f->r->canceled)
+        fetch_read_ahead(f);
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
+        ox_partition_read_fini(&part->read);
+    f->session->answered_ns = ox_now_ns(s->loop);
     fetch_session_leave(f->session);
 }
 
@@ -302,6 +345,7 @@ void kafka_handle_fetch(struct ox_kafka_request *r)
         return;
     }
     f->session->wake = fetch_wake;
+    f->is_prompt = f->session->answered_ns && ox_now_ns(r->loop) - f->session->answered_ns < OX_PARTITION_AHEAD_NS;
     f->urgent = f->request->max_wait_ms <= 0 || f->session->part_count == 0;
     r->cancel = r->hurry = fetch_hurry;
     r->state_bytes = f->session->id ? 0 : f->session->part_count * sizeof(struct fetch_part);

@@ -52,6 +52,7 @@ static struct partition *partition_new(struct ox_topic *t)
     log_state_init(&p->state);
     ox_list_init(&p->openers);
     ox_list_init(&p->watches);
+    ox_list_init(&p->reads.ahead);
     ox_list_init(&p->writes.waiting);
     ox_list_init(&p->writes.sent);
     ox_list_init(&p->saved.waiters);
@@ -175,6 +176,7 @@ static void hook_closing(struct ox_topic *t)
     struct partition *p = partition_of_topic(t);
     if (!p)
         return;
+    ahead_drop(p);
     partition_publish(p);
     bool has_records = p->ready && p->state.managed && p->state.spans.count > 0;
     if (has_records && t->state == OX_TOPIC_CLOSING && t->shard->config.preload)
@@ -206,7 +208,8 @@ static void hook_freed(struct ox_topic *t)
     struct partition *p = partition_of_topic(t);
     if (!p)
         return;
-    OX_ASSERT(ox_list_empty(&p->watches) && !p->saved.running && !ox_timer_started(&p->upkeep.timer));
+    OX_ASSERT(ox_list_empty(&p->watches) && ox_list_empty(&p->reads.ahead) && !p->saved.running &&
+              !ox_timer_started(&p->upkeep.timer));
     log_state_fini(&p->state);
     ox_free(p);
 }

@@ -24,6 +24,7 @@ struct partition_feature {
     struct ox_map unloaded; // the queue of partition_load_later
     struct ox_timer pause;
     unsigned loading;
+    uint64_t ahead_bytes; // reserved by reads ahead
 };
 
 struct partition {
@@ -48,6 +49,7 @@ struct partition {
     struct {
         struct bookmark hints[READ_HINTS]; // where recent reads ended
         unsigned next_hint;
+        struct ox_list ahead;
         uint64_t pruned; // aborted transactions that were forgotten
     } reads;
     struct {
@@ -150,7 +152,15 @@ void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry);
 // Advances the waiting appends.
 void writes_pump(struct partition *p);
 
+// ahead.c
+// Takes over a read that was started ahead with the same arguments. Its operation has begun. False if there is none.
+bool ahead_claim(struct partition *p, struct ox_partition_read *c);
+// Frees the results that are waiting, when the topic starts to close.
+void ahead_drop(struct partition *p);
+
 // read.c
+// Runs a read whose operation has begun.
+void partition_read_start(struct partition *p, struct ox_partition_read *c);
 // The id of the entry after the last one of span i, which must not be compacted.
 int64_t partition_span_end_entry(const struct partition *p, size_t i);
 // The first offset of an entry. `counted` is the offset after the entry before it.

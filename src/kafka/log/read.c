@@ -265,11 +265,8 @@ static void read_done(struct ox_seq *s, enum ox_err err)
     ox_topic_unpin(t);
 }
 
-void ox_partition_read(struct ox_partition *pub, struct ox_partition_read *c)
+void partition_read_start(struct partition *p, struct ox_partition_read *c)
 {
-    struct partition *p = PARTITION_OF(pub);
-    OX_ASSERT(c->offset < c->limit && c->limit <= pub->end && !c->batches);
-    ox_op_begin(&c->op);
     if (!partition_is_open(p)) {
         ox_op_finish(&c->op, OX_E_TOPIC_FENCED);
         return;
@@ -277,10 +274,18 @@ void ox_partition_read(struct ox_partition *pub, struct ox_partition_read *c)
     struct reading *r = ox_malloc(sizeof *r);
     r->partition = p;
     r->caller = c;
-    p->used_ns = shard_turn_ns(pub->topic->shard);
+    p->used_ns = shard_turn_ns(p->pub.topic->shard);
     p->observer.reads_tail = true;
-    ox_topic_pin(pub->topic);
+    ox_topic_pin(p->pub.topic);
     ox_seq_start(&r->seq, partition_loop(p), "partition.read", read_locate, read_done);
+}
+
+void ox_partition_read(struct ox_partition *pub, struct ox_partition_read *c)
+{
+    OX_ASSERT(c->offset < c->limit && c->limit <= pub->end && !c->batches);
+    ox_op_begin(&c->op);
+    if (!ahead_claim(PARTITION_OF(pub), c))
+        partition_read_start(PARTITION_OF(pub), c);
 }
 
 void ox_partition_read_fini(struct ox_partition_read *c)

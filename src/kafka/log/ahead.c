@@ -1,0 +1,106 @@
+// ahead.c - reads that start before a consumer asks for them, and that the matching ox_partition_read takes over.
+//
+// They end at the last stable offset, so their lists of aborted transactions stay complete however long they wait.
+#include "kafka/log/partition_int.h"
+
+#define AHEAD_BYTES_MAX (UINT64_C(64) << 20) // of all partitions
+
+struct ahead {
+    struct ox_link link; // in reads.ahead, until it is claimed
+    struct partition *partition;
+    struct ox_partition_read read;
+    bool running;
+    struct ox_partition_read *claimant; // or NULL
+    struct ox_timer expiry;
+};
+
+static void ahead_free(struct ahead *a)
+{
+    if (ox_link_linked(&a->link))
+        ox_list_remove(&a->partition->reads.ahead, &a->link);
+    partition_feature_of(a->partition->pub.topic->shard)->ahead_bytes -= a->read.bytes_max;
+    ox_timer_stop(&a->expiry);
+    ox_partition_read_fini(&a->read);
+    ox_free(a);
+}
+
+static void ahead_expire(struct ox_timer *timer)
+{
+    ahead_free(CONTAINER_OF(timer, struct ahead, expiry));
+}
+
+// A read that failed, or that ended at a limit which has risen since, is done again.
+static void ahead_deliver(struct ahead *a)
+{
+    struct ox_partition_read *c = a->claimant, *r = &a->read;
+    bool is_short = r->next >= r->limit && r->limit < c->limit;
+    if (r->op.err || is_short || c->offset < a->partition->pub.start) {
+        partition_read_start(a->partition, c);
+    } else {
+        c->batches = r->batches;
+        c->count = r->count;
+        c->bytes = r->bytes;
+        c->records = r->records;
+        c->next = r->next;
+        c->aborted = r->aborted;
+        *r = (struct ox_partition_read){.bytes_max = r->bytes_max};
+        ox_op_finish(&c->op, OX_OK);
+    }
+    ahead_free(a);
+}
+
+static void ahead_done(struct ox_op *op)
+{
+    struct ahead *a = CONTAINER_OF(op, struct ahead, read.op);
+    struct ox_topic *topic = a->partition->pub.topic;
+    a->running = false;
+    if (a->claimant)
+        ahead_deliver(a);
+    else if (op->err || !partition_is_open(a->partition))
+        ahead_free(a);
+    else
+        ox_timer_start(&a->expiry, OX_PARTITION_AHEAD_NS);
+    ox_topic_unpin(topic);
+}
+
+void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t bytes_max)
+{
+    struct partition *p = PARTITION_OF(pub);
+    struct partition_feature *f = partition_feature_of(pub->topic->shard);
+    if (offset < pub->start || offset >= pub->stable || f->ahead_bytes + bytes_max > AHEAD_BYTES_MAX)
+        return;
+    struct ahead *a = ox_malloc(sizeof *a);
+    a->partition = p;
+    a->running = true;
+    a->read =
+        (struct ox_partition_read){.offset = offset, .limit = pub->stable, .bytes_max = bytes_max, .covers_tail = true};
+    f->ahead_bytes += bytes_max;
+    ox_list_push_back(&p->reads.ahead, &a->link);
+    ox_timer_init(&a->expiry, partition_loop(p), ahead_expire);
+    ox_topic_pin(pub->topic);
+    ox_op_init(&a->read.op, partition_loop(p), ahead_done, "partition.ahead");
+    ox_op_begin(&a->read.op);
+    partition_read_start(p, &a->read);
+}
+
+bool ahead_claim(struct partition *p, struct ox_partition_read *c)
+{
+    OX_LIST_EACH_OF(&p->reads.ahead, struct ahead, link, a) {
+        if (a->read.offset != c->offset || a->read.bytes_max != c->bytes_max || a->read.limit > c->limit || !c->covers_tail)
+            continue;
+        ox_list_remove(&p->reads.ahead, &a->link);
+        a->claimant = c;
+        if (!a->running)
+            ahead_deliver(a);
+        return true;
+    }
+    return false;
+}
+
+void ahead_drop(struct partition *p)
+{
+    OX_LIST_DRAIN(&p->reads.ahead, struct ahead, link, a) {
+        if (!a->running)
+            ahead_free(a);
+    }
+}
