@@ -5,8 +5,11 @@
 
 #define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
 #define READ_BYTES 66560U    // four full records with their overhead
-#define EAGER_BYTES 65536U   // this much output does not wait for the end of the loop iteration
 #define SEALED_BYTES 131072U // encryption stops while this much waits for the socket
+
+// The plaintext of one write to the socket. With their overhead, 16 records would spill a few bytes into a fifth TCP
+// segment of 64 KiB.
+#define BATCH_BYTES ((size_t)15 * RECORD_BYTES)
 
 static struct tls_stream *stream_of(struct ox_stream *stream)
 {
@@ -29,10 +32,25 @@ static int transport_read(BIO *bio, char *to, size_t room, size_t *ret_len)
     return 1;
 }
 
+static void stream_send_batch(struct tls_stream *s)
+{
+    if (!s->batch)
+        return;
+    struct ox_buf records = {s->batch, s->batch->data, s->batch->used};
+    s->batch = NULL;
+    ox_stream_write(s->inner, &records, 1);
+    ox_buf_unref(&records);
+}
+
+// A batch has room for full records. It can overflow if the peer has asked for smaller ones.
 static int transport_write(BIO *bio, const char *data, size_t len, size_t *ret_len)
 {
     struct tls_stream *s = BIO_get_data(bio);
-    if (s->open) {
+    if (s->batch && len <= s->batch->size - s->batch->used) {
+        memcpy(s->batch->data + s->batch->used, data, len);
+        s->batch->used += (uint32_t)len;
+    } else if (s->open) {
+        stream_send_batch(s);
         struct ox_buf record = ox_buf_copy(data, len);
         ox_stream_write(s->inner, &record, 1);
         ox_buf_unref(&record);
@@ -118,11 +136,23 @@ static bool stream_seal_record(struct tls_stream *s)
     return SSL_write(s->ssl, gathered, len) > 0;
 }
 
+static bool stream_seal_batch(struct tls_stream *s)
+{
+    size_t len = OX_MIN(s->out.bytes, BATCH_BYTES);
+    size_t records = (len + RECORD_BYTES - 1) / RECORD_BYTES;
+    s->batch = ox_slab_new(len + records * (SSL3_RT_HEADER_LENGTH + SSL3_RT_SEND_MAX_ENCRYPTED_OVERHEAD));
+    bool sealed = true;
+    for (size_t i = 0; i < records && sealed; i++)
+        sealed = stream_seal_record(s);
+    stream_send_batch(s);
+    return sealed;
+}
+
 // Encrypts until at most `keep_bytes` are left or the socket's queue has reached `sealed_bytes_max`.
 static void stream_seal(struct tls_stream *s, size_t keep_bytes, size_t sealed_bytes_max)
 {
     while (!s->ending && s->out.bytes > keep_bytes && s->inner->queued_bytes < sealed_bytes_max)
-        if (!stream_seal_record(s))
+        if (!stream_seal_batch(s))
             tls_stream_fail(s, tls_error_take());
 }
 
@@ -264,8 +294,7 @@ static void stream_write(struct ox_stream *stream, const struct ox_buf *bufs, si
     if (s->ending)
         return;
     ox_outq_add(&s->out, bufs, n);
-    if (s->out.bytes >= EAGER_BYTES)
-        stream_seal(s, RECORD_BYTES - 1, SEALED_BYTES);
+    stream_seal(s, BATCH_BYTES - 1, SEALED_BYTES); // a full batch does not wait for the end of the loop iteration
     ox_stream_queued(stream, s->out.bytes + s->inner->queued_bytes);
     ox_turn_end(stream->loop, &s->turn);
 }

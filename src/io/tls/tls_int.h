@@ -86,7 +86,8 @@ struct tls_stream {
     enum ox_err err;   // why it ends
     uint8_t *in;       // received ciphertext; OpenSSL has yet to take the bytes from in_at to in_end
     size_t in_at, in_end;
-    struct ox_outq out; // plaintext
+    struct ox_outq out;    // plaintext
+    struct ox_slab *batch; // collects records for one write to the socket; NULL except while encrypting
     struct ox_turn_hook turn;
     char *peer_name, *peer_subject;
 

@@ -189,6 +189,51 @@ static void test_both_directions_arrive_intact_in_any_pieces(void **state)
     }
 }
 
+struct write_counter {
+    struct ox_stream_body body;
+    const struct ox_stream_body *real;
+    size_t writes;
+};
+
+static void counter_write(struct ox_stream *s, const struct ox_buf *bufs, size_t n)
+{
+    struct write_counter *counter = CONTAINER_OF(s->body, struct write_counter, body);
+    counter->writes++;
+    counter->real->write(s, bufs, n);
+}
+
+// Sends a million bytes in records of the given size, and returns the number of writes to the socket.
+static size_t count_socket_writes(long record_bytes)
+{
+    struct world w;
+    world_init(&w, 1);
+    world_connect_by_default(&w);
+    world_settle(&w);
+    struct tls_stream *s = CONTAINER_OF(w.server.stream, struct tls_stream, stream);
+    struct write_counter counter = {.body = *s->inner->body, .real = s->inner->body};
+    counter.body.write = counter_write;
+    s->inner->body = &counter.body;
+    SSL_set_max_send_fragment(s->ssl, record_bytes);
+    w.server.to_send = 1000000;
+    side_writable(w.server.stream);
+    world_settle(&w);
+    assert_int_equal(w.client.received, w.server.to_send);
+    world_fini(&w);
+    return counter.writes;
+}
+
+static void test_records_share_a_write_to_the_socket(void **state)
+{
+    (void)state;
+    assert_int_equal(count_socket_writes(SSL3_RT_MAX_PLAIN_LENGTH), 5);
+}
+
+static void test_small_records_that_overflow_a_batch_stay_in_order(void **state)
+{
+    (void)state;
+    assert_true(count_socket_writes(512) > 5);
+}
+
 static void test_a_paused_reader_holds_the_writer_back(void **state)
 {
     (void)state;
@@ -317,6 +362,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_both_directions_arrive_intact_in_any_pieces),
+        cmocka_unit_test(test_records_share_a_write_to_the_socket),
+        cmocka_unit_test(test_small_records_that_overflow_a_batch_stay_in_order),
         cmocka_unit_test(test_a_paused_reader_holds_the_writer_back),
         cmocka_unit_test(test_the_end_does_not_overtake_unread_data),
         cmocka_unit_test(test_everything_can_end_at_each_step_of_a_handshake),
