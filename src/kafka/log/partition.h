@@ -104,9 +104,9 @@ struct ox_partition_read {
     } aborted; // result: the aborted transactions that overlap the batches
 };
 void ox_partition_read(struct ox_partition *p, struct ox_partition_read *r);
+#define OX_PARTITION_AHEAD_NS OX_SEC
 // Starts the read that a consumer is expected to ask for next, unless too much memory is in such reads already. A read
 // with the same offset and bytes_max, and with covers_tail, gets the result. It is kept for OX_PARTITION_AHEAD_NS.
-#define OX_PARTITION_AHEAD_NS OX_SEC
 void ox_partition_read_ahead(struct ox_partition *p, int64_t offset, size_t bytes_max);
 // Frees the result.
 void ox_partition_read_fini(struct ox_partition_read *r);
