@@ -4,9 +4,6 @@
 // its turn, because a sync behind a write into space that was only reserved has metadata to write as well; large batches gain nothing from them.
 #include "ledger/store/store_int.h"
 
-#define PREPARE_LIGHT_BATCH 8192        // bytes of an average batch up to which the load is light
-#define PREPARE_LIGHT_STEP (32u * 1024) // zeros that add next to nothing to the journal's next sync
-
 static ox_step prepare_space(struct ox_seq *q);
 static ox_step prepare_spaced(struct ox_seq *q);
 static ox_step prepare_open(struct ox_seq *q);
@@ -270,16 +267,6 @@ static bool prepare_is_ahead(struct store *s)
     return t->seg->state == SEGMENT_READY && current && t->zeroed > current->planned + t->capacity / STORE_NEXT_AT;
 }
 
-// A sync also flushes the zeros that were written before it. Under light load a step of 256 KiB doubles the time of one
-// sync in 64, which is the 99th percentile. So these steps are just large enough to outrun the journal.
-static uint64_t prepare_light_step(uint64_t journal_bytes)
-{
-    uint64_t step = PREPARE_LIGHT_STEP;
-    while (step < journal_bytes + journal_bytes / 4 && step < STORE_ZERO_STEP_SMALL)
-        step *= 2;
-    return step;
-}
-
 // Full speed while the journal rests. Otherwise no faster than is needed; in the segment that the journal writes only between small batches, because each
 // of its syncs behind new zeros has metadata to write; and not at all while batches are large.
 static ox_step prepare_pause(struct ox_seq *q)
@@ -291,24 +278,11 @@ static ox_step prepare_pause(struct ox_seq *q)
     bool waits = current ? !small : large || prepare_is_ahead(s);
     s->fill_batches += batches;
     s->fill_bytes += bytes;
-    if (batches > 0 && !current && bytes <= batches * PREPARE_LIGHT_BATCH)
-        s->fill_step = prepare_light_step((uint64_t)bytes);
-    else if (batches > 0)
+    if (batches > 0)
         s->fill_step = small ? STORE_ZERO_STEP_SMALL : STORE_ZERO_STEP;
-    else if (journal_idle(s) && s->fill_step < STORE_ZERO_STEP_SMALL)
-        s->fill_step *= 2;
     if (batches == 0 || prepare_is_filled(s) || (!current && !waits))
         return OX_GOTO(q, prepare_fill);
     return OX_SLEEP(q, large ? STORE_ZERO_LOOK_NS : STORE_ZERO_PAUSE_NS, waits ? prepare_pause : prepare_fill);
-}
-
-// A light step is over before the next batch arrives. Without a pause, the journal would seem to rest.
-static ox_step prepare_space_out(struct ox_seq *q)
-{
-    struct store *s = prepare_store(q);
-    if (s->fill_step >= STORE_ZERO_STEP_SMALL || prepare_is_filled(s))
-        return OX_GOTO(q, prepare_pause);
-    return OX_SLEEP(q, STORE_ZERO_PAUSE_NS, prepare_pause);
 }
 
 static ox_step prepare_filled(struct ox_seq *q)
@@ -321,7 +295,7 @@ static ox_step prepare_filled(struct ox_seq *q)
     t->zeroed += prepare_step_bytes(s);
     store_woken(s);
     if (t->zeroed < t->capacity && t->zeroed % (STORE_ZERO_SYNC * STORE_ZERO_STEP) != 0)
-        return OX_GOTO(q, prepare_space_out);
+        return OX_GOTO(q, prepare_pause);
     ox_seq_bind(q, &s->prepare_op, "sync zeros");
     ox_file_sync(t->seg->file, &s->prepare_op);
     return OX_THEN(q, prepare_pause);

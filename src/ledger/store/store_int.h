@@ -22,8 +22,7 @@
 #define STORE_ZERO_PAUSE_NS \
     (2 * OX_MS) // between looks while the journal writes and the zeros are far enough ahead of it
 #define STORE_ZERO_SMALL (32u * 1024u) // batches up to here are small
-#define STORE_ZERO_WORTH \
-    (512u * 1024u) // batches of this size gain less from zeros that are there already than writing these takes from the disk
+#define STORE_ZERO_WORTH (64u * 1024u) // from this batch size on, zeros double the bytes written and save little time
 #define STORE_NEXT_AT \
     8u // a part of a segment: when so much is taken, the next one is made, and zeros have come too late for this one
 #define STORE_ZERO_LOOK_NS (20 * OX_MS)  // until the next look at the batches' size
