@@ -76,7 +76,7 @@ static void journal_submit(struct store *s, struct batch *b)
         prepare_want(s);
 }
 
-// A sync without bytes: for the interval, and before a segment with unsynced batches is left.
+// A sync without bytes: with the policy sync-interval, when it is due and before a segment is left.
 static void journal_submit_sync(struct store *s, struct tail *t)
 {
     struct journal *j = &s->journal;
@@ -278,7 +278,7 @@ static void journal_wait(struct store *s, struct ox_append *a, struct jrecord *r
     j->waiting[(j->waiting_head + j->waiting_count++) & (j->waiting_cap - 1)] = (struct journal_waiting){a, r};
 }
 
-// A segment that is being sealed is synced with its footer.
+// A segment that is being sealed is synced before its footer is written.
 static bool journal_sync_wanted(struct store *s)
 {
     struct tail *t = tail_current(s);

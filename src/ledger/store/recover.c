@@ -44,7 +44,8 @@ struct store_opening {
     size_t copy_count, copy_cap;
     uint64_t copy_bytes;
     uint32_t *offsets;
-    bool in_place;    // too much to copy: synced where it is
+    struct iovec rewritten;
+    bool in_place;    // too much to copy: written again where it is
     bool has_unknown; // the directory has segments or packs that the table does not reference
     bool has_packs;   // the directory has such files
     bool incomplete;  // the file of a sealed segment is missing
@@ -623,6 +624,22 @@ static ox_step open_decide(struct ox_seq *q)
     return o->in_place ? OX_GOTO(q, open_sync) : OX_GOTO(q, open_clean);
 }
 
+// From the first to the last batch of a segment that counts although it is beyond the mark.
+static struct ox_file_range open_tail_range(const struct replay *r)
+{
+    struct ox_file_range range = {0};
+    for (size_t k = 0; k < r->scan.batch_count; k++) {
+        const struct ox_scan_batch *b = &r->scan.batches[k];
+        if (b->fate != OX_BATCH_TAIL)
+            continue;
+        range.offset = range.len ? range.offset : b->offset;
+        range.len = b->offset + b->bytes - range.offset;
+    }
+    return range;
+}
+
+// The batches are written again with the same bytes. After a failed sync the kernel counts their pages as clean, so
+// another sync alone would succeed without storing them.
 static ox_step open_sync(struct ox_seq *q)
 {
     struct store_opening *o = opening_of(q);
@@ -630,8 +647,11 @@ static ox_step open_sync(struct ox_seq *q)
         o->copy_count = 0;
         return OX_GOTO(q, open_clean);
     }
+    const struct replay *r = &o->replays[o->replay_index++];
+    struct ox_file_range range = open_tail_range(r);
+    o->rewritten = (struct iovec){range.len ? r->bytes + range.offset : NULL, range.len};
     ox_seq_bind(q, &o->op, "sync segment");
-    ox_file_sync(o->replays[o->replay_index++].file, &o->op);
+    ox_file_write(r->file, &o->op, &o->rewritten, range.len > 0, range.offset, true);
     return OX_THEN(q, open_sync);
 }
 

@@ -27,10 +27,10 @@ static bool has_unsynced_full_segment(struct store_rig *rig)
 }
 
 // Returns the number of entries that the restarted store has. It checks each of them.
-static int64_t restart(struct store_rig *rig)
+static int64_t restart(struct store_rig *rig, enum ox_sim_crash how)
 {
     struct ox_ledger *l;
-    store_rig_crash(rig, OX_SIM_CRASH_MACHINE);
+    store_rig_crash(rig, how);
     assert_int_equal(store_rig_open(rig), OX_OK);
     enum ox_err err = store_rig_open_ledger(rig, 1, OX_OPEN_RECOVER, &l);
     if (err == OX_E_NO_LEDGER)
@@ -56,7 +56,7 @@ static void test_appends_overtake_the_sync_and_a_power_cut_keeps_what_was_sealed
         overtaken += has_unsynced_full_segment(&rig);
         int64_t sealed = store_rig_metric(&rig, "oxbow_store_segments_sealed_total");
         ox_ledger_release(l);
-        assert_true(restart(&rig) >= sealed * 7);
+        assert_true(restart(&rig, OX_SIM_CRASH_MACHINE) >= sealed * 7);
         store_rig_fini(&rig);
     }
     assert_true(overtaken > 50);
@@ -92,11 +92,33 @@ static void test_a_failed_sync_of_a_full_segment_is_not_retried(void **state)
     store_rig_fini(&rig);
 }
 
+static void test_what_a_restart_finds_after_a_failed_sync_survives_a_power_cut(void **state)
+{
+    (void)state;
+    int too_much_to_copy = 0;
+    for (uint32_t seed = 1; seed <= 100; seed++) {
+        struct store_rig rig;
+        struct ox_ledger *l = rig_start(&rig, seed);
+        ox_sim_disk_fail(rig.node, OX_SIM_DISK_SYNC, 1 + seed % 10);
+        for (int64_t e = 0; e < 40 && store_rig_append(&rig, l, e, BYTES) == OX_OK;)
+            e++;
+        ox_sim_disk_fail(rig.node, OX_SIM_DISK_SYNC, 0);
+        bool failed = has_failed(&rig);
+        ox_ledger_release(l);
+        int64_t found = restart(&rig, OX_SIM_CRASH_PROCESS);
+        too_much_to_copy += failed && found > 8;
+        assert_int_equal(restart(&rig, OX_SIM_CRASH_MACHINE), found);
+        store_rig_fini(&rig);
+    }
+    assert_true(too_much_to_copy > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_appends_overtake_the_sync_and_a_power_cut_keeps_what_was_sealed),
         cmocka_unit_test(test_a_failed_sync_of_a_full_segment_is_not_retried),
+        cmocka_unit_test(test_what_a_restart_finds_after_a_failed_sync_survives_a_power_cut),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
