@@ -9,16 +9,36 @@ struct ahead {
     struct ox_link link; // in reads.ahead, until it is claimed
     struct partition *partition;
     struct ox_partition_read read;
+    uint64_t charged; // in ahead_bytes: the read's limit while it runs, and then the memory that it holds
     bool running;
     struct ox_partition_read *claimant; // or NULL
     struct ox_timer expiry;
 };
 
+// False if that is more than all reads ahead may have.
+static bool ahead_charge(struct ahead *a, uint64_t bytes)
+{
+    struct partition_feature *f = partition_feature_of(a->partition->pub.topic->shard);
+    f->ahead_bytes = f->ahead_bytes - a->charged + bytes;
+    a->charged = bytes;
+    return f->ahead_bytes <= AHEAD_BYTES_MAX;
+}
+
+// The first batch may exceed the read's limit, and each batch keeps the whole buffer into which storage read it.
+static uint64_t ahead_held_bytes(const struct ox_partition_read *r)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < r->count; i++)
+        if (r->batches[i].slab && (i == 0 || r->batches[i].slab != r->batches[i - 1].slab))
+            bytes += r->batches[i].slab->size;
+    return bytes;
+}
+
 static void ahead_free(struct ahead *a)
 {
     if (ox_link_linked(&a->link))
         ox_list_remove(&a->partition->reads.ahead, &a->link);
-    partition_feature_of(a->partition->pub.topic->shard)->ahead_bytes -= a->read.bytes_max;
+    ahead_charge(a, 0);
     ox_timer_stop(&a->expiry);
     ox_partition_read_fini(&a->read);
     ox_free(a);
@@ -43,7 +63,7 @@ static void ahead_deliver(struct ahead *a)
         c->records = r->records;
         c->next = r->next;
         c->aborted = r->aborted;
-        *r = (struct ox_partition_read){.bytes_max = r->bytes_max};
+        *r = (struct ox_partition_read){0};
         ox_op_finish(&c->op, OX_OK);
     }
     ahead_free(a);
@@ -56,7 +76,7 @@ static void ahead_done(struct ox_op *op)
     a->running = false;
     if (a->claimant)
         ahead_deliver(a);
-    else if (op->err || !partition_is_open(a->partition))
+    else if (op->err || !partition_is_open(a->partition) || !ahead_charge(a, ahead_held_bytes(&a->read)))
         ahead_free(a);
     else
         ox_timer_start(&a->expiry, OX_PARTITION_AHEAD_NS);
@@ -74,7 +94,7 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
     a->running = true;
     a->read =
         (struct ox_partition_read){.offset = offset, .limit = pub->stable, .bytes_max = bytes_max, .covers_tail = true};
-    f->ahead_bytes += bytes_max;
+    ahead_charge(a, bytes_max);
     ox_list_push_back(&p->reads.ahead, &a->link);
     ox_timer_init(&a->expiry, partition_loop(p), ahead_expire);
     ox_topic_pin(pub->topic);

@@ -131,12 +131,31 @@ static void test_compressed_pulsar_batches_are_read_and_found_by_time(void **sta
     world_fini(&w);
 }
 
+static void test_reads_ahead_count_with_the_memory_that_they_hold(void **state)
+{
+    (void)state;
+    struct world w;
+    OX_CLEANUP(ox_free_ptr)
+    char *spec = ox_asprintf("k=%0*d", 1000000, 0);
+    world_init(&w, NATIVE);
+    assert_int_equal(world_put(&w, NULL, spec), 0);
+    world_restart(&w, rig_restart);
+    for (int i = 0; i < 100; i++)
+        ox_partition_read_ahead(w.p, 0, 1);
+    ox_sim_run_for(w.rig.sim, OX_PARTITION_AHEAD_NS / 2);
+    assert_in_range(PARTITION_OF(w.p)->reads.ahead.count, 60, 67); // 64 MiB
+    ox_sim_run_for(w.rig.sim, OX_PARTITION_AHEAD_NS);
+    assert_int_equal(partition_feature_of(&w.rig.shard)->ahead_bytes, 0);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_redelivery_during_a_conversion_keeps_the_order),
         cmocka_unit_test(test_a_consumer_that_leaves_during_a_conversion_loses_nothing),
         cmocka_unit_test(test_compressed_pulsar_batches_are_read_and_found_by_time),
+        cmocka_unit_test(test_reads_ahead_count_with_the_memory_that_they_hold),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
