@@ -379,9 +379,8 @@ static void read_run(struct ox_job *job)
 {
     struct file_job *j = CONTAINER_OF(job, struct file_job, job);
     int direct = j->direct_wanted ? fd_reopen_direct(j->read.fd, O_RDONLY) : -1;
-    bool done = false;
-    for (int i = 0; direct >= 0 && !done && i < POSIX_THREADS_MAX; i++)
-        done = posix_read_direct(&j->read, direct, &posix_of(job->op.loop)->read_queues[i]);
+    struct posix_read_queue *queues = posix_of(job->op.loop)->read_queues;
+    bool done = direct >= 0 && posix_read_direct(&j->read, direct, queues, POSIX_THREADS_MAX);
     if (direct >= 0)
         (void)close(direct);
     if (!done)

@@ -92,9 +92,12 @@ static bool read_wave(struct posix_read *r, int fd, aio_context_t context, size_
     return whole;
 }
 
-bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_queue *queue)
+bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_queue *queues, size_t count)
 {
-    if (atomic_exchange(&queue->taken, true))
+    struct posix_read_queue *queue = queues;
+    while (queue < queues + count && atomic_exchange(&queue->taken, true))
+        queue++;
+    if (queue == queues + count)
         return false;
     bool whole = queue->context || syscall(SYS_io_setup, READ_QUEUE_DEPTH, &queue->context) == 0;
     r->got = 0;

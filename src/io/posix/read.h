@@ -24,9 +24,9 @@ struct posix_read {
 
 // Reads through the page cache.
 enum ox_err posix_read_cached(struct posix_read *r) OX_CHECKED;
-// Reads all ranges at once from a descriptor that was opened with O_DIRECT. False if the queue is taken or anything goes
-// wrong. The caller then reads through the page cache, which names the error.
-bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_queue *queue);
+// Reads all ranges at once from a descriptor that was opened with O_DIRECT, on the first free queue. False if none is
+// free or anything goes wrong. The caller then reads through the page cache, which names the error.
+bool posix_read_direct(struct posix_read *r, int direct_fd, struct posix_read_queue *queues, size_t count);
 // Frees the kernel's queue.
 void posix_read_queue_fini(struct posix_read_queue *queue);
 
