@@ -163,6 +163,8 @@ class Bench:
             print(why, file=sys.stderr, flush=True)
             fresh = self.fresh_pulsar()
             side.url, side.pid, side.web_url = fresh.url, fresh.pid, fresh.web_url
+            self.row("Pulsar failed, and was replaced by a fresh one", "", time.strftime("%T"), True, "")
+            warm_up(self, side, self.args.warmup)
             return measure(side)
 
     def row(self, what: str, target: str, value: object, holds: bool, sides: str) -> None:

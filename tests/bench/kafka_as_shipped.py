@@ -4,10 +4,10 @@ Parts:
   one      one broker each. Oxbow syncs before it answers, and Kafka does not.
   three    three copies: Oxbow on three bookies (3/3/2), and three Kafka brokers with min.insync.replicas=2.
 Cases:
-  16       kafka-producer-perf-test on 16 partitions. Then kafka-consumer-perf-test reads the records three times: right
-           after the writes, with a cold page cache, and cold again beside a producer of 2,000 records/s (oxbow-bench),
-           whose p99 is measured.
-  500      the same writes and the first of those reads, on 500 partitions
+  16       kafka-producer-perf-test on 16 partitions, and then kafka-consumer-perf-test from the start
+  500      the same on 500 partitions
+  cold     kafka-consumer-perf-test on 16 partitions with a cold page cache, and again on new records beside a producer
+           of 2,000 records/s (oxbow-bench), whose p99 is measured. Bookies keep the caches in their own memory.
   large    kafka-producer-perf-test on 16 partitions with batches of 256 KiB
   latency  from produce to consume, one record at a time
 
@@ -41,7 +41,8 @@ from peers import Peers, quorums  # noqa: E402
 from ports import HOST  # noqa: E402
 from server import Server, announce  # noqa: E402
 
-CASES = {"16": (16, 16384), "large": (16, 262144), "500": (500, 16384)}  # partitions, and the producer's batch.size
+# Partitions, and the producer's batch.size.
+CASES = {"16": (16, 16384), "large": (16, 262144), "500": (500, 16384), "cold": (16, 16384)}
 RECORDS = {"one": 1_500_000, "three": 750_000}
 WARMUP_SECONDS = {"one": 25, "three": 60}
 PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.5, "three": 1.2}, {"one": 1.0, "three": 0.5}
@@ -126,12 +127,26 @@ def catch_up(side: Cluster, topic: str, records: int, what: str) -> Results:
     return {f"{what}: records/s": read["rate"]} | results
 
 
-def cold_catch_up(bench: Bench, side: Cluster, topic: str, records: int) -> Results:
+@contextmanager
+def backlog(side: Cluster, case: str, records: int) -> Iterator[tuple[str, Results]]:
+    """Yields a topic that has not been read yet, and the results of writing it."""
+    partitions, batch_bytes = CASES[case]
+    with side.topics(1, partitions) as prefix:
+        # An idempotent producer that reaches a partition before its leader is ready can stall for minutes on Kafka.
+        write_to_each(side.bootstrap, [topic := f"{prefix}-0"], partitions)
+        wait_until_idle()
+        results = produce(side, topic, records, batch_bytes)
+        wait_until_idle()
+        yield topic, results
+
+
+def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
     """The first read tells how long the producer can run without outlasting the second."""
-    side.drop_page_cache()
-    results = catch_up(side, topic, records, what := "catch up with a cold page cache")
+    with backlog(side, "cold", records) as (topic, _):
+        side.drop_page_cache()
+        results = catch_up(side, topic, records, what := "catch up with a cold page cache")
     ms = round(0.9 * (records * 2 / 3) / results[f"{what}: records/s"] * 1000)
-    with side.topics(1, 1) as prefix:
+    with backlog(side, "cold", records) as (topic, _), side.topics(1, 1) as prefix:
         write_to_each(side.bootstrap, [f"{prefix}-0"], 1)
         side.drop_page_cache()
         load = f"--topic {prefix} --rate 2000 --batch 1000 --batch-bytes 16k --batch-delay 0 --warmup 0"
@@ -141,21 +156,12 @@ def cold_catch_up(bench: Bench, side: Cluster, topic: str, records: int) -> Resu
 
 
 def throughput(bench: Bench, side: Cluster, case: str, records: int) -> Results:
-    partitions, batch_bytes = CASES[case]
     if side.name == "null":
-        return produce(side, "null", records, batch_bytes)
-    with side.topics(1, partitions) as prefix:
-        topic = f"{prefix}-0"
-        # An idempotent producer that reaches a partition before its leader is ready can stall for minutes on Kafka.
-        write_to_each(side.bootstrap, [topic], partitions)
-        wait_until_idle()
-        results = produce(side, topic, records, batch_bytes)
-        if case != "large":
-            wait_until_idle()
-            results |= catch_up(side, topic, records, "catch up")
-        if case == "16":
-            results |= cold_catch_up(bench, side, topic, records)
-    return results
+        return produce(side, "null", records, CASES[case][1])
+    if case == "cold":
+        return cold_catch_up(bench, side, records)
+    with backlog(side, case, records) as (topic, results):
+        return results if case == "large" else results | catch_up(side, topic, records, "catch up")
 
 
 def latency(side: Cluster, seconds: float) -> Results:
@@ -205,7 +211,7 @@ def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str,
     partitions, batch_bytes = CASES[case]
     what = f"{part}, {partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
     with null_server("--kafka-partitions", partitions) as null:
-        ceiling = [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])] if part == "one" else []
+        ceiling = [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])] if part == "one" and case != "cold" else []
         medians = bench.turns(what, sides + ceiling, lambda side: throughput(bench, side, case, records))
     for key in medians["oxbow"]:
         least = PRODUCE_TARGET[part] if key.startswith("produce") else 1
