@@ -1,7 +1,8 @@
 """Mirroring beside MirrorMaker 2, from one Kafka broker: 10 partitions, records of 1 KiB, lz4.
 
 MirrorMaker's figures include its destination, a Kafka broker that does not sync its log. Oxbow syncs unless --nosync is
-given. Each round copies a new topic. The exit status is 1 if a target is missed.
+given. Each round copies a new topic with a new MirrorMaker and destination, so their figures include JIT compilation.
+The exit status is 1 if a target is missed.
 """
 
 import argparse

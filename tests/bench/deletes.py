@@ -6,7 +6,6 @@ Ends with status 1 if a median is above its limit. OX_BUILD names the build dire
 import argparse
 import os
 import pathlib
-import statistics
 import sys
 import tempfile
 import time
@@ -16,7 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 from binaries import BUILD
 from moves import SEGMENT, finish, load
 from oxbowd import Broker
-from report import Report
+from report import Median, Report
 from waiting import wait_for
 
 TOPICS = 4
@@ -65,8 +64,8 @@ def main() -> int:
             rounds.append(measure(broker.start(SEGMENT), args.gb))
     report = Report()
     ratios, seconds = zip(*rounds, strict=True)
-    report.line("nine tenths of the space are back after", statistics.median(seconds), "s", SECONDS_MAX)
-    report.line("publish p99 after the deletes, times that before", statistics.median(ratios), "", RATIO_MAX)
+    report.line("nine tenths of the space are back after", Median(seconds), "s", SECONDS_MAX)
+    report.line("publish p99 after the deletes, times that before", Median(ratios), "", RATIO_MAX)
     return 1 if report.missed else 0
 
 

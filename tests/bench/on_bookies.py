@@ -11,22 +11,13 @@ import tempfile
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
-from beside_pulsar import Bench, Side, cpu_seconds, name, resident_mb  # noqa: E402
+from beside_pulsar import Bench, Side, cpu_seconds, name, resident_mb, start_oxbow  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import BookieCluster, Peers, Pulsar, quorums  # noqa: E402
 
 LOADS = ((1, 1), (1, 10), (1, 100), (100, 1))  # messages per entry, topics
 RATES = (2000, 20000)
-Medians = dict[str, dict[str, float]]
-
-
-def compare(bench: Bench, what: str, medians: Medians, key: str, unit: str, bound: float) -> None:
-    """Adds a row. A bound above 1 is a minimum for Oxbow's ratio to Pulsar, any other a maximum."""
-    ours, theirs = medians["oxbow"][key], medians["pulsar"][key]
-    ratio = ours / theirs
-    wanted, holds = (f">= {bound}", ratio >= bound) if bound > 1 else (f"<= {bound}", ratio <= bound)
-    bench.row(what, wanted, f"{ratio:.2f}", holds, f"{ours:,.1f} {unit}, Pulsar {theirs:,.1f} {unit}")
 
 
 def throughput(bench: Bench, sides: list[Side], cluster: BookieCluster, batch: int, topics: int) -> None:
@@ -40,14 +31,14 @@ def throughput(bench: Bench, sides: list[Side], cluster: BookieCluster, batch: i
 
     what = name(batch, topics, 0)
     medians = bench.turns(what, sides, publish)
-    compare(bench, f"throughput, {what}", medians, "rate", "msg/s", 1.3)
-    compare(bench, f"p99, {what}", medians, "p99", "ms", 1)
-    compare(bench, f"broker CPU per message, {what}", medians, "us", "us", 0.25)
+    bench.ratio(f"{what}: messages/s", medians, "rate", least=1.3)
+    bench.ratio(f"{what}: p99, ms", medians, "p99", most=1)
+    bench.ratio(f"{what}: broker CPU, us/message", medians, "us", most=0.25)
 
 
 def latency(bench: Bench, sides: list[Side], rate: int) -> None:
     medians = bench.turns(f"{rate}/s", sides, lambda side: bench.publish(side, 1, 1, 0, rate=rate))
-    compare(bench, f"p99 at {rate:,} msg/s", medians, "p99", "ms", 1)
+    bench.ratio(f"p99 at {rate:,} messages/s, ms", medians, "p99", most=1)
 
 
 def measure(bench: Bench, sides: list[Side], cluster: BookieCluster) -> None:
@@ -61,7 +52,7 @@ def measure(bench: Bench, sides: list[Side], cluster: BookieCluster) -> None:
     for batch, topics in LOADS:
         throughput(bench, sides, cluster, batch, topics)
     memory = {side.name: {"mb": resident_mb(side.pid, "VmHWM")} for side in sides}
-    compare(bench, "peak resident memory", memory, "mb", "MB", 0.125)
+    bench.ratio("peak resident memory, MB", memory, "mb", most=0.125)
 
 
 def pulsar_side(pulsar: Pulsar) -> Side:
@@ -82,7 +73,8 @@ def main() -> None:
         zookeeper = peers.zookeeper()
         cluster = peers.bookkeeper(zookeeper, "bookies", 3)
         pulsar = peers.pulsar(zookeeper, "/pulsar", cluster, **quorums(3, 3, 2))
-        oxbow.start(
+        start_oxbow(
+            oxbow,
             f"metadataStoreUrl=zk:{zookeeper.address}/oxbow",
             f"bookkeeperMetadataServiceUri={cluster.uri}",
             *(f"{key}={value}" for key, value in quorums(3, 3, 2).items()),

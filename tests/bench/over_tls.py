@@ -1,11 +1,11 @@
 """The cost of TLS and tokens, beside a Pulsar standalone with the same settings and an RSA-2048 certificate.
 
-scripts/bench over_tls [--rounds 2] [--seconds 3] [--clients 1000]
+The side "plain" is an Oxbow with neither. The other two have only the settings that turn TLS and tokens on.
+scripts/bench over_tls [--rounds 3] [--seconds 3] [--clients 1000]
 """
 
 import argparse
 import contextlib
-import math
 import os
 import resource
 import statistics
@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from beside_pulsar import Bench, Side  # also puts tests/lib, tests/interop and tests/peers on the path
+from beside_pulsar import Bench, Side, start_oxbow  # also puts tests/lib, tests/interop and tests/peers on the path
 
 # isort: split
 import secured
@@ -27,6 +27,7 @@ from oxbowd import Broker
 from peers import Peers
 from ports import free_port
 from rawpulsar import Connection
+from rest import topic_path
 from tls_broker import ROOT_TOKEN, TlsBroker
 
 DIALERS = 50
@@ -72,30 +73,34 @@ class SecureBench(Bench):
         return {"p99": p99, "wave": statistics.median(waves.result())}
 
     def measure(self, oxbow: Side, plain: Side, pulsar: Side) -> None:
-        self.publish(pulsar, 1, 1, 0, seconds=10)  # for its JIT compiler
+        self.publish(pulsar, 1, 1, 0, seconds=20)  # for its JIT compiler
         for what, batch in (("unbatched", 1), ("batched", 1000)):
             got = self.turns(what, [oxbow, plain, pulsar], lambda side, size=batch: self.publish(side, size, 1, 0))
             for other, least in (("pulsar", 2.0), ("plain", 0.7)):
-                ratio = got["oxbow"]["rate"] / (got[other]["rate"] or math.nan)
-                sides = [f"{name} {got[name]['rate']:.0f}/s, {got[name]['us']:.1f} us CPU" for name in ("oxbow", other)]
-                self.row(f"{what} rate / {other}", f">= {least}", f"{ratio:.2f}", ratio >= least, "; ".join(sides))
+                pair = {name: got[name] for name in ("oxbow", other)}
+                self.ratio(f"{what}, against {other}: messages/s", pair, "rate", least=least)
+                self.ratio(f"{what}, against {other}: broker CPU, us/message", pair, "us")
         got = self.turns("reconnects", [oxbow, pulsar], self.storm)
-        ratio = got["oxbow"]["p99"] / (got["pulsar"]["p99"] or math.nan)
-        sides = [f"{name} {one['p99']:.1f} ms, all back in {one['wave']:.1f} s" for name, one in got.items()]
-        self.row(
-            f"p99 while {self.args.clients} reconnect / pulsar", "<= 1", f"{ratio:.2f}", ratio <= 1, "; ".join(sides)
-        )
+        self.ratio(f"p99 while {self.args.clients} clients reconnect, ms", got, "p99", most=1)
+        self.ratio("all of them are back after, s", got, "wave")
 
 
-def tls_side(name: str, port: int, pid: int) -> Side:
-    side = Side(name, port, pid)
-    side.url = f"pulsar+ssl://127.0.0.1:{port}"
-    return side
+class OxbowSide(Side):
+    """Its topics are deleted through the broker's own client, which has the certificate and the token."""
+
+    def __init__(self, name: str, broker: Broker) -> None:
+        super().__init__(name, broker.port, broker.process.pid)
+        self.broker, self.url = broker, broker.url.replace("localhost", "127.0.0.1")
+
+    def delete_topics(self) -> None:
+        for topic in self.broker.must("GET", "persistent/public/default").json():
+            if "/bench-" in topic:
+                self.broker.must("DELETE", f"{topic_path(topic)}?force=true")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3)
     parser.add_argument("--clients", type=int, default=1000)
     parser.set_defaults(build=BUILD)
@@ -104,17 +109,15 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR", "/var/tmp"))))
         authority, port = Authority(folder / "authority", rsa=True), free_port()
-        oxbow = stack.enter_context(TlsBroker(folder / "secure", authority)).start("logLevel=info")
-        plain = stack.enter_context(Broker(folder / "plain")).start("logLevel=info")
+        oxbow = start_oxbow(stack.enter_context(TlsBroker(folder / "secure", authority)))
+        plain = start_oxbow(stack.enter_context(Broker(folder / "plain")))
         settings = secured.SETTINGS | secured.BROKER_LOGIN | authority.broker_settings()
         settings |= {"brokerServicePortTls": port, "anonymousUserRole": "root"}  # the readiness probe has no token
         pulsar = stack.enter_context(Peers(folder, benchmark=True)).standalone(**settings)
+        peer = Side("pulsar", port, pulsar.process.pid)
+        peer.url = f"pulsar+ssl://127.0.0.1:{port}"
         bench = SecureBench(args, authority)
-        bench.measure(
-            tls_side("oxbow", oxbow.port, oxbow.process.pid),
-            Side("plain", plain.port, plain.process.pid),
-            tls_side("pulsar", port, pulsar.process.pid),
-        )
+        bench.measure(OxbowSide("oxbow", oxbow), OxbowSide("plain", plain), peer)
     bench.report()
 
 

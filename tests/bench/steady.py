@@ -1,6 +1,6 @@
 """The embedded store in steady state: latency, disk use, bytes written and memory while retention deletes data.
 
-single  100 MB/s to a topic that keeps 500 MB
+single  100 MB/s to a topic that keeps 500 MB, in turns with a bare loop that writes and syncs as much
 mixed   the same, and 40 MB/s to a topic that keeps everything
 long    30 minutes of the mixed load with a consumer on each topic, where the second keeps 4 GB; writes a plot
 
@@ -24,7 +24,7 @@ from beside_pulsar import resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from moves import finish, load  # noqa: E402
 from oxbowd import Broker  # noqa: E402
-from report import Report  # noqa: E402
+from report import Median, Report  # noqa: E402
 
 # By default a ledger stays open for ten minutes, and retention can delete only whole ledgers.
 SETTINGS = ("managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerMaxSizePerLedgerMbytes=128")
@@ -98,10 +98,20 @@ class Run:
         return {key: max(result[key] for result in results) / 1e3 for key in ("p50", "p99", "p999")}
 
 
+def bare_disk(folder: Path, seconds: float) -> dict[str, float]:
+    """The latencies of 100 MB/s in writes of a batch's size, in ms."""
+    options = f"--size 100k --rate {10**8 // 102400} --duration {seconds * 1000:.0f}ms --warmup 300ms -o json"
+    command = [str(BUILD / "oxbow-bench"), "disk", "--dir", str(folder), *options.split()]
+    return {key: us / 1e3 for key, us in json.loads(subprocess.check_output(command))["latencyUs"].items()}
+
+
 def single(report: Report, broker: Broker, args: argparse.Namespace) -> None:
-    latency = Run(broker, [Stream("short", 100, 500)], 0).publish(args.seconds)
-    report.line("one topic: p99", latency["p99"], "ms", 5, f"p50 {latency['p50']:.2f} ms")
-    report.line("one topic: p99.9", latency["p999"], "ms", 25)
+    run = Run(broker, [Stream("short", 100, 500)], 0)
+    run.publish(args.seconds / 4)  # until retention is at work
+    rounds = [(run.publish(args.seconds / 6), bare_disk(broker.folder, args.seconds / 12)) for _ in range(3)]
+    for key, label, limit in (("p50", "p50", None), ("p99", "p99", 5), ("p999", "p99.9", 25)):
+        ours, disk = (Median(figures[key] for figures in side) for side in zip(*rounds, strict=True))
+        report.line(f"one topic: {label}", ours, "ms", limit, f"bare disk {disk:.2f} ms")
 
 
 def mixed(report: Report, broker: Broker, args: argparse.Namespace) -> None:
