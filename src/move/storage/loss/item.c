@@ -224,6 +224,7 @@ static ox_step item_act(struct ox_seq *s)
     struct loss_item *i = item_of(s);
     struct loss_search *search = i->search;
     enum loss_action action = i->verdict.action;
+    search->spares += action == LOSS_SPARE;
     if (action == LOSS_SPARE)
         return search->drop_spares ? item_change(i, LOSS_CHANGE_DROP, item_dropped) : OX_FINISH(s, OX_OK);
     if (action == LOSS_UNDECIDED) {

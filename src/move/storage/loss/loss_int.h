@@ -57,8 +57,9 @@ struct loss_search {
     bool drop_spares;      // in: unreadable copies whose primary is intact are taken out of the metadata
     uint64_t checked, lost_count, promoted_count, left_count; // results
     uint64_t needed;                                          // result: ledgers and copies with readable entries there
-    json_t *lost, *promoted, *left;                           // results: the lists of the answer
-    struct ox_str why; // result: of the error, or the first obstacle to a release
+    uint64_t spares;                // result: unreadable copies that are still on record, and whose primary is intact
+    json_t *lost, *promoted, *left; // results: the lists of the answer
+    struct ox_str why;              // result: of the error, or the first obstacle to a release
     // Private.
     struct ox_seq seq;
     struct storage_opening opening;

@@ -465,6 +465,52 @@ static void test_deleting_the_log_deletes_the_retained_copy(void **state)
     scene_fini(&s);
 }
 
+static bool has_read(void *ctx)
+{
+    return ((struct scene *)ctx)->reads > 0;
+}
+
+static bool is_superseded(void *ctx, const struct ox_compacted *c)
+{
+    return c->id == ((struct scene *)ctx)->id;
+}
+
+// A compaction in the rollback window deletes the copy that is being read, and records the copy of its own ledger.
+static void test_a_compaction_during_safe_to_release_does_not_hide_a_copy(void **state)
+{
+    struct scene s;
+    struct world *w = &s.r.w;
+    struct ox_op op;
+    scene_init(&s, state);
+    add_compacted(&s, 900, false);
+    assert_int_equal(rig_run(&s.r, NEW), OX_OK);
+    struct ox_mledger *ml = world_open(w, LOG);
+    struct ox_compacted next;
+    OX_CLEANUP(ox_copies_fini)
+    struct ox_copies kept = {0};
+    assert_int_equal(ox_ml_compacted_find(ml, 900, &next), OX_OK);
+    s.id = 900;
+    world_op(w, &op);
+    ox_ml_compacted_drop(ml, &op, is_superseded, &s, &kept);
+    assert_int_equal(world_wait(w, &op), OX_OK);
+    s.id = 500;
+    s.reads = 0;
+    s.read_ns = OX_SEC;
+    ox_storage_safe_to_release(&s.r.st, call(&s), "default");
+    assert_true(ox_sim_run(w->sim, has_read, &s, OX_SEC));
+    world_op(w, &op);
+    ox_ml_compacted_put(ml, &op, &next);
+    assert_int_equal(world_wait(w, &op), OX_OK);
+    world_op(w, &op);
+    ox_ml_compacted_drop(ml, &op, is_superseded, &s, NULL);
+    assert_int_equal(world_wait(w, &op), OX_OK);
+    assert_int_equal(rig_wait(&s.r, &s.call), OX_OK);
+    assert_true(says(&s, "\"safe\":false") && says(&s, "1 copies are kept"));
+    assert_int_equal(world_close(w, ml), OX_OK);
+    ox_compacted_fini(&next);
+    scene_fini(&s);
+}
+
 #define VARIANT(test, n)                   \
     {                                      \
 #test " " #n, test, NULL, NULL, &n \
@@ -496,6 +542,7 @@ int main(void)
         VARIANT(test_a_compacted_ledger_that_pulsar_wrote_is_moved_and_retained, shared_data),
         VARIANT(test_a_copy_of_a_ledger_beyond_the_record_stays, data),
         VARIANT(test_an_interrupted_compaction_is_dropped_and_not_moved, compacted),
+        VARIANT(test_a_compaction_during_safe_to_release_does_not_hide_a_copy, compacted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

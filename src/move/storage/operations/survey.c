@@ -242,7 +242,7 @@ static json_t *survey_release(const struct survey *s)
                        (unsigned long long)p->schemas, s->schema);
     if (p->copies > 0 && s->search.why.len > 0 && s->search.needed == 0)
         release_reason(reasons, "%s", ox_str_get(&s->search.why));
-    else if (p->copies > 0 && (!s->search.st || s->search.needed > 0))
+    else if (p->copies > s->search.spares || s->search.needed > 0)
         release_reason(reasons, "%llu copies are kept in it for switching back%s%s: run cleanup first",
                        (unsigned long long)p->copies, p->data + p->cursors == 0 && s->example ? ", e.g. " : "",
                        p->data + p->cursors == 0 && s->example ? s->example : "");
