@@ -8,9 +8,11 @@ from pathlib import Path
 from random import Random
 
 import pytest
+import records
 from ports import free_port
 from protocol import MESSAGES, Connection, Error
 from samples import sample
+from waiting import wait_for
 
 SOFTWARE = {"client_software_name": "test", "client_software_version": "1.0"}
 
@@ -119,3 +121,23 @@ def test_the_advertised_address(new_broker):
     assert "is not HOST:PORT" in new_broker.log()
     with Connection(new_broker.start("kafkaAdvertisedAddress=[::1]:19092").bootstrap) as connection:
         assert [(node.host, node.port) for node in connection.call("Metadata", 12).brokers] == [("::1", 19092)]
+
+
+def test_consumers_that_stop_reading_shrink_further_responses(broker):
+    def response_mib(connection):
+        """Reads only the length of the response."""
+        partition = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 30}
+        connection.request("Fetch", 11, max_bytes=1 << 30, topics=[{"topic": "t", "partitions": [partition]}])
+        return round(int.from_bytes(connection.receive(4)) / (1 << 20))
+
+    def first_response_mib():
+        with Connection(broker.bootstrap) as connection:
+            return response_mib(connection)
+
+    records.create(broker.bootstrap, "t", 1)
+    records.write(broker.bootstrap, "t", [{"value": bytes(1 << 16)}] * 300, batch_size=1 << 17)
+    with contextlib.ExitStack() as stuck:
+        sizes = [response_mib(stuck.enter_context(Connection(broker.bootstrap))) for _ in range(60)]
+        assert (sizes[0], sizes[-1]) == (16, 1)
+        assert "limit=kafkaUnsentBytes" in broker.log()
+    wait_for(lambda: first_response_mib() == 16, "full responses")

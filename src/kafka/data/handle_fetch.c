@@ -3,6 +3,8 @@
 #include "kafka/security/permit.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
+#define UNSENT_BYTES_MAX (UINT64_C(256) << 20) // of all connections; beyond it, responses are small
+#define SMALL_RESPONSE_BYTES (1 << 20)
 #define WAVE_READS_MAX 32          // each may return one batch beyond its share
 #define NEARLY_FULL_FROM (1 << 20) // smaller responses are filled to the last batch
 #define WITH_STORAGE_ERROR 6
@@ -188,7 +190,11 @@ static ox_step fetch_wait(struct ox_seq *s);
 
 static size_t fetch_bytes_max(const struct fetch *f)
 {
-    return (size_t)OX_MIN(OX_MAX(f->request->max_bytes, 0), RESPONSE_BYTES_MAX);
+    const struct ox_kafka_request *r = f->r;
+    bool is_short = r->server->unsent_bytes > UNSENT_BYTES_MAX;
+    if (is_short)
+        ox_log_limit(r->loop->log, "kafkaUnsentBytes", UNSENT_BYTES_MAX, "peer=%s", r->peer);
+    return (size_t)OX_MIN(OX_MAX(f->request->max_bytes, 0), is_short ? SMALL_RESPONSE_BYTES : RESPONSE_BYTES_MAX);
 }
 
 // A partition that has closed is opened again: an unload is invisible, and a transfer ends with the new leader known.

@@ -149,6 +149,14 @@ static void session_write_responses(struct kafka_session *s)
     }
 }
 
+// A queue above the high mark counts in full until the stream reports that it has drained, or has closed.
+static void session_count_unsent(struct kafka_session *s)
+{
+    size_t bytes = s->stream && s->stream->above_high ? s->stream->queued_bytes : 0;
+    s->server->unsent_bytes = s->server->unsent_bytes - s->unsent_bytes + bytes;
+    s->unsent_bytes = bytes;
+}
+
 static void session_free_overdue(struct kafka_session *s)
 {
     OX_LIST_EACH_OF(&s->overdue, struct ox_kafka_request, link, r)
@@ -175,6 +183,7 @@ static void session_resume(struct ox_op *op)
 {
     struct kafka_session *s = CONTAINER_OF(op, struct kafka_session, resume);
     session_write_responses(s);
+    session_count_unsent(s);
     session_free_overdue(s);
     if (s->stream)
         session_start_requests(s);

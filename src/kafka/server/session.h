@@ -29,6 +29,7 @@ struct kafka_session {
     struct ox_list requests; // started and not yet written, in arrival order
     struct ox_list overdue;  // answered at their deadline, and still running
     size_t buffered_bytes;   // in `reader` and `next`
+    size_t unsent_bytes;     // its share of the server's
     size_t request_bytes;    // in `requests` and `overdue`
     bool paused, ended;
     bool librdkafka; // according to its ApiVersions request
