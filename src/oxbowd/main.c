@@ -17,6 +17,7 @@
 #include "oxbowd/settings/sources.h"
 
 #define EXIT_USAGE 2
+#define RELEASE_MEMORY_NS (30 * OX_SEC)
 
 extern char **environ;
 
@@ -139,6 +140,7 @@ struct program {
     struct oxbowd broker;
     struct service service;
     struct reload reload;
+    struct ox_timer release;
     char **argv;
     char path[PATH_MAX]; // of the program, as it was at the start
     bool reload_wanted;  // while starting
@@ -246,6 +248,12 @@ static void run_ports(struct program *p, struct ox_log *log)
     ox_posix_on_hangup(b->loop, on_hangup, p);
 }
 
+static void release_memory(struct ox_timer *timer)
+{
+    ox_posix_release_memory();
+    ox_timer_start(timer, RELEASE_MEMORY_NS);
+}
+
 static void run_loop(struct program *p, const struct options *o)
 {
     struct oxbowd *b = &p->broker;
@@ -256,8 +264,11 @@ static void run_loop(struct program *p, const struct options *o)
         snprintf(p->path, sizeof p->path, "%s", o->argv[0]);
     b->lost = on_lost;
     service_start(&p->service, b->loop);
+    ox_timer_init(&p->release, b->loop, release_memory);
+    ox_timer_start(&p->release, RELEASE_MEMORY_NS);
     oxbowd_start(b);
     ox_posix_run(b->loop);
+    ox_timer_stop(&p->release);
     service_fini(&p->service);
     ox_posix_loop_free(b->loop);
 }

@@ -141,7 +141,7 @@ def plot(file: Path, samples: list[Sample], windows: list[tuple[float, dict[str,
     for axes, label in ((latency, "publish latency (ms)"), (disk, "GB"), (memory, "memory (MB)")):
         axes.set(ylabel=label, ylim=(0, None))
         axes.spines[["top", "right"]].set_visible(False)
-        axes.legend(frameon=False, ncols=3)
+        axes.legend(frameon=False, loc="upper left", bbox_to_anchor=(1, 1))
     memory.set_xlabel("minutes")
     file.parent.mkdir(exist_ok=True)
     figure.savefig(file, metadata=dict.fromkeys(("Date", "Creator", "Format", "Type")))

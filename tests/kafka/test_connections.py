@@ -123,21 +123,41 @@ def test_the_advertised_address(new_broker):
         assert [(node.host, node.port) for node in connection.call("Metadata", 12).brokers] == [("::1", 19092)]
 
 
-def test_consumers_that_stop_reading_shrink_further_responses(broker):
-    def response_mib(connection):
-        """Reads only the length of the response."""
-        partition = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 30}
-        connection.request("Fetch", 11, max_bytes=1 << 30, topics=[{"topic": "t", "partitions": [partition]}])
-        return round(int.from_bytes(connection.receive(4)) / (1 << 20))
+def response_mib(connection):
+    """Asks for all records of the topic "t", and reads only the length of the response."""
+    partition = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 30}
+    connection.request("Fetch", 11, max_bytes=1 << 30, topics=[{"topic": "t", "partitions": [partition]}])
+    return round(int.from_bytes(connection.receive(4)) / (1 << 20))
 
+
+def write_backlog(broker):
+    records.create(broker.bootstrap, "t", 1)
+    records.write(broker.bootstrap, "t", [{"value": bytes(1 << 16)}] * 300, batch_size=1 << 17)
+
+
+def test_consumers_that_stop_reading_shrink_further_responses(broker):
     def first_response_mib():
         with Connection(broker.bootstrap) as connection:
             return response_mib(connection)
 
-    records.create(broker.bootstrap, "t", 1)
-    records.write(broker.bootstrap, "t", [{"value": bytes(1 << 16)}] * 300, batch_size=1 << 17)
+    write_backlog(broker)
     with contextlib.ExitStack() as stuck:
         sizes = [response_mib(stuck.enter_context(Connection(broker.bootstrap))) for _ in range(60)]
         assert (sizes[0], sizes[-1]) == (16, 1)
         assert "limit=kafkaUnsentBytes" in broker.log()
     wait_for(lambda: first_response_mib() == 16, "full responses")
+
+
+@pytest.mark.soak
+def test_the_memory_of_a_peak_returns_to_the_system(broker):
+    def resident_mib():
+        return broker.metrics()["process_resident_memory_bytes"] / (1 << 20)
+
+    write_backlog(broker)
+    with Connection(broker.bootstrap) as last:
+        with contextlib.ExitStack() as stuck:
+            for _ in range(15):
+                response_mib(stuck.enter_context(Connection(broker.bootstrap)))
+            response_mib(last)  # keeps the end of the heap in use
+            assert resident_mib() > 150
+        wait_for(lambda: resident_mib() < 100, "freed memory is released", 45)

@@ -80,6 +80,8 @@ struct ox_posix_usage {
     uint32_t processors;
 };
 void ox_posix_usage(struct ox_posix_usage *ret);
+// Gives the heap's free pages back to the system, unless the process is small. Allocations wait meanwhile.
+void ox_posix_release_memory(void);
 // The processor time that the calling thread has used, in ns.
 uint64_t ox_posix_thread_cpu_ns(void);
 // Its address space in bytes, and its descriptors: open and allowed. Takes as long as there are many: for helper threads.

@@ -1,5 +1,6 @@
 // usage.c - what the process uses of its machine.
 #include <dirent.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -7,6 +8,8 @@
 
 #include "io/loop.h"
 #include "io/posix/posix.h"
+
+#define SMALL_RESIDENT_BYTES (64U << 20)
 
 static uint64_t time_ns(const uv_timeval_t *t)
 {
@@ -24,6 +27,14 @@ void ox_posix_usage(struct ox_posix_usage *ret)
                                    .resident_bytes = resident,
                                    .memory_bytes = allowed && allowed < all ? allowed : all,
                                    .processors = uv_available_parallelism()};
+}
+
+// By itself, glibc shrinks the heap only from its end, so one block that is still in use keeps a whole peak resident.
+void ox_posix_release_memory(void)
+{
+    size_t resident = 0;
+    if (uv_resident_set_memory(&resident) == 0 && resident > SMALL_RESIDENT_BYTES)
+        (void)malloc_trim(0);
 }
 
 uint64_t ox_posix_thread_cpu_ns(void)
