@@ -59,6 +59,16 @@ static void ready_note_groups(const struct mirror_job *job, json_t *list, enum o
         ready_note(list, ox_mirror_group_list_names[kind], topic, "group '%s' %s", groups->texts[i], meaning);
 }
 
+static void ready_note_groups_behind(const struct mirror_job *job, json_t *problems, const char *topic)
+{
+    const char *awaited = job->describe.mirrors->status.groups.awaited;
+    OX_CLEANUP(ox_free_ptr)
+    char *meaning = ox_asprintf("would move back and read records again. Its offsets are copied once %s%s has caught "
+                                "up, and its open transactions have ended",
+                                awaited ? "topic " : "the mirror", awaited ? awaited : "");
+    ready_note_groups(job, problems, OX_MIRROR_GROUPS_BEHIND, topic, meaning);
+}
+
 // Returns the topic's row of the answer.
 static json_t *ready_check_topic(const struct mirror_job *job, const struct ox_mirror_topic_view *topic,
                                  json_t *problems, json_t *warnings)
@@ -89,6 +99,8 @@ static json_t *ready_check_topic(const struct mirror_job *job, const struct ox_m
     ready_note_groups(job, warnings, OX_MIRROR_GROUPS_ACTIVE,
                       name, "had members at the source at the last sync; what they read after the failover is read again here");
     ready_note_groups(job, warnings, OX_MIRROR_GROUPS_SKIPPED, name, "is in use here, so its offsets are not copied");
+    if (!job->catching_up)
+        ready_note_groups_behind(job, problems, name);
     if (sum.missing)
         ready_note_groups(job, warnings, OX_MIRROR_GROUPS_AHEAD, name,
                           "has read beyond the copy, and would continue at its end");

@@ -73,10 +73,15 @@ static void topic_print_delays(const json_t *topic)
                        stopped ? "failed over before they were" : "have yet to be", suspect);
 }
 
+static void topic_print_groups(const json_t *mirror, const char *topic, const char *list, const char *meaning)
+{
+    OX_JSON_EACH(json_object_get(json_object_get(json_object_get(mirror, "groups"), list), topic), group)
+        ctl_print_line("%s: group '%s' %s", topic, json_string_value(group), meaning);
+}
+
 // An error that the mirror or the previous partition has too is not repeated.
 static void topic_print_notes(const json_t *mirror, const json_t *topic)
 {
-    const json_t *skipped = json_object_get(json_object_get(mirror, "groups"), "skipped");
     const char *name = ctl_text_of(topic, "name"), *said = ctl_text_of(mirror, "error");
     OX_JSON_EACH(json_object_get(topic, "partitions"), item) {
         const char *error = ox_json_text(ox_json_text(item, "error") ? item : topic, "error");
@@ -91,8 +96,8 @@ static void topic_print_notes(const json_t *mirror, const json_t *topic)
         ctl_print_line("%s: %s", name, ox_json_text(topic, "warning"));
     if (strcmp(ctl_text_of(topic, "state"), "STOPPED") == 0 && ox_json_int(topic, "lag") > 0)
         ctl_print_line("%s: at least %lld records had not been copied at the failover", name, ox_json_int(topic, "lag"));
-    OX_JSON_EACH(json_object_get(skipped, name), item)
-        ctl_print_line("%s: group '%s' is in use here, so its offsets are not copied", name, json_string_value(item));
+    topic_print_groups(mirror, name, "skipped", "is in use here, so its offsets are not copied");
+    topic_print_groups(mirror, name, "behind", "is behind its offset at the source, so it reads records again here");
 }
 
 static void groups_print(const json_t *groups)
@@ -103,6 +108,8 @@ static void groups_print(const json_t *groups)
         ctl_print_line("groups: the sync at %s failed: %s", at.data, ox_json_text(groups, "error"));
     else if (json_is_object(groups))
         ctl_print_line("groups: %lld synced at %s", ox_json_int(groups, "synced"), at.data);
+    if (ox_json_text(groups, "awaitedTopic") && json_object_size(json_object_get(groups, "behind")))
+        ctl_print_line("groups: newer offsets wait for records of topic %s", ox_json_text(groups, "awaitedTopic"));
     ox_str_fini(&at);
 }
 

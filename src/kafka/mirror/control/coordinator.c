@@ -162,6 +162,7 @@ void coordinator_advance(struct mirror *mirror)
     uint64_t due_ns = !log || c->changed ? c->after_ns : OX_MAX(c->after_ns, c->refresh_ns);
     if (!ours && !c->discovering) {
         status_fini(&mirror->status);
+        group_snapshot_free(&c->deferred);
         mirror->coordinator = NULL;
         ox_free(c);
         mirrors_wake(m); // a deleted mirror can be forgotten now

@@ -4,6 +4,7 @@
 
 #include "kafka/mirror/source/survey.h"
 #include "kafka/mirror/state/table.h"
+#include "kafka/mirror/sync/sync.h"
 
 struct coordinator {
     struct mirror *mirror;
@@ -11,16 +12,18 @@ struct coordinator {
     struct ox_op round;
     bool changed; // the plan or a row has changed since the round began
     bool discovering;
-    bool detour;              // the survey was interrupted, and is to be repeated at another address
-    unsigned detours;         // since the last survey that succeeded
-    size_t copying;           // topics of the last round that had fetched in all partitions
-    uint64_t refresh_ns;      // when the source is to be surveyed next
-    uint64_t after_ns;        // no round starts before this time
-    uint64_t released_ns;     // when a topic last became writable
-    struct ox_source *source; // its own connections, which are closed if they delay a failover
-    struct ox_source *model;  // the mirror's source when they were made
-    uint64_t asked_ns;        // since when the round has been waiting for the source; 0: it is not
-    bool silent;              // the last survey failed
+    bool detour;                     // the survey was interrupted, and is to be repeated at another address
+    unsigned detours;                // since the last survey that succeeded
+    size_t copying;                  // topics of the last round that had fetched in all partitions
+    uint64_t refresh_ns;             // when the source is to be surveyed next
+    uint64_t after_ns;               // no round starts before this time
+    uint64_t released_ns;            // when a topic last became writable
+    struct ox_source *source;        // its own connections, which are closed if they delay a failover
+    struct ox_source *model;         // the mirror's source when they were made
+    uint64_t asked_ns;               // since when the round has been waiting for the source; 0: it is not
+    bool silent;                     // the last survey failed
+    int64_t calm_ms;                 // the wall time of the last round in which no topic was STOPPING
+    struct group_snapshot *deferred; // see struct ox_mirror_sync
 };
 
 // Call it when the plan or a row has changed.

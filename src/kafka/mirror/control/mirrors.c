@@ -37,6 +37,7 @@ static void mirrors_plan_changed(struct mirror *mirror)
     worker_follow_plan(mirror);
     coordinator_wake(mirror);
     ox_op_finish_all(&mirror->all->plan_waiters, OX_OK);
+    ox_op_finish_all(&mirror->all->row_waiters, OX_E_CANCELED);
     mirrors_wake(mirror->all);
 }
 
@@ -69,6 +70,7 @@ void ox_mirrors_init(struct ox_kafka *k)
     ox_list_init(&m->changes);
     ox_list_init(&m->audits);
     ox_list_init(&m->plan_waiters);
+    ox_list_init(&m->row_waiters);
     ox_timer_init(&m->pass, m->loop, mirrors_pass);
     ox_topic_hooks_add(m->shard, &hooks, m);
     ox_state_logs_init(&m->logs, m->shard, &table_machine);

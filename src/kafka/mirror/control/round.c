@@ -1,7 +1,6 @@
 // round.c - one pass of the coordinator: survey the source, update the local topics, sync groups and ACLs, release
 // the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
 #include "kafka/mirror/control/coordinator.h"
-#include "kafka/mirror/sync/sync.h"
 
 #define EPOCH_MARGIN 10             // so that not every election at the source changes the leader epoch here
 #define NOTICE_NS (5 * OX_SEC)      // how long the leaders get to confirm that a topic is writable
@@ -17,7 +16,6 @@ struct task {
     int32_t source_epoch;                // the highest
     bool behind;                         // a leader waits for a higher epoch
     struct ox_mirror_topic_edit edit;
-    struct ox_mirror_sync_topic offered;
 };
 
 struct round {
@@ -56,6 +54,16 @@ static bool task_is_sealed(const struct task *k)
     return k->planned->phase == PHASE_STOPPING && k->stage >= STAGE_SEALED;
 }
 
+static void task_log_groups_behind(const struct task *k)
+{
+    const struct mirror *mirror = k->round->coordinator->mirror;
+    const struct note *groups = notes_get(&mirror->status.groups.lists[OX_MIRROR_GROUPS_BEHIND], k->planned->name);
+    for (size_t i = 0; i < groups->count; i++)
+        ox_warn(k->round->all->log, "mirror.group.behind", "mirror=%s topic=%s group=" OX_LOG_Q " reason=" OX_LOG_Q,
+                mirror->name, k->planned->name, groups->texts[i],
+                "it continues before its offset at the source, because records had not been copied");
+}
+
 static void task_set_phase(struct task *k, enum topic_phase phase)
 {
     static const char *const names[] = {"ADDING", "COPYING", "STOPPING", "RELEASED", "STOPPED"};
@@ -67,6 +75,7 @@ static void task_set_phase(struct task *k, enum topic_phase phase)
     if (phase == PHASE_RELEASED) {
         c->released_ns = ox_now_ns(c->round.loop);
         k->planned->failed_over_ms = (int64_t)ox_wall_ms(c->round.loop);
+        task_log_groups_behind(k);
     }
 }
 
@@ -188,26 +197,45 @@ static void task_take_survey(struct task *k)
     }
 }
 
-// The offsets of a partition that has not been compared with the source, or has diverged, mean something else there.
+// ---- what the syncs are given
+
+static struct ox_mirror_sync_topic *sync_add_copy(struct ox_mirror_sync *sync, const struct planned_topic *t)
+{
+    sync->copies[sync->n_copies] = (struct ox_mirror_sync_topic){
+        .name = t->name, .id = t->id, .shares_id = t->shares_id, .paused = t->paused, .run = t->run, .n_partitions = t->partitions};
+    return &sync->copies[sync->n_copies++];
+}
+
 static void task_offer(struct task *k, struct ox_mirror_sync *sync)
 {
     const struct planned_topic *t = k->planned;
+    struct ox_mirror_sync_topic *copy = sync_add_copy(sync, t);
     if (!k->source && task_is_sealed(k))
         ox_warn(k->round->all->log, "mirror.final_sync.skipped", "mirror=%s topic=%s reason=" OX_LOG_Q, sync->mirror,
                 t->name, "the source does not serve the topic, so groups keep the offsets that were synced last");
     if (!k->source || !(task_is_sealed(k) || (t->phase == PHASE_COPYING && !t->paused)))
         return;
-    struct ox_mirror_range *ranges = ox_calloc((size_t)t->partitions, sizeof *ranges);
-    for (int32_t i = 0; i < t->partitions; i++) {
-        const struct oxk_mirror_record_row *row = task_row(k, i);
-        bool usable = row && row->stage >= STAGE_COPYING && row->source_end >= 0 && !row->failed;
-        usable = usable && (!row->unconfirmed || task_is_sealed(k));
-        ranges[i] = usable ? (struct ox_mirror_range){row->start, row->end} : (struct ox_mirror_range){-1, -1};
-    }
     sync->final |= task_is_sealed(k);
-    k->offered = (struct ox_mirror_sync_topic){
-        .name = t->name, .id = t->id, .added_ms = t->run, .n_partitions = t->partitions, .partitions = ranges};
-    ox_map_put_str(&sync->topics, &k->offered.node, t->name);
+    ox_map_put_str(&sync->topics, &copy->node, t->name);
+}
+
+// Topics that fail over together may do so in different rounds. What the first ones left behind counts for the last.
+static void round_offer(struct round *r)
+{
+    struct coordinator *c = r->coordinator;
+    bool stopping = false;
+    r->sync.hurried = r->advanced;
+    r->sync.copies = ox_calloc(ox_map_count(&r->plan.topics), sizeof *r->sync.copies);
+    for (size_t i = 0; i < r->n_tasks; i++) {
+        stopping |= r->tasks[i].planned->phase == PHASE_STOPPING;
+        if (r->tasks[i].planned->phase <= PHASE_STOPPING)
+            task_offer(&r->tasks[i], &r->sync);
+    }
+    if (!stopping)
+        c->calm_ms = (int64_t)ox_wall_ms(r->all->loop);
+    PLAN_EACH(&r->plan, t)
+        if (stopping && t->phase > PHASE_STOPPING && t->failed_over_ms > c->calm_ms)
+            sync_add_copy(&r->sync, t);
 }
 
 // ---- the steps, last to first
@@ -289,8 +317,7 @@ static ox_step round_edit_topics(struct ox_seq *s)
         return OX_WAIT(s, round_edit_topics);
     if (r->releasing)
         return OX_GOTO(s, round_record);
-    for (size_t i = 0; i < r->n_tasks; i++)
-        task_offer(&r->tasks[i], &r->sync);
+    round_offer(r);
     return OX_GOTO(s, round_sync_groups);
 }
 
@@ -365,10 +392,9 @@ static ox_step round_read_rows(struct ox_seq *s)
 static void round_done(struct ox_seq *s)
 {
     struct round *r = round_of(s);
-    OX_MAP_EACH_OF(&r->sync.topics, struct ox_mirror_sync_topic, node, topic) {
-        ox_map_remove(&r->sync.topics, &topic->node);
-        ox_free(topic->partitions);
-    }
+    OX_MAP_EACH(&r->sync.topics, n)
+        ox_map_remove(&r->sync.topics, n);
+    ox_free(r->sync.copies);
     ox_source_unref(r->sync.source);
     survey_fini(&r->survey);
     notes_fini(&r->errors);
@@ -388,7 +414,9 @@ void round_start(struct coordinator *c, struct ox_state_log *log)
     r->sync = (struct ox_mirror_sync){.mirror = c->mirror->name,
                                       .filters = &r->plan.filters,
                                       .source = c->source ? ox_source_ref(c->source) : NULL,
-                                      .status = &c->mirror->status};
+                                      .log = log,
+                                      .status = &c->mirror->status,
+                                      .deferred = &c->deferred};
     ox_topic_hold(log->topic);
     ox_seq_start_op(&r->seq, r->all->loop, &c->round, "mirror.round", round_read_rows, round_done);
 }

@@ -43,6 +43,7 @@ void copy_measure(struct copy *c)
         return;
     c->row.start = p->start;
     c->row.end = p->end;
+    c->row.stable = p->stable;
     if (c->row.stage == STAGE_COPYING && !c->row.failed) // the stored one may be older than the log
         c->row.source_end = OX_MAX(c->row.source_end, p->end);
     c->row.open_transactions = p->stable < p->end ? copy_open_transactions(c) : 0;

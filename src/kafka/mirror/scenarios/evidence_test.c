@@ -107,7 +107,7 @@ static void miss_an_abort_marker(void **state, bool commits_later)
     assert_copied(a, b, 0);
     ox_sim_net_partition(a->rig.node, b->rig.node, true);
     pass(a, 40000);
-    append(a, 0, OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){7, 0, 0, false}, 0));
+    append(a, PART(a, 0), OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){7, 0, 0, false}, 0));
     compact_and_expire(a);
     if (commits_later) {
         SEND(a, 0, producer, "balance=200");
@@ -156,7 +156,7 @@ static void test_a_copy_that_keeps_up_with_compaction_does_not_fail(void **state
         SEND(a, 0, TRANSACTION(10 + i), i % 2 ? "a=1 b" : "a b=1");
         pass(b, 100);
         ox_sim_net_partition(a->rig.node, b->rig.node, true);
-        append(a, 0, OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){10 + i, 0, 0, i % 3 > 0}, 0));
+        append(a, PART(a, 0), OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){10 + i, 0, 0, i % 3 > 0}, 0));
         SEND(a, 0, NULL, "c=1");
         SEND(a, 0, NULL, "c=2");
         compact(a);
@@ -333,6 +333,9 @@ static void test_the_offsets_of_an_unproven_source_are_not_imported(void **state
     DO(b, RESUME);
     pass(b, 20000);
     assert_int_equal(committed_offset(b), 3);
+    commit_offset(a, 1); // a lower offset waits for no records
+    pass(b, 20000);
+    assert_int_equal(committed_offset(b), 3);
 }
 
 // The records from 4 to 7 cannot be compared, because the source has deleted those offsets.
@@ -474,12 +477,12 @@ static struct ox_str restore_with_the_same_tail(struct kafka_world *source, stru
     struct ox_buf same = batch_of(&source->rig, NULL, "same=1");
     start_restorable(source, copy, 6);
     for (int i = 0; i < repeated; i++)
-        append(source, 0, OX_FROM_PRODUCER, ox_buf_ref(same));
+        append(source, PART(source, 0), OX_FROM_PRODUCER, ox_buf_ref(same));
     assert_copied(source, copy, 0);
     DO(copy, PAUSE);
     restore(source, 4, 2);
     for (int i = 0; i < repeated; i++)
-        append(source, 0, OX_FROM_PRODUCER, ox_buf_ref(same));
+        append(source, PART(source, 0), OX_FROM_PRODUCER, ox_buf_ref(same));
     DO(copy, RESUME);
     pass(copy, 5000);
     return log_bytes(copy, PART(copy, 0), 4);

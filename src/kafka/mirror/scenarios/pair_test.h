@@ -31,7 +31,7 @@ static inline enum ox_err change(struct kafka_world *w, struct ox_mirror_change 
 {
     struct ox_mirror_item item = {.name = "t"};
     c.mirror = "m";
-    c.topics = &item;
+    c.topics = c.topics ? c.topics : &item;
     c.n_topics = c.verb >= OX_MIRROR_ADD;
     c.all_or_none = true;
     rig_op(&w->rig, &c.op);
@@ -40,6 +40,7 @@ static inline enum ox_err change(struct kafka_world *w, struct ox_mirror_change 
 }
 #define TRY(w, name, ...) change(w, (struct ox_mirror_change){.verb = OX_MIRROR_##name, __VA_ARGS__})
 #define DO(w, name, ...) assert_err(TRY(w, name, __VA_ARGS__), OK)
+#define ONLY(topic) .topics = (&(struct ox_mirror_item){.name = topic}) // for TRY and DO, in place of "t"
 
 // Sets a property of the mirror, which is created if the property is its address.
 static inline void configure(struct kafka_world *w, const char *key, const char *value)
@@ -74,6 +75,18 @@ static inline int pair_teardown(void **state)
     return 0;
 }
 
+// The description of the mirror, or NULL. The caller releases it.
+static inline json_t *described(struct kafka_world *w)
+{
+    struct ox_mirror_describe d = {.mirror = "m"};
+    rig_op(&w->rig, &d.op);
+    ox_mirror_describe(w->kafka.mirrors, &d);
+    rig_wait(&w->rig, &d.op);
+    json_t *mirror = d.n_mirrors ? ox_mirror_view_encode(d.mirrors, false) : NULL;
+    ox_mirror_describe_fini(&d);
+    return mirror;
+}
+
 struct shown {
     char text[512];
     int64_t number;
@@ -81,16 +94,11 @@ struct shown {
 // A member of the description of a partition, or with -1 of the topic. It is empty if there is none.
 static inline struct shown shown(struct kafka_world *w, int partition, const char *member)
 {
-    struct ox_mirror_describe d = {.mirror = "m"};
-    rig_op(&w->rig, &d.op);
-    ox_mirror_describe(w->kafka.mirrors, &d);
-    rig_wait(&w->rig, &d.op);
-    json_auto_t *mirror = d.n_mirrors ? ox_mirror_view_encode(d.mirrors, false) : NULL;
+    json_auto_t *mirror = described(w);
     const json_t *of = json_array_get(json_object_get(mirror, "topics"), 0);
     of = json_object_get(partition < 0 ? of : json_array_get(json_object_get(of, "partitions"), (size_t)partition), member);
     struct shown out = {.number = json_integer_value(of)};
     snprintf(out.text, sizeof out.text, "%s", json_is_string(of) ? json_string_value(of) : "");
-    ox_mirror_describe_fini(&d);
     return out;
 }
 
@@ -142,18 +150,19 @@ static inline struct ox_partition *partition_named(struct kafka_world *w, const 
 #define PART(w, partition) partition_named(w, "t", partition)
 
 // Appends a batch, and returns its offset or the negated Kafka error.
-static inline int64_t append(struct kafka_world *w, int partition, enum ox_partition_origin origin, struct ox_buf give_batch)
+static inline int64_t append(struct kafka_world *w, struct ox_partition *p, enum ox_partition_origin origin,
+                             struct ox_buf give_batch)
 {
     struct ox_partition_append append = {.origin = origin, .batch = give_batch};
     rig_op(&w->rig, &append.op);
-    ox_partition_append(PART(w, partition), &append);
+    ox_partition_append(p, &append);
     rig_wait(&w->rig, &append.op);
     ox_buf_unref(&give_batch);
     return append.verdict.code ? -append.verdict.code : append.base_offset;
 }
-#define SEND(w, partition, from, spec) append(w, partition, OX_FROM_PRODUCER, batch_of(&(w)->rig, from, spec))
+#define SEND(w, partition, from, spec) append(w, PART(w, partition), OX_FROM_PRODUCER, batch_of(&(w)->rig, from, spec))
 #define COMMIT(w, partition, id) \
-    append(w, partition, OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){id, 0, 0, true}, 0))
+    append(w, PART(w, partition), OX_FROM_COORDINATOR, ox_kmarker_build(&(struct ox_kmarker){id, 0, 0, true}, 0))
 
 // Writes batches of one record each to partition 0.
 static inline void fill(struct kafka_world *w, int count)

@@ -34,6 +34,7 @@ struct ox_mirrors {
     struct ox_map mirrors;
     struct subtree nodes;
     struct ox_list plan_waiters; // for OX_PARK: woken when any plan changes, and when the module stops
+    struct ox_list row_waiters;  // likewise, but with CANCELED; and with OK when a leader has reported
     struct ox_state_logs logs;
     struct ox_list changes; // control/
     struct ox_list audits;  // audit/

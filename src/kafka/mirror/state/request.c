@@ -60,6 +60,7 @@ static void serve_report(struct serving *v, struct mirror *mirror)
         for (size_t k = 0; k < OX_COUNT(texts); k++)
             *texts[k] = ox_arena_strndup(&v->arena, *texts[k], strlen(*texts[k]));
     }
+    ox_op_finish_all(&v->all->row_waiters, OX_OK);
     if (changed && mirror)
         v->all->rows_changed(mirror);
 }

@@ -1,9 +1,12 @@
 // status.c - a mirror's status and its JSON form, and the names of states.
 #include "kafka/mirror/state/status.h"
 
+#include "base/log/printable.h"
 #include "kafka/mirror/mirror.h"
 
-const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource"};
+#define NAMED_MAX 100u // groups of one topic in one list of a report
+
+const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource", "behind"};
 
 const char *ox_mirror_state_name(int state)
 {
@@ -24,11 +27,28 @@ void status_set_text(char **member, const char *text)
     *member = text ? ox_strdup(text) : NULL;
 }
 
+void groups_report_fail(struct ox_mirror_groups_report *report, const char *what, const char *why)
+{
+    if (report->error)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%s: %s", what, why);
+    report->error = ox_printable_dup(text);
+}
+
+void groups_report_name(struct ox_mirror_groups_report *report, enum ox_mirror_group_list list, const char *topic,
+                        const char *group)
+{
+    if (notes_get(&report->lists[list], topic)->count < NAMED_MAX)
+        notes_add(&report->lists[list], topic, group);
+}
+
 void groups_report_fini(struct ox_mirror_groups_report *report)
 {
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_fini(&report->lists[i]);
     ox_free(report->error);
+    ox_free(report->awaited);
     *report = (struct ox_mirror_groups_report){0};
 }
 
@@ -76,6 +96,7 @@ json_t *groups_report_encode(const struct ox_mirror_groups_report *report)
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         json_object_set_new(out, ox_mirror_group_list_names[i], notes_encode(&report->lists[i], true));
     json_object_set_new(out, "synced", json_integer(report->synced));
+    json_object_set_new(out, "awaitedTopic", ox_json_string(report->awaited));
     return out;
 }
 
@@ -116,6 +137,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     status->groups.at_ms = ox_json_int(groups, "at");
     status->groups.synced = ox_json_int(groups, "synced");
     status_set_text(&status->groups.error, ox_json_text(groups, "error"));
+    status_set_text(&status->groups.awaited, ox_json_text(groups, "awaitedTopic"));
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_decode(&status->groups.lists[i], json_object_get(groups, ox_mirror_group_list_names[i]));
     status->acls.at_ms = ox_json_int(acls, "at");

@@ -9,6 +9,7 @@ enum ox_mirror_group_list {
     OX_MIRROR_GROUPS_SKIPPED, // the group has members here, or has committed a higher offset since the topic was added
     OX_MIRROR_GROUPS_AHEAD,   // its offset is beyond the copy, and was lowered to the end of the copy
     OX_MIRROR_GROUPS_ACTIVE,  // it has members at the source
+    OX_MIRROR_GROUPS_BEHIND,  // its offset here is lower than the source's, which waits for records to be copied
     OX_MIRROR_GROUP_LISTS
 };
 extern const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS]; // in JSON
@@ -18,6 +19,7 @@ struct ox_mirror_groups_report {
     int64_t at_ms;                              // wall time; 0: there has been none
     int64_t synced;                             // groups
     char *error;                                // the first, or NULL
+    char *awaited;                              // a topic whose records have held offsets back, or NULL
     struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
 };
 
@@ -37,6 +39,11 @@ struct ox_mirror_status {
 
 // Replaces a string of a status by a copy of `text`, which may be NULL.
 void status_set_text(char **member, const char *text);
+// Notes an error of the step `what` in a report, unless it has one.
+void groups_report_fail(struct ox_mirror_groups_report *report, const char *what, const char *why);
+// Adds a group to a list of a report, unless that is long enough for this topic.
+void groups_report_name(struct ox_mirror_groups_report *report, enum ox_mirror_group_list list, const char *topic,
+                        const char *group);
 // Free and zero a report or a status.
 void groups_report_fini(struct ox_mirror_groups_report *report);
 void status_fini(struct ox_mirror_status *status);

@@ -22,7 +22,7 @@ static bool acl_is_in_scope(const struct acl_sync *a, const struct oxk_access_re
     if (acl->resource != OX_ACL_TOPIC)
         return acl->resource == OX_ACL_GROUP || acl->resource == OX_ACL_TRANSACTIONAL_ID;
     for (struct ox_map_node *n = ox_map_first(&a->sync->topics); n && acl->pattern == OX_ACL_PREFIXED; n = ox_map_next(n))
-        if (ox_acl_covers(acl, SYNC_TOPIC_OF(n)->name))
+        if (ox_acl_covers(acl, CONTAINER_OF(n, struct ox_mirror_sync_topic, node)->name))
             return true;
     for (size_t i = 0; acl->permission == OX_ACL_DENY && i < a->broad.n_acls; i++)
         if (ox_acl_covers(&a->broad.acls[i], acl->name))

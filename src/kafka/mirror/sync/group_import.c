@@ -10,8 +10,9 @@
 // Every negative retention means the broker's. This one also tells a copied offset from one that a client committed.
 #define RETENTION_IMPORTED (-2)
 #define RENEW_MS INT64_C(3600000) // an unchanged offset is written again after this time, so that it does not expire
-#define ROW_BYTES 100u            // of JSON around the strings of a row and its topic
-#define ESCAPE_BYTES 6u           // of JSON for one byte of a string, at most
+#define REQUEST_BYTES_MAX (512u << 10) // well below the limit of an HTTP body
+#define ROW_BYTES 150u                 // of JSON around the strings of a row and its topic
+#define ESCAPE_BYTES 6u                // of JSON for one byte of a string, at most
 
 // ---- on the group coordinator
 
@@ -19,53 +20,80 @@ struct import {
     struct ox_kafka_task on_log;
     struct ox_peer_request *request;
     const json_t *args;
-    json_t *skipped;
+    json_t *lists;
     enum ox_err err;
 };
 
-// False if the offset is skipped. A local commit from before `added_ms` may refer to records that a failback removed.
-static bool import_offset(struct ox_state_log *log, const struct oxk_offsets_record *record, int64_t added_ms)
+static void import_name(struct import *im, enum ox_mirror_group_list list, size_t index)
 {
-    const struct oxk_offsets_record_commit *fresh = record->commits, *old = NULL;
-    const struct group *g = group_find(log->state, record->group_id);
-    const struct offset_topic *topic = offset_topic_find(g, record->topic);
-    struct offset_partition *partition = offset_partition_find(topic, fresh->partition);
-    if ((g && group_size(g) > 0) || offset_is_pending(partition))
-        return false;
-    if (topic && ox_kafka_uuid_equal(topic->id, record->topic_id))
-        old = offset_committed(partition);
-    bool imported = old && old->retention_ms == RETENTION_IMPORTED;
-    if (old && !imported && old->time_ms >= added_ms && old->offset > fresh->offset)
-        return false;
-    if (imported && old->offset == fresh->offset && strcmp(old->metadata, fresh->metadata) == 0 &&
-        fresh->time_ms - old->time_ms < RENEW_MS)
-        return true;
-    if (!g)
-        group_create(log->state, record->group_id);
-    ox_state_change(log, RECORD_OFFSETS, record);
-    return true;
+    json_array_append_new(json_object_get(im->lists, ox_mirror_group_list_names[list]), json_integer((json_int_t)index));
+}
+
+// One row of the request.
+struct arrival {
+    size_t index;
+    struct oxk_offsets_record record;
+    struct oxk_offsets_record_commit commit;
+    json_int_t run, source_offset, fallback;
+};
+
+static void arrival_store(struct ox_state_log *log, const struct arrival *a, const struct oxk_offsets_record_commit *old)
+{
+    if (old && old->retention_ms == RETENTION_IMPORTED && old->offset == a->commit.offset &&
+        strcmp(old->metadata, a->commit.metadata) == 0 && a->commit.time_ms - old->time_ms < RENEW_MS)
+        return;
+    if (!group_find(log->state, a->record.group_id))
+        group_create(log->state, a->record.group_id);
+    ox_state_change(log, RECORD_OFFSETS, &a->record);
+}
+
+// A local commit from before the run may refer to records that a failback removed.
+static void arrival_apply(struct import *im, struct arrival *a)
+{
+    const struct group *g = group_find(im->on_log.log->state, a->record.group_id);
+    const struct offset_topic *topic = offset_topic_find(g, a->record.topic);
+    struct offset_partition *partition = offset_partition_find(topic, a->commit.partition);
+    const struct oxk_offsets_record_commit *old =
+        topic && ox_kafka_uuid_equal(topic->id, a->record.topic_id) ? offset_committed(partition) : NULL;
+    bool local = old && old->retention_ms != RETENTION_IMPORTED && old->time_ms >= a->run;
+    if ((g && group_size(g) > 0) || offset_is_pending(partition) || (local && old->offset > a->commit.offset)) {
+        import_name(im, OX_MIRROR_GROUPS_SKIPPED, a->index);
+        return;
+    }
+    int64_t safe = OX_MAX(old ? old->offset : 0, a->fallback);
+    OX_CLEANUP(ox_free_ptr)
+    char *metadata = NULL;
+    if (a->fallback >= 0 && safe < a->source_offset) {
+        import_name(im, OX_MIRROR_GROUPS_BEHIND, a->index);
+        a->commit.offset = OX_MIN(a->commit.offset, safe);
+        metadata = ox_strdup(old ? old->metadata : "");
+        a->commit.metadata = metadata;
+    }
+    arrival_store(im->on_log.log, a, old);
 }
 
 static enum ox_err import_row(struct import *im, json_t *row, size_t index)
 {
     struct ox_state_log *log = im->on_log.log;
-    struct oxk_offsets_record_commit commit = {.leader_epoch = -1,
-                                               .time_ms = group_table_now_ms(log->state),
-                                               .retention_ms = RETENTION_IMPORTED,
-                                               .producer_id = OFFSET_NO_PRODUCER};
-    struct oxk_offsets_record record = {.commits = &commit, .n_commits = 1};
-    const json_t *topics = json_object_get(im->args, "topics");
+    struct arrival a = {.index = index,
+                        .record = {.commits = &a.commit, .n_commits = 1},
+                        .commit = {.leader_epoch = -1,
+                                   .time_ms = group_table_now_ms(log->state),
+                                   .retention_ms = RETENTION_IMPORTED,
+                                   .producer_id = OFFSET_NO_PRODUCER}};
+    struct oxk_offsets_record *r = &a.record;
+    const json_t *topics = json_object_get(im->args, "topics"), *fallback = json_array_get(row, 6);
     const char *id;
-    json_int_t offset, added_ms;
-    if (json_unpack(row, "[ssiIs]", &record.group_id, &record.topic, &commit.partition, &offset, &commit.metadata) ||
-        json_unpack(json_object_get(topics, record.topic), "[sI]", &id, &added_ms) ||
-        !ox_kafka_uuid_parse(id, &record.topic_id) || ox_kafka_name_check(record.topic) || commit.partition < 0 ||
-        ox_state_partition(record.group_id) != log->partition || strlen(record.group_id) > OX_KAFKA_STRING_BYTES_MAX ||
-        strlen(commit.metadata) > OX_KAFKA_STRING_BYTES_MAX)
+    json_int_t offset;
+    if (json_unpack(row, "[ssiIs]", &r->group_id, &r->topic, &a.commit.partition, &offset, &a.commit.metadata) ||
+        json_unpack(json_object_get(topics, r->topic), "[sI]", &id, &a.run) || !ox_kafka_uuid_parse(id, &r->topic_id) ||
+        ox_kafka_name_check(r->topic) || a.commit.partition < 0 || ox_state_partition(r->group_id) != log->partition ||
+        strlen(r->group_id) > OX_KAFKA_STRING_BYTES_MAX || strlen(a.commit.metadata) > OX_KAFKA_STRING_BYTES_MAX)
         return OX_E_INVALID;
-    commit.offset = offset;
-    if (!import_offset(log, &record, added_ms))
-        json_array_append_new(im->skipped, json_integer((json_int_t)index));
+    a.commit.offset = offset;
+    a.source_offset = fallback ? json_integer_value(json_array_get(row, 5)) : offset;
+    a.fallback = fallback ? json_integer_value(fallback) : -1;
+    arrival_apply(im, &a);
     return OX_OK;
 }
 
@@ -81,10 +109,10 @@ static void import_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 {
     struct import *im = CONTAINER_OF(t, struct import, on_log);
     enum ox_err err = error ? OX_E_TOPIC_FENCED : im->err;
-    if (err)
-        json_decref(im->skipped);
-    else
-        im->request->result = im->skipped;
+    json_t *skipped = json_object_get(im->lists, ox_mirror_group_list_names[OX_MIRROR_GROUPS_SKIPPED]);
+    if (!err)
+        im->request->result = json_incref(ox_json_true(im->args, "lists") ? im->lists : skipped);
+    json_decref(im->lists);
     ox_op_finish(&im->request->op, err);
     ox_free(im);
 }
@@ -99,7 +127,9 @@ static void import_serve(void *server, struct ox_peer_request *request, const js
     }
     struct import *im = ox_malloc_raw(sizeof *im);
     *im = (struct import){
-        .on_log = {.run = import_rows, .done = import_done}, .request = request, .args = args, .skipped = json_array()};
+        .on_log = {.run = import_rows, .done = import_done}, .request = request, .args = args, .lists = json_object()};
+    for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
+        json_object_set_new(im->lists, ox_mirror_group_list_names[i], json_array());
     ox_kafka_task_start(&k->groups->coordinator, &im->on_log, ox_state_partition(group_id));
 }
 
@@ -107,7 +137,8 @@ const struct ox_peer_service ox_mirror_import_offsets = {"mirror-offsets", impor
 
 // ---- on the mirror's coordinator
 
-size_t imported_offset_bytes(const struct imported_offset *o)
+// An upper bound for the size of an offset in the request.
+static size_t imported_offset_bytes(const struct imported_offset *o)
 {
     return ROW_BYTES + 2 * strlen(o->topic->name) + ESCAPE_BYTES * (strlen(o->group) + strlen(o->metadata));
 }
@@ -116,35 +147,59 @@ static json_t *import_encode(struct group_import *import)
 {
     json_t *topics = json_object(), *rows = json_array();
     size_t bytes = 0;
-    for (const struct imported_offset *o = import->offsets; o < import->offsets + import->count; o++) {
+    for (const struct imported_offset *o = import->offsets + import->stored; o < import->offsets + import->count; o++) {
         const struct ox_mirror_sync_topic *t = o->topic;
         bytes += imported_offset_bytes(o);
-        if (bytes > IMPORT_BYTES_MAX && o > import->offsets)
+        if (bytes > REQUEST_BYTES_MAX && json_array_size(rows))
             break;
         if (!json_object_get(topics, t->name))
-            json_object_set_new(topics, t->name,
-                                json_pack("[sI]", ox_kafka_uuid_format(t->id).text, (json_int_t)t->added_ms));
-        json_array_append_new(rows,
-                              json_pack("[ssiIs]", o->group, t->name, o->partition, (json_int_t)o->offset, o->metadata));
+            json_object_set_new(topics, t->name, json_pack("[sI]", ox_kafka_uuid_format(t->id).text, (json_int_t)t->run));
+        json_array_append_new(rows, json_pack("[ssiIsII]", o->group, t->name, o->partition, (json_int_t)o->offset,
+                                              o->metadata, (json_int_t)o->source_offset, (json_int_t)o->fallback));
     }
-    import->count = json_array_size(rows);
-    return json_pack("{s:o, s:o}", "topics", topics, "rows", rows);
+    import->sent = json_array_size(rows);
+    return json_pack("{s:o, s:b, s:o}", "topics", topics, "lists", true, "rows", rows);
 }
+
+static void import_take_list(struct group_import *import, unsigned list, const json_t *indexes)
+{
+    OX_JSON_EACH(indexes, index)
+        if ((size_t)json_integer_value(index) < import->sent)
+            import->offsets[import->stored + (size_t)json_integer_value(index)].lists |= 1u << list;
+}
+
+static void import_continue(struct group_import *import);
 
 static void import_answered(struct ox_op *op)
 {
     struct group_import *import = CONTAINER_OF(op, struct group_import, call.op);
-    json_auto_t *skipped = import->call.result;
-    OX_JSON_EACH(skipped, index)
-        if ((size_t)json_integer_value(index) < import->count)
-            import->offsets[json_integer_value(index)].skipped = true;
-    ox_op_finish(&import->op, op->err);
+    json_auto_t *result = import->call.result;
+    if (op->err) {
+        ox_op_finish(&import->op, op->err);
+        return;
+    }
+    import_take_list(import, OX_MIRROR_GROUPS_SKIPPED, result); // from release 0.2.0
+    for (unsigned list = 0; list < OX_MIRROR_GROUP_LISTS; list++)
+        import_take_list(import, list, json_object_get(result, ox_mirror_group_list_names[list]));
+    import->stored += import->sent;
+    import_continue(import);
+}
+
+static void import_continue(struct group_import *import)
+{
+    struct ox_kafka *k = import->server;
+    if (import->stored == import->count) {
+        ox_op_finish(&import->op, OX_OK);
+        return;
+    }
+    const struct ox_topic_name *log = ox_kafka_group_log(k, import->offsets->group);
+    ox_op_init(&import->call.op, k->shard->loop, import_answered, "mirror.groups.import");
+    ox_peer_call_service(k->shard, &import->call, log, &ox_mirror_import_offsets, k, import_encode(import));
 }
 
 void group_import_start(struct ox_kafka *k, struct group_import *import)
 {
-    const struct ox_topic_name *log = ox_kafka_group_log(k, import->offsets->group);
+    import->server = k;
     ox_op_begin(&import->op);
-    ox_op_init(&import->call.op, k->shard->loop, import_answered, "mirror.groups.import");
-    ox_peer_call_service(k->shard, &import->call, log, &ox_mirror_import_offsets, k, import_encode(import));
+    import_continue(import);
 }

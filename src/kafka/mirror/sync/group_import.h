@@ -6,30 +6,34 @@
 #include "kafka/mirror/sync/sync.h"
 
 struct imported_offset {
-    const char *group; // UTF-8, like `metadata`
+    const char *group, *metadata; // UTF-8
     const struct ox_mirror_sync_topic *topic;
     int32_t partition;
-    int64_t offset;
-    char *metadata;
-    bool skipped; // result: see OX_MIRROR_GROUPS_SKIPPED
+    int64_t offset;        // within the copy
+    int64_t source_offset; // as the group has committed it
+    // -1, unless it is too early to raise the group's offset. A group that has none then gets this one, because its
+    // auto.offset.reset could skip records.
+    int64_t fallback;
+    unsigned lists; // result, added to: a bit for each enum ox_mirror_group_list that names the group
 };
 
 // Errors: INVALID, TOPIC_FENCED (the coordinator is unavailable), SHUTDOWN, those of ox_peer_call_service.
 struct group_import {
     struct ox_op op;
     struct imported_offset *offsets; // in and result: all their groups belong to one state log
-    size_t count;                    // in: at least 1. Result: how many of them fitted into the request
+    size_t count, cap;               // in
+    size_t stored;                   // result, which must start at 0: how many the coordinator has taken
+    struct ox_kafka *server;         // private
+    size_t sent;                     // private
     struct ox_peer_call call;        // private
 };
 // Starts the operation.
 void group_import_start(struct ox_kafka *k, struct group_import *import);
-// An upper bound for the size of an offset in the request.
-size_t imported_offset_bytes(const struct imported_offset *o);
-#define IMPORT_BYTES_MAX (512u << 10) // of one request, well below the limit of an HTTP body
 
-// The request, whose context is the struct ox_kafka. The arguments are
-// {"topics": {name: [id, added at]}, "rows": [[group, topic, partition, offset, metadata]]}, and the result lists the
-// indexes of the rows that were skipped.
+// The request, whose context is the struct ox_kafka. The arguments are {"topics": {name: [id, run]}, "lists": true,
+// "rows": [[group, topic, partition, offset, metadata, source offset, fallback]]}. The result has the indexes of rows
+// under the names of group lists. Release 0.2.0 sends neither "lists" nor the last two members of a row, and its result
+// is only the list "skipped".
 extern const struct ox_peer_service ox_mirror_import_offsets;
 
 #endif

@@ -4,6 +4,18 @@
 
 #include "kafka/mirror/state/registry.h"
 
+struct group_snapshot;
+
+struct ox_mirror_sync_topic {
+    struct ox_map_node node;
+    char *name;
+    struct ox_kafka_uuid id; // of the local topic
+    bool shares_id;          // with the source's
+    bool paused;
+    int64_t run; // also the wall time of the `add` that began it
+    int32_t n_partitions;
+};
+
 // One run of a sync, on the mirror's coordinator. It runs when a topic has been added, at every refresh and at
 // failover. The runs of one mirror never overlap. The inputs live, and the caller holds the server, until it is finished.
 struct ox_mirror_sync {
@@ -11,24 +23,25 @@ struct ox_mirror_sync {
     const char *mirror;
     const struct plan_filters *filters;
     struct ox_source *source;
-    struct ox_map topics; // of struct ox_mirror_sync_topic, by name; not empty
+    const struct ox_state_log *log;      // has the rows
+    struct ox_mirror_sync_topic *copies; // the topics whose records must be here before a group's offsets
+    size_t n_copies;
+    struct ox_map topics; // those of them whose offsets and ACLs are copied, by name; not empty
     // The topics fail over when this run is finished. If the source is slow, its calls fail after a few seconds.
     bool final;
+    bool hurried;                    // the leaders wait for the end of this round, so it must not wait for them
     struct ox_mirror_status *status; // gets the report at the end of the run
+    struct group_snapshot **deferred; // offsets that wait for the copies, or NULL. The caller keeps them for the next run
 };
 
-struct ox_mirror_sync_topic {
-    struct ox_map_node node;
-    char *name;
-    struct ox_kafka_uuid id; // of the local topic
-    int64_t added_ms;        // the wall time of the `add` that began this run
-    int32_t n_partitions;
-    struct ox_mirror_range {
-        int64_t start, end; // of the copy; both are -1 for a partition that must be left alone
-    } * partitions;
-};
-#define SYNC_TOPIC_OF(n) CONTAINER_OF(n, struct ox_mirror_sync_topic, node)
+// The topic of a name in sync->topics, or NULL.
+static inline const struct ox_mirror_sync_topic *sync_topic_find(const struct ox_mirror_sync *sync, const char *name)
+{
+    return CONTAINER_OR_NULL(ox_map_find_str(&sync->topics, name), struct ox_mirror_sync_topic, node);
+}
 
+// Frees deferred offsets, if there are any, and sets the pointer to NULL.
+void group_snapshot_free(struct group_snapshot **snapshot);
 // Copies the committed offsets of the source's consumer groups.
 void ox_kafka_sync_groups(struct ox_kafka *k, struct ox_mirror_sync *sync);
 // Copies the source's ACLs on mirrored topics, on groups and on transactional ids. It deletes only ACLs that the same

@@ -1,0 +1,142 @@
+// offsets_test.c - the offsets of the group "g", which reads the topic "t" and may write to the topic "out".
+#include "kafka/mirror/scenarios/pair_test.h"
+
+// True if a list of the last sync names the group for "t".
+static bool is_listed(struct kafka_world *w, const char *list)
+{
+    json_auto_t *mirror = described(w);
+    const json_t *groups = json_object_get(json_object_get(json_object_get(mirror, "groups"), list), "t");
+    return json_array_size(groups) == 1 && strcmp(json_string_value(json_array_get(groups, 0)), "g") == 0;
+}
+
+static struct ox_partition *output(struct kafka_world *w)
+{
+    return partition_named(w, "out", 0);
+}
+
+// The group writes one record for each that it reads, and commits.
+static void process_to(struct kafka_world *w, int64_t offset)
+{
+    while (output(w)->end < offset)
+        assert_true(append(w, output(w), OX_FROM_PRODUCER, batch_of(&w->rig, NULL, "k=result")) >= 0);
+    commit_offset(w, offset);
+}
+
+static void start_processor(struct kafka_world *from, struct kafka_world *to, int records)
+{
+    start(from, to, 1, records);
+    kafka_create_topic(from, "out", 1, NULL);
+    DO(to, ADD, ONLY("out"));
+    pass(to, 2000);
+}
+
+static void kill_source(struct kafka_world *source, struct kafka_world *copy)
+{
+    ox_sim_net_partition(source->rig.node, copy->rig.node, true);
+}
+
+// Scenario 71.
+static void test_an_offset_waits_for_the_records_that_were_written_before_it(void **state)
+{
+    PAIR;
+    start_processor(a, b, 50);
+    process_to(a, 6);
+    pass(b, 5000);
+    DO(b, PAUSE, ONLY("out"));
+    process_to(a, 40);
+    pass(b, 10000);
+    kill_source(a, b);
+    DO(b, REMOVE, ONLY("out"));
+    fail_over(b);
+    assert_int_equal(output(b)->end, 6);
+    assert_int_equal(committed_offset(b), 6);
+    assert_true(is_listed(b, "behind"));
+}
+
+static void test_the_final_sync_waits_for_them_too(void **state)
+{
+    PAIR;
+    start_processor(a, b, 50);
+    process_to(a, 6);
+    pass(b, 5000);
+    DO(b, PAUSE, ONLY("out"));
+    process_to(a, 40);
+    DO(b, REMOVE, ONLY("out"));
+    fail_over(b);
+    assert_int_equal(committed_offset(b), 6);
+    assert_true(is_listed(b, "behind"));
+}
+
+// With no offset at all, auto.offset.reset=latest would skip the whole topic.
+static void test_a_waiting_group_starts_at_the_beginning_and_may_move_back(void **state)
+{
+    PAIR;
+    start_processor(a, b, 50);
+    DO(b, PAUSE, ONLY("out"));
+    process_to(a, 20);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 0);
+    DO(b, RESUME, ONLY("out"));
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 20);
+    assert_false(is_listed(b, "behind"));
+    DO(b, PAUSE, ONLY("out"));
+    process_to(a, 30);
+    commit_offset(a, 5);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 5);
+}
+
+// The source shows the offsets of a transaction before it has written all of its markers.
+static void test_an_offset_waits_for_the_marker_of_an_open_transaction(void **state)
+{
+    PAIR;
+    start(a, b, 2, 10);
+    commit_offset(a, 2);
+    pass(b, 5000);
+    SEND(a, 1, (&(struct sender){.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL}), "result");
+    commit_offset(a, 10);
+    pass(b, 10000);
+    assert_int_equal(committed_offset(b), 2);
+    COMMIT(a, 1, 7);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 10);
+}
+
+static void test_offsets_advance_although_the_copy_always_lags(void **state)
+{
+    PAIR;
+    start_processor(a, b, 400);
+    configure(b, OX_MIRROR_THROTTLE, "500");
+    for (int64_t offset = 10; offset <= 400; offset += 10) {
+        process_to(a, offset);
+        pass(b, 1000);
+        assert_true(committed_offset(b) <= output(b)->end);
+    }
+    assert_in_range(output(b)->end, 100, 350);
+    assert_true(committed_offset(b) >= 50);
+}
+
+static void test_a_sync_does_not_delay_the_start_of_a_copy(void **state)
+{
+    PAIR;
+    kafka_create_topic(a, "t", 1, NULL);
+    fill(a, 10);
+    commit_offset(a, 8);
+    uint64_t before_ns = ox_now_ns(b->rig.loop);
+    DO(b, ADD);
+    assert_true(ox_now_ns(b->rig.loop) - before_ns < 500 * OX_MS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        PAIR_TEST(test_an_offset_waits_for_the_records_that_were_written_before_it),
+        PAIR_TEST(test_the_final_sync_waits_for_them_too),
+        PAIR_TEST(test_a_waiting_group_starts_at_the_beginning_and_may_move_back),
+        PAIR_TEST(test_an_offset_waits_for_the_marker_of_an_open_transaction),
+        PAIR_TEST(test_offsets_advance_although_the_copy_always_lags),
+        PAIR_TEST(test_a_sync_does_not_delay_the_start_of_a_copy),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,177 @@
+// group_read.c - lists the groups of a source broker, and fetches their offsets.
+#include "kafka/mirror/sync/group_read.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define FETCHES_AT_ONCE 16u // from one broker
+
+struct worker {
+    struct ox_seq seq;
+    struct lister *lister;
+    const struct oxk_list_groups_response_group *group;
+    char what[200]; // the group, for errors
+    struct oxk_offset_fetch_request request;
+    struct ox_source_call call;
+};
+
+// One source broker.
+struct lister {
+    struct group_read *read;
+    struct ox_source_call listing;
+    size_t at, n_groups; // in the listing
+    size_t working;
+    struct worker workers[FETCHES_AT_ONCE];
+};
+
+void group_offsets_move(struct group_offsets *to, struct group_offsets *from)
+{
+    for (size_t i = 0; i < from->count; i++)
+        *OX_APPEND(to->items, to->count, to->cap) = from->items[i];
+    from->count = 0;
+    group_offsets_fini(from);
+}
+
+void group_offsets_fini(struct group_offsets *offsets)
+{
+    for (size_t i = 0; i < offsets->count; i++) {
+        ox_free(offsets->items[i].group);
+        ox_free(offsets->items[i].topic);
+        ox_free(offsets->items[i].metadata);
+    }
+    ox_free(offsets->items);
+    *offsets = (struct group_offsets){0};
+}
+
+static void read_note_code(struct group_read *read, const char *what, int16_t code)
+{
+    read->retriable |= code == OX_KAFKA_NOT_COORDINATOR || code == OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS ||
+                       code == OX_KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (code)
+        groups_report_fail(read->report, what, ox_kafka_error_name(code));
+}
+
+static void read_note_failed_call(struct group_read *read, const char *what, const struct ox_source_call *call)
+{
+    read->retriable |= call->op.err == OX_E_DISCONNECTED;
+    groups_report_fail(read->report, what, call->why);
+}
+
+// Share groups and the groups of Connect workers have no committed offsets.
+static bool read_wants(struct group_read *read, const struct oxk_list_groups_response_group *g)
+{
+    if (strcmp(g->protocol_type, "share") == 0 || strcmp(g->protocol_type, "connect") == 0 ||
+        !ox_patterns_match(&read->sync->filters->groups_include, g->group_id) ||
+        ox_patterns_match(&read->sync->filters->groups_exclude, g->group_id))
+        return false;
+    bool valid = ox_utf8_valid(g->group_id, strlen(g->group_id));
+    if (!valid)
+        groups_report_fail(read->report, g->group_id, "the group id is not UTF-8");
+    return valid;
+}
+
+// ---- workers
+
+static struct worker *worker_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct worker, seq);
+}
+
+static ox_step worker_fetch(struct ox_seq *s);
+
+static void worker_take(const struct worker *w, const struct ox_mirror_sync_topic *topic,
+                        const struct oxk_offset_fetch_response_partition *p)
+{
+    struct group_read *read = w->lister->read;
+    const char *id = w->group->group_id, *state = w->group->group_state;
+    read_note_code(read, w->what, p->error_code);
+    if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
+        return;
+    const char *metadata = p->metadata && ox_utf8_valid(p->metadata, strlen(p->metadata)) ? p->metadata : "";
+    *OX_APPEND(read->offsets.items, read->offsets.count, read->offsets.cap) =
+        (struct group_offset){ox_strdup(id), ox_strdup(topic->name), ox_strdup(metadata),
+                              topic->run,    p->partition_index,     p->committed_offset};
+    if (*state && strcmp(state, "Empty") != 0 && strcmp(state, "Dead") != 0)
+        groups_report_name(read->report, OX_MIRROR_GROUPS_ACTIVE, topic->name, id);
+}
+
+// After a failed call, the other groups of that broker are passed over: each would wait for the same timeout.
+static ox_step worker_fetched(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    struct group_read *read = w->lister->read;
+    if (s->err) {
+        read_note_failed_call(read, w->what, &w->call);
+        w->lister->at = w->lister->n_groups;
+        return OX_GOTO(s, worker_fetch);
+    }
+    const struct oxk_offset_fetch_response *response = w->call.call.response;
+    read_note_code(read, w->what, response->error_code);
+    for (size_t t = 0; t < response->n_topics; t++) {
+        const struct ox_mirror_sync_topic *topic = sync_topic_find(read->sync, response->topics[t].name);
+        for (size_t p = 0; topic && p < response->topics[t].n_partitions; p++)
+            worker_take(w, topic, &response->topics[t].partitions[p]);
+    }
+    return OX_GOTO(s, worker_fetch);
+}
+
+static ox_step worker_fetch(struct ox_seq *s)
+{
+    struct worker *w = worker_of(s);
+    struct lister *l = w->lister;
+    const struct oxk_list_groups_response *listing = l->listing.call.response;
+    ox_kafka_call_fini(&w->call.call);
+    while (l->at < l->n_groups && !read_wants(l->read, &listing->groups[l->at]))
+        l->at++;
+    if (l->at == l->n_groups)
+        return OX_FINISH(s, OX_OK);
+    w->group = &listing->groups[l->at++];
+    w->request = OX_KAFKA_DEFAULTS(oxk_offset_fetch_request);
+    w->request.group_id = w->group->group_id;
+    w->request.topics = NULL;
+    snprintf(w->what, sizeof w->what, "group '%.180s'", w->request.group_id);
+    w->call = (struct ox_source_call){
+        .key = OX_KAFKA_API_OFFSET_FETCH, .version_min = 2, .version_max = 7, .node = l->listing.node};
+    ox_seq_bind(s, &w->call.op, "mirror.groups.fetch");
+    ox_source_call(l->read->sync->source, &w->call, &w->request);
+    return OX_WAIT(s, worker_fetched);
+}
+
+static void worker_done(struct ox_seq *s, enum ox_err err)
+{
+    struct lister *l = worker_of(s)->lister;
+    (void)err;
+    if (--l->working > 0)
+        return;
+    if (--l->read->brokers == 0)
+        ox_seq_wake(l->read->waiter, OX_OK);
+    ox_kafka_call_fini(&l->listing.call);
+    ox_free(l);
+}
+
+// ---- source brokers
+
+static void lister_answered(struct ox_op *op)
+{
+    struct lister *l = CONTAINER_OF(op, struct lister, listing.op);
+    const struct oxk_list_groups_response *response = l->listing.call.response;
+    if (op->err) {
+        read_note_failed_call(l->read, "listing the groups", &l->listing);
+    } else {
+        read_note_code(l->read, "listing the groups", response->error_code);
+        l->n_groups = response->n_groups;
+    }
+    for (; l->working < FETCHES_AT_ONCE; l->working++) {
+        l->workers[l->working].lister = l;
+        ox_seq_start(&l->workers[l->working].seq, op->loop, "mirror.groups.worker", worker_fetch, worker_done);
+    }
+}
+
+void group_read_broker(struct group_read *read, int32_t node)
+{
+    struct lister *l = ox_malloc_raw(sizeof *l);
+    *l = (struct lister){.read = read, .listing = {.key = OX_KAFKA_API_LIST_GROUPS, .version_max = 5, .node = node}};
+    read->brokers++;
+    ox_op_init(&l->listing.op, read->waiter->loop, lister_answered, "mirror.groups.list");
+    ox_source_call(read->sync->source, &l->listing, &OX_KAFKA_DEFAULTS(oxk_list_groups_request));
+}

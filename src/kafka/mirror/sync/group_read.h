@@ -1,0 +1,34 @@
+// group_read.h - reads the committed offsets of the source's groups.
+#ifndef KAFKA_MIRROR_SYNC_GROUP_READ_H
+#define KAFKA_MIRROR_SYNC_GROUP_READ_H
+
+#include "kafka/mirror/sync/sync.h"
+
+// A list of offsets, which owns their strings. A zeroed one is empty.
+struct group_offsets {
+    struct group_offset {
+        char *group, *topic, *metadata; // UTF-8
+        int64_t run;                    // of the topic
+        int32_t partition;
+        int64_t offset;
+    } * items;
+    size_t count, cap;
+};
+// Appends the offsets of `from` to `to`, and leaves `from` empty.
+void group_offsets_move(struct group_offsets *to, struct group_offsets *from);
+// Frees the offsets, and leaves the list empty.
+void group_offsets_fini(struct group_offsets *offsets);
+
+// It must live until `brokers` is 0.
+struct group_read {
+    const struct ox_mirror_sync *sync;      // in
+    struct ox_mirror_groups_report *report; // in: gets the first error, and the groups that have members
+    struct ox_seq *waiter;                  // in: is woken when `brokers` becomes 0
+    struct group_offsets offsets;           // result: those in the sync's topics. They may be taken at any time
+    size_t brokers;                         // result: how many are still being read
+    bool retriable;                         // result: an error may be gone in a moment
+};
+// Starts to read the groups of one source broker.
+void group_read_broker(struct group_read *read, int32_t node);
+
+#endif
