@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from binaries import BUILD
-from confluent_kafka import KafkaError, Producer
+from confluent_kafka import KafkaError, Producer, TopicPartition
 from kafka_server import Kafka
 from kafka_variants import start
 from link import Link
@@ -237,6 +237,19 @@ def test_a_paused_topic_falls_behind_and_catches_up(mirror, source):
     assert copy.trim(1) == Error.POLICY_VIOLATION
     mirror.ctl("resume", "--all-topics")
     converge(source, copy)
+
+
+def test_consumers_beyond_the_copy_wait_for_it(mirror, source):
+    copy = mirror.add(source)
+    mirror.ctl("pause", "--all-topics")
+    source.write(range(10, 20))
+    with copy.consumer() as plain, copy.consumer() as validating:
+        plain.assign([TopicPartition(copy.name, 0, 15)])
+        validating.assign([TopicPartition(copy.name, 0, 15, leader_epoch=0)])
+        until(lambda: plain.get_watermark_offsets(TopicPartition(copy.name, 0), cached=True)[1] == 10, "an empty fetch")
+        assert validating.poll(0.3) is None
+        mirror.ctl("resume", "--all-topics")
+        assert [consumer.poll(DEADLINE).value() for consumer in (plain, validating)] == [b"15", b"15"]
 
 
 def test_partitions_configs_and_the_log_start_follow(mirror, source):

@@ -1,5 +1,6 @@
 // handle_fetch.c - Fetch: open the partitions, read them in waves that fit the response, then answer or wait.
 #include "kafka/data/fetch_session.h"
+#include "kafka/log/mirrored.h"
 #include "kafka/security/permit.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
@@ -68,6 +69,11 @@ static bool part_is_open(const struct fetch_part *part)
     return part->target.partition && part->target.partition->topic->state == OX_TOPIC_OPEN;
 }
 
+static bool part_is_beyond_end(const struct fetch_part *part)
+{
+    return part->wanted.fetch_offset > part->target.partition->end;
+}
+
 static void part_opened(struct ox_kafka_target *t)
 {
     struct fetch_part *part = CONTAINER_OF(t, struct fetch_part, target);
@@ -88,6 +94,8 @@ static bool part_check(struct fetch_part *part)
         return false;
     int32_t epoch = in->last_fetched_epoch;
     int64_t end = epoch < 0 ? t->partition->end : ox_partition_epoch_end(t->partition, &epoch);
+    if (part_is_beyond_end(part) && ox_partition_end_is_open(t->partition, end))
+        return true;
     if (in->fetch_offset < t->partition->start || end < 0 || (epoch < 0 && in->fetch_offset > end))
         t->error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
     else if (epoch < in->last_fetched_epoch || in->fetch_offset > end)
@@ -255,6 +263,8 @@ static bool fetch_may_succeed(struct fetch *f)
     OX_LIST_EACH_OF(&f->session->active, const struct fetch_part, active, part) {
         const struct ox_partition *p = part->target.partition;
         if (!part_is_open(part) || (part->seen_stable >= 0 && p->stable > part->seen_stable))
+            return true;
+        if (part_is_beyond_end(part) && !ox_partition_end_is_open(p, p->end)) // the topic has failed over
             return true;
         bytes += p->bytes - part->seen_bytes;
     }

@@ -1,5 +1,6 @@
 // handle_offsets.c - ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 #include "kafka/data/data_int.h"
+#include "kafka/log/mirrored.h"
 
 // The three requests have the same shape, but name the topic and the partition number differently. A partition's
 // result says that it has timed out until it is known.
@@ -128,6 +129,8 @@ static void epoch_ready(struct ox_kafka_target *t)
     if (ox_kafka_target_check_epoch(t, in->current_leader_epoch)) {
         out->leader_epoch = in->leader_epoch;
         out->end_offset = ox_partition_epoch_end(t->partition, &out->leader_epoch);
+        if (out->end_offset >= 0 && ox_partition_end_is_open(t->partition, out->end_offset))
+            out->end_offset = INT64_MAX; // an error would also stop the consumers that are within the copy
     }
     out->error_code = t->error;
     kafka_item_finish(item);

@@ -1,0 +1,93 @@
+// clients_test.c - clients that come from the source, and know more of its log than the copy does.
+#include "kafka/mirror/scenarios/pair_test.h"
+
+static struct ox_kafka_call *fetch_start(struct kafka_world *w, int64_t offset, int32_t last_epoch)
+{
+    struct oxk_fetch_request_partition partition = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    struct oxk_fetch_request_topic topic = {.topic = "t", .partitions = &partition, .n_partitions = 1};
+    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    partition.fetch_offset = offset;
+    partition.last_fetched_epoch = last_epoch;
+    partition.partition_max_bytes = 1;
+    request.topics = &topic;
+    request.n_topics = 1;
+    request.min_bytes = 1;
+    request.max_wait_ms = 5000;
+    return kafka_send(w, 1, OX_KAFKA_API_FETCH, 12, &request);
+}
+
+static const struct oxk_fetch_response_partition *fetch_wait(struct kafka_world *w, struct ox_kafka_call *call)
+{
+    const struct oxk_fetch_response *response = kafka_wait(w, call);
+    assert_non_null(response);
+    return response->responses->partitions;
+}
+
+static int64_t epoch_end(struct kafka_world *w, int32_t epoch)
+{
+    struct oxk_offset_for_leader_epoch_request_partition partition = {.current_leader_epoch = -1, .leader_epoch = epoch};
+    struct oxk_offset_for_leader_epoch_request_topic topic = {"t", &partition, 1};
+    struct oxk_offset_for_leader_epoch_request request = {.replica_id = -1, .topics = &topic, .n_topics = 1};
+    const struct oxk_offset_for_leader_epoch_response *response =
+        kafka_ask(w, OX_KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 4, &request);
+    assert_int_equal(response->topics->partitions->error_code, OX_KAFKA_NONE);
+    return response->topics->partitions->end_offset;
+}
+
+// The copy has 10 records, and the source 20.
+static void start_behind(struct kafka_world *from, struct kafka_world *to)
+{
+    start(from, to, 1, 10);
+    DO(to, PAUSE);
+    fill(from, 10);
+}
+
+// Scenario 72.
+static void test_a_fetch_beyond_the_copy_waits(void **state)
+{
+    PAIR;
+    start_behind(a, b);
+    for (int32_t last_epoch = -1; last_epoch <= 0; last_epoch++) {
+        uint64_t before_ns = ox_now_ns(b->rig.loop);
+        const struct oxk_fetch_response_partition *empty = fetch_wait(b, fetch_start(b, 15, last_epoch));
+        assert_int_equal(empty->error_code, OX_KAFKA_NONE);
+        assert_int_equal(empty->diverging_epoch.end_offset, -1);
+        assert_true(ox_now_ns(b->rig.loop) - before_ns >= 5 * OX_SEC);
+    }
+    struct ox_kafka_call *call = fetch_start(b, 15, -1);
+    DO(b, RESUME);
+    assert_int_equal(ox_get_be64(fetch_wait(b, call)->records.parts[0].data), 15);
+}
+
+static void test_the_last_copied_epoch_has_no_end_yet(void **state)
+{
+    PAIR;
+    start(a, b, 1, 4);
+    elect(a, 1, false);
+    fill(a, 6);
+    assert_copied(a, b, 0);
+    assert_int_equal(epoch_end(b, 0), 4);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 15, 0))->diverging_epoch.end_offset, 4);
+    assert_true(epoch_end(b, 1) >= 15);
+    assert_true(epoch_end(b, 2) >= 15);
+}
+
+static void test_a_consumer_learns_at_the_failover_that_its_records_are_missing(void **state)
+{
+    PAIR;
+    start_behind(a, b);
+    struct ox_kafka_call *call = fetch_start(b, 15, -1);
+    fail_over(b);
+    assert_int_equal(fetch_wait(b, call)->error_code, OX_KAFKA_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(epoch_end(b, 0), 10);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        PAIR_TEST(test_a_fetch_beyond_the_copy_waits),
+        PAIR_TEST(test_the_last_copied_epoch_has_no_end_yet),
+        PAIR_TEST(test_a_consumer_learns_at_the_failover_that_its_records_are_missing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
