@@ -15,8 +15,13 @@ static void describe_ready(struct ox_kafka_target *t)
     if (!ox_kafka_target_is_internal(t))
         out->error_code = t->error;
     for (const struct ox_partition_producer *p = NULL; !t->error && (p = ox_partition_next_producer(t->partition, p));)
-        *OX_KAFKA_APPEND(&item->r->arena, out, active_producers) = (struct oxk_describe_producers_response_active_producer){
-            p->id, p->epoch, p->last_sequence, p->last_timestamp, p->coordinator_epoch, p->transaction_start};
+        *OX_KAFKA_APPEND(&item->r->arena, out, active_producers) =
+            (struct oxk_describe_producers_response_active_producer){p->id,
+                                                                     p->epoch,
+                                                                     p->last_sequence,
+                                                                     p->last_timestamp,
+                                                                     OX_MAX(p->coordinator_epoch, -1),
+                                                                     p->transaction_start};
     *listed += out->n_active_producers;
     kafka_item_finish(item);
 }

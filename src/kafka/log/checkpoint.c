@@ -298,15 +298,25 @@ void checkpoint_save(struct partition *p, struct ox_op *op)
     ox_seq_start(&checkpoint_new(p, NULL)->seq, partition_loop(p), "checkpoint.save", save_start, save_done);
 }
 
-void ox_partition_forget_producers(struct ox_partition *pub, struct ox_op *op)
+static void checkpoint_change_producers(struct ox_partition *pub, struct ox_op *op, void (*change)(struct kproducers *all))
 {
     struct partition *p = PARTITION_OF(pub);
     if (!partition_is_open(p)) {
         ox_op_complete(op, OX_E_TOPIC_FENCED);
         return;
     }
-    kproducers_clear(&p->state.producers);
+    change(&p->state.producers);
     checkpoint_save(p, op);
+}
+
+void ox_partition_forget_producers(struct ox_partition *p, struct ox_op *op)
+{
+    checkpoint_change_producers(p, op, kproducers_clear);
+}
+
+void ox_partition_inherit_producers(struct ox_partition *p, struct ox_op *op)
+{
+    checkpoint_change_producers(p, op, kproducers_inherit);
 }
 
 // A deletion can be interrupted, and the topic must then load again. So the parts are not simply removed: a snapshot

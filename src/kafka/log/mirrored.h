@@ -21,6 +21,8 @@ int64_t ox_partition_delete_retention_ms(const struct ox_partition *p);
 
 // Durably forgets all producers and their open transactions. Errors: TOPIC_FENCED, those of the metadata store.
 void ox_partition_forget_producers(struct ox_partition *p, struct ox_op *op);
+// Likewise, except that a repeat of a producer's last batches still gets its original offset.
+void ox_partition_inherit_producers(struct ox_partition *p, struct ox_op *op);
 
 // The end that a truncation to `offset` leaves at most. It is 0 if no record before the offset is left, or if
 // compaction has passed the offset and may have dropped records before it in favour of records after it.

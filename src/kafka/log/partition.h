@@ -148,7 +148,7 @@ struct ox_partition_producer {
     int64_t last_timestamp;
     int64_t transaction_start; // the first offset of its open transaction, or -1
     int32_t last_sequence;     // -1: none in this epoch
-    int32_t coordinator_epoch; // of its last marker, or -1
+    int32_t coordinator_epoch; // of its last marker; negative if there is none
     int16_t epoch;
 };
 // Iterates over the known producers, from `after` NULL. Borrowed until the caller returns to the loop.

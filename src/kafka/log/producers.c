@@ -60,13 +60,25 @@ void kproducer_advance(struct ox_partition_producer *info, const struct ox_kbatc
     }
 }
 
+bool kproducer_is_inherited(const struct kproducer *p)
+{
+    return p && p->info.coordinator_epoch == KPRODUCER_INHERITED;
+}
+
+// The timestamp tells an inherited producer from another with the same id, unless the broker sets it.
+static bool stored_batch_matches(const struct stored_batch *stored, const struct ox_kbatch *b, bool inherited)
+{
+    return stored->first_sequence == b->base_sequence && stored->last_sequence == ox_kbatch_last_sequence(b) &&
+           (!inherited || b->attributes & OX_KBATCH_APPEND_TIME || stored->timestamp == b->max_timestamp);
+}
+
 // The snapshots of earlier releases also hold batches from before the last marker.
 const struct stored_batch *kproducer_find_repeated(const struct kproducer *p, const struct ox_kbatch *b)
 {
     if (b->producer_epoch != p->info.epoch || (b->attributes & OX_KBATCH_TRANSACTIONAL && p->info.transaction_start < 0))
         return NULL;
     for (size_t i = 0; i < p->batch_count && p->batches[i].offset >= p->info.transaction_start; i++)
-        if (p->batches[i].first_sequence == b->base_sequence && p->batches[i].last_sequence == ox_kbatch_last_sequence(b))
+        if (stored_batch_matches(&p->batches[i], b, kproducer_is_inherited(p)))
             return &p->batches[i];
     return NULL;
 }
@@ -112,6 +124,27 @@ void kproducers_clear(struct kproducers *all)
         kproducers_remove(all, kproducer);
 }
 
+void kproducers_inherit(struct kproducers *all)
+{
+    OX_MAP_EACH_OF(&all->by_id, struct kproducer, by_id, kproducer) {
+        if (kproducer->batch_count > 0 && kproducer->info.transaction_start < 0)
+            kproducer->info.coordinator_epoch = KPRODUCER_INHERITED;
+        else
+            kproducers_remove(all, kproducer);
+    }
+}
+
+void kproducers_resume(struct kproducers *all, const struct ox_kbatch *b)
+{
+    struct kproducer *p = kproducers_find(all, b->producer_id);
+    if (!kproducer_is_inherited(p))
+        return;
+    if (b->producer_epoch == p->info.epoch && b->base_sequence == (((int64_t)p->info.last_sequence + 1) & INT32_MAX))
+        p->info.coordinator_epoch = -1;
+    else
+        kproducers_remove(all, p);
+}
+
 void kproducers_fini(struct kproducers *all)
 {
     kproducers_clear(all);
@@ -149,6 +182,10 @@ void kproducers_expire(struct kproducers *all, int64_t now_ms)
 void kproducers_apply(struct kproducers *all, const struct ox_kbatch *b, struct ox_pos pos, int64_t written_ms)
 {
     struct kproducer *p = kproducers_find(all, b->producer_id);
+    if (kproducer_is_inherited(p)) {
+        kproducers_resume(all, b);
+        p = kproducers_find(all, b->producer_id);
+    }
     if (!p) {
         struct ox_partition_producer unknown = kproducer_unknown(b->producer_id);
         kproducers_expire(all, 0); // only makes room: the clock that wrote the entry may have been ahead

@@ -8,6 +8,10 @@
 #define KPRODUCER_BATCHES 5        // remembered per producer: as many as a client keeps in flight
 #define KPRODUCER_IDLE_MS 86400000 // Kafka's producer.id.expiration.ms
 #define KPRODUCERS_MAX 100000u     // per partition, not counting those with an open transaction
+// As a coordinator epoch, also in snapshots: the producer is known only from a mirror's source, and its batches serve
+// only to recognize repeats. Its next batch may have any sequence number, because the batches before it may not have
+// been copied, or because release 0.2.0 has given its id to another producer here.
+#define KPRODUCER_INHERITED (-2)
 
 struct stored_batch {
     int64_t first_sequence, last_sequence, offset, timestamp;
@@ -45,6 +49,10 @@ struct kproducers {
 void kproducers_init(struct kproducers *all);
 // Forgets the producers, but not the aborted transactions.
 void kproducers_clear(struct kproducers *all);
+// Marks the producers that could repeat a batch with KPRODUCER_INHERITED, and forgets the others.
+void kproducers_inherit(struct kproducers *all);
+// If the batch's producer is inherited, makes it an ordinary one if the batch is its next, and forgets it otherwise.
+void kproducers_resume(struct kproducers *all, const struct ox_kbatch *b);
 // Frees everything.
 void kproducers_fini(struct kproducers *all);
 // The producer with this id, or NULL.
@@ -58,6 +66,8 @@ void kproducers_apply(struct kproducers *all, const struct ox_kbatch *b, struct 
 // Forgets producers that have been idle too long, and the longest idle ones above KPRODUCERS_MAX.
 void kproducers_expire(struct kproducers *all, int64_t now_ms);
 
+// True for a producer with KPRODUCER_INHERITED. It may be NULL.
+bool kproducer_is_inherited(const struct kproducer *p);
 // What is assumed of a producer that the partition does not know. Any sequence number may follow.
 struct ox_partition_producer kproducer_unknown(int64_t id);
 // Whether the batch or marker may follow what `info` describes.

@@ -202,7 +202,7 @@ static struct ox_partition_producer writes_producer(struct partition *p, int64_t
     if (newest)
         return newest->after;
     const struct kproducer *known = kproducers_find(&p->state.producers, id);
-    return known ? known->info : kproducer_unknown(id);
+    return known && !kproducer_is_inherited(known) ? known->info : kproducer_unknown(id);
 }
 
 // True if the batch repeats one since its producer's last marker, whose outcome it then shares.
@@ -244,7 +244,10 @@ static void write_reserve_sequence(const struct write *w)
 {
     struct partition *p = w->partition;
     struct ox_partition_producer info = writes_producer(p, w->batch.producer_id);
-    if (info.id < 0 || info.epoch >= 0 || kproducers_find(&p->state.producers, info.id))
+    if (info.id < 0 || info.epoch >= 0)
+        return;
+    kproducers_resume(&p->state.producers, &w->batch);
+    if (kproducers_find(&p->state.producers, info.id))
         return;
     info.epoch = w->batch.producer_epoch;
     info.last_sequence = w->caller->from_zero ? -1 : w->batch.base_sequence - 1;
@@ -283,6 +286,10 @@ static struct ox_kverdict write_check_order(struct write *w)
 static void write_admit(struct write *w)
 {
     struct ox_partition_append *a = w->caller;
+    bool inherited = a->origin == OX_FROM_PRODUCER && w->batch.producer_id >= 0 &&
+                     kproducer_is_inherited(kproducers_find(&w->partition->state.producers, w->batch.producer_id));
+    if (inherited && write_join_original(w))
+        return;
     if (a->from_zero)
         write_reserve_sequence(w);
     struct ox_kverdict verdict = write_check_order(w);

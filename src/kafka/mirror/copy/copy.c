@@ -304,7 +304,7 @@ static void failover_advance(struct copy *c)
         OX_CRASHPOINT(c->op.loop, "mirror.after_position");
         failover_abort_transactions(c);
         if (!c->appends)
-            ox_partition_forget_producers(c->partition, copy_wait(c, "reset the producers", failover_sealed));
+            ox_partition_inherit_producers(c->partition, copy_wait(c, "reset the producers", failover_sealed));
     } else if (row->stage == STAGE_SEALED && c->planned->phase == PHASE_RELEASED) {
         copy_set_stage(c, STAGE_STOPPED);
     }

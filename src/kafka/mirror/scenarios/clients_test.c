@@ -82,12 +82,72 @@ static void test_a_consumer_learns_at_the_failover_that_its_records_are_missing(
     assert_int_equal(epoch_end(b, 0), 10);
 }
 
+static int64_t send_again(struct kafka_world *w, struct ox_buf batch)
+{
+    return append(w, PART(w, 0), OX_FROM_PRODUCER, ox_buf_ref(batch));
+}
+
+// Scenario 73.
+static void test_a_repeat_of_a_copied_batch_gets_its_offset(void **state)
+{
+    PAIR;
+    struct sender producer = {.id = 7};
+    struct ox_buf batches[3];
+    start(a, b, 1, 1);
+    for (int i = 0; i < 3; i++)
+        batches[i] = batch_of(&a->rig, &producer, "a=1 b=2");
+    send_again(a, batches[0]);
+    send_again(a, batches[1]);
+    assert_copied(a, b, 0);
+    fail_over(b);
+    for (int attempt = 0; attempt < 3; attempt++) {
+        if (attempt != 1)
+            kafka_world_crash(b);
+        for (int i = 0; i < 3; i++)
+            assert_int_equal(send_again(b, batches[i]), 1 + 2 * i);
+    }
+    assert_int_equal(PART(b, 0)->end, 7);
+    producer.sequence++;
+    assert_int_equal(SEND(b, 0, &producer, "gap"), -OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER);
+    for (int i = 0; i < 3; i++)
+        ox_buf_unref(&batches[i]);
+}
+
+static void test_a_repeat_is_recognized_if_the_broker_sets_the_timestamps(void **state)
+{
+    PAIR;
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf batch = batch_of(&a->rig, &(struct sender){.id = 7}, "k=v@1");
+    kafka_create_topic(a, "t", 1, "message.timestamp.type", "LogAppendTime", NULL);
+    send_again(a, batch);
+    DO(b, ADD);
+    assert_copied(a, b, 0);
+    fail_over(b);
+    assert_int_equal(send_again(b, batch), 0);
+}
+
+static void test_a_producer_continues_after_batches_that_were_not_copied(void **state)
+{
+    PAIR;
+    struct sender producer = {.id = 7};
+    start(a, b, 1, 0);
+    SEND(a, 0, &producer, "copied");
+    assert_copied(a, b, 0);
+    DO(b, PAUSE);
+    SEND(a, 0, &producer, "lost");
+    fail_over(b);
+    assert_int_equal(SEND(b, 0, &producer, "next"), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_a_fetch_beyond_the_copy_waits),
         PAIR_TEST(test_the_last_copied_epoch_has_no_end_yet),
         PAIR_TEST(test_a_consumer_learns_at_the_failover_that_its_records_are_missing),
+        PAIR_TEST(test_a_repeat_of_a_copied_batch_gets_its_offset),
+        PAIR_TEST(test_a_repeat_is_recognized_if_the_broker_sets_the_timestamps),
+        PAIR_TEST(test_a_producer_continues_after_batches_that_were_not_copied),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
