@@ -22,8 +22,14 @@ export function refresh() {
 /**
  * Calls `load` with its previous result, one call at a time, and not while the tab is hidden. A slow call lengthens the
  * pause, so that the page stays a light load on a large broker. A change of `keys` discards the data and starts again.
+ * `waitsMs` is how long the broker may wait on purpose in a call, which does not count as slow.
  */
-export function usePoll<T>(load: (previous?: T) => Promise<T>, intervalMs: number, keys: unknown[] = []): Polled<T> {
+export function usePoll<T>(
+  load: (previous?: T) => Promise<T>,
+  intervalMs: number,
+  keys: unknown[] = [],
+  waitsMs = 0,
+): Polled<T> {
   const key = JSON.stringify(keys);
   const [state, setState] = useState<Polled<T> & { key: string }>({ key });
   const latest = useRef(load);
@@ -53,7 +59,8 @@ export function usePoll<T>(load: (previous?: T) => Promise<T>, intervalMs: numbe
         });
         const started = performance.now();
         if (!document.hidden || data === undefined) await loadOnce();
-        const timer = setTimeout(wake, intervalMs * Math.min(1 + (performance.now() - started) / 500, 20));
+        const busyMs = Math.max(performance.now() - started - waitsMs, 0);
+        const timer = setTimeout(wake, intervalMs * Math.min(1 + busyMs / 500, 20));
         await woken;
         clearTimeout(timer);
       }

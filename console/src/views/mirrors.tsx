@@ -11,6 +11,9 @@ import { Table } from "../ui/table";
 /** One topic of a mirror, or all of them. */
 type Selection = { mirror: string; topic?: string };
 
+/** How long the broker watches the source for producers before it answers that a mirror is ready. */
+const WATCH_MS = 3000;
+
 const EFFECTS = {
   pause: "Copying stops until you resume it. The topic stays read-only here.",
   resume: "Copying continues where it stopped.",
@@ -30,7 +33,7 @@ function Findings({ items }: { items: Finding[] }) {
 }
 
 function Readiness({ mirror, topic }: Selection) {
-  const readiness = usePoll(() => getReadiness(mirror, topic), NORMAL);
+  const readiness = usePoll(() => getReadiness(mirror, topic), NORMAL, [], WATCH_MS);
   return (
     <Loaded from={readiness}>
       {({ ready, problems, warnings }) => (

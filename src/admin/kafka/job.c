@@ -40,6 +40,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     ox_free(job->change.topics);
     ox_mirror_describe_fini(&job->describe);
     survey_fini(&job->source.survey);
+    survey_fini(&job->watched.survey);
     for (size_t i = 0; i < job->n_verifications; i++)
         ox_mirror_verification_fini(&job->verifications[i]);
     ox_free(job->verifications);
@@ -91,15 +92,15 @@ ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next)
     return OX_WAIT(&job->seq, job_continue);
 }
 
-ox_step mirror_job_survey(struct mirror_job *job, bool starts, ox_step_fn next)
+ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next)
 {
     const struct ox_mirror_view *mirror = job->describe.mirrors;
-    survey_fini(&job->source.survey);
-    job->source = (struct source_offsets){.starts = starts};
+    survey_fini(&offsets->survey);
+    *offsets = (struct source_offsets){.starts = starts};
     for (size_t i = 0; i < mirror->n_topics; i++)
-        survey_want(&job->source.survey, mirror->topics[i].name);
-    ox_seq_bind(&job->seq, &job->source.op, "admin.mirror.survey");
-    source_offsets_start(&job->source, ox_mirror_source(job->server->mirrors, job->name));
+        survey_want(&offsets->survey, mirror->topics[i].name);
+    ox_seq_bind(&job->seq, &offsets->op, "admin.mirror.survey");
+    source_offsets_start(offsets, ox_mirror_source(job->server->mirrors, job->name));
     return OX_WAIT(&job->seq, next);
 }
 

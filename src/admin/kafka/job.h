@@ -30,8 +30,12 @@ struct mirror_job {
         struct ox_mirror_verify verify;
         struct mirror_job *job;
     } lanes[16];
-    bool lane_failed; // the other last batches are passed over, because each could wait for the same timeout
-    bool catching_up; // only the records count, and those on their way get a moment to arrive
+    bool lane_failed;      // the other last batches are passed over, because each could wait for the same timeout
+    bool catching_up;      // only the records count, and those on their way get a moment to arrive
+    int64_t watch_seconds; // how long the source's ends must stay as they are
+    uint64_t watch_end_ns;
+    struct source_offsets watched; // the ends as last seen meanwhile
+    bool quiet;                    // they were asked for after that time
 
     ox_step_fn next; // private
 };
@@ -40,8 +44,8 @@ struct mirror_job {
 void mirror_job_start(struct admin_request *r, ox_step_fn first);
 // Describes the mirror, or all, and keeps the topics that the query's `topics` names. `next` runs only on success.
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next);
-// Asks the source for the offsets of the described topics.
-ox_step mirror_job_survey(struct mirror_job *job, bool starts, ox_step_fn next);
+// Asks the source for the offsets of the described topics. `offsets` is a member of the job.
+ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next);
 // Adds a verification of a partition of the mirror. Earlier ones may move.
 struct ox_mirror_verification *mirror_job_add_verification(struct mirror_job *job, const char *topic, int32_t partition);
 // Answers 200 and finishes.

@@ -1,14 +1,19 @@
 // ready.c - what a failover would lose now, and whether the copy has caught up.
 //
 // The source's end offsets are read first, and then ours. Equal offsets do not prove equal records, so the last batches
-// are compared next. The states are read last, so that they cover all records that were counted.
+// are compared next. A copy that is complete now is not for long if a producer still runs, so `ready` then watches the
+// source's ends for a while. The states are read last, so that they cover all records that were counted.
 #include "admin/kafka/job.h"
 
 #define GRACE_NS (250 * OX_MS)
+#define WATCH_SECONDS 3
+#define WATCH_SECONDS_MAX 3600
+#define WATCH_STEP_NS (500 * OX_MS)
 
 // Of one topic. The sums are unsigned because the source's numbers may be anything.
 struct losses {
     unsigned long long missing, transactions, gaps;
+    size_t written; // partitions whose end has moved at the source during the watch
     size_t unknown; // partitions whose end is not known on one side
     size_t suspect; // partitions that wait for an audit
     size_t throttled;
@@ -28,18 +33,26 @@ __attribute__((format(printf, 4, 5))) static void ready_note(json_t *list, const
     ox_str_fini(&text);
 }
 
+static const struct source_offsets *ready_latest_ends(const struct mirror_job *job)
+{
+    return ox_map_count(&job->watched.survey.topics) ? &job->watched : &job->source;
+}
+
 // Where a cluster has not answered, its last known offset counts. The source may have partitions that we lack.
 static struct losses ready_count(const struct mirror_job *job, const struct ox_mirror_topic_view *topic)
 {
     static const struct ox_mirror_partition_view lacking = {.state = OX_MIRROR_MIRRORING};
-    const struct surveyed_topic *source = survey_find(&job->source.survey, topic->name);
+    const struct source_offsets *latest = ready_latest_ends(job);
+    const struct surveyed_topic *source = survey_find(&latest->survey, topic->name);
     struct losses sum = {0};
     for (int32_t i = 0; i < topic->n_partitions || (source && i < source->n_partitions); i++) {
         const struct ox_mirror_partition_view *p = i < topic->n_partitions ? &topic->partitions[i] : &lacking;
         struct admin_bound here = {.end = OX_MAX(p->row.end, 0)};
         int64_t end = source_offsets_find(&job->source, topic->name, i);
         int64_t there = end >= 0 ? end : p->row.source_end;
-        sum.unknown += !admin_bounds_find(&job->bounds, topic->name, i, &here) || end < 0;
+        int64_t later = source_offsets_find(latest, topic->name, i);
+        sum.unknown += !admin_bounds_find(&job->bounds, topic->name, i, &here) || end < 0 || later < 0;
+        sum.written += end >= 0 && later >= 0 && later != end;
         sum.missing += there > here.end ? (uint64_t)(there - here.end) : 0;
         sum.suspect += p->row.suspect && !p->error;
         sum.throttled += p->row.throttled;
@@ -83,6 +96,10 @@ static json_t *ready_check_topic(const struct mirror_job *job, const struct ox_m
         ready_note(problems, "paused", name, "it is paused, so neither records nor group offsets are being copied");
     if (sum.missing)
         ready_note(problems, "lag", name, "records that have not been copied: %llu", sum.missing);
+    if (sum.written)
+        ready_note(problems, "writing", name,
+                   "a producer still writes to %zu of its partitions at the source. Stop it before the failover",
+                   sum.written);
     if (sum.unknown)
         ready_note(problems, "unknown", name, "partitions whose current end is unknown, and which may lose more: %zu",
                    sum.unknown);
@@ -139,8 +156,8 @@ static ox_step ready_answer(struct ox_seq *s)
     const struct ox_mirror_view *mirror = job->describe.mirrors;
     const struct ox_mirror_groups_report *groups = &mirror->status.groups;
     json_auto_t *problems = json_array(), *warnings = json_array(), *rows = json_array();
-    if (*job->source.why)
-        ready_note(problems, "source", NULL, "%s", job->source.why);
+    if (*ready_latest_ends(job)->why)
+        ready_note(problems, "source", NULL, "%s", ready_latest_ends(job)->why);
     else if (groups->error && !job->catching_up)
         ready_note(problems, "groups", NULL, "the last sync of group offsets failed: %s", groups->error);
     for (size_t i = 0; i < mirror->n_topics; i++)
@@ -152,6 +169,8 @@ static ox_step ready_answer(struct ox_seq *s)
             job, json_pack("{s:b, s:O}", "caughtUp", json_array_size(problems) == 0, "problems", problems));
     if (json_array_size(rows) == 0)
         ready_note(problems, "empty", NULL, "no topic is being mirrored");
+    if (json_array_size(problems) == 0 && !job->quiet)
+        ready_note(problems, "unknown", NULL, "the mirror's topics have changed during the check: run it again");
     OX_MAP_EACH_OF(&mirror->status.skipped_topics, struct note, node, note)
         ready_note(warnings, "notMirrored", note->name, "it matches a pattern but is not mirrored: %s", note->texts[0]);
     return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?}", "ready", json_array_size(problems) == 0,
@@ -162,6 +181,43 @@ static ox_step ready_answer(struct ox_seq *s)
 static ox_step ready_describe_again(struct ox_seq *s)
 {
     return mirror_job_describe(mirror_job_of(s), ready_answer);
+}
+
+// ---- watching for producers
+
+static bool ready_is_worth_watching(const struct mirror_job *job)
+{
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    size_t topics = 0;
+    for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++) {
+        if (t->state == OX_MIRROR_STOPPED)
+            continue;
+        struct losses sum = ready_count(job, t);
+        if (sum.missing || sum.written || sum.unknown)
+            return false;
+        topics++;
+    }
+    return topics > 0;
+}
+
+static ox_step ready_watch(struct ox_seq *s);
+
+static ox_step ready_find_source_ends_again(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    if (!job->r->connection || !job->server->serving)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    job->quiet = ox_now_ns(s->loop) >= job->watch_end_ns;
+    return mirror_job_survey(job, &job->watched, false, ready_watch);
+}
+
+static ox_step ready_watch(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    uint64_t now = ox_now_ns(s->loop), left = job->watch_end_ns > now ? job->watch_end_ns - now : 0;
+    if (job->catching_up || job->quiet || !ready_is_worth_watching(job))
+        return OX_GOTO(s, ready_describe_again);
+    return OX_SLEEP(s, OX_MIN(left, WATCH_STEP_NS), ready_find_source_ends_again);
 }
 
 // ---- the last batches
@@ -223,7 +279,7 @@ static ox_step ready_compare(struct ox_seq *s)
         ox_op_begin(&lane->op);
         lane_advance(lane, OX_OK);
     }
-    return OX_JOIN(s, ready_describe_again);
+    return OX_JOIN(s, ready_watch);
 }
 
 // ---- the end offsets
@@ -249,6 +305,7 @@ static ox_step ready_allow_grace(struct ox_seq *s)
 static ox_step ready_find_our_ends(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
+    job->watch_end_ns = ox_now_ns(s->loop) + (uint64_t)job->watch_seconds * OX_SEC;
     for (size_t i = 0; i < job->describe.mirrors->n_topics; i++)
         json_object_set(job->bounds.topics, job->describe.mirrors->topics[i].name, json_true());
     ox_seq_bind(s, &job->bounds.op, "admin.mirror.bounds");
@@ -258,12 +315,17 @@ static ox_step ready_find_our_ends(struct ox_seq *s)
 
 static ox_step ready_find_source_ends(struct ox_seq *s)
 {
-    return mirror_job_survey(mirror_job_of(s), false, ready_find_our_ends);
+    struct mirror_job *job = mirror_job_of(s);
+    return mirror_job_survey(job, &job->source, false, ready_find_our_ends);
 }
 
 static ox_step ready_start(struct ox_seq *s)
 {
-    return mirror_job_describe(mirror_job_of(s), ready_find_source_ends);
+    struct mirror_job *job = mirror_job_of(s);
+    job->watch_seconds = WATCH_SECONDS;
+    if (!admin_query_number(job->r, "watchSeconds", 0, WATCH_SECONDS_MAX, &job->watch_seconds))
+        return OX_FINISH(s, OX_OK);
+    return mirror_job_describe(job, ready_find_source_ends);
 }
 
 static ox_step caught_up_start(struct ox_seq *s)

@@ -1,0 +1,49 @@
+"""What the verbs of a mirror report when a failover would not be safe. The source is another Oxbow cluster."""
+
+import contextlib
+import threading
+
+import pytest
+from mirroring import Log, Mirror
+
+
+@pytest.fixture
+def source(shared_broker, topic):
+    return Log(shared_broker, topic).create().write(range(10), batch_num_messages=1)
+
+
+@pytest.fixture
+def mirror(broker, shared_broker):
+    return Mirror(broker).create(shared_broker)
+
+
+def problems(mirror, *words):
+    """The messages of `ready` by their kind. The last of each kind counts."""
+    return {problem["kind"]: problem["message"] for problem in mirror.json("ready", *words, status=1)["problems"]}
+
+
+@contextlib.contextmanager
+def trickle(log, pause):
+    """A producer so slow that the copy is complete nearly all the time."""
+
+    def produce():
+        while not stopped.wait(pause):
+            log.write(["late"])
+
+    stopped, thread = threading.Event(), threading.Thread(target=produce)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()
+
+
+def test_ready_fails_while_a_producer_writes_at_the_source(mirror, source):
+    mirror.add(source)
+    with trickle(source, 0.3):
+        found = [problems(mirror) for _ in range(4)]
+    assert any("a producer still writes" in kinds.get("writing", "") for kinds in found)
+    mirror.ctl("watch", "--until-caught-up")
+    mirror.ctl("ready", "--watch", 1)
+    assert mirror.broker.rest("GET", "mirrors/old/ready?watchSeconds=soon").status == 400
