@@ -85,6 +85,11 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The mirror is more than a minute behind its source."}
 
+      - alert: OxbowMirrorSourceStillWritten
+        expr: delta(oxbow_mirror_left_behind_records[15m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "The source has records that a failover left behind. See oxbowctl mirrors describe."}
+
       - alert: OxbowMirrorGap
         expr: increase(oxbow_mirror_gap_records_total[15m]) > 0
         labels: {severity: critical}

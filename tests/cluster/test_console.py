@@ -144,6 +144,8 @@ def test_a_mirror_of_real_kafka_fails_over(peers, alone, console, request):
     console.submit("orders")
     console.shows("Failed over", console.card("orders").locator(".badge"))
     assert copy.batches() == source.batches()
+    source.write(range(3))
+    console.shows("The source has 3 records that this cluster lacks")
     assert copy.write(["here"]).offset() == 138
     console.follow("Overview")
     console.shows("Failover from old", console.card("Publish latency"))

@@ -4,7 +4,7 @@ import contextlib
 import threading
 
 import pytest
-from mirroring import Log, Mirror
+from mirroring import Log, Mirror, until
 
 
 @pytest.fixture
@@ -47,3 +47,19 @@ def test_ready_fails_while_a_producer_writes_at_the_source(mirror, source):
     mirror.ctl("watch", "--until-caught-up")
     mirror.ctl("ready", "--watch", 1)
     assert mirror.broker.rest("GET", "mirrors/old/ready?watchSeconds=soon").status == 400
+
+
+def test_records_at_the_source_after_the_failover_are_reported(mirror, source, broker):
+    def metric():
+        return [value for name, value in broker.metrics().items() if "mirror_left_behind_records" in name]
+
+    mirror.add(source)
+    mirror.fail_over()
+    mirror.ctl("verify")
+    source.write(range(130))
+    assert "130 later records exist only at the source" in mirror.ctl("verify", status=1)
+    until(lambda: metric() == [130], "the metric")
+    assert "130 records exist only at the source" in mirror.ctl("describe")
+    assert broker.events("mirror.left_behind")
+    mirror.ctl("delete")
+    until(lambda: not metric(), "the end of the watch")

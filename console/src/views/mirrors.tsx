@@ -99,6 +99,12 @@ function MirroredTopicView({ mirror, topic }: { mirror: string; topic: MirroredT
           </div>
         )}
       </header>
+      {topic.state === "STOPPED" && topic.lag > 0 && (
+        <Notice tone="bad">
+          The source has {plural(topic.lag, "record")} that this cluster lacks. If the number grows, a producer still
+          writes there.
+        </Notice>
+      )}
       <Table
         rows={topic.partitions}
         id={(row) => row.partition}

@@ -24,6 +24,7 @@ struct mirror_job {
     struct ox_mirror_verification *verifications; // of whole partitions, or of their last batches
     size_t n_verifications, verifications_cap, at;
     struct ox_mirror_verify verify;
+    struct ox_op leftovers;
     // A few last batches are compared at a time, so that a distant source does not cost a round trip for each.
     struct mirror_lane {
         struct ox_op op; // finishes when no verification is left

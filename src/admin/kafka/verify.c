@@ -1,11 +1,17 @@
 // verify.c - has the owner of each partition compare it with the source, one partition after another.
 #include "admin/kafka/job.h"
+#include "kafka/mirror/control/leftovers.h"
+
+static const struct ox_mirror_partition_view *partition_of(const struct mirror_job *job,
+                                                           const struct ox_mirror_verification *v)
+{
+    return &ox_mirror_view_find(job->describe.mirrors, v->topic)->partitions[v->partition];
+}
 
 // A leader may have found a difference that compaction hides by now.
 static const char *partition_failure(const struct mirror_job *job, const struct ox_mirror_verification *v)
 {
-    const struct ox_mirror_partition_view *p =
-        &ox_mirror_view_find(job->describe.mirrors, v->topic)->partitions[v->partition];
+    const struct ox_mirror_partition_view *p = partition_of(job, v);
     return p->row.suspect && !p->retrying ? p->error : NULL;
 }
 
@@ -21,10 +27,31 @@ static ox_step verify_answer(struct mirror_job *job)
                                 (json_int_t)v->to, "identicalBatches", (json_int_t)v->identical, "compactedBatches",
                                 (json_int_t)v->compacted, "bytes", (json_int_t)v->bytes, "from",
                                 v->begun ? json_integer(v->from) : NULL, "difference", v->difference, "error", error);
+        const struct ox_mirror_partition_view *p = partition_of(job, v);
+        bool left_behind = p->state == OX_MIRROR_STOPPED && p->lag.records > 0;
+        if (left_behind)
+            json_object_set_new(row, "leftBehind", json_integer(p->lag.records));
         json_array_append_new(rows, row);
-        equal &= !v->difference && !error;
+        equal &= !v->difference && !error && !left_behind;
     }
     return mirror_job_answer(job, json_pack("{s:b, s:o}", "equal", equal, "partitions", rows));
+}
+
+static ox_step verify_searched(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    for (struct ox_mirror_verification *v = job->verifications; s->err && v < job->verifications + job->n_verifications; v++)
+        if (partition_of(job, v)->state == OX_MIRROR_STOPPED && !v->error && !v->difference)
+            v->error = ox_asprintf("the source's end is not known: %s", ox_err_text(s->err));
+    return verify_answer(job);
+}
+
+static ox_step verify_find_leftovers(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    ox_seq_bind(s, &job->leftovers, "admin.mirror.leftovers");
+    ox_mirror_find_leftovers(job->server->mirrors, &job->leftovers, job->describe.mirrors);
+    return OX_WAIT(s, verify_searched);
 }
 
 static ox_step verify_next(struct ox_seq *s);
@@ -61,7 +88,7 @@ static ox_step verify_next(struct ox_seq *s)
     if (!job->r->connection || !job->server->serving)
         return OX_FINISH(s, OX_E_SHUTDOWN);
     if (job->at == job->n_verifications)
-        return verify_answer(job);
+        return OX_GOTO(s, verify_find_leftovers);
     job->verify.verification = &job->verifications[job->at];
     ox_seq_bind(s, &job->verify.op, "admin.mirror.verify");
     ox_mirror_verify(job->server, &job->verify);

@@ -95,7 +95,9 @@ static void topic_print_notes(const json_t *mirror, const json_t *topic)
     if (ox_json_text(topic, "warning"))
         ctl_print_line("%s: %s", name, ox_json_text(topic, "warning"));
     if (strcmp(ctl_text_of(topic, "state"), "STOPPED") == 0 && ox_json_int(topic, "lag") > 0)
-        ctl_print_line("%s: at least %lld records had not been copied at the failover", name, ox_json_int(topic, "lag"));
+        ctl_print_line("%s: at least %lld records exist only at the source: they were written after the failover, or "
+                       "had not been copied",
+                       name, ox_json_int(topic, "lag"));
     topic_print_groups(mirror, name, "skipped", "is in use here, so its offsets are not copied");
     topic_print_groups(mirror, name, "behind", "is behind its offset at the source, so it reads records again here");
 }
@@ -189,6 +191,8 @@ void ctl_show_mirror_verify(const json_t *answer)
             ctl_table_add(&table, "DIFFERENT at offset %lld: %s", ox_json_int(p, "next"), ox_json_text(p, "difference"));
         else if (ox_json_text(p, "error"))
             ctl_table_add(&table, "NOT VERIFIED: %s", ox_json_text(p, "error"));
+        else if (ox_json_int(p, "leftBehind") > 0)
+            ctl_table_add(&table, "INCOMPLETE: %lld later records exist only at the source", ox_json_int(p, "leftBehind"));
         else
             ctl_table_add(&table, "%s", ox_json_int(p, "from") < ox_json_int(p, "to") ? "equal" : "nothing to compare");
     }

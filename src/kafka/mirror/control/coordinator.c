@@ -136,7 +136,20 @@ static struct coordinator *coordinator_new(struct mirror *mirror)
     c->released_ns = ox_now_ns(mirror->all->loop);
     ox_op_init(&c->round, mirror->all->loop, coordinator_round_done, "mirror.round");
     ox_op_init(&c->state.op, mirror->all->loop, coordinator_loaded, "mirror.state.get");
+    OX_CLEANUP(ox_free_ptr)
+    char *labels = ox_asprintf("mirror=\"%s\"", mirror->name);
+    ox_metric_init(&c->left_behind, mirror->all->shard->metrics, OX_METRIC_GAUGE, "oxbow_mirror_left_behind_records",
+                   "Records that only the source has, in topics that have failed over.", labels);
     return c;
+}
+
+static void coordinator_free(struct coordinator *c)
+{
+    status_fini(&c->mirror->status);
+    group_snapshot_free(&c->deferred);
+    ox_metric_fini(&c->left_behind);
+    c->mirror->coordinator = NULL;
+    ox_free(c);
 }
 
 void coordinator_advance(struct mirror *mirror)
@@ -160,11 +173,8 @@ void coordinator_advance(struct mirror *mirror)
     if (ox_op_pending(&c->round) || ox_op_pending(&c->state.op))
         return;
     uint64_t due_ns = !log || c->changed ? c->after_ns : OX_MAX(c->after_ns, c->refresh_ns);
-    if (!ours && !c->discovering) {
-        status_fini(&mirror->status);
-        group_snapshot_free(&c->deferred);
-        mirror->coordinator = NULL;
-        ox_free(c);
+    if (!ours && !c->discovering && !c->watching) {
+        coordinator_free(c);
         mirrors_wake(m); // a deleted mirror can be forgotten now
     } else if (ours && now < due_ns) {
         mirrors_wake_at(m, due_ns);

@@ -11,7 +11,7 @@ struct coordinator {
     struct ox_state_get state; // loads the log
     struct ox_op round;
     bool changed; // the plan or a row has changed since the round began
-    bool discovering;
+    bool discovering, watching;
     bool detour;                     // the survey was interrupted, and is to be repeated at another address
     unsigned detours;                // since the last survey that succeeded
     size_t copying;                  // topics of the last round that had fetched in all partitions
@@ -24,6 +24,7 @@ struct coordinator {
     bool silent;                     // the last survey failed
     int64_t calm_ms;                 // the wall time of the last round in which no topic was STOPPING
     struct group_snapshot *deferred; // see struct ox_mirror_sync
+    struct ox_metric left_behind;
 };
 
 // Call it when the plan or a row has changed.
@@ -34,6 +35,10 @@ void coordinator_advance(struct mirror *mirror);
 void coordinator_note_asking(struct coordinator *c);
 // Adds the topics of a listing that the patterns ask for, in the background.
 void coordinator_discover(struct coordinator *c, const struct oxk_metadata_response *listing);
+
+// watch.c
+// Records in the background how far the source has grown in the topics that have failed over.
+void watch_start(struct coordinator *c);
 
 // round.c
 // Takes each topic of the plan as far as it can go now, and finishes c->round.

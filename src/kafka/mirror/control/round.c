@@ -343,6 +343,7 @@ static ox_step round_surveyed(struct ox_seq *s)
         notes_move(&c->mirror->status.topic_warnings, &r->warnings);
         coordinator_discover(c, r->survey.listing);
     }
+    watch_start(c);
     return OX_GOTO(s, round_edit_topics);
 }
 

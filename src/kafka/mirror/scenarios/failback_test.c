@@ -238,6 +238,37 @@ static void test_the_rows_of_a_later_run_do_not_block_a_restored_plan(void **sta
     fail_over(b);
 }
 
+// Scenario 75.
+static void test_a_source_that_grows_after_the_failover_is_remembered(void **state)
+{
+    PAIR;
+    start(a, b, 1, 5);
+    fail_over(b);
+    fill(a, 3);
+    fill(b, 20);
+    pass(b, 10000);
+    assert_int_equal(shown(b, -1, "lag").number, 3);
+    ox_sim_net_partition(a->rig.node, b->rig.node, true);
+    kafka_world_crash(b);
+    assert_int_equal(shown(b, 0, "sourceOffset").number, 8);
+    assert_int_equal(shown(b, 0, "lastMirroredOffset").number, 5);
+}
+
+static void test_a_failback_leaves_nothing_behind(void **state)
+{
+    PAIR;
+    start(a, b, 1, 5);
+    fail_over(b);
+    fill(b, 4);
+    DO(a, ADD);
+    assert_copied(b, a, 0);
+    pass(b, 10000);
+    fail_over(a);
+    fill(a, 2);
+    pass(b, 10000);
+    assert_int_equal(shown(b, -1, "lag").number, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -250,6 +281,8 @@ int main(void)
         PAIR_TEST(test_a_failover_that_the_metadata_has_lost_is_shown),
         PAIR_TEST(test_a_restored_plan_without_its_rows_truncates_nothing),
         PAIR_TEST(test_the_rows_of_a_later_run_do_not_block_a_restored_plan),
+        PAIR_TEST(test_a_source_that_grows_after_the_failover_is_remembered),
+        PAIR_TEST(test_a_failback_leaves_nothing_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

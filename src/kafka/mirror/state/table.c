@@ -162,6 +162,17 @@ enum ox_err table_overwrite(struct ox_state_log *log, const char *mirror, const 
     return OX_OK;
 }
 
+bool table_raise_source_end(struct ox_state_log *log, const char *mirror, const char *topic,
+                            const struct oxk_mirror_record_row *row)
+{
+    struct entry *e = entry_find(log, mirror, topic, row->partition);
+    if (!e || e->row.run != row->run || e->row.stage < STAGE_SEALED || e->row.source_end >= row->source_end)
+        return false;
+    e->row.source_end = row->source_end;
+    entry_write(log, RECORD_ROWS, e);
+    return true;
+}
+
 void table_list(const struct ox_state_log *log, struct ox_arena *arena, struct oxk_mirror_record *record)
 {
     uint64_t now = table_now_ns(log);

@@ -1,0 +1,124 @@
+// leftovers.c - lists the source's ends, and asks about its own mirrors if one of them has moved.
+#include "kafka/mirror/control/leftovers.h"
+
+#include "kafka/mirror/source/offsets.h"
+#include "kafka/mirror/state/registry.h"
+#include "kafka/mirror/sync/lineage.h"
+
+struct search {
+    struct ox_seq seq;
+    struct ox_mirrors *all;
+    struct ox_mirror_view *view;
+    struct source_offsets ends;
+    struct ox_mirror_lineage lineage; // of the topics that have grown
+    struct ox_mirror_item *items;     // with the indexes of the view's topics
+};
+
+static struct search *search_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct search, seq);
+}
+
+// False for another topic that has been created under the same name.
+static bool topic_has_grown(const struct search *q, const struct ox_mirror_topic_view *topic)
+{
+    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    if (!source || (!ox_kafka_uuid_is_zero(source->id) && !ox_kafka_uuid_equal(source->id, topic->id)))
+        return false;
+    for (int32_t i = 0; i < topic->n_partitions; i++)
+        if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.source_end)
+            return true;
+    return false;
+}
+
+// Of two failovers, the later one has the higher last mirrored offsets.
+static bool topic_was_taken_back(const struct ox_mirror_topic_view *topic, const struct ox_mirror_lineage_topic *lineage)
+{
+    for (int32_t i = 0; i < topic->n_partitions; i++)
+        if (lineage->offsets[i] > topic->partitions[i].row.last_mirrored_offset)
+            return true;
+    return lineage->item->err != OX_OK;
+}
+
+static void topic_take_ends(struct ox_mirror_topic_view *topic, const struct source_offsets *ends)
+{
+    for (int32_t i = 0; i < topic->n_partitions; i++) {
+        struct ox_mirror_partition_view *p = &topic->partitions[i];
+        int64_t end = source_offsets_find(ends, topic->name, i);
+        if (end <= p->row.source_end || p->row.end < 0)
+            continue;
+        p->row.source_end = end;
+        p->lag.records = OX_MAX(end - p->row.end, 0);
+    }
+}
+
+static ox_step search_take_ends(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    for (const struct ox_mirror_lineage_topic *l = q->lineage.topics; l < q->lineage.topics + q->lineage.n_topics; l++) {
+        struct ox_mirror_topic_view *topic = &q->view->topics[l->item - q->items];
+        if (!topic_was_taken_back(topic, l))
+            topic_take_ends(topic, &q->ends);
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static void search_want_lineage(struct search *q, size_t index)
+{
+    const struct ox_mirror_topic_view *topic = &q->view->topics[index];
+    int64_t *offsets = ox_calloc((size_t)topic->n_partitions, sizeof *offsets);
+    for (int32_t i = 0; i < topic->n_partitions; i++)
+        offsets[i] = -1;
+    q->items[index].name = topic->name;
+    q->lineage.topics[q->lineage.n_topics++] =
+        (struct ox_mirror_lineage_topic){.item = &q->items[index], .n_partitions = topic->n_partitions, .offsets = offsets};
+}
+
+static ox_step search_ask_lineage(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    q->items = ox_calloc(q->view->n_topics, sizeof *q->items);
+    q->lineage.topics = ox_calloc(q->view->n_topics, sizeof *q->lineage.topics);
+    for (size_t i = 0; i < q->view->n_topics; i++)
+        if (topic_has_grown(q, &q->view->topics[i]))
+            search_want_lineage(q, i);
+    if (q->lineage.n_topics == 0)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &q->lineage.op, "mirror.leftovers.lineage");
+    ox_kafka_mirror_lineage(q->all->server, &q->lineage);
+    return OX_THEN(s, search_take_ends);
+}
+
+static ox_step search_list_ends(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    for (size_t i = 0; i < q->view->n_topics; i++)
+        if (q->view->topics[i].state == OX_MIRROR_STOPPED)
+            survey_want(&q->ends.survey, q->view->topics[i].name);
+    if (ox_map_count(&q->ends.survey.topics) == 0)
+        return OX_FINISH(s, OX_OK);
+    q->lineage.source = ox_mirror_source(q->all, q->view->name);
+    ox_seq_bind(s, &q->ends.op, "mirror.leftovers.ends");
+    source_offsets_start(&q->ends, ox_mirror_source(q->all, q->view->name));
+    return OX_THEN(s, search_ask_lineage);
+}
+
+static void search_done(struct ox_seq *s)
+{
+    struct search *q = search_of(s);
+    for (size_t i = 0; i < q->lineage.n_topics; i++)
+        ox_free(q->lineage.topics[i].offsets);
+    ox_free(q->lineage.topics);
+    ox_free(q->items);
+    ox_source_unref(q->lineage.source);
+    survey_fini(&q->ends.survey);
+    ox_free(q);
+}
+
+void ox_mirror_find_leftovers(struct ox_mirrors *m, struct ox_op *op, struct ox_mirror_view *view)
+{
+    struct search *q = ox_malloc(sizeof *q);
+    q->all = m;
+    q->view = view;
+    ox_seq_start_op(&q->seq, op->loop, op, "mirror.leftovers", search_list_ends, search_done);
+}

@@ -1,0 +1,12 @@
+// leftovers.h - records that only the source has, in topics that have failed over.
+#ifndef KAFKA_MIRROR_CONTROL_LEFTOVERS_H
+#define KAFKA_MIRROR_CONTROL_LEFTOVERS_H
+
+#include "kafka/mirror/control/describe.h"
+
+// Asks the source for the ends of a described mirror's STOPPED topics, and raises the source offset and the lag of their
+// partitions to them. A topic that the source has taken back in a failback is left as it is. The view must live, and
+// the caller must hold the server, until it is done. Errors: those of source/offsets.h and sync/lineage.h.
+void ox_mirror_find_leftovers(struct ox_mirrors *m, struct ox_op *op, struct ox_mirror_view *view);
+
+#endif

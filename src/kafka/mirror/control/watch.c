@@ -1,0 +1,98 @@
+// watch.c - the coordinator's periodic search for records that producers write to the source after a failover.
+#include "kafka/mirror/control/coordinator.h"
+#include "kafka/mirror/control/leftovers.h"
+
+struct watch {
+    struct ox_seq seq;
+    struct coordinator *coordinator;
+    struct ox_mirror_describe describe;
+    struct ox_op search;
+};
+
+static struct watch *watch_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct watch, seq);
+}
+
+static int64_t records_add(int64_t sum, int64_t records)
+{
+    return sum + OX_MIN(OX_MAX(records, 0), INT64_MAX - sum);
+}
+
+// Returns the records that only the source has. A producer that goes on is logged whenever they pass a power of two.
+static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_log *log,
+                                  const struct ox_mirror_topic_view *topic)
+{
+    int64_t records = 0;
+    bool grown = false;
+    for (const struct ox_mirror_partition_view *p = topic->partitions; p < topic->partitions + topic->n_partitions; p++) {
+        grown |= table_raise_source_end(log, mirror->name, topic->name, &p->row);
+        records = records_add(records, p->lag.records);
+    }
+    int64_t before = OX_MAX(topic->lag.records, 0);
+    if (grown && (records ^ before) > before)
+        ox_warn(mirror->all->log, "mirror.left_behind", "mirror=%s topic=%s records=%lld reason=" OX_LOG_Q,
+                mirror->name, topic->name, (long long)records,
+                "the source has records that were not copied before the failover: stop its producers");
+    return records;
+}
+
+// What was found earlier still counts if the source does not answer.
+static ox_step watch_record(struct ox_seq *s)
+{
+    struct watch *w = watch_of(s);
+    struct mirror *mirror = w->coordinator->mirror;
+    const struct ox_mirror_view *view = w->describe.mirrors;
+    struct ox_state_log *log = ox_state_find(&mirror->all->logs, ox_state_partition(mirror->name));
+    int64_t records = 0;
+    for (size_t i = 0; log && i < view->n_topics; i++)
+        if (view->topics[i].state == OX_MIRROR_STOPPED)
+            records = records_add(records, watch_record_topic(mirror, log, &view->topics[i]));
+    w->coordinator->left_behind.value = records;
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step watch_search(struct ox_seq *s)
+{
+    struct watch *w = watch_of(s);
+    ox_seq_bind(s, &w->search, "mirror.watch.search");
+    ox_mirror_find_leftovers(w->coordinator->mirror->all, &w->search, w->describe.mirrors);
+    return OX_WAIT(s, watch_record);
+}
+
+static ox_step watch_describe(struct ox_seq *s)
+{
+    struct watch *w = watch_of(s);
+    w->describe.mirror = w->coordinator->mirror->name;
+    ox_seq_bind(s, &w->describe.op, "mirror.watch.describe");
+    ox_mirror_describe(w->coordinator->mirror->all, &w->describe);
+    return OX_THEN(s, watch_search);
+}
+
+static void watch_done(struct ox_seq *s, enum ox_err err)
+{
+    struct watch *w = watch_of(s);
+    struct ox_mirrors *m = w->coordinator->mirror->all;
+    (void)err;
+    w->coordinator->watching = false;
+    mirrors_wake(m);
+    ox_mirror_describe_fini(&w->describe);
+    ox_kafka_release(m->server);
+    ox_free(w);
+}
+
+void watch_start(struct coordinator *c)
+{
+    bool stopped = false;
+    PLAN_EACH(&c->mirror->plan, t)
+        stopped |= t->phase == PHASE_STOPPED;
+    if (!stopped)
+        c->left_behind.value = 0;
+    if (!stopped || c->watching)
+        return;
+    struct watch *w = ox_malloc(sizeof *w);
+    w->coordinator = c;
+    c->watching = true;
+    ox_kafka_hold(c->mirror->all->server);
+    ox_seq_start(&w->seq, c->round.loop, "mirror.watch", watch_describe, watch_done);
+}
