@@ -63,3 +63,18 @@ def test_records_at_the_source_after_the_failover_are_reported(mirror, source, b
     assert broker.events("mirror.left_behind")
     mirror.ctl("delete")
     until(lambda: not metric(), "the end of the watch")
+
+
+def test_ready_names_a_conflict_and_its_remedies(mirror, source, broker):
+    copy = mirror.add(source)
+    for group in ("rehearsed", "moved"):
+        copy.commit(10, group)
+        source.commit(4, group)
+    mirror.wait_for_syncs()
+    conflict = problems(mirror, "--watch", 0)["conflicting"]
+    assert "oxbowctl groups delete" in conflict and "mirror.groups.exclude" in conflict
+    broker.ctl("groups", "delete", "rehearsed")
+    mirror.ctl("update", "--config", "mirror.groups.exclude=moved")
+    mirror.wait_for_syncs()
+    mirror.ctl("ready", "--watch", 0)
+    assert (copy.committed("rehearsed"), copy.committed("moved")) == (4, 10)

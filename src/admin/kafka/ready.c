@@ -72,7 +72,7 @@ static void ready_note_groups(const struct mirror_job *job, json_t *list, enum o
         ready_note(list, ox_mirror_group_list_names[kind], topic, "group '%s' %s", groups->texts[i], meaning);
 }
 
-static void ready_note_groups_behind(const struct mirror_job *job, json_t *problems, const char *topic)
+static void ready_check_groups(const struct mirror_job *job, json_t *problems, const char *topic)
 {
     const char *awaited = job->describe.mirrors->status.groups.awaited;
     OX_CLEANUP(ox_free_ptr)
@@ -80,6 +80,11 @@ static void ready_note_groups_behind(const struct mirror_job *job, json_t *probl
                                 "up, and its open transactions have ended",
                                 awaited ? "topic " : "the mirror", awaited ? awaited : "");
     ready_note_groups(job, problems, OX_MIRROR_GROUPS_BEHIND, topic, meaning);
+    ready_note_groups(
+        job, problems, OX_MIRROR_GROUPS_CONFLICTING, topic,
+        "is in use both here and at the source. To take the source's offsets, stop its consumers here, and "
+        "delete all its offsets here with `oxbowctl groups delete`. To keep those, add the group "
+        "to " OX_MIRROR_GROUPS_EXCLUDE);
 }
 
 // Returns the topic's row of the answer.
@@ -117,7 +122,7 @@ static json_t *ready_check_topic(const struct mirror_job *job, const struct ox_m
                       name, "had members at the source at the last sync; what they read after the failover is read again here");
     ready_note_groups(job, warnings, OX_MIRROR_GROUPS_SKIPPED, name, "is in use here, so its offsets are not copied");
     if (!job->catching_up)
-        ready_note_groups_behind(job, problems, name);
+        ready_check_groups(job, problems, name);
     if (sum.missing)
         ready_note_groups(job, warnings, OX_MIRROR_GROUPS_AHEAD, name,
                           "has read beyond the copy, and would continue at its end");

@@ -99,6 +99,7 @@ static void topic_print_notes(const json_t *mirror, const json_t *topic)
                        "had not been copied",
                        name, ox_json_int(topic, "lag"));
     topic_print_groups(mirror, name, "skipped", "is in use here, so its offsets are not copied");
+    topic_print_groups(mirror, name, "conflicting", "has also committed at the source, but keeps its offsets here");
     topic_print_groups(mirror, name, "behind", "is behind its offset at the source, so it reads records again here");
 }
 

@@ -128,6 +128,40 @@ static void test_a_sync_does_not_delay_the_start_of_a_copy(void **state)
     assert_true(ox_now_ns(b->rig.loop) - before_ns < 500 * OX_MS);
 }
 
+// Scenario 76.
+static void test_a_local_commit_wins(void **state)
+{
+    PAIR;
+    start(a, b, 1, 100);
+    commit_offset(a, 80);
+    pass(b, 5000);
+    commit_offset(b, 90);
+    commit_offset(b, 10);
+    kafka_world_crash(b);
+    pass(b, 10000);
+    assert_int_equal(committed_offset(b), 10);
+    assert_true(is_listed(b, "skipped") && !is_listed(b, "conflicting"));
+    fail_over(b);
+    assert_int_equal(committed_offset(b), 10);
+}
+
+static void test_a_group_that_commits_on_both_clusters_is_a_conflict(void **state)
+{
+    PAIR;
+    start(a, b, 1, 100);
+    commit_offset(a, 20);
+    pass(b, 5000);
+    commit_offset(b, 100);
+    commit_offset(a, 80);
+    kafka_world_crash(b);
+    pass(b, 10000);
+    assert_true(is_listed(b, "conflicting"));
+    assert_int_equal(committed_offset(b), 100);
+    commit_offset(b, 80);
+    pass(b, 5000);
+    assert_false(is_listed(b, "conflicting"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -137,6 +171,8 @@ int main(void)
         PAIR_TEST(test_an_offset_waits_for_the_marker_of_an_open_transaction),
         PAIR_TEST(test_offsets_advance_although_the_copy_always_lags),
         PAIR_TEST(test_a_sync_does_not_delay_the_start_of_a_copy),
+        PAIR_TEST(test_a_local_commit_wins),
+        PAIR_TEST(test_a_group_that_commits_on_both_clusters_is_a_conflict),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

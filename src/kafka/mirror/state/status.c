@@ -6,7 +6,8 @@
 
 #define NAMED_MAX 100u // groups of one topic in one list of a report
 
-const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource", "behind"};
+const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS] = {"skipped", "ahead", "activeAtSource", "behind",
+                                                                       "conflicting"};
 
 const char *ox_mirror_state_name(int state)
 {

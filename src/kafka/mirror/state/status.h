@@ -6,10 +6,11 @@
 #include "kafka/mirror/state/notes.h"
 
 enum ox_mirror_group_list {
-    OX_MIRROR_GROUPS_SKIPPED, // the group has members here, or has committed a higher offset since the topic was added
-    OX_MIRROR_GROUPS_AHEAD,   // its offset is beyond the copy, and was lowered to the end of the copy
-    OX_MIRROR_GROUPS_ACTIVE,  // it has members at the source
-    OX_MIRROR_GROUPS_BEHIND,  // its offset here is lower than the source's, which waits for records to be copied
+    OX_MIRROR_GROUPS_SKIPPED,     // the group has members here, or has committed here since the topic was added
+    OX_MIRROR_GROUPS_AHEAD,       // its offset is beyond the copy, and was lowered to the end of the copy
+    OX_MIRROR_GROUPS_ACTIVE,      // it has members at the source
+    OX_MIRROR_GROUPS_BEHIND,      // its offset here is lower than the source's, which waits for records to be copied
+    OX_MIRROR_GROUPS_CONFLICTING, // it is skipped, and its offset at the source is not the one that was last copied
     OX_MIRROR_GROUP_LISTS
 };
 extern const char *const ox_mirror_group_list_names[OX_MIRROR_GROUP_LISTS]; // in JSON

@@ -40,11 +40,18 @@ struct arrival {
 static void arrival_store(struct ox_state_log *log, const struct arrival *a, const struct oxk_offsets_record_commit *old)
 {
     if (old && old->retention_ms == RETENTION_IMPORTED && old->offset == a->commit.offset &&
-        strcmp(old->metadata, a->commit.metadata) == 0 && a->commit.time_ms - old->time_ms < RENEW_MS)
+        old->imported == a->commit.imported && strcmp(old->metadata, a->commit.metadata) == 0 &&
+        a->commit.time_ms - old->time_ms < RENEW_MS)
         return;
     if (!group_find(log->state, a->record.group_id))
         group_create(log->state, a->record.group_id);
     ox_state_change(log, RECORD_OFFSETS, &a->record);
+}
+
+// A group that has moved here leaves its offset at the source as it was last copied.
+static bool arrival_conflicts(const struct arrival *a, const struct oxk_offsets_record_commit *old)
+{
+    return !old || (old->offset != a->source_offset && old->imported != a->commit.imported);
 }
 
 // A local commit from before the run may refer to records that a failback removed.
@@ -56,8 +63,10 @@ static void arrival_apply(struct import *im, struct arrival *a)
     const struct oxk_offsets_record_commit *old =
         topic && ox_kafka_uuid_equal(topic->id, a->record.topic_id) ? offset_committed(partition) : NULL;
     bool local = old && old->retention_ms != RETENTION_IMPORTED && old->time_ms >= a->run;
-    if ((g && group_size(g) > 0) || offset_is_pending(partition) || (local && old->offset > a->commit.offset)) {
+    if ((g && group_size(g) > 0) || offset_is_pending(partition) || local) {
         import_name(im, OX_MIRROR_GROUPS_SKIPPED, a->index);
+        if (arrival_conflicts(a, old))
+            import_name(im, OX_MIRROR_GROUPS_CONFLICTING, a->index);
         return;
     }
     int64_t safe = OX_MAX(old ? old->offset : 0, a->fallback);
@@ -66,6 +75,7 @@ static void arrival_apply(struct import *im, struct arrival *a)
     if (a->fallback >= 0 && safe < a->source_offset) {
         import_name(im, OX_MIRROR_GROUPS_BEHIND, a->index);
         a->commit.offset = OX_MIN(a->commit.offset, safe);
+        a->commit.imported = a->commit.offset + 1;
         metadata = ox_strdup(old ? old->metadata : "");
         a->commit.metadata = metadata;
     }
@@ -93,6 +103,7 @@ static enum ox_err import_row(struct import *im, json_t *row, size_t index)
     a.commit.offset = offset;
     a.source_offset = fallback ? json_integer_value(json_array_get(row, 5)) : offset;
     a.fallback = fallback ? json_integer_value(fallback) : -1;
+    a.commit.imported = OX_MIN(a.source_offset, INT64_MAX - 1) + 1;
     arrival_apply(im, &a);
     return OX_OK;
 }

@@ -247,14 +247,14 @@ static ox_step run_begin(struct ox_seq *s)
     return OX_WAIT(s, run_found_brokers);
 }
 
-// A group stays behind until a run has read its offsets in that topic again, which none does after the failover.
-static void run_keep_groups_behind(struct run *run, const struct ox_mirror_groups_report *before)
+// A group stays in the list until a run has read its offsets in that topic again, which none does after the failover.
+static void run_keep_list(struct run *run, enum ox_mirror_group_list list)
 {
-    const struct ox_map *behind = &run->report.lists[OX_MIRROR_GROUPS_BEHIND];
-    OX_MAP_EACH_OF(&before->lists[OX_MIRROR_GROUPS_BEHIND], const struct note, node, note) {
-        bool stays = !sync_topic_find(run->sync, note->name) || (run->report.error && !notes_last(behind, note->name));
+    OX_MAP_EACH_OF(&run->sync->status->groups.lists[list], const struct note, node, note) {
+        bool stays = !sync_topic_find(run->sync, note->name) ||
+                     (run->report.error && !notes_last(&run->report.lists[list], note->name));
         for (size_t i = 0; stays && i < note->count; i++)
-            groups_report_name(&run->report, OX_MIRROR_GROUPS_BEHIND, note->name, note->texts[i]);
+            groups_report_name(&run->report, list, note->name, note->texts[i]);
     }
 }
 
@@ -265,7 +265,8 @@ static void run_done(struct ox_seq *s)
     if (error && run->sync->final)
         ox_warn(run->server->shard->log, "mirror.groups.stale", "mirror=%s error=" OX_LOG_Q, run->sync->mirror, error);
     run->report.synced = (int64_t)ox_map_count(&run->synced);
-    run_keep_groups_behind(run, &run->sync->status->groups);
+    run_keep_list(run, OX_MIRROR_GROUPS_BEHIND);
+    run_keep_list(run, OX_MIRROR_GROUPS_CONFLICTING);
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
     notes_fini(&run->synced);
