@@ -146,10 +146,9 @@ def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites)
     source = Log(sites[0], "t").create().write(range(15))
     with socket.create_server(("127.0.0.1", 0)) as silent, MetadataEditor(sites[0].kafka_port) as link:
         node = {"node_id": 99, "host": "127.0.0.1", "port": silent.getsockname()[1]}
-        link.edit = lambda body: not body.topics and {"brokers": [node, *map(vars, body.brokers)]}
         mirror = Mirror(sites[1]).create(link, refresh_ms=3600000)
         copy = mirror.add(source)
-        until(lambda: mirror.describe().get("groups"), "the first sync")
+        link.edit = lambda body: not body.topics and {"brokers": [node, *map(vars, body.brokers)]}
         source.commit(7)
         assert "listing the groups" in mirror.fail_over()
     assert copy.committed() == 7

@@ -78,3 +78,19 @@ def test_ready_names_a_conflict_and_its_remedies(mirror, source, broker):
     mirror.wait_for_syncs()
     mirror.ctl("ready", "--watch", 0)
     assert (copy.committed("rehearsed"), copy.committed("moved")) == (4, 10)
+
+
+def test_caught_up_includes_the_first_sync_of_groups(broker, shared_broker, source):
+    mirror, other = Mirror(broker).create(shared_broker, refresh_ms=3600000), Log(shared_broker, f"{source.name}-out")
+    source.commit(7)
+    assert mirror.add(source).committed() == 7
+
+    mirror.ctl("pause", "--all-topics")
+    source.write([10])
+    other.create().write(range(5)).commit(3)
+    mirror.ctl("add", "--topics", other.name, "--wait", "--timeout", 1, status=1)
+    assert f"newer offsets wait for records of topic {source.name}" in mirror.ctl("describe")
+    assert {"unsynced", "behind"} <= set(problems(mirror, "--topics", other.name, "--watch", 0))
+    mirror.ctl("resume", "--all-topics")
+    mirror.ctl("watch", "--until-caught-up")
+    assert Log(broker, other.name).committed() == 3

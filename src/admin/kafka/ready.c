@@ -121,6 +121,8 @@ static json_t *ready_check_topic(const struct mirror_job *job, const struct ox_m
     ready_note_groups(job, warnings, OX_MIRROR_GROUPS_ACTIVE,
                       name, "had members at the source at the last sync; what they read after the failover is read again here");
     ready_note_groups(job, warnings, OX_MIRROR_GROUPS_SKIPPED, name, "is in use here, so its offsets are not copied");
+    if (!topic->groups_synced)
+        ready_note(problems, "unsynced", name, "the offsets of its groups have not been copied yet");
     if (!job->catching_up)
         ready_check_groups(job, problems, name);
     if (sum.missing)

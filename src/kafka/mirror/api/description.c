@@ -52,8 +52,10 @@ static json_t *topic_encode(const struct ox_mirror_topic_view *t)
                             ox_kafka_uuid_format(t->id).text, "partitionCount", t->n_partitions, "state",
                             ox_mirror_state_name((int)t->state), "paused", t->paused, "error", t->error, "warning",
                             t->warning, "failedOverAt", (json_int_t)t->failed_over_ms, "partitions", partitions);
-    if (t->partitions)
+    if (t->partitions) {
         lag_encode(out, t->lag);
+        json_object_set_new(out, "groupsSynced", json_boolean(t->groups_synced));
+    }
     return out;
 }
 

@@ -96,6 +96,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         .id = t->id,
         .state = by_phase[t->phase],
         .paused = t->paused,
+        .groups_synced = status_is_synced(&whole->status, t->name, t->run),
         .error = text_keep(arena, notes_last(&whole->status.topic_errors, t->name)),
         .warning = text_keep(arena, notes_last(&whole->status.topic_warnings, t->name)),
         .failed_over_ms = t->failed_over_ms ? t->failed_over_ms : -1,

@@ -27,6 +27,7 @@ struct ox_mirror_topic_view {
     struct ox_kafka_uuid id;
     enum ox_mirror_state state; // that of its worst partition
     bool paused;
+    bool groups_synced; // at least once in this run; not in a brief description
     const char *error, *warning;
     int64_t failed_over_ms;
     int32_t n_partitions;

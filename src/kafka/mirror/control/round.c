@@ -2,9 +2,10 @@
 // the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
 #include "kafka/mirror/control/coordinator.h"
 
-#define EPOCH_MARGIN 10             // so that not every election at the source changes the leader epoch here
-#define NOTICE_NS (5 * OX_SEC)      // how long the leaders get to confirm that a topic is writable
-#define FIRST_SYNC_NS (700 * OX_MS) // after the first fetches of a topic, so that its leaders have reported
+#define EPOCH_MARGIN 10                // so that not every election at the source changes the leader epoch here
+#define NOTICE_NS (5 * OX_SEC)         // how long the leaders get to confirm that a topic is writable
+#define FIRST_SYNC_NS (100 * OX_MS)    // after the first fetches of a topic
+#define UNSETTLED_SYNC_NS (2 * OX_SEC) // after a sync that leaves the mirror not ready
 #define EDITS_AT_ONCE 64u
 
 // A topic that is not stopped.
@@ -286,6 +287,8 @@ static ox_step round_release(struct ox_seq *s)
 static ox_step round_sync_acls(struct ox_seq *s)
 {
     struct round *r = round_of(s);
+    if (r->sync.unsettled)
+        r->coordinator->refresh_ns = OX_MIN(r->coordinator->refresh_ns, ox_now_ns(s->loop) + UNSETTLED_SYNC_NS);
     if (!r->all->running)
         return OX_GOTO(s, round_release);
     coordinator_note_asking(r->coordinator);
@@ -356,7 +359,7 @@ static ox_step round_survey(struct ox_seq *s)
     size_t copying = 0;
     for (size_t i = 0; i < r->n_tasks; i++) {
         due |= r->tasks[i].planned->phase == PHASE_ADDING || task_is_sealed(&r->tasks[i]);
-        copying += r->tasks[i].stage == STAGE_COPYING;
+        copying += r->tasks[i].stage == STAGE_COPYING && !r->tasks[i].planned->paused;
     }
     c->refresh_ns = OX_MIN(due ? UINT64_MAX : c->refresh_ns, now + r->plan.refresh_ns);
     if (copying > c->copying)

@@ -28,6 +28,20 @@ void status_set_text(char **member, const char *text)
     *member = text ? ox_strdup(text) : NULL;
 }
 
+void status_set_synced(struct ox_mirror_status *status, const char *topic, int64_t run)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%lld", (long long)run);
+    notes_add(&status->synced_runs, topic, text);
+}
+
+bool status_is_synced(const struct ox_mirror_status *status, const char *topic, int64_t run)
+{
+    const char *text = notes_last(&status->synced_runs, topic);
+    int64_t synced;
+    return status->untracked || (text && ox_parse_i64(text, 0, INT64_MAX, &synced) == OX_OK && synced == run);
+}
+
 void groups_report_fail(struct ox_mirror_groups_report *report, const char *what, const char *why)
 {
     if (report->error)
@@ -60,6 +74,7 @@ void status_fini(struct ox_mirror_status *status)
     notes_fini(&status->topic_errors);
     notes_fini(&status->topic_warnings);
     groups_report_fini(&status->groups);
+    notes_fini(&status->synced_runs);
     ox_free(status->acls.error);
     ox_free(status->acls.skipped);
     *status = (struct ox_mirror_status){0};
@@ -119,6 +134,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
 {
     json_t *out = json_pack("{s:o, s:o}", "topicErrors", notes_encode(&status->topic_errors, false), "topicWarnings",
                             notes_encode(&status->topic_warnings, false));
+    json_object_set_new(out, "syncedRuns", notes_encode(&status->synced_runs, false));
     status_encode_shown(status, out);
     if (!status->surveyed) {
         json_object_del(out, "sourceReachable");
@@ -135,6 +151,8 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->skipped_topics, json_object_get(in, "skippedTopics"));
     notes_decode(&status->topic_errors, json_object_get(in, "topicErrors"));
     notes_decode(&status->topic_warnings, json_object_get(in, "topicWarnings"));
+    notes_decode(&status->synced_runs, json_object_get(in, "syncedRuns"));
+    status->untracked = in && !json_object_get(in, "syncedRuns");
     status->groups.at_ms = ox_json_int(groups, "at");
     status->groups.synced = ox_json_int(groups, "synced");
     status_set_text(&status->groups.error, ox_json_text(groups, "error"));

@@ -31,6 +31,8 @@ struct ox_mirror_status {
     struct ox_map skipped_topics;               // notes: why a topic that matches a pattern is not mirrored
     struct ox_map topic_errors, topic_warnings; // notes
     struct ox_mirror_groups_report groups;
+    struct ox_map synced_runs; // notes: by topic, the run for which the offsets of all groups have been stored once
+    bool untracked;            // it is from release 0.2.0, which does not tell that
     struct ox_mirror_acls_report {
         int64_t at_ms;         // wall time of the last sync; 0: there has been none
         int64_t synced;        // ACLs
@@ -40,6 +42,9 @@ struct ox_mirror_status {
 
 // Replaces a string of a status by a copy of `text`, which may be NULL.
 void status_set_text(char **member, const char *text);
+// Notes, and tells, that a sync has stored the offsets of all groups for a run of a topic.
+void status_set_synced(struct ox_mirror_status *status, const char *topic, int64_t run);
+bool status_is_synced(const struct ox_mirror_status *status, const char *topic, int64_t run);
 // Notes an error of the step `what` in a report, unless it has one.
 void groups_report_fail(struct ox_mirror_groups_report *report, const char *what, const char *why);
 // Adds a group to a list of a report, unless that is long enough for this topic.

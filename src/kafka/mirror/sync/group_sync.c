@@ -25,6 +25,7 @@ struct run {
     struct ox_mirror_sync *sync;
     struct ox_mirror_groups_report report;
     struct ox_map synced; // notes, of which only the names count: group ids
+    struct ox_map raised; // likewise: the topics in which offsets have been stored that were not early
     struct ox_source_call metadata;
     struct group_read read;
     struct group_snapshot *current; // or NULL
@@ -62,6 +63,8 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
         groups_report_name(&run->report, OX_MIRROR_GROUPS_BEHIND, topic->name, from->group);
     if (!row)
         return;
+    if (!early)
+        notes_add(&run->raised, topic->name, "");
     int64_t offset = OX_MIN(from->offset, row->end);
     struct group_import *import = &run->imports[ox_state_partition(from->group)];
     *OX_APPEND(import->offsets, import->count, import->cap) =
@@ -258,6 +261,17 @@ static void run_keep_list(struct run *run, enum ox_mirror_group_list list)
     }
 }
 
+static void run_judge_topics(struct run *run)
+{
+    const struct ox_mirror_groups_report *report = &run->report;
+    OX_MAP_EACH_OF(&run->sync->topics, const struct ox_mirror_sync_topic, node, t) {
+        bool behind = notes_last(&report->lists[OX_MIRROR_GROUPS_BEHIND], t->name) != NULL;
+        if (!report->error && (!behind || notes_last(&run->raised, t->name)))
+            status_set_synced(run->sync->status, t->name, t->run);
+        run->sync->unsettled |= report->error || behind || notes_last(&report->lists[OX_MIRROR_GROUPS_CONFLICTING], t->name);
+    }
+}
+
 static void run_done(struct ox_seq *s)
 {
     struct run *run = run_of(s);
@@ -267,9 +281,11 @@ static void run_done(struct ox_seq *s)
     run->report.synced = (int64_t)ox_map_count(&run->synced);
     run_keep_list(run, OX_MIRROR_GROUPS_BEHIND);
     run_keep_list(run, OX_MIRROR_GROUPS_CONFLICTING);
+    run_judge_topics(run);
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
     notes_fini(&run->synced);
+    notes_fini(&run->raised);
     ox_free(run);
 }
 

@@ -32,6 +32,7 @@ struct ox_mirror_sync {
     bool hurried;                    // the leaders wait for the end of this round, so it must not wait for them
     struct ox_mirror_status *status; // gets the report at the end of the run
     struct group_snapshot **deferred; // offsets that wait for the copies, or NULL. The caller keeps them for the next run
+    bool unsettled;                   // result: the report has something that `ready` waits for
 };
 
 // The topic of a name in sync->topics, or NULL.
