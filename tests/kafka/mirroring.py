@@ -120,8 +120,8 @@ class Log:
 
         return until(attempt, api)
 
-    def commit(self, offset: int, group: str | None = None, partition: int = 0) -> None:
-        partitions = [{"partition_index": partition, "committed_offset": offset}]
+    def commit(self, offset: int, group: str | None = None, partition: int = 0, metadata: str = "") -> None:
+        partitions = [{"partition_index": partition, "committed_offset": offset, "committed_metadata": metadata}]
         self.ask_coordinator("OffsetCommit", group, partitions=partitions)
 
     def committed(self, group: str | None = None, partition: int = 0) -> int:

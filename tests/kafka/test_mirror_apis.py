@@ -57,7 +57,7 @@ def test_every_scenario_names_existing_tests_or_a_reason():
     rows = re.findall(r"^\| (\d+) \|.*\| (.*) \|$", (TOP / "docs/design/mirror-scenarios.md").read_text(), re.M)
     files = [*TOP.glob("src/**/*_test.c"), *TOP.glob("tests/*/test_*.py")]
     tests = {name for file in files for name in re.findall(r"^(?:def|static void) (test_\w+)", file.read_text(), re.M)}
-    assert [int(number) for number, _ in rows] == [*range(1, 77)]
+    assert [int(number) for number, _ in rows] == [*range(1, 78)]
     for number, cell in rows:
         named = set(re.findall(r"`(test_\w+)`", cell))
         assert named <= tests and (named or cell.startswith("Does not apply: ")), (number, named - tests)

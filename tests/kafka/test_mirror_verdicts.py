@@ -94,3 +94,17 @@ def test_caught_up_includes_the_first_sync_of_groups(broker, shared_broker, sour
     mirror.ctl("resume", "--all-topics")
     mirror.ctl("watch", "--until-caught-up")
     assert Log(broker, other.name).committed() == 3
+
+
+def test_ready_names_the_unmirrored_topics_of_a_group(mirror, source, shared_broker):
+    names = "counter-words-repartition", "counter-counts-changelog", "counters-other-changelog", "unneeded"
+    repartition, changelog, _, unneeded = (Log(shared_broker, name).create().write([0]) for name in names)
+    for log in (source, repartition, unneeded):
+        log.commit(1, "counter", metadata="AgAAAYxk7Zq0")
+    mirror.add(source)
+    said = mirror.ctl("ready", "--watch", 0, status=1)
+    assert [name in said for name in names] == [True, True, False, True]
+    mirror.ctl("update", "--exclude", unneeded.name)
+    mirror.ctl("add", "--topics", f"{repartition.name},{changelog.name}", "--wait")
+    mirror.wait_for_syncs()
+    mirror.ctl("ready", "--watch", 0)

@@ -335,7 +335,7 @@ def test_a_refused_add_names_the_cause_and_changes_nothing(mirror, kafka, source
 
 
 def test_the_commands_of_the_guide_work(broker, kafka):
-    guide = (TOP / "docs/mirroring.md").read_text().partition("\n## Secured")[0]
+    guide = (TOP / "docs/mirroring.md").read_text().partition("\n## Kafka Streams")[0]
     script = "".join(re.findall(r"```sh\n(.*?)```", guide, re.S)).replace("kafka1:9092", kafka.bootstrap)
     for name in ("orders", "payments"):
         Log(kafka, name).create(3).write(range(5)).commit(2)

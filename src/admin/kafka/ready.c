@@ -85,6 +85,11 @@ static void ready_check_groups(const struct mirror_job *job, json_t *problems, c
         "is in use both here and at the source. To take the source's offsets, stop its consumers here, and "
         "delete all its offsets here with `oxbowctl groups delete`. To keep those, add the group "
         "to " OX_MIRROR_GROUPS_EXCLUDE);
+    const struct note *unmirrored = notes_get(&job->describe.mirrors->status.groups.unmirrored, topic);
+    for (size_t i = 0; i < unmirrored->count; i++)
+        ready_note(problems, "unmirrored", topic,
+                   "%s. Add them to the mirror. If they or the group are not needed here, list them in %s or %s",
+                   unmirrored->texts[i], OX_MIRROR_TOPICS_EXCLUDE, OX_MIRROR_GROUPS_EXCLUDE);
 }
 
 // Returns the topic's row of the answer.

@@ -62,6 +62,7 @@ void groups_report_fini(struct ox_mirror_groups_report *report)
 {
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_fini(&report->lists[i]);
+    notes_fini(&report->unmirrored);
     ox_free(report->error);
     ox_free(report->awaited);
     *report = (struct ox_mirror_groups_report){0};
@@ -111,6 +112,7 @@ json_t *groups_report_encode(const struct ox_mirror_groups_report *report)
     json_t *out = json_pack("{s:I, s:o}", "at", (json_int_t)report->at_ms, "error", ox_json_string(report->error));
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         json_object_set_new(out, ox_mirror_group_list_names[i], notes_encode(&report->lists[i], true));
+    json_object_set_new(out, "unmirrored", notes_encode(&report->unmirrored, true));
     json_object_set_new(out, "synced", json_integer(report->synced));
     json_object_set_new(out, "awaitedTopic", ox_json_string(report->awaited));
     return out;
@@ -159,6 +161,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     status_set_text(&status->groups.awaited, ox_json_text(groups, "awaitedTopic"));
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         notes_decode(&status->groups.lists[i], json_object_get(groups, ox_mirror_group_list_names[i]));
+    notes_decode(&status->groups.unmirrored, json_object_get(groups, "unmirrored"));
     status->acls.at_ms = ox_json_int(acls, "at");
     status->acls.synced = ox_json_int(acls, "synced");
     status_set_text(&status->acls.error, ox_json_text(acls, "error"));

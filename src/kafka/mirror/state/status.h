@@ -22,6 +22,7 @@ struct ox_mirror_groups_report {
     char *error;                                // the first, or NULL
     char *awaited;                              // a topic whose records have held offsets back, or NULL
     struct ox_map lists[OX_MIRROR_GROUP_LISTS]; // notes: group ids by topic
+    struct ox_map unmirrored;                   // notes: by topic, sentences on what else its groups need
 };
 
 // A zeroed status is empty. It owns its strings.

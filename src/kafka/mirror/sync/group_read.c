@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "kafka/mirror/sync/unmirrored.h"
+
 #define FETCHES_AT_ONCE 16u // from one broker
 
 struct worker {
@@ -107,6 +109,7 @@ static ox_step worker_fetched(struct ox_seq *s)
     }
     const struct oxk_offset_fetch_response *response = w->call.call.response;
     read_note_code(read, w->what, response->error_code);
+    unmirrored_check_offsets(read, w->group->group_id, response);
     for (size_t t = 0; t < response->n_topics; t++) {
         const struct ox_mirror_sync_topic *topic = sync_topic_find(read->sync, response->topics[t].name);
         for (size_t p = 0; topic && p < response->topics[t].n_partitions; p++)

@@ -21,8 +21,9 @@ void group_offsets_fini(struct group_offsets *offsets);
 
 // It must live until `brokers` is 0.
 struct group_read {
+    struct ox_kafka *server;                // in
     const struct ox_mirror_sync *sync;      // in
-    struct ox_mirror_groups_report *report; // in: gets the first error, and the groups that have members
+    struct ox_mirror_groups_report *report; // in: gets the first error, active groups and unmirrored topics
     struct ox_seq *waiter;                  // in: is woken when `brokers` becomes 0
     struct group_offsets offsets;           // result: those in the sync's topics. They may be taken at any time
     size_t brokers;                         // result: how many are still being read

@@ -6,6 +6,7 @@
 #include "kafka/mirror/sync/group_import.h"
 #include "kafka/mirror/sync/group_read.h"
 #include "kafka/mirror/sync/progress.h"
+#include "kafka/mirror/sync/unmirrored.h"
 
 #define FINAL_ATTEMPTS 10  // no later run follows the one at failover, so it outlasts a coordinator's move
 #define WITHOUT_CREATION 4 // the first version of Metadata that can forbid the creation of topics
@@ -203,6 +204,8 @@ static ox_step run_found_ends(struct ox_seq *s)
     struct run *run = run_of(s);
     if (*run->current->ends.why)
         groups_report_fail(&run->report, "finding the source's end offsets", run->current->ends.why);
+    if (!s->err && run->current->ends.survey.all)
+        unmirrored_check_changelogs(&run->read, &run->current->offsets, run->current->ends.survey.listing);
     run->deadline_ns = ox_now_ns(s->loop) + COPIES_NS;
     return OX_GOTO(s, run_await_copies);
 }
@@ -216,6 +219,7 @@ static ox_step run_take_offsets(struct ox_seq *s)
     group_offsets_move(&snapshot->offsets, &run->read.offsets);
     for (size_t i = 0; i < run->sync->n_copies; i++)
         survey_want(&snapshot->ends.survey, run->sync->copies[i].name);
+    snapshot->ends.survey.all = unmirrored_suspects_streams(&snapshot->offsets);
     ox_seq_bind(s, &snapshot->ends.op, "mirror.groups.ends");
     source_offsets_start(&snapshot->ends, ox_source_ref(run->sync->source));
     return OX_WAIT(s, run_found_ends);
@@ -241,7 +245,7 @@ static ox_step run_begin(struct ox_seq *s)
     struct run *run = run_of(s);
     groups_report_fini(&run->report);
     run->report.at_ms = (int64_t)ox_wall_ms(s->loop);
-    run->read = (struct group_read){.sync = run->sync, .report = &run->report, .waiter = s};
+    run->read = (struct group_read){.server = run->server, .sync = run->sync, .report = &run->report, .waiter = s};
     run->defers = false;
     run->metadata = (struct ox_source_call){
         .key = OX_KAFKA_API_METADATA, .version_min = WITHOUT_CREATION, .version_max = 12, .node = OX_SOURCE_ANY};
@@ -268,7 +272,9 @@ static void run_judge_topics(struct run *run)
         bool behind = notes_last(&report->lists[OX_MIRROR_GROUPS_BEHIND], t->name) != NULL;
         if (!report->error && (!behind || notes_last(&run->raised, t->name)))
             status_set_synced(run->sync->status, t->name, t->run);
-        run->sync->unsettled |= report->error || behind || notes_last(&report->lists[OX_MIRROR_GROUPS_CONFLICTING], t->name);
+        run->sync->unsettled |= report->error || behind ||
+                                notes_last(&report->lists[OX_MIRROR_GROUPS_CONFLICTING], t->name) ||
+                                notes_last(&report->unmirrored, t->name);
     }
 }
 
