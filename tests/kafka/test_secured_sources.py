@@ -150,6 +150,23 @@ def test_host_names_are_checked_unless_that_is_turned_off(new_broker, shared_bro
     Mirror(shared_broker).ctl("create", *file(text + "ssl.endpoint.identification.algorithm=\n"))
 
 
+def test_an_update_leaves_no_old_security_property_in_force(new_broker, shared_broker, file, tmp_path):
+    authority, mirror = certificates.Authority(tmp_path), Mirror(shared_broker, "updated")
+    wrong = authority.issue("wrong", "DNS:elsewhere.invalid")
+    source = SecuredOxbow(new_broker, f"tlsCertificateFilePath={wrong.certificate}", f"tlsKeyFilePath={wrong.key}")
+    text, unchecked = tls("SASL_SSL", authority), "ssl.endpoint.identification.algorithm"
+    mirror.ctl("create", "--bootstrap-servers", source.sasl_ssl, *file(f"{text}{jaas('admin')}{unchecked}=\n"))
+    assert "certificate" in mirror.ctl("update", *file(text + jaas("admin")), status=1)
+    assert shared_broker.rest("POST", "mirrors/updated", json.dumps({"config": {unchecked: None}})).status == 412
+    for others in (f"{text}{unchecked}=\n", ""):
+        mirror.ctl("update", *file(f"{others}sasl.username=admin\nsasl.password=wrong\n"), status=1)
+
+    mirror.ctl("update", *file(inline("ssl.truststore.certificates", authority.certificate)))
+    mirror.ctl("update", "--config", f"ssl.truststore.location={authority.certificate}")
+    stored = mirror.describe()["config"]
+    assert {key for key in stored if "truststore" in key} == {"ssl.truststore.base64"} and "sasl.jaas.config" in stored
+
+
 def test_a_mirror_continues_after_its_password_is_replaced(secured, admin, broker, file, topic):
     """Scenario 24."""
     admin.add_scram_user("bob")

@@ -43,8 +43,11 @@ static const char *change_read_config(struct mirror_job *job)
     OX_JSON_MEMBERS(config, key, value) {
         if (!json_is_string(value) && !json_is_null(value))
             return "the value of each property must be a string, or null to remove it";
-        ox_kv_add(&job->config, key, json_is_null(value) ? "" : json_string_value(value));
+        // An empty algorithm turns the check of host names off, so null stands for its default.
+        const char *removal = strcmp(key, "ssl.endpoint.identification.algorithm") == 0 ? "https" : "";
+        ox_kv_add(&job->config, key, json_is_null(value) ? removal : json_string_value(value));
     }
+    job->change.replaces_security = ox_json_true(job->body, "replaceSecurity");
     return NULL;
 }
 

@@ -20,6 +20,10 @@ typedef enum ox_err (*ox_kafka_read_fn)(void *context, const char *path, struct 
 enum ox_err ox_kafka_properties_embed(struct ox_kv *properties, ox_kafka_read_fn read, void *context,
                                       struct ox_str *why) OX_CHECKED;
 
+// True for the properties that secure a connection: the protocol, sasl.*, ssl.* and the config providers.
+bool ox_kafka_property_is_security(const char *key);
+// Removes the properties that give the same login, mechanism, store or key as `key` does, but in another form.
+void ox_kafka_properties_supersede(struct ox_kv *properties, const char *key);
 // True if the value of a property must not appear in logs or responses.
 bool ox_kafka_property_is_secret(const char *key);
 

@@ -54,6 +54,39 @@ __attribute__((format(printf, 2, 3))) static enum ox_err security_refuse(struct 
     return OX_E_INVALID;
 }
 
+bool ox_kafka_property_is_security(const char *key)
+{
+    static const char *const prefixes[] = {"security.", "sasl.", "ssl.", "enable.ssl.", "config.providers"};
+    for (size_t i = 0; i < OX_COUNT(prefixes); i++)
+        if (strncmp(key, prefixes[i], strlen(prefixes[i])) == 0)
+            return true;
+    return false;
+}
+
+static void properties_remove_material(struct ox_kv *properties, enum material material)
+{
+    for (const struct store *s = stores; s < stores + OX_COUNT(stores); s++) {
+        const char *const keys[] = {s->location, s->embedded, s->pem};
+        for (size_t i = 0; s->material == material && i < OX_COUNT(keys); i++)
+            if (keys[i])
+                ox_kv_remove(properties, keys[i]);
+    }
+}
+
+void ox_kafka_properties_supersede(struct ox_kv *properties, const char *key)
+{
+    static const char *const rivals[][2] = {{"sasl.jaas.config", "sasl.username"},
+                                            {"sasl.jaas.config", "sasl.password"},
+                                            {"sasl.mechanism", "sasl.mechanisms"}};
+    for (size_t i = 0; i < OX_COUNT(rivals); i++)
+        for (size_t side = 0; side < 2; side++)
+            if (strcmp(key, rivals[i][side]) == 0)
+                ox_kv_remove(properties, rivals[i][1 - side]);
+    for (const struct store *s = stores; s < stores + OX_COUNT(stores); s++)
+        if (strcmp(key, s->pem) == 0 || (s->embedded && strcmp(key, s->embedded) == 0))
+            properties_remove_material(properties, s->material);
+}
+
 // The contents decide: keytool has long written PKCS12, even to a file whose name ends in .jks.
 static bool store_is_jks(const struct ox_str *file)
 {

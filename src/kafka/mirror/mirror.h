@@ -82,7 +82,8 @@ struct ox_mirror_change {
     bool all_or_none;              // in: the first error of a topic becomes the error of the change
     // in, for ADD: set local records aside even if this is no failback. For RECOVER: set aside those that differ
     bool truncate;
-    char why[512]; // result: a sentence for the user, after an error
+    bool replaces_security; // in, for CONFIGURE: the stored security properties are removed first
+    char why[512];          // result: a sentence for the user, after an error
 };
 // Starts the operation.
 void ox_mirror_change(struct ox_mirrors *m, struct ox_mirror_change *change);

@@ -12,6 +12,7 @@
 #include "io/whole_file.h"
 
 #define FILE_BYTES_MAX (512u << 10)
+#define PROTOCOL "security.protocol"
 #define GOES_ON (-1)
 #define PATIENCE_SECONDS 60  // for a broker that restarts while it is followed
 #define NAMED_TOPICS_MAX 16u // in a query; with more, the broker is asked about all
@@ -105,16 +106,34 @@ static int config_read_options(const struct ctl *ctl, struct ox_kv *config)
     return CTL_DONE;
 }
 
-static int config_read(const struct ctl *ctl, json_t *out)
+// An update need not repeat the protocol, without which no store would be read.
+static int config_embed_stores(struct ox_kv *config, bool updates)
 {
-    struct ox_kv config = {0};
+    OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
+    bool assumes_tls = updates && !ox_kv_find(config, PROTOCOL);
+    if (assumes_tls)
+        ox_kv_add(config, PROTOCOL, "SSL");
+    enum ox_err err = ox_kafka_properties_embed(config, file_read, NULL, &why);
+    if (assumes_tls)
+        ox_kv_remove(config, PROTOCOL);
+    return err ? ctl_fail("%s", ox_str_get(&why)) : CTL_DONE;
+}
+
+// A file without a protocol is a fragment, such as a trust store alone.
+static int config_read(const struct ctl *ctl, json_t *body)
+{
+    json_t *out = json_object_get(body, "config");
+    bool updates = strcmp(ctl->row->verb, "update") == 0;
+    struct ox_kv config = {0};
     const char *path = ctl_text(ctl, "--config-file");
     int status = path ? config_read_file(path, &config) : CTL_DONE;
+    if (updates && ox_kv_find(&config, PROTOCOL))
+        json_object_set_new(body, "replaceSecurity", json_true());
     if (status == CTL_DONE)
         status = config_read_options(ctl, &config);
-    if (status == CTL_DONE && ox_kafka_properties_embed(&config, file_read, NULL, &why))
-        status = ctl_fail("%s", ox_str_get(&why));
+    if (status == CTL_DONE)
+        status = config_embed_stores(&config, updates);
     for (size_t i = 0; status == CTL_DONE && i < config.count; i++) {
         const struct ox_kv_pair *pair = &config.pairs[i];
         bool hidden = ctl->print_request && ox_kafka_property_is_secret(pair->key);
@@ -122,18 +141,17 @@ static int config_read(const struct ctl *ctl, json_t *out)
             status = ctl_fail("property %s is not UTF-8", pair->key);
     }
     ox_kv_fini(&config);
-    ox_str_fini(&why);
     return status;
 }
 
 int ctl_mirrors_configure(struct ctl *ctl)
 {
     struct ctl_request request;
-    json_auto_t *config = json_object(), *answer = NULL;
+    json_auto_t *answer = NULL;
     int status = ctl_request_make(ctl, &request);
-    request.body = json_pack("{s:O}", "config", config);
+    request.body = json_pack("{s:{}}", "config");
     if (status == CTL_DONE)
-        status = config_read(ctl, config);
+        status = config_read(ctl, request.body);
     if (status == CTL_DONE)
         status = ctl_request_send(ctl, &request, &answer);
     ctl_request_fini(&request);

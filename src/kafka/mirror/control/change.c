@@ -47,10 +47,25 @@ char *change_dup_warning(const struct ox_kv *config)
 
 // ---- editing the plan
 
+// A stored login or store in another form would otherwise stay in force, or be refused as a second one.
+static void config_remove_replaced(struct ox_kv *stored, const struct ox_mirror_change *change)
+{
+    for (size_t i = stored->count; change->replaces_security && i-- > 0;) {
+        OX_CLEANUP(ox_free_ptr)
+        char *key = ox_strdup(stored->pairs[i].key);
+        if (ox_kafka_property_is_security(key))
+            ox_kv_remove(stored, key);
+    }
+    for (size_t i = 0; change->config && i < change->config->count; i++)
+        if (*change->config->pairs[i].value)
+            ox_kafka_properties_supersede(stored, change->config->pairs[i].key);
+}
+
 static enum ox_err edit_config(struct ox_mirror_change *change, struct plan *plan)
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
+    config_remove_replaced(&plan->config, change);
     for (size_t i = 0; change->config && i < change->config->count; i++) {
         const struct ox_kv_pair *pair = &change->config->pairs[i];
         if (*pair->value || change->verb == OX_MIRROR_CREATE || !strcmp(pair->key, "ssl.endpoint.identification.algorithm"))
