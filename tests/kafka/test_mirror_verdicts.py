@@ -108,3 +108,14 @@ def test_ready_names_the_unmirrored_topics_of_a_group(mirror, source, shared_bro
     mirror.ctl("add", "--topics", f"{repartition.name},{changelog.name}", "--wait")
     mirror.wait_for_syncs()
     mirror.ctl("ready", "--watch", 0)
+
+
+def test_an_update_names_the_topics_that_it_fails_over(mirror, source, shared_broker):
+    kept, earlier = (Log(shared_broker, f"{source.name}-{name}").create() for name in ("kept", "earlier"))
+    mirror.ctl("add", "--topics", f"{source.name},{kept.name},{earlier.name}")
+    mirror.ctl("remove", "--topics", earlier.name)
+    said = mirror.ctl("update", "--exclude", f"{source.name},{earlier.name}")
+    assert (
+        f"{source.name}: it matches mirror.topics.exclude, so it fails over" in said and said.count("fails over") == 1
+    )
+    mirror.wait(source, state="STOPPED")

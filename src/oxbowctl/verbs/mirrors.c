@@ -13,6 +13,7 @@
 
 #define FILE_BYTES_MAX (512u << 10)
 #define PROTOCOL "security.protocol"
+#define EXCLUDE "mirror.topics.exclude"
 #define GOES_ON (-1)
 #define PATIENCE_SECONDS 60  // for a broker that restarts while it is followed
 #define NAMED_TOPICS_MAX 16u // in a query; with more, the broker is asked about all
@@ -84,7 +85,7 @@ static int config_read_options(const struct ctl *ctl, struct ox_kv *config)
     static const char *const properties[][2] = {
         {"--bootstrap-servers", "bootstrap.servers"},
         {"--include", "mirror.topics.include"},
-        {"--exclude", "mirror.topics.exclude"},
+        {"--exclude", EXCLUDE},
         {"--throttle", "mirror.replication.throttled.rate"},
     };
     OX_JSON_EACH(ctl_value(ctl, "--config"), item) {
@@ -144,6 +145,34 @@ static int config_read(const struct ctl *ctl, json_t *body)
     return status;
 }
 
+static bool topic_is_failing_over(const json_t *topic)
+{
+    return ox_json_text_is(topic, "state", "STOPPING") || ox_json_text_is(topic, "state", "STOPPED");
+}
+
+// The set of the mirror's topics that have begun to fail over, or NULL if the broker does not tell. The list of all
+// mirrors needs no coordinator.
+static json_t *failovers_fetch(const struct ctl *ctl)
+{
+    json_auto_t *mirrors = description_fetch(ctl, "/admin/v2/mirrors");
+    json_t *names = json_is_array(mirrors) ? json_object() : NULL;
+    OX_JSON_EACH(mirrors, mirror)
+        OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+            if (ox_json_text_is(mirror, "name", ctl_text(ctl, "MIRROR")) && topic_is_failing_over(topic))
+                json_object_set(names, ctl_text_of(topic, "name"), json_true());
+    return names;
+}
+
+static void failovers_print_new(const struct ctl *ctl, const json_t *before)
+{
+    json_auto_t *after = failovers_fetch(ctl);
+    if (!after)
+        ctl_warn("mirrored topics that match " EXCLUDE " fail over; see `oxbowctl mirrors describe`");
+    OX_JSON_MEMBERS(after, name, value)
+        if (!json_object_get(before, name))
+            ctl_warn("%s: it matches " EXCLUDE ", so it fails over: it is no longer copied, and becomes writable", name);
+}
+
 int ctl_mirrors_configure(struct ctl *ctl)
 {
     struct ctl_request request;
@@ -152,9 +181,14 @@ int ctl_mirrors_configure(struct ctl *ctl)
     request.body = json_pack("{s:{}}", "config");
     if (status == CTL_DONE)
         status = config_read(ctl, request.body);
+    bool excludes =
+        status == CTL_DONE && !ctl->print_request && json_object_get(json_object_get(request.body, "config"), EXCLUDE);
+    json_auto_t *failovers = excludes ? failovers_fetch(ctl) : NULL;
     if (status == CTL_DONE)
         status = ctl_request_send(ctl, &request, &answer);
     ctl_request_fini(&request);
+    if (answer && excludes)
+        failovers_print_new(ctl, failovers);
     if (answer)
         warnings_print_of_mirror(ctl);
     return answer ? ctl_row_show(ctl, answer) : status;

@@ -78,13 +78,26 @@ static enum ox_err edit_config(struct ox_mirror_change *change, struct plan *pla
     return err;
 }
 
+static void topic_stop(struct planned_topic *t)
+{
+    t->phase = t->phase < PHASE_STOPPING ? PHASE_STOPPING : t->phase;
+    t->paused = false;
+}
+
+// The failover begins in the same write, so that the caller can see which topics it affects.
+static void plan_stop_excluded(struct plan *plan)
+{
+    PLAN_EACH(plan, t)
+        if (t->phase < PHASE_STOPPING && ox_patterns_match(&plan->filters.topics_exclude, t->name))
+            topic_stop(t);
+}
+
 // Returns why the verb does not suit the topic, or NULL.
 static const char *edit_topic(const struct ox_mirror_change *change, struct plan *plan, struct planned_topic *t)
 {
     enum ox_mirror_verb verb = change->verb;
     if (verb == OX_MIRROR_REMOVE) {
-        t->phase = t->phase < PHASE_STOPPING ? PHASE_STOPPING : t->phase;
-        t->paused = false;
+        topic_stop(t);
     } else if (verb == OX_MIRROR_FORGET) {
         if (t->phase != PHASE_STOPPED)
             return "the topic has not been failed over";
@@ -120,8 +133,12 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
     struct changing *g = CONTAINER_OF(u, struct changing, update);
     if (u->creates)
         plan->cluster_id = ox_strdup(g->survey.listing->cluster_id);
-    if (u->creates || g->change->verb == OX_MIRROR_CONFIGURE)
-        return edit_config(g->change, plan);
+    if (u->creates || g->change->verb == OX_MIRROR_CONFIGURE) {
+        enum ox_err err = edit_config(g->change, plan);
+        if (!err)
+            plan_stop_excluded(plan);
+        return err;
+    }
     if (!u->deletes)
         return edit_topics(g->change, plan);
     PLAN_EACH(plan, t)
