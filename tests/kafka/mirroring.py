@@ -54,11 +54,11 @@ class Log:
         topics = [{"name": self.name, "partitions": [{"offset": offset}]}]
         return self.call("DeleteRecords", 1, topics=topics, timeout_ms=60000).topics[0].partitions[0].error_code
 
-    def configure(self, configs: dict[str, str]) -> None:
+    def configure(self, configs: dict[str, str], error: int = Error.NONE) -> None:
         """Replaces all configs."""
         pairs = [{"name": key, "value": value} for key, value in configs.items()]
         resources = [{"resource_type": 2, "resource_name": self.name, "configs": pairs}]
-        assert self.call("AlterConfigs", 1, resources=resources).responses[0].error_code == Error.NONE
+        assert self.call("AlterConfigs", 1, resources=resources).responses[0].error_code == error
 
     def configs(self) -> dict[str, str]:
         resources = [{"resource_type": 2, "resource_name": self.name, "configuration_keys": None}]

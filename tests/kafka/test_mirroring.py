@@ -259,8 +259,8 @@ def test_partitions_configs_and_the_log_start_follow(mirror, source):
     until(lambda: copy.configs() == {"retention.ms": "86400000", "max.message.bytes": "500000"}, "the configs")
     source.configure({"retention.ms": "172800000"})
     until(lambda: copy.configs() == {"retention.ms": "172800000"}, "a changed and a removed config")
-    copy.configure({"retention.ms": "99999999"})
-    until(lambda: copy.configs() == {"retention.ms": "172800000"}, "the local edit is undone")
+    copy.configure({"retention.ms": "99999999"}, Error.POLICY_VIOLATION)
+    assert copy.configs() == {"retention.ms": "172800000"}
     assert (source.grow(3), source.trim(4), source.offset(partition=2)) == (0, 0, 0)
     producer = Producer(client_config(source.bootstrap))
     producer.produce(source.name, "new", partition=2)

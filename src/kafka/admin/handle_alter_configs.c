@@ -33,11 +33,41 @@ static const char *alteration_check(const struct alteration *a)
     return NULL;
 }
 
+static const char *config_value(const struct ox_kv *configs, const struct ox_kafka_config *config)
+{
+    const char *value = ox_kv_find(configs, config->name);
+    return value ? value : config->default_value ? config->default_value : "";
+}
+
+// Refuses a change that the topic's mirror would undo or ignore.
+static bool alteration_suits_mirror(struct alteration *a, const struct ox_kv *before, const struct ox_kv *after)
+{
+    struct ox_kafka_request *r = a->job.each.r;
+    if (!a->configure.topic.mirror.read_only || !r->server->mirror_overrides)
+        return true;
+    for (const struct ox_kafka_config *c = ox_kafka_configs; c->name; c++) {
+        if (strcmp(config_value(before, c), config_value(after, c)) == 0 ||
+            !r->server->mirror_overrides(r->server, a->job.name, c))
+            continue;
+        const char *why = ox_kafka_printf(
+            r,
+            "%s follows the source while the topic is mirrored. Change it there, or here after the failover. "
+            "A config other than the retention can also be listed in mirror.topic.properties.exclude.",
+            c->name);
+        a->job.refusal = (struct verdict){OX_KAFKA_POLICY_VIOLATION, why};
+        return false;
+    }
+    return true;
+}
+
 static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct ox_kv *configs)
 {
     struct alteration *a = CONTAINER_OF(configure, struct alteration, configure);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv before = {0};
+    ox_kv_copy(&before, configs);
     bool valid = true;
     const struct ox_kafka_settings *settings = &a->job.each.r->server->settings;
     for (size_t i = 0; a->replace && i < OX_KAFKA_CONFIGS; i++)
@@ -53,7 +83,7 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
                                       edit->value, &why);
     }
     if (valid && ox_kafka_configs_check(configs, &why))
-        return !a->request.validate_only;
+        return alteration_suits_mirror(a, &before, configs) && !a->request.validate_only;
     a->job.refusal = (struct verdict){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
     return false;
 }

@@ -4,6 +4,7 @@
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/mirror/copy/worker.h"
+#include "kafka/topics/configs.h"
 #include "kafka/topics/names.h"
 
 static const struct ox_topic_hooks hooks;
@@ -54,6 +55,19 @@ static void mirrors_topic_closing(struct ox_topic *t)
 
 static const struct ox_topic_hooks hooks = {.closing = mirrors_topic_closing};
 
+// A copy deletes what its source deletes, whatever its own retention is.
+static bool mirrors_override(const struct ox_kafka *k, const char *topic, const struct ox_kafka_config *config)
+{
+    if (strcmp(config->name, "retention.ms") == 0 || strcmp(config->name, "retention.bytes") == 0)
+        return true;
+    OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror) {
+        const struct planned_topic *t = plan_find(&mirror->plan, topic);
+        if (t && t->phase != PHASE_STOPPED && ox_patterns_match(&mirror->plan.filters.configs_exclude, config->name))
+            return false;
+    }
+    return config->help != NULL;
+}
+
 void ox_mirrors_init(struct ox_kafka *k)
 {
     struct ox_mirrors *m = k->mirrors = ox_malloc(sizeof *m);
@@ -65,6 +79,7 @@ void ox_mirrors_init(struct ox_kafka *k)
                              .plan_changed = mirrors_plan_changed,
                              .rows_changed = coordinator_wake,
                              .owners.changed = mirrors_owners_changed};
+    k->mirror_overrides = mirrors_override;
     m->shard->mirror_service = &mirror_request_service;
     m->shard->mirror_context = m;
     ox_list_init(&m->changes);

@@ -475,6 +475,31 @@ static void test_a_mirror_is_never_deleted_with_a_live_topic(void **state)
     assert_null(table_find(log, "m", "t", 0, ox_partition_mark(PART(b, 0)).run));
 }
 
+static int16_t set_config(struct kafka_world *w, const char *name, const char *value)
+{
+    struct oxk_incremental_alter_configs_request_config config = {.name = name, .value = value};
+    struct oxk_incremental_alter_configs_request_resource topic = {2, "t", &config, 1};
+    struct oxk_incremental_alter_configs_request request = {.resources = &topic, .n_resources = 1};
+    const struct oxk_incremental_alter_configs_response *response =
+        kafka_ask(w, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1, &request);
+    return response->responses->error_code;
+}
+
+// Scenario 54.
+static void test_a_local_config_holds_or_is_refused(void **state)
+{
+    PAIR;
+    start(a, b, 1, 1);
+    assert_int_equal(set_config(b, "max.message.bytes", "5000"), OX_KAFKA_POLICY_VIOLATION);
+    assert_int_equal(set_config(b, "cleanup.policy", "delete"), OX_KAFKA_NONE); // as it is
+    configure(b, OX_MIRROR_CONFIGS_EXCLUDE, "max.message.bytes,retention.ms");
+    assert_int_equal(set_config(b, "max.message.bytes", "5000"), OX_KAFKA_NONE);
+    assert_int_equal(set_config(b, "retention.ms", "999999999"), OX_KAFKA_POLICY_VIOLATION);
+    fail_over(b);
+    assert_string_equal(ox_kv_find(&ox_kafka_topic_find(&b->kafka, "t")->configs, "max.message.bytes"), "5000");
+    assert_int_equal(set_config(b, "retention.ms", "999999999"), OX_KAFKA_NONE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -497,6 +522,7 @@ int main(void)
         PAIR_TEST(test_many_partitions_keep_to_the_throttle),
         cmocka_unit_test(test_a_failover_survives_a_crash_at_each_step),
         PAIR_TEST(test_a_mirror_is_never_deleted_with_a_live_topic),
+        PAIR_TEST(test_a_local_config_holds_or_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
