@@ -119,3 +119,15 @@ def test_an_update_names_the_topics_that_it_fails_over(mirror, source, shared_br
         f"{source.name}: it matches mirror.topics.exclude, so it fails over" in said and said.count("fails over") == 1
     )
     mirror.wait(source, state="STOPPED")
+
+
+def test_misspelt_properties_are_pointed_out(mirror, broker):
+    for name, meant in (("security.protocl", "security.protocol"), ("groups.exclude", "mirror.groups.exclude")):
+        assert f"{name} has no effect, and may be meant as {meant}" in mirror.ctl("update", "--config", f"{name}=x")
+        assert "no effect" in mirror.ctl("describe")
+        assert "no effect" not in mirror.ctl("update", "--config", f"{name}=")
+    assert "no effect" not in mirror.ctl("update", "--config", "acks=all", "--config", "ssl.keystore.type=PEM")
+    refused = Mirror(broker, "new").ctl(
+        "create", "--bootstrap-servers", "", "--config", "bootstrap.server=a:1", status=1
+    )
+    assert "may be meant as bootstrap.servers" in refused

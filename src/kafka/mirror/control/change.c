@@ -1,7 +1,7 @@
 // change.c - the operator's verbs. Each is one compare-and-set of the plan, which the coordinator and the workers follow.
 #include "kafka/mirror/control/change.h"
 
-#include "client/kafka/references.h"
+#include "client/kafka/properties.h"
 #include "kafka/mirror/source/survey.h"
 
 #define RESERVED_SUFFIX ".removed"
@@ -30,19 +30,6 @@ enum ox_err change_outcome(struct ox_mirror_change *change)
             return change->topics[i].err;
         }
     return OX_OK;
-}
-
-char *change_dup_warning(const struct ox_kv *config)
-{
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str names = {0};
-    ox_kafka_list_clear_secrets(config, &names);
-    if (!names.len)
-        return NULL;
-    return ox_asprintf(
-        "the metadata store holds %s in the clear. Put the secrets into a file on every broker, in one of "
-        "the mirrorSecretDirectories, and refer to them as ${file:/PATH:KEY} or ${directory:/PATH:FILE}",
-        names.data);
 }
 
 // ---- editing the plan
@@ -169,11 +156,23 @@ static ox_step change_refuse(struct ox_seq *s, enum ox_err err, const char *why)
     return OX_FINISH(s, err);
 }
 
+// A misspelt name is often why the source cannot be used.
+static ox_step change_refuse_properties(struct ox_seq *s, enum ox_err err, const char *why)
+{
+    const struct ox_kv *config = changing_of(s)->change->config;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    ox_str_adds(&text, why);
+    if (config)
+        advice_add_spelling(config, &text);
+    return change_refuse(s, err, ox_str_get(&text));
+}
+
 static ox_step change_probed(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     if (s->err)
-        return change_refuse(s, s->err, g->survey.why);
+        return change_refuse_properties(s, s->err, g->survey.why);
     const char *id = g->survey.listing->cluster_id;
     if (!id || !ox_utf8_valid(id, strlen(id)))
         return change_refuse(s, OX_E_UNSUPPORTED,
@@ -200,7 +199,7 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
     if (mirror && plan_connects_alike(&plan, &mirror->plan))
         return OX_GOTO(s, change_write);
     if (ox_source_new(g->all->server, &plan.config, plan.cluster_id, &g->probed, &why))
-        return change_refuse(s, OX_E_INVALID, ox_str_get(&why));
+        return change_refuse_properties(s, OX_E_INVALID, ox_str_get(&why));
     ox_seq_bind(s, &g->survey.op, "mirror.change.probe");
     survey_start(&g->survey, g->probed);
     return OX_WAIT(s, change_probed);
@@ -242,13 +241,13 @@ static ox_step change_start(struct ox_seq *s)
 
 static void change_log_warning(const struct ox_mirrors *m, const struct ox_mirror_change *change)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *warning = change->config ? change_dup_warning(change->config) : NULL;
     OX_CLEANUP(ox_str_fini)
-    struct ox_str quoted = {0};
-    if (!warning)
+    struct ox_str warning = {0}, quoted = {0};
+    if (change->config)
+        advice_add_secrets(change->config, &warning);
+    if (!warning.len)
         return;
-    ox_log_quote(&quoted, warning);
+    ox_log_quote(&quoted, warning.data);
     ox_warn(m->log, "mirror.secrets.clear", "mirror=%s reason=%s", change->mirror, quoted.data);
 }
 

@@ -13,10 +13,14 @@
 
 // The error that the items give to the whole change, whose `why` is then set.
 enum ox_err change_outcome(struct ox_mirror_change *change) OX_CHECKED;
-// A sentence about the secrets that these properties hold in the clear, or NULL. The caller frees it.
-char *change_dup_warning(const struct ox_kv *config);
 // Fails the calls to sources that belong to no mirror yet.
 void changes_stop(struct ox_mirrors *m);
+
+// advice.c
+// These append a warning for the user, after a semicolon if the text is not empty: about the secrets that the properties
+// hold in the clear, and about the names that look misspelt.
+void advice_add_secrets(const struct ox_kv *config, struct ox_str *text);
+void advice_add_spelling(const struct ox_kv *config, struct ox_str *text);
 
 // add.c
 // OX_MIRROR_ADD, for a mirror that has a source. The outcome goes to `op`.

@@ -137,14 +137,16 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
     struct ox_arena *arena = &d->describe->arena;
     const char *bootstrap = text_keep(arena, ox_kv_find(&plan->config, OX_MIRROR_BOOTSTRAP));
     const char *cluster_id = text_keep(arena, plan->cluster_id);
-    OX_CLEANUP(ox_free_ptr)
-    char *warning = change_dup_warning(&plan->config);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str warning = {0};
+    advice_add_spelling(&plan->config, &warning);
+    advice_add_secrets(&plan->config, &warning);
     struct ox_mirror_view *view = &d->describe->mirrors[d->describe->n_mirrors++];
     *view = (struct ox_mirror_view){
         .name = text_keep(arena, mirror->name),
         .bootstrap = bootstrap ? bootstrap : "",
         .source_cluster_id = cluster_id ? cluster_id : "",
-        .warning = text_keep(arena, warning),
+        .warning = text_keep(arena, warning.data),
         .status = d->rows.status,
     };
     d->rows.status = (struct ox_mirror_status){0};

@@ -1,0 +1,89 @@
+// advice.c - warnings about properties that are accepted, but are unsafe or probably not what the operator meant.
+#include "client/kafka/references.h"
+#include "kafka/mirror/control/change.h"
+
+#define TYPOS_MAX 2u
+#define PREFIX "mirror."
+
+// Other properties of Kafka's clients are ignored, so that their files can be used as they are.
+static const char *const used[] = {
+    OX_MIRROR_BOOTSTRAP,
+    OX_MIRROR_TOPICS_INCLUDE,
+    OX_MIRROR_TOPICS_EXCLUDE,
+    OX_MIRROR_CONFIGS_EXCLUDE,
+    OX_MIRROR_GROUPS_INCLUDE,
+    OX_MIRROR_GROUPS_EXCLUDE,
+    OX_MIRROR_ACLS_INCLUDE,
+    OX_MIRROR_THROTTLE,
+    OX_MIRROR_REFRESH_MS,
+    OX_MIRROR_UNCLEAN,
+    OX_MIRROR_FAIL_ON_GAP,
+    "config.providers",
+    "security.protocol",
+    "sasl.mechanism",
+    "sasl.mechanisms",
+    "sasl.jaas.config",
+    "sasl.username",
+    "sasl.password",
+    "ssl.truststore.location",
+    "ssl.truststore.base64",
+    "ssl.truststore.certificates",
+    "ssl.truststore.password",
+    "ssl.keystore.location",
+    "ssl.keystore.base64",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.password",
+    "ssl.ca.location",
+    "ssl.ca.base64",
+    "ssl.ca.pem",
+    "ssl.certificate.location",
+    "ssl.certificate.base64",
+    "ssl.certificate.pem",
+    "ssl.key.location",
+    "ssl.key.base64",
+    "ssl.key.pem",
+    "ssl.key.password",
+    "ssl.enabled.protocols",
+    "ssl.cipher.suites",
+    "ssl.endpoint.identification.algorithm",
+    "enable.ssl.certificate.verification",
+};
+
+// The property that a name resembles without being it, or NULL.
+static const char *property_find_meant(const char *name)
+{
+    const char *meant = NULL;
+    size_t best = TYPOS_MAX + 1;
+    for (size_t i = 0; i < OX_COUNT(used); i++) {
+        bool lacks_prefix = strncmp(used[i], PREFIX, strlen(PREFIX)) == 0 && strcmp(used[i] + strlen(PREFIX), name) == 0;
+        size_t typos = lacks_prefix ? 1 : ox_edit_distance(name, used[i], best);
+        if (typos < best) {
+            best = typos;
+            meant = used[i];
+        }
+    }
+    return best > 0 ? meant : NULL;
+}
+
+void advice_add_secrets(const struct ox_kv *config, struct ox_str *text)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str names = {0};
+    ox_kafka_list_clear_secrets(config, &names);
+    if (names.len)
+        ox_str_addf(
+            text,
+            "%sthe metadata store holds %s in the clear. Put the secrets into a file on every broker, in one of "
+            "the mirrorSecretDirectories, and refer to them as ${file:/PATH:KEY} or ${directory:/PATH:FILE}",
+            text->len ? "; " : "", names.data);
+}
+
+void advice_add_spelling(const struct ox_kv *config, struct ox_str *text)
+{
+    for (size_t i = 0; i < config->count; i++) {
+        const char *name = config->pairs[i].key, *meant = property_find_meant(name);
+        if (meant)
+            ox_str_addf(text, "%sthe property %s has no effect, and may be meant as %s", text->len ? "; " : "", name, meant);
+    }
+}
