@@ -2,6 +2,7 @@
 
 import contextlib
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from mirroring import Log, Mirror, until
@@ -131,3 +132,13 @@ def test_misspelt_properties_are_pointed_out(mirror, broker):
         "create", "--bootstrap-servers", "", "--config", "bootstrap.server=a:1", status=1
     )
     assert "may be meant as bootstrap.servers" in refused
+
+
+def test_an_add_that_waits_fails_if_its_topic_is_failed_over(mirror, source):
+    mirror.ctl("update", "--throttle", 1)
+    source.write(["x" * 100000] * 20, batch_num_messages=1)
+    with ThreadPoolExecutor() as pool:
+        adding = pool.submit(mirror.ctl, "add", "--topics", source.name, "--wait", "--timeout", 60, status=1)
+        mirror.wait(source, state="MIRRORING")
+        mirror.fail_over()
+        assert "was failed over before it had caught up" in adding.result()

@@ -290,6 +290,17 @@ static void follower_show(struct follower *f, const json_t *mirror, bool last)
     ctl_flush();
 }
 
+// Such a topic was removed before its first batch, or is not the one that was added.
+static void topics_warn_unreleased(const json_t *topics)
+{
+    OX_JSON_EACH(topics, topic) {
+        const json_t *first = json_array_get(json_object_get(topic, "partitions"), 0);
+        if (ox_json_int(topic, "failedOverAt") < 0 && ox_json_int(first, "lastMirroredOffset") < 0)
+            ctl_warn("%s: there was no copy to fail over. A local topic of this name, if any, is as it was",
+                     ctl_text_of(topic, "name"));
+    }
+}
+
 static int follower_take(struct follower *f, const struct ctl_answer *answer)
 {
     json_auto_t *mirror = ctl_answer_json(answer);
@@ -301,6 +312,9 @@ static int follower_take(struct follower *f, const struct ctl_answer *answer)
             json_array_remove(topics, i);
     if (json_array_size(topics) < json_object_size(f->wanted))
         return ctl_fail("not all of these topics are in mirror %s; `oxbowctl mirrors describe` lists its topics", f->name);
+    OX_JSON_EACH(topics, topic)
+        if (strcmp(f->ctl->row->verb, "add") == 0 && topic_is_failing_over(topic))
+            return ctl_fail("%s: topic %s was failed over before it had caught up", f->name, ctl_text_of(topic, "name"));
     int status = follower_judge(f, mirror);
     if (status == CTL_DONE && f->goal == UNTIL_CAUGHT_UP && mirror_is_copying(mirror) && !follower_confirm(f))
         status = GOES_ON;
@@ -308,6 +322,8 @@ static int follower_take(struct follower *f, const struct ctl_answer *answer)
     follower_show(f, mirror, status != GOES_ON);
     if (status == CTL_FAILED)
         ctl_fail("%s: a topic is paused or has failed; see `oxbowctl mirrors resume` and `recover`", f->name);
+    if (status == CTL_DONE && f->goal == UNTIL_WRITABLE)
+        topics_warn_unreleased(topics);
     return status;
 }
 

@@ -46,18 +46,44 @@ static ox_step add_refuse(struct ox_seq *s, const char *what)
 
 // ---- the plan
 
-// If the coordinator takes too long, the topics are added all the same, and describe shows what is in the way.
+// False if the item is refused, or is being mirrored already. `plan` is the newest one of the mirror `name`.
+static bool item_is_new(const struct ox_mirrors *m, const char *name, const struct plan *plan, struct ox_mirror_item *item)
+{
+    const char *wrong = mirror_name_check(item->name);
+    if (wrong || ox_patterns_match(&plan->filters.topics_exclude, item->name)) {
+        REFUSE(item, OX_E_INVALID_TOPIC_NAME, "%s", wrong ? wrong : "the topic matches " OX_MIRROR_TOPICS_EXCLUDE);
+        return false;
+    }
+    OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, other) {
+        const struct planned_topic *t = strcmp(other->name, name) ? plan_find(&other->plan, item->name) : NULL;
+        if (t && t->phase != PHASE_STOPPED) {
+            REFUSE(item, OX_E_BUSY, "the topic is already in the mirror %s", other->name);
+            return false;
+        }
+    }
+    const struct planned_topic *t = plan_find(plan, item->name);
+    if (t && t->phase >= PHASE_STOPPING && t->phase != PHASE_STOPPED)
+        REFUSE(item, OX_E_BUSY, "the topic is still failing over");
+    return !t || t->phase == PHASE_STOPPED;
+}
+
+// A topic that the coordinator does not create in time stays in the plan.
 static ox_step add_await_topics(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     const struct mirror *mirror = registry_find(a->all, a->change->mirror);
     uint64_t now = ox_now_ns(s->loop);
-    for (size_t i = 0; mirror && a->all->running && now < a->deadline_ns && i < a->lineage.n_topics; i++) {
-        const struct planned_topic *t = plan_find(&mirror->plan, a->candidates[i].source->name);
-        if (t && t->phase == PHASE_ADDING)
+    for (struct ox_mirror_item *item = a->change->topics; mirror && item < a->change->topics + a->change->n_topics; item++) {
+        const struct planned_topic *t = item->err ? NULL : plan_find(&mirror->plan, item->name);
+        if (!t || t->phase != PHASE_ADDING)
+            continue;
+        if (a->all->running && now < a->deadline_ns)
             return OX_PARK(s, &a->all->plan_waiters, a->deadline_ns - now, add_await_topics);
+        REFUSE(item, OX_E_TIMEOUT,
+               "the topic is in the mirror, but its copy has not begun: `oxbowctl mirrors describe` "
+               "shows why, and `oxbowctl mirrors remove` takes it out");
     }
-    return OX_FINISH(s, OX_OK);
+    return OX_FINISH(s, change_outcome(a->change));
 }
 
 static ox_step add_written(struct ox_seq *s)
@@ -80,12 +106,14 @@ static void plan_take(struct adding *a, struct plan *plan, const struct candidat
     t->n_keep = c->n_keep;
 }
 
+// Other calls may have changed the plans since the checks began.
 static enum ox_err add_edit(struct registry_update *u, struct plan *plan)
 {
     struct adding *a = CONTAINER_OF(u, struct adding, update);
     for (size_t i = 0; i < a->lineage.n_topics; i++) {
-        const struct planned_topic *earlier = plan_find(plan, a->candidates[i].source->name);
-        if (!a->lineage.topics[i].item->err && (!earlier || earlier->phase == PHASE_STOPPED))
+        struct ox_mirror_item *item = a->lineage.topics[i].item;
+        const struct planned_topic *earlier = plan_find(plan, item->name);
+        if (!item->err && item_is_new(a->all, a->change->mirror, plan, item))
             plan_take(a, plan, &a->candidates[i], earlier ? earlier->run : 0);
     }
     return change_outcome(a->change);
@@ -248,32 +276,11 @@ static ox_step add_survey(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     if (ox_map_count(&a->survey.topics) == 0)
-        return OX_FINISH(s, change_outcome(a->change));
+        return OX_GOTO(s, add_written);
     a->survey.configs = a->survey.permissions = true;
     ox_seq_bind(s, &a->survey.op, "mirror.add.survey");
     survey_start(&a->survey, a->lineage.source);
     return OX_WAIT(s, add_surveyed);
-}
-
-// False if the item is refused, or is being mirrored already.
-static bool item_is_new(const struct mirror *mirror, struct ox_mirror_item *item)
-{
-    const char *wrong = mirror_name_check(item->name);
-    if (wrong || ox_patterns_match(&mirror->plan.filters.topics_exclude, item->name)) {
-        REFUSE(item, OX_E_INVALID_TOPIC_NAME, "%s", wrong ? wrong : "the topic matches " OX_MIRROR_TOPICS_EXCLUDE);
-        return false;
-    }
-    OX_MAP_EACH(&mirror->all->mirrors, n) {
-        const struct planned_topic *t = plan_find(&MIRROR_OF(n)->plan, item->name);
-        if (!t || t->phase == PHASE_STOPPED)
-            continue;
-        if (MIRROR_OF(n) != mirror)
-            REFUSE(item, OX_E_BUSY, "the topic is already in the mirror %s", MIRROR_OF(n)->name);
-        else if (t->phase >= PHASE_STOPPING)
-            REFUSE(item, OX_E_BUSY, "the topic is still failing over");
-        return false;
-    }
-    return true;
 }
 
 static void add_done(struct ox_seq *s)
@@ -299,7 +306,7 @@ void change_add(struct mirror *mirror, struct ox_mirror_change *change, struct o
     a->candidates = ox_calloc(change->n_topics, sizeof *a->candidates);
     a->lineage.topics = ox_calloc(change->n_topics, sizeof *a->lineage.topics);
     for (size_t i = 0; i < change->n_topics; i++)
-        if (item_is_new(mirror, &change->topics[i]))
+        if (item_is_new(a->all, mirror->name, &mirror->plan, &change->topics[i]))
             survey_want(&a->survey, change->topics[i].name);
     ox_seq_start_op(&a->seq, op->loop, op, "mirror.add", add_survey, add_done);
 }

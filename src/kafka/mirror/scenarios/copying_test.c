@@ -500,6 +500,49 @@ static void test_a_local_config_holds_or_is_refused(void **state)
     assert_int_equal(set_config(b, "retention.ms", "999999999"), OX_KAFKA_NONE);
 }
 
+static void test_only_one_of_two_concurrent_mirrors_gets_a_topic(void **state)
+{
+    PAIR;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv config = {0};
+    ox_kv_add(&config, OX_MIRROR_BOOTSTRAP, a->address);
+    struct ox_mirror_item item = {.name = "t"};
+    struct ox_mirror_change rival = {.verb = OX_MIRROR_CREATE, .mirror = "rival", .config = &config};
+    rig_op(&b->rig, &rival.op);
+    ox_mirror_change(b->kafka.mirrors, &rival);
+    assert_err(rig_wait(&b->rig, &rival.op), OK);
+    kafka_create_topic(a, "t", 1, NULL);
+    rival = (struct ox_mirror_change){
+        .verb = OX_MIRROR_ADD, .mirror = "rival", .topics = &item, .n_topics = 1, .all_or_none = true};
+    rig_op(&b->rig, &rival.op);
+    ox_mirror_change(b->kafka.mirrors, &rival);
+    bool added = TRY(b, ADD) == OX_OK;
+    assert_int_not_equal(rig_wait(&b->rig, &rival.op) == OX_OK, added);
+}
+
+static bool is_the_topic(const char *path)
+{
+    return strstr(path, "partitioned-topics") && strcmp(strrchr(path, '/'), "/t") == 0;
+}
+
+static void test_an_add_fails_if_its_topic_is_not_created(void **state)
+{
+    PAIR;
+    kafka_create_topic(a, "t", 1, NULL);
+    struct ox_mirror_item item = {.name = "t"};
+    struct ox_mirror_change add = {.verb = OX_MIRROR_ADD, .mirror = "m", .topics = &item, .n_topics = 1, .all_or_none = true};
+    rig_op(&b->rig, &add.op);
+    ox_mirror_change(b->kafka.mirrors, &add);
+    while (!plan_find(&registry_find(b->kafka.mirrors, "m")->plan, "t"))
+        ox_sim_run_for(b->rig.sim, 1000);
+    b->rig.fails = is_the_topic;
+    assert_err(rig_wait(&b->rig, &add.op), TIMEOUT);
+    assert_err(TRY(b, ADD), TIMEOUT);
+    b->rig.fails = NULL;
+    DO(b, ADD);
+    await_state(b, "MIRRORING");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -523,6 +566,8 @@ int main(void)
         cmocka_unit_test(test_a_failover_survives_a_crash_at_each_step),
         PAIR_TEST(test_a_mirror_is_never_deleted_with_a_live_topic),
         PAIR_TEST(test_a_local_config_holds_or_is_refused),
+        PAIR_TEST(test_only_one_of_two_concurrent_mirrors_gets_a_topic),
+        PAIR_TEST(test_an_add_fails_if_its_topic_is_not_created),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
