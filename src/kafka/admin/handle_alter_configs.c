@@ -39,7 +39,7 @@ static const char *config_value(const struct ox_kv *configs, const struct ox_kaf
     return value ? value : config->default_value ? config->default_value : "";
 }
 
-// Refuses a change that the topic's mirror would undo or ignore.
+// Refuses a change that the topic's mirror would undo.
 static bool alteration_suits_mirror(struct alteration *a, const struct ox_kv *before, const struct ox_kv *after)
 {
     struct ox_kafka_request *r = a->job.each.r;
@@ -51,8 +51,8 @@ static bool alteration_suits_mirror(struct alteration *a, const struct ox_kv *be
             continue;
         const char *why = ox_kafka_printf(
             r,
-            "%s follows the source while the topic is mirrored. Change it there, or here after the failover. "
-            "A config other than the retention can also be listed in mirror.topic.properties.exclude.",
+            "%s follows the source while the topic is mirrored. Change it there, or here after the failover, "
+            "or list it in mirror.topic.properties.exclude.",
             c->name);
         a->job.refusal = (struct verdict){OX_KAFKA_POLICY_VIOLATION, why};
         return false;

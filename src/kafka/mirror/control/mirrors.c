@@ -55,11 +55,9 @@ static void mirrors_topic_closing(struct ox_topic *t)
 
 static const struct ox_topic_hooks hooks = {.closing = mirrors_topic_closing};
 
-// A copy deletes what its source deletes, whatever its own retention is.
+// An excluded retention applies from the failover on, and could delete records at once if it were set only afterwards.
 static bool mirrors_override(const struct ox_kafka *k, const char *topic, const struct ox_kafka_config *config)
 {
-    if (strcmp(config->name, "retention.ms") == 0 || strcmp(config->name, "retention.bytes") == 0)
-        return true;
     OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror) {
         const struct planned_topic *t = plan_find(&mirror->plan, topic);
         if (t && t->phase != PHASE_STOPPED && ox_patterns_match(&mirror->plan.filters.configs_exclude, config->name))

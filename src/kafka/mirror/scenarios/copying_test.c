@@ -492,12 +492,15 @@ static void test_a_local_config_holds_or_is_refused(void **state)
     start(a, b, 1, 1);
     assert_int_equal(set_config(b, "max.message.bytes", "5000"), OX_KAFKA_POLICY_VIOLATION);
     assert_int_equal(set_config(b, "cleanup.policy", "delete"), OX_KAFKA_NONE); // as it is
+    assert_int_equal(set_config(b, "retention.ms", "999999999"), OX_KAFKA_POLICY_VIOLATION);
     configure(b, OX_MIRROR_CONFIGS_EXCLUDE, "max.message.bytes,retention.ms");
     assert_int_equal(set_config(b, "max.message.bytes", "5000"), OX_KAFKA_NONE);
-    assert_int_equal(set_config(b, "retention.ms", "999999999"), OX_KAFKA_POLICY_VIOLATION);
-    fail_over(b);
-    assert_string_equal(ox_kv_find(&ox_kafka_topic_find(&b->kafka, "t")->configs, "max.message.bytes"), "5000");
     assert_int_equal(set_config(b, "retention.ms", "999999999"), OX_KAFKA_NONE);
+    pass(b, 10000);
+    fail_over(b);
+    assert_string_equal(ox_kv_find(&ox_kafka_topic_find(&b->kafka, "t")->configs, "retention.ms"), "999999999");
+    assert_string_equal(ox_kv_find(&ox_kafka_topic_find(&b->kafka, "t")->configs, "max.message.bytes"), "5000");
+    assert_int_equal(set_config(b, "retention.bytes", "999999999"), OX_KAFKA_NONE);
 }
 
 static void test_only_one_of_two_concurrent_mirrors_gets_a_topic(void **state)
