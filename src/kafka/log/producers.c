@@ -104,7 +104,7 @@ static struct ox_list *kproducers_list(struct kproducers *all, const struct kpro
     return p->info.transaction_start >= 0 ? &all->open : &all->idle;
 }
 
-static void kproducers_remove(struct kproducers *all, struct kproducer *p)
+void kproducers_remove(struct kproducers *all, struct kproducer *p)
 {
     ox_list_remove(kproducers_list(all, p), &p->link);
     ox_map_remove(&all->by_id, &p->by_id);

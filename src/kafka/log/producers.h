@@ -53,6 +53,8 @@ void kproducers_clear(struct kproducers *all);
 void kproducers_inherit(struct kproducers *all);
 // If the batch's producer is inherited, makes it an ordinary one if the batch is its next, and forgets it otherwise.
 void kproducers_resume(struct kproducers *all, const struct ox_kbatch *b);
+// Forgets one producer, and frees it.
+void kproducers_remove(struct kproducers *all, struct kproducer *p);
 // Frees everything.
 void kproducers_fini(struct kproducers *all);
 // The producer with this id, or NULL.

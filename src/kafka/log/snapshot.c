@@ -70,14 +70,17 @@ static void code_aborted(struct coder *c, struct aborted *a, const struct aborte
     CODE(c, a->stable, a->marker);
 }
 
+// Release 0.2.0 takes an inherited producer for an ordinary one, so its id is stored as one that no batch has: -2 - id.
 static void code_producer_info(struct coder *c, struct ox_partition_producer *info)
 {
-    CODE(c, info->id, 0);
+    bool hidden = info->coordinator_epoch == KPRODUCER_INHERITED && info->id >= 0 && info->id < INT64_MAX;
+    int64_t id = code_number(c, hidden ? -2 - info->id : info->id, 0);
     CODE(c, info->epoch, 0);
     CODE(c, info->last_sequence, 0);
     CODE(c, info->last_timestamp, 0);
     CODE(c, info->coordinator_epoch, 0);
     CODE(c, info->transaction_start, 0);
+    info->id = info->coordinator_epoch == KPRODUCER_INHERITED && id < -1 ? -2 - id : id;
 }
 
 static void code_producer_history(struct coder *c, struct kproducer *p, const struct log_state *s)
@@ -123,16 +126,27 @@ void snapshot_encode(struct log_state *s, struct ox_str *out)
         }
 }
 
+// Release 0.2.0 may have stored a producer of its own beside an inherited one with the same id. Its own is the newer.
+static bool decode_producer(struct coder *c, struct log_state *s)
+{
+    struct kproducer read = {0};
+    code_producer_info(c, &read.info);
+    struct kproducer *twin = kproducers_find(&s->producers, read.info.id);
+    if (c->failed || (twin && kproducer_is_inherited(twin) == kproducer_is_inherited(&read)))
+        return false;
+    bool keeps_twin = twin && !kproducer_is_inherited(twin);
+    if (twin && !keeps_twin)
+        kproducers_remove(&s->producers, twin);
+    code_producer_history(c, keeps_twin ? &read : kproducers_add(&s->producers, &read.info), s);
+    return true;
+}
+
 enum ox_err snapshot_decode(struct log_state *s, struct ox_span bytes)
 {
     struct coder c = {.in = bytes};
-    for (size_t n = code_state(&c, s); n > 0; n--) {
-        struct ox_partition_producer info = {0};
-        code_producer_info(&c, &info);
-        if (c.failed || kproducers_find(&s->producers, info.id))
+    for (size_t n = code_state(&c, s); n > 0; n--)
+        if (!decode_producer(&c, s))
             return OX_E_CORRUPT;
-        code_producer_history(&c, kproducers_add(&s->producers, &info), s);
-    }
     for (size_t i = 0; i < s->producers.aborted.count; i++)
         aborted_link(&s->producers, i);
     return c.failed || c.in.len > 0 || s->start < 0 || s->start > s->end ? OX_E_CORRUPT : OX_OK;

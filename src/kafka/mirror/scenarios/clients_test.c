@@ -1,4 +1,5 @@
 // clients_test.c - clients that come from the source, and know more of its log than the copy does.
+#include "kafka/log/state.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 
 static struct ox_kafka_call *fetch_start(struct kafka_world *w, int64_t offset, int32_t last_epoch)
@@ -139,6 +140,33 @@ static void test_a_producer_continues_after_batches_that_were_not_copied(void **
     assert_int_equal(SEND(b, 0, &producer, "next"), 1);
 }
 
+// That release takes a stored id as it is, and ignores the coordinator epoch. It may then add a producer of its own.
+static void test_release_0_2_0_finds_no_inherited_producer_in_a_snapshot(void **state)
+{
+    (void)state;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str written = {0}, rewritten = {0};
+    struct log_state s;
+    struct ox_partition_producer info = {.id = 7, .transaction_start = -1, .coordinator_epoch = KPRODUCER_INHERITED};
+    log_state_init(&s);
+    struct kproducer *p = kproducers_add(&s.producers, &info);
+    snapshot_encode(&s, &written);
+    struct ox_span in = ox_span_of_str(&written);
+    int64_t number;
+    while (ox_zigzag_take(&in, &number))
+        assert_int_not_equal(number, 7);
+
+    p->info.id = 8; // the map cannot hold one id twice
+    kproducers_add(&s.producers, &(struct ox_partition_producer){.id = 8, .transaction_start = -1});
+    snapshot_encode(&s, &rewritten);
+    log_state_fini(&s);
+    log_state_init(&s);
+    assert_err(snapshot_decode(&s, ox_span_of_str(&rewritten)), OK);
+    assert_int_equal(ox_map_count(&s.producers.by_id), 1);
+    assert_false(kproducer_is_inherited(kproducers_find(&s.producers, 8)));
+    log_state_fini(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -148,6 +176,7 @@ int main(void)
         PAIR_TEST(test_a_repeat_of_a_copied_batch_gets_its_offset),
         PAIR_TEST(test_a_repeat_is_recognized_if_the_broker_sets_the_timestamps),
         PAIR_TEST(test_a_producer_continues_after_batches_that_were_not_copied),
+        cmocka_unit_test(test_release_0_2_0_finds_no_inherited_producer_in_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
