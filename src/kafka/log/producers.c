@@ -65,11 +65,12 @@ bool kproducer_is_inherited(const struct kproducer *p)
     return p && p->info.coordinator_epoch == KPRODUCER_INHERITED;
 }
 
-// The timestamp tells an inherited producer from another with the same id, unless the broker sets it.
+// The timestamp tells an inherited producer from another with the same id. If the broker sets it, nothing does, and a
+// duplicate is better than a batch that is acknowledged but not stored.
 static bool stored_batch_matches(const struct stored_batch *stored, const struct ox_kbatch *b, bool inherited)
 {
     return stored->first_sequence == b->base_sequence && stored->last_sequence == ox_kbatch_last_sequence(b) &&
-           (!inherited || b->attributes & OX_KBATCH_APPEND_TIME || stored->timestamp == b->max_timestamp);
+           (!inherited || (!(b->attributes & OX_KBATCH_APPEND_TIME) && stored->timestamp == b->max_timestamp));
 }
 
 // The snapshots of earlier releases also hold batches from before the last marker.

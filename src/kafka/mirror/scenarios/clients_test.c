@@ -114,7 +114,8 @@ static void test_a_repeat_of_a_copied_batch_gets_its_offset(void **state)
         ox_buf_unref(&batches[i]);
 }
 
-static void test_a_repeat_is_recognized_if_the_broker_sets_the_timestamps(void **state)
+// Release 0.2.0 may have given the id to a local producer, and nothing tells its batch from a repeat.
+static void test_no_batch_is_taken_for_a_repeat_if_the_broker_sets_the_timestamps(void **state)
 {
     PAIR;
     OX_CLEANUP(ox_buf_unref)
@@ -124,7 +125,7 @@ static void test_a_repeat_is_recognized_if_the_broker_sets_the_timestamps(void *
     DO(b, ADD);
     assert_copied(a, b, 0);
     fail_over(b);
-    assert_int_equal(send_again(b, batch), 0);
+    assert_int_equal(SEND(b, 0, &(struct sender){.id = 7}, "k=other@2"), 1);
 }
 
 static void test_a_producer_continues_after_batches_that_were_not_copied(void **state)
@@ -174,7 +175,7 @@ int main(void)
         PAIR_TEST(test_the_last_copied_epoch_has_no_end_yet),
         PAIR_TEST(test_a_consumer_learns_at_the_failover_that_its_records_are_missing),
         PAIR_TEST(test_a_repeat_of_a_copied_batch_gets_its_offset),
-        PAIR_TEST(test_a_repeat_is_recognized_if_the_broker_sets_the_timestamps),
+        PAIR_TEST(test_no_batch_is_taken_for_a_repeat_if_the_broker_sets_the_timestamps),
         PAIR_TEST(test_a_producer_continues_after_batches_that_were_not_copied),
         cmocka_unit_test(test_release_0_2_0_finds_no_inherited_producer_in_a_snapshot),
     };
