@@ -9,7 +9,8 @@ struct ox_partition;
 
 // The mark of a partition's topic, as last read.
 struct ox_mirror_mark ox_partition_mark(const struct ox_partition *p);
-// True if a result of ox_partition_epoch_end says only how far the mirror has come: the source may have more.
+// True if a result of ox_partition_epoch_end says only how far the mirror has come: the source may have more. It is
+// false after a truncation, until the log has reached its earlier end again.
 bool ox_partition_end_is_open(const struct ox_partition *p, int64_t epoch_end);
 // Reads the topic's mark and configs again. Errors: TOPIC_FENCED, CORRUPT, those of the metadata store.
 void ox_partition_refresh(struct ox_partition *p, struct ox_op *op);

@@ -344,11 +344,6 @@ int64_t ox_partition_epoch_end(const struct ox_partition *p, int32_t *epoch)
     return n < all->count ? OX_MAX(all->items[n].offset, p->start) : p->end;
 }
 
-bool ox_partition_end_is_open(const struct ox_partition *p, int64_t epoch_end)
-{
-    return ox_partition_mark(p).read_only && (epoch_end < 0 || epoch_end == p->end);
-}
-
 const struct ox_partition_producer *ox_partition_next_producer(const struct ox_partition *p,
                                                                const struct ox_partition_producer *after)
 {

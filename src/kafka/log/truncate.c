@@ -2,6 +2,9 @@
 //
 // The state at the cut is rebuilt by replay while the topic still serves reads. The topic then closes, and its last
 // snapshot stores that state and drops the later entries in one compare-and-set.
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "broker/compaction/compaction.h"
 #include "kafka/log/partition_int.h"
 
@@ -14,6 +17,7 @@ struct truncation {
     struct ox_op *op, *hook;
     struct ox_op step, close;
     struct ox_ml_read read;
+    struct ox_ml_property cut_from;
     int64_t offset;
     struct log_state state;
     struct ox_pos last, horizon; // of the partition at the start
@@ -45,6 +49,18 @@ int64_t ox_partition_truncation_point(const struct ox_partition *pub, int64_t of
     const struct partition *p = PARTITION_OF(pub);
     bool compacted_by_pulsar = p->cleaned.horizon.ledger < 0 && ox_compaction_view(pub->topic);
     return offset <= p->state.start || offset < p->cleaned.end || compacted_by_pulsar ? 0 : offset;
+}
+
+static int64_t partition_cut_from(const struct ox_partition *p)
+{
+    const char *text = ox_kv_find(&p->topic->ml->properties, OX_PROPERTY_CUT_FROM);
+    return text ? strtoll(text, NULL, 10) : 0;
+}
+
+// A consumer beyond a cut has read records that are gone. If it waited, it would skip those that replace them.
+bool ox_partition_end_is_open(const struct ox_partition *p, int64_t epoch_end)
+{
+    return ox_partition_mark(p).read_only && (epoch_end < 0 || epoch_end == p->end) && p->end >= partition_cut_from(p);
 }
 
 // ---- while the topic closes
@@ -197,15 +213,30 @@ static ox_step replay_read(struct ox_seq *s)
 }
 
 // Dropping everything takes two writes if the topic is compacted, so its records are declared deleted first.
-static ox_step truncation_start(struct ox_seq *s)
+static ox_step truncation_rebuild(struct ox_seq *s)
 {
     struct truncation *t = truncation_of(s);
     struct partition *p = t->partition;
+    if (!partition_is_open(p) || p->cleaned.run)
+        return OX_FINISH(s, partition_is_open(p) ? OX_E_BUSY : OX_E_TOPIC_FENCED);
     if (t->offset > 0)
         return replay_start(t, kproducers_oldest_open(&p->state.producers) != NULL);
     ox_seq_bind(s, &t->step, "partition.delete");
     ox_partition_delete_before(&p->pub, &t->step, p->pub.end);
     return OX_WAIT(s, truncation_roll);
+}
+
+static ox_step truncation_start(struct ox_seq *s)
+{
+    struct truncation *t = truncation_of(s);
+    const struct ox_partition *p = &t->partition->pub;
+    char end[24];
+    if (p->end <= partition_cut_from(p))
+        return truncation_rebuild(s);
+    snprintf(end, sizeof end, "%lld", (long long)p->end);
+    ox_seq_bind(s, &t->cut_from.op, "partition.note_end");
+    ox_mledger_set_property(p->topic->ml, &t->cut_from, OX_PROPERTY_CUT_FROM, end);
+    return OX_THEN(s, truncation_rebuild);
 }
 
 static void truncation_done(struct ox_seq *s, enum ox_err err)

@@ -168,6 +168,26 @@ static void test_release_0_2_0_finds_no_inherited_producer_in_a_snapshot(void **
     log_state_fini(&s);
 }
 
+// The consumer has read the records from 10 to 17, which the failback replaces.
+static void test_a_consumer_beyond_a_cut_learns_of_it(void **state)
+{
+    PAIR;
+    start(a, b, 1, 10);
+    fail_over(b);
+    fill(a, 8);
+    DO(a, ADD);
+    assert_copied(b, a, 0);
+    for (int restarts = 0; restarts < 2; restarts++) {
+        assert_int_equal(fetch_wait(a, fetch_start(a, 18, -1))->error_code, OX_KAFKA_OFFSET_OUT_OF_RANGE);
+        assert_int_equal(fetch_wait(a, fetch_start(a, 18, 0))->diverging_epoch.end_offset, 10);
+        assert_int_equal(epoch_end(a, 0), 10);
+        kafka_world_crash(a);
+    }
+    fill(b, 9);
+    assert_copied(b, a, 0);
+    assert_int_equal(fetch_wait(a, fetch_start(a, 25, -1))->error_code, OX_KAFKA_NONE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -178,6 +198,7 @@ int main(void)
         PAIR_TEST(test_no_batch_is_taken_for_a_repeat_if_the_broker_sets_the_timestamps),
         PAIR_TEST(test_a_producer_continues_after_batches_that_were_not_copied),
         cmocka_unit_test(test_release_0_2_0_finds_no_inherited_producer_in_a_snapshot),
+        PAIR_TEST(test_a_consumer_beyond_a_cut_learns_of_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
