@@ -70,6 +70,9 @@ def test_ready_names_a_conflict_and_its_remedies(mirror, source, broker):
     copy = mirror.add(source)
     for group in ("rehearsed", "moved"):
         copy.commit(10, group)
+        source.commit(3, group)
+    assert not mirror.wait_for_syncs()["conflicting"]
+    for group in ("rehearsed", "moved"):
         source.commit(4, group)
     mirror.wait_for_syncs()
     conflict = problems(mirror, "--watch", 0)["conflicting"]

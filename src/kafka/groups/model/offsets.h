@@ -8,6 +8,8 @@
 #include "kafka/groups/model/group.h"
 
 #define OFFSET_NO_PRODUCER INT64_C(-1)
+// Every negative retention means the broker's. This one also tells a mirror's offset from one that a client committed.
+#define OFFSET_RETENTION_IMPORTED (-2)
 #define OFFSET_ALL_PARTITIONS (-1)
 enum offset_outcome { OUTCOME_NONE, OUTCOME_COMMIT, OUTCOME_ABORT }; // stored
 

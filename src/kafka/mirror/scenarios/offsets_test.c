@@ -162,6 +162,22 @@ static void test_a_group_that_commits_on_both_clusters_is_a_conflict(void **stat
     assert_false(is_listed(b, "conflicting"));
 }
 
+// Release 0.2.0 did not note the offsets that it copied.
+static void test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves(void **state)
+{
+    PAIR;
+    start(a, b, 1, 100);
+    commit_offset(b, 90);
+    commit_offset(a, 20);
+    pass(b, 10000);
+    assert_true(is_listed(b, "skipped") && !is_listed(b, "conflicting"));
+    commit_offset(a, 30);
+    kafka_world_crash(b);
+    pass(b, 10000);
+    assert_true(is_listed(b, "conflicting"));
+    assert_int_equal(committed_offset(b), 90);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -173,6 +189,7 @@ int main(void)
         PAIR_TEST(test_a_sync_does_not_delay_the_start_of_a_copy),
         PAIR_TEST(test_a_local_commit_wins),
         PAIR_TEST(test_a_group_that_commits_on_both_clusters_is_a_conflict),
+        PAIR_TEST(test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

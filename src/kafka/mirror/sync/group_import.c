@@ -7,8 +7,6 @@
 #include "kafka/groups/model/offsets.h"
 #include "kafka/topics/names.h"
 
-// Every negative retention means the broker's. This one also tells a copied offset from one that a client committed.
-#define RETENTION_IMPORTED (-2)
 #define RENEW_MS INT64_C(3600000) // an unchanged offset is written again after this time, so that it does not expire
 #define REQUEST_BYTES_MAX (512u << 10) // well below the limit of an HTTP body
 #define ROW_BYTES 150u                 // of JSON around the strings of a row and its topic
@@ -39,7 +37,7 @@ struct arrival {
 
 static void arrival_store(struct ox_state_log *log, const struct arrival *a, const struct oxk_offsets_record_commit *old)
 {
-    if (old && old->retention_ms == RETENTION_IMPORTED && old->offset == a->commit.offset &&
+    if (old && old->retention_ms == OFFSET_RETENTION_IMPORTED && old->offset == a->commit.offset &&
         old->imported == a->commit.imported && strcmp(old->metadata, a->commit.metadata) == 0 &&
         a->commit.time_ms - old->time_ms < RENEW_MS)
         return;
@@ -51,7 +49,20 @@ static void arrival_store(struct ox_state_log *log, const struct arrival *a, con
 // A group that has moved here leaves its offset at the source as it was last copied.
 static bool arrival_conflicts(const struct arrival *a, const struct oxk_offsets_record_commit *old)
 {
-    return !old || (old->offset != a->source_offset && old->imported != a->commit.imported);
+    return !old || (old->imported && old->offset != a->source_offset && old->imported != a->commit.imported);
+}
+
+// Adds the source's offset to a commit that has none, such as one of release 0.2.0, so that a later change shows.
+static void arrival_note(struct ox_state_log *log, const struct arrival *a, const struct oxk_offsets_record_commit *old)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *metadata = ox_strdup(old->metadata);
+    struct oxk_offsets_record_commit commit = *old;
+    struct oxk_offsets_record record = a->record;
+    commit.metadata = metadata;
+    commit.imported = a->commit.imported;
+    record.commits = &commit;
+    ox_state_change(log, RECORD_OFFSETS, &record);
 }
 
 // A local commit from before the run may refer to records that a failback removed.
@@ -62,11 +73,13 @@ static void arrival_apply(struct import *im, struct arrival *a)
     struct offset_partition *partition = offset_partition_find(topic, a->commit.partition);
     const struct oxk_offsets_record_commit *old =
         topic && ox_kafka_uuid_equal(topic->id, a->record.topic_id) ? offset_committed(partition) : NULL;
-    bool local = old && old->retention_ms != RETENTION_IMPORTED && old->time_ms >= a->run;
+    bool local = old && old->retention_ms != OFFSET_RETENTION_IMPORTED && old->time_ms >= a->run;
     if ((g && group_size(g) > 0) || offset_is_pending(partition) || local) {
         import_name(im, OX_MIRROR_GROUPS_SKIPPED, a->index);
         if (arrival_conflicts(a, old))
             import_name(im, OX_MIRROR_GROUPS_CONFLICTING, a->index);
+        if (old && !old->imported && !offset_is_pending(partition)) // a later record would overrule the pending one
+            arrival_note(im->on_log.log, a, old);
         return;
     }
     int64_t safe = OX_MAX(old ? old->offset : 0, a->fallback);
@@ -89,7 +102,7 @@ static enum ox_err import_row(struct import *im, json_t *row, size_t index)
                         .record = {.commits = &a.commit, .n_commits = 1},
                         .commit = {.leader_epoch = -1,
                                    .time_ms = group_table_now_ms(log->state),
-                                   .retention_ms = RETENTION_IMPORTED,
+                                   .retention_ms = OFFSET_RETENTION_IMPORTED,
                                    .producer_id = OFFSET_NO_PRODUCER}};
     struct oxk_offsets_record *r = &a.record;
     const json_t *topics = json_object_get(im->args, "topics"), *fallback = json_array_get(row, 6);
