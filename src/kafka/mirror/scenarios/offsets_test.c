@@ -1,5 +1,6 @@
 // offsets_test.c - the offsets of the group "g", which reads the topic "t" and may write to the topic "out".
 #include "kafka/mirror/scenarios/pair_test.h"
+#include "kafka/mirror/sync/group_import.h"
 
 // True if a list of the last sync names the group for "t".
 static bool is_listed(struct kafka_world *w, const char *list)
@@ -178,6 +179,22 @@ static void test_a_group_without_a_noted_offset_conflicts_only_once_the_source_m
     assert_int_equal(committed_offset(b), 90);
 }
 
+// A coordinator of release 0.2.0 finds no rows in such a request. Here a wrong partition causes the same answer.
+static void test_early_offsets_that_a_coordinator_refuses_are_behind(void **state)
+{
+    PAIR;
+    start(a, b, 1, 10);
+    struct ox_mirror_sync_topic topic = {.name = (char[]){"t"}, .id = ox_kafka_topic_find(&b->kafka, "t")->id};
+    for (int64_t fallback = -1; fallback <= 0; fallback++) {
+        struct imported_offset offset = {.group = "g", .metadata = "", .topic = &topic, .partition = -1, .fallback = fallback};
+        struct group_import import = {.offsets = &offset, .count = 1};
+        rig_op(&b->rig, &import.op);
+        group_import_start(&b->kafka, &import);
+        assert_int_equal(rig_wait(&b->rig, &import.op), fallback < 0 ? OX_E_INVALID : OX_OK);
+        assert_int_equal(offset.lists, fallback < 0 ? 0 : 1u << OX_MIRROR_GROUPS_BEHIND);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -190,6 +207,7 @@ int main(void)
         PAIR_TEST(test_a_local_commit_wins),
         PAIR_TEST(test_a_group_that_commits_on_both_clusters_is_a_conflict),
         PAIR_TEST(test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves),
+        PAIR_TEST(test_early_offsets_that_a_coordinator_refuses_are_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,15 @@
 #define ROW_BYTES 150u                 // of JSON around the strings of a row and its topic
 #define ESCAPE_BYTES 6u                // of JSON for one byte of a string, at most
 
+#define EARLY_ROWS "earlyRows"
+
 // ---- on the group coordinator
+
+static const json_t *args_rows(const json_t *args)
+{
+    const json_t *early = json_object_get(args, EARLY_ROWS);
+    return early ? early : json_object_get(args, "rows");
+}
 
 struct import {
     struct ox_kafka_task on_log;
@@ -124,7 +132,7 @@ static enum ox_err import_row(struct import *im, json_t *row, size_t index)
 static void import_rows(struct ox_kafka_task *t)
 {
     struct import *im = CONTAINER_OF(t, struct import, on_log);
-    const json_t *rows = json_object_get(im->args, "rows");
+    const json_t *rows = args_rows(im->args);
     for (size_t i = 0; i < json_array_size(rows) && !im->err; i++)
         im->err = import_row(im, json_array_get(rows, i), i);
 }
@@ -144,7 +152,7 @@ static void import_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 static void import_serve(void *server, struct ox_peer_request *request, const json_t *args)
 {
     struct ox_kafka *k = server;
-    const char *group_id = json_string_value(json_array_get(json_array_get(json_object_get(args, "rows"), 0), 0));
+    const char *group_id = json_string_value(json_array_get(json_array_get(args_rows(args), 0), 0));
     if (!k->serving || !group_id) {
         ox_op_finish(&request->op, k->serving ? OX_E_INVALID : OX_E_SHUTDOWN);
         return;
@@ -167,6 +175,11 @@ static size_t imported_offset_bytes(const struct imported_offset *o)
     return ROW_BYTES + 2 * strlen(o->topic->name) + ESCAPE_BYTES * (strlen(o->group) + strlen(o->metadata));
 }
 
+static bool import_is_early(const struct group_import *import)
+{
+    return import->offsets->fallback >= 0;
+}
+
 static json_t *import_encode(struct group_import *import)
 {
     json_t *topics = json_object(), *rows = json_array();
@@ -182,7 +195,7 @@ static json_t *import_encode(struct group_import *import)
                                               o->metadata, (json_int_t)o->source_offset, (json_int_t)o->fallback));
     }
     import->sent = json_array_size(rows);
-    return json_pack("{s:o, s:b, s:o}", "topics", topics, "lists", true, "rows", rows);
+    return json_pack("{s:o, s:b, s:o}", "topics", topics, "lists", true, import_is_early(import) ? EARLY_ROWS : "rows", rows);
 }
 
 static void import_take_list(struct group_import *import, unsigned list, const json_t *indexes)
@@ -198,8 +211,11 @@ static void import_answered(struct ox_op *op)
 {
     struct group_import *import = CONTAINER_OF(op, struct group_import, call.op);
     json_auto_t *result = import->call.result;
+    bool too_old = op->err == OX_E_INVALID && import_is_early(import); // release 0.2.0 has found no rows
+    while (too_old && import->stored < import->count)
+        import->offsets[import->stored++].lists |= 1u << OX_MIRROR_GROUPS_BEHIND;
     if (op->err) {
-        ox_op_finish(&import->op, op->err);
+        ox_op_finish(&import->op, too_old ? OX_OK : op->err);
         return;
     }
     import_take_list(import, OX_MIRROR_GROUPS_SKIPPED, result); // from release 0.2.0

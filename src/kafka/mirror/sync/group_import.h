@@ -20,7 +20,7 @@ struct imported_offset {
 // Errors: INVALID, TOPIC_FENCED (the coordinator is unavailable), SHUTDOWN, those of ox_peer_call_service.
 struct group_import {
     struct ox_op op;
-    struct imported_offset *offsets; // in and result: all their groups belong to one state log
+    struct imported_offset *offsets; // in and result: their groups share a state log; all or none have a fallback
     size_t count, cap;               // in
     size_t stored;                   // result, which must start at 0: how many the coordinator has taken
     struct ox_kafka *server;         // private
@@ -33,7 +33,8 @@ void group_import_start(struct ox_kafka *k, struct group_import *import);
 // The request, whose context is the struct ox_kafka. The arguments are {"topics": {name: [id, run]}, "lists": true,
 // "rows": [[group, topic, partition, offset, metadata, source offset, fallback]]}. The result has the indexes of rows
 // under the names of group lists. Release 0.2.0 sends neither "lists" nor the last two members of a row, and its result
-// is only the list "skipped".
+// is only the list "skipped". It would store an early offset in full, so rows with a fallback are sent as "earlyRows".
+// It answers those with INVALID, and their groups count as behind.
 extern const struct ox_peer_service ox_mirror_import_offsets;
 
 #endif
