@@ -195,6 +195,25 @@ static void test_early_offsets_that_a_coordinator_refuses_are_behind(void **stat
     }
 }
 
+// The copy reaches the results from before the reset, but not those from after it.
+static void test_a_reset_at_the_source_cancels_a_waiting_offset(void **state)
+{
+    PAIR;
+    start_processor(a, b, 100);
+    DO(b, PAUSE, ONLY("out"));
+    process_to(a, 80);
+    pass(b, 5000);
+    commit_offset(a, 10);
+    pass(b, 5000);
+    struct sender transactional = {.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL};
+    append(a, output(a), OX_FROM_PRODUCER, batch_of(&a->rig, &transactional, "k=result"));
+    commit_offset(a, 30);
+    DO(b, RESUME, ONLY("out"));
+    pass(b, 10000);
+    assert_in_range(committed_offset(b), 0, 10);
+    assert_true(is_listed(b, "behind"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -208,6 +227,7 @@ int main(void)
         PAIR_TEST(test_a_group_that_commits_on_both_clusters_is_a_conflict),
         PAIR_TEST(test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves),
         PAIR_TEST(test_early_offsets_that_a_coordinator_refuses_are_behind),
+        PAIR_TEST(test_a_reset_at_the_source_cancels_a_waiting_offset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

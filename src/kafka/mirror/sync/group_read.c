@@ -2,6 +2,7 @@
 #include "kafka/mirror/sync/group_read.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "kafka/mirror/sync/unmirrored.h"
@@ -34,13 +35,44 @@ void group_offsets_move(struct group_offsets *to, struct group_offsets *from)
     group_offsets_fini(from);
 }
 
+static void group_offset_fini(struct group_offset *o)
+{
+    ox_free(o->group);
+    ox_free(o->topic);
+    ox_free(o->metadata);
+}
+
+static int group_offset_compare_keys(const void *one, const void *other)
+{
+    const struct group_offset *a = one, *b = other;
+    int order = strcmp(a->group, b->group);
+    order = order ? order : strcmp(a->topic, b->topic);
+    return order ? order : (a->partition > b->partition) - (a->partition < b->partition);
+}
+
+void group_offsets_drop_undone(struct group_offsets *offsets, const struct group_offsets *newer)
+{
+    if (newer->count == 0)
+        return;
+    struct group_offset *sorted = ox_memdup(newer->items, newer->count * sizeof *sorted);
+    size_t kept = 0;
+    qsort(sorted, newer->count, sizeof *sorted, group_offset_compare_keys);
+    for (size_t i = 0; i < offsets->count; i++) {
+        struct group_offset *o = &offsets->items[i];
+        const struct group_offset *now = bsearch(o, sorted, newer->count, sizeof *sorted, group_offset_compare_keys);
+        if (now && now->offset < o->offset)
+            group_offset_fini(o);
+        else
+            offsets->items[kept++] = *o;
+    }
+    offsets->count = kept;
+    ox_free(sorted);
+}
+
 void group_offsets_fini(struct group_offsets *offsets)
 {
-    for (size_t i = 0; i < offsets->count; i++) {
-        ox_free(offsets->items[i].group);
-        ox_free(offsets->items[i].topic);
-        ox_free(offsets->items[i].metadata);
-    }
+    for (size_t i = 0; i < offsets->count; i++)
+        group_offset_fini(&offsets->items[i]);
     ox_free(offsets->items);
     *offsets = (struct group_offsets){0};
 }

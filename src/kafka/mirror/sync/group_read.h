@@ -16,6 +16,8 @@ struct group_offsets {
 };
 // Appends the offsets of `from` to `to`, and leaves `from` empty.
 void group_offsets_move(struct group_offsets *to, struct group_offsets *from);
+// Removes the offsets for which a newer reading has a lower one.
+void group_offsets_drop_undone(struct group_offsets *offsets, const struct group_offsets *newer);
 // Frees the offsets, and leaves the list empty.
 void group_offsets_fini(struct group_offsets *offsets);
 

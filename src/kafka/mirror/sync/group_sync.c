@@ -217,6 +217,8 @@ static ox_step run_take_offsets(struct ox_seq *s)
         return OX_GOTO(s, run_await_brokers);
     struct group_snapshot *snapshot = run->current = ox_malloc(sizeof *snapshot);
     group_offsets_move(&snapshot->offsets, &run->read.offsets);
+    if (*run->sync->deferred)
+        group_offsets_drop_undone(&(*run->sync->deferred)->offsets, &snapshot->offsets);
     for (size_t i = 0; i < run->sync->n_copies; i++)
         survey_want(&snapshot->ends.survey, run->sync->copies[i].name);
     snapshot->ends.survey.all = unmirrored_suspects_streams(&snapshot->offsets);
