@@ -5,7 +5,9 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import Producer
 from mirroring import Log, Mirror, until
+from records import client_config
 
 
 @pytest.fixture
@@ -145,3 +147,13 @@ def test_an_add_that_waits_fails_if_its_topic_is_failed_over(mirror, source):
         mirror.wait(source, state="MIRRORING")
         mirror.fail_over()
         assert "was failed over before it had caught up" in adding.result()
+
+
+def test_partitions_that_the_source_adds_after_the_failover_are_reported(mirror, source):
+    mirror.add(source)
+    mirror.fail_over()
+    assert source.grow(2) == 0
+    producer = Producer(client_config(source.bootstrap))
+    producer.produce(source.name, "late", partition=1)
+    assert producer.flush(60) == 0
+    assert "1 records in partitions that the copy lacks" in mirror.ctl("verify", status=1)

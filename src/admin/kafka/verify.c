@@ -40,9 +40,17 @@ static ox_step verify_answer(struct mirror_job *job)
 static ox_step verify_searched(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    for (struct ox_mirror_verification *v = job->verifications; s->err && v < job->verifications + job->n_verifications; v++)
-        if (partition_of(job, v)->state == OX_MIRROR_STOPPED && !v->error && !v->difference)
-            v->error = ox_asprintf("the source's end is not known: %s", ox_err_text(s->err));
+    for (struct ox_mirror_verification *v = job->verifications; v < job->verifications + job->n_verifications; v++) {
+        const struct ox_mirror_topic_view *topic = ox_mirror_view_find(job->describe.mirrors, v->topic);
+        if (partition_of(job, v)->state != OX_MIRROR_STOPPED || v->error || v->difference)
+            continue;
+        if (s->err || topic->source_unknown)
+            v->error = ox_asprintf("the source's end is not known: %s",
+                                   s->err ? ox_err_text(s->err) : "a leader did not tell it");
+        else if (topic->added_records && v->partition == 0)
+            v->error = ox_asprintf("the source has %lld records in partitions that the copy lacks",
+                                   (long long)topic->added_records);
+    }
     return verify_answer(job);
 }
 

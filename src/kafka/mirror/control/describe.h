@@ -33,6 +33,8 @@ struct ox_mirror_topic_view {
     int32_t n_partitions;
     struct ox_mirror_partition_view *partitions; // NULL if the description is brief
     struct ox_mirror_lag lag;                    // not in a brief description
+    int64_t added_records;                       // from leftovers.h: those in partitions that only the source has
+    bool source_unknown;                         // likewise: the source has not told all ends
 };
 
 struct ox_mirror_view {

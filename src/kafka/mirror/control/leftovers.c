@@ -20,13 +20,39 @@ static struct search *search_of(struct ox_seq *s)
 }
 
 // False for another topic that has been created under the same name.
+static bool topic_is_same(const struct ox_mirror_topic_view *topic, const struct surveyed_topic *source)
+{
+    return source && (ox_kafka_uuid_is_zero(source->id) || ox_kafka_uuid_equal(source->id, topic->id));
+}
+
+// The records in partitions that only the source has.
+static int64_t topic_count_added(const struct ox_mirror_topic_view *topic, const struct surveyed_topic *source)
+{
+    int64_t records = 0;
+    for (int32_t i = topic->n_partitions; i < source->n_partitions; i++)
+        records += OX_MIN(OX_MAX(source->leaders[i].offset, 0), INT64_MAX - records);
+    return records;
+}
+
 static bool topic_has_grown(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
     const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
-    if (!source || (!ox_kafka_uuid_is_zero(source->id) && !ox_kafka_uuid_equal(source->id, topic->id)))
+    if (!topic_is_same(topic, source))
         return false;
     for (int32_t i = 0; i < topic->n_partitions; i++)
         if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.source_end)
+            return true;
+    return topic_count_added(topic, source) > 0;
+}
+
+// True if the source still has the topic, but has not told all of its ends.
+static bool topic_is_unknown(const struct search *q, const struct ox_mirror_topic_view *topic)
+{
+    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    if (source && source->error)
+        return source->error != OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    for (int32_t i = 0; topic_is_same(topic, source) && i < source->n_partitions; i++)
+        if (source->leaders[i].offset < 0)
             return true;
     return false;
 }
@@ -42,6 +68,7 @@ static bool topic_was_taken_back(const struct ox_mirror_topic_view *topic, const
 
 static void topic_take_ends(struct ox_mirror_topic_view *topic, const struct source_offsets *ends)
 {
+    topic->added_records = topic_count_added(topic, survey_find(&ends->survey, topic->name));
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
         int64_t end = source_offsets_find(ends, topic->name, i);
@@ -79,9 +106,11 @@ static ox_step search_ask_lineage(struct ox_seq *s)
     struct search *q = search_of(s);
     q->items = ox_calloc(q->view->n_topics, sizeof *q->items);
     q->lineage.topics = ox_calloc(q->view->n_topics, sizeof *q->lineage.topics);
-    for (size_t i = 0; i < q->view->n_topics; i++)
+    for (size_t i = 0; i < q->view->n_topics; i++) {
+        q->view->topics[i].source_unknown = topic_is_unknown(q, &q->view->topics[i]);
         if (topic_has_grown(q, &q->view->topics[i]))
             search_want_lineage(q, i);
+    }
     if (q->lineage.n_topics == 0)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &q->lineage.op, "mirror.leftovers.lineage");

@@ -23,7 +23,7 @@ static int64_t records_add(int64_t sum, int64_t records)
 static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_log *log,
                                   const struct ox_mirror_topic_view *topic)
 {
-    int64_t records = 0;
+    int64_t records = topic->added_records;
     bool grown = false;
     for (const struct ox_mirror_partition_view *p = topic->partitions; p < topic->partitions + topic->n_partitions; p++) {
         grown |= table_raise_source_end(log, mirror->name, topic->name, &p->row);
