@@ -157,3 +157,18 @@ def test_partitions_that_the_source_adds_after_the_failover_are_reported(mirror,
     producer.produce(source.name, "late", partition=1)
     assert producer.flush(60) == 0
     assert "1 records in partitions that the copy lacks" in mirror.ctl("verify", status=1)
+
+
+def test_ready_fails_if_an_output_topic_has_failed_over_too_early(mirror, source, shared_broker):
+    output = Log(shared_broker, f"{source.name}-out").create().write(range(2))
+    mirror.add(source)
+    mirror.add(output)
+    mirror.ctl("remove", "--topics", output.name, "--wait")
+    mirror.ctl("ready", "--watch", 0)
+    output.write(range(2, 10))
+    source.commit(10)
+    for only in ((), ("--topics", source.name)):
+        assert "mirror.topics.exclude" in problems(mirror, "--watch", 0, *only)["leftBehind"]
+    mirror.ctl("update", "--exclude", output.name)
+    mirror.wait_for_syncs()
+    mirror.ctl("ready", "--watch", 0)

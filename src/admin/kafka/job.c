@@ -39,6 +39,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     ox_kv_fini(&job->config);
     ox_free(job->change.topics);
     ox_mirror_describe_fini(&job->describe);
+    ox_mirror_describe_fini(&job->whole);
     survey_fini(&job->source.survey);
     survey_fini(&job->watched.survey);
     for (size_t i = 0; i < job->n_verifications; i++)

@@ -18,6 +18,7 @@ struct mirror_job {
     struct ox_kv config;
     struct ox_mirror_change change;
     struct ox_mirror_describe describe; // of one mirror if the job has a name
+    struct ox_mirror_describe whole;    // of all its topics, whichever the query names
     struct source_offsets source;
     struct admin_bounds bounds;
     struct ox_peer_request served;

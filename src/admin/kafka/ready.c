@@ -4,6 +4,8 @@
 // are compared next. A copy that is complete now is not for long if a producer still runs, so `ready` then watches the
 // source's ends for a while. The states are read last, so that they cover all records that were counted.
 #include "admin/kafka/job.h"
+#include "kafka/mirror/control/leftovers.h"
+#include "kafka/mirror/state/registry.h"
 
 #define GRACE_NS (250 * OX_MS)
 #define WATCH_SECONDS 3
@@ -162,6 +164,26 @@ static void ready_check_last_batches(const struct mirror_job *job, json_t *probl
     }
 }
 
+// The offsets of groups no longer wait for a topic that has failed over, although they may still write to it there.
+static void ready_check_leftovers(const struct mirror_job *job, json_t *problems)
+{
+    const struct mirror *mirror = registry_find(job->server->mirrors, job->name);
+    for (size_t i = 0; mirror && job->whole.n_mirrors && i < job->whole.mirrors->n_topics; i++) {
+        const struct ox_mirror_topic_view *t = &job->whole.mirrors->topics[i];
+        if (t->state != OX_MIRROR_STOPPED || ox_patterns_match(&mirror->plan.filters.topics_exclude, t->name))
+            continue;
+        bool left = t->added_records > 0;
+        for (int32_t j = 0; j < t->n_partitions; j++)
+            left |= t->partitions[j].lag.records > 0;
+        if (left)
+            ready_note(problems, "leftBehind", t->name,
+                       "it has failed over, but the source has later records. A group that wrote them would not write "
+                       "them again here. If they are not needed, list the topic in " OX_MIRROR_TOPICS_EXCLUDE);
+        else if (job->leftovers.err || t->source_unknown)
+            ready_note(problems, "unknown", t->name, "it has failed over, and the source may have later records");
+    }
+}
+
 static ox_step ready_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
@@ -181,6 +203,8 @@ static ox_step ready_answer(struct ox_seq *s)
             job, json_pack("{s:b, s:O}", "caughtUp", json_array_size(problems) == 0, "problems", problems));
     if (json_array_size(rows) == 0)
         ready_note(problems, "empty", NULL, "no topic is being mirrored");
+    else
+        ready_check_leftovers(job, problems);
     if (json_array_size(problems) == 0 && !job->quiet)
         ready_note(problems, "unknown", NULL, "the mirror's topics have changed during the check: run it again");
     OX_MAP_EACH_OF(&mirror->status.skipped_topics, struct note, node, note)
@@ -193,6 +217,29 @@ static ox_step ready_answer(struct ox_seq *s)
 static ox_step ready_describe_again(struct ox_seq *s)
 {
     return mirror_job_describe(mirror_job_of(s), ready_answer);
+}
+
+// ---- the topics that have failed over
+
+static ox_step ready_find_leftovers(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    if (*ready_latest_ends(job)->why) // the answer is no, and need not wait for the source once more
+        return OX_GOTO(s, ready_describe_again);
+    ox_seq_bind(s, &job->leftovers, "admin.mirror.leftovers");
+    ox_mirror_find_leftovers(job->server->mirrors, &job->leftovers, job->whole.mirrors);
+    return OX_WAIT(s, ready_describe_again);
+}
+
+static ox_step ready_describe_whole(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    if (job->catching_up)
+        return OX_GOTO(s, ready_describe_again);
+    job->whole.mirror = job->name;
+    ox_seq_bind(s, &job->whole.op, "admin.mirror.whole");
+    ox_mirror_describe(job->server->mirrors, &job->whole);
+    return OX_THEN(s, ready_find_leftovers);
 }
 
 // ---- watching for producers
@@ -228,7 +275,7 @@ static ox_step ready_watch(struct ox_seq *s)
     struct mirror_job *job = mirror_job_of(s);
     uint64_t now = ox_now_ns(s->loop), left = job->watch_end_ns > now ? job->watch_end_ns - now : 0;
     if (job->catching_up || job->quiet || !ready_is_worth_watching(job))
-        return OX_GOTO(s, ready_describe_again);
+        return OX_GOTO(s, ready_describe_whole);
     return OX_SLEEP(s, OX_MIN(left, WATCH_STEP_NS), ready_find_source_ends_again);
 }
 
