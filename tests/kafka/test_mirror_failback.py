@@ -142,6 +142,17 @@ def test_verify_skips_what_the_source_deletes_meanwhile(sites):
 
 
 @pytest.mark.soak
+@pytest.mark.soak
+def test_a_wait_ends_if_the_groups_cannot_be_listed(sites):
+    source = Log(sites[0], "t").create().write(range(15))
+    with socket.socket() as closed, MetadataEditor(sites[0].kafka_port) as link:
+        closed.bind(("127.0.0.1", 0))
+        node = {"node_id": 99, "host": "127.0.0.1", "port": closed.getsockname()[1]}
+        link.edit = lambda body: not body.topics and {"brokers": [node, *map(vars, body.brokers)]}
+        said = Mirror(sites[1]).create(link).ctl("add", "--topics", source.name, "--wait", "--timeout", 50, status=1)
+    assert "the group offsets cannot be copied for topic t" in said and "the broker keeps trying" in said
+
+
 def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites):
     source = Log(sites[0], "t").create().write(range(15))
     with socket.create_server(("127.0.0.1", 0)) as silent, MetadataEditor(sites[0].kafka_port) as link:

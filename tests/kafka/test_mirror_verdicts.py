@@ -94,7 +94,8 @@ def test_caught_up_includes_the_first_sync_of_groups(broker, shared_broker, sour
     mirror.ctl("pause", "--all-topics")
     source.write([10])
     other.create().write(range(5)).commit(3)
-    mirror.ctl("add", "--topics", other.name, "--wait", "--timeout", 1, status=1)
+    said = mirror.ctl("add", "--topics", other.name, "--wait", "--timeout", 20, status=1)
+    assert f"of topic {source.name}, which is paused or has failed" in said
     assert f"newer offsets wait for records of topic {source.name}" in mirror.ctl("describe")
     assert {"unsynced", "behind"} <= set(problems(mirror, "--topics", other.name, "--watch", 0))
     mirror.ctl("resume", "--all-topics")

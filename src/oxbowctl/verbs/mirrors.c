@@ -16,6 +16,7 @@
 #define EXCLUDE "mirror.topics.exclude"
 #define GOES_ON (-1)
 #define PATIENCE_SECONDS 60  // for a broker that restarts while it is followed
+#define TROUBLE_SECONDS 30   // for an error that keeps topics from catching up
 #define NAMED_TOPICS_MAX 16u // in a query; with more, the broker is asked about all
 #define LOG_SECONDS 5        // between two reports, unless the output is a terminal or a state has changed
 
@@ -206,7 +207,9 @@ struct follower {
     json_t *wanted; // the set of topics; empty for all
     json_t *states; // of the topics, as last shown
     time_t started, heard, shown;
-    bool silent; // the last request failed
+    time_t troubled; // since when such an error has lasted, or 0
+    char *cause;     // of the wait, as last shown
+    bool silent;     // the last request failed
 };
 
 static bool topic_needs_operator(const json_t *topic)
@@ -270,6 +273,20 @@ static bool mirror_is_copying(const json_t *mirror)
     return false;
 }
 
+// A topic that cannot be created yet is shown as FAILED, so its state does not tell.
+static bool topic_has_begun(const json_t *topic)
+{
+    return ox_json_int(json_array_get(json_object_get(topic, "partitions"), 0), "destinationOffset") >= 0;
+}
+
+static bool mirror_has_begun(const json_t *mirror)
+{
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        if (!topic_has_begun(topic) && !topic_is_failing_over(topic))
+            return false;
+    return true;
+}
+
 // `watch` reports at once, and redraws a terminal. `--wait` reports only if it takes a while.
 static void follower_show(struct follower *f, const json_t *mirror, bool last)
 {
@@ -301,12 +318,67 @@ static void topics_warn_unreleased(const json_t *topics)
     }
 }
 
+// What keeps the followed topics from catching up, other than their own records. The strings are borrowed.
+struct obstacle {
+    const char *what, *subject; // NULL: nothing
+    const char *error;          // it may not go away
+    bool needs_operator;
+};
+
+static struct obstacle obstacle_of_groups(const json_t *groups, const json_t *all_topics, const char *name)
+{
+    struct obstacle o = {0};
+    if (ox_json_text(groups, "error"))
+        return (struct obstacle){"the group offsets cannot be copied for topic", name, ox_json_text(groups, "error"), false};
+    OX_JSON_EACH(json_object_get(json_object_get(groups, "behind"), name) ? all_topics : NULL, topic)
+        if (ox_json_text_is(groups, "awaitedTopic", ctl_text_of(topic, "name")))
+            o = (struct obstacle){"the group offsets wait for the records and open transactions of topic",
+                                  ctl_text_of(topic, "name"), ox_json_text(topic, "error"), topic_needs_operator(topic)};
+    return o;
+}
+
+// An older broker does not send groupsSynced.
+static struct obstacle obstacle_find(const json_t *mirror, const json_t *all_topics)
+{
+    struct obstacle o = {0};
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
+        const char *name = ctl_text_of(topic, "name");
+        if (!topic_has_begun(topic) && !topic_is_failing_over(topic) && ox_json_text(topic, "error"))
+            return (struct obstacle){"the copy has not begun for topic", name, ox_json_text(topic, "error"), false};
+        if (!o.what && !topic_is_failing_over(topic) && json_is_false(json_object_get(topic, "groupsSynced")))
+            o = obstacle_of_groups(json_object_get(mirror, "groups"), all_topics, name);
+    }
+    return o;
+}
+
+// Says why the wait goes on, and returns GOES_ON or CTL_FAILED. `copied`: the topics have all their records.
+static int follower_explain(struct follower *f, const json_t *mirror, const json_t *all_topics, bool copied)
+{
+    struct obstacle o = obstacle_find(mirror, all_topics);
+    f->troubled = !o.error ? 0 : f->troubled ? f->troubled : f->heard;
+    if (!o.what)
+        return GOES_ON;
+    OX_CLEANUP(ox_free_ptr)
+    char *cause = ox_asprintf("%s %s%s%s", o.what, o.subject, o.error ? ": " : "", o.error ? o.error : "");
+    if (copied && o.needs_operator)
+        return ctl_fail("%s: %s, which is paused or has failed; see `oxbowctl mirrors resume` and `recover`", f->name, cause);
+    if (f->troubled && f->heard - f->troubled > TROUBLE_SECONDS && (copied || !mirror_has_begun(mirror)))
+        return ctl_fail("%s: %s; the broker keeps trying", f->name, cause);
+    if (f->heard - f->started >= LOG_SECONDS && (!f->cause || strcmp(f->cause, cause) != 0)) {
+        ctl_warn("%s: %s", f->name, cause);
+        ox_free(f->cause);
+        f->cause = ox_strdup(cause);
+    }
+    return GOES_ON;
+}
+
 static int follower_take(struct follower *f, const struct ctl_answer *answer)
 {
     json_auto_t *mirror = ctl_answer_json(answer);
     json_t *topics = json_object_get(mirror, "topics");
     if (!topics)
         return ctl_fail("%s does not answer like a broker; check that --url is the broker's HTTP port", f->ctl->url);
+    json_auto_t *all_topics = json_copy(topics);
     for (size_t i = json_array_size(topics); json_object_size(f->wanted) && i-- > 0;)
         if (!json_object_get(f->wanted, ctl_text_of(json_array_get(topics, i), "name")))
             json_array_remove(topics, i);
@@ -316,6 +388,7 @@ static int follower_take(struct follower *f, const struct ctl_answer *answer)
         if (strcmp(f->ctl->row->verb, "add") == 0 && topic_is_failing_over(topic))
             return ctl_fail("%s: topic %s was failed over before it had caught up", f->name, ctl_text_of(topic, "name"));
     int status = follower_judge(f, mirror);
+    bool copied = status == CTL_DONE;
     if (status == CTL_DONE && f->goal == UNTIL_CAUGHT_UP && mirror_is_copying(mirror) && !follower_confirm(f))
         status = GOES_ON;
     f->heard = time(NULL);
@@ -324,7 +397,7 @@ static int follower_take(struct follower *f, const struct ctl_answer *answer)
         ctl_fail("%s: a topic is paused or has failed; see `oxbowctl mirrors resume` and `recover`", f->name);
     if (status == CTL_DONE && f->goal == UNTIL_WRITABLE)
         topics_warn_unreleased(topics);
-    return status;
+    return status == GOES_ON && f->goal == UNTIL_CAUGHT_UP ? follower_explain(f, mirror, all_topics, copied) : status;
 }
 
 static int follower_poll(struct follower *f)
@@ -361,6 +434,7 @@ static int mirror_follow(struct ctl *ctl, enum goal goal, bool heard)
     json_decref(f.wanted);
     json_decref(f.states);
     ox_free(f.path);
+    ox_free(f.cause);
     return status;
 }
 
