@@ -75,6 +75,8 @@ static ox_step add_await_topics(struct ox_seq *s)
     uint64_t now = ox_now_ns(s->loop);
     for (struct ox_mirror_item *item = a->change->topics; mirror && item < a->change->topics + a->change->n_topics; item++) {
         const struct planned_topic *t = item->err ? NULL : plan_find(&mirror->plan, item->name);
+        if (t && t->phase >= PHASE_STOPPING)
+            REFUSE(item, OX_E_BUSY, "the topic was removed, excluded or taken by another mirror while it was being added");
         if (!t || t->phase != PHASE_ADDING)
             continue;
         if (a->all->running && now < a->deadline_ns)

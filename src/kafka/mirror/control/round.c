@@ -113,6 +113,17 @@ static bool task_mark(struct ox_mirror_topic_edit *e)
     return true;
 }
 
+// Two brokers may add a topic to different mirrors at the same time. The mirror that marks it first copies it.
+static bool task_has_lost(const struct task *k)
+{
+    OX_MAP_EACH_OF(&k->round->all->mirrors, const struct mirror, node, other) {
+        const struct planned_topic *t = plan_find(&other->plan, k->planned->name);
+        if (other != k->round->coordinator->mirror && t && t->phase == PHASE_COPYING)
+            return true;
+    }
+    return false;
+}
+
 static void task_edited(struct ox_op *op)
 {
     struct task *k = CONTAINER_OF(op, struct task, edit.op);
@@ -122,6 +133,8 @@ static void task_edited(struct ox_op *op)
                    op->err == OX_E_EXISTS;
     if (t->phase == PHASE_STOPPING && (foreign || (!op->err && r->releasing))) {
         task_set_phase(k, k->edit.mark.run == t->run ? PHASE_RELEASED : PHASE_STOPPED);
+    } else if (t->phase == PHASE_ADDING && foreign && task_has_lost(k)) {
+        task_set_phase(k, PHASE_STOPPING);
     } else if (op->err) {
         const char *why = foreign ? "it is not the topic that was added to this mirror" : ox_err_text(op->err);
         OX_CLEANUP(ox_free_ptr)

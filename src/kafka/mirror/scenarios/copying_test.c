@@ -546,6 +546,58 @@ static void test_an_add_fails_if_its_topic_is_not_created(void **state)
     await_state(b, "MIRRORING");
 }
 
+static void test_an_add_fails_if_its_topic_is_removed_meanwhile(void **state)
+{
+    PAIR;
+    kafka_create_topic(a, "t", 1, NULL);
+    struct ox_mirror_item item = {.name = "t"};
+    struct ox_mirror_change add = {.verb = OX_MIRROR_ADD, .mirror = "m", .topics = &item, .n_topics = 1, .all_or_none = true};
+    rig_op(&b->rig, &add.op);
+    ox_mirror_change(b->kafka.mirrors, &add);
+    while (!plan_find(&registry_find(b->kafka.mirrors, "m")->plan, "t"))
+        ox_sim_run_for(b->rig.sim, 1000);
+    b->rig.fails = is_the_topic;
+    struct ox_mirror_change remove = {.verb = OX_MIRROR_REMOVE, .mirror = "m"};
+    rig_op(&b->rig, &remove.op);
+    ox_mirror_change(b->kafka.mirrors, &remove);
+    assert_err(rig_wait(&b->rig, &remove.op), OK);
+    assert_err(rig_wait(&b->rig, &add.op), BUSY);
+    b->rig.fails = NULL;
+    await_state(b, "STOPPED");
+}
+
+// What an `add` writes on a broker that has not seen the other mirror's plan yet.
+static enum ox_err plan_take_too(struct registry_update *u, struct plan *plan)
+{
+    (void)u;
+    struct planned_topic *t = plan_add(plan, "t");
+    t->id = ox_kafka_uuid_make(1, 2);
+    t->partitions = 1;
+    t->run = 1;
+    return OX_OK;
+}
+
+static void test_the_loser_of_a_race_gives_the_topic_up(void **state)
+{
+    PAIR;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv config = {0};
+    ox_kv_add(&config, OX_MIRROR_BOOTSTRAP, a->address);
+    start(a, b, 1, 3);
+    struct ox_mirror_change rival = {.verb = OX_MIRROR_CREATE, .mirror = "rival", .config = &config};
+    rig_op(&b->rig, &rival.op);
+    ox_mirror_change(b->kafka.mirrors, &rival);
+    assert_err(rig_wait(&b->rig, &rival.op), OK);
+    struct registry_update update = {.name = "rival", .edit = plan_take_too};
+    rig_op(&b->rig, &update.op);
+    registry_update(b->kafka.mirrors, &update);
+    assert_err(rig_wait(&b->rig, &update.op), OK);
+    pass(b, 10000);
+    assert_int_equal(plan_find(&registry_find(b->kafka.mirrors, "rival")->plan, "t")->phase, PHASE_STOPPED);
+    fill(a, 2);
+    assert_copied(a, b, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -571,6 +623,8 @@ int main(void)
         PAIR_TEST(test_a_local_config_holds_or_is_refused),
         PAIR_TEST(test_only_one_of_two_concurrent_mirrors_gets_a_topic),
         PAIR_TEST(test_an_add_fails_if_its_topic_is_not_created),
+        PAIR_TEST(test_an_add_fails_if_its_topic_is_removed_meanwhile),
+        PAIR_TEST(test_the_loser_of_a_race_gives_the_topic_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
