@@ -5,6 +5,7 @@ import io
 import shutil
 import socket
 import struct
+import time
 
 import pytest
 from link import Link
@@ -151,6 +152,23 @@ def test_a_wait_ends_if_the_groups_cannot_be_listed(sites):
         link.edit = lambda body: not body.topics and {"brokers": [node, *map(vars, body.brokers)]}
         said = Mirror(sites[1]).create(link).ctl("add", "--topics", source.name, "--wait", "--timeout", 50, status=1)
     assert "the group offsets cannot be copied for topic t" in said and "the broker keeps trying" in said
+
+
+@pytest.mark.soak
+def test_a_wait_outlasts_the_slow_creation_of_a_topic(sites):
+    source = Log(sites[0], "t").create().write(range(15))
+    with MetadataEditor(sites[0].kafka_port) as link:
+        mirror = Mirror(sites[1]).create(link)
+        held_until = []
+
+        def hide_while_adding(body):
+            if not body.topics or not sites[1].rest("GET", "mirrors").json()[0]["topics"]:
+                return None
+            held_until.append(time.monotonic() + 12)
+            return time.monotonic() < held_until[0] and {"topics": [], "brokers": [*map(vars, body.brokers)]}
+
+        link.edit = hide_while_adding
+        assert "so the wait goes on" in mirror.ctl("add", "--topics", source.name, "--wait")
 
 
 def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites):

@@ -438,15 +438,33 @@ static int mirror_follow(struct ctl *ctl, enum goal goal, bool heard)
     return status;
 }
 
+// True if all named topics are in the mirror and one is still being created, as after an `add` that has timed out.
+static bool add_is_under_way(const struct ctl *ctl)
+{
+    json_auto_t *mirror = description_fetch(ctl, "/admin/v2/mirrors/{mirror}");
+    size_t found = 0;
+    bool creating = false;
+    OX_JSON_EACH(ctl_value(ctl, "--topics"), name)
+        OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+            if (ox_json_text_is(topic, "name", json_string_value(name)) && !topic_is_failing_over(topic)) {
+                found++;
+                creating |= !topic_has_begun(topic);
+            }
+    return creating && found == json_array_size(ctl_value(ctl, "--topics"));
+}
+
 static int mirror_change_and_follow(struct ctl *ctl, enum goal goal, const char *reached)
 {
     json_auto_t *answer = NULL;
     int status = ctl_flag(ctl, "--wait") ? ctl_row_ask(ctl, &answer) : ctl_row_ask_and_show(ctl);
     if (status == CTL_DONE && goal == UNTIL_CAUGHT_UP && !ctl->print_request)
         warnings_print_of_topics(ctl);
-    if (answer)
+    bool slow = status == CTL_FAILED && goal == UNTIL_CAUGHT_UP && ctl_flag(ctl, "--wait") && add_is_under_way(ctl);
+    if (slow)
+        ctl_warn("%s: the topics are still being created, so the wait goes on", ctl_text(ctl, "MIRROR"));
+    if (answer || slow)
         status = mirror_follow(ctl, goal, true);
-    if (answer && status == CTL_DONE && !ctl->json)
+    if ((answer || slow) && status == CTL_DONE && !ctl->json)
         ctl_print_line("%s: %s", ctl_text(ctl, "MIRROR"), reached);
     return status;
 }
