@@ -64,26 +64,40 @@ bool unmirrored_suspects_streams(const struct group_offsets *offsets)
 }
 
 // Kafka Streams names it APPLICATION-STORE-changelog, and uses the application's id as its group.
-static bool topic_is_changelog_of(const char *topic, const char *group)
+static struct names changelogs_of_group(const struct group_read *read, const char **changelogs, size_t count, const char *group)
 {
+    struct names names = {0};
     size_t len = strlen(group);
-    return topic && strncmp(topic, group, len) == 0 && topic[len] == '-' && strcmp(strrchr(topic, '-'), CHANGELOG) == 0;
+    for (size_t i = 0; i < count; i++)
+        if (strncmp(changelogs[i], group, len) == 0 && changelogs[i][len] == '-')
+            names_add_unmirrored(&names, read, changelogs[i]);
+    return names;
 }
 
-// The offsets of one group in one topic are adjacent.
+// The offsets of one group are adjacent, and so are those in one of its topics.
 void unmirrored_check_changelogs(const struct group_read *read, const struct group_offsets *offsets,
                                  const struct oxk_metadata_response *listing)
 {
+    const char **changelogs = NULL;
+    size_t count = 0, cap = 0;
+    for (size_t i = 0; i < listing->n_topics; i++) {
+        const char *name = listing->topics[i].name, *suffix = name ? strrchr(name, '-') : NULL;
+        if (suffix && strcmp(suffix, CHANGELOG) == 0)
+            *OX_APPEND(changelogs, count, cap) = name;
+    }
     const struct group_offset *checked = NULL;
-    for (const struct group_offset *o = offsets->items; o < offsets->items + offsets->count; o++) {
-        if (!*o->metadata || (checked && strcmp(checked->group, o->group) == 0 && strcmp(checked->topic, o->topic) == 0))
+    struct names names = {0};
+    for (const struct group_offset *o = offsets->items; count && o < offsets->items + offsets->count; o++) {
+        bool same_group = checked && strcmp(checked->group, o->group) == 0;
+        if (!*o->metadata || (same_group && strcmp(checked->topic, o->topic) == 0))
             continue;
-        struct names names = {0};
-        for (size_t i = 0; i < listing->n_topics; i++)
-            if (topic_is_changelog_of(listing->topics[i].name, o->group))
-                names_add_unmirrored(&names, read, listing->topics[i].name);
+        if (!same_group) {
+            ox_str_fini(&names.text);
+            names = changelogs_of_group(read, changelogs, count, o->group);
+        }
         names_report(&names, read, o->topic, o->group, "keeps the state of Kafka Streams in topics");
-        ox_str_fini(&names.text);
         checked = o;
     }
+    ox_str_fini(&names.text);
+    ox_free(changelogs);
 }
