@@ -92,6 +92,18 @@ static void test_secret_keys(void **state)
     assert_false(ox_kafka_property_is_secret("sasl.mechanism") || ox_kafka_property_is_secret("bootstrap.servers"));
 }
 
+static void test_a_new_key_store_replaces_a_separate_key(void **state)
+{
+    (void)state;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv properties = {0};
+    ox_kv_add(&properties, "ssl.key.pem", "old");
+    ox_kafka_properties_supersede(&properties, "ssl.certificate.pem"); // a renewed certificate may keep its key
+    assert_int_equal(properties.count, 1);
+    ox_kafka_properties_supersede(&properties, "ssl.keystore.base64");
+    assert_int_equal(properties.count, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -99,6 +111,7 @@ int main(void)
         cmocka_unit_test(test_errors_name_the_cause_but_no_secret),
         cmocka_unit_test(test_utf16_is_read),
         cmocka_unit_test(test_secret_keys),
+        cmocka_unit_test(test_a_new_key_store_replaces_a_separate_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

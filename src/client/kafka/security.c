@@ -85,6 +85,8 @@ void ox_kafka_properties_supersede(struct ox_kv *properties, const char *key)
     for (const struct store *s = stores; s < stores + OX_COUNT(stores); s++)
         if (strcmp(key, s->pem) == 0 || (s->embedded && strcmp(key, s->embedded) == 0))
             properties_remove_material(properties, s->material);
+    if (strcmp(key, "ssl.keystore.base64") == 0) // a key store brings its own key
+        properties_remove_material(properties, KEY);
 }
 
 // The contents decide: keytool has long written PKCS12, even to a file whose name ends in .jks.
