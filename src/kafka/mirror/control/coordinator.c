@@ -136,10 +136,6 @@ static struct coordinator *coordinator_new(struct mirror *mirror)
     c->released_ns = ox_now_ns(mirror->all->loop);
     ox_op_init(&c->round, mirror->all->loop, coordinator_round_done, "mirror.round");
     ox_op_init(&c->state.op, mirror->all->loop, coordinator_loaded, "mirror.state.get");
-    OX_CLEANUP(ox_free_ptr)
-    char *labels = ox_asprintf("mirror=\"%s\"", mirror->name);
-    ox_metric_init(&c->left_behind, mirror->all->shard->metrics, OX_METRIC_GAUGE, "oxbow_mirror_left_behind_records",
-                   "Records that only the source has, in topics that have failed over.", labels);
     return c;
 }
 
@@ -147,7 +143,8 @@ static void coordinator_free(struct coordinator *c)
 {
     status_fini(&c->mirror->status);
     group_snapshot_free(&c->deferred);
-    ox_metric_fini(&c->left_behind);
+    if (c->left_behind.registry)
+        ox_metric_fini(&c->left_behind);
     c->mirror->coordinator = NULL;
     ox_free(c);
 }

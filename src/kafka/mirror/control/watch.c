@@ -37,6 +37,17 @@ static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_l
     return records;
 }
 
+// The gauge appears with its first value, because a rise from 0 after a restart would look like new records.
+static void watch_publish(struct coordinator *c, int64_t records)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *labels = ox_asprintf("mirror=\"%s\"", c->mirror->name);
+    if (!c->left_behind.registry)
+        ox_metric_init(&c->left_behind, c->mirror->all->shard->metrics, OX_METRIC_GAUGE, "oxbow_mirror_left_behind_records",
+                       "Records that only the source has, in topics that have failed over.", labels);
+    c->left_behind.value = records;
+}
+
 // What was found earlier still counts if the source does not answer.
 static ox_step watch_record(struct ox_seq *s)
 {
@@ -48,7 +59,8 @@ static ox_step watch_record(struct ox_seq *s)
     for (size_t i = 0; log && i < view->n_topics; i++)
         if (view->topics[i].state == OX_MIRROR_STOPPED)
             records = records_add(records, watch_record_topic(mirror, log, &view->topics[i]));
-    w->coordinator->left_behind.value = records;
+    if (log)
+        watch_publish(w->coordinator, s->err ? OX_MAX(records, w->coordinator->left_behind.value) : records);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -87,7 +99,7 @@ void watch_start(struct coordinator *c)
     PLAN_EACH(&c->mirror->plan, t)
         stopped |= t->phase == PHASE_STOPPED;
     if (!stopped)
-        c->left_behind.value = 0;
+        watch_publish(c, 0);
     if (!stopped || c->watching)
         return;
     struct watch *w = ox_malloc(sizeof *w);

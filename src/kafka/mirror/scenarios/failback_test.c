@@ -269,6 +269,27 @@ static void test_a_failback_leaves_nothing_behind(void **state)
     assert_int_equal(shown(b, -1, "lag").number, 0);
 }
 
+static void test_the_gauge_of_leftovers_does_not_start_at_zero(void **state)
+{
+    PAIR;
+    start(a, b, 1, 5);
+    fail_over(b);
+    fill(a, 3);
+    pass(b, 10000);
+    kafka_world_restart(b);
+    bool shown_again = false;
+    for (int step = 0; step < 5000 && !shown_again; step++) {
+        OX_CLEANUP(ox_str_fini)
+        struct ox_str page = {0};
+        ox_metrics_print(b->rig.shard.metrics, &page);
+        const char *line = strstr(ox_str_get(&page), "\noxbow_mirror_left_behind_records{");
+        shown_again = line != NULL;
+        assert_true(!line || strncmp(strchr(line, '}'), "} 3", 3) == 0);
+        pass(b, 1);
+    }
+    assert_true(shown_again);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +304,7 @@ int main(void)
         PAIR_TEST(test_the_rows_of_a_later_run_do_not_block_a_restored_plan),
         PAIR_TEST(test_a_source_that_grows_after_the_failover_is_remembered),
         PAIR_TEST(test_a_failback_leaves_nothing_behind),
+        PAIR_TEST(test_the_gauge_of_leftovers_does_not_start_at_zero),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
