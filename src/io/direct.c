@@ -24,6 +24,14 @@ void *ox_direct_alloc(size_t n, size_t *ret_bytes)
     return p;
 }
 
+// The advice would outlive the allocation, and more and more of the heap would take memory in steps of a large page.
+void ox_direct_free(void *p, size_t bytes)
+{
+    if (p && bytes >= OX_DIRECT_PAGE)
+        (void)madvise(p, bytes, MADV_NOHUGEPAGE);
+    free(p);
+}
+
 #if defined(__x86_64__)
 #include <immintrin.h>
 

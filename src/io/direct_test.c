@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -22,8 +23,30 @@ static void test_direct_memory_is_aligned_and_whole(void **state)
         assert_true(bytes >= sizes[i] && bytes - sizes[i] < align && bytes % align == 0);
         assert_int_equal((uintptr_t)p % align, 0);
         memset(p, 7, bytes); // all of it is there
-        ox_free(p);
+        ox_direct_free(p, bytes);
     }
+}
+
+static int mappings_advised_for_large_pages(void)
+{
+    int count = 0;
+    char line[512];
+    FILE *file = fopen("/proc/self/smaps", "re");
+    assert_non_null(file);
+    while (fgets(line, sizeof line, file))
+        count += strncmp(line, "VmFlags:", strlen("VmFlags:")) == 0 && strstr(line, " hg");
+    fclose(file);
+    return count;
+}
+
+static void test_direct_memory_leaves_no_advice_behind(void **state)
+{
+    (void)state;
+    size_t bytes = 0;
+    int before = mappings_advised_for_large_pages();
+    void *p = ox_direct_alloc(OX_DIRECT_LARGE, &bytes);
+    ox_direct_free(p, bytes);
+    assert_int_equal(mappings_advised_for_large_pages(), before);
 }
 
 static void test_direct_copy_is_exact_at_any_length_and_alignment(void **state)
@@ -51,6 +74,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_direct_memory_is_aligned_and_whole),
+        cmocka_unit_test(test_direct_memory_leaves_no_advice_behind),
         cmocka_unit_test(test_direct_copy_is_exact_at_any_length_and_alignment),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -96,7 +96,7 @@ void posix_file_fini(struct posix_loop *p)
 {
     OX_LIST_DRAIN(&p->spare, struct file_job, spare, job)
         job_free(job);
-    ox_free(p->zeros);
+    ox_direct_free(p->zeros, OX_DIRECT_PAGE);
     for (int i = 0; i < POSIX_THREADS_MAX; i++)
         posix_read_queue_fini(&p->read_queues[i]);
 }

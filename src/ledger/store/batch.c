@@ -8,16 +8,17 @@
 
 void batch_free(struct batch *b)
 {
-    ox_free(b->memory);
+    ox_direct_free(b->memory, b->cap);
     ox_free(b->items);
     ox_free(b);
 }
 
 static void batch_grow(struct batch *b, size_t len)
 {
+    size_t old_cap = b->cap;
     uint8_t *memory = ox_direct_alloc(OX_MAX(b->cap * 2, OX_MAX(len, (size_t)BATCH_MEMORY_MIN)), &b->cap);
     ox_direct_copy(memory, b->memory, b->bytes);
-    ox_free(b->memory);
+    ox_direct_free(b->memory, old_cap);
     b->memory = memory;
 }
 
