@@ -22,7 +22,7 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 from beside_pulsar import resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
-from moves import finish, load  # noqa: E402
+from moves import load  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from report import Median, Report  # noqa: E402
 
@@ -69,6 +69,7 @@ class Run:
     def __init__(self, broker: Broker, streams: list[Stream], consumers: int) -> None:
         self.broker, self.streams, self.consumers = broker, streams, consumers
         self.samples: list[Sample] = []
+        self.skipped = 0  # messages that a publisher did not send, because too many were pending
         self.began = time.monotonic()
         for stream in streams:
             retention = {"retentionTimeInMinutes": -1, "retentionSizeInMB": stream.keeps_mb}
@@ -94,8 +95,10 @@ class Run:
         publishers = [self.start(stream, seconds) for stream in self.streams]
         while time.sleep(1) or any(publisher.poll() is None for publisher in publishers):
             self.sample()
-        results = [finish(publisher)["latencyUs"] for publisher in publishers]
-        return {key: max(result[key] for result in results) / 1e3 for key in ("p50", "p99", "p999")}
+        results = [json.loads(publisher.communicate()[0]) for publisher in publishers]
+        assert all(result.get("error", "LIMIT") == "LIMIT" for result in results if result["failed"]), results
+        self.skipped += sum(result["failed"] for result in results)
+        return {key: max(result["latencyUs"][key] for result in results) / 1e3 for key in ("p50", "p99", "p999")}
 
 
 def bare_disk(folder: Path, seconds: float) -> dict[str, float]:
@@ -109,6 +112,7 @@ def single(report: Report, broker: Broker, args: argparse.Namespace) -> None:
     run = Run(broker, [Stream("short", 100, 500)], 0)
     run.publish(args.seconds / 4)  # until retention is at work
     rounds = [(run.publish(args.seconds / 6), bare_disk(broker.folder, args.seconds / 12)) for _ in range(3)]
+    report.line("one topic: messages not sent during stalls", run.skipped, "", 1)
     for key, label, limit in (("p50", "p50", None), ("p99", "p99", 5), ("p999", "p99.9", 25)):
         ours, disk = (Median(figures[key] for figures in side) for side in zip(*rounds, strict=True))
         report.line(f"one topic: {label}", ours, "ms", limit, f"bare disk {disk:.2f} ms")
@@ -125,6 +129,7 @@ def mixed(report: Report, broker: Broker, args: argparse.Namespace) -> None:
     sizes = f"{last.disk_gb:.2f} GB for {last.live_gb:.2f} GB"
     report.line("mixed retention: disk use, times the live data", last.disk_gb / last.live_gb, "", 1.2, sizes)
     report.line("mixed retention: bytes written per byte, after the first third", steady, "", 1.4, whole)
+    report.line("mixed retention: messages not sent during stalls", run.skipped, "", 1)
     report.line("mixed retention: p99", latency["p99"], "ms", 20, f"p99.9 {latency['p999']:.1f} ms")
 
 
@@ -161,6 +166,7 @@ def long(report: Report, broker: Broker, args: argparse.Namespace) -> None:
         report.line(f"long run: {what}, last third against the second", growth, "", 1.05, spread)
     p99 = [figures["p99"] for _, figures in windows]
     report.line("long run: p99, median of the windows", statistics.median(p99), "ms", 20, f"highest {max(p99):.1f} ms")
+    report.line("long run: messages not sent during stalls", run.skipped, "", 1)
     plot(args.plot, run.samples, windows)
 
 
