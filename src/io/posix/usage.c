@@ -1,4 +1,4 @@
-// usage.c - what the process uses of its machine.
+// usage.c - what the process uses of its machine, and giving unused memory back.
 #include <dirent.h>
 #include <malloc.h>
 #include <stdio.h>

@@ -2,7 +2,8 @@
 //
 // All segments that the table does not cover are scanned, newest first, so that marks in later ones tell how far earlier ones were durable. M is the largest mark.
 // Up to M everything counts and damage is damage. Beyond M batches count while they are whole and in sequence; they are copied, as one batch with the CUT flag,
-// (which voids whatever else is left there) into a new segment: a sync that failed may have left them in the cache only, and the range may not be written again. Start-up always begins a new segment.
+// (which voids whatever else is left there) into a new segment: a sync that failed may have left them in the cache only.
+// If they do not fit in one segment, the same bytes are written again in place. Start-up always begins a new segment.
 #include <stdlib.h>
 #include <string.h>
 
