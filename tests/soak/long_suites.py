@@ -1,7 +1,8 @@
 """Runs every long suite once, lists those that failed, were skipped or did not run to their end, and then fails.
 
 The fault run, the fuzzers and the simulator's new seeds have no natural end, so each of the three gets a third of
-SOAK_MINUTES (default 60). SOAK_SEED selects the fault run's schedule and the simulator's first seed.
+SOAK_MINUTES (default 60). SOAK_SEED selects the fault run's schedule and the simulator's first seed. SOAK_JOBS
+(default: the number of cores) is the number of suites with servers that run at once.
 """
 
 import argparse
@@ -19,6 +20,7 @@ from runner import Suite, run_all
 TOP = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("OX_BUILD", TOP / "build")).resolve()
 PYTHON = [sys.executable, "-Bu"]
+CORES = len(os.sched_getaffinity(0))
 SPARE_SECONDS = 4 * 3600  # after its share of the time, an open-ended suite finishes what it began
 
 # The options of each of oxsim's modes, and the number of seeds in a batch.
@@ -38,7 +40,8 @@ while "$@" --seeds "$first-$((first + batch - 1))" || exit 1; [ "$(date +%s)" -l
     first=$((first + batch))
 done
 """
-# The properties of a CTest test that this runner honours, or that do not matter when one test runs at a time.
+BACKGROUND_PREFIXES = ("mutants.", "sim.")  # of the CTest tests that start no server
+# The properties of a CTest test that this runner honours, or that do not matter to it.
 KNOWN_PROPERTIES = {
     *("ENVIRONMENT", "FIXTURES_REQUIRED", "FIXTURES_SETUP", "SKIP_RETURN_CODE", "TIMEOUT", "WORKING_DIRECTORY"),
     *("COST", "DEPENDS", "LABELS", "RESOURCE_LOCK", "RUN_SERIAL"),
@@ -62,25 +65,37 @@ def labelled_suites():
             sys.exit(f"{name}: {__file__} does not support the CTest properties {', '.join(sorted(unknown))}")
         environment = dict(each.split("=", 1) for each in properties["ENVIRONMENT"] if each)
         needs = tuple(properties.get("DEPENDS", ()))  # CTest lists the tests that set up its fixtures here
-        yield Suite(name, command, properties["TIMEOUT"], needs, properties["WORKING_DIRECTORY"], environment)
+        yield Suite(
+            name,
+            command,
+            properties["TIMEOUT"],
+            needs,
+            properties["WORKING_DIRECTORY"],
+            environment,
+            locks=tuple(properties.get("RESOURCE_LOCK", ())),
+            alone=properties.get("RUN_SERIAL", False),
+            background=name.startswith(BACKGROUND_PREFIXES),
+        )
 
 
 def fuzz_suites(seconds):
-    yield Suite("setup.fuzz", ["sh", "-c", "cmake --preset fuzz && cmake --build --preset fuzz"])
+    yield Suite("setup.fuzz", ["sh", "-c", "cmake --preset fuzz && cmake --build --preset fuzz"], background=True)
     corpora = sorted((TOP / "tests/fuzz/corpus").iterdir())
     each = max(1, seconds // len(corpora))  # to libFuzzer, 0 means no limit
     for corpus in corpora:
         name = corpus.name
         command = [f"build/fuzz/tests/fuzz_{name}", f"-max_total_time={each}", "-timeout=20", "-rss_limit_mb=1024"]
         command += ["-max_len=65536", "-verbosity=0", f"-artifact_prefix=build/fuzz/findings/{name}-"]
-        yield Suite(f"fuzz.{name}", [*command, f"build/fuzz/corpus/{name}", corpus], each + 600, ("setup.fuzz",))
+        command += [f"build/fuzz/corpus/{name}", corpus]
+        yield Suite(f"fuzz.{name}", command, each + 600, ("setup.fuzz",), background=True)
 
 
 def simulator_suites(seconds, seed):
     each = seconds // len(SIMULATOR_MODES)
     for mode, (options, batch) in SIMULATOR_MODES.items():
-        words = [seed, batch, each, BUILD / "oxsim", *options, "--jobs", len(os.sched_getaffinity(0))]
-        yield Suite(f"seeds.{mode}", ["sh", "-c", NEW_SEEDS, "sh", *map(str, words)], each + SPARE_SECONDS)
+        words = [seed, batch, each, BUILD / "oxsim", *options, "--jobs", CORES]
+        command = ["sh", "-c", NEW_SEEDS, "sh", *map(str, words)]
+        yield Suite(f"seeds.{mode}", command, each + SPARE_SECONDS, background=True)
 
 
 def all_suites(minutes, seed):
@@ -88,8 +103,8 @@ def all_suites(minutes, seed):
     faults = [*PYTHON, "tests/soak/fault_run.py", f"--seed={seed}", f"--minutes={share / 60}"]
     return [
         # No suite is held back if a download fails: those that use it fail or are skipped by themselves.
-        Suite("setup.servers", [*PYTHON, "tests/peers/peers.py"]),
-        Suite("setup.clients", [*PYTHON, "tests/clients/programs.py"]),
+        Suite("setup.servers", [*PYTHON, "tests/peers/peers.py"], alone=True),
+        Suite("setup.clients", [*PYTHON, "tests/clients/programs.py"], alone=True),
         Suite("fault_run", faults, share + SPARE_SECONDS),
         Suite("rolling_upgrade", [*PYTHON, "tests/soak/rolling_upgrade.py"]),
         Suite("clients", [*PYTHON, "-m", "pytest", TOP / "tests/clients"]),
@@ -130,8 +145,9 @@ def main():
     if options.list:
         print(*(suite.name for suite in chosen), sep="\n")
         return
-    print(f"SOAK_MINUTES={minutes} SOAK_SEED={seed}")
-    passed = run_all(chosen, TOP / "build/log/soak")
+    jobs = setting("SOAK_JOBS", CORES)
+    print(f"SOAK_MINUTES={minutes} SOAK_SEED={seed} SOAK_JOBS={jobs}")
+    passed = run_all(chosen, TOP / "build/log/soak", jobs)
     if len(chosen) < len(suites):
         print(f"This was a partial run: {len(suites) - len(chosen)} other suites were not selected.")
     sys.exit(not passed)

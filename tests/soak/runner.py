@@ -1,4 +1,8 @@
-"""Runs suites one after another, whatever their results, and reports each one that did not pass in full."""
+"""Runs all suites, whatever their results, and reports each one that did not pass in full.
+
+Most suites spend their time waiting for servers, so several run at once. Those that only compute run beside them, one
+at a time and at a lower priority.
+"""
 
 import collections
 import contextlib
@@ -15,6 +19,8 @@ from xml.etree import ElementTree
 SKIP_STATUS = 77  # the exit status of a suite that cannot run on this machine
 GRACE_SECONDS = 60  # for a suite to stop its servers
 LOG_LINES = 30
+POLL_SECONDS = 0.05
+BACKGROUND_NICENESS = 10
 
 
 class Outcome(enum.StrEnum):
@@ -33,30 +39,9 @@ class Suite:
     needs: tuple = ()  # the names of earlier suites that must have passed
     folder: str | None = None
     environment: dict = dataclasses.field(default_factory=dict)
-
-
-def stop(process):
-    """Ends a suite and all processes that are still in its group."""
-    with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired, KeyboardInterrupt):
-        os.killpg(process.pid, signal.SIGINT)  # pytest tears its fixtures down on this signal, but not on SIGTERM
-        process.wait(GRACE_SECONDS)
-    with contextlib.suppress(ProcessLookupError):
-        os.killpg(process.pid, signal.SIGKILL)
-    process.wait()
-
-
-def execute(suite, log, cases):
-    """Returns the exit status. If the suite is a pytest run, it writes the results of its cases to `cases`."""
-    cases.unlink(missing_ok=True)
-    # This replaces the caller's PYTEST_ADDOPTS, which could deselect cases.
-    environment = os.environ | suite.environment | {"PYTEST_ADDOPTS": shlex.quote(f"--junitxml={cases}")}
-    with log.open("wb") as output:
-        streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
-        process = subprocess.Popen(suite.command, cwd=suite.folder, env=environment, process_group=0, **streams)
-    try:
-        return process.wait(suite.seconds)
-    finally:
-        stop(process)
+    locks: tuple = ()  # suites that share a lock do not run at the same time
+    alone: bool = False  # it runs after all earlier suites, and before all later ones
+    background: bool = False  # it only computes, so a lower priority does not change its result
 
 
 def last_lines(log):
@@ -71,24 +56,87 @@ def skipped_cases(cases):
     return "; ".join(f"{count} of its cases: {reason}" for reason, count in reasons.items())
 
 
-def run_one(suite, log):
-    """Returns the outcome and its reason."""
-    cases = log.with_suffix(".xml").resolve()
+def stop(processes):
+    """Ends suites, and all processes that are still in their groups."""
+    for process in processes:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGINT)  # pytest tears its fixtures down on this signal, but not on SIGTERM
+    with contextlib.suppress(subprocess.TimeoutExpired, KeyboardInterrupt):
+        for process in processes:
+            process.wait(GRACE_SECONDS)
+    for process in processes:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+class Running:
+    """A suite that has started. If it is a pytest run, it writes the results of its cases to `cases`."""
+
+    def __init__(self, suite, log):
+        self.suite, self.log, self.began = suite, log, time.monotonic()
+        self.cases = log.with_suffix(".xml").resolve()
+        self.cases.unlink(missing_ok=True)
+        # This replaces the caller's PYTEST_ADDOPTS, which could deselect cases.
+        environment = os.environ | suite.environment | {"PYTEST_ADDOPTS": shlex.quote(f"--junitxml={self.cases}")}
+        with log.open("wb") as output:
+            options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "process_group": 0}
+            self.process = subprocess.Popen(suite.command, cwd=suite.folder, env=environment, **options)
+        if suite.background:
+            with contextlib.suppress(ProcessLookupError):
+                os.setpriority(os.PRIO_PGRP, self.process.pid, max(BACKGROUND_NICENESS, os.nice(0)))
+
+    def seconds(self):
+        return time.monotonic() - self.began
+
+    def has_ended(self):
+        return self.process.poll() is not None or self.seconds() > self.suite.seconds
+
+    def finish(self):
+        """Returns the outcome and its reason."""
+        status = self.process.poll()
+        stop([self.process])
+        if status is None:
+            return Outcome.CUT_OFF, f"still running after {self.suite.seconds:g} s; see {self.log}"
+        if status == SKIP_STATUS:
+            reasons = (line.partition("skipped: ")[2] for line in last_lines(self.log))
+            return Outcome.SKIPPED, next(filter(None, reasons), f"see {self.log}")
+        if status:
+            print(*last_lines(self.log), sep="\n")
+            return Outcome.FAILED, f"exit status {status}; see {self.log}"
+        if reason := skipped_cases(self.cases):
+            return Outcome.SKIPPED, reason
+        return Outcome.PASSED, ""
+
+
+def next_suite(waiting, running, jobs):
+    """The first of the waiting suites that may start beside the running ones, or None."""
+    if any(suite.alone for suite in running):
+        return None
+    unfinished = {suite.name for suite in (*waiting, *running)}
+    held = {lock for suite in running for lock in suite.locks}
+    for suite in waiting:
+        if suite.alone:
+            return suite if suite is waiting[0] and not running else None
+        has_room = sum(other.background == suite.background for other in running) < (1 if suite.background else jobs)
+        if has_room and held.isdisjoint(suite.locks) and unfinished.isdisjoint(suite.needs):
+            return suite
+    return None
+
+
+def start(suite, logs, results):
+    """Returns the suite's Running, or None if it cannot run. Records what its result is if the run ends now."""
+    if unmet := [name for name in suite.needs if results[name][0] != Outcome.PASSED]:
+        results[suite.name] = Outcome.NOT_RUN, f"it needs {', '.join(unmet)}"
+        return None
+    log = logs / f"{suite.name}.log"
+    print(f"== {suite.name} ({log})", flush=True)
+    results[suite.name] = Outcome.CUT_OFF, "the run was interrupted"
     try:
-        status = execute(suite, log, cases)
+        return Running(suite, log)
     except OSError as error:
-        return Outcome.NOT_RUN, str(error)
-    except subprocess.TimeoutExpired:
-        return Outcome.CUT_OFF, f"still running after {suite.seconds:g} s; see {log}"
-    if status == SKIP_STATUS:
-        reasons = (line.partition("skipped: ")[2] for line in last_lines(log))
-        return Outcome.SKIPPED, next(filter(None, reasons), f"see {log}")
-    if status:
-        print(*last_lines(log), sep="\n")
-        return Outcome.FAILED, f"exit status {status}; see {log}"
-    if reason := skipped_cases(cases):
-        return Outcome.SKIPPED, reason
-    return Outcome.PASSED, ""
+        results[suite.name] = Outcome.NOT_RUN, str(error)
+        return None
 
 
 def report(results):
@@ -100,21 +148,25 @@ def report(results):
     print(f"{len(results)} suites:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in Outcome), flush=True)
 
 
-def run_all(suites, logs: Path):
+def run_all(suites, logs: Path, jobs=1):
     """Returns whether all suites passed. SIGINT, SIGTERM and SIGHUP end the run, which is still reported."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     logs.mkdir(parents=True, exist_ok=True)
     results = {suite.name: (Outcome.NOT_RUN, "the run was interrupted") for suite in suites}
+    waiting, running = list(suites), []
     with contextlib.suppress(KeyboardInterrupt):
-        for number, suite in enumerate(suites, 1):
-            if unmet := [name for name in suite.needs if results[name][0] != Outcome.PASSED]:
-                results[suite.name] = Outcome.NOT_RUN, f"it needs {', '.join(unmet)}"
-                continue
-            results[suite.name] = Outcome.CUT_OFF, "the run was interrupted"
-            log, began = logs / f"{suite.name}.log", time.monotonic()
-            print(f"== {number}/{len(suites)} {suite.name} ({log})", flush=True)
-            results[suite.name] = run_one(suite, log)
-            print(f"   {results[suite.name][0]} after {time.monotonic() - began:.0f} s", flush=True)
+        while waiting or running:
+            if suite := next_suite(waiting, [each.suite for each in running], jobs):
+                waiting.remove(suite)
+                running += filter(None, [start(suite, logs, results)])
+            elif ended := next(filter(Running.has_ended, running), None):
+                outcome, _ = results[ended.suite.name] = ended.finish()
+                running.remove(ended)
+                left = len(waiting) + len(running)
+                print(f"   {ended.suite.name}: {outcome} after {ended.seconds():.0f} s; {left} left", flush=True)
+            else:
+                time.sleep(POLL_SECONDS)
+    stop([each.process for each in running])
     report(results)
     return all(outcome == Outcome.PASSED for outcome, _ in results.values())

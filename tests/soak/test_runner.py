@@ -11,14 +11,14 @@ import pytest
 
 @pytest.fixture
 def start(tmp_path):
-    def start_runner(suites):
+    def start_runner(suites, jobs=1):
         program = f"""
 import pathlib, sys
 sys.path.insert(0, {str(Path(__file__).parent)!r})
 from runner import Suite, run_all
 def sh(name, script, **more):
     return Suite(name, ["sh", "-c", script], **more)
-sys.exit(not run_all([{suites}], pathlib.Path("logs")))
+sys.exit(not run_all([{suites}], pathlib.Path("logs"), {jobs}))
 """
         return subprocess.Popen([sys.executable, "-Bc", program], cwd=tmp_path, stdout=subprocess.PIPE, text=True)
 
@@ -57,6 +57,28 @@ def test_a_suite_does_not_run_without_one_that_it_needs(start, tmp_path):
     status, report = finish(start("sh('a', 'false'), sh('b', 'touch ran', needs=['a'])"))
     assert (status, report[1]) == (1, "not run b: it needs a")
     assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.parametrize(("jobs", "second"), [(2, ""), (1, "background=True")])
+def test_suites_run_at_the_same_time(start, tmp_path, jobs, second):
+    subprocess.run(["mkfifo", tmp_path / "pipe"], check=True)  # each end waits for the other
+    assert finish(start(f"sh('a', 'echo >pipe'), sh('b', 'cat pipe', {second})", jobs))[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("jobs", "first", "second"),
+    [
+        (1, "", ""),
+        (2, "", "needs=['a']"),
+        (2, "locks=['x']", "locks=['y', 'x']"),
+        (2, "alone=True", "background=True"),
+        (2, "background=True", "alone=True"),
+        (2, "background=True", "background=True"),
+    ],
+)
+def test_a_suite_waits_for_another(start, jobs, first, second):
+    suites = f"sh('a', 'sleep 0.2; touch ended', {first}), sh('b', 'test -f ended', {second})"
+    assert finish(start(suites, jobs))[0] == 0
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
