@@ -246,18 +246,82 @@ static void test_length_excludes_a_dropped_entry(void **state)
     ox_buf_unref(&a.parts[0]);
 }
 
-static void test_length_is_not_guessed_after_a_damaged_reply(void **state)
+static void damage(struct rig *r, int64_t entry)
+{
+    for (size_t i = 0; i < r->cluster->count; i++) {
+        struct ox_buf stored = ox_sim_bookie_find(&r->cluster->bookies[i], ID, entry);
+        if (stored.len == 0)
+            continue;
+        uint8_t *bytes = ox_memdup(stored.data, stored.len);
+        bytes[stored.len - 1] ^= 1;
+        ox_sim_bookie_put(&r->cluster->bookies[i], ID, entry, ox_buf_static(bytes, stored.len));
+        ox_free(bytes);
+    }
+}
+
+static enum ox_err read_one(struct rig *r, struct ox_ledger *l, int64_t entry)
+{
+    struct ox_read read = {.first = entry, .last = entry, .bytes_max = 1};
+    ox_op_init(&read.op, l->place->loop, ox_sim_done, "test.read");
+    ox_ledger_read(l, &read);
+    enum ox_err err = ox_sim_wait(r->sim, &read.op);
+    ox_read_fini(&read);
+    return err;
+}
+
+// Entries 0 to 5 are appended at once, so none of them says that an earlier one was confirmed.
+static void test_recovery_keeps_damaged_entries_and_those_after_them(void **state)
 {
     struct rig *r = *state;
-    struct ox_ledger *l = start(r, 2, (struct ox_quorums){1, 1, 1}, 3), *reader;
+    struct ox_ledger *l = start(r, 3, (struct ox_quorums){3, 2, 2}, 6);
+    const bool damaged[] = {true, false, true, false, true, true};
+    for (int64_t entry = 0; entry < 6; entry++)
+        if (damaged[entry])
+            damage(r, entry);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 5);
+    for (int64_t entry = 0; entry < 6; entry++)
+        assert_int_equal(read_one(r, l, entry), damaged[entry] ? OX_E_CORRUPT : OX_OK);
+}
+
+static void test_a_ledger_with_a_damaged_last_entry_is_recovered_but_not_peeked_at(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 2, (struct ox_quorums){2, 2, 2}, 3);
+    damage(r, 2);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &l), OX_E_BOOKIES_UNAVAILABLE);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_PEEK, &l), OX_E_BOOKIES_UNAVAILABLE);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 2);
+    assert_int_equal(read_one(r, l, 1), OX_OK);
+}
+
+// The write-back of entry 0 replaces the bookie. Entry 1 is not written back, so it is still only on the first one.
+static void test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 2, (struct ox_quorums){1, 1, 1}, 3);
     struct ox_sim_bookie *old = rig_member(r, l, 0);
-    ox_sim_bookie_start(old, true);
+    struct ox_buf backup = ox_buf_ref(ox_sim_bookie_find(old, ID, 1));
+    damage(r, 1);
+    old->holds = holds_adds;
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_ptr_not_equal(rig_member(r, l, 0), old);
+    ox_sim_bookie_put(old, ID, 1, backup);
+    ox_buf_unref(&backup);
+    expect_recovery(r, 2);
+}
+
+static void test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 2, (struct ox_quorums){1, 1, 1}, 3);
+    ox_sim_bookie_start(rig_member(r, l, 0), true);
     assert_int_equal(rig_append(r, l, 1), OX_OK);
     ox_sim_bookie_put(rig_member(r, l, 0), ID, 3, ox_buf_empty()); // as if the writer had died right after the change
-    old->faults.garble = 1000000;
-    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_BOOKIES_UNAVAILABLE);
-    old->faults.garble = 0;
-    expect_recovery(r, 2);
+    damage(r, 2);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 2);
 }
 
 static void test_delete_fences_a_writer_elsewhere(void **state)
@@ -363,7 +427,10 @@ int main(void)
         RIG_TEST(test_hanging_bookie_does_not_delay_recovery, &rig),
         RIG_TEST(test_recovery_fails_rather_than_guesses, &rig),
         RIG_TEST(test_length_excludes_a_dropped_entry, &rig),
-        RIG_TEST(test_length_is_not_guessed_after_a_damaged_reply, &rig),
+        RIG_TEST(test_recovery_keeps_damaged_entries_and_those_after_them, &rig),
+        RIG_TEST(test_a_ledger_with_a_damaged_last_entry_is_recovered_but_not_peeked_at, &rig),
+        RIG_TEST(test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored, &rig),
+        RIG_TEST(test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery, &rig),
         RIG_TEST(test_delete_fences_a_writer_elsewhere, &rig),
         RIG_TEST(test_full_replicas_are_read_in_batches, &rig),
         RIG_TEST(test_old_bookies_get_pipelined_single_reads, &rig),

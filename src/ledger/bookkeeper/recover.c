@@ -1,5 +1,9 @@
 // recover.c - finds the end of a ledger that is not closed: fence, read forward, write back, close.
+#include <string.h>
+
 #include "ledger/bookkeeper/ledger_int.h"
+
+#define RECOVERY_READS_MAX 4 // of one entry; a reply can be damaged on its way, while the stored entry is intact
 
 struct recovery {
     struct ox_seq seq;
@@ -11,8 +15,11 @@ struct recovery {
     struct bk_bookie *members[OX_BK_ENSEMBLE_MAX]; // the last stored ensemble, which all questions go to
     struct bk_sender sender;
     uint64_t definite; // members that have answered the current question with an intact entry, or with "none"
+    uint64_t damaged;  // members that have answered it with a damaged entry
     uint64_t refused;  // members that have refused the ledger's key
+    int64_t confirmed; // the last entry that the fence has shown to be confirmed
     int64_t next;      // the entry being looked for
+    uint32_t reads;    // of that entry, which found only damaged copies
 
     struct ox_bk_metadata recovered; // with the ensemble changes of the write-backs
     uint32_t write_backs;            // not yet finished
@@ -40,7 +47,7 @@ static void recovery_ask(struct recovery *r, int64_t entry, uint64_t members)
 {
     struct bk_ledger *l = r->ledger;
     const struct ox_bk_keys *fence = recovery_fences(r) ? &l->metadata.keys : NULL;
-    r->definite = 0;
+    r->definite = r->damaged = 0;
     for (uint32_t i = 0; i < l->metadata.ensemble; i++) {
         struct bk_ticket ticket = {.subject = {OX_BK_READ, l->handle.info.id, entry, 0}, .bookie = r->members[i], .member = i};
         if (members & bk_member(i))
@@ -57,6 +64,19 @@ static void recovery_decided(struct recovery *r, enum ox_err err)
 static bool reply_says_none(const struct ox_bk_reply *reply)
 {
     return reply->err == OX_E_NO_ENTRY || reply->err == OX_E_NO_LEDGER;
+}
+
+// Notes a member's reply to the question for an entry, or for its last one with -1. True if it has an intact entry.
+static bool recovery_note(struct recovery *r, const struct bk_ticket *ticket, struct ox_bk_reply *reply,
+                          struct ox_bk_entry *ret, struct ox_buf *ret_payload)
+{
+    bool intact = reply->err == OX_OK &&
+                  bk_ledger_verify(r->ledger, ticket->bookie, reply, ticket->subject.entry, ret, ret_payload) == OX_OK;
+    if (intact || reply_says_none(reply))
+        r->definite |= bk_member(ticket->member);
+    else if (reply->err == OX_OK)
+        r->damaged |= bk_member(ticket->member);
+    return intact;
 }
 
 // ---- closing
@@ -94,13 +114,12 @@ static ox_step recovery_close(struct ox_seq *s)
     return OX_WAIT(s, recovery_closed);
 }
 
-// If no bookie has that entry any more, the length stays the estimate from their last entries. A damaged reply settles
-// nothing, here as everywhere in a recovery.
+// If no bookie has that entry intact any more, the length stays the estimate from the entries that were read.
 static ox_step recovery_measured(struct ox_seq *s)
 {
     ox_read_fini(&recovery_of(s)->last);
-    if (s->err != OX_OK && s->err != OX_E_NO_ENTRY)
-        return OX_FINISH(s, s->err == OX_E_CORRUPT ? OX_E_BOOKIES_UNAVAILABLE : s->err);
+    if (s->err != OX_OK && s->err != OX_E_NO_ENTRY && s->err != OX_E_CORRUPT)
+        return OX_FINISH(s, s->err);
     return OX_GOTO(s, recovery_close);
 }
 
@@ -138,8 +157,8 @@ static void recovery_write_back(struct recovery *r, const struct ox_bk_entry *en
 {
     struct bk_ledger *l = r->ledger;
     if (!l->writer) {
-        r->recovered = ox_bk_metadata_dup(&l->metadata);
         bk_writer_new(l, &(struct ox_placement){0}, &r->recovered);
+        l->writer->recovered_from = r->confirmed;
     }
     l->writer->length = entry->length - payload.len;
     struct write_back *b = ox_malloc(sizeof *b);
@@ -162,33 +181,68 @@ static ox_step recovery_drain(struct ox_seq *s)
     return written ? OX_GOTO(s, recovery_close) : OX_GOTO(s, recovery_measure);
 }
 
-// One intact copy keeps an entry. It ends the ledger only if so many bookies lack it that no ack quorum is left.
+// One intact copy keeps an entry, and so does an ack quorum of damaged ones. It ends the ledger only if so many bookies
+// lack it that no ack quorum is left.
 static void recovery_entry_replied(struct bk_sender *sender, const struct bk_ticket *ticket, struct ox_bk_reply *reply)
 {
     struct recovery *r = CONTAINER_OF(sender, struct recovery, sender);
     const struct ox_bk_metadata *m = &r->ledger->metadata;
     struct ox_bk_entry entry;
     struct ox_buf payload;
-    if (reply_says_none(reply))
-        r->definite |= bk_member(ticket->member);
-    if (reply->err == OX_OK && bk_ledger_verify(r->ledger, ticket->bookie, reply, r->next, &entry, &payload) == OX_OK) {
+    if (recovery_note(r, ticket, reply, &entry, &payload)) {
         recovery_write_back(r, &entry, payload);
         r->next++;
+        r->reads = 0;
         recovery_decided(r, r->err);
     } else if (bk_count(r->definite) > m->write - m->ack) {
         recovery_decided(r, OX_E_NO_ENTRY);
     } else if (ox_list_empty(&sender->requests)) {
-        recovery_decided(r, OX_E_BOOKIES_UNAVAILABLE);
+        recovery_decided(r, bk_count(r->damaged) >= m->ack ? OX_E_CORRUPT : OX_E_BOOKIES_UNAVAILABLE);
     }
+}
+
+static bool recovery_changed_ensemble(const struct recovery *r)
+{
+    for (uint32_t i = 0; i < r->recovered.ensemble; i++)
+        if (strcmp(bk_last_segment(&r->recovered)->bookies[i], r->members[i]->id) != 0)
+            return true;
+    return false;
+}
+
+static ox_step recovery_read_forward(struct ox_seq *s);
+
+static ox_step recovery_read_next(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    recovery_ask(r, r->next, ox_bk_write_set(&r->ledger->metadata, r->next));
+    return OX_WAIT(s, recovery_read_forward);
+}
+
+// A damaged entry may have been acknowledged, so it stays in the ledger. It cannot be written back, so it also stays
+// with the bookies that have it, whichever the write-backs before it have moved to.
+static ox_step recovery_keep_damaged(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct bk_ledger *l = r->ledger;
+    if (r->write_backs > 0)
+        return OX_SLEEP(s, OX_FOREVER, recovery_keep_damaged);
+    bk_writer_free(l);
+    if (r->err != OX_OK)
+        return OX_FINISH(s, r->err);
+    if (recovery_changed_ensemble(r))
+        ox_bk_metadata_set_segment(&r->recovered, r->next, bk_last_segment(&l->metadata)->bookies);
+    l->handle.info.last_entry = r->next++;
+    r->reads = 0;
+    return OX_GOTO(s, recovery_read_next);
 }
 
 static ox_step recovery_read_forward(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
-    if (s->err == OX_OK) {
-        recovery_ask(r, r->next, ox_bk_write_set(&r->ledger->metadata, r->next));
-        return OX_WAIT(s, recovery_read_forward);
-    }
+    if (s->err == OX_E_CORRUPT && ++r->reads == RECOVERY_READS_MAX)
+        return OX_GOTO(s, recovery_keep_damaged);
+    if (s->err == OX_OK || s->err == OX_E_CORRUPT)
+        return OX_GOTO(s, recovery_read_next);
     if (s->err != OX_E_NO_ENTRY) {
         r->err = s->err;
         if (r->ledger->writer)
@@ -206,7 +260,9 @@ static ox_step recovery_covered(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     if (!recovery_fences(r))
         return OX_GOTO(s, recovery_measure);
-    r->next = r->ledger->handle.info.last_entry + 1;
+    r->confirmed = r->ledger->handle.info.last_entry;
+    r->next = r->confirmed + 1;
+    r->recovered = ox_bk_metadata_dup(&r->ledger->metadata);
     bk_sender_init(&r->sender, recovery_entry_replied);
     return OX_GOTO(s, recovery_read_forward);
 }
@@ -223,19 +279,18 @@ static void recovery_last_replied(struct bk_sender *sender, const struct bk_tick
     struct bk_ledger *l = r->ledger;
     struct ox_bk_entry entry;
     struct ox_buf payload;
-    bool intact = reply->err == OX_OK && bk_ledger_verify(l, ticket->bookie, reply, -1, &entry, &payload) == OX_OK;
-    if (intact) {
+    if (recovery_note(r, ticket, reply, &entry, &payload)) {
         l->handle.info.last_entry =
             OX_MAX(l->handle.info.last_entry, r->goal == BK_GOAL_STORED ? entry.id : entry.confirmed);
         l->handle.info.length = OX_MAX(l->handle.info.length, entry.length);
     }
-    if (intact || reply_says_none(reply))
-        r->definite |= bk_member(ticket->member);
     if (reply->err == OX_E_ACCESS)
         r->refused |= bk_member(ticket->member);
-    if (recovery_is_covered(&l->metadata, r->definite))
+    // A damaged reply does not say where the ledger ends, but its bookie is fenced. Reading forward finds the end.
+    bool all_replied = ox_list_empty(&sender->requests);
+    if (recovery_is_covered(&l->metadata, r->definite | (all_replied && recovery_fences(r) ? r->damaged : 0)))
         recovery_decided(r, OX_OK);
-    else if (ox_list_empty(&sender->requests))
+    else if (all_replied)
         recovery_decided(r, recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS
                                                                                         : OX_E_BOOKIES_UNAVAILABLE);
 }

@@ -235,8 +235,10 @@ static ox_step giving_up_compacted(struct ox_seq *s)
 static ox_step giving_up_recovered(struct ox_seq *s)
 {
     struct giving_up *g = giving_up_of(s);
-    if (s->err != OX_OK)
-        return giving_up_conclude(s, ox_ml_is_unreadable(s->err) ? OX_OK : s->err);
+    if (s->err != OX_OK && !ox_ml_is_unreadable(s->err))
+        return giving_up_conclude(s, s->err);
+    if (s->err != OX_OK) // a gap would not let the log open
+        return giving_up_conclude(s, giving_up_loss(g)->ranges.count > 0 ? OX_E_UNSUPPORTED : OX_OK);
     ox_ledger_release(g->open.ledger);
     giving_up_loss(g)->entries = 0;
     return giving_up_conclude(s, OX_E_CLOSED);
@@ -257,7 +259,7 @@ static ox_step giving_up_next(struct ox_seq *s)
         ox_meta_get(g->factory->meta, &g->get, g->path);
         return OX_WAIT(s, giving_up_compacted);
     }
-    if (!loss->open || loss->entries >= 0 || loss->ranges.count > 0)
+    if (!loss->open || loss->entries >= 0)
         return giving_up_conclude(s, OX_OK);
     if (!giving_up_may_edit(g))
         return giving_up_conclude(s, OX_E_BUSY);

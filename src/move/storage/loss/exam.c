@@ -1,6 +1,11 @@
 // exam.c - reads one location of a ledger. If the proof fails at an entry, it goes on to find every hole.
 //
 // A failed read can take a timeout, so the end of a long hole is found by doubling steps and bisection.
+//
+// A proof reads an open ledger only up to the last entry that is known to be confirmed. The log does not load if its
+// recovery cannot read the entries after that one, so they are read here.
+#include <stdio.h>
+
 #include "move/storage/loss/loss_int.h"
 
 #define EXAM_HOLES_MAX 1024U    // the last one then reaches to the end of the ledger
@@ -13,6 +18,16 @@ static ox_step exam_probe(struct ox_seq *s);
 static struct loss_exam *exam_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct loss_exam, seq);
+}
+
+static void exam_fail_proof(struct loss_exam *e, enum ox_err err)
+{
+    struct data_proof *p = &e->proof;
+    p->verdict = err == OX_E_CORRUPT ? DATA_DAMAGED : DATA_UNREACHABLE;
+    snprintf(p->why, sizeof p->why, "open ledger %lld in bookie cluster %s cannot be read at entry %lld: %s",
+             (long long)p->where.physical, ox_router_name(p->st->p.router, p->where.place), (long long)e->next,
+             ox_err_text(err));
+    e->tail = false;
 }
 
 static void exam_done(struct ox_seq *s)
@@ -84,6 +99,10 @@ static ox_step exam_answered(struct ox_seq *s)
     e->span = 1;
     if (e->read.last > e->read.first)
         return OX_GOTO(s, exam_read);
+    if (e->tail && s->err == OX_E_NO_ENTRY) // it was never acknowledged, and a recovery ends the ledger before it
+        return OX_FINISH(s, OX_OK);
+    if (e->tail)
+        exam_fail_proof(e, s->err);
     e->bad = e->next;
     e->good = e->count;
     e->misses = 1;
@@ -101,9 +120,14 @@ static ox_step exam_read(struct ox_seq *s)
 static ox_step exam_opened(struct ox_seq *s)
 {
     struct loss_exam *e = exam_of(s);
+    e->next = (int64_t)e->proof.entries_read;
     if (s->err != OX_OK) {
         e->open.ledger = NULL;
-        e->whole = true;
+        e->whole = !e->tail;
+        if (e->tail) {
+            ox_gaps_add(&e->holes, (struct ox_gap){e->proof.where.id, e->next, e->next});
+            exam_fail_proof(e, s->err);
+        }
         return OX_FINISH(s, ox_ml_is_unreadable(s->err) ? OX_OK : s->err);
     }
     const struct ox_ledger_info *info = &e->open.ledger->info;
@@ -113,7 +137,7 @@ static ox_step exam_opened(struct ox_seq *s)
         e->bytes = info->length;
     }
     e->count = e->entries >= 0 ? e->entries : info->last_entry + 1;
-    e->next = OX_MIN((int64_t)e->proof.entries_read, e->count);
+    e->next = OX_MIN(e->next, e->count);
     e->span = 1;
     return OX_GOTO(s, exam_read);
 }
@@ -124,7 +148,8 @@ static ox_step exam_proved(struct ox_seq *s)
     const struct data_proof *p = &e->proof;
     const struct ox_router *router = p->st->p.router;
     struct ox_place *place = p->where.place < router->count ? ox_router_place(router, p->where.place) : NULL;
-    if (s->err == OX_OK || s->err == OX_E_CHECKSUM || !ox_ml_is_unreadable(s->err))
+    e->tail = s->err == OX_OK && p->kind == OX_ML_KIND_DATA && e->entries < 0 && place && place->shared;
+    if (!e->tail && !ox_ml_is_unreadable(s->err))
         return OX_FINISH(s, s->err == OX_E_CHECKSUM ? OX_OK : s->err);
     e->whole = !place;
     if (e->whole)
@@ -132,7 +157,7 @@ static ox_step exam_proved(struct ox_seq *s)
     struct ox_kv owner = {0};
     storage_ledger_owner(p->st->factory, p->log, p->kind, p->cursor, &owner);
     ox_seq_bind(s, &e->open.op, "storage.exam.open");
-    ox_ledger_open(place, &e->open, p->where.physical, OX_OPEN_READ_ONLY, &owner);
+    ox_ledger_open(place, &e->open, p->where.physical, e->tail ? OX_OPEN_PEEK : OX_OPEN_READ_ONLY, &owner);
     ox_kv_fini(&owner);
     return OX_WAIT(s, exam_opened);
 }

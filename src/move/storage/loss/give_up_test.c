@@ -312,6 +312,34 @@ static void test_no_more_entries_are_given_up_than_were_listed(void **state)
     assert_entries(r, "a b d e f g h i");
 }
 
+// Entry 1 is the last, so no stored entry says that it was confirmed.
+static void test_damage_at_the_end_of_an_open_ledger_is_listed(void **state)
+{
+    struct rig *r = *state;
+    crash_all(r);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[2], 1);
+    give_up(r, "default", false, 1, 0, 0);
+    assert_int_equal(number(lost_row(r, r->ledgers[2], "data"), "entries"), 1);
+    accept_listed(r, "default");
+    assert_true(json_is_true(json_object_get(lost_row(r, r->ledgers[2], "data"), "givenUp")));
+    assert_entries(r, "a b c d e f g h");
+}
+
+static void test_an_open_ledger_that_cannot_be_recovered_is_given_up_only_whole(void **state)
+{
+    struct rig *r = *state;
+    crash_all(r);
+    ox_sim_store_damage(r->t.c.stores[0], r->ledgers[2], 1);
+    r->dead[0] = r->ledgers[2];
+    r->only = r->t.owner;
+    give_up(r, "default", true, 1, 0, 1);
+    const json_t *left = json_array_get(json_object_get(r->answer, "left"), 0);
+    assert_non_null(strstr(json_string_value(json_object_get(left, "reason")), "give up whole ledgers"));
+    struct ox_give_up how = {.accept_loss = true, .whole_ledgers = true};
+    assert_err(ask(r, "default", how, ox_storage_give_up), OX_OK);
+    assert_entries(r, "a b c d e f g");
+}
+
 static void test_a_listed_promotion_accepts_no_loss(void **state)
 {
     struct rig *r = *state;
@@ -565,6 +593,8 @@ int main(void)
         TEST(test_the_end_of_a_long_hole_is_found),
         TEST(test_a_ledger_that_was_not_listed_is_kept),
         TEST(test_no_more_entries_are_given_up_than_were_listed),
+        TEST(test_damage_at_the_end_of_an_open_ledger_is_listed),
+        TEST(test_an_open_ledger_that_cannot_be_recovered_is_given_up_only_whole),
         TEST(test_a_listed_promotion_accepts_no_loss),
         TEST(test_an_intact_copy_becomes_primary),
         TEST(test_a_damaged_copy_keeps_its_other_entries),

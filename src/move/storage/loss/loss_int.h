@@ -24,6 +24,7 @@ struct loss_exam {
     int64_t count, next, span;
     int64_t bad, good; // while the end of a hole is searched: the last entry known to fail, and the first known to work
     uint32_t misses;
+    bool tail; // the proof has passed, and the entries of an open ledger after the confirmed ones are being read
 };
 // Starts it; op must be initialised.
 void loss_exam_start(struct loss_exam *e);
