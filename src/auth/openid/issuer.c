@@ -128,6 +128,8 @@ static ox_step issuer_read_keys(struct ox_seq *s)
         ox_info(s->loop->log, "auth.openid.keys", "issuer=" OX_LOG_Q " keys=%zu new=%zu", i->url, keys.count, added);
     ox_jwks_fini(&i->keys);
     i->keys = keys;
+    if (i->backoff.failures) // the pause after a failed fetch only spares an issuer that is down
+        i->quiet_ns = 0;
     i->backoff = (struct ox_backoff){0};
     i->key_count.value = (int64_t)keys.count;
     i->fetched.value = (int64_t)(ox_wall_ms(s->loop) / 1000);

@@ -157,6 +157,18 @@ static void test_logins_cannot_flood_an_issuer_that_is_down(void **state)
     assert_true(log_in(r, "a"));
 }
 
+static void test_a_failed_fetch_causes_no_pause_once_the_issuer_is_back(void **state)
+{
+    struct rig *r = *state;
+    assert_true(log_in(r, "a"));
+    r->published = NULL;
+    assert_false(log_in(r, "b"));
+    r->published = "a b";
+    ox_sim_run_for(r->sim, 10 * OX_SEC);
+    r->published = "a b c";
+    assert_true(log_in(r, "c"));
+}
+
 static void test_old_keys_are_refreshed_without_a_login(void **state)
 {
     struct rig *r = *state;
@@ -219,6 +231,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_login_outlasts_a_fetch_that_began_before_its_key, setup, teardown),
         cmocka_unit_test_setup_teardown(test_unknown_ids_cause_one_fetch_in_each_pause, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logins_cannot_flood_an_issuer_that_is_down, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_failed_fetch_causes_no_pause_once_the_issuer_is_back, setup, teardown),
         cmocka_unit_test_setup_teardown(test_old_keys_are_refreshed_without_a_login, setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys_outlast_an_outage_until_they_expire, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_wait_ends_at_its_limit_or_when_it_is_stopped, setup, teardown),
