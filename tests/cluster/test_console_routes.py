@@ -20,6 +20,7 @@ from brokers import Member
 from kafka_security import DENY, PREFIXED, Client, acl
 from mirroring import Log, until
 from oxbowd import SMALL, Broker
+from protocol import Connection
 from records import write
 from rest import request, topic_path
 from secured import BROKER_LOGIN, Caller, settings, token
@@ -244,6 +245,24 @@ def test_every_broker_shows_a_role_only_its_own_groups_topics_and_namespaces(bro
         assert {"configs", "acls"} & clerk.must("GET", f"{topic_path('orders')}/kafka").json().keys() == set()
         assert everything.must("GET", f"{topic_path('orders')}/kafka").json()["acls"]["total"] == 2
         root.must("DELETE", drain)
+
+
+@pytest.mark.soak
+def test_every_broker_finds_the_lag_of_a_group_whose_topic_names_exceed_a_megabyte(brokers):
+    first, second = brokers.start(2, "loadBalancerEnabled=false", "kafkaServicePort=0")
+    names = [f"{number:0240}" for number in range(4500)]
+    log = Log(first, "written").create().write(range(3))
+    log.commit(1, "all")
+    node = log.call("FindCoordinator", 2, key="all")
+    with Connection(f"{node.host}:{node.port}") as coordinator:
+        for some in (names[at : at + 100] for at in range(0, len(names), 100)):
+            topics = [{"name": name, "num_partitions": 1, "replication_factor": 1} for name in some]
+            coordinator.call("CreateTopics", 4, topics=topics, timeout_ms=60_000)
+            offsets = [{"name": name, "partitions": [{"partition_index": 0, "committed_offset": 0}]} for name in some]
+            committed = coordinator.call("OffsetCommit", 5, group_id="all", topics=offsets).topics
+            assert {topic.partitions[0].error_code for topic in committed} == {0}
+    for broker in (first, second):
+        until(lambda b=broker: lags(Caller(b)) == [("all", 2)], "the lag")
 
 
 def test_a_write_appears_in_exactly_one_sample(new_broker):

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "broker/core/peer.h"
+
 #define CONN_WRITE_BYTES (256u * 1024) // of a long answer, before the others have their turn
 #define CONN_CHUNK_HEAD 10u            // its length in eight digits, and the line's end
 
@@ -115,7 +117,10 @@ static void connection_log_limit(const struct http_connection *c, const char *li
 
 static size_t connection_body_max(const struct http_connection *c)
 {
-    return c->request->stranger ? OX_AUTH_LOGIN_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
+    if (c->request->stranger)
+        return OX_AUTH_LOGIN_BYTES_MAX;
+    bool from_peer = strncmp(c->request->head.path, OX_PEER_PATH "/", sizeof OX_PEER_PATH) == 0;
+    return from_peer ? ADMIN_PEER_BODY_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
 }
 
 static void connection_body_too_long(struct http_connection *c)
@@ -126,8 +131,8 @@ static void connection_body_too_long(struct http_connection *c)
         http_connection_refuse(c, HTTP_UNAUTHORIZED, "Authentication required");
         return;
     }
-    snprintf(why, sizeof why, "the body is larger than %u bytes", ADMIN_BODY_BYTES_MAX);
-    connection_log_limit(c, "httpBodyBytes", ADMIN_BODY_BYTES_MAX);
+    snprintf(why, sizeof why, "the body is larger than %zu bytes", connection_body_max(c));
+    connection_log_limit(c, "httpBodyBytes", connection_body_max(c));
     http_connection_refuse(c, HTTP_CONTENT_TOO_LARGE, why);
 }
 
