@@ -22,7 +22,7 @@ from mirroring import Log, until
 from oxbowd import SMALL, Broker
 from protocol import Connection
 from records import write
-from rest import request, topic_path
+from rest import connect, request, topic_path
 from secured import BROKER_LOGIN, Caller, settings, token
 from toolchain import need
 
@@ -245,6 +245,20 @@ def test_every_broker_shows_a_role_only_its_own_groups_topics_and_namespaces(bro
         assert {"configs", "acls"} & clerk.must("GET", f"{topic_path('orders')}/kafka").json().keys() == set()
         assert everything.must("GET", f"{topic_path('orders')}/kafka").json()["acls"]["total"] == 2
         root.must("DELETE", drain)
+
+
+def test_only_a_call_between_brokers_may_have_a_large_body(new_broker):
+    broker = new_broker.start(*SMALL, *settings(**BROKER_LOGIN))
+
+    def first_status(role, path):
+        with contextlib.closing(connect(broker.web_url, timeout=120)) as connection:
+            headers = Caller(broker, token(role)).headers | {"Content-Length": 2 << 20, "Expect": "100-continue"}
+            connection.request("POST", f"/admin/v2/{path}", headers=headers)
+            return int(connection.sock.recv(12).split()[1])
+
+    for path in ("brokers/internal/kafka-offsets", "bookie-clusters/internal/give-up"):
+        assert (first_status("root", path), first_status("clerk", path)) == (100, 413)
+    assert first_status("root", "namespaces/public/internal/retention") == 413
 
 
 @pytest.mark.soak

@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#include "broker/core/peer.h"
-
 #define CONN_WRITE_BYTES (256u * 1024) // of a long answer, before the others have their turn
 #define CONN_CHUNK_HEAD 10u            // its length in eight digits, and the line's end
 
@@ -115,12 +113,17 @@ static void connection_log_limit(const struct http_connection *c, const char *li
     ox_log_limit(c->server->log, limit, max, "peer=%s", c->stream->peer);
 }
 
+static bool path_is_internal(const char *path)
+{
+    static const char brokers[] = "/admin/v2/brokers/internal/", storage[] = "/admin/v2/bookie-clusters/internal/";
+    return strncmp(path, brokers, sizeof brokers - 1) == 0 || strncmp(path, storage, sizeof storage - 1) == 0;
+}
+
 static size_t connection_body_max(const struct http_connection *c)
 {
     if (c->request->stranger)
         return OX_AUTH_LOGIN_BYTES_MAX;
-    bool from_peer = strncmp(c->request->head.path, OX_PEER_PATH "/", sizeof OX_PEER_PATH) == 0;
-    return from_peer ? ADMIN_PEER_BODY_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
+    return path_is_internal(c->request->head.path) && !c->request->restricted ? ADMIN_PEER_BODY_BYTES_MAX : ADMIN_BODY_BYTES_MAX;
 }
 
 static void connection_body_too_long(struct http_connection *c)

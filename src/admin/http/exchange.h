@@ -45,6 +45,7 @@ struct admin_request {
     struct ox_principal principal;
     const char *login_error;     // static: why its credentials were refused, or NULL
     bool stranger;               // authentication is on and it has not logged in, so its body must be small
+    bool restricted;             // authorization is on and it is no superuser, so it cannot be another broker
     struct ox_key_wait key_wait; // while it is pending, the request is not read further
     bool key_awaited;
 

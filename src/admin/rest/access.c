@@ -87,6 +87,7 @@ void admin_identify(struct admin_request *r, const struct ox_stream *stream)
     if (r->login_error)
         ox_principal_fini(&r->principal);
     r->stranger = !r->principal.role;
+    r->restricted = !ox_auth_decide(auth, &r->principal, &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, NULL);
     memcpy(r->principal.peer, stream->peer, sizeof r->principal.peer);
 }
 
