@@ -30,7 +30,6 @@ struct ml_opening {
     bool skipped;    // `dropped` is lost, and nobody had counted its entries
     bool sealed_now; // the last ledger gets its counts by this opening
     bool cut;        // likewise, but from memory, so its place may hold more entries
-    int64_t probe;   // entry whose header is looked at for the index
 };
 
 // Each ends with OX_WAIT, OX_GOTO to the next of open.c's steps, or fails the job.

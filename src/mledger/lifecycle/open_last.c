@@ -142,41 +142,41 @@ static ox_step opening_recovered(struct ox_seq *s)
         opening_drop_empty(o);
         return OX_GOTO(s, opening_extend);
     }
-    o->probe = o->last->entries - 1;
     return ml->factory->settings.broker_entry_metadata ? OX_GOTO(s, opening_probe) : OX_GOTO(s, opening_extend);
+}
+
+// The index on record is from before the last ledger. Nothing says how many messages an unreadable entry held.
+static ox_step opening_skip_indexes(struct ox_seq *s)
+{
+    ml_impl(opening_of(s)->ml)->acked_index += OX_GAP_MESSAGES;
+    return OX_GOTO(s, opening_extend);
 }
 
 static ox_step opening_probe(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
-    const struct ox_gap *gap = ox_gaps_find(&o->ml->lost, (struct ox_pos){o->last->where.id, o->probe});
-    if (gap)
-        o->probe = gap->first - 1;
-    if (o->probe < 0 || o->probe < o->last->entries - ML_INDEX_PROBES)
-        return OX_GOTO(s, opening_extend);
+    struct ox_pos last = {o->last->where.id, o->last->entries - 1};
+    if (ox_gaps_find(&o->ml->lost, last))
+        return OX_GOTO(s, opening_skip_indexes);
     ox_seq_bind(s, &o->read.op, "mledger.open.index");
-    o->read.first = o->read.last = o->probe;
+    o->read.first = o->read.last = last.entry;
     o->read.bytes_max = 1;
     ox_ledger_read(o->last->handle, &o->read);
     return OX_WAIT(s, opening_probed);
 }
 
-// The index in the last readable entry. Damaged ones behind it count as one message each: the index never goes back.
 static ox_step opening_probed(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
     struct mledger_impl *impl = ml_impl(o->ml);
     uint64_t index = 0;
-    if (s->err == OX_E_CORRUPT) {
-        o->probe--;
-        return OX_GOTO(s, opening_probe);
-    }
+    if (s->err == OX_E_CORRUPT)
+        return OX_GOTO(s, opening_skip_indexes);
     if (s->err != OX_OK)
         return opening_fail(s, s->err);
     bool found = o->read.count > 0 && ml_header_index(o->read.entries[0], &index) && index < INT64_MAX / 2;
     ox_read_fini(&o->read);
-    int64_t behind = o->last->entries - 1 - o->probe;
     if (found)
-        impl->acked_index = OX_MAX(impl->acked_index, (int64_t)index + behind);
+        impl->acked_index = OX_MAX(impl->acked_index, (int64_t)index);
     return OX_GOTO(s, opening_extend);
 }

@@ -228,9 +228,26 @@ static void test_repair_stores_each_append_once_and_in_order(void **state)
     }
 }
 
+static void test_the_indexes_of_a_damaged_last_entry_are_not_used_again(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init_shared(&w, 1);
+    w.factory.settings.broker_entry_metadata = w.settings.broker_entry_metadata = true;
+    struct ox_mledger *ml = world_open(&w, LOG);
+    world_fill(&w, ml, 0, 5);
+    ox_sim_store_damage(w.store, ml->last.ledger, 4); // nothing says how many messages it held
+    world_crash(&w, ml);
+    ml = world_open(&w, LOG);
+    assert_true(ml->next_index >= OX_GAP_MESSAGES);
+    assert_int_equal(world_close(&w, ml), OX_OK);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_indexes_of_a_damaged_last_entry_are_not_used_again),
         cmocka_unit_test(test_repair_replaces_fenced_ledgers),
         cmocka_unit_test(test_repair_yields_to_another_owner),
         cmocka_unit_test(test_repair_waits_for_a_switch_from_a_dead_cluster),

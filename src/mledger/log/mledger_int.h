@@ -21,7 +21,6 @@
 #define ML_HANDLE_IDLE_NS (60 * OX_SEC) // a handle that nobody read through for so long is closed
 #define ML_LATE_MAX 8                   // reads of one ledger that are over and still without an answer
 #define ML_HANDLES_MAX 100              // open ones, all logs together
-#define ML_INDEX_PROBES 64              // entries looked at, from the end, for the last index
 
 // Where an append is.
 enum ml_stage {
