@@ -20,7 +20,7 @@ struct ox_ml_loss {
     struct ox_gaps ranges;    // in: only these entries of a data ledger; none: the whole ledger
     // Result. OK: it is given up. NOT_FOUND: the metadata no longer references it there. CLOSED: it has been sealed or
     // recovered, so it must be read again. CONFLICT: its copies have changed. LIMIT: the log has too many gaps.
-    // UNSUPPORTED: it is open and cannot be recovered, so it can only be given up whole. Others: why nothing was changed.
+    // NOT_ALLOWED: it is open and its recovery has failed, so it can only be given up whole. Others: why nothing was changed.
     enum ox_err outcome;
 };
 

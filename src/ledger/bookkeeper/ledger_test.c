@@ -312,6 +312,40 @@ static void test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored(void
     expect_recovery(r, 2);
 }
 
+static void test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missing_one(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 1, (struct ox_quorums){1, 1, 1}, 5);
+    assert_int_equal(rig_append(r, l, 2), OX_OK);
+    ox_sim_bookie_put(rig_member(r, l, 0), ID, 2, ox_buf_empty());
+    damage(r, 6);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 6);
+}
+
+static void test_a_last_entry_without_a_header_fails_the_recovery(void **state)
+{
+    static const uint8_t zeros[100];
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 1, (struct ox_quorums){1, 1, 1}, 5);
+    ox_sim_bookie_put(rig_member(r, l, 0), ID, 4, ox_buf_static(zeros, sizeof zeros));
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_E_BOOKIES_UNAVAILABLE);
+}
+
+static void test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 3, (struct ox_quorums){3, 3, 2}, 5);
+    uint64_t length = l->info.length;
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
+    ox_sim_run_for(r->sim, 100 * OX_MS);
+    damage(r, 5);
+    ox_sim_bookie_kill(rig_member(r, l, 2));
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 5);
+    assert_int_equal(l->info.length, length);
+}
+
 static void test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery(void **state)
 {
     struct rig *r = *state;
@@ -430,6 +464,9 @@ int main(void)
         RIG_TEST(test_recovery_keeps_damaged_entries_and_those_after_them, &rig),
         RIG_TEST(test_a_ledger_with_a_damaged_last_entry_is_recovered_but_not_peeked_at, &rig),
         RIG_TEST(test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored, &rig),
+        RIG_TEST(test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missing_one, &rig),
+        RIG_TEST(test_a_last_entry_without_a_header_fails_the_recovery, &rig),
+        RIG_TEST(test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down, &rig),
         RIG_TEST(test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery, &rig),
         RIG_TEST(test_delete_fences_a_writer_elsewhere, &rig),
         RIG_TEST(test_full_replicas_are_read_in_batches, &rig),

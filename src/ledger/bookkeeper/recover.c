@@ -17,11 +17,13 @@ struct recovery {
     uint64_t definite; // members that have answered the current question with an intact entry, or with "none"
     uint64_t damaged;  // members that have answered it with a damaged entry
     uint64_t refused;  // members that have refused the ledger's key
-    int64_t confirmed; // the last entry that the fence has shown to be confirmed
+    uint64_t claiming; // members whose last entry is damaged, but has a plausible header
+    int64_t claimed;   // the lowest entry that those headers call confirmed
+    int64_t confirmed; // the last entry that is not looked for; with BK_GOAL_STORED, the last stored one
     int64_t next;      // the entry being looked for
     uint32_t reads;    // of that entry, which found only damaged copies
 
-    struct ox_bk_metadata recovered; // with the ensemble changes of the write-backs
+    struct ox_bk_metadata recovered; // with the ensemble changes of the write-backs; empty before the first
     uint32_t write_backs;            // not yet finished
     enum ox_err err;
     struct ox_read last; // the last confirmed entry, for the ledger's length
@@ -123,16 +125,16 @@ static ox_step recovery_measured(struct ox_seq *s)
     return OX_GOTO(s, recovery_close);
 }
 
-// No entry follows the last confirmed one, so the ledger's length is in the header of that one.
+// No intact entry follows the last confirmed one, so the ledger's length is in the header of that one.
 static ox_step recovery_measure(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
     struct ox_ledger_info *info = &r->ledger->handle.info;
-    if (info->last_entry < 0) {
+    if (r->confirmed < 0) {
         info->length = 0;
         return OX_GOTO(s, recovery_close);
     }
-    r->last.first = r->last.last = info->last_entry;
+    r->last.first = r->last.last = r->confirmed;
     ox_seq_bind(s, &r->last.op, "bookkeeper.recover.measure");
     ox_op_begin(&r->last.op);
     bk_read_entries(r->ledger, &r->last, &info->length);
@@ -156,6 +158,8 @@ static void recovery_written_back(struct ox_op *op)
 static void recovery_write_back(struct recovery *r, const struct ox_bk_entry *entry, struct ox_buf payload)
 {
     struct bk_ledger *l = r->ledger;
+    if (r->recovered.segment_count == 0)
+        r->recovered = ox_bk_metadata_dup(&l->metadata);
     if (!l->writer) {
         bk_writer_new(l, &(struct ox_placement){0}, &r->recovered);
         l->writer->recovered_from = r->confirmed;
@@ -174,11 +178,10 @@ static ox_step recovery_drain(struct ox_seq *s)
     struct recovery *r = recovery_of(s);
     if (r->write_backs > 0)
         return OX_SLEEP(s, OX_FOREVER, recovery_drain);
-    bool written = r->ledger->writer != NULL;
     bk_writer_free(r->ledger);
     if (r->err != OX_OK)
         return OX_FINISH(s, r->err);
-    return written ? OX_GOTO(s, recovery_close) : OX_GOTO(s, recovery_measure);
+    return r->recovered.segment_count > 0 ? OX_GOTO(s, recovery_close) : OX_GOTO(s, recovery_measure);
 }
 
 // One intact copy keeps an entry, and so does an ack quorum of damaged ones. It ends the ledger only if so many bookies
@@ -258,11 +261,10 @@ static ox_step recovery_covered(struct ox_seq *s)
     struct recovery *r = recovery_of(s);
     if (s->err != OX_OK || r->goal == BK_GOAL_FENCED)
         return OX_FINISH(s, s->err);
+    r->confirmed = r->ledger->handle.info.last_entry;
     if (!recovery_fences(r))
         return OX_GOTO(s, recovery_measure);
-    r->confirmed = r->ledger->handle.info.last_entry;
     r->next = r->confirmed + 1;
-    r->recovered = ox_bk_metadata_dup(&r->ledger->metadata);
     bk_sender_init(&r->sender, recovery_entry_replied);
     return OX_GOTO(s, recovery_read_forward);
 }
@@ -273,26 +275,37 @@ static bool recovery_is_covered(const struct ox_bk_metadata *m, uint64_t members
     return bk_most_in_write_set(m, ~members) < m->ack;
 }
 
+// All members have replied, and the intact replies are not enough. A bookie with a damaged last entry is fenced too, but
+// the search must not start far below that entry: it would end the ledger at any older one that a bookie has lost.
+static enum ox_err recovery_cover_with_claims(struct recovery *r)
+{
+    struct bk_ledger *l = r->ledger;
+    if (!recovery_fences(r) || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
+        return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : OX_E_BOOKIES_UNAVAILABLE;
+    l->handle.info.last_entry = OX_MAX(l->handle.info.last_entry, r->claimed);
+    return OX_OK;
+}
+
 static void recovery_last_replied(struct bk_sender *sender, const struct bk_ticket *ticket, struct ox_bk_reply *reply)
 {
     struct recovery *r = CONTAINER_OF(sender, struct recovery, sender);
     struct bk_ledger *l = r->ledger;
     struct ox_bk_entry entry;
-    struct ox_buf payload;
+    struct ox_buf stored = reply->entries, payload;
     if (recovery_note(r, ticket, reply, &entry, &payload)) {
         l->handle.info.last_entry =
             OX_MAX(l->handle.info.last_entry, r->goal == BK_GOAL_STORED ? entry.id : entry.confirmed);
         l->handle.info.length = OX_MAX(l->handle.info.length, entry.length);
+    } else if (reply->err == OX_OK && ox_bk_entry_claims(stored, l->handle.info.id, &entry.confirmed)) {
+        r->claimed = r->claiming ? OX_MIN(r->claimed, entry.confirmed) : entry.confirmed;
+        r->claiming |= bk_member(ticket->member);
     }
     if (reply->err == OX_E_ACCESS)
         r->refused |= bk_member(ticket->member);
-    // A damaged reply does not say where the ledger ends, but its bookie is fenced. Reading forward finds the end.
-    bool all_replied = ox_list_empty(&sender->requests);
-    if (recovery_is_covered(&l->metadata, r->definite | (all_replied && recovery_fences(r) ? r->damaged : 0)))
+    if (recovery_is_covered(&l->metadata, r->definite))
         recovery_decided(r, OX_OK);
-    else if (all_replied)
-        recovery_decided(r, recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS
-                                                                                        : OX_E_BOOKIES_UNAVAILABLE);
+    else if (ox_list_empty(&sender->requests))
+        recovery_decided(r, recovery_cover_with_claims(r));
 }
 
 // Everything before the last segment was confirmed when that segment was recorded.

@@ -238,7 +238,7 @@ static ox_step giving_up_recovered(struct ox_seq *s)
     if (s->err != OX_OK && !ox_ml_is_unreadable(s->err))
         return giving_up_conclude(s, s->err);
     if (s->err != OX_OK) // a gap would not let the log open
-        return giving_up_conclude(s, giving_up_loss(g)->ranges.count > 0 ? OX_E_UNSUPPORTED : OX_OK);
+        return giving_up_conclude(s, giving_up_loss(g)->ranges.count > 0 ? OX_E_NOT_ALLOWED : OX_OK);
     ox_ledger_release(g->open.ledger);
     giving_up_loss(g)->entries = 0;
     return giving_up_conclude(s, OX_E_CLOSED);

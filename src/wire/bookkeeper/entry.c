@@ -108,3 +108,11 @@ enum ox_err ox_bk_entry_verify(struct ox_buf stored, const struct ox_bk_keys *ke
     *ret_payload = payload;
     return OX_OK;
 }
+
+bool ox_bk_entry_claims(struct ox_buf stored, int64_t ledger, int64_t *ret_confirmed)
+{
+    if (stored.len < ENTRY_HEADER_BYTES || (int64_t)ox_get_be64(stored.data) != ledger)
+        return false;
+    *ret_confirmed = (int64_t)ox_get_be64(stored.data + 16);
+    return *ret_confirmed >= -1 && *ret_confirmed < (int64_t)ox_get_be64(stored.data + 8);
+}

@@ -101,6 +101,13 @@ static ox_step exam_answered(struct ox_seq *s)
         return OX_GOTO(s, exam_read);
     if (e->tail && s->err == OX_E_NO_ENTRY) // it was never acknowledged, and a recovery ends the ledger before it
         return OX_FINISH(s, OX_OK);
+    if (e->tail && e->proof.kind == OX_ML_KIND_CURSOR) { // its load passes over damage, but over no other failure
+        e->whole = s->err != OX_E_CORRUPT;
+        if (e->whole)
+            exam_fail_proof(e, s->err);
+        e->next++;
+        return e->whole ? OX_FINISH(s, OX_OK) : OX_GOTO(s, exam_read);
+    }
     if (e->tail)
         exam_fail_proof(e, s->err);
     e->bad = e->next;
@@ -123,7 +130,7 @@ static ox_step exam_opened(struct ox_seq *s)
     e->next = (int64_t)e->proof.entries_read;
     if (s->err != OX_OK) {
         e->open.ledger = NULL;
-        e->whole = !e->tail;
+        e->whole = !e->tail || e->proof.kind == OX_ML_KIND_CURSOR;
         if (e->tail) {
             ox_gaps_add(&e->holes, (struct ox_gap){e->proof.where.id, e->next, e->next});
             exam_fail_proof(e, s->err);
@@ -148,7 +155,8 @@ static ox_step exam_proved(struct ox_seq *s)
     const struct data_proof *p = &e->proof;
     const struct ox_router *router = p->st->p.router;
     struct ox_place *place = p->where.place < router->count ? ox_router_place(router, p->where.place) : NULL;
-    e->tail = s->err == OX_OK && p->kind == OX_ML_KIND_DATA && e->entries < 0 && place && place->shared;
+    bool is_recovered = p->kind == OX_ML_KIND_DATA || p->kind == OX_ML_KIND_CURSOR;
+    e->tail = s->err == OX_OK && is_recovered && e->entries < 0 && place && place->shared;
     if (!e->tail && !ox_ml_is_unreadable(s->err))
         return OX_FINISH(s, s->err == OX_E_CHECKSUM ? OX_OK : s->err);
     e->whole = !place;

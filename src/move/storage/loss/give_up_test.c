@@ -16,12 +16,18 @@ struct rig {
     int64_t cursor_ledger;     // acknowledges "a" and "b"; the cursor's node acknowledges nothing
     int64_t dead[4];           // ledgers whose bookies do not answer
     const struct broker *only; // if set, they do not answer this broker only
+    int64_t cut_short;         // a ledger whose reads fail once it has been opened twice
+    int opens;                 // of that ledger
     json_t *answer;
 };
 
 static void on_place(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
 {
-    const struct rig *r = CONTAINER_OF(c, struct rig, t.c);
+    struct rig *r = CONTAINER_OF(c, struct rig, t.c);
+    if (ledger > 0 && ledger == r->cut_short) {
+        r->opens += call == OX_SIM_CALL_OPEN;
+        fault->err = call == OX_SIM_CALL_READ && r->opens > 1 ? OX_E_BOOKIES_UNAVAILABLE : OX_OK;
+    }
     for (size_t i = 0; i < OX_COUNT(r->dead) && call != OX_SIM_CALL_ID && (!r->only || r->only == c->calling); i++)
         if (ledger > 0 && ledger == r->dead[i])
             fault->err = OX_E_BOOKIES_UNAVAILABLE;
@@ -340,6 +346,18 @@ static void test_an_open_ledger_that_cannot_be_recovered_is_given_up_only_whole(
     assert_entries(r, "a b c d e f g");
 }
 
+// The second opening reads the entries after the confirmed ones.
+static void test_a_cursor_ledger_is_listed_if_its_end_would_fail_a_recovery(void **state)
+{
+    struct rig *r = *state;
+    crash_all(r);
+    ox_sim_store_damage(r->t.c.stores[0], r->cursor_ledger, ox_sim_store_find(r->t.c.stores[0], r->cursor_ledger)->last_entry);
+    give_up(r, "default", false, 0, 0, 0);
+    r->cut_short = r->cursor_ledger;
+    give_up(r, "default", false, 1, 0, 0);
+    lost_row(r, r->cursor_ledger, "cursor");
+}
+
 static void test_a_listed_promotion_accepts_no_loss(void **state)
 {
     struct rig *r = *state;
@@ -595,6 +613,7 @@ int main(void)
         TEST(test_no_more_entries_are_given_up_than_were_listed),
         TEST(test_damage_at_the_end_of_an_open_ledger_is_listed),
         TEST(test_an_open_ledger_that_cannot_be_recovered_is_given_up_only_whole),
+        TEST(test_a_cursor_ledger_is_listed_if_its_end_would_fail_a_recovery),
         TEST(test_a_listed_promotion_accepts_no_loss),
         TEST(test_an_intact_copy_becomes_primary),
         TEST(test_a_damaged_copy_keeps_its_other_entries),

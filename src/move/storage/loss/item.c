@@ -110,8 +110,9 @@ void loss_item_conclude(struct loss_item *i, enum ox_err outcome)
         return;
     if (outcome == OX_E_LIMIT)
         item_leave(i, "it was not given up", "its topic has too many gaps; give up whole ledgers instead");
-    else if (outcome == OX_E_UNSUPPORTED)
-        item_leave(i, "it was not given up", "it is open and cannot be recovered; give up whole ledgers instead");
+    else if (outcome == OX_E_NOT_ALLOWED)
+        item_leave(i, "it was not given up",
+                   "it is open and its recovery failed; run the command again, or give up whole ledgers");
     else if (outcome == OX_E_NOT_ENOUGH_BOOKIES || ox_ml_is_unreadable(outcome))
         item_leave(i, "it was not given up, because its topic cannot write (add bookies or switch first)",
                    ox_err_text(outcome));
