@@ -239,6 +239,27 @@ static void test_pack_stays_beside_an_older_table(void **state)
     store_rig_fini(&rig);
 }
 
+// An older table covers the number of a pack that was still being written, and names the segments that it replaced.
+static void test_unknown_pack_stays_while_a_segment_is_missing(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_op op;
+    rig_start(&rig);
+    rig.config.compaction_percent = 0;
+    assert_int_equal(store_rig_close(&rig), OX_OK);
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    rig_make_sparse(&rig, 40);
+    assert_int_equal(store_rig_close(&rig), OX_OK);
+    ox_op_init(&op, ox_sim_loop(rig.node), ox_sim_done, "rename");
+    ox_fs_rename(ox_sim_fs(rig.node), &op, "store/seg-0000000000000003", "store/pack-0000000000000003");
+    assert_int_equal(ox_sim_wait(rig.sim, &op), OX_OK);
+    rig.config.accept_loss = true;
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    assert_int_equal(rig_pack_files(&rig), 1);
+    store_rig_fini(&rig);
+}
+
 static void test_damaged_segment_stays_and_the_others_are_compacted(void **state)
 {
     (void)state;
@@ -351,6 +372,7 @@ int main(void)
         cmocka_unit_test(test_unfinished_pack_is_no_sign_of_an_older_table),
         cmocka_unit_test(test_pack_stays_if_it_is_newer_than_the_table),
         cmocka_unit_test(test_pack_stays_beside_an_older_table),
+        cmocka_unit_test(test_unknown_pack_stays_while_a_segment_is_missing),
         cmocka_unit_test(test_damaged_segment_stays_and_the_others_are_compacted),
         cmocka_unit_test(test_small_packs_are_merged),
         cmocka_unit_test(test_compaction_on_a_full_disk_gives_the_reserve_back),
