@@ -21,6 +21,7 @@ GRACE_SECONDS = 60  # for a suite to stop its servers
 LOG_LINES = 30
 POLL_SECONDS = 0.05
 BACKGROUND_NICENESS = 10
+BACKGROUND_PATIENCE = 4  # a suite's timeout is multiplied by this, because the others may leave it little time
 
 
 class Outcome(enum.StrEnum):
@@ -75,6 +76,7 @@ class Running:
 
     def __init__(self, suite, log):
         self.suite, self.log, self.began = suite, log, time.monotonic()
+        self.timeout = suite.seconds * (BACKGROUND_PATIENCE if suite.background else 1)
         self.cases = log.with_suffix(".xml").resolve()
         self.cases.unlink(missing_ok=True)
         # This replaces the caller's PYTEST_ADDOPTS, which could deselect cases.
@@ -90,14 +92,14 @@ class Running:
         return time.monotonic() - self.began
 
     def has_ended(self):
-        return self.process.poll() is not None or self.seconds() > self.suite.seconds
+        return self.process.poll() is not None or self.seconds() > self.timeout
 
     def finish(self):
         """Returns the outcome and its reason."""
         status = self.process.poll()
         stop([self.process])
         if status is None:
-            return Outcome.CUT_OFF, f"still running after {self.suite.seconds:g} s; see {self.log}"
+            return Outcome.CUT_OFF, f"still running after {self.timeout:g} s; see {self.log}"
         if status == SKIP_STATUS:
             reasons = (line.partition("skipped: ")[2] for line in last_lines(self.log))
             return Outcome.SKIPPED, next(filter(None, reasons), f"see {self.log}")
