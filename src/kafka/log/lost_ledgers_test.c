@@ -149,6 +149,59 @@ static void test_a_batch_shows_the_offsets_of_pulsar_messages_after_a_gap(void *
     assert_int_equal(world_put(&w, NULL, "e"), 4);
 }
 
+static void pulsar_send_each(struct world *w, const char *const *entries)
+{
+    for (; *entries; entries++)
+        pulsar_send(&w->rig, w->p->topic, *entries);
+    rig_settle(&w->rig);
+}
+
+static void test_a_batch_stays_visible_after_pulsar_messages_around_gaps(void **state)
+{
+    for (int gaps = 1; gaps <= 2; gaps++) {
+        WORLD(NATIVE);
+        pulsar_send_each(&w, (const char *[]){"a", "b", "c", "d", "e", NULL});
+        world_put(&w, NULL, "f");
+        int64_t ledger = w.p->topic->ml->last.ledger;
+        struct ox_gap lost[] = {{ledger, 1, 1}, {ledger, 3, 3}};
+        world_release(&w);
+        rig_crash(&w.rig);
+        give_up_loss(&w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {lost, (size_t)gaps}});
+        assert_string_equal(world_read(&w, 0), gaps == 1 ? "0:a 2:c 3:d 4:e 5:f " : "0:a 2:c 4:e 5:f ");
+        assert_int_equal(world_put(&w, NULL, "g"), 6);
+    }
+}
+
+static void test_pulsar_messages_that_a_snapshot_covers_keep_their_offsets_after_a_gap(void **state)
+{
+    for (int ends_with_batch = 0; ends_with_batch < 2; ends_with_batch++) {
+        WORLD(NATIVE);
+        pulsar_send_each(&w, (const char *[]){"a", "b c", "d e", "f", "g", NULL});
+        if (ends_with_batch)
+            world_put(&w, NULL, "h");
+        else
+            pulsar_send_each(&w, (const char *[]){"h", NULL});
+        int64_t ledger = w.p->topic->ml->last.ledger;
+        struct ox_gap lost[] = {{ledger, 1, 1}, {ledger, 3, 3}};
+        give_up_loss(&w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {lost, 2}});
+        assert_string_equal(world_read(&w, 0), "0:a 3:d 4:e 6:g 7:h ");
+        world_restart(&w, rig_crash);
+        assert_string_equal(world_read(&w, 6), "6:g 7:h ");
+        assert_int_equal(world_put(&w, NULL, "i"), 8);
+    }
+}
+
+static void test_pulsar_messages_keep_their_offsets_between_a_gap_and_a_lost_end(void **state)
+{
+    WORLD(NATIVE);
+    pulsar_send_each(&w, (const char *[]){"a", "b", "c d", "e", NULL});
+    int64_t ledger = w.p->topic->ml->last.ledger;
+    struct ox_gap lost[] = {{ledger, 0, 0}, {ledger, 3, 3}};
+    give_up_loss(&w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {lost, 2}});
+    assert_string_equal(world_read(&w, 0), "1:b 2:c 3:d ");
+    assert_int_equal(world_put(&w, NULL, "f"), 5);
+}
+
 static void test_a_lost_abort_marker_neither_commits_nor_hides_records(void **state)
 {
     for (int crash = 0; crash < 2; crash++) {
@@ -388,6 +441,9 @@ int main(void)
         cmocka_unit_test(test_a_loaded_partition_keeps_its_offsets),
         cmocka_unit_test(test_pulsar_messages_after_a_gap_do_not_take_its_offsets),
         cmocka_unit_test(test_a_batch_shows_the_offsets_of_pulsar_messages_after_a_gap),
+        cmocka_unit_test(test_a_batch_stays_visible_after_pulsar_messages_around_gaps),
+        cmocka_unit_test(test_pulsar_messages_that_a_snapshot_covers_keep_their_offsets_after_a_gap),
+        cmocka_unit_test(test_pulsar_messages_keep_their_offsets_between_a_gap_and_a_lost_end),
         cmocka_unit_test(test_a_lost_abort_marker_neither_commits_nor_hides_records),
         cmocka_unit_test(test_a_partition_serves_without_its_compacted_ledger),
         cmocka_unit_test(test_originals_outlive_their_compacted_ledger),

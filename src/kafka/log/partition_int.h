@@ -138,6 +138,11 @@ void late_loads_fini(struct partition_feature *f);
 // Makes the partition ready. Errors: CORRUPT, UNSUPPORTED (a newer snapshot), TOPIC_FENCED, those of the stores.
 void partition_recover(struct partition *p, struct ox_op *op);
 
+// realign.c
+// Splits the spans of a loaded snapshot after the gaps in them, and sets *ret_changed if there are any. Errors: those
+// of reading the log.
+void partition_realign(struct partition *p, struct ox_op *op, bool *ret_changed);
+
 // checkpoint.c
 // Reads the snapshot, if there is one, into the empty state. Errors: CORRUPT, UNSUPPORTED, those of the metadata store.
 void checkpoint_load(struct partition *p, struct ox_op *op);

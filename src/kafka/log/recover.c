@@ -27,6 +27,7 @@ static struct recovery *recovery_of(struct ox_seq *s)
 
 static ox_step recovery_configured(struct ox_seq *s);
 static ox_step recovery_loaded(struct ox_seq *s);
+static ox_step recovery_realigned(struct ox_seq *s);
 static ox_step recovery_read(struct ox_seq *s);
 static ox_step recovery_apply(struct ox_seq *s);
 static ox_step recovery_attach(struct ox_seq *s);
@@ -92,6 +93,17 @@ static ox_step recovery_loaded(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     }
     p->saved.last = p->state.last;
+    if (ml->lost.count == 0)
+        return OX_GOTO(s, recovery_realigned);
+    ox_seq_bind(s, &r->step, "partition.recover.realign");
+    partition_realign(p, &r->step, &r->damaged);
+    return OX_THEN(s, recovery_realigned);
+}
+
+static ox_step recovery_realigned(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct partition *p = r->partition;
     recovery_pass_compacted(r);
     struct ox_pos horizon;
     int64_t end = 0;
@@ -187,6 +199,32 @@ static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has
     p->state.end += OX_GAP_MESSAGES;
 }
 
+// The fewest offsets that the lost entries just before span i can have had.
+static int64_t recovery_lost_before(const struct partition *p, size_t i)
+{
+    if (i == p->state.spans.count)
+        return 0;
+    struct ox_pos pos = p->state.spans.items[i].pos;
+    const struct ox_gap *gap = ox_gaps_find(&p->pub.topic->ml->lost, (struct ox_pos){pos.ledger, pos.entry - 1});
+    return gap ? pos.entry - gap->first : 0;
+}
+
+// Moves the guessed spans down as far as is needed for them to end at `end`, which takes back the jumps between them.
+// Returns the first one's new offset, and changes nothing unless `apply` is set.
+static int64_t recovery_move_guess(struct recovery *r, int64_t end, bool apply)
+{
+    struct log_state *state = &r->partition->state;
+    int64_t was = state->end;
+    for (size_t i = state->spans.count; i-- > r->guess.span;) {
+        struct span *span = &state->spans.items[i];
+        int64_t offsets = (was - span->offset) % OX_GAP_MESSAGES + recovery_lost_before(r->partition, i + 1);
+        was = span->offset;
+        end = OX_MIN(was, end - offsets);
+        span->offset = apply ? end : was;
+    }
+    return end;
+}
+
 // A record batch shows the true offsets of the entries before it. With an end above its own, no Kafka client would see it.
 static void recovery_check_guess(struct recovery *r, int64_t base_offset)
 {
@@ -195,11 +233,10 @@ static void recovery_check_guess(struct recovery *r, int64_t base_offset)
     r->guess.pending = false;
     if (!guess.pending || base_offset < 0 || base_offset >= state->end)
         return;
-    int64_t excess = state->end - base_offset, first = log_state_span_offset(state, guess.span) - excess;
+    int64_t first = recovery_move_guess(r, base_offset, false);
     if (first < (guess.detached ? 0 : guess.end))
         return;
-    for (size_t i = guess.span; i < state->spans.count; i++)
-        state->spans.items[i].offset -= excess;
+    recovery_move_guess(r, base_offset, true);
     state->end = base_offset;
     if (first < guess.end)
         recovery_start_over(r, guess.span, first);

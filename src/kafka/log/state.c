@@ -1,6 +1,7 @@
 // state.c - one entry's effect on the state. Appends and recovery both go through it.
 #include "kafka/log/state.h"
 
+#include "mledger/format/gaps.h"
 #include "wire/records/budget.h"
 
 #define INDEX_RATIO_MAX 16                      // of a Pulsar batch that is decompressed to index its timestamps
@@ -23,6 +24,11 @@ void log_state_fini(struct log_state *s)
 int64_t log_state_span_offset(const struct log_state *s, size_t i)
 {
     return i < s->spans.count ? s->spans.items[i].offset : s->end;
+}
+
+int64_t log_state_span_offsets(const struct log_state *s, size_t i)
+{
+    return (log_state_span_offset(s, i + 1) - s->spans.items[i].offset) % OX_GAP_MESSAGES;
 }
 
 static void state_apply_batch(struct log_state *s, const struct ox_kbatch *b, struct ox_pos pos, int64_t written_ms)

@@ -29,6 +29,8 @@ void log_state_fini(struct log_state *s);
 void log_state_apply(struct log_state *s, const struct ox_kentry *e, struct ox_pos pos, size_t bytes);
 // The first offset of span i; the end of the log for the index after the last.
 int64_t log_state_span_offset(const struct log_state *s, size_t i);
+// How many offsets span i has, without a jump over lost entries at its end.
+int64_t log_state_span_offsets(const struct log_state *s, size_t i);
 
 // Appends the snapshot to `out`. The state is not changed.
 void snapshot_encode(struct log_state *s, struct ox_str *out);
