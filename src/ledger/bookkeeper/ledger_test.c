@@ -225,7 +225,7 @@ static void test_recovery_fails_rather_than_guesses(void **state)
     struct ox_ledger *l = start(r, 3, (struct ox_quorums){3, 3, 2}, 6), *reader;
     ox_sim_bookie_put(rig_member(r, l, 0), ID, 5, ox_buf_empty());
     rig_member(r, l, 1)->holds = holds_entry_reads;
-    rig_member(r, l, 2)->faults.garble = 1000000;
+    rig_member(r, l, 2)->holds = holds_entry_reads;
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_BOOKIES_UNAVAILABLE);
     rig_member(r, l, 1)->holds = NULL;
     expect_recovery(r, 5);
@@ -287,9 +287,11 @@ static void test_recovery_keeps_damaged_entries_and_those_after_them(void **stat
 static void test_a_ledger_with_a_damaged_last_entry_is_recovered_but_not_peeked_at(void **state)
 {
     struct rig *r = *state;
-    struct ox_ledger *l = start(r, 2, (struct ox_quorums){2, 2, 2}, 3);
+    struct ox_ledger *l = start(r, 2, (struct ox_quorums){2, 2, 2}, 2);
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
     damage(r, 2);
-    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &l), OX_E_BOOKIES_UNAVAILABLE);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 1);
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_PEEK, &l), OX_E_BOOKIES_UNAVAILABLE);
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 2);
@@ -336,14 +338,30 @@ static void test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down(voi
 {
     struct rig *r = *state;
     struct ox_ledger *l = start(r, 3, (struct ox_quorums){3, 3, 2}, 5);
-    uint64_t length = l->info.length;
     assert_int_equal(rig_append(r, l, 1), OX_OK);
+    uint64_t length = l->info.length;
     ox_sim_run_for(r->sim, 100 * OX_MS);
     damage(r, 5);
     ox_sim_bookie_kill(rig_member(r, l, 2));
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 5);
     assert_int_equal(l->info.length, length);
+}
+
+static void test_a_damaged_entry_is_kept_while_its_intact_copy_is_away(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 3, (struct ox_quorums){2, 2, 2}, 3);
+    struct ox_sim_bookie *away = rig_member(r, l, 1);
+    struct ox_buf intact = ox_buf_ref(ox_sim_bookie_find(away, ID, 2));
+    damage(r, 2);
+    ox_sim_bookie_put(away, ID, 2, intact);
+    ox_buf_unref(&intact);
+    ox_sim_bookie_kill(away);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
+    ox_sim_bookie_start(away, false);
+    ox_sim_run_for(r->sim, 15 * OX_SEC);
+    expect_recovery(r, 2);
 }
 
 static void test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery(void **state)
@@ -467,6 +485,7 @@ int main(void)
         RIG_TEST(test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missing_one, &rig),
         RIG_TEST(test_a_last_entry_without_a_header_fails_the_recovery, &rig),
         RIG_TEST(test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down, &rig),
+        RIG_TEST(test_a_damaged_entry_is_kept_while_its_intact_copy_is_away, &rig),
         RIG_TEST(test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery, &rig),
         RIG_TEST(test_delete_fences_a_writer_elsewhere, &rig),
         RIG_TEST(test_full_replicas_are_read_in_batches, &rig),

@@ -23,6 +23,9 @@ struct recovery {
     int64_t next;      // the entry being looked for
     uint32_t reads;    // of that entry, which found only damaged copies
 
+    size_t damaged_bytes; // the payload of the latest damaged reply
+    uint64_t kept_bytes;  // of the damaged entries after the last intact one, whose header does not count them
+
     struct ox_bk_metadata recovered; // with the ensemble changes of the write-backs; empty before the first
     uint32_t write_backs;            // not yet finished
     enum ox_err err;
@@ -72,12 +75,15 @@ static bool reply_says_none(const struct ox_bk_reply *reply)
 static bool recovery_note(struct recovery *r, const struct bk_ticket *ticket, struct ox_bk_reply *reply,
                           struct ox_bk_entry *ret, struct ox_buf *ret_payload)
 {
+    size_t bytes = reply->entries.len, head = ox_bk_entry_head_bytes(&r->ledger->metadata.keys);
     bool intact = reply->err == OX_OK &&
                   bk_ledger_verify(r->ledger, ticket->bookie, reply, ticket->subject.entry, ret, ret_payload) == OX_OK;
-    if (intact || reply_says_none(reply))
+    if (intact || reply_says_none(reply)) {
         r->definite |= bk_member(ticket->member);
-    else if (reply->err == OX_OK)
+    } else if (reply->err == OX_OK) {
         r->damaged |= bk_member(ticket->member);
+        r->damaged_bytes = bytes - OX_MIN(bytes, head);
+    }
     return intact;
 }
 
@@ -96,7 +102,7 @@ static enum ox_err recovery_close_edit(struct ox_op *op, struct ox_bk_metadata *
     }
     draft->state = OX_BK_CLOSED;
     draft->last_entry = r->ledger->handle.info.last_entry;
-    draft->length = r->ledger->handle.info.length;
+    draft->length = r->ledger->handle.info.length + r->kept_bytes;
     return OX_OK;
 }
 
@@ -184,8 +190,8 @@ static ox_step recovery_drain(struct ox_seq *s)
     return r->recovered.segment_count > 0 ? OX_GOTO(s, recovery_close) : OX_GOTO(s, recovery_measure);
 }
 
-// One intact copy keeps an entry, and so does an ack quorum of damaged ones. It ends the ledger only if so many bookies
-// lack it that no ack quorum is left.
+// One intact copy keeps an entry. It ends the ledger only if so many bookies lack it that no ack quorum is left. Failing
+// both, a damaged copy keeps it too.
 static void recovery_entry_replied(struct bk_sender *sender, const struct bk_ticket *ticket, struct ox_bk_reply *reply)
 {
     struct recovery *r = CONTAINER_OF(sender, struct recovery, sender);
@@ -196,11 +202,12 @@ static void recovery_entry_replied(struct bk_sender *sender, const struct bk_tic
         recovery_write_back(r, &entry, payload);
         r->next++;
         r->reads = 0;
+        r->kept_bytes = 0;
         recovery_decided(r, r->err);
     } else if (bk_count(r->definite) > m->write - m->ack) {
         recovery_decided(r, OX_E_NO_ENTRY);
     } else if (ox_list_empty(&sender->requests)) {
-        recovery_decided(r, bk_count(r->damaged) >= m->ack ? OX_E_CORRUPT : OX_E_BOOKIES_UNAVAILABLE);
+        recovery_decided(r, r->damaged ? OX_E_CORRUPT : OX_E_BOOKIES_UNAVAILABLE);
     }
 }
 
@@ -235,6 +242,7 @@ static ox_step recovery_keep_damaged(struct ox_seq *s)
     if (recovery_changed_ensemble(r))
         ox_bk_metadata_set_segment(&r->recovered, r->next, bk_last_segment(&l->metadata)->bookies);
     l->handle.info.last_entry = r->next++;
+    r->kept_bytes += r->damaged_bytes;
     r->reads = 0;
     return OX_GOTO(s, recovery_read_next);
 }
@@ -275,12 +283,12 @@ static bool recovery_is_covered(const struct ox_bk_metadata *m, uint64_t members
     return bk_most_in_write_set(m, ~members) < m->ack;
 }
 
-// All members have replied, and the intact replies are not enough. A bookie with a damaged last entry is fenced too, but
-// the search must not start far below that entry: it would end the ledger at any older one that a bookie has lost.
+// All members have replied, and the intact replies are not enough. A bookie with a damaged last entry counts too, but a
+// recovery must not start far below that entry: it would end the ledger at any older one that a bookie has lost.
 static enum ox_err recovery_cover_with_claims(struct recovery *r)
 {
     struct bk_ledger *l = r->ledger;
-    if (!recovery_fences(r) || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
+    if (r->goal == BK_GOAL_STORED || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
         return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : OX_E_BOOKIES_UNAVAILABLE;
     l->handle.info.last_entry = OX_MAX(l->handle.info.last_entry, r->claimed);
     return OX_OK;

@@ -20,13 +20,16 @@ static struct loss_exam *exam_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct loss_exam, seq);
 }
 
+// Entry `next` is the first that cannot be read. The proof reads ranges, so it may have named an earlier one, or none.
 static void exam_fail_proof(struct loss_exam *e, enum ox_err err)
 {
     struct data_proof *p = &e->proof;
-    p->verdict = err == OX_E_CORRUPT ? DATA_DAMAGED : DATA_UNREACHABLE;
-    snprintf(p->why, sizeof p->why, "open ledger %lld in bookie cluster %s cannot be read at entry %lld: %s",
+    if (e->tail)
+        p->verdict = err == OX_E_CORRUPT ? DATA_DAMAGED : DATA_UNREACHABLE;
+    snprintf(p->why, sizeof p->why, "ledger %lld in bookie cluster %s cannot be read at entry %lld%s: %s",
              (long long)p->where.physical, ox_router_name(p->st->p.router, p->where.place), (long long)e->next,
-             ox_err_text(err));
+             e->open.ledger ? "" : " or after it",
+             err == OX_E_BOOKIES_UNAVAILABLE ? "no bookie has answered with an intact copy" : ox_err_text(err));
     e->tail = false;
 }
 
@@ -108,7 +111,7 @@ static ox_step exam_answered(struct ox_seq *s)
         e->next++;
         return e->whole ? OX_FINISH(s, OX_OK) : OX_GOTO(s, exam_read);
     }
-    if (e->tail)
+    if (e->tail || (e->holes.count == 0 && e->next > e->proof.bad_entry))
         exam_fail_proof(e, s->err);
     e->bad = e->next;
     e->good = e->count;
