@@ -191,15 +191,36 @@ static void test_pulsar_messages_that_a_snapshot_covers_keep_their_offsets_after
     }
 }
 
-static void test_pulsar_messages_keep_their_offsets_between_a_gap_and_a_lost_end(void **state)
+static void test_a_lost_end_that_never_had_offsets_does_not_move_earlier_messages(void **state)
 {
     WORLD(NATIVE);
-    pulsar_send_each(&w, (const char *[]){"a", "b", "c d", "e", NULL});
+    pulsar_send_each(&w, (const char *[]){"a", "b", "c", "d", "e", "f", "g", NULL});
     int64_t ledger = w.p->topic->ml->last.ledger;
-    struct ox_gap lost[] = {{ledger, 0, 0}, {ledger, 3, 3}};
-    give_up_loss(&w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {lost, 2}});
-    assert_string_equal(world_read(&w, 0), "1:b 2:c 3:d ");
-    assert_int_equal(world_put(&w, NULL, "f"), 5);
+    struct ox_gap lost[] = {{ledger, 4, 6}, {ledger, 1, 1}};
+    world_release(&w);
+    rig_crash(&w.rig);
+    for (size_t i = 0; i < OX_COUNT(lost); i++)
+        give_up_loss(&w, (struct ox_ml_loss){.where = {0, ledger, ledger}, .ranges = {&lost[i], 1}});
+    assert_string_equal(world_read(&w, 0), "0:a 2:c 3:d ");
+}
+
+// A compaction makes one span of several ledgers.
+static void test_a_gap_hides_nothing_after_the_compacted_ledger_is_lost(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+    struct ox_compaction_info info;
+    struct rig_consumer holder;
+    assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+    pulsar_send_each(&w, (const char *[]){"a=1", "b=1", "c=1", NULL});
+    struct ox_gap lost = {roll(&w), 1, 1};
+    pulsar_send_each(&w, (const char *[]){"d=1", "e=1", "f=1", NULL});
+    ox_sim_run_for(w.rig.sim, 600 * OX_SEC);
+    ox_compaction_info(w.p->topic, &info);
+    assert_true(info.horizon.ledger > lost.ledger);
+    world_restart(&w, rig_restart);
+    give_up_loss(&w, (struct ox_ml_loss){.where = {0, lost.ledger, lost.ledger}, .ranges = {&lost, 1}});
+    give_up(&w, OX_ML_KIND_COMPACTED, info.ledger, 1);
+    assert_string_equal(world_read(&w, 0), "0:a=1 2:c=1 3:d=1 4:e=1 5:f=1 ");
 }
 
 static void test_a_lost_abort_marker_neither_commits_nor_hides_records(void **state)
@@ -443,7 +464,8 @@ int main(void)
         cmocka_unit_test(test_a_batch_shows_the_offsets_of_pulsar_messages_after_a_gap),
         cmocka_unit_test(test_a_batch_stays_visible_after_pulsar_messages_around_gaps),
         cmocka_unit_test(test_pulsar_messages_that_a_snapshot_covers_keep_their_offsets_after_a_gap),
-        cmocka_unit_test(test_pulsar_messages_keep_their_offsets_between_a_gap_and_a_lost_end),
+        cmocka_unit_test(test_a_lost_end_that_never_had_offsets_does_not_move_earlier_messages),
+        cmocka_unit_test(test_a_gap_hides_nothing_after_the_compacted_ledger_is_lost),
         cmocka_unit_test(test_a_lost_abort_marker_neither_commits_nor_hides_records),
         cmocka_unit_test(test_a_partition_serves_without_its_compacted_ledger),
         cmocka_unit_test(test_originals_outlive_their_compacted_ledger),

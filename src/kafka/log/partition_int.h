@@ -139,7 +139,7 @@ void late_loads_fini(struct partition_feature *f);
 void partition_recover(struct partition *p, struct ox_op *op);
 
 // realign.c
-// Splits the spans of a loaded snapshot after the gaps in them, and sets *ret_changed if there are any. Errors: those
+// Splits the spans of a loaded snapshot after the gaps in them, and sets *ret_changed if it has split one. Errors: those
 // of reading the log.
 void partition_realign(struct partition *p, struct ox_op *op, bool *ret_changed);
 

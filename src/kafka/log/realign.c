@@ -1,8 +1,8 @@
 // realign.c - keeps the offsets of Pulsar entries when entries before them in their span have been given up.
 //
 // Such offsets are counted from the start of the span, so the span is split after each gap. The offset there is counted
-// back from the next known one. Another gap on the way counts as one offset for each entry, which is the least that it
-// held: a message can move up and be delivered again, but never below a group's position.
+// back from the next known one. Lost entries on the way count as the least that they can have held, so a message can
+// move up and be delivered again, but does not move down, where a group would miss it.
 #include "kafka/log/partition_int.h"
 
 #define REALIGN_ENTRIES 1024
@@ -13,11 +13,12 @@ struct realignment {
     struct partition *partition;
     bool *ret_changed;
     size_t gaps_left;
+    struct ox_gap gap;
+    struct ox_gap split; // the gap after which the latest split was made
     size_t span;
-    struct ox_pos first; // the entry after the gap
-    int64_t end_entry;   // of the span, or of the count if a record batch comes first
-    int64_t end_offset;  // at end_entry
-    int64_t extra;       // the messages read so far, beyond one for each entry
+    struct ox_pos last; // of the span, or the entry before its first record batch after the gap
+    int64_t end;        // the offset after `last`
+    int64_t offsets;    // of the entries that have been counted
     struct ox_ml_read read;
 };
 
@@ -26,23 +27,40 @@ static struct realignment *realignment_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct realignment, seq);
 }
 
+static struct ox_pos pos_before(struct ox_pos pos)
+{
+    return (struct ox_pos){pos.ledger, pos.entry - 1};
+}
+
 static ox_step realign_next_gap(struct ox_seq *s);
 static ox_step realign_read(struct ox_seq *s);
+
+// Only entries that were in the middle of a span are known to have had offsets. Those at its end may never have had any.
+static ox_step realign_split(struct ox_seq *s)
+{
+    struct realignment *r = realignment_of(s);
+    struct spans *spans = &r->partition->state.spans;
+    if (ox_pos_equal(r->last, (struct ox_pos){r->split.ledger, r->split.last}))
+        r->offsets += r->split.last - r->split.first + 1;
+    if (r->end - r->offsets > spans->items[r->span].offset) {
+        spans_split(spans, r->span, (struct ox_pos){r->gap.ledger, r->gap.last + 1}, r->end - r->offsets);
+        spans->items[r->span + 1].apart = *r->ret_changed = true;
+        r->split = r->gap;
+    }
+    return OX_GOTO(s, realign_next_gap);
+}
 
 static ox_step realign_count(struct ox_seq *s)
 {
     struct realignment *r = realignment_of(s);
-    for (size_t i = 0; i < r->read.count; i++) {
-        struct ox_pos pos = r->read.entries[i].pos;
+    for (size_t i = 0; i < r->read.count && ox_pos_cmp(r->read.entries[i].pos, r->last) <= 0; i++) {
         struct ox_kentry e;
-        if (pos.ledger != r->first.ledger || pos.entry >= r->end_entry)
-            break;
         ox_kentry_parse(r->read.entries[i].data, &e);
         if (e.is_batch) {
-            r->end_entry = pos.entry;
-            r->end_offset = e.batch.base_offset;
+            r->last = pos_before(r->read.entries[i].pos);
+            r->end = e.batch.base_offset;
         } else {
-            r->extra += e.offsets - 1;
+            r->offsets += e.offsets;
         }
     }
     ox_ml_read_fini(&r->read);
@@ -52,45 +70,39 @@ static ox_step realign_count(struct ox_seq *s)
 static ox_step realign_read(struct ox_seq *s)
 {
     struct realignment *r = realignment_of(s);
-    struct partition *p = r->partition;
-    struct ox_pos from = r->read.next;
-    if (ox_ml_count(p->pub.topic->ml, (struct ox_pos){from.ledger, from.entry - 1},
-                    (struct ox_pos){r->first.ledger, r->end_entry - 1}) > 0) {
-        uint32_t entries = (uint32_t)OX_MIN(r->end_entry - from.entry, REALIGN_ENTRIES);
-        r->read = (struct ox_ml_read){.from = from, .entries_max = entries, .bytes_max = REALIGN_BYTES};
-        ox_seq_bind(s, &r->read.op, "partition.realign.read");
-        ox_mledger_read(p->pub.topic->ml, &r->read);
-        return OX_THEN(s, realign_count);
-    }
-    struct spans *spans = &p->state.spans;
-    int64_t offset = r->end_offset - (r->end_entry - r->first.entry) - r->extra;
-    spans_split(spans, r->span, r->first, OX_MAX(offset, spans->items[r->span].offset));
-    spans->items[r->span + 1].apart = *r->ret_changed = true;
-    return OX_GOTO(s, realign_next_gap);
+    struct ox_mledger *ml = r->partition->pub.topic->ml;
+    uint64_t left = ox_ml_count(ml, pos_before(r->read.next), r->last);
+    if (left == 0)
+        return OX_GOTO(s, realign_split);
+    r->read = (struct ox_ml_read){
+        .from = r->read.next, .entries_max = (uint32_t)OX_MIN(left, REALIGN_ENTRIES), .bytes_max = REALIGN_BYTES};
+    ox_seq_bind(s, &r->read.op, "partition.realign.read");
+    ox_mledger_read(ml, &r->read);
+    return OX_THEN(s, realign_count);
 }
 
-// True if a span has Pulsar entries and goes on after the gap. Sets the members for counting it.
-static bool realign_find_span(struct realignment *r, const struct ox_gap *gap)
+// True if a span has Pulsar entries and goes on after the gap. Sets the members for counting it. A span that a
+// compaction has made can cover several ledgers.
+static bool realign_find_span(struct realignment *r, struct ox_gap gap)
 {
     const struct partition *p = r->partition;
     const struct log_state *state = &p->state;
-    r->first = (struct ox_pos){gap->ledger, gap->last + 1};
-    size_t n = spans_upto_pos(&state->spans, r->first);
-    struct ox_pos horizon;
+    struct ox_pos first = {gap.ledger, gap.last + 1}, horizon;
     int64_t horizon_offset = 0;
-    if (n == 0 || ox_pos_cmp(r->first, state->last) > 0)
+    size_t n = spans_upto_pos(&state->spans, first);
+    if (n == 0 || !ox_ml_ledger(p->pub.topic->ml, gap.ledger) || gap.last == OX_GAP_UNCOUNTED)
         return false;
-    if (cleaner_find_horizon(p, &horizon, &horizon_offset) && ox_pos_cmp(r->first, horizon) <= 0)
+    if (cleaner_find_horizon(p, &horizon, &horizon_offset) && ox_pos_cmp(first, horizon) <= 0)
         return false; // compacted entries carry their offsets
     const struct span *span = &state->spans.items[n - 1];
+    r->gap = gap;
     r->span = n - 1;
-    r->end_entry = partition_span_end_entry(p, r->span);
-    if (state->last.ledger == gap->ledger)
-        r->end_entry = OX_MIN(r->end_entry, state->last.entry + 1);
-    r->end_offset = span->offset + log_state_span_offsets(state, r->span);
-    r->extra = 0;
-    return span->counted && span->pos.ledger == gap->ledger && span->pos.entry < r->first.entry &&
-           r->first.entry < r->end_entry;
+    r->last = n < state->spans.count ? pos_before(span[1].pos) : state->last;
+    r->end = span->offset + log_state_span_offsets(state, r->span);
+    r->offsets = 0;
+    r->read.next = first;
+    return span->counted && ox_pos_cmp(span->pos, first) < 0 &&
+           ox_ml_count(p->pub.topic->ml, pos_before(first), r->last) > 0;
 }
 
 // From the last gap to the first, so that each count ends at the split after the next gap.
@@ -99,10 +111,8 @@ static ox_step realign_next_gap(struct ox_seq *s)
     struct realignment *r = realignment_of(s);
     const struct ox_gaps *lost = &r->partition->pub.topic->ml->lost;
     while (r->gaps_left > 0)
-        if (realign_find_span(r, &lost->items[--r->gaps_left])) {
-            r->read.next = r->first;
+        if (realign_find_span(r, lost->items[--r->gaps_left]))
             return OX_GOTO(s, realign_read);
-        }
     return OX_FINISH(s, OX_OK);
 }
 
@@ -117,6 +127,7 @@ void partition_realign(struct partition *p, struct ox_op *op, bool *ret_changed)
     const struct ox_mledger *ml = p->pub.topic->ml;
     r->partition = p;
     r->ret_changed = ret_changed;
+    r->split.ledger = -1;
     r->gaps_left = ml->unread ? 0 : ml->lost.count;
     ox_seq_start_op(&r->seq, partition_loop(p), op, "partition.realign", realign_next_gap, realign_done);
 }

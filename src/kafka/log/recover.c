@@ -14,9 +14,9 @@ struct recovery {
     // The newest spans, if their offsets were counted from an end that no record batch has confirmed yet.
     struct guess {
         bool pending;
-        bool detached; // the log has nothing left of the spans before them
-        size_t span;   // the first of them
-        int64_t end;   // of the spans before them
+        bool detached;       // the log has nothing left of the spans before them
+        struct ox_pos after; // the last entry before them; an index would not outlast a merge of spans
+        int64_t end;         // of the spans before them
     } guess;
 };
 
@@ -108,7 +108,7 @@ static ox_step recovery_realigned(struct ox_seq *s)
     struct ox_pos horizon;
     int64_t end = 0;
     if (recovery_is_detached(p) && !cleaner_find_horizon(p, &horizon, &end))
-        r->guess = (struct guess){.pending = true, .detached = true, .span = p->state.spans.count, .end = p->state.end};
+        r->guess = (struct guess){.pending = true, .detached = true, .after = p->state.last, .end = p->state.end};
     r->read.next = (struct ox_pos){p->state.last.ledger, p->state.last.entry + 1};
     return OX_GOTO(s, recovery_read);
 }
@@ -195,7 +195,7 @@ static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has
     ox_warn(ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q, p->pub.topic->name.full,
             (long long)p->state.end, "the offsets of lost entries are not used again");
     if (!r->guess.pending)
-        r->guess = (struct guess){.pending = true, .span = p->state.spans.count, .end = p->state.end};
+        r->guess = (struct guess){.pending = true, .after = p->state.last, .end = p->state.end};
     p->state.end += OX_GAP_MESSAGES;
 }
 
@@ -209,13 +209,13 @@ static int64_t recovery_lost_before(const struct partition *p, size_t i)
     return gap ? pos.entry - gap->first : 0;
 }
 
-// Moves the guessed spans down as far as is needed for them to end at `end`, which takes back the jumps between them.
+// Moves the spans from `first` on down as far as is needed for them to end at `end`, which takes back the jumps between them.
 // Returns the first one's new offset, and changes nothing unless `apply` is set.
-static int64_t recovery_move_guess(struct recovery *r, int64_t end, bool apply)
+static int64_t recovery_move_guess(struct recovery *r, size_t first, int64_t end, bool apply)
 {
     struct log_state *state = &r->partition->state;
     int64_t was = state->end;
-    for (size_t i = state->spans.count; i-- > r->guess.span;) {
+    for (size_t i = state->spans.count; i-- > first;) {
         struct span *span = &state->spans.items[i];
         int64_t offsets = (was - span->offset) % OX_GAP_MESSAGES + recovery_lost_before(r->partition, i + 1);
         was = span->offset;
@@ -233,13 +233,14 @@ static void recovery_check_guess(struct recovery *r, int64_t base_offset)
     r->guess.pending = false;
     if (!guess.pending || base_offset < 0 || base_offset >= state->end)
         return;
-    int64_t first = recovery_move_guess(r, base_offset, false);
+    size_t span = spans_upto_pos(&state->spans, guess.after);
+    int64_t first = recovery_move_guess(r, span, base_offset, false);
     if (first < (guess.detached ? 0 : guess.end))
         return;
-    recovery_move_guess(r, base_offset, true);
+    recovery_move_guess(r, span, base_offset, true);
     state->end = base_offset;
     if (first < guess.end)
-        recovery_start_over(r, guess.span, first);
+        recovery_start_over(r, span, first);
 }
 
 // A mirror fetches the lost end again, with the same offsets.
