@@ -325,13 +325,19 @@ static void test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missin
     assert_int_equal(l->info.last_entry, 6);
 }
 
-static void test_a_last_entry_without_a_header_fails_the_recovery(void **state)
+// A header begins with the ledger, the entry's id and the last confirmed entry.
+static void test_a_last_entry_with_a_wrong_header_fails_the_recovery(void **state)
 {
-    static const uint8_t zeros[100];
+    static const uint8_t zeros[100], too_low[100] = {[7] = ID, [15] = 6}, too_high[100] = {[7] = ID, [8] = 2, [16] = 1};
     struct rig *r = *state;
-    struct ox_ledger *l = start(r, 1, (struct ox_quorums){1, 1, 1}, 5);
-    ox_sim_bookie_put(rig_member(r, l, 0), ID, 4, ox_buf_static(zeros, sizeof zeros));
-    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_E_BOOKIES_UNAVAILABLE);
+    struct ox_ledger *l = start(r, 1, (struct ox_quorums){1, 1, 1}, 7), *reader;
+    const uint8_t *const headers[] = {zeros, too_low, too_high};
+    ox_sim_bookie_put(rig_member(r, l, 0), ID, 2, ox_buf_empty());
+    for (size_t i = 0; i < OX_COUNT(headers); i++) {
+        ox_sim_bookie_put(rig_member(r, l, 0), ID, 6, ox_buf_static(headers[i], sizeof zeros));
+        assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_BOOKIES_UNAVAILABLE);
+    }
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &reader), OX_E_BOOKIES_UNAVAILABLE);
 }
 
 static void test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down(void **state)
@@ -483,7 +489,7 @@ int main(void)
         RIG_TEST(test_a_ledger_with_a_damaged_last_entry_is_recovered_but_not_peeked_at, &rig),
         RIG_TEST(test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored, &rig),
         RIG_TEST(test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missing_one, &rig),
-        RIG_TEST(test_a_last_entry_without_a_header_fails_the_recovery, &rig),
+        RIG_TEST(test_a_last_entry_with_a_wrong_header_fails_the_recovery, &rig),
         RIG_TEST(test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down, &rig),
         RIG_TEST(test_a_damaged_entry_is_kept_while_its_intact_copy_is_away, &rig),
         RIG_TEST(test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery, &rig),

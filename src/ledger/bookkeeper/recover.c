@@ -14,14 +14,15 @@ struct recovery {
 
     struct bk_bookie *members[OX_BK_ENSEMBLE_MAX]; // the last stored ensemble, which all questions go to
     struct bk_sender sender;
-    uint64_t definite; // members that have answered the current question with an intact entry, or with "none"
-    uint64_t damaged;  // members that have answered it with a damaged entry
-    uint64_t refused;  // members that have refused the ledger's key
-    uint64_t claiming; // members whose last entry is damaged, but has a plausible header
-    int64_t claimed;   // the lowest entry that those headers call confirmed
-    int64_t confirmed; // the last entry that is not looked for; with BK_GOAL_STORED, the last stored one
-    int64_t next;      // the entry being looked for
-    uint32_t reads;    // of that entry, which found only damaged copies
+    uint64_t definite;          // members that have answered the current question with an intact entry, or with "none"
+    uint64_t damaged;           // members that have answered it with a damaged entry
+    uint64_t refused;           // members that have refused the ledger's key
+    uint64_t claiming;          // members whose last entry is damaged, but has a plausible header
+    struct ox_bk_entry claimed; // the lowest `id` and `confirmed` in those headers
+    bool by_claims;             // the start comes from them, so it has to be checked
+    int64_t confirmed;          // the last entry that is not looked for; with BK_GOAL_STORED, the last stored one
+    int64_t next;               // the entry being looked for
+    uint32_t reads;             // of that entry, which found only damaged copies
 
     size_t damaged_bytes; // the payload of the latest damaged reply
     uint64_t kept_bytes;  // of the damaged entries after the last intact one, whose header does not count them
@@ -125,7 +126,10 @@ static ox_step recovery_close(struct ox_seq *s)
 // If no bookie has that entry intact any more, the length stays the estimate from the entries that were read.
 static ox_step recovery_measured(struct ox_seq *s)
 {
-    ox_read_fini(&recovery_of(s)->last);
+    struct recovery *r = recovery_of(s);
+    ox_read_fini(&r->last);
+    if (s->err == OX_E_NO_ENTRY && r->by_claims && !recovery_fences(r))
+        return OX_FINISH(s, OX_E_BOOKIES_UNAVAILABLE);
     if (s->err != OX_OK && s->err != OX_E_NO_ENTRY && s->err != OX_E_CORRUPT)
         return OX_FINISH(s, s->err);
     return OX_GOTO(s, recovery_close);
@@ -187,6 +191,8 @@ static ox_step recovery_drain(struct ox_seq *s)
     bk_writer_free(r->ledger);
     if (r->err != OX_OK)
         return OX_FINISH(s, r->err);
+    if (r->by_claims && r->next < r->claimed.id) // a header was wrong, or a bookie has lost an entry
+        return OX_FINISH(s, OX_E_BOOKIES_UNAVAILABLE);
     return r->recovered.segment_count > 0 ? OX_GOTO(s, recovery_close) : OX_GOTO(s, recovery_measure);
 }
 
@@ -290,7 +296,8 @@ static enum ox_err recovery_cover_with_claims(struct recovery *r)
     struct bk_ledger *l = r->ledger;
     if (r->goal == BK_GOAL_STORED || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
         return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : OX_E_BOOKIES_UNAVAILABLE;
-    l->handle.info.last_entry = OX_MAX(l->handle.info.last_entry, r->claimed);
+    r->by_claims = true; // a recovery reads the confirmed entry too, to see that it exists
+    l->handle.info.last_entry = OX_MAX(l->handle.info.last_entry, r->claimed.confirmed - recovery_fences(r));
     return OX_OK;
 }
 
@@ -304,8 +311,9 @@ static void recovery_last_replied(struct bk_sender *sender, const struct bk_tick
         l->handle.info.last_entry =
             OX_MAX(l->handle.info.last_entry, r->goal == BK_GOAL_STORED ? entry.id : entry.confirmed);
         l->handle.info.length = OX_MAX(l->handle.info.length, entry.length);
-    } else if (reply->err == OX_OK && ox_bk_entry_claims(stored, l->handle.info.id, &entry.confirmed)) {
-        r->claimed = r->claiming ? OX_MIN(r->claimed, entry.confirmed) : entry.confirmed;
+    } else if (reply->err == OX_OK && ox_bk_entry_claims(stored, l->handle.info.id, &entry)) {
+        r->claimed.id = r->claiming ? OX_MIN(r->claimed.id, entry.id) : entry.id;
+        r->claimed.confirmed = r->claiming ? OX_MIN(r->claimed.confirmed, entry.confirmed) : entry.confirmed;
         r->claiming |= bk_member(ticket->member);
     }
     if (reply->err == OX_E_ACCESS)

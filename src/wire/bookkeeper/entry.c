@@ -87,6 +87,12 @@ void ox_bk_entry_seal(uint8_t *to, const struct ox_bk_keys *keys, const struct o
     entry_digest(to + ENTRY_HEADER_BYTES, keys, to, payload);
 }
 
+static struct ox_bk_entry entry_header(const uint8_t *p)
+{
+    return (struct ox_bk_entry){(int64_t)ox_get_be64(p), (int64_t)ox_get_be64(p + 8), (int64_t)ox_get_be64(p + 16),
+                                ox_get_be64(p + 24)};
+}
+
 enum ox_err ox_bk_entry_verify(struct ox_buf stored, const struct ox_bk_keys *keys, int64_t ledger, int64_t id,
                                struct ox_bk_entry *ret, struct ox_buf *ret_payload)
 {
@@ -94,8 +100,7 @@ enum ox_err ox_bk_entry_verify(struct ox_buf stored, const struct ox_bk_keys *ke
     if (stored.len < head)
         return OX_E_CORRUPT;
     const uint8_t *p = stored.data;
-    struct ox_bk_entry entry = {(int64_t)ox_get_be64(p), (int64_t)ox_get_be64(p + 8), (int64_t)ox_get_be64(p + 16),
-                                ox_get_be64(p + 24)};
+    struct ox_bk_entry entry = entry_header(p);
     struct ox_buf payload = {stored.slab, p + head, stored.len - head};
     uint8_t digest[OX_BK_KEY_BYTES] = {0};
     entry_digest(digest, keys, p, &(struct ox_bk_payload){.parts = &payload, .count = 1});
@@ -109,10 +114,10 @@ enum ox_err ox_bk_entry_verify(struct ox_buf stored, const struct ox_bk_keys *ke
     return OX_OK;
 }
 
-bool ox_bk_entry_claims(struct ox_buf stored, int64_t ledger, int64_t *ret_confirmed)
+bool ox_bk_entry_claims(struct ox_buf stored, int64_t ledger, struct ox_bk_entry *ret)
 {
-    if (stored.len < ENTRY_HEADER_BYTES || (int64_t)ox_get_be64(stored.data) != ledger)
+    if (stored.len < ENTRY_HEADER_BYTES)
         return false;
-    *ret_confirmed = (int64_t)ox_get_be64(stored.data + 16);
-    return *ret_confirmed >= -1 && *ret_confirmed < (int64_t)ox_get_be64(stored.data + 8);
+    *ret = entry_header(stored.data);
+    return ret->ledger == ledger && ret->confirmed >= -1 && ret->confirmed < ret->id;
 }

@@ -45,8 +45,8 @@ void ox_bk_entry_seal(uint8_t *to, const struct ox_bk_keys *keys, const struct o
 // without a reference of its own. Errors: CORRUPT.
 enum ox_err ox_bk_entry_verify(struct ox_buf stored, const struct ox_bk_keys *keys, int64_t ledger, int64_t id,
                                struct ox_bk_entry *ret, struct ox_buf *ret_payload) OX_CHECKED;
-// The `confirmed` of a stored entry that has failed its verification. False unless its header still names this ledger,
-// and an id above that one.
-bool ox_bk_entry_claims(struct ox_buf stored, int64_t ledger, int64_t *ret_confirmed) OX_CHECKED;
+// Reads the header of a stored entry that has failed its verification. False unless it is plausible: it names this
+// ledger, and an id above its confirmed entry.
+bool ox_bk_entry_claims(struct ox_buf stored, int64_t ledger, struct ox_bk_entry *ret) OX_CHECKED;
 
 #endif
