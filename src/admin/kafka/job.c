@@ -51,6 +51,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
         ox_mirror_verification_fini(&job->verifications[i]);
     ox_free(job->verifications);
     admin_bounds_fini(&job->bounds);
+    admin_bounds_fini(&job->final_bounds);
     ox_kafka_release(job->server);
     ox_free(job);
 }
@@ -84,6 +85,7 @@ void mirror_job_start(struct admin_request *r, ox_step_fn first)
         struct mirror_job *job = ox_malloc_raw(sizeof *job);
         *job = (struct mirror_job){.r = r, .server = k, .name = name, .body = body, .next = first};
         admin_bounds_init(&job->bounds);
+        admin_bounds_init(&job->final_bounds);
         ox_kafka_hold(k);
         ox_seq_start(&job->seq, k->shard->loop, "admin.mirror", job_await_server, job_done);
     }

@@ -25,6 +25,7 @@ struct mirror_job {
     struct ox_mirror_describe whole;    // of all its topics, whichever the query names
     struct source_offsets source;
     struct admin_bounds bounds;
+    struct admin_bounds final_bounds; // read after the comparison, of the topics that lacked nothing before it
     struct ox_peer_request served;
     struct ox_mirror_verification *verifications; // of whole partitions, or of their last batches
     size_t n_verifications, verifications_cap, at;

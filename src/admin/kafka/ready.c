@@ -2,7 +2,8 @@
 //
 // The source's end offsets are read first, and then ours. Equal offsets do not prove equal records, so the last batches
 // are compared next. A copy that is complete now is not for long if a producer still runs, so `ready` then watches the
-// source's ends for a while. The states are read last, so that they cover all records that were counted.
+// source's ends for a while. Our ends are read once more, because a failback may have cut the log meanwhile. The states
+// are read last, so that they cover all records that were counted.
 #include "admin/kafka/job.h"
 #include "kafka/mirror/control/leftovers.h"
 #include "kafka/mirror/state/registry.h"
@@ -40,6 +41,21 @@ static const struct source_offsets *ready_latest_ends(const struct mirror_job *j
     return ox_map_count(&job->watched.survey.topics) ? &job->watched : &job->source;
 }
 
+// Sets *end to the lower of the two readings of the copy's end. False if one of them has failed.
+static bool ready_find_our_end(const struct mirror_job *job, const char *topic, int32_t partition, int64_t *end)
+{
+    struct admin_bound bound;
+    if (!admin_bounds_find(&job->bounds, topic, partition, &bound))
+        return false;
+    *end = bound.end;
+    if (!json_object_get(job->final_bounds.topics, topic))
+        return true;
+    if (!admin_bounds_find(&job->final_bounds, topic, partition, &bound))
+        return false;
+    *end = OX_MIN(*end, bound.end);
+    return true;
+}
+
 // Where a cluster has not answered, its last known offset counts. The source may have partitions that we lack.
 static struct losses ready_count(const struct mirror_job *job, const struct ox_mirror_topic_view *topic)
 {
@@ -49,13 +65,13 @@ static struct losses ready_count(const struct mirror_job *job, const struct ox_m
     struct losses sum = {0};
     for (int32_t i = 0; i < topic->n_partitions || (source && i < source->n_partitions); i++) {
         const struct ox_mirror_partition_view *p = i < topic->n_partitions ? &topic->partitions[i] : &lacking;
-        struct admin_bound here = {.end = OX_MAX(p->row.end, 0)};
+        int64_t here = OX_MAX(p->row.end, 0);
         int64_t end = source_offsets_find(&job->source, topic->name, i);
         int64_t there = end >= 0 ? end : p->row.source_end;
         int64_t later = source_offsets_find(latest, topic->name, i);
-        sum.unknown += !admin_bounds_find(&job->bounds, topic->name, i, &here) || end < 0 || later < 0;
+        sum.unknown += !ready_find_our_end(job, topic->name, i, &here) || end < 0 || later < 0;
         sum.written += end >= 0 && later >= 0 && later != end;
-        sum.missing += there > here.end ? (uint64_t)(there - here.end) : 0;
+        sum.missing += there > here ? (uint64_t)(there - here) : 0;
         sum.suspect += p->row.suspect && !p->error;
         sum.throttled += p->row.throttled;
         sum.transactions += (uint32_t)OX_MAX(p->row.open_transactions, 0);
@@ -247,6 +263,18 @@ static ox_step ready_describe_whole(struct ox_seq *s)
     return OX_THEN(s, ready_find_leftovers);
 }
 
+static ox_step ready_find_final_ends(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++)
+        if (t->state != OX_MIRROR_STOPPED && !ready_count(job, t).missing)
+            json_object_set(job->final_bounds.topics, t->name, json_true());
+    ox_seq_bind(s, &job->final_bounds.op, "admin.mirror.final_bounds");
+    admin_bounds_start(job->server, &job->final_bounds);
+    return OX_WAIT(s, ready_describe_whole);
+}
+
 // ---- watching for producers
 
 static bool ready_is_worth_watching(const struct mirror_job *job)
@@ -280,7 +308,7 @@ static ox_step ready_watch(struct ox_seq *s)
     struct mirror_job *job = mirror_job_of(s);
     uint64_t now = ox_now_ns(s->loop), left = job->watch_end_ns > now ? job->watch_end_ns - now : 0;
     if (job->catching_up || job->quiet || !ready_is_worth_watching(job))
-        return OX_GOTO(s, ready_describe_whole);
+        return OX_GOTO(s, ready_find_final_ends);
     return OX_SLEEP(s, OX_MIN(left, WATCH_STEP_NS), ready_find_source_ends_again);
 }
 
