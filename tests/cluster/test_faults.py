@@ -125,7 +125,7 @@ class Scenario:
     def move(self):
         self.order("switch")
         self.order("move-data")
-        self.operator.cleanup()
+        return self.operator.cleanup()
 
     def move_through(self, fault):
         """A dead broker or ZooKeeper may interrupt the operator, who then repeats the orders. A bookie must not."""
@@ -135,8 +135,8 @@ class Scenario:
             assert not moving.done(), f"the switch never reached the crash point: {moving.exception()}"
             fault(self)
             self.resume()
-        if moving.exception() and fault not in BOOKIE_FAULTS:
-            print(f"the operator was interrupted: {moving.exception()!r}")
+        if fault not in BOOKIE_FAULTS and (moving.exception() or moving.result()["left"]):
+            print(f"the operator was interrupted: {moving.exception() or moving.result()!r}")
             wait_for(lambda: self.operator.state() in OVER, "the end of the interrupted order", DEADLINE, 0.1)
             self.move()
         else:

@@ -5,7 +5,7 @@ import org.apache.pulsar.client.api.*;
 public class Ordered extends Scenario {
     private ConsumerBuilder<byte[]> builder;
     private Consumer<byte[]> consumer;
-    private boolean batchIndexAcks;
+    private boolean batchIndexAcks, resetIntoBatch;
     private int highestAcked = -1;
     private final List<Message<byte[]>> roundEnds = new ArrayList<>();
 
@@ -61,7 +61,7 @@ public class Ordered extends Scenario {
         switch (note("step", pick("none", "redeliver", "unload", "seek", "seek time", "reopen", "reopen"))) {
             case "redeliver" -> consumer.redeliverUnacknowledgedMessages();
             case "unload" -> {
-                if (!batchIndexAcks) // Pulsar forgets them in an unload
+                if (!batchIndexAcks && !resetIntoBatch) // in an unload, Pulsar forgets which part of a batch is done
                     reconnect(this::unload);
             }
             case "seek" -> reconnect(() -> consumer.seek(anyId()));
@@ -82,6 +82,7 @@ public class Ordered extends Scenario {
             case "clear" -> topics.skipAllMessages(topic, SUBSCRIPTION);
             case "reset" -> {
                 MessageId id = anyId(); // for Pulsar, "after the latest" is the earliest
+                resetIntoBatch |= ((MessageIdAdv) id).getBatchIndex() >= 0;
                 topics.resetCursor(topic, SUBSCRIPTION, id, note("exclusive", id != MessageId.latest && oneIn(2)));
             }
             case "reset time" -> topics.resetCursor(topic, SUBSCRIPTION, anyTime());
