@@ -65,6 +65,30 @@ static void publication_advance(struct ox_ownership *o)
 
 // ---- the leader's updates of the guests' node
 
+static void registry_reread_done(struct ox_op *op)
+{
+    struct ox_ownership *o = CONTAINER_OF(op, struct ox_ownership, guest.reread);
+    if (op->err != OX_OK) {
+        o->guest.reread_version = 0;
+        o->guest.update.retry_ns = ox_now_ns(o->loop) + OWNERSHIP_RETRY_NS;
+    }
+    ownership_job_done(o);
+}
+
+// The view of Pulsar's registry can lag behind that of the guests' node. True once it has been read in this phase.
+static bool registry_is_current(struct ox_ownership *o)
+{
+    if (ox_op_pending(&o->guest.reread))
+        return false;
+    if (o->guest.reread_version == o->guest.version + 1)
+        return true;
+    o->guest.reread_version = o->guest.version + 1;
+    o->jobs++;
+    ox_op_init(&o->guest.reread, o->loop, registry_reread_done, "ownership.guest.reread");
+    subtree_sync(&o->guest.registry, &o->guest.reread, "");
+    return false;
+}
+
 static void finishing_advance(struct ox_ownership *o)
 {
     struct guest_record next = o->guest.record;
@@ -73,6 +97,8 @@ static void finishing_advance(struct ox_ownership *o)
         view_write_commit(guest_write_record(o, &next, &o->guest.update), NULL, NULL);
         return;
     }
+    if (!registry_is_current(o))
+        return;
     if (locks_find_foreign(o)) // it ends with its session, and may be that of a failed guest
         return;
     OX_MAP_EACH_OF(&o->members, struct member, by_id, m)

@@ -64,6 +64,8 @@ struct guest {
     struct write_slot publication; // of this broker's node in Pulsar's registry
     struct write_slot update;      // of the guests' node
 
+    struct ox_op reread;    // of Pulsar's registry, before the finish is committed
+    int64_t reread_version; // 1 + the version of the guests' node when that began
     struct ox_op change_over;
     struct ox_metric *gauges;
 };
