@@ -76,6 +76,8 @@ class Generator(random.Random):
         elif old != "null":
             choices += [["null", old], [old, "null"]]
         field["type"] = self.choice(choices)
+        if field["type"] == "shop.Root":  # no finite value has this type, and some of Pulsar's checks fail on it
+            field["type"] = old
         field.pop("default", None)
         if self.random() < 0.5:
             field["default"] = default_of(field["type"])

@@ -105,7 +105,7 @@ static bool default_fits(struct check *c, const struct avro_type *type, json_t *
     case AVRO_NULL: return json_is_null(value);
     case AVRO_BOOLEAN: return json_is_boolean(value);
     case AVRO_INT:
-    case AVRO_LONG: return json_is_number(value);
+    case AVRO_LONG: return c->of_writer ? json_is_integer(value) : json_is_number(value);
     case AVRO_FLOAT:
     case AVRO_DOUBLE: return json_is_number(value) || avro_is_number_text(value);
     case AVRO_BYTES:

@@ -54,6 +54,7 @@ static void test_refusal_names_field_and_rule(void **state)
     compare(ITEM("'string'"), ITEM("'int'"), "field 'item' of shop.Order: string cannot be read as int (the new");
     compare(ORDER(""), ITEM("'int'"), "field 'item' of shop.Order: the writer lacks it, and it has no default");
     compare(ORDER(""), ITEM("['null','int'],'default':1"), "its default does not fit");
+    compare(ITEM("'long','default':2.5"), ITEM("'long','aliases':['old']"), "the writer's default does not fit");
     compare(ITEM("['null','long']"), ITEM("['null','int']"), "no branch of the reader's union reads long");
     compare(ITEM("{'type':'record','name':'Line','fields':[{'name':'n','type':'long'}]}"),
             ITEM("{'type':'record','name':'Line','fields':[{'name':'n','type':'int'}]}"), "field 'n' of shop.Line");
