@@ -54,10 +54,14 @@ static void reading_match_log(const struct reading *r, const struct ox_record *r
     OX_ASSERT(ox_record_names(record, r->bootstrap, l->site->name, l->stored->id, &l->named) == OX_OK);
     for (size_t i = 0; i < ox_record_count(record); i++) {
         struct ox_record_ledger listed = ox_record_get(record, i);
-        if (!ledger_is(r, l, listed.place, listed.physical))
-            continue;
-        l->verified = listed.digest != NULL;
-        l->whole &= (int64_t)l->stored->count >= listed.entries;
+        struct ox_copies copies = {0};
+        bool is_primary = ledger_is(r, l, listed.place, listed.physical), is_copy = false;
+        OX_ASSERT(ox_copies_parse(&copies, listed.copies) == OX_OK);
+        for (size_t k = 0; k < copies.count; k++)
+            is_copy |= ledger_is(r, l, copies.items[k].place, copies.items[k].physical);
+        ox_copies_fini(&copies);
+        l->verified |= is_primary && listed.digest;
+        l->whole &= (!is_primary && !is_copy) || (int64_t)l->stored->count >= listed.entries;
     }
 }
 

@@ -79,6 +79,9 @@ static const struct verb verbs[] = {
     {"unregister --accept-loss", "DELETE", "/$?acceptLoss=true", NULL, check_unregister, "/give-up/$"},
 };
 
+static const struct verb whole_ledgers = {"give-up --whole-ledgers", "POST", "/give-up/$?acceptLoss=true",
+                                          "{\"wholeLedgers\":true}", NULL,   "/give-up/$"};
+
 // The result is to be freed.
 static char *expand(const char *prefix, const char *text, const struct site *site)
 {
@@ -99,7 +102,7 @@ static bool verb_list_losses(struct run *run, const struct verb *verb, struct si
     json_t *answer;
     OX_CLEANUP(ox_free_ptr)
     char *path = expand("bookie-clusters", verb->listing, site);
-    bool listed = rest_call(run, "POST", path, NULL, &answer);
+    bool listed = rest_call(run, "POST", path, verb->body, &answer);
     model_audit(&run->model, CAUSE_BROKER, "listing losses");
     model_give_up(&run->model, json_object_get(answer, "lost"));
     if (json_array_size(json_object_get(answer, "lost")) > 0)
@@ -271,8 +274,10 @@ bool operator_retire(struct run *run)
     operator_watch(run, 20 * OX_SEC);
     operator_run(run, "cleanup --force", source);
     operator_run(run, "safe-to-release", source);
-    if (!operator_run(run, "unregister", source) && !operator_run(run, "unregister --accept-loss", source))
+    if (!operator_run(run, "unregister", source) && !operator_run(run, "unregister --accept-loss", source)) {
+        verb_run(run, &whole_ledgers, &run->sites[source]); // as advised for a copy whose primary is damaged too
         return false;
+    }
     if (rig_roll(run->rig, 2)) // it needs a finished move, which verbs in random order seldom leave
         operator_run(run, "hand-back", run->home);
     return true;

@@ -15,6 +15,16 @@ static bool record_is_superseded(const struct pair *p, int32_t serial)
     return r->tombstone;
 }
 
+// A restored cluster can write at an offset that the other has compacted away. Nothing tells that record from the one
+// that was there, so a value at a higher offset replaces it, even an older one.
+static bool record_is_overlaid(const struct pair *p, const struct seen_record *r, const struct view *now)
+{
+    for (const struct seen_record *other = now->records; other < now->records + now->count && p->restored; other++)
+        if (other->offset > r->offset && p->sent[other->serial].key == p->sent[r->serial].key)
+            return true;
+    return false;
+}
+
 // Clears the records that a topic with divergent records holds. False if one of those cannot be read.
 static bool site_clear_kept_aside(struct site *s, bool *missing)
 {
@@ -39,7 +49,7 @@ static bool view_check_removals(struct site *s, int32_t index, const struct view
     bool missing[PAIR_RECORDS_MAX] = {0}, any = false, incomparable = before->end <= p->deleted_to[index];
     for (const struct seen_record *r = before->records; r < before->records + before->count && !incomparable; r++) {
         bool excused = r->outcome != COMMITTED || p->sent[r->serial].deleted ||
-                       (p->compacted && record_is_superseded(p, r->serial));
+                       (p->compacted && (record_is_superseded(p, r->serial) || record_is_overlaid(p, r, now)));
         missing[r->serial] = !excused && !view_find(now, r->serial);
         any |= missing[r->serial];
     }
