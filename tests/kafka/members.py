@@ -92,7 +92,8 @@ class Member:
             return
         self.events.append((event, " ".join(detail)))
         if event == "assigned":
-            self.owned = self.owned | set(map(int, detail))
+            # A copier is eager, and franz-go reports only the first revocation between two transactions.
+            self.owned = (set() if self.words[0] == "copier" else self.owned) | set(map(int, detail))
         elif event in ("revoked", "lost"):
             self.owned = self.owned - set(map(int, detail))
         elif event == "stopped":

@@ -216,6 +216,8 @@ def test_a_group_changes_its_protocol_in_both_directions(group):
         assignment = Codec("ConsumerProtocolAssignment", 0).read(io.BytesIO(old.sync().assignment[2:]))
         return {index for topic in assignment.assigned_partitions for index in topic.partitions}
 
+    # Kafka's coordinator learns of a new topic late, and assigns nothing until then.
+    assert Modern(group).await_count(4).heartbeat(member_epoch=-1) == Error.NONE
     everything = [{"topic": group.name, "partitions": [0, 1, 2, 3]}]
     old = Classic(group).settle(payload("ConsumerProtocolAssignment", assigned_partitions=everything))
     new = Modern(group).await_count(0)

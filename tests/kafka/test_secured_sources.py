@@ -208,6 +208,7 @@ def test_mirrors_copy_acls_and_delete_only_their_own(secured, admin, new_broker,
     group, local = acl("alice", "READ", "group", "g"), acl("alice", "DESCRIBE", "cluster")
     admin.set_acls(*access, on_a, on_b, unrelated, shared, group, acl("alice", "ALTER", "cluster"))
     text = "security.protocol=SASL_PLAINTEXT\nmirror.acl.include=*;*;*;*;User:alice\n" + jaas("bob")
+    text = "mirror.groups.exclude=.*\n" + text  # bob can list the groups of other tests, but not read them
     with here.connect("admin") as operator, here.connect("alice") as alice:
         operator.set_acls(local, group)
         for name in topics:
