@@ -321,7 +321,7 @@ class Python(Suite):
             command(sys.executable, "-m", "venv", str(venv))
             command(str(venv / "bin/pip"), "install", "-q", *self.plan["packages"])
         self.python = str(venv / "bin/python")
-        out = command(self.python, "-m", "pytest", "-q", "--collect-only", *self.plan["files"], cwd=self.tests)
+        out = command(self.python, "-m", "pytest", "--rootdir=.", "-q", "--collect-only", *self.plan["files"], cwd=self.tests)
         return [line for line in out.split("\n") if "::" in line]
 
     def secured_settings(self, build):
@@ -333,7 +333,7 @@ class Python(Suite):
 
     def run(self, tests):
         report = self.work / "report.xml"
-        subprocess.run([self.python, "-m", "pytest", "-q", "--timeout", "60", "--junitxml", str(report), *tests], cwd=self.tests,
+        subprocess.run([self.python, "-m", "pytest", "--rootdir=.", "-q", "--timeout", "60", "--junitxml", str(report), *tests], cwd=self.tests,
                        capture_output=True, text=True, timeout=self.plan["minutes"] * 60)
         import xml.etree.ElementTree as tree
         said = {}
