@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "broker/core/peer.h"
+
 #define CONN_WRITE_BYTES (256u * 1024) // of a long answer, before the others have their turn
 #define CONN_CHUNK_HEAD 10u            // its length in eight digits, and the line's end
 
@@ -115,7 +117,7 @@ static void connection_log_limit(const struct http_connection *c, const char *li
 
 static bool path_is_internal(const char *path)
 {
-    static const char brokers[] = "/admin/v2/brokers/internal/", storage[] = "/admin/v2/bookie-clusters/internal/";
+    static const char brokers[] = OX_PEER_PATH "/", storage[] = "/admin/v2/bookie-clusters/internal/";
     return strncmp(path, brokers, sizeof brokers - 1) == 0 || strncmp(path, storage, sizeof storage - 1) == 0;
 }
 

@@ -296,7 +296,8 @@ static enum ox_err recovery_cover_with_claims(struct recovery *r)
     struct bk_ledger *l = r->ledger;
     if (r->goal == BK_GOAL_STORED || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
         return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : OX_E_BOOKIES_UNAVAILABLE;
-    r->by_claims = true; // a recovery reads the confirmed entry too, to see that it exists
+    r->by_claims = true;
+    // A recovery starts one entry earlier, so that it fails if the claimed entry does not exist.
     l->handle.info.last_entry = OX_MAX(l->handle.info.last_entry, r->claimed.confirmed - recovery_fences(r));
     return OX_OK;
 }
