@@ -197,7 +197,8 @@ def test_offsets_are_not_reused_when_only_a_compacted_copy_is_found(member, tmp_
     admin = AdminClient({"bootstrap.servers": member.start().bootstrap})
     keys = NewTopic("keys", 1, config={"cleanup.policy": "compact", "segment.ms": "1"})
     admin.create_topics([keys])["keys"].result(90)
-    produce(member, "keys", range(2))
+    for number in range(2):  # one entry each, however the client batches
+        produce(member, "keys", [number])
     with member.frozen():
         must(*run_guide("Back up the broker", member, tmp_path / "backup"))
     member.must("POST", "bookie-clusters/two", f'{{"metadataServiceUri": "embedded:{tmp_path}/two"}}')
@@ -206,7 +207,8 @@ def test_offsets_are_not_reused_when_only_a_compacted_copy_is_found(member, tmp_
 
     def compacted():
         member.rest("PUT", f"{TOPICS}/keys-partition-0/compaction")
-        return member.must("GET", f"{TOPICS}/keys-partition-0/internalStats").json()["compactedLedger"]["entries"] >= 2
+        stats = member.must("GET", f"{TOPICS}/keys-partition-0/internalStats").json()
+        return stats["cursors"].get("__compaction", {}).get("markDeletePosition") == stats["lastConfirmedEntry"]
 
     wait_for(compacted, "the compaction covers the new cluster", 60, 0.2)
     member.stop()
