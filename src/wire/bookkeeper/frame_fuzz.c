@@ -6,6 +6,9 @@
 
 static void fuzz_entry(struct ox_buf stored, int64_t ledger)
 {
+    struct ox_bk_entry claimed;
+    bool plausible = ox_bk_entry_claims(stored, ledger, &claimed);
+    OX_ASSERT(!plausible || (claimed.ledger == ledger && claimed.id >= 0));
     for (enum ox_bk_digest digest = OX_BK_CRC32; digest <= OX_BK_DUMMY; digest++) {
         struct ox_bk_keys keys = {.digest = digest};
         struct ox_bk_entry entry;
@@ -13,6 +16,7 @@ static void fuzz_entry(struct ox_buf stored, int64_t ledger)
         uint8_t head[64];
         if (ox_bk_entry_verify(stored, &keys, ledger, -1, &entry, &payload) != OX_OK)
             continue;
+        OX_ASSERT(!plausible || (claimed.id == entry.id && claimed.confirmed == entry.confirmed));
         ox_bk_entry_seal(head, &keys, &entry, &(struct ox_bk_payload){.parts = &payload, .count = 1});
         OX_ASSERT(memcmp(head, stored.data, stored.len - payload.len) == 0);
     }
