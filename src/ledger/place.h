@@ -87,8 +87,15 @@ enum ox_open_mode {
 
 // Besides the errors listed for each call, a bookie cluster can answer NOT_ENOUGH_BOOKIES (create, append),
 // BOOKIES_UNAVAILABLE (its bookies or its ZooKeeper do not answer), UNKNOWN_OUTCOME (create, delete), ACCESS and
-// PLACE_CHANGED (it was formatted again). None of these says that a ledger or an entry does not exist.
+// PLACE_CHANGED (it was formatted again). The open of a ledger that is not closed can also answer LEDGER_END_DAMAGED.
+// None of these says that a ledger or an entry does not exist.
 // There, a read-only open of a ledger that is not closed and has no writer in this process can miss the last entries.
+
+// True if the bookies gave no usable answer, because they are silent or cannot show where the ledger ends.
+static inline bool ox_bookies_failed(enum ox_err err)
+{
+    return err == OX_E_BOOKIES_UNAVAILABLE || err == OX_E_LEDGER_END_DAMAGED;
+}
 
 // An append. The caller fills the first part; entries of a ledger are appended with ids 0, 1, 2 ... without a hole and complete in that order.
 struct ox_append {

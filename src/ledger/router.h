@@ -110,7 +110,7 @@ const struct ox_router_reads *ox_router_reads(const struct ox_router *r, uint32_
 const char *ox_router_name(const struct ox_router *r, uint32_t index);
 // A sentence with the name and address of each registered place that is not open, to be freed; NULL if all are open.
 char *ox_router_closed_dup(const struct ox_router *r);
-// If err says that a place is not open, its bookies do not answer or it has lost a ledger: the cause and the remedies,
+// If err says that a place is not open, its bookies have failed or it has lost a ledger: the cause and the remedies,
 // to be freed. Otherwise NULL.
 char *ox_router_explain_dup(const struct ox_router *r, enum ox_err err);
 // Who holds open handles on ledgers of a place: visit is called for each (ledger handles are borrowed for the call). Returns how many there are.

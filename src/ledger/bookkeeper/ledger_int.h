@@ -130,7 +130,8 @@ enum bk_goal {
     BK_GOAL_FENCED,    // make sure that the writer gets no further acknowledgement
     BK_GOAL_CLOSED,    // fence, find the true end, and close the ledger there
 };
-// Errors: BOOKIES_UNAVAILABLE, NOT_ENOUGH_BOOKIES, ACCESS, and those of bk_update. The caller holds the ledger.
+// Errors: BOOKIES_UNAVAILABLE, LEDGER_END_DAMAGED, NOT_ENOUGH_BOOKIES, ACCESS, and those of bk_update. The caller
+// holds the ledger.
 void bk_recover(struct bk_ledger *l, struct ox_op *op, enum bk_goal goal);
 
 // ---- read.c

@@ -292,7 +292,7 @@ static void test_a_ledger_with_a_damaged_last_entry_is_recovered_but_not_peeked_
     damage(r, 2);
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 1);
-    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_PEEK, &l), OX_E_BOOKIES_UNAVAILABLE);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_PEEK, &l), OX_E_LEDGER_END_DAMAGED);
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 2);
     assert_int_equal(read_one(r, l, 1), OX_OK);
@@ -335,9 +335,23 @@ static void test_a_last_entry_with_a_wrong_header_fails_the_recovery(void **stat
     ox_sim_bookie_put(rig_member(r, l, 0), ID, 2, ox_buf_empty());
     for (size_t i = 0; i < OX_COUNT(headers); i++) {
         ox_sim_bookie_put(rig_member(r, l, 0), ID, 6, ox_buf_static(headers[i], sizeof zeros));
-        assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_BOOKIES_UNAVAILABLE);
+        assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_LEDGER_END_DAMAGED);
     }
-    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &reader), OX_E_BOOKIES_UNAVAILABLE);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &reader), OX_E_LEDGER_END_DAMAGED);
+}
+
+static void test_damage_is_not_named_as_the_cause_while_a_bookie_is_silent(void **state)
+{
+    static const uint8_t zeros[100];
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 2, (struct ox_quorums){2, 2, 2}, 3), *reader;
+    ox_sim_bookie_put(rig_member(r, l, 0), ID, 2, ox_buf_static(zeros, sizeof zeros));
+    ox_sim_bookie_freeze(rig_member(r, l, 1), true);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_BOOKIES_UNAVAILABLE);
+    ox_sim_bookie_freeze(rig_member(r, l, 1), false);
+    ox_sim_run_for(r->sim, 60000 * OX_MS);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_OK);
+    assert_int_equal(reader->info.last_entry, 2);
 }
 
 static void test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down(void **state)
@@ -490,6 +504,7 @@ int main(void)
         RIG_TEST(test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored, &rig),
         RIG_TEST(test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missing_one, &rig),
         RIG_TEST(test_a_last_entry_with_a_wrong_header_fails_the_recovery, &rig),
+        RIG_TEST(test_damage_is_not_named_as_the_cause_while_a_bookie_is_silent, &rig),
         RIG_TEST(test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down, &rig),
         RIG_TEST(test_a_damaged_entry_is_kept_while_its_intact_copy_is_away, &rig),
         RIG_TEST(test_a_damaged_last_confirmed_entry_does_not_stop_a_recovery, &rig),

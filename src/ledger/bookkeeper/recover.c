@@ -20,6 +20,7 @@ struct recovery {
     uint64_t claiming;          // members whose last entry is damaged, but has a plausible header
     struct ox_bk_entry claimed; // the lowest `id` and `confirmed` in those headers
     bool by_claims;             // the start comes from them, so it has to be checked
+    bool all_answered;          // every member has sent its last entry, damaged or not, or has said "none"
     int64_t confirmed;          // the last entry that is not looked for; with BK_GOAL_STORED, the last stored one
     int64_t next;               // the entry being looked for
     uint32_t reads;             // of that entry, which found only damaged copies
@@ -46,6 +47,12 @@ static struct recovery *recovery_of(struct ox_seq *s)
 static bool recovery_fences(const struct recovery *r)
 {
     return r->goal != BK_GOAL_CONFIRMED && r->goal != BK_GOAL_STORED;
+}
+
+// Why the end cannot be found, when too few bookies have an intact last entry. A silent bookie may still have one.
+static enum ox_err recovery_end_unknown(const struct recovery *r)
+{
+    return r->all_answered ? OX_E_LEDGER_END_DAMAGED : OX_E_BOOKIES_UNAVAILABLE;
 }
 
 // Every read of a recovery fences, so that a bookie that says "none" can never acknowledge that entry afterwards.
@@ -129,7 +136,7 @@ static ox_step recovery_measured(struct ox_seq *s)
     struct recovery *r = recovery_of(s);
     ox_read_fini(&r->last);
     if (s->err == OX_E_NO_ENTRY && r->by_claims && !recovery_fences(r))
-        return OX_FINISH(s, OX_E_BOOKIES_UNAVAILABLE);
+        return OX_FINISH(s, recovery_end_unknown(r));
     if (s->err != OX_OK && s->err != OX_E_NO_ENTRY && s->err != OX_E_CORRUPT)
         return OX_FINISH(s, s->err);
     return OX_GOTO(s, recovery_close);
@@ -192,7 +199,7 @@ static ox_step recovery_drain(struct ox_seq *s)
     if (r->err != OX_OK)
         return OX_FINISH(s, r->err);
     if (r->by_claims && r->next < r->claimed.id) // a header was wrong, or a bookie has lost an entry
-        return OX_FINISH(s, OX_E_BOOKIES_UNAVAILABLE);
+        return OX_FINISH(s, recovery_end_unknown(r));
     return r->recovered.segment_count > 0 ? OX_GOTO(s, recovery_close) : OX_GOTO(s, recovery_measure);
 }
 
@@ -294,8 +301,9 @@ static bool recovery_is_covered(const struct ox_bk_metadata *m, uint64_t members
 static enum ox_err recovery_cover_with_claims(struct recovery *r)
 {
     struct bk_ledger *l = r->ledger;
+    r->all_answered = (r->definite | r->damaged) == bk_all_members(&l->metadata);
     if (r->goal == BK_GOAL_STORED || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
-        return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : OX_E_BOOKIES_UNAVAILABLE;
+        return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : recovery_end_unknown(r);
     r->by_claims = true;
     // A recovery starts one entry earlier, so that it fails if the claimed entry does not exist.
     l->handle.info.last_entry = OX_MAX(l->handle.info.last_entry, r->claimed.confirmed - recovery_fences(r));

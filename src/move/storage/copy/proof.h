@@ -13,7 +13,7 @@
 enum data_verdict {
     DATA_INTACT,      // every entry was read, and the count and the digest agree with the record
     DATA_DAMAGED,     // the place answered, and the ledger is missing, short, unreadable or different
-    DATA_UNREACHABLE, // the place or the ledger's bookies did not answer, so nothing is known
+    DATA_UNREACHABLE, // the place or the ledger's bookies gave no usable answer, so nothing is known
     DATA_INTERRUPTED, // the broker is stopping, or go_on returned false
 };
 

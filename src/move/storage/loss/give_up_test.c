@@ -15,6 +15,7 @@ struct rig {
     int64_t ledgers[3];        // of the log: two sealed ones and the open one
     int64_t cursor_ledger;     // acknowledges "a" and "b"; the cursor's node acknowledges nothing
     int64_t dead[4];           // ledgers whose bookies do not answer
+    enum ox_err failure;       // if set, they fail with this instead
     const struct broker *only; // if set, they do not answer this broker only
     int64_t cut_short;         // a ledger whose reads fail once it has been opened twice
     int opens;                 // of that ledger
@@ -30,7 +31,7 @@ static void on_place(struct cluster *c, enum ox_sim_place_call call, int64_t led
     }
     for (size_t i = 0; i < OX_COUNT(r->dead) && call != OX_SIM_CALL_ID && (!r->only || r->only == c->calling); i++)
         if (ledger > 0 && ledger == r->dead[i])
-            fault->err = OX_E_BOOKIES_UNAVAILABLE;
+            fault->err = r->failure ? r->failure : OX_E_BOOKIES_UNAVAILABLE;
 }
 
 static void on_meta(struct cluster *c, bool write, const char *path, struct ox_meta_fault *fault)
@@ -346,6 +347,19 @@ static void test_an_open_ledger_that_cannot_be_recovered_is_given_up_only_whole(
     assert_entries(r, "a b c d e f g");
 }
 
+static void test_a_ledger_whose_end_is_hidden_by_damage_is_listed_with_that_cause(void **state)
+{
+    struct rig *r = *state;
+    crash_all(r);
+    r->dead[0] = r->ledgers[2];
+    r->failure = OX_E_LEDGER_END_DAMAGED;
+    give_up(r, "default", false, 1, 0, 0);
+    const json_t *cause = json_object_get(lost_row(r, r->ledgers[2], "data"), "cause");
+    assert_non_null(strstr(json_string_value(cause), "the bookies answer, but damage"));
+    give_up(r, "default", true, 1, 0, 0);
+    assert_entries(r, "a b c d e f g");
+}
+
 // The second opening reads the entries after the confirmed ones.
 static void test_a_cursor_ledger_is_listed_if_its_end_would_fail_a_recovery(void **state)
 {
@@ -613,6 +627,7 @@ int main(void)
         TEST(test_no_more_entries_are_given_up_than_were_listed),
         TEST(test_damage_at_the_end_of_an_open_ledger_is_listed),
         TEST(test_an_open_ledger_that_cannot_be_recovered_is_given_up_only_whole),
+        TEST(test_a_ledger_whose_end_is_hidden_by_damage_is_listed_with_that_cause),
         TEST(test_a_cursor_ledger_is_listed_if_its_end_would_fail_a_recovery),
         TEST(test_a_listed_promotion_accepts_no_loss),
         TEST(test_an_intact_copy_becomes_primary),
