@@ -192,6 +192,10 @@ def test_restore_finds_the_newer_compacted_ledger_and_group_offsets(member, tmp_
     assert member.stop() == 0
 
 
+def position(text):
+    return tuple(int(number) for number in text.split(":"))
+
+
 def test_offsets_are_not_reused_when_only_a_compacted_copy_is_found(member, tmp_path):
     """A compaction after a switch leaves a copy in the former cluster. The backup knows only that cluster."""
     admin = AdminClient({"bootstrap.servers": member.start().bootstrap})
@@ -203,12 +207,14 @@ def test_offsets_are_not_reused_when_only_a_compacted_copy_is_found(member, tmp_
         must(*run_guide("Back up the broker", member, tmp_path / "backup"))
     member.must("POST", "bookie-clusters/two", f'{{"metadataServiceUri": "embedded:{tmp_path}/two"}}')
     assert member.ctl("bookie-clusters", "switch", "two", "--wait").returncode == 0
+    stats = f"{TOPICS}/keys-partition-0/internalStats"
     produce(member, "keys", range(2, 5))
+    end = position(member.must("GET", stats).json()["lastConfirmedEntry"])
 
     def compacted():
         member.rest("PUT", f"{TOPICS}/keys-partition-0/compaction")
-        stats = member.must("GET", f"{TOPICS}/keys-partition-0/internalStats").json()
-        return stats["cursors"].get("__compaction", {}).get("markDeletePosition") == stats["lastConfirmedEntry"]
+        cursor = member.must("GET", stats).json()["cursors"].get("__compaction")
+        return cursor and position(cursor["markDeletePosition"]) >= end
 
     wait_for(compacted, "the compaction covers the new cluster", 60, 0.2)
     member.stop()
