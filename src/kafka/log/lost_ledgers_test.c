@@ -223,6 +223,55 @@ static void test_a_gap_hides_nothing_after_the_compacted_ledger_is_lost(void **s
     assert_string_equal(world_read(&w, 0), "0:a=1 2:c=1 3:d=1 4:e=1 5:f=1 ");
 }
 
+// Writes two Pulsar entries to each of three ledgers, and returns the compacted ledger.
+static int64_t compact_three_ledgers(struct world *w, int64_t *ledgers)
+{
+    static const char *const entries[][3] = {{"a=1", "b=1 c=1"}, {"d=1", "e=1"}, {"f=1", "g=1"}};
+    struct ox_compaction_info info;
+    for (size_t i = 0; i < OX_COUNT(entries); i++) {
+        pulsar_send_each(w, entries[i]);
+        ledgers[i] = i < 2 ? roll(w) : w->p->topic->ml->last.ledger;
+    }
+    ox_sim_run_for(w->rig.sim, 600 * OX_SEC);
+    ox_compaction_info(w->p->topic, &info);
+    assert_int_equal(info.horizon.ledger, ledgers[2]);
+    return info.ledger;
+}
+
+static void test_pulsar_messages_keep_their_offsets_when_a_ledger_is_lost_with_the_compacted_one(void **state)
+{
+    static const char *const left[] = {"3:d=1 4:e=1 5:f=1 6:g=1 ", "0:a=1 1:b=1 2:c=1 5:f=1 6:g=1 "};
+    for (size_t lost = 0; lost < OX_COUNT(left); lost++) {
+        WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+        struct rig_consumer holder;
+        int64_t ledgers[3];
+        assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+        int64_t compacted = compact_three_ledgers(&w, ledgers);
+        world_restart(&w, rig_restart);
+        give_up(&w, OX_ML_KIND_DATA, ledgers[lost], 2);
+        give_up(&w, OX_ML_KIND_COMPACTED, compacted, 1);
+        assert_string_equal(world_read(&w, w.p->start), left[lost]);
+        world_restart(&w, rig_crash);
+        assert_string_equal(world_read(&w, w.p->start), left[lost]);
+        assert_int_equal(world_put(&w, NULL, "h=1"), 7);
+    }
+}
+
+static void test_pulsar_messages_after_trimmed_ones_keep_their_offsets_when_the_compacted_ledger_is_lost(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+    struct rig_consumer holder;
+    int64_t ledgers[3];
+    assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+    int64_t compacted = compact_three_ledgers(&w, ledgers);
+    assert_int_equal(rig_ack(&holder, true, (struct ox_pos){ledgers[1], 0}, 0, false), OX_OK);
+    ox_sim_run_for(w.rig.sim, 600 * OX_SEC);
+    assert_int_equal(ox_ml_first(w.p->topic->ml).ledger, ledgers[1]);
+    world_restart(&w, rig_restart);
+    give_up(&w, OX_ML_KIND_COMPACTED, compacted, 1);
+    assert_string_equal(world_read(&w, w.p->start), "3:d=1 4:e=1 5:f=1 6:g=1 ");
+}
+
 static void test_a_lost_abort_marker_neither_commits_nor_hides_records(void **state)
 {
     for (int crash = 0; crash < 2; crash++) {
@@ -466,6 +515,8 @@ int main(void)
         cmocka_unit_test(test_pulsar_messages_that_a_snapshot_covers_keep_their_offsets_after_a_gap),
         cmocka_unit_test(test_a_lost_end_that_never_had_offsets_does_not_move_earlier_messages),
         cmocka_unit_test(test_a_gap_hides_nothing_after_the_compacted_ledger_is_lost),
+        cmocka_unit_test(test_pulsar_messages_keep_their_offsets_when_a_ledger_is_lost_with_the_compacted_one),
+        cmocka_unit_test(test_pulsar_messages_after_trimmed_ones_keep_their_offsets_when_the_compacted_ledger_is_lost),
         cmocka_unit_test(test_a_lost_abort_marker_neither_commits_nor_hides_records),
         cmocka_unit_test(test_a_partition_serves_without_its_compacted_ledger),
         cmocka_unit_test(test_originals_outlive_their_compacted_ledger),

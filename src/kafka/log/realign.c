@@ -13,8 +13,10 @@ struct realignment {
     struct partition *partition;
     bool *ret_changed;
     size_t gaps_left;
-    struct ox_gap gap;
-    struct ox_gap split; // the gap after which the latest split was made
+    struct resumption {
+        struct ox_pos first; // the entry after a gap
+        int64_t lost;        // the entries that the gap is known to have
+    } gap, split;            // `split`: the gap after which the latest split was made
     size_t span;
     struct ox_pos last; // of the span, or the entry before its first record batch after the gap
     int64_t end;        // the offset after `last`
@@ -40,10 +42,10 @@ static ox_step realign_split(struct ox_seq *s)
 {
     struct realignment *r = realignment_of(s);
     struct spans *spans = &r->partition->state.spans;
-    if (ox_pos_equal(r->last, (struct ox_pos){r->split.ledger, r->split.last}))
-        r->offsets += r->split.last - r->split.first + 1;
+    if (ox_pos_equal(r->last, pos_before(r->split.first)))
+        r->offsets += r->split.lost;
     if (r->end - r->offsets > spans->items[r->span].offset) {
-        spans_split(spans, r->span, (struct ox_pos){r->gap.ledger, r->gap.last + 1}, r->end - r->offsets);
+        spans_split(spans, r->span, r->gap.first, r->end - r->offsets);
         spans->items[r->span + 1].apart = *r->ret_changed = true;
         r->split = r->gap;
     }
@@ -82,27 +84,30 @@ static ox_step realign_read(struct ox_seq *s)
 }
 
 // True if a span has Pulsar entries and goes on after the gap. Sets the members for counting it. A span that a
-// compaction has made can cover several ledgers.
+// compaction has made can cover several ledgers, so it can go on after one that has left the log. The gap of a lost
+// compacted ledger also stands for the ledgers that were trimmed.
 static bool realign_find_span(struct realignment *r, struct ox_gap gap)
 {
     const struct partition *p = r->partition;
     const struct log_state *state = &p->state;
-    struct ox_pos first = {gap.ledger, gap.last + 1}, horizon;
+    const struct ox_mledger *ml = p->pub.topic->ml;
+    bool has_left = !ox_ml_ledger(ml, gap.ledger), uncounted = gap.last == OX_GAP_UNCOUNTED;
+    struct ox_pos lost = {gap.ledger, gap.last}, horizon;
+    struct ox_pos first = has_left ? ox_ml_next(ml, lost) : (struct ox_pos){gap.ledger, gap.last + 1};
     int64_t horizon_offset = 0;
     size_t n = spans_upto_pos(&state->spans, first);
-    if (n == 0 || !ox_ml_ledger(p->pub.topic->ml, gap.ledger) || gap.last == OX_GAP_UNCOUNTED)
+    if (n == 0 || (uncounted && !has_left))
         return false;
     if (cleaner_find_horizon(p, &horizon, &horizon_offset) && ox_pos_cmp(first, horizon) <= 0)
         return false; // compacted entries carry their offsets
     const struct span *span = &state->spans.items[n - 1];
-    r->gap = gap;
+    r->gap = (struct resumption){first, uncounted ? 0 : gap.last - gap.first + 1};
     r->span = n - 1;
     r->last = n < state->spans.count ? pos_before(span[1].pos) : state->last;
     r->end = span->offset + log_state_span_offsets(state, r->span);
     r->offsets = 0;
     r->read.next = first;
-    return span->counted && ox_pos_cmp(span->pos, first) < 0 &&
-           ox_ml_count(p->pub.topic->ml, pos_before(first), r->last) > 0;
+    return span->counted && ox_pos_cmp(span->pos, first) < 0 && ox_ml_count(ml, pos_before(first), r->last) > 0;
 }
 
 // From the last gap to the first, so that each count ends at the split after the next gap.
@@ -127,7 +132,7 @@ void partition_realign(struct partition *p, struct ox_op *op, bool *ret_changed)
     const struct ox_mledger *ml = p->pub.topic->ml;
     r->partition = p;
     r->ret_changed = ret_changed;
-    r->split.ledger = -1;
+    r->split.first.ledger = -1;
     r->gaps_left = ml->unread ? 0 : ml->lost.count;
     ox_seq_start_op(&r->seq, partition_loop(p), op, "partition.realign", realign_next_gap, realign_done);
 }
