@@ -1,6 +1,8 @@
 """What the verbs of a mirror report when a failover would not be safe. The source is another Oxbow cluster."""
 
 import contextlib
+import http.client
+import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -172,4 +174,17 @@ def test_ready_fails_if_an_output_topic_has_failed_over_too_early(mirror, source
         assert "mirror.topics.exclude" in problems(mirror, "--watch", 0, *only)["leftBehind"]
     mirror.ctl("update", "--exclude", output.name)
     mirror.wait_for_syncs()
+    mirror.ctl("ready", "--watch", 0)
+
+
+def test_ready_does_not_vouch_for_a_topic_that_is_added_again_during_the_check(mirror, source, shared_broker):
+    late = Log(shared_broker, f"{source.name}-late").create().write(range(2))
+    mirror.add(source)
+    mirror.add(late)
+    mirror.ctl("remove", "--topics", late.name, "--wait")
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", mirror.broker.web_port)) as connection:
+        connection.request("GET", "/admin/v2/mirrors/old/ready?watchSeconds=3")
+        mirror.add(late, "--truncate")
+        answer = json.load(connection.getresponse())
+    assert not answer["ready"] or [topic["name"] for topic in answer["topics"]] == [source.name]
     mirror.ctl("ready", "--watch", 0)

@@ -203,6 +203,16 @@ static void ready_check_leftovers(const struct mirror_job *job, json_t *problems
     }
 }
 
+// True if a topic has begun mirroring since the ends were read, so that its copy has not been examined.
+static bool ready_has_new_topic(const struct mirror_job *job)
+{
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++)
+        if (t->state != OX_MIRROR_STOPPED && !json_object_get(job->final_bounds.topics, t->name))
+            return true;
+    return false;
+}
+
 static ox_step ready_answer(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
@@ -217,15 +227,15 @@ static ox_step ready_answer(struct ox_seq *s)
         if (mirror->topics[i].state != OX_MIRROR_STOPPED)
             json_array_append_new(rows, ready_check_topic(job, &mirror->topics[i], problems, warnings));
     ready_check_last_batches(job, problems);
+    if (!job->catching_up && json_array_size(rows) == 0)
+        ready_note(problems, "empty", NULL, "no topic is being mirrored");
+    else if (!job->catching_up)
+        ready_check_leftovers(job, problems);
+    if (json_array_size(problems) == 0 && (ready_has_new_topic(job) || !(job->quiet || job->catching_up)))
+        ready_note(problems, "unknown", NULL, "the mirror's topics have changed during the check: run it again");
     if (job->catching_up)
         return mirror_job_answer(
             job, json_pack("{s:b, s:O}", "caughtUp", json_array_size(problems) == 0, "problems", problems));
-    if (json_array_size(rows) == 0)
-        ready_note(problems, "empty", NULL, "no topic is being mirrored");
-    else
-        ready_check_leftovers(job, problems);
-    if (json_array_size(problems) == 0 && !job->quiet)
-        ready_note(problems, "unknown", NULL, "the mirror's topics have changed during the check: run it again");
     OX_MAP_EACH_OF(&mirror->status.skipped_topics, struct note, node, note)
         ready_note(warnings, "notMirrored", note->name, "it matches a pattern but is not mirrored: %s", note->texts[0]);
     return mirror_job_answer(job, json_pack("{s:b, s:O, s:O, s:O, s:o?}", "ready", json_array_size(problems) == 0,
