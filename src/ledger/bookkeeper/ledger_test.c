@@ -340,6 +340,17 @@ static void test_a_last_entry_with_a_wrong_header_fails_the_recovery(void **stat
     assert_int_equal(rig_open(r, 1, ID, OX_OPEN_READ_ONLY, &reader), OX_E_LEDGER_END_DAMAGED);
 }
 
+static void test_a_ledger_whose_end_is_hidden_by_damage_can_be_deleted(void **state)
+{
+    static const uint8_t zeros[100];
+    struct rig *r = *state;
+    struct ox_ledger *l = start(r, 1, (struct ox_quorums){1, 1, 1}, 3), *reader;
+    ox_sim_bookie_put(rig_member(r, l, 0), ID, 2, ox_buf_static(zeros, sizeof zeros));
+    assert_int_equal(rig_delete(r, 1, ID), OX_OK);
+    assert_int_equal(rig_append(r, l, 1), OX_E_FENCED);
+    assert_int_equal(rig_open(r, 1, ID, OX_OPEN_RECOVER, &reader), OX_E_NO_LEDGER);
+}
+
 static void test_damage_is_not_named_as_the_cause_while_a_bookie_is_silent(void **state)
 {
     static const uint8_t zeros[100];
@@ -504,6 +515,7 @@ int main(void)
         RIG_TEST(test_a_damaged_entry_stays_with_its_bookies_and_can_be_restored, &rig),
         RIG_TEST(test_a_damaged_last_entry_does_not_end_the_ledger_at_an_older_missing_one, &rig),
         RIG_TEST(test_a_last_entry_with_a_wrong_header_fails_the_recovery, &rig),
+        RIG_TEST(test_a_ledger_whose_end_is_hidden_by_damage_can_be_deleted, &rig),
         RIG_TEST(test_damage_is_not_named_as_the_cause_while_a_bookie_is_silent, &rig),
         RIG_TEST(test_a_damaged_last_entry_is_kept_while_its_third_bookie_is_down, &rig),
         RIG_TEST(test_a_damaged_entry_is_kept_while_its_intact_copy_is_away, &rig),

@@ -301,6 +301,8 @@ static bool recovery_is_covered(const struct ox_bk_metadata *m, uint64_t members
 static enum ox_err recovery_cover_with_claims(struct recovery *r)
 {
     struct bk_ledger *l = r->ledger;
+    if (r->goal == BK_GOAL_FENCED && recovery_is_covered(&l->metadata, r->definite | r->damaged))
+        return OX_OK; // they have fenced the ledger, and its end does not matter
     r->all_answered = (r->definite | r->damaged) == bk_all_members(&l->metadata);
     if (r->goal == BK_GOAL_STORED || !recovery_is_covered(&l->metadata, r->definite | r->claiming))
         return recovery_is_covered(&l->metadata, r->definite | r->refused) ? OX_E_ACCESS : recovery_end_unknown(r);

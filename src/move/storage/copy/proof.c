@@ -160,8 +160,9 @@ static void proof_done(struct ox_seq *q, enum ox_err err)
 {
     struct data_proof *p = proof_of(q);
     p->verdict = proof_verdict(err);
+    bool answered = p->verdict != DATA_UNREACHABLE || p->entries_read > 0 || err == OX_E_LEDGER_END_DAMAGED;
     if (p->silence && p->where.place < p->st->p.router->count)
-        silence_note(p->silence, p->where.place, p->verdict != DATA_UNREACHABLE || p->entries_read > 0, p->begun_ns);
+        silence_note(p->silence, p->where.place, answered, p->begun_ns);
     data_pace_stop(data_get(p->st));
     ox_op_finish(&p->op, err);
 }

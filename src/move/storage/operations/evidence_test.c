@@ -19,7 +19,8 @@ struct scene {
     struct rig r;
     const struct variant *variant;
     int64_t id;
-    bool reads_fail; // as when the bookies are dead and their ZooKeeper is not
+    bool reads_fail;      // as when the bookies are dead and their ZooKeeper is not
+    enum ox_err read_err; // of all reads, unless reads_fail is set
     uint64_t read_ns;
     unsigned reads;
     struct ox_storage_call call; // the last one
@@ -36,7 +37,7 @@ static void on_place(struct world *w, enum ox_sim_place_call call, int64_t ledge
         return;
     s->reads++;
     fault->before_ns = s->read_ns;
-    fault->err = s->reads_fail ? OX_E_BOOKIES_UNAVAILABLE : OX_OK;
+    fault->err = s->reads_fail ? OX_E_BOOKIES_UNAVAILABLE : s->read_err;
 }
 
 static struct ox_sim_store *store(struct scene *s, uint32_t place)
@@ -395,6 +396,20 @@ static void test_a_silent_cluster_costs_few_timeouts_and_losses_are_limited(void
     scene_fini(&s);
 }
 
+static void test_a_cluster_that_answers_with_damage_is_not_taken_as_silent(void **state)
+{
+    struct scene s;
+    scene_init(&s, state);
+    rig_log(&s.r, LOG, 20, ENTRIES, NULL);
+    assert_int_equal(rig_run(&s.r, NEW), OX_OK);
+    s.read_err = OX_E_LEDGER_END_DAMAGED;
+    s.read_ns = 20 * OX_SEC;
+    s.reads = 0;
+    cleanup(&s, (struct ox_cleanup_order){0});
+    assert_true(s.reads > 20);
+    scene_fini(&s);
+}
+
 // As if the metadata came from a backup that is older than the copied ledger.
 static void test_a_copy_of_a_ledger_beyond_the_record_stays(void **state)
 {
@@ -539,6 +554,7 @@ int main(void)
         ALL(test_copying_and_cleanup_follow_the_throttle),
         ALL(test_deleting_the_log_deletes_the_retained_copy),
         VARIANT(test_a_silent_cluster_costs_few_timeouts_and_losses_are_limited, data),
+        VARIANT(test_a_cluster_that_answers_with_damage_is_not_taken_as_silent, data),
         VARIANT(test_a_compacted_ledger_that_pulsar_wrote_is_moved_and_retained, shared_data),
         VARIANT(test_a_copy_of_a_ledger_beyond_the_record_stays, data),
         VARIANT(test_an_interrupted_compaction_is_dropped_and_not_moved, compacted),
