@@ -192,29 +192,23 @@ def test_restore_finds_the_newer_compacted_ledger_and_group_offsets(member, tmp_
     assert member.stop() == 0
 
 
-def position(text):
-    return tuple(int(number) for number in text.split(":"))
-
-
 def test_offsets_are_not_reused_when_only_a_compacted_copy_is_found(member, tmp_path):
     """A compaction after a switch leaves a copy in the former cluster. The backup knows only that cluster."""
     admin = AdminClient({"bootstrap.servers": member.start().bootstrap})
     keys = NewTopic("keys", 1, config={"cleanup.policy": "compact", "segment.ms": "1"})
     admin.create_topics([keys])["keys"].result(90)
-    for number in range(2):  # one entry each, however the client batches
+    for number in range(2):  # one entry each, so that the count below does not depend on the client's batching
         produce(member, "keys", [number])
     with member.frozen():
         must(*run_guide("Back up the broker", member, tmp_path / "backup"))
     member.must("POST", "bookie-clusters/two", f'{{"metadataServiceUri": "embedded:{tmp_path}/two"}}')
     assert member.ctl("bookie-clusters", "switch", "two", "--wait").returncode == 0
-    stats = f"{TOPICS}/keys-partition-0/internalStats"
-    produce(member, "keys", range(2, 5))
-    end = position(member.must("GET", stats).json()["lastConfirmedEntry"])
+    for number in range(2, 5):
+        produce(member, "keys", [number])
 
     def compacted():
         member.rest("PUT", f"{TOPICS}/keys-partition-0/compaction")
-        cursor = member.must("GET", stats).json()["cursors"].get("__compaction")
-        return cursor and position(cursor["markDeletePosition"]) >= end
+        return member.must("GET", f"{TOPICS}/keys-partition-0/internalStats").json()["compactedLedger"]["entries"] == 5
 
     wait_for(compacted, "the compaction covers the new cluster", 60, 0.2)
     member.stop()
