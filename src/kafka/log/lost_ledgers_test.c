@@ -447,6 +447,56 @@ static void test_a_recreated_topic_keeps_its_compacted_records(void **state)
     }
 }
 
+// ---- compacted spans that contain a gap
+
+// Returns the compacted ledger.
+static int64_t compact_and_restart(struct world *w)
+{
+    struct ox_compaction_info info;
+    ox_sim_run_for(w->rig.sim, 600 * OX_SEC);
+    ox_compaction_info(w->p->topic, &info);
+    assert_true(ox_pos_equal(info.horizon, w->p->topic->ml->last));
+    world_restart(w, rig_restart);
+    return info.ledger;
+}
+
+static void test_a_jump_outlives_the_compacted_ledger(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+    struct rig_consumer holder;
+    assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+    pulsar_send_each(&w, (const char *[]){"a=1", "b=1", NULL});
+    roll(&w);
+    world_put(&w, NULL, "c=1");
+    int64_t ledger = w.p->topic->ml->last.ledger;
+    kill_bookies(&w, &ledger, true);
+    give_up(&w, OX_ML_KIND_DATA, ledger, -1);
+    pulsar_send_each(&w, (const char *[]){"d=1", "e=1", NULL});
+    give_up(&w, OX_ML_KIND_COMPACTED, compact_and_restart(&w), 1);
+    assert_string_equal(world_read(&w, 0), "0:a=1 1:b=1 68719476738:d=1 68719476739:e=1 ");
+}
+
+// The middle ledger is lost before the log has a snapshot, as if Kafka had never used the topic.
+static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+    struct rig_consumer holder;
+    assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+    pulsar_send_each(&w, (const char *[]){"a=1", "b=1", "c=1", NULL});
+    struct ox_gap lost = {roll(&w), 1, 1};
+    pulsar_send_each(&w, (const char *[]){"x=1", "y=1", NULL});
+    int64_t middle = roll(&w);
+    pulsar_send_each(&w, (const char *[]){"d=1", "e=1", NULL});
+    set_property(&w, OX_PROPERTY_OBSERVER, NULL);
+    kill_bookies(&w, &middle, true);
+    give_up(&w, OX_ML_KIND_DATA, middle, 2);
+    assert_string_equal(world_read(&w, 0), "0:a=1 1:b=1 2:c=1 3:d=1 4:e=1 ");
+    int64_t compacted = compact_and_restart(&w);
+    give_up_loss(&w, (struct ox_ml_loss){.where = {0, lost.ledger, lost.ledger}, .ranges = {&lost, 1}});
+    give_up(&w, OX_ML_KIND_COMPACTED, compacted, 1);
+    assert_string_equal(world_read(&w, 0), "0:a=1 2:c=1 3:d=1 4:e=1 ");
+}
+
 // ---- autoSkipNonRecoverableData
 
 static void test_skipping_passes_a_damaged_last_ledger_but_no_silent_one(void **state)
@@ -524,6 +574,8 @@ int main(void)
         cmocka_unit_test(test_one_read_passes_a_jump_at_the_end),
         cmocka_unit_test(test_a_recreated_topic_keeps_its_own_offsets),
         cmocka_unit_test(test_a_recreated_topic_keeps_its_compacted_records),
+        cmocka_unit_test(test_a_jump_outlives_the_compacted_ledger),
+        cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),
         cmocka_unit_test(test_skipping_passes_a_damaged_last_ledger_but_no_silent_one),
         cmocka_unit_test(test_force_deletes_a_topic_in_a_dead_cluster),
         cmocka_unit_test(test_force_keeps_an_unreadable_topic_that_is_mirrored),

@@ -15,7 +15,7 @@ struct realignment {
     size_t gaps_left;
     struct resumption {
         struct ox_pos first; // the entry after a gap
-        int64_t lost;        // the entries that the gap is known to have
+        int64_t lost;        // the offsets that the gap is known to have had
     } gap, split;            // `split`: the gap after which the latest split was made
     size_t span;
     struct ox_pos last; // of the span, or the entry before its first record batch after the gap
@@ -37,7 +37,8 @@ static struct ox_pos pos_before(struct ox_pos pos)
 static ox_step realign_next_gap(struct ox_seq *s);
 static ox_step realign_read(struct ox_seq *s);
 
-// Only entries that were in the middle of a span are known to have had offsets. Those at its end may never have had any.
+// Only entries that were in the middle of a span are known to have had offsets. Those at its end may never have had
+// any, nor those in a span that a compaction has made.
 static ox_step realign_split(struct ox_seq *s)
 {
     struct realignment *r = realignment_of(s);
@@ -91,17 +92,17 @@ static bool realign_find_span(struct realignment *r, struct ox_gap gap)
     const struct partition *p = r->partition;
     const struct log_state *state = &p->state;
     const struct ox_mledger *ml = p->pub.topic->ml;
-    bool has_left = !ox_ml_ledger(ml, gap.ledger), uncounted = gap.last == OX_GAP_UNCOUNTED;
+    bool has_left = !ox_ml_ledger(ml, gap.ledger);
     struct ox_pos lost = {gap.ledger, gap.last}, horizon;
     struct ox_pos first = has_left ? ox_ml_next(ml, lost) : (struct ox_pos){gap.ledger, gap.last + 1};
     int64_t horizon_offset = 0;
     size_t n = spans_upto_pos(&state->spans, first);
-    if (n == 0 || (uncounted && !has_left))
+    if (n == 0 || (gap.last == OX_GAP_UNCOUNTED && !has_left))
         return false;
     if (cleaner_find_horizon(p, &horizon, &horizon_offset) && ox_pos_cmp(first, horizon) <= 0)
         return false; // compacted entries carry their offsets
     const struct span *span = &state->spans.items[n - 1];
-    r->gap = (struct resumption){first, uncounted ? 0 : gap.last - gap.first + 1};
+    r->gap = (struct resumption){first, has_left || p->config.compacts ? 0 : gap.last - gap.first + 1};
     r->span = n - 1;
     r->last = n < state->spans.count ? pos_before(span[1].pos) : state->last;
     r->end = span->offset + log_state_span_offsets(state, r->span);

@@ -2,6 +2,7 @@
 #include "kafka/log/sieve.h"
 
 #include "broker/format/compaction_entry.h"
+#include "mledger/format/gaps.h"
 #include "wire/compress.h"
 
 #define KEY_OVERHEAD_BYTES 32 // of the allocator and the map's buckets
@@ -173,7 +174,9 @@ static void sieve_keep(struct sieve *s, struct sieve_entry *e, struct ox_buf hea
     if (e->carried)
         return;
     int64_t written_ms = (int64_t)(e->parsed.published_ms & INT64_MAX);
-    struct span span = {e->pos, e->offset, timestamp, written_ms, (int64_t)e->kept.len, !e->parsed.is_batch, false};
+    // If the compacted ledger is lost, offsets are counted within each span again, so no span may contain a jump.
+    bool jumps = s->spans.count > 0 && e->offset - s->spans.items[s->spans.count - 1].offset >= OX_GAP_MESSAGES;
+    struct span span = {e->pos, e->offset, timestamp, written_ms, (int64_t)e->kept.len, !e->parsed.is_batch, jumps};
     spans_add(&s->spans, &span);
 }
 
