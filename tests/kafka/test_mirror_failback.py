@@ -193,12 +193,13 @@ def test_a_failback_lowers_a_group_that_the_peer_never_knew(sites):
 
 @pytest.mark.parametrize("new_records", [5, 10, 20], ids=["shorter", "as long", "longer"])
 def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path, new_records):
+    """The shorter source ends inside the copy's second batch, so the copy is cut in two steps."""
     a = sites[0]
     original, copy, forward, _ = mirrored(sites)
     a.stop()
     shutil.copytree(a.data, tmp_path / "backup")
     a.start()
-    converge(original.write(range(15, 25)), copy)
+    converge(original.write([15]).write(range(16, 25)), copy)
     forward.ctl("pause", "--all-topics")
     a.stop()
     shutil.rmtree(a.data)
@@ -213,5 +214,7 @@ def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path
     forward.ctl("recover", "--all-topics", "--truncate")
     forward.ctl("watch", "--until-caught-up")
     converge(original, copy)
-    asides = forward.wait(original, lag=0)["divergentTopic"].split(",")
+    shown = forward.wait(original, lag=0)
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (15, 25, 10)
+    asides = shown["divergentTopic"].split(",")
     assert [value for name in asides for value in values(Log(sites[1], name))] == [*range(15, 25)]
