@@ -460,7 +460,7 @@ static int64_t compact_and_restart(struct world *w)
     return info.ledger;
 }
 
-static void test_a_jump_outlives_the_compacted_ledger(void **state)
+static void check_jump(void **state, const char *first_after, const char *expected)
 {
     WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
     struct rig_consumer holder;
@@ -471,9 +471,15 @@ static void test_a_jump_outlives_the_compacted_ledger(void **state)
     int64_t ledger = w.p->topic->ml->last.ledger;
     kill_bookies(&w, &ledger, true);
     give_up(&w, OX_ML_KIND_DATA, ledger, -1);
-    pulsar_send_each(&w, (const char *[]){"d=1", "e=1", NULL});
+    pulsar_send_each(&w, (const char *[]){first_after, "e=1", NULL});
     give_up(&w, OX_ML_KIND_COMPACTED, compact_and_restart(&w), 1);
-    assert_string_equal(world_read(&w, 0), "0:a=1 1:b=1 68719476738:d=1 68719476739:e=1 ");
+    assert_string_equal(world_read(&w, 0), expected);
+}
+
+static void test_a_jump_outlives_the_compacted_ledger(void **state)
+{
+    check_jump(state, "d=1", "0:a=1 1:b=1 68719476738:d=1 68719476739:e=1 ");
+    check_jump(state, "e=0", "0:a=1 1:b=1 68719476738:e=0 68719476739:e=1 "); // the compaction removes e=0
 }
 
 // The middle ledger is lost before the log has a snapshot, as if Kafka had never used the topic.

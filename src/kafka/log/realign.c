@@ -104,8 +104,11 @@ static bool realign_find_span(struct realignment *r, struct ox_gap gap)
     const struct span *span = &state->spans.items[n - 1];
     r->gap = (struct resumption){first, has_left || p->config.compacts ? 0 : gap.last - gap.first + 1};
     r->span = n - 1;
-    r->last = n < state->spans.count ? pos_before(span[1].pos) : state->last;
-    r->end = span->offset + log_state_span_offsets(state, r->span);
+    struct ox_pos next = n < state->spans.count ? span[1].pos : OX_POS_LATEST;
+    r->last = n < state->spans.count ? pos_before(next) : state->last;
+    // Without a later gap, a jump before the next span was made at this one.
+    r->end = ox_gaps_between(&ml->lost, pos_before(first), next) ? span->offset + log_state_span_offsets(state, r->span)
+                                                                 : log_state_span_offset(state, n);
     r->offsets = 0;
     r->read.next = first;
     return span->counted && ox_pos_cmp(span->pos, first) < 0 && ox_ml_count(ml, pos_before(first), r->last) > 0;
