@@ -12,7 +12,7 @@ from link import Link
 from mirroring import Log, Mirror, converge, until
 from oxbowd import checked_broker
 from protocol import Codec
-from records import read
+from records import read, write
 
 
 @pytest.fixture
@@ -218,3 +218,42 @@ def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path
     assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (15, 25, 10)
     asides = shown["divergentTopic"].split(",")
     assert [value for name in asides for value in values(Log(sites[1], name))] == [*range(15, 25)]
+
+
+def test_all_records_of_a_compacted_copy_are_reported_when_they_are_moved_aside(sites, tmp_path):
+    """The copy is cut to the start at the first difference, so an earlier one is never looked for."""
+    a, b, _ = sites
+    original = Log(a, "t").create(1, {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0})
+
+    def fill(numbers):
+        write(a.bootstrap, "t", ({"key": b"%d" % n, "value": b"%d" % n} for n in numbers), batch_num_messages=1)
+
+    fill(range(5))
+    a.stop()
+    shutil.copytree(a.data, tmp_path / "backup")
+    a.start()
+    fill(range(5, 15))
+    forward = Mirror(b).create(a)
+    copy = forward.add(original)
+    forward.ctl("pause", "--all-topics")
+
+    def compacted():
+        log = "persistent/public/default/t-partition-0"
+        b.rest("PUT", f"{log}/compaction")
+        return b.must("GET", f"{log}/internalStats").json()["compactedLedger"]["entries"] == 15
+
+    b.restart()  # closes the ledger
+    until(compacted, "the compaction of the copy")
+    a.stop()
+    shutil.rmtree(a.data)
+    shutil.move(tmp_path / "backup", a.data)
+    a.start()
+    fill(range(100, 107))
+    forward.ctl("resume", "--all-topics")
+    forward.ctl("watch", "--until-caught-up", status=1)
+    forward.ctl("recover", "--all-topics", "--truncate")
+    forward.ctl("watch", "--until-caught-up")
+    assert values(copy) == values(original)
+    shown = forward.wait(original, lag=0)
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (0, 15, 15)
+    assert values(Log(b, shown["divergentTopic"])) == [*range(15)]

@@ -151,11 +151,13 @@ void copy_fail_diverged(struct copy *c, int64_t offset)
 }
 
 // Only the offsets that both logs have can be compared. Unless they begin with equal records, everything is copied again.
+// So it is if compaction has passed the offset. An earlier difference is then never found, so all records count as
+// divergent, both for the report and for the groups.
 void copy_diverged(struct copy *c, int64_t offset)
 {
     bool shares_records = offset > c->seen_start && c->partition->start <= c->seen_start;
     if (offset < c->tail ? copy_may_truncate(c) : c->tail > 0 && copy_is_asked_to_truncate(c))
-        copy_cut(c, shares_records && offset < c->tail ? offset : 0, true);
+        copy_cut(c, shares_records && offset < c->tail ? ox_partition_truncation_point(c->partition, offset) : 0, true);
     else
         copy_fail_diverged(c, offset);
 }
