@@ -191,6 +191,20 @@ def test_a_failback_lowers_a_group_that_the_peer_never_knew(sites):
     assert original.committed("only here") == 15
 
 
+def restore(broker, backup):
+    broker.stop()
+    shutil.rmtree(broker.data)
+    shutil.move(backup, broker.data)
+    broker.start()
+
+
+def recover(mirror):
+    mirror.ctl("resume", "--all-topics")
+    mirror.ctl("watch", "--until-caught-up", status=1)
+    mirror.ctl("recover", "--all-topics", "--truncate")
+    mirror.ctl("watch", "--until-caught-up")
+
+
 @pytest.mark.parametrize("new_records", [5, 10, 20], ids=["shorter", "as long", "longer"])
 def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path, new_records):
     """The shorter source ends inside the copy's second batch, so the copy is cut in two steps."""
@@ -201,10 +215,7 @@ def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path
     a.start()
     converge(original.write([15]).write(range(16, 25)), copy)
     forward.ctl("pause", "--all-topics")
-    a.stop()
-    shutil.rmtree(a.data)
-    shutil.move(tmp_path / "backup", a.data)
-    a.start()
+    restore(a, tmp_path / "backup")
     original.write(range(100, 100 + new_records))
     forward.ctl("resume", "--all-topics")
     forward.ctl("ready", status=1)
@@ -220,15 +231,31 @@ def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path
     assert [value for name in asides for value in values(Log(sites[1], name))] == [*range(15, 25)]
 
 
+def test_a_group_is_lowered_to_the_start_of_the_batch_that_is_cut(sites, tmp_path):
+    a = sites[0]
+    original, copy, forward, _ = mirrored(sites)
+    a.stop()
+    shutil.copytree(a.data, tmp_path / "backup")
+    a.start()
+    converge(original.write(range(15, 25), linger_ms=60_000), copy)
+    copy.commit(25, "only here")
+    forward.ctl("pause", "--all-topics")
+    restore(a, tmp_path / "backup")
+    original.write(range(100, 105))
+    recover(forward)
+    assert copy.committed("only here") == 15
+
+
 def test_all_records_of_a_compacted_copy_are_reported_when_they_are_moved_aside(sites, tmp_path):
     """The copy is cut to the start at the first difference, so an earlier one is never looked for."""
     a, b, _ = sites
-    original = Log(a, "t").create(1, {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0})
+    original = Log(a, "t").create(1, {"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": 0})
 
     def fill(numbers):
         write(a.bootstrap, "t", ({"key": b"%d" % n, "value": b"%d" % n} for n in numbers), batch_num_messages=1)
 
     fill(range(5))
+    assert original.trim(2) == 0
     a.stop()
     shutil.copytree(a.data, tmp_path / "backup")
     a.start()
@@ -240,20 +267,16 @@ def test_all_records_of_a_compacted_copy_are_reported_when_they_are_moved_aside(
     def compacted():
         log = "persistent/public/default/t-partition-0"
         b.rest("PUT", f"{log}/compaction")
-        return b.must("GET", f"{log}/internalStats").json()["compactedLedger"]["entries"] == 15
+        return b.must("GET", f"{log}/internalStats").json()["compactedLedger"]["entries"] == 13
 
     b.restart()  # closes the ledger
     until(compacted, "the compaction of the copy")
-    a.stop()
-    shutil.rmtree(a.data)
-    shutil.move(tmp_path / "backup", a.data)
-    a.start()
+    copy.commit(10, "only here")
+    restore(a, tmp_path / "backup")
     fill(range(100, 107))
-    forward.ctl("resume", "--all-topics")
-    forward.ctl("watch", "--until-caught-up", status=1)
-    forward.ctl("recover", "--all-topics", "--truncate")
-    forward.ctl("watch", "--until-caught-up")
+    recover(forward)
     assert values(copy) == values(original)
     shown = forward.wait(original, lag=0)
-    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (0, 15, 15)
-    assert values(Log(b, shown["divergentTopic"])) == [*range(15)]
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (2, 15, 13)
+    assert values(Log(b, shown["divergentTopic"])) == [*range(2, 15)]
+    assert copy.committed("only here") == 2

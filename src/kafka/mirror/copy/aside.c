@@ -20,8 +20,7 @@ struct aside {
     struct ox_partition_get get;
     struct ox_partition_read read;
     struct ox_partition_append *appends; // one for each batch of `read`
-    int64_t from;                        // the cut, or the start of the batch that contains it
-    int64_t records;                     // from there on
+    int64_t records;                     // from the cut on
 };
 
 static ox_step aside_read(struct ox_seq *s);
@@ -38,13 +37,13 @@ static void aside_report(const struct aside *a)
     struct oxk_mirror_record_row *row = &c->row;
     if (strstr(row->divergent_topic, a->name))
         return;
-    bool continues = row->divergent_from >= c->partition->end && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
+    bool continues = row->divergent_from == c->partition->end && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
     OX_CLEANUP(ox_free_ptr)
     char *names = continues ? ox_asprintf("%s,%s", a->name, row->divergent_topic) : ox_strdup(a->name);
     row_set_text(&row->divergent_topic, names);
     row->divergent_records = a->records + (continues ? row->divergent_records : 0);
     row->divergent_to = continues ? row->divergent_to : c->partition->end;
-    row->divergent_from = OX_MAX(a->from, c->partition->start);
+    row->divergent_from = OX_MAX(c->cut_from, c->partition->start);
     row->state_epoch++;
     c->worker->metrics[METRIC_DIVERGENT_RECORDS].value += a->records;
     ox_warn(c->worker->all->log, "mirror.diverged",
@@ -61,7 +60,7 @@ static ox_step aside_write(struct ox_seq *s)
         struct ox_kbatch b;
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(a->read.batches[i]), &b) == OX_OK);
         if (ox_kbatch_end(&b) > a->copy->cut) {
-            a->from = OX_MIN(a->from, b.base_offset);
+            a->copy->cut_from = OX_MIN(a->copy->cut_from, b.base_offset);
             a->records += b.attributes & OX_KBATCH_CONTROL ? 0 : b.count;
         }
         if (b.base_offset < tail)
@@ -153,6 +152,5 @@ void copy_keep_aside(struct copy *c, struct ox_op *op)
 {
     struct aside *a = ox_malloc(sizeof *a);
     a->copy = c;
-    a->from = c->cut;
     ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_create, aside_done);
 }

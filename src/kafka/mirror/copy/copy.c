@@ -126,7 +126,7 @@ static void copy_cut(struct copy *c, int64_t offset, bool rewinds)
 {
     fetcher_leave(c);
     check_abandon(c);
-    c->cut = offset;
+    c->cut = c->cut_from = offset;
     c->recent_to = 0;
     c->rewinds = rewinds;
     c->recopies &= offset > 0; // a second copy that fails too waits for the operator
@@ -341,17 +341,20 @@ static void copy_rewound(struct copy *c)
     c->rewinds = false;
 }
 
+// Below the source's log start, a group would be out of range, and its consumers might go to the end.
 static void copy_rewind_groups(struct copy *c)
 {
+    int64_t offset = OX_MAX(c->cut_from, c->seen_start);
     struct ox_op *op = copy_wait(c, "lower the offsets of the groups", copy_rewound);
-    ox_kafka_rewind_groups(c->worker->all->server, op, c->row.topic, c->key.id, c->key.partition, c->cut);
+    ox_kafka_rewind_groups(c->worker->all->server, op, c->row.topic, c->key.id, c->key.partition, offset);
 }
 
 // The groups come before the truncation, because nothing would show after a crash that they are still due.
 static void copy_align(struct copy *c)
 {
     if (c->cut < 0) {
-        c->cut = plan_keep(c->planned, c->row.partition);
+        c->cut = c->cut_from = plan_keep(c->planned, c->row.partition);
+        c->seen_start = 0; // no fetch of this run has shown it
         c->rewinds = true;
     }
     if (c->partition->end <= c->cut) {

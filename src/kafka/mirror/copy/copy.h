@@ -87,7 +87,8 @@ struct copy {
     bool report_due, in_report;
     uint64_t reported; // row_digest at the last report
     int64_t cut;       // the offset to truncate to, or -1
-    bool rewinds;      // the groups beyond the cut have yet to be lowered to it
+    int64_t cut_from;  // `cut`, or the start of the batch that contains it once that has been set aside
+    bool rewinds;      // the groups beyond `cut_from` have yet to be lowered
     bool recopies;     // the operator has asked to set aside what made the partition fail
     int64_t attempt;   // the topic's count of recoveries, as last seen
     int64_t kept_from; // the truncation point from which the records have been set aside, or -1

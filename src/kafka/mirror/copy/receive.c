@@ -273,6 +273,7 @@ static void listing_take(struct copy *c, const struct listing *l)
         c->row.source_start = c->row.skipped_to = in->offset;
         copy_trouble(c, survey_error_text(OX_KAFKA_OFFSET_OUT_OF_RANGE));
     } else if (c->out_of_range) {
+        c->seen_start = in->offset;
         copy_diverged(c, 0);
     }
 }
