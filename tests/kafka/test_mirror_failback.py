@@ -143,7 +143,6 @@ def test_verify_skips_what_the_source_deletes_meanwhile(sites):
 
 
 @pytest.mark.soak
-@pytest.mark.soak
 def test_a_wait_ends_if_the_groups_cannot_be_listed(sites):
     source = Log(sites[0], "t").create().write(range(15))
     with socket.socket() as closed, MetadataEditor(sites[0].kafka_port) as link:
@@ -191,6 +190,12 @@ def test_a_failback_lowers_a_group_that_the_peer_never_knew(sites):
     assert original.committed("only here") == 15
 
 
+def back_up(broker, backup):
+    broker.stop()
+    shutil.copytree(broker.data, backup)
+    broker.start()
+
+
 def restore(broker, backup):
     broker.stop()
     shutil.rmtree(broker.data)
@@ -210,9 +215,7 @@ def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path
     """The shorter source ends inside the copy's second batch, so the copy is cut in two steps."""
     a = sites[0]
     original, copy, forward, _ = mirrored(sites)
-    a.stop()
-    shutil.copytree(a.data, tmp_path / "backup")
-    a.start()
+    back_up(a, tmp_path / "backup")
     converge(original.write([15]).write(range(16, 25)), copy)
     forward.ctl("pause", "--all-topics")
     restore(a, tmp_path / "backup")
@@ -234,9 +237,7 @@ def test_a_source_that_was_restored_from_a_backup_fails_the_copy(sites, tmp_path
 def test_a_group_is_lowered_to_the_start_of_the_batch_that_is_cut(sites, tmp_path):
     a = sites[0]
     original, copy, forward, _ = mirrored(sites)
-    a.stop()
-    shutil.copytree(a.data, tmp_path / "backup")
-    a.start()
+    back_up(a, tmp_path / "backup")
     converge(original.write(range(15, 25), linger_ms=60_000), copy)
     copy.commit(25, "only here")
     forward.ctl("pause", "--all-topics")
@@ -246,37 +247,95 @@ def test_a_group_is_lowered_to_the_start_of_the_batch_that_is_cut(sites, tmp_pat
     assert copy.committed("only here") == 15
 
 
+COMPACTED = {"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": 0}
+
+
+def fill(broker, numbers, batch=1):
+    records = ({"key": b"%d" % n, "value": b"%d" % n} for n in numbers)
+    write(broker.bootstrap, "t", records, batch_num_messages=batch, linger_ms=60_000 if batch > 1 else 0)
+
+
+def compact(broker, entries):
+    def done():
+        log = "persistent/public/default/t-partition-0"
+        broker.rest("PUT", f"{log}/compaction")
+        return broker.must("GET", f"{log}/internalStats").json()["compactedLedger"]["entries"] == entries
+
+    until(done, "the compaction")
+
+
 def test_all_records_of_a_compacted_copy_are_reported_when_they_are_moved_aside(sites, tmp_path):
     """The copy is cut to the start at the first difference, so an earlier one is never looked for."""
     a, b, _ = sites
-    original = Log(a, "t").create(1, {"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": 0})
-
-    def fill(numbers):
-        write(a.bootstrap, "t", ({"key": b"%d" % n, "value": b"%d" % n} for n in numbers), batch_num_messages=1)
-
-    fill(range(5))
+    original = Log(a, "t").create(1, COMPACTED)
+    fill(a, range(5))
     assert original.trim(2) == 0
-    a.stop()
-    shutil.copytree(a.data, tmp_path / "backup")
-    a.start()
-    fill(range(5, 15))
+    back_up(a, tmp_path / "backup")
+    fill(a, range(5, 15))
     forward = Mirror(b).create(a)
     copy = forward.add(original)
     forward.ctl("pause", "--all-topics")
-
-    def compacted():
-        log = "persistent/public/default/t-partition-0"
-        b.rest("PUT", f"{log}/compaction")
-        return b.must("GET", f"{log}/internalStats").json()["compactedLedger"]["entries"] == 13
-
     b.restart()  # closes the ledger
-    until(compacted, "the compaction of the copy")
+    compact(b, 13)
     copy.commit(10, "only here")
     restore(a, tmp_path / "backup")
-    fill(range(100, 107))
+    fill(a, range(100, 107))
     recover(forward)
     assert values(copy) == values(original)
     shown = forward.wait(original, lag=0)
     assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (2, 15, 13)
     assert values(Log(b, shown["divergentTopic"])) == [*range(2, 15)]
     assert copy.committed("only here") == 2
+
+
+def test_a_compaction_that_passes_a_pending_cut_moves_the_cut_to_the_start(sites, tmp_path):
+    a, b, _ = sites
+    original = Log(a, "t").create(1, COMPACTED)
+    fill(a, range(5))
+    back_up(a, tmp_path / "backup")
+    fill(a, range(5, 15))
+    forward = Mirror(b).create(a, refresh_ms=3_600_000)
+    copy = forward.add(original)
+    forward.ctl("pause", "--all-topics")
+    b.restart()  # closes the ledger
+    copy.commit(10, "only here")
+    restore(a, tmp_path / "backup")
+    fill(a, range(100, 107))
+    limit = "namespaces/public/default/maxTopicsPerNamespace"
+    b.must("POST", limit, "1")
+    forward.ctl("resume", "--all-topics")
+    forward.ctl("watch", "--until-caught-up", status=1)
+    forward.ctl("recover", "--all-topics", "--truncate")
+    until(lambda: "cannot move the divergent records aside" in forward.ctl("describe"), "a cut that has to wait")
+    compact(b, 15)
+    b.must("DELETE", limit)
+    until(lambda: values(copy) == values(original), "the second copy")
+    shown = forward.wait(original, lag=0)
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (0, 15, 15)
+    assert copy.committed("only here") == 0
+
+
+@pytest.mark.parametrize("shared", [10, 5], ids=["one cut", "two cuts"])
+def test_a_cut_after_a_hole_continues_before_the_hole(sites, tmp_path, shared):
+    """The copy has the offsets 0 to 9, and one batch with 15 to 24. The restored source ends at 20."""
+    a, b, _ = sites
+    original = Log(a, "t").create(1, COMPACTED)
+    fill(a, range(shared))
+    back_up(a, tmp_path / "backup")
+    fill(a, range(shared, 15))
+    fill(a, range(10, 20), batch=10)
+    a.restart()  # closes the ledger
+    compact(a, 11)
+    forward = Mirror(b).create(a)
+    copy = forward.add(original)
+    copy.commit(25, "only here")
+    forward.ctl("pause", "--all-topics")
+    restore(a, tmp_path / "backup")
+    fill(a, range(100, 120 - shared))
+    recover(forward)
+    assert values(copy) == values(original)
+    shown = forward.wait(original, lag=0)
+    asides = shown["divergentTopic"].split(",")
+    assert [value for name in asides for value in values(Log(b, name))] == [*range(shared, 20)]
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (shared, 25, 20 - shared)
+    assert copy.committed("only here") == shared

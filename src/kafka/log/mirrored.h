@@ -36,8 +36,12 @@ int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox
 // The end that a truncation to `offset` leaves at most. It is 0 if no record before the offset is left, or if
 // compaction has passed the offset and may have dropped records before it in favour of records after it.
 int64_t ox_partition_truncation_point(const struct ox_partition *p, int64_t offset);
-// Removes the batches that end after that point from a read-only partition, atomically, and unloads the topic. The
-// caller must get the partition again and check its end. Errors: BUSY (try again), TOPIC_FENCED, those of the stores.
+// Finds the end that a truncation to a `point` above 0 would leave: that of the last batch that it keeps. It is lower
+// than `point` if that lies inside a batch or after unused offsets. Errors: as for ox_partition_truncate.
+void ox_partition_find_truncated_end(struct ox_partition *p, struct ox_op *op, int64_t point, int64_t *end);
+// Removes the batches that end after the truncation point from a read-only partition, atomically, and unloads the
+// topic. The caller must get the partition again and check its end. Errors: BUSY (try again), TOPIC_FENCED, those of
+// the stores.
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset);
 
 #endif

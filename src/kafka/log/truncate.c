@@ -19,6 +19,7 @@ struct truncation {
     struct ox_ml_read read;
     struct ox_ml_property cut_from;
     int64_t offset;
+    int64_t *found_end; // if set, the replay only finds the end, and nothing is cut off
     struct log_state state;
     struct ox_pos last, horizon; // of the partition at the start
     bool whole;                  // the replay began at the first entry that is not compacted
@@ -140,6 +141,15 @@ static ox_step truncation_roll(struct ox_seq *s)
 
 // ---- rebuilding the state
 
+static ox_step replay_finish(struct ox_seq *s)
+{
+    struct truncation *t = truncation_of(s);
+    if (!t->found_end)
+        return truncation_roll(s);
+    *t->found_end = t->state.end;
+    return OX_FINISH(s, OX_OK);
+}
+
 // Starts from the state before a span. It has no producers, so no transaction may be open there.
 static ox_step replay_start(struct truncation *t, bool whole)
 {
@@ -176,7 +186,7 @@ static ox_step replay_apply(struct ox_seq *s)
     bool transactional = false;
     if (s->err == OX_E_NO_ENTRY && t->partition->pub.topic->ml->lost.count > 0) { // the log's end was given up
         s->err = OX_OK;
-        return OX_GOTO(s, truncation_roll);
+        return OX_GOTO(s, replay_finish);
     }
     if (s->err)
         return OX_FINISH(s, s->err);
@@ -196,7 +206,7 @@ static ox_step replay_apply(struct ox_seq *s)
         log_state_apply(&t->state, &e, entry->pos, entry->data.len);
     }
     ox_ml_read_fini(&t->read);
-    return transactional && !t->whole ? replay_start(t, true) : OX_GOTO(s, replay_read);
+    return transactional && !t->whole && !t->found_end ? replay_start(t, true) : OX_GOTO(s, replay_read);
 }
 
 static ox_step replay_read(struct ox_seq *s)
@@ -204,8 +214,8 @@ static ox_step replay_read(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!partition_is_open(t->partition))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if ((t->passed && t->whole) || ox_pos_cmp(t->read.next, t->last) > 0)
-        return OX_GOTO(s, truncation_roll);
+    if ((t->passed && (t->whole || t->found_end)) || ox_pos_cmp(t->read.next, t->last) > 0)
+        return OX_GOTO(s, replay_finish);
     t->read = (struct ox_ml_read){.from = t->read.next, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &t->read.op, "partition.replay");
     ox_mledger_read(t->partition->pub.topic->ml, &t->read);
@@ -231,6 +241,8 @@ static ox_step truncation_start(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     const struct ox_partition *p = &t->partition->pub;
     char end[24];
+    if (t->found_end)
+        return replay_start(t, false);
     if (p->end <= partition_cut_from(p))
         return truncation_rebuild(s);
     snprintf(end, sizeof end, "%lld", (long long)p->end);
@@ -253,7 +265,7 @@ static void truncation_done(struct ox_seq *s, enum ox_err err)
     ox_topic_put(topic);
 }
 
-void ox_partition_truncate(struct ox_partition *pub, struct ox_op *op, int64_t offset)
+static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t offset, int64_t *found_end)
 {
     struct partition *p = PARTITION_OF(pub);
     ox_op_begin(op);
@@ -264,9 +276,21 @@ void ox_partition_truncate(struct ox_partition *pub, struct ox_op *op, int64_t o
     struct truncation *t = ox_malloc(sizeof *t);
     *t = (struct truncation){.partition = p, .op = op, .last = p->state.last, .horizon = p->cleaned.horizon};
     t->offset = ox_partition_truncation_point(pub, offset);
+    t->found_end = found_end;
     log_state_init(&t->state);
     ox_topic_hold(pub->topic);
     ox_topic_pin(pub->topic);
     ox_mledger_hold_trim(pub->topic->ml);
     ox_seq_start(&t->seq, partition_loop(p), "partition.truncate", truncation_start, truncation_done);
+}
+
+void ox_partition_find_truncated_end(struct ox_partition *p, struct ox_op *op, int64_t point, int64_t *end)
+{
+    OX_ASSERT(ox_partition_truncation_point(p, point) > 0);
+    truncation_begin(p, op, point, end);
+}
+
+void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset)
+{
+    truncation_begin(p, op, offset, NULL);
 }

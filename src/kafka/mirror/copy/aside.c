@@ -16,11 +16,12 @@ struct aside {
     char *name;
     struct ox_topic_name stored;
     struct ox_kv configs;
+    struct ox_op find;
     struct ox_mirror_topic_edit edit;
     struct ox_partition_get get;
     struct ox_partition_read read;
     struct ox_partition_append *appends; // one for each batch of `read`
-    int64_t records;                     // from the cut on
+    int64_t records;                     // in the batches that end after the cut
 };
 
 static ox_step aside_read(struct ox_seq *s);
@@ -59,10 +60,8 @@ static ox_step aside_write(struct ox_seq *s)
     for (size_t i = 0; i < a->read.count; i++) {
         struct ox_kbatch b;
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(a->read.batches[i]), &b) == OX_OK);
-        if (ox_kbatch_end(&b) > a->copy->cut) {
-            a->copy->cut_from = OX_MIN(a->copy->cut_from, b.base_offset);
-            a->records += b.attributes & OX_KBATCH_CONTROL ? 0 : b.count;
-        }
+        if (ox_kbatch_end(&b) > a->copy->cut && !(b.attributes & OX_KBATCH_CONTROL))
+            a->records += b.count;
         if (b.base_offset < tail)
             continue;
         a->appends[i] = (struct ox_partition_append){.origin = OX_FROM_MIRROR, .batch = a->read.batches[i], .follows = tail};
@@ -121,7 +120,6 @@ static ox_step aside_create(struct ox_seq *s)
     const struct ox_partition *p = a->copy->partition;
     if (p->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    a->copy->kept_from = ox_partition_truncation_point(p, a->copy->cut);
     a->read.next = OX_MAX(a->copy->kept_from, p->start);
     if (a->read.next >= p->end)
         return OX_FINISH(s, OX_OK);
@@ -132,6 +130,18 @@ static ox_step aside_create(struct ox_seq *s)
     ox_seq_bind(s, &a->edit.op, "mirror.aside.create");
     ox_mirror_topic_edit(a->copy->worker->all->server, &a->edit);
     return OX_THEN(s, aside_load);
+}
+
+static ox_step aside_start(struct ox_seq *s)
+{
+    struct aside *a = aside_of(s);
+    struct copy *c = a->copy;
+    c->kept_from = ox_partition_truncation_point(c->partition, c->cut);
+    if (c->kept_from == 0)
+        return aside_create(s);
+    ox_seq_bind(s, &a->find, "mirror.aside.find");
+    ox_partition_find_truncated_end(c->partition, &a->find, c->kept_from, &c->cut_from);
+    return OX_THEN(s, aside_create);
 }
 
 static void aside_done(struct ox_seq *s)
@@ -152,5 +162,5 @@ void copy_keep_aside(struct copy *c, struct ox_op *op)
 {
     struct aside *a = ox_malloc(sizeof *a);
     a->copy = c;
-    ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_create, aside_done);
+    ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_start, aside_done);
 }

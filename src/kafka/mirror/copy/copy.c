@@ -360,6 +360,8 @@ static void copy_align(struct copy *c)
     if (c->partition->end <= c->cut) {
         c->cut = -1;
         copy_set_stage(c, (enum copy_stage)OX_MAX(c->row.stage, STAGE_ALIGNED));
+    } else if (c->row.stage != STAGE_NEW && c->cut > 0 && ox_partition_truncation_point(c->partition, c->cut) == 0) {
+        copy_cut(c, 0, true); // compaction has passed the cut since copy_diverged chose it
     } else if (!copy_knows_last_batch(c)) {
         copy_read_last_batch(c);
     } else if (c->kept_from != ox_partition_truncation_point(c->partition, c->cut)) {
