@@ -247,7 +247,7 @@ def test_a_group_is_lowered_to_the_start_of_the_batch_that_is_cut(sites, tmp_pat
     assert copy.committed("only here") == 15
 
 
-COMPACTED = {"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": 0}
+COMPACTED = {"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": 1}  # compacted only on request
 
 
 def fill(broker, numbers, batch=1):
@@ -309,9 +309,9 @@ def test_a_compaction_that_passes_a_pending_cut_moves_the_cut_to_the_start(sites
     until(lambda: "cannot move the divergent records aside" in forward.ctl("describe"), "a cut that has to wait")
     compact(b, 15)
     b.must("DELETE", limit)
-    until(lambda: values(copy) == values(original), "the second copy")
-    shown = forward.wait(original, lag=0)
-    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (0, 15, 15)
+    shown = forward.wait(original, divergentTo=15)
+    assert (shown["divergentFrom"], shown["divergentRecords"]) == (0, 15)
+    converge(original, copy)
     assert copy.committed("only here") == 0
 
 
