@@ -21,7 +21,7 @@ bool ox_sim_disk_flip(struct ox_sim_node *node, const char *path, uint64_t offse
 uint64_t ox_sim_disk_flips(const struct ox_sim_node *node);
 
 enum ox_sim_disk_op { OX_SIM_DISK_WRITE, OX_SIM_DISK_SYNC, OX_SIM_DISK_READ };
-// Makes the nth operation of that kind from now (1 = the next) fail once with IO, with the effects described at struct ox_sim_faults. A write that syncs counts as
+// Makes the nth operation of that kind from now (1 = the next, 0 = none) fail once with IO, with the effects described at struct ox_sim_faults. A write that syncs counts as
 // both; if its sync part fails, the write is in the cache and dropped.
 void ox_sim_disk_fail(struct ox_sim_node *node, enum ox_sim_disk_op kind, uint32_t nth);
 

@@ -470,6 +470,8 @@ void world_heal(struct world *w)
     w->healed = true;
     ox_sim_arm(w->broker_node, NULL, 0, OX_SIM_CRASH_PROCESS);
     memset(ox_sim_faults(w->sim), 0, sizeof *ox_sim_faults(w->sim));
+    for (enum ox_sim_disk_op kind = OX_SIM_DISK_WRITE; kind <= OX_SIM_DISK_READ; kind++)
+        ox_sim_disk_fail(w->broker_node, kind, 0); // cancels a failure that is still waiting for its operation
     ox_sim_disk_set_capacity(w->broker_node, UINT64_C(1) << 40);
     ox_sim_net_heal(w->sim);
     if (w->bookies)
