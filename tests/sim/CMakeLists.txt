@@ -16,6 +16,7 @@ target_link_libraries(oxsim PRIVATE sim_cluster sim_cutover sim_disaster sim_gue
 ox_test(NAME sim.seeds LABELS release TIMEOUT 300 SERIAL COMMAND oxsim --seeds 1-1000 --jobs 2)
 ox_test(NAME sim.pending_disk_fault LABELS release COMMAND oxsim --seeds 1798345078-1798345078)
 ox_test(NAME sim.bookies LABELS release TIMEOUT 300 COMMAND oxsim --bookies --seeds 1-200)
+ox_test(NAME sim.bookies.ack_between_ledgers LABELS release COMMAND oxsim --bookies --seeds 1798345166-1798345166)
 ox_test(NAME sim.cluster LABELS release TIMEOUT 300 COMMAND oxsim --cluster --seeds 1-60)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --seeds 1-60)

@@ -77,6 +77,14 @@ static void lie_redeliver(struct load_member *x)
     member_asked(x);
 }
 
+// After a switch of the storage, ledger ids continue above 2^32. A lower id can then lie inside the log, where a
+// cumulative acknowledgement takes effect.
+static void lie_ack_nowhere(struct load_member *x, const struct ox_message_id *id)
+{
+    bool may_be_inside = id->ledger > 0 && id->ledger <= UINT32_MAX;
+    ox_client_consumer_ack_raw(x->client, id, load_chance(x->group->topic->load, 500) && !may_be_inside, NULL, 0);
+}
+
 void group_lie(struct load_member *x)
 {
     struct workload *load = x->group->topic->load;
@@ -86,7 +94,7 @@ void group_lie(struct load_member *x)
     case 1: lie_ack(x); break;
     case 2: lie_ack_set(x); break;
     case 3: lie_redeliver(x); break;
-    case 4: ox_client_consumer_ack_raw(x->client, &nowhere, load_chance(load, 500), NULL, 0); break;
+    case 4: lie_ack_nowhere(x, &nowhere); break;
     case 5: ox_client_consumer_ack_raw(x->client, &nowhere, false, (uint64_t[]){3}, 1); break;
     default: break;
     }
