@@ -5,6 +5,7 @@ the process dies, `check` holds a new one against the promises: a send with a re
 was acknowledged with an answer does not come again; what was not acknowledged comes.
 """
 import random
+import time
 
 from oxbowd import CRASH_STATUS
 from rawpulsar import Closed, Connection
@@ -14,6 +15,7 @@ SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1048576", "managedLedgerMaxE
             "managedLedgerCursorMaxEntriesPerLedger=10", "managedLedgerDefaultMarkDeleteRateLimit=0", "storeCompactionRateMBPerSecond=1000")
 HELD, TRIMMED, DOOMED = "held", "trimmed", "doomed"
 BODY_BYTES = 60000
+SERVICE_NOT_READY = 6
 NOISE = random.Random(1).randbytes(1 << 17)
 
 
@@ -58,19 +60,28 @@ class Session:
         self.raw = Connection("127.0.0.1", story.broker.port)
         assert self.raw.connect().name == "connected"
 
-    def ask(self, name, **values):
-        """Sends a request and takes frames until its answer comes."""
+    def ask(self, name, tries=100, **values):
+        """Sends a request and takes frames until its answer comes.
+
+        A topic cannot load while a storage move seals its log. Like a real client, the session then asks again.
+        """
         self.requests += 1
         self.raw.send(name, request_id=self.requests, **values)
         while True:
-            got = self.take()
+            got = self.raw.receive()
+            if tries and got.name == "error" and got["error"] == SERVICE_NOT_READY and "is in use" in got["message"]:
+                time.sleep(0.1)
+                return self.ask(name, tries - 1, **values)
+            self.note(got)
             if got.get("request_id") == self.requests:
                 assert got.error() is None, got
                 return got
 
     def take(self):
-        """Takes one frame and notes what it promises."""
-        got = self.raw.receive()
+        self.note(self.raw.receive())
+
+    def note(self, got):
+        """Notes what a frame promises."""
         if got.name == "send_receipt":
             topic, seq = self.waiting.pop(("send", got["producer_id"], got["sequence_id"]))
             self.story.promises[topic].sent.add(seq)
@@ -82,7 +93,6 @@ class Session:
             self.messages.setdefault(got["consumer_id"], []).append((got["message_id"], got.payload))
         else:
             assert got.name not in ("send_error", "error"), got
-        return got
 
     def settle(self):
         while self.waiting:
