@@ -8,11 +8,12 @@ import struct
 import time
 
 import pytest
+from confluent_kafka import Producer
 from link import Link
 from mirroring import Log, Mirror, converge, until
 from oxbowd import checked_broker
 from protocol import Codec
-from records import read, write
+from records import DEADLINE, client_config, read, write
 
 
 @pytest.fixture
@@ -46,6 +47,30 @@ def test_a_failback_sets_divergent_records_aside(sites):
     sites[0].restart("kill")
     back.fail_over()
     assert values(original.write([25])) == [*range(26)]
+
+
+def test_a_failback_sets_a_transaction_aside_that_was_committed_after_the_failover(sites):
+    """The failover has aborted it, so the failback aborts it here too, although only its marker is beyond the cut."""
+    original, copy, forward, back = mirrored(sites)
+    settings = {"transaction_timeout_ms": 600_000}
+    late, never = (Producer(client_config(original.bootstrap, transactional_id=n, **settings)) for n in "ab")
+    for producer, numbers in (never, [15]), (late, [16, 17]):
+        producer.init_transactions(DEADLINE)
+        producer.begin_transaction()
+        for n in numbers:
+            producer.produce("t", str(n))
+        assert producer.flush(DEADLINE) == 0
+    forward.wait(copy, openTransactions=2)
+    until(lambda: copy.batches() == original.batches(), "the copy of both transactions")
+    forward.fail_over()
+    late.commit_transaction(DEADLINE)
+    never.abort_transaction(DEADLINE)
+    until(lambda: values(original) == [*range(15), 16, 17], "both markers")
+    converge(copy, back.add(copy))
+    assert values(original) == [*range(15)]
+    shown = back.wait(original, lag=0)
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (16, 20, 2)
+    assert values(Log(sites[0], shown["divergentTopic"])) == [16, 17]
 
 
 def test_a_topic_moves_back_and_forth(sites):

@@ -36,9 +36,14 @@ int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox
 // The end that a truncation to `offset` leaves at most. It is 0 if no record before the offset is left, or if
 // compaction has passed the offset and may have dropped records before it in favour of records after it.
 int64_t ox_partition_truncation_point(const struct ox_partition *p, int64_t offset);
-// Finds the end that a truncation to a `point` above 0 would leave: that of the last batch that it keeps. It is lower
-// than `point` if that lies inside a batch or after unused offsets. Errors: as for ox_partition_truncate.
-void ox_partition_find_truncated_end(struct ox_partition *p, struct ox_op *op, int64_t point, int64_t *end);
+
+struct ox_truncation_effect {
+    int64_t end;         // of the last batch that is kept: below the point if that is inside a batch or after a hole
+    int64_t undone_from; // the start of the oldest transaction that loses its commit marker, or INT64_MAX
+};
+// Finds out what a truncation to a `point` above 0 would do. Errors: as for ox_partition_truncate.
+void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, int64_t point,
+                                     struct ox_truncation_effect *effect);
 // Removes the batches that end after the truncation point from a read-only partition, atomically, and unloads the
 // topic. The caller must get the partition again and check its end. Errors: BUSY (try again), TOPIC_FENCED, those of
 // the stores.

@@ -19,7 +19,7 @@ struct truncation {
     struct ox_ml_read read;
     struct ox_ml_property cut_from;
     int64_t offset;
-    int64_t *found_end; // if set, the replay only finds the end, and nothing is cut off
+    struct ox_truncation_effect *preview; // if set, the replay fills it in, and nothing is cut off
     struct log_state state;
     struct ox_pos last, horizon; // of the partition at the start
     bool whole;                  // the replay began at the first entry that is not compacted
@@ -141,12 +141,27 @@ static ox_step truncation_roll(struct ox_seq *s)
 
 // ---- rebuilding the state
 
+// True if the whole log has a commit marker for a transaction that is open at the cut.
+static bool replay_undoes(const struct truncation *t, const struct ox_partition_producer *open)
+{
+    const struct kproducers *all = &t->partition->state.producers;
+    const struct kproducer *now = kproducers_find(all, open->id);
+    int64_t start = open->transaction_start;
+    for (const struct aborted *a = NULL; (a = aborted_next(all, start, start + 1, a));)
+        if (a->id.producer_id == open->id)
+            return false;
+    return !now || now->info.transaction_start != start;
+}
+
 static ox_step replay_finish(struct ox_seq *s)
 {
     struct truncation *t = truncation_of(s);
-    if (!t->found_end)
+    if (!t->preview)
         return truncation_roll(s);
-    *t->found_end = t->state.end;
+    *t->preview = (struct ox_truncation_effect){t->state.end, INT64_MAX};
+    for (struct kproducer *p; (p = kproducers_oldest_open(&t->state.producers)); kproducers_remove(&t->state.producers, p))
+        if (replay_undoes(t, &p->info))
+            t->preview->undone_from = OX_MIN(t->preview->undone_from, p->info.transaction_start);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -206,7 +221,7 @@ static ox_step replay_apply(struct ox_seq *s)
         log_state_apply(&t->state, &e, entry->pos, entry->data.len);
     }
     ox_ml_read_fini(&t->read);
-    return transactional && !t->whole && !t->found_end ? replay_start(t, true) : OX_GOTO(s, replay_read);
+    return transactional && !t->whole ? replay_start(t, true) : OX_GOTO(s, replay_read);
 }
 
 static ox_step replay_read(struct ox_seq *s)
@@ -214,7 +229,7 @@ static ox_step replay_read(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!partition_is_open(t->partition))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if ((t->passed && (t->whole || t->found_end)) || ox_pos_cmp(t->read.next, t->last) > 0)
+    if ((t->passed && t->whole) || ox_pos_cmp(t->read.next, t->last) > 0)
         return OX_GOTO(s, replay_finish);
     t->read = (struct ox_ml_read){.from = t->read.next, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &t->read.op, "partition.replay");
@@ -241,9 +256,7 @@ static ox_step truncation_start(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     const struct ox_partition *p = &t->partition->pub;
     char end[24];
-    if (t->found_end)
-        return replay_start(t, false);
-    if (p->end <= partition_cut_from(p))
+    if (t->preview || p->end <= partition_cut_from(p))
         return truncation_rebuild(s);
     snprintf(end, sizeof end, "%lld", (long long)p->end);
     ox_seq_bind(s, &t->cut_from.op, "partition.note_end");
@@ -265,7 +278,7 @@ static void truncation_done(struct ox_seq *s, enum ox_err err)
     ox_topic_put(topic);
 }
 
-static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t offset, int64_t *found_end)
+static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t offset, struct ox_truncation_effect *preview)
 {
     struct partition *p = PARTITION_OF(pub);
     ox_op_begin(op);
@@ -276,7 +289,7 @@ static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t
     struct truncation *t = ox_malloc(sizeof *t);
     *t = (struct truncation){.partition = p, .op = op, .last = p->state.last, .horizon = p->cleaned.horizon};
     t->offset = ox_partition_truncation_point(pub, offset);
-    t->found_end = found_end;
+    t->preview = preview;
     log_state_init(&t->state);
     ox_topic_hold(pub->topic);
     ox_topic_pin(pub->topic);
@@ -284,10 +297,11 @@ static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t
     ox_seq_start(&t->seq, partition_loop(p), "partition.truncate", truncation_start, truncation_done);
 }
 
-void ox_partition_find_truncated_end(struct ox_partition *p, struct ox_op *op, int64_t point, int64_t *end)
+void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, int64_t point,
+                                     struct ox_truncation_effect *effect)
 {
     OX_ASSERT(ox_partition_truncation_point(p, point) > 0);
-    truncation_begin(p, op, point, end);
+    truncation_begin(p, op, point, effect);
 }
 
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset)

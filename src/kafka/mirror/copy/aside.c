@@ -3,6 +3,9 @@
 // The name of that topic follows from the records, including the checksum of the last batch, so an interrupted attempt
 // is continued and other records at the same offsets get another topic. The name is also chosen so that
 // this broker owns the topic.
+//
+// A transaction that began before the cut and was committed after it is saved whole, because the source's marker may
+// abort it.
 #include "base/encoding/crc32c.h"
 #include "kafka/mirror/copy/copy.h"
 
@@ -10,18 +13,29 @@
 #define NAMES_MAX 100000u
 #define SHOWN_NAMES_BYTES_MAX 400u
 
+// The part of a transaction that lies before the cut.
+struct begun {
+    int64_t producer_id, first_offset, records;
+};
+
 struct aside {
     struct ox_seq seq;
     struct copy *copy;
     char *name;
     struct ox_topic_name stored;
     struct ox_kv configs;
-    struct ox_op find;
+    struct ox_op preview;
+    struct ox_truncation_effect effect;
     struct ox_mirror_topic_edit edit;
     struct ox_partition_get get;
     struct ox_partition_read read;
     struct ox_partition_append *appends; // one for each batch of `read`
-    int64_t records;                     // in the batches that end after the cut
+    int64_t records;                     // after the cut, and before it in transactions that lose their commit marker
+    int64_t undone_from;                 // the start of the oldest such transaction, or INT64_MAX
+    struct {
+        struct begun *items;
+        size_t count, cap;
+    } begun; // those whose marker has not been read yet
 };
 
 static ox_step aside_read(struct ox_seq *s);
@@ -38,18 +52,52 @@ static void aside_report(const struct aside *a)
     struct oxk_mirror_record_row *row = &c->row;
     if (strstr(row->divergent_topic, a->name))
         return;
-    bool continues = row->divergent_from == c->partition->end && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
+    int64_t end = c->partition->end, from = OX_MAX(OX_MIN(c->cut_from, a->undone_from), c->partition->start);
+    bool continues =
+        row->divergent_from <= end && end < row->divergent_to && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
     OX_CLEANUP(ox_free_ptr)
     char *names = continues ? ox_asprintf("%s,%s", a->name, row->divergent_topic) : ox_strdup(a->name);
     row_set_text(&row->divergent_topic, names);
     row->divergent_records = a->records + (continues ? row->divergent_records : 0);
-    row->divergent_to = continues ? row->divergent_to : c->partition->end;
-    row->divergent_from = OX_MAX(c->cut_from, c->partition->start);
+    row->divergent_to = continues ? row->divergent_to : end;
+    row->divergent_from = continues ? OX_MIN(from, row->divergent_from) : from;
     row->state_epoch++;
     c->worker->metrics[METRIC_DIVERGENT_RECORDS].value += a->records;
     ox_warn(c->worker->all->log, "mirror.diverged",
-            "mirror=%s topic=%s partition=%d from=%lld to=%lld records=%lld kept_in=%s", c->worker->mirror->name, row->topic,
-            row->partition, (long long)row->divergent_from, (long long)c->partition->end, (long long)a->records, a->name);
+            "mirror=%s topic=%s partition=%d from=%lld to=%lld records=%lld kept_in=%s", c->worker->mirror->name,
+            row->topic, row->partition, (long long)from, (long long)end, (long long)a->records, a->name);
+}
+
+static struct begun *aside_find_begun(struct aside *a, int64_t producer_id)
+{
+    for (size_t i = 0; i < a->begun.count; i++)
+        if (a->begun.items[i].producer_id == producer_id)
+            return &a->begun.items[i];
+    return NULL;
+}
+
+static void aside_count(struct aside *a, const struct ox_kbatch *b)
+{
+    bool is_cut = ox_kbatch_end(b) > a->copy->cut;
+    struct begun *t = aside_find_begun(a, b->producer_id);
+    struct ox_kmarker marker;
+    if (b->attributes & OX_KBATCH_CONTROL) {
+        if (!t || !ox_kmarker_parse(b, &marker))
+            return;
+        if (is_cut && marker.commit) {
+            a->records += t->records;
+            a->undone_from = OX_MIN(a->undone_from, t->first_offset);
+        }
+        *t = a->begun.items[--a->begun.count];
+    } else if (is_cut) {
+        a->records += b->count;
+    } else if (b->attributes & OX_KBATCH_TRANSACTIONAL) {
+        if (t)
+            t->records += b->count;
+        else
+            *OX_APPEND(a->begun.items, a->begun.count, a->begun.cap) =
+                (struct begun){b->producer_id, b->base_offset, b->count};
+    }
 }
 
 static ox_step aside_write(struct ox_seq *s)
@@ -60,8 +108,7 @@ static ox_step aside_write(struct ox_seq *s)
     for (size_t i = 0; i < a->read.count; i++) {
         struct ox_kbatch b;
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(a->read.batches[i]), &b) == OX_OK);
-        if (ox_kbatch_end(&b) > a->copy->cut && !(b.attributes & OX_KBATCH_CONTROL))
-            a->records += b.count;
+        aside_count(a, &b);
         if (b.base_offset < tail)
             continue;
         a->appends[i] = (struct ox_partition_append){.origin = OX_FROM_MIRROR, .batch = a->read.batches[i], .follows = tail};
@@ -120,7 +167,8 @@ static ox_step aside_create(struct ox_seq *s)
     const struct ox_partition *p = a->copy->partition;
     if (p->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    a->read.next = OX_MAX(a->copy->kept_from, p->start);
+    a->copy->cut_from = a->effect.end;
+    a->read.next = OX_MAX(OX_MIN(a->copy->kept_from, a->effect.undone_from), p->start);
     if (a->read.next >= p->end)
         return OX_FINISH(s, OX_OK);
     if (!aside_choose_name(a))
@@ -137,10 +185,12 @@ static ox_step aside_start(struct ox_seq *s)
     struct aside *a = aside_of(s);
     struct copy *c = a->copy;
     c->kept_from = ox_partition_truncation_point(c->partition, c->cut);
+    a->effect = (struct ox_truncation_effect){c->cut, INT64_MAX};
+    a->undone_from = INT64_MAX;
     if (c->kept_from == 0)
         return aside_create(s);
-    ox_seq_bind(s, &a->find, "mirror.aside.find");
-    ox_partition_find_truncated_end(c->partition, &a->find, c->kept_from, &c->cut_from);
+    ox_seq_bind(s, &a->preview, "mirror.aside.preview");
+    ox_partition_preview_truncation(c->partition, &a->preview, c->kept_from, &a->effect);
     return OX_THEN(s, aside_create);
 }
 
@@ -153,6 +203,7 @@ static void aside_done(struct ox_seq *s)
         ox_topic_put(a->get.partition->topic);
     ox_topic_name_fini(&a->stored);
     ox_kv_fini(&a->configs);
+    ox_free(a->begun.items);
     ox_free(a->appends);
     ox_free(a->name);
     ox_free(a);
