@@ -49,30 +49,6 @@ def test_a_failback_sets_divergent_records_aside(sites):
     assert values(original.write([25])) == [*range(26)]
 
 
-def test_a_failback_sets_a_transaction_aside_that_was_committed_after_the_failover(sites):
-    """The failover has aborted it, so the failback aborts it here too, although only its marker is beyond the cut."""
-    original, copy, forward, back = mirrored(sites)
-    settings = {"transaction_timeout_ms": 600_000}
-    late, never = (Producer(client_config(original.bootstrap, transactional_id=n, **settings)) for n in "ab")
-    for producer, numbers in (never, [15]), (late, [16, 17]):
-        producer.init_transactions(DEADLINE)
-        producer.begin_transaction()
-        for n in numbers:
-            producer.produce("t", str(n))
-        assert producer.flush(DEADLINE) == 0
-    forward.wait(copy, openTransactions=2)
-    until(lambda: copy.batches() == original.batches(), "the copy of both transactions")
-    forward.fail_over()
-    late.commit_transaction(DEADLINE)
-    never.abort_transaction(DEADLINE)
-    until(lambda: values(original) == [*range(15), 16, 17], "both markers")
-    converge(copy, back.add(copy))
-    assert values(original) == [*range(15)]
-    shown = back.wait(original, lag=0)
-    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (16, 20, 2)
-    assert values(Log(sites[0], shown["divergentTopic"])) == [16, 17]
-
-
 def test_a_topic_moves_back_and_forth(sites):
     idle, active, stopping, starting = mirrored(sites)
     for n in range(15, 20):
@@ -364,3 +340,50 @@ def test_a_cut_after_a_hole_continues_before_the_hole(sites, tmp_path, shared):
     assert [value for name in asides for value in values(Log(b, name))] == [*range(shared, 20)]
     assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (shared, 25, 20 - shared)
     assert copy.committed("only here") == shared
+
+
+def begin(log, name, numbers):
+    producer = Producer(client_config(log.bootstrap, transactional_id=name, transaction_timeout_ms=600_000))
+    producer.init_transactions(DEADLINE)
+    producer.begin_transaction()
+    for n in numbers:
+        producer.produce(log.name, str(n), str(n))
+    assert producer.flush(DEADLINE) == 0
+    return producer
+
+
+def test_a_failback_sets_a_transaction_aside_that_was_committed_after_the_failover(sites):
+    """The failover has aborted it, so the failback aborts it here too, although only its marker is beyond the cut."""
+    original, copy, forward, back = mirrored(sites)
+    aborted, committed = begin(original, "aborted", [15]), begin(original, "committed", [16, 17])
+    begin(original, "left open", [18])
+    converge(original, copy)
+    forward.fail_over()
+    committed.commit_transaction(DEADLINE)
+    aborted.abort_transaction(DEADLINE)
+    until(lambda: values(original) == [*range(15), 16, 17], "both markers")
+    original.write([100])
+    converge(copy, back.add(copy))
+    assert values(original) == [*range(15)]
+    shown = back.wait(original, lag=0)
+    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (16, 22, 3)
+    assert values(Log(sites[0], shown["divergentTopic"])) == [16, 17, 100]
+
+
+def test_a_failback_undoes_a_transaction_that_was_compacted_without_its_marker(sites):
+    a, b, _ = sites
+    original = Log(a, "t").create(1, COMPACTED)
+    fill(a, range(2))
+    forward, back = Mirror(b, "forward").create(a), Mirror(a, "back").create(b)
+    copy = forward.add(original)
+    producer = begin(original, "late", [2])
+    converge(original, copy)
+    forward.fail_over()
+    a.restart()  # closes the ledger
+    producer.commit_transaction(DEADLINE)
+    until(lambda: values(original) == [0, 1, 2], "the marker")
+    compact(a, 3)
+    converge(copy, back.add(copy))
+    assert values(original) == [0, 1]
+    shown = back.wait(original, lag=0)
+    assert shown["divergentRecords"] == 1 and values(Log(a, shown["divergentTopic"])) == [0, 1, 2]

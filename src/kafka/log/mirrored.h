@@ -40,6 +40,9 @@ int64_t ox_partition_truncation_point(const struct ox_partition *p, int64_t offs
 struct ox_truncation_effect {
     int64_t end;         // of the last batch that is kept: below the point if that is inside a batch or after a hole
     int64_t undone_from; // the start of the oldest transaction that loses its commit marker, or INT64_MAX
+    // Such a transaction may have been compacted, which cannot be undone. The caller must then truncate to 0, and the
+    // other members mean nothing.
+    bool needs_all;
 };
 // Finds out what a truncation to a `point` above 0 would do. Errors: as for ox_partition_truncate.
 void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, int64_t point,

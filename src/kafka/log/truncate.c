@@ -150,7 +150,7 @@ static bool replay_undoes(const struct truncation *t, const struct ox_partition_
     for (const struct aborted *a = NULL; (a = aborted_next(all, start, start + 1, a));)
         if (a->id.producer_id == open->id)
             return false;
-    return !now || now->info.transaction_start != start;
+    return !now || now->info.transaction_start < 0 || now->info.transaction_start > start;
 }
 
 static ox_step replay_finish(struct ox_seq *s)
@@ -158,7 +158,7 @@ static ox_step replay_finish(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!t->preview)
         return truncation_roll(s);
-    *t->preview = (struct ox_truncation_effect){t->state.end, INT64_MAX};
+    t->preview->end = t->state.end;
     for (struct kproducer *p; (p = kproducers_oldest_open(&t->state.producers)); kproducers_remove(&t->state.producers, p))
         if (replay_undoes(t, &p->info))
             t->preview->undone_from = OX_MIN(t->preview->undone_from, p->info.transaction_start);
@@ -194,6 +194,12 @@ static ox_step replay_start(struct truncation *t, bool whole)
     return OX_GOTO(&t->seq, replay_read);
 }
 
+// A replay does not see the transactions that compaction has passed, so any commit marker after the cut may end one.
+static bool replay_seeks_commit(const struct truncation *t)
+{
+    return t->preview && t->horizon.ledger >= 0;
+}
+
 // A transaction near or after the cut may have begun anywhere, so it makes the replay start over from the beginning.
 static ox_step replay_apply(struct ox_seq *s)
 {
@@ -213,6 +219,9 @@ static ox_step replay_apply(struct ox_seq *s)
         if (!t->passed && e.is_batch && e.batch.base_offset > t->state.end && t->state.end < t->partition->pub.start)
             kproducers_clear(&t->state.producers); // as the mirror did at this gap, which may have held their markers
         t->passed |= (e.is_batch ? ox_kbatch_end(&e.batch) : t->state.end + e.offsets) > t->offset;
+        struct ox_kmarker marker;
+        if (t->passed && replay_seeks_commit(t) && e.is_batch && ox_kmarker_parse(&e.batch, &marker) && marker.commit)
+            t->preview->needs_all = true;
         if (t->passed)
             continue;
         if (!t->begun) // the entry began a span, which must not merge with a compacted one before it
@@ -229,7 +238,7 @@ static ox_step replay_read(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!partition_is_open(t->partition))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if ((t->passed && t->whole) || ox_pos_cmp(t->read.next, t->last) > 0)
+    if ((t->passed && t->whole && !replay_seeks_commit(t)) || ox_pos_cmp(t->read.next, t->last) > 0)
         return OX_GOTO(s, replay_finish);
     t->read = (struct ox_ml_read){.from = t->read.next, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &t->read.op, "partition.replay");
@@ -301,6 +310,7 @@ void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, i
                                      struct ox_truncation_effect *effect)
 {
     OX_ASSERT(ox_partition_truncation_point(p, point) > 0);
+    *effect = (struct ox_truncation_effect){.undone_from = INT64_MAX};
     truncation_begin(p, op, point, effect);
 }
 

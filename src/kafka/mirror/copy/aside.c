@@ -30,8 +30,9 @@ struct aside {
     struct ox_partition_get get;
     struct ox_partition_read read;
     struct ox_partition_append *appends; // one for each batch of `read`
-    int64_t records;                     // after the cut, and before it in transactions that lose their commit marker
-    int64_t undone_from;                 // the start of the oldest such transaction, or INT64_MAX
+    struct ox_partition_append abort;
+    int64_t records;     // after the cut, and before it in transactions that lose their commit marker
+    int64_t undone_from; // the start of the oldest such transaction, or INT64_MAX
     struct {
         struct begun *items;
         size_t count, cap;
@@ -119,15 +120,35 @@ static ox_step aside_write(struct ox_seq *s)
     return OX_JOIN(s, aside_read);
 }
 
+// No coordinator knows this topic, and an open transaction would hide all later records from a committed reader.
+static ox_step aside_abort_open(struct ox_seq *s)
+{
+    struct aside *a = aside_of(s);
+    struct ox_partition *kept = a->get.partition;
+    const struct ox_partition_producer *p = NULL;
+    ox_buf_unref(&a->abort.batch);
+    if (s->err)
+        return OX_FINISH(s, s->err);
+    while ((p = ox_partition_next_producer(kept, p)) && p->transaction_start < 0)
+        continue;
+    if (!p) {
+        aside_report(a);
+        return OX_FINISH(s, OX_OK);
+    }
+    struct ox_buf marker = copy_abort_marker(a->copy, p, kept->end, OX_MAX(a->copy->last.leader_epoch, 0));
+    a->abort = (struct ox_partition_append){.origin = OX_FROM_MIRROR, .batch = marker, .follows = kept->end};
+    ox_seq_bind(s, &a->abort.op, "mirror.aside.abort");
+    ox_partition_append(kept, &a->abort);
+    return OX_WAIT(s, aside_abort_open);
+}
+
 static ox_step aside_read(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
     struct ox_partition *p = a->copy->partition;
     ox_partition_read_fini(&a->read);
-    if (!s->err && a->read.next >= p->end)
-        aside_report(a);
     if (s->err || a->read.next >= p->end)
-        return OX_FINISH(s, s->err);
+        return aside_abort_open(s);
     a->read = (struct ox_partition_read){.offset = a->read.next, .limit = p->end, .bytes_max = READ_BYTES};
     ox_seq_bind(s, &a->read.op, "mirror.aside.read");
     ox_partition_read(p, &a->read);
@@ -167,6 +188,10 @@ static ox_step aside_create(struct ox_seq *s)
     const struct ox_partition *p = a->copy->partition;
     if (p->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    if (a->effect.needs_all) { // the copy's next step asks again
+        a->copy->cuts_all = true;
+        return OX_FINISH(s, OX_OK);
+    }
     a->copy->cut_from = a->effect.end;
     a->read.next = OX_MAX(OX_MIN(a->copy->kept_from, a->effect.undone_from), p->start);
     if (a->read.next >= p->end)
@@ -184,8 +209,8 @@ static ox_step aside_start(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
     struct copy *c = a->copy;
-    c->kept_from = ox_partition_truncation_point(c->partition, c->cut);
-    a->effect = (struct ox_truncation_effect){c->cut, INT64_MAX};
+    c->kept_from = copy_truncation_point(c);
+    a->effect = (struct ox_truncation_effect){.end = c->cut, .undone_from = INT64_MAX};
     a->undone_from = INT64_MAX;
     if (c->kept_from == 0)
         return aside_create(s);

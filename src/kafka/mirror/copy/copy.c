@@ -239,7 +239,7 @@ static void copy_unload(struct copy *c)
     c->cut = c->kept_from = c->audited_end = c->watched_from = c->leader.node = -1;
     c->last = (struct ox_kbatch){.last_offset_delta = -1};
     c->transaction_end = c->cleared_to = c->confirmed_ms = 0;
-    c->fenced = c->report_due = c->in_report = c->wants_leader = c->out_of_range = false;
+    c->fenced = c->report_due = c->in_report = c->wants_leader = c->out_of_range = c->cuts_all = false;
 }
 
 static void copy_last_arrived(struct ox_op *op)
@@ -266,21 +266,24 @@ static void copy_read_last_batch(struct copy *c)
 
 // ---- failing over
 
+struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_producer *p, int64_t offset, int32_t epoch)
+{
+    struct ox_kmarker marker = {p->id, p->epoch, OX_MAX(p->coordinator_epoch, 0), false};
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf bytes = ox_kmarker_build(&marker, (int64_t)ox_wall_ms(c->worker->all->loop));
+    struct ox_kbatch batch;
+    OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(bytes), &batch) == OX_OK);
+    batch.base_offset = offset;
+    batch.leader_epoch = epoch;
+    return ox_kbatch_seal(&batch);
+}
+
 static void failover_abort_transactions(struct copy *c)
 {
     c->tail = c->partition->end;
-    for (const struct ox_partition_producer *p = NULL; (p = ox_partition_next_producer(c->partition, p));) {
-        if (p->transaction_start < 0)
-            continue;
-        struct ox_kmarker marker = {p->id, p->epoch, OX_MAX(p->coordinator_epoch, 0), false};
-        OX_CLEANUP(ox_buf_unref)
-        struct ox_buf bytes = ox_kmarker_build(&marker, (int64_t)ox_wall_ms(c->worker->all->loop));
-        struct ox_kbatch batch;
-        OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(bytes), &batch) == OX_OK);
-        batch.base_offset = c->tail;
-        batch.leader_epoch = ox_partition_epoch(c->partition);
-        copy_append(c, ox_kbatch_seal(&batch), c->tail + 1);
-    }
+    for (const struct ox_partition_producer *p = NULL; (p = ox_partition_next_producer(c->partition, p));)
+        if (p->transaction_start >= 0)
+            copy_append(c, copy_abort_marker(c, p, c->tail, ox_partition_epoch(c->partition)), c->tail + 1);
 }
 
 static void failover_sealed(struct copy *c)
@@ -349,6 +352,11 @@ static void copy_rewind_groups(struct copy *c)
     ox_kafka_rewind_groups(c->worker->all->server, op, c->row.topic, c->key.id, c->key.partition, offset);
 }
 
+int64_t copy_truncation_point(const struct copy *c)
+{
+    return c->cuts_all ? 0 : ox_partition_truncation_point(c->partition, c->cut);
+}
+
 // The groups come before the truncation, because nothing would show after a crash that they are still due.
 static void copy_align(struct copy *c)
 {
@@ -360,17 +368,17 @@ static void copy_align(struct copy *c)
     if (c->partition->end <= c->cut) {
         c->cut = -1;
         copy_set_stage(c, (enum copy_stage)OX_MAX(c->row.stage, STAGE_ALIGNED));
-    } else if (c->row.stage != STAGE_NEW && c->cut > 0 && ox_partition_truncation_point(c->partition, c->cut) == 0) {
-        copy_cut(c, 0, true); // compaction has passed the cut since copy_diverged chose it
+    } else if (c->row.stage != STAGE_NEW && c->cut > 0 && copy_truncation_point(c) == 0) {
+        copy_cut(c, 0, true); // as copy_diverged does, which did not know it yet
     } else if (!copy_knows_last_batch(c)) {
         copy_read_last_batch(c);
-    } else if (c->kept_from != ox_partition_truncation_point(c->partition, c->cut)) {
+    } else if (c->kept_from != copy_truncation_point(c)) {
         copy_keep_aside(c, copy_wait(c, "move the divergent records aside", NULL));
     } else if (c->rewinds) {
         copy_rewind_groups(c);
     } else {
         OX_CRASHPOINT(c->op.loop, "mirror.after_aside");
-        ox_partition_truncate(c->partition, copy_wait(c, "truncate the partition", NULL), c->cut);
+        ox_partition_truncate(c->partition, copy_wait(c, "truncate the partition", NULL), c->kept_from);
     }
 }
 

@@ -88,6 +88,7 @@ struct copy {
     uint64_t reported; // row_digest at the last report
     int64_t cut;       // the offset to truncate to, or -1
     int64_t cut_from;  // `cut`, or the end of the last batch that is kept once the others have been set aside
+    bool cuts_all;     // a transaction that loses its commit marker may have been compacted, so no record stays
     bool rewinds;      // the groups beyond `cut_from` have yet to be lowered
     bool recopies;     // the operator has asked to set aside what made the partition fail
     int64_t attempt;   // the topic's count of recoveries, as last seen
@@ -197,6 +198,11 @@ void check_take_difference(struct copy *c, const struct ox_audit *a);
 void check_advance(struct copy *c);
 // Ends the audit without a result.
 void check_abandon(struct copy *c);
+
+// Where the pending cut truncates the partition: at `cut`, or at 0 if compaction is in the way.
+int64_t copy_truncation_point(const struct copy *c);
+// A marker at `offset` that aborts the producer's open transaction.
+struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_producer *p, int64_t offset, int32_t epoch);
 
 // receive.c
 // Appends a batch that has its offsets, and ends at `end`.
