@@ -81,7 +81,7 @@ static void site_look(struct site *s)
     }
 }
 
-// Nothing is written to a damaged cluster, so its last view stays true.
+// No producer writes to a damaged cluster, so its last view stays true unless it becomes a copy.
 void oracle_look(struct pair *p)
 {
     for (struct site *s = p->sites; s < p->sites + 2; s++)
@@ -148,16 +148,16 @@ static void views_check_equal(struct site *copy, int32_t index, int64_t to, cons
     }
 }
 
-static bool pair_look_at_both(struct pair *p)
+static bool pair_look_at_both(struct site *copy)
 {
-    oracle_look(p);
-    return p->sites[0].views_current && p->sites[1].views_current;
+    oracle_look(copy->pair);
+    return !copy->damaged && copy->views_current && site_other(copy)->views_current;
 }
 
 void oracle_complete(struct site *copy, const char *claim, bool allows_undecided)
 {
     struct pair *p = copy->pair;
-    for (int32_t i = 0, current = pair_look_at_both(p); current && i < p->partitions; i++) {
+    for (int32_t i = 0, current = pair_look_at_both(copy); current && i < p->partitions; i++) {
         const struct view *ours = &copy->views[i], *theirs = &site_other(copy)->views[i];
         if (ours->end != theirs->end)
             pair_violation(p, "%s says %s, but partition %d ends at %lld, and the source's at %lld", copy->name, claim,
@@ -182,7 +182,7 @@ static bool pair_is_calm(const struct pair *p)
 void oracle_verified(struct site *copy, const json_t *answer)
 {
     struct pair *p = copy->pair;
-    bool current = pair_look_at_both(p);
+    bool current = pair_look_at_both(copy);
     const json_t *row;
     for (size_t i = 0; (row = json_array_get(json_object_get(answer, "partitions"), i)); i++) {
         if (current && json_is_true(json_object_get(answer, "equal")))
