@@ -363,11 +363,30 @@ def test_a_failback_sets_a_transaction_aside_that_was_committed_after_the_failov
     aborted.abort_transaction(DEADLINE)
     until(lambda: values(original) == [*range(15), 16, 17], "both markers")
     original.write([100])
-    converge(copy, back.add(copy))
+    assert "partition 0 of the local topic has an open transaction" in back.ctl("add", "--topics", "t", status=1)
+    converge(copy, back.add(copy, "--truncate"))
     assert values(original) == [*range(15)]
     shown = back.wait(original, lag=0)
     assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (16, 22, 3)
     assert values(Log(sites[0], shown["divergentTopic"])) == [16, 17, 100]
+
+
+def test_a_failback_restores_a_transaction_that_was_compacted_as_aborted(sites):
+    """The failover aborts it on the copy. The source commits it later, and the copy then follows the source again."""
+    a, b, _ = sites
+    original = Log(a, "t").create(1, COMPACTED)
+    fill(a, range(2))
+    forward = Mirror(b, "forward").create(a)
+    copy = forward.add(original)
+    producer = begin(original, "late", [2])
+    converge(original, copy)
+    b.restart()  # closes the ledger
+    forward.fail_over()
+    compact(b, 2)
+    producer.commit_transaction(DEADLINE)
+    until(lambda: values(original) == [0, 1, 2], "the marker")
+    forward.add(original)
+    assert values(copy) == [0, 1, 2]
 
 
 def test_a_failback_undoes_a_transaction_that_was_compacted_without_its_marker(sites):

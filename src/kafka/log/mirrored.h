@@ -26,6 +26,10 @@ int64_t ox_partition_delete_retention_ms(const struct ox_partition *p);
 void ox_partition_forget_producers(struct ox_partition *p, struct ox_op *op);
 // Likewise, except that a repeat of a producer's last batches still gets its original offset.
 void ox_partition_inherit_producers(struct ox_partition *p, struct ox_op *op);
+// True if a transaction is open although all its records lie below the log start offset.
+bool ox_partition_has_deleted_transaction(const struct ox_partition *p);
+// Durably forgets the producers of such transactions. Errors: as for ox_partition_forget_producers.
+void ox_partition_forget_deleted_transactions(struct ox_partition *p, struct ox_op *op);
 // Keeps the producers, and durably forgets the epochs of the source's coordinators, which could be above those here.
 void ox_partition_adopt_producers(struct ox_partition *p, struct ox_op *op);
 // The state of a producer, or NULL. Borrowed until the caller returns to the loop.
@@ -40,8 +44,8 @@ int64_t ox_partition_truncation_point(const struct ox_partition *p, int64_t offs
 struct ox_truncation_effect {
     int64_t end;         // of the last batch that is kept: below the point if that is inside a batch or after a hole
     int64_t undone_from; // the start of the oldest transaction that loses its commit marker, or INT64_MAX
-    // Such a transaction may have been compacted, which cannot be undone. The caller must then truncate to 0, and the
-    // other members mean nothing.
+    // A transaction that loses its marker may have been compacted according to it, which cannot be undone. The caller
+    // must then truncate to 0, and the other members mean nothing.
     bool needs_all;
 };
 // Finds out what a truncation to a `point` above 0 would do. Errors: as for ox_partition_truncate.

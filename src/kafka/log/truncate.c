@@ -194,8 +194,8 @@ static ox_step replay_start(struct truncation *t, bool whole)
     return OX_GOTO(&t->seq, replay_read);
 }
 
-// A replay does not see the transactions that compaction has passed, so any commit marker after the cut may end one.
-static bool replay_seeks_commit(const struct truncation *t)
+// A replay does not see the transactions that compaction has passed, so any marker after the cut may end one.
+static bool replay_seeks_marker(const struct truncation *t)
 {
     return t->preview && t->horizon.ledger >= 0;
 }
@@ -219,8 +219,7 @@ static ox_step replay_apply(struct ox_seq *s)
         if (!t->passed && e.is_batch && e.batch.base_offset > t->state.end && t->state.end < t->partition->pub.start)
             kproducers_clear(&t->state.producers); // as the mirror did at this gap, which may have held their markers
         t->passed |= (e.is_batch ? ox_kbatch_end(&e.batch) : t->state.end + e.offsets) > t->offset;
-        struct ox_kmarker marker;
-        if (t->passed && replay_seeks_commit(t) && e.is_batch && ox_kmarker_parse(&e.batch, &marker) && marker.commit)
+        if (t->passed && replay_seeks_marker(t) && e.is_batch && e.batch.attributes & OX_KBATCH_CONTROL)
             t->preview->needs_all = true;
         if (t->passed)
             continue;
@@ -238,7 +237,7 @@ static ox_step replay_read(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!partition_is_open(t->partition))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if ((t->passed && t->whole && !replay_seeks_commit(t)) || ox_pos_cmp(t->read.next, t->last) > 0)
+    if ((t->passed && t->whole && !replay_seeks_marker(t)) || ox_pos_cmp(t->read.next, t->last) > 0)
         return OX_GOTO(s, replay_finish);
     t->read = (struct ox_ml_read){.from = t->read.next, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &t->read.op, "partition.replay");

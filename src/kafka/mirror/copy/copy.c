@@ -465,6 +465,8 @@ static void copy_follow(struct copy *c)
         ox_partition_delete_before(p, copy_wait(c, "raise the log start offset", NULL), start);
     else if (!c->fetcher && covered > p->end && copy_open_transactions(c)) // their markers may be in the gap
         ox_partition_forget_producers(p, copy_wait(c, "reset the producers", NULL));
+    else if (!c->fetcher && ox_partition_has_deleted_transaction(p)) // the source may never have seen it
+        ox_partition_forget_deleted_transactions(p, copy_wait(c, "reset the producers", NULL));
     else if (c->fetcher)
         copy_keep_fetching(c);
     else if (c->check_due)

@@ -88,7 +88,7 @@ struct copy {
     uint64_t reported; // row_digest at the last report
     int64_t cut;       // the offset to truncate to, or -1
     int64_t cut_from;  // `cut`, or the end of the last batch that is kept once the others have been set aside
-    bool cuts_all;     // a transaction that loses its commit marker may have been compacted, so no record stays
+    bool cuts_all;     // a transaction that loses its marker may have been compacted, so no record stays
     bool rewinds;      // the groups beyond `cut_from` have yet to be lowered
     bool recopies;     // the operator has asked to set aside what made the partition fail
     int64_t attempt;   // the topic's count of recoveries, as last seen

@@ -61,6 +61,26 @@ static void test_a_transaction_across_the_cut_ends_as_at_the_source(void **state
     assert_copied(b, a, 0);
 }
 
+// The other cluster never saw the transaction, so its failover wrote no marker for it.
+static void test_a_transaction_whose_records_were_deleted_does_not_stay_open(void **state)
+{
+    PAIR;
+    start(a, b, 1, 1);
+    DO(b, PAUSE);
+    SEND(a, 0, (&(struct sender){.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL}), "txn");
+    fill(a, 2);
+    delete_before(a, 3);
+    DO(b, RESUME);
+    pass(b, 5000);
+    assert_true(PART(b, 0)->start == 3 && PART(b, 0)->stable == 4);
+    fail_over(b);
+    COMMIT(a, 0, 7);
+    fill(b, 1);
+    DO(a, ADD);
+    assert_copied(b, a, 0);
+    assert_int_equal(PART(a, 0)->stable, PART(a, 0)->end);
+}
+
 static void test_a_subscription_continues_at_the_cut(void **state)
 {
     PAIR;
@@ -296,6 +316,7 @@ int main(void)
         PAIR_TEST(test_ping_pong_keeps_divergent_records_aside),
         PAIR_TEST(test_without_a_position_truncation_needs_consent),
         PAIR_TEST(test_a_transaction_across_the_cut_ends_as_at_the_source),
+        PAIR_TEST(test_a_transaction_whose_records_were_deleted_does_not_stay_open),
         PAIR_TEST(test_a_subscription_continues_at_the_cut),
         PAIR_TEST(test_a_group_beyond_the_cut_is_lowered_to_it),
         cmocka_unit_test(test_a_failback_survives_a_crash_anywhere),

@@ -119,6 +119,7 @@ static ox_step serve_end(struct ox_seq *s)
 {
     struct serving *v = serving_of(s);
     v->record->rows->end = v->partition.partition->end;
+    v->record->rows->open_transactions = v->partition.partition->stable < v->partition.partition->end;
     ox_topic_put(v->partition.partition->topic);
     v->request->result = message_encode(v->verb, v->record);
     return OX_FINISH(s, OX_OK);

@@ -14,7 +14,7 @@ enum request_verb {
     REQUEST_REPORT,    // table_report for each row
     REQUEST_LIST,      // table_list, and the mirror's status
     REQUEST_OVERWRITE, // table_overwrite for the only row
-    REQUEST_END,       // to the leader of the only row: its log end offset
+    REQUEST_END,       // to the leader of the only row: its log end offset, and whether a transaction is open
     REQUEST_SYNC,      // as REQUEST_LIST, after a sync of the groups that begins now. It also fails with TIMEOUT
 };
 
