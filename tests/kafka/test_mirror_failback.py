@@ -406,3 +406,23 @@ def test_a_failback_undoes_a_transaction_that_was_compacted_without_its_marker(s
     assert values(original) == [0, 1]
     shown = back.wait(original, lag=0)
     assert shown["divergentRecords"] == 1 and values(Log(a, shown["divergentTopic"])) == [0, 1, 2]
+
+
+def test_a_failback_keeps_a_compacted_log_if_no_cut_transaction_was_compacted(sites):
+    a, b, _ = sites
+    original = Log(a, "t").create(1, COMPACTED)
+    fill(a, range(2))
+    a.restart()  # closes the ledger
+    compact(a, 2)
+    forward, back = Mirror(b, "forward").create(a), Mirror(a, "back").create(b)
+    copy = forward.add(original)
+    producer = begin(original, "steady", [2])
+    producer.commit_transaction(DEADLINE)
+    until(lambda: values(copy) == [0, 1, 2], "the copy of the marker")
+    forward.fail_over()
+    producer.begin_transaction()
+    producer.produce("t", "3", "3")
+    producer.commit_transaction(DEADLINE)
+    until(lambda: values(original) == [0, 1, 2, 3], "the second marker")
+    back.add(copy)
+    assert values(Log(a, back.wait(original, divergentRecords=1)["divergentTopic"])) == [3]

@@ -319,33 +319,6 @@ void ox_partition_inherit_producers(struct ox_partition *p, struct ox_op *op)
     checkpoint_change_producers(p, op, kproducers_inherit);
 }
 
-static struct kproducer *find_deleted_transaction(struct partition *p)
-{
-    OX_LIST_EACH_OF(&p->state.producers.open, struct kproducer, link, kproducer) {
-        const struct stored_batch *last = &kproducer->batches[0];
-        if (kproducer->batch_count && last->offset + ((last->last_sequence - last->first_sequence) & INT32_MAX) < p->pub.start)
-            return kproducer;
-    }
-    return NULL;
-}
-
-bool ox_partition_has_deleted_transaction(const struct ox_partition *p)
-{
-    return find_deleted_transaction(PARTITION_OF(p));
-}
-
-void ox_partition_forget_deleted_transactions(struct ox_partition *pub, struct ox_op *op)
-{
-    struct partition *p = PARTITION_OF(pub);
-    if (!partition_is_open(p)) {
-        ox_op_complete(op, OX_E_TOPIC_FENCED);
-        return;
-    }
-    for (struct kproducer *deleted; (deleted = find_deleted_transaction(p));)
-        kproducers_remove(&p->state.producers, deleted);
-    checkpoint_save(p, op);
-}
-
 // The epoch is in the log as well, so the snapshot is needed even if an earlier call has reset it in memory only.
 void ox_partition_adopt_producers(struct ox_partition *p, struct ox_op *op)
 {

@@ -26,10 +26,6 @@ int64_t ox_partition_delete_retention_ms(const struct ox_partition *p);
 void ox_partition_forget_producers(struct ox_partition *p, struct ox_op *op);
 // Likewise, except that a repeat of a producer's last batches still gets its original offset.
 void ox_partition_inherit_producers(struct ox_partition *p, struct ox_op *op);
-// True if a transaction is open although all its records lie below the log start offset.
-bool ox_partition_has_deleted_transaction(const struct ox_partition *p);
-// Durably forgets the producers of such transactions. Errors: as for ox_partition_forget_producers.
-void ox_partition_forget_deleted_transactions(struct ox_partition *p, struct ox_op *op);
 // Keeps the producers, and durably forgets the epochs of the source's coordinators, which could be above those here.
 void ox_partition_adopt_producers(struct ox_partition *p, struct ox_op *op);
 // The state of a producer, or NULL. Borrowed until the caller returns to the loop.
@@ -52,8 +48,8 @@ struct ox_truncation_effect {
 void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, int64_t point,
                                      struct ox_truncation_effect *effect);
 // Removes the batches that end after the truncation point from a read-only partition, atomically, and unloads the
-// topic. The caller must get the partition again and check its end. Errors: BUSY (try again), TOPIC_FENCED, those of
-// the stores.
+// topic. The caller must get the partition again and check its end. Errors: BUSY (preview and try again),
+// TOPIC_FENCED, those of the stores.
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset);
 
 #endif

@@ -25,6 +25,7 @@ struct truncation {
     bool whole;                  // the replay began at the first entry that is not compacted
     bool begun;                  // it has applied an entry
     bool passed;                 // it has reached the cut
+    bool needs_all;              // as in struct ox_truncation_effect
     enum ox_err outcome;
 };
 
@@ -153,11 +154,24 @@ static bool replay_undoes(const struct truncation *t, const struct ox_partition_
     return !now || now->info.transaction_start < 0 || now->info.transaction_start > start;
 }
 
+// The source may never have seen a transaction whose records are all deleted. No marker would then end it.
+static void replay_forget_deleted(struct truncation *t)
+{
+    OX_LIST_EACH_OF(&t->state.producers.open, struct kproducer, link, kproducer) {
+        const struct stored_batch *last = &kproducer->batches[0];
+        if (last->offset + ((last->last_sequence - last->first_sequence) & INT32_MAX) < t->partition->pub.start)
+            kproducers_remove(&t->state.producers, kproducer);
+    }
+}
+
 static ox_step replay_finish(struct ox_seq *s)
 {
     struct truncation *t = truncation_of(s);
-    if (!t->preview)
-        return truncation_roll(s);
+    if (!t->preview) {
+        replay_forget_deleted(t);
+        return t->needs_all ? OX_FINISH(s, OX_E_BUSY) : truncation_roll(s);
+    }
+    t->preview->needs_all = t->needs_all;
     t->preview->end = t->state.end;
     for (struct kproducer *p; (p = kproducers_oldest_open(&t->state.producers)); kproducers_remove(&t->state.producers, p))
         if (replay_undoes(t, &p->info))
@@ -194,10 +208,13 @@ static ox_step replay_start(struct truncation *t, bool whole)
     return OX_GOTO(&t->seq, replay_read);
 }
 
-// A replay does not see the transactions that compaction has passed, so any marker after the cut may end one.
-static bool replay_seeks_marker(const struct truncation *t)
+// A replay does not see what compaction has passed, so a producer's first marker may end a transaction from there.
+static bool replay_may_end_compacted(const struct truncation *t, const struct ox_kentry *e)
 {
-    return t->preview && t->horizon.ledger >= 0;
+    if (!t->whole || t->horizon.ledger < 0 || !e->is_batch || !(e->batch.attributes & OX_KBATCH_CONTROL))
+        return false;
+    const struct kproducer *p = kproducers_find(&t->state.producers, e->batch.producer_id);
+    return !p || p->info.coordinator_epoch < 0;
 }
 
 // A transaction near or after the cut may have begun anywhere, so it makes the replay start over from the beginning.
@@ -219,8 +236,7 @@ static ox_step replay_apply(struct ox_seq *s)
         if (!t->passed && e.is_batch && e.batch.base_offset > t->state.end && t->state.end < t->partition->pub.start)
             kproducers_clear(&t->state.producers); // as the mirror did at this gap, which may have held their markers
         t->passed |= (e.is_batch ? ox_kbatch_end(&e.batch) : t->state.end + e.offsets) > t->offset;
-        if (t->passed && replay_seeks_marker(t) && e.is_batch && e.batch.attributes & OX_KBATCH_CONTROL)
-            t->preview->needs_all = true;
+        t->needs_all |= t->passed && replay_may_end_compacted(t, &e);
         if (t->passed)
             continue;
         if (!t->begun) // the entry began a span, which must not merge with a compacted one before it
@@ -237,7 +253,7 @@ static ox_step replay_read(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!partition_is_open(t->partition))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if ((t->passed && t->whole && !replay_seeks_marker(t)) || ox_pos_cmp(t->read.next, t->last) > 0)
+    if ((t->passed && t->whole && t->horizon.ledger < 0) || ox_pos_cmp(t->read.next, t->last) > 0)
         return OX_GOTO(s, replay_finish);
     t->read = (struct ox_ml_read){.from = t->read.next, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &t->read.op, "partition.replay");

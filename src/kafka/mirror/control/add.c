@@ -157,11 +157,12 @@ static ox_step add_check_partition(struct ox_seq *s)
                "source. Delete the topic, or add it with --truncate to set these records aside",
                (long long)keep, (long long)end - 1, partition);
     else if (a->end.reply->rows->open_transactions && !a->change->truncate) // its marker would be dropped
-        REFUSE(
-            lineage->item, OX_E_BUSY,
-            "partition %d of the local topic has an open transaction, whose commit would be acknowledged and lost. "
-            "Wait until it has ended or timed out. If its producer has stopped for good, add the topic with --truncate",
-            partition);
+        REFUSE(lineage->item, OX_E_BUSY,
+               "partition %d of the local topic has an open transaction, whose commit would be acknowledged and lost. "
+               "Wait until it has ended or timed out. If its producer has stopped for good, add the topic with "
+               "--truncate, "
+               "which also sets aside all records that are not known to come from the source",
+               partition);
     c->fails_back |= theirs == keep;
     c->keep[c->n_keep++] = OX_MIN(keep, end);
     return OX_GOTO(s, add_next_partition);

@@ -378,7 +378,8 @@ static void copy_align(struct copy *c)
         copy_rewind_groups(c);
     } else {
         OX_CRASHPOINT(c->op.loop, "mirror.after_aside");
-        ox_partition_truncate(c->partition, copy_wait(c, "truncate the partition", NULL), c->kept_from);
+        c->kept_from = -1; // if it fails, compaction may have changed what has to be set aside
+        ox_partition_truncate(c->partition, copy_wait(c, "truncate the partition", NULL), copy_truncation_point(c));
     }
 }
 
@@ -465,8 +466,6 @@ static void copy_follow(struct copy *c)
         ox_partition_delete_before(p, copy_wait(c, "raise the log start offset", NULL), start);
     else if (!c->fetcher && covered > p->end && copy_open_transactions(c)) // their markers may be in the gap
         ox_partition_forget_producers(p, copy_wait(c, "reset the producers", NULL));
-    else if (!c->fetcher && ox_partition_has_deleted_transaction(p)) // the source may never have seen it
-        ox_partition_forget_deleted_transactions(p, copy_wait(c, "reset the producers", NULL));
     else if (c->fetcher)
         copy_keep_fetching(c);
     else if (c->check_due)

@@ -437,12 +437,13 @@ static void test_a_second_truncation_finds_a_transaction_after_the_horizon(void 
     fill(a, 6);
     compact(a);
     pass(a, 120000);
+    COMMIT(a, 0, 7); // shows that the next transaction begins after the horizon
     SEND(a, 0, TRANSACTION(7), "open=1");
     fill(a, 2);
-    elect_uncleanly(a, 8, 0);
+    elect_uncleanly(a, 9, 0);
     COMMIT(a, 0, 7);
-    elect_uncleanly(a, 8, 0);
-    assert_int_equal(PART(a, 0)->stable, 6);
+    elect_uncleanly(a, 9, 0);
+    assert_int_equal(PART(a, 0)->stable, 7);
 }
 
 static void fetch_without_sessions(struct ox_kafka_request *r)

@@ -75,7 +75,6 @@ static void test_a_transaction_whose_records_were_deleted_does_not_stay_open(voi
     assert_true(PART(b, 0)->start == 3 && PART(b, 0)->stable == 4);
     fail_over(b);
     COMMIT(a, 0, 7);
-    fill(b, 1);
     DO(a, ADD);
     assert_copied(b, a, 0);
     assert_int_equal(PART(a, 0)->stable, PART(a, 0)->end);
