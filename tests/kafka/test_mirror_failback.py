@@ -1,7 +1,9 @@
 """Mirroring between Oxbow clusters: failback, loops and chains. Also sources that change at a bad moment."""
 
 import contextlib
+import http.client
 import io
+import json
 import shutil
 import socket
 import struct
@@ -181,6 +183,25 @@ def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites)
         source.commit(7)
         assert "listing the groups" in mirror.fail_over()
     assert copy.committed() == 7
+
+
+@pytest.mark.soak
+def test_ready_does_not_count_records_that_a_failback_cuts_off_during_the_check(sites):
+    a = sites[0]
+    original, copy, forward, back = mirrored(sites)
+    forward.fail_over()
+    original.write(range(100, 110))
+    copy.write(range(15, 20))
+    limit = "namespaces/public/default/maxTopicsPerNamespace"
+    a.must("POST", limit, "1")  # the cut waits for the topic that takes the divergent records
+    back.ctl("add", "--topics", "t")
+    back.ctl("pause", "--all-topics")
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", a.web_port)) as connection:
+        connection.request("GET", "/admin/v2/mirrors/back/ready?watchSeconds=30")
+        time.sleep(2)
+        a.must("DELETE", limit)
+        answer = json.load(connection.getresponse())
+    assert answer["topics"][0]["missingRecords"] == 5
 
 
 def test_a_failback_lowers_a_group_that_the_peer_never_knew(sites):

@@ -2,8 +2,6 @@
 add_library(sim_mirror STATIC site.c view.c oracle.c producers.c verbs.c mirror_run.c)
 target_link_libraries(sim_mirror PUBLIC sim_cluster PRIVATE ox_strict)
 ox_test(NAME sim.mirror LABELS release TIMEOUT 300 COMMAND oxsim --mirror --seeds 1-60)
-# With this seed, a failback cuts the copy while `ready` runs. The mutant ready-misses-a-cut shows if it no longer does.
-ox_test(NAME sim.mirror.cut_during_ready LABELS release COMMAND oxsim --mirror --once --seeds 1798310684)
 # With this seed, a failback cuts off a commit marker. The mutant mirror-aside-without-transaction shows if it no longer does.
 ox_test(NAME sim.mirror.cut_commit LABELS release COMMAND oxsim --mirror --once --seeds 1798345013)
 ox_test(NAME sim.mirror.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --mirror --once --seeds 61-500)
