@@ -241,7 +241,9 @@ def test_session_survives_the_death_of_each_server_of_an_ensemble(ensemble, new_
     broker = new_broker.start(f"metadataStoreUrl=zk:{','.join(server.address for server in ensemble)}/oxbow")
     for server in ensemble:
         server.kill()
-        assert broker.rest("PUT", f"namespaces/public/without-{server.port}").status == 204
+        # A write that is under way when the connection breaks gets 503, and may have been applied.
+        path = f"namespaces/public/without-{server.port}"
+        wait_for(lambda path=path: broker.rest("PUT", path).status in (204, 409), "a write without the server", 60)
         server.start()
     assert len(broker.rest("GET", "namespaces/public").json()) == 1 + len(ensemble)
     assert broker.events("zookeeper.disconnected")
