@@ -1,7 +1,8 @@
 // truncate.c - cuts off the end of a read-only partition.
 //
 // The state at the cut is rebuilt by replay while the topic still serves reads. The topic then closes, and its last
-// snapshot stores that state and drops the later entries in one compare-and-set.
+// snapshot stores that state and drops the later entries in one compare-and-set. A preview is the same replay, and
+// changes nothing.
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -173,7 +174,7 @@ static ox_step replay_finish(struct ox_seq *s)
     }
     t->preview->needs_all = t->needs_all;
     t->preview->end = t->state.end;
-    for (struct kproducer *p; (p = kproducers_oldest_open(&t->state.producers)); kproducers_remove(&t->state.producers, p))
+    OX_LIST_EACH_OF(&t->state.producers.open, struct kproducer, link, p)
         if (replay_undoes(t, &p->info))
             t->preview->undone_from = OX_MIN(t->preview->undone_from, p->info.transaction_start);
     return OX_FINISH(s, OX_OK);

@@ -160,8 +160,7 @@ static ox_step add_check_partition(struct ox_seq *s)
         REFUSE(lineage->item, OX_E_BUSY,
                "partition %d of the local topic has an open transaction, whose commit would be acknowledged and lost. "
                "Wait until it has ended or timed out. If its producer has stopped for good, add the topic with "
-               "--truncate, "
-               "which also sets aside all records that are not known to come from the source",
+               "--truncate, which also sets aside all records that are not known to come from the source",
                partition);
     c->fails_back |= theirs == keep;
     c->keep[c->n_keep++] = OX_MIN(keep, end);
