@@ -1,4 +1,4 @@
-"""Runs every command that docs/performance.md gives, and writes their output and the plots to build/bench.
+"""Runs every command that the pages with results give, and writes their output and the plots to build/bench.
 
 This takes about two hours and 60 GB of disk. The exit status is 1 if a benchmark fails or misses a target.
 """
@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
+PAGES = ("docs/performance.md", "docs/sizing.md", "tests/bench/README.md")
 COMMAND = re.compile(r"^(?:    |\| `)((?:\w+=\w+ )*(?:scripts/bench |tests/bench/)[^`\n]+)", re.MULTILINE)
 
 
@@ -25,7 +26,7 @@ def main() -> None:
     parser.add_argument("words", nargs="*", default=[""], help="only the commands that contain one of these")
     parser.add_argument("--list", action="store_true", help="print the commands without running them")
     args = parser.parse_args()
-    commands = COMMAND.findall((TOP / "docs/performance.md").read_text())
+    commands = [command for page in PAGES for command in COMMAND.findall((TOP / page).read_text())]
     if not (chosen := [command for command in commands if any(word in command for word in args.words)]):
         parser.error("no command contains these words; see --list")
     if args.list:
