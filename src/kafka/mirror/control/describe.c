@@ -212,7 +212,7 @@ static ox_step describe_ask(struct describing *d, enum request_verb verb, ox_ste
     return OX_WAIT(&d->seq, next);
 }
 
-// A coordinator of release 0.2.0 does not know the request.
+// A coordinator of release 0.1.0 does not know the request.
 static ox_step describe_synced(struct ox_seq *s)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);

@@ -7,7 +7,7 @@
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/source/offsets.h"
 
-#define OLD_IDS_PATH "/oxbow/kafka/producer-ids" // the counter of release 0.2.0
+#define OLD_IDS_PATH "/oxbow/kafka/producer-ids" // the counter of release 0.1.0
 #define CATCH_UP_NS (2 * OX_SEC)                 // for the records that the source had when it was asked
 #define REPORT_NS (100 * OX_MS)
 

@@ -1,5 +1,6 @@
 // evidence_test.c - a copy notices a source that compacts, throttles or goes back in time, and keeps its records.
 #include "kafka/data/data_int.h"
+#include "kafka/log/index.h"
 #include "kafka/mirror/api/verify.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "wire/message_build.h"
@@ -429,21 +430,34 @@ static void test_a_divergence_without_an_offset_can_be_recovered(void **state)
     assert_int_equal(shown(b, 0, "divergentRecords").number, 10);
 }
 
-// The first truncation must not merge the entries after the compaction horizon into the span before it.
+// Writes eight records of one key, of which the last closes the span that the first begins.
+static void fill_span(struct kafka_world *w)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *spec = ox_asprintf("big=%0*d", (int)(SPAN_BYTES / 8), 0);
+    for (int i = 0; i < 8; i++)
+        assert_true(SEND(w, 0, NULL, spec) >= 0);
+}
+
+// The first truncation must not merge the entries after the compaction horizon into the span before it. That takes a
+// horizon inside a ledger, because each ledger begins a span. The compacted span must begin in an earlier ledger, or
+// the next load would split it again.
 static void test_a_second_truncation_finds_a_transaction_after_the_horizon(void **state)
 {
     struct kafka_world *a = *state;
     kafka_create_topic(a, "t", 1, "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "1", NULL);
-    fill(a, 6);
-    compact(a);
-    pass(a, 120000);
-    COMMIT(a, 0, 7); // shows that the next transaction begins after the horizon
-    SEND(a, 0, TRANSACTION(7), "open=1");
     fill(a, 2);
-    elect_uncleanly(a, 9, 0);
+    compact(a);
+    fill_span(a);
+    COMMIT(a, 0, 7); // shows that the next transaction begins after the horizon
+    assert_int_equal(SEND(a, 0, TRANSACTION(7), "open=1"), 11);
+    fill(a, 2);
+    compact(a); // stops before the span with the open transaction
+    assert_int_equal(ox_compaction_view(PART(a, 0)->topic)->upto.entry, 7);
+    elect_uncleanly(a, 13, 0);
     COMMIT(a, 0, 7);
-    elect_uncleanly(a, 9, 0);
-    assert_int_equal(PART(a, 0)->stable, 7);
+    elect_uncleanly(a, 13, 0);
+    assert_int_equal(PART(a, 0)->stable, 11);
 }
 
 static void fetch_without_sessions(struct ox_kafka_request *r)

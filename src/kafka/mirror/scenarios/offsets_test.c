@@ -163,7 +163,7 @@ static void test_a_group_that_commits_on_both_clusters_is_a_conflict(void **stat
     assert_false(is_listed(b, "conflicting"));
 }
 
-// Release 0.2.0 did not note the offsets that it copied.
+// Release 0.1.0 did not note the offsets that it copied.
 static void test_a_group_without_a_noted_offset_conflicts_only_once_the_source_moves(void **state)
 {
     PAIR;
@@ -179,7 +179,7 @@ static void test_a_group_without_a_noted_offset_conflicts_only_once_the_source_m
     assert_int_equal(committed_offset(b), 90);
 }
 
-// A coordinator of release 0.2.0 finds no rows in such a request. Here a wrong partition causes the same answer.
+// A coordinator of release 0.1.0 finds no rows in such a request. Here a wrong partition causes the same answer.
 static void test_early_offsets_that_a_coordinator_refuses_are_behind(void **state)
 {
     PAIR;

@@ -1,7 +1,7 @@
 // plan.h - what the operator has asked of a mirror, and how far each of its topics has come. No I/O.
 //
 // It is stored as JSON, whose members are named like those of the structs. A change of meaning needs a new "format".
-// Format 2 is written only while a topic is forwarded, because release 0.2.0 would drop the homes.
+// Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 

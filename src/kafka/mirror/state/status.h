@@ -33,7 +33,7 @@ struct ox_mirror_status {
     struct ox_map topic_errors, topic_warnings; // notes
     struct ox_mirror_groups_report groups;
     struct ox_map synced_runs; // notes: by topic, the run for which the offsets of all groups have been stored once
-    bool untracked;            // it is from release 0.2.0, which does not tell that
+    bool untracked;            // it is from release 0.1.0, which does not tell that
     struct ox_mirror_acls_report {
         int64_t at_ms;         // wall time of the last sync; 0: there has been none
         int64_t synced;        // ACLs

@@ -61,7 +61,7 @@ static bool arrival_conflicts(const struct arrival *a, const struct oxk_offsets_
     return !old || (old->imported && old->offset != a->source_offset && old->imported != a->commit.imported);
 }
 
-// Adds the source's offset to a commit that has none, such as one of release 0.2.0, so that a later change shows.
+// Adds the source's offset to a commit that has none, such as one of release 0.1.0, so that a later change shows.
 static void arrival_note(struct ox_state_log *log, const struct arrival *a, const struct oxk_offsets_record_commit *old)
 {
     OX_CLEANUP(ox_free_ptr)
@@ -228,14 +228,14 @@ static void import_answered(struct ox_op *op)
 {
     struct group_import *import = CONTAINER_OF(op, struct group_import, call.op);
     json_auto_t *result = import->call.result;
-    bool too_old = op->err == OX_E_INVALID && import_is_early(import); // release 0.2.0 has found no rows
+    bool too_old = op->err == OX_E_INVALID && import_is_early(import); // release 0.1.0 has found no rows
     while (too_old && import->stored < import->count)
         import->offsets[import->stored++].lists |= 1u << OX_MIRROR_GROUPS_BEHIND;
     if (op->err) {
         ox_op_finish(&import->op, too_old ? OX_OK : op->err);
         return;
     }
-    import_take_list(import, OX_MIRROR_GROUPS_SKIPPED, result); // from release 0.2.0
+    import_take_list(import, OX_MIRROR_GROUPS_SKIPPED, result); // from release 0.1.0
     for (unsigned list = 0; list < OX_MIRROR_GROUP_LISTS; list++)
         import_take_list(import, list, json_object_get(result, ox_mirror_group_list_names[list]));
     import->stored += import->sent;

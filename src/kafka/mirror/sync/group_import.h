@@ -33,7 +33,7 @@ void group_import_start(struct ox_kafka *k, struct group_import *import);
 
 // The request, whose context is the struct ox_kafka. The arguments are {"topics": {name: [id, run]}, "lists": true,
 // "ageMs", "sentAt", "rows": [[group, topic, partition, offset, metadata, source offset, fallback]]}. The result has the
-// indexes of rows under the names of group lists. Release 0.2.0 sends neither "lists" nor the last two members of a row, and its result
+// indexes of rows under the names of group lists. Release 0.1.0 sends neither "lists" nor the last two members of a row, and its result
 // is only the list "skipped". It would store an early offset in full, so rows with a fallback are sent as "earlyRows".
 // It answers those with INVALID, and their groups count as behind.
 extern const struct ox_peer_service ox_mirror_import_offsets;
