@@ -18,6 +18,8 @@ EXPECTED = [
     ("apt install", r"Setting up oxbow"),
     ("systemctl status", r"active \(running\)"),
     ("oxbowctl brokers health", r"(?i)ok|well|healthy"),
+    ("kcat", r"^100$"),
+    ("oxbowctl groups describe", r"^reports +classic +Empty +\S+ +0 "),
     ("oxbowctl consume shop/sales/orders", r"^1000$"),
     ("oxbowctl topics stats", r"^billing"),
     ("curl", r'^pulsar_in_messages_total\{.*orders-partition-3"\} 250$'),
@@ -136,7 +138,7 @@ def main():
     machine.alone()
     fresh = machine.Machine(".")
     debs = list(Path(sys.argv[1]).glob("oxbow_*.deb"))
-    fresh.install(debs, ["./oxbow_*.deb", "curl"])
+    fresh.install(debs, ["./oxbow_*.deb", "kcat", "curl"])
     fresh.boot()
     hour = Hour(fresh)
     try:
