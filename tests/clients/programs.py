@@ -1,18 +1,17 @@
 """Installs the client programs into build/clients. Each function returns the start of its program's command line."""
 
 import functools
-import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "peers"))
+sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "peers")]
+import golang  # noqa: E402
 import jvm  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 INSTALLED = HERE.parents[1] / "build" / "clients"
-GO_VERSION = (1, 23)  # as in go/go.mod
 
 
 class UnavailableError(Exception):
@@ -22,7 +21,7 @@ class UnavailableError(Exception):
 def require(*programs):
     for program in programs:
         if not shutil.which(program):
-            raise UnavailableError(f"{program} is not installed (scripts/setup test)")
+            raise UnavailableError(f"{program} is not installed (scripts/setup test-all)")
 
 
 def install(pins, command):
@@ -59,12 +58,7 @@ def kafkajs():
 @functools.cache
 def kafka_go():
     require("go")
-    version = subprocess.check_output(["go", "version"], text=True).strip()
-    if tuple(map(int, re.search(r"go(\d+)\.(\d+)", version).groups())) < GO_VERSION:
-        raise UnavailableError("kafka-go needs Go {}.{} or later, and this is {}".format(*GO_VERSION, version))
-    program = INSTALLED / "kafka-go"
-    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, "."], cwd=HERE / "go", check=True)
-    return [program]
+    return [golang.build(HERE / "go", "kafka-go")]
 
 
 @functools.cache

@@ -14,26 +14,18 @@ import time
 from pathlib import Path
 from typing import TextIO
 
+import golang
 import jvm
-from binaries import BUILD
 from waiting import wait_for
 
 FOLDER = Path(__file__).with_name("workload")
 DEADLINE = 120  # seconds
-GO_VERSION = (1, 25)  # what the client in go.mod needs
 STREAMS = ("receipt", "reader", "Exclusive", "Shared", "Key_Shared", "Failover")
-
-
-def go_is_recent() -> bool:
-    version = subprocess.check_output(["go", "env", "GOVERSION"], text=True)
-    return tuple(int(part) for part in version.removeprefix("go").split(".")[:2]) >= GO_VERSION
 
 
 def go_program(name: str) -> str:
     """Builds a program of workload/go and returns its path."""
-    program = str(BUILD.resolve() / "go" / name)
-    subprocess.run(["go", "build", "-o", program, f"./{name}"], cwd=FOLDER / "go", check=True)
-    return program
+    return str(golang.build(FOLDER / "go" / name, name))
 
 
 def command(language: str) -> list[str]:

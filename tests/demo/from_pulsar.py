@@ -13,14 +13,13 @@ from jvm import PeerError  # noqa: E402
 from loads import LANGUAGES  # noqa: E402
 from peers import Peers  # noqa: E402
 from takeover import Takeover  # noqa: E402
-from workloads import go_is_recent  # noqa: E402
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make demo-pulsar", description=__doc__)
     parser.add_argument("--rest", type=float, default=5, help="seconds between the stages (default: 5)")
     rest = parser.parse_args().rest
-    languages = [name for name in LANGUAGES if name != "go" or shutil.which("go") and go_is_recent()]
+    languages = [name for name in LANGUAGES if name != "go" or shutil.which("go")]
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="oxbow-demo-") as folder, Peers(Path(folder)) as peers:

@@ -7,8 +7,7 @@ from loads import LANGUAGES
 from peers import Peers
 from sites import EXTENSIBLE, Site
 from steps import Steps
-from toolchain import missing, need
-from workloads import go_is_recent
+from toolchain import need
 
 
 @pytest.fixture(scope="session")
@@ -77,8 +76,6 @@ def steps(shared_steps):
 @pytest.fixture
 def languages():
     need("go")
-    if not go_is_recent():
-        missing("the Go client needs Go 1.25 or later")
     return LANGUAGES
 
 

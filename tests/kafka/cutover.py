@@ -2,15 +2,12 @@
 
 import contextlib
 import dataclasses
-import functools
-import subprocess
 import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import pytest
-from binaries import BUILD
+import golang
 from kafka_security import PASSWORD, USERS
 from kafka_server import Kafka
 from link import Link, Tap
@@ -22,20 +19,11 @@ from rest import Answer
 from toolchain import need
 from transactor import batch
 
-GO_VERSION = (1, 26)  # as in go/go.mod
 
-
-@functools.cache
 def go_program(name: str) -> Path:
     """Builds the program in go/NAME and returns its path."""
     need("go")
-    version = subprocess.check_output(["go", "env", "GOVERSION"], text=True).strip()
-    if tuple(map(int, version.removeprefix("go").split(".")[:2])) < GO_VERSION:
-        pytest.skip("franz-go needs Go {}.{} or later, and this is {}".format(*GO_VERSION, version))
-    program = BUILD.resolve() / "go" / f"kafka-{name}"
-    command = ["go", "build", "-buildvcs=false", "-o", program, f"./{name}"]
-    subprocess.run(command, cwd=Path(__file__).with_name("go"), check=True)
-    return program
+    return golang.build(Path(__file__).resolve().with_name("go") / name, f"kafka-{name}")
 
 
 @dataclasses.dataclass

@@ -24,6 +24,7 @@ import threading
 import time
 
 import kafka_brokers  # first: it extends the module path
+import golang
 import secured_broker
 from oxbowd import Broker
 from rest import JSON
@@ -32,7 +33,6 @@ from waiting import wait_for
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 TRIES = 6
-GO_VERSION = (1, 26, 8)
 QUICK_GO_BUILD = ("-ldflags=-s -w", "-gcflags=github.com/...=-l -dwarf=false")  # no inlining, no debug data
 SKIPPED = 77  # CTest's SKIP_RETURN_CODE
 PORTS = (6650, 8080)
@@ -131,11 +131,10 @@ class Go(Suite):
     def prepare(self):
         need("go")
         self.work.mkdir(parents=True, exist_ok=True)
-        self.upgrade()
         self.binary = self.work / f"{self.folder.name}-{self.plan['version']}.test"
         if not self.binary.exists():
             self.download(f"{self.module}@{self.plan['version']}", self.source)
-            command("go", "test", "-c", "-vet=off", *self.build_flags, "-o", str(self.binary), cwd=self.folder)
+            golang.go("test", "-c", "-vet=off", *self.build_flags, "-o", self.binary, folder=self.folder)
         return self.names()
 
     def names(self):
@@ -146,28 +145,8 @@ class Go(Suite):
         files = self.source / "integration-tests"
         return secured_broker.settings(files / "certs", files / "conf/.htpasswd", files / "tokens/secret.key")
 
-    def upgrade(self):
-        """Debian 12's Go is too old for the client, but it can download a newer toolchain, which is a Go module."""
-        version, system, machine = command("go", "env", "GOVERSION", "GOOS", "GOARCH").splitlines()
-        if tuple(map(int, re.findall(r"\d+", version)[:2])) >= GO_VERSION[:2]:
-            return
-        name = f"go{'.'.join(map(str, GO_VERSION))}.{system}-{machine}"
-        root = self.work.resolve() / name
-        if not os.access(root / "bin/go", os.X_OK):
-            self.download(f"golang.org/toolchain@v0.0.1-{name}", root)
-            # A module archive holds neither nested go.mod files nor execute permissions.
-            for path in root.rglob("_go.mod"):
-                shutil.copy(path, path.with_name("go.mod"))
-            for path in [*root.glob("pkg/tool/*/*"), *root.glob("bin/*")]:
-                path.chmod(0o755)
-        os.environ.update(GOROOT=str(root), PATH=f"{root}/bin:{os.environ['PATH']}")
-
     def download(self, module, folder):
-        told = command("go", "mod", "download", "-json", module, cwd=self.work)
-        shutil.rmtree(folder, ignore_errors=True)
-        shutil.copytree(json.loads(told)["Dir"], folder)
-        for path in [folder, *folder.rglob("*")]:
-            path.chmod(path.stat().st_mode | 0o200)
+        golang.download(module, folder)
 
     def run(self, tests):
         """A test that takes the process down is a failure; the rest goes on in a new process."""
@@ -247,7 +226,7 @@ class Sarama(Go):
         self.toxiproxy = self.work / "server"
         if not self.toxiproxy.exists():
             package = f"github.com/Shopify/toxiproxy/v2/cmd/server@{self.plan['toxiproxy']}"
-            command("go", "install", *QUICK_GO_BUILD, package, cwd=self.work, env={**os.environ, "GOBIN": self.work})
+            golang.go("install", *QUICK_GO_BUILD, package, folder=self.work, GOBIN=str(self.work))
         return tests
 
     def names(self):
@@ -405,7 +384,7 @@ def main():
     plan = json.loads((HERE / f"{args.suite}.json").read_text())
     try:
         sys.exit(run(SUITES[args.suite](plan, args), plan, args))
-    except CannotRun as why:
+    except (CannotRun, golang.GoError) as why:
         if os.environ.get("CI") == "true":
             sys.exit(f"the suite cannot run: {why}")
         print(f"skipped: {why}")
