@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""The links, paths and "file: function" pairs in Markdown files exist, and prose is wrapped."""
+"""The links, linked headings, paths and "file: function" pairs in Markdown files exist, and prose is wrapped."""
 import os, re
 import tree
 
 LINK = re.compile(r"\]\((?!https?:|#)([^)#]+)")
+ANCHOR = re.compile(r"\]\(((?!https?:)[^)#]*\.md|)#([^)]+)\)")
 PATH = re.compile(r"`((?:src|tests|spec|docs|scripts|cmake|tools)/[\w./-]*\w)`")
 PAIR = re.compile(r"`([\w/]+\.[ch]): (\w+)`")
 TEST = re.compile(r"\[`(test_\w+)`\]\(([^)]+)\)")
@@ -21,7 +22,17 @@ def documents():
                 yield tree.pathlib.Path(folder, name)
 
 
+def anchors(page):
+    """The fragments by which links can name the headings of a page."""
+    headings = re.findall(r"^#+ (.*)", re.sub(r"^ *```(?s:.*?)^ *```", "", page.read_text(), flags=re.M), re.M)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
 def wrong(document, content):
+    for match in ANCHOR.finditer(content):
+        page = document.parent / match.group(1) if match.group(1) else document
+        if page.exists() and match.group(2) not in anchors(page):
+            yield match, f"no such heading: {match.group(1)}#{match.group(2)}"
     for match in LINK.finditer(content):
         if not (document.parent / match.group(1)).exists():
             yield match, f"no such file: {match.group(1)}"

@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""The manual stays short enough to read, and only two pages speak of earlier releases.
+
+manual.py [--counts]     --counts also prints the words of each page
+"""
+
+import re
+import sys
+
+import tree
+
+MANUAL_WORDS_MAX = 55_000
+GUIDE_WORDS_MAX = 2_000
+SENTENCE_WORDS_MAX = 50
+# These pages consist mostly of tables that tools/ generates from spec/.
+GENERATED = {"admin.md", "configuration.md", "metrics.md", "oxbowctl.md"}
+# Readers look things up in these pages and in those named *-reference.md. Every other page counts as a guide.
+REFERENCES = {"limits.md", "performance.md"}
+ABOUT_RELEASES = {"upgrading.md"}
+
+EARLIER_RELEASE = re.compile(
+    r"(?<![\d.])0\.[12]\.0(?!\.?\d)|\b(a10c61c|fe65db3|64116136)|\b(earlier|older|previous)\s+releases?\b", re.I
+)
+NOT_PROSE = re.compile(r"^ *```(?s:.*?)^ *```|<!--.*?-->|^#.*|(?<=\])\([^)]*\)", re.M)
+# A sentence ends at its punctuation, or with its paragraph, list item or table cell.
+SENTENCE_END = re.compile(r"(?<!e\.g)(?<!i\.e)[.?!][*\")]*(?:\s|$)|\n\s*\n|\n *(?:[-*]|\d+\.) |(?<!\\)\|")
+
+
+def long_sentences(content):
+    prose = re.sub(r"`[^`]*`", lambda code: re.sub(r"[.?!|]", "_", code[0]), NOT_PROSE.sub("", content))
+    for words in map(str.split, SENTENCE_END.split(prose)):
+        if len(words) > SENTENCE_WORDS_MAX:
+            yield f'a sentence of {len(words)} words: "{" ".join(words[:8])} ..."'
+
+
+def findings(name, content):
+    if name not in ABOUT_RELEASES:
+        for match in EARLIER_RELEASE.finditer(content):
+            yield f'line {tree.line_of(content, match.start())}: "{match[0]}" belongs in upgrading.md'
+    if name in GENERATED:
+        return
+    yield from long_sentences(content)
+    words = len(content.split())
+    if words > GUIDE_WORDS_MAX and name not in REFERENCES and not name.endswith("-reference.md"):
+        yield f"{words} words; move the exceptions to a reference"
+
+
+def main():
+    pages = {path.name: path.read_text() for path in sorted((tree.TOP / "docs").glob("*.md"))}
+    counts = {name: len(content.split()) for name, content in pages.items() if name not in GENERATED}
+    total = sum(counts.values())
+    if "--counts" in sys.argv:
+        print(*(f"{words:6} {name}" for name, words in counts.items()), f"{total:6} in total", sep="\n")
+    found = [f"docs/{name}: {finding}" for name, content in pages.items() for finding in findings(name, content)]
+    found += [f"README.md: {finding}" for finding in findings("README.md", (tree.TOP / "README.md").read_text())]
+    if total > MANUAL_WORDS_MAX:
+        found.append(f"docs/: {total} words in the pages that are not generated")
+    tree.report(
+        found,
+        f"a sentence has at most {SENTENCE_WORDS_MAX} words, a guide {GUIDE_WORDS_MAX} and the manual "
+        f"{MANUAL_WORDS_MAX}, and only upgrading.md and SECURITY.md speak of earlier releases",
+    )
+
+
+main()
