@@ -1,7 +1,8 @@
 # Thin front of the scripts and the CMake presets; `make help` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := build
-.PHONY: build run demo demo-all demo-pulsar bench cluster install uninstall deb check test soak mutants format lint clean help
+.PHONY: build run demo demo-all demo-pulsar bench cluster install uninstall deb check test test-all test-rest soak explore \
+	mutants format lint clean help
 BUILD = build
 PREFIX = /usr/local
 
@@ -20,7 +21,7 @@ demo-all: build ## ... and watch a stream move from Kafka, to another broker and
 demo-pulsar: build ## ... and watch Oxbow take over a running Pulsar cluster and replace its bookies (installs Java)
 	@exec scripts/demo from_pulsar $(ARGS)
 
-bench: ## every benchmark of docs/performance.md, into build/bench (about two hours; ARGS=NAME selects some)
+bench: ## every benchmark, into build/bench (about two hours; ARGS=NAME selects some)
 	@exec scripts/bench all $(ARGS)
 
 cluster: build ## ... and run ZooKeeper, two bookie clusters and two brokers on this machine until Ctrl-C
@@ -39,13 +40,23 @@ deb: build ## a Debian package, in build/
 check: ## the quick check: build, lint of changed files, unit tests, a few simulator seeds
 	@scripts/check
 
-test: ## the lint and the short tests; not the mutants, Kafka Connect or the other suites of make soak
-	@scripts/test
+test: ## unit, structure and simulator tests, stock clients and the three moves (at most 15 minutes, with the set-up)
+	@exec scripts/test $(ARGS)
 
-soak: ## every long suite that make test leaves out; fails unless all run and pass (hours; ARGS=NAME selects some)
+test-all: ## ... and the lint, the fuzzers and all other short tests (about 45 minutes)
+	@exec scripts/test --all $(ARGS)
+
+test-rest: ## only what make test-all adds to make test
+	@exec scripts/test --rest $(ARGS)
+
+soak: ## the long suites and the mutants, with fixed seeds (hours; ARGS=NAME selects some)
 	@exec scripts/soak $(ARGS)
 
+explore: ## new seeds and long fuzzing, for EXPLORE_MINUTES (60; ARGS=NAME selects some)
+	@exec scripts/soak --explore $(ARGS)
+
 mutants: ## every deliberate bug of tests/mutants must be caught by the test it names (part of make soak)
+	@scripts/setup test && . scripts/lib.sh && step venv "Python packages" venv
 	@scripts/mutants
 
 format: ## rewrite C and Python files in the house format

@@ -1,6 +1,6 @@
 # Compiler flags for everything, and the interface target ox_strict that own code links to for warnings.
 add_compile_definitions(_GNU_SOURCE)
-add_compile_options(-g -fno-omit-frame-pointer -fno-strict-aliasing)
+add_compile_options(${OX_DEBUG_INFO} -fno-omit-frame-pointer -fno-strict-aliasing)
 # Assertions stay on in release builds: no NDEBUG.
 set(CMAKE_C_FLAGS_RELEASE "-O2")
 set(CMAKE_C_FLAGS_DEBUG "-O1")

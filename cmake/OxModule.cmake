@@ -18,6 +18,7 @@
 #   ox_generate(ox_base SCRIPT tools/gen.py INPUT spec/config.json OUTPUTS config_keys.h config_keys.c)
 #                                            # runs: python3 SCRIPT INPUT OUT-FOLDER; #include "gen/config_keys.h"
 #   ox_test(NAME sim.seeds COMMAND oxsim --seeds 10 LABELS release TIMEOUT 200)
+#   ox_pytest(NAME kafka PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended TIMEOUT 1800)
 #   ox_fuzz(NAME frames SOURCE frames_fuzz.c USES wire)
 #
 # Edges are checked, tests made and build/modules.json is written at the end of the top file by ox_finish().
@@ -158,8 +159,10 @@ endfunction()
 
 # A CTest test in a folder of its own, so that files left by one test never meet another's.
 # A test with the label `release` measures or runs long: only a Release build without instrumentation registers it.
+# `make test` runs it, unless it has the label `extended` (only `make test-all`) or `soak` (only `make soak`).
+# CTest starts the tests with the highest COST first, so that no long test is left running alone at the end.
 function(ox_test)
-    cmake_parse_arguments(T "SERIAL" "NAME;TIMEOUT" "COMMAND;LABELS;ENVIRONMENT" ${ARGN})
+    cmake_parse_arguments(T "SERIAL" "NAME;TIMEOUT;COST" "COMMAND;LABELS;ENVIRONMENT" ${ARGN})
     if(T_LABELS MATCHES "soak" AND NOT "release" IN_LIST T_LABELS)
         message(FATAL_ERROR "ox_test(${T_NAME}): the label soak needs the label release, because `make soak` runs only "
             "the tests of the release build")
@@ -178,6 +181,28 @@ function(ox_test)
     if(T_SERIAL)
         set_tests_properties(${T_NAME} PROPERTIES RUN_SERIAL TRUE)
     endif()
+    if(T_COST)
+        set_tests_properties(${T_NAME} PROPERTIES COST ${T_COST})
+    endif()
+endfunction()
+
+# A pytest run of a file or folder against the release build. CASES selects by the marks and sets the label: `essential`
+# for `make test`, `soak`, or `extended` for the cases with neither mark. Without CASES, it runs all cases.
+function(ox_pytest)
+    cmake_parse_arguments(P "" "NAME;PATH;CASES;TIMEOUT;COST" "LABELS;OPTIONS" ${ARGN})
+    set(marks_essential "essential and not soak")
+    set(marks_extended "not essential and not soak")
+    set(marks_soak "soak")
+    if(P_CASES)
+        list(APPEND P_OPTIONS -m ${marks_${P_CASES}})
+        list(APPEND P_LABELS ${P_CASES})
+    endif()
+    if(NOT "soak" IN_LIST P_LABELS) # the runner of `make soak` names its own file
+        list(APPEND P_OPTIONS --junitxml=cases.xml)
+    endif()
+    ox_test(NAME ${P_NAME} LABELS release ${P_LABELS} TIMEOUT ${P_TIMEOUT} COST ${P_COST}
+        ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR}
+        COMMAND ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B -m pytest -p no:cacheprovider ${P_PATH} ${P_OPTIONS})
 endfunction()
 
 # With OX_FUZZ a libFuzzer binary; otherwise a program that runs the kept corpus once.
@@ -218,7 +243,7 @@ function(ox_add_fuzz_tests)
     math(EXPR timeout "${seconds} + 120")
     foreach(name ${names})
         file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/corpus/${name} ${CMAKE_BINARY_DIR}/findings)
-        ox_test(NAME fuzz.${name} LABELS fuzz TIMEOUT ${timeout}
+        ox_test(NAME fuzz.${name} LABELS fuzz extended TIMEOUT ${timeout}
             COMMAND fuzz_${name} -max_total_time=${seconds} -timeout=20 -rss_limit_mb=1024 -max_len=65536 -verbosity=0
             -artifact_prefix=${CMAKE_BINARY_DIR}/findings/${name}-
             ${CMAKE_BINARY_DIR}/corpus/${name} ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${name})
@@ -268,6 +293,7 @@ function(ox_add_tests module)
         add_executable(${target} ${FOLDER}/${test} ${TEST_SOURCES})
         set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
         target_compile_definitions(${target} PRIVATE OX_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+        target_compile_options(${target} PRIVATE $<$<CONFIG:Debug>:-O0>) # optimizing a test costs more than it saves
         foreach(use ${TEST_USES})
             ox_target_name(used ${use})
             target_link_libraries(${target} PRIVATE ${used})

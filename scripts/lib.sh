@@ -2,17 +2,51 @@
 logs=build/log
 mkdir -p "$logs"
 
-# step NAME WHAT COMMAND...: runs the command into a log of its own; on failure shows the log's end and stops.
-step()
+# timed WHAT COMMAND...: runs the command, and prints how long it took.
+timed()
 {
-    step_name=$1
-    echo "== $2"
-    shift 2
-    if ! "$@" >"$logs/$step_name.log" 2>&1 </dev/null; then
-        tail -n 60 "$logs/$step_name.log" >&2
-        echo "$step_name failed; the whole log: $logs/$step_name.log" >&2
+    timed_what=$1 timed_start=$(date +%s) timed_status=0
+    echo "== $1"
+    shift
+    "$@" || timed_status=$?
+    echo "   $timed_what: $(($(date +%s) - timed_start)) s"
+    return "$timed_status"
+}
+
+# logged NAME COMMAND...: runs the command into a log of its own; on failure shows the log's end and stops.
+logged()
+{
+    logged_name=$1
+    shift
+    if ! "$@" >"$logs/$logged_name.log" 2>&1 </dev/null; then
+        tail -n 60 "$logs/$logged_name.log" >&2
+        echo "$logged_name failed; the whole log: $logs/$logged_name.log" >&2
         exit 1
     fi
+}
+
+# step NAME WHAT COMMAND...: a command that is both timed and logged.
+step()
+{
+    step_name=$1 step_what=$2
+    shift 2
+    timed "$step_what" logged "$step_name" "$@"
+}
+
+# lacks PROBLEM TESTS: reports something that the set-up cannot provide. With CI=true, that ends the script.
+lacks()
+{
+    if [ "${CI:-}" = true ]; then
+        echo "$1, so $2 cannot run." >&2
+        exit 1
+    fi
+    echo "Warning: $1, so $2 will be skipped." >&2
+}
+
+# check_micromamba TESTS: Debian 12 has no package of micromamba, which downloads Helm and others from conda-forge.
+check_micromamba()
+{
+    command -v micromamba >/dev/null || lacks "micromamba is not installed, and Debian 12 has no package of it" "$1"
 }
 
 # preset NAME: configures (always: a folder may be new) and builds one preset.

@@ -1,8 +1,6 @@
-# One pytest run for the whole folder, so that its tests share the servers.
-set(pytest ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B -m pytest ${CMAKE_CURRENT_SOURCE_DIR})
-ox_test(NAME cluster LABELS release cluster TIMEOUT 2700 ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR} COMMAND ${pytest})
-ox_test(NAME cluster.soak LABELS release cluster soak TIMEOUT 7200 ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR}
-    COMMAND ${pytest} -m soak)
-if(TEST cluster)
-    set_tests_properties(cluster PROPERTIES COST 1000) # the longest test starts first
-endif()
+# The tests of one pytest process share its servers. They mostly wait, so the longest run has two processes.
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+ox_pytest(NAME cluster.essential PATH ${here} CASES essential LABELS cluster TIMEOUT 900 COST 100)
+ox_pytest(NAME cluster PATH ${here} CASES extended LABELS cluster TIMEOUT 2700 COST 1000
+    OPTIONS --numprocesses=2 --dist=loadfile)
+ox_pytest(NAME cluster.soak PATH ${here} CASES soak LABELS cluster TIMEOUT 7200)

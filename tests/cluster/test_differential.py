@@ -2,11 +2,11 @@
 
 import difflib
 import os
-import time
 from pathlib import Path
 
 import jvm
 import pytest
+from seeds import first_seed
 
 SOURCES = sorted(Path(__file__).with_name("differential").glob("*.java"))
 SCENARIOS = [source.stem for source in SOURCES if " extends Scenario " in source.read_text()]
@@ -50,6 +50,7 @@ def test_applications_see_the_same_as_on_pulsar(compare):
 
 
 @pytest.mark.soak
-def test_applications_see_the_same_with_new_seeds(compare):
-    first = int(time.time())
+@pytest.mark.explore
+def test_applications_see_the_same_with_more_seeds(compare):
+    first = first_seed(8)
     compare(range(first, first + 100))

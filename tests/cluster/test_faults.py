@@ -151,7 +151,7 @@ class Scenario:
 
 
 BOOKIE_FAULTS = Scenario.kill_bookies, Scenario.freeze_bookies, Scenario.make_bookies_read_only
-# Each fault, and the stages at which `make test` injects it. `make soak` covers the other stages.
+# Each fault, and the stages at which `make test-all` injects it. `make soak` covers the other stages.
 FAULTS = {
     Scenario.kill_broker: {"writes", "relocate"},
     Scenario.kill_zookeeper: {"cursors"},

@@ -2,13 +2,13 @@
 
 import collections
 import json
-import time
 from contextlib import closing
 
 import pytest
 from rest import connect
 from schema_pairs import Generator
 from schemas import ALL_CHECKERS
+from seeds import first_seed
 
 CHECKING = [direction + reach for direction in ("BACKWARD", "FORWARD", "FULL") for reach in ("", "_TRANSITIVE")]
 STRATEGIES = [*CHECKING, "ALWAYS_INCOMPATIBLE", "ALWAYS_COMPATIBLE"]
@@ -126,8 +126,9 @@ def test_odd_definitions_get_the_status_that_pulsar_gives(standalone, new_broker
 
 
 @pytest.mark.soak
-def test_verdicts_with_new_seeds_and_all_checkers(peers, new_broker):
+@pytest.mark.explore
+def test_verdicts_with_more_seeds_and_all_checkers(peers, new_broker):
     pulsar = peers.standalone(schemaRegistryCompatibilityCheckers=ALL_CHECKERS)
     oxbow = new_broker.start(f"schemaRegistryCompatibilityCheckers={ALL_CHECKERS}")
-    compare(oxbow, pulsar, int(time.time()), 3000, is_comparable)
+    compare(oxbow, pulsar, first_seed(500), 3000, is_comparable)
     pulsar.kill()

@@ -141,6 +141,7 @@ def neighbour(tmp_path, cluster_a, cluster_b):
         assert other.ctl("consume", "busy", direct=True).stdout == lines(range(100))
 
 
+@pytest.mark.essential
 @pytest.mark.usefixtures("neighbour")
 def test_round_trip_under_load(zookeeper, chroot, cluster_a, cluster_b, new_broker):
     broker = new_broker.start(*settings(zookeeper, chroot, f"embedded:{new_broker.folder}/store"))

@@ -12,9 +12,9 @@ import pytest
 from proxy import Proxy
 from rawpulsar import Connection
 from rest import topic_path
-from toolchain import missing, need
+from toolchain import need
 from waiting import wait_for
-from workloads import DEADLINE, Workload, go_is_recent
+from workloads import DEADLINE, Workload
 
 TOPIC = "persistent://public/default/t"
 PATIENCE = "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis"
@@ -65,11 +65,12 @@ def running(languages, *members):
 
 
 @pytest.fixture
-def languages():
-    need("go")
-    if not go_is_recent():
-        missing("the Go client needs Go 1.25 or later")
-    return "go", "java", "python"
+def languages(request):
+    """The clients that an indirect parameter names, or all three."""
+    names = getattr(request, "param", "go-java-python").split("-")
+    if "go" in names:
+        need("go")
+    return names
 
 
 @pytest.fixture
@@ -107,7 +108,15 @@ def stalled_transfer(brokers, cluster_a, zookeeper, chroot):
     return stall
 
 
-@pytest.mark.parametrize("rounds", [1, pytest.param(10, marks=pytest.mark.soak)])
+@pytest.mark.parametrize(
+    "languages, rounds",
+    [
+        pytest.param("java-python", 1, marks=pytest.mark.essential),  # without the minute that Go's client compiles
+        ("go", 1),
+        pytest.param("go-java-python", 10, marks=pytest.mark.soak),
+    ],
+    indirect=["languages"],
+)
 def test_transfers_and_a_rolling_restart_need_no_lookup(languages, brokers, rounds):
     members = brokers.start(2, *PATIENT)
     members[0].must("PUT", "persistent/public/default/python")

@@ -1,19 +1,16 @@
-# Real clients against the real program, in the virtual environment that scripts/test makes (build/venv). The long lists are labelled soak.
-function(interop_test name file timeout)
-    ox_test(NAME ${name} LABELS release interop ${ARGN} TIMEOUT ${timeout} ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR}
-        COMMAND ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B -m pytest --rootdir ${CMAKE_CURRENT_SOURCE_DIR} ${file} ${pytest_options})
-endfunction()
-
+# Real clients against the real program, in the virtual environment that scripts/test makes (build/venv).
+ox_pytest(NAME interop.essential PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES essential LABELS interop TIMEOUT 600 COST 100)
 file(GLOB files CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/test_*.py ${CMAKE_CURRENT_SOURCE_DIR}/golden/test_*.py)
 foreach(file ${files})
     get_filename_component(name ${file} NAME_WE)
     string(REGEX REPLACE "^test_" "" name ${name})
-    interop_test(interop.${name} ${file} 300)
+    file(STRINGS ${file} all_essential REGEX "^pytestmark = pytest\\.mark\\.essential")
+    if(NOT all_essential)
+        ox_pytest(NAME interop.${name} PATH ${file} CASES extended LABELS interop TIMEOUT 300)
+    endif()
     file(STRINGS ${file} soaks REGEX "mark\\.soak")
     if(soaks)
-        set(pytest_options -m soak)
-        interop_test(interop.${name}.soak ${file} 3600 soak)
-        unset(pytest_options)
+        ox_pytest(NAME interop.${name}.soak PATH ${file} CASES soak LABELS interop TIMEOUT 3600)
     endif()
 endforeach()
 

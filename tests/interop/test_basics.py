@@ -13,6 +13,8 @@ from waiting import wait_for
 WAIT_MS = 10000
 EARLIEST = pulsar.InitialPosition.Earliest
 
+pytestmark = pytest.mark.essential
+
 
 def receive(consumer, count):
     return [consumer.receive(timeout_millis=WAIT_MS) for _ in range(count)]

@@ -18,6 +18,7 @@ import damage
 from damage import BLOCK, Damage
 from oxbowd import Broker
 from rawpulsar import Closed, Connection
+from seeds import first_seed
 from waiting import wait_for
 
 SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1000000", "autoSkipNonRecoverableData=true")
@@ -191,6 +192,7 @@ def test_each_kind_of_damage(image, tmp_path, share):
 
 
 @pytest.mark.soak
+@pytest.mark.explore
 @pytest.mark.parametrize("share", range(40))
 def test_damage_to_every_record(image, tmp_path, share):
-    sweep(image, tmp_path, list(image.cases(random.Random(), everything=True))[share::40])
+    sweep(image, tmp_path, list(image.cases(random.Random(first_seed(2)), everything=True))[share::40])

@@ -13,6 +13,8 @@ HERE = pathlib.Path(__file__).resolve().parent / "java"
 SOURCE = HERE / "src/Scenarios.java"
 NAMES = [name for name in re.findall(r"^    public static void (\w+)\(\)", SOURCE.read_text(), re.M)]
 
+pytestmark = pytest.mark.essential
+
 
 @pytest.fixture(scope="module")
 def jars():

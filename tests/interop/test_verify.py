@@ -66,6 +66,7 @@ def test_nothing_is_lost_or_twice(verify, options):
     assert report["acked"] == report["sent"] == report["consumed"] == report["reread"]
 
 
+@pytest.mark.essential
 @pytest.mark.parametrize("options", [("--ack", "single"), ("--ack", "holes", "--topics", "10", "--no-batching")], ids=" ".join)
 def test_nothing_is_lost_by_a_kill(verify, options):
     verify(*options, seconds=5, during=lambda: verify.broker.restart("kill"))

@@ -13,4 +13,4 @@ def missing(why):
 def need(*programs):
     for program in programs:
         if not shutil.which(program):
-            missing(f"{program} is not installed (scripts/setup test)")
+            missing(f"{program} is not installed (scripts/setup test-all)")

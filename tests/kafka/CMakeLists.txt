@@ -1,10 +1,7 @@
-set(pytest ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B -m pytest ${CMAKE_CURRENT_SOURCE_DIR})
-ox_test(NAME kafka LABELS release interop TIMEOUT 1800 ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR} COMMAND ${pytest})
-ox_test(NAME kafka.soak LABELS release interop soak TIMEOUT 7200 ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR}
-    COMMAND ${pytest} -m soak)
-if(TEST kafka)
-    set_tests_properties(kafka PROPERTIES COST 900) # a long test that starts late leaves one core idle at the end
-endif()
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+ox_pytest(NAME kafka.essential PATH ${here} CASES essential LABELS interop TIMEOUT 900 COST 100)
+ox_pytest(NAME kafka PATH ${here} CASES extended LABELS interop TIMEOUT 1800 COST 900)
+ox_pytest(NAME kafka.soak PATH ${here} CASES soak LABELS interop TIMEOUT 7200)
 
 add_executable(kafka_transcode codecs/transcode.c)
 target_link_libraries(kafka_transcode PRIVATE ox_wire_kafka ox_strict)

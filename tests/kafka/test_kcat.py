@@ -6,6 +6,8 @@ import subprocess
 import pytest
 from toolchain import need
 
+pytestmark = pytest.mark.essential
+
 
 @pytest.fixture
 def kcat(server, connection, topic):

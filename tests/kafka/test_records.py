@@ -15,6 +15,8 @@ from waiting import wait_for
 NOW = int(time.time() * 1000)
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": 100, "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 100}
 
+pytestmark = pytest.mark.essential
+
 
 def create(broker, topic, configs=None):
     with Connection(broker.bootstrap) as connection:

@@ -1,22 +1,14 @@
 # The package, from `make install` to a fresh machine. What needs root, the package archive or a container engine says so and is skipped without.
-function(packaging_test name timeout)
-    cmake_parse_arguments(arg "" "" "COMMAND;LABELS" ${ARGN})
-    ox_test(NAME packaging.${name} LABELS release packaging ${arg_LABELS} TIMEOUT ${timeout} ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR}
-        COMMAND ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B ${arg_COMMAND})
-    if(TEST packaging.${name})
-        set_tests_properties(packaging.${name} PROPERTIES SKIP_RETURN_CODE 77)
-    endif()
-endfunction()
-
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 foreach(name install deb deb_scripts container monitoring chart)
-    packaging_test(${name} 300 COMMAND -m pytest -q -p no:cacheprovider --rootdir ${here} ${here}/test_${name}.py)
+    ox_pytest(NAME packaging.${name} PATH ${here}/test_${name}.py LABELS packaging extended TIMEOUT 300 OPTIONS -q)
 endforeach()
-packaging_test(first_hour 600 COMMAND ${here}/first_hour.py ${CMAKE_BINARY_DIR}/tests/run/packaging.deb)
+ox_test(NAME packaging.first_hour LABELS release packaging extended TIMEOUT 600 ENVIRONMENT OX_BUILD=${CMAKE_BINARY_DIR}
+    COMMAND ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B ${here}/first_hour.py ${CMAKE_BINARY_DIR}/tests/run/packaging.deb)
 foreach(name image kubernetes)
-    packaging_test(${name} 7200 LABELS soak COMMAND -m pytest -q -p no:cacheprovider --rootdir ${here} ${here}/test_${name}.py)
+    ox_pytest(NAME packaging.${name} PATH ${here}/test_${name}.py LABELS packaging soak TIMEOUT 7200 OPTIONS -q)
 endforeach()
 if(TEST packaging.deb)
     set_tests_properties(packaging.deb PROPERTIES FIXTURES_SETUP deb)
-    set_tests_properties(packaging.first_hour PROPERTIES FIXTURES_REQUIRED deb)
+    set_tests_properties(packaging.first_hour PROPERTIES FIXTURES_REQUIRED deb SKIP_RETURN_CODE 77)
 endif()

@@ -48,7 +48,7 @@ def alone():
     if os.geteuid() != 0:
         skip("only root can set up a machine")
     if not shutil.which("mmdebstrap"):
-        (sys.exit if os.environ.get("CI") == "true" else skip)("mmdebstrap is not installed (scripts/setup test)")
+        (sys.exit if os.environ.get("CI") == "true" else skip)("mmdebstrap is not installed (scripts/setup test-all)")
     if subprocess.run(["unshare", "-m", "-p", "-f", "-n", "-C", "-u", "-i", "true"], capture_output=True).returncode:
         skip("this container may not make namespaces")
     os.environ["OX_ALONE"] = "yes"

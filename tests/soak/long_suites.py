@@ -1,20 +1,22 @@
-"""Runs every long suite once, lists those that failed, were skipped or did not run to their end, and then fails.
+"""Runs each long suite once, lists those that failed, were skipped or did not run to their end, and then fails.
 
-The fault run, the fuzzers and the simulator's new seeds have no natural end, so each of the three gets a third of
-SOAK_MINUTES (default 60). SOAK_SEED selects the fault run's schedule and the simulator's first seed. SOAK_JOBS
-(default: the number of cores) is the number of suites with servers that run at once.
+The suites of `make soak` have fixed seeds. Those of `make explore` begin at EXPLORE_SEED (default: the time), and the
+fault run, the fuzzers and the simulator each get a third of EXPLORE_MINUTES (default 60). SOAK_JOBS (default: the
+number of cores) is the number of suites with servers that run at once.
 """
 
 import argparse
 import fnmatch
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
 
+from rolling_upgrade import RELEASES
 from runner import Suite, run_all
 
 TOP = Path(__file__).resolve().parents[2]
@@ -22,6 +24,8 @@ BUILD = Path(os.environ.get("OX_BUILD", TOP / "build")).resolve()
 PYTHON = [sys.executable, "-Bu"]
 CORES = len(os.sched_getaffinity(0))
 SPARE_SECONDS = 4 * 3600  # after its share of the time, an open-ended suite finishes what it began
+# No suite is held back if this download fails: those that use the servers fail or are skipped by themselves.
+SERVERS = Suite("setup.servers", [*PYTHON, "tests/peers/peers.py"], alone=True)
 
 # The options of each of oxsim's modes, and the number of seeds in a batch.
 SIMULATOR_MODES = {
@@ -48,10 +52,10 @@ KNOWN_PROPERTIES = {
 }
 
 
-def ctest_tests(*options):
-    """Yields the name, the command and the properties of each test of the release build that the options select."""
+def ctest_tests(*options, build=BUILD):
+    """Yields the name, the command and the properties of each test of a build that the options select."""
     with tempfile.TemporaryDirectory() as folder:  # in the build itself, even a listing replaces CTest's last log
-        Path(folder, "CTestTestfile.cmake").write_text(f'subdirs("{BUILD}")\n')
+        Path(folder, "CTestTestfile.cmake").write_text(f'subdirs("{build}")\n')
         listing = subprocess.check_output(["ctest", "--show-only=json-v1", *options], cwd=folder)
     for test in json.loads(listing)["tests"]:
         properties = {each["name"]: each["value"] for each in test["properties"]}
@@ -59,7 +63,7 @@ def ctest_tests(*options):
 
 
 def labelled_suites():
-    """The tests that `make test` leaves out because of their label."""
+    """The tests that `make test-all` leaves out because of their label."""
     for name, command, properties in ctest_tests("-L", "soak"):
         if unknown := properties.keys() - KNOWN_PROPERTIES:
             sys.exit(f"{name}: {__file__} does not support the CTest properties {', '.join(sorted(unknown))}")
@@ -98,17 +102,36 @@ def simulator_suites(seconds, seed):
         yield Suite(f"seeds.{mode}", command, each + SPARE_SECONDS, background=True)
 
 
-def all_suites(minutes, seed):
-    share = minutes * 20
-    faults = [*PYTHON, "tests/soak/fault_run.py", f"--seed={seed}", f"--minutes={share / 60}"]
+def fault_run(seed, seconds):
+    command = [*PYTHON, "tests/soak/fault_run.py", f"--seed={seed}", f"--minutes={seconds / 60}"]
+    return Suite("fault_run", command, seconds + SPARE_SECONDS)
+
+
+def soak_suites():
     return [
-        # No suite is held back if a download fails: those that use it fail or are skipped by themselves.
-        Suite("setup.servers", [*PYTHON, "tests/peers/peers.py"], alone=True),
+        SERVERS,
         Suite("setup.clients", [*PYTHON, "tests/clients/programs.py"], alone=True),
-        Suite("fault_run", faults, share + SPARE_SECONDS),
-        Suite("rolling_upgrade", [*PYTHON, "tests/soak/rolling_upgrade.py"]),
+        fault_run(seed=1, seconds=0),  # only the episodes that always run
+        *(Suite(f"rolling_upgrade.{old}", [*PYTHON, "tests/soak/rolling_upgrade.py", old]) for old in RELEASES),
         Suite("clients", [*PYTHON, "-m", "pytest", TOP / "tests/clients"]),
         *labelled_suites(),
+    ]
+
+
+def generating_suites(seed):
+    """The pytest cases with the mark `explore`."""
+    for path in sorted(TOP.glob("tests/*/test_*.py")):
+        if re.search(r"^@pytest\.mark\.explore$", path.read_text(), re.M):
+            name = f"{path.parent.name}.{path.stem.removeprefix('test_')}"
+            yield Suite(name, [*PYTHON, "-m", "pytest", path, "-m", "explore"], environment={"OX_SEED": str(seed)})
+
+
+def explore_suites(minutes, seed):
+    share = minutes * 20
+    return [
+        SERVERS,
+        fault_run(seed, share),
+        *generating_suites(seed),
         *fuzz_suites(share),
         *simulator_suites(share, seed),
     ]
@@ -136,18 +159,21 @@ def setting(name, default):
 def main():
     parser = argparse.ArgumentParser("scripts/soak", description=__doc__)
     parser.add_argument("patterns", nargs="*", metavar="NAME", help="run only these suites; * matches any text")
+    parser.add_argument("--explore", action="store_true", help="the suites of make explore")
     parser.add_argument("--list", action="store_true", help="only print the names of the suites")
     options = parser.parse_args()
     os.chdir(TOP)
-    minutes, seed = setting("SOAK_MINUTES", 60), setting("SOAK_SEED", int(time.time()))
-    suites = all_suites(minutes, seed)
+    minutes, seed = setting("EXPLORE_MINUTES", 60), setting("EXPLORE_SEED", int(time.time()))
+    os.environ.pop("OX_SEED", None)
+    suites = explore_suites(minutes, seed) if options.explore else soak_suites()
     chosen = select(suites, options.patterns or ["*"])
     if options.list:
         print(*(suite.name for suite in chosen), sep="\n")
         return
     jobs = setting("SOAK_JOBS", CORES)
-    print(f"SOAK_MINUTES={minutes} SOAK_SEED={seed} SOAK_JOBS={jobs}")
-    passed = run_all(chosen, TOP / "build/log/soak", jobs)
+    if options.explore:
+        print(f"EXPLORE_MINUTES={minutes} EXPLORE_SEED={seed}")
+    passed = run_all(chosen, TOP / "build/log" / ("explore" if options.explore else "soak"), jobs)
     if len(chosen) < len(suites):
         print(f"This was a partial run: {len(suites) - len(chosen)} other suites were not selected.")
     sys.exit(not passed)

@@ -12,6 +12,8 @@ function(suite_test name timeout)
     endif()
     if(arg_SOAK)
         list(APPEND labels soak)
+    else()
+        list(APPEND labels extended)
     endif()
     ox_test(NAME suites.${name} LABELS ${labels} TIMEOUT ${timeout}
         COMMAND ${CMAKE_SOURCE_DIR}/build/venv/bin/python -B ${CMAKE_CURRENT_SOURCE_DIR}/suite.py ${suite} --build ${CMAKE_BINARY_DIR})

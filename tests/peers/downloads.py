@@ -1,0 +1,47 @@
+"""Downloads the servers and clients of `make test` or `make test-all`, so that this can overlap with the builds.
+
+Each test also downloads what it lacks, so the lists here decide only when that happens.
+"""
+
+import argparse
+import shutil
+import sys
+import time
+from functools import partial
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parents[1]
+sys.path += [str(TESTS / folder) for folder in ("lib", "interop", "packaging")]
+import conda  # noqa: E402
+import golang  # noqa: E402
+import jvm  # noqa: E402
+import peers  # noqa: E402
+from binaries import BUILD  # noqa: E402
+from pulsar_admin import fetch_jars  # noqa: E402
+
+# The program that a download needs, its name, and the function that does it.
+FOR_TEST = [
+    ("mvn", "ZooKeeper, BookKeeper and Pulsar", peers.install),
+    ("mvn", "Kafka", partial(jvm.classpath, "kafka", "streams")),
+    ("mvn", "Pulsar's Java client", partial(fetch_jars, BUILD / "java", TESTS / "interop/java")),
+]
+FOR_TEST_ALL = [
+    ("mvn", "pulsar-admin", partial(fetch_jars, BUILD / "java-admin")),
+    ("go", "Pulsar's Go client", partial(golang.go, "mod", "download", folder=TESTS / "cluster/workload/go")),
+    ("go", "franz-go", partial(golang.go, "mod", "download", folder=TESTS / "kafka/go")),
+    ("micromamba", "Helm", partial(conda.program, conda.HELM, "helm")),
+]
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("command", choices=("test", "test-all"))
+    for program, name, download in FOR_TEST + (FOR_TEST_ALL if parser.parse_args().command == "test-all" else []):
+        if shutil.which(program):
+            began = time.monotonic()
+            download()
+            print(f"{name}: {time.monotonic() - began:.0f} s")
+
+
+if __name__ == "__main__":
+    main()
