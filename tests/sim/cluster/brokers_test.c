@@ -265,6 +265,39 @@ static void test_messages_whose_receipts_were_cut_off_are_stored_once(void **sta
     scenario_end(s);
 }
 
+struct listener_pair {
+    struct ox_shard *shard;
+    struct ox_shard_listener first, second;
+};
+
+static void pair_remove_both(struct ox_shard_listener *l)
+{
+    struct listener_pair *pair = CONTAINER_OF(l, struct listener_pair, first);
+    ox_list_remove(&pair->shard->listeners, &pair->first.link);
+    ox_list_remove(&pair->shard->listeners, &pair->second.link);
+}
+
+static void pair_refuse_call(struct ox_shard_listener *l)
+{
+    (void)l;
+    fail_msg("a listener was called after its removal");
+}
+
+// A broker does this when it stops just after a bundle has arrived: one listener frees the one that follows it.
+static void test_shutdown_skips_a_listener_that_another_has_removed(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_begin();
+    struct listener_pair pair = {
+        &rig_serving(s->destination)->shard, {.changed = pair_remove_both}, {.changed = pair_refuse_call}};
+    ox_list_push_back(&pair.shard->listeners, &pair.first.link);
+    ox_list_push_back(&pair.shard->listeners, &pair.second.link);
+    rig_stop(s->destination);
+    AWAIT(s, !s->destination->process);
+    assert_false(ox_link_linked(&pair.first.link));
+    scenario_end(s);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -276,6 +309,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_shutdown_transfers_200_bundles),
         cmocka_unit_test(test_shutdown_avoids_a_frozen_broker),
         cmocka_unit_test(test_shutdown_gives_up_when_all_others_are_dead),
+        cmocka_unit_test(test_shutdown_skips_a_listener_that_another_has_removed),
         cmocka_unit_test(test_rolling_restarts_move_only_the_stopping_brokers_bundles),
         cmocka_unit_test(test_bundles_of_a_killed_broker_are_taken_over),
         cmocka_unit_test(test_late_takeover_spares_an_owner_that_is_back),

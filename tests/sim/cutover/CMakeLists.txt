@@ -6,8 +6,6 @@ set_target_properties(test_sim_cutover_scenarios PROPERTIES RUNTIME_OUTPUT_DIREC
 target_link_libraries(test_sim_cutover_scenarios PRIVATE sim_cutover ox_strict ox_pkg_cmocka)
 ox_test(NAME sim.cutover.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_cutover_scenarios)
 ox_test(NAME sim.cutover LABELS release TIMEOUT 300 COMMAND oxsim --cutover --seeds 1-20)
-# Seed 988 delays a group sync between two brokers until a newer commit has been relayed.
-ox_test(NAME sim.cutover.late_sync LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 988)
 ox_test(NAME sim.cutover.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --cutover --once --seeds 1-500 --jobs 2)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.cutover.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 21-23)

@@ -12,6 +12,7 @@
 #include "sim/sim_net.h"
 
 #define TIMEOUT_MS 2000
+#define SYNC_NS (5 * OX_SEC) // a sync of group offsets is sent within this time
 
 static void scenario_check(const struct cutover *run)
 {
@@ -151,6 +152,37 @@ static void test_relayed_request_is_not_sent_after_its_client_has_gone(void **st
     scenario_end(run);
 }
 
+// The sync waits between two brokers while the members commit. No later sync repairs its effect, because the source is
+// lost before it arrives.
+static void test_delayed_group_sync_does_not_lower_a_relayed_offset(void **state)
+{
+    (void)state;
+    struct cutover *run = cutover_new(1, 3, getenv("OX_SIM_VERBOSE") != NULL);
+    struct rig *r = run->rig;
+    run->transactions = false;
+    cutover_forward(run);
+    if (faults_find(run, ROLE_MIRROR) == faults_find(run, ROLE_GROUP)) {
+        faults_transfer(run, ROLE_GROUP);
+        assert_int_equal(rig_wait(r, &run->transfer.op), OX_OK);
+    }
+    rig_run(r, SYNC_NS);
+    struct rig_broker *sender = faults_find(run, ROLE_MIRROR), *coordinator = faults_find(run, ROLE_GROUP);
+    assert_ptr_not_equal(sender, coordinator);
+    ox_sim_net_partition(sender->node, coordinator->node, true);
+    rig_run(r, SYNC_NS);
+    cutover_await_progress(run);
+    run->finishing = true; // the members only read their offsets from here on, and check them
+    rig_run(r, SYNC_NS);
+    faults_lose_source(run);
+    ox_sim_net_heal(r->sim);
+    rig_run(r, SYNC_NS);
+    run->removed = true;
+    operator_insist(run, "POST", "mirrors/" MIRROR "/remove", "{\"allTopics\":true}");
+    rig_run(r, SYNC_NS);
+    run->finishing = false;
+    scenario_end(run);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -158,6 +190,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_scenario_07_kill_at_each_step_leaves_one_home),
         cmocka_unit_test(test_forwarding_continues_through_transfers_and_a_storage_switch),
         cmocka_unit_test(test_relayed_request_is_not_sent_after_its_client_has_gone),
+        cmocka_unit_test(test_delayed_group_sync_does_not_lower_a_relayed_offset),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
