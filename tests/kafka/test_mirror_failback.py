@@ -1,9 +1,7 @@
 """Mirroring between Oxbow clusters: failback, loops and chains. Also sources that change at a bad moment."""
 
 import contextlib
-import http.client
 import io
-import json
 import shutil
 import socket
 import struct
@@ -11,6 +9,7 @@ import time
 
 import pytest
 from confluent_kafka import Producer
+from held_ready import ComparisonLink
 from link import Link
 from mirroring import Log, Mirror, converge, until
 from oxbowd import checked_broker
@@ -185,23 +184,22 @@ def test_a_silent_source_broker_does_not_hold_up_the_groups_of_the_others(sites)
     assert copy.committed() == 7
 
 
-@pytest.mark.soak
 def test_ready_does_not_count_records_that_a_failback_cuts_off_during_the_check(sites):
-    a = sites[0]
-    original, copy, forward, back = mirrored(sites)
-    forward.fail_over()
-    original.write(range(100, 110))
-    copy.write(range(15, 20))
-    limit = "namespaces/public/default/maxTopicsPerNamespace"
-    a.must("POST", limit, "1")  # the cut waits for the topic that takes the divergent records
-    back.ctl("add", "--topics", "t")
-    back.ctl("pause", "--all-topics")
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", a.web_port)) as connection:
-        connection.request("GET", "/admin/v2/mirrors/back/ready?watchSeconds=30")
-        time.sleep(2)
-        a.must("DELETE", limit)
-        answer = json.load(connection.getresponse())
-    assert answer["topics"][0]["missingRecords"] == 5
+    a, b, _ = sites
+    with ComparisonLink(b) as link:
+        original, copy, forward, back = mirrored(sites)
+        forward.fail_over()
+        original.write(range(100, 110))
+        copy.write(range(15, 20))
+        limit = "namespaces/public/default/maxTopicsPerNamespace"
+        a.must("POST", limit, "1")  # the cut waits for the topic that takes the divergent records
+        back.ctl("add", "--topics", "t")
+        back.ctl("pause", "--all-topics")
+        with link.hold_ready(back) as answer:
+            assert original.offset() == 25
+            a.must("DELETE", limit)
+            until(lambda: original.offset() == 15, "the cut")
+        assert answer.result().json()["topics"][0]["missingRecords"] == 5
 
 
 def test_a_failback_lowers_a_group_that_the_peer_never_knew(sites):

@@ -1,14 +1,14 @@
 """What the verbs of a mirror report when a failover would not be safe. The source is another Oxbow cluster."""
 
 import contextlib
-import http.client
-import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Producer
+from held_ready import ComparisonLink
 from mirroring import Log, Mirror, until
+from oxbowd import checked_broker
 from records import client_config
 
 
@@ -177,14 +177,16 @@ def test_ready_fails_if_an_output_topic_has_failed_over_too_early(mirror, source
     mirror.ctl("ready", "--watch", 0)
 
 
-def test_ready_does_not_vouch_for_a_topic_that_is_added_again_during_the_check(mirror, source, shared_broker):
-    late = Log(shared_broker, f"{source.name}-late").create().write(range(2))
-    mirror.add(source)
-    mirror.add(late)
-    mirror.ctl("remove", "--topics", late.name, "--wait")
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", mirror.broker.web_port)) as connection:
-        connection.request("GET", "/admin/v2/mirrors/old/ready?watchSeconds=3")
-        mirror.add(late, "--truncate")
-        answer = json.load(connection.getresponse())
-    assert not answer["ready"] or [topic["name"] for topic in answer["topics"]] == [source.name]
-    mirror.ctl("ready", "--watch", 0)
+def test_ready_does_not_vouch_for_a_topic_that_is_added_again_during_the_check(broker, tmp_path):
+    with checked_broker(tmp_path / "source") as source, ComparisonLink(source.start()) as link:
+        early, late = (Log(source, name).create().write(range(2)) for name in ("early", "late"))
+        mirror = Mirror(broker).create(link)
+        mirror.add(early)
+        mirror.add(late)
+        mirror.ctl("remove", "--topics", late.name, "--wait")
+        with link.hold_ready(mirror) as answer:
+            mirror.ctl("add", "--topics", late.name, "--truncate")
+            mirror.wait(late, state="MIRRORING", lag=0)
+        found = [problem["message"] for problem in answer.result().json()["problems"]]
+        assert found == ["the mirror's topics have changed during the check: run it again"]
+        mirror.ctl("ready", "--watch", 0)
