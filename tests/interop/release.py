@@ -7,7 +7,11 @@ CHECKOUT is a built checkout of the release. The output folder gets:
 
 - data.tar.xz, a data directory whose broker was killed half-way through a storage switch;
 - embedded.tar.xz and cluster.tar.xz, the installations of release_sites.py, unless they are there already;
-- interface.txt, one line for each name that programs may depend on.
+- guest.tar.xz, the Pulsar cluster of release_guest.py, unless it is there already;
+- interface.txt, one line for each name that programs may depend on;
+- guest-interface.txt, the same for the answers that only a guest gives.
+
+VERSION is what the release's programs print. This script needs 0.2.0 or later.
 """
 
 import contextlib
@@ -23,11 +27,13 @@ import release_sites  # first: it extends the module path
 
 # isort: split
 import ctlgen
+import release_forwarding
 import restgen
 from binaries import BUILD
 from moving import Operator
 from oxbowd import CRASH_STATUS, Broker
 from protocol import MESSAGES, Connection
+from release_guest import WHOLE, Guest
 from release_pulsar import ORDERS, PARTS, PRICES, SETTINGS, call, connect, fill, publish_orders
 from release_sites import HERE
 from rest import topic_path
@@ -50,6 +56,21 @@ SITE_ANSWERS = [
     f"bookie-clusters{release_sites.PINNED}",
 ]
 SITE_POSTS = {"mirrors/old/verify": None, "bookie-clusters/cleanup": {"dryRun": True, "force": True}}
+# These routes exist from 0.2.0 on. Some answers need its forwarded topic.
+LATER_ANSWERS = [
+    *(f"mirrors/old/{path}" for path in ("clients", "caught-up")),
+    *("topic-search", "namespaces/public/default/topic-search", "kafka/group-search", "auth/namespaces"),
+    *(f"{topic_path(topic)}/kafka" for topic in ("events", release_forwarding.TOPIC)),
+    f"{topic_path('events-partition-0')}/messages",
+    "pulsar/status",
+]
+LATER_POSTS = {
+    "mirrors/old/promote": {"topics": [release_forwarding.TOPIC], "force": True, "dryRun": True},
+    "bookie-clusters/give-up/default": None,  # without acceptLoss, it only reports
+}
+GUEST_ANSWERS = [f"pulsar/{path}?namespace={WHOLE}" for path in ("status", "check")]
+GUEST_POSTS = {"pulsar/take": {"namespaces": [WHOLE]}}
+BROKER_ID = re.compile(r"127\.0\.0\.1:\d+")
 PROGRAMS = ("oxbowd", "oxbowctl", "oxbow-bench", "oxbow-inspect")
 
 
@@ -80,7 +101,8 @@ def members(value, prefix=""):
         return {name for item in value for name in members(item, prefix)}
     if not isinstance(value, dict) or prefix.endswith("properties."):
         return set()
-    return {name for key, item in value.items() for name in members(item, f"{prefix}{key}.") | {prefix + key}}
+    named = [(BROKER_ID.sub("BROKER", key), item) for key, item in value.items()]
+    return {name for key, item in named for name in members(item, f"{prefix}{key}.") | {prefix + key}}
 
 
 def flags(program):
@@ -107,14 +129,20 @@ def interface(spec, broker):
         yield "metric", f"{family['name']} {family['level']}", {family["type"], *family.get("labels", [])}
     for command in json.loads((spec / "pulsar_commands.json").read_text())["commands"]:
         yield "pulsar", command, set()
-    for path in ANSWERS:
-        yield from answer("answer", path, call(broker, "GET", path))
+    yield from answers("answer", broker, ANSWERS, {})
 
 
 def answer(kind, path, value):
     for name in members(value):
         parent, _, last = name.rpartition(".")
         yield kind, f"{path} {parent}".strip(), {last}
+
+
+def answers(kind, broker, paths, posts):
+    for path in paths:
+        yield from answer(kind, path, call(broker, "GET", path))
+    for path, body in posts.items():
+        yield from answer(kind, f"POST {path}", call(broker, "POST", path, body))
 
 
 def site_interface(broker):
@@ -127,10 +155,14 @@ def site_interface(broker):
         resources = [{"resource_type": 2, "resource_name": "events", "configuration_keys": None}]
         for config in connection.call("DescribeConfigs", 2, resources=resources).results[0].configs:
             yield "topic-config", config.name, set()
-    for path in SITE_ANSWERS:
-        yield from answer("site-answer", path, call(broker, "GET", path))
-    for path, body in SITE_POSTS.items():
-        yield from answer("site-answer", f"POST {path}", call(broker, "POST", path, body))
+    yield from answers("site-answer", broker, SITE_ANSWERS, SITE_POSTS)
+
+
+def merged(rows):
+    found = {}
+    for kind, name, details in rows:
+        found.setdefault((kind, name), set()).update(details)
+    return found
 
 
 def offered(spec, broker, site):
@@ -141,10 +173,30 @@ def offered(spec, broker, site):
         site.assert_whole(resumed=False)  # loads the topics and groups
         release_sites.Mirror(site.broker).wait_for_syncs()
         rows += site_interface(site.broker)
-    found = {}
-    for kind, name, details in rows:
-        found.setdefault((kind, name), set()).update(details)
-    return found
+    if site and site.from_0_2_0:
+        rows += answers("site-answer", site.broker, LATER_ANSWERS, LATER_POSTS)
+    return merged(rows)
+
+
+def offered_by_guest(guest):
+    """Like `offered`, for a guest that holds its claims."""
+    return merged(answers("guest-answer", guest.site.guest, GUEST_ANSWERS, GUEST_POSTS))
+
+
+def write_interface(file, found):
+    lines = [f"{kind}\t{name}\t{' '.join(sorted(details))}".strip() for (kind, name), details in sorted(found.items())]
+    file.write_text("\n".join(lines) + "\n")
+
+
+def assert_still_offered(file, today):
+    gone = []
+    for line in file.read_text().splitlines():
+        kind, name, *details = line.split("\t")
+        if (kind, name) not in today:
+            gone.append(f"{kind} {name}")
+        elif lost := set(" ".join(details).split()) - today[kind, name]:
+            gone.append(f"{kind} {name}: {' '.join(sorted(lost))}")
+    assert not gone, "\n".join(gone)
 
 
 @contextlib.contextmanager
@@ -155,7 +207,7 @@ def scratch():
 
 def main(checkout, out):
     out.mkdir(parents=True, exist_ok=True)
-    for kind in (release_sites.Embedded, release_sites.Cluster):
+    for kind in (release_sites.Embedded, release_sites.Cluster, Guest):
         if not (out / kind.archive).exists():
             with scratch() as folder, kind(folder) as site:
                 site.record(out)
@@ -164,9 +216,10 @@ def main(checkout, out):
         with tarfile.open(out / "data.tar.xz", "w:xz") as archive:
             for name in ("data", "second"):
                 archive.add(broker.folder / name, name)
-        rows = sorted(offered(checkout / "spec", start(broker), site.open(out)).items())
-    lines = [f"{kind}\t{name}\t{' '.join(sorted(details))}".strip() for (kind, name), details in rows]
-    (out / "interface.txt").write_text("\n".join(lines) + "\n")
+        write_interface(out / "interface.txt", offered(checkout / "spec", start(broker), site.open(out)))
+    with scratch() as folder, Guest(folder) as guest:
+        guest.open(out).resume()
+        write_interface(out / "guest-interface.txt", offered_by_guest(guest))
 
 
 if __name__ == "__main__":

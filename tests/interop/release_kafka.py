@@ -3,13 +3,13 @@
 import contextlib
 import itertools
 
-from confluent_kafka import Consumer
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 from group_requests import payload
 from kafka_security import Client, acl
 from kafka_security import sasl as login
 from mirroring import EARLIEST, Log, Mirror, converge, until
 from protocol import Connection, Error
-from records import CODECS, client_config, read, write
+from records import CODECS, DEADLINE, assigned, client_config, write
 from transactor import Transactor
 
 FOR_EVER = 2**31 - 1
@@ -23,7 +23,6 @@ ACLS = (
     acl("app", "READ", "group", "*"),
     acl("app", "WRITE", "topic", "events", permission_type=2),
 )
-MEMBER = {"group_id": "live", "group_instance_id": "one"}
 
 
 def event(n):
@@ -36,12 +35,25 @@ def write_events(broker, numbers):
         write(broker.bootstrap, "events", map(event, range(n, n + 10)), **options)
 
 
+def messages(broker, topic, **options):
+    """All records of partition 0. librdkafka pauses for 0.5 s if it is assigned a partition whose leader is unknown."""
+    found = []
+    with assigned(broker.bootstrap, topic, 0, enable_partition_eof=True, **options) as consumer:
+        consumer.list_topics(topic, DEADLINE)
+        consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+        while (message := consumer.poll(DEADLINE)) is not None and not message.error():
+            found.append(message)
+    assert message is not None, f"the end of {topic} was not reached after {len(found)} records"
+    assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
+    return found
+
+
 def values(broker, topic, **options):
-    return [message.value() for message in read(broker.bootstrap, topic, **options)]
+    return [message.value() for message in messages(broker, topic, **options)]
 
 
 def profiles(broker):
-    return [(m.offset(), m.key(), m.value()) for m in read(broker.bootstrap, "profiles")]
+    return [(m.offset(), m.key(), m.value()) for m in messages(broker, "profiles")]
 
 
 def compact_profiles(broker, records, wanted):
@@ -80,13 +92,13 @@ def consume_events(broker, protocol, count):
     return offsets
 
 
-def join_group(broker, connection):
+def join_group(connection, group, topic):
     """Leaves a stable group with one member behind."""
-    Log(broker, "events").commit(7, "live")
-    protocols = [{"name": "range", "metadata": payload("ConsumerProtocolSubscription", topics=["events"])}]
+    member = {"group_id": group, "group_instance_id": "one"}
+    protocols = [{"name": "range", "metadata": payload("ConsumerProtocolSubscription", topics=[topic])}]
     timeouts = {"session_timeout_ms": 1800000, "rebalance_timeout_ms": 60000}
-    joined = connection.call("JoinGroup", 9, protocol_type="consumer", protocols=protocols, **MEMBER | timeouts)
-    member = MEMBER | {"member_id": joined.member_id, "generation_id": joined.generation_id}
+    joined = connection.call("JoinGroup", 9, protocol_type="consumer", protocols=protocols, **member | timeouts)
+    member |= {"member_id": joined.member_id, "generation_id": joined.generation_id}
     shares = [{"member_id": joined.member_id, "assignment": b"all"}]
     assert connection.call("SyncGroup", 4, assignments=shares, **member).assignment == b"all"
     return member
@@ -123,7 +135,9 @@ def fill(broker, source):
         client.add_scram_user("app")
         client.set_acls(*ACLS)
         topic_id = client.metadata("events").topic_id.hex()
-        return {"producer": fill_transactions(client), "member": join_group(broker, client), "topic_id": topic_id}
+        producer = fill_transactions(client)
+        events.commit(7, "live")
+        return {"producer": producer, "member": join_group(client, "live", "events"), "topic_id": topic_id}
 
 
 def assert_logins(broker):
@@ -136,7 +150,7 @@ def assert_logins(broker):
 def assert_whole(broker, source, remembered, resumed):
     """`resumed` says whether `resume` has run."""
     events = Log(broker, "events")
-    stored = read(broker.bootstrap, "events")
+    stored = messages(broker, "events")
     assert [(m.offset(), m.key(), m.value(), m.headers(), m.timestamp()[1]) for m in stored] == [
         (n, *event(n).values()) for n in range(TRIMMED, 70 if resumed else 60)
     ]

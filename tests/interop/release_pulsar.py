@@ -8,8 +8,9 @@ from rest import topic_path
 from waiting import wait_for
 
 RECEIVE_MS = 60000
+SEGMENT_MB = 8
 SETTINGS = (
-    "storeSegmentSizeMB=8",
+    f"storeSegmentSizeMB={SEGMENT_MB}",
     "maxMessageSize=1048576",
     "managedLedgerMaxEntriesPerLedger=20",
     "managedLedgerMinLedgerRolloverTimeMinutes=0",

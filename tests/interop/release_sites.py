@@ -1,7 +1,8 @@
 """A whole installation of a release, embedded or on ZooKeeper with BookKeeper: recorded, and opened by today's build.
 
 Its brokers were killed after a storage switch with `move-data` and before the cleanup, so the first bookie cluster
-retains its copies. A second Oxbow cluster is the source of its mirror.
+retains its copies. A second Oxbow cluster is the source of its mirror. From 0.2.0 on, it also has a forwarded topic
+and quotas, and its embedded stores have packs.
 """
 
 import contextlib
@@ -16,11 +17,15 @@ import time
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("lib", "kafka", "cluster", "peers", "../tools")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "kafka", "cluster", "guest", "peers", "../tools")]
 
+import release_forwarding  # noqa: E402
 import release_kafka  # noqa: E402
+import release_packs  # noqa: E402
 import release_pulsar  # noqa: E402
+import release_quotas  # noqa: E402
 import schemas  # noqa: E402
+from binaries import run  # noqa: E402
 from brokers import Brokers  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from moving import Operator  # noqa: E402
@@ -47,6 +52,7 @@ SETTINGS = (
 )
 THROTTLE = {"bytesPerSecond": 50 << 20, "opsPerSecond": 0}
 PINNED = "/topics/shop/eu/batches/target"
+STORES = {"default": "data/store", "second": "second"}  # of the embedded installation, in its broker's folder
 
 
 def releases(archive):
@@ -54,18 +60,37 @@ def releases(archive):
     return sorted(path.parent for path in (TESTS / "interop/released").glob(f"*/{archive}"))
 
 
-def reserve_ports(lock):
-    """Waits for other users of PORTS to end. No broker may connect to a port that something else has taken."""
+def is_from_0_2_0(recorded):
+    """The name decides what a recording must hold, so that one which lacks something fails."""
+    return not recorded.name.startswith("0.1.0")
+
+
+def reserve_ports(lock, ports):
+    """Waits for other users of the ports to end. No broker may connect to a port that something else has taken."""
 
     def free():
         with contextlib.suppress(OSError):
-            lock.bind("\0oxbow-release-ports")
+            lock.bind(f"\0oxbow-release-ports-{min(ports.values())}")
             return True
         return False
 
     wait_for(free, "the end of another test of a recorded release", 1800, 0.2)
-    for port in PORTS.values():
+    for port in ports.values():
         socket.create_server((HOST, port)).close()
+
+
+def pin(stack, server, setting, ports):
+    """Gives a server the port that is named like its directory. It is killed when the stack closes."""
+    server.port = server.settings[setting] = ports[server.directory.name]
+    stack.callback(server.kill)
+    return server
+
+
+def relocatable_bookie(stack, directory, cluster, ports):
+    """Adds a bookie whose data can be unpacked anywhere, although its cookie holds the names of its directories."""
+    cluster.bookies.append(bookie := pin(stack, Bookie(directory, False, cluster), "bookiePort", ports))
+    bookie.settings |= {"journalDirectories": "journal", "ledgerDirectories": "ledgers"}
+    bookie.settings |= {"journalPreAllocSizeMB": 1, "journalMaxBackups": 0}
 
 
 class Embedded(contextlib.ExitStack):
@@ -77,7 +102,8 @@ class Embedded(contextlib.ExitStack):
     def __init__(self, folder):
         super().__init__()
         self.folder, self.env, self.remembered = folder, {}, {}
-        reserve_ports(self.enter_context(socket.socket(socket.AF_UNIX)))
+        self.from_0_2_0 = True
+        reserve_ports(self.enter_context(socket.socket(socket.AF_UNIX)), PORTS)
         self.source = self.enter_context(Broker(folder / "source", HERE / "data"))
         self.brokers = self.enter_context(Brokers(folder))
         self.broker = self.add_broker()
@@ -93,7 +119,10 @@ class Embedded(contextlib.ExitStack):
         with contextlib.chdir(broker.folder):
             return broker.start(*SETTINGS, *more, env=self.env)
 
-    def start(self):
+    def start_stores(self):
+        """Starts the servers that the brokers need."""
+
+    def start_brokers(self):
         self.start_broker(self.source, f"kafkaServicePort={PORTS['source']}")
         self.start_broker(self.broker, *self.stores())
 
@@ -102,6 +131,18 @@ class Embedded(contextlib.ExitStack):
 
     def uri(self, name):
         return f"embedded:{HERE / name}"
+
+    def node(self, path):
+        """The value of a metadata node, or None. No broker may run."""
+        lines = run("oxbow-inspect", self.broker.folder / "data", "nodes", path, status=None).stdout.splitlines()
+        return bytes.fromhex(json.loads(lines[0])["hex"]) if lines else None
+
+    def pack(self, name):
+        release_packs.fill(self.broker, self.broker.folder / STORES[name], release_pulsar.SEGMENT_MB)
+
+    def assert_packed(self):
+        for store in STORES.values():
+            release_packs.assert_stored(self.broker.folder / store, b"aborted")  # a record of "payments"
 
     def spread(self):
         """Lets further brokers take a share of the topics."""
@@ -112,7 +153,7 @@ class Embedded(contextlib.ExitStack):
 
     def destroy(self, name):
         """Removes a bookie cluster while no broker runs."""
-        shutil.rmtree(self.broker.folder / {"default": "data/store"}.get(name, name))
+        shutil.rmtree(self.broker.folder / STORES[name])
 
     def fill(self):
         broker, operator = self.broker, Operator(self.broker)
@@ -123,17 +164,22 @@ class Embedded(contextlib.ExitStack):
                 client.create_producer(topic, schema=schema).send(value)
         assert [schemas.Topic(broker, "typed").upload(body) for body in (V0, V1)] == [0, 1]
         self.remembered = release_kafka.fill(broker, self.source)
+        self.remembered["forwarding"] = release_forwarding.fill(broker, self.source)
+        release_quotas.fill(broker)
+        self.pack("default")
         operator.ask("POST", "/second", {"metadataServiceUri": self.uri("second")})
         operator.switch("second")
         operator.ask("PUT", "/throttle", THROTTLE)
         operator.ask("PUT", PINNED, {"target": "second"})
         operator.move_data("second")
+        self.pack("second")
         with connect(broker) as client:
             release_pulsar.publish_orders(client, range(100, 120))
         release_kafka.write_events(broker, range(50, 60))
 
     def record(self, out):
-        self.start()
+        self.start_stores()
+        self.start_brokers()
         self.fill()
         self.spread()
         self.assert_whole(resumed=False)
@@ -152,13 +198,26 @@ class Embedded(contextlib.ExitStack):
         shift = self.remembered["time"] + 60 - int(time.time())
         self.env = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(shift)}
         self.env["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"
-        self.start()
+        self.from_0_2_0 = is_from_0_2_0(recorded)
+        self.start_stores()
+        if self.from_0_2_0:
+            self.assert_stored()
+        self.start_brokers()
         return self
+
+    def assert_stored(self):
+        """The recording has the formats that 0.2.0 introduced. Today's brokers have not touched it yet."""
+        self.assert_packed()
+        release_forwarding.assert_stored(self.node(release_forwarding.PLAN))
+        release_quotas.assert_stored(self.node(release_quotas.NODE))
 
     def assert_whole(self, resumed):
         broker, typed = self.broker, schemas.Topic(self.broker, "typed")
         release_pulsar.assert_whole(broker, 130 if resumed else 120)
         release_kafka.assert_whole(broker, self.source, self.remembered, resumed)
+        if self.from_0_2_0:
+            release_forwarding.assert_whole(broker, self.source, promoted=resumed)
+            release_quotas.assert_whole(broker)
         stored = [one["data"] for one in typed.rest("GET", "schemas").json()["getSchemaResponses"]]
         assert stored == [body["schema"] for body in (V0, V1)]
         assert typed.rest("POST", "schema", BROKEN).status == 409
@@ -176,6 +235,8 @@ class Embedded(contextlib.ExitStack):
         self.assert_whole(resumed=False)
         with connect(self.broker) as client:
             release_pulsar.publish_orders(client, range(115, 130))  # the first five are duplicates
+        if self.from_0_2_0:  # first, because its open transaction holds back the mirror's group offsets
+            release_forwarding.resume(self.broker, self.remembered["forwarding"])
         release_kafka.resume(self.broker, self.source, self.remembered)
         self.spread()
         self.assert_whole(resumed=True)
@@ -212,20 +273,12 @@ class Cluster(Embedded):
 
     def __init__(self, folder):
         super().__init__(folder)
-        self.zookeeper = self.pin(ZooKeeper(folder / "zookeeper", False), "clientPort")
+        self.zookeeper = pin(self, ZooKeeper(folder / "zookeeper", False), "clientPort", PORTS)
         self.clusters = {name: BookieCluster(folder, self.zookeeper, name) for name in ("default", "second")}
         for name, cluster in self.clusters.items():
-            cluster.bookies.append(bookie := self.pin(Bookie(folder / name, False, cluster), "bookiePort"))
-            # A bookie's cookie holds the names of its directories.
-            bookie.settings |= {"journalDirectories": "journal", "ledgerDirectories": "ledgers"}
-            bookie.settings |= {"journalPreAllocSizeMB": 1, "journalMaxBackups": 0}
+            relocatable_bookie(self, folder / name, cluster, PORTS)
 
-    def pin(self, server, setting):
-        server.port = server.settings[setting] = PORTS[server.directory.name]
-        self.callback(server.kill)
-        return server
-
-    def start(self):
+    def start_stores(self):
         # Brokers compare their clocks with ZooKeeper's, so it is set back too.
         self.zookeeper.prefix = ["env", *(f"{key}={value}" for key, value in self.env.items())]
         self.zookeeper.start()
@@ -235,7 +288,6 @@ class Cluster(Embedded):
             cluster.bookies[0].launch()
         for cluster in self.clusters.values():
             cluster.start()
-        super().start()
 
     def stores(self):
         metadata = f"metadataStoreUrl=zk:{self.zookeeper.address}/oxbow"
@@ -244,10 +296,20 @@ class Cluster(Embedded):
     def uri(self, name):
         return self.clusters[name].uri
 
+    def node(self, path):
+        with self.zookeeper.client() as client:
+            return client.get(f"/oxbow{path}")[0] if client.exists(f"/oxbow{path}") else None
+
+    def pack(self, name):
+        """Bookies have no packs."""
+
+    def assert_packed(self):
+        pass
+
     def spread(self):
         other = self.start_broker(self.add_broker(), *self.stores())
         until(lambda: other.id in call(self.broker, "GET", "brokers"), "the second broker")
-        for topic in (release_pulsar.ORDERS, "payments-partition-0", "feed-partition-0"):
+        for topic in (release_pulsar.ORDERS, "payments-partition-0", "feed-partition-0", "transfers-partition-0"):
             self.brokers.move(topic, other)
 
     def halt(self):

@@ -76,11 +76,4 @@ def test_interrupted_conversion_of_the_tables_loses_nothing(unpacked, tmp_path):
 @every_release
 def test_every_route_verb_flag_setting_and_metric_still_exists(recorded, upgraded, site):
     today = release.offered(HERE.parents[1] / "spec", upgraded, site)
-    gone = []
-    for line in (recorded / "interface.txt").read_text().splitlines():
-        kind, name, *details = line.split("\t")
-        if (kind, name) not in today:
-            gone.append(f"{kind} {name}")
-        elif lost := set(" ".join(details).split()) - today[kind, name]:
-            gone.append(f"{kind} {name}: {' '.join(sorted(lost))}")
-    assert not gone, "\n".join(gone)
+    release.assert_still_offered(recorded / "interface.txt", today)
