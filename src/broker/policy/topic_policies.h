@@ -1,4 +1,4 @@
-// topic_policies.h - a topic's own policies: reading and changing them. JSON objects with the members of Pulsar's TopicPolicies (docs/policies.md).
+// topic_policies.h - a topic's own policies: reading and changing them. JSON objects with the members of Pulsar's TopicPolicies (docs/design/policy-format.md).
 #ifndef BROKER_POLICY_TOPIC_POLICIES_H
 #define BROKER_POLICY_TOPIC_POLICIES_H
 
