@@ -7,17 +7,16 @@ C test programs, the structure checks, the mutants, the fuzz targets and the sim
 import collections
 import configparser
 import json
+import os
 import re
 import shlex
 import subprocess
 import sys
 from pathlib import Path
 
+import long_suites
 import pytest
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "soak"))
-import long_suites  # noqa: E402
-from long_suites import BUILD, TOP  # noqa: E402
+from long_suites import BUILD, TOP
 
 FILTERS = ("-k", "--deselect", "--ignore", "--collect-only")
 # These programs need servers, so the pytest file beside each name runs them.
@@ -31,7 +30,7 @@ class Plugin:
     def pytest_collection_finish(self, session):
         cases = [(str(case.path), case.name, [mark.name for mark in case.iter_markers()]) for case in session.items]
         open(sys.argv[2], "w").write(json.dumps(cases))
-sys.exit(pytest.main([sys.argv[1], "--collect-only", "-qq", "-m", "", "-p", "no:cacheprovider"], [Plugin()]))
+sys.exit(pytest.main([sys.argv[1], "--collect-only", "--assert=plain", "-qq", "-m", "", "-p", "no:cacheprovider"], [Plugin()]))
 """
 
 needs_the_usual_builds = pytest.mark.skipif(
@@ -60,7 +59,8 @@ def cases(tmp_path_factory):
     """The file, the name and the marks of each pytest case."""
     listing, found = tmp_path_factory.mktemp("cases") / "cases.json", []
     for folder in sorted({TOP / "tests" / path.relative_to(TOP).parts[1] for path in TOP.glob("tests/**/test_*.py")}):
-        subprocess.run([sys.executable, "-B", "-c", COLLECT, folder, listing], check=True)
+        command = [sys.executable, "-B", "-c", COLLECT, folder, listing]
+        subprocess.run(command, env=os.environ | {"OX_BUILD": str(BUILD)}, check=True)
         found += [(Path(path), name, set(marks)) for path, name, marks in json.loads(listing.read_text())]
     return found
 
