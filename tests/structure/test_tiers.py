@@ -30,7 +30,8 @@ class Plugin:
     def pytest_collection_finish(self, session):
         cases = [(str(case.path), case.name, [mark.name for mark in case.iter_markers()]) for case in session.items]
         open(sys.argv[2], "w").write(json.dumps(cases))
-sys.exit(pytest.main([sys.argv[1], "--collect-only", "--assert=plain", "-qq", "-m", "", "-p", "no:cacheprovider"], [Plugin()]))
+options = ["--collect-only", "--assert=plain", "-qq", "-m", "", "-p", "no:cacheprovider"]
+sys.exit(pytest.main([sys.argv[1], *options], [Plugin()]))
 """
 
 needs_the_usual_builds = pytest.mark.skipif(
