@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("lib", "peers", "interop", "cluster", "kafka")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "peers", "interop", "cluster", "kafka", "../tools")]
 
 from clients import KafkaClient, PulsarClient  # noqa: E402
 from moves import MIRROR, Moves, create_topics  # noqa: E402
@@ -38,16 +38,37 @@ class Run:
             time.sleep(0.1)
         return future.result()
 
+    def step(self, text, job, *arguments):
+        self.say(text)
+        self.attend(job, *arguments)
+        self.attend(self.recover)
+
+    def restart(self, broker, build, while_stopped=lambda: None):
+        self.say(f"{broker.directory.name} restarts with {build}")
+        status = broker.stop().process.returncode
+        assert status == 0, f"{broker.directory.name} has stopped with status {status}"
+        while_stopped()
+        broker.build = build
+        broker.start()
+        self.attend(self.recover)
+
+    def start_pulsar_clients(self):
+        self.clients += [PulsarClient(self.bed, language, f"pulsar-{language}").start() for language in ("java", "cpp")]
+
     def start_clients(self):
         bed = self.bed
         bed.insist(bed.ctl, "mirrors", "create", MIRROR, "--bootstrap-servers", bed.source.bootstrap)
-        self.clients += [PulsarClient(bed, language, f"pulsar-{language}").start() for language in ("java", "cpp")]
+        self.start_pulsar_clients()
         for language in ("java", "librdkafka"):
             self.clients.append(client := KafkaClient(bed, language, f"kafka-{language}"))
             create_topics(bed, bed.bootstrap, client)
             client.start(bed.bootstrap)
         self.steady = list(self.clients)
         self.recover()
+        self.set_policies()
+
+    def set_policies(self):
+        bed = self.bed
         for topic in ("pulsar-java", "pulsar-cpp"):
             bed.insist(bed.ctl, "topicPolicies", "set-compaction-threshold", topic, "--threshold", "20K")
         bed.insist(bed.ctl, "topicPolicies", "set-max-consumers", "pulsar-java", "--max-consumers", "77")
@@ -76,11 +97,11 @@ class Run:
                 if not tally.is_clean(redelivery):
                     self.problems.append(f"{client.topic}, {stream}: {tally}")
 
-    def summarize(self):
+    def summarize(self, evidence=Moves.EVIDENCE):
         """Prints what the operator has done. Whatever is missing is a problem."""
-        print("\n" + "\n".join(f"{name:32}{self.moves.done[name]:6}" for name in Moves.EVIDENCE))
+        print("\n" + "\n".join(f"{name:32}{self.moves.done[name]:6}" for name in evidence))
         print(f"{'servers that exited unasked':32}{len(self.bed.restarts):6}")
-        self.problems += [f"no {name}" for name in Moves.EVIDENCE if not self.moves.done[name]]
+        self.problems += [f"no {name}" for name in evidence if not self.moves.done[name]]
 
     def execute(self):
         """Returns the problems. No process is left."""

@@ -10,7 +10,7 @@ from binaries import BUILD, oxbowctl
 from oxbowd import TROUBLE
 from peers import Bookie, BookieCluster, ZooKeeper
 from ports import free_port
-from rest import request
+from rest import JSON, request
 from server import Server
 
 DEADLINE = 600  # seconds, for any one step
@@ -58,6 +58,14 @@ class Oxbow(Server):
 
     def ready(self):
         return request("GET", f"http://{self.address}/admin/v2/brokers/ready").status == 200
+
+    def must(self, method, path, body=None):
+        """A request below /admin/v2/ that must succeed. A body is JSON text."""
+        return request(method, f"http://{self.address}/admin/v2/{path}", body, JSON).ok()
+
+    @property
+    def url(self):
+        return f"pulsar://{self.host}:{self.pulsar_port}"
 
     @property
     def bootstrap(self):
@@ -118,13 +126,16 @@ class Testbed(contextlib.ExitStack):
                 "bookkeeperMetadataServiceUri": self.clusters["default"].uri,
             }
 
-    def start(self):
+    def start_stores(self):
         for zookeeper in self.zookeepers:
             zookeeper.launch()
         for zookeeper in self.zookeepers:
             zookeeper.wait_ready()
         for cluster in self.clusters.values():
             cluster.format().start()
+
+    def start(self):
+        self.start_stores()
         for broker in (*self.brokers, self.source):
             broker.start()
         self.insist(
