@@ -9,6 +9,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "peers", "cluster", "guest")]
+from golang import GoError  # noqa: E402
 from jvm import PeerError  # noqa: E402
 from loads import LANGUAGES  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -32,5 +33,5 @@ if __name__ == "__main__":
         main()
     except KeyboardInterrupt:
         sys.exit(130)
-    except (AssertionError, PeerError) as error:
+    except (AssertionError, GoError, PeerError) as error:
         sys.exit(f"make demo-pulsar: {error}")

@@ -13,6 +13,9 @@ foreach(file ${files})
         ox_pytest(NAME interop.${name}.soak PATH ${file} CASES soak LABELS interop TIMEOUT 3600)
     endif()
 endforeach()
+if(TEST interop.compatibility) # it starts first, before tests/cluster needs the ports of the recorded releases
+    set_tests_properties(interop.compatibility PROPERTIES COST 2000)
+endif()
 
 add_library(failing_sync MODULE failing_sync.c)
 target_compile_definitions(failing_sync PRIVATE _GNU_SOURCE)

@@ -1,12 +1,14 @@
 """A Kafka Streams application with a state store and exactly_once_v2, its input, and the check of its output."""
 
+import atexit
 import collections
 import functools
+import shutil
+import tempfile
 from pathlib import Path
 from random import Random
 
 import jvm
-from binaries import BUILD
 from protocol import Connection
 from records import assigned, write
 from server import Server
@@ -18,8 +20,9 @@ WORDS = [f"word{n}" for n in range(40)]
 
 @functools.cache
 def classes():
-    """Compiles the application once, instead of at each start."""
-    directory = BUILD.resolve() / "java"
+    """Compiles the application once, instead of at each start. Other test processes have their own folder."""
+    directory = Path(tempfile.mkdtemp(prefix="oxbow-word-count-"))
+    atexit.register(shutil.rmtree, directory)
     source = Path(__file__).with_name("WordCount.java")
     quick = "-proc:none", "-J-XX:TieredStopAtLevel=1"
     jvm.run(["javac", *quick, "-cp", jvm.classpath("kafka", "streams"), "-d", str(directory), str(source)], "javac")

@@ -21,11 +21,12 @@ from pulsar_admin import fetch_jars  # noqa: E402
 
 # The program that a download needs, its name, and the function that does it.
 FOR_TEST = [
-    ("mvn", "ZooKeeper, BookKeeper and Pulsar", peers.install),
+    ("mvn", "ZooKeeper, BookKeeper and Pulsar", partial(jvm.classpath, "pulsar", "bookkeeper")),
     ("mvn", "Kafka", partial(jvm.classpath, "kafka", "streams")),
     ("mvn", "Pulsar's Java client", partial(fetch_jars, BUILD / "java", TESTS / "interop/java")),
 ]
 FOR_TEST_ALL = [
+    ("mvn", "class archives, which pay off only when many servers start", peers.install),
     ("mvn", "pulsar-admin", partial(fetch_jars, BUILD / "java-admin")),
     ("go", "Pulsar's Go client", partial(golang.go, "mod", "download", folder=TESTS / "cluster/workload/go")),
     ("go", "franz-go", partial(golang.go, "mod", "download", folder=TESTS / "kafka/go")),
@@ -36,11 +37,17 @@ FOR_TEST_ALL = [
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("command", choices=("test", "test-all"))
+    failed = False
     for program, name, download in FOR_TEST + (FOR_TEST_ALL if parser.parse_args().command == "test-all" else []):
-        if shutil.which(program):
-            began = time.monotonic()
-            download()
-            print(f"{name}: {time.monotonic() - began:.0f} s")
+        began = time.monotonic()
+        try:
+            if shutil.which(program):
+                download()
+                print(f"{name}: {time.monotonic() - began:.0f} s")
+        except (AssertionError, golang.GoError, jvm.PeerError) as error:
+            print(f"{name}: {error}")
+            failed = True
+    sys.exit(failed)
 
 
 if __name__ == "__main__":

@@ -164,7 +164,8 @@ def main():
     options = parser.parse_args()
     os.chdir(TOP)
     minutes, seed = setting("EXPLORE_MINUTES", 60), setting("EXPLORE_SEED", int(time.time()))
-    os.environ.pop("OX_SEED", None)
+    for name in ("OX_SEED", "OX_RELEASE_BUILD"):  # these are for running one suite directly
+        os.environ.pop(name, None)
     suites = explore_suites(minutes, seed) if options.explore else soak_suites()
     chosen = select(suites, options.patterns or ["*"])
     if options.list:
