@@ -132,10 +132,10 @@ static void check_ids(struct model *m)
 // What the log must still hold has the text of its number.
 static size_t check_entry(struct model *m, const struct ox_entry *e, int *after)
 {
-    char text[64];
+    char text[64] = {0};
     uint64_t index = 0;
     size_t skip = ml_header_index(e->data, &index) ? 6 + (size_t)e->data.data[5] : 0;
-    memcpy(text, e->data.data + skip, OX_MIN(e->data.len - skip, sizeof text));
+    memcpy(text, e->data.data + skip, OX_MIN(e->data.len - skip, sizeof text - 1));
     int number = atoi(text);
     assert_true(number > *after && number < m->next); // never twice, never back
     *after = number;
