@@ -22,9 +22,10 @@ if(OX_SANITIZE)
     endif()
     add_compile_options(-fsanitize=${ox_sanitizers} -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${ox_sanitizers})
-    find_program(OX_GOLD ld.gold)
-    if(OX_GOLD AND NOT OX_FUZZ) # it links the several hundred test programs a third faster
-        add_link_options(-fuse-ld=gold)
+    include(CheckLinkerFlag)
+    check_linker_flag(C -fuse-ld=mold OX_MOLD)
+    if(OX_MOLD AND NOT OX_FUZZ) # it links the several hundred test programs much faster
+        add_link_options(-fuse-ld=mold)
     endif()
 endif()
 if(OX_TSAN)

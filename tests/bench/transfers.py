@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "cluster")]
+import golang  # noqa: E402
 from brokers import Brokers, Member  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
@@ -31,7 +32,7 @@ from report import Median, Report  # noqa: E402
 from rest import REDIRECTS, Answer, request, topic_path  # noqa: E402
 from server import announce  # noqa: E402
 from waiting import wait_for  # noqa: E402
-from workloads import go_program  # noqa: E402
+from workloads import FOLDER  # noqa: E402
 
 Node = Member | Pulsar
 BOUNDS_MS = (25, 50, 100, 200, 400, 800, 1600, float("inf"))
@@ -92,7 +93,7 @@ def start_client(node: Node, topics: list[str], rate: int) -> "subprocess.Popen[
 
 @functools.cache
 def client_program() -> str:
-    return go_program("pauses")
+    return str(golang.build(FOLDER / "go/pauses", "pauses", flags=()))
 
 
 def window(client: "subprocess.Popen[str]", seconds: float) -> list[dict[str, Any]]:

@@ -23,15 +23,12 @@ DEADLINE = 120  # seconds
 STREAMS = ("receipt", "reader", "Exclusive", "Shared", "Key_Shared", "Failover")
 
 
-def go_program(name: str) -> str:
-    """Builds a program of workload/go and returns its path."""
-    return str(golang.build(FOLDER / "go" / name, name))
-
-
 def command(language: str) -> list[str]:
     if language == "java":
         return [*jvm.command("pulsar"), str(FOLDER / "Workload.java")]
-    return [go_program("workload")] if language == "go" else [sys.executable, str(FOLDER / "workload.py")]
+    if language == "go":
+        return [str(golang.build(FOLDER / "go/workload", "workload"))]
+    return [sys.executable, str(FOLDER / "workload.py")]
 
 
 class Program:

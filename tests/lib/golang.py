@@ -19,6 +19,8 @@ from binaries import BUILD
 
 VERSION = (1, 26, 8)
 HOME = BUILD.resolve() / "go"  # the downloaded toolchain, and the programs that were built
+# No inlining and no debug data. All tests use the same flags, so that they share the compiled packages.
+QUICK = ("-ldflags=-s -w", "-gcflags=all=-l -dwarf=false")
 
 
 class GoError(Exception):
@@ -64,7 +66,7 @@ def _install(name: str) -> Path:
 @functools.cache
 def _toolchain() -> dict[str, str]:
     """The environment variables that select the toolchain."""
-    local = {"GOTOOLCHAIN": "local"}
+    local = {"GOTOOLCHAIN": "local", "GOGC": "400"}  # the compiler then spends less time collecting garbage
     found, system, machine = _run(["go", "env", "GOVERSION", "GOOS", "GOARCH"], Path(), os.environ | local).splitlines()
     if tuple(map(int, re.findall(r"\d+", found)[:2])) >= VERSION[:2]:
         return local
@@ -83,8 +85,8 @@ def download(module: str, folder: Path) -> None:
 
 
 @functools.cache
-def build(package: Path, name: str) -> Path:
+def build(package: Path, name: str, flags: tuple[str, ...] = QUICK) -> Path:
     """Builds the program in the folder `package`, and returns its path. `name` is unique among all programs."""
     with _lock(name):
-        go("build", "-buildvcs=false", "-o", HOME / name, ".", folder=package)
+        go("build", "-buildvcs=false", *flags, "-o", HOME / name, ".", folder=package)
     return HOME / name

@@ -19,6 +19,12 @@ import peers  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from pulsar_admin import fetch_jars  # noqa: E402
 
+
+def compile_go(folder):
+    """Fills Go's cache. Tests that run at the same time would each compile the packages that they share."""
+    golang.go("build", "-buildvcs=false", *golang.QUICK, "./...", folder=TESTS / folder)
+
+
 # The program that a download needs, its name, and the function that does it.
 FOR_TEST = [
     ("mvn", "ZooKeeper, BookKeeper and Pulsar", partial(jvm.classpath, "pulsar", "bookkeeper")),
@@ -28,8 +34,8 @@ FOR_TEST = [
 FOR_TEST_ALL = [
     ("mvn", "class archives, which pay off only when many servers start", peers.install),
     ("mvn", "pulsar-admin", partial(fetch_jars, BUILD / "java-admin")),
-    ("go", "Pulsar's Go client", partial(golang.go, "mod", "download", folder=TESTS / "cluster/workload/go")),
-    ("go", "franz-go", partial(golang.go, "mod", "download", folder=TESTS / "kafka/go")),
+    ("go", "Pulsar's Go client", partial(compile_go, "cluster/workload/go")),
+    ("go", "franz-go", partial(compile_go, "kafka/go")),
     ("micromamba", "Helm", partial(conda.program, conda.HELM, "helm")),
 ]
 

@@ -26,6 +26,16 @@ OPENED_PACKAGES = (
     "java.management/sun.management",
     "jdk.management/com.sun.management.internal",
 )
+# Most Java programs of the tests end within seconds, so their start is most of their CPU time.
+QUICK_START = (
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UseTransparentHugePages",
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+)
+
+_recording: list[str] = []
 
 
 class PeerError(Exception):
@@ -102,6 +112,16 @@ def class_archive(part: str) -> Path:
     return jars(part).with_suffix(f".{int(_java(part).stat().st_mtime)}.jsa")
 
 
+@contextlib.contextmanager
+def recording_classes() -> Iterator[None]:
+    """Programs that start meanwhile can be given to save_class_archive. That doubles the cost of a short one."""
+    _recording.append("-XX:+RecordDynamicDumpInfo")
+    try:
+        yield
+    finally:
+        _recording.clear()
+
+
 def save_class_archive(part: str, pid: int) -> None:
     """Writes the archive from a running server, if there is none yet. Without a JDK, servers only start slower."""
     archive, jcmd = class_archive(part), _java(part).with_name("jcmd")
@@ -115,13 +135,13 @@ def save_class_archive(part: str, pid: int) -> None:
 def command(*parts: str, shipped: Sequence[str] = ()) -> list[str]:
     """The start of a Java command line; the caller adds further options and the main class.
 
-    Benchmarks pass flags of shipped.py. Tests get the class archive and only the quick compiler, which start sooner.
+    Benchmarks pass flags of shipped.py. Tests get the class archive and QUICK_START.
     """
     archive = class_archive(parts[0])
-    sharing = f"-XX:SharedArchiveFile={archive}" if archive.exists() else "-XX:+RecordDynamicDumpInfo"
+    sharing = [f"-XX:SharedArchiveFile={archive}"] if archive.exists() else _recording
     return [
         str(_java(parts[0])),
-        *(shipped or [sharing, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]),
+        *(shipped or [*sharing, *QUICK_START]),
         "-Xlog:disable",
         "-Xlog:all=error:stderr",
         *(f"--add-opens={package}=ALL-UNNAMED" for package in OPENED_PACKAGES),

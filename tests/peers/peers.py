@@ -333,15 +333,16 @@ class Peers:
 
 def install() -> None:
     """Downloads the servers and starts each once to archive its classes. Both steps are cached."""
-    if jvm.missing_program() or all(jvm.class_archive(part).exists() for part in ("pulsar", "bookkeeper")):
+    if jvm.missing_program() or all(jvm.class_archive(part).exists() for part in ("pulsar", "bookkeeper", "kafka")):
         return
-    with tempfile.TemporaryDirectory() as directory, Peers(Path(directory)) as peers:
+    with tempfile.TemporaryDirectory() as directory, Peers(Path(directory)) as peers, jvm.recording_classes():
         zookeeper = peers.zookeeper()
         cluster = peers.bookkeeper(zookeeper, "bookies", 1)
         broker = peers.pulsar(zookeeper, "/pulsar", cluster, **quorums(1, 1, 1))
         request("GET", f"{broker.web_url}/admin/v2/brokers/health").ok()  # loads the classes for topics
         jvm.save_class_archive("pulsar", broker.process.pid)
         jvm.save_class_archive("bookkeeper", cluster.bookies[0].process.pid)
+        jvm.save_class_archive("kafka", peers.kafka().process.pid)
 
 
 if __name__ == "__main__":

@@ -33,7 +33,6 @@ from waiting import wait_for
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 TRIES = 6
-QUICK_GO_BUILD = ("-ldflags=-s -w", "-gcflags=github.com/...=-l -dwarf=false")  # no inlining, no debug data
 SKIPPED = 77  # CTest's SKIP_RETURN_CODE
 PORTS = (6650, 8080)
 REFUSING_PORT = 29090
@@ -134,7 +133,7 @@ class Go(Suite):
         self.binary = self.work / f"{self.folder.name}-{self.plan['version']}.test"
         if not self.binary.exists():
             self.download(f"{self.module}@{self.plan['version']}", self.source)
-            golang.go("test", "-c", "-vet=off", *self.build_flags, "-o", self.binary, folder=self.folder)
+            golang.go("test", "-c", "-vet=off", *golang.QUICK, *self.build_flags, "-o", self.binary, folder=self.folder)
         return self.names()
 
     def names(self):
@@ -192,7 +191,7 @@ class Go(Suite):
 
 class FranzGo(Go):
     name, module = "franz_go", "github.com/twmb/franz-go"
-    build_flags, run_flags = QUICK_GO_BUILD, ("-test.parallel=8",)
+    run_flags = ("-test.parallel=8",)
 
     def __init__(self, plan, args):
         super().__init__(plan, args)
@@ -217,7 +216,7 @@ class FranzGo(Go):
 
 class Sarama(Go):
     name, module = "sarama", "github.com/IBM/sarama"
-    build_flags, run_flags = (*QUICK_GO_BUILD, "-tags=functional"), ("-test.parallel=4",)
+    build_flags, run_flags = ("-tags=functional",), ("-test.parallel=4",)
 
     def prepare(self):
         need("java")
@@ -226,7 +225,7 @@ class Sarama(Go):
         self.toxiproxy = self.work / "server"
         if not self.toxiproxy.exists():
             package = f"github.com/Shopify/toxiproxy/v2/cmd/server@{self.plan['toxiproxy']}"
-            golang.go("install", *QUICK_GO_BUILD, package, folder=self.work, GOBIN=str(self.work))
+            golang.go("install", *golang.QUICK, package, folder=self.work, GOBIN=str(self.work))
         return tests
 
     def names(self):
