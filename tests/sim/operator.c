@@ -58,6 +58,7 @@ struct order_call {
     enum order order;
     const char *place;
     bool keep, done; // keep: somebody waits for it and frees it
+    bool amid_faults; // it began before the faults ended, so its answer may report them
 };
 
 struct world_operator *operator_new(struct world *w)
@@ -123,16 +124,17 @@ static void judge_failure(struct order_call *c)
 }
 
 // A place that is not open says nothing of what is in it, nor do bookies that are down.
-static void judge_verify(struct world_operator *o, const char *place, const json_t *bad)
+static void judge_verify(const struct order_call *c, const json_t *bad)
 {
+    struct world_operator *o = c->oper;
     json_t *item;
     size_t i;
     json_array_foreach((json_t *)(uintptr_t)bad, i, item)
     {
         const char *reason = text_of(item, "reason");
-        bool silent = o->world->bookies && !o->world->healed && strstr(reason, ox_err_text(OX_E_BOOKIES_UNAVAILABLE));
+        bool silent = o->world->bookies && c->amid_faults && strstr(reason, ox_err_text(OX_E_BOOKIES_UNAVAILABLE));
         if (strcmp(reason, ox_err_text(OX_E_PLACE_CLOSED)) != 0 && !silent)
-            world_violation(o->world, "verify %s: %s of ledger %lld", place, reason,
+            world_violation(o->world, "verify %s: %s of ledger %lld", c->place, reason,
                             (long long)json_integer_value(json_object_get(item, "ledger")));
     }
 }
@@ -145,7 +147,7 @@ static void judge_success(struct order_call *c)
     o->moves += c->order == ORDER_MOVE_DATA;
     o->cleanups += c->order == ORDER_CLEANUP;
     if (c->order == ORDER_VERIFY && !o->world->plan.disk_faults)
-        judge_verify(o, c->place, json_object_get(c->call.answer, "bad"));
+        judge_verify(c, json_object_get(c->call.answer, "bad"));
 }
 
 static void order_over(struct ox_op *op)
@@ -234,6 +236,7 @@ static struct order_call *order_new(struct world_operator *o, enum order order, 
     c->oper = o;
     c->order = order;
     c->place = place;
+    c->amid_faults = !o->world->healed;
     o->pending++;
     ox_op_init(&c->call.op, o->world->now->broker.loop, order_over, "operator");
     return c;
