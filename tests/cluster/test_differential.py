@@ -11,6 +11,8 @@ from seeds import first_seed
 SOURCES = sorted(Path(__file__).with_name("differential").glob("*.java"))
 SCENARIOS = [source.stem for source in SOURCES if " extends Scenario " in source.read_text()]
 SETTINGS = {"activeConsumerFailoverDelayTimeMillis": 0, "brokerDeleteInactiveTopicsEnabled": "false"}
+# With a receiver queue of 2, the Java client gets nothing after this case's redelivery, from Pulsar as from Oxbow.
+STALLING = {"Ordered-87"}
 
 
 def transcripts(directory, cases, **brokers):
@@ -37,7 +39,8 @@ def compare(standalone, new_broker, tmp_path):
     oxbow = new_broker.start(*(f"{key}={value}" for key, value in SETTINGS.items()))
 
     def run(seeds):
-        cases = os.environ.get("OX_CASES", "").split() or [f"{name}-{seed}" for seed in seeds for name in SCENARIOS]
+        generated = (f"{name}-{seed}" for seed in seeds for name in SCENARIOS)
+        cases = os.environ.get("OX_CASES", "").split() or [case for case in generated if case not in STALLING]
         transcripts(tmp_path, cases, pulsar=standalone, oxbow=oxbow)
         if differences := [text for case in cases if (text := difference(tmp_path, case))]:
             pytest.fail("\n\n".join(differences), pytrace=False)
