@@ -32,7 +32,7 @@ enum ox_shard_state {
 
 // Put it on ox_shard.listeners to learn that the shard has begun to stop, or that owners or live brokers may have changed.
 struct ox_shard_listener {
-    void (*changed)(struct ox_shard_listener *l); // public: it may take `l` off the list, but no other listener
+    void (*changed)(struct ox_shard_listener *l); // public: it may take any listener off the list
     struct ox_link link;
 };
 
