@@ -100,10 +100,12 @@ def test_a_partition_that_is_not_copied_yet_prevents_the_promotion(kafka, broker
     copy = mirror.add_and_forward(source)
     assert source.grow(2) == Error.NONE and source.offset(partition=1) == 0
     answer = mirror.post("promote", source, force=True)
-    if answer.status == 200:  # a refresh that `forward` began can be late enough to find the partition
+    # A refresh that `forward` began can be late enough to find the partition. Its copy is then starting or complete.
+    if answer.status == 200:
         assert copy.partitions() == 2
     else:
-        assert answer.status == 409 and "not copied yet" in answer.reason()
+        assert answer.status == 409
+        assert "not copied yet" in answer.reason() or f"partition 1 of {source.name}" in answer.reason()
         assert_forwarded(source, copy)
 
 
