@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The manual stays short enough to read, and only two pages speak of earlier releases.
+"""The manual stays short enough to read, and only the pages on upgrades speak of earlier releases.
 
 manual.py [--counts]     --counts also prints the words of each page
 """
@@ -16,7 +16,7 @@ SENTENCE_WORDS_MAX = 50
 GENERATED = {"admin.md", "configuration.md", "metrics.md", "oxbowctl.md"}
 # Readers look things up in these pages and in those named *-reference.md. Every other page counts as a guide.
 REFERENCES = {"limits.md", "performance.md"}
-ABOUT_RELEASES = {"upgrading.md"}
+ABOUT_RELEASES = {"upgrading.md", "upgrading-reference.md"}
 
 EARLIER_RELEASE = re.compile(
     r"(?<![\d.])0\.[12]\.0(?!\.?\d)|\b(a10c61c|fe65db3|64116136)|\b(earlier|older|previous)\s+releases?\b", re.I
@@ -58,7 +58,7 @@ def main():
     tree.report(
         found,
         f"a sentence has at most {SENTENCE_WORDS_MAX} words, a guide {GUIDE_WORDS_MAX} and the manual "
-        f"{MANUAL_WORDS_MAX}, and only upgrading.md and SECURITY.md speak of earlier releases",
+        f"{MANUAL_WORDS_MAX}, and only upgrading*.md and SECURITY.md speak of earlier releases",
     )
 
 
