@@ -11,7 +11,7 @@ groups:
       - alert: OxbowStoreFailed
         expr: oxbow_store_failed == 1
         labels: {severity: critical}
-        annotations: {summary: "A disk write failed, and appends are refused. Check the disk, then restart."}
+        annotations: {summary: "A disk write failed, and appends are refused. Check the disk, then restart. If the log has store.vanished, move the data away first."}
 
       - alert: OxbowDiskFull
         expr: oxbow_store_full == 1

@@ -6,6 +6,7 @@ import shutil
 import pytest
 from oxbowd import SMALL
 from rest import topic_path
+from waiting import wait_for
 
 KEEP = (*SMALL, "defaultRetentionTimeInMinutes=-1", "defaultRetentionSizeInMB=-1")
 SCHEMA = json.dumps({"type": "JSON", "schema": '{"type":"record","name":"r","fields":[]}', "properties": {}})
@@ -51,6 +52,20 @@ def test_a_store_that_dies_after_the_move_is_unregistered(switched):
     switched.ctl("brokers", "health")
     assert consume(switched.restart(), "t") == ["a", "b"]
     assert switched.rest("GET", "schemas/public/default/typed/schema").status == 200
+
+
+def test_a_store_that_is_removed_while_it_is_written_is_moved_away_whole(switched, tmp_path):
+    produce(switched, "t", "c")
+    produce(switched, "unloaded", "d")
+    switched.ctl("topics", "unload", "unloaded")
+    shutil.rmtree(tmp_path / "new")
+    assert switched.rest("GET", "bookie-clusters/safe-to-release/default").json()["safe"] is False
+    wait_for(lambda: switched.events("store.vanished"), "the store notices")
+    assert not switched.events("store.failed"), "its hint advises a restart"
+    clusters(switched, "rollback", "--wait")
+    clusters(switched, "move-data", "default", "--wait")
+    switched.restart("kill")
+    assert (consume(switched, "t"), consume(switched, "unloaded")) == (["a", "b", "c"], ["d"])
 
 
 def test_unregister_lists_what_exists_only_in_the_dead_store(switched):

@@ -388,7 +388,7 @@ static void journal_fail_batch(struct store *s, struct batch *b, enum ox_err err
 // The first failure ends all appends for this process: what the disk holds of the range is not known.
 static void journal_set_failed(struct store *s, enum ox_err err)
 {
-    if (!s->failed && !s->loop->dead) {
+    if (!s->failed && !s->vanished && !s->loop->dead) { // a restart would lose what a vanished store holds
         ox_error(s->log, "store.failed",
                  "place=%s dir=\"%s\" error=%s hint=\"appends are refused; check the disk and restart\"", s->place.name,
                  s->dir, ox_err_name(err));

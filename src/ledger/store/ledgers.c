@@ -309,12 +309,18 @@ static void open_recover(struct request *r)
 {
     struct sledger *sl = r->sl;
     enum ox_err err = ledgers_writable(r->store);
-    if (err != OX_OK) {
+    // A store whose files were removed confirms no more entries, and what it holds can be saved only by this process.
+    bool in_memory = err == OX_E_PLACE_FAILED && r->store->vanished;
+    if (err != OX_OK && !in_memory) {
         request_finish(r, err);
         return;
     }
     sl->fenced = true;
     sl->writer = NULL;
+    if (in_memory) {
+        open_closed(&r->record, OX_OK);
+        return;
+    }
     r->record = (struct jrecord){.type = OX_REC_CLOSE, .ledger = r->id, .sl = sl, .done = open_closed};
     OX_CRASHPOINT(r->store->loop, "store.open.fenced");
     journal_record(r->store, &r->record);
