@@ -8,10 +8,12 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 FILE = HERE / "oxbow/values.schema.json"
 EXACT_MAX = 2**53  # Helm reads numbers as floats, so a larger one must be quoted
+PEER = ("ipBlock", "namespaceSelector", "podSelector")
 Schema = dict[str, Any]
 
 
 def record(*optional: str, **fields: Schema) -> Schema:
+    """A new value must be optional, because `helm upgrade --reuse-values` does not see its default."""
     required = [name for name in fields if name not in optional]
     return {"type": "object", "additionalProperties": False, "required": required, "properties": fields}
 
@@ -50,6 +52,8 @@ def schema() -> Schema:
     name = r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?"
     flag, anything, port = {"type": "boolean"}, {"type": "object"}, integer(1, 65535)
     strings = anything | {"additionalProperties": {"type": "string"}}
+    labels = anything | {"additionalProperties": text(r"([A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?)?")}
+    volume = text(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
     quantity = {"type": ["string", "number"], "pattern": r"^[0-9]+(\.[0-9]+)?([mkMGT]|[KMGT]i)?$"}
     quantities = anything | {"additionalProperties": quantity}
     broker = record(
@@ -59,11 +63,26 @@ def schema() -> Schema:
         pulsarPort=port,
         annotations=strings,
     )
+    service = {
+        "type": {"enum": ["LoadBalancer", "NodePort", "ClusterIP"]},
+        "annotations": strings,
+        "labels": labels,
+        "loadBalancerSourceRanges": array(
+            text(r"(([0-9]{1,3}\.){3}[0-9]{1,3}|[0-9A-Fa-f]*:[0-9A-Fa-f.:]+)/[0-9]{1,3}")
+        ),
+        "loadBalancerClass": text(r"[-\w./]*"),
+        "externalTrafficPolicy": {"enum": ["", "Cluster", "Local"]},
+    }
+    peers = array(record(*PEER, **dict.fromkeys(PEER, anything)))
+    policy = {"enabled": flag, "clients": peers, "monitoring": peers, "outside": peers}
     values = record(
-        "global",
+        *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy"),
+        *("extraVolumes", "extraVolumeMounts"),
         **{"global": anything},  # Helm adds it to the values of a subchart
+        enabled=flag,
+        fullnameOverride=text(r"([a-z]([-a-z0-9]{0,50}[a-z0-9])?)?"),
         image=record(
-            repository=text(r"[a-z0-9][-a-z0-9._:/]*"),
+            repository=text(r"([a-z0-9][-a-z0-9._]*(:[0-9]+)?/)?[a-z0-9][-a-z0-9._/]*"),
             tag=text(r"(\w[-\w.]*(@sha256:[0-9a-f]{64})?)?"),
             pullPolicy={"enum": ["Always", "IfNotPresent", "Never"]},
             pullSecrets=array(text(name)),
@@ -78,38 +97,45 @@ def schema() -> Schema:
         settings=anything | {"additionalProperties": False, "properties": {key["name"]: setting(key) for key in keys}},
         secrets=array(text(name)),
         tls=record(secretName=text(f"({name})?"), caKey=text(r"[-\w.]*"), keepPlainPorts=flag),
-        outside=record(
-            brokers=array(broker),
-            type={"enum": ["LoadBalancer", "NodePort", "ClusterIP"]},
-            annotations=strings,
-            loadBalancerSourceRanges=array(text(r"[0-9A-Fa-f.:]+/[0-9]+")),
-            allowWithoutAuthentication=flag,
+        service=record(*service, **service),
+        outside=record(*service.keys() - {"type"}, brokers=array(broker), **service, allowWithoutAuthentication=flag),
+        networkPolicy=record(*policy, **policy),
+        persistence=record(
+            "existingClaim",
+            enabled=flag,
+            size=text(r"[1-9][0-9]*[GT]i?"),
+            storageClass=text(f"({name})?"),
+            existingClaim=text(f"({name})?"),
         ),
-        persistence=record(enabled=flag, size=text(r"[1-9][0-9]*[GT]i?"), storageClass=text(f"({name})?")),
         resources=record("requests", "limits", requests=quantities, limits=quantities),
         shutdown=record(delaySeconds=integer(0, 3600), timeoutSeconds=integer(1, 3600)),
         startupSeconds=integer(10, 86400),
         minReadySeconds=integer(0, 3600),
+        podManagementPolicy={"enum": ["", "OrderedReady", "Parallel"]},
         podDisruptionBudget=record(enabled=flag),
-        podMonitor=record(enabled=flag, labels=strings, endpoint=anything),
+        podMonitor=record(enabled=flag, labels=labels, endpoint=anything),
         podSecurityContext=anything,
         bindAddress={"enum": ["0.0.0.0", "::"]},
         clusterDomain=text(name),
         affinity=anything,
-        nodeSelector=strings,
+        nodeSelector=labels,
         tolerations=array(anything),
         topologySpreadConstraints=array(anything),
         priorityClassName=text(f"({name})?"),
         serviceAccountName=text(f"({name})?"),
         podAnnotations=strings,
-        podLabels=strings,
+        podLabels=labels,
         extraEnv=array(
             record("value", "valueFrom", name=text(r"[-\w.]+"), value={"type": "string"}, valueFrom=anything)
+        ),
+        extraVolumes=array(anything | {"required": ["name"], "properties": {"name": volume}}),
+        extraVolumeMounts=array(
+            anything | {"required": ["name", "mountPath"], "properties": {"name": volume, "mountPath": text("/[^:]+")}}
         ),
     )
     definitions = {
         "line": text(r"""[^"\x00-\x1f]*|[^'\x00-\x1f]*"""),
-        "secretFile": text(r"""((file://|tlsCertFile:)?/etc/oxbow/(secrets|tls)/[-\w./:,]+)?"""),
+        "secretFile": text(r"""((file://|tlsCertFile:)?/[-\w./:,]+)?"""),
     }
     return {"$schema": "http://json-schema.org/draft-07/schema#", **values, "definitions": definitions}
 

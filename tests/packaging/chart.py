@@ -38,6 +38,13 @@ CERTIFICATES = {
         "brokerClientAuthenticationPlugin": "tls",
     },
 }
+OPTIONS = {
+    "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "loadBalancerClass": "example.com/lb"},
+    "outside": {"brokers": [{"host": "a.example", "kafkaPort": 9094}], "labels": {"a": "b"}},
+    "persistence": {"existingClaim": "mine"},
+    "extraVolumes": [{"name": "keys", "configMap": {"name": "keys"}}],
+    "extraVolumeMounts": [{"name": "keys", "mountPath": "/keys"}],
+}
 SETUPS = {
     "single": {},
     "cluster": example("cluster", "monitoring"),
@@ -46,4 +53,5 @@ SETUPS = {
     "mixed": merge(example("cluster", "secure"), {"tls": {"keepPlainPorts": True}, "persistence": {"enabled": False}}),
     "certificates": merge(example("cluster"), CERTIFICATES),
     "node-ports": example("node-ports"),
+    "options": merge(example("network-policy", "secure"), OPTIONS),
 }

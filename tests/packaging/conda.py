@@ -8,6 +8,7 @@ from toolchain import missing
 HELM = "kubernetes-helm=4.2.0"
 HELM_3 = "kubernetes-helm=3.15.1"
 KUBERNETES = "kubernetes-server=1.34.3"
+KUBERNETES_OLDEST = "kubernetes-server=1.29.4"  # the oldest that docs/kubernetes.md claims; conda-forge lacks 1.27
 ETCD = "etcd=3.4.16"
 COMPOSE = "docker-compose=5.5.1"
 

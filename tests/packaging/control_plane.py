@@ -16,12 +16,12 @@ CONTROLLERS = "statefulset,endpointslice,disruption,garbagecollector,serviceacco
 PATCH = "application/merge-patch+json"
 
 
-def download():
+def download(kubernetes=conda.KUBERNETES):
     return {
         "helm": conda.program(conda.HELM, "helm"),
         "helm3": conda.program(conda.HELM_3, "helm"),
         "etcd": conda.program(conda.ETCD, "etcd"),
-        **{name: conda.program(conda.KUBERNETES, name) for name in ("kube-apiserver", "kube-controller-manager")},
+        **{name: conda.program(kubernetes, name) for name in ("kube-apiserver", "kube-controller-manager")},
     }
 
 
@@ -96,20 +96,26 @@ class ControlPlane(contextlib.ExitStack):
         manager.start()
         return self
 
-    def request(self, method, path, body=None):
+    def request(self, method, path, body=None, patch=PATCH):
         headers = {"Authorization": f"Bearer {self.token}"}
-        headers["Content-Type"] = PATCH if method == "PATCH" else "application/json"
+        headers["Content-Type"] = patch if method == "PATCH" else "application/json"
         return request(method, self.url + path, body and json.dumps(body), headers, tls=self.tls)
 
     def call(self, method, path, body=None):
         return self.request(method, path, body).ok().json()
 
+    def apply(self, namespace, item):
+        """Does what `kubectl apply --server-side` does with one object."""
+        group = ("/apis/" if "/" in item["apiVersion"] else "/api/") + item["apiVersion"]
+        path = f"{group}/namespaces/{namespace}/{item['kind'].lower()}s/{item['metadata']['name']}"
+        return self.request("PATCH", f"{path}?fieldManager=kubectl", item, "application/apply-patch+yaml").ok()
+
     def items(self, kind, namespace="", group="/api/v1"):
         return self.call("GET", f"{group}{namespace and '/namespaces/' + namespace}/{kind}")["items"]
 
-    def helm(self, verb, namespace, *words, values=None, program="helm"):
+    def helm(self, verb, namespace, *words, values=None, program="helm", chart=CHART):
         """Acts on the release `oxbow`, and returns the finished process."""
         command = [self.programs[program], "--kubeconfig", self.kubeconfig, "--namespace", namespace, verb, "oxbow"]
-        command += [] if values is None else [CHART, "--values=-"]
+        command += [] if values is None else [chart, "--values=-"]
         home = {"HOME": str(self.folder)}
         return subprocess.run([*command, *words], input=json.dumps(values), capture_output=True, text=True, env=home)

@@ -1,7 +1,9 @@
 """What Helm renders from the chart, and which values it refuses. test_kubernetes.py runs the result."""
 
+import functools
 import json
 import re
+import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,65 +14,41 @@ import yaml
 from binaries import run
 from certificates import Authority
 from chart import CHART, SETUPS, TOP, example, merge
-
-CLUSTER = {"cluster": {"metadataStoreUrl": "zk:zk:2181/oxbow"}}
-BROKER = {"host": "a.example", "kafkaPort": 9094}
-ANONYMOUS = {"authenticationEnabled": True, "anonymousUserRole": "anybody"}
-
-
-def outside(*brokers):
-    return CLUSTER | {"replicas": 2, "outside": {"brokers": brokers, "allowWithoutAuthentication": True}}
-
-
-# The values, and what the error must name.
-REFUSED = [
-    ({"replica": 3}, "replica"),
-    ({"replicas": "three"}, "replicas"),
-    ({"image": {"pullPolicy": "Sometimes"}}, "pullPolicy"),
-    ({"persistence": {"size": "20 GB"}}, "size"),
-    ({"resources": {"limit": {"memory": "1Gi"}}}, "limit"),
-    ({"replicas": 3}, "replicas: several brokers"),
-    ({"persistence": {"enabled": False}}, "persistence.enabled"),
-    ({"cluster": {"metadataStoreUrl": "memory:"}}, "metadataStoreUrl"),
-    (merge(CLUSTER, {"cluster": {"bookkeeperMetadataServiceUri": "embedded:/tmp"}}), "bookkeeperMetadataServiceUri"),
-    ({"cluster": {"bookkeeperMetadataServiceUri": "zk://zk/ledgers"}}, "cluster.bookkeeperMetadataServiceUri"),
-    ({"cluster": {"guest": True, "name": "pulsar"}}, "cluster.guest"),
-    (merge(CLUSTER, {"cluster": {"guest": True}}), "cluster.name"),
-    ({"settings": {"logLevle": "info"}}, "logLevle"),
-    ({"settings": {"maxMessageSize": 10}}, "maxMessageSize"),
-    ({"settings": {"kafkaLogRetentionMs": 2**63 - 1}}, "kafkaLogRetentionMs"),
-    ({"settings": {"superUserRoles": "admin\nmetadataStoreUrl=memory:"}}, "superUserRoles"),
-    ({"settings": {"metadataStoreUrl": "memory:"}}, "settings.metadataStoreUrl"),
-    ({"settings": {"kafkaServicePort": 9000}}, "settings.kafkaServicePort"),
-    ({"settings": {"tokenSecretKey": "data:;base64,c2VjcmV0"}}, "tokenSecretKey"),
-    ({"settings": {"tokenSecretKey": "/etc/oxbow/secrets/keys/key"}}, "add keys to secrets"),
-    ({"settings": {"tlsRequireTrustedClientCertOnConnect": True}, "tls": {"secretName": "a"}}, "keepPlainPorts"),
-    ({"extraEnv": [{"name": "OXBOW_metadataStoreUrl", "value": "memory:"}]}, "extraEnv"),
-    ({"podLabels": {"app.kubernetes.io/name": "other"}}, "podLabels"),
-    ({"outside": {"brokers": [BROKER]}}, "allowWithoutAuthentication"),
-    ({"outside": {"brokers": [BROKER]}, "settings": ANONYMOUS}, "settings.anonymousUserRole"),
-    (outside(BROKER), "outside.brokers: 2 brokers"),
-    (outside(BROKER, {"host": "b.example"}), "outside.brokers[1]"),
-    (outside(BROKER, {"host": "b.example", "pulsarPort": 1}), "outside.brokers[1].kafkaPort: set it"),
-    (outside(BROKER, BROKER | {"annotations": {}}), "a.example:9094 is used twice"),
-]
+from chart_values import CLUSTER, EFFECTS, LOGINS, REFUSED, WARNED, value
 
 
 @pytest.fixture(scope="module")
 def helm():
     program = conda.program(conda.HELM, "helm")
 
-    def call(*words, values):
-        command = [program, *words, CHART, "--values=-", "--kubeconfig=/dev/null"]
-        return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
+    @functools.cache
+    def once(words, text):
+        command = [program, *words, "--values=-", "--kubeconfig=/dev/null"]
+        return subprocess.run(command, input=text, capture_output=True, text=True)
 
-    return call
+    return lambda *words, values, chart=CHART: once((*words, chart), json.dumps(values))
 
 
-def render(helm, values):
-    done = helm("template", "oxbow", values=values)
-    assert done.returncode == 0, done.stderr
+def objects(done):
     return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout) if each}
+
+
+def render(helm, values, release="oxbow", chart=CHART):
+    done = helm("template", release, values=values, chart=chart)
+    assert done.returncode == 0, done.stderr
+    return objects(done)
+
+
+def warnings(rendered):
+    (brokers,) = (each for (kind, _), each in rendered.items() if kind == "StatefulSet")
+    return brokers["metadata"]["annotations"].get("oxbow/warnings", "").splitlines()
+
+
+def leaves(part, path=""):
+    """The paths of the values that a part of the schema describes."""
+    if "properties" not in part or path == "settings":
+        return {path}
+    return {leaf for key, each in part["properties"].items() for leaf in leaves(each, f"{path}.{key}".lstrip("."))}
 
 
 def test_the_schema_and_the_version_are_current():
@@ -78,6 +56,8 @@ def test_the_schema_and_the_version_are_current():
     version = re.search(r'OX_VERSION "(.*)"', (TOP / "src/base/version.h").read_text())[1]
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == version
+    oldest = re.search(r"=(\d+\.\d+)", conda.KUBERNETES_OLDEST)[1]
+    assert f"Kubernetes {oldest} or later" in (TOP / "docs/kubernetes.md").read_text()
 
 
 @pytest.mark.parametrize("name", ["single", "secure"])
@@ -102,7 +82,7 @@ def test_the_broker_accepts_the_settings(helm, tmp_path, values):
 
 @pytest.mark.parametrize("providers, clients", [("tls", "SSL"), ("token,tls", "SASL_SSL")])
 def test_listeners_for_logins_by_certificate_have_no_sasl(helm, providers, clients):
-    values = merge(SETUPS["certificates"], {"settings": {"authenticationProviders": providers}})
+    values = merge(SETUPS["certificates"], LOGINS, {"settings": {"authenticationProviders": providers}})
     text = render(helm, values)["ConfigMap", "oxbow"]["data"]["oxbow-0.conf"]
     assert f"=INSIDE:SASL_PLAINTEXT,INSIDE_TLS:{clients},BROKER:SSL\n" in text
 
@@ -133,3 +113,62 @@ def test_wrong_values_are_refused_by_name(helm):
         results = pool.map(lambda case: helm("template", "oxbow", values=case[0]), REFUSED)
     for (values, name), done in zip(REFUSED, results, strict=True):
         assert done.returncode and name in done.stderr, (values, done.stderr)
+
+
+def test_every_value_has_an_effect(helm):
+    def check(path, content, others, name, wanted):
+        key = tuple(name.split("/"))
+        before, after = (
+            objects(helm("template", "oxbow", values=others)),
+            render(helm, merge(others, value(path, content))),
+        )
+        assert wanted not in json.dumps(before.get(key), sort_keys=True), path
+        assert wanted in json.dumps(after[key], sort_keys=True) and not warnings(after), path
+
+    # `enabled` has its own test, and `global` belongs to a parent chart.
+    assert {row[0] for row in EFFECTS} == leaves(schema.schema()) - {"enabled", "global"}
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(lambda row: check(*row), EFFECTS))
+
+
+def test_useless_and_dangerous_values_get_a_warning(helm):
+    with ThreadPoolExecutor(2) as pool:
+        results = pool.map(lambda case: warnings(render(helm, case[0])), WARNED)
+    for (values, wanted), lines in zip(WARNED, results, strict=True):
+        assert len(lines) == len(wanted) and all(map(str.startswith, lines, wanted)), (values, lines)
+    values, (wanted, *_) = WARNED[0]
+    assert f"\nWARNING: {wanted}" in helm("install", "oxbow", "--dry-run=client", values=values).stdout
+
+
+def test_a_release_name_that_no_service_can_have_is_refused(helm):
+    assert "set fullnameOverride" in helm("template", "3.oxbow", values={}).stderr
+    assert ("Service", "bus") in render(helm, {"fullnameOverride": "bus"}, "3.oxbow")
+
+
+def test_a_template_can_be_applied_to_what_an_earlier_release_installed(helm):
+    done = helm("template", "oxbow", "--kube-version=1.27.0", values=CLUSTER | {"replicas": 3})
+    assert objects(done)["StatefulSet", "oxbow"]["spec"]["podManagementPolicy"] == "Parallel", done.stderr
+
+
+def test_an_upgrade_can_reuse_values_that_lack_the_newer_ones(helm):
+    newer = "enabled fullnameOverride service networkPolicy podManagementPolicy extraVolumes extraVolumeMounts"
+    newer += " persistence.existingClaim outside.labels outside.loadBalancerClass outside.externalTrafficPolicy"
+    absent = merge(*(value(path, None) for path in newer.split()))
+    values = SETUPS["secure"] | {"podManagementPolicy": ""}
+    assert render(helm, merge(values, absent)) == render(helm, values)
+
+
+def test_a_parent_chart_can_have_it_twice_or_not_at_all(helm, tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts/oxbow")
+    oxbow = {"name": "oxbow", "version": "*"}
+    both = [oxbow | {"condition": "oxbow.enabled"}, oxbow | {"alias": "audit", "condition": "audit.enabled"}]
+    parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": both}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+
+    def selectors(enabled):
+        values = {"oxbow": {"enabled": enabled}, "audit": {"enabled": enabled, "fullnameOverride": "audit"}}
+        rendered = render(helm, values, "shop", tmp_path)
+        return [each["spec"]["selector"] for (kind, _), each in rendered.items() if kind == "StatefulSet"]
+
+    first, second = selectors(True)
+    assert first != second and not selectors(False)

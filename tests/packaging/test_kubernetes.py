@@ -183,7 +183,7 @@ def release(api, node):
 def test_the_api_server_accepts_the_objects_and_admits_the_pods(release, name, program):
     done = release.helm("install", values=SETUPS[name], program=program)
     assert not done.stderr, "the API server warns of unknown fields"
-    release.await_pods(SETUPS[name].get("replicas", 1))
+    release.await_pods(1)  # the next one waits until this is ready
 
 
 def test_a_platform_can_assign_the_user(release):
@@ -227,6 +227,7 @@ def test_one_broker_keeps_its_data_and_becomes_a_cluster(release, bookies):
     assert pod.status == 0, pod.log()
     api.call("DELETE", pod.path)
     release.await_pods(0)
+    api.call("DELETE", scale.removesuffix("/scale"))
     release.apply(cluster)
     assert stored() == [b"kept"] and len(release.get("ownership/brokers")) == 2
     assert "use the zookeeper metadata store" in api.helm("upgrade", release.namespace, values=QUICK).stderr

@@ -1,5 +1,12 @@
 # docs/kubernetes.md has examples. With these defaults, the chart runs one broker that stores everything on a volume.
 
+# For a parent chart whose dependency has `condition: oxbow.enabled`.
+enabled: true
+
+# The name of the StatefulSet and the Service. Empty: RELEASE-oxbow, or the release's name if that contains "oxbow".
+# Each alias of this chart in a parent chart needs its own.
+fullnameOverride: ""
+
 image:
   # Build the image from packaging/Containerfile, and push it to your registry.
   repository: localhost/oxbow
@@ -37,6 +44,17 @@ tls:
   # Keep the plain ports open too, inside the Kubernetes cluster.
   keepPlainPorts: false
 
+# The Service at which clients begin.
+service:
+  # LoadBalancer and NodePort expose the REST API and the console. Other clients outside need `outside`.
+  type: ClusterIP
+  annotations: {}
+  labels: {}
+  loadBalancerSourceRanges: []
+  loadBalancerClass: ""
+  # Cluster or Local. Empty: Cluster, which hides the clients' addresses.
+  externalTrafficPolicy: ""
+
 # Access from outside the Kubernetes cluster, through one Service for each broker.
 outside:
   # One entry for each broker, in the order of the pods. `host` and the ports are what clients connect to:
@@ -46,9 +64,23 @@ outside:
   # LoadBalancer, NodePort, or ClusterIP for a gateway of your own.
   type: LoadBalancer
   annotations: {}
+  labels: {}
   loadBalancerSourceRanges: []
-  # Open these Services although settings.authenticationEnabled is not set.
+  loadBalancerClass: ""
+  externalTrafficPolicy: ""
+  # Open these Services, or `service`, although settings.authenticationEnabled is not set.
   allowWithoutAuthentication: false
+
+# Limits who may connect to the brokers, if the cluster's network plugin enforces it. Each list holds the peers of a
+# NetworkPolicy's `from`. The brokers always reach each other.
+networkPolicy:
+  enabled: false
+  # For the ports of `service`. Empty: the pods of the release's namespace.
+  clients: []
+  # For the HTTP port, which has the metrics.
+  monitoring: []
+  # For the ports that `outside` and `service` expose. Empty: everybody, also inside the Kubernetes cluster.
+  outside: []
 
 # The data directory. Its volumes are kept when the release is uninstalled or scaled down.
 persistence:
@@ -57,6 +89,8 @@ persistence:
   size: 20Gi
   # Empty: the default class.
   storageClass: ""
+  # For a single broker: a PersistentVolumeClaim of your own, instead of size and storageClass.
+  existingClaim: ""
 
 resources:
   requests:
@@ -73,6 +107,11 @@ shutdown:
 startupSeconds: 600
 # The pause after each broker of a rolling update. It lets caches of the pod's old address expire.
 minReadySeconds: 30
+# OrderedReady or Parallel. A cluster needs OrderedReady, so that an update pauses, and waits while a broker is not ready.
+# To change it, first run `kubectl delete statefulset NAME --cascade=orphan`, which leaves the pods running.
+# Empty: Helm keeps that of a running StatefulSet, and gives a new cluster OrderedReady. `helm template` and tools such
+# as Argo CD cannot see what runs, and render Parallel.
+podManagementPolicy: ""
 
 # Allows one broker at a time to be evicted. A single broker gets none.
 podDisruptionBudget:
@@ -110,3 +149,5 @@ serviceAccountName: ""
 podAnnotations: {}
 podLabels: {}
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

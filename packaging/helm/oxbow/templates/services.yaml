@@ -1,13 +1,19 @@
 {{- include "oxbow.check" . -}}
 {{- $name := include "oxbow.name" . -}}
+{{- $service := .Values.service | default dict -}}
 # Clients begin here, and are then sent to a broker's own name.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "oxbow.labels" . | nindent 4 }}
+    {{- merge (include "oxbow.labels" . | fromYaml) ($service.labels | default dict) | toYaml | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- include "oxbow.serviceOptions" $service | nindent 2 }}
   selector:
     {{- include "oxbow.selector" . | nindent 4 }}
   ports:
@@ -40,29 +46,24 @@ kind: Service
 metadata:
   name: {{ $name }}-{{ $ordinal }}-outside
   labels:
-    {{- include "oxbow.labels" $ | nindent 4 }}
+    {{- merge (include "oxbow.labels" $ | fromYaml) ($outside.labels | default dict) | toYaml | nindent 4 }}
   {{- with merge (dict) (.annotations | default dict) $outside.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ $outside.type }}
+  {{- include "oxbow.serviceOptions" $outside | nindent 2 }}
   publishNotReadyAddresses: true
-  {{- with $outside.loadBalancerSourceRanges }}
-  loadBalancerSourceRanges: {{ toJson . }}
-  {{- end }}
   selector:
     {{- include "oxbow.selector" $ | nindent 4 }}
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $ordinal }}
   ports:
-    {{- range $target, $port := dict "kafka-outside" .kafkaPort (ternary "pulsar" "pulsar-tls" (empty $.Values.tls.secretName)) .pulsarPort }}
-    {{- if $port }}
+    {{- range $target, $port := include "oxbow.outsidePorts" (list $ $broker) | fromYaml }}
     - name: {{ $target }}
       port: {{ int $port }}
       targetPort: {{ $target }}
       {{- if eq $outside.type "NodePort" }}
       nodePort: {{ int $port }}
       {{- end }}
-    {{- end }}
     {{- end }}
 {{- end }}

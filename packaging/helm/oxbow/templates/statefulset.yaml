@@ -9,11 +9,15 @@ metadata:
     {{- include "oxbow.labels" . | nindent 4 }}
   annotations:
     oxbow/metadata-store: {{ include "oxbow.store" . }}
+    {{- with include "oxbow.warnings" . | trim }}
+    # Helm shows no notes for a subchart, or in `helm template`.
+    oxbow/warnings: |
+      {{- . | nindent 6 }}
+    {{- end }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ $name }}-headless
-  # Brokers start in any order. An update still replaces one at a time.
-  podManagementPolicy: Parallel
+  podManagementPolicy: {{ include "oxbow.podManagement" . }}
   minReadySeconds: {{ int .Values.minReadySeconds }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
@@ -75,8 +79,10 @@ spec:
                   fieldPath: metadata.name
             - name: OXBOW_bindAddress
               value: {{ .Values.bindAddress | quote }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
+            {{- range .Values.extraEnv }}
+            {{- if ne .name "POD_NAME" }}
+            {{- list . | toYaml | nindent 12 }}
+            {{- end }}
             {{- end }}
           ports:
             {{- range $port, $number := include "oxbow.ports" . | fromYaml }}
@@ -126,6 +132,9 @@ spec:
             {{- range $number, $secret := .Values.secrets }}
             - {name: secret-{{ $number }}, mountPath: /etc/oxbow/secrets/{{ $secret }}, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: settings
           configMap: {name: {{ $name }}}
@@ -137,11 +146,17 @@ spec:
         - name: secret-{{ $number }}
           secret: {secretName: {{ quote $secret }}, defaultMode: 288}
         {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- if not .Values.persistence.enabled }}
         - name: data
           emptyDir: {}
+        {{- else if .Values.persistence.existingClaim }}
+        - name: data
+          persistentVolumeClaim: {claimName: {{ quote .Values.persistence.existingClaim }}}
         {{- end }}
-  {{- if .Values.persistence.enabled }}
+  {{- if include "oxbow.ownClaims" . }}
   # An upgrade cannot change this template, so it has no label with a version.
   volumeClaimTemplates:
     - apiVersion: v1

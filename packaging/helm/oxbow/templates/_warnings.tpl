@@ -1,0 +1,117 @@
+{{/* One line for each value that has no effect, or a dangerous one. Each names the value and the remedy. */}}
+{{- define "oxbow.warnings" -}}
+{{- range list "access" "network" "unused" "files" "updates" -}}
+  {{- include (print "oxbow.warnings." .) $ -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "oxbow.warnings.access" -}}
+{{- $v := .Values -}}
+{{- $logins := eq (toString $v.settings.authenticationEnabled) "true" -}}
+{{- $exposed := include "oxbow.exposed" . -}}
+{{- if and $logins $v.outside.brokers (not $v.tls.secretName) }}
+outside.brokers: tokens, passwords and messages cross the network unencrypted; set tls.secretName.
+{{- end }}
+{{- if and $logins $exposed (include "oxbow.plain" .) }}
+service.type: it exposes unencrypted ports; set tls.secretName without tls.keepPlainPorts.
+{{- end }}
+{{- if and $logins (or $v.outside.brokers $exposed) (ne (toString $v.settings.authorizationEnabled) "true") }}
+settings.authorizationEnabled: it is off, so whoever logs in from outside can read and delete every topic; turn it on.
+{{- end }}
+{{- if and $exposed (not $v.outside.brokers) }}
+service.type: brokers send Kafka and Pulsar clients on to names inside Kubernetes; give those outside outside.brokers.
+{{- end }}
+{{- if and $logins (gt (int $v.replicas) 1) (not (or $v.settings.tokenSecretKey $v.settings.brokerClientAuthenticationPlugin)) }}
+settings.authenticationEnabled: the brokers cannot log in to each other; set settings.brokerClientAuthenticationPlugin.
+{{- end }}
+{{- $first := first $v.outside.brokers | default dict -}}
+{{- if and $v.cluster.guest $first.kafkaPort }}
+outside.brokers: a guest serves no Kafka clients; remove kafkaPort until cluster.guest is off.
+{{- end }}
+{{- range $ordinal, $broker := ternary $v.outside.brokers list (eq $v.outside.type "NodePort") }}
+{{- range include "oxbow.outsidePorts" (list $ $broker) | fromYaml }}
+{{- if or (lt (int .) 30000) (gt (int .) 32767) }}
+outside.brokers[{{ $ordinal }}]: Kubernetes by default refuses the node port {{ int . }}; choose one from 30000 to 32767.
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $v.podMonitor }}
+{{- if and .enabled (not (include "oxbow.plain" $)) (not .endpoint.tlsConfig) }}
+podMonitor.endpoint: Prometheus cannot verify a pod by its address; add a tlsConfig with the authority and a serverName.
+{{- end }}
+{{- if and .enabled (eq (toString $v.settings.authenticateMetricsEndpoint) "true") (not (pick .endpoint "authorization" "basicAuth" "bearerTokenSecret" "oauth2")) (not (.endpoint.tlsConfig).cert) }}
+podMonitor.endpoint: settings.authenticateMetricsEndpoint keeps Prometheus out; add an authorization.
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "oxbow.warnings.network" -}}
+{{- $v := .Values -}}
+{{- with $v.networkPolicy }}
+{{- $shared := or (include "oxbow.exposed" $) (first $v.outside.brokers | default dict).pulsarPort }}
+{{- if and .enabled .clients $shared (not .outside) }}
+networkPolicy.clients: ports that also serve the outside are open to everybody; set networkPolicy.outside.
+{{- end }}
+{{- if and .enabled $v.cluster.guest (not .clients) }}
+networkPolicy.clients: it is empty, so Pulsar's brokers and proxies reach a guest only from its namespace; add them.
+{{- end }}
+{{- if and .enabled $v.podMonitor.enabled (not .monitoring) }}
+networkPolicy.monitoring: it is empty, so only clients reach the metrics; add Prometheus.
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* A default that is not empty counts as set if it has been changed. */}}
+{{- define "oxbow.warnings.unused" -}}
+{{- $v := .Values -}}
+{{- $policy := $v.networkPolicy | default dict -}}
+{{- $open := or $v.outside.brokers (include "oxbow.exposed" .) -}}
+{{- $rows := list
+  (list "tls" "with tls.secretName" $v.tls.secretName
+    (dict "caKey" (and $v.tls.caKey (ne $v.tls.caKey "ca.crt")) "keepPlainPorts" $v.tls.keepPlainPorts))
+  (list "outside" "with outside.brokers" $v.outside.brokers
+    (set (omit $v.outside "allowWithoutAuthentication") "type" (ne $v.outside.type "LoadBalancer")))
+  (list "outside" "with outside.brokers or an exposed service.type" $open (pick $v.outside "allowWithoutAuthentication"))
+  (list "networkPolicy" "with networkPolicy.enabled" $policy.enabled $policy)
+  (list "networkPolicy" "with outside.brokers or an exposed service.type" $open (pick $policy "outside"))
+  (list "persistence" "with persistence.enabled and without persistence.existingClaim" (include "oxbow.ownClaims" .)
+    (dict "size" (ne $v.persistence.size "20Gi") "storageClass" $v.persistence.storageClass))
+  (list "podMonitor" "with podMonitor.enabled" $v.podMonitor.enabled $v.podMonitor) -}}
+{{- range $row := $rows }}
+{{- range $key, $value := last $row }}
+{{- if and $value (not (index $row 2)) }}
+{{ first $row }}.{{ $key }}: it takes effect only {{ index $row 1 }}; set that, or remove it.
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $v.replicas (lt (int $v.replicas) (len $v.outside.brokers)) }}
+outside.brokers: only the first {{ int $v.replicas }} lead to a broker; remove the others, or raise replicas.
+{{- end }}
+{{- end -}}
+
+{{- define "oxbow.warnings.files" -}}
+{{- $folders := list "/var/lib/oxbow" "/etc/oxbow/(secrets|tls)" "/etc/ssl/certs" -}}
+{{- range .Values.extraVolumeMounts -}}
+  {{- $folders = append $folders (clean .mountPath | regexQuoteMeta) -}}
+{{- end -}}
+{{- range $key, $value := .Values.settings }}
+{{- if regexMatch "(FilePath|PasswordPath|Store|^token.*Key|AuthConf|AuthenticationParameters|Directories)$" $key }}
+{{- range regexSplit "[,:]" (toString $value | replace "file://" "") -1 }}
+{{- if and (regexMatch "^/[^/]" .) (not (regexMatch (printf "^(%s)(/|$)" (join "|" $folders)) .)) }}
+settings.{{ $key }}: no volume holds {{ . }}; unless your image does, use secrets or extraVolumeMounts.
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "oxbow.warnings.updates" -}}
+{{- $running := include "oxbow.running" . | fromJson -}}
+{{- if eq (include "oxbow.podManagement" .) "Parallel" }}
+{{- if gt (int .Values.replicas) 1 }}
+podManagementPolicy: with Parallel, an update goes on while a broker is down, and before Kubernetes 1.34 it ignores minReadySeconds; set it to OrderedReady. If the StatefulSet exists, first run {{ include "oxbow.orphan" . }}.
+{{- end }}
+{{- else if lt (dig "status" "readyReplicas" 0 $running | int) (dig "status" "replicas" 0 $running | int) }}
+A broker was not ready at this upgrade, which waits for it. If it cannot start as it is, replace it with 'kubectl -n {{ .Release.Namespace }} delete pod NAME'.
+{{- end }}
+{{- end -}}
