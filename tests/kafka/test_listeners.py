@@ -111,6 +111,12 @@ def test_the_two_ports_are_described_as_listeners(secured_oxbow):
     assert found["listener.security.protocol.map"] == "PLAINTEXT:SASL_PLAINTEXT,SSL:SASL_SSL"
 
 
+def check_config(folder, settings):
+    options = [word for setting in settings.split() for word in ("--set", setting)]
+    command = [BUILD / "oxbowd", "--check-config", "--data", folder, *options]
+    return subprocess.run(command, capture_output=True, text=True)
+
+
 @pytest.mark.parametrize(
     ("settings", "error"),
     [
@@ -119,6 +125,13 @@ def test_the_two_ports_are_described_as_listeners(secured_oxbow):
         ("kafkaListeners=,", "kafkaListeners: the list has no listener"),
         (f"{ONE},plaintext://:2", '"plaintext://:2" repeats the name'),
         (f"{ONE},SSL://:1", '"SSL://:1" repeats the port'),
+        (f"{ONE},SSL://127.0.0.1:1", "PLAINTEXT in kafkaListeners and SSL in kafkaListeners both have the port 1"),
+        ("kafkaListeners=PLAINTEXT://0.0.0.0:6650", "brokerServicePort and PLAINTEXT in kafkaListeners both have"),
+        ("kafkaServicePort=8080", "webServicePort and kafkaServicePort both have the port 8080"),
+        ("kafkaServicePortTls=9092", "kafkaServicePort and kafkaServicePortTls both have the port 9092"),
+        ("webServicePort=6650", "brokerServicePort and webServicePort both have the port 6650"),
+        ("webServicePortTls=8080", "webServicePortTls and webServicePort both have the port 8080"),
+        ("advertised.listeners=PLAINTEXT://h:1", "this is a setting of Kafka; use kafkaAdvertisedListeners"),
         ("kafkaListeners=" + ",".join(f"L{n}://:0" for n in range(17)), "at most 16 listeners"),
         ("kafkaListeners=IN://:1", "kafkaListenerSecurityProtocolMap: the listener IN has no protocol"),
         (f"{ONE} kafkaListenerSecurityProtocolMap=OUT:TLS", '"OUT:TLS" has a protocol other than'),
@@ -145,11 +158,16 @@ def test_the_two_ports_are_described_as_listeners(secured_oxbow):
     ids=lambda value: value[-30:],
 )
 def test_wrong_settings_are_refused(tmp_path, settings, error):
-    options = [word for setting in settings.split() for word in ("--set", setting)]
-    done = subprocess.run(
-        [BUILD / "oxbowd", "--check-config", "--data", tmp_path, *options], capture_output=True, text=True
-    )
+    done = check_config(tmp_path, settings)
     assert done.returncode == 2 and error in done.stderr, done.stderr
+
+
+def test_ports_that_a_start_can_share_are_accepted(tmp_path):
+    for settings in ("webServicePort=0 brokerServicePort=0", "kafkaListeners=PLAINTEXT://127.0.0.2:6650"):
+        done = check_config(tmp_path, settings)
+        assert (done.returncode, done.stderr) == (0, "")
+    done = check_config(tmp_path, "webServicePort=9092")
+    assert done.returncode == 0 and "so Kafka clients cannot connect" in done.stderr
 
 
 def test_a_taken_port_stops_the_start(new_broker):

@@ -13,6 +13,7 @@
 #include "base/encoding/properties.h"
 #include "base/log/redact.h"
 #include "base/mem.h"
+#include "oxbowd/config/kafka_keys.h"
 
 #define TYPO_DISTANCE 3U // a name within this many edits of a key is taken for a typo
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ._-"
@@ -119,8 +120,12 @@ static enum ox_err config_unknown(const char *name, struct ox_str *error)
     const char *nearest = config_nearest(name);
     OX_CLEANUP(ox_free_ptr)
     char *shown = ox_config_dup_shown_name(name);
+    OX_CLEANUP(ox_free_ptr)
+    char *hint = ox_config_dup_kafka_hint(name);
     ox_str_addf(error, "unknown key \"%s\"", shown);
-    if (nearest)
+    if (hint)
+        ox_str_addf(error, "; %s", hint);
+    else if (nearest)
         ox_str_addf(error, "; did you mean %s?", nearest);
     ox_str_adds(error, " (oxbowd --help-config lists all keys)");
     return OX_E_INVALID;

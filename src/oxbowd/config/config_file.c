@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "io/whole_file.h"
 #include "oxbowd/config/config.h"
+#include "oxbowd/config/kafka_keys.h"
 
 #define FILE_BYTES_MAX (4u << 20)
 #define FILE_NAMES_SHOWN 10u
@@ -116,15 +117,17 @@ static void file_setting(struct config_file *f)
         bsearch(name, ox_config_pulsar, OX_CONFIG_PULSAR_COUNT, sizeof *pulsar, file_compare_names);
     bool is_own = !pulsar && ox_config_resembles_key(name);
     const char *protection = is_own ? NULL : file_protection(name, f->line.value, pulsar);
+    OX_CLEANUP(ox_free_ptr)
+    char *kafka = ox_config_dup_kafka_hint(name);
     struct ox_str why = {0};
     if (is_own || pulsar)
         f->after_secret = ox_redact_is_secret_name(name, strlen(name));
-    else if (f->after_secret)
+    else if (f->after_secret && !kafka)
         name = OX_REDACTED;
     OX_CLEANUP(ox_free_ptr)
     char *shown = protection ? ox_config_dup_shown_name(name) : NULL;
     if (protection)
-        ox_config_complain(&f->trouble->errors, "%s:%d: %s: %s", f->name, f->line.number, shown, protection);
+        ox_config_complain(&f->trouble->errors, "%s:%d: %s: %s", f->name, f->line.number, shown, kafka ? kafka : protection);
     else if (pulsar)
         file_note_pulsar_key(f, pulsar);
     else if (ox_config_set(f->config, name, file_value(f), &why) != OX_OK)

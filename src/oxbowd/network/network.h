@@ -47,6 +47,9 @@ enum ox_err network_listen(struct network *n, enum network_protocol protocol, st
 bool network_kafka_configure(const struct ox_config *c, struct ox_kafka_listeners *ret, struct ox_str *why) OX_CHECKED;
 // Opens the Kafka listeners, of which there may be none. Errors: as for network_listen; none is open then.
 enum ox_err network_kafka_listen(struct network *n, struct ox_str *why) OX_CHECKED;
+// Reports each pair of listeners that have the same port and address. Errors: INVALID, unless only the default Kafka
+// port is lost, which is a warning.
+enum ox_err network_check_ports(const struct ox_config *c, struct ox_config_trouble *t) OX_CHECKED;
 // Appends a sentence about a port that could not be opened. `key` is the setting of the plain port.
 void network_explain_port(struct ox_str *why, const char *host, uint16_t port, enum ox_err err, const char *key, bool secure);
 // The configured plain port, or OX_CONFIG_OFF.

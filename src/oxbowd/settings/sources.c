@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "oxbowd/config/auth.h"
+#include "oxbowd/network/network.h"
 #include "oxbowd/settings/settings.h"
 
 static void sources_note(enum ox_err *err, enum ox_err next)
@@ -57,6 +58,7 @@ enum ox_err sources_read(const struct sources *s, struct ox_config *c, struct ox
     sources_note(&err, settings_auth_check(c, t));
     sources_note(&err, sources_check_advertised(c->advertisedAddress, t));
     sources_note(&err, sources_check(c, t));
+    sources_note(&err, network_check_ports(c, t));
     return err;
 }
 
