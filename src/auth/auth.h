@@ -22,22 +22,49 @@ const char *ox_auth_method_name(enum ox_auth_method method);
 // The reverse, in any letter case. ANONYMOUS for NULL and for an unknown name.
 enum ox_auth_method ox_auth_method_find(const char *name);
 
+// What a certificate is called besides its role. Both are NULL after any other login.
+struct ox_certificate {
+    char *subject; // "CN=app,O=Example"
+    char *user;    // what kafkaSslPrincipalMappingRules make of the subject, or NULL
+};
+// Frees the strings.
+void ox_certificate_fini(struct ox_certificate *certificate);
+
 // A client that has logged in. It owns its strings. Zeroed memory is a client that has not, and that may do nothing.
 struct ox_principal {
     char *role;          // Kafka calls it "User:ROLE"
     char *proxy;         // the role of the proxy that acts for it, or NULL; both must have a permission
     uint64_t expires_ms; // wall time; 0: never
     char peer[64];       // "127.0.0.1:43210"
+    struct ox_certificate certificate, proxy_certificate;
 };
 // Frees the strings and zeroes the struct.
 void ox_principal_fini(struct ox_principal *who);
 
+#define OX_NAMES_MAX 3
+
+// The names by which Kafka's ACLs and quotas know a client, without "User:". The one that Kafka would use is the first.
+struct ox_names {
+    const char *items[OX_NAMES_MAX];
+    size_t count;
+    size_t own; // the first so many are the client's own. Only a DENY applies to the others
+};
+// The different ones among a certificate's names and a role, which must not be NULL. They are borrowed. With mapping
+// rules, only their result is a certificate's own name, as in Kafka. `auth` may be NULL.
+struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const struct ox_certificate *certificate);
+
 // True if authenticationProviders includes the method. ANONYMOUS needs anonymousUserRole.
 bool ox_auth_offers(const struct ox_auth *auth, enum ox_auth_method method);
-// Checks credentials: a JWT, "USER:PASSWORD", the common name of a certificate that TLS has verified, or nothing.
+// Checks credentials: a JWT, "USER:PASSWORD", or nothing. A certificate is refused; it needs the next function.
 // Returns NULL and sets *ret, or logs the refusal and returns its reason, a static sentence that the client may see.
 const char *ox_auth_login(struct ox_auth *auth, enum ox_auth_method method, const void *data, size_t len,
                           const char *peer, struct ox_principal *ret) OX_CHECKED;
+// The same for the common name and the subject of a certificate that TLS has verified, or NULL for no certificate.
+// The role is the common name.
+const char *ox_auth_login_certificate(struct ox_auth *auth, const char *name, const char *subject, const char *peer,
+                                      struct ox_principal *ret) OX_CHECKED;
+// The names of a subject, which may be NULL. The caller or its struct ox_principal owns them. `auth` may be NULL.
+struct ox_certificate ox_auth_name_certificate(const struct ox_auth *auth, const char *subject);
 // Call this before ox_auth_login with a token. True if the token's key is being fetched from its issuer: the login is then
 // tried when wait->done is called, at most OX_KEY_WAIT_NS later, and without another wait.
 bool ox_auth_await_key(struct ox_auth *auth, struct ox_key_wait *wait, const void *token, size_t len) OX_CHECKED;
@@ -48,6 +75,8 @@ const char *ox_auth_login_failed(struct ox_auth *auth, const char *method, const
 // Applies proxyRoles after a login. `original` is the role for which the client claims to act, or NULL. If the client
 // is a proxy, that role becomes who->role. Returns NULL, or logs and returns why the combination is refused.
 const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, const char *original) OX_CHECKED;
+// True if proxyRoles names a role.
+bool ox_auth_has_proxies(const struct ox_auth *auth);
 
 // ---- Authorization
 
@@ -86,7 +115,7 @@ struct ox_auth_request {
 //
 //   1. Without authentication (`auth` is NULL) everything is allowed, and without a login nothing.
 //   2. Everything is allowed to a superuser, and to any role if authorization is off.
-//   3. An ACL denies the request, or the same request for anything that it reaches.
+//   3. An ACL for any of the client's names denies the request, or the same request for anything that it reaches.
 //   4. The role is an admin of the tenant.
 //   5. A subscription that it reaches is reserved for other roles, or the topic is one that only brokers use.
 //   6. The role has a grant on the namespace or the topic, or an ACL allows.
@@ -112,7 +141,7 @@ bool ox_auth_authorizes(const struct ox_auth *auth);
 enum ox_auth_acl_verdict { OX_AUTH_ACL_NONE, OX_AUTH_ACL_ALLOW, OX_AUTH_ACL_DENY };
 struct ox_auth_acls {
     // If an ACL applies and `rule` is not NULL, a sentence that names it is appended.
-    enum ox_auth_acl_verdict (*match)(const struct ox_auth_acls *acls, const char *role, const char *peer,
+    enum ox_auth_acl_verdict (*match)(const struct ox_auth_acls *acls, const struct ox_names *names, const char *peer,
                                       const struct ox_auth_request *request, struct ox_str *rule);
 };
 // Sets the ACLs (borrowed), or removes them (NULL).

@@ -11,6 +11,7 @@ struct question {
     const struct ox_auth *auth;
     const struct ox_auth_request *request;
     const char *role, *peer;
+    const struct ox_certificate *certificate;
     const json_t *policies; // of the namespace, or NULL
     struct ox_str *rule;    // or NULL
 };
@@ -159,7 +160,8 @@ static bool topic_is_reserved(const struct question *q)
 static enum ox_auth_acl_verdict acls_match(const struct question *q, struct ox_str *rule)
 {
     const struct ox_auth_acls *acls = q->auth->acls;
-    return acls ? acls->match(acls, q->role, q->peer, q->request, rule) : OX_AUTH_ACL_NONE;
+    const struct ox_names names = ox_names_of(q->auth, q->role, q->certificate);
+    return acls ? acls->match(acls, &names, q->peer, q->request, rule) : OX_AUTH_ACL_NONE;
 }
 
 static bool acls_decide(const struct question *q, enum ox_auth_acl_verdict verdict)
@@ -214,11 +216,13 @@ bool ox_auth_decide(const struct ox_auth *auth, const struct ox_principal *who, 
     if (request->action == OX_AUTH_AUTHENTICATED)
         return because(&q, true, "every role may do this");
     q.role = who->role;
+    q.certificate = &who->certificate;
     q.peer = who->peer;
     q.policies = request->ns ? json_object_get(auth->permissions, request->ns) : NULL;
     if (!role_decide(&q))
         return false;
     q.role = who->proxy;
+    q.certificate = &who->proxy_certificate;
     return !q.role || (because(&q, true, "; the proxy: ") && role_decide(&q));
 }
 

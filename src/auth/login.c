@@ -3,12 +3,34 @@
 #include <string.h>
 
 #include "auth/auth_int.h"
+#include "base/sets/search.h"
+
+void ox_certificate_fini(struct ox_certificate *certificate)
+{
+    ox_free(certificate->subject);
+    ox_free(certificate->user);
+}
 
 void ox_principal_fini(struct ox_principal *who)
 {
     ox_free(who->role);
     ox_free(who->proxy);
+    ox_certificate_fini(&who->certificate);
+    ox_certificate_fini(&who->proxy_certificate);
     *who = (struct ox_principal){0};
+}
+
+struct ox_names ox_names_of(const struct ox_auth *auth, const char *role, const struct ox_certificate *certificate)
+{
+    OX_ASSERT(role);
+    const char *all[OX_NAMES_MAX] = {certificate->user, certificate->subject, role};
+    struct ox_names names = {0};
+    for (size_t i = 0; i < OX_NAMES_MAX; i++)
+        if (all[i] && !ox_strings_have(names.items, names.count, all[i]))
+            names.items[names.count++] = all[i];
+    const struct ox_mapping *rules = auth && certificate->subject ? auth->config.certificates : NULL;
+    names.own = rules && !ox_mapping_is_default(rules) ? certificate->user != NULL : names.count;
+    return names;
 }
 
 const char *ox_auth_method_name(enum ox_auth_method method)
@@ -83,10 +105,8 @@ static const char *login_verify(const struct ox_auth *auth, enum ox_auth_method 
         const char *why = ox_jwt_init(jwt, data, len);
         return why ? why : login_verify_token(auth, jwt, who);
     }
-    if (method == OX_AUTH_CERTIFICATE) {
-        who->role = len ? ox_strndup(data, len) : NULL;
-        return who->role ? NULL : "the client has no trusted certificate with a common name";
-    }
+    if (method == OX_AUTH_CERTIFICATE)
+        return "the client has no trusted certificate with a common name";
     const char *role = method == OX_AUTH_BASIC ? ox_passwords_check(config->passwords, data, len) : config->anonymous_role;
     who->role = role ? ox_strdup(role) : NULL;
     return role ? NULL : "unknown user or wrong password";
@@ -106,6 +126,28 @@ const char *ox_auth_login(struct ox_auth *auth, enum ox_auth_method method, cons
     return NULL;
 }
 
+struct ox_certificate ox_auth_name_certificate(const struct ox_auth *auth, const char *subject)
+{
+    if (!subject || !auth || !auth->config.certificates)
+        return (struct ox_certificate){0};
+    return (struct ox_certificate){ox_strdup(subject), ox_mapping_dup_user(auth->config.certificates, subject)};
+}
+
+const char *ox_auth_login_certificate(struct ox_auth *auth, const char *name, const char *subject, const char *peer,
+                                      struct ox_principal *ret)
+{
+    if (!name || !ox_auth_offers(auth, OX_AUTH_CERTIFICATE))
+        return ox_auth_login(auth, OX_AUTH_CERTIFICATE, "", 0, peer, ret); // refuses, with the reason
+    *ret = (struct ox_principal){.role = ox_strdup(name), .certificate = ox_auth_name_certificate(auth, subject)};
+    snprintf(ret->peer, sizeof ret->peer, "%s", peer);
+    return NULL;
+}
+
+bool ox_auth_has_proxies(const struct ox_auth *auth)
+{
+    return json_object_size(auth->proxies) > 0;
+}
+
 const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, const char *original)
 {
     bool is_proxy = json_object_get(auth->proxies, who->role);
@@ -117,6 +159,8 @@ const char *ox_auth_act_for(struct ox_auth *auth, struct ox_principal *who, cons
     if (!for_another || json_object_get(auth->proxies, original))
         return ox_auth_login_failed(auth, "proxy", who->peer, "a proxy must name an original principal that is not a proxy");
     who->proxy = who->role;
+    who->proxy_certificate = who->certificate;
     who->role = ox_strdup(original);
+    who->certificate = (struct ox_certificate){0};
     return NULL;
 }

@@ -103,6 +103,7 @@ void ox_auth_config_fini(struct ox_auth_config *config)
     ox_token_rules_fini(&config->tokens);
     ox_openid_config_fini(&config->openid);
     ox_passwords_free(config->passwords);
+    ox_mapping_free(config->certificates);
     ox_free(config->anonymous_role);
 }
 

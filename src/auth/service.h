@@ -3,6 +3,7 @@
 #define AUTH_SERVICE_H
 
 #include "auth/auth.h"
+#include "auth/credentials/mapping.h"
 #include "auth/credentials/passwords.h"
 #include "auth/credentials/token.h"
 #include "auth/openid/openid.h"
@@ -11,14 +12,14 @@
 struct ox_auth_config {
     struct ox_token_rules tokens; // without a key, static tokens are not accepted
     struct ox_openid_config openid;
-    struct ox_passwords *passwords; // NULL: basic authentication is not accepted
-    bool certificates;
-    char *anonymous_role;       // or NULL
-    bool authorize;             // authorizationEnabled
-    bool wildcards;             // authorizationAllowWildcardsMatching
-    bool protect_metrics;       // authenticateMetricsEndpoint
-    bool authenticate_original; // authenticateOriginalAuthData
-    uint64_t refresh_ns;        // authenticationRefreshCheckSeconds; 0: connections outlive their tokens
+    struct ox_passwords *passwords;  // NULL: basic authentication is not accepted
+    struct ox_mapping *certificates; // the rules for their subjects; NULL: certificates are not accepted
+    char *anonymous_role;            // or NULL
+    bool authorize;                  // authorizationEnabled
+    bool wildcards;                  // authorizationAllowWildcardsMatching
+    bool protect_metrics;            // authenticateMetricsEndpoint
+    bool authenticate_original;      // authenticateOriginalAuthData
+    uint64_t refresh_ns;             // authenticationRefreshCheckSeconds; 0: connections outlive their tokens
 };
 // Frees what the members point to. Zeroed memory is allowed.
 void ox_auth_config_fini(struct ox_auth_config *config);

@@ -40,12 +40,12 @@ class Authority:
         files = ["-keyout", self.key, "-out", self.certificate]
         openssl(*self._request, "-x509", "-subj", f"/CN={name}", "-addext", "keyUsage=keyCertSign", *files)
 
-    def issue(self, name: str, hosts: str = LOCAL_NAMES, days: int = 30) -> Identity:
-        """A certificate with the common name `name`, for servers and clients. With days=-1 it has expired."""
+    def issue(self, name: str, hosts: str = LOCAL_NAMES, days: int = 30, subject: str = "") -> Identity:
+        """A certificate for servers and clients, by default for /CN=`name`. With days=-1 it has expired."""
         identity = Identity(self.directory / f"{name}.pem", self.directory / f"{name}.key")
         request = self.directory / f"{name}.csr"
-        subject = ["-subj", f"/CN={name}", "-addext", f"subjectAltName={hosts}"]
-        openssl(*self._request, *subject, "-keyout", identity.key, "-out", request)
+        names = ["-subj", subject or f"/CN={name}", "-addext", f"subjectAltName={hosts}"]
+        openssl(*self._request, *names, "-keyout", identity.key, "-out", request)
         signer = ["-CA", self.certificate, "-CAkey", self.key, "-copy_extensions", "copy"]
         openssl("x509", "-req", "-in", request, *signer, "-days", days, "-out", identity.certificate)
         return identity

@@ -12,7 +12,7 @@ LIBRARIES = {
     "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "jwt.h": {"auth"},
     "apr_": {"auth"},  # the hashes of htpasswd
-    "pcre2.h": {"broker"},  # patterns of topic names
+    "pcre2.h": {"auth", "broker"},  # rules for certificate subjects; patterns of topic names
     "protobuf-c/": {"wire"},
     "zlib.h": {"base", "wire", "wire/records"},  # a checksum; compression
     "lz4": {"wire", "wire/records"},

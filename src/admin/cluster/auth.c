@@ -12,9 +12,10 @@ static void auth_whoami(struct admin_request *r)
     char expires[40];
     admin_time(who->expires_ms, expires);
     admin_json(r, HTTP_OK,
-               json_pack("{s:o?, s:b, s:s*}", "role", who->role ? admin_string(who->role, strlen(who->role)) : NULL,
+               json_pack("{s:o?, s:b, s:s*, s:s*, s:s*}", "role", who->role ? admin_string(who->role, strlen(who->role)) : NULL,
                          "superuser", ox_auth_decide(r->admin->shard->auth, who, &everything, NULL), "expires",
-                         who->expires_ms ? expires : NULL));
+                         who->expires_ms ? expires : NULL, "subject", who->certificate.subject, "kafkaUser",
+                         who->certificate.user));
 }
 
 static bool action_parse(const char *name, enum ox_auth_action *ret)
@@ -31,7 +32,8 @@ static bool action_parse(const char *name, enum ox_auth_action *ret)
 static void explain_answer(struct admin_request *r, const char *role, const struct ox_auth_request *request)
 {
     const char *host = admin_query(r, "host");
-    struct ox_principal who = {.role = ox_strdup(role)};
+    struct ox_principal who = {
+        .role = ox_strdup(role), .certificate = ox_auth_name_certificate(r->admin->shard->auth, admin_query(r, "subject"))};
     snprintf(who.peer, sizeof who.peer, host && strchr(host, ':') ? "[%s]:0" : "%s:0", host ? host : "");
     struct ox_str rule = {0};
     bool allowed = ox_auth_decide(r->admin->shard->auth, &who, request, &rule);

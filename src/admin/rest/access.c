@@ -79,7 +79,7 @@ void admin_identify(struct admin_request *r, const struct ox_stream *stream)
     if (r->head.authorization)
         r->login_error = login_by_header(r, stream->peer);
     else if (name && ox_auth_offers(auth, OX_AUTH_CERTIFICATE))
-        r->login_error = ox_auth_login(auth, OX_AUTH_CERTIFICATE, name, strlen(name), stream->peer, &r->principal);
+        r->login_error = ox_auth_login_certificate(auth, name, ox_tls_peer_subject(stream), stream->peer, &r->principal);
     else if (ox_auth_offers(auth, OX_AUTH_ANONYMOUS))
         r->login_error = ox_auth_login(auth, OX_AUTH_ANONYMOUS, "", 0, stream->peer, &r->principal);
     if (r->principal.role)

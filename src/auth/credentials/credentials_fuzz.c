@@ -1,7 +1,9 @@
 // credentials_fuzz.c - feeds the input to each parser of credentials. None of it may log in.
 #include <jansson.h>
+#include <string.h>
 
 #include "auth/credentials/header.h"
+#include "auth/credentials/mapping.h"
 #include "auth/credentials/passwords.h"
 #include "auth/credentials/token.h"
 #include "base/assert.h"
@@ -38,6 +40,19 @@ static void fuzz_passwords(const char *text, size_t len)
     ox_str_fini(&error);
 }
 
+// The first line is a list of rules, and the rest a subject.
+static void fuzz_mapping(char *text)
+{
+    struct ox_str error = {0};
+    struct ox_mapping *m = ox_mapping_new(strsep(&text, "\n"), &error);
+    OX_ASSERT(!m == (error.len > 0));
+    char *user = m && text && *text ? ox_mapping_dup_user(m, text) : NULL;
+    OX_ASSERT(!user || *user);
+    ox_free(user);
+    ox_mapping_free(m);
+    ox_str_fini(&error);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = ox_strndup((const char *)data, size);
@@ -46,6 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         ox_str_add(&credentials, data, size);
     fuzz_token(ox_str_get(&credentials), credentials.len);
     fuzz_passwords(ox_str_get(&credentials), credentials.len);
+    fuzz_mapping(text);
     ox_str_fini(&credentials);
     ox_free(text);
     return 0;

@@ -50,32 +50,14 @@ static bool job_prepare(struct tls_stream *s)
     return !s->host || job_expect_host(s);
 }
 
-// Of several common names the last counts, which RFC 2253 prints first. One that contains a zero byte is no name.
-static char *subject_dup_name(const X509_NAME *subject)
-{
-    int last = -1;
-    for (int at = -1; (at = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;)
-        last = at;
-    unsigned char *text = NULL;
-    int len = last < 0 ? 0 : ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
-    char *name = len > 0 && !memchr(text, 0, (size_t)len) ? ox_strndup((const char *)text, (size_t)len) : NULL;
-    OPENSSL_free(text);
-    return name;
-}
-
 static void job_name_peer(struct tls_stream *s)
 {
     const X509 *certificate = SSL_get0_peer_certificate(s->ssl);
     if (!certificate || SSL_get_verify_result(s->ssl) != X509_V_OK)
         return;
     const X509_NAME *subject = X509_get_subject_name(certificate);
-    BIO *bio = BIO_new(BIO_s_mem());
-    char *text;
-    X509_NAME_print_ex(bio, subject, 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB);
-    long len = BIO_get_mem_data(bio, &text);
-    s->peer_subject = len > 0 ? ox_strndup(text, (size_t)len) : NULL;
-    s->peer_name = subject_dup_name(subject);
-    BIO_free(bio);
+    s->peer_subject = tls_subject_dup(subject);
+    s->peer_name = tls_subject_dup_name(subject);
 }
 
 static void job_run(struct ox_job *job)

@@ -60,7 +60,7 @@ void ox_tls_register_metrics(struct ox_tls *tls, struct ox_metrics *registry, co
 // The common name in the peer's certificate, or NULL unless that certificate was verified. Valid as long as the stream,
 // which may be a plain one.
 const char *ox_tls_peer_name(const struct ox_stream *s);
-// The same for the whole subject, in the form of RFC 2253: "CN=app,O=Example".
+// The same for the whole subject, in UTF-8 and as Java writes RFC 2253: "CN=app,O=Example".
 const char *ox_tls_peer_subject(const struct ox_stream *s);
 
 // Appends a small file of keys or credentials to `contents`. The call blocks.

@@ -134,6 +134,13 @@ char *tls_failure_dup(const struct tls_stream *s);
 // The endpoint's ox_net_connect.
 void tls_connect(struct ox_net *net, struct ox_op *op, const char *host, uint16_t port, struct ox_stream **ret);
 
+// ---- subject.c
+
+// The subject as ox_tls_peer_subject gives it, or NULL if it is empty. The caller frees it.
+char *tls_subject_dup(const X509_NAME *subject);
+// Likewise for its common name.
+char *tls_subject_dup_name(const X509_NAME *subject);
+
 // ---- listener.c
 
 // Tells the stream's listener, if it has one, that a job was submitted (1) or has returned (-1).

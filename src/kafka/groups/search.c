@@ -288,6 +288,10 @@ static void scan_serve(void *context, struct ox_peer_request *request, const jso
     q->state = ox_json_text(args, "state");
     q->viewer.role = (char *)ox_json_text(viewer, "role");
     q->viewer.proxy = (char *)ox_json_text(viewer, "proxy");
+    q->viewer.certificate.subject = (char *)ox_json_text(viewer, "subject");
+    q->viewer.certificate.user = (char *)ox_json_text(viewer, "user");
+    q->viewer.proxy_certificate.subject = (char *)ox_json_text(viewer, "proxySubject");
+    q->viewer.proxy_certificate.user = (char *)ox_json_text(viewer, "proxyUser");
     snprintf(q->viewer.peer, sizeof q->viewer.peer, "%s", ox_json_text_or(viewer, "peer", ""));
     q->by_lag = ox_json_true(args, "byLag");
     q->after = (struct rank){q->by_lag ? ox_json_int(args, "afterLag") : 0, ox_json_text(args, "after")};

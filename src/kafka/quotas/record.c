@@ -85,13 +85,16 @@ const struct oxk_quota_record_quota *ox_quotas_find(const struct oxk_quota_recor
 }
 
 const struct oxk_quota_record_quota *ox_quotas_resolve(const struct oxk_quota_record *record, enum ox_quota_key key,
-                                                       const char *user, const char *client_id)
+                                                       const struct ox_names *user, const char *client_id)
 {
-    const char *users[] = {user, "", NULL}, *clients[] = {client_id, "", NULL};
+    const struct ox_names users[] = {*user, {{""}, 1, 1}, {{NULL}, 1, 1}};
+    const char *clients[] = {client_id, "", NULL};
     const struct oxk_quota_record_quota *found = NULL;
-    for (size_t u = 0; u < OX_COUNT(users) && !found; u++)
+    for (const struct ox_names *u = users; u < users + OX_COUNT(users) && !found; u++)
         for (size_t c = 0; c < OX_COUNT(clients) && !found; c++)
-            found = ox_quotas_find(record, &(struct oxk_quota_record_quota){users[u], clients[c], .key = (int8_t)key});
+            for (size_t n = 0; n < u->own && !found; n++)
+                found =
+                    ox_quotas_find(record, &(struct oxk_quota_record_quota){u->items[n], clients[c], .key = (int8_t)key});
     return found;
 }
 

@@ -4,6 +4,7 @@
 #ifndef KAFKA_QUOTAS_RECORD_H
 #define KAFKA_QUOTAS_RECORD_H
 
+#include "auth/auth.h"
 #include "base/str.h"
 #include "wire/kafka/codec.h"
 
@@ -32,9 +33,10 @@ void ox_quotas_sort(struct oxk_quota_record *record);
 // The quota of a sorted record that has the entity and the key of `like`, or NULL.
 const struct oxk_quota_record_quota *ox_quotas_find(const struct oxk_quota_record *record,
                                                     const struct oxk_quota_record_quota *like);
-// The quota of a sorted record that applies to a client, in Kafka's order of precedence, or NULL.
+// The quota of a sorted record that applies to a client, in Kafka's order of precedence, or NULL. Among equally
+// specific ones, that of the earlier name counts.
 const struct oxk_quota_record_quota *ox_quotas_resolve(const struct oxk_quota_record *record, enum ox_quota_key key,
-                                                       const char *user, const char *client_id);
+                                                       const struct ox_names *user, const char *client_id);
 // Applies `wanted` to `stored`, in which a rate of 0 removes a quota. Both are sorted and have no duplicates, like the
 // result, which borrows their strings. With an empty origin the change is an operator's. Otherwise `wanted` replaces all
 // quotas of that origin, and those of other origins stay.

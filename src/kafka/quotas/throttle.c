@@ -28,7 +28,7 @@ struct account {
 struct charge {
     struct ox_kafka_request *r;
     struct ox_kafka_quotas *all;
-    const char *user;
+    const char *user; // the one of the client's names that the quota has, or else its first
     const struct oxk_quota_record_quota *quota;
     struct quota_use *use;
     char id[OX_DIGEST_TEXT_BYTES];
@@ -165,10 +165,12 @@ static bool charge_init(struct charge *c, struct ox_kafka_request *r, enum ox_qu
     struct ox_kafka_quotas *all = r->server->quotas;
     if (all->record.n_quotas == 0)
         return false;
-    *c = (struct charge){r, all, .user = r->who->role ? r->who->role : ANONYMOUS};
-    c->quota = ox_quotas_resolve(&all->record, key, c->user, r->client_id);
+    const struct ox_names names =
+        ox_names_of(r->server->shard->auth, r->who->role ? r->who->role : ANONYMOUS, &r->who->certificate);
+    *c = (struct charge){r, all, .quota = ox_quotas_resolve(&all->record, key, &names, r->client_id)};
     if (!c->quota)
         return false;
+    c->user = c->quota->user && *c->quota->user ? c->quota->user : names.items[0];
     struct quota_use **use = &all->uses[c->quota - all->record.quotas];
     if (!*use) {
         *use = ox_malloc(sizeof **use);

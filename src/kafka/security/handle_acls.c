@@ -1,6 +1,9 @@
 // handle_acls.c - DescribeAcls, CreateAcls and DeleteAcls. Clients see an ACL once, however many origins it has.
 #include <stdlib.h>
+#include <string.h>
+#include <strings.h>
 
+#include "base/text.h"
 #include "kafka/security/permit.h"
 #include "kafka/security/security.h"
 
@@ -141,6 +144,44 @@ static void create_apply(struct ox_access_edit *e, struct oxk_access_record *rec
             *OX_KAFKA_APPEND(e->arena, record, acls) = c->items[i].acl;
 }
 
+static bool user_resembles_subject(const char *user)
+{
+    static const char *const starts[] = {
+        "CN=", "C=", "L=", "ST=", "O=", "OU=", "DC=", "UID=", "emailAddress=", "1.2.840."};
+    for (size_t i = 0; i < OX_COUNT(starts); i++)
+        if (strncasecmp(user, starts[i], strlen(starts[i])) == 0)
+            return true;
+    return strstr(user, ",CN=") != NULL;
+}
+
+// Why an ACL for a certificate's subject may miss that certificate, or NULL.
+static const char *subject_doubt(const struct ox_auth *auth, const struct oxk_access_record_acl *acl)
+{
+    const char *user = ox_skip_prefix(acl->principal, OX_ACL_USER_PREFIX), *blank = strstr(user, ", ");
+    if (!user_resembles_subject(user))
+        return NULL;
+    if (!strstr(user, "CN=") || (blank && blank[-1] != '\\') || strcasestr(user, "emailAddress="))
+        return "no certificate logs in with such a subject; use the one that `oxbowctl auth whoami` shows with it";
+    if (acl->permission == OX_ACL_DENY)
+        return auth && ox_auth_has_proxies(auth) ? "a proxy passes on only the common name; deny that name too" : NULL;
+    OX_CLEANUP(ox_certificate_fini)
+    struct ox_certificate names = ox_auth_name_certificate(auth, user);
+    bool renamed = names.user && strcmp(names.user, user) != 0;
+    return renamed ? "kafkaSslPrincipalMappingRules give this subject another name; allow that name instead" : NULL;
+}
+
+// The protocol has no warnings, and a refusal would break the import of a cluster's ACLs.
+static void create_warn(const struct change *c, const struct oxk_access_record_acl *acl)
+{
+    const char *doubt = subject_doubt(c->r->server->shard->auth, acl);
+    if (!doubt)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str principal = {0};
+    ox_log_quote(&principal, ox_kafka_printf(c->r, "%.300s", acl->principal));
+    ox_warn(c->r->loop->log, "kafka.acl.doubtful", "principal=%s reason=" OX_LOG_Q, principal.data, doubt);
+}
+
 static void create_respond(struct ox_op *op)
 {
     const struct change *c = CONTAINER_OF(op, struct change, edit.op);
@@ -148,8 +189,10 @@ static void create_respond(struct ox_op *op)
     struct oxk_create_acls_response_result *out = OX_KAFKA_ARRAY(&c->r->arena, response, results, c->n_items);
     for (size_t i = 0; i < c->n_items; i++, out++) {
         out->error_code = change_result(c, i, &out->error_message);
-        if (!out->error_code)
-            change_log(c, &c->items[i].acl);
+        if (out->error_code)
+            continue;
+        change_log(c, &c->items[i].acl);
+        create_warn(c, &c->items[i].acl);
     }
     ox_kafka_reply(c->r);
 }

@@ -1,7 +1,6 @@
 // permit.c - from Kafka's operations and resources to the questions of ox_auth_decide.
 #include "kafka/security/permit.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "kafka/acl/store.h"
@@ -148,15 +147,6 @@ bool ox_kafka_may_create_implicitly(struct ox_kafka_request *r, const char *topi
     question_init(&q, (struct ox_acl_action){OX_ACL_CREATE, OX_ACL_TOPIC, topic});
     q.request.action = OX_AUTH_LOOKUP; // as for a Pulsar client
     return ox_kafka_may(r, OX_ACL_CREATE, OX_ACL_CLUSTER, NULL) || permit_check(r, &q);
-}
-
-bool ox_kafka_role_may_describe(const struct ox_kafka *k, const char *role, const char *host, const char *topic)
-{
-    if (!k->shard->auth)
-        return true;
-    struct ox_principal who = {.role = (char *)role};
-    snprintf(who.peer, sizeof who.peer, "%s:0", host);
-    return ox_kafka_principal_may(k, &who, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_TOPIC, topic});
 }
 
 int32_t ox_kafka_operations(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name)

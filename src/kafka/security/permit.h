@@ -16,12 +16,10 @@ bool ox_kafka_permits(const struct ox_kafka_request *r, enum ox_acl_resource res
 // The same for an operation that the API needs only for some part of its work.
 bool ox_kafka_may(const struct ox_kafka_request *r, enum ox_acl_operation operation, enum ox_acl_resource resource,
                   const char *name);
-// The same for a client of another port.
+// The same for a client of another port, or outside a request.
 bool ox_kafka_principal_may(const struct ox_kafka *k, const struct ox_principal *who, struct ox_acl_action action);
 // True if the client's use of a missing topic may create it. If not, the refusal is logged.
 bool ox_kafka_may_create_implicitly(struct ox_kafka_request *r, const char *topic);
-// True if a role (NULL: unknown) at an IP address may describe a topic, for decisions outside a request.
-bool ox_kafka_role_may_describe(const struct ox_kafka *k, const char *role, const char *host, const char *topic);
 // The AuthorizedOperations of a topic, a group or the cluster.
 int32_t ox_kafka_operations(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name);
 // A number that rises whenever decisions may have changed.

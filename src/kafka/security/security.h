@@ -6,8 +6,8 @@
 #include "kafka/server/server.h"
 
 // The `match` function for the ACLs of a struct ox_access.
-enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const char *role, const char *peer,
-                                             const struct ox_auth_request *request, struct ox_str *rule);
+enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
+                                             const char *peer, const struct ox_auth_request *request, struct ox_str *rule);
 
 // DescribeAcls, CreateAcls and DeleteAcls. It also sets ox_kafka.admit.
 extern const struct ox_kafka_service ox_kafka_acls_service;

@@ -6,10 +6,30 @@
 
 #define BIT(operation) (1U << OX_ACL_##operation)
 
+// The client's names, and the wildcard.
 struct inquiry {
-    const struct ox_access_node *own, *everyone;
-    const char *role, *peer;
+    struct inquiry_user {
+        const char *name;
+        const struct oxk_access_record *record;
+        bool allows;
+    } users[OX_NAMES_MAX + 1];
+    size_t n_users;
+    const char *peer;
 };
+
+// False if the ACLs of one of the users are damaged.
+static bool inquiry_init(struct inquiry *q, const struct ox_access *access, const struct ox_names *names, const char *peer)
+{
+    bool intact = true;
+    *q = (struct inquiry){.n_users = names->count + 1, .peer = peer};
+    for (size_t i = 0; i < q->n_users; i++) {
+        const char *name = i < names->count ? names->items[i] : OX_ACL_WILDCARD;
+        const struct ox_access_node *node = &access->nodes[ox_access_node_of(name)];
+        q->users[i] = (struct inquiry_user){name, &node->record, i < names->own || i == names->count};
+        intact &= !node->damaged;
+    }
+    return intact;
+}
 
 static bool acl_denies(const struct oxk_access_record_acl *acl)
 {
@@ -18,9 +38,13 @@ static bool acl_denies(const struct oxk_access_record_acl *acl)
 
 static const struct oxk_access_record_acl *inquiry_find_named(const struct inquiry *q, struct ox_acl_action action)
 {
-    const struct oxk_access_record_acl *own = ox_acls_find(&q->own->record, q->role, q->peer, action);
-    const struct oxk_access_record_acl *common = ox_acls_find(&q->everyone->record, OX_ACL_WILDCARD, q->peer, action);
-    return !own || acl_denies(common) ? common : own;
+    const struct oxk_access_record_acl *found = NULL;
+    for (size_t i = 0; i < q->n_users && !acl_denies(found); i++) {
+        const struct oxk_access_record_acl *acl = ox_acls_find(q->users[i].record, q->users[i].name, q->peer, action);
+        if (acl_denies(acl) || (!found && q->users[i].allows))
+            found = acl;
+    }
+    return found;
 }
 
 // The records that a mirror sets aside in TOPIC.diverged-* stay under the denials of TOPIC.
@@ -93,10 +117,9 @@ static const struct oxk_access_record_acl *inquiry_find_denial(const struct inqu
                                                                enum ox_acl_resource resource, const char *name)
 {
     const struct ox_acl_action action = {operation, resource, name};
-    const struct oxk_access_record_acl *acl =
-        name ? inquiry_find(q, action) : ox_acls_find_denial(&q->own->record, q->role, q->peer, action);
-    if (!name && !acl)
-        acl = ox_acls_find_denial(&q->everyone->record, OX_ACL_WILDCARD, q->peer, action);
+    const struct oxk_access_record_acl *acl = name ? inquiry_find(q, action) : NULL;
+    for (size_t i = 0; !name && !acl && i < q->n_users; i++)
+        acl = ox_acls_find_denial(q->users[i].record, q->users[i].name, q->peer, action);
     return acl_denies(acl) ? acl : NULL;
 }
 
@@ -173,17 +196,16 @@ static void verdict_explain(const struct oxk_access_record_acl *acl, const struc
         ox_str_addf(rule, "; %s shares that topic's schema", request->topic);
 }
 
-enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const char *role, const char *peer,
-                                             const struct ox_auth_request *request, struct ox_str *rule)
+enum ox_auth_acl_verdict ox_kafka_acls_match(const struct ox_auth_acls *acls, const struct ox_names *names,
+                                             const char *peer, const struct ox_auth_request *request, struct ox_str *rule)
 {
-    const struct ox_access_node *nodes = CONTAINER_OF(acls, struct ox_access, acls)->nodes;
     const struct ox_acl_action *action = request->kafka;
     OX_CLEANUP(target_fini)
     struct target target = action ? (struct target){0} : target_of(request);
     if (!action && !target.topic && !target.all)
         return OX_AUTH_ACL_NONE;
-    struct inquiry q = {&nodes[ox_access_node_of(role)], &nodes[ox_access_node_of(OX_ACL_WILDCARD)], role, peer};
-    if (q.own->damaged || q.everyone->damaged) {
+    struct inquiry q;
+    if (!inquiry_init(&q, CONTAINER_OF(acls, struct ox_access, acls), names, peer)) {
         if (rule)
             ox_str_adds(rule, "the stored Kafka ACLs are damaged");
         return OX_AUTH_ACL_DENY;

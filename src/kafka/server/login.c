@@ -12,15 +12,31 @@
 #define NO_SASL "This listener does not use SASL. Set security.protocol to PLAINTEXT or SSL."
 #define EARLY_REQUESTS_MAX 8u // before the login
 
+// As in Kafka, one of the mapping rules must apply to a certificate.
+static bool login_certificate(struct kafka_session *s, const char *name)
+{
+    const char *subject = ox_tls_peer_subject(s->stream);
+    struct ox_auth *auth = s->server->shard->auth;
+    if (ox_auth_login_certificate(auth, name, subject, s->peer, &s->who))
+        return false;
+    if (s->who.certificate.user)
+        return true;
+    OX_CLEANUP(ox_free_ptr)
+    char *why = ox_asprintf("kafkaSslPrincipalMappingRules give no user for the subject %s", subject);
+    ox_auth_login_failed(auth, ox_auth_method_name(OX_AUTH_CERTIFICATE), s->peer, why);
+    return false;
+}
+
 void kafka_login_init(struct kafka_session *s)
 {
     struct ox_auth *auth = s->server->shard->auth;
     if (!auth || s->listener->sasl == OX_KAFKA_SASL_REQUIRED)
         return;
     const char *name = ox_auth_offers(auth, OX_AUTH_CERTIFICATE) ? ox_tls_peer_name(s->stream) : NULL;
-    enum ox_auth_method method = name ? OX_AUTH_CERTIFICATE : OX_AUTH_ANONYMOUS;
-    if (ox_auth_offers(auth, method) && !ox_auth_login(auth, method, name, name ? strlen(name) : 0, s->peer, &s->who) &&
-        ox_auth_act_for(auth, &s->who, NULL))
+    bool accepted = name ? login_certificate(s, name)
+                         : ox_auth_offers(auth, OX_AUTH_ANONYMOUS) &&
+                               !ox_auth_login(auth, OX_AUTH_ANONYMOUS, "", 0, s->peer, &s->who);
+    if (!accepted || ox_auth_act_for(auth, &s->who, NULL))
         ox_principal_fini(&s->who);
 }
 

@@ -70,6 +70,16 @@ static struct ox_passwords *provider_basic(const struct ox_config *c, struct ox_
     return passwords;
 }
 
+static struct ox_mapping *provider_certificates(const struct ox_config *c, struct ox_str *errors)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str error = {0};
+    struct ox_mapping *mapping = ox_mapping_new(c->kafkaSslPrincipalMappingRules, &error);
+    if (!mapping)
+        ox_config_complain(errors, "kafkaSslPrincipalMappingRules: %s", error.data);
+    return mapping;
+}
+
 // Returns a bit for each enum ox_auth_method in the list, and OPENID_BIT.
 static unsigned providers_parse(const char *list, struct ox_str *errors)
 {
@@ -93,7 +103,6 @@ enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret,
     size_t before = errors->len;
     unsigned methods = providers_parse(c->authenticationProviders, errors);
     struct ox_auth_config config = {
-        .certificates = methods & (1U << OX_AUTH_CERTIFICATE),
         .anonymous_role = setting_dup(c->anonymousUserRole),
         .authorize = c->authorizationEnabled,
         .wildcards = c->authorizationAllowWildcardsMatching,
@@ -107,6 +116,8 @@ enum ox_err settings_auth(const struct ox_config *c, struct ox_auth_config *ret,
         settings_openid(c, &config.openid, errors);
     if (methods & (1U << OX_AUTH_BASIC))
         config.passwords = provider_basic(c, errors);
+    if (methods & (1U << OX_AUTH_CERTIFICATE))
+        config.certificates = provider_certificates(c, errors);
     const char *supported = ox_config_find("authorizationProvider")->default_text;
     if (config.authorize && strcmp(c->authorizationProvider, supported) != 0)
         ox_config_complain(errors, "authorizationProvider: %s is not supported; use %s", c->authorizationProvider, supported);
@@ -162,6 +173,20 @@ static void settings_auth_warn(const struct ox_config *c, struct ox_str *warning
         ox_config_complain(warnings, "tokenPublicKey is not used, because tokenSecretKey is set");
 }
 
+static void settings_certificates_warn(const struct ox_config *c, bool accepted, struct ox_str *warnings)
+{
+    if (!accepted && strcmp(c->kafkaSslPrincipalMappingRules, "DEFAULT") != 0)
+        ox_config_complain(warnings, "kafkaSslPrincipalMappingRules has no effect without authenticationEnabled=true "
+                                     "and tls in authenticationProviders");
+    if (accepted && *c->proxyRoles && strcmp(c->kafkaSslPrincipalMappingRules, "DEFAULT") != 0)
+        ox_config_complain(warnings,
+                           "kafkaSslPrincipalMappingRules do not apply to the clients of a proxy, which passes "
+                           "on only the common name; give a DENY for that name too");
+    if (accepted && (strstr(c->superUserRoles, "CN=") || strstr(c->proxyRoles, "CN=")))
+        ox_config_complain(warnings,
+                           "superUserRoles and proxyRoles do not match a certificate's subject; list its common name");
+}
+
 enum ox_err settings_auth_check(const struct ox_config *c, struct ox_config_trouble *t)
 {
     if (!c->authenticationEnabled && (c->authorizationEnabled || c->authenticateMetricsEndpoint)) {
@@ -172,8 +197,10 @@ enum ox_err settings_auth_check(const struct ox_config *c, struct ox_config_trou
     settings_auth_warn(c, &t->warnings);
     struct ox_auth_config config = {0};
     enum ox_err err = c->authenticationEnabled ? settings_auth(c, &config, &t->errors) : OX_OK;
-    if (!err)
+    if (!err) {
         settings_openid_warn(c, &config, &t->warnings);
+        settings_certificates_warn(c, config.certificates != NULL, &t->warnings);
+    }
     const char *doubt = ox_token_key_warning(&config.tokens.key);
     if (doubt)
         ox_config_complain(&t->warnings, "tokenSecretKey: %s", doubt);

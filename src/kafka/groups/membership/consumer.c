@@ -26,7 +26,7 @@ static bool subscription_equal(const struct oxk_member_record *a, const struct o
         if (strcmp(a->topics[i], b->topics[i]) != 0)
             return false;
     return a->n_topics == b->n_topics && text_equal(a->regex, b->regex) && text_equal(a->assignor, b->assignor) &&
-           text_equal(a->role, b->role);
+           text_equal(a->role, b->role) && text_equal(a->subject, b->subject);
 }
 
 struct member *consumer_subscribe(struct group *g, const struct member *previous, const struct oxk_member_record *next)

@@ -126,6 +126,7 @@ static struct oxk_member_record beat_draft(struct group_call *c, const struct me
     if (joins || regex)
         next.regex = regex && *regex ? regex : NULL;
     next.role = next.regex ? c->r->who->role : NULL;
+    next.subject = next.regex ? c->r->who->certificate.subject : NULL;
     if (joins || request->subscribed_topic_names) {
         next.topics = request->subscribed_topic_names;
         next.n_topics = request->n_subscribed_topic_names;

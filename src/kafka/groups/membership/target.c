@@ -1,7 +1,9 @@
 // target.c - the target assignment of a consumer group: resolving subscriptions and running the assignor.
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/auth.h"
 #include "base/encoding/crc32c.h"
 #include "broker/model/topic_pattern.h"
 #include "kafka/groups/membership/assignor.h"
@@ -86,20 +88,31 @@ static bool plan_has_matches_of(const struct plan *plan, const struct oxk_member
         return false;
     if (!last->role || !m->role)
         return last->role == m->role;
-    return strcmp(last->role, m->role) == 0 && strcmp(last->client_host, m->client_host) == 0;
+    return strcmp(last->role, m->role) == 0 && strcmp(last->client_host, m->client_host) == 0 &&
+           strcmp(last->subject ? last->subject : "", m->subject ? m->subject : "") == 0;
+}
+
+// The client as it was at its last heartbeat. A member without a role may do nothing where logins are needed.
+static struct ox_principal member_principal(const struct ox_kafka *k, const struct oxk_member_record *m)
+{
+    struct ox_principal who = {.role = m->role ? ox_strdup(m->role) : NULL,
+                               .certificate = ox_auth_name_certificate(k->shard->auth, m->subject)};
+    snprintf(who.peer, sizeof who.peer, "%s:0", m->client_host + strspn(m->client_host, "/"));
+    return who;
 }
 
 static void plan_match(struct plan *plan, const struct oxk_member_record *m)
 {
     const struct ox_kafka *k = plan->group->table->server;
     struct ox_topic_pattern *pattern = regex_compile(m->regex);
-    const char *host = m->client_host + strspn(m->client_host, "/");
+    OX_CLEANUP(ox_principal_fini)
+    struct ox_principal who = member_principal(k, m);
     plan->matched = m;
     OX_MAP_EACH(&plan->topics, node)
         PLAN_TOPIC_OF(node)->matches = false;
     for (const struct ox_kafka_topic *topic = NULL; pattern && (topic = ox_kafka_topic_next(k, topic));)
         if (!topic->internal && ox_topic_pattern_matches_text(pattern, topic->name, strlen(topic->name)) &&
-            ox_kafka_role_may_describe(k, m->role, host, topic->name))
+            ox_kafka_principal_may(k, &who, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_TOPIC, topic->name}))
             plan_include(plan, topic)->matches = true;
     if (pattern && ox_topic_pattern_gave_up(pattern))
         membership_log(plan->group, "", "topics were left out because a regular expression takes too many steps");

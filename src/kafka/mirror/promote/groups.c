@@ -275,6 +275,7 @@ static void consumer_add_member(struct moving *g, const struct oxk_consumer_grou
     ox_strings_sort(m->topics, m->n_topics);
     m->regex = in->subscribed_topic_regex && *in->subscribed_topic_regex ? in->subscribed_topic_regex : NULL;
     m->role = m->regex ? text_keep(g, seen->role) : NULL;
+    m->subject = m->regex ? text_keep(g, seen->subject) : NULL;
     m->assignor = text_keep(g, seen->assignor);
     m->assigned = consumer_set(g, &in->assignment);
     m->target = consumer_set(g, &in->target_assignment);

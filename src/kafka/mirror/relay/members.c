@@ -27,6 +27,7 @@ static void member_free(struct relays *all, struct seen_member *m)
     ox_free(m->client_id);
     ox_free(m->host);
     ox_free(m->role);
+    ox_free(m->subject);
     ox_free(m->assignor);
     ox_free(m->protocol);
     ox_free(m);
@@ -55,6 +56,7 @@ struct seen_member *seen_touch(struct relays *all, const struct ox_kafka_request
     ox_map_put(&all->members, &m->node, m->key, key.len);
     status_set_text(&m->client_id, r->client_id);
     status_set_text(&m->role, r->who->role);
+    status_set_text(&m->subject, r->who->certificate.subject);
     ox_free(m->host);
     m->host = ox_asprintf("/%.*s", port ? (int)(port - r->peer) : -1, r->peer);
     return m;

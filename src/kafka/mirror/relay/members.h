@@ -13,6 +13,7 @@ struct seen_member {
     struct ox_map_node node;
     char *key;                     // the group, a zero byte, and the member's id
     char *client_id, *host, *role; // of its last request; the role may be NULL
+    char *subject;                 // of its certificate, or NULL
     int32_t generation;            // or member epoch: the last one that the source has confirmed, or -1
     int32_t previous_epoch;        // the member epoch before that
     int32_t led_generation;        // the last one in which it was the leader, or -1

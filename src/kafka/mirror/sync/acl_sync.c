@@ -68,7 +68,7 @@ static const char *principal_of_subject(struct ox_arena *arena, const char *prin
     return strcmp(name.data, OX_ACL_USER_PREFIX OX_ACL_WILDCARD) != 0 ? ox_arena_strndup(arena, name.data, name.len) : NULL;
 }
 
-// A certificate's role here is its common name, which a DENY must reach too.
+// A proxy and a broker of release 0.2.0 know only a certificate's common name, which a DENY must therefore reach too.
 static void sync_want(struct acl_sync *a, struct oxk_access_record_acl acl)
 {
     bool denies = acl.permission == OX_ACL_DENY;

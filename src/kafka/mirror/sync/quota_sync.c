@@ -79,8 +79,6 @@ static void sync_compare(struct quota_sync *q, const struct oxk_quota_record_quo
                     (int)strcspn(ours->origin, "@"), ours->origin, ours->rate);
     else
         ox_str_addf(&text, "%.0f is not copied, because %.0f was set here", theirs->rate, ours->rate);
-    if (!text.len && theirs->user && (strncmp(theirs->user, "CN=", 3) == 0 || strstr(theirs->user, ",CN=")))
-        ox_str_adds(&text, "copied, but the user of a certificate is its common name here: set a quota for that name");
     if (text.len)
         sync_note_quota(q, theirs, text.data);
 }
