@@ -198,6 +198,13 @@ static void crash_report(const struct crash_state *c, int signo, const siginfo_t
             report_write(fds[i], c, signo, info, time);
 }
 
+// Process 1, as in a container, is immune to a signal without a handler, unless a fault of its own causes it. It exits
+// with the status that a shell would report.
+static void crash_exit(int signo)
+{
+    _exit(128 + signo);
+}
+
 // Afterwards the signal has its usual effect: a fault comes again when its instruction does, a signal that was sent has to be sent again. Until then
 // other threads that fault come here, too, and one that faults within the handler ends the process, since these signals are blocked in it.
 static void crash_came(int signo, siginfo_t *info, void *context)
@@ -207,9 +214,14 @@ static void crash_came(int signo, siginfo_t *info, void *context)
     if (atomic_flag_test_and_set(&c->reporting))
         for (unsigned left = REPORT_SECONDS; left > 0;) // another thread reports, and ends us all
             left = sleep(left);
+    bool immune = getpid() == 1;
+    if (immune)
+        signal(SIGALRM, crash_exit);
     alarm(REPORT_SECONDS);
     crash_report(c, signo, info);
     signal(signo, SIG_DFL);
+    if (info->si_code <= 0 && immune)
+        crash_exit(signo);
     if (info->si_code <= 0)
         raise(signo);
 }

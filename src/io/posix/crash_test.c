@@ -10,8 +10,11 @@
 #include <cmocka.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -281,6 +284,67 @@ static void test_crash_a_signal_that_was_sent_tells_by_whom(void **state)
     ox_str_fini(&report);
 }
 
+static bool pid_namespace_enter(void)
+{
+    return unshare(CLONE_NEWPID) == 0 || unshare(CLONE_NEWUSER | CLONE_NEWPID) == 0;
+}
+
+// Runs `die` as process 1 of a new namespace, and ends as that does. If `said` is a pipe, the first bytes in it stand
+// for the end of the time that a report may take.
+static void die_as_process_1(void (*die)(void), int said)
+{
+    int status = 0;
+    pid_t pid = pid_namespace_enter() ? fork() : -1;
+    if (pid == 0) {
+        prctl(PR_SET_PDEATHSIG, SIGKILL);
+        die();
+    }
+    alarm(5);
+    if (pid > 0 && said >= 0 && poll(&(struct pollfd){.fd = said, .events = POLLIN}, 1, -1) == 1)
+        kill(pid, SIGALRM);
+    _exit(pid > 0 && waitpid(pid, &status, 0) == pid ? WEXITSTATUS(status) : 1);
+}
+
+static void die_first_by_assertion(void)
+{
+    die_as_process_1(die_by_assertion, -1);
+}
+
+static void die_first_by_mail(void)
+{
+    die_as_process_1(die_by_mail, -1);
+}
+
+static void die_first_unheard(void)
+{
+    int ends[2];
+    assert_int_equal(pipe(ends), 0);
+    assert_int_equal(fcntl(ends[1], F_SETPIPE_SZ, 4096), 4096);
+    dup2(ends[1], STDERR_FILENO);
+    die_as_process_1(die_by_assertion, ends[0]);
+}
+
+static void test_crash_ends_process_1_at_once(void **state)
+{
+    (void)state;
+    int status = 0;
+    pid_t pid = fork();
+    if (pid == 0)
+        _exit(!pid_namespace_enter() || getpagesize() != 4096); // a larger pipe would hold the whole report
+    if (waitpid(pid, &status, 0) != pid || status != 0)
+        skip();
+    void (*const ways[])(void) = {die_first_by_assertion, die_first_by_mail, die_first_unheard};
+    for (size_t i = 0; i < OX_COUNT(ways); i++) {
+        struct ox_str report = {0};
+        status = child_dies(ways[i], &report);
+        assert_true(WIFEXITED(status));
+        assert_int_equal(WEXITSTATUS(status), 128 + (ways[i] == die_first_unheard ? SIGALRM : SIGABRT));
+        expect(&report, "\nprocess 1 thread 1\n");
+        expect(&report, "---- end of the crash report\n");
+        ox_str_fini(&report);
+    }
+}
+
 static void on_own(int signo)
 {
     (void)signo;
@@ -318,6 +382,7 @@ int main(void)
         cmocka_unit_test(test_crash_without_a_stack_still_tells_the_last_events),
         cmocka_unit_test(test_crash_report_is_whole_though_standard_error_is_stuck),
         cmocka_unit_test(test_crash_a_signal_that_was_sent_tells_by_whom),
+        cmocka_unit_test(test_crash_ends_process_1_at_once),
         cmocka_unit_test(test_crash_a_handler_that_is_there_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
