@@ -147,6 +147,7 @@ static void partitions_answered(struct client_request *r, enum ox_err err, uint3
         return;
     }
     p->ask->count = m->partitions;
+    p->ask->of_kafka = m->oxbow_kafka_topic;
     partitions_finish(p, OX_OK, "");
 }
 

@@ -58,6 +58,7 @@ struct ox_client_partitions {
     struct ox_client_call call;
     bool existing_only; // in: a missing topic is TOPIC_NOT_FOUND
     uint32_t count;     // result
+    bool of_kafka;      // result: the server is Oxbow, and the topic was created through Kafka
 };
 // Asks for a topic's partitions; topic is copied. Without existing_only, the server may create the topic.
 void ox_client_partitions(struct ox_client *client, struct ox_client_partitions *op, const char *topic);
@@ -79,6 +80,7 @@ struct ox_client_producer_config {
 struct ox_client_producer_open {
     struct ox_client_call call;
     struct ox_client_producer *producer; // result
+    bool kafka_used;                     // result: the server is Oxbow, and Kafka clients have used the topic
 };
 // Opens a producer. Canceling the operation gives up (CANCELED).
 void ox_client_producer_open(struct ox_client *client, struct ox_client_producer_open *op,

@@ -328,8 +328,11 @@ static void producer_on(struct attach *a, void *message)
     }
     OX_LIST_EACH_OF(&p->parcels, struct parcel, link, parcel)
         producer_transmit(p, parcel);
-    if (a->open)
-        CONTAINER_OF(a->open, struct ox_client_producer_open, call)->producer = p;
+    if (a->open) {
+        struct ox_client_producer_open *open = CONTAINER_OF(a->open, struct ox_client_producer_open, call);
+        open->producer = p;
+        open->kafka_used = m->oxbow_kafka_used;
+    }
 }
 
 static void producer_failed(struct attach *a)

@@ -475,6 +475,31 @@ def test_markup_stays_text_on_the_page_and_in_commands(alone, console):
     console.act("Reset", confirm=MARKUP)
 
 
+def test_a_key_goes_to_the_partition_that_oxbowctl_chooses(alone, console):
+    Caller(alone).must("PUT", f"{topic_path('of-kafka')}/kafka", {"partitions": 7})
+    Caller(alone).must("PUT", f"{topic_path('of-pulsar')}/partitions", 7)
+    for topic, choice, options in (
+        ("of-kafka", None, ()),
+        ("of-kafka", "By key, as librdkafka", ("--partitioner", "librdkafka")),
+        ("of-pulsar", None, ()),
+    ):
+        console.open(alone.web_url, "topic", name=topic)
+        console.press("Publish")
+        for key in ("alice", "bob", "four", "polygenelubricants", "ÿ☃😀"):
+            console.fill("Key", key)
+            if choice:
+                console.dialog.get_by_label("Partition").select_option(choice)
+            sent = alone.ctl("-o", "json", "produce", topic, "-k", key, "-m", "", *options).stdout
+            partition = sent.split(":")[3]
+            console.shows(f"goes to partition {partition}.", console.dialog)
+        console.fill("Value", "ours")
+        shell(console.command())
+        console.submit()
+        path = topic_path(f"{topic}-partition-{partition}")
+        newest = Caller(alone).must("GET", f"{path}/messages?limit=2").json()["messages"]
+        assert [message["value"]["size"] for message in newest] == [4, 4]
+
+
 def test_large_binary_null_and_avro_messages(alone, console):
     kinds = {
         "id": ("long", -(2**40)),

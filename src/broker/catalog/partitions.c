@@ -41,6 +41,7 @@ static enum ox_err get_answer(struct ox_partitions_get *p)
     uint32_t count;
     bool deleted;
     enum ox_err err = ox_partitions_decode(p->get.value, &count, &deleted);
+    p->of_kafka = p->name.partition < 0 && ox_partitions_have_kafka_id(p->get.value);
     ox_buf_unref(&p->get.value);
     if (err)
         return err;
@@ -223,6 +224,7 @@ void ox_partitions_get(struct ox_shard *sh, struct ox_partitions_get *p, const s
 {
     p->shard = sh;
     p->partitions = 0;
+    p->of_kafka = false;
     p->why = NULL;
     p->room = (struct ox_topic_room){0};
     ox_topic_name_copy(&p->name, name);

@@ -21,6 +21,7 @@ struct ox_partitions_get {
     struct ox_op op;
     bool create;                // in: may be made
     uint32_t partitions;        // result
+    bool of_kafka;              // result: the partitioned topic was created through Kafka
     const char *why;            // result on errors: static sentence or NULL
     struct ox_shard *shard;     // private
     struct ox_topic_name name;  // private

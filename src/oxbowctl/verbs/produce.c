@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/sets/search.h"
 #include "base/str.h"
+#include "oxbowctl/command/partitioner.h"
 #include "oxbowctl/verbs/verbs.h"
 
 #define PRODUCE_READ_BYTES (64u << 10)
@@ -31,6 +32,8 @@ struct produce {
     struct ctl_topic topic;
     const json_t *texts; // of -m, or NULL
     const char *key;
+    uint32_t key_part;
+    bool kafka_used; // Kafka clients have used a partition
     struct ox_kv properties;
     struct ox_client_producer_config config;
     struct produce_part *parts; // session.part_count
@@ -127,10 +130,10 @@ static void produce_sent(struct ox_op *op)
     produce_more(p);
 }
 
-// A key's messages go to the partition that Pulsar's Java clients choose, others go round, a batch each.
+// Messages without a key go round, a batch each.
 static struct produce_part *produce_choose(struct produce *p)
 {
-    uint64_t at = p->key ? ctl_java_hash(p->key) & INT32_MAX : p->sent++ / p->config.batch_messages;
+    uint64_t at = p->key ? p->key_part : p->sent++ / p->config.batch_messages;
     return &p->parts[at % p->session.part_count];
 }
 
@@ -253,6 +256,23 @@ static void produce_more(struct produce *p)
     }
 }
 
+// Clients disagree about a key's partition, and the broker does not know which of them write to the topic.
+static uint32_t produce_key_part(const struct produce *p)
+{
+    const struct ctl_session *s = &p->session;
+    const char *chosen = ctl_text(s->ctl, "--partitioner");
+    if (chosen || !(s->partitions.of_kafka || p->kafka_used))
+        return ctl_key_partition(chosen ? chosen : "pulsar", p->key, s->part_count);
+    uint32_t kafka = ctl_key_partition("kafka", p->key, s->part_count);
+    uint32_t librdkafka = ctl_key_partition("librdkafka", p->key, s->part_count);
+    uint32_t part = s->partitions.of_kafka ? kafka : ctl_key_partition("pulsar", p->key, s->part_count);
+    if (part != kafka || part != librdkafka)
+        ctl_warn("the key goes to partition %u; Kafka's Java client chooses %u, and librdkafka %u; name the topic's "
+                 "producers with --partitioner kafka, librdkafka or pulsar",
+                 part, kafka, librdkafka);
+    return part;
+}
+
 static void produce_opened(struct ox_op *op)
 {
     struct produce_part *part = CONTAINER_OF(op, struct produce_part, open.call.op);
@@ -262,8 +282,12 @@ static void produce_opened(struct ox_op *op)
     else if (!p->failed)
         ctl_session_fail(&p->session, part->topic, op->err, part->open.call.text);
     p->failed |= op->err != OX_OK;
-    if (--p->busy == 0)
-        produce_more(p);
+    p->kafka_used |= part->open.kafka_used;
+    if (--p->busy > 0)
+        return;
+    if (p->key && !p->failed)
+        p->key_part = produce_key_part(p);
+    produce_more(p);
 }
 
 static void produce_start(struct ctl_session *s)
@@ -311,6 +335,10 @@ static bool produce_configure(struct produce *p, const struct ctl *ctl)
     p->texts = ctl_value(ctl, "-m");
     p->crlf = ctl_flag(ctl, "--crlf");
     p->key = ctl_text(ctl, "--key");
+    if (!p->key && ctl_value(ctl, "--partitioner")) {
+        ctl_misuse(ctl, "--partitioner needs --key");
+        return false;
+    }
     p->config =
         (struct ox_client_producer_config){.name = ctl_text(ctl, "--name"),
                                            .pending_max = PRODUCE_WINDOW,

@@ -20,6 +20,7 @@ static void metadata_answer(const struct partition_metadata *m)
     answer.has_response = answer.has_partitions = 1;
     answer.response = OXPB__COMMAND_PARTITIONED_TOPIC_METADATA_RESPONSE__LOOKUP_TYPE__Success;
     answer.partitions = m->get.partitions;
+    answer.has_oxbow_kafka_topic = answer.oxbow_kafka_topic = m->get.of_kafka;
     session_command(m->request.session, OXPB__BASE_COMMAND__TYPE__PARTITIONED_METADATA_RESPONSE, &answer.base);
 }
 

@@ -1,4 +1,5 @@
 // handle_producer.c - PRODUCER: finds the topic, attaches, answers with the name.
+#include "mledger/format/observed.h"
 #include "pulsar/handlers/handlers.h"
 
 struct producing {
@@ -32,6 +33,8 @@ static void producing_answer(struct session *s, uint64_t request_id, const struc
     answer.schema_version = schema_version_field(sp->schema_version, version);
     answer.has_topic_epoch = p->topic->producer.epoch >= 0;
     answer.topic_epoch = answer.has_topic_epoch ? (uint64_t)p->topic->producer.epoch : 0;
+    answer.oxbow_kafka_used = p->topic->ml && ox_kv_find(&p->topic->ml->properties, OX_PROPERTY_OBSERVER);
+    answer.has_oxbow_kafka_used = answer.oxbow_kafka_used;
     session_command(s, OXPB__BASE_COMMAND__TYPE__PRODUCER_SUCCESS, &answer.base);
 }
 

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { get, path, send } from "../../api/client";
 import {
   fullName,
+  getKafkaTopic,
   getSchema,
   partitionNumbers,
   partitionOf,
@@ -11,6 +12,7 @@ import {
   topicPath,
 } from "../../api/topics";
 import { inputTime, pairLines, parsePairs, plural, sum } from "../../lib/format";
+import { PARTITIONERS } from "../../lib/partitioner";
 import { ONCE, usePoll } from "../../lib/poll";
 import { Action } from "../../ui/action";
 import { type Children, Input, Loaded, Notice, Select } from "../../ui/parts";
@@ -19,11 +21,23 @@ export function Publish({ topic }: { topic: Topic }) {
   const [value, setValue] = useState("");
   const [key, setKey] = useState("");
   const [headers, setHeaders] = useState("");
-  const [partition, setPartition] = useState("0");
+  const [chosen, setChosen] = useState("");
   const schema = usePoll(() => getSchema(topic), ONCE).data;
-  const target = partitionOf(topic, Number(partition));
+  const kafka = usePoll(() => getKafkaTopic(topic), ONCE);
+  const partitioners = key && topic.partitions > 1 ? PARTITIONERS : [];
+  const choices = [...partitioners.map(({ label }) => label), ...partitionNumbers(topic).map(String)];
+  const usual = partitioners.find(({ name }) => name === (kafka.data?.createdThroughKafka ? "kafka" : "pulsar"));
+  const choice = choices.includes(chosen) ? chosen : (usual?.label ?? "0");
+  const unknown = usual !== undefined && choice !== chosen && kafka.data === undefined;
+  const byKey = partitioners.find(({ label }) => label === choice);
+  const partition = byKey ? byKey.hash(key) % topic.partitions : Number(choice);
+  const target = partitionOf(topic, partition);
   const lines = pairLines(headers);
-  const options = [...(key ? ["--key", key] : []), ...lines.flatMap((line) => ["--property", line])];
+  const options = [
+    ...(key ? ["--key", key] : []),
+    ...(byKey ? ["--partitioner", byKey.name] : []),
+    ...lines.flatMap((line) => ["--property", line]),
+  ];
 
   async function publish() {
     const properties = parsePairs(lines, "header");
@@ -34,7 +48,8 @@ export function Publish({ topic }: { topic: Topic }) {
     <Action
       title={`Publish to ${topic.name}`}
       verb="Publish"
-      command={["produce", fullName(target), "-m", value, ...options]}
+      disabled={unknown}
+      command={["produce", fullName(byKey ? topic : target), "-m", value, ...options]}
       run={publish}
     >
       {schema && (
@@ -45,14 +60,9 @@ export function Publish({ topic }: { topic: Topic }) {
       <Input label="Value" rows={5} value={value} onChange={setValue} />
       <Input label="Key" placeholder="Optional" value={key} onChange={setKey} />
       <Input label="Headers" rows={2} placeholder="NAME=VALUE, one per line" value={headers} onChange={setHeaders} />
-      {topic.partitions > 1 && (
-        <Select
-          label="Partition"
-          value={partition}
-          onChange={setPartition}
-          options={partitionNumbers(topic).map(String)}
-        />
-      )}
+      {topic.partitions > 1 && <Select label="Partition" value={choice} onChange={setChosen} options={choices} />}
+      {unknown && kafka.error && <Notice tone="warn">Choose the partition: {kafka.error.message}</Notice>}
+      {byKey && !unknown && <p>This key goes to partition {partition}.</p>}
     </Action>
   );
 }

@@ -1,0 +1,39 @@
+// partitioner.c - the hashes by which stock clients choose a key's partition.
+#include "oxbowctl/command/partitioner.h"
+
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/bytes.h"
+#include "base/encoding/crc32c.h"
+#include "oxbowctl/command/ctl.h"
+
+#define MURMUR2_FACTOR 0x5bd1e995U
+#define MURMUR2_KAFKA_SEED 0x9747b28cU
+
+static uint32_t partitioner_murmur2(const uint8_t *data, size_t len)
+{
+    uint32_t hash = MURMUR2_KAFKA_SEED ^ (uint32_t)len;
+    for (; len >= 4; data += 4, len -= 4) {
+        uint32_t block = ox_get_le32(data) * MURMUR2_FACTOR;
+        hash = hash * MURMUR2_FACTOR ^ (block ^ block >> 24) * MURMUR2_FACTOR;
+    }
+    uint8_t tail[4] = {0};
+    memcpy(tail, data, len);
+    if (len > 0)
+        hash = (hash ^ ox_get_le32(tail)) * MURMUR2_FACTOR;
+    hash = (hash ^ hash >> 13) * MURMUR2_FACTOR;
+    return hash ^ hash >> 15;
+}
+
+// The Java clients drop the sign bit, and librdkafka does not.
+uint32_t ctl_key_partition(const char *partitioner, const char *key, uint32_t count)
+{
+    OX_ASSERT(count > 0);
+    if (strcmp(partitioner, "kafka") == 0)
+        return (partitioner_murmur2((const uint8_t *)key, strlen(key)) & INT32_MAX) % count;
+    if (strcmp(partitioner, "librdkafka") == 0)
+        return ox_crc32(0, key, strlen(key)) % count;
+    OX_ASSERT(strcmp(partitioner, "pulsar") == 0);
+    return (ctl_java_hash(key) & INT32_MAX) % count;
+}
