@@ -282,10 +282,13 @@ static bool value_store(struct parser *p, size_t i)
     char *wants = NULL;
     p->ctl->values[i] = ctl_value_read(w, texts, OX_MAX(t->count, (size_t)1), &wants);
     p->ctl->given[i] = t->count > 0;
-    if (p->ctl->values[i])
-        return true;
-    ctl_misuse(p->ctl, "%s expects %s, not '%s'", label, wants, texts[t->count ? t->count - 1 : 0]);
-    return false;
+    const char *text = texts[t->count ? t->count - 1 : 0];
+    if (!p->ctl->values[i])
+        ctl_misuse(p->ctl, "%s expects %s, not '%s'", label, wants, text);
+    else if (wants)
+        ctl_warn("%s expects %s, so '%s' is rounded up to %lld %s", label, wants, text,
+                 json_integer_value(p->ctl->values[i]), w->unit);
+    return p->ctl->values[i] != NULL;
 }
 
 static bool store_all(struct parser *p)

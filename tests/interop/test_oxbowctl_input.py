@@ -130,6 +130,26 @@ def test_verbs_say_when_their_value_is_not_enforced(shared_broker, ctl, topic, l
     assert (note in shared_broker.log()[logged:]) == stored_only
 
 
+@pytest.mark.parametrize(
+    ("time", "size", "stored", "said"),
+    [
+        ("120s", "2048K", [2, 2], ""),
+        ("90s", "-1", [2, -1], "--time expects whole minutes, so '90s' is rounded up to 2 min"),
+        ("-1", "1100K", [-1, 2], "'1100K' is rounded up to 2 MB"),
+    ],
+)
+def test_a_retention_is_never_shorter_than_the_one_asked_for(ctl, topic, time, size, stored, said):
+    ctl("topics", "create", topic)
+    warning = ctl("topicPolicies", "set-retention", topic, "-t", time, "-s", size)[1]
+    assert said in warning and bool(said) == bool(warning)
+    retention = json.loads(ctl("-o", "json", "topicPolicies", "get-retention", topic)[0])
+    assert [retention["retentionTimeInMinutes"], retention["retentionSizeInMB"]] == stored
+
+
+def test_a_batch_size_that_is_cut_gets_a_warning(ctl, topic):
+    assert "give --batch 1000 or less" in ctl("produce", topic, "-m", "x", "--batch", "1001")[1]
+
+
 def test_quorums_on_an_embedded_store_are_said_to_have_no_effect(ctl):
     said = ctl("namespaces", "set-persistence", "public/default", "-e", "3", "-w", "3", "-a", "2")[1]
     assert "no effect while the active bookie cluster is embedded" in said

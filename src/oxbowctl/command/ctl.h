@@ -52,6 +52,7 @@ char *ctl_subject(const struct ctl *ctl);
 // ---- value.c
 
 // What was typed for a word, as it is sent: count texts (one, unless it is a list, a map or `many`). NULL: *ret_wants says what is wanted instead (to be freed).
+// It is also set if the result had to be rounded up.
 json_t *ctl_value_read(const struct ctl_word *word, const char *const *texts, size_t count, char **ret_wants);
 // Adds what a topic, namespace or place fills in paths.
 void ctl_value_names(const json_t *value, enum ctl_type type, json_t *names);

@@ -90,6 +90,14 @@ static bool parse_time(const char *text, int64_t *ret)
     return parse_scaled(text, "smhdwy", factors, ret);
 }
 
+// Rounding down would shorten a retention.
+static json_t *value_round_up(int64_t n, int64_t unit, const char *units, char **ret_wants)
+{
+    if (n > 0 && n % unit)
+        *ret_wants = ox_asprintf("whole %s", units);
+    return json_integer(n <= 0 ? n : (n - 1) / unit + 1);
+}
+
 static json_t *value_time(const struct ctl_word *w, const char *text, char **ret_wants)
 {
     int64_t n, seconds = strcmp(w->unit, "min") == 0 ? 60 : strcmp(w->unit, "h") == 0 ? 3600 : 1;
@@ -102,7 +110,9 @@ static json_t *value_time(const struct ctl_word *w, const char *text, char **ret
         return value_wants(ret_wants, seconds == 60 ? "a minute or more (or 0)" : "an hour or more (or 0)");
     if (!within(w, n))
         return value_wants(ret_wants, "a time that is not negative");
-    return json_integer(n <= 0 ? n : strcmp(w->unit, "ms") == 0 ? n * 1000 : n / seconds);
+    if (strcmp(w->unit, "ms") == 0)
+        return json_integer(n <= 0 ? n : n * 1000);
+    return value_round_up(n, seconds, seconds == 60 ? "minutes" : "hours", ret_wants);
 }
 
 static json_t *value_ago(const char *text, char **ret_wants)
@@ -123,7 +133,7 @@ static json_t *value_size(const struct ctl_word *w, const char *text, char **ret
         return value_wants(ret_wants, "a size such as 50M, 1G or 0");
     if (strcmp(w->unit, "MB") == 0 && n > 0 && n < MIB)
         return value_wants(ret_wants, "a size of 1M or more (or 0)");
-    return json_integer(n > 0 && strcmp(w->unit, "MB") == 0 ? n / MIB : n);
+    return value_round_up(n, strcmp(w->unit, "MB") == 0 ? MIB : 1, "megabytes (1M is 1024K)", ret_wants);
 }
 
 // "ledger:entry", "ledger:entry:partition", "ledger:entry:partition:batch index".

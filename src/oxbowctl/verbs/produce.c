@@ -339,6 +339,8 @@ static bool produce_configure(struct produce *p, const struct ctl *ctl)
         ctl_misuse(ctl, "--partitioner needs --key");
         return false;
     }
+    if (ctl_integer(ctl, "--batch") > PRODUCE_WINDOW)
+        ctl_warn("a batch holds at most %d messages, so give --batch %d or less", PRODUCE_WINDOW, PRODUCE_WINDOW);
     p->config =
         (struct ox_client_producer_config){.name = ctl_text(ctl, "--name"),
                                            .pending_max = PRODUCE_WINDOW,
