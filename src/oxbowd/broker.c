@@ -891,10 +891,8 @@ static void stop_over(struct ox_seq *s, enum ox_err err)
     ox_free(b->folder);
     membership_fini(&b->membership);
     home_fini(&b->home);
-    if (b->restore) {
-        ox_str_fini(&b->restore->losses);
-        ox_kv_fini(&b->restore->mismatched);
-    }
+    if (b->restore)
+        generation_verdicts_fini(&b->restore->mismatched);
     live_fini(&b->live);
     b->ended(b, b->outcome);
 }

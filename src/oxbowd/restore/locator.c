@@ -1,6 +1,4 @@
 // locator.c - makes a schema's locator agree with the ledgers that the clusters hold for it.
-#include <inttypes.h>
-
 #include "oxbowd/restore/restore_int.h"
 #include "schema/store/store.h"
 
@@ -17,10 +15,7 @@ static bool locator_check_item(struct restore *r, const struct holder *h, struct
     bool changed = source.changed || ref.copies.count != item->copies.count;
     item->copies = ref.copies;
     if (source.lost || (source.ledger && source.ledger->closed && source.ledger->entries < ref.entries))
-        restore_note(&r->losses, h,
-                     "version %" PRId64 " (ledger %" PRId64 ") is not in its bookie cluster: it was deleted after the "
-                     "backup, or is lost",
-                     item->version, item->ledger);
+        losses_add(&r->losses, (struct loss){.kind = LOSS_SCHEMA_MISSING, .holder = h, .ledger = item->ledger, .version = item->version});
     if (source.ledger && source.changed) {
         ox_free(item->place);
         item->place = ox_strdup(ox_router_name(r->factory->router, source.ledger->where.place));
@@ -34,7 +29,7 @@ static void locator_report_newer(struct restore *r, const struct holder *h, cons
 {
     const struct ox_router *router = r->factory->router;
     int64_t newest = -1;
-    size_t unknown = 0;
+    int64_t unknown = 0;
     for (size_t i = 0; i < locator->count; i++)
         newest = OX_MAX(newest, locator->items[i].ledger);
     for (size_t i = 0; i < h->count; i++) {
@@ -46,8 +41,7 @@ static void locator_report_newer(struct restore *r, const struct holder *h, cons
         unknown++;
     }
     if (unknown > 0 && (locator->count > 0 || holder_has_own_topic(r, h)))
-        restore_note(&r->losses, h, "%zu schema versions were registered after the backup; upload them again, in order",
-                     unknown);
+        losses_add(&r->losses, (struct loss){.kind = LOSS_SCHEMA_NEWER, .holder = h, .held = unknown});
 }
 
 static bool locator_needs_guard(const struct ox_ml_factory *f, const struct ox_locator *locator)
@@ -66,7 +60,7 @@ bool locator_reconcile(struct restore *r, const struct holder *h, struct ox_buf 
     struct ox_locator locator = {0};
     bool changed = false;
     if (ox_locator_decode(&locator, stored) != OX_OK) {
-        restore_note(&r->losses, h, "its list of versions cannot be decoded, and is left as it is");
+        losses_add(&r->losses, (struct loss){.kind = LOSS_SCHEMA_UNDECODABLE, .holder = h});
         return false;
     }
     for (size_t i = 0; i < locator.count; i++)

@@ -15,7 +15,7 @@ struct nodes {
     struct ox_op step;
     struct ox_map_node *next;
 
-    const struct holder *holder; // being compared
+    struct holder *holder; // being compared
     bool exists;                 // it has a node
     struct ox_buf stored;        // its node's value
     struct ox_record *record;
@@ -252,11 +252,10 @@ static ox_step record_compare(struct nodes *n, bool exists)
     if (r->checking || (!exists && !holder_is_alive(n->holder)) || (err == OX_OK && ox_record_is_offloaded(n->record)))
         return OX_GOTO(&n->seq, nodes_next);
     if (err != OX_OK || record_reconcile(r, n->holder, n->record, &n->outcome) != OX_OK) {
-        restore_note(&r->losses, n->holder, "its metadata cannot be decoded, and is left as it is");
+        losses_add(&r->losses, (struct loss){.kind = LOSS_RECORD_UNDECODABLE, .holder = n->holder});
         return OX_GOTO(&n->seq, nodes_next);
     }
-    if (!exists && nodes_needs_hold(n))
-        restore_note(&r->notes, n->holder, "created after the backup; its messages are back, but not its settings");
+    n->holder->created = !exists && nodes_needs_hold(n);
     r->adopted += n->outcome.adopted;
     r->extended += nodes_needs_hold(n);
     n->cursor_at = n->holder->count;
@@ -315,8 +314,7 @@ void nodes_compare(struct restore *r, struct ox_op *op)
 {
     struct nodes *n = ox_malloc(sizeof *n);
     *n = (struct nodes){.restore = r, .next = ox_map_first(&r->holders), .record = ox_record_new()};
-    ox_str_fini(&r->losses);
-    ox_str_fini(&r->notes);
+    losses_fini(&r->losses);
     ox_kv_fini(&r->newer);
     r->adopted = r->extended = 0;
     ox_seq_start_op(&n->seq, r->factory->loop, op, "restore.nodes", nodes_next, nodes_done);

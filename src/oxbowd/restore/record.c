@@ -1,13 +1,10 @@
 // record.c - makes a topic's record agree with the ledgers that the clusters hold for it.
 #include <inttypes.h>
-#include <string.h>
 
 #include "mledger/format/compacted_record.h"
 #include "mledger/format/gaps.h"
 #include "mledger/format/observed.h"
-#include "mledger/pulsar.h"
 #include "oxbowd/restore/restore_int.h"
-#include "oxbowd/safety/generation.h"
 
 #define STATE_LOG_WITHOUT_SNAPSHOT "-1:-1" // the position of the snapshot, as kafka/state stores it
 
@@ -20,16 +17,10 @@ struct draft {
     bool end_lost;
 };
 
-void restore_note(struct ox_str *lines, const struct holder *h, const char *format, ...)
+static void draft_lose(struct draft *d, struct loss loss)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *topic = h->schema ? NULL : ox_ml_topic_dup(holder_log(h));
-    va_list args;
-    va_start(args, format);
-    ox_str_addf(lines, "%s: ", topic ? topic : h->path);
-    ox_str_addv(lines, format, args);
-    ox_str_adds(lines, "\n");
-    va_end(args);
+    loss.holder = d->holder;
+    losses_add(&d->restore->losses, loss);
 }
 
 static const char *draft_place_name(const struct draft *d, uint32_t place)
@@ -40,8 +31,7 @@ static const char *draft_place_name(const struct draft *d, uint32_t place)
 // True if the cluster's generation shows that it comes from a backup.
 static bool draft_went_back(const struct draft *d, uint32_t place)
 {
-    const char *verdict = ox_kv_find(d->restore->mismatched, draft_place_name(d, place));
-    return verdict && strcmp(verdict, GENERATION_WORD_BEHIND) == 0;
+    return generation_verdicts_get(&d->restore->request->mismatched, draft_place_name(d, place)) == GENERATION_BEHIND;
 }
 
 static void draft_stamp(struct draft *d, int64_t id, const struct held *l)
@@ -58,11 +48,9 @@ static void draft_add_gap(struct draft *d, struct ox_gap gap)
         ox_gaps_remove(&d->gaps, 0);
 }
 
-static void draft_drop(struct draft *d, const struct ox_record_ledger *l, const char *cause)
+static void draft_drop(struct draft *d, const struct ox_record_ledger *l, enum loss_kind kind)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *size = l->entries ? ox_asprintf("%" PRId64 " entries", l->entries) : ox_strdup("open at the backup");
-    restore_note(&d->restore->losses, d->holder, "ledger %" PRId64 " (%s) %s", l->id, size, cause);
+    draft_lose(d, (struct loss){.kind = kind, .ledger = l->id, .recorded = l->entries});
     draft_add_gap(d, (struct ox_gap){l->id, 0, l->entries ? l->entries - 1 : OX_GAP_UNCOUNTED});
     d->end_lost = l->entries == 0;
     ox_record_drop(d->record, l->id);
@@ -72,18 +60,14 @@ static void draft_check_length(struct draft *d, const struct ox_record_ledger *l
 {
     struct ox_pos last = {l->id, l->entries - 1};
     if (held->closed && held->entries < l->entries && !ox_gaps_find(&d->gaps, last)) {
-        restore_note(&d->restore->losses, d->holder, "ledger %" PRId64 " has only %" PRId64 " of its %" PRId64 " entries",
-                     l->id, held->entries, l->entries);
+        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l->id, .recorded = l->entries, .held = held->entries});
         draft_add_gap(d, (struct ox_gap){l->id, held->entries, last.entry});
     }
     if (l->entries > 0 || !held->closed)
         return;
     // Only a finished ledger is copied. The original may have grown after the backup of its cluster.
     if (!held->copy && draft_went_back(d, held->where.place)) {
-        restore_note(&d->restore->losses, d->holder,
-                     "ledger %" PRId64 " has %" PRId64 " entries in bookie cluster %s, which comes from a backup; any "
-                     "later ones are lost",
-                     l->id, held->entries, draft_place_name(d, held->where.place));
+        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_WENT_BACK, .ledger = l->id, .held = held->entries, .place = held->where.place});
         draft_add_gap(d, (struct ox_gap){l->id, held->entries, OX_GAP_UNCOUNTED});
         d->end_lost = true;
     }
@@ -99,7 +83,7 @@ static void draft_check_ledger(struct draft *d, struct ox_record_ledger l)
     bool has_copies = ox_copies_parse(&ref.copies, l.copies) == OX_OK && ref.copies.count > 0;
     struct source source = source_choose(d->restore, d->holder, &ref);
     if (source.lost) {
-        draft_drop(d, &l, "is not in its bookie cluster: it was trimmed after the backup, or is lost");
+        draft_drop(d, &l, LOSS_LEDGER_MISSING);
     } else if (source.ledger) {
         if (source.changed)
             draft_stamp(d, l.id, source.ledger);
@@ -121,14 +105,13 @@ static void draft_end_open_ledger(struct draft *d)
     if (source_look_up(d->restore, d->holder, l.place, l.physical, &held) && held && held->closed)
         ox_record_drop(d->record, l.id); // it is empty
     else
-        draft_drop(d, &l, "cannot be recovered, and newer ledgers follow it");
+        draft_drop(d, &l, LOSS_LEDGER_UNRECOVERED);
 }
 
 static void draft_adopt(struct draft *d, const struct held *l)
 {
     if (l->gone || !l->closed) {
-        restore_note(&d->restore->losses, d->holder, "ledger %" PRId64 ", written after the backup, %s", l->where.id,
-                     l->gone ? "is missing or incomplete on its bookies" : "cannot be recovered");
+        draft_lose(d, (struct loss){.kind = l->gone ? LOSS_NEWER_MISSING : LOSS_NEWER_UNRECOVERED, .ledger = l->where.id});
         draft_end_open_ledger(d);
         draft_add_gap(d, (struct ox_gap){l->where.id, 0, OX_GAP_UNCOUNTED});
         d->end_lost = true;
@@ -189,10 +172,7 @@ static void draft_report_bypassed(struct draft *d, int64_t newest)
             ox_record_names(d->record, draft_place_name(d, 0), place, l->where.physical, &named) != OX_OK || named)
             continue;
         reported = l->where.id;
-        restore_note(&d->restore->losses, d->holder,
-                     "ledger %" PRId64 " (%" PRId64 " entries) is in bookie cluster %s, but the topic has continued "
-                     "without it; brokers may delete it",
-                     l->where.id, l->entries, place);
+        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_BYPASSED, .ledger = l->where.id, .held = l->entries, .place = l->where.place});
     }
 }
 
@@ -241,8 +221,7 @@ static void draft_check_horizon(struct draft *d, struct ox_pos horizon)
     if (count == 0 || horizon.ledger < ox_record_get(d->record, 0).id ||
         ox_record_at(d->record, horizon.ledger) < count || ox_gaps_find(&d->gaps, horizon))
         return;
-    restore_note(&d->restore->losses, d->holder,
-                 "ledger %" PRId64 " is in no known bookie cluster; only its compacted messages are left", horizon.ledger);
+    draft_lose(d, (struct loss){.kind = LOSS_HORIZON, .ledger = horizon.ledger});
     if (horizon.ledger > ox_record_get(d->record, count - 1).id) {
         draft_end_open_ledger(d);
         d->end_lost = true;
@@ -279,7 +258,7 @@ static enum ox_err draft_compacted(struct draft *d)
     }
     d->outcome.compacted_lost = had_one && !usable && !d->outcome.compacted;
     if (d->outcome.compacted_lost) {
-        restore_note(&d->restore->losses, d->holder, "its compacted ledger is not in its bookie cluster");
+        draft_lose(d, (struct loss){.kind = LOSS_COMPACTED});
         ox_gaps_add(&d->gaps, (struct ox_gap){0, OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED});
     }
     ox_compacted_list_fini(&list);
@@ -323,7 +302,7 @@ enum ox_err record_reconcile(struct restore *r, const struct holder *h, struct o
     if (newest < 0)
         draft_note_unknown_start(&d);
     enum ox_err err = draft_compacted(&d);
-    if (r->ends_unknown && !terminated && !holder_is_internal(h))
+    if (restore_ends_unknown(r) && !terminated && !holder_is_internal(h))
         draft_doubt_end(&d);
     draft_store_gaps(&d);
     ox_gaps_fini(&d.gaps);

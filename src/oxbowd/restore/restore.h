@@ -3,15 +3,15 @@
 #define OXBOWD_RESTORE_RESTORE_H
 
 #include "mledger/factory.h"
+#include "oxbowd/safety/generation.h"
 
 // Zero it and set the inputs.
 struct restore_request {
     bool accept_loss;                         // in
     void (*say)(void *ctx, const char *line); // in: gets the report, line by line; NULL: nobody does
     void *ctx;                                // in
-    struct ox_str losses;                     // lines about whole clusters; the caller frees them
-    struct ox_kv mismatched; // in: a GENERATION_WORD for each cluster that does not match; the caller frees it
-    const char *clusters;    // in, or NULL: the names that were registered before the restore, separated by spaces
+    struct generation_verdicts mismatched; // in: the clusters that do not match; the caller frees it
+    const char *clusters;    // in, or NULL: the names registered before the restore, separated by spaces
     bool went_back;          // in: the data directory has seen newer metadata
 };
 // Repairs the nodes of all topics, and moves the id generators past every id that may have been used. No broker may be

@@ -29,7 +29,43 @@ struct holder {
     struct ox_map_node by_path;
     char *path; // of its node
     bool schema;
+    bool created; // its node was missing, and it has messages
     struct held *ledgers; // by logical id, originals before copies
+    size_t count, cap;
+};
+
+enum loss_kind {
+    // Any topic may have gone on unseen. These have no holder.
+    LOSS_CLUSTERS_CLOSED,
+    LOSS_CLUSTER_UNKNOWN, // the backup lacks it
+    LOSS_CLUSTER_UNMOVED, // it may have been restored with the metadata
+    // Of a topic.
+    LOSS_RECORD_UNDECODABLE,
+    LOSS_LEDGER_MISSING,
+    LOSS_LEDGER_UNRECOVERED,
+    LOSS_LEDGER_SHORT,
+    LOSS_LEDGER_WENT_BACK, // it was open, and its cluster comes from a backup
+    LOSS_LEDGER_BYPASSED,  // it fits nowhere in the record
+    LOSS_NEWER_MISSING,    // a ledger that was written after the backup
+    LOSS_NEWER_UNRECOVERED,
+    LOSS_HORIZON, // the ledger up to which the topic is compacted
+    LOSS_COMPACTED,
+    // Of a schema.
+    LOSS_SCHEMA_UNDECODABLE,
+    LOSS_SCHEMA_MISSING,
+    LOSS_SCHEMA_NEWER,
+};
+// Something that a restore cannot bring back. Members that do not apply to its kind are zero.
+struct loss {
+    enum loss_kind kind;
+    const struct holder *holder;
+    int64_t ledger, version;
+    int64_t recorded, held; // entries or versions, in the metadata and in the cluster
+    uint32_t place;
+    char *clusters; // owned: the unknown cluster, or the closed ones as the router describes them
+};
+struct losses {
+    struct loss *items;
     size_t count, cap;
 };
 
@@ -37,8 +73,8 @@ struct restore {
     struct ox_ml_factory *factory;
     bool checking;                  // restore_check is running
     bool writing;                   // the comparison stores its results
-    bool ends_unknown;              // any topic may have gone on in ledgers that the inventory lacks
-    const struct ox_kv *mismatched; // of the request
+    const struct restore_request *request; // NULL in a check
+    struct losses blind_spots; // clusters whose ledgers the inventory may lack
     struct ox_map holders;
     struct ox_ranges *unclear; // by cluster: ids of ledgers whose metadata says nothing, or cannot be decoded
     bool *listed;              // by cluster
@@ -46,10 +82,27 @@ struct restore {
     struct ox_str *trouble;
 
     // The results of the last comparison.
-    struct ox_str losses, notes; // lines
+    struct losses losses;
     struct ox_kv newer;          // in a check: some logs, each with the id of a ledger that is newer than its record
     size_t adopted, extended;    // ledgers, topics
 };
+
+// True if any topic may have gone on in ledgers that the inventory lacks.
+static inline bool restore_ends_unknown(const struct restore *r)
+{
+    return r->blind_spots.count > 0;
+}
+
+// ---- report.c
+
+// Appends a loss, and takes its text over.
+void losses_add(struct losses *all, struct loss loss);
+// Frees the items; the list is then empty.
+void losses_fini(struct losses *all);
+// Tells the caller of the restore all losses, and returns the number of lines.
+size_t report_losses(const struct restore *r);
+// Tells it what has been restored.
+void report_outcome(const struct restore *r);
 
 // ---- inventory.c
 
@@ -116,9 +169,6 @@ struct record_outcome {
 // Makes a record agree with its holder's ledgers, and adds to r->losses. Errors: CORRUPT (a property of the record).
 enum ox_err record_reconcile(struct restore *r, const struct holder *h, struct ox_record *record,
                              struct record_outcome *ret) OX_CHECKED;
-// Adds a line about a topic or schema to a part of the report.
-void restore_note(struct ox_str *lines, const struct holder *h, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
 
 // ---- partitions.c
 

@@ -40,6 +40,45 @@ enum generation_verdict generation_compare(struct generation_range range, uint64
     return generation < range.previous ? GENERATION_BEHIND : GENERATION_MATCHES;
 }
 
+static struct generation_finding *verdicts_find(const struct generation_verdicts *all, const char *cluster)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (strcmp(all->items[i].cluster, cluster) == 0)
+            return &all->items[i];
+    return NULL;
+}
+
+void generation_verdicts_set(struct generation_verdicts *all, const char *cluster, enum generation_verdict verdict)
+{
+    struct generation_finding *known = verdicts_find(all, cluster);
+    if (known)
+        known->verdict = verdict;
+    else
+        *OX_APPEND(all->items, all->count, all->cap) = (struct generation_finding){ox_strdup(cluster), verdict};
+}
+
+enum generation_verdict generation_verdicts_get(const struct generation_verdicts *all, const char *cluster)
+{
+    const struct generation_finding *known = verdicts_find(all, cluster);
+    return known ? known->verdict : GENERATION_MATCHES;
+}
+
+bool generation_verdicts_have(const struct generation_verdicts *all, enum generation_verdict verdict)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (all->items[i].verdict == verdict)
+            return true;
+    return false;
+}
+
+void generation_verdicts_fini(struct generation_verdicts *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        ox_free(all->items[i].cluster);
+    ox_free(all->items);
+    *all = (struct generation_verdicts){0};
+}
+
 static ox_step job_node_read(struct ox_seq *s);
 static ox_step job_compare(struct ox_seq *s);
 static ox_step job_found_ahead(struct ox_seq *s);

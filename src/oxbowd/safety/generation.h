@@ -32,10 +32,25 @@ enum generation_verdict {
     GENERATION_AHEAD,  // of the metadata, which therefore comes from a backup
     GENERATION_BEHIND, // the cluster comes from a backup
 };
-#define GENERATION_WORD_AHEAD "ahead"
-#define GENERATION_WORD_BEHIND "behind"
 // Compares a cluster's generation with the metadata's range.
 enum generation_verdict generation_compare(struct generation_range range, uint64_t generation);
+
+// The verdicts on bookie clusters, by name. Zeroed memory is an empty list.
+struct generation_verdicts {
+    struct generation_finding {
+        char *cluster;
+        enum generation_verdict verdict;
+    } *items;
+    size_t count, cap;
+};
+// Sets the verdict on a cluster, whose name is copied.
+void generation_verdicts_set(struct generation_verdicts *all, const char *cluster, enum generation_verdict verdict);
+// The verdict on a cluster; MATCHES if none was set.
+enum generation_verdict generation_verdicts_get(const struct generation_verdicts *all, const char *cluster);
+// True if some cluster has this verdict.
+bool generation_verdicts_have(const struct generation_verdicts *all, enum generation_verdict verdict);
+// Frees the items; the list is then empty.
+void generation_verdicts_fini(struct generation_verdicts *all);
 
 enum generation_goal {
     GENERATION_CHECK,   // write nothing

@@ -107,7 +107,7 @@ static void check_explain(struct check *c, bool ahead)
 static void check_note_mismatch(const struct check *c, bool ahead)
 {
     if (c->guard->mismatched)
-        ox_kv_set(c->guard->mismatched, c->name, ahead ? GENERATION_WORD_AHEAD : GENERATION_WORD_BEHIND);
+        generation_verdicts_set(c->guard->mismatched, c->name, ahead ? GENERATION_AHEAD : GENERATION_BEHIND);
 }
 
 static ox_step check_list(struct ox_seq *s)

@@ -4,6 +4,7 @@
 
 #include "io/file.h"
 #include "move/storage/storage.h"
+#include "oxbowd/safety/generation.h"
 
 // An opener that checks a cluster before anything in it is fenced or deleted. Its own errors, each explained in `why`:
 // INVALID (the directory holds other files), NOT_FOUND (a store that was in use is gone), CONFLICT (the cluster belongs
@@ -16,7 +17,7 @@ struct guard {
     struct ox_meta *meta;          // public
     const char *instance;          // public: the id in the metadata; NULL while there is none
     bool restoring;                // public: a generation that does not match refuses nothing
-    struct ox_kv *mismatched;      // public, or NULL: gets a GENERATION_WORD for each cluster that does not match
+    struct generation_verdicts *mismatched; // public, or NULL: gets the verdict on each cluster that does not match
     bool unmarked;                 // read-only: a BookKeeper cluster had no generation to compare
     bool started;                  // public: start-up is over, so a store without an identity is being registered
 };

@@ -221,7 +221,6 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     RIG_UNTIL(run->rig, !b->process)
     {
     }
-    ox_str_fini(&request.losses);
     run_note(run, "--restore-metadata%s: %s", accept_loss ? " --accept-loss" : "", b->trouble.len ? "refused" : "done");
     if (run->rig->verbose) {
         json_dumpf(lost, stderr, 0);
