@@ -30,7 +30,7 @@ struct ox_ml_settings {
     uint64_t ack_flush_ns;            // 10 ms: the longest wait of an ack with a request id for others to join it
     uint32_t ack_flush_count;         // 1000: so many waiting acks are flushed at once
     bool broker_entry_metadata;       // brokerEntryMetadataInterceptors: timestamp and index before each entry
-    bool skip_unrecoverable; // autoSkipNonRecoverableData false: pass lost or damaged ledgers and entries, logged and counted
+    bool skip_unrecoverable; // autoSkipNonRecoverableData false: lost or damaged ledgers and entries become gaps. Only this module reads it
     bool guarded_records; // pulsarCompatibleRecords=guarded (default): records that Pulsar would misread are written so that it refuses them
     int64_t unstamped_max; // largest id of a ledger that may be unstamped (the bootstrap record's maxLedgerId); above it somebody has lost a stamp: nobody knows the place. INT64_MAX: not known
     bool stamps; // true from right before the bootstrap record is written: ledgers' places are written into records

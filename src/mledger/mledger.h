@@ -89,6 +89,7 @@ struct ox_ml_read {
     struct ox_ledger_open open;  // private
     struct ox_ml_ledger *ledger; // private
     bool single;                 // private: one entry at a time, to find the damaged one
+    int64_t damaged;             // private: entries from `next` on that were found damaged, and have no gap yet
     size_t cap;                  // private: of entries
     bool has_copies;             // private: the open or read under way can fall back to a copy
 };
@@ -120,6 +121,7 @@ struct ox_mledger {
     struct ox_ml_observer *observer;  // public: see observer.h; NULL: none
     uint64_t unacked_messages;        // of the appends in flight
     struct ox_gaps lost;              // the entries that were given up; reads pass over them
+    uint64_t gaps_added;              // how often `lost` has grown since the opening; any read can cause that
     bool unread;                      // see ox_ml_open
     bool terminated;
     bool compacted; // it has a compacted ledger: positions in ledgers that are gone are legal, for that may hold their entries (compacted.h)
@@ -153,6 +155,10 @@ void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a);
 void ox_mledger_stop_waiting(struct ox_mledger *ml);
 // Reads entries that are acknowledged, from the tail cache or the ledgers.
 void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r);
+// The caller lacks data that no gap explains, in or after a ledger (below 1: before every ledger that Oxbow
+// writes). With autoSkipNonRecoverableData, this stores a gap there that hides no entry. Errors: CORRUPT (the setting
+// is off, or the log has too many gaps), and those of ox_mledger_set_property.
+void ox_mledger_skip_missing(struct ox_mledger *ml, struct ox_op *op, int64_t ledger);
 // Arms a waiter; wakes it soon if there is something behind `after` already.
 void ox_mledger_wait(struct ox_mledger *ml, struct ox_ml_waiter *w, struct ox_pos after);
 // Disarms a waiter; no effect if it isn't armed.

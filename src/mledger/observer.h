@@ -13,6 +13,8 @@ struct ox_ml_observer {
     bool (*may_trim)(struct ox_ml_observer *o, const struct ox_ml_ledger *l);
     // Ledgers have left the front of the list. May be NULL.
     void (*trimmed)(struct ox_ml_observer *o);
+    // Entries have been given up (ml->gaps_added). The reader that found them has not been told yet. May be NULL.
+    void (*gap_added)(struct ox_ml_observer *o);
     // True for an entry that subscriptions skip.
     bool (*hides)(struct ox_ml_observer *o, struct ox_buf entry);
     struct ox_pos undecided;    // cursors stop before this entry; OX_POS_LATEST: nowhere. It moves only in `stored`

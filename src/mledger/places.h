@@ -4,6 +4,7 @@
 #define MLEDGER_PLACES_H
 
 #include "mledger/factory.h"
+#include "mledger/format/gaps.h"
 
 // Custom metadata of a ledger that is a copy of another one, beside its owner's. Only a ledger that carries them is taken for a copy; the sweep for orphans
 // leaves it alone: whoever moves storage adopts or deletes it.
@@ -52,7 +53,7 @@ struct ox_ml_found {
     int64_t entries;          // on record; 0 while open, and for a compacted ledger that has no count
     uint64_t bytes;           // on record; while open, what a loaded log has written so far, otherwise 0
     bool open;                // not sealed yet: a log's last ledger, or the output of an unfinished compaction
-    bool has_gaps;            // data: some of its entries were given up
+    struct ox_gaps gaps;      // data: its entries that were given up; borrowed from the walk
     bool truncated;           // data: the ledger may hold entries beyond those on record
     const char *digest;       // digest on record, or NULL
     const struct ox_ml_copy *copies;

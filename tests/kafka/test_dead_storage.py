@@ -214,3 +214,20 @@ def test_a_store_that_is_removed_under_the_broker_is_no_evidence(broker, disk, r
     shutil.rmtree(disk, ignore_errors=True)
     broker.start(*SETTINGS)
     assert values(broker, "orders") == VALUES
+
+
+def test_a_skipped_entry_keeps_the_offsets_of_later_pulsar_messages(new_broker):
+    broker = new_broker.start(*SETTINGS, "autoSkipNonRecoverableData=true")
+    broker.ctl("topics", "create-partitioned-topic", "orders", "-p", "1")
+    with connect(broker) as client:
+        producer = client.create_producer("orders", batching_enabled=False)
+        for value in VALUES[:20]:
+            producer.send(value)
+    assert values(broker, "orders") == VALUES[:20]
+    broker.stop()
+    damage(broker.data / "store", VALUES[5])
+    left = [(offset, value) for offset, value in enumerate(VALUES[:20]) if offset != 5]
+    for skips in ("true", "false"):
+        broker.start(*SETTINGS, f"autoSkipNonRecoverableData={skips}")
+        assert [(message.offset(), message.value()) for message in read(broker.bootstrap, "orders")] == left
+        broker.kill()

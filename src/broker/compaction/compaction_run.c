@@ -436,6 +436,8 @@ static ox_step run_sifted(struct ox_seq *s)
     struct compaction_run *run = run_of(s);
     if (s->err) {
         ox_ml_read_fini(&run->read);
+        if (s->err == OX_E_BUSY)
+            return run_fail(run, s->err, "damaged entries were skipped during the run, so it must be repeated");
         return run_fail(run, s->err, s->err == OX_E_TOO_BIG ? RUN_TOO_MANY_KEYS : "a record batch could not be decoded");
     }
     for (; run->second && run->at < run->read.count; run->at++)

@@ -32,7 +32,7 @@ static uint32_t shared_room(const struct shared *d)
 
 // ---- what must come again
 
-// The log has passed over damaged entries (skip_unrecoverable): they count as acknowledged here too.
+// The log has passed over a gap: its entries count as acknowledged here too.
 static void again_lost(struct shared *d, const struct ox_ml_read *r)
 {
     struct ox_pos p = r->from, upto = r->count ? r->entries[0].pos : r->next;

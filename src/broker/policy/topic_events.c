@@ -156,6 +156,15 @@ static bool events_were_trimmed(const struct topic_events *e)
     return ml->ledger_count > 0 && e->next.ledger < ml->ledgers[0]->where.id;
 }
 
+// Nobody knows whose policies were among the events that were given up.
+static void events_check_gaps(struct topic_events *e)
+{
+    struct ox_pos from = ox_pos_max(e->next, (struct ox_pos){e->horizon.ledger, e->horizon.entry + 1});
+    const struct ox_gap *gap = ox_gaps_from(&e->topic->ml->lost, from);
+    if (gap)
+        events_ignore(e, (struct ox_pos){gap->ledger, gap->first}, NULL, OX_E_NO_LEDGER);
+}
+
 // Decides where the reading of a topic that has just been opened begins.
 static enum ox_err events_locate(struct topic_events *e)
 {
@@ -167,10 +176,7 @@ static enum ox_err events_locate(struct topic_events *e)
     if (!e->loaded || ox_pos_equal(e->next, OX_POS_EARLIEST) || ox_pos_cmp(e->next, e->checkpoint) < 0 ||
         events_were_trimmed(e))
         events_start_over(e);
-    struct ox_pos from = ox_pos_max(e->next, (struct ox_pos){e->horizon.ledger, e->horizon.entry + 1});
-    const struct ox_gap *gap = ox_gaps_from(&ml->lost, from);
-    if (gap)
-        events_ignore(e, (struct ox_pos){gap->ledger, gap->first}, NULL, OX_E_NO_LEDGER);
+    events_check_gaps(e);
     return OX_OK;
 }
 
@@ -209,14 +215,6 @@ static bool events_skip_to_checkpoint(struct topic_events *e)
     return true;
 }
 
-// autoSkipNonRecoverableData lets a read pass over entries.
-static bool events_read_skipped(const struct topic_events *e)
-{
-    const struct ox_mledger *ml = e->topic->ml;
-    struct ox_pos before = {e->next.ledger, e->next.entry - 1}, last = {e->read.next.ledger, e->read.next.entry - 1};
-    return !e->read_view && ml->factory->settings.skip_unrecoverable && ox_ml_count(ml, before, last) > e->read.count;
-}
-
 static ox_step events_read_done(struct ox_seq *s)
 {
     struct topic_events *e = events_of(s);
@@ -224,8 +222,8 @@ static ox_step events_read_done(struct ox_seq *s)
         return OX_GOTO(s, events_read);
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_NO_ENTRY ? OX_OK : s->err);
-    if (events_read_skipped(e))
-        events_ignore(e, e->next, NULL, OX_E_CORRUPT);
+    if (e->read.count == 0) // it has passed a gap, which may be new
+        events_check_gaps(e);
     for (size_t i = 0; i < e->read.count; i++)
         policy_event_parse(&e->read.entries[i], events_apply, &(struct events_source){e, e->read.entries[i].pos});
     e->next = e->read.next;

@@ -10,6 +10,7 @@ struct ahead {
     struct partition *partition;
     struct ox_partition_read read;
     uint64_t charged; // in ahead_bytes: the read's limit while it runs, and then the memory that it holds
+    uint64_t splits;  // aligned.splits at the start
     bool running;
     struct ox_partition_read *claimant; // or NULL
     struct ox_timer expiry;
@@ -49,12 +50,13 @@ static void ahead_expire(struct ox_timer *timer)
     ahead_free(CONTAINER_OF(timer, struct ahead, expiry));
 }
 
-// A read that failed, or that ended at a limit which has risen since, is done again.
+// A read is done again if it failed, if it ended at a limit which has risen since, or if a new gap may have moved it.
 static void ahead_deliver(struct ahead *a)
 {
     struct ox_partition_read *c = a->claimant, *r = &a->read;
     bool is_short = r->next >= r->limit && r->limit < c->limit;
-    if (r->op.err || is_short || c->offset < a->partition->pub.start) {
+    bool is_stale = a->splits != a->partition->aligned.splits;
+    if (r->op.err || is_short || is_stale || c->offset < a->partition->pub.start) {
         partition_read_start(a->partition, c);
     } else {
         c->batches = r->batches;
@@ -92,6 +94,7 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
     struct ahead *a = ox_malloc(sizeof *a);
     a->partition = p;
     a->running = true;
+    a->splits = p->aligned.splits;
     a->read =
         (struct ox_partition_read){.offset = offset, .limit = pub->stable, .bytes_max = bytes_max, .covers_tail = true};
     ahead_charge(a, bytes_max);

@@ -16,7 +16,8 @@ struct cleaning {
     bool carries;           // it keeps what Pulsar's compaction has kept from below the log start offset
     struct ox_pos takeover; // the horizon of Pulsar's compaction if this run replaces its ledger, else OX_POS_EARLIEST
     bool second;
-    int64_t counted; // the offset after the last entry of this pass
+    int64_t counted;     // the offset after the last entry of this pass
+    uint64_t gaps_added; // of the log, as far as the spans knew them at the start
     // The read that is being sifted.
     struct ox_job job;
     struct ox_op *op;
@@ -132,6 +133,7 @@ static bool cleaner_begin(struct ox_cleaner *c, struct ox_pos *ret_end)
     c->log_from = cleaner_log_from(p);
     struct cleaning *run = p->cleaned.run = ox_malloc(sizeof *run);
     run->partition = p;
+    run->gaps_added = p->aligned.gaps_added;
     run->compacts = p->config.compacts;
     run->carries = p->config.compacts && !p->config.deletes;
     run->takeover = cleaner_pulsar_horizon(p);
@@ -191,10 +193,17 @@ static void sift_prepare(struct cleaning *run, const struct ox_entry *entry, str
     run->counted = e->offset + e->parsed.offsets;
 }
 
+// After a new gap, the offsets of the first pass may be too low, and a key's latest record may be gone. That pass still
+// runs to its end, so that it finds all the damage before the next run.
 static void cleaner_sift(struct ox_cleaner *c, struct ox_op *op, struct ox_ml_read *read, bool second, struct ox_pos *end)
 {
     struct cleaning *run = cleaner_partition(c)->cleaned.run;
     ox_op_begin(op);
+    if (second && run->gaps_added != run->partition->pub.topic->ml->gaps_added) {
+        partition_realign_soon(run->partition);
+        ox_op_finish(op, OX_E_BUSY);
+        return;
+    }
     if (second != run->second)
         run->counted = 0;
     run->second = second;

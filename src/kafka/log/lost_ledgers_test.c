@@ -519,6 +519,206 @@ static void test_skipping_passes_a_damaged_last_ledger_but_no_silent_one(void **
     assert_int_equal(world_put(&w, NULL, "c"), OX_GAP_MESSAGES);
 }
 
+static void set_skipping(struct world *w, bool on)
+{
+    w->rig.settings.skip_unrecoverable = w->rig.factory.settings.skip_unrecoverable = on;
+}
+
+static void test_skipping_keeps_the_offsets_of_pulsar_messages(void **state)
+{
+    for (int loaded = 0; loaded < 2; loaded++) {
+        WORLD(NATIVE);
+        pulsar_send_each(&w, (const char *[]){"a", "b c", "d e", "f", "g", NULL});
+        int64_t ledger = w.p->topic->ml->last.ledger;
+        if (!loaded)
+            world_restart(&w, rig_restart);
+        ox_sim_store_damage(w.rig.store, ledger, 1);
+        ox_sim_store_damage(w.rig.store, ledger, 3);
+        set_skipping(&w, true);
+        assert_string_equal(world_read(&w, 4), "4:e 6:g ");
+        assert_string_equal(world_read(&w, 0), "0:a 3:d 4:e 6:g ");
+        rig_settle(&w.rig);
+        set_skipping(&w, false);
+        world_restart(&w, rig_crash);
+        assert_string_equal(world_read(&w, 0), "0:a 3:d 4:e 6:g ");
+        assert_int_equal(world_put(&w, NULL, "h"), 7);
+    }
+}
+
+static void test_a_gap_that_a_pulsar_reader_finds_keeps_the_offsets_after_a_crash(void **state)
+{
+    WORLD(NATIVE);
+    pulsar_send_each(&w, (const char *[]){"a", "b c", "d", NULL});
+    struct ox_ml_read read = {.from = {w.p->topic->ml->last.ledger, 1}, .entries_max = 1, .bytes_max = 1};
+    ox_sim_store_damage(w.rig.store, read.from.ledger, 1);
+    set_skipping(&w, true);
+    rig_op(&w.rig, &read.op);
+    ox_mledger_read(w.p->topic->ml, &read);
+    assert_true(rig_wait(&w.rig, &read.op) == OX_OK && read.count == 0);
+    rig_settle(&w.rig);
+    world_restart(&w, rig_crash);
+    assert_string_equal(world_read(&w, 0), "0:a 3:d ");
+}
+
+static void test_a_message_after_a_skipped_last_entry_does_not_take_its_offsets(void **state)
+{
+    for (int crash = 0; crash < 2; crash++) {
+        WORLD(NATIVE);
+        pulsar_send_each(&w, (const char *[]){"a", "b c", NULL});
+        ox_sim_store_damage(w.rig.store, w.p->topic->ml->last.ledger, 1);
+        set_skipping(&w, true);
+        assert_string_equal(world_read(&w, 0), "0:a ");
+        rig_settle(&w.rig);
+        pulsar_send_each(&w, (const char *[]){"d", NULL});
+        if (crash)
+            world_restart(&w, rig_crash);
+        assert_string_equal(world_read(&w, 0), "0:a 3:d ");
+    }
+}
+
+static void test_giving_up_the_last_entry_of_a_snapshot_keeps_later_offsets(void **state)
+{
+    WORLD(NATIVE);
+    pulsar_send_each(&w, (const char *[]){"a", "b c", NULL});
+    checkpoint_save(PARTITION_OF(w.p), NULL);
+    rig_settle(&w.rig);
+    pulsar_send_each(&w, (const char *[]){"d", "e", NULL});
+    lose_entry(&w, 1, true);
+    assert_string_equal(world_read(&w, 0), "0:a 3:d 4:e ");
+}
+
+static void test_a_compaction_that_meets_damage_keeps_the_offsets(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "5000") SET("min.cleanable.dirty.ratio", "0"));
+    struct ox_compaction_info info;
+    pulsar_send_each(&w, (const char *[]){"a=1", "b=1 c=1", "a=2", "d=1", NULL});
+    struct ox_pos last = w.p->topic->ml->last;
+    ox_sim_store_damage(w.rig.store, last.ledger, 1);
+    set_skipping(&w, true);
+    ox_sim_run_for(w.rig.sim, 900 * OX_SEC);
+    ox_compaction_info(w.p->topic, &info);
+    assert_true(info.failed == 1 && ox_pos_equal(info.horizon, last));
+    assert_string_equal(world_read(&w, 0), "3:a=2 4:d=1 ");
+}
+
+static void test_a_skipped_abort_marker_neither_commits_nor_hides_records(void **state)
+{
+    WORLD(NATIVE);
+    struct sender s = {.id = 7, .attributes = OX_KBATCH_TRANSACTIONAL};
+    world_put(&w, &s, "aborted");
+    world_end(&w, &s, false);
+    world_put(&w, &s, "committed");
+    world_end(&w, &s, true);
+    ox_sim_store_damage(w.rig.store, w.p->topic->ml->last.ledger, 1);
+    set_skipping(&w, true);
+    assert_string_equal(world_read(&w, 0), "2:committed ");
+}
+
+static void test_a_damaged_snapshot_is_skipped_as_a_gap_before_the_log(void **state)
+{
+    WORLD(NATIVE);
+    pulsar_send_each(&w, (const char *[]){"a", NULL});
+    set_property(&w, OX_PROPERTY_OBSERVER, ox_strdup("?"));
+    world_release(&w);
+    rig_crash(&w.rig);
+    assert_int_equal(world_open(&w), OX_E_CORRUPT);
+    set_skipping(&w, true);
+    world_restart(&w, rig_crash);
+    assert_string_equal(world_read(&w, w.p->start), "68719476736:a ");
+    assert_int_equal(w.p->topic->ml->lost.count, 1);
+}
+
+// rig.ctx points to the log. Its ledger with a gap does not answer.
+static void silent_after_a_gap(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                               struct ox_sim_place_fault *fault)
+{
+    const struct ox_mledger *ml = r->ctx;
+    (void)call, (void)entry;
+    if (ml->lost.count > 0 && ledger == ml->lost.items[0].ledger)
+        fault->err = OX_E_BOOKIES_UNAVAILABLE;
+}
+
+static void test_only_reads_that_pass_a_new_gap_wait_for_the_entries_after_it(void **state)
+{
+    WORLD(NATIVE);
+    pulsar_send_each(&w, (const char *[]){"a", "b c", "d", NULL});
+    int64_t ledger = roll(&w);
+    pulsar_send_each(&w, (const char *[]){"e", NULL});
+    world_restart(&w, rig_restart);
+    ox_sim_store_damage(w.rig.store, ledger, 1);
+    set_skipping(&w, true);
+    w.rig.ctx = w.p->topic->ml;
+    w.rig.on_place = silent_after_a_gap;
+    struct ox_partition_read r = {.offset = 3, .limit = w.p->end, .bytes_max = 400};
+    rig_op(&w.rig, &r.op);
+    ox_partition_read(w.p, &r);
+    assert_int_equal(rig_wait(&w.rig, &r.op), OX_E_BOOKIES_UNAVAILABLE);
+    assert_int_equal(w.p->topic->ml->lost.count, 1);
+    assert_string_equal(world_read(&w, 4), "4:e ");
+    w.rig.on_place = NULL;
+    assert_string_equal(world_read(&w, 0), "0:a 3:d 4:e ");
+}
+
+// Each record's key is the offset that it was given.
+static void put_numbered(struct world *w, struct ox_random *random)
+{
+    long long end = w->p->end;
+    OX_CLEANUP(ox_free_ptr)
+    char *spec = ox_random_below(random, 2) ? ox_asprintf("%lld", end) : ox_asprintf("%lld %lld", end, end + 1);
+    if (ox_random_below(random, 5) == 0)
+        world_put(w, NULL, spec);
+    else
+        pulsar_send_each(w, (const char *[]){spec, NULL});
+}
+
+// Returns the number of records.
+static int64_t expect_none_moved_down(struct world *w, int64_t from)
+{
+    int64_t count = 0, previous = -1;
+    char *end = NULL;
+    for (const char *at = world_read(w, from); *at; at = end + 1, count++) {
+        int64_t offset = strtoll(at, &end, 10), given = strtoll(end + 1, &end, 10);
+        assert_true(offset >= given && offset > previous);
+        previous = offset;
+    }
+    return count;
+}
+
+static void test_no_order_of_damage_and_reads_lowers_an_offset_or_hides_a_record(void **state)
+{
+    for (uint64_t seed = 1; seed <= 40; seed++) {
+        WORLD(NATIVE);
+        struct ox_random random;
+        struct written {
+            struct ox_pos pos;
+            int64_t intact; // records
+        } entries[60];
+        size_t count = 0;
+        int64_t intact = 0;
+        ox_random_seed(&random, seed);
+        set_skipping(&w, true);
+        while (count < OX_COUNT(entries)) {
+            int64_t end = w.p->end;
+            put_numbered(&w, &random);
+            entries[count++] = (struct written){w.p->topic->ml->last, w.p->end - end};
+            intact += w.p->end - end;
+            struct written *hit = &entries[ox_random_below(&random, count)];
+            uint64_t action = ox_random_below(&random, 20);
+            if (action < 4) {
+                ox_sim_store_damage(w.rig.store, hit->pos.ledger, hit->pos.entry);
+                intact -= hit->intact;
+                hit->intact = 0;
+            } else if (action < 7) {
+                expect_none_moved_down(&w, (int64_t)ox_random_below(&random, (uint64_t)w.p->end));
+            } else if (action == 7) {
+                world_restart(&w, rig_restart);
+            }
+        }
+        world_restart(&w, rig_restart);
+        assert_int_equal(expect_none_moved_down(&w, 0), intact);
+    }
+}
+
 // ---- deleting
 
 static void test_force_deletes_a_topic_in_a_dead_cluster(void **state)
@@ -583,6 +783,15 @@ int main(void)
         cmocka_unit_test(test_a_jump_outlives_the_compacted_ledger),
         cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),
         cmocka_unit_test(test_skipping_passes_a_damaged_last_ledger_but_no_silent_one),
+        cmocka_unit_test(test_skipping_keeps_the_offsets_of_pulsar_messages),
+        cmocka_unit_test(test_a_gap_that_a_pulsar_reader_finds_keeps_the_offsets_after_a_crash),
+        cmocka_unit_test(test_a_message_after_a_skipped_last_entry_does_not_take_its_offsets),
+        cmocka_unit_test(test_giving_up_the_last_entry_of_a_snapshot_keeps_later_offsets),
+        cmocka_unit_test(test_a_compaction_that_meets_damage_keeps_the_offsets),
+        cmocka_unit_test(test_a_skipped_abort_marker_neither_commits_nor_hides_records),
+        cmocka_unit_test(test_a_damaged_snapshot_is_skipped_as_a_gap_before_the_log),
+        cmocka_unit_test(test_only_reads_that_pass_a_new_gap_wait_for_the_entries_after_it),
+        cmocka_unit_test(test_no_order_of_damage_and_reads_lowers_an_offset_or_hides_a_record),
         cmocka_unit_test(test_force_deletes_a_topic_in_a_dead_cluster),
         cmocka_unit_test(test_force_keeps_an_unreadable_topic_that_is_mirrored),
     };

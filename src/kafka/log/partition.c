@@ -42,17 +42,24 @@ static bool partition_hides(struct ox_ml_observer *o, struct ox_buf entry)
            (e.batch.count == 0 || e.batch.attributes & OX_KBATCH_CONTROL || aborted_holds(&p->state.producers, &e.batch));
 }
 
+static void partition_gap_added(struct ox_ml_observer *o)
+{
+    partition_realign_soon(CONTAINER_OF(o, struct partition, observer));
+}
+
 static struct partition *partition_new(struct ox_topic *t)
 {
     struct partition *p = ox_malloc(sizeof *p);
     p->pub.topic = t;
     p->observer.stored = writes_stored;
     p->observer.hides = partition_hides;
+    p->observer.gap_added = partition_gap_added;
     p->saved.last = p->cleaned.horizon = OX_POS_EARLIEST;
     log_state_init(&p->state);
     ox_list_init(&p->openers);
     ox_list_init(&p->watches);
     ox_list_init(&p->reads.ahead);
+    ox_list_init(&p->aligned.waiters);
     ox_list_init(&p->writes.waiting);
     ox_list_init(&p->writes.sent);
     ox_list_init(&p->saved.waiters);

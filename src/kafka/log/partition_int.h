@@ -53,6 +53,12 @@ struct partition {
         uint64_t pruned; // aborted transactions that were forgotten
     } reads;
     struct {
+        uint64_t gaps_added;    // of the log, when the spans last took all its gaps into account
+        struct ox_list waiters; // operations that wait for that
+        uint64_t splits;        // of spans, since the partition was loaded; each may move offsets up
+        bool running;
+    } aligned;
+    struct {
         struct ox_pos last;     // state.last in the stored snapshot
         int64_t generation;     // of the stored snapshot or of a later attempt
         uint64_t due_bytes;     // pub.bytes at which the next one is due
@@ -108,6 +114,11 @@ static inline bool partition_is_cleaned(const struct partition *p, struct ox_pos
 {
     return p->cleaned.horizon.ledger >= 0 && ox_pos_cmp(pos, p->cleaned.horizon) <= 0;
 }
+// False while offsets that are counted across a new gap would be too low.
+static inline bool partition_is_aligned(const struct partition *p)
+{
+    return p->aligned.gaps_added == p->pub.topic->ml->gaps_added;
+}
 // The position of a ledger's last entry.
 static inline struct ox_pos ledger_last(const struct ox_ml_ledger *l)
 {
@@ -139,9 +150,13 @@ void late_loads_fini(struct partition_feature *f);
 void partition_recover(struct partition *p, struct ox_op *op);
 
 // realign.c
-// Splits the spans of a loaded snapshot after the gaps in them, and sets *ret_changed if it has split one. Errors: those
-// of reading the log.
-void partition_realign(struct partition *p, struct ox_op *op, bool *ret_changed);
+// Splits the spans after the gaps in them. The caller keeps the topic pinned. Errors: TOPIC_FENCED, those of reading
+// the log.
+void partition_realign(struct partition *p, struct ox_op *op);
+// Starts that in the background, unless the partition is aligned or the topic is closing.
+void partition_realign_soon(struct partition *p);
+// Applies the log's next entry to the state. After a gap, it begins a span.
+void partition_apply(struct partition *p, const struct ox_kentry *e, struct ox_pos pos, size_t bytes);
 
 // checkpoint.c
 // Reads the snapshot, if there is one, into the empty state. Errors: CORRUPT, UNSUPPORTED, those of the metadata store.

@@ -15,6 +15,7 @@ struct reading {
     int64_t high;                   // while bisecting: this entry of at.pos.ledger starts after the offset
     int64_t first;                  // no offset below it is returned
     uint64_t pruned;                // reads.pruned at the start
+    uint64_t splits;                // aligned.splits at the start
     size_t taken;                   // entries of `read`
     struct translation translation; // of its compressed Pulsar entries
     bool cleaned;                   // `read` goes to the compacted ledger
@@ -61,6 +62,7 @@ static ox_step read_locate(struct ox_seq *s)
     const struct partition *p = r->partition;
     int64_t offset = r->first = r->caller->next = r->caller->offset;
     r->pruned = p->reads.pruned;
+    r->splits = p->aligned.splits;
     r->exhausted = false;
     for (size_t i = 0; i < READ_HINTS && offset > 0; i++)
         if (p->reads.hints[i].offset == offset) {
@@ -194,6 +196,17 @@ static ox_step read_translate(struct reading *r)
     return done ? OX_GOTO(&r->seq, read_arrived) : OX_WAIT(&r->seq, read_arrived);
 }
 
+// Offsets cannot be counted across a new gap. The realignment may need old storage, so no other read waits for it.
+static ox_step read_stop_at_gap(struct reading *r)
+{
+    read_release(r);
+    if (r->caller->count > 0)
+        return OX_GOTO(&r->seq, read_end);
+    ox_seq_bind(&r->seq, &r->read.op, "partition.read.realign");
+    partition_realign(r->partition, &r->read.op);
+    return OX_THEN(&r->seq, read_locate);
+}
+
 // Runs after a read of the log, and again after each translation.
 static ox_step read_arrived(struct ox_seq *s)
 {
@@ -208,6 +221,8 @@ static ox_step read_arrived(struct ox_seq *s)
         read_release(r);
         return r->exhausted || c->count ? OX_GOTO(s, read_end) : OX_FINISH(s, s->err);
     }
+    if (r->read.count == 0 && !r->cleaned && !partition_is_aligned(r->partition))
+        return read_stop_at_gap(r);
     c->batches = ox_realloc(c->batches, c->count + r->read.count + 1, sizeof *c->batches);
     enum take took = TAKE_DONE;
     while (took == TAKE_DONE && r->taken < r->read.count)
@@ -241,7 +256,8 @@ static ox_step read_end(struct ox_seq *s)
     struct ox_partition_read *c = r->caller;
     if (c->offset < p->pub.start)
         return OX_FINISH(s, OX_E_NO_ENTRY);
-    if (r->pruned != p->reads.pruned) { // what was read may belong to a transaction that is no longer listed
+    // What was read may belong to a transaction that is no longer listed, or may have moved to higher offsets.
+    if (r->pruned != p->reads.pruned || r->splits != p->aligned.splits) {
         ox_partition_read_fini(c);
         return OX_GOTO(s, read_locate);
     }

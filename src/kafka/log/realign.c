@@ -3,6 +3,11 @@
 // Such offsets are counted from the start of the span, so the span is split after each gap. The offset there is counted
 // back from the next known one. Lost entries on the way count as the least that they can have held, so a message can
 // move up and be delivered again, but does not move down, where a group would miss it.
+//
+// A gap can also appear while the partition serves. Reads that pass a gap then wait for this, and a compaction
+// starts again.
+#include <string.h>
+
 #include "kafka/log/partition_int.h"
 
 #define REALIGN_ENTRIES 1024
@@ -11,16 +16,16 @@
 struct realignment {
     struct ox_seq seq;
     struct partition *partition;
-    bool *ret_changed;
+    bool pinned;
+    uint64_t gaps_added; // of the log, when the pass over its gaps began
     size_t gaps_left;
     struct resumption {
         struct ox_pos first; // the entry after a gap
         int64_t lost;        // the offsets that the gap is known to have had
     } gap, split;            // `split`: the gap after which the latest split was made
-    size_t span;
-    struct ox_pos last; // of the span, or the entry before its first record batch after the gap
-    int64_t end;        // the offset after `last`
-    int64_t offsets;    // of the entries that have been counted
+    struct ox_pos last;      // of the span, or the entry before its first record batch after the gap
+    int64_t end;             // the offset after `last`
+    int64_t offsets;         // of the entries that have been counted
     struct ox_ml_read read;
 };
 
@@ -34,20 +39,38 @@ static struct ox_pos pos_before(struct ox_pos pos)
     return (struct ox_pos){pos.ledger, pos.entry - 1};
 }
 
+static ox_step realign_start(struct ox_seq *s);
 static ox_step realign_next_gap(struct ox_seq *s);
 static ox_step realign_read(struct ox_seq *s);
+
+// The span that holds an entry after its first, or NULL. Compacted entries carry their offsets, and need none.
+static const struct span *realign_find_holder(const struct partition *p, struct ox_pos pos)
+{
+    struct ox_pos horizon;
+    int64_t horizon_offset = 0;
+    size_t n = spans_upto_pos(&p->state.spans, pos);
+    if (n == 0 || (cleaner_find_horizon(p, &horizon, &horizon_offset) && ox_pos_cmp(pos, horizon) <= 0))
+        return NULL;
+    const struct span *span = &p->state.spans.items[n - 1];
+    return ox_pos_cmp(span->pos, pos) < 0 ? span : NULL;
+}
 
 // Only entries that were in the middle of a span are known to have had offsets. Those at its end may never have had
 // any, nor those in a span that a compaction has made.
 static ox_step realign_split(struct ox_seq *s)
 {
     struct realignment *r = realignment_of(s);
-    struct spans *spans = &r->partition->state.spans;
+    struct partition *p = r->partition;
+    struct spans *spans = &p->state.spans;
+    const struct span *span = realign_find_holder(p, r->gap.first); // appends and trims may have changed the spans
     if (ox_pos_equal(r->last, pos_before(r->split.first)))
         r->offsets += r->split.lost;
-    if (r->end - r->offsets > spans->items[r->span].offset) {
-        spans_split(spans, r->span, r->gap.first, r->end - r->offsets);
-        spans->items[r->span + 1].apart = *r->ret_changed = true;
+    if (span && r->end - r->offsets > span->offset) {
+        size_t i = (size_t)(span - spans->items);
+        spans_split(spans, i, r->gap.first, r->end - r->offsets);
+        spans->items[i + 1].apart = true;
+        p->aligned.splits++;
+        memset(p->reads.hints, 0, sizeof p->reads.hints); // the entries after the gap may have moved up
         r->split = r->gap;
     }
     return OX_GOTO(s, realign_next_gap);
@@ -73,7 +96,12 @@ static ox_step realign_count(struct ox_seq *s)
 static ox_step realign_read(struct ox_seq *s)
 {
     struct realignment *r = realignment_of(s);
-    struct ox_mledger *ml = r->partition->pub.topic->ml;
+    const struct ox_topic *t = r->partition->pub.topic;
+    struct ox_mledger *ml = t->ml;
+    if (t->state != OX_TOPIC_LOADING && t->state != OX_TOPIC_OPEN)
+        return OX_FINISH(s, OX_E_TOPIC_FENCED);
+    if (r->gaps_added != ml->gaps_added) // the new gap may be in what is being counted
+        return OX_GOTO(s, realign_start);
     uint64_t left = ox_ml_count(ml, pos_before(r->read.next), r->last);
     if (left == 0)
         return OX_GOTO(s, realign_split);
@@ -93,25 +121,42 @@ static bool realign_find_span(struct realignment *r, struct ox_gap gap)
     const struct log_state *state = &p->state;
     const struct ox_mledger *ml = p->pub.topic->ml;
     bool has_left = !ox_ml_ledger(ml, gap.ledger);
-    struct ox_pos lost = {gap.ledger, gap.last}, horizon;
+    struct ox_pos lost = {gap.ledger, gap.last};
     struct ox_pos first = has_left ? ox_ml_next(ml, lost) : (struct ox_pos){gap.ledger, gap.last + 1};
-    int64_t horizon_offset = 0;
-    size_t n = spans_upto_pos(&state->spans, first);
-    if (n == 0 || (gap.last == OX_GAP_UNCOUNTED && !has_left))
+    const struct span *span = realign_find_holder(p, first);
+    if (!span || !span->counted || (gap.last == OX_GAP_UNCOUNTED && !has_left))
         return false;
-    if (cleaner_find_horizon(p, &horizon, &horizon_offset) && ox_pos_cmp(first, horizon) <= 0)
-        return false; // compacted entries carry their offsets
-    const struct span *span = &state->spans.items[n - 1];
+    size_t n = (size_t)(span - state->spans.items) + 1;
     r->gap = (struct resumption){first, has_left || p->config.compacts ? 0 : gap.last - gap.first + 1};
-    r->span = n - 1;
     struct ox_pos next = n < state->spans.count ? span[1].pos : OX_POS_LATEST;
     r->last = n < state->spans.count ? pos_before(next) : state->last;
     // Without a later gap, a jump before the next span was made at this one.
-    r->end = ox_gaps_between(&ml->lost, pos_before(first), next) ? span->offset + log_state_span_offsets(state, r->span)
+    r->end = ox_gaps_between(&ml->lost, pos_before(first), next) ? span->offset + log_state_span_offsets(state, n - 1)
                                                                  : log_state_span_offset(state, n);
     r->offsets = 0;
     r->read.next = first;
-    return span->counted && ox_pos_cmp(span->pos, first) < 0 && ox_ml_count(ml, pos_before(first), r->last) > 0;
+    return ox_ml_count(ml, pos_before(first), r->last) > 0;
+}
+
+static ox_step realign_end(struct ox_seq *s)
+{
+    struct realignment *r = realignment_of(s);
+    struct partition *p = r->partition;
+    p->aligned.gaps_added = r->gaps_added;
+    return partition_is_aligned(p) ? OX_FINISH(s, OX_OK) : OX_GOTO(s, realign_start);
+}
+
+// Without a snapshot that covers the gap, a recovery would not know the offsets or the markers in it. A partition that
+// is not ready yet leaves the snapshot to its recovery. If the write fails, the spans in memory are still right, and a
+// recovery can only move offsets up.
+static ox_step realign_save(struct ox_seq *s)
+{
+    struct realignment *r = realignment_of(s);
+    if (!r->partition->ready)
+        return OX_GOTO(s, realign_end);
+    ox_seq_bind(s, &r->read.op, "partition.realign.save");
+    checkpoint_save(r->partition, &r->read.op);
+    return OX_WAIT(s, realign_end);
 }
 
 // From the last gap to the first, so that each count ends at the split after the next gap.
@@ -122,21 +167,58 @@ static ox_step realign_next_gap(struct ox_seq *s)
     while (r->gaps_left > 0)
         if (realign_find_span(r, lost->items[--r->gaps_left]))
             return OX_GOTO(s, realign_read);
-    return OX_FINISH(s, OX_OK);
+    return OX_GOTO(s, realign_save);
 }
 
-static void realign_done(struct ox_seq *s)
+static ox_step realign_start(struct ox_seq *s)
 {
-    ox_free(realignment_of(s));
-}
-
-void partition_realign(struct partition *p, struct ox_op *op, bool *ret_changed)
-{
-    struct realignment *r = ox_malloc(sizeof *r);
-    const struct ox_mledger *ml = p->pub.topic->ml;
-    r->partition = p;
-    r->ret_changed = ret_changed;
-    r->split.first.ledger = -1;
+    struct realignment *r = realignment_of(s);
+    const struct ox_mledger *ml = r->partition->pub.topic->ml;
+    r->gaps_added = ml->gaps_added;
     r->gaps_left = ml->unread ? 0 : ml->lost.count;
-    ox_seq_start_op(&r->seq, partition_loop(p), op, "partition.realign", realign_next_gap, realign_done);
+    return OX_GOTO(s, realign_next_gap);
+}
+
+static void realign_done(struct ox_seq *s, enum ox_err err)
+{
+    struct realignment *r = realignment_of(s);
+    struct partition *p = r->partition;
+    p->aligned.running = false;
+    ox_op_finish_all(&p->aligned.waiters, err);
+    if (r->pinned)
+        ox_topic_unpin(p->pub.topic);
+    ox_free(r);
+}
+
+static void realign_run(struct partition *p, bool pin)
+{
+    if (p->aligned.running)
+        return;
+    struct realignment *r = ox_malloc(sizeof *r);
+    *r = (struct realignment){.partition = p, .pinned = pin, .split.first.ledger = -1};
+    p->aligned.running = true;
+    if (pin)
+        ox_topic_pin(p->pub.topic);
+    ox_seq_start(&r->seq, partition_loop(p), "partition.realign", realign_start, realign_done);
+}
+
+void partition_realign(struct partition *p, struct ox_op *op)
+{
+    ox_op_begin(op);
+    ox_list_push_back(&p->aligned.waiters, &op->link);
+    realign_run(p, false);
+}
+
+void partition_realign_soon(struct partition *p)
+{
+    enum ox_topic_state state = p->pub.topic->state;
+    if ((state == OX_TOPIC_LOADING || state == OX_TOPIC_OPEN) && !partition_is_aligned(p))
+        realign_run(p, true);
+}
+
+void partition_apply(struct partition *p, const struct ox_kentry *e, struct ox_pos pos, size_t bytes)
+{
+    if (ox_gaps_find(&p->pub.topic->ml->lost, p->state.last))
+        p->state.last = OX_POS_EARLIEST; // so that the entry does not seem to follow it
+    log_state_apply(&p->state, e, pos, bytes);
 }

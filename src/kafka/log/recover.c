@@ -9,8 +9,7 @@ struct recovery {
     struct partition *partition;
     struct ox_op step;
     struct ox_ml_read read;
-    bool damaged;     // entries after the snapshot are missing, so the state needs a new snapshot
-    bool end_unknown; // entries were lost, and no later record batch has shown how many offsets they had
+    bool damaged; // entries after the snapshot are missing, so the state needs a new snapshot
     // The newest spans, if their offsets were counted from an end that no record batch has confirmed yet.
     struct guess {
         bool pending;
@@ -27,6 +26,7 @@ static struct recovery *recovery_of(struct ox_seq *s)
 
 static ox_step recovery_configured(struct ox_seq *s);
 static ox_step recovery_loaded(struct ox_seq *s);
+static ox_step recovery_realign(struct ox_seq *s);
 static ox_step recovery_realigned(struct ox_seq *s);
 static ox_step recovery_read(struct ox_seq *s);
 static ox_step recovery_apply(struct ox_seq *s);
@@ -81,22 +81,31 @@ static ox_step recovery_configured(struct ox_seq *s)
     return OX_WAIT(s, recovery_loaded);
 }
 
+// A damaged snapshot is a loss of what came before the log's first entry.
 static ox_step recovery_loaded(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct ox_mledger *ml = r->partition->pub.topic->ml;
+    if (s->err != OX_E_CORRUPT)
+        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, recovery_realign);
+    recovery_reset(r->partition);
+    if (ml->unread)
+        return OX_GOTO(s, recovery_realign);
+    ox_seq_bind(s, &r->step, "partition.snapshot.skip");
+    ox_mledger_skip_missing(ml, &r->step, 0);
+    return OX_THEN(s, recovery_realign);
+}
+
+static ox_step recovery_realign(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
     struct partition *p = r->partition;
     const struct ox_mledger *ml = p->pub.topic->ml;
-    if (s->err == OX_E_CORRUPT && (ml->factory->settings.skip_unrecoverable || ml->unread)) {
-        recovery_reset(p);
-        r->end_unknown = true;
-    } else if (s->err) {
-        return OX_FINISH(s, s->err);
-    }
     p->saved.last = p->state.last;
     if (ml->lost.count == 0)
         return OX_GOTO(s, recovery_realigned);
     ox_seq_bind(s, &r->step, "partition.recover.realign");
-    partition_realign(p, &r->step, &r->damaged);
+    partition_realign(p, &r->step);
     return OX_THEN(s, recovery_realigned);
 }
 
@@ -104,6 +113,7 @@ static ox_step recovery_realigned(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
     struct partition *p = r->partition;
+    r->damaged |= p->aligned.splits > 0;
     recovery_pass_compacted(r);
     struct ox_pos horizon;
     int64_t end = 0;
@@ -185,9 +195,8 @@ static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has
 {
     struct partition *p = r->partition;
     const struct ox_mledger *ml = p->pub.topic->ml;
-    if (!r->end_unknown && !ox_gaps_between(&ml->lost, p->state.last, before))
+    if (!ox_gaps_between(&ml->lost, p->state.last, before))
         return;
-    r->end_unknown = false;
     r->damaged = true;
     recovery_abort_transactions(p, ox_pos_equal(before, OX_POS_LATEST) ? ml->last : before);
     if (has_offsets || !ox_kv_find(&ml->properties, OX_PROPERTY_OBSERVER))
@@ -260,7 +269,6 @@ static void recovery_pass_end(struct recovery *r)
 static ox_step recovery_apply(struct ox_seq *s)
 {
     struct recovery *r = recovery_of(s);
-    r->end_unknown |= r->read.count == 0;
     for (size_t i = 0; i < r->read.count; i++) {
         const struct ox_entry *entry = &r->read.entries[i];
         struct ox_kentry e;
@@ -268,7 +276,7 @@ static ox_step recovery_apply(struct ox_seq *s)
         recovery_pass_gap(r, entry->pos, e.is_batch);
         if (e.is_batch)
             recovery_check_guess(r, e.batch.base_offset);
-        log_state_apply(&r->partition->state, &e, entry->pos, entry->data.len);
+        partition_apply(r->partition, &e, entry->pos, entry->data.len);
     }
     ox_ml_read_fini(&r->read);
     return OX_GOTO(s, recovery_read);
@@ -286,7 +294,7 @@ static ox_step recovery_attach(struct ox_seq *s)
         p->observer.mirrored = p->config.mirror.read_only;
         return OX_FINISH(s, OX_OK);
     }
-    if (r->end_unknown || ox_gaps_between(&ml->lost, p->state.last, OX_POS_LATEST))
+    if (ox_gaps_between(&ml->lost, p->state.last, OX_POS_LATEST))
         recovery_pass_end(r);
     p->pub.start = p->state.start;
     p->upkeep.active_since_ms = partition_now_ms(p);
@@ -319,6 +327,8 @@ static void recovery_done(struct ox_seq *s, enum ox_err err)
     p->ready = !err && !t->ml->unread;
     if (p->ready && p->state.spans.count > 0)
         retention_check_soon(p);
+    if (p->ready)
+        partition_realign_soon(p);
     ox_op_finish_all(&p->openers, err);
     ox_mledger_release_trim(t->ml);
     ox_topic_unpin(t);

@@ -130,7 +130,7 @@ void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry)
         ox_kentry_parse(entry->body, &e);
     }
     size_t bytes = entry->prefix.len + entry->body.len;
-    log_state_apply(&p->state, &e, entry->pos, bytes);
+    partition_apply(p, &e, entry->pos, bytes);
     p->pub.bytes += bytes;
     partition_publish(p);
     retention_note_stored(p, entry->pos, bytes);

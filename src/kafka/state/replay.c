@@ -18,6 +18,8 @@ struct replay {
     bool needs_snapshot;
     struct ox_pos previous; // the last entry that was read
     bool incomplete;        // entries were given up, and no snapshot has followed
+    bool torn;              // a batch lacks a part, and no gap explains that
+    uint64_t gaps_added;    // of the log, at the start
 };
 
 static struct replay *replay_of(struct ox_seq *s)
@@ -25,10 +27,16 @@ static struct replay *replay_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct replay, seq);
 }
 
-// True if entries that the state needs were given up, or may be skipped.
-static bool replay_accepts_loss(const struct replay *r)
+// True if entries that the state needs were given up.
+static bool replay_has_gap(const struct replay *r)
 {
-    return r->ml->factory->settings.skip_unrecoverable || ox_gaps_from(&r->ml->lost, r->log->snapshot.first);
+    return ox_gaps_from(&r->ml->lost, r->log->snapshot.first) != NULL;
+}
+
+static void replay_reset_state(struct state_log *log)
+{
+    log->pub.logs->machine->fini(&log->pub);
+    log->pub.logs->machine->init(&log->pub);
 }
 
 static enum ox_err replay_entry(struct replay *r, const struct ox_entry *entry)
@@ -45,15 +53,16 @@ static enum ox_err replay_entry(struct replay *r, const struct ox_entry *entry)
         ox_str_fini(&r->batch); // a crash may have cut the previous batch short
         r->batch_pos = entry->pos;
     }
-    if (part.offset != r->batch.len)
-        return replay_accepts_loss(r) ? OX_OK : OX_E_CORRUPT;
+    if (part.offset != r->batch.len) {
+        r->torn = !replay_has_gap(r);
+        return OX_OK;
+    }
     ox_str_add(&r->batch, part.bytes.data, part.bytes.len);
     // A snapshot that was never published only repeats the state, unless that lacks entries.
     if (!part.last || (part.snapshot && !r->incomplete && !ox_pos_equal(r->batch_pos, log->snapshot.first)))
         return OX_OK;
     if (part.snapshot && r->incomplete) {
-        log->pub.logs->machine->fini(&log->pub);
-        log->pub.logs->machine->init(&log->pub);
+        replay_reset_state(log);
         r->incomplete = false;
     }
     if (part.snapshot) {
@@ -65,13 +74,37 @@ static enum ox_err replay_entry(struct replay *r, const struct ox_entry *entry)
     return state_batch_apply(ox_buf_static(r->batch.data, r->batch.len), &log->pub);
 }
 
+static ox_step replay_locate(struct ox_seq *s);
 static ox_step replay_read(struct ox_seq *s);
+
+// A new gap can change where the replay begins, and every later load must arrive at the same state as this one.
+static ox_step replay_again(struct ox_seq *s)
+{
+    struct replay *r = replay_of(s);
+    replay_reset_state(r->log);
+    ox_str_fini(&r->batch);
+    r->log->tail_cost = r->log->snapshot.bytes = 0;
+    r->torn = false;
+    return OX_GOTO(s, replay_locate);
+}
+
+static ox_step replay_end(struct ox_seq *s)
+{
+    struct replay *r = replay_of(s);
+    if (r->gaps_added != r->ml->gaps_added)
+        return OX_GOTO(s, replay_again);
+    if (!(r->torn || r->needs_snapshot) || replay_has_gap(r))
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &r->read.op, "state.skip");
+    ox_mledger_skip_missing(r->ml, &r->read.op, r->log->snapshot.first.ledger);
+    return OX_THEN(s, replay_again);
+}
 
 static ox_step replay_apply(struct ox_seq *s)
 {
     struct replay *r = replay_of(s);
     enum ox_err err = s->err;
-    for (size_t i = 0; !err && i < r->read.count; i++)
+    for (size_t i = 0; !err && !r->torn && i < r->read.count; i++)
         err = replay_entry(r, &r->read.entries[i]);
     r->next = r->read.next;
     ox_ml_read_fini(&r->read);
@@ -81,8 +114,8 @@ static ox_step replay_apply(struct ox_seq *s)
 static ox_step replay_read(struct ox_seq *s)
 {
     struct replay *r = replay_of(s);
-    if (ox_ml_count(r->ml, (struct ox_pos){r->next.ledger, r->next.entry - 1}, r->ml->last) == 0)
-        return OX_FINISH(s, r->needs_snapshot && !replay_accepts_loss(r) ? OX_E_CORRUPT : OX_OK);
+    if (r->torn || ox_ml_count(r->ml, (struct ox_pos){r->next.ledger, r->next.entry - 1}, r->ml->last) == 0)
+        return OX_GOTO(s, replay_end);
     r->read = (struct ox_ml_read){.from = r->next, .entries_max = READ_ENTRIES_MAX, .bytes_max = READ_BYTES_MAX};
     ox_seq_bind(s, &r->read.op, "state.read");
     ox_mledger_read(r->ml, &r->read);
@@ -105,6 +138,7 @@ static ox_step replay_locate(struct ox_seq *s)
     const char *property = ox_kv_find(&r->ml->properties, OX_PROPERTY_STATE_LOG);
     if (!position_parse(property ? property : STATE_NO_SNAPSHOT, &log->snapshot.first))
         return OX_FINISH(s, OX_E_CORRUPT);
+    r->gaps_added = r->ml->gaps_added;
     r->needs_snapshot = log->snapshot.first.ledger >= 0;
     // If the snapshot was given up, the ledgers that were kept for a rollback have an earlier state.
     // Of adjacent lost ledgers only the newest has a gap.

@@ -6,6 +6,7 @@
 #include "broker/core/load_failures.h"
 #include "broker/fixture.h"
 #include "kafka/log/extension.h"
+#include "mledger/format/observed.h"
 #include "mledger/loss.h"
 
 struct world {
@@ -185,6 +186,26 @@ static void test_a_damaged_or_newer_log_does_not_load(void **state)
     assert_int_equal(counter_value(world_write(w, 0, false)), 2);
 }
 
+// As after a store has lost the end of its journal: no read fails, but the published snapshot is not there.
+static void test_a_missing_snapshot_is_skipped_once_and_for_all(void **state)
+{
+    struct world *w = *state;
+    struct ox_mledger *ml = world_write(w, 2, false)->topic->ml;
+    struct ox_ml_property property = {0};
+    OX_CLEANUP(ox_free_ptr)
+    char *beyond = ox_asprintf("%lld:1000", (long long)ml->last.ledger);
+    rig_op(&w->rig, &property.op);
+    ox_mledger_set_property(ml, &property, OX_PROPERTY_STATE_LOG, beyond);
+    assert_int_equal(rig_wait(&w->rig, &property.op), OX_OK);
+    world_crash(w, &machine);
+    assert_int_equal(world_load(w), OX_E_CORRUPT);
+    for (int load = 0; load < 2; load++) {
+        w->rig.settings.skip_unrecoverable = load == 0;
+        world_crash(w, &machine);
+        assert_int_equal(counter_value(world_write(w, 0, false)), 4);
+    }
+}
+
 // Loses the open ledger, which holds all records.
 static void world_give_up(struct world *w, bool crash)
 {
@@ -316,6 +337,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WORLD_TEST(test_snapshots_bound_the_replay_and_release_ledgers),
         WORLD_TEST(test_a_damaged_or_newer_log_does_not_load),
+        WORLD_TEST(test_a_missing_snapshot_is_skipped_once_and_for_all),
         WORLD_TEST(test_state_in_memory_survives_a_ledger_that_is_given_up),
         WORLD_TEST(test_clients_cannot_write_terminate_or_delete),
         WORLD_TEST(test_an_ordinary_topic_with_the_name_is_left_alone),

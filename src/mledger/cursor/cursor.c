@@ -359,6 +359,8 @@ bool ox_cursor_is_deleted(const struct ox_cursor *c, struct ox_pos p)
 
 uint64_t ox_cursor_backlog(const struct ox_cursor *c)
 {
+    if (c->ml->lost.count > 0 && ox_pos_cmp(ox_ml_next(c->ml, c->mark_delete), c->ml->last) > 0)
+        return 0; // only a gap is left, which no consumer can acknowledge
     uint64_t behind = ox_ml_count(c->ml, c->mark_delete, c->ml->last);
     return behind > c->acked_behind ? behind - c->acked_behind : 0;
 }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/sets/search.h"
 #include "base/str.h"
+#include "mledger/format/record.h"
 
 void ox_gaps_fini(struct ox_gaps *g)
 {
@@ -56,6 +57,20 @@ bool ox_gaps_between(const struct ox_gaps *g, struct ox_pos after, struct ox_pos
     return gap && ox_pos_cmp(ox_pos_max(from, (struct ox_pos){gap->ledger, gap->first}), before) < 0;
 }
 
+struct ox_gaps ox_gaps_of(const struct ox_gaps *g, int64_t ledger)
+{
+    size_t first = gaps_index(g, (struct ox_pos){ledger, 0}), end = first;
+    while (end < g->count && g->items[end].ledger == ledger && g->items[end].first != OX_GAP_UNCOUNTED)
+        end++;
+    return (struct ox_gaps){end > first ? g->items + first : NULL, end - first};
+}
+
+bool ox_gaps_cover(const struct ox_gaps *g, int64_t ledger, int64_t entries)
+{
+    const struct ox_gap *gap = ox_gaps_find(g, (struct ox_pos){ledger, 0});
+    return gap && gap->last >= (entries > 0 ? entries - 1 : OX_GAP_UNCOUNTED);
+}
+
 int64_t ox_gaps_newest(const struct ox_gaps *g)
 {
     return g->count ? g->items[g->count - 1].ledger : -1;
@@ -98,4 +113,36 @@ char *ox_gaps_text(const struct ox_gaps *g)
         ox_str_addf(&text, "%s%lld:%lld:%lld", i ? "," : "", (long long)g->items[i].ledger,
                     (long long)g->items[i].first, (long long)g->items[i].last);
     return g->count ? ox_str_take(&text) : NULL;
+}
+
+// Of several lost ledgers with no surviving one between them, the newest says all that a reader needs to know.
+static void gaps_prune(const struct ox_record *record, struct ox_gaps *gaps)
+{
+    size_t at = 0;
+    for (size_t i = 0; i + 1 < gaps->count;) {
+        while (at < ox_record_count(record) && ox_record_get(record, at).id < gaps->items[i].ledger)
+            at++;
+        if (at < ox_record_count(record) && ox_record_get(record, at).id <= gaps->items[i + 1].ledger)
+            i++;
+        else
+            ox_gaps_remove(gaps, i);
+    }
+}
+
+enum ox_err ox_record_add_gaps(struct ox_record *record, const struct ox_gaps *lost)
+{
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps gaps = {0};
+    enum ox_err err = ox_gaps_parse(&gaps, ox_record_find_property(record, OX_PROPERTY_LOST));
+    if (err != OX_OK)
+        return err;
+    for (size_t i = 0; i < lost->count; i++)
+        ox_gaps_add(&gaps, lost->items[i]);
+    gaps_prune(record, &gaps);
+    if (gaps.count > OX_GAPS_MAX)
+        return OX_E_LIMIT;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_gaps_text(&gaps);
+    ox_record_set_property(record, OX_PROPERTY_LOST, text);
+    return OX_OK;
 }

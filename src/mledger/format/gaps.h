@@ -1,8 +1,9 @@
 // gaps.h - the entries of a log that were given up, as its record lists them.
 //
 // The log's property oxbow.lost holds "ledger:first:last" for each range of entries, in order and separated by commas.
-// A ledger that was given up whole has left the record, and one that is partly readable stays. A lost compacted ledger
-// is the entry OX_GAP_UNCOUNTED of ledger 0. Older brokers ignore the property. A later format needs another key.
+// A ledger that an operator has given up whole has left the record; any other stays. The entry OX_GAP_UNCOUNTED of a
+// ledger stands for a loss that has no position. That of ledger 0 precedes the log, as a lost compacted ledger does.
+// Older brokers ignore the property. A later format needs another key.
 #ifndef MLEDGER_FORMAT_GAPS_H
 #define MLEDGER_FORMAT_GAPS_H
 
@@ -15,6 +16,8 @@
 #define OX_GAPS_MAX 4096U                  // of one log
 #define OX_GAP_UNCOUNTED (INT64_MAX - 1)   // `last` of a ledger whose end nobody knows
 #define OX_GAP_MESSAGES (INT64_C(1) << 36) // more than any ledger holds: numbers jump by so much over a lost end
+
+struct ox_record;
 
 struct ox_gap {
     int64_t ledger, first, last;
@@ -41,7 +44,13 @@ const struct ox_gap *ox_gaps_from(const struct ox_gaps *g, struct ox_pos from);
 const struct ox_gap *ox_gaps_find(const struct ox_gaps *g, struct ox_pos at);
 // True if an entry between two positions, both excluded, was given up.
 bool ox_gaps_between(const struct ox_gaps *g, struct ox_pos after, struct ox_pos before);
+// The gaps that hide entries of one ledger. The result borrows from g.
+struct ox_gaps ox_gaps_of(const struct ox_gaps *g, int64_t ledger);
+// True if a ledger with so many entries (0: not counted) is lost whole.
+bool ox_gaps_cover(const struct ox_gaps *g, int64_t ledger, int64_t entries);
 // The largest ledger id in the list, or -1.
 int64_t ox_gaps_newest(const struct ox_gaps *g);
+// Lists entries as lost in a record. Errors, with the record unchanged: CORRUPT, LIMIT.
+enum ox_err ox_record_add_gaps(struct ox_record *record, const struct ox_gaps *lost) OX_CHECKED;
 
 #endif

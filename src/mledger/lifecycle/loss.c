@@ -14,20 +14,6 @@ bool ox_ml_is_unreadable(enum ox_err err)
            err == OX_E_TIMEOUT;
 }
 
-// Of several lost ledgers with no surviving one between them, the newest says all that a reader needs to know.
-static void loss_prune(const struct ox_record *record, struct ox_gaps *gaps)
-{
-    size_t at = 0;
-    for (size_t i = 0; i + 1 < gaps->count;) {
-        while (at < ox_record_count(record) && ox_record_get(record, at).id < gaps->items[i].ledger)
-            at++;
-        if (at < ox_record_count(record) && ox_record_get(record, at).id <= gaps->items[i + 1].ledger)
-            i++;
-        else
-            ox_gaps_remove(gaps, i);
-    }
-}
-
 static void loss_raise_index(struct ox_record *draft)
 {
     const char *text = ox_record_find_property(draft, OX_PROPERTY_INDEX);
@@ -40,24 +26,13 @@ static void loss_raise_index(struct ox_record *draft)
     ox_record_set_property(draft, OX_PROPERTY_INDEX, raised);
 }
 
-enum ox_err loss_note(struct ox_record *draft, const struct ox_gaps *lost, bool at_end)
+// If the entries are in the last ledger (`at_end`), the message index jumps, so that none is used twice.
+static enum ox_err loss_note(struct ox_record *draft, const struct ox_gaps *lost, bool at_end)
 {
-    OX_CLEANUP(ox_gaps_fini)
-    struct ox_gaps gaps = {0};
-    enum ox_err err = ox_gaps_parse(&gaps, ox_record_find_property(draft, OX_PROPERTY_LOST));
-    if (err != OX_OK)
-        return err;
-    for (size_t i = 0; i < lost->count; i++)
-        ox_gaps_add(&gaps, lost->items[i]);
-    loss_prune(draft, &gaps);
-    if (gaps.count > OX_GAPS_MAX)
-        return OX_E_LIMIT;
-    OX_CLEANUP(ox_free_ptr)
-    char *text = ox_gaps_text(&gaps);
-    ox_record_set_property(draft, OX_PROPERTY_LOST, text);
-    if (at_end)
+    enum ox_err err = ox_record_add_gaps(draft, lost);
+    if (err == OX_OK && at_end)
         loss_raise_index(draft);
-    return OX_OK;
+    return err;
 }
 
 static bool loss_is_at(const struct ox_ml_factory *f, const struct ox_ml_loss *loss, const char *place, int64_t physical)

@@ -12,9 +12,6 @@ enum ox_err loss_edit_data(const struct ox_ml_factory *f, struct ox_record *draf
 // Likewise for a compacted ledger. *ret_newest says that it was finished, and that no later finished one is listed.
 enum ox_err loss_edit_compacted(const struct ox_ml_factory *f, struct ox_record *draft, const struct ox_ml_loss *loss,
                                 struct ox_copies *dropped, bool *ret_newest) OX_CHECKED;
-// Lists entries as lost. If they are in the last ledger (`at_end`), the message index jumps, so that none is used twice.
-// Errors, with the record unchanged: CORRUPT, LIMIT.
-enum ox_err loss_note(struct ox_record *draft, const struct ox_gaps *lost, bool at_end) OX_CHECKED;
 // A cursor's node without its ledger, to be released by the caller; *ret_ledger is the one that it referenced.
 // With `rewind` it also loses its position and the position's properties. Errors: CORRUPT, NO_PLACE.
 enum ox_err loss_edit_cursor(const struct ox_ml_factory *f, struct ox_buf node, bool rewind,

@@ -1,8 +1,6 @@
 // open.c - opening a log: places, node, last ledger, a fresh ledger, one compare-and-set, cursors.
 #include "mledger/lifecycle/open.h"
 
-#include "mledger/lifecycle/loss.h"
-
 static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail};
 
 struct ml_opening *opening_of(struct ox_seq *s)
@@ -137,8 +135,10 @@ static void opening_apply(struct ml_edit *e, struct ox_record *draft)
     struct mledger_impl *impl = ml_impl(o->ml);
     if (o->dropped.id >= 0)
         ox_record_drop(draft, o->dropped.id);
-    if (o->skipped)
-        (void)!loss_note(draft, &o->ml->lost, false); // at the limit, this opening alone knows of the gap
+    if (o->skipped) {
+        enum ox_err err = ox_record_add_gaps(draft, &o->ml->lost);
+        OX_ASSERT(err == OX_OK); // opening_last_lost has checked that there is room
+    }
     if (o->sealed_now)
         ox_record_seal(draft, o->last->where.id, o->last->entries, o->last->bytes, o->last->closed_ms);
     if (o->cut)

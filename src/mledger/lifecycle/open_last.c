@@ -36,7 +36,7 @@ static ox_step opening_last_lost(struct ox_seq *s)
              (long long)o->last->where.id, ox_router_name(ml->factory->router, o->last->where.place),
              (long long)o->last->entries);
     ml->factory->lost_ledgers.value++;
-    if (!counted && !ml->factory->settings.skip_unrecoverable) {
+    if (!counted && (!ml->factory->settings.skip_unrecoverable || ml->lost.count == OX_GAPS_MAX)) {
         ox_error(ml->factory->log, "mledger.open.refused", "log=%s ledger=%lld hint=" OX_LOG_Q, ml->name,
                  (long long)o->last->where.id,
                  "its bookie cluster has lost it: restore the cluster, or run `oxbowctl bookie-clusters give-up`");

@@ -21,11 +21,6 @@ int64_t ml_list_max(const struct ox_mledger *ml)
     return ml->ledger_count ? ml->ledgers[ml->ledger_count - 1]->where.id : -1;
 }
 
-bool ml_is_skipped(const struct ox_mledger *ml, const struct ox_ml_ledger *l)
-{
-    return l->lost && ml->factory->settings.skip_unrecoverable;
-}
-
 void ml_list_count(struct ox_mledger *ml)
 {
     ml->total_entries = ml->total_bytes = 0;
@@ -173,7 +168,7 @@ struct ox_pos ox_ml_next(const struct ox_mledger *ml, struct ox_pos p)
             next.entry = gap->last + 1;
         if (!l->sealed)
             return (struct ox_pos){next.ledger, OX_MIN(next.entry, l->entries)};
-        if (next.entry < l->entries && !ml_is_skipped(ml, l))
+        if (next.entry < l->entries)
             return next;
     }
     return next; // a terminated log: behind its last entry
@@ -184,13 +179,13 @@ struct ox_pos ox_ml_prev(const struct ox_mledger *ml, struct ox_pos p)
     size_t i = ml_list_at(ml, p.ledger);
     if (i < ml->ledger_count && ml->ledgers[i]->where.id == p.ledger) {
         int64_t entry = OX_MIN(p.entry, ml->ledgers[i]->entries) - 1;
-        if (entry >= 0 && !ml_is_skipped(ml, ml->ledgers[i]))
+        if (entry >= 0)
             return (struct ox_pos){p.ledger, entry};
     }
     if (i == 0 && ml->compacted && p.ledger < ox_ml_first(ml).ledger && p.entry > 0)
         return (struct ox_pos){p.ledger, p.entry - 1};
     while (i-- > 0)
-        if (ml->ledgers[i]->entries > 0 && !ml_is_skipped(ml, ml->ledgers[i]))
+        if (ml->ledgers[i]->entries > 0)
             return (struct ox_pos){ml->ledgers[i]->where.id, ml->ledgers[i]->entries - 1};
     return (struct ox_pos){ox_ml_first(ml).ledger, -1};
 }

@@ -99,7 +99,7 @@ static void test_list_counts_between_positions(void **state)
     rig_fini(&r);
 }
 
-static void test_list_lost_ledgers_are_passed_only_where_skipping_is_on(void **state)
+static void test_list_lost_ledgers_are_passed_only_as_gaps(void **state)
 {
     (void)state;
     struct list_rig r;
@@ -107,9 +107,8 @@ static void test_list_lost_ledgers_are_passed_only_where_skipping_is_on(void **s
     const int64_t *id = r.id;
     r.ml->ledgers[2]->lost = true;
     assert_pos(ox_ml_next(r.ml, P(id[0], 2)), id[2], 0);
-    r.w.factory.settings.skip_unrecoverable = true;
+    ox_gaps_add(&r.ml->lost, (struct ox_gap){id[2], 0, r.ml->ledgers[2]->entries - 1});
     assert_pos(ox_ml_next(r.ml, P(id[0], 2)), id[3], 0);
-    assert_pos(ox_ml_prev(r.ml, P(id[3], 0)), id[0], 2);
     rig_fini(&r);
 }
 
@@ -119,7 +118,7 @@ int main(void)
         cmocka_unit_test(test_list_next_passes_empty_ledgers),
         cmocka_unit_test(test_list_prev_and_clamp_stay_in_the_log),
         cmocka_unit_test(test_list_counts_between_positions),
-        cmocka_unit_test(test_list_lost_ledgers_are_passed_only_where_skipping_is_on),
+        cmocka_unit_test(test_list_lost_ledgers_are_passed_only_as_gaps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,7 +106,7 @@ struct ml_term {
 struct ml_cursor_ops {
     // The smallest position that holds back trimming; false if there is none.
     bool (*slowest)(const struct ox_mledger *ml, struct ox_pos *ret);
-    // A ledger has left the list: it was trimmed, empty, or lost and skipped.
+    // A ledger has left the list: it was trimmed or empty.
     void (*ledger_gone)(struct ox_mledger *ml, int64_t ledger);
     // The log was fenced or has failed.
     void (*fail)(struct ox_mledger *ml, enum ox_err err);
@@ -188,8 +188,11 @@ int64_t ml_list_max(const struct ox_mledger *ml);
 // The number of an entry (entries before it, trimmed ones included), and back.
 int64_t ml_number_of(const struct ox_mledger *ml, struct ox_pos p);
 struct ox_pos ml_position_of(const struct ox_mledger *ml, int64_t number);
-// True if reads pass a ledger.
-bool ml_is_skipped(const struct ox_mledger *ml, const struct ox_ml_ledger *l);
+
+// skip.c
+// Gives up entries that their storage has just reported as missing or damaged. They are in ml->lost when op succeeds.
+// Errors: as for ox_mledger_skip_missing.
+void ml_skip(struct ox_mledger *ml, struct ox_op *op, struct ox_gap gap);
 
 // handles.c
 // Opens a sealed ledger for reading, through its copies if the primary is unreadable. Errors: those of ox_sealed_open.

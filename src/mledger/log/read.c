@@ -1,4 +1,4 @@
-// read.c - reads: from the tail cache, else from the ledgers; lost ledgers and damaged entries are errors, or passed and counted.
+// read.c - reads: from the tail cache, else from the ledgers; lost ledgers and damaged entries are errors, or become gaps (skip.c).
 #include <string.h>
 
 #include "ledger/sealed.h"
@@ -62,6 +62,7 @@ void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r)
     r->next = r->from;
     r->ledger = NULL;
     r->single = false;
+    r->damaged = 0;
     ml_impl(ml)->reads++;
     ox_seq_start(&r->seq, ml->factory->loop, "mledger.read", read_start, read_done);
 }
@@ -122,16 +123,6 @@ static enum ox_err read_refused_by(const struct ox_mledger *ml)
     return ml_is_open(ml) || ml->state == OX_ML_FAILED ? OX_OK : OX_E_SHUTDOWN;
 }
 
-// A ledger known to be lost is passed without asking again.
-static ox_step read_pass_ledger(struct ox_seq *s, const struct ox_ml_ledger *l)
-{
-    struct ox_ml_read *r = read_of(s);
-    r->next = (struct ox_pos){l->where.id, l->entries};
-    if (r->count == 0)
-        (void)read_locate(r);
-    return OX_FINISH(s, OX_OK);
-}
-
 static ox_step read_start(struct ox_seq *s)
 {
     struct ox_ml_read *r = read_of(s);
@@ -139,8 +130,6 @@ static ox_step read_start(struct ox_seq *s)
     struct ox_ml_ledger *l = err == OX_OK ? read_locate(r) : NULL;
     if (!l)
         return OX_FINISH(s, err == OX_OK ? OX_E_NO_ENTRY : err);
-    if (ml_is_skipped(r->ml, l))
-        return read_pass_ledger(s, l);
     const struct ox_gap *gap = ox_gaps_find(&r->ml->lost, r->next);
     if (gap) {
         r->next.entry = gap->last + 1;
@@ -291,7 +280,17 @@ static ox_step read_again(struct ox_seq *s)
     ml_handle_unpin(r->ledger);
     r->ledger = NULL;
     r->single = false;
+    r->damaged = 0;
     return OX_GOTO(s, read_start);
+}
+
+// The read starts again once the gap is stored, and passes it like any other.
+static ox_step read_skip(struct ox_seq *s, int64_t first, int64_t count)
+{
+    struct ox_ml_read *r = read_of(s);
+    ox_seq_bind(s, &r->read.op, "mledger.read.skip");
+    ml_skip(r->ml, &r->read.op, (struct ox_gap){r->ledger->where.id, first, first + count - 1});
+    return OX_THEN(s, read_again);
 }
 
 // A whole ledger can't be read. Skipping is on: one logged loss, cursors step over it (trap S08).
@@ -306,12 +305,8 @@ static ox_step read_lost_ledger(struct ox_seq *s, enum ox_err err)
                  f->settings.skip_unrecoverable ? "yes" : "no");
         f->lost_ledgers.value++;
         l->lost = true;
-        if (f->settings.skip_unrecoverable) {
-            f->lost_entries.value += l->entries;
-            ml_impl(r->ml)->cursors->ledger_gone(r->ml, l->where.id);
-        }
     }
-    return f->settings.skip_unrecoverable ? read_pass_ledger(s, l) : OX_FINISH(s, err);
+    return f->settings.skip_unrecoverable ? read_skip(s, 0, l->entries) : OX_FINISH(s, err);
 }
 
 static ox_step read_opened(struct ox_seq *s)
@@ -342,11 +337,16 @@ static ox_step read_entries(struct ox_seq *s)
 {
     struct ox_ml_read *r = read_of(s);
     int64_t wanted = r->single ? 1 : OX_MIN((int64_t)r->entries_max, ML_READ_ENTRIES_MAX);
-    const struct ox_gap *gap = ox_gaps_from(&r->ml->lost, r->next);
-    if (gap && gap->ledger == r->next.ledger)
-        wanted = OX_MIN(wanted, gap->first - r->next.entry);
-    r->read.first = r->next.entry;
-    r->read.last = OX_MIN(r->next.entry + wanted, r->ledger->entries) - 1;
+    struct ox_pos from = {r->next.ledger, r->next.entry + r->damaged};
+    const struct ox_gap *gap = ox_gaps_from(&r->ml->lost, from);
+    if (gap && gap->ledger == from.ledger)
+        wanted = OX_MIN(wanted, gap->first - from.entry);
+    r->read.first = from.entry;
+    r->read.last = OX_MIN(from.entry + wanted, r->ledger->entries) - 1;
+    if (r->damaged > 0 && (r->read.last < r->read.first || r->damaged == ML_READ_ENTRIES_MAX))
+        return read_skip(s, r->next.entry, r->damaged);
+    if (wanted <= 0) // another read has stored a gap here meanwhile
+        return read_again(s);
     r->read.bytes_max = r->bytes_max;
     r->has_copies = ox_sealed_has_copies(r->ledger->handle);
     if (read_is_away(r))
@@ -356,20 +356,20 @@ static ox_step read_entries(struct ox_seq *s)
     return OX_WAIT(s, read_answered);
 }
 
-// One entry is damaged. Skipping is on: passed, logged and counted.
+// One entry is damaged. Skipping is on: those after it are tried too, so that a run of them takes one write.
 static ox_step read_lost_entry(struct ox_seq *s, enum ox_err err)
 {
     struct ox_ml_read *r = read_of(s);
     struct ox_ml_factory *f = r->ml->factory;
+    struct ox_pos at = {r->next.ledger, r->read.first};
     ox_error(f->log, "mledger.read.lost_entry", "log=%s position=" OX_POS_FMT " error=%s where=" OX_LOG_Q " skipped=%s",
-             r->ml->name, OX_POS_ARG(r->next), ox_err_name(err), r->read.where,
+             r->ml->name, OX_POS_ARG(at), ox_err_name(err), r->read.where,
              f->settings.skip_unrecoverable ? "yes" : "no");
     if (!f->settings.skip_unrecoverable)
         return OX_FINISH(s, OX_E_CORRUPT);
-    f->lost_entries.value++;
-    r->next.entry++;
-    (void)read_locate(r);
-    return OX_FINISH(s, OX_OK);
+    r->single = true;
+    r->damaged++;
+    return OX_GOTO(s, read_entries);
 }
 
 static ox_step read_answered(struct ox_seq *s)
@@ -387,6 +387,11 @@ static ox_step read_answered(struct ox_seq *s)
         return read_lost_ledger(s, s->err);
     if (damaged)
         return read_lost_entry(s, s->err);
+    if (r->damaged > 0) {
+        if (s->err == OX_OK)
+            ox_read_fini(&r->read);
+        return read_skip(s, r->next.entry, r->damaged);
+    }
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
     for (size_t i = 0; i < r->read.count && r->count < r->entries_max; i++)

@@ -277,6 +277,127 @@ static void test_read_wholly_damaged_ledger_is_like_a_lost_one(void **state)
     rig_fini(&r);
 }
 
+static void test_read_stores_what_it_skips(void **state)
+{
+    (void)state;
+    struct read_rig r;
+    rig_init(&r, true);
+    rig_restart(&r);
+    assert_true(ox_sim_store_lose(r.w.store, rig_id(&r, 0)));
+    for (int64_t entry = 1; entry <= 3; entry++)
+        ox_sim_store_damage(r.w.store, rig_id(&r, 1), entry);
+    int64_t version = r.ml->node_version;
+    rig_expect(&r, "5 9 10 11 12 13 14");
+    assert_int_equal(r.ml->node_version, version + 2); // a run of entries takes one write
+    assert_int_equal(r.w.factory.lost_entries.value, 8);
+    r.w.settings.skip_unrecoverable = false;
+    rig_restart(&r);
+    assert_int_equal(r.ml->lost.count, 2);
+    rig_expect(&r, "5 9 10 11 12 13 14");
+    rig_fini(&r);
+}
+
+static void refuse_writes(struct world *w, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)w, (void)path;
+    if (write)
+        fault->outcome = OX_META_FAIL_BEFORE;
+}
+
+static void test_read_skips_nothing_that_it_cannot_store(void **state)
+{
+    (void)state;
+    struct read_rig r;
+    rig_init(&r, true);
+    rig_restart(&r);
+    ox_sim_store_damage(r.w.store, rig_id(&r, 0), 2);
+    r.w.on_meta = refuse_writes;
+    rig_expect(&r, "0 1<DISCONNECTED>");
+    assert_int_equal(r.ml->lost.count, 0);
+    r.w.on_meta = NULL;
+    rig_expect(&r, "0 1 3 4 5 6 7 8 9 10 11 12 13 14");
+    rig_fini(&r);
+}
+
+static void test_read_stops_at_the_limit_of_gaps(void **state)
+{
+    (void)state;
+    struct read_rig r;
+    struct ox_ml_property property = {0};
+    struct ox_gaps many = {0};
+    rig_init(&r, true);
+    for (int64_t i = 0; i < OX_GAPS_MAX; i++)
+        ox_gaps_add(&many, (struct ox_gap){rig_id(&r, 2), 10 + 2 * i, 10 + 2 * i});
+    char *text = ox_gaps_text(&many);
+    world_op(&r.w, &property.op);
+    ox_mledger_set_property(r.ml, &property, OX_PROPERTY_LOST, text);
+    assert_int_equal(world_wait(&r.w, &property.op), OX_OK);
+    rig_restart(&r);
+    ox_sim_store_damage(r.w.store, rig_id(&r, 0), 2);
+    rig_expect(&r, "0 1<CORRUPT>");
+    ox_free(text);
+    ox_gaps_fini(&many);
+    rig_fini(&r);
+}
+
+// ctx counts the reads. The first two find entry 0 damaged, in a range and then alone.
+static void damage_one_then_go_silent(struct world *w, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                                      struct ox_sim_place_fault *fault)
+{
+    (void)ledger, (void)entry;
+    if (call == OX_SIM_CALL_READ)
+        fault->err = ++*(int *)w->ctx <= 2 ? OX_E_CORRUPT : OX_E_BOOKIES_UNAVAILABLE;
+}
+
+static void test_read_skips_no_entry_that_does_not_answer(void **state)
+{
+    (void)state;
+    struct read_rig r;
+    rig_init(&r, true);
+    rig_restart(&r);
+    r.w.ctx = &(int){0};
+    r.w.on_place = damage_one_then_go_silent;
+    rig_expect(&r, "<BOOKIES_UNAVAILABLE>");
+    r.w.on_place = NULL;
+    rig_expect(&r, "1 2 3 4 5 6 7 8 9 10 11 12 13 14");
+    rig_fini(&r);
+}
+
+static void test_reads_that_meet_the_same_damage_count_it_once(void **state)
+{
+    (void)state;
+    for (int64_t entry = 1; entry < 5; entry++) {
+        struct read_rig r;
+        struct ox_ml_read reads[3];
+        rig_init(&r, true);
+        rig_restart(&r);
+        ox_sim_store_damage(r.w.store, rig_id(&r, 0), entry);
+        for (size_t i = 0; i < OX_COUNT(reads); i++) {
+            reads[i] = (struct ox_ml_read){.from = {rig_id(&r, 0), entry}, .entries_max = 1 + (uint32_t)i, .bytes_max = 100};
+            world_op(&r.w, &reads[i].op);
+            ox_mledger_read(r.ml, &reads[i]);
+        }
+        world_settle(&r.w);
+        for (size_t i = 0; i < OX_COUNT(reads); i++)
+            assert_true(reads[i].op.err == OX_OK && reads[i].count == 0 && ox_pos_cmp(reads[i].next, reads[i].from) > 0);
+        assert_int_equal(r.w.factory.lost_entries.value, 1);
+        rig_fini(&r);
+    }
+}
+
+static void test_read_a_gap_at_the_end_is_no_backlog(void **state)
+{
+    (void)state;
+    struct read_rig r;
+    rig_init(&r, true);
+    rig_restart(&r);
+    ox_sim_store_damage(r.w.store, rig_id(&r, 2), 4);
+    rig_expect(&r, "0 1 2 3 4 5 6 7 8 9 10 11 12 13");
+    assert_int_equal(world_ack_upto(&r.w, r.cursor, (struct ox_pos){rig_id(&r, 2), 3}), OX_OK);
+    assert_int_equal(ox_cursor_backlog(r.cursor), 0);
+    rig_fini(&r);
+}
+
 static void test_read_ledger_of_a_stranger_is_never_used(void **state)
 {
     (void)state;
@@ -397,6 +518,12 @@ int main(void)
         cmocka_unit_test(test_read_hole_left_by_a_lost_ledger),
         cmocka_unit_test(test_read_damaged_entry_is_named_or_passed),
         cmocka_unit_test(test_read_wholly_damaged_ledger_is_like_a_lost_one),
+        cmocka_unit_test(test_read_stores_what_it_skips),
+        cmocka_unit_test(test_read_skips_nothing_that_it_cannot_store),
+        cmocka_unit_test(test_read_stops_at_the_limit_of_gaps),
+        cmocka_unit_test(test_read_skips_no_entry_that_does_not_answer),
+        cmocka_unit_test(test_reads_that_meet_the_same_damage_count_it_once),
+        cmocka_unit_test(test_read_a_gap_at_the_end_is_no_backlog),
         cmocka_unit_test(test_read_ledger_of_a_stranger_is_never_used),
         cmocka_unit_test(test_read_handles_are_closed_when_unused),
         cmocka_unit_test(test_read_handles_have_a_limit),

@@ -14,12 +14,15 @@ struct truncation {
 // Entries that were lost after the cut would have been dropped anyway.
 static void truncation_forget_gaps(const struct truncation *t, struct ox_record *draft)
 {
-    const struct ox_gaps *lost = &t->edit.ml->lost;
-    const struct ox_gap *after = ox_gaps_from(lost, (struct ox_pos){t->last.ledger, t->last.entry + 1});
+    OX_CLEANUP(ox_gaps_fini)
+    struct ox_gaps lost = {0};
+    if (ox_gaps_parse(&lost, ox_record_find_property(draft, OX_PROPERTY_LOST)) != OX_OK)
+        return;
+    const struct ox_gap *after = ox_gaps_from(&lost, (struct ox_pos){t->last.ledger, t->last.entry + 1});
     if (!after)
         return;
     struct ox_gaps kept = {0};
-    for (const struct ox_gap *gap = lost->items; gap < after; gap++)
+    for (const struct ox_gap *gap = lost.items; gap < after; gap++)
         ox_gaps_add(&kept, *gap);
     if (after->ledger == t->last.ledger && after->first <= t->last.entry)
         ox_gaps_add(&kept, (struct ox_gap){after->ledger, after->first, t->last.entry});

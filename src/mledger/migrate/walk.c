@@ -282,8 +282,7 @@ static void walk_take_ledger(struct walk *k)
         found->bytes = walk_open_bytes(k, l.id);
     walk_place(k, found, l.place, l.id, l.physical);
     found->truncated = l.truncated;
-    const struct ox_gap *gap = ox_gaps_from(&k->lost, (struct ox_pos){l.id, 0});
-    found->has_gaps = gap && gap->ledger == l.id;
+    found->gaps = ox_gaps_of(&k->lost, l.id);
     walk_take_copies(k, l.copies);
     k->count++;
 }

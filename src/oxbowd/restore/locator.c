@@ -15,7 +15,8 @@ static bool locator_check_item(struct restore *r, const struct holder *h, struct
     bool changed = source.changed || ref.copies.count != item->copies.count;
     item->copies = ref.copies;
     if (source.lost || (source.ledger && source.ledger->closed && source.ledger->entries < ref.entries))
-        losses_add(&r->losses, (struct loss){.kind = LOSS_SCHEMA_MISSING, .holder = h, .ledger = item->ledger, .version = item->version});
+        losses_add(&r->losses,
+                   (struct loss){.kind = LOSS_SCHEMA_MISSING, .holder = h, .ledger = item->ledger, .version = item->version});
     if (source.ledger && source.changed) {
         ox_free(item->place);
         item->place = ox_strdup(ox_router_name(r->factory->router, source.ledger->where.place));

@@ -16,8 +16,8 @@ struct nodes {
     struct ox_map_node *next;
 
     struct holder *holder; // being compared
-    bool exists;                 // it has a node
-    struct ox_buf stored;        // its node's value
+    bool exists;           // it has a node
+    struct ox_buf stored;  // its node's value
     struct ox_record *record;
     struct record_outcome outcome;
     size_t cursor_at;          // counts down through its ledgers

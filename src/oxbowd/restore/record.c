@@ -60,14 +60,16 @@ static void draft_check_length(struct draft *d, const struct ox_record_ledger *l
 {
     struct ox_pos last = {l->id, l->entries - 1};
     if (held->closed && held->entries < l->entries && !ox_gaps_find(&d->gaps, last)) {
-        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l->id, .recorded = l->entries, .held = held->entries});
+        draft_lose(
+            d, (struct loss){.kind = LOSS_LEDGER_SHORT, .ledger = l->id, .recorded = l->entries, .held = held->entries});
         draft_add_gap(d, (struct ox_gap){l->id, held->entries, last.entry});
     }
     if (l->entries > 0 || !held->closed)
         return;
     // Only a finished ledger is copied. The original may have grown after the backup of its cluster.
     if (!held->copy && draft_went_back(d, held->where.place)) {
-        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_WENT_BACK, .ledger = l->id, .held = held->entries, .place = held->where.place});
+        draft_lose(d, (struct loss){
+                          .kind = LOSS_LEDGER_WENT_BACK, .ledger = l->id, .held = held->entries, .place = held->where.place});
         draft_add_gap(d, (struct ox_gap){l->id, held->entries, OX_GAP_UNCOUNTED});
         d->end_lost = true;
     }
@@ -172,7 +174,8 @@ static void draft_report_bypassed(struct draft *d, int64_t newest)
             ox_record_names(d->record, draft_place_name(d, 0), place, l->where.physical, &named) != OX_OK || named)
             continue;
         reported = l->where.id;
-        draft_lose(d, (struct loss){.kind = LOSS_LEDGER_BYPASSED, .ledger = l->where.id, .held = l->entries, .place = l->where.place});
+        draft_lose(d, (struct loss){
+                          .kind = LOSS_LEDGER_BYPASSED, .ledger = l->where.id, .held = l->entries, .place = l->where.place});
     }
 }
 

@@ -54,7 +54,8 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         break;
     case LOSS_LEDGER_UNRECOVERED: line_add_dropped(line, l, "cannot be recovered, and newer ledgers follow it"); break;
     case LOSS_LEDGER_SHORT:
-        ox_str_addf(line, "ledger %" PRId64 " has only %" PRId64 " of its %" PRId64 " entries", l->ledger, l->held, l->recorded);
+        ox_str_addf(line, "ledger %" PRId64 " has only %" PRId64 " of its %" PRId64 " entries", l->ledger, l->held,
+                    l->recorded);
         break;
     case LOSS_LEDGER_WENT_BACK:
         ox_str_addf(line,
@@ -87,7 +88,8 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
                     l->version, l->ledger);
         break;
     case LOSS_SCHEMA_NEWER:
-        ox_str_addf(line, "%" PRId64 " schema versions were registered after the backup; upload them again, in order", l->held);
+        ox_str_addf(line, "%" PRId64 " schema versions were registered after the backup; upload them again, in order",
+                    l->held);
         break;
     }
 }

@@ -10,9 +10,9 @@ struct restore_request {
     bool accept_loss;                         // in
     void (*say)(void *ctx, const char *line); // in: gets the report, line by line; NULL: nobody does
     void *ctx;                                // in
-    struct generation_verdicts mismatched; // in: the clusters that do not match; the caller frees it
-    const char *clusters;    // in, or NULL: the names registered before the restore, separated by spaces
-    bool went_back;          // in: the data directory has seen newer metadata
+    struct generation_verdicts mismatched;    // in: the clusters that do not match; the caller frees it
+    const char *clusters; // in, or NULL: the names registered before the restore, separated by spaces
+    bool went_back;       // in: the data directory has seen newer metadata
 };
 // Repairs the nodes of all topics, and moves the id generators past every id that may have been used. No broker may be
 // running. Losses are reported before any node is written. On an error, `trouble` gets a sentence.

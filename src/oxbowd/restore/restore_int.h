@@ -29,7 +29,7 @@ struct holder {
     struct ox_map_node by_path;
     char *path; // of its node
     bool schema;
-    bool created; // its node was missing, and it has messages
+    bool created;         // its node was missing, and it has messages
     struct held *ledgers; // by logical id, originals before copies
     size_t count, cap;
 };
@@ -71,10 +71,10 @@ struct losses {
 
 struct restore {
     struct ox_ml_factory *factory;
-    bool checking;                  // restore_check is running
-    bool writing;                   // the comparison stores its results
+    bool checking;                         // restore_check is running
+    bool writing;                          // the comparison stores its results
     const struct restore_request *request; // NULL in a check
-    struct losses blind_spots; // clusters whose ledgers the inventory may lack
+    struct losses blind_spots;             // clusters whose ledgers the inventory may lack
     struct ox_map holders;
     struct ox_ranges *unclear; // by cluster: ids of ledgers whose metadata says nothing, or cannot be decoded
     bool *listed;              // by cluster
@@ -83,8 +83,8 @@ struct restore {
 
     // The results of the last comparison.
     struct losses losses;
-    struct ox_kv newer;          // in a check: some logs, each with the id of a ledger that is newer than its record
-    size_t adopted, extended;    // ledgers, topics
+    struct ox_kv newer;       // in a check: some logs, each with the id of a ledger that is newer than its record
+    size_t adopted, extended; // ledgers, topics
 };
 
 // True if any topic may have gone on in ledgers that the inventory lacks.

@@ -11,15 +11,15 @@
 // to other metadata or is newer than this metadata, or an embedded store is older: see generation.h) and CORRUPT (a
 // BookKeeper cluster is older). After start-up, a registered cluster that is newer makes it declare the metadata stale.
 struct guard {
-    struct ox_place_opener opener; // read-only
-    struct ox_place_opener *inner; // public
-    struct ox_fs *fs;              // public
-    struct ox_meta *meta;          // public
-    const char *instance;          // public: the id in the metadata; NULL while there is none
-    bool restoring;                // public: a generation that does not match refuses nothing
+    struct ox_place_opener opener;          // read-only
+    struct ox_place_opener *inner;          // public
+    struct ox_fs *fs;                       // public
+    struct ox_meta *meta;                   // public
+    const char *instance;                   // public: the id in the metadata; NULL while there is none
+    bool restoring;                         // public: a generation that does not match refuses nothing
     struct generation_verdicts *mismatched; // public, or NULL: gets the verdict on each cluster that does not match
-    bool unmarked;                 // read-only: a BookKeeper cluster had no generation to compare
-    bool started;                  // public: start-up is over, so a store without an identity is being registered
+    bool unmarked;                          // read-only: a BookKeeper cluster had no generation to compare
+    bool started; // public: start-up is over, so a store without an identity is being registered
 };
 // Fills in `opener`; set the public members first.
 void guard_init(struct guard *g);

@@ -25,7 +25,7 @@ static ox_step probe_first_batch(struct ox_seq *s)
     return OX_WAIT(s, probe_end);
 }
 
-// With autoSkipNonRecoverableData, a read passes over a lost ledger without an error.
+// A ledger that was skipped stays in the log, and a read passes over it without an error.
 static ox_step probe_next_ledger(struct ox_seq *s)
 {
     struct ox_mirror_probe *probe = probe_of(s);
@@ -34,7 +34,7 @@ static ox_step probe_next_ledger(struct ox_seq *s)
     if (topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     const struct ox_ml_ledger *l = ox_ml_ledger(topic->ml, probe->ledger);
-    if (l && (l->lost || (s->err && s->err != OX_E_NO_ENTRY)))
+    if (l && (ox_gaps_cover(&topic->ml->lost, l->where.id, l->entries) || (s->err && s->err != OX_E_NO_ENTRY)))
         return OX_FINISH(s, s->err ? s->err : OX_E_NO_LEDGER);
     for (size_t i = 0; i < topic->ml->ledger_count; i++) {
         l = topic->ml->ledgers[i];

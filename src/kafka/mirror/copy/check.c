@@ -273,7 +273,8 @@ static bool check_is_outdated(const struct copy *c, const struct check *k)
 static bool check_losses(struct copy *c)
 {
     const struct ox_partition *p = c->partition;
-    size_t losses = p->topic->ml->lost.count;
+    const struct ox_mledger *ml = p->topic->ml;
+    uint64_t losses = (ml->lost.count > 0) + ml->gaps_added; // a new gap can join an old one, so their count may not rise
     bool lacks_start = losses && c->proven && p->start > c->seen_start;
     if (losses > c->losses || lacks_start) {
         c->holes++;

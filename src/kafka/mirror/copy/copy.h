@@ -114,7 +114,7 @@ struct copy {
     struct check *check;     // the running audit, or NULL
     enum check_reason check_due;
     bool check_troubled; // its last step failed
-    size_t losses;       // the ranges of local entries that were given up, as last seen
+    uint64_t losses;     // rises whenever local entries are given up, as last seen; 0: none were
     uint64_t holes;      // counts the batches before or in which the source had removed records
     int64_t check_from;  // the end that the copy must reach before they are audited
     int64_t audited_end; // an audit has replaced the comparison of the batch that ends here; else -1

@@ -58,6 +58,52 @@ static void test_an_unreadable_ledger_of_the_copy_is_found(void **state)
     b->rig.on_place = NULL;
 }
 
+static void test_a_skipped_ledger_of_the_copy_is_found_after_a_restart(void **state)
+{
+    PAIR;
+    int64_t ids[LEDGERS];
+    start_with_ledgers(a, b, ids);
+    b->rig.settings.skip_unrecoverable = true;
+    assert_true(ox_sim_store_lose(b->rig.store, ids[1]));
+    for (int restart = 0; restart < 2; restart++) {
+        kafka_world_restart(b);
+        pass(b, 5000);
+        assert_non_null(strstr(compared(b, LEDGERS * RECORDS - 1, true, "unreadable").text, "ledger"));
+    }
+    DO(b, RECOVER, .truncate = true);
+    pass(b, 10000);
+    assert_copied(a, b, 0);
+    assert_string_equal(compared(b, LEDGERS * RECORDS - 1, true, "unreadable").text, "");
+}
+
+static void skip_entry(struct kafka_world *w, struct ox_pos pos)
+{
+    struct ox_ml_read read = {.from = pos, .entries_max = 1, .bytes_max = 1};
+    ox_sim_store_damage(w->rig.store, pos.ledger, pos.entry);
+    rig_op(&w->rig, &read.op);
+    ox_mledger_read(PART(w, 0)->topic->ml, &read);
+    assert_true(rig_wait(&w->rig, &read.op) == OX_OK && read.count == 0);
+    pass(w, 10000);
+}
+
+// The first skipped entry lies before the log start, so the copy lacks nothing yet.
+static void test_a_gap_that_grows_is_noticed(void **state)
+{
+    PAIR;
+    int64_t ids[LEDGERS];
+    start_with_ledgers(a, b, ids);
+    delete_before(a, 1);
+    assert_copied(a, b, 0);
+    b->rig.settings.skip_unrecoverable = true;
+    kafka_world_restart(b);
+    pass(b, 5000);
+    skip_entry(b, (struct ox_pos){ids[0], 0});
+    assert_string_equal(shown(b, 0, "state").text, "MIRRORING");
+    skip_entry(b, (struct ox_pos){ids[0], 1});
+    assert_int_equal(PART(b, 0)->topic->ml->lost.count, 1);
+    assert_non_null(strstr(shown(b, 0, "error").text, "the copy lacks records"));
+}
+
 static void give_up_and_copy_again(void **state, int nth)
 {
     PAIR;
@@ -111,6 +157,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_an_unreadable_ledger_of_the_copy_is_found),
+        PAIR_TEST(test_a_skipped_ledger_of_the_copy_is_found_after_a_restart),
+        PAIR_TEST(test_a_gap_that_grows_is_noticed),
         PAIR_TEST(test_a_first_ledger_that_was_given_up_is_copied_again),
         PAIR_TEST(test_a_middle_ledger_that_was_given_up_is_copied_again),
         PAIR_TEST(test_a_last_ledger_that_was_given_up_is_copied_again),

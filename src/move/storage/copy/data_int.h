@@ -96,6 +96,7 @@ struct data_scan {
     struct storage_data *d;                                  // in
     struct ox_ledger *ledger;                                // in
     int64_t count;                                           // in: entries 0..count-1 are read
+    struct ox_gaps gaps;                                     // in, borrowed: but not these, which the digest then lacks
     struct throttle *throttle;                               // in
     bool (*go_on)(void *ctx);                                // in
     void *ctx;                                               // in

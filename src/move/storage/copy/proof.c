@@ -108,11 +108,13 @@ static ox_step proof_opened(struct ox_seq *q)
     struct storage_data *d = data_get(p->st);
     if (q->err != OX_OK)
         return proof_fail(p, q->err, "cannot be opened", ox_err_text(q->err));
-    if (p->open.ledger->info.last_entry + 1 < p->entries)
+    const struct ox_gap *tail = ox_gaps_find(&p->gaps, (struct ox_pos){p->where.id, p->entries - 1});
+    if (p->open.ledger->info.last_entry + 1 < (tail ? tail->first : p->entries))
         return proof_short(p);
     p->scan = (struct data_scan){.d = d,
                                  .ledger = p->open.ledger,
                                  .count = p->open.ledger->info.last_entry + 1,
+                                 .gaps = p->gaps,
                                  .throttle = p->kind == OX_ML_KIND_SCHEMA ? &d->unlimited : &d->verify,
                                  .go_on = proof_goes_on,
                                  .ctx = p,
@@ -180,6 +182,7 @@ struct data_proof data_proof_of(struct ox_storage *st, const char *log, const st
 
 void data_proof_start(struct data_proof *p)
 {
+    OX_ASSERT(p->gaps.count == 0 || !p->digest);
     ox_op_begin(&p->op);
     p->bad_entry = -1;
     p->entries_read = p->bytes = 0;

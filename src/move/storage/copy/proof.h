@@ -36,6 +36,7 @@ struct data_proof {
     struct ox_location where;     // in: the primary or a copy; place UINT32_MAX: not registered
     int64_t entries;              // in: it must hold at least so many; 0: the record has no count
     const char *digest;           // in: of all its entries, or NULL: the record has none
+    struct ox_gaps gaps;          // in, borrowed: entries that need not be there; with any, digest must be NULL
     bool (*go_on)(void *ctx);     // in, or NULL: asked before each read
     void *ctx;                    // in
     struct data_silence *silence; // in, or NULL

@@ -116,6 +116,8 @@ static void scan_plan(struct data_scan *s)
     s->asked_ops = OX_MIN(throttle_ops_slice(s->throttle, DATA_RANGE_ENTRIES), (uint64_t)(s->count - s->next));
     if (s->single)
         s->asked_ops = 1;
+    if (s->gaps.count > 0)
+        s->asked_ops = OX_MIN(s->asked_ops, (uint64_t)(s->gaps.items->first - s->next));
 }
 
 static uint64_t scan_cost(uint64_t bytes, uint64_t entries)
@@ -128,6 +130,8 @@ static ox_step scan_look(struct ox_seq *q)
     struct data_scan *s = scan_of(q);
     if (s->err == OX_OK && !s->go_on(s->ctx))
         s->err = q->loop->dead ? OX_E_SHUTDOWN : OX_E_CANCELED;
+    for (; s->gaps.count > 0 && s->gaps.items->first <= s->next; s->gaps.count--)
+        s->next = s->gaps.items++->last + 1;
     if (s->err != OX_OK || s->next >= s->count)
         return OX_GOTO(q, scan_drain);
     scan_plan(s);

@@ -614,6 +614,44 @@ static void test_unregister_says_so_if_it_refuses_after_a_loss(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, rig_setup, rig_teardown)
 
+// ---- after autoSkipNonRecoverableData
+
+static void start_skipping(struct rig *r)
+{
+    r->t.owner->settings.skip_unrecoverable = true;
+    crash_all(r);
+    r->t.owner->factory.unload = unload;
+    r->t.owner->factory.unload_ctx = r;
+}
+
+static void test_a_skipped_entry_excuses_no_other_damage_of_its_ledger(void **state)
+{
+    struct rig *r = *state;
+    struct ox_sim_store *store = r->t.c.stores[0];
+    assert_err(broker_register(r->t.leader, "b", "sim:b"), OX_OK);
+    ox_sim_store_damage(store, r->ledgers[0], 1);
+    ox_sim_store_damage(store, r->ledgers[0], 4);
+    assert_true(ox_sim_store_lose(store, r->ledgers[1]));
+    start_skipping(r);
+    assert_false(is_safe(r, "b"));
+    assert_entries(r, "a c d h i");
+    assert_true(is_safe(r, "b"));
+    ox_sim_store_damage(store, r->ledgers[0], 3);
+    assert_false(is_safe(r, "b"));
+}
+
+static void test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up(void **state)
+{
+    struct rig *r = *state;
+    assert_true(ox_sim_store_lose(r->t.c.stores[0], r->ledgers[1]));
+    start_skipping(r);
+    assert_entries(r, "a b c d e h i");
+    give_up(r, "default", false, 1, 0, 0);
+    give_up(r, "default", true, 1, 0, 0);
+    assert_entries(r, "a b c d e h i");
+    assert_null(ox_ml_ledger(r->ml, r->ledgers[1]));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -644,6 +682,8 @@ int main(void)
         TEST(test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed),
         TEST(test_unregister_keeps_a_copy_that_completes_a_damaged_primary),
         TEST(test_unregister_says_so_if_it_refuses_after_a_loss),
+        TEST(test_a_skipped_entry_excuses_no_other_damage_of_its_ledger),
+        TEST(test_a_skipped_ledger_leaves_its_cluster_when_it_is_given_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

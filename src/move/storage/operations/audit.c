@@ -29,6 +29,7 @@ static void item_finish(struct audit_item *item, enum ox_err err)
     ox_free(item->log);
     ox_free(item->cursor);
     ox_free(item->digest);
+    ox_gaps_fini(&item->proof.gaps);
     ox_free(item);
 }
 
@@ -85,8 +86,11 @@ static void item_start(struct audit *a, const char *log, const struct ox_ml_foun
     item->audit = a;
     item->log = ox_strdup(log);
     item->cursor = f->cursor ? ox_strdup(f->cursor) : NULL;
-    item->digest = f->digest ? ox_strdup(f->digest) : NULL;
     item->proof = data_proof_of(a->st, item->log, f);
+    // A gap excuses only its own entries: the cluster that is to be released may have the last copy of the others.
+    for (size_t i = 0; a->place == AUDIT_PRIMARIES && i < f->gaps.count; i++)
+        ox_gaps_add(&item->proof.gaps, f->gaps.items[i]);
+    item->digest = f->digest && item->proof.gaps.count == 0 ? ox_strdup(f->digest) : NULL;
     item->proof.cursor = item->cursor;
     item->proof.digest = item->digest;
     item->proof.silence = &a->silence;
@@ -105,7 +109,7 @@ static bool audit_wants(const struct audit *a, const struct ox_ml_found *f, cons
     if (f->kind == OX_ML_KIND_COMPACTED && f->open)
         return false;
     if (a->place == AUDIT_PRIMARIES)
-        return !copy && !f->has_gaps; // the operator has accepted that such a ledger cannot be read whole
+        return !copy && !ox_gaps_cover(&f->gaps, f->where.id, f->entries);
     return strcmp(copy ? copy->place : f->place, ox_router_name(a->st->p.router, a->place)) == 0;
 }
 

@@ -1,0 +1,88 @@
+// skip.c - autoSkipNonRecoverableData: an open log gives up what is damaged. The record lists a gap before anybody is told.
+#include "mledger/log/mledger_int.h"
+#include "mledger/observer.h"
+
+struct skip {
+    struct ml_edit edit;
+    struct ox_op *op;
+    struct ox_gap gap;
+    enum ox_err err; // why the draft does not list the gap
+};
+
+static bool gap_has_entries(struct ox_gap gap)
+{
+    return gap.first != OX_GAP_UNCOUNTED;
+}
+
+// An earlier edit may have trimmed or truncated the entries, which then need no gap.
+static void skip_apply(struct ml_edit *e, struct ox_record *draft)
+{
+    struct skip *k = CONTAINER_OF(e, struct skip, edit);
+    struct ox_gap gap = k->gap;
+    if (gap_has_entries(gap)) {
+        size_t i = ox_record_at(draft, gap.ledger);
+        if (i == ox_record_count(draft))
+            return;
+        int64_t sealed = ox_record_get(draft, i).entries;
+        gap.last = sealed > 0 ? OX_MIN(gap.last, sealed - 1) : gap.last;
+    }
+    if (gap.first <= gap.last)
+        k->err = ox_record_add_gaps(draft, &(struct ox_gaps){&gap, 1});
+    ml_edit_index(e->ml, draft);
+}
+
+// Several readers can meet the same damage at once.
+static void skip_take_effect(struct ox_mledger *ml, struct ox_gap gap)
+{
+    const struct ox_gap *known = ox_gaps_find(&ml->lost, (struct ox_pos){gap.ledger, gap.first});
+    if (known && known->last >= gap.last)
+        return;
+    int64_t entries = gap_has_entries(gap) ? gap.last - gap.first + 1 : 0;
+    ox_error(ml->factory->log, "mledger.skipped", "log=%s ledger=%lld first=%lld entries=%lld", ml->name,
+             (long long)gap.ledger, (long long)(entries ? gap.first : -1), (long long)entries);
+    ml->factory->lost_entries.value += entries;
+    ox_gaps_add(&ml->lost, gap);
+    ml->gaps_added++;
+    if (ml->observer && ml->observer->gap_added)
+        ml->observer->gap_added(ml->observer);
+}
+
+static void skip_written(struct ox_op *op)
+{
+    struct skip *k = CONTAINER_OF(op, struct skip, edit.op);
+    struct ox_mledger *ml = k->edit.ml;
+    enum ox_err err = op->err ? op->err : k->err;
+    if (err == OX_OK)
+        skip_take_effect(ml, k->gap);
+    else
+        ox_error(ml->factory->log, "mledger.skip.failed", "log=%s ledger=%lld error=%s hint=" OX_LOG_Q, ml->name,
+                 (long long)k->gap.ledger, ox_err_name(err),
+                 k->err == OX_E_LIMIT ? "the topic has too many lost ranges: run `oxbowctl bookie-clusters give-up "
+                                        "NAME --whole-ledgers`"
+                                      : "the loss could not be stored, and the next read tries again");
+    ox_op_finish(k->op, op->err || !k->err ? op->err : OX_E_CORRUPT);
+    ox_free(k);
+    ml_move_ended(ml);
+}
+
+void ml_skip(struct ox_mledger *ml, struct ox_op *op, struct ox_gap gap)
+{
+    OX_ASSERT(gap.ledger >= 0 && gap.first >= 0 && gap.first <= gap.last);
+    bool allowed = ml->factory->settings.skip_unrecoverable && gap.ledger <= ml_list_max(ml);
+    enum ox_err err = allowed ? ml_refusal(ml) : OX_E_CORRUPT;
+    ox_op_begin(op);
+    if (err != OX_OK) {
+        ox_op_finish(op, err);
+        return;
+    }
+    struct skip *k = ox_malloc(sizeof *k);
+    *k = (struct skip){.edit.apply = skip_apply, .op = op, .gap = gap};
+    ml_impl(ml)->moves++;
+    ox_op_init(&k->edit.op, ml->factory->loop, skip_written, "mledger.skip");
+    ml_edit_start(ml, &k->edit);
+}
+
+void ox_mledger_skip_missing(struct ox_mledger *ml, struct ox_op *op, int64_t ledger)
+{
+    ml_skip(ml, op, (struct ox_gap){OX_MAX(ledger, 0), OX_GAP_UNCOUNTED, OX_GAP_UNCOUNTED});
+}
