@@ -86,6 +86,24 @@ def test_stale_backup_does_not_start_until_it_is_restored_on_purpose(broker, two
     assert str(two) in refusal(broker)
 
 
+def test_a_subscription_at_the_end_does_not_release_recovered_messages(broker):
+    def unsubscribe(*words, status):
+        return broker.ctl(*words, "-s", "oxbow-restore", status=status).stderr
+
+    for topic in ("moved", "forced"):
+        broker.ctl("topics", "create-subscription", topic, "-s", "oxbow-restore")  # as a restore does
+        broker.ctl("produce", topic, stdin="recovered\n", direct=True)
+        broker.ctl("topics", "create-subscription", topic, "-s", "audit")
+    broker.restart()
+    assert "subscription audit" in unsubscribe("namespaces", "unsubscribe", "public/default", status=1)
+    assert "reset-cursor" in unsubscribe("topics", "unsubscribe", "moved", status=1)
+    unsubscribe("topics", "unsubscribe", "forced", "--force", status=0)
+    broker.ctl("topics", "reset-cursor", "moved", "-s", "audit", "--messageId", "earliest")
+    unsubscribe("namespaces", "unsubscribe", "public/default", status=0)
+    subscriptions = broker.rest("GET", "persistent/public/default/moved/stats").json()["subscriptions"]
+    assert {name: each["msgBacklog"] for name, each in subscriptions.items()} == {"audit": 1}
+
+
 def test_backup_of_all_directories_is_restored_without_questions(broker, two):
     switch(broker)
     broker.stop()

@@ -108,7 +108,8 @@ static ox_step work_list(struct ox_seq *s)
 static void work_done(struct ox_seq *s, enum ox_err err)
 {
     struct ns_work *w = work_of(s);
-    admin_done(w->request, err, w->request->ns, NULL);
+    if (!w->unsubscribe.why[0]) // otherwise unsubscribe_ran has answered
+        admin_done(w->request, err, w->request->ns, NULL);
     ox_topics_list_fini(&w->list);
     ox_free(w->subscription);
     ox_free(w);
@@ -133,6 +134,16 @@ static ox_step clear_run(struct ns_work *w)
     return OX_WAIT(&w->seq, work_ran);
 }
 
+static ox_step unsubscribe_ran(struct ox_seq *s)
+{
+    struct ns_work *w = work_of(s);
+    if (!w->unsubscribe.why[0])
+        return work_ran(s);
+    admin_fail(w->request, HTTP_PRECONDITION_FAILED, "%s: %s", w->topic->name.full, w->unsubscribe.why);
+    ox_topic_put(w->topic);
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step unsubscribe_run(struct ns_work *w)
 {
     struct ox_subscription *sub = ox_subscription_find(w->topic, w->subscription);
@@ -141,7 +152,7 @@ static ox_step unsubscribe_run(struct ns_work *w)
     memset(&w->unsubscribe, 0, sizeof w->unsubscribe);
     ox_seq_bind(&w->seq, &w->unsubscribe.op, "subscription.remove");
     ox_subscription_unsubscribe(sub, &w->unsubscribe, NULL);
-    return OX_WAIT(&w->seq, work_ran);
+    return OX_WAIT(&w->seq, unsubscribe_ran);
 }
 
 static const struct ns_verb unload = {"admin.namespace.unload", true, unload_run};

@@ -132,12 +132,18 @@ static void subscription_create(struct admin_request *r)
     each_start(e);
 }
 
+static ox_step delete_ran(struct ox_seq *s)
+{
+    struct admin_each *e = CONTAINER_OF(s, struct admin_each, seq);
+    return e->u.unsubscribe.why[0] ? each_refuse(e, HTTP_PRECONDITION_FAILED, e->u.unsubscribe.why) : each_ran(e, s->err);
+}
+
 static ox_step delete_run(struct admin_each *e)
 {
     e->u.unsubscribe.force = admin_query_true(e->request, "force");
     each_bind(e, &e->u.unsubscribe.op);
     ox_subscription_unsubscribe(e->subscription, &e->u.unsubscribe, NULL);
-    return each_wait(e);
+    return OX_WAIT(&e->seq, delete_ran);
 }
 
 static const struct admin_verb delete_verb = {

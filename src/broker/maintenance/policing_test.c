@@ -66,6 +66,39 @@ static void test_no_policy_ends_the_hold_of_a_restore(void **state)
     rig_fini(&r);
 }
 
+static enum ox_err end_hold(struct rig *r, struct ox_topic *t)
+{
+    struct ox_unsubscribe u = {0};
+    rig_op(r, &u.op);
+    ox_subscription_unsubscribe(ox_subscription_find(t, RESTORE_SUBSCRIPTION), &u, NULL);
+    return rig_wait(r, &u.op);
+}
+
+static void test_a_subscription_that_starts_at_the_end_keeps_the_hold_of_a_restore(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct rig_producer p;
+    struct rig_consumer c;
+    struct ox_seek seek = {.pos = OX_POS_EARLIEST};
+    rig_init(&r);
+    struct ox_topic *t = subscribed(&r, &p, RESTORE_SUBSCRIPTION);
+    send_old(&p, 0, 3, 0);
+    assert_int_equal(rig_subscribe(&r, &c, t, "late", false), OX_OK);
+    rig_settle(&r);
+    ox_topic_put(t);
+    rig_crash(&r);
+    t = rig_topic(&r, "t");
+    assert_int_equal(end_hold(&r, t), OX_E_NOT_ALLOWED);
+    rig_op(&r, &seek.op);
+    ox_subscription_seek(ox_subscription_find(t, "late"), &seek);
+    assert_int_equal(rig_wait(&r, &seek.op), OX_OK);
+    assert_int_equal(end_hold(&r, t), OX_OK);
+    assert_int_equal(backlog(t, "late"), 3);
+    ox_topic_put(t);
+    rig_fini(&r);
+}
+
 // ---- TTL
 
 // fault: P09
@@ -638,6 +671,7 @@ int main(void)
         cmocka_unit_test(test_ttl_keeps_what_is_not_old_however_often_it_looks),
         cmocka_unit_test(test_ttl_takes_all_that_is_old_at_once_past_an_empty_ledger),
         cmocka_unit_test(test_no_policy_ends_the_hold_of_a_restore),
+        cmocka_unit_test(test_a_subscription_that_starts_at_the_end_keeps_the_hold_of_a_restore),
         cmocka_unit_test(test_ttl_lets_ledgers_go),
         cmocka_unit_test(test_ttl_wakes_a_shared_consumer_that_holds_too_much),
         cmocka_unit_test(test_ttl_reaches_many_topics),

@@ -163,9 +163,11 @@ struct ox_seek {
 void ox_subscription_seek(struct ox_subscription *s, struct ox_seek *op);
 
 // Removes a subscription. Errors: SUBSCRIPTION_BUSY (consumers other than `self` are attached and force is false), TOPIC_FENCED, those of the log.
+// Without force also NOT_ALLOWED: it is the hold of a restore, and a new subscription would miss its messages.
 struct ox_unsubscribe {
     struct ox_op op;
-    bool force; // in: other consumers are closed
+    bool force;    // in: other consumers are closed
+    char why[400]; // result: after NOT_ALLOWED the cause and the remedy, otherwise empty
 };
 // self (may be NULL): the consumer whose client asks; it is closed too, with OK.
 void ox_subscription_unsubscribe(struct ox_subscription *s, struct ox_unsubscribe *op, struct ox_consumer *self);

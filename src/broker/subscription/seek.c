@@ -1,4 +1,5 @@
 // seek.c - moving a subscription's cursor, and removing a subscription: consumers first, then reads, then the cursor.
+#include <stdio.h>
 
 #include "base/mem.h"
 #include "broker/format/entry.h"
@@ -13,6 +14,7 @@ static ox_step seek_reset(struct ox_seq *q)
 {
     struct ox_seek *o = seek_of(q);
     struct ox_subscription *s = o->sub;
+    restore_hold_note_start(s, OX_POS_EARLIEST); // whoever moves it has decided what it needs
     if (s->dispatcher)
         s->dispatcher->body->restart(s->dispatcher);
     return OX_FINISH(q, OX_OK);
@@ -125,6 +127,16 @@ void ox_subscription_unsubscribe(struct ox_subscription *s, struct ox_unsubscrib
 {
     ox_op_begin(&o->op);
     enum ox_err err = unsubscribe_refused(s, o->force, self);
+    const char *late = err || o->force ? NULL : restore_hold_find_late(s);
+    o->why[0] = 0;
+    if (late) {
+        err = OX_E_NOT_ALLOWED;
+        snprintf(o->why, sizeof o->why,
+                 "subscription %.128s was created after the recovered messages, which would be deleted unread: run "
+                 "`topics reset-cursor --messageId earliest` for it first, or `topics unsubscribe --force` if it does "
+                 "not need them",
+                 late);
+    }
     if (err) {
         ox_op_finish(&o->op, err);
         return;

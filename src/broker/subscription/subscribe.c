@@ -140,6 +140,7 @@ static ox_step subscribe_make(struct ox_subscribe *o)
 
 static ox_step subscribe_make_at(struct ox_subscribe *o, struct ox_pos start)
 {
+    restore_hold_note_start(o->sub, start);
     ox_seq_bind(&o->seq, &o->open.op, "cursor.open");
     ox_cursor_open(o->topic->ml, &o->open, o->own_subscription, o->durable, start,
                    o->own_properties.count ? &o->own_properties : NULL);

@@ -55,6 +55,7 @@ void ox_subscription_create(struct ox_topic *t, struct ox_subscription_create *o
     }
     ox_topic_pin(t);
     o->sub = subscription_new(t, o->name, true);
+    restore_hold_note_start(o->sub, create_mark(t->ml, o->from));
     ox_op_init(&o->open.op, t->shard->loop, create_opened, "cursor.open");
     ox_cursor_open(t->ml, &o->open, o->name, true, create_mark(t->ml, o->from), o->properties);
 }

@@ -8,7 +8,8 @@ struct unsubscribing {
 
 static void unsubscribe_done(struct ox_op *op)
 {
-    request_finish(&CONTAINER_OF(op, struct unsubscribing, unsubscribe.op)->request, op->err, NULL);
+    struct unsubscribing *u = CONTAINER_OF(op, struct unsubscribing, unsubscribe.op);
+    request_finish(&u->request, op->err, u->unsubscribe.why[0] ? u->unsubscribe.why : NULL);
 }
 
 enum ox_err handle_unsubscribe(struct session *s, const void *command)
