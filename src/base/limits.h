@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #define OX_MESSAGE_BYTES_MAX (5u * 1024 * 1024)     // Pulsar's maxMessageSize, default
+#define OX_KAFKA_BATCH_BYTES_MAX 1048588u           // Kafka's message.max.bytes, default
 #define OX_FRAME_SLACK_BYTES (10u * 1024)           // a frame may exceed the message by this
 #define OX_COMMAND_BYTES_MAX (1024u * 1024)         // one command without payload
 #define OX_TOPIC_INFLIGHT_BYTES (16u * 1024 * 1024) // appends in flight, one topic

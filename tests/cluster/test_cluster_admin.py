@@ -8,6 +8,7 @@ import pulsar
 import pulsar_admin
 import pytest
 from binaries import BUILD
+from mirroring import EARLIEST, Log, until
 from rest import request, topic_path
 from test_pulsar_admin import GOLDEN, lacks
 from waiting import wait_for
@@ -278,3 +279,17 @@ def test_oxbowctl_names_the_dead_owner_and_not_the_broker_that_it_asked(brokers)
     for verb in ("consume", "produce"):
         said = live.ctl("--service-url", live.url, verb, "t", stdin="x", status=None).stderr
         assert f"{live.url} redirects to the broker 127.0.0.1:{dead.port}, which failed" in said
+
+
+def test_kafka_configs_of_a_pulsar_topic_reach_its_owner(brokers):
+    a, b = brokers.start(2, "loadBalancerEnabled=false", "kafkaServicePort=0")
+    plain = apart_from_events(brokers, a, b)
+    parts = spread(brokers, "parts", 4)
+    brokers.move(plain, b)
+    for topic in (plain, *parts):
+        a.must("POST", f"{topic_path(topic)}/messages", '{"value": "v"}')
+    for topic, partitions in ((plain, 1), ("parts", 4)):
+        log = Log(a, topic)
+        log.configure({"retention.ms": "1"})
+        until(lambda log=log, n=partitions: all(log.offset(EARLIEST, p) == 1 for p in range(n)), "the expiry")
+        assert Log(b, topic).configs() == {"retention.ms": "1"}

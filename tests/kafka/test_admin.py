@@ -288,7 +288,7 @@ def test_an_interrupted_deletion_can_be_completed(new_broker):
         connection.create_topic("t")
 
 
-def test_pulsar_topics_appear_and_keep_their_policies(broker):
+def test_pulsar_topics_appear_and_disappear(broker):
     def change(method, name, suffix, body, expected):
         assert broker.rest(method, topic_path(name) + suffix, body).status == 204
         wait_for(lambda: all_topics(connection) == expected, str(expected))
@@ -298,7 +298,6 @@ def test_pulsar_topics_appear_and_keep_their_policies(broker):
         change("PUT", "plain", "", None, {"plain": 1})
         change("PUT", "parts", "/partitions", b"2", {"plain": 1, "parts": 2})
         change("POST", "parts", "/partitions", b"3", {"plain": 1, "parts": 3})
-        assert alter(connection, "parts", (SET, "retention.ms", "1")).error_code == Error.POLICY_VIOLATION
         assert grow(connection, "plain", 2) == Error.INVALID_PARTITIONS
         change("DELETE", "plain", "", None, {"parts": 3})
         change("DELETE", "parts", "/partitions", None, {})

@@ -99,13 +99,3 @@ def test_cleanup_policy_compacts_after_pulsars_compaction(shared_broker, topic, 
     with Connection(shared_broker.bootstrap) as connection:
         assert connection.call(api, 1, resources=resources).responses[0].error_code == 0
     wait_for(lambda: [m.offset() for m in read(shared_broker.bootstrap, topic)] == [1], "the compaction", 30, 0.2)
-
-
-@pytest.mark.parametrize("api", ["AlterConfigs", "IncrementalAlterConfigs"])
-def test_cleanup_policy_is_refused_on_a_pulsar_topic(shared_broker, topic, api):
-    assert shared_broker.rest("PUT", topic_path(topic) + "/partitions", "1").status == 204
-    configs = [{"name": "cleanup.policy", "value": "compact"}]
-    resources = [{"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configs": configs}]
-    with Connection(shared_broker.bootstrap) as connection:
-        (answer,) = connection.call(api, 1, resources=resources).responses
-    assert answer.error_code != 0 and "Pulsar" in answer.error_message

@@ -35,12 +35,14 @@ export interface Acl {
   mirror?: string;
 }
 
+type ConfigSource = "topic" | "namespace" | "broker" | "default";
+
 /** The configs and ACLs are absent if the role may not read them. */
 export interface KafkaTopic {
   createdThroughKafka: boolean;
   authorization: boolean;
   mirror?: Mirrored;
-  configs?: { name: string; value: string; source: "topic" | "broker" | "default"; enforced: boolean }[];
+  configs?: { name: string; value: string; source: ConfigSource; setBy?: string; enforced: boolean }[];
   acls?: { total: number; damaged: boolean; entries: Acl[] };
 }
 

@@ -4,8 +4,11 @@
 #include "admin/kafka/handlers.h"
 #include "admin/kafka/listener.h"
 #include "admin/rest/access.h"
+#include "admin/rest/warning.h"
 #include "base/text.h"
+#include "broker/policy/topic_policies.h"
 #include "kafka/acl/store.h"
+#include "kafka/log/rules/stored.h"
 #include "kafka/mirror/state/registry.h"
 #include "kafka/security/permit.h"
 #include "kafka/topics/change.h"
@@ -21,6 +24,8 @@ struct topic_job {
     struct ox_kafka *server;
     char *name; // Kafka's
     struct ox_op read;
+    struct ox_topic_policies_get policies;
+    struct ox_rule_configs_get stored;
     struct ox_kafka_topic_create create;
 };
 
@@ -46,6 +51,7 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     if (err)
         admin_topic_error(job->r, err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err, job->create.create.why);
     ox_kv_fini(&job->create.configs);
+    json_decref(job->policies.own);
     ox_kafka_release(job->server);
     ox_free(job->name);
     ox_free(job);
@@ -88,19 +94,31 @@ json_t *admin_topic_mirror(const struct admin_request *r, const struct ox_topic_
     return NULL;
 }
 
-// As in DescribeConfigs, a topic that follows Pulsar's policies has no retention configs.
-static json_t *describe_configs(const struct ox_kafka_topic *topic)
+static json_t *describe_config(const struct ox_kafka_topic *topic, const struct ox_kafka_config *config,
+                               const struct ox_rules *rules)
 {
+    static const char *const sources[] = {
+        [OX_RULE_BUILT_IN] = "default",           [OX_RULE_INHERITED] = "broker",   [OX_RULE_SETTING] = "broker",
+        [OX_RULE_NAMESPACE_POLICY] = "namespace", [OX_RULE_TOPIC_POLICY] = "topic", [OX_RULE_TOPIC_CONFIG] = "topic",
+    };
+    const char *stored = ox_kv_find(&topic->configs, config->name);
+    struct ox_rule own = {.source = stored ? OX_RULE_INHERITED : OX_RULE_BUILT_IN};
+    if (ox_kafka_topic_overrides(topic, config->name))
+        own.source = OX_RULE_TOPIC_CONFIG;
+    const struct ox_rule *other = topic->internal ? NULL : ox_rules_find_replacement(rules, config->name);
+    json_t *value =
+        other ? json_sprintf("%lld", (long long)other->value) : ox_json_string(stored ? stored : config->default_value);
+    const struct ox_rule *rule = other ? other : &own;
+    return json_pack("{s:s, s:o, s:s, s:s, s:b}", "name", config->name, "value", value, "source", sources[rule->source],
+                     "setBy", ox_rule_origin(rule), "enforced", config->help != NULL);
+}
+
+static json_t *describe_configs(const struct topic_job *job, const struct ox_kafka_topic *topic)
+{
+    struct ox_rules rules = ox_rules_of(&job->stored.configs, &job->policies.applied, &job->server->shard->config);
     json_t *configs = json_array();
-    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
-        const char *value = ox_kv_find(&topic->configs, config->name);
-        const char *source = value ? "broker" : "default";
-        if (topic->native || strstr(config->name, "retention.") != config->name)
-            json_array_append_new(configs, json_pack("{s:s, s:o, s:s, s:b}", "name", config->name, "value",
-                                                     ox_json_string(value ? value : config->default_value), "source",
-                                                     ox_kafka_topic_overrides(topic, config->name) ? "topic" : source,
-                                                     "enforced", config->help != NULL));
-    }
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++)
+        json_array_append_new(configs, describe_config(topic, config, &rules));
     return configs;
 }
 
@@ -141,11 +159,28 @@ static ox_step describe_answer(struct ox_seq *s)
                   "partitions", topic->partitions, "createdThroughKafka", topic->native, "authorization",
                   ox_auth_authorizes(k->shard->auth), "mirror", admin_topic_mirror(job->r, &job->r->topic));
     if (admin_may_read_configs(job->r))
-        json_object_set_new(out, "configs", describe_configs(topic));
+        json_object_set_new(out, "configs", describe_configs(job, topic));
     if (ox_kafka_principal_may(k, &job->r->principal, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_CLUSTER, NULL}))
         describe_add_acls(out, k->access, topic->name);
     admin_json(job->r, HTTP_OK, out);
     return OX_FINISH(s, OX_OK);
+}
+
+static ox_step describe_read_policies(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    ox_seq_bind(s, &job->policies.op, "kafka.topic.policies");
+    ox_topic_policies_get(job->server->shard, &job->policies, &job->r->topic);
+    return OX_THEN(s, describe_answer);
+}
+
+// The catalog does not know whether Kafka clients have used a topic.
+static ox_step describe_read_use(struct ox_seq *s)
+{
+    struct topic_job *job = job_of(s);
+    ox_seq_bind(s, &job->stored.op, "kafka.topic.use");
+    ox_rule_configs_get(job->server->shard, &job->stored, &job->r->topic);
+    return OX_THEN(s, describe_read_policies);
 }
 
 // The catalog may lag behind another broker's change.
@@ -156,7 +191,7 @@ static ox_step describe_read(struct ox_seq *s)
         return OX_FINISH(s, OX_E_SHUTDOWN);
     ox_seq_bind(s, &job->read, "kafka.topic.read");
     ox_kafka_topic_read(job->server, &job->read, job->name);
-    return OX_THEN(s, describe_answer);
+    return OX_THEN(s, describe_read_use);
 }
 
 void admin_describe_kafka_topic(struct admin_request *r)
@@ -207,6 +242,10 @@ static bool create_read_body(struct topic_job *job)
 
 static ox_step create_answer(struct ox_seq *s)
 {
+    const char *size = ox_kv_find(&job_of(s)->create.configs, "max.message.bytes");
+    if (ox_config_number(size, 0) > job_of(s)->server->shard->config.message_bytes_max)
+        admin_warn(job_of(s)->r,
+                   "max.message.bytes is above the broker's maxMessageSize, which applies until you raise it");
     admin_empty(job_of(s)->r, HTTP_NO_CONTENT);
     return OX_FINISH(s, OX_OK);
 }

@@ -3,9 +3,11 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/warning.h"
 #include "broker/core/peer.h"
 #include "broker/core/policy_scope.h"
 #include "gen/rest_routes.h"
+#include "kafka/topics/catalog.h"
 
 // How a policy lies in the namespace's node.
 enum ns_layout {
@@ -197,6 +199,36 @@ static void ns_policy_put(const struct ns_policy *p, struct admin_request *r, js
         json_object_set_new(policies, p->member, take_value);
 }
 
+// True if a Kafka default, rather than something set for the topic, keeps more than the policy asks for.
+static bool ns_rule_overrules(struct ox_rule rule, int64_t wanted)
+{
+    return rule.source != OX_RULE_TOPIC_CONFIG && rule.value != wanted;
+}
+
+// The catalog is empty on a broker that has no reason to know of Kafka topics.
+static void ns_retention_check(struct admin_request *r, const json_t *stored)
+{
+    const struct ox_kafka *k = r->admin->kafka;
+    if (!k || !k->serving || strcmp(r->ns, OX_KAFKA_NAMESPACE) != 0)
+        return;
+    struct ox_policies p;
+    ox_policies_of_broker(&k->shard->config, &p);
+    ox_policies_apply_namespace(&p, stored, k->shard->config.cluster);
+    for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(k, t));) {
+        struct ox_rules rules = ox_rules_of(&t->rules, &p, &k->shard->config);
+        bool overruled = ns_rule_overrules(rules.retention_ms, p.retention_ms) ||
+                         ns_rule_overrules(rules.retention_bytes, p.retention_bytes);
+        if (!overruled || t->internal || !t->rules.managed || !(rules.cleanup.value & OX_CLEANUP_DELETES))
+            continue;
+        OX_CLEANUP(ox_free_ptr)
+        char *text = ox_asprintf("this does not apply to Kafka topics whose default retention allows a longer time or a "
+                                 "larger size, such as %s; set their retention.ms and retention.bytes with kafka-configs.sh",
+                                 t->name);
+        admin_warn(r, text);
+        return;
+    }
+}
+
 static bool ns_policy_change(struct admin_node *n)
 {
     const struct ns_policy *p = ns_policy_of(n->request);
@@ -204,6 +236,8 @@ static bool ns_policy_change(struct admin_node *n)
     if (!value)
         return false;
     ns_policy_put(p, n->request, n->value, value);
+    if (p->shape == &policy_retention)
+        ns_retention_check(n->request, n->value);
     return true;
 }
 

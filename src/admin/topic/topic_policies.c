@@ -5,6 +5,8 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/warning.h"
+#include "admin/topic/topic_rules.h"
 #include "gen/rest_routes.h"
 
 enum tp_layout {
@@ -42,6 +44,11 @@ TP_NUMBER(in_force_consumers, p->max_consumers)
 TP_NUMBER(in_force_unacked_consumer, p->max_unacked_per_consumer)
 TP_NUMBER(in_force_unacked_subscription, p->max_unacked_per_subscription)
 TP_NUMBER(in_force_compaction, p->compaction_threshold)
+
+static json_t *in_force_message_size(const struct ox_policies *p, const struct ox_shard *sh)
+{
+    return json_integer(p->message_bytes_max ? p->message_bytes_max : sh->config.message_bytes_max);
+}
 
 static json_t *in_force_dedup(const struct ox_policies *p, const struct ox_shard *sh)
 {
@@ -191,7 +198,7 @@ static const struct tp_policy tp_policies[] = {
     {"maxConsumers", "POST", "maxConsumerPerTopic", &policy_count, TP_PLAIN, false, in_force_consumers, NULL, false, NULL},
     {"maxProducers", "POST", "maxProducerPerTopic", &policy_count, TP_PLAIN, false, in_force_producers, NULL, false, NULL},
     {"maxSubscriptionsPerTopic", "POST", "maxSubscriptionsPerTopic", &policy_count, TP_PLAIN, true, NULL, NULL, false, NULL},
-    {"maxMessageSize", "POST", "maxMessageSize", &policy_count, TP_PLAIN, true, NULL, NULL, false, NULL},
+    {"maxMessageSize", "POST", "maxMessageSize", &policy_count, TP_PLAIN, true, in_force_message_size, NULL, false, NULL},
     {"maxUnackedMessagesOnConsumer", "POST", "maxUnackedMessagesOnConsumer", &policy_count, TP_PLAIN, false,
      in_force_unacked_consumer, NULL, false, NULL},
     {"maxUnackedMessagesOnSubscription", "POST", "maxUnackedMessagesOnSubscription", &policy_count, TP_PLAIN, false,
@@ -235,6 +242,9 @@ struct tp_call {
     struct ox_partitions_get look;
     struct ox_topic_name shadow; // TP_SHADOWS: the one that is looked for
     size_t shadows;              // TP_SHADOWS: those that have been looked for
+    const struct admin_rule *rule; // NULL unless Kafka's configs may have a say
+    struct ox_rule_configs_get kafka;
+    bool changed; // the policy has been set or removed
     union {
         struct ox_topic_policies_get get;
         struct ox_topic_policies_update update;
@@ -334,6 +344,7 @@ static enum ox_err tp_change(struct ox_topic_policies_update *u, json_t *policie
 static ox_step tp_read(struct ox_seq *s);
 static ox_step tp_write(struct ox_seq *s);
 static ox_step tp_shadows(struct ox_seq *s);
+static ox_step tp_weigh(struct ox_seq *s);
 
 static ox_step tp_shadow_missing(struct tp_call *c, const char *name)
 {
@@ -371,7 +382,7 @@ static ox_step tp_found(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     if (strcmp(c->request->route->method, "GET") == 0)
-        return OX_GOTO(s, tp_read);
+        return c->rule && admin_query_true(c->request, "applied") ? OX_GOTO(s, tp_weigh) : OX_GOTO(s, tp_read);
     return c->policy && c->policy->layout == TP_SHADOWS ? OX_GOTO(s, tp_shadows) : OX_GOTO(s, tp_write);
 }
 
@@ -436,6 +447,50 @@ static ox_step tp_read(struct ox_seq *s)
     return OX_THEN(s, tp_got);
 }
 
+// ---- what is in force once Kafka's configs count too: for the answer, or for the headers after a change
+
+static ox_step tp_weighed(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    struct admin_request *r = c->request;
+    if (s->err && !c->changed)
+        return OX_FINISH(s, s->err);
+    if (s->err) {
+        admin_warn(r, "the topic's Kafka configs could not be read and may overrule this; check with applied=true");
+    } else if (c->kafka.configs.used) {
+        struct ox_rules rules = ox_rules_of(&c->kafka.configs, &c->get.applied, &r->admin->shard->config);
+        json_decref(c->get.own);
+        if (c->value)
+            c->rule->check(r, &rules, &c->get.applied, c->kafka.mirrored);
+        else if (c->changed)
+            json_decref(c->rule->show(r, &rules, &c->get.applied));
+        else
+            tp_answer(c, c->rule->show(r, &rules, &c->get.applied));
+    }
+    if (c->changed)
+        admin_empty(r, HTTP_NO_CONTENT);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step tp_weigh_policies(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (s->err || !c->kafka.configs.used)
+        return s->err || c->changed ? tp_weighed(s) : OX_GOTO(s, tp_read);
+    c->get = (struct ox_topic_policies_get){0};
+    ox_seq_bind(s, &c->get.op, "topic.policies.weigh");
+    ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
+    return OX_WAIT(s, tp_weighed);
+}
+
+static ox_step tp_weigh(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    ox_seq_bind(s, &c->kafka.op, "topic.configs.get");
+    ox_rule_configs_get(c->request->admin->shard, &c->kafka, &c->request->topic);
+    return OX_WAIT(s, tp_weigh_policies);
+}
+
 // ---- setting and removing
 
 static ox_step tp_updated(struct ox_seq *s)
@@ -443,6 +498,9 @@ static ox_step tp_updated(struct ox_seq *s)
     struct tp_call *c = tp_of(s);
     if (s->err && !c->update.stored)
         return OX_FINISH(s, s->err);
+    c->changed = true;
+    if (!s->err && c->rule)
+        return OX_GOTO(s, tp_weigh);
     if (s->err)
         admin_unconfirmed(c->request, c->update.peers.broker, s->err);
     else
@@ -552,6 +610,7 @@ static void tp_begin(struct admin_request *r, const struct tp_policy *p)
     struct tp_call *c = ox_malloc(sizeof *c);
     c->request = r;
     c->policy = p;
+    c->rule = admin_rule_find(&r->topic, p ? p->name : "retention");
     c->value = value;
     c->subscription = admin_dup_subscription(r);
     ox_seq_start(&c->seq, r->admin->shard->loop, "admin.topic.policies", tp_find, tp_done);

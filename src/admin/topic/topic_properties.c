@@ -5,8 +5,9 @@
 #include "admin/rest/node.h"
 #include "admin/topic/topic_properties.h"
 #include "base/limits.h"
+#include "broker/format/partitions_node.h"
 #include "gen/rest_routes.h"
-#include "kafka/log/partition.h"
+#include "kafka/log/rules/stored.h"
 
 // Properties of the log that are not the user's.
 static bool property_is_ours(const char *name)
@@ -31,6 +32,7 @@ static ox_step show_run(struct admin_each *e)
 static void whole_read(struct admin_node *n)
 {
     json_t *properties = json_object_get(n->value, "properties");
+    json_object_del(properties, OX_CONFIGS_PROPERTY);
     admin_json(n->request, HTTP_OK, json_is_object(properties) ? json_incref(properties) : json_object());
 }
 
@@ -63,7 +65,7 @@ static bool set_again(struct admin_each *e)
 static bool whole_may_edit(struct admin_node *n, const char *key)
 {
     bool of_kafka = json_object_get(json_object_get(n->value, "properties"), OX_PARTITION_ID_PROPERTY);
-    bool reserved = of_kafka ? strncmp(key, OX_PARTITION_CONFIG_PREFIX, strlen(OX_PARTITION_CONFIG_PREFIX)) == 0
+    bool reserved = of_kafka ? strncmp(key, OX_CONFIG_PREFIX, strlen(OX_CONFIG_PREFIX)) == 0
                              : strcmp(key, OX_PARTITION_ID_PROPERTY) == 0;
     if (reserved)
         admin_fail(n->request, HTTP_BAD_REQUEST,

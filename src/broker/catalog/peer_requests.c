@@ -6,6 +6,7 @@
 #include "base/encoding/json.h"
 #include "base/mem.h"
 #include "broker/catalog/namespace_admin.h"
+#include "broker/core/extension.h"
 #include "broker/policy/replica.h"
 #include "broker/policy/rewrite.h"
 #include "broker/policy/topic_logs.h"
@@ -219,6 +220,10 @@ void ox_peer_serve(struct ox_shard *sh, struct ox_peer_request *request, const c
     ox_op_begin(&request->op);
     if (sh->mirror_service && strcmp(name, sh->mirror_service->name) == 0) {
         sh->mirror_service->serve(sh->mirror_context, request, args);
+        return;
+    }
+    if (sh->extension && strcmp(name, sh->extension->service->name) == 0) {
+        sh->extension->service->serve(sh, request, args);
         return;
     }
     struct serve *v = ox_malloc(sizeof *v);

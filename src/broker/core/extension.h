@@ -8,6 +8,7 @@
 #include "broker/format/entry.h"
 #include "broker/model/topic_name.h"
 
+struct ox_peer_service;
 struct ox_shard;
 
 // No member may be NULL.
@@ -17,6 +18,7 @@ struct ox_log_extension {
     void (*fini)(struct ox_shard *sh);    // from ox_shard_fini
     // The preload has found a topic that is not loaded and whose log has an observer. The name is borrowed.
     void (*load_later)(struct ox_shard *sh, const struct ox_topic_name *name);
+    const struct ox_peer_service *service; // for other brokers (peer.h); its context is the shard
 };
 
 #endif

@@ -65,6 +65,7 @@ struct topic_producer_part {
     struct ox_dedup *dedup;         // NULL if deduplication was never on
     struct ox_resend *resend;       // the entries that a reconnecting producer may resend, or NULL
     enum ox_quota_state quota_exceeded;
+    uint32_t bytes_max;  // of a message, in place of the policy; 0: the policy applies
     bool is_backlog_old; // the backlog exceeds its time quota; the periodic check sets it
     bool looks;          // a policy needs the metadata of each send
     bool terminating;    // sends are dropped, because their producers are about to be closed

@@ -12,6 +12,7 @@ void ox_broker_config_init(struct ox_broker_config *c)
         .web_url = "http://127.0.0.1:8080",
         .metadata_url = "memory:",
         .message_bytes_max = OX_MESSAGE_BYTES_MAX,
+        .kafka_batch_bytes_max = OX_KAFKA_BATCH_BYTES_MAX,
         .bundles = 4,
         .auto_topic_creation = true,
         .default_partitions = 1,

@@ -14,6 +14,8 @@ struct ox_broker_config {
     bool keep_client_url;            // lookups tell clients to stay on the address that they connected to
     const char *metadata_url;        // metadataStoreUrl; what tools are told
     uint32_t message_bytes_max;      // maxMessageSize 5 MiB
+    uint32_t kafka_batch_bytes_max;  // kafkaMessageMaxBytes
+    int64_t kafka_retention_ms;      // kafkaLogRetentionMs; 0 has no effect
     uint32_t bundles;                // defaultNumberOfNamespaceBundles 4
     bool auto_topic_creation;        // allowAutoTopicCreation true
     bool auto_topic_partitioned;     // allowAutoTopicCreationType non-partitioned

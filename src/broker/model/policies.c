@@ -88,8 +88,10 @@ static void read_scaled(const json_t *object, const char *key, int64_t unit, int
         *value = scaled(v, unit);
 }
 
-static void read_retention(const json_t *r, struct ox_policies *p)
+static void read_retention(const json_t *r, enum ox_policy_level level, struct ox_policies *p)
 {
+    if (json_is_object(r))
+        p->retention_level = level;
     read_scaled(r, "retentionTimeInMinutes", 60000, &p->retention_ms);
     read_scaled(r, "retentionSizeInMB", MIB, &p->retention_bytes);
 }
@@ -250,7 +252,7 @@ void ox_policies_apply_namespace(struct ox_policies *p, const json_t *ns, const 
 {
     int64_t minutes;
     read_amount(ns, "message_ttl_in_seconds", &p->ttl_s);
-    read_retention(json_object_get(ns, "retention_policies"), p);
+    read_retention(json_object_get(ns, "retention_policies"), OX_LEVEL_NAMESPACE, p);
     read_quotas(json_object_get(ns, "backlog_quota_map"), p);
     read_persistence(json_object_get(ns, "persistence"), p);
     namespace_limits(p, ns);
@@ -343,7 +345,7 @@ static void topic_limits(struct ox_policies *p, const json_t *topic)
 void ox_policies_apply_topic(struct ox_policies *p, const json_t *topic)
 {
     read_amount(topic, "messageTTLInSeconds", &p->ttl_s);
-    read_retention(json_object_get(topic, "retentionPolicies"), p);
+    read_retention(json_object_get(topic, "retentionPolicies"), OX_LEVEL_TOPIC, p);
     read_quotas(json_object_get(topic, "backLogQuotaMap"), p);
     read_persistence(json_object_get(topic, "persistence"), p);
     topic_limits(p, topic);

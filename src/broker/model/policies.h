@@ -24,6 +24,8 @@ enum ox_inactive_mode {
     OX_INACTIVE_CAUGHT_UP
 }; // delete_when_no_subscriptions, delete_when_subscriptions_caught_up
 
+enum ox_policy_level { OX_LEVEL_BROKER, OX_LEVEL_NAMESPACE, OX_LEVEL_TOPIC };
+
 #define OX_SUBSCRIPTION_TYPES_ALL 0xfu // bits (1 << enum ox_sub_type)
 
 // A rate; 0 or less = without limit.
@@ -37,6 +39,7 @@ struct ox_rate_limit {
 struct ox_policies {
     int64_t ttl_s;                         // message_ttl_in_seconds, ttlDurationDefaultInSeconds
     int64_t retention_ms, retention_bytes; // retention_policies; -1 = without limit, 0 = none
+    enum ox_policy_level retention_level;  // where those two were set
     int64_t quota_bytes, quota_s; // backlog_quota_map destination_storage, message_age; -1 = none; of the age 0 too
     enum ox_quota_policy quota_bytes_policy, quota_s_policy;
     uint32_t max_producers, max_consumers, max_consumers_per_subscription, max_subscriptions;

@@ -151,10 +151,16 @@ static void producers_follow_dedup(struct ox_topic *t, struct ox_op *op)
         producer_join_dedup(producer);
 }
 
-void producers_policies(struct ox_topic *t)
+void ox_producers_limit_size(struct ox_topic *t, uint32_t bytes_max)
 {
     const struct ox_policies *p = &t->policies;
-    t->producer.looks = p->encryption_required || p->delayed_max_ms || p->message_bytes_max;
+    t->producer.bytes_max = bytes_max;
+    t->producer.looks = p->encryption_required || p->delayed_max_ms || p->message_bytes_max || bytes_max;
+}
+
+void producers_policies(struct ox_topic *t)
+{
+    ox_producers_limit_size(t, t->producer.bytes_max);
     limits_follow(t);
     if (t->ml && t->state == OX_TOPIC_OPEN)
         producers_follow_dedup(t, NULL);

@@ -145,6 +145,8 @@ static inline bool ox_producer_looks(const struct ox_producer *p, bool chunk)
 {
     return chunk || p->topic->producer.looks || p->dedup || p->replicator;
 }
+// Sets the size limit of a topic's messages, in place of its policy maxMessageSize. With 0 the policy applies again.
+void ox_producers_limit_size(struct ox_topic *t, uint32_t bytes_max);
 // Stores a message; the outcome comes as a receipt. Returns false if the owner should stop sending for this producer until `unblocked` (this message is taken all the same).
 bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send);
 // A receipt that stores nothing: keeps its place among those of earlier sends. For sends that the front door refuses (checksum, size).

@@ -216,9 +216,10 @@ static enum ox_err publish_check(const struct ox_producer *p, const struct ox_se
     const struct ox_topic *t = p->topic;
     const struct ox_message_meta *m = send->meta;
     const struct ox_policies *policy = &t->policies;
-    *ret_why = "the message is larger than the topic's policy allows";
-    if (policy->message_bytes_max && !m->is_chunk &&
-        topic_exceeds(t, "maxMessageSize", send->entry.len, policy->message_bytes_max))
+    uint32_t bytes_max = t->producer.bytes_max ? t->producer.bytes_max : policy->message_bytes_max;
+    *ret_why = t->producer.bytes_max ? "the message is larger than the topic's max.message.bytes allows"
+                                     : "the message is larger than the topic's policy allows";
+    if (bytes_max && !m->is_chunk && topic_exceeds(t, "maxMessageSize", send->entry.len, bytes_max))
         return OX_E_TOO_BIG;
     *ret_why = NULL;
     if (policy->encryption_required && !m->is_encrypted)

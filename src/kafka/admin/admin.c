@@ -87,3 +87,43 @@ ox_step kafka_admin_refresh(struct ox_seq *s)
     struct topic_job *job = ox_kafka_each_state(s);
     return s->err ? OX_FINISH(s, s->err) : admin_read(job, admin_refreshed);
 }
+
+static void admin_release_policies(struct ox_kafka_each *each)
+{
+    struct topic_job *job = CONTAINER_OF(each, struct topic_job, each);
+    if (job->policies.scope)
+        scope_put(job->policies.scope);
+}
+
+ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next)
+{
+    if (job->has_policies)
+        return OX_GOTO(&job->each.seq, next);
+    job->has_policies = true;
+    job->each.release = admin_release_policies;
+    ox_seq_bind(&job->each.seq, &job->policies.op, "kafka.policies");
+    scope_get(job->each.r->server->shard, &job->policies, OX_KAFKA_NAMESPACE);
+    return OX_WAIT(&job->each.seq, next);
+}
+
+struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic, const struct ox_rule_configs *configs)
+{
+    struct policy_scope *scope = job->policies.scope;
+    OX_ASSERT(scope);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, topic);
+    struct ox_policies policies = *scope_base(scope);
+    scope_apply(scope, name.full, &policies);
+    return ox_rules_of(configs, &policies, &scope->shard->config);
+}
+
+int8_t kafka_admin_source(const struct ox_rule *rule)
+{
+    static const int8_t sources[] = {
+        [OX_RULE_BUILT_IN] = SOURCE_DEFAULT,      [OX_RULE_INHERITED] = SOURCE_STATIC_BROKER,
+        [OX_RULE_SETTING] = SOURCE_STATIC_BROKER, [OX_RULE_NAMESPACE_POLICY] = SOURCE_CLUSTER,
+        [OX_RULE_TOPIC_POLICY] = SOURCE_CLUSTER,  [OX_RULE_TOPIC_CONFIG] = SOURCE_TOPIC,
+    };
+    return sources[rule->source];
+}

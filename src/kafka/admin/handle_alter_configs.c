@@ -60,6 +60,30 @@ static bool alteration_suits_mirror(struct alteration *a, const struct ox_kv *be
     return true;
 }
 
+// Refuses a value that the topic's Pulsar policy would overrule, since the protocol has no warnings.
+static bool alteration_suits_policies(struct alteration *a, const struct ox_kv *before)
+{
+    const struct ox_kafka_topic *topic = &a->configure.topic;
+    struct ox_rule_configs configs = ox_kafka_topic_preview(topic);
+    struct ox_rules rules = kafka_admin_rules(&a->job, a->job.name, &configs);
+    for (size_t i = 0; i < topic->configs.count; i++) {
+        const char *name = topic->configs.pairs[i].key, *was = ox_kv_find(before, name);
+        const struct ox_rule *rule = ox_rules_find_replacement(&rules, name);
+        bool changed = !was || strcmp(was, topic->configs.pairs[i].value) != 0;
+        if (!rule || rule->source != OX_RULE_TOPIC_POLICY || !changed || !ox_kafka_topic_overrides(topic, name))
+            continue;
+        const char *policy = rule == &rules.batch_bytes ? "max-message-size" : "retention";
+        const char *why =
+            ox_kafka_printf(a->job.each.r,
+                            "%s would stay %lld because of the topic's Pulsar policy. Change that policy, "
+                            "or first run: oxbowctl topicPolicies remove-%s %s",
+                            name, (long long)rule->value, policy, a->job.name);
+        a->job.refusal = (struct verdict){OX_KAFKA_POLICY_VIOLATION, why};
+        return false;
+    }
+    return true;
+}
+
 static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct ox_kv *configs)
 {
     struct alteration *a = CONTAINER_OF(configure, struct alteration, configure);
@@ -83,30 +107,45 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
                                       edit->value, &why);
     }
     if (valid && ox_kafka_configs_check(configs, &why))
-        return alteration_suits_mirror(a, &before, configs) && !a->request.validate_only;
+        return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a, &before) &&
+               !a->request.validate_only;
     a->job.refusal = (struct verdict){OX_KAFKA_INVALID_CONFIG, ox_kafka_strdup(a->job.each.r, why.data)};
     return false;
 }
 
 static ox_step alteration_finish(struct ox_seq *s)
 {
+    struct alteration *a = ox_kafka_each_state(s);
+    struct ox_kafka_request *r = a->job.each.r;
+    const char *broker = a->configure.owner.broker;
+    if (s->err && a->configure.stored)
+        return kafka_admin_refuse(&a->job, OX_KAFKA_REQUEST_TIMED_OUT,
+                                  ox_kafka_printf(r, "The change is stored, but not yet in force on %s: %s. Repeat it.",
+                                                  *broker ? broker : "every broker", ox_err_text(s->err)));
+    if (s->err == OX_E_UNSUPPORTED && *broker)
+        return kafka_admin_refuse(
+            &a->job, OX_KAFKA_POLICY_VIOLATION,
+            ox_kafka_printf(r,
+                            "The broker %s serves this topic, and is too old to enforce the configs "
+                            "of a topic that was created through Pulsar. Upgrade it, and try again.",
+                            broker));
     return OX_FINISH(s, s->err == OX_E_CANCELED ? OX_OK : s->err);
 }
 
 static ox_step alteration_write(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(a->job.each.r->server, a->job.name);
-    if (s->err)
-        return OX_FINISH(s, s->err);
-    if (topic && !topic->native)
-        return kafka_admin_refuse(&a->job, OX_KAFKA_POLICY_VIOLATION,
-                                  "This topic was created through Pulsar and follows its Pulsar policies. "
-                                  "Change them with oxbowctl topicPolicies.");
-    a->configure = (struct ox_kafka_topic_configure){.name = a->job.name, .edit = alteration_edit};
+    if (a->job.policies.op.err)
+        return OX_FINISH(s, a->job.policies.op.err);
+    a->configure = (struct ox_kafka_topic_configure){.name = a->job.name, .any = true, .edit = alteration_edit};
     ox_seq_bind(s, &a->configure.op, "kafka.topic.configure");
     ox_kafka_topic_configure(a->job.each.r->server, &a->configure);
     return OX_WAIT(s, alteration_finish);
+}
+
+static ox_step alteration_read_policies(struct ox_seq *s)
+{
+    return s->err ? OX_FINISH(s, s->err) : kafka_admin_read_policies(ox_kafka_each_state(s), alteration_write);
 }
 
 static ox_step alteration_begin(struct ox_seq *s)
@@ -121,7 +160,7 @@ static ox_step alteration_begin(struct ox_seq *s)
             "Only topic configs can be changed here. Change broker settings in oxbowd.conf or with oxbowctl brokers.";
     if (wrong)
         return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong);
-    return kafka_admin_begin(&a->job, a->resource->resource_name, a->duplicate[a->job.each.at], alteration_write);
+    return kafka_admin_begin(&a->job, a->resource->resource_name, a->duplicate[a->job.each.at], alteration_read_policies);
 }
 
 static void alteration_end(struct ox_kafka_each *each, enum ox_err err)

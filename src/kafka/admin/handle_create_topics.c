@@ -168,7 +168,7 @@ static ox_step creation_check(struct ox_seq *s)
     return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_claim);
 }
 
-static ox_step creation_begin(struct ox_seq *s)
+static ox_step creation_read(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
     const struct oxk_create_topics_request *request = c->job.each.r->body;
@@ -179,9 +179,37 @@ static ox_step creation_begin(struct ox_seq *s)
     return kafka_admin_begin(&c->job, c->topic->name, c->duplicate[c->job.each.at], creation_check);
 }
 
-static void creation_describe(struct ox_kafka_request *r, const struct ox_kafka_topic_create *create,
-                              struct oxk_create_topics_response_topic *result)
+// A new topic has no Pulsar policies of its own.
+static ox_step creation_begin(struct ox_seq *s)
 {
+    struct creation *c = ox_kafka_each_state(s);
+    c->job.policies.system = true;
+    return kafka_admin_read_policies(&c->job, creation_read);
+}
+
+static void creation_describe_rules(const struct creation *c, struct oxk_create_topics_response_topic *result)
+{
+    struct ox_kafka_request *r = c->job.each.r;
+    struct ox_kafka_topic topic = {.name = c->create.name, .native = true};
+    ox_kv_copy(&topic.configs, &c->create.configs);
+    ox_kafka_defaults_inherit(&r->server->settings, &topic);
+    struct ox_rule_configs configs = ox_kafka_topic_preview(&topic);
+    struct ox_rules rules = kafka_admin_rules(&c->job, topic.name, &configs);
+    ox_kv_fini(&topic.configs);
+    ox_kv_fini(&topic.inherited);
+    for (size_t i = 0; i < OX_KAFKA_CONFIGS; i++) {
+        const struct ox_rule *rule = ox_rules_find_replacement(&rules, result->configs[i].name);
+        if (rule)
+            result->configs[i].value = ox_kafka_printf(r, "%lld", (long long)rule->value);
+        if (rule && result->configs[i].config_source != SOURCE_TOPIC)
+            result->configs[i].config_source = kafka_admin_source(rule);
+    }
+}
+
+static void creation_describe(const struct creation *c, struct oxk_create_topics_response_topic *result)
+{
+    struct ox_kafka_request *r = c->job.each.r;
+    const struct ox_kafka_topic_create *create = &c->create;
     result->topic_id = create->id;
     if (!ox_kafka_may(r, OX_ACL_DESCRIBE_CONFIGS, OX_ACL_TOPIC, create->name)) {
         result->topic_config_error_code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
@@ -196,6 +224,8 @@ static void creation_describe(struct ox_kafka_request *r, const struct ox_kafka_
         result->configs[i].value = value ? value : ox_kafka_configs[i].default_value;
         result->configs[i].config_source = (int8_t)(own ? SOURCE_TOPIC : value ? SOURCE_STATIC_BROKER : SOURCE_DEFAULT);
     }
+    if (c->job.policies.scope)
+        creation_describe_rules(c, result);
 }
 
 static void creation_end(struct ox_kafka_each *each, enum ox_err err)
@@ -206,7 +236,7 @@ static void creation_end(struct ox_kafka_each *each, enum ox_err err)
     result->name = c->topic->name;
     kafka_admin_end(&c->job, err, &result->error_code, &result->error_message);
     if (!result->error_code)
-        creation_describe(each->r, &c->create, result);
+        creation_describe(c, result);
     ox_kv_fini(&c->create.configs);
 }
 

@@ -4,6 +4,7 @@
 #include "base/sets/search.h"
 #include "client/credentials.h"
 #include "kafka/admin/handlers.h"
+#include "kafka/log/rules/stored.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 
@@ -11,9 +12,11 @@
 #define RESPONSE_BYTES_MAX (128u << 20) // in memory: about 40,000 topics
 
 struct description {
-    struct ox_kafka_each each;
+    struct topic_job job;
     const struct oxk_describe_configs_request_resource *resource;
     struct oxk_describe_configs_response_result *result;
+    struct ox_topic_name name;         // while `stored` is read
+    struct ox_rule_configs_get stored; // of a topic that is not managed
 };
 
 static bool description_wants(const struct description *d, const char *name)
@@ -22,8 +25,10 @@ static bool description_wants(const struct description *d, const char *name)
     return count == 0 || ox_strings_have(d->resource->configuration_keys, count, name);
 }
 
-// The values of a config, in order of precedence. Either may be NULL.
+// The values of a config, in order of precedence. Each may be NULL.
 struct config_values {
+    const struct ox_rule *replacement;
+    int8_t replacement_source;
     const char *of_topic, *of_broker;
 };
 
@@ -37,7 +42,7 @@ static void synonym_add(struct ox_kafka_request *r, struct oxk_describe_configs_
 static void description_add(struct description *d, const struct ox_kafka_config *config, struct config_values values,
                             bool read_only)
 {
-    struct ox_kafka_request *r = d->each.r;
+    struct ox_kafka_request *r = d->job.each.r;
     const struct oxk_describe_configs_request *request = r->body;
     const char *name = d->resource->resource_type == RESOURCE_TOPIC ? config->name : config->broker_name;
     if (!name || !description_wants(d, name))
@@ -49,10 +54,17 @@ static void description_add(struct description *d, const struct ox_kafka_config 
     out->read_only = read_only;
     out->config_source = (int8_t)(of_topic ? SOURCE_TOPIC : of_broker ? SOURCE_STATIC_BROKER : SOURCE_DEFAULT);
     out->config_type = (int8_t)config->type;
+    if (values.replacement) {
+        out->value = ox_kafka_printf(r, "%" PRId64, values.replacement->value);
+        if (!of_topic) // tools remove only a config that is reported as the topic's
+            out->config_source = values.replacement_source;
+    }
     if (request->include_documentation)
         out->documentation = config->help ? config->help : "Accepted for compatibility. It has no effect in Oxbow.";
     if (!request->include_synonyms)
         return;
+    if (values.replacement)
+        synonym_add(r, out, ox_rule_origin(values.replacement), out->value, values.replacement_source);
     synonym_add(r, out, name, of_topic, SOURCE_TOPIC);
     synonym_add(r, out, config->broker_name, of_broker, SOURCE_STATIC_BROKER);
     synonym_add(r, out, config->broker_name, config->default_value, SOURCE_DEFAULT);
@@ -70,13 +82,13 @@ static void description_add_setting(struct description *d, const char *name, enu
 {
     const char *text = value ? "true" : "false";
     if (type != OX_KAFKA_CONFIG_BOOLEAN)
-        text = ox_kafka_printf(d->each.r, "%" PRId64, value);
+        text = ox_kafka_printf(d->job.each.r, "%" PRId64, value);
     description_add_text(d, name, type, text, help);
 }
 
 static void description_add_listeners(struct description *d)
 {
-    const struct ox_kafka *k = d->each.r->server;
+    const struct ox_kafka *k = d->job.each.r->server;
     const struct ox_kafka_listeners *all = &k->listeners;
     struct ox_str bound = {0}, protocols = {0};
     for (const struct ox_kafka_listener *l = all->items; l < all->items + all->count; l++) {
@@ -101,9 +113,9 @@ static void description_add_listeners(struct description *d)
 // The settings that clients and tools look for, under Kafka's names.
 static void description_add_broker(struct description *d)
 {
-    const struct ox_kafka *k = d->each.r->server;
+    const struct ox_kafka *k = d->job.each.r->server;
     const enum ox_kafka_config_type boolean = OX_KAFKA_CONFIG_BOOLEAN, number = OX_KAFKA_CONFIG_INT;
-    d->result->configs = ox_kafka_alloc(d->each.r, OX_KAFKA_CONFIGS + BROKER_SETTINGS_MAX, sizeof *d->result->configs);
+    d->result->configs = ox_kafka_alloc(d->job.each.r, OX_KAFKA_CONFIGS + BROKER_SETTINGS_MAX, sizeof *d->result->configs);
     description_add_setting(d, "auto.create.topics.enable", boolean, k->shard->config.auto_topic_creation,
                             "Set by allowAutoTopicCreation.");
     description_add_setting(d, "broker.id", number, k->shard->owners.kafka_node_id, "Assigned by the cluster.");
@@ -120,16 +132,20 @@ static void description_add_broker(struct description *d)
                             "Set by kafkaTransactionMaxTimeoutMs.");
     description_add_setting(d, "transactional.id.expiration.ms", number, k->settings.transaction_expiry_ms,
                             "Set by kafkaTransactionalIdExpirationMs.");
-    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++)
-        description_add(d, config,
-                        (struct config_values){.of_broker = ox_kafka_default_find(&k->settings, config->name)}, true);
+    uint32_t batch_bytes = OX_MIN(k->shard->config.kafka_batch_bytes_max, k->shard->config.message_bytes_max);
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
+        const char *value = ox_kafka_default_find(&k->settings, config->name);
+        if (strcmp(config->name, "max.message.bytes") == 0 && batch_bytes != OX_KAFKA_BATCH_BYTES_MAX)
+            value = ox_kafka_printf(d->job.each.r, "%u", batch_bytes);
+        description_add(d, config, (struct config_values){.of_broker = value}, true);
+    }
 }
 
 static ox_step description_finish(struct description *d, struct verdict verdict)
 {
     d->result->error_code = verdict.code;
     d->result->error_message = verdict.message;
-    return OX_FINISH(&d->each.seq, OX_OK);
+    return OX_FINISH(&d->job.each.seq, OX_OK);
 }
 
 // Below an override is the value that its removal would bring. Otherwise the broker's value is the inherited one.
@@ -139,33 +155,77 @@ static struct config_values description_values(const struct description *d, cons
     const char *value = ox_kv_find(&topic->configs, config);
     if (!ox_kafka_topic_overrides(topic, config))
         return (struct config_values){.of_broker = value};
-    return (struct config_values){value, ox_kafka_default_find(&d->each.r->server->settings, config)};
+    const char *fallback = topic->native ? ox_kafka_default_find(&d->job.each.r->server->settings, config) : NULL;
+    return (struct config_values){.of_topic = value, .of_broker = fallback};
+}
+
+// Until a topic is managed, Pulsar's retention is only a lower bound, because subscriptions keep more. Tools must not
+// copy it to another topic, so it is reported as a static setting, and not at all if it keeps nothing.
+static void description_add_topic(struct description *d, const struct ox_kafka_topic *topic,
+                                  const struct ox_rule_configs *configs)
+{
+    struct ox_rules rules = kafka_admin_rules(&d->job, topic->name, configs);
+    d->result->configs = ox_kafka_alloc(d->job.each.r, OX_KAFKA_CONFIGS, sizeof *d->result->configs);
+    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
+        bool lower_bound = !configs->managed && strstr(config->name, "retention.") == config->name;
+        if (lower_bound && (rules.retention_ms.value == 0 || rules.retention_bytes.value == 0))
+            continue;
+        struct config_values values = description_values(d, topic, config->name);
+        values.replacement = topic->internal ? NULL : ox_rules_find_replacement(&rules, config->name);
+        if (values.replacement)
+            values.replacement_source =
+                (int8_t)(lower_bound ? SOURCE_STATIC_BROKER : kafka_admin_source(values.replacement));
+        description_add(d, config, values, topic->internal);
+    }
 }
 
 static ox_step description_of_topic(struct ox_seq *s)
 {
     struct description *d = ox_kafka_each_state(s);
     const char *name = d->resource->resource_name;
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(d->each.r->server, name);
-    if (!topic)
-        return description_finish(d, kafka_admin_verdict(d->each.r, name, s->err ? s->err : OX_E_TOPIC_NOT_FOUND));
-    d->result->configs = ox_kafka_alloc(d->each.r, OX_KAFKA_CONFIGS, sizeof *d->result->configs);
-    for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++) {
-        // Kafka's default retention would be a false promise for a topic that follows Pulsar's policies.
-        if (topic->native || strstr(config->name, "retention.") != config->name)
-            description_add(d, config, description_values(d, topic, config->name), !topic->native || topic->internal);
-    }
-    return description_finish(d, (struct verdict){0});
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(d->job.each.r->server, name);
+    enum ox_err err = s->err ? s->err : topic ? d->job.policies.op.err : OX_E_TOPIC_NOT_FOUND;
+    if (!err)
+        description_add_topic(d, topic, topic->rules.managed ? &topic->rules : &d->stored.configs);
+    ox_topic_name_fini(&d->name);
+    return description_finish(d, kafka_admin_verdict(d->job.each.r, name, err));
+}
+
+// The catalog does not know whether Kafka clients have used a topic.
+static ox_step description_read_use(struct ox_seq *s)
+{
+    struct description *d = ox_kafka_each_state(s);
+    struct ox_kafka *k = d->job.each.r->server;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, d->resource->resource_name);
+    if (s->err || !topic || topic->rules.managed)
+        return description_of_topic(s);
+    ox_kafka_name_to_broker(&d->name, topic->name);
+    ox_seq_bind(s, &d->stored.op, "kafka.topic.use");
+    ox_rule_configs_get(k->shard, &d->stored, &d->name);
+    return OX_WAIT(s, description_of_topic);
+}
+
+static ox_step description_read_topic(struct ox_seq *s)
+{
+    struct description *d = ox_kafka_each_state(s);
+    struct ox_kafka *k = d->job.each.r->server;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, d->resource->resource_name);
+    if (topic && topic->partitioned)
+        return OX_GOTO(s, description_read_use);
+    ox_seq_bind(s, &d->job.each.op, "kafka.topic.read");
+    ox_kafka_topic_read(k, &d->job.each.op, d->resource->resource_name);
+    return OX_WAIT(s, description_read_use);
 }
 
 // The empty name asks for the cluster's dynamic defaults, of which there are none.
 static ox_step description_of_broker(struct description *d)
 {
     const char *name = d->resource->resource_name;
-    const char *own = ox_kafka_printf(d->each.r, "%d", d->each.r->server->shard->owners.kafka_node_id);
+    const char *own = ox_kafka_printf(d->job.each.r, "%d", d->job.each.r->server->shard->owners.kafka_node_id);
     if (*name && strcmp(name, own) != 0)
-        return description_finish(d, (struct verdict){OX_KAFKA_INVALID_REQUEST,
-                                                      ox_kafka_printf(d->each.r, "This is broker %s, not '%s'.", own, name)});
+        return description_finish(
+            d, (struct verdict){OX_KAFKA_INVALID_REQUEST,
+                                ox_kafka_printf(d->job.each.r, "This is broker %s, not '%s'.", own, name)});
     if (*name)
         description_add_broker(d);
     return description_finish(d, (struct verdict){0});
@@ -174,10 +234,10 @@ static ox_step description_of_broker(struct description *d)
 static ox_step description_begin(struct ox_seq *s)
 {
     struct description *d = ox_kafka_each_state(s);
-    struct ox_kafka_request *r = d->each.r;
+    struct ox_kafka_request *r = d->job.each.r;
     const struct oxk_describe_configs_request *request = r->body;
     struct oxk_describe_configs_response *response = r->response;
-    d->resource = &request->resources[d->each.at];
+    d->resource = &request->resources[d->job.each.at];
     d->result = OX_KAFKA_APPEND(&r->arena, response, results);
     d->result->resource_type = d->resource->resource_type;
     d->result->resource_name = d->resource->resource_name;
@@ -192,11 +252,7 @@ static ox_step description_begin(struct ox_seq *s)
     if (d->resource->resource_type != RESOURCE_TOPIC)
         return description_finish(d,
                                   (struct verdict){OX_KAFKA_INVALID_REQUEST, "Only topics and brokers have configs."});
-    if (ox_kafka_topic_find(r->server, d->resource->resource_name))
-        return OX_GOTO(s, description_of_topic);
-    ox_seq_bind(s, &d->each.op, "kafka.topic.read");
-    ox_kafka_topic_read(r->server, &d->each.op, d->resource->resource_name);
-    return OX_WAIT(s, description_of_topic);
+    return kafka_admin_read_policies(&d->job, description_read_topic);
 }
 
 void kafka_handle_describe_configs(struct ox_kafka_request *r)

@@ -2,13 +2,14 @@
 #ifndef KAFKA_ADMIN_HANDLERS_H
 #define KAFKA_ADMIN_HANDLERS_H
 
+#include "broker/core/policy_scope.h"
 #include "kafka/security/permit.h"
 #include "kafka/server/each.h"
 #include "kafka/topics/catalog.h"
 
 // The numbers of the config APIs.
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
-enum { SOURCE_TOPIC = 1, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5 };
+enum { SOURCE_TOPIC = 1, SOURCE_CLUSTER = 3, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5 };
 
 // The result for one item of a request.
 struct verdict {
@@ -19,12 +20,21 @@ struct verdict {
 // The verdict for the outcome of an operation on a topic.
 struct verdict kafka_admin_verdict(struct ox_kafka_request *r, const char *topic, enum ox_err err);
 
-// The first member of the state of a request that changes topics.
+// The first member of the state of a request that describes or changes topics.
 struct topic_job {
     struct ox_kafka_each each;
     const char *name;       // of the current topic
     struct verdict refusal; // of the current topic; it overrules the outcome of the sequence
+    // Pulsar's policies. With `system`, which a handler may set, only the namespace's are read.
+    struct scope_get policies;
+    bool has_policies;
 };
+// Reads Pulsar's policies, once for the request, and runs `next`. If that has failed, job->policies.op.err is set.
+ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next);
+// The rules of a topic. The policies must have been read without an error.
+struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic, const struct ox_rule_configs *configs);
+// The source that the config APIs report for a rule. A policy is never SOURCE_TOPIC, which tools would write back.
+int8_t kafka_admin_source(const struct ox_rule *rule);
 // Ends the current topic's sequence with a refusal.
 ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message);
 // Refuses a topic that is internal, that the request names twice or that the client may not change.

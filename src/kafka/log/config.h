@@ -4,15 +4,15 @@
 
 #include "broker/core/topic.h"
 #include "kafka/log/mirrored.h"
+#include "kafka/log/rules/stored.h"
 
 struct log_config {
-    bool managed;                          // Kafka created the topic
-    bool deletes, compacts;                // cleanup.policy
-    bool append_time;                      // message.timestamp.type
-    int codec;                             // compression.type, as in struct ox_krules
-    int64_t retention_ms, retention_bytes; // negative: no limit
+    struct ox_rule_configs rules; // what ox_rules_of weighs against the policies
+    bool stored;                  // the topic has configs, if only an id
+    bool deletes, compacts;       // cleanup.policy
+    bool append_time;             // message.timestamp.type
+    int codec;                    // compression.type, as in struct ox_krules
     int64_t segment_ms, segment_bytes;
-    int64_t message_bytes_max;
     int64_t before_ms_max, after_ms_max; // how far a timestamp may be from the broker's clock
     int64_t delete_retention_ms, lag_ms_min, lag_ms_max;
     double dirty_ratio_min;
@@ -21,5 +21,7 @@ struct log_config {
 
 // Reads a topic's configs into *ret. Errors: CORRUPT, those of the metadata store.
 void log_config_read(struct ox_topic *t, struct ox_op *op, struct log_config *ret, bool cached);
+// Serves ox_partition_configure.
+extern const struct ox_peer_service log_config_service;
 
 #endif

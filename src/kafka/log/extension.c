@@ -61,4 +61,5 @@ const struct ox_log_extension ox_kafka_log_extension = {
     .init = partition_feature_init,
     .fini = partition_feature_fini,
     .load_later = partition_load_later,
+    .service = &log_config_service,
 };

@@ -1,5 +1,7 @@
 // partition.c - a partition's life on its topic, and the questions that need no I/O.
 #include "broker/catalog/partitions.h"
+#include "broker/core/policy_scope.h"
+#include "broker/producer/producer.h"
 #include "kafka/log/partition_int.h"
 #include "mledger/checkpoint.h"
 
@@ -54,6 +56,7 @@ static struct partition *partition_new(struct ox_topic *t)
     p->observer.stored = writes_stored;
     p->observer.hides = partition_hides;
     p->observer.gap_added = partition_gap_added;
+    p->retention.ms = p->retention.bytes = -1;
     p->saved.last = p->cleaned.horizon = OX_POS_EARLIEST;
     log_state_init(&p->state);
     ox_list_init(&p->openers);
@@ -70,12 +73,32 @@ static struct partition *partition_new(struct ox_topic *t)
 
 // ---- configs
 
+struct ox_rules partition_rules(const struct partition *p)
+{
+    const struct ox_topic *t = p->pub.topic;
+    return ox_rules_of(&p->config.rules, &t->policies, &t->shard->config);
+}
+
+// Configs or policies that may have been lost could have asked for any retention.
+static void partition_follow_rules(struct partition *p)
+{
+    struct ox_topic *t = p->pub.topic;
+    struct ox_rules rules = partition_rules(p);
+    bool keep = scope_in_doubt(t) || (p->state.managed && !p->config.rules.managed);
+    p->retention.ms = keep ? -1 : rules.retention_ms.value;
+    p->retention.bytes = keep ? -1 : rules.retention_bytes.value;
+    ox_mledger_set_retention(t->ml, p->retention.ms, p->retention.bytes);
+    bool limited = rules.message_bytes.source == OX_RULE_TOPIC_CONFIG;
+    ox_producers_limit_size(t, limited ? (uint32_t)OX_MAX(rules.message_bytes.value, 1) : 0);
+}
+
 void partition_configured(struct partition *p)
 {
-    p->state.managed |= p->config.managed;
+    p->state.managed |= p->config.rules.managed;
     cleaner_attach(p);
     p->observer.owns_retention = p->state.managed;
     p->observer.mirrored = p->config.mirror.read_only;
+    partition_follow_rules(p);
 }
 
 // A read of the configs of a topic that may have no partition yet.
@@ -113,7 +136,7 @@ static void probe_read(struct ox_op *op)
     if (usable && p && t->ml->observer) {
         partition_configured(p);
         retention_check_soon(p);
-    } else if (usable && !p && probe->config.managed) {
+    } else if (usable && !p && probe->config.stored) {
         ox_op_init(op, op->loop, probe_end, "partition.recover");
         partition_recover(partition_new(t), op);
         return;
@@ -185,6 +208,15 @@ static void hook_load(struct ox_topic *t, struct ox_op *op)
     }
 }
 
+static void hook_policies_changed(struct ox_topic *t)
+{
+    struct partition *p = partition_of_topic(t);
+    if (!p || !t->ml || t->ml->observer != &p->observer || t->ml->unread)
+        return;
+    partition_follow_rules(p);
+    retention_check_soon(p);
+}
+
 static bool hook_in_use(const struct ox_topic *t)
 {
     const struct partition *p = partition_of_topic(t);
@@ -247,7 +279,8 @@ static void hook_checkpoint(struct ox_topic *t, struct ox_op *op)
         checkpoint_save(p, op);
 }
 
-static const struct ox_topic_hooks hooks = {.load = hook_load,
+static const struct ox_topic_hooks hooks = {.policies_changed = hook_policies_changed,
+                                            .load = hook_load,
                                             .load_unread = hook_load,
                                             .in_use = hook_in_use,
                                             .closing = hook_closing,

@@ -6,6 +6,7 @@
 #ifndef KAFKA_LOG_PARTITION_H
 #define KAFKA_LOG_PARTITION_H
 
+#include "broker/core/peer.h"
 #include "broker/core/topic.h"
 #include "broker/format/partitions_node.h"
 #include "wire/records/check.h"
@@ -32,11 +33,16 @@ struct ox_partition_get {
 // The name is copied. `create` is as in ox_topic_get.
 void ox_partition_get(struct ox_shard *sh, struct ox_partition_get *g, const struct ox_topic_name *name, bool create);
 
-// Each config is a property, prefix + name, in the node of a partitioned topic that has OX_PARTITION_ID_PROPERTY.
-#define OX_PARTITION_CONFIG_PREFIX "kafka."
 // Makes the loaded partitions of a topic read their configs again; appends wait for that. Without this call a change
 // takes effect within five minutes.
 void ox_partition_reconfigure(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t partitions);
+// For a topic that was created through Pulsar: makes the owner of a partition load it and enforce its configs. A topic
+// without partitions first gets `after` as its OX_CONFIGS_PROPERTY (rules/stored.h), if that is still `before`; both are
+// NULL for any other topic. All arguments are copied. The call has no result.
+// Errors: BAD_VERSION (the property has changed), UNSUPPORTED (the owner is too old), those of ox_partition_get and of
+// ox_peer_call_service.
+void ox_partition_configure(struct ox_shard *sh, struct ox_peer_call *call, const struct ox_topic_name *name,
+                            const char *before, const char *after);
 
 // ---- writing
 

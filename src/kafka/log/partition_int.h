@@ -32,12 +32,16 @@ struct partition {
     struct ox_ml_observer observer;
     struct log_state state;
     struct log_config config;
+    bool configuring;       // its configs are being written to the log's record
     bool ready;             // it is recovered, and the log has a snapshot
     struct ox_list openers; // operations that wait for that
     struct ox_list watches;
     uint64_t used_ns;              // when a client last used it; 0: never
     struct truncation *truncation; // that has closed the topic, or NULL
 
+    struct {
+        int64_t ms, bytes; // in force now; negative: no limit
+    } retention;
     struct {
         struct ox_list waiting; // of struct write: not yet handed to the log
         struct ox_list sent;    // of struct write: not yet acknowledged
@@ -135,6 +139,8 @@ struct partition_feature *partition_feature_of(const struct ox_shard *sh);
 struct ox_inflater *partition_inflater(const struct partition *p);
 // Brings the public offsets up to date with the state, and tells the watches.
 void partition_publish(struct partition *p);
+// What follows from the configs and the topic's policies.
+struct ox_rules partition_rules(const struct partition *p);
 // Call after p->config has changed.
 void partition_configured(struct partition *p);
 

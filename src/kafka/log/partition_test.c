@@ -1,5 +1,6 @@
 // partition_test.c - offsets, producer state, retention and compaction, case by case.
 #include "broker/compaction/compaction.h"
+#include "broker/core/policy_scope.h"
 #include "broker/core/restore_hold.h"
 #include "kafka/log/rig_test.h"
 #include "mledger/places.h"
@@ -12,6 +13,9 @@
 #define COMPACTED                                                                                           \
     NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0") \
         SET("delete.retention.ms", "60000")
+
+#define RETENTION(minutes, mib) \
+    "{\"retention_policies\":{\"retentionTimeInMinutes\":" #minutes ",\"retentionSizeInMB\":" #mib "}}"
 
 static void pass(struct world *w, uint64_t seconds)
 {
@@ -322,6 +326,7 @@ static void test_index_stays_small(void **state)
 static void test_pulsar_topic_is_indexed_at_first_use_and_keeps_its_policies(void **state)
 {
     WORLD(NULL);
+    rig_policies(&w.rig, RETENTION(0, 0));
     struct ox_topic *t = rig_topic(&w.rig, TOPIC);
     pulsar_send(&w.rig, t, "a b");
     pass(&w, 1);
@@ -493,10 +498,50 @@ static void test_inactivity_does_not_restart_the_offsets_of_a_pulsar_topic(void 
 static void test_properties_of_a_pulsar_topic_are_not_configs(void **state)
 {
     WORLD("\"kafka.retention.ms\":\"1\"");
-    rig_policies(&w.rig, "{\"retention_policies\":{\"retentionTimeInMinutes\":-1,\"retentionSizeInMB\":-1}}");
+    rig_policies(&w.rig, RETENTION(-1, -1));
     world_put(&w, NULL, "a");
     pass(&w, 700);
     assert_int_equal(w.p->start, 0);
+}
+
+static void test_pulsar_topic_that_kafka_uses_keeps_records_for_a_week(void **state)
+{
+    WORLD("");
+    world_put(&w, NULL, "a@1");
+    roll(&w);
+    rig_policies(&w.rig, "{\"max_producers_per_topic\":9}");
+    ox_sim_step_clock(w.rig.sim, INT64_C(167) * 3600000);
+    world_restart(&w, rig_crash);
+    world_put(&w, NULL, "b");
+    pass(&w, 600);
+    assert_string_equal(world_read(&w, 0), "0:a 1:b ");
+    pass(&w, 4200);
+    assert_int_equal(w.p->start, 1);
+}
+
+static void test_longer_pulsar_policy_holds_until_it_is_lowered(void **state)
+{
+    WORLD(NATIVE SET("retention.ms", "60000") SET("inherited.retention.ms", "60000"));
+    rig_policies(&w.rig, RETENTION(-1, -1));
+    world_put(&w, NULL, "a");
+    world_restart(&w, rig_crash);
+    pass(&w, 600);
+    assert_int_equal(w.p->start, 0);
+    rig_policies(&w.rig, RETENTION(5, -1));
+    pass(&w, 10);
+    assert_int_equal(w.p->start, 1);
+}
+
+static void test_retention_waits_while_the_policies_are_in_doubt(void **state)
+{
+    WORLD(NATIVE SET("retention.ms", "60000"));
+    world_put(&w, NULL, "a");
+    scope_doubt(w.p->topic->scope, DOUBT_MANY_TOPICS, true);
+    pass(&w, 600);
+    assert_int_equal(w.p->start, 0);
+    scope_doubt(w.p->topic->scope, DOUBT_MANY_TOPICS, false);
+    pass(&w, 10);
+    assert_int_equal(w.p->start, 1);
 }
 
 static void test_pulsar_messages_expire_by_their_publish_time(void **state)
@@ -654,6 +699,9 @@ int main(void)
         cmocka_unit_test(test_a_long_aborted_transaction_is_found_in_one_step),
         cmocka_unit_test(test_inactivity_does_not_restart_the_offsets_of_a_pulsar_topic),
         cmocka_unit_test(test_properties_of_a_pulsar_topic_are_not_configs),
+        cmocka_unit_test(test_pulsar_topic_that_kafka_uses_keeps_records_for_a_week),
+        cmocka_unit_test(test_longer_pulsar_policy_holds_until_it_is_lowered),
+        cmocka_unit_test(test_retention_waits_while_the_policies_are_in_doubt),
         cmocka_unit_test(test_pulsar_messages_expire_by_their_publish_time),
         cmocka_unit_test(test_a_record_with_an_old_timestamp_stays_for_five_minutes),
     };

@@ -86,9 +86,9 @@ void ox_partition_delete_before(struct ox_partition *pub, struct ox_op *op, int6
 // ---- what is due
 
 // Kafka checks only every few minutes, so applications can read back records whose timestamps were already too old.
-static int64_t retention_span_time_ms(const struct log_config *c, const struct span *s)
+static int64_t retention_span_time_ms(const struct partition *p, const struct span *s)
 {
-    int64_t earliest_ms = s->written_ms - OX_MAX(c->retention_ms - CHECK_MS_MAX, 0);
+    int64_t earliest_ms = s->written_ms - OX_MAX(p->retention.ms - CHECK_MS_MAX, 0);
     return OX_MAX(span_time_ms(s), earliest_ms);
 }
 
@@ -106,13 +106,13 @@ static int64_t retention_wanted_start(const struct partition *p)
         left += spans->items[i].bytes;
     for (size_t i = 0; i < spans->count; i++) {
         const struct span *s = &spans->items[i];
-        newest = OX_MAX(newest, retention_span_time_ms(c, s));
+        newest = OX_MAX(newest, retention_span_time_ms(p, s));
         left -= s->bytes;
         if (i + 1 < spans->count && s[1].pos.ledger == s->pos.ledger && !partition_is_cleaned(p, s->pos))
             continue;
         int64_t end = log_state_span_offset(&p->state, i + 1);
-        bool old = c->retention_ms >= 0 && newest < now - c->retention_ms;
-        if (end > start && !old && (c->retention_bytes < 0 || left < c->retention_bytes))
+        bool old = p->retention.ms >= 0 && newest < now - p->retention.ms;
+        if (end > start && !old && (p->retention.bytes < 0 || left < p->retention.bytes))
             break;
         start = OX_MAX(start, end);
         newest = -1;
@@ -137,8 +137,8 @@ static uint64_t retention_idle_ns(const struct partition *p)
 {
     const struct log_config *c = &p->config;
     int64_t ms = c->segment_ms;
-    if (c->deletes && c->retention_ms >= 0)
-        ms = OX_MIN(ms, c->retention_ms);
+    if (c->deletes && p->state.managed && p->retention.ms >= 0)
+        ms = OX_MIN(ms, p->retention.ms);
     if (c->compacts)
         ms = OX_MIN(ms, c->lag_ms_min > 0 ? c->lag_ms_min : c->lag_ms_max);
     if (c->compacts && p->cleaned.expiring_ms)
@@ -166,7 +166,8 @@ static void check_act(struct ox_op *op)
     }
     partition_configured(p);
     p->upkeep.configured_ms = partition_now_ms(p);
-    p->state.start = retention_wanted_start(p);
+    if (p->state.managed) // otherwise the log trims itself, and the log start offset follows
+        p->state.start = retention_wanted_start(p);
     if (p->state.start > p->pub.start || !ox_pos_equal(p->state.last, p->saved.last))
         checkpoint_save(p, NULL);
     if (p->state.start > p->pub.start || (cleaner_is_due(p) && ox_compaction_start(t, NULL) != OX_OK))

@@ -60,11 +60,8 @@ static void write_refuse(struct write *w, enum ox_err err)
 static struct ox_krules write_rules(const struct partition *p)
 {
     const struct log_config *c = &p->config;
-    const struct ox_topic *t = p->pub.topic;
-    uint32_t policy = t->policies.message_bytes_max ? t->policies.message_bytes_max : UINT32_MAX;
-    size_t allowed = OX_MIN(policy, t->shard->config.message_bytes_max);
     int64_t now = partition_now_ms(p);
-    return (struct ox_krules){.bytes_max = OX_MIN((size_t)c->message_bytes_max, allowed),
+    return (struct ox_krules){.bytes_max = (size_t)partition_rules(p).batch_bytes.value,
                               .timestamp_min = now - c->before_ms_max,
                               .timestamp_max = now + c->after_ms_max,
                               .append_time = c->append_time ? now : -1,

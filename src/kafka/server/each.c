@@ -24,6 +24,8 @@ static ox_step each_begin(struct ox_seq *s)
 static void each_done(struct ox_seq *s, enum ox_err err)
 {
     struct ox_kafka_each *each = ox_kafka_each_state(s);
+    if (each->release && (each->dropped || each->at == each->count))
+        each->release(each);
     if (each->dropped) {
         ox_kafka_reply(each->r);
     } else if (each->at == each->count) {

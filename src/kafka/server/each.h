@@ -12,6 +12,7 @@ struct ox_kafka_each {
     struct ox_op op;                                                // public: for the steps
     void (*item_done)(struct ox_kafka_each *each, enum ox_err err); // public: after each sequence; may be NULL
     void (*all_done)(struct ox_kafka_request *r);                   // public: ox_kafka_reply unless it is replaced
+    void (*release)(struct ox_kafka_each *each);                    // public: at the end, also if dropped; may be NULL
     size_t count;                                                   // private
     bool dropped;                                                   // private: the remaining items do not run
     size_t unpaused;                                                // private: calls of ox_kafka_each_pauses

@@ -13,6 +13,7 @@
 
 struct entry {
     struct ox_kafka_topic topic;
+    char *name; // that `topic` borrows
     struct ox_kafka_catalog *catalog;
     struct ox_map_node by_name;
     struct ox_map_node by_id; // while visible
@@ -55,7 +56,7 @@ static struct entry *entry_get(struct ox_kafka_catalog *c, const char *name)
         return e;
     e = ox_malloc(sizeof *e);
     e->catalog = c;
-    e->topic.name = ox_strdup(name);
+    e->topic.name = e->name = ox_strdup(name);
     ox_map_put_str(&c->by_name, &e->by_name, e->topic.name);
     return e;
 }
@@ -105,7 +106,7 @@ static void entry_free(struct entry *e)
     ox_map_remove(&e->catalog->by_name, &e->by_name);
     ox_kv_fini(&e->topic.configs);
     ox_kv_fini(&e->topic.inherited);
-    ox_free(e->topic.name);
+    ox_free(e->name);
     ox_free(e);
 }
 
@@ -142,9 +143,14 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     return OX_OK;
 }
 
-static enum ox_err entry_show_plain(struct entry *e)
+// `record` is that of its log, or empty if that has not been read.
+static enum ox_err entry_show_plain(struct entry *e, struct ox_buf record)
 {
-    return entry_show(e, (struct ox_kafka_topic){.partitions = 1});
+    struct ox_kafka_topic now = {.name = e->topic.name};
+    OX_CLEANUP(ox_free_ptr)
+    char *text = record.len ? ox_configs_dup_of_log(record) : NULL;
+    kafka_properties_decode_plain(text, &now);
+    return entry_show(e, now);
 }
 
 // ---- reading one topic
@@ -168,9 +174,9 @@ static ox_step reading_apply(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     }
     if (s->err)
-        return OX_FINISH(s, entry_show_plain(e));
+        return OX_FINISH(s, entry_show_plain(e, g->log.value));
     entry_watch(e);
-    struct ox_kafka_topic now = {0};
+    struct ox_kafka_topic now = {.name = e->topic.name};
     enum ox_err err = kafka_properties_decode(g->node.value, &now);
     if (err)
         entry_hide(e);
@@ -248,7 +254,7 @@ static void listing_note(struct listing *l, const char *node)
     e->listed = true;
     if (l->partitioned)
         entry_watch(e);
-    else if (!e->visible && (l->known || e->node.meta || entry_show_plain(e) != OX_OK))
+    else if (!e->visible && (l->known || e->node.meta || entry_show_plain(e, ox_buf_empty()) != OX_OK))
         entry_mark_stale(e); // only the first listing is trusted, which spares a read for each plain topic
     ox_free(name);
 }

@@ -2,26 +2,28 @@
 //
 // The catalog is read before the first request is served, and then follows the metadata store through watches. It may
 // lag behind changes made elsewhere. A miss justifies a retriable error, but only ox_kafka_topic_read proves that a
-// topic is gone.
+// topic is gone. The configs of a topic without partitions are not watched, so only that call shows them.
 #ifndef KAFKA_TOPICS_CATALOG_H
 #define KAFKA_TOPICS_CATALOG_H
 
 #include "base/kv.h"
 #include "broker/format/partitions_node.h"
+#include "kafka/log/rules/rules.h"
 #include "kafka/server/server.h"
 #include "kafka/topics/names.h"
 
 // Read-only, and borrowed until the caller returns to the loop.
 struct ox_kafka_topic {
-    char *name;
+    const char *name;
     struct ox_kafka_uuid id;
     int32_t partitions;
     bool partitioned;       // false: a plain Pulsar topic, shown as one partition
-    bool native;            // created through Kafka: it has Kafka's defaults rather than Pulsar's policies
+    bool native;            // created through Kafka: it has a stored id, and inherits the broker's defaults
     bool internal;          // a coordinator's state log, which clients may not change
     struct ox_kv configs;   // those that were set or inherited, by Kafka's names
     struct ox_kv inherited; // the values that it took from a broker's defaults (defaults.h)
     struct ox_mirror_mark mirror;
+    struct ox_rule_configs rules; // for ox_rules_of; `used` is only assumed, unless it is managed
 };
 
 // The topic of a name, or NULL.
@@ -32,6 +34,8 @@ const struct ox_kafka_topic *ox_kafka_topic_find_id(const struct ox_kafka *k, st
 const struct ox_kafka_topic *ox_kafka_topic_next(const struct ox_kafka *k, const struct ox_kafka_topic *topic);
 // True if the topic, which may be NULL, has this partition.
 bool ox_kafka_topic_has(const struct ox_kafka_topic *topic, int32_t partition);
+// What `rules` will be once a new or edited topic is stored.
+struct ox_rule_configs ox_kafka_topic_preview(const struct ox_kafka_topic *topic);
 // The broker's name of a partition. Free it with ox_topic_name_fini.
 void ox_kafka_partition_name(struct ox_topic_name *ret, const struct ox_kafka_topic *topic, int32_t partition);
 // NULL if the catalog has been read. Otherwise it starts reading and returns a list for OX_PARK, which is woken with OK

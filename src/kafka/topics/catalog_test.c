@@ -82,6 +82,35 @@ static void test_topics_are_listed_only_once_kafka_is_in_use(void **state)
     assert_non_null(ox_kafka_topic_find(&w->kafka, "t"));
 }
 
+static bool is_second_log(const char *path)
+{
+    return strstr(path, "/t-partition-1") != NULL;
+}
+
+static int16_t shorten_retention(struct kafka_world *w)
+{
+    struct oxk_incremental_alter_configs_request_config config = {.name = "retention.ms", .value = "1"};
+    struct oxk_incremental_alter_configs_request_resource topic = {2, "t", &config, 1};
+    struct oxk_incremental_alter_configs_request request = {.resources = &topic, .n_resources = 1};
+    const struct oxk_incremental_alter_configs_response *response =
+        kafka_ask(w, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1, &request);
+    rig_settle(&w->rig);
+    return response->responses->error_code;
+}
+
+static void test_a_config_that_an_owner_cannot_enforce_is_not_stored(void **state)
+{
+    struct kafka_world *w = *state;
+    put_node(w, NODES "t", "{\"partitions\":2}");
+    w->rig.fails = is_second_log;
+    assert_int_not_equal(shorten_retention(w), OX_KAFKA_NONE);
+    assert_false(ox_kafka_topic_find(&w->kafka, "t")->rules.managed);
+    w->rig.fails = NULL;
+    kafka_world_restart(w);
+    assert_int_equal(shorten_retention(w), OX_KAFKA_NONE);
+    assert_true(ox_kafka_topic_find(&w->kafka, "t")->rules.managed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -89,6 +118,7 @@ int main(void)
         KAFKA_TEST(test_clients_that_race_to_create_get_one_topic),
         KAFKA_TEST(test_a_bad_node_hides_only_its_topic),
         KAFKA_TEST(test_topics_are_listed_only_once_kafka_is_in_use),
+        KAFKA_TEST(test_a_config_that_an_owner_cannot_enforce_is_not_stored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,10 +3,13 @@
 
 #include <string.h>
 
+#include "kafka/log/partition.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 #include "kafka/topics/properties.h"
+
+#define CONFLICTS_MAX 20 // with other changes of a topic without partitions
 
 // The protocol has no warnings, so the log says which of the stored configs do nothing.
 static void change_report_unenforced(struct ox_kafka *k, const char *name)
@@ -17,6 +20,10 @@ static void change_report_unenforced(struct ox_kafka *k, const char *name)
         if (!config->help && strcmp(config->default_value, topic->configs.pairs[i].value) != 0)
             ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s", name, config->name);
     }
+    uint32_t largest = k->shard->config.message_bytes_max;
+    if (topic && topic->rules.batch_bytes.source == OX_RULE_TOPIC_CONFIG && topic->rules.batch_bytes.value > largest)
+        ox_warn(k->shard->log, "kafka.config.capped", "topic=%s config=max.message.bytes limit=%u hint=" OX_LOG_Q, name,
+                largest, "larger batches are refused until you raise maxMessageSize");
 }
 
 // ---- creating
@@ -49,7 +56,7 @@ static ox_step create_refresh(struct ox_seq *s)
 
 static struct ox_buf create_encode(const struct ox_kafka_topic_create *c)
 {
-    struct ox_kafka_topic topic = {.id = c->id, .mirror = c->mirror};
+    struct ox_kafka_topic topic = {.id = c->id, .native = true, .mirror = c->mirror};
     ox_kv_copy(&topic.configs, &c->configs);
     if (c->inherits)
         ox_kafka_defaults_inherit(&c->server->settings, &topic);
@@ -147,18 +154,103 @@ static ox_step configure_refresh(struct ox_seq *s)
     return OX_WAIT(s, configure_report);
 }
 
+static ox_step configure_update(struct ox_seq *s);
+
+// The log of a topic that Pulsar created is trimmed without a look at its configs, so each owner must learn of them.
+// The same round runs before the write, so that nothing is stored if an owner could not enforce it.
+static ox_step configure_tell_owners(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    if (c->topic.native || c->calls == c->topic.partitions)
+        return c->stored ? OX_GOTO(s, configure_refresh) : OX_GOTO(s, configure_update);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_partition_name(&name, &c->topic, c->calls++);
+    ox_seq_bind(s, &c->owner.op, "kafka.configs.owner");
+    ox_partition_configure(c->server->shard, &c->owner, &name, NULL, NULL);
+    return OX_THEN(s, configure_tell_owners);
+}
+
+// ---- a topic without partitions has its configs in its log's record, which only the owner may write
+
+static ox_step configure_read_log(struct ox_seq *s);
+
+static ox_step configure_log_written(struct ox_seq *s)
+{
+    if (s->err == OX_E_BAD_VERSION && ++configure_of(s)->calls < CONFLICTS_MAX)
+        return OX_SLEEP(s, 10 * OX_MS, configure_read_log);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, configure_refresh);
+}
+
+static ox_step configure_write_log(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    if (s->err)
+        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_TOPIC_NOT_FOUND : s->err);
+    OX_CLEANUP(ox_free_ptr)
+    char *before = ox_configs_dup_of_log(c->log.value);
+    ox_buf_unref(&c->log.value);
+    c->topic = (struct ox_kafka_topic){.name = c->name};
+    kafka_properties_decode_plain(before, &c->topic);
+    OX_CLEANUP(ox_free_ptr)
+    char *after = c->edit(c, &c->topic.configs) ? kafka_properties_dup_text(&c->topic) : NULL;
+    ox_kv_fini(&c->topic.configs);
+    ox_kv_fini(&c->topic.inherited);
+    if (!after)
+        return OX_FINISH(s, OX_E_CANCELED);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, c->name);
+    ox_seq_bind(s, &c->owner.op, "kafka.configs.store");
+    ox_partition_configure(c->server->shard, &c->owner, &name, before ? before : "", after);
+    return OX_WAIT(s, configure_log_written);
+}
+
+static ox_step configure_read_log(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, c->name);
+    OX_CLEANUP(ox_free_ptr)
+    char *log = ox_topic_name_storage(&name);
+    ox_seq_bind(s, &c->log.op, "kafka.configs.log");
+    ox_meta_getf(c->server->shard->meta, &c->log, "/managed-ledgers/%s", log);
+    return OX_WAIT(s, configure_write_log);
+}
+
+// ---- a partitioned topic has them in its node
+
+#define ASK_OWNERS_FIRST OX_E_NOT_OWNER // ends an update without a write; the metadata store never reports it
+
 static enum ox_err configure_edit(struct ox_meta_update *u)
 {
     struct ox_kafka_topic_configure *c = CONTAINER_OF(u, struct ox_kafka_topic_configure, update);
-    c->topic = (struct ox_kafka_topic){0};
+    c->topic = (struct ox_kafka_topic){.name = c->name};
     enum ox_err err = u->exists ? kafka_properties_decode(u->value, &c->topic) : OX_E_TOPIC_NOT_FOUND;
+    bool allowed = c->topic.native || (c->any && !c->topic.rules.created);
     if (!err)
-        err = !c->topic.native ? OX_E_UNSUPPORTED : c->edit(c, &c->topic.configs) ? OX_OK : OX_E_CANCELED;
+        err = !allowed ? OX_E_UNSUPPORTED : c->edit(c, &c->topic.configs) ? OX_OK : OX_E_CANCELED;
+    if (!err && !c->topic.native && !c->asked)
+        err = ASK_OWNERS_FIRST;
     if (!err)
         err = ox_meta_update_put(u, kafka_properties_encode(u->value, &c->topic));
     ox_kv_fini(&c->topic.configs);
     ox_kv_fini(&c->topic.inherited);
     return err == OX_E_TOPIC_FENCED ? OX_E_TOPIC_NOT_FOUND : err;
+}
+
+static ox_step configure_updated(struct ox_seq *s)
+{
+    struct ox_kafka_topic_configure *c = configure_of(s);
+    c->calls = 0;
+    if (s->err == OX_E_TOPIC_NOT_FOUND && c->any)
+        return OX_GOTO(s, configure_read_log);
+    if (s->err && s->err != ASK_OWNERS_FIRST)
+        return OX_FINISH(s, s->err);
+    c->asked = true;
+    c->stored = !s->err;
+    return OX_GOTO(s, configure_tell_owners);
 }
 
 static ox_step configure_update(struct ox_seq *s)
@@ -169,11 +261,12 @@ static ox_step configure_update(struct ox_seq *s)
     c->update = (struct ox_meta_update){0};
     ox_seq_bind(s, &c->update.op, "kafka.configs.update");
     ox_meta_update(c->server->shard->meta, &c->update, path, configure_edit);
-    return OX_THEN(s, configure_refresh);
+    return OX_WAIT(s, configure_updated);
 }
 
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c)
 {
     c->server = k;
+    c->stored = c->asked = false;
     ox_seq_start_op(&c->seq, k->shard->loop, &c->op, "kafka.topic.configure", configure_update, NULL);
 }

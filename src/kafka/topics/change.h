@@ -30,17 +30,24 @@ void ox_kafka_topic_create(struct ox_kafka *k, struct ox_kafka_topic_create *c);
 
 // Changes a topic's configs by compare-and-set.
 // Errors: TOPIC_NOT_FOUND, UNSUPPORTED (not created through Kafka), CANCELED (by `edit`), those of the metadata store.
+// With `any`: those of ox_partition_configure.
 struct ox_kafka_topic_configure {
     struct ox_op op;
     const char *name; // in: valid; borrowed until done
+    bool any;         // in: the topic may have been created through Pulsar
     // in: edits the stored configs, again after each conflict. False leaves the topic unchanged.
     bool (*edit)(struct ox_kafka_topic_configure *c, struct ox_kv *configs);
-    struct ox_kafka_topic topic; // for `edit`, which may also change `mirror` and `inherited`; it has no name
+    struct ox_kafka_topic topic; // for `edit`, which may also change `mirror` and `inherited`
+    bool stored;                 // result, after an error: the configs are stored, but an owner has not confirmed them
+    struct ox_peer_call owner;   // result, after an error: `broker` names the owner that has failed, or is empty
 
     struct ox_kafka *server;      // private
     struct ox_seq seq;            // private
     struct ox_op step;            // private
     struct ox_meta_update update; // private
+    struct ox_meta_get log;       // private
+    int32_t calls;                // private: to owners
+    bool asked;                   // private: the owners have been asked before the write
 };
 // Starts the operation.
 void ox_kafka_topic_configure(struct ox_kafka *k, struct ox_kafka_topic_configure *c);

@@ -18,7 +18,7 @@ const char *ox_kafka_default_find(const struct ox_kafka_settings *settings, cons
 static void default_inherit(const struct ox_kafka_settings *settings, struct ox_kafka_topic *topic, const char *config)
 {
     const char *value = ox_kafka_default_find(settings, config);
-    if (!value || ox_kv_find(&topic->configs, config))
+    if (!value || !topic->native || ox_kv_find(&topic->configs, config))
         return;
     ox_kv_set(&topic->configs, config, value);
     ox_kv_set(&topic->inherited, config, value);

@@ -14,7 +14,8 @@ const char *ox_kafka_default_find(const struct ox_kafka_settings *settings, cons
 void ox_kafka_defaults_inherit(const struct ox_kafka_settings *settings, struct ox_kafka_topic *topic);
 // True if the topic's value of a config was set for this topic, rather than inherited or built in.
 bool ox_kafka_topic_overrides(const struct ox_kafka_topic *topic, const char *config);
-// Replaces an override by the broker's present default. It has no effect on a config that the topic does not override.
+// Replaces an override by the broker's present default, or removes it from a topic that is not native. It has no effect
+// on a config that the topic does not override.
 void ox_kafka_topic_reset(const struct ox_kafka_settings *settings, struct ox_kafka_topic *topic, const char *config);
 
 #endif

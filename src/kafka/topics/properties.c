@@ -3,10 +3,7 @@
 
 #include "base/encoding/json.h"
 #include "broker/catalog/partitions.h"
-#include "kafka/log/partition.h"
 #include "kafka/topics/configs.h"
-
-#define INHERITED "inherited."
 
 struct property_name {
     char text[64];
@@ -15,7 +12,7 @@ struct property_name {
 static struct property_name property_name(const char *kind, const struct ox_kafka_config *config)
 {
     struct property_name name;
-    snprintf(name.text, sizeof name.text, OX_PARTITION_CONFIG_PREFIX "%s%s", kind, config->name);
+    snprintf(name.text, sizeof name.text, "%s%s", kind, config->name);
     return name;
 }
 
@@ -39,6 +36,57 @@ static void configs_encode(json_t *properties, const char *kind, const struct ox
     }
 }
 
+static struct ox_rule_configs configs_rules(const json_t *configs, const struct ox_kafka_topic *topic)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, topic->name);
+    return ox_rule_configs_of(configs, &name);
+}
+
+static void topic_decode(const json_t *configs, struct ox_kafka_topic *topic)
+{
+    const char *id = ox_json_text(configs, OX_PARTITION_ID_PROPERTY);
+    topic->mirror = ox_mirror_mark_parse(ox_json_text(configs, OX_MIRROR_MARK_PROPERTY));
+    topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
+    topic->rules = configs_rules(configs, topic);
+    if (configs) {
+        configs_decode(configs, OX_CONFIG_PREFIX, &topic->configs);
+        configs_decode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
+    }
+}
+
+// Only Kafka's way of deleting can honour these configs.
+static bool topic_is_managed(const struct ox_kafka_topic *topic)
+{
+    static const char *const names[] = {"cleanup.policy", "retention.bytes", "retention.ms", "segment.bytes", "segment.ms"};
+    bool managed = topic->rules.managed;
+    for (size_t i = 0; i < OX_COUNT(names); i++)
+        managed |= ox_kv_find(&topic->configs, names[i]) != NULL;
+    return managed;
+}
+
+static void topic_encode(json_t *configs, const struct ox_kafka_topic *topic)
+{
+    const struct ox_mirror_mark *mark = &topic->mirror;
+    if (topic->native)
+        json_object_set_new(configs, OX_PARTITION_ID_PROPERTY, json_string(ox_kafka_uuid_format(topic->id).text));
+    else if (topic_is_managed(topic))
+        json_object_set_new(configs, OX_CONFIG_MANAGED, json_string("true"));
+    if (mark->run)
+        json_object_set_new(configs, OX_MIRROR_MARK_PROPERTY,
+                            json_sprintf("%lld %d %d", (long long)mark->run, mark->read_only, mark->epoch));
+    configs_encode(configs, OX_CONFIG_PREFIX, &topic->configs);
+    configs_encode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
+}
+
+struct ox_rule_configs ox_kafka_topic_preview(const struct ox_kafka_topic *topic)
+{
+    json_auto_t *configs = json_object();
+    topic_encode(configs, topic);
+    return configs_rules(configs, topic);
+}
+
 enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *topic)
 {
     uint32_t partitions;
@@ -48,29 +96,38 @@ enum ox_err kafka_properties_decode(struct ox_buf node, struct ox_kafka_topic *t
     if (deleted || !partitions)
         return deleted ? OX_E_TOPIC_FENCED : OX_E_TOPIC_NOT_FOUND;
     json_auto_t *root = ox_json_parse(node);
-    const json_t *properties = json_object_get(root, "properties");
-    const char *id = ox_json_text(properties, OX_PARTITION_ID_PROPERTY);
+    json_auto_t *configs = ox_configs_of_node(root);
     topic->partitions = (int32_t)partitions;
     topic->partitioned = true;
-    topic->mirror = ox_mirror_mark_parse(ox_json_text(properties, OX_MIRROR_MARK_PROPERTY));
-    topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
-    if (id) {
-        configs_decode(properties, "", &topic->configs);
-        configs_decode(properties, INHERITED, &topic->inherited);
-    }
+    topic_decode(configs, topic);
     return OX_OK;
+}
+
+void kafka_properties_decode_plain(const char *text, struct ox_kafka_topic *topic)
+{
+    json_auto_t *configs = ox_configs_parse(text);
+    topic->partitions = 1;
+    topic_decode(configs, topic);
+}
+
+char *kafka_properties_dup_text(const struct ox_kafka_topic *topic)
+{
+    json_auto_t *configs = json_object();
+    struct ox_str text = {0};
+    topic_encode(configs, topic);
+    ox_json_append(&text, configs, 0);
+    return ox_str_take(&text);
 }
 
 struct ox_buf kafka_properties_encode(struct ox_buf before, const struct ox_kafka_topic *topic)
 {
     json_auto_t *root = before.len ? ox_json_parse(before) : json_object();
     json_t *properties = ox_json_object_at(root, "properties");
-    json_object_set_new(properties, OX_PARTITION_ID_PROPERTY, json_string(ox_kafka_uuid_format(topic->id).text));
-    const struct ox_mirror_mark *mark = &topic->mirror;
-    if (mark->run)
-        json_object_set_new(properties, OX_MIRROR_MARK_PROPERTY,
-                            json_sprintf("%lld %d %d", (long long)mark->run, mark->read_only, mark->epoch));
-    configs_encode(properties, "", &topic->configs);
-    configs_encode(properties, INHERITED, &topic->inherited);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = topic->native ? NULL : kafka_properties_dup_text(topic);
+    if (text)
+        json_object_set_new(properties, OX_CONFIGS_PROPERTY, json_string(text));
+    else
+        topic_encode(properties, topic);
     return ox_json_encode(root, 0);
 }

@@ -12,6 +12,8 @@
 void ctl_print_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 // Prints "oxbowctl: ..." on standard error and returns CTL_FAILED.
 int ctl_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+// Prints "oxbowctl: ..." on standard error.
+void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 // Prints "oxbowctl: warning: ..." on standard error.
 void ctl_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 // Prints "oxbowctl: ..." and how the command is used on standard error and returns CTL_USAGE.

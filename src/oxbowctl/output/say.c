@@ -28,6 +28,14 @@ void ctl_print_line(const char *format, ...)
     va_end(args);
 }
 
+void ctl_note(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    say(stderr, "oxbowctl: ", format, args);
+    va_end(args);
+}
+
 void ctl_warn(const char *format, ...)
 {
     va_list args;

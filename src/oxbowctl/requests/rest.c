@@ -142,6 +142,13 @@ static char *rest_trouble(const struct ctl *ctl, CURL *curl, long requests, CURL
     return ctl_http_trouble(ctl, redirects ? url : NULL, requests > redirects, (int)code, detail);
 }
 
+static void rest_show_source(CURL *curl)
+{
+    struct curl_header *header;
+    if (curl_easy_header(curl, "X-Oxbow-Source", 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
+        ctl_note("in force: %s", header->value);
+}
+
 // A verb may send several requests that get the same warning.
 static void rest_show_warning(const struct ctl *ctl, CURL *curl)
 {
@@ -189,6 +196,7 @@ bool ctl_rest_send(const struct ctl *ctl, const struct ctl_ask *ask, struct ctl_
     CURLcode code = rest_secure(curl, ctl, &why) ? curl_easy_perform(curl) : CURLE_SSL_CERTPROBLEM;
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &ret->status);
     rest_show_warning(ctl, curl);
+    rest_show_source(curl);
     if (code != CURLE_OK)
         ret->trouble = why.len ? ox_str_take(&why) : rest_trouble(ctl, curl, requests, code, detail);
     curl_easy_cleanup(curl);

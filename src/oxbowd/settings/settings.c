@@ -184,6 +184,8 @@ void settings_broker(const struct ox_config *c, struct ox_broker_config *ret)
     ret->listeners = (struct ox_listeners){c->advertisedListeners, c->internalListenerName};
     ret->keep_client_url = !settings_advertises(c);
     ret->message_bytes_max = (uint32_t)c->maxMessageSize;
+    ret->kafka_batch_bytes_max = (uint32_t)c->kafkaMessageMaxBytes;
+    ret->kafka_retention_ms = c->kafkaLogRetentionMs;
     ret->bundles = (uint32_t)c->defaultNumberOfNamespaceBundles;
     ret->auto_topic_creation = c->allowAutoTopicCreation;
     ret->auto_topic_partitioned = c->allowAutoTopicCreationType == OX_CONFIG_ALLOW_AUTO_TOPIC_CREATION_TYPE_PARTITIONED;

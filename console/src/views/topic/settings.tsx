@@ -11,7 +11,12 @@ import { Table } from "../../ui/table";
 /** `kafka` is absent if Kafka clients cannot use the topic. */
 type Props = { topic: Topic; kafka?: KafkaTopic };
 
-const SOURCES = { topic: "This topic", broker: "The broker's default", default: "Kafka's default" };
+const SOURCES = {
+  topic: "This topic",
+  namespace: "The namespace",
+  broker: "The broker's default",
+  default: "Kafka's default",
+};
 
 /** A refusal is expected for most roles, so it is not shown as an error. */
 function ForAdmins<T>({ from, children }: { from: Polled<T>; children: (data: T) => Children["children"] }) {
@@ -27,33 +32,29 @@ function meaning(name: string, value: string): string {
   return `(${name.endsWith(".ms") ? duration(number) : bytes(number)})`;
 }
 
-function KafkaConfigs({ configs, createdThroughKafka }: KafkaTopic) {
+function KafkaConfigs({ configs }: KafkaTopic) {
   if (!configs) return <Empty>Your role may not read this topic's configs.</Empty>;
-  const rank = { topic: 0, broker: 1, default: 2 };
+  const rank = { topic: 0, namespace: 1, broker: 2, default: 3 };
   const rows = configs.filter((config) => config.enforced || config.source === "topic");
   return (
-    <>
-      {!createdThroughKafka && (
-        <p class="muted">These apply to Kafka clients, and are fixed because the topic was created through Pulsar.</p>
-      )}
-      <Table
-        rows={rows.sort((a, b) => rank[a.source] - rank[b.source])}
-        id={(row) => row.name}
-        columns={[
-          ["Config", (row) => (row.source === "topic" ? <strong>{row.name}</strong> : row.name)],
-          [
-            "Value",
-            (row) => (
-              <>
-                <code>{row.value}</code> <span class="muted">{meaning(row.name, row.value)}</span>{" "}
-                {!row.enforced && <State name="no effect" />}
-              </>
-            ),
-          ],
-          ["Source", (row) => <span class={row.source === "topic" ? "" : "muted"}>{SOURCES[row.source]}</span>],
-        ]}
-      />
-    </>
+    <Table
+      rows={rows.sort((a, b) => rank[a.source] - rank[b.source])}
+      id={(row) => row.name}
+      columns={[
+        ["Config", (row) => (row.source === "topic" ? <strong>{row.name}</strong> : row.name)],
+        [
+          "Value",
+          (row) => (
+            <>
+              <code>{row.value}</code> <span class="muted">{meaning(row.name, row.value)}</span>{" "}
+              {!row.enforced && <State name="no effect" />}
+            </>
+          ),
+        ],
+        ["Source", (row) => <span class={row.source === "topic" ? "" : "muted"}>{SOURCES[row.source]}</span>],
+        ["Set by", (row) => <span class="muted">{row.source !== "default" && row.setBy}</span>],
+      ]}
+    />
   );
 }
 
@@ -90,11 +91,9 @@ function PulsarPolicies({ topic }: Props) {
 export function Configs({ topic, kafka }: Props) {
   return (
     <>
-      {!kafka?.createdThroughKafka && (
-        <Card title="Pulsar policies">
-          <PulsarPolicies topic={topic} />
-        </Card>
-      )}
+      <Card title="Pulsar policies">
+        <PulsarPolicies topic={topic} />
+      </Card>
       {kafka && (
         <Card title="Kafka configs">
           <KafkaConfigs {...kafka} />

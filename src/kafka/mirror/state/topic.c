@@ -44,10 +44,12 @@ static const char *config_timestamp_limit(const struct ox_kv *source, const char
 }
 
 // The value that makes a topic here behave as the source's does, or NULL if the source does not tell. A source that
-// reports no retention, as Oxbow does for a Pulsar topic, may keep records for any time.
-static const char *config_at_source(const struct ox_kv *source, const struct ox_kv *local, const char *name)
+// reports no retention may keep records for any time. So may a Pulsar topic in Oxbow, for its subscriptions.
+static const char *config_at_source(const struct ox_mirror_topic_edit *e, const struct ox_kv *local, const char *name)
 {
-    const char *value = ox_kv_find(source, name);
+    const struct ox_kv *source = e->configs;
+    bool ignored = strstr(name, "retention.") == name && ox_kafka_uuid_equal(e->id, ox_kafka_name_id(e->name));
+    const char *value = ignored ? NULL : ox_kv_find(source, name);
     if (strcmp(name, "message.timestamp.after.max.ms") == 0 || strcmp(name, "message.timestamp.before.max.ms") == 0)
         return config_timestamp_limit(source, value);
     return !value && strcmp(name, "retention.ms") == 0 && !ox_kv_find(local, name) ? "-1" : value;
@@ -70,7 +72,7 @@ static void configs_follow(struct ox_kv *configs, const struct ox_mirror_topic_e
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     for (const struct ox_kafka_config *c = ox_kafka_configs; e->configs && c->name; c++) {
-        const char *theirs = config_at_source(e->configs, configs, c->name);
+        const char *theirs = config_at_source(e, configs, c->name);
         if (!theirs || !c->help || (e->configs_exclude && ox_patterns_match(e->configs_exclude, c->name)))
             continue;
         OX_CLEANUP(ox_free_ptr)

@@ -1,0 +1,145 @@
+// rules.c - weighs Kafka's configs against Pulsar's policies.
+#include "kafka/log/rules/rules.h"
+
+#include <string.h>
+
+#include "base/assert.h"
+
+struct retention {
+    struct ox_rule time, size;
+};
+
+static struct ox_rule rule_of_setting(const char *name, int64_t value)
+{
+    return (struct ox_rule){value, OX_RULE_SETTING, name};
+}
+
+static bool rule_exceeds(struct ox_rule a, struct ox_rule b)
+{
+    return b.value >= 0 && (a.value < 0 || a.value > b.value);
+}
+
+// In a tie, both of these return the first.
+static struct ox_rule rule_larger(struct ox_rule a, struct ox_rule b)
+{
+    return rule_exceeds(b, a) ? b : a;
+}
+
+static struct ox_rule rule_smaller(struct ox_rule a, struct ox_rule b)
+{
+    return rule_exceeds(a, b) ? b : a;
+}
+
+// ---- retention
+
+static struct retention retention_of_pulsar(const struct ox_rule_configs *c, const struct ox_policies *p)
+{
+    if (c->system && !c->created)
+        return (struct retention){rule_of_setting("a system topic", -1), rule_of_setting("a system topic", -1)};
+    if (p->retention_level == OX_LEVEL_BROKER)
+        return (struct retention){rule_of_setting("defaultRetentionTimeInMinutes", p->retention_ms),
+                                  rule_of_setting("defaultRetentionSizeInMB", p->retention_bytes)};
+    enum ox_rule_source source = p->retention_level == OX_LEVEL_TOPIC ? OX_RULE_TOPIC_POLICY : OX_RULE_NAMESPACE_POLICY;
+    return (struct retention){{p->retention_ms, source, NULL}, {p->retention_bytes, source, NULL}};
+}
+
+// The time for a topic that was created through Pulsar, and so has stored no default.
+static struct ox_rule retention_default(const struct ox_broker_config *broker)
+{
+    struct ox_rule built_in = {OX_RULE_RETENTION_MS, OX_RULE_BUILT_IN, NULL};
+    return rule_larger(built_in, rule_of_setting("kafkaLogRetentionMs", broker->kafka_retention_ms));
+}
+
+static bool retention_default_exceeds(struct ox_rule kafka, struct ox_rule pulsar)
+{
+    return kafka.source != OX_RULE_TOPIC_CONFIG && rule_exceeds(kafka, pulsar);
+}
+
+// True if Pulsar's retention has a say. That must not depend on the value of a topic's own config, or raising one limit
+// could lower the other.
+static bool retention_counts(const struct ox_rule_configs *c, struct retention pulsar)
+{
+    bool none = pulsar.time.value == 0 || pulsar.size.value == 0;
+    if (pulsar.time.source == OX_RULE_SETTING) // the built-in default is none, so any other was set on purpose
+        return !c->created && !none;
+    if (none)
+        return !c->managed;
+    if (pulsar.time.source == OX_RULE_TOPIC_POLICY || !c->created)
+        return true;
+    // Half of a namespace's policy, such as an unlimited time without its size, could fill the disk.
+    return !retention_default_exceeds(c->retention_ms, pulsar.time) &&
+           !retention_default_exceeds(c->retention_bytes, pulsar.size);
+}
+
+static struct ox_rule retention_choose(const struct ox_rule_configs *c, struct ox_rule pulsar, struct ox_rule kafka)
+{
+    if (kafka.source == OX_RULE_TOPIC_CONFIG && pulsar.source != OX_RULE_TOPIC_POLICY)
+        return kafka;
+    return kafka.source == OX_RULE_TOPIC_CONFIG || c->created ? rule_larger(kafka, pulsar) : pulsar;
+}
+
+static struct retention retention_of(const struct ox_rule_configs *c, const struct ox_policies *p,
+                                     const struct ox_broker_config *broker)
+{
+    struct retention pulsar = retention_of_pulsar(c, p), kafka = {c->retention_ms, c->retention_bytes};
+    if (!c->used && !c->managed)
+        return pulsar;
+    if (!c->created && kafka.time.source == OX_RULE_BUILT_IN)
+        kafka.time = retention_default(broker);
+    if (!retention_counts(c, pulsar))
+        return kafka;
+    return (struct retention){retention_choose(c, pulsar.time, kafka.time), retention_choose(c, pulsar.size, kafka.size)};
+}
+
+// ---- size
+
+// What was set for the topic binds both protocols. `fallback` is one protocol's default.
+static struct ox_rule size_of(const struct ox_rule_configs *c, const struct ox_policies *p, struct ox_rule fallback)
+{
+    struct ox_rule policy = {p->message_bytes_max, OX_RULE_TOPIC_POLICY, NULL};
+    if (c->batch_bytes.source == OX_RULE_TOPIC_CONFIG)
+        return policy.value ? rule_smaller(c->batch_bytes, policy) : c->batch_bytes;
+    return policy.value ? policy : fallback;
+}
+
+struct ox_rules ox_rules_of(const struct ox_rule_configs *configs, const struct ox_policies *policies,
+                            const struct ox_broker_config *broker)
+{
+    OX_ASSERT(configs->managed || !configs->created);
+    struct retention retention = retention_of(configs, policies, broker);
+    struct ox_rule largest = rule_of_setting("maxMessageSize", broker->message_bytes_max), batch = configs->batch_bytes;
+    if (batch.value != broker->kafka_batch_bytes_max)
+        batch = rule_of_setting("kafkaMessageMaxBytes", broker->kafka_batch_bytes_max);
+    OX_ASSERT(!configs->created || (!rule_exceeds(configs->retention_ms, retention.time) &&
+                                    !rule_exceeds(configs->retention_bytes, retention.size)));
+    return (struct ox_rules){
+        .retention_ms = retention.time,
+        .retention_bytes = retention.size,
+        .cleanup = configs->cleanup,
+        .batch_bytes = rule_smaller(size_of(configs, policies, batch), largest),
+        .message_bytes = rule_smaller(size_of(configs, policies, largest), largest),
+    };
+}
+
+// ---- for views
+
+const struct ox_rule *ox_rules_find_replacement(const struct ox_rules *rules, const char *config)
+{
+    const struct ox_rule *rule = strcmp(config, "retention.ms") == 0        ? &rules->retention_ms
+                                 : strcmp(config, "retention.bytes") == 0   ? &rules->retention_bytes
+                                 : strcmp(config, "max.message.bytes") == 0 ? &rules->batch_bytes
+                                                                            : NULL;
+    return rule && rule->source >= OX_RULE_SETTING && rule->source <= OX_RULE_TOPIC_POLICY ? rule : NULL;
+}
+
+const char *ox_rule_origin(const struct ox_rule *rule)
+{
+    static const char *const origins[] = {
+        [OX_RULE_BUILT_IN] = "Kafka's default",
+        [OX_RULE_INHERITED] = "the broker's default for new topics",
+        [OX_RULE_NAMESPACE_POLICY] = "the namespace's Pulsar policy",
+        [OX_RULE_TOPIC_POLICY] = "the topic's Pulsar policy",
+        [OX_RULE_TOPIC_CONFIG] = "the topic's Kafka config",
+    };
+    return rule->source == OX_RULE_SETTING ? rule->setting : origins[rule->source];
+}
