@@ -1,11 +1,15 @@
 // advice.c - warnings about properties that are accepted, but are unsafe or probably not what the operator meant.
+#include "base/sets/search.h"
+#include "base/text.h"
 #include "client/kafka/references.h"
+#include "client/kafka/security.h"
 #include "kafka/mirror/control/change.h"
 
 #define TYPOS_MAX 2u
+#define NAMES_BYTES_MAX 2000u // in one warning
 #define PREFIX "mirror."
 
-// Other properties of Kafka's clients are ignored, so that their files can be used as they are.
+// Other properties of Kafka's clients are not refused, so that their files can be used as they are.
 static const char *const used[] = {
     OX_MIRROR_BOOTSTRAP,
     OX_MIRROR_TOPICS_INCLUDE,
@@ -87,4 +91,44 @@ void advice_add_spelling(const struct ox_kv *config, struct ox_str *text)
         if (meant)
             ox_str_addf(text, "%sthe property %s has no effect, and may be meant as %s", text->len ? "; " : "", name, meant);
     }
+}
+
+// The type of a store is detected, and the name of a config provider is part of the key of its class.
+static bool property_is_unknown(const struct ox_kv *config, const char *name)
+{
+    (void)config;
+    bool implied = strcmp(name, "ssl.keystore.type") == 0 || strcmp(name, "ssl.truststore.type") == 0 ||
+                   (ox_starts_with(name, "config.providers.") && ox_ends_with(name, ".class"));
+    return !implied && !ox_strings_have(used, OX_COUNT(used), name) && !property_find_meant(name);
+}
+
+static bool property_lacks_tls(const struct ox_kv *config, const char *name)
+{
+    return strstr(name, "ssl.") && ox_strings_have(used, OX_COUNT(used), name) && !ox_kafka_protocol_has_tls(config);
+}
+
+static bool property_lacks_sasl(const struct ox_kv *config, const char *name)
+{
+    return ox_starts_with(name, "sasl.") && ox_strings_have(used, OX_COUNT(used), name) &&
+           !ox_kafka_protocol_has_sasl(config);
+}
+
+static void advice_add_ignored(const struct ox_kv *config, bool (*is_ignored)(const struct ox_kv *, const char *),
+                               const char *remedy, struct ox_str *text)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str names = {0};
+    for (size_t i = 0; i < config->count && names.len < NAMES_BYTES_MAX; i++)
+        if (is_ignored(config, config->pairs[i].key))
+            ox_str_addf(&names, "%s%.200s", names.len ? ", " : "", config->pairs[i].key);
+    if (names.len)
+        ox_str_addf(text, "%sthe mirror ignores %s%s", text->len ? "; " : "", names.data, remedy);
+}
+
+void advice_add_unused(const struct ox_kv *config, struct ox_str *text)
+{
+    advice_add_spelling(config, text);
+    advice_add_ignored(config, property_is_unknown, ". Remove a property with mirrors update --config NAME=", text);
+    advice_add_ignored(config, property_lacks_tls, " until security.protocol is SSL or SASL_SSL", text);
+    advice_add_ignored(config, property_lacks_sasl, " until security.protocol is SASL_PLAINTEXT or SASL_SSL", text);
 }

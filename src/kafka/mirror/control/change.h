@@ -21,6 +21,8 @@ void changes_stop(struct ox_mirrors *m);
 // hold in the clear, and about the names that look misspelt.
 void advice_add_secrets(const struct ox_kv *config, struct ox_str *text);
 void advice_add_spelling(const struct ox_kv *config, struct ox_str *text);
+// Likewise about each property without effect, misspelt or not. `config` must be all properties of the mirror.
+void advice_add_unused(const struct ox_kv *config, struct ox_str *text);
 
 // add.c
 // OX_MIRROR_ADD, for a mirror that has a source. The outcome goes to `op`.

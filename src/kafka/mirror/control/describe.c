@@ -143,7 +143,7 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
     const char *cluster_id = text_keep(arena, plan->cluster_id);
     OX_CLEANUP(ox_str_fini)
     struct ox_str warning = {0};
-    advice_add_spelling(&plan->config, &warning);
+    advice_add_unused(&plan->config, &warning);
     advice_add_secrets(&plan->config, &warning);
     struct ox_mirror_view *view = &d->describe->mirrors[d->describe->n_mirrors++];
     *view = (struct ox_mirror_view){

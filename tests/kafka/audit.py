@@ -1,0 +1,57 @@
+"""What the test_every_*.py files share. Their tables give each item's effect, its refusal or its warning."""
+
+import re
+from dataclasses import dataclass
+
+from mirroring import until
+from protocol import TOP, Connection
+
+# How a topic was created: through Kafka, or through Pulsar with or without partitions.
+KINDS = ("kafka", "partitioned", "plain")
+
+
+@dataclass
+class Warned:
+    """The item is accepted, and a warning has this remedy."""
+
+    remedy: str
+
+
+@dataclass
+class Refused:
+    """The item is refused with this remedy."""
+
+    remedy: str
+
+
+@dataclass
+class ShownBy:
+    """A test in a Python or C file shows the effect. It has the item's name, or else `spelling`."""
+
+    path: str
+    test: str
+    spelling: str = ""
+
+    def check(self, item: str) -> None:
+        body = re.search(rf"^(def|static void) {self.test}\(.*?(?=^(def|static|@)|\Z)", source(self.path), re.M | re.S)
+        assert body and (self.spelling or item) in body[0], self
+
+
+def source(path: str) -> str:
+    return (TOP / path).read_text()
+
+
+def create_topic(connection: Connection, rest, name: str, kind: str) -> str:
+    """Returns Pulsar's name for its only partition. `rest` takes a method, a path and a body."""
+    path = f"persistent/public/default/{name}"
+    if kind == "kafka":
+        connection.create_topic(name)
+    else:
+        rest("PUT", *((path,) if kind == "plain" else (f"{path}/partitions", 1)))
+        until(lambda: connection.metadata(name).partitions, "the topic")
+    return name if kind == "plain" else f"{name}-partition-0"
+
+
+def warnings(broker, event: str, word: str) -> str:
+    """The log's lines of an event that have the word, once there is one."""
+    return until(lambda: "\n".join(line for line in broker.events(event) if word in line), f"{event} with {word}")
