@@ -10,6 +10,7 @@
 #include "kafka/acl/store.h"
 #include "kafka/log/rules/stored.h"
 #include "kafka/mirror/state/registry.h"
+#include "kafka/security/doubt.h"
 #include "kafka/security/permit.h"
 #include "kafka/topics/change.h"
 #include "kafka/topics/configs.h"
@@ -109,8 +110,9 @@ static json_t *describe_config(const struct ox_kafka_topic *topic, const struct 
     json_t *value =
         other ? json_sprintf("%lld", (long long)other->value) : ox_json_string(stored ? stored : config->default_value);
     const struct ox_rule *rule = other ? other : &own;
-    return json_pack("{s:s, s:o, s:s, s:s, s:b}", "name", config->name, "value", value, "source", sources[rule->source],
-                     "setBy", ox_rule_origin(rule), "enforced", config->help != NULL);
+    return json_pack("{s:s, s:o, s:s, s:s, s:b, s:s*}", "name", config->name, "value", value, "source",
+                     sources[rule->source], "setBy", ox_rule_origin(rule), "enforced", config->help != NULL, "remedy",
+                     config->remedy);
 }
 
 static json_t *describe_configs(const struct topic_job *job, const struct ox_kafka_topic *topic)
@@ -122,18 +124,19 @@ static json_t *describe_configs(const struct topic_job *job, const struct ox_kaf
     return configs;
 }
 
-static json_t *describe_acl(const struct oxk_access_record_acl *acl)
+static json_t *describe_acl(const struct ox_auth *auth, const struct oxk_access_record_acl *acl)
 {
-    return json_pack("{s:o, s:o, s:s, s:s, s:s, s:o, s:s*}", "principal",
-                     admin_string(acl->principal, strlen(acl->principal)), "host",
-                     admin_string(acl->host, strlen(acl->host)), "operation", ox_acl_operation_name(acl->operation),
-                     "permission", acl->permission == OX_ACL_DENY ? "DENY" : "ALLOW", "patternType",
-                     acl->pattern == OX_ACL_PREFIXED ? "PREFIXED" : "LITERAL", "name",
-                     admin_string(acl->name, strlen(acl->name)), "mirror", *acl->origin ? acl->origin : NULL);
+    return json_pack(
+        "{s:o, s:o, s:s, s:s, s:s, s:o, s:s*, s:s*}", "principal", admin_string(acl->principal, strlen(acl->principal)),
+        "host", admin_string(acl->host, strlen(acl->host)), "operation", ox_acl_operation_name(acl->operation),
+        "permission", acl->permission == OX_ACL_DENY ? "DENY" : "ALLOW", "patternType",
+        acl->pattern == OX_ACL_PREFIXED ? "PREFIXED" : "LITERAL", "name", admin_string(acl->name, strlen(acl->name)),
+        "mirror", *acl->origin ? acl->origin : NULL, "warning", ox_kafka_acl_doubt(auth, acl));
 }
 
-static void describe_add_acls(json_t *out, const struct ox_access *access, const char *topic)
+static void describe_add_acls(json_t *out, const struct ox_kafka *k, const char *topic)
 {
+    const struct ox_access *access = k->access;
     json_t *acls = json_array();
     json_int_t count = 0;
     bool damaged = false;
@@ -142,7 +145,7 @@ static void describe_add_acls(json_t *out, const struct ox_access *access, const
         damaged |= access->nodes[node].damaged;
         for (size_t i = 0; i < record->n_acls; i++)
             if (record->acls[i].resource == OX_ACL_TOPIC && ox_acl_covers(&record->acls[i], topic) && ++count <= ACLS_SHOWN_MAX)
-                json_array_append_new(acls, describe_acl(&record->acls[i]));
+                json_array_append_new(acls, describe_acl(k->shard->auth, &record->acls[i]));
     }
     json_object_set_new(out, "acls", json_pack("{s:I, s:b, s:o}", "total", count, "damaged", damaged, "entries", acls));
 }
@@ -161,7 +164,7 @@ static ox_step describe_answer(struct ox_seq *s)
     if (admin_may_read_configs(job->r))
         json_object_set_new(out, "configs", describe_configs(job, topic));
     if (ox_kafka_principal_may(k, &job->r->principal, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_CLUSTER, NULL}))
-        describe_add_acls(out, k->access, topic->name);
+        describe_add_acls(out, k, topic->name);
     admin_json(job->r, HTTP_OK, out);
     return OX_FINISH(s, OX_OK);
 }
@@ -240,9 +243,22 @@ static bool create_read_body(struct topic_job *job)
     return !job->r->answered;
 }
 
+static void create_warn_unenforced(struct admin_request *r, const char *config, const char *value)
+{
+    const char *remedy = ox_kafka_config_remedy(config, value);
+    if (!remedy)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_asprintf("%s is stored but not enforced. %s", config, remedy);
+    admin_warn(r, warning);
+}
+
 static ox_step create_answer(struct ox_seq *s)
 {
-    const char *size = ox_kv_find(&job_of(s)->create.configs, "max.message.bytes");
+    const struct ox_kv *configs = &job_of(s)->create.configs;
+    for (size_t i = 0; i < configs->count; i++)
+        create_warn_unenforced(job_of(s)->r, configs->pairs[i].key, configs->pairs[i].value);
+    const char *size = ox_kv_find(configs, "max.message.bytes");
     if (ox_config_number(size, 0) > job_of(s)->server->shard->config.message_bytes_max)
         admin_warn(job_of(s)->r,
                    "max.message.bytes is above the broker's maxMessageSize, which applies until you raise it");

@@ -6,9 +6,7 @@
 
 #include "base/mem.h"
 #include "base/sets/search.h"
-
-#define IPV6_GROUPS 8
-#define IPV4_IN_IPV6 "[::ffff:"
+#include "kafka/acl/host.h"
 
 const char *ox_acl_resource_name(int resource)
 {
@@ -136,40 +134,6 @@ void ox_acls_sort(struct oxk_access_record *record)
 
 // ---- the search
 
-// Reads an IPv6 address with or without "::". Java writes it without, and the system with.
-static void host_parse_ipv6(const char *p, unsigned long groups[IPV6_GROUPS])
-{
-    size_t count = 0, gap = IPV6_GROUPS;
-    for (char *end; count < IPV6_GROUPS; p = end + (end[0] == ':' && end[1] != ':')) {
-        if (strncmp(p, "::", 2) == 0) {
-            gap = count;
-            p += 2;
-        }
-        groups[count] = strtoul(p, &end, 16);
-        if (end == p)
-            break;
-        count++;
-    }
-    for (size_t to = IPV6_GROUPS; count > gap && count < to;) {
-        groups[--to] = groups[--count];
-        groups[count] = 0;
-    }
-}
-
-static bool host_matches(const char *host, const char *peer)
-{
-    if (strcmp(host, OX_ACL_WILDCARD) == 0)
-        return true;
-    if (strncmp(peer, IPV4_IN_IPV6, strlen(IPV4_IN_IPV6)) == 0 && strchr(peer, '.'))
-        peer += strlen(IPV4_IN_IPV6);
-    if (*peer != '[')
-        return strlen(host) == strcspn(peer, ":]") && strncmp(host, peer, strlen(host)) == 0;
-    unsigned long wanted[IPV6_GROUPS] = {0}, actual[IPV6_GROUPS] = {0};
-    host_parse_ipv6(host, wanted);
-    host_parse_ipv6(peer + 1, actual);
-    return strchr(host, ':') && memcmp(wanted, actual, sizeof wanted) == 0;
-}
-
 // Permission to use or change a resource implies permission to describe it. A denial implies nothing.
 static bool operation_matches(const struct oxk_access_record_acl *acl, int wanted)
 {
@@ -186,7 +150,7 @@ static bool operation_matches(const struct oxk_access_record_acl *acl, int wante
 static bool acl_applies(const struct oxk_access_record_acl *acl, const char *peer, struct ox_acl_action action)
 {
     bool covers = action.name ? ox_acl_covers(acl, action.name) : acl->permission == OX_ACL_ALLOW || ox_acl_covers(acl, "");
-    return covers && operation_matches(acl, (int)action.operation) && host_matches(acl->host, peer);
+    return covers && operation_matches(acl, (int)action.operation) && ox_acl_host_matches(acl->host, peer);
 }
 
 // The key's principal is a role, without the prefix.
@@ -229,7 +193,7 @@ const struct oxk_access_record_acl *ox_acls_find_denial(const struct oxk_access_
         for (size_t i = acls_lower_bound(record, key); i < record->n_acls && !acl_compare_key(&record->acls[i], key); i++) {
             const struct oxk_access_record_acl *acl = &record->acls[i];
             if (acl->permission == OX_ACL_DENY && operation_matches(acl, (int)action.operation) &&
-                host_matches(acl->host, peer))
+                ox_acl_host_matches(acl->host, peer))
                 return acl;
         }
     }

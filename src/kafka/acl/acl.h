@@ -8,6 +8,7 @@
 #define OX_ACL_ANY 1 // in a filter: any value of any of the enums
 #define OX_ACL_WILDCARD "*"
 #define OX_ACL_USER_PREFIX "User:"
+#define OX_ACL_ANONYMOUS "ANONYMOUS" // Kafka's user for a client without a login
 #define OX_ACL_CLUSTER_NAME "kafka-cluster"
 
 enum ox_acl_resource {

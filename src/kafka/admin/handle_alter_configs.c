@@ -148,6 +148,18 @@ static ox_step alteration_read_policies(struct ox_seq *s)
     return s->err ? OX_FINISH(s, s->err) : kafka_admin_read_policies(ox_kafka_each_state(s), alteration_write);
 }
 
+static const char *resource_refusal(int8_t type)
+{
+    switch (type) {
+    case RESOURCE_LOGGER: return "Oxbow has no loggers. Set logLevel with oxbowctl brokers update-dynamic-config.";
+    case RESOURCE_CLIENT_METRICS: return "Oxbow does not collect the metrics of clients. Read them from the clients.";
+    case RESOURCE_GROUP: return "Groups have no configs of their own. Set the kafkaGroup... settings in oxbowd.conf.";
+    default:
+        return "Only topic configs can be changed here. Change broker settings in oxbowd.conf or with oxbowctl "
+               "brokers.";
+    }
+}
+
 static ox_step alteration_begin(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
@@ -156,8 +168,7 @@ static ox_step alteration_begin(struct ox_seq *s)
         return kafka_admin_refuse(&a->job, OX_KAFKA_CLUSTER_AUTHORIZATION_FAILED, NULL);
     const char *wrong = alteration_check(a);
     if (a->resource->resource_type != RESOURCE_TOPIC)
-        wrong =
-            "Only topic configs can be changed here. Change broker settings in oxbowd.conf or with oxbowctl brokers.";
+        wrong = resource_refusal(a->resource->resource_type);
     if (wrong)
         return kafka_admin_refuse(&a->job, OX_KAFKA_INVALID_REQUEST, wrong);
     return kafka_admin_begin(&a->job, a->resource->resource_name, a->duplicate[a->job.each.at], alteration_read_policies);

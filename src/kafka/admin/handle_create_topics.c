@@ -36,6 +36,12 @@ static const char *replicas_check(struct ox_kafka_request *r, const int32_t *ids
     return count ? NULL : "The assignment has a partition without replicas.";
 }
 
+static void replicas_report(const struct topic_job *job)
+{
+    ox_warn(job->each.r->loop->log, "kafka.replicas.ignored", "topic=%s hint=" OX_LOG_Q, job->name,
+            "Brokers hold no replicas, and the load balancer chooses the leaders. " OX_KAFKA_COPIES_REMEDY);
+}
+
 // ---- CreateTopics
 
 struct creation {
@@ -118,6 +124,8 @@ static ox_step creation_finish(struct ox_seq *s)
     struct creation *c = ox_kafka_each_state(s);
     if (s->err == OX_E_NOT_ALLOWED)
         return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, c->create.create.why);
+    if (!s->err && (c->topic->replication_factor > 1 || c->topic->n_assignments))
+        replicas_report(&c->job);
     return OX_FINISH(s, s->err);
 }
 
@@ -298,6 +306,9 @@ static ox_step growth_finish(struct ox_seq *s)
     struct growth *g = ox_kafka_each_state(s);
     if (s->err == OX_E_NOT_ALLOWED)
         return kafka_admin_refuse(&g->job, OX_KAFKA_POLICY_VIOLATION, g->update.why);
+    const struct oxk_create_partitions_request *request = g->job.each.r->body;
+    if (!s->err && request->topics[g->job.each.at].n_assignments)
+        replicas_report(&g->job);
     return kafka_admin_refresh(s);
 }
 

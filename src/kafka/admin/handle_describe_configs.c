@@ -8,6 +8,7 @@
 #include "kafka/topics/configs.h"
 #include "kafka/topics/defaults.h"
 
+#define NO_EFFECT "Accepted for compatibility. It has no effect in Oxbow."
 #define BROKER_SETTINGS_MAX 20
 #define RESPONSE_BYTES_MAX (128u << 20) // in memory: about 40,000 topics
 
@@ -60,7 +61,7 @@ static void description_add(struct description *d, const struct ox_kafka_config 
             out->config_source = values.replacement_source;
     }
     if (request->include_documentation)
-        out->documentation = config->help ? config->help : "Accepted for compatibility. It has no effect in Oxbow.";
+        out->documentation = config->help ? config->help : ox_kafka_printf(r, NO_EFFECT " %s", config->remedy);
     if (!request->include_synonyms)
         return;
     if (values.replacement)

@@ -1,6 +1,7 @@
 // handle_quotas.c - DescribeClientQuotas and AlterClientQuotas.
 #include "kafka/admin/handlers.h"
 #include "kafka/quotas/quotas.h"
+#include "kafka/security/doubt.h"
 
 #define ENTRIES_MAX 10000u // of one change, as in Kafka
 #define IP_ALONE "The entity type " OX_QUOTA_IP " cannot be combined with another."
@@ -236,9 +237,39 @@ static void alter_finish(struct ox_kafka_request *r, struct verdict verdict)
     ox_kafka_reply(r);
 }
 
+static bool name_imitates_default(const char *name)
+{
+    return name && (strcmp(name, "*") == 0 || strcmp(name, "<default>") == 0);
+}
+
+static const char *quota_doubt(const struct ox_auth *auth, const struct oxk_quota_record_quota *q)
+{
+    if (name_imitates_default(q->user) || name_imitates_default(q->client_id))
+        return "* and <default> are ordinary names; use --entity-default instead";
+    return q->user && *q->user ? ox_kafka_user_doubt(auth, q->user, false) : NULL;
+}
+
+static void quota_warn(struct ox_kafka_request *r, const struct oxk_quota_record_quota *q)
+{
+    const char *doubt = q->rate > 0 ? quota_doubt(r->server->shard->auth, q) : NULL;
+    if (!doubt)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str entity = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str quoted = {0};
+    ox_quota_print_entity(&entity, q);
+    ox_log_quote(&quoted, entity.data);
+    ox_warn(r->loop->log, "kafka.quota.doubtful", "reason=" OX_LOG_Q " quota=%s entity=%s", doubt,
+            ox_quota_key_names[q->key], quoted.data);
+}
+
 static void alter_stored(struct ox_op *op)
 {
-    alter_finish(CONTAINER_OF(op, struct alteration, edit.op)->r, op->err ? verdict_of_store(op->err) : (struct verdict){0});
+    const struct alteration *a = CONTAINER_OF(op, struct alteration, edit.op);
+    for (size_t i = 0; !op->err && i < a->edit.wanted.n_quotas; i++)
+        quota_warn(a->r, &a->edit.wanted.quotas[i]);
+    alter_finish(a->r, op->err ? verdict_of_store(op->err) : (struct verdict){0});
 }
 
 static void alter_list_entities(struct ox_kafka_request *r)

@@ -8,7 +8,13 @@
 #include "kafka/topics/catalog.h"
 
 // The numbers of the config APIs.
-enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
+enum {
+    RESOURCE_TOPIC = 2,
+    RESOURCE_BROKER = 4,
+    RESOURCE_LOGGER = 8,
+    RESOURCE_CLIENT_METRICS = 16,
+    RESOURCE_GROUP = 32
+};
 enum { SOURCE_TOPIC = 1, SOURCE_CLUSTER = 3, SOURCE_STATIC_BROKER = 4, SOURCE_DEFAULT = 5 };
 
 // The result for one item of a request.

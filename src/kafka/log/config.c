@@ -43,6 +43,11 @@ static struct log_config config_parse(const json_t *configs, const struct ox_top
     };
 }
 
+bool log_config_shapes_batches(const struct log_config *c)
+{
+    return c->append_time || c->codec >= 0 || c->before_ms_max < OX_CONFIG_FOREVER || c->after_ms_max < HOUR_MS;
+}
+
 struct config_read {
     struct ox_meta_get get;
     const struct ox_topic *topic;

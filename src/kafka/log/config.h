@@ -21,6 +21,8 @@ struct log_config {
 
 // Reads a topic's configs into *ret. Errors: CORRUPT, those of the metadata store.
 void log_config_read(struct ox_topic *t, struct ox_op *op, struct log_config *ret, bool cached);
+// True if the configs ask for more than the defaults do with the codec or the timestamps of a new batch.
+bool log_config_shapes_batches(const struct log_config *c);
 // Serves ox_partition_configure.
 extern const struct ox_peer_service log_config_service;
 

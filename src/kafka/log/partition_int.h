@@ -49,6 +49,7 @@ struct partition {
         uint64_t last_request;  // of the latest append
         unsigned paused;        // reads of the config that appends wait for
         bool pumping, again;
+        bool bypassed; // the log has said that Pulsar's messages bypass the configs
     } writes;
     struct {
         struct bookmark hints[READ_HINTS]; // where recent reads ended

@@ -114,6 +114,17 @@ static void write_check(struct write *w)
 
 // ---- storing
 
+// A Pulsar message is stored as it arrives: its producer's checksum covers it, and it may be encrypted.
+static void writes_report_bypass(struct partition *p)
+{
+    if (p->writes.bypassed || !log_config_shapes_batches(&p->config))
+        return;
+    p->writes.bypassed = true;
+    ox_warn(partition_loop(p)->log, "kafka.config.bypassed", "topic=%s hint=" OX_LOG_Q, p->pub.topic->name.full,
+            "compression.type and message.timestamp.* do not apply to Pulsar's messages; "
+            "set the compression and the event time in the Pulsar producer");
+}
+
 void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry)
 {
     struct partition *p = CONTAINER_OF(o, struct partition, observer);
@@ -125,6 +136,7 @@ void writes_stored(struct ox_ml_observer *o, const struct ox_ml_append *entry)
         e = (struct ox_kentry){.is_batch = true, .published_ms = (uint64_t)w->sent_ms, .batch = w->batch};
     } else {
         ox_kentry_parse(entry->body, &e);
+        writes_report_bypass(p);
     }
     size_t bytes = entry->prefix.len + entry->body.len;
     partition_apply(p, &e, entry->pos, bytes);

@@ -3,13 +3,13 @@
 
 #include "auth/auth.h"
 #include "base/encoding/digest.h"
+#include "kafka/acl/acl.h"
 #include "kafka/quotas/quotas_int.h"
 
 #define CREDIT_NS ((int64_t)OX_SEC)             // what a client can save up
 #define DEBT_NS_MAX ((int64_t)(3600 * OX_SEC))  // more is forgiven
 #define FETCH_AHEAD_NS ((int64_t)(100 * OX_MS)) // how far a response may overdraw, unless one batch is larger
 #define LOG_NS (60 * OX_SEC)
-#define ANONYMOUS "ANONYMOUS" // Kafka's user for a client without a login
 
 struct quota_use {
     uint64_t seed;         // of the ids of its accounts; a new one abandons them
@@ -166,7 +166,7 @@ static bool charge_init(struct charge *c, struct ox_kafka_request *r, enum ox_qu
     if (all->record.n_quotas == 0)
         return false;
     const struct ox_names names =
-        ox_names_of(r->server->shard->auth, r->who->role ? r->who->role : ANONYMOUS, &r->who->certificate);
+        ox_names_of(r->server->shard->auth, r->who->role ? r->who->role : OX_ACL_ANONYMOUS, &r->who->certificate);
     *c = (struct charge){r, all, .quota = ox_quotas_resolve(&all->record, key, &names, r->client_id)};
     if (!c->quota)
         return false;

@@ -1,13 +1,11 @@
 // handle_acls.c - DescribeAcls, CreateAcls and DeleteAcls. Clients see an ACL once, however many origins it has.
 #include <stdlib.h>
-#include <string.h>
-#include <strings.h>
 
-#include "base/text.h"
+#include "kafka/security/doubt.h"
 #include "kafka/security/permit.h"
 #include "kafka/security/security.h"
 
-#define DISABLED "Authorization is not enabled on this broker."
+#define DISABLED "Authorization is not enabled on this broker. Set authorizationEnabled=true."
 #define ITEMS_MAX 10000u                // ACLs or filters in one request, as in Kafka
 #define RESPONSE_BYTES_MAX (256u << 20) // every filter may match every ACL
 
@@ -144,42 +142,27 @@ static void create_apply(struct ox_access_edit *e, struct oxk_access_record *rec
             *OX_KAFKA_APPEND(e->arena, record, acls) = c->items[i].acl;
 }
 
-static bool user_resembles_subject(const char *user)
+// A DENY that matches nothing would let in the client that it is meant to keep out. Such an ALLOW harms nobody.
+static const char *create_check(struct ox_kafka_request *r, const struct oxk_access_record_acl *acl)
 {
-    static const char *const starts[] = {
-        "CN=", "C=", "L=", "ST=", "O=", "OU=", "DC=", "UID=", "emailAddress=", "1.2.840."};
-    for (size_t i = 0; i < OX_COUNT(starts); i++)
-        if (strncasecmp(user, starts[i], strlen(starts[i])) == 0)
-            return true;
-    return strstr(user, ",CN=") != NULL;
-}
-
-// Why an ACL for a certificate's subject may miss that certificate, or NULL.
-static const char *subject_doubt(const struct ox_auth *auth, const struct oxk_access_record_acl *acl)
-{
-    const char *user = ox_skip_prefix(acl->principal, OX_ACL_USER_PREFIX), *blank = strstr(user, ", ");
-    if (!user_resembles_subject(user))
-        return NULL;
-    if (!strstr(user, "CN=") || (blank && blank[-1] != '\\') || strcasestr(user, "emailAddress="))
-        return "no certificate logs in with such a subject; use the one that `oxbowctl auth whoami` shows with it";
-    if (acl->permission == OX_ACL_DENY)
-        return auth && ox_auth_has_proxies(auth) ? "a proxy passes on only the common name; deny that name too" : NULL;
-    OX_CLEANUP(ox_certificate_fini)
-    struct ox_certificate names = ox_auth_name_certificate(auth, user);
-    bool renamed = names.user && strcmp(names.user, user) != 0;
-    return renamed ? "kafkaSslPrincipalMappingRules give this subject another name; allow that name instead" : NULL;
+    const char *invalid = ox_acl_check(acl);
+    const char *mistake = !invalid && acl->permission == OX_ACL_DENY ? ox_kafka_acl_mistake(acl) : NULL;
+    return mistake ? ox_kafka_printf(r, "This DENY would never apply: %s.", mistake) : invalid;
 }
 
 // The protocol has no warnings, and a refusal would break the import of a cluster's ACLs.
 static void create_warn(const struct change *c, const struct oxk_access_record_acl *acl)
 {
-    const char *doubt = subject_doubt(c->r->server->shard->auth, acl);
+    const char *doubt = ox_kafka_acl_doubt(c->r->server->shard->auth, acl);
     if (!doubt)
         return;
     OX_CLEANUP(ox_str_fini)
-    struct ox_str principal = {0};
-    ox_log_quote(&principal, ox_kafka_printf(c->r, "%.300s", acl->principal));
-    ox_warn(c->r->loop->log, "kafka.acl.doubtful", "principal=%s reason=" OX_LOG_Q, principal.data, doubt);
+    struct ox_str text = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str quoted = {0};
+    ox_acl_format(acl, &text);
+    ox_log_quote(&quoted, ox_kafka_printf(c->r, "%.400s", text.data));
+    ox_warn(c->r->loop->log, "kafka.acl.doubtful", "reason=" OX_LOG_Q " acl=%s", doubt, quoted.data);
 }
 
 static void create_respond(struct ox_op *op)
@@ -211,7 +194,7 @@ static void handle_create_acls(struct ox_kafka_request *r)
                                                          in->operation,
                                                          in->permission_type,
                                                          ""};
-        c->items[i].mistake = ox_acl_check(&c->items[i].acl);
+        c->items[i].mistake = create_check(r, &c->items[i].acl);
     }
     c->edit.change = create_apply;
     change_start(c, create_respond);

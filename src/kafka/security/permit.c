@@ -158,6 +158,17 @@ int32_t ox_kafka_operations(const struct ox_kafka_request *r, enum ox_acl_resour
     return operations & BIT(DESCRIBE) ? operations : 0;
 }
 
+bool ox_kafka_operation_is_needed(enum ox_acl_operation operation, enum ox_acl_resource resource)
+{
+    for (const struct permission *p = permissions; p < permissions + OX_KAFKA_APIS; p++) {
+        if (operation == OX_ACL_ALL ? p->on[resource] != OX_ACL_NONE : p->on[resource] == operation)
+            return true;
+        if (resource == OX_ACL_CLUSTER && (p->whole == operation || p->instead == operation))
+            return true;
+    }
+    return false;
+}
+
 uint64_t ox_kafka_permit_generation(const struct ox_kafka *k)
 {
     return k->access ? k->access->generation : 0;

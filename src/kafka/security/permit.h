@@ -22,6 +22,8 @@ bool ox_kafka_principal_may(const struct ox_kafka *k, const struct ox_principal 
 bool ox_kafka_may_create_implicitly(struct ox_kafka_request *r, const char *topic);
 // The AuthorizedOperations of a topic, a group or the cluster.
 int32_t ox_kafka_operations(const struct ox_kafka_request *r, enum ox_acl_resource resource, const char *name);
+// True if some API needs the operation on this type of resource. ALL stands for any operation.
+bool ox_kafka_operation_is_needed(enum ox_acl_operation operation, enum ox_acl_resource resource);
 // A number that rises whenever decisions may have changed.
 uint64_t ox_kafka_permit_generation(const struct ox_kafka *k);
 

@@ -11,14 +11,16 @@
 
 #define CONFLICTS_MAX 20 // with other changes of a topic without partitions
 
-// The protocol has no warnings, so the log says which of the stored configs do nothing.
+// The log says which of the stored configs do nothing. The protocol has no warnings, and sarama takes a message in a
+// successful response for a failure.
 static void change_report_unenforced(struct ox_kafka *k, const char *name)
 {
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, name);
     for (size_t i = 0; topic && i < topic->configs.count; i++) {
-        const struct ox_kafka_config *config = ox_kafka_config_find(topic->configs.pairs[i].key);
-        if (!config->help && strcmp(config->default_value, topic->configs.pairs[i].value) != 0)
-            ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s", name, config->name);
+        const char *config = topic->configs.pairs[i].key;
+        const char *remedy = ox_kafka_config_remedy(config, topic->configs.pairs[i].value);
+        if (remedy)
+            ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s hint=" OX_LOG_Q, name, config, remedy);
     }
     uint32_t largest = k->shard->config.message_bytes_max;
     if (topic && topic->rules.batch_bytes.source == OX_RULE_TOPIC_CONFIG && topic->rules.batch_bytes.value > largest)

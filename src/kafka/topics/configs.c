@@ -19,25 +19,31 @@
 #define NEVER "9223372036854775807"
 #define VALUE_BYTES_MAX 16384u
 
+#define FIXED_LEVEL "Recompression uses a fixed level. Set the level in the producers, and compression.type=producer."
+#define NO_FILES "Partitions have no files of their own. Remove it."
+#define NO_FLUSH "The storage decides when it syncs. Set storeSyncPolicy, or journalSyncData on the bookies."
+#define NO_REPLICAS "Brokers hold no replicas. Remove it."
+#define NO_TIERS "There is no tiered storage. Remove it, and limit the log with retention.ms or retention.bytes."
+
 const struct ox_kafka_config ox_kafka_configs[] = {
     {"cleanup.policy", LIST, "delete", "log.cleanup.policy",
      "Whether old records are deleted by retention, compacted by key, or both.", .choices = "compact,delete"},
-    {"compression.gzip.level", INT, "-1", .min = -1},
-    {"compression.lz4.level", INT, "9", .min = 1},
+    {"compression.gzip.level", INT, "-1", .min = -1, .remedy = FIXED_LEVEL},
+    {"compression.lz4.level", INT, "9", .min = 1, .remedy = FIXED_LEVEL},
     {"compression.type", STRING, "producer", "compression.type",
      "The codec of stored batches; 'producer' keeps them as they arrive.",
      .choices = "uncompressed,zstd,lz4,snappy,gzip,producer"},
-    {"compression.zstd.level", INT, "3", .min = -131072},
+    {"compression.zstd.level", INT, "3", .min = -131072, .remedy = FIXED_LEVEL},
     {"delete.retention.ms", LONG, "86400000", "log.cleaner.delete.retention.ms",
      "How long compaction keeps a tombstone.", .min = 0},
-    {"file.delete.delay.ms", LONG, "60000", .min = 0},
-    {"flush.messages", LONG, NEVER, .min = 1},
-    {"flush.ms", LONG, NEVER, .min = 0},
-    {"follower.replication.throttled.replicas", LIST, "", .choices = NULL},
-    {"index.interval.bytes", INT, "4096", .min = 0},
-    {"leader.replication.throttled.replicas", LIST, "", .choices = NULL},
-    {"local.retention.bytes", LONG, "-2", .min = -2},
-    {"local.retention.ms", LONG, "-2", .min = -2},
+    {"file.delete.delay.ms", LONG, "60000", .min = 0, .remedy = NO_FILES},
+    {"flush.messages", LONG, NEVER, .min = 1, .remedy = NO_FLUSH},
+    {"flush.ms", LONG, NEVER, .min = 0, .remedy = NO_FLUSH},
+    {"follower.replication.throttled.replicas", LIST, "", .remedy = NO_REPLICAS},
+    {"index.interval.bytes", INT, "4096", .min = 0, .remedy = NO_FILES},
+    {"leader.replication.throttled.replicas", LIST, "", .remedy = NO_REPLICAS},
+    {"local.retention.bytes", LONG, "-2", .min = -2, .remedy = NO_TIERS},
+    {"local.retention.ms", LONG, "-2", .min = -2, .remedy = NO_TIERS},
     {"max.compaction.lag.ms", LONG, NEVER, "log.cleaner.max.compaction.lag.ms",
      "The age of an uncompacted record at which compaction starts.", .min = 1},
     {"max.message.bytes", INT, "1048588", "message.max.bytes", "The largest record batch, after compression.", .min = 0},
@@ -51,19 +57,19 @@ const struct ox_kafka_config ox_kafka_configs[] = {
      .help = "The uncompacted share of the log at which compaction starts."},
     {"min.compaction.lag.ms", LONG, "0", "log.cleaner.min.compaction.lag.ms",
      "The age below which a record is not compacted.", .min = 0},
-    {"min.insync.replicas", INT, "1", "min.insync.replicas", .min = 1},
-    {"preallocate", BOOLEAN, "false", .choices = "true,false"},
-    {"remote.log.copy.disable", BOOLEAN, "false", .choices = "true,false"},
-    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false"},
-    {"remote.storage.enable", BOOLEAN, "false", .choices = "false"},
+    {"min.insync.replicas", INT, "1", "min.insync.replicas", .min = 1, .remedy = OX_KAFKA_COPIES_REMEDY},
+    {"preallocate", BOOLEAN, "false", .choices = "true,false", .remedy = NO_FILES},
+    {"remote.log.copy.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_TIERS},
+    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_TIERS},
+    {"remote.storage.enable", BOOLEAN, "false", .choices = "false", .remedy = NO_TIERS},
     {"retention.bytes", LONG, "-1", "log.retention.bytes",
      "The size of a partition above which its oldest records are deleted; -1 for no limit.", .min = INT64_MIN},
     {"retention.ms", LONG, "604800000", "log.retention.ms", "The age at which records are deleted; -1 for never.", .min = -1},
     {"segment.bytes", INT, "1073741824", "log.segment.bytes", "The size at which a new segment starts.", .min = 1048576},
-    {"segment.index.bytes", INT, "10485760", .min = 4},
-    {"segment.jitter.ms", LONG, "0", .min = 0},
+    {"segment.index.bytes", INT, "10485760", .min = 4, .remedy = NO_FILES},
+    {"segment.jitter.ms", LONG, "0", .min = 0, .remedy = NO_FILES},
     {"segment.ms", LONG, "604800000", "log.roll.ms", "The age at which a new segment starts.", .min = 1},
-    {"unclean.leader.election.enable", BOOLEAN, "false", .choices = "true,false"},
+    {"unclean.leader.election.enable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_REPLICAS},
     {0},
 };
 _Static_assert(OX_COUNT(ox_kafka_configs) == OX_KAFKA_CONFIGS + 1, "update OX_KAFKA_CONFIGS");
@@ -74,6 +80,13 @@ const struct ox_kafka_config *ox_kafka_config_find(const char *name)
         if (strcmp(config->name, name) == 0)
             return config;
     return NULL;
+}
+
+const char *ox_kafka_config_remedy(const char *name, const char *value)
+{
+    const struct ox_kafka_config *config = ox_kafka_config_find(name);
+    OX_ASSERT(config && !config->help != !config->remedy);
+    return strcmp(config->default_value, value) != 0 ? config->remedy : NULL;
 }
 
 static const char *config_value(const struct ox_kv *configs, const char *name)
@@ -148,6 +161,8 @@ static void config_explain(const struct ox_kafka_config *config, const char *val
         ox_str_adds(why, "a number from 0 to 1.");
     else
         ox_str_addf(why, "a whole number from %" PRId64 " to %" PRId64 ".", config->min, config_max(config));
+    if (config->remedy)
+        ox_str_addf(why, " %s", config->remedy);
 }
 
 static bool config_set(struct ox_kv *configs, const struct ox_kafka_config *config, enum ox_kafka_config_edit edit,

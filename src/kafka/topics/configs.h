@@ -26,7 +26,11 @@ struct ox_kafka_config {
     const char *help;        // NULL: accepted for compatibility, without effect
     const char *choices;     // the comma-separated values of a string or of a list's items; NULL: replica lists
     int64_t min;             // of an integer
+    const char *remedy;      // of one without `help`: sentences that say why it has no effect, and what to do instead
 };
+
+#define OX_KAFKA_COPIES_REMEDY \
+    "The embedded store keeps one copy. On BookKeeper, set the copies with oxbowctl namespaces set-persistence."
 
 // Sorted by name; the name is NULL after the last.
 #define OX_KAFKA_CONFIGS 33
@@ -34,6 +38,8 @@ extern const struct ox_kafka_config ox_kafka_configs[];
 
 // The config of a name, or NULL.
 const struct ox_kafka_config *ox_kafka_config_find(const char *name);
+// The remedy for a known config whose value asks for something that Oxbow does not do, else NULL.
+const char *ox_kafka_config_remedy(const char *name, const char *value);
 // Applies an edit other than DELETE (see defaults.h), and stores the value in canonical form. False if it is invalid;
 // `why` then has a sentence.
 bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit, const char *name, const char *value,

@@ -10,7 +10,6 @@
 #include "base/mem.h"
 
 #define NAME_BYTES_MAX 249
-#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 #define ESCAPE "="
 #define ESCAPE_IN_NODE "%3D"
 
@@ -18,7 +17,7 @@ const char *ox_kafka_name_check(const char *name)
 {
     if (!*name || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
         return "A topic name cannot be empty, '.' or '..'.";
-    if (name[strspn(name, NAME_CHARACTERS)])
+    if (name[strspn(name, OX_KAFKA_NAME_CHARACTERS)])
         return "A topic name may contain only ASCII letters, digits, '.', '_' and '-'.";
     if (strlen(name) > NAME_BYTES_MAX)
         return "A topic name may be at most 249 characters long.";

@@ -9,6 +9,7 @@
 #include "wire/kafka/uuid.h"
 
 #define OX_KAFKA_NAMESPACE "public/default"
+#define OX_KAFKA_NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 #define OX_KAFKA_OFFSETS_TOPIC "__consumer_offsets"
 #define OX_KAFKA_TRANSACTIONS_TOPIC "__transaction_state"
 #define OX_KAFKA_MIRRORS_TOPIC "__mirror_state"

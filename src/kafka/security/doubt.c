@@ -1,0 +1,94 @@
+// doubt.c - the ways in which an ACL or a quota can miss its clients.
+#include "kafka/security/doubt.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "auth/service.h"
+#include "base/text.h"
+#include "kafka/acl/host.h"
+#include "kafka/security/permit.h"
+#include "kafka/topics/names.h"
+
+static bool user_resembles_subject(const char *user)
+{
+    static const char *const starts[] = {
+        "CN=", "C=", "L=", "ST=", "O=", "OU=", "DC=", "UID=", "emailAddress=", "1.2.840."};
+    for (size_t i = 0; i < OX_COUNT(starts); i++)
+        if (strncasecmp(user, starts[i], strlen(starts[i])) == 0)
+            return true;
+    return strstr(user, ",CN=") != NULL;
+}
+
+static const char *subject_doubt(const struct ox_auth *auth, const char *user, bool denied)
+{
+    const char *blank = strstr(user, ", ");
+    if (!strstr(user, "CN=") || (blank && blank > user && blank[-1] != '\\') || strcasestr(user, "emailAddress="))
+        return "no certificate logs in with such a subject; use the one that `oxbowctl auth whoami` shows with it";
+    OX_CLEANUP(ox_certificate_fini)
+    struct ox_certificate names = ox_auth_name_certificate(auth, user);
+    bool renamed = !denied && names.user && strcmp(names.user, user) != 0;
+    return renamed ? "kafkaSslPrincipalMappingRules give this subject another name; use that name instead" : NULL;
+}
+
+const char *ox_kafka_user_doubt(const struct ox_auth *auth, const char *user, bool denied)
+{
+    if (user_resembles_subject(user))
+        return subject_doubt(auth, user, denied);
+    bool anonymous = strcmp(user, OX_ACL_ANONYMOUS) == 0;
+    if (!auth)
+        return anonymous ? NULL : "clients are the user " OX_ACL_ANONYMOUS " until you set authenticationEnabled=true";
+    const char *anonymous_role = ox_auth_config_get(auth)->anonymous_role;
+    if (anonymous && !(anonymous_role && strcmp(anonymous_role, user) == 0))
+        return "a client without a login has the role in anonymousUserRole; name that role instead";
+    if (ox_starts_with(user, OX_ACL_USER_PREFIX) || *user == ' ')
+        return "the user's name starts with " OX_ACL_USER_PREFIX " or a space; remove that";
+    return strchr(user, '*') ? "a * is no wildcard here; name each user" : NULL;
+}
+
+const char *ox_kafka_acl_mistake(const struct oxk_access_record_acl *acl)
+{
+    if (!ox_starts_with(acl->principal, OX_ACL_USER_PREFIX) || !acl->principal[strlen(OX_ACL_USER_PREFIX)])
+        return "no client has this principal; write User:NAME for each user, or User:*";
+    if (!ox_acl_host_is_valid(acl->host))
+        return "no client has this host; write an IP address, a range such as 10.0.0.0/8, or *";
+    if (acl->resource == OX_ACL_TOPIC && !ox_acl_covers(acl, "") && acl->name[strspn(acl->name, OX_KAFKA_NAME_CHARACTERS)])
+        return "no Kafka topic has such a name; write it without a namespace, and a prefix as PREFIXED without a *";
+    return NULL;
+}
+
+static bool user_is_superuser(const struct ox_auth *auth, const char *user)
+{
+    OX_CLEANUP(ox_principal_fini)
+    struct ox_principal who = {.role = ox_strdup(user)};
+    return ox_auth_decide(auth, &who, &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, NULL);
+}
+
+static const char *denial_doubt(const struct ox_auth *auth, const char *user, const char *host)
+{
+    if (user_is_superuser(auth, user))
+        return "no DENY holds for a superuser; remove the role from superUserRoles";
+    if (!ox_auth_has_proxies(auth))
+        return NULL;
+    if (user_resembles_subject(user))
+        return "a proxy passes on only the common name; deny that name too";
+    if (strcmp(host, OX_ACL_WILDCARD) != 0)
+        return "a proxy does not pass on the address; deny the proxy's address too if the client can reach a proxy";
+    return NULL;
+}
+
+const char *ox_kafka_acl_doubt(const struct ox_auth *auth, const struct oxk_access_record_acl *acl)
+{
+    if (!ox_auth_authorizes(auth))
+        return "no ACL is enforced until you set authorizationEnabled=true";
+    const char *user = ox_skip_prefix(acl->principal, OX_ACL_USER_PREFIX), *doubt = ox_kafka_acl_mistake(acl);
+    if (!doubt && strcmp(user, OX_ACL_WILDCARD) != 0)
+        doubt = ox_kafka_user_doubt(auth, user, acl->permission == OX_ACL_DENY);
+    if (doubt)
+        return doubt;
+    if (!ox_kafka_operation_is_needed((enum ox_acl_operation)acl->operation, (enum ox_acl_resource)acl->resource))
+        return "no request to Oxbow needs this operation on this type of resource; remove the ACL, or name another";
+    if (strchr(acl->name, '*') && !ox_acl_covers(acl, ""))
+        return "a * is a wildcard only as a whole LITERAL name; write a prefix as PREFIXED without it";
+    return acl->permission == OX_ACL_DENY ? denial_doubt(auth, user, acl->host) : NULL;
+}

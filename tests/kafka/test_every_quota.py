@@ -1,0 +1,93 @@
+"""Every quota key on every form of entity has an effect, or is refused, or gets a warning."""
+
+import re
+
+import pytest
+from audit import KINDS, Refused, create_topic, source, warnings
+from client_quotas import FETCH, PRODUCE, alter, entry, produce, quota
+from kafka_security import acl
+from protocol import Connection, Error
+
+USER, CLIENT, IP = "user", "client-id", "ip"
+BYTE_RATES = Refused(f"It enforces {PRODUCE} and {FETCH}")
+ENTITIES = [
+    u | c for u in ({USER: "alice"}, {USER: None}, {}) for c in ({CLIENT: "test"}, {CLIENT: None}, {}) if u or c
+]
+ADDRESSES = [{IP: "127.0.0.1"}, {IP: None}]
+DOUBTS = [
+    ({USER: "*"}, "--entity-default"),
+    ({CLIENT: "<default>"}, "--entity-default"),
+    ({USER: "app-*"}, "name each user"),
+    ({USER: "User:alice"}, "remove that"),
+    ({USER: "ANONYMOUS"}, "anonymousUserRole"),
+    ({USER: "CN=a, O=b"}, "whoami"),
+]
+
+
+def produce_is_throttled(connection, topic):
+    return produce(connection, topic).throttle_time_ms > 0
+
+
+def fetch_is_throttled(connection, topic):
+    topics = [{"topic": topic, "partitions": [{"partition_max_bytes": 1000}]}]
+    return any(connection.call("Fetch", 12, topics=topics).throttle_time_ms > 0 for _ in range(2))
+
+
+KEYS = {
+    PRODUCE: produce_is_throttled,
+    FETCH: fetch_is_throttled,
+    "request_percentage": BYTE_RATES,
+    "controller_mutation_rate": BYTE_RATES,
+    "connection_creation_rate": BYTE_RATES,
+}
+
+
+@pytest.fixture
+def secured(secured_oxbow):
+    return secured_oxbow
+
+
+def test_each_key_and_entity_type_has_a_row():
+    keys = re.search(r"ox_quota_key_names\[OX_QUOTA_KEYS\] = \{(.*?)\}", source("src/kafka/quotas/record.c"), re.S)[1]
+    assert set(re.findall(r'"(\w+)"', keys)) == {key for key, outcome in KEYS.items() if callable(outcome)}
+    types = re.findall(r'#define OX_QUOTA_\w+ "(.+?)"', source("src/kafka/quotas/record.h"))
+    assert set(types) == {kind for entity in ENTITIES + ADDRESSES for kind in entity}
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("key", [PRODUCE, FETCH])
+def test_effects(secured, admin, topic, key, kind):
+    def is_throttled():
+        with secured.connect("alice") as alice:
+            return KEYS[key](alice, topic)
+
+    create_topic(admin, secured.rest, topic, kind)
+    admin.set_acls(acl("alice", "ALL", "topic", topic))
+    produce(admin, topic)
+    assert not is_throttled()
+    before = secured.broker.events("kafka.quota.doubtful")
+    for entity in ENTITIES:
+        with quota(admin, entity, **{key: 1}):
+            assert is_throttled(), entity
+    assert secured.broker.events("kafka.quota.doubtful") == before
+
+
+@pytest.mark.parametrize("key", KEYS)
+def test_refusals(admin, key):
+    for entity in ADDRESSES if callable(KEYS[key]) else ENTITIES + ADDRESSES:
+        (result,) = alter(admin, entry(entity, **{key: 1}))
+        assert result.error_code == Error.INVALID_REQUEST and BYTE_RATES.remedy in result.error_message
+
+
+@pytest.mark.parametrize(("entity", "remedy"), DOUBTS, ids=str)
+def test_doubts(secured, admin, entity, remedy):
+    ((kind, name),) = entity.items()
+    with quota(admin, entity, **{PRODUCE: 1}):
+        assert remedy in warnings(secured.broker, "kafka.quota.doubtful", f'"{kind} {name}"')
+
+
+def test_a_user_needs_authentication(shared_broker):
+    with Connection(shared_broker.bootstrap) as connection:
+        alter(connection, *(entry({USER: name}, **{FETCH: 1e9}) for name in ("ANONYMOUS", "alice")))
+    assert "authenticationEnabled=true" in warnings(shared_broker, "kafka.quota.doubtful", "user alice")
+    assert len(shared_broker.events("kafka.quota.doubtful")) == 1
