@@ -142,6 +142,17 @@ def test_policies_and_settings_reach_every_broker(brokers):
     assert b.stats(topic)["backlogQuotaLimitSize"] == 1000
 
 
+def test_global_policies_go_with_a_topic_on_another_broker(brokers):
+    a, b = brokers.start(2)
+    topic = apart_from_events(brokers, a, b)
+    b.must("POST", f"{topic_path(topic)}/backlogQuota", quota(1000))
+    b.must("POST", f"{topic_path(topic)}/backlogQuota?isGlobal=true", quota(2000))
+    assert b.stats(topic)["backlogQuotaLimitSize"] == 1000
+    b.must("DELETE", topic_path(topic))
+    b.must("PUT", topic_path(topic))
+    assert b.stats(topic)["backlogQuotaLimitSize"] == -1
+
+
 def test_policy_changes_during_transfers_are_not_lost(brokers):
     a, b = brokers.start(2)
     parts, path = spread(brokers, "p"), topic_path("p")

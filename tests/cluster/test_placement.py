@@ -15,9 +15,9 @@ def post(broker, path, **body):
     assert answer.status == 204, answer.text
 
 
-def set_persistence(broker, path, ensemble, write, ack):
+def set_persistence(broker, path, ensemble, write, ack, query=""):
     quorums = {"bookkeeperEnsemble": ensemble, "bookkeeperWriteQuorum": write, "bookkeeperAckQuorum": ack}
-    post(broker, f"{path}/persistence", **quorums)
+    post(broker, f"{path}/persistence{query}", **quorums)
 
 
 def set_rack(broker, bookie, rack, group="default"):
@@ -57,16 +57,19 @@ def test_bookies_route_lists_the_real_bookies(broker, cluster_a):
 
 
 def test_topic_persistence_overrides_namespace_overrides_broker(broker, cluster_a):
-    publish(broker, "by-broker", "by-topic")
+    publish(broker, "by-broker", "by-topic", "by-global")
     applied = broker.rest("GET", f"{topic_path('by-broker')}/persistence?applied=true").json()
     assert applied["bookkeeperEnsemble"] == 2
     set_persistence(broker, NAMESPACE, 3, 3, 2)
     set_persistence(broker, topic_path("by-topic"), 3, 2, 1)
+    set_persistence(broker, topic_path("by-global"), 3, 3, 3, "?isGlobal=true")
     unload(broker, "by-topic")
-    publish(broker, "by-namespace", "by-topic")
+    unload(broker, "by-global")
+    publish(broker, "by-namespace", "by-topic", "by-global")
     ledgers = cluster_a.ledgers()
     found = [quorums(ledgers[last_ledger(broker, topic)]) for topic in ("by-broker", "by-namespace", "by-topic")]
     assert found == [(2, 2, 2), (3, 3, 2), (3, 2, 1)]
+    assert quorums(ledgers[last_ledger(broker, "by-global")]) == (3, 3, 3)
 
 
 def test_precheck_warns_of_policies_that_the_target_cannot_meet(broker, cluster_a, cluster_b):

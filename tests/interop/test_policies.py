@@ -1,6 +1,7 @@
 """test_policies.py - policies as clients meet them: namespaces' and topics' own, by REST, over restarts, and the events that real brokers read and write."""
 import json
 import time
+from pathlib import Path
 
 import pulsar
 import pytest
@@ -79,6 +80,82 @@ def test_topic_policies_outlive_a_kill(broker):
     post(broker, path, method="DELETE")
     made(broker, "t")
     assert get(broker, f"{path}/maxProducers") is None
+
+
+def test_every_route_keeps_global_and_local_policies_apart(broker):
+    path = made(broker, "t")
+    made(broker, "shadow")
+    rate = {"dispatchThrottlingRateInMsg": 5}
+    bodies = {
+        "autoSubscriptionCreation": {"allowAutoSubscriptionCreation": False},
+        "backlogQuota": {"limitSize": 1000, "policy": "producer_exception"},
+        "deduplicationEnabled": True,
+        "delayedDelivery": {"active": False, "tickTime": 5},
+        "dispatchRate": rate,
+        "s/dispatchRate": rate,
+        "subscriptionDispatchRate": rate,
+        "replicatorDispatchRate": rate,
+        "subscribeRate": {"subscribeThrottlingRatePerConsumer": 5},
+        "publishRate": {"publishThrottlingRateInMsg": 5},
+        "inactiveTopicPolicies": {"inactiveTopicDeleteMode": "delete_when_no_subscriptions", "maxInactiveDurationSeconds": 500},
+        "persistence": {"bookkeeperEnsemble": 1, "bookkeeperWriteQuorum": 1, "bookkeeperAckQuorum": 1},
+        "replication": ["standalone"],
+        "retention": {"retentionTimeInMinutes": 10, "retentionSizeInMB": 20},
+        "schemaCompatibilityStrategy": "FULL",
+        "schemaValidationEnforced": True,
+        "subscriptionTypesEnabled": ["Shared"],
+        "dispatcherPauseOnAckStatePersistent": None,
+        "offloadPolicies": {"managedLedgerOffloadDriver": "filesystem"},
+        "shadowTopics": ["persistent://public/default/shadow"],
+    }
+    routes = json.loads((Path(__file__).parents[2] / "spec/rest/topic_policies.json").read_text())["routes"]
+    routes = [route for route in routes if "entryFilters" not in route["path"]]  # no filter exists
+    for route in (route for route in routes if route["method"] in ("POST", "PUT")):
+        name = route["path"].removeprefix("{topic}/").replace("{subscription}", "s")
+        shown = f"{path}/{name.replace('Quota', 'QuotaMap')}"
+
+        def both(shown=shown):
+            return [broker.must("GET", shown + query).text for query in ("", "?isGlobal=true")]
+
+        for query in ("", "?isGlobal=true"):  # this leaves stored policies that set nothing
+            post(broker, f"{path}/maxProducers{query}", 1)
+            post(broker, f"{path}/maxProducers{query}", method="DELETE")
+        unset, _ = both()
+        answer = post(broker, f"{path}/{name}?isGlobal=true", bodies.get(name, 500), route["method"])
+        assert answer.headers["X-Oxbow-Warning"].count("only in this cluster") == 1
+        assert "overrides" not in answer.headers["X-Oxbow-Warning"], name
+        local, value = both()
+        assert local == unset != value, name
+        post(broker, f"{path}/{name}", bodies.get(name, 500), route["method"])
+        removed = "policies" if name == "schemaValidationEnforced" else name
+        answer = post(broker, f"{path}/{removed}?isGlobal=true", method="DELETE")
+        assert "local policy overrides the global one" in answer.headers["X-Oxbow-Warning"], name
+        assert both() == [value, unset], name
+        post(broker, f"{path}/policies", method="DELETE")
+    post(broker, f"{path}/maxProducers", 1)
+    post(broker, f"{path}/maxProducers", method="DELETE")
+    assert "overrides" not in post(broker, f"{path}/policies?isGlobal=true", method="DELETE").headers["X-Oxbow-Warning"]
+
+
+@pytest.mark.parametrize("suffix, body", [("", None), ("/partitions", 2)])
+def test_a_global_policy_applies_below_the_local_one_and_goes_with_its_topic(broker, suffix, body):
+    path = "persistent/public/default/t"
+
+    def applied():
+        return [get(broker, f"{path}/maxProducers?applied=true&isGlobal={flag}") for flag in ("false", "true")]
+
+    for local in (False, True):
+        post(broker, path + suffix, body, "PUT")
+        assert applied() == [0, 0]
+        post(broker, f"{path}/maxProducers?isGlobal=true", 3)
+        if local:
+            post(broker, f"{path}/maxProducers", 4)
+            post(broker, f"{path}/maxProducers?isGlobal=true", 5)
+            broker.restart("kill")
+        assert applied() == [4 if local else 3] * 2
+        post(broker, path + suffix, method="DELETE")
+    post(broker, path + suffix, body, "PUT")
+    assert applied() == [0, 0]
 
 
 def test_topic_policies_are_events_as_pulsar_writes_them(broker):

@@ -152,6 +152,15 @@ def test_a_policy_that_is_overruled_names_the_remedy(oxbow, topic, configs, poli
     assert applied(oxbow, topic, policy)[0] == in_force
 
 
+def test_a_global_policy_counts_where_no_local_one_is_set(oxbow, topic):
+    create(oxbow, topic, "kafka")
+    assert "overrides" not in set_policy(oxbow, topic, "retention?isGlobal=true", retention(-1))
+    assert shown(oxbow, topic, "retention.ms")[0] == "-1"
+    set_policy(oxbow, topic, "retention", retention(20000))
+    assert "local policy overrides" in set_policy(oxbow, topic, "retention?isGlobal=true", retention(30000))
+    assert applied(oxbow, topic)[0] == retention(20000)
+
+
 def test_a_namespace_policy_lengthens_but_does_not_shorten_kafkas_default(broker):
     def set_retention(minutes):
         answer = broker.must("POST", "namespaces/public/default/retention", json.dumps(retention(minutes)))

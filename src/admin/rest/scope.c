@@ -161,7 +161,9 @@ static void scope_bundle(struct admin_request *r)
 static void scope_policy_partitions_got(struct admin_request *r, struct ox_op *op)
 {
     OX_CLEANUP(ox_free_ptr)
-    char *key = ox_topic_name_base(&r->topic);
+    char *base = ox_topic_name_base(&r->topic);
+    OX_CLEANUP(ox_free_ptr)
+    char *key = policy_key_dup(base, admin_query_true(r, "isGlobal"));
     struct ox_topic_name log;
     if (topic_events_name(r->topic.ns, policy_key_partition(key, admin_partitions_count(op)), &log)) {
         r->route->handler(r);

@@ -442,6 +442,8 @@ static ox_step tp_got(struct ox_seq *s)
 static ox_step tp_read(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
+    bool in_force = c->policy->in_force && admin_query_true(c->request, "applied"); // local policies count, too
+    c->get.global = !in_force && admin_query_true(c->request, "isGlobal");
     ox_seq_bind(s, &c->get.op, "topic.policies.get");
     ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
     return OX_THEN(s, tp_got);
@@ -508,13 +510,58 @@ static ox_step tp_updated(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
-static ox_step tp_write(struct ox_seq *s)
+static ox_step tp_update(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     c->update = (struct ox_topic_policies_update){.change = c->policy ? tp_change : NULL, .ctx = c};
+    c->update.global = admin_query_true(c->request, "isGlobal");
     ox_seq_bind(s, &c->update.op, "topic.policies.set");
     ox_topic_policies_update(c->request->admin->shard, &c->update, &c->request->topic);
     return OX_WAIT(s, tp_updated);
+}
+
+// Stored policies have a null or an empty container for what is not set.
+static bool tp_is_set(json_t *value)
+{
+    const char *name;
+    json_t *member;
+    json_object_foreach(value, name, member)
+        if (strcmp(name, "isGlobal") != 0 && tp_is_set(member))
+            return true;
+    if (json_is_array(value))
+        return json_array_size(value) > 0;
+    return value && !json_is_null(value) && !json_is_object(value);
+}
+
+static bool tp_is_overridden(const struct tp_call *c, json_t *local)
+{
+    if (!c->policy)
+        return tp_is_set(local);
+    json_t *own = tp_own(c, local);
+    bool set = tp_is_set(c->policy->layout == TP_QUOTA ? json_object_get(own, policy_quota_type(c->request)) : own);
+    json_decref(own);
+    return set;
+}
+
+static ox_step tp_local_got(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (tp_is_overridden(c, c->get.own))
+        admin_warn(c->request, "the topic's local policy overrides the global one; remove it without --global "
+                               "(isGlobal=true)");
+    admin_warn(c->request, "a global policy changes only in this cluster, so repeat the request in any others");
+    json_decref(c->get.own);
+    return OX_GOTO(s, tp_update);
+}
+
+static ox_step tp_write(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (!admin_query_true(c->request, "isGlobal"))
+        return tp_update(s);
+    ox_seq_bind(s, &c->get.op, "topic.policies.local");
+    ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
+    return OX_THEN(s, tp_local_got);
 }
 
 static bool tp_message_size_fits(struct admin_request *r, const json_t *value)

@@ -567,31 +567,42 @@ static bool forget_is_needless(enum ox_err err)
     return err == OX_E_UNSUPPORTED || err == OX_E_NAMESPACE_NOT_FOUND || err == OX_E_NOT_ALLOWED;
 }
 
+static ox_step delete_policies_get(struct ox_seq *s);
+
 static ox_step delete_forgotten(struct ox_seq *s)
 {
-    return s->err && !forget_is_needless(s->err) ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_node);
+    struct partitions_forget *f = delete_of(s)->forget;
+    if (s->err && !forget_is_needless(s->err))
+        return OX_FINISH(s, s->err);
+    if (s->err || f->get.global)
+        return OX_GOTO(s, delete_node);
+    f->get.global = f->update.global = true;
+    return OX_GOTO(s, delete_policies_get);
 }
 
 static ox_step delete_policies_got(struct ox_seq *s)
 {
     struct partitions_forget *f = delete_of(s)->forget;
-    if (s->err && !forget_is_needless(s->err))
-        return OX_FINISH(s, s->err);
     if (s->err || !f->get.own)
-        return OX_GOTO(s, delete_node);
+        return delete_forgotten(s);
     json_decref(f->get.own);
     ox_seq_bind(s, &f->update.op, "partitions.forget");
     ox_topic_policies_update(delete_of(s)->shard, &f->update, &delete_of(s)->name);
     return OX_WAIT(s, delete_forgotten);
 }
 
-static ox_step delete_policies(struct ox_seq *s)
+static ox_step delete_policies_get(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
-    p->forget = ox_malloc(sizeof *p->forget);
     ox_seq_bind(s, &p->forget->get.op, "partitions.policies");
     ox_topic_policies_get(p->shard, &p->forget->get, &p->name);
     return OX_WAIT(s, delete_policies_got);
+}
+
+static ox_step delete_policies(struct ox_seq *s)
+{
+    delete_of(s)->forget = ox_malloc(sizeof(struct partitions_forget));
+    return delete_policies_get(s);
 }
 
 static ox_step delete_marked(struct ox_seq *s)

@@ -146,6 +146,12 @@ static ox_step serve_remove_topic_policies(struct ox_seq *s)
     return OX_WAIT(s, ox_seq_end);
 }
 
+static ox_step serve_remove_global_topic_policies(struct ox_seq *s)
+{
+    serve_of(s)->policies.global = true;
+    return serve_remove_topic_policies(s);
+}
+
 // ---- starting
 
 // Once a read has returned a version, the store's cache holds no older one. If this broker's server is behind, the
@@ -197,6 +203,7 @@ static const struct {
     {"fetch-topic-policies", false, serve_fetch_topic_policies},
     {"save-topic-policies", false, serve_save_topic_policies},
     {"remove-topic-policies", true, serve_remove_topic_policies},
+    {"remove-global-topic-policies", true, serve_remove_global_topic_policies},
 };
 
 static enum ox_err serve_prepare(struct serve *v, const char *name)

@@ -76,6 +76,9 @@ static void topic_policies_compute(struct ox_topic *t)
     char *base = ox_topic_name_base(&t->name);
     t->policies = *scope_base(t->scope);
     t->own_policies = scope_own(t->scope, base);
+    OX_CLEANUP(ox_free_ptr)
+    char *global = policy_key_dup(base, true);
+    t->global_policies = scope_own(t->scope, global);
     scope_apply(t->scope, base, &t->policies);
 }
 
@@ -117,7 +120,7 @@ void scope_leave(struct ox_topic *t)
         scope->refresh_next = ox_list_next(&scope->topics, &t->in_scope);
     ox_list_remove(&scope->topics, &t->in_scope);
     t->scope = NULL;
-    t->own_policies = NULL;
+    t->own_policies = t->global_policies = NULL;
     scope_put(scope);
 }
 

@@ -30,6 +30,9 @@ struct ox_topic {
     struct ox_mledger *ml;       // NULL until it is open, and for a non-persistent topic
     struct ox_policies policies; // in force now
     struct json_t *own_policies; // the topic's own, NULL if it has none; borrowed until they change
+
+    struct json_t *global_policies; // likewise; own_policies override them
+
     struct policy_scope *scope;  // where its policies come from; NULL before they are known
     struct ox_list producers;    // of struct ox_producer, link
     struct ox_map subscriptions; // of struct ox_subscription, by_name

@@ -26,6 +26,11 @@ bool policy_events_is_log(const struct ox_topic_name *name)
     return name->partition < 0 ? !name->local[len] : strrchr(name->local, '-') == name->local + len + strlen("-partition");
 }
 
+char *policy_key_dup(const char *topic, bool global)
+{
+    return ox_asprintf("%s%s", global ? POLICY_GLOBAL_PREFIX : "", topic);
+}
+
 const char *policy_key_topic(const char *key)
 {
     return ox_skip_prefix(key, POLICY_GLOBAL_PREFIX);
@@ -89,7 +94,7 @@ enum ox_err policy_event_build(const struct ox_topic_name *topic, const json_t *
     meta.sequence_id = from->sequence_id;
     meta.publish_time = from->now_ms;
     OX_CLEANUP(ox_free_ptr)
-    char *key = ox_asprintf("%s%s", from->global ? POLICY_GLOBAL_PREFIX : "", topic->full);
+    char *key = policy_key_dup(topic->full, from->global);
     meta.partition_key = key;
     meta.has_schema_version = true;
     meta.schema_version = (ProtobufCBinaryData){.data = version, .len = sizeof version};
@@ -133,7 +138,7 @@ static void event_visit(const struct ox_batch_message *m, enum ox_err err, polic
         return;
     }
     OX_CLEANUP(ox_free_ptr)
-    char *canonical = ox_asprintf("%s%s", policy_key_topic(key) == key ? "" : POLICY_GLOBAL_PREFIX, name.full);
+    char *canonical = policy_key_dup(name.full, policy_key_topic(key) != key);
     event.key = canonical;
     if (!err && !m->is_null_value && m->payload.len)
         event.err = event_policies_of(m->payload.data, m->payload.len, &event.policies);

@@ -13,6 +13,8 @@
 
 // True for a namespace's __change_events and for its partitions.
 bool policy_events_is_log(const struct ox_topic_name *name);
+// The key of a topic's local or global policies. The caller frees it.
+char *policy_key_dup(const char *topic, bool global);
 // The topic's full name in an event's key; it points into the key.
 const char *policy_key_topic(const char *key);
 // The partition that Pulsar's producer chooses for a key: Java's String.hashCode, without its sign, modulo the count.

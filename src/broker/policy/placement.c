@@ -117,7 +117,7 @@ static ox_step lookup_quorums(struct ox_seq *s)
     OX_CLEANUP(ox_free_ptr)
     char *base = ox_topic_name_base(&l->topic);
     struct ox_policies policies = *scope_base(l->scope.scope);
-    ox_policies_apply_topic(&policies, scope_own(l->scope.scope, base));
+    scope_apply(l->scope.scope, base, &policies);
     l->quorums = policies.quorums;
     placer_keep(l->placer, l->scope.scope);
     return OX_FINISH(s, OX_OK);

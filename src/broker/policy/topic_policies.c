@@ -16,11 +16,11 @@ static void get_done(struct ox_op *op)
     struct ox_topic_policies_get *g = CONTAINER_OF(op, struct ox_topic_policies_get, scope.op);
     if (!op->err) {
         g->applied = *scope_base(g->scope.scope);
-        g->own = json_deep_copy(scope_own(g->scope.scope, g->base_name));
-        scope_apply(g->scope.scope, g->base_name, &g->applied);
+        g->own = json_deep_copy(scope_own(g->scope.scope, g->key));
+        scope_apply(g->scope.scope, policy_key_topic(g->key), &g->applied);
         scope_put(g->scope.scope);
     }
-    ox_free(g->base_name);
+    ox_free(g->key);
     ox_op_finish(&g->op, op->err);
 }
 
@@ -28,7 +28,9 @@ void ox_topic_policies_get(struct ox_shard *sh, struct ox_topic_policies_get *g,
 {
     ox_op_begin(&g->op);
     g->own = NULL;
-    g->base_name = ox_topic_name_base(name);
+    OX_CLEANUP(ox_free_ptr)
+    char *base = ox_topic_name_base(name);
+    g->key = policy_key_dup(base, g->global);
     g->scope.system = ox_topic_name_is_system(name);
     ox_op_init(&g->scope.op, sh->loop, get_done, "policies.get");
     scope_get(sh, &g->scope, name->ns);
@@ -129,7 +131,7 @@ enum ox_err topic_policies_entry(const struct ox_topic_policies_update *u, const
 static enum ox_err update_entry(struct ox_topic_policies_update *u, struct ox_buf *ret)
 {
     const struct policy_scope *scope = u->scope.scope;
-    json_t *now = scope_own(scope, u->name.full), *to = NULL;
+    json_t *now = scope_own(scope, u->key), *to = NULL;
     if (u->log->in_doubt) // the change would be based on old policies, and would undo the unread ones
         return OX_E_BUSY;
     if (!now && u->change && ox_map_count(&scope->own) >= OX_TOPIC_POLICIES_MAX) {
@@ -139,10 +141,12 @@ static enum ox_err update_entry(struct ox_topic_policies_update *u, struct ox_bu
     enum ox_err err = OX_OK;
     if (u->change) {
         to = now ? json_deep_copy(now) : json_object();
+        if (u->global)
+            json_object_set_new(to, "isGlobal", json_true()); // Pulsar goes by this member, not by the key
         err = u->change(u, to);
     }
     if (!err)
-        err = topic_policies_entry(u, u->name.full, to, ret);
+        err = topic_policies_entry(u, u->key, to, ret);
     json_decref(to);
     return err;
 }
@@ -222,9 +226,10 @@ static ox_step update_events_got(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     if (s->err == OX_E_NOT_OWNER && !u->change && !u->only_here) {
+        // An older broker refuses an unknown name. It would ignore an argument, and remove the local policies.
+        const char *request = u->global ? "remove-global-topic-policies" : "remove-topic-policies";
         ox_seq_bind(s, &u->peers.op, "topic.policies.forward");
-        ox_peer_call_owner(u->shard, &u->peers, &u->log->name, "remove-topic-policies",
-                           json_pack("{s:s}", "topic", u->name.full));
+        ox_peer_call_owner(u->shard, &u->peers, &u->log->name, request, json_pack("{s:s}", "topic", u->name.full));
         return OX_WAIT(s, update_forwarded);
     }
     if (s->err)
@@ -240,8 +245,8 @@ static ox_step update_turn(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     const struct policy_scope *scope = u->scope.scope;
-    bool stored = scope_own(scope, u->name.full) || json_object_get(scope->topic_doubts, u->name.full);
-    if (!u->change && !u->run && !stored && !u->log->in_doubt)
+    bool stored = u->run || scope_own(scope, u->key) || json_object_get(scope->topic_doubts, u->key);
+    if (!u->change && !stored && !u->log->in_doubt)
         return OX_FINISH(s, OX_OK); // nothing to remove: no log is made for that
     u->log->offer = u->offer;
     u->events = (struct ox_topic_get){.create = !u->run, .explicit_create = !u->run};
@@ -254,7 +259,7 @@ static ox_step update_logs_found(struct ox_seq *s)
 {
     struct ox_topic_policies_update *u = update_of(s);
     const struct topic_logs *logs = u->scope.scope->logs;
-    u->log = topic_logs_find(logs, u->run ? u->partition : policy_key_partition(u->name.full, logs->partitions));
+    u->log = topic_logs_find(logs, u->run ? u->partition : policy_key_partition(u->key, logs->partitions));
     if (!u->log)
         return OX_FINISH(s, u->run ? OX_E_TOPIC_NOT_FOUND : u->change ? OX_E_INVALID_TOPIC_NAME : OX_OK);
     u->log->wanted = true;
@@ -287,6 +292,7 @@ static void update_done(struct ox_seq *s, enum ox_err err)
     struct ox_topic_policies_update *u = update_of(s);
     update_leave(u);
     ox_topic_name_fini(&u->name);
+    ox_free(u->key);
     ox_op_finish(&u->op, err);
 }
 
@@ -304,6 +310,7 @@ void ox_topic_policies_update(struct ox_shard *sh, struct ox_topic_policies_upda
     u->link = (struct ox_link){0};
     if (ox_topic_name_parse(&u->name, base) != OX_OK)
         ox_topic_name_copy(&u->name, name);
+    u->key = policy_key_dup(u->name.full, u->global);
     ox_seq_start(&u->seq, sh->loop, "topic.policies.update", update_start, update_done);
 }
 
@@ -326,6 +333,7 @@ struct forget {
     struct ox_op *op;                  // NULL once the deletion no longer waits
     struct ox_shard_listener listener; // listed while the deletion waits
     unsigned tries;
+    bool global_next; // the local policies are being removed, and the global ones follow
 };
 
 static void forget_answer(struct forget *f, enum ox_err err)
@@ -340,6 +348,12 @@ static void forget_done(struct ox_op *op)
     struct forget *f = CONTAINER_OF(op, struct forget, update.op);
     struct ox_topic *t = f->topic;
     if (op->err == OX_E_TOPIC_FENCED && !f->update.only_here && ++f->tries < FORGET_TRIES) { // the events' log closed
+        ox_topic_policies_update(t->shard, &f->update, &t->name);
+        return;
+    }
+    if (!op->err && f->global_next && !f->update.only_here) {
+        f->global_next = false;
+        f->update.global = true;
         ox_topic_policies_update(t->shard, &f->update, &t->name);
         return;
     }
@@ -368,10 +382,12 @@ static void forget_check(struct ox_shard_listener *listener)
 // A topic that is created again starts without policies. Those of a partition belong to its partitioned topic.
 void topic_policies_forget(struct ox_topic *t, struct ox_op *op)
 {
-    if (!t->own_policies || t->name.partition >= 0)
+    if ((!t->own_policies && !t->global_policies) || t->name.partition >= 0)
         return;
     struct forget *f = ox_malloc(sizeof *f);
     *f = (struct forget){.topic = t, .op = op, .listener.changed = forget_check};
+    f->update.global = !t->own_policies;
+    f->global_next = t->own_policies && t->global_policies;
     ox_list_push_back(&t->shard->listeners, &f->listener.link);
     ox_topic_hold(t);
     shard_work_begin(t->shard);

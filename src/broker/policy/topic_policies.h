@@ -10,9 +10,10 @@
 // What applies to a topic, which may not be loaded and need not exist; a partition has those of its partitioned topic. Errors: UNSUPPORTED (a system topic, or they are switched off), NAMESPACE_NOT_FOUND, SHUTDOWN, those of the stores.
 struct ox_topic_policies_get {
     struct ox_op op;
+    bool global;                // in: `own` is to be the topic's global policies, which its local ones override
     json_t *own;                // result: the topic's own, the caller's reference; NULL if it has none
     struct ox_policies applied; // result: the values in force
-    char *base_name;            // private
+    char *key;                  // private
     struct scope_get scope;     // private
 };
 void ox_topic_policies_get(struct ox_shard *sh, struct ox_topic_policies_get *g, const struct ox_topic_name *name);
@@ -26,6 +27,8 @@ struct ox_topic_policies_update {
     struct ox_op op;
     enum ox_err (*change)(struct ox_topic_policies_update *u, json_t *policies); // in: NULL: they are removed
     void *ctx;                                                                   // in: for change
+    bool global;                                                                 // in: not the local ones
+    char *key;                                                                   // private
     struct ox_shard *shard;                                                      // private
     struct ox_topic_name name;                                                   // private: the base name
     struct scope_get scope;                                                      // private
@@ -49,7 +52,7 @@ struct ox_topic_policies_update {
     int32_t partition;                                                 // of the log, or -1
     const json_t *offer; // another broker's copy of the policies (replica.h), or NULL; borrowed
 };
-// The name is copied. Whoever deletes a topic (or a partitioned topic) removes its policies first.
+// The name is copied. Whoever deletes a topic (or a partitioned topic) removes its local and global policies first.
 void ox_topic_policies_update(struct ox_shard *sh, struct ox_topic_policies_update *u, const struct ox_topic_name *name);
 // Calls u->run after the changes that are under way. `u` is zeroed except for its operation and the request's members.
 // Errors: NOT_OWNER, TOPIC_FENCED, TOPIC_NOT_FOUND (there is no such log), those of `run` and of ox_topic_policies_get.

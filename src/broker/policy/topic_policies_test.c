@@ -30,7 +30,7 @@ static enum ox_err update(struct rig *r, const char *topic, int *ttl)
 static int64_t own_ttl(struct rig *r, const char *topic, int64_t *ret_applied)
 {
     struct ox_topic_name name;
-    struct ox_topic_policies_get g;
+    struct ox_topic_policies_get g = {0};
     assert_int_equal(ox_topic_name_parse(&name, topic), OX_OK);
     rig_op(r, &g.op);
     ox_topic_policies_get(&r->shard, &g, &name);

@@ -18,11 +18,19 @@ static void limits_refresh(struct limiter **at, const struct ox_rate_limit *rate
     (void)limiter_follow(at, messages, bytes, ox_now_ns(t->shard->loop));
 }
 
+static struct ox_rate_limit limits_own_rate(const struct ox_subscription *s)
+{
+    const struct ox_topic *t = s->topic;
+    struct ox_policies inherited = t->policies;
+    inherited.subscription_dispatch = ox_policies_subscription_dispatch(&inherited, t->global_policies, s->name);
+    return ox_policies_subscription_dispatch(&inherited, t->own_policies, s->name);
+}
+
 void dispatch_limits_refresh(struct ox_subscription *s)
 {
     struct ox_topic *t = s->topic;
     bool system = ox_topic_name_is_system(&t->name);
-    struct ox_rate_limit none = {0}, own = ox_policies_subscription_dispatch(&t->policies, t->own_policies, s->name);
+    struct ox_rate_limit none = {0}, own = limits_own_rate(s);
     limits_refresh(&t->subscription.dispatch_limits, system ? &none : &t->policies.dispatch, t);
     limits_refresh(&s->limits, system ? &none : &own, t);
 }
@@ -30,7 +38,7 @@ void dispatch_limits_refresh(struct ox_subscription *s)
 void dispatch_limits_follow(struct ox_subscription *s)
 {
     const struct ox_topic *t = s->topic;
-    struct ox_rate_limit own = ox_policies_subscription_dispatch(&t->policies, t->own_policies, s->name);
+    struct ox_rate_limit own = limits_own_rate(s);
     bool open = s->state == OX_SUBSCRIPTION_OPEN && t->state == OX_TOPIC_OPEN;
     if (open && s->dispatcher && s->dispatcher->body->kick && (own.relative || t->policies.dispatch.relative))
         s->dispatcher->body->kick(s->dispatcher); // who waits by the old rate looks again
