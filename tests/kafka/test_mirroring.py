@@ -233,8 +233,8 @@ def test_consumers_beyond_the_copy_wait_for_it(mirror, source):
 
 
 def test_partitions_configs_and_the_log_start_follow(mirror, source):
-    source.configure({"retention.ms": "86400000", "max.message.bytes": "500000", "retention.bytes": "900000000"})
-    mirror.ctl("update", "--config", "mirror.topic.properties.exclude=retention.bytes")
+    source.configure({"retention.ms": "86400000", "max.message.bytes": "500000", "segment.bytes": "900000000"})
+    mirror.ctl("update", "--config", "mirror.topic.properties.exclude=segment.bytes")
     copy = mirror.add(source)
     until(lambda: copy.configs() == {"retention.ms": "86400000", "max.message.bytes": "500000"}, "the configs")
     source.configure({"retention.ms": "172800000"})
@@ -247,6 +247,19 @@ def test_partitions_configs_and_the_log_start_follow(mirror, source):
     assert producer.flush(DEADLINE) == 0
     converge(source, copy)
     assert (copy.offset(EARLIEST), copy.offset(partition=2)) == (4, 1)
+
+
+def test_an_excluded_retention_keeps_an_archive(mirror, source):
+    mirror.ctl("update", "--config", "mirror.topic.properties.exclude=retention.*")
+    copy = mirror.add(source)
+    copy.configure({"retention.ms": "-1"})
+    assert source.trim(4) == 0
+    for end in (12, 14):  # the second fetch follows the one that has shown the log start
+        source.write(range(end - 2, end))
+        until(lambda end=end: copy.offset() == end, "the new records")
+    assert [int(message.value()) for message in read(mirror.broker.bootstrap, copy.name)] == list(range(14))
+    mirror.ctl("verify")
+    mirror.ctl("ready")
 
 
 def test_patterns_find_new_topics_but_not_stopped_or_internal_ones(mirror, kafka, source):

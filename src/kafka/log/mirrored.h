@@ -22,6 +22,10 @@ bool ox_partition_is_compacted(const struct ox_partition *p);
 // The topic's delete.retention.ms.
 int64_t ox_partition_delete_retention_ms(const struct ox_partition *p);
 
+// Lets the retention of a read-only partition delete the records before an offset, until the next call or load. Without
+// that, it deletes none.
+void ox_partition_allow_expiry(struct ox_partition *p, int64_t before);
+
 // Durably forgets all producers and their open transactions. Errors: TOPIC_FENCED, those of the metadata store.
 void ox_partition_forget_producers(struct ox_partition *p, struct ox_op *op);
 // Likewise, except that a repeat of a producer's last batches still gets its original offset.

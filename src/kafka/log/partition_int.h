@@ -77,6 +77,7 @@ struct partition {
         struct ox_op step;
         int64_t active_since_ms; // when the ledger that takes appends got its first entry
         int64_t configured_ms;   // when the configs were last read
+        int64_t expirable_end;   // of the records that retention may delete while the partition is read-only
         bool soon;               // the timer is at its shortest interval
     } upkeep;
     struct {

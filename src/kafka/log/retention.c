@@ -98,7 +98,7 @@ static int64_t retention_wanted_start(const struct partition *p)
     const struct log_config *c = &p->config;
     const struct spans *spans = &p->state.spans;
     int64_t start = p->state.start, left = 0, newest = -1, now = partition_age_now_ms(p);
-    if (!c->deletes || c->mirror.read_only) // a copy follows the log start of its source
+    if (!c->deletes)
         return start;
     if (topic_has_restore_hold(p->pub.topic))
         return start;
@@ -118,6 +118,21 @@ static int64_t retention_wanted_start(const struct partition *p)
         newest = -1;
     }
     return start;
+}
+
+// A copy keeps all that its source has.
+static int64_t retention_due_start(const struct partition *p)
+{
+    int64_t limit = p->config.mirror.read_only ? p->upkeep.expirable_end : INT64_MAX;
+    return limit <= p->state.start ? p->state.start : OX_MIN(retention_wanted_start(p), limit);
+}
+
+void ox_partition_allow_expiry(struct ox_partition *pub, int64_t before)
+{
+    struct partition *p = PARTITION_OF(pub);
+    if (before > p->upkeep.expirable_end)
+        retention_check_soon(p);
+    p->upkeep.expirable_end = before;
 }
 
 static bool retention_wants_roll(const struct partition *p)
@@ -167,7 +182,7 @@ static void check_act(struct ox_op *op)
     partition_configured(p);
     p->upkeep.configured_ms = partition_now_ms(p);
     if (p->state.managed) // otherwise the log trims itself, and the log start offset follows
-        p->state.start = retention_wanted_start(p);
+        p->state.start = retention_due_start(p);
     if (p->state.start > p->pub.start || !ox_pos_equal(p->state.last, p->saved.last))
         checkpoint_save(p, NULL);
     if (p->state.start > p->pub.start || (cleaner_is_due(p) && ox_compaction_start(t, NULL) != OX_OK))
@@ -184,7 +199,7 @@ static bool check_has_work(const struct partition *p)
 {
     if (p->upkeep.configured_ms + CHECK_MS_MAX <= partition_now_ms(p))
         return true;
-    return p->state.managed && (retention_wants_roll(p) || retention_wanted_start(p) > p->pub.start || cleaner_is_due(p));
+    return p->state.managed && (retention_wants_roll(p) || retention_due_start(p) > p->pub.start || cleaner_is_due(p));
 }
 
 static void check_start(struct ox_timer *timer)

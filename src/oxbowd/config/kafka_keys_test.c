@@ -62,6 +62,7 @@ static const char *const expected[][2] = {
     {"auto.leader.rebalance.enable", "use loadBalancerEnabled "},
     {"controlled.shutdown.enable", "brokerShutdownTimeoutMs"},
     {"log.retention.ms", "use kafkaLogRetentionMs ("},
+    {"message.max.bytes", "use kafkaMessageMaxBytes "},
     {"log.cleanup.policy", "use kafkaLogCleanupPolicy "},
     {"log.cleaner.enable", "remove it"},
     {"log.cleaner.delete.retention.ms", "set delete.retention.ms on each topic"},

@@ -14,6 +14,8 @@ struct changing {
     struct ox_op step;
     struct ox_source *probed;
     struct survey survey;
+    bool ends_archives; // a config that decides on deletion would follow the source again
+    struct mirror_request rows;
     struct registry_update update;
 };
 
@@ -168,6 +170,52 @@ static ox_step change_refuse(struct ox_seq *s, enum ox_err err, const char *why)
     return OX_FINISH(s, err);
 }
 
+// The source's log start in a row is current only while its leader fetches.
+static bool row_may_have_archive(const struct planned_topic *t, const struct oxk_mirror_record_row *row)
+{
+    return row->start < 0 || (row->start < row->end && (t->paused || row->unconfirmed || *row->error));
+}
+
+static ox_step change_check_archives(struct ox_seq *s)
+{
+    struct changing *g = changing_of(s);
+    const struct mirror *mirror = registry_find(g->all, g->change->mirror);
+    if (s->err)
+        return change_refuse(s, s->err, "the topic " OX_MIRROR_STATE_TOPIC " is not available");
+    for (size_t i = 0; mirror && i < g->rows.reply->n_rows; i++) {
+        const struct oxk_mirror_record_row *row = &g->rows.reply->rows[i];
+        const struct planned_topic *t = plan_find(&mirror->plan, row->topic);
+        if (!t || t->run != row->run || t->phase != PHASE_COPYING)
+            continue;
+        if (row_may_have_archive(t, row)) {
+            EXPLAIN(g->change,
+                    "partition %d of %.100s may have records that the source has deleted, and would lose them without "
+                    "its entry in " OX_MIRROR_CONFIGS_EXCLUDE ". Try again when it is MIRRORING",
+                    row->partition, row->topic);
+            return OX_FINISH(s, OX_E_CONFLICT);
+        }
+        if (row->start < OX_MIN(row->source_start, row->end)) {
+            EXPLAIN(g->change,
+                    "partition %d of %.100s would lose its records before offset %lld, which the source has deleted. "
+                    "Keep the retention configs and cleanup.policy that " OX_MIRROR_CONFIGS_EXCLUDE " matches now. To "
+                    "give the records up, first shorten the copy's retention.ms until they have expired",
+                    row->partition, row->topic, (long long)row->source_start);
+            return OX_FINISH(s, OX_E_CONFLICT);
+        }
+    }
+    return OX_GOTO(s, change_write);
+}
+
+static ox_step change_list_archives(struct ox_seq *s)
+{
+    struct changing *g = changing_of(s);
+    if (!g->ends_archives)
+        return OX_GOTO(s, change_write);
+    ox_seq_bind(s, &g->rows.op, "mirror.change.rows");
+    mirror_request(g->all, &g->rows, REQUEST_LIST, &(struct oxk_mirror_record){.mirror_name = g->change->mirror});
+    return OX_WAIT(s, change_check_archives);
+}
+
 // A misspelt name is often why the source cannot be used.
 static ox_step change_refuse_properties(struct ox_seq *s, enum ox_err err, const char *why)
 {
@@ -191,7 +239,7 @@ static ox_step change_probed(struct ox_seq *s)
                              "the source has no cluster id, so it could not be told from another cluster");
     if (strcmp(id, g->all->cluster_id.text) == 0)
         return change_refuse(s, OX_E_CONFLICT, "the address leads to this cluster itself, which would be a mirror loop");
-    return OX_GOTO(s, change_write);
+    return OX_GOTO(s, change_list_archives);
 }
 
 // New connection properties are stored only if they work.
@@ -208,8 +256,9 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
     }
     if (edit_config(g->change, &plan))
         return OX_FINISH(s, OX_E_INVALID);
+    g->ends_archives = mirror && (mirror->plan.filters.archives & ~plan.filters.archives);
     if (mirror && plan_connects_alike(&plan, &mirror->plan))
-        return OX_GOTO(s, change_write);
+        return OX_GOTO(s, change_list_archives);
     if (ox_source_new(g->all->server, &plan.config, plan.cluster_id, &g->probed, &why))
         return change_refuse_properties(s, OX_E_INVALID, ox_str_get(&why));
     ox_seq_bind(s, &g->survey.op, "mirror.change.probe");
@@ -280,6 +329,7 @@ static void change_done(struct ox_seq *s)
     if (!s->err && change->verb <= OX_MIRROR_CONFIGURE)
         change_log_warning(g->all, change);
     survey_fini(&g->survey);
+    mirror_request_fini(&g->rows);
     ox_source_unref(g->probed);
     ox_list_remove(&g->all->changes, &g->link);
     ox_kafka_release(g->all->server);

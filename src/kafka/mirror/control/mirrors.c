@@ -62,7 +62,7 @@ static void mirrors_topic_closing(struct ox_topic *t)
 
 static const struct ox_topic_hooks hooks = {.closing = mirrors_topic_closing};
 
-// An excluded retention applies from the failover on, and could delete records at once if it were set only afterwards.
+// An excluded config belongs to the copy, also while it is read-only.
 static bool mirrors_override(const struct ox_kafka *k, const char *topic, const struct ox_kafka_config *config)
 {
     OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror) {

@@ -1,6 +1,10 @@
 // round.c - one pass of the coordinator: survey the source, update the local topics, sync groups, ACLs and quotas,
 // release the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
+#include <stdlib.h>
+
 #include "kafka/mirror/control/coordinator.h"
+#include "kafka/topics/catalog.h"
+#include "kafka/topics/configs.h"
 
 #define EPOCH_MARGIN 10                // so that not every election at the source changes the leader epoch here
 #define NOTICE_NS (5 * OX_SEC)         // how long the leaders get to confirm that a topic is writable
@@ -209,6 +213,35 @@ static void task_check_size(const struct task *k)
     notes_add(&k->round->warnings, name, text.data);
 }
 
+// The limit that retention.ms or retention.bytes sets under a topic's cleanup.policy, or -1.
+static long long configs_limit(const struct ox_kv *configs, const char *config)
+{
+    const char *policy = ox_kv_find(configs, "cleanup.policy"), *value = ox_kv_find(configs, config);
+    if (policy && !strstr(policy, "delete"))
+        return -1;
+    return strtoll(value ? value : ox_kafka_config_find(config)->default_value, NULL, 10);
+}
+
+// Until the failover, a copy keeps all that its source has, whatever its own retention.
+static void task_check_retention(const struct task *k, const char *config)
+{
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k->round->all->server, k->planned->name);
+    const struct ox_patterns *excluded = &k->round->plan.filters.configs_exclude;
+    if (!topic || k->source->configs_error ||
+        !(ox_patterns_match(excluded, config) || ox_patterns_match(excluded, "cleanup.policy")))
+        return;
+    long long here = configs_limit(&topic->configs, config), there = configs_limit(&k->source->configs, config);
+    if (here < 0 || (there >= 0 && here >= there))
+        return;
+    const char *other = notes_last(&k->round->warnings, topic->name); // only a topic's last warning is shown
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%s%sthe copy keeps less than its source: in effect, %s is %lld here and %lld there. That "
+                             "applies only from the failover, and then deletes at once. To keep the records, change "
+                             "the copy's retention or cleanup.policy with kafka-configs",
+                             other ? other : "", other ? "; " : "", config, here, there);
+    notes_add(&k->round->warnings, topic->name, text);
+}
+
 static void task_take_survey(struct task *k)
 {
     const struct surveyed_topic *t = survey_find(&k->round->survey, k->planned->name);
@@ -222,6 +255,8 @@ static void task_take_survey(struct task *k)
         k->source = t;
         k->source_epoch = OX_MAX(k->source_epoch, t->epoch);
         task_check_size(k);
+        task_check_retention(k, "retention.bytes");
+        task_check_retention(k, "retention.ms");
     }
 }
 

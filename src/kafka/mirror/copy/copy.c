@@ -238,7 +238,7 @@ static void copy_unload(struct copy *c)
     c->direct_transaction = INT64_MAX;
     c->cut = c->kept_from = c->audited_end = c->watched_from = c->leader.node = -1;
     c->last = (struct ox_kbatch){.last_offset_delta = -1};
-    c->transaction_end = c->cleared_to = c->confirmed_ms = 0;
+    c->transaction_end = c->cleared_to = c->confirmed_ms = c->empty_to = 0;
     c->fenced = c->report_due = c->in_report = c->wants_leader = c->out_of_range = c->cuts_all = false;
 }
 
@@ -278,12 +278,12 @@ struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_
     return ox_kbatch_seal(&batch);
 }
 
-static void failover_abort_transactions(struct copy *c)
+static void copy_abort_transactions(struct copy *c, int32_t epoch)
 {
     c->tail = c->partition->end;
     for (const struct ox_partition_producer *p = NULL; (p = ox_partition_next_producer(c->partition, p));)
         if (p->transaction_start >= 0)
-            copy_append(c, copy_abort_marker(c, p, c->tail, ox_partition_epoch(c->partition)), c->tail + 1);
+            copy_append(c, copy_abort_marker(c, p, c->tail, epoch), c->tail + 1);
 }
 
 static void failover_sealed(struct copy *c)
@@ -309,7 +309,7 @@ static void failover_advance(struct copy *c)
         copy_set_stage(c, STAGE_STOPPING);
     } else if (row->stage == STAGE_STOPPING) {
         OX_CRASHPOINT(c->op.loop, "mirror.after_position");
-        failover_abort_transactions(c);
+        copy_abort_transactions(c, ox_partition_epoch(c->partition));
         // A producer that was forwarded has been told of every batch that the copy lacks, so its sequence continues.
         if (!c->appends)
             (c->planned->forwarding ? ox_partition_adopt_producers : ox_partition_inherit_producers)(
@@ -409,6 +409,25 @@ static void copy_skip(struct copy *c, int64_t from)
             "the source deleted these offsets before they were copied");
 }
 
+// The markers of the open transactions may be in the gap. Records that stay must not count as committed, so they get
+// abort markers at offsets of the gap.
+static void copy_end_transactions(struct copy *c, int64_t gap_end)
+{
+    struct ox_partition *p = c->partition;
+    if (p->start == p->end)
+        ox_partition_forget_producers(p, copy_wait(c, "reset the producers", NULL));
+    else if (copy_open_transactions(c) <= gap_end - p->end)
+        copy_abort_transactions(c, OX_MAX(ox_partition_epoch_at(p, p->end - 1), 0));
+    else if (copy_is_asked_to_truncate(c))
+        copy_start_over(c);
+    else
+        copy_fail(c,
+                  "the source deleted the offsets %lld to %lld before they were copied, and too many transactions are "
+                  "open to abort them there. The copy is kept: `oxbowctl mirrors recover --truncate` moves it aside "
+                  "and copies the partition again",
+                  (long long)p->end, (long long)gap_end - 1);
+}
+
 // The last batch is fetched again and compared.
 static void copy_start_fetching(struct copy *c)
 {
@@ -454,18 +473,31 @@ static void copy_keep_fetching(struct copy *c)
     check_advance(c);
 }
 
+// The log start offset that the source asks for. An archive follows only over offsets that it never had, and leaves the
+// others to its retention.
+static int64_t copy_follow_start(struct copy *c)
+{
+    struct ox_partition *p = c->partition;
+    int64_t start = OX_MIN(c->row.source_start, p->end);
+    bool archives = c->worker->mirror->plan.filters.archives != 0;
+    if (p->start == p->end && !c->appends)
+        c->empty_to = c->row.source_start;
+    ox_partition_allow_expiry(p, archives ? start : 0);
+    return archives ? OX_MIN(start, c->empty_to) : start;
+}
+
 static void copy_follow(struct copy *c)
 {
     struct ox_partition *p = c->partition;
-    int64_t covered = OX_MAX(p->end, c->row.skipped_to), start = OX_MIN(c->row.source_start, p->end);
+    int64_t covered = OX_MAX(p->end, c->row.skipped_to), start = copy_follow_start(c);
     if (c->row.stage == STAGE_NEW || c->cut >= 0)
         copy_align(c);
     else if (!c->fetcher && c->row.source_start > covered)
         copy_skip(c, covered);
     else if (start > p->start)
         ox_partition_delete_before(p, copy_wait(c, "raise the log start offset", NULL), start);
-    else if (!c->fetcher && covered > p->end && copy_open_transactions(c)) // their markers may be in the gap
-        ox_partition_forget_producers(p, copy_wait(c, "reset the producers", NULL));
+    else if (!c->fetcher && covered > p->end && copy_open_transactions(c))
+        copy_end_transactions(c, covered);
     else if (c->fetcher)
         copy_keep_fetching(c);
     else if (c->check_due)

@@ -86,6 +86,7 @@ struct copy {
     bool fenced;                  // another leader has claimed the row
     bool report_due, in_report;
     uint64_t reported; // row_digest at the last report
+    int64_t empty_to;  // the copy was empty when the source began here, so it has nothing before this offset
     int64_t cut;       // the offset to truncate to, or -1
     int64_t cut_from;  // `cut`, or the end of the last batch that is kept once the others have been set aside
     bool cuts_all;     // a transaction that loses its marker may have been compacted, so no record stays

@@ -33,6 +33,8 @@ static void append_count(struct copy *c, struct ox_buf bytes)
     struct ox_kbatch batch;
     if (c->row.stage >= STAGE_STOPPING || ox_kbatch_parse(ox_span_of_buf(bytes), &batch))
         return;
+    if (batch.attributes & OX_KBATCH_CONTROL && batch.base_offset < c->row.skipped_to) // the copy's own, in a gap
+        return;
     c->row.current_ms = OX_MAX(c->row.current_ms, OX_MIN(batch.max_timestamp, (int64_t)ox_wall_ms(c->op.loop)));
     c->worker->metrics[METRIC_BYTES].value += (int64_t)bytes.len;
     c->worker->metrics[METRIC_RECORDS].value += batch.attributes & OX_KBATCH_CONTROL ? 0 : OX_MAX(batch.count, 0);
@@ -217,6 +219,20 @@ static bool copy_is_empty_beyond(const struct copy *c, int64_t source_start)
     return !c->proven && c->tail == c->partition->start && source_start >= 0 && source_start < c->tail;
 }
 
+// An archive has not asked for its last batch if the source had deleted it. A source that has it again may be restored.
+static bool copy_has_skipped_comparing(const struct copy *c, int64_t source_start)
+{
+    return !c->proven && c->tail <= c->row.source_start && source_start >= 0 && source_start < c->tail;
+}
+
+static void receive_earlier_start(struct copy *c, int64_t source_start)
+{
+    fetcher_leave(c);
+    c->row.source_start = source_start;
+    c->row.skipped_to = OX_MIN(c->row.skipped_to, source_start);
+    c->row.state_epoch++;
+}
+
 size_t copy_receive(struct copy *c, const struct oxk_fetch_response_partition *in)
 {
     struct ox_buf records = in->records.n_parts ? in->records.parts[0] : ox_buf_empty();
@@ -235,6 +251,8 @@ size_t copy_receive(struct copy *c, const struct oxk_fetch_response_partition *i
         receive_shorter(c, in->high_watermark);
     } else if (copy_is_empty_beyond(c, in->log_start_offset)) {
         copy_start_over(c);
+    } else if (copy_has_skipped_comparing(c, in->log_start_offset)) {
+        receive_earlier_start(c, in->log_start_offset);
     } else {
         receive_records(c, in, records);
     }

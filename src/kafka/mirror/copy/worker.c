@@ -108,8 +108,8 @@ void worker_flush(struct worker *w)
 // Changes when the partition makes progress, falls behind or fails.
 static uint64_t row_digest(const struct oxk_mirror_record_row *row)
 {
-    return (uint64_t)row->start + (uint64_t)row->end + (uint64_t)row->source_end + strlen(row->error) +
-           ((uint64_t)row->unconfirmed << 62) + ((uint64_t)row->throttled << 63);
+    return (uint64_t)row->start + (uint64_t)row->end + (uint64_t)row->source_start + (uint64_t)row->source_end +
+           strlen(row->error) + ((uint64_t)row->unconfirmed << 62) + ((uint64_t)row->throttled << 63);
 }
 
 static void report_take(struct worker *w, const struct oxk_mirror_record_row *row)

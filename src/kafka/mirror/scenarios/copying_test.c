@@ -475,16 +475,6 @@ static void test_a_mirror_is_never_deleted_with_a_live_topic(void **state)
     assert_null(table_find(log, "m", "t", 0, ox_partition_mark(PART(b, 0)).run));
 }
 
-static int16_t set_config(struct kafka_world *w, const char *name, const char *value)
-{
-    struct oxk_incremental_alter_configs_request_config config = {.name = name, .value = value};
-    struct oxk_incremental_alter_configs_request_resource topic = {2, "t", &config, 1};
-    struct oxk_incremental_alter_configs_request request = {.resources = &topic, .n_resources = 1};
-    const struct oxk_incremental_alter_configs_response *response =
-        kafka_ask(w, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1, &request);
-    return response->responses->error_code;
-}
-
 // Scenario 54.
 static void test_a_local_config_holds_or_is_refused(void **state)
 {

@@ -320,6 +320,21 @@ static void test_the_log_start_of_a_restored_source_is_not_followed(void **state
     assert_int_equal(PART(b, 0)->start, 0);
 }
 
+static void test_an_archive_is_compared_with_a_source_that_has_its_offsets_again(void **state)
+{
+    PAIR;
+    configure(b, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms");
+    start_restorable(a, b, 10);
+    delete_before(a, 10);
+    pass(b, 5000);
+    DO(b, PAUSE);
+    restore(a, 0, 14);
+    DO(b, RESUME);
+    assert_fails_for_good(b, "restored");
+    assert_int_equal(PART(b, 0)->start, 0);
+    assert_int_equal(PART(b, 0)->end, 10);
+}
+
 // The offset 12 lies beyond the copy, and would be taken for its end.
 static void test_the_offsets_of_an_unproven_source_are_not_imported(void **state)
 {
@@ -537,6 +552,7 @@ int main(void)
         PAIR_TEST(test_a_throttled_source_shows_its_lag),
         cmocka_unit_test(test_a_restored_source_is_not_spliced_onto_the_copy),
         PAIR_TEST(test_the_log_start_of_a_restored_source_is_not_followed),
+        PAIR_TEST(test_an_archive_is_compared_with_a_source_that_has_its_offsets_again),
         PAIR_TEST(test_the_offsets_of_an_unproven_source_are_not_imported),
         PAIR_TEST(test_a_divergence_below_the_sources_log_start_is_kept_aside),
         PAIR_TEST(test_a_copy_that_starts_after_the_divergence_is_copied_whole),

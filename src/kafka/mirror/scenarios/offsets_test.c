@@ -88,6 +88,19 @@ static void test_a_waiting_group_starts_at_the_beginning_and_may_move_back(void 
     assert_int_equal(committed_offset(b), 5);
 }
 
+static void test_a_waiting_group_does_not_start_in_an_archive(void **state)
+{
+    PAIR;
+    configure(b, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms");
+    start_processor(a, b, 50);
+    DO(b, PAUSE, ONLY("out"));
+    delete_before(a, 8);
+    pass(b, 5000);
+    process_to(a, 20);
+    pass(b, 5000);
+    assert_int_equal(committed_offset(b), 8);
+}
+
 // The source shows the offsets of a transaction before it has written all of its markers.
 static void test_an_offset_waits_for_the_marker_of_an_open_transaction(void **state)
 {
@@ -219,6 +232,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_an_offset_waits_for_the_records_that_were_written_before_it),
         PAIR_TEST(test_the_final_sync_waits_for_them_too),
+        PAIR_TEST(test_a_waiting_group_does_not_start_in_an_archive),
         PAIR_TEST(test_a_waiting_group_starts_at_the_beginning_and_may_move_back),
         PAIR_TEST(test_an_offset_waits_for_the_marker_of_an_open_transaction),
         PAIR_TEST(test_offsets_advance_although_the_copy_always_lags),

@@ -234,6 +234,18 @@ static inline void delete_before(struct kafka_world *w, int64_t offset)
     assert_err(rig_wait(&w->rig, &op), OK);
 }
 
+// Sets a config of the topic, or removes it with NULL, and returns Kafka's error.
+static inline int16_t set_config(struct kafka_world *w, const char *name, const char *value)
+{
+    struct oxk_incremental_alter_configs_request_config config = {
+        .name = name, .config_operation = (int8_t)!value, .value = value};
+    struct oxk_incremental_alter_configs_request_resource topic = {2, "t", &config, 1};
+    struct oxk_incremental_alter_configs_request request = {.resources = &topic, .n_resources = 1};
+    const struct oxk_incremental_alter_configs_response *response =
+        kafka_ask(w, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1, &request);
+    return response->responses->error_code;
+}
+
 // Replaces a handler of the source until its next start.
 static inline void override(struct kafka_world *w, const struct ox_kafka_handler *handler)
 {

@@ -147,6 +147,15 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
     return property_is_ours(key) ? "is not a property of mirrors" : NULL;
 }
 
+static unsigned patterns_find_archives(const struct ox_patterns *excluded)
+{
+    static const char *const configs[] = {"retention.ms", "retention.bytes", "cleanup.policy"};
+    unsigned bits = 0;
+    for (size_t i = 0; i < OX_COUNT(configs); i++)
+        bits |= (unsigned)ox_patterns_match(excluded, configs[i]) << i;
+    return bits;
+}
+
 static bool config_logs_in(const struct ox_kv *config)
 {
     static const char *const keys[] = {"ssl.keystore.base64", "ssl.keystore.key", "ssl.key.base64", "ssl.key.pem"};
@@ -174,6 +183,7 @@ enum ox_err plan_configure(struct plan *p, struct ox_str *why)
             return OX_E_INVALID;
         }
     }
+    p->filters.archives = patterns_find_archives(&p->filters.configs_exclude);
     return OX_OK;
 }
 

@@ -63,6 +63,9 @@ struct plan {
     struct plan_filters {
         struct ox_patterns topics_include, topics_exclude, configs_exclude, groups_include, groups_exclude;
         struct ox_acl_rules acls;
+        // A bit for each excluded config that decides on deletion. With any, the copies are archives: they keep what
+        // the source has deleted, until their own rules delete it too.
+        unsigned archives;
     } filters;
 };
 #define PLAN_EACH(plan, t) for (struct planned_topic *t = plan_next(plan, NULL); t; t = plan_next(plan, t))

@@ -68,6 +68,7 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
     if (!early)
         notes_add(&run->raised, topic->name, "");
     int64_t offset = OX_MIN(from->offset, row->end);
+    int64_t shared_start = OX_MAX(row->start, OX_MIN(row->source_start, offset)); // an archive begins earlier
     struct group_import *import = &run->imports[ox_state_partition(from->group)];
     *OX_APPEND(import->offsets, import->count, import->cap) =
         (struct imported_offset){.group = from->group,
@@ -76,7 +77,7 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
                                  .offset = OX_MAX(offset, row->start),
                                  .metadata = from->metadata,
                                  .source_offset = from->offset,
-                                 .fallback = early ? row->start : -1,
+                                 .fallback = early ? shared_start : -1,
                                  .lists = from->offset > row->end ? 1u << OX_MIRROR_GROUPS_AHEAD : 0};
 }
 
