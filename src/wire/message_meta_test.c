@@ -59,7 +59,8 @@ static bool count_agrees(struct ox_buf bytes)
     struct ox_message_meta m;
     uint32_t messages = 77;
     enum ox_err scanned = ox_message_meta_scan(bytes.data, bytes.len, &m);
-    enum ox_err counted = ox_message_meta_count(bytes.data, bytes.len, &messages);
+    bool marker;
+    enum ox_err counted = ox_message_meta_count(bytes.data, bytes.len, &messages, &marker);
     return scanned == counted && messages == (counted == OX_OK ? (uint32_t)m.num_messages : 77);
 }
 

@@ -243,17 +243,16 @@ def message_frame(payload_bytes):
 
 
 def test_only_a_frame_above_the_limit_closes(shared_broker, raw, topic):
-    """Clients mind maxMessageSize themselves; the broker takes what fits the frame's limit, and never answers a size with an error
-    after which the client would send the same again."""
+    """A message that no consumer would accept is refused, with an error after which the client does not send it again."""
     make_producer(raw, topic)
     raw.send_bytes(message_frame(5242880 + 5000))
-    raw.expect("send_receipt")
+    assert raw.expect("send_error").error() == "NotAllowedError"
     raw.send_message(1, 1, b"goes on")
     assert raw.expect("send_receipt")["sequence_id"] == 1
     with pytest.raises(Closed):
         raw.send_bytes(message_frame(5242880 + 20000))
         raw.receive()
-    assert shared_broker.stats(topic)["msgInCounter"] == 2
+    assert shared_broker.stats(topic)["msgInCounter"] == 1
 
 
 @pytest.mark.parametrize("part", [b"", b"\x0e", b"\x0e\x01\x00", b"\x0e\x01\x00\x00\x00\x00", struct.pack(">I", 1 << 20), struct.pack(">I", 0xFFFFFFFF) + b"x",

@@ -180,6 +180,57 @@ def test_each_client_gets_what_it_accepts(broker, topic, version, delivered):
         assert [raw.expect("message")["message_id"]["entry_id"] for _ in delivered] == delivered
 
 
+@contextlib.contextmanager
+def producing(broker, topic):
+    """A function that sends a payload of a size with its metadata, and returns the answer."""
+    with rawpulsar.Connection("127.0.0.1", broker.port, DEADLINE) as raw:
+        raw.connect()
+        assert raw.ask("producer", topic=topic, producer_id=1, request_id=1).name == "producer_success"
+
+        def send(size, **metadata):
+            raw.send_message(1, 0, bytes(size), checksum=False, metadata=metadata)
+            return raw.receive()
+
+        yield send
+
+
+@pytest.mark.parametrize("domain", ["persistent", "non-persistent"])
+def test_a_send_gets_a_receipt_only_if_the_strictest_client_gets_it(broker, topic, domain):
+    topic = f"{domain}://public/default/{topic}"
+    key = {"encryption_keys": [{"key": "k", "value": "v"}]}
+    sends = [(LIMIT, {}), (LIMIT + 1, {}), (LIMIT + 16, key), (LIMIT + 17, key), (LIMIT + 5000, CHUNK)]
+    # A MESSAGE command is longer than a SEND, so some of these fit only the producer's frame.
+    sends += [(LIMIT, {"partition_key": "k" * length}) for length in (SLACK - 300, SLACK - 37)]
+    sends += [(1, {"marker_type": 10}), (1, {})]
+    set_limit(broker, LIMIT)
+    with subscribed(broker, topic, "Pulsar-Java-v4.0.7") as consumer, producing(broker, topic) as send:
+        consumer.ask("ping")  # its permits have arrived
+        refused = {}
+        for i, (size, metadata) in enumerate(sends):
+            answer = send(size, **metadata)
+            if answer.name == "send_receipt":
+                assert len(consumer.expect("message").payload) == size
+            else:
+                assert answer.error() == "NotAllowedError"
+                refused[i] = re.search("maxMessageSize|marker_type", answer["message"])[0]
+    assert refused == {1: "maxMessageSize", 3: "maxMessageSize", 6: "maxMessageSize", 7: "marker_type"}
+
+
+@pytest.mark.parametrize(
+    ("size", "options"), [(2 * LIMIT, {}), ((5 << 20) + 1000, {"chunking_enabled": True})], ids=["whole", "chunks"]
+)
+def test_a_lower_limit_holds_for_connected_producers(broker, topic, size, options):
+    with client_of(broker) as client:
+        consumer = client.subscribe(topic, "s")
+        producer = client.create_producer(topic, **options)
+        set_limit(broker, LIMIT)
+        with pytest.raises(pulsar.ChecksumError):  # after any other error, this client resends
+            producer.send(bytes(size))
+        producer.send(b"next")
+        assert take(consumer, 1) == [b"next"]
+    assert broker.stats(topic)["msgInCounter"] == 1
+
+
 def test_a_message_that_the_client_discards_is_logged(broker, topic):
     with client_of(broker) as client:
         consumer = client.subscribe(topic, "s")

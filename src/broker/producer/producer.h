@@ -67,7 +67,7 @@ struct ox_producer {
     bool blocked;      // ox_producer_publish said to stop
     bool resending;    // read-only: sends may be re-sends of stored ones
     struct ox_pos resent; // private: the stored entry that answered the last re-send
-    bool unfit;           // private: the last send did not fit the bookies, or was a later chunk of one that did not
+    const char *unfit;    // private: why the last send, or an earlier chunk of its message, was too large; or NULL
     bool replicator;   // its name begins with OX_REPLICATOR_PREFIX
     enum ox_access_mode mode;
     const struct ox_producer_events *events; // public
@@ -136,6 +136,8 @@ struct ox_send {
     uint32_t crc;        // CRC-32C of those, verified
     bool crc_known;      // crc is there although it is not needed: it is not computed again
     uint32_t messages;   // >= 1
+    size_t size;         // the maxMessageSize that consumers need to accept it; may be 0 if the present one is enough
+    bool is_marker;      // its metadata has a marker type, so no consumer would get it
     uint64_t sequence_id;
     uint64_t highest_sequence_id;       // of a batch, else 0
     const struct ox_message_meta *meta; // its metadata, where ox_producer_looks; else NULL

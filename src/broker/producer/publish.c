@@ -292,6 +292,30 @@ static bool send_is_later_chunk(const struct ox_send *send)
     return ox_entry_parse(send->entry, &view) && view.meta.is_chunk && view.meta.chunk_id > 0;
 }
 
+// Why the send cannot be stored or delivered for its size, or NULL.
+static const char *send_why_unfit(const struct ox_producer *p, const struct ox_send *send)
+{
+    const struct ox_topic *t = p->topic;
+    if (p->unfit && send_is_later_chunk(send))
+        return p->unfit;
+    if (topic_exceeds(t, "maxMessageSize", send->size, t->shard->config.message_bytes_max))
+        return "the message is larger than consumers accept; make it smaller, or raise the broker's maxMessageSize";
+    if (!ox_topic_append_fits(t, send->entry.len))
+        return "the message is larger than the bookies accept; raise their nettyMaxFrameSizeBytes";
+    return NULL;
+}
+
+// Refuses a send that could not be stored, or that consumers would never get.
+static bool publish_is_undeliverable(struct ox_producer *p, const struct ox_send *send, struct publish *pub)
+{
+    pub->receipt.why = p->unfit = send_why_unfit(p, send);
+    if (!p->unfit && send->is_marker && !p->replicator)
+        pub->receipt.why = "consumers never get a message that has a marker_type; send it without that field";
+    if (pub->receipt.why)
+        publish_answer(pub, p->unfit ? OX_E_TOO_BIG : OX_E_NOT_ALLOWED);
+    return pub->receipt.why != NULL;
+}
+
 bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
 {
     OX_ASSERT(p->magic == PRODUCER_MAGIC);
@@ -308,12 +332,8 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
         publish_answer(pub, OX_E_NOT_ALLOWED);
         return true;
     }
-    p->unfit = (p->unfit && send_is_later_chunk(send)) || !ox_topic_append_fits(t, send->entry.len);
-    if (p->unfit) {
-        pub->receipt.why = "the message is larger than the bookies accept; raise their nettyMaxFrameSizeBytes";
-        publish_answer(pub, OX_E_TOO_BIG);
+    if (publish_is_undeliverable(p, send, pub))
         return true;
-    }
     if (t->producer.looks && send->meta && publish_is_forbidden(p, send, pub))
         return true;
     if ((p->dedup || (p->replicator && ox_dedup_is_on(t))) && publish_is_duplicate(p, send, pub))

@@ -12,7 +12,7 @@ static enum ox_err send_check(const struct ox_producer *p, struct ox_buf body, b
     if (!err && looks)
         err = ox_message_meta_scan(view.metadata.data, view.metadata.len, meta);
     else if (!err)
-        err = ox_message_meta_count(view.metadata.data, view.metadata.len, &ret->messages);
+        err = ox_message_meta_count(view.metadata.data, view.metadata.len, &ret->messages, &ret->is_marker);
     if (err)
         return err;
     if (!view.has_checksum && p->topic->shard->entry_format->is_reserved(view.entry))
@@ -20,6 +20,7 @@ static enum ox_err send_check(const struct ox_producer *p, struct ox_buf body, b
     if (looks) {
         ret->meta = meta;
         ret->messages = (uint32_t)meta->num_messages;
+        ret->is_marker = meta->has_marker;
     }
     ret->entry = view.entry;
     ret->plain_len = view.plain.len;
@@ -44,6 +45,7 @@ enum ox_err handle_send(struct session *s, struct ox_buf sub, struct ox_buf body
         ox_producer_refuse(sp->producer, err, send.sequence_id, send.highest_sequence_id);
         return OX_OK;
     }
+    send.size = message_size_of_send(s, send.entry, send.messages);
     if (!ox_producer_publish(sp->producer, &send)) {
         s->blocked += !sp->waiting;
         sp->waiting = true;

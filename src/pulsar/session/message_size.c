@@ -7,7 +7,7 @@
 // | Go             | never                                               | the same, without the frame's length |
 //
 // The payload counts after decryption and before decompression. That of a chunk is not compared. Clients that we do not
-// recognise are treated like Java's, which is the strictest.
+// recognise are treated like Java's, which is the strictest. A producer's message must be acceptable to that client.
 #include "base/limits.h"
 #include "broker/format/entry.h"
 #include "pulsar/session/session.h"
@@ -56,19 +56,30 @@ static size_t size_above(size_t bytes, size_t allowance)
     return bytes > allowance ? bytes - allowance : 0;
 }
 
-size_t message_size_needed(const struct session *s, struct ox_buf entry, size_t frame_bytes)
+static size_t size_needed(enum client_library library, struct ox_buf entry, size_t frame_bytes)
 {
     struct ox_entry_view view;
     size_t payload = 0;
     if (ox_entry_parse(entry, &view) && !view.meta.is_chunk)
         payload = size_above(view.parts.payload.len, view.meta.is_encrypted ? ENCRYPTION_TAG_BYTES : 0);
-    switch (s->size.library) {
+    switch (library) {
     case LIBRARY_CPP: return view.meta.has_compression ? payload : 0;
     case LIBRARY_GO:
     case LIBRARY_OXBOW: return size_above(frame_bytes, OX_FRAME_SLACK_BYTES + FRAME_LENGTH_BYTES);
     case LIBRARY_OTHER: break;
     }
     return OX_MAX(payload, size_above(frame_bytes, OX_FRAME_SLACK_BYTES));
+}
+
+size_t message_size_needed(const struct session *s, struct ox_buf entry, size_t frame_bytes)
+{
+    return size_needed(s->size.library, entry, frame_bytes);
+}
+
+size_t message_size_of_send(const struct session *s, struct ox_buf entry, uint32_t messages)
+{
+    size_t frame_bytes = ox_message_head_bytes_max(messages) + entry.len;
+    return frame_bytes <= s->server->shard->config.message_bytes_max ? 0 : size_needed(LIBRARY_OTHER, entry, frame_bytes);
 }
 
 // Only a new connection tells a client the size. True if this one is ended for that.
