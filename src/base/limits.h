@@ -17,6 +17,8 @@
 #define OX_NODE_VALUE_BYTES_MAX (4u * 1024 * 1024)  // one metadata value
 #define OX_NODE_NAME_BYTES_MAX 4096u                // one path segment
 #define OX_CLIENT_NAME_BYTES_MAX 16384u             // the name of a subscription, consumer or producer
+#define OX_SOURCES_MAX 100u                         // clusters whose replicated messages a topic deduplicates
+#define OX_SOURCE_NAME_BYTES_MAX 255u               // the name of such a cluster
 #define OX_PROPERTIES_MAX 1000u // properties in one request for a topic, subscription, producer or consumer
 #define OX_PROPERTIES_BYTES_MAX (256u * 1024)  // of a subscription: with its acknowledgements they fit a ZooKeeper node
 #define OX_CURSOR_ENTRY_BYTES_MAX 4000000u     // one entry of a cursor ledger: fits bookies and the smallest segment

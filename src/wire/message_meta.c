@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/encoding/varint.h"
+#include "base/str.h"
 
 // What a scanned field's value is.
 enum scan_kind {
@@ -174,6 +175,35 @@ bool ox_property_next(struct ox_property_iter *it, struct ox_span *ret_key, stru
     }
     it->at = it->end;
     return false;
+}
+
+static bool position_parse(struct ox_span value, struct ox_pos *ret)
+{
+    char text[sizeof "9223372036854775807:9223372036854775807"] = {0};
+    if (value.len >= sizeof text)
+        return false;
+    memcpy(text, value.data, value.len);
+    char *colon = strchr(text, ':');
+    if (!colon || strlen(text) != value.len)
+        return false;
+    *colon = 0;
+    return ox_parse_i64(text, 0, INT64_MAX, &ret->ledger) == OX_OK &&
+           ox_parse_i64(colon + 1, 0, INT64_MAX, &ret->entry) == OX_OK;
+}
+
+bool ox_message_source_position(const void *metadata, size_t len, struct ox_source_position *ret)
+{
+    struct ox_property_iter it = ox_property_iter(metadata, len, OX_PROPERTIES_OF_MESSAGE);
+    bool found = false;
+    for (struct ox_span key, value; ox_property_next(&it, &key, &value);) {
+        struct ox_pos pos;
+        if (key.len != strlen(OX_SOURCE_POSITION_PROPERTY) ||
+            memcmp(key.data, OX_SOURCE_POSITION_PROPERTY, key.len) != 0 || !position_parse(value, &pos))
+            continue;
+        *ret = (struct ox_source_position){.own = pos, .quoted = found ? ret->quoted : pos};
+        found = true;
+    }
+    return found;
 }
 
 // A batch message and its payload's size, which the caller does not need to see.

@@ -8,6 +8,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/pos.h"
 
 // Bytes inside the scanned buffer; data NULL: the field is absent.
 struct ox_span {
@@ -59,6 +60,16 @@ struct ox_property_iter {
 struct ox_property_iter ox_property_iter(const void *metadata, size_t len, uint32_t field);
 // The next pair, borrowed; false at the end or at damaged bytes.
 bool ox_property_next(struct ox_property_iter *it, struct ox_span *ret_key, struct ox_span *ret_value);
+
+// A replicator appends this property, with the entry's position in its own cluster as LEDGER:ENTRY.
+#define OX_SOURCE_POSITION_PROPERTY "__MSG_PROP_REPL_SOURCE_POSITION"
+// The two differ if the message has copied the properties of a replicated one, as those of a dead-letter topic do.
+struct ox_source_position {
+    struct ox_pos own;    // the last such property
+    struct ox_pos quoted; // the first, which the replicator expects in the receipt
+};
+// Finds the property in a MessageMetadata. False if none has a well-formed value.
+bool ox_message_source_position(const void *metadata, size_t len, struct ox_source_position *ret);
 
 // One message of a batch.
 struct ox_batch_message {

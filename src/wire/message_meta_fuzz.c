@@ -26,6 +26,9 @@ static void fuzz_scan(const uint8_t *data, size_t size)
         OX_ASSERT((m.partition_key.data != NULL) == (pb->partition_key != NULL) &&
                   m.is_encrypted == (pb->n_encryption_keys > 0));
     }
+    struct ox_source_position source;
+    if (ox_message_source_position(data, size, &source))
+        OX_ASSERT(source.own.ledger >= 0 && source.own.entry >= 0 && source.quoted.ledger >= 0);
     ox_arena_fini(&arena);
 }
 

@@ -224,6 +224,36 @@ static void test_batch_refuses_every_truncation_inside_a_message(void **state)
     ox_str_fini(&batch);
 }
 
+static bool source_position_of(const char *first, const char *second, struct ox_source_position *ret)
+{
+    Oxpb__KeyValue pairs[] = {OXPB__KEY_VALUE__INIT, OXPB__KEY_VALUE__INIT};
+    pairs[0].key = pairs[1].key = text(OX_SOURCE_POSITION_PROPERTY);
+    pairs[0].value = text(first);
+    pairs[1].value = text(second);
+    Oxpb__MessageMetadata m = OXPB__MESSAGE_METADATA__INIT;
+    m.producer_name = text("p");
+    m.properties = (Oxpb__KeyValue *[]){&pairs[0], &pairs[1]};
+    m.n_properties = second ? 2 : 1;
+    struct ox_buf bytes = ox_proto_pack(&m.base);
+    bool found = ox_message_source_position(bytes.data, bytes.len, ret);
+    ox_buf_unref(&bytes);
+    return found;
+}
+
+static void test_source_position_is_two_numbers(void **state)
+{
+    (void)state;
+    static const char *const bad[] = {
+        "", "1", "1:", ":1", "1:2:3", "-1:2", "1:-2", "a:2", "9223372036854775808:1", "1:00000000000000000000000000000000000001"};
+    struct ox_source_position p;
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
+        assert_false(source_position_of(bad[i], NULL, &p));
+    assert_true(source_position_of("9223372036854775807:9223372036854775807", NULL, &p));
+    assert_true(ox_pos_equal(p.own, OX_POS_LATEST) && ox_pos_equal(p.quoted, OX_POS_LATEST));
+    assert_true(source_position_of("7:9", "3:0", &p));
+    assert_true(ox_pos_equal(p.own, (struct ox_pos){3, 0}) && ox_pos_equal(p.quoted, (struct ox_pos){7, 9}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -233,6 +263,7 @@ int main(void)
         cmocka_unit_test(test_meta_scan_refuses_damage),
         cmocka_unit_test(test_meta_scan_skips_fields_of_later_versions),
         cmocka_unit_test(test_properties_walk_and_stop_at_damage),
+        cmocka_unit_test(test_source_position_is_two_numbers),
         cmocka_unit_test(test_batch_walks_message_by_message),
         cmocka_unit_test(test_batch_refuses_every_truncation_inside_a_message),
     };

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "broker/core/topic_int.h"
 #include "broker/producer/dedup_int.h"
+#include "broker/producer/dedup_source.h"
 #include "mledger/checkpoint.h"
 
 #define NAME_OF(n) CONTAINER_OF(n, struct dedup_name, by_name)
@@ -100,6 +101,7 @@ void dedup_forget(struct ox_dedup *d)
         if (n->refs == 0)
             name_free(d, n);
     }
+    dedup_sources_forget(d->topic);
     d->noted = 0;
 }
 
@@ -150,7 +152,7 @@ void ox_dedup_stored(struct ox_topic *t, struct dedup_name *n, const struct dedu
     struct ox_dedup *d = t->producer.dedup;
     if (d->state == DEDUP_OFF || d->state == DEDUP_ENDING)
         return;
-    if (!send->open_chunk)
+    if (n && !send->open_chunk)
         dedup_note(n, (int64_t)send->last);
     d->stored = pos;
     d->noted++;
@@ -186,6 +188,7 @@ static void snapshot_write(struct ox_dedup *d, struct ox_cursor_ack *ack)
 {
     struct ox_kv kv = {0};
     snapshot_fill(d, &kv);
+    dedup_sources_save(d->topic, &kv);
     d->noted = 0;
     ox_cursor_mark_delete_with(d->cursor, ack, d->stored, &kv);
     ox_kv_fini(&kv);
@@ -277,6 +280,7 @@ struct ox_dedup *dedup_new(struct ox_topic *t)
     struct ox_dedup *d = ox_malloc(sizeof *d);
     d->topic = t;
     ox_list_init(&d->order);
+    ox_list_init(&d->sources);
     ox_list_init(&d->waiters);
     ox_timer_init(&d->snapshot_timer, t->shard->loop, snapshot_fire);
     t->producer.dedup = d;
@@ -292,5 +296,7 @@ void ox_dedup_free(struct ox_topic *t)
     t->producer.dedup = NULL;
     OX_LIST_EACH_OF(&d->order, struct dedup_name, link, name)
         name_free(d, name);
+    OX_LIST_DRAIN(&d->sources, struct dedup_source, link, source)
+        ox_free(source);
     ox_free(d);
 }

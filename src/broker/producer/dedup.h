@@ -54,7 +54,7 @@ struct dedup_name *ox_dedup_name(struct ox_topic *t, const void *name, size_t le
 void ox_dedup_unref(struct ox_topic *t, struct dedup_name *n);
 // Looks at a send; DEDUP_NEW: it counts as handed to the log.
 enum dedup_answer ox_dedup_check(const struct ox_topic *t, struct dedup_name *n, const struct dedup_send *send);
-// It has been stored at pos; sends are told in the order of the log.
+// It has been stored at pos; sends are told in the order of the log. n is NULL if the send does not count for a name.
 void ox_dedup_stored(struct ox_topic *t, struct dedup_name *n, const struct dedup_send *send, struct ox_pos pos);
 
 #endif

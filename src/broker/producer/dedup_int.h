@@ -25,6 +25,7 @@ struct ox_dedup {
     bool wanted;              // what the policy says now; followed when the present step is over
     struct ox_map names;      // of struct dedup_name
     struct ox_list order;     // of them, the longest idle first
+    struct ox_list sources;   // of struct dedup_source
     struct ox_cursor *cursor; // NULL: not open
     struct ox_pos stored;     // the newest entry that is noted
     uint64_t noted;           // entries since the last snapshot

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "broker/format/entry.h"
 #include "broker/producer/dedup_int.h"
+#include "broker/producer/dedup_source.h"
 #include "mledger/checkpoint.h"
 
 #define READ_ENTRIES 100u
@@ -45,6 +46,11 @@ static void read_note(struct ox_dedup *d, const struct ox_entry *entry)
     d->noted++;
     if (!ox_entry_is_native(&view) && d->topic->shard->entry_format->is_reserved(entry->data))
         return;
+    struct dedup_origin origin;
+    if (dedup_origin_of(&view, &origin)) {
+        dedup_source_replay(d->topic, &origin);
+        return;
+    }
     if (meta->has_marker || (meta->is_chunk && meta->chunk_id < meta->num_chunks - 1))
         return;
     struct dedup_name *n = ox_dedup_name(d->topic, meta->producer_name.data, meta->producer_name.len);
@@ -121,7 +127,8 @@ static void read_start(struct ox_dedup *d)
     const struct ox_kv *kv = &d->cursor->position_properties;
     for (size_t i = 0; i < kv->count; i++) {
         int64_t last;
-        if (ox_parse_i64(kv->pairs[i].value, INT64_MIN, INT64_MAX, &last) != OX_OK)
+        if (ox_parse_i64(kv->pairs[i].value, INT64_MIN, INT64_MAX, &last) != OX_OK ||
+            dedup_sources_load(d->topic, kv->pairs[i].key, last))
             continue;
         struct dedup_name *n = ox_dedup_name(d->topic, kv->pairs[i].key, strlen(kv->pairs[i].key));
         dedup_note(n, last);

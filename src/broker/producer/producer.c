@@ -12,6 +12,23 @@
 #include "broker/producer/resend.h"
 
 #define PRODUCER_OF(l) CONTAINER_OF(l, struct ox_producer, link)
+#define HALT_NS (5 * OX_SEC) // a closed replicator is back at once, with all its pending messages
+
+static void producer_halt_over(struct ox_timer *timer)
+{
+    producer_throw_out(CONTAINER_OF(timer, struct ox_producer, halt), OX_E_NOT_ALLOWED);
+}
+
+void producer_halt(struct ox_producer *p, const struct ox_receipt *r)
+{
+    struct ox_topic *t = p->topic;
+    if (ox_err_class(r->err) == OX_CLASS_CLIENT)
+        ox_error(t->shard->log, "replicator.halted", "topic=%s producer=" OX_LOG_Q " why=" OX_LOG_Q " hint=" OX_LOG_Q,
+                 t->name.full, p->name, r->why ? r->why : ox_err_text(r->err),
+                 "the source keeps this message and all later ones; change the setting or policy that refuses it");
+    p->failed = p->unanswered = true;
+    ox_timer_start(&p->halt, HALT_NS);
+}
 
 static void producer_resume(struct ox_append_waiter *w)
 {
@@ -37,6 +54,8 @@ struct ox_producer *producer_new(struct ox_producer_open *o)
     p->owner = o->owner;
     p->mode = o->mode;
     p->replicator = !strncmp(p->name, OX_REPLICATOR_PREFIX, strlen(OX_REPLICATOR_PREFIX));
+    p->by_position = p->replicator && o->knows_positions && t->ml;
+    ox_timer_init(&p->halt, t->shard->loop, producer_halt_over);
     p->resent = OX_POS_EARLIEST;
     p->waiter.resume = producer_resume;
     p->resending = o->reconnect && t->producer.resend && ox_resend_count(t->producer.resend);
@@ -64,6 +83,7 @@ int64_t ox_producer_last_sequence(const struct ox_producer *p)
 void producer_detach(struct ox_producer *p)
 {
     struct ox_topic *t = p->topic;
+    ox_timer_stop(&p->halt);
     publishes_orphan(p);
     producer_drained(p, OX_E_CANCELED);
     ox_append_waiter_cancel(&p->waiter);

@@ -13,8 +13,9 @@ struct ox_producer;
 struct ox_resend_scan;
 struct ox_subscription;
 
-#define OX_REPLICATOR_PREFIX \
-    "pulsar.repl." // names of producers that bring another cluster's messages: deduplicated by the names inside the messages
+// Names of producers that bring another cluster's messages. Those are deduplicated by their position in that cluster,
+// or by the names inside them if the replicator is too old for that.
+#define OX_REPLICATOR_PREFIX "pulsar.repl."
 
 // Numbers as in the protocol. All but SHARED want to be alone and draw a topic epoch.
 enum ox_access_mode {
@@ -37,7 +38,7 @@ struct ox_receipt {
 
 // The owner's side. All are called from the loop, none inside a call of the owner's; inside receipt and unblocked the owner neither publishes nor closes.
 struct ox_producer_events {
-    // The outcome of each send, in order of the sends.
+    // The outcome of each send, in order of the sends. With deduplication, a replicator is closed instead of being told an error.
     void (*receipt)(struct ox_producer *p, const struct ox_receipt *r);
     // Memory is there again after ox_producer_publish said to stop.
     void (*unblocked)(struct ox_producer *p);
@@ -69,6 +70,7 @@ struct ox_producer {
     struct ox_pos resent; // private: the stored entry that answered the last re-send
     const char *unfit;    // private: why the last send, or an earlier chunk of its message, was too large; or NULL
     bool replicator;   // its name begins with OX_REPLICATOR_PREFIX
+    bool by_position;  // a replicator whose messages and receipts carry the position in its cluster
     enum ox_access_mode mode;
     const struct ox_producer_events *events; // public
     void *owner;                 // public
@@ -77,6 +79,7 @@ struct ox_producer {
     struct ox_op *draining;      // private: finished when nothing is in flight
     struct ox_link link;         // private: in topic->producers
     struct ox_append_waiter waiter; // private
+    struct ox_timer halt;           // private: started while a replicator waits to be closed
 };
 
 // Attaches a producer. What is given by pointer is copied, and must live until the operation is over. Errors: PRODUCER_BUSY (the name is connected and its holder
@@ -88,6 +91,7 @@ struct ox_producer_open {
     bool user_named;        // in
     bool reconnect;         // in: the name was in use before (a name given, or an epoch above 0): sends may be re-sends
     bool encrypted;         // in: it encrypts
+    bool knows_positions;   // in: if it is a replicator, it can work by_position
     uint64_t epoch;         // in
     uint64_t id;            // in
     const void *connection; // in

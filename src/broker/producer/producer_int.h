@@ -3,6 +3,7 @@
 #define BROKER_PRODUCER_PRODUCER_INT_H
 
 #include "broker/producer/dedup.h"
+#include "broker/producer/dedup_source.h"
 #include "broker/producer/producer.h"
 
 #define OX_EPOCH_PROPERTY "pulsar.topic.epoch" // of the log: the topic epoch, in decimal
@@ -17,6 +18,11 @@ struct publish {
     struct ox_receipt receipt;
     struct dedup_name *dedup; // with a reference; NULL: nobody asks
     struct dedup_send seen;   // valid with dedup
+    struct dedup_source *source; // NULL unless it is deduplicated by position
+    struct dedup_origin origin;  // valid if has_origin; its cluster only during ox_producer_publish
+    bool has_origin;
+    bool is_marker;
+    bool gapless;             // of a replicator with deduplication: if it fails, no later send may be stored
     bool duplicate;           // nothing is stored: it is the same as an earlier send
     bool over;                // the outcome is known; earlier sends of the producer may not be
     struct ox_link link;      // in producer->publishes, or in the pool
@@ -32,6 +38,8 @@ void producer_detach(struct ox_producer *p);
 void producer_free(struct ox_producer *p);
 // Detaches it, tells it why, frees it.
 void producer_throw_out(struct ox_producer *p, enum ox_err why);
+// A gapless send has failed: the producer gets no further receipt, and is closed after a pause.
+void producer_halt(struct ox_producer *p, const struct ox_receipt *r);
 // Connects it with what deduplication knows of its name, or ends that.
 void producer_join_dedup(struct ox_producer *p);
 // A new one, attached, as asked for; the name is taken.

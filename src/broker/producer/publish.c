@@ -41,6 +41,12 @@ static struct dedup_send publish_seen(const struct ox_producer *p, const struct 
     return seen;
 }
 
+static bool send_origin(const struct ox_producer *p, const struct ox_send *send, struct dedup_origin *ret)
+{
+    struct ox_entry_view view;
+    return p->by_position && send->meta && ox_entry_parse(send->entry, &view) && dedup_origin_of(&view, ret);
+}
+
 static struct publish *publish_new(struct ox_producer *p, const struct ox_send *send)
 {
     struct publish *pub = publish_take(p->topic->shard);
@@ -51,6 +57,10 @@ static struct publish *publish_new(struct ox_producer *p, const struct ox_send *
     pub->over = pub->duplicate = false;
     pub->dedup = NULL;
     pub->seen = publish_seen(p, send);
+    pub->source = NULL;
+    pub->has_origin = send_origin(p, send, &pub->origin);
+    pub->is_marker = send->is_marker;
+    pub->gapless = p->replicator && ox_dedup_is_on(p->topic);
     ox_topic_hold(pub->topic);
     ox_list_push_back(&p->publishes, &pub->link);
     p->inflight++;
@@ -91,8 +101,36 @@ void publishes_orphan(struct ox_producer *p)
 // A duplicate's outcome is the original's: all earlier sends are over now, so it is in the log or will never be.
 static void publish_settle_duplicate(struct publish *pub)
 {
-    if (pub->receipt.err == OX_OK && pub->dedup->stored < (int64_t)pub->seen.last)
+    bool stored = pub->source ? ox_pos_cmp(pub->source->stored, pub->origin.position.own) >= 0
+                              : pub->dedup->stored >= (int64_t)pub->seen.last;
+    if (pub->receipt.err == OX_OK && !stored)
         pub->receipt.err = OX_E_DUPLICATE_UNKNOWN;
+}
+
+// A replicator that works by position recognises its receipts by these values in place of the sequence ids.
+static void publish_quote_position(struct publish *pub)
+{
+    if (pub->is_marker) {
+        pub->receipt.highest_sequence_id = (uint64_t)INT64_MIN;
+    } else if (pub->has_origin) {
+        pub->receipt.sequence_id = (uint64_t)pub->origin.position.quoted.ledger;
+        pub->receipt.highest_sequence_id = (uint64_t)pub->origin.position.quoted.entry;
+    }
+}
+
+// A replicator that is told an error sends that message again only after later ones, when it would pass for a
+// duplicate. One that is closed resends all in their order.
+static void publish_report(struct ox_producer *p, struct publish *pub)
+{
+    if (ox_timer_started(&p->halt))
+        return;
+    if (pub->receipt.err && pub->gapless) {
+        producer_halt(p, &pub->receipt);
+        return;
+    }
+    if (!pub->receipt.err && p->by_position)
+        publish_quote_position(pub);
+    p->events->receipt(p, &pub->receipt);
 }
 
 // Gives the outcomes that are known, as far as no earlier send is open.
@@ -107,7 +145,7 @@ static void producer_answer(struct ox_producer *p)
         p->inflight--;
         if (pub->duplicate)
             publish_settle_duplicate(pub);
-        p->events->receipt(p, &pub->receipt);
+        publish_report(p, pub);
         publish_free(pub);
     }
     producer_drained(p, OX_OK);
@@ -137,7 +175,9 @@ void ox_producer_drain(struct ox_producer *p, struct ox_op *op)
 static void publish_note(struct publish *pub)
 {
     struct dedup_name *name = pub->dedup ? pub->dedup : pub->producer ? pub->producer->dedup : NULL;
-    if (name)
+    if (pub->source)
+        pub->source->stored = pub->origin.position.own;
+    if (name || pub->gapless)
         ox_dedup_stored(pub->topic, name, &pub->seen, pub->append.entry.pos);
 }
 
@@ -180,6 +220,7 @@ static void publish_appended(struct ox_topic_append *a, enum ox_err err)
 // Answers a send without storing anything; the receipt waits for those of earlier sends.
 static void publish_answer(struct publish *pub, enum ox_err err)
 {
+    pub->producer->failed |= err && pub->gapless;
     ox_op_complete(&pub->answer, err);
 }
 
@@ -250,11 +291,24 @@ static struct dedup_name *publish_name(struct ox_producer *p, const struct ox_se
     return p->dedup;
 }
 
+// A replicator's markers all have one name and id. Its batch that is new in part is stored, since it cannot split it.
+static enum dedup_answer publish_classify(struct ox_producer *p, const struct ox_send *send, struct publish *pub)
+{
+    if (pub->is_marker)
+        return DEDUP_NEW;
+    if (pub->has_origin) {
+        pub->source = dedup_source_find(p->topic, pub->origin.cluster);
+        return !pub->source || dedup_source_admit(p->topic, pub->source, &pub->origin) ? DEDUP_NEW : DEDUP_PENDING;
+    }
+    pub->dedup = publish_name(p, send);
+    enum dedup_answer answer = ox_dedup_check(p->topic, pub->dedup, &pub->seen);
+    return answer == DEDUP_PARTLY && p->replicator ? DEDUP_NEW : answer;
+}
+
 // Is it a duplicate? Then it is answered here. A batch that is new in part is neither stored nor said to be.
 static bool publish_is_duplicate(struct ox_producer *p, const struct ox_send *send, struct publish *pub)
 {
-    pub->dedup = publish_name(p, send);
-    enum dedup_answer answer = ox_dedup_check(p->topic, pub->dedup, &pub->seen);
+    enum dedup_answer answer = publish_classify(p, send, pub);
     if (answer == DEDUP_NEW)
         return false;
     pub->duplicate = answer != DEDUP_PARTLY;
@@ -336,7 +390,7 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
         return true;
     if (t->producer.looks && send->meta && publish_is_forbidden(p, send, pub))
         return true;
-    if ((p->dedup || (p->replicator && ox_dedup_is_on(t))) && publish_is_duplicate(p, send, pub))
+    if ((p->dedup || pub->gapless) && publish_is_duplicate(p, send, pub))
         return true;
     p->resending = false; // only here: a refused send may be followed by sends that were stored
     if (t->ml)

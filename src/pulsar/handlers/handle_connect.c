@@ -220,7 +220,9 @@ enum ox_err handle_connect(struct session *s, const void *command)
     s->client_version = ox_strdup(c->client_version);
     s->is_first_oxbowctl = strcmp(c->client_version, "oxbow-client") == 0;
     s->protocol_version = OX_MIN(c->protocol_version, PROTOCOL_VERSION);
+    s->knows_positions = c->feature_flags && c->feature_flags->supports_repl_dedup_by_lid_and_eid;
     s->state = SESSION_CONNECTED;
+    flags.has_supports_repl_dedup_by_lid_and_eid = flags.supports_repl_dedup_by_lid_and_eid = 1;
     flags.has_supports_topic_watchers = flags.supports_topic_watchers = 1;
     flags.has_supports_get_partitioned_metadata_without_auto_creation =
         flags.supports_get_partitioned_metadata_without_auto_creation = 1;

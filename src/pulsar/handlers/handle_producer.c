@@ -115,6 +115,7 @@ static void producing_fill(struct producing *p, const Oxpb__CommandProducer *c)
     p->open.connection = s;
     p->open.mode = (enum ox_access_mode)c->producer_access_mode;
     p->open.encrypted = c->encrypted;
+    p->open.knows_positions = s->knows_positions;
     p->open.topic_epoch = c->has_topic_epoch && c->topic_epoch <= INT64_MAX ? (int64_t)c->topic_epoch : -1;
     p->initial_subscription = c->initial_subscription_name ? ox_strdup(c->initial_subscription_name) : NULL;
     p->open.initial_subscription = p->initial_subscription;

@@ -71,6 +71,7 @@ struct session {
     char *listener;           // named in its last lookup, "" for none; NULL before the first lookup
     int32_t protocol_version; // the smaller of both
     bool is_first_oxbowctl;   // that release fails on proxy_through_service_url and knows a batch by its lowest id
+    bool knows_positions;     // its replicators want to be deduplicated and answered by their own positions
 
     struct ox_buf out[64]; // frames of this turn, touching ones joined
     size_t out_count;

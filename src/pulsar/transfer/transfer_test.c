@@ -253,6 +253,20 @@ static void test_held_sends_are_answered_in_order_before_the_close(void **state)
     assert_non_null(w->producer.stream);
 }
 
+static void test_a_replicator_is_closed_instead_of_being_relayed(void **state)
+{
+    struct world *w = *state;
+    peer_producer(&w->consumer, 1, TOPIC, "pulsar.repl.east-->west", 0);
+    peer_next(&w->consumer, TYPE(PRODUCER_SUCCESS));
+    publish(&w->consumer, 0, 2);
+    fence(w);
+    send_range(&w->consumer, 2, 4);
+    complete(w);
+    assert_string_equal(producer_closed(&w->consumer), NEW_URL);
+    expect_backlog(w, 0, 2);
+    assert_non_null(w->consumer.stream);
+}
+
 static void test_sends_in_flight_get_receipts_only_if_stored_and_never_an_error(void **state)
 {
     struct world *w = *state;
@@ -662,6 +676,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_held_sends_are_answered_in_order_before_the_close),
+        TEST(test_a_replicator_is_closed_instead_of_being_relayed),
         TEST(test_sends_in_flight_get_receipts_only_if_stored_and_never_an_error),
         TEST(test_lost_receipts_do_not_duplicate_messages),
         TEST(test_a_relayed_producer_may_resend_after_a_second_transfer),

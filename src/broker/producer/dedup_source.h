@@ -1,0 +1,53 @@
+// dedup_source.h - deduplication of replicated messages by their position in the cluster that they come from.
+//
+// Producer names and sequence ids cannot tell: a source without deduplication stores the same id twice when a producer
+// restarts. A replicator sends in the order of its log, so a topic remembers one position for each source cluster. It
+// never expires. The snapshot in the cursor pulsar.dedup holds it in these long properties:
+//
+// | key                               | value                                                    |
+// |-----------------------------------|----------------------------------------------------------|
+// | pulsar.repl.SOURCE-->CLUSTER_LID  | the ledger of the last stored message, as in Pulsar      |
+// | pulsar.repl.SOURCE-->CLUSTER_EID  | its entry, as in Pulsar                                  |
+// | pulsar.repl.SOURCE-->CLUSTER_TIME | the latest publish time, in milliseconds; may be missing |
+//
+// A reader that does not know a key takes it for a producer's name.
+#ifndef BROKER_PRODUCER_DEDUP_SOURCE_H
+#define BROKER_PRODUCER_DEDUP_SOURCE_H
+
+#include "base/kv.h"
+#include "broker/core/topic.h"
+#include "broker/format/entry.h"
+
+// What a replicated message says about itself.
+struct dedup_origin {
+    struct ox_span cluster; // borrowed from the entry
+    struct ox_source_position position;
+    int64_t publish_ms;
+};
+
+// What a topic knows of one source cluster. It lives as long as the topic.
+struct dedup_source {
+    struct ox_link link;  // private: in ox_dedup.sources
+    struct ox_pos pushed; // private: of the last message that was handed to the log, or OX_POS_EARLIEST
+    struct ox_pos stored; // public: of the last one that is in the log, or OX_POS_EARLIEST
+    int64_t latest_ms;    // private: no message that was handed to the log has a later publish time
+    char cluster[];       // read-only
+};
+
+// Reads the origin of an entry. False for a marker, and if the entry does not name its source cluster and position.
+bool dedup_origin_of(const struct ox_entry_view *view, struct dedup_origin *ret);
+// The source of that name, which is added if it is new. NULL if the name could not be stored, or at the limit of
+// sources: such messages are not deduplicated. The topic's dedup must not be NULL.
+struct dedup_source *dedup_source_find(struct ox_topic *t, struct ox_span cluster);
+// False for a duplicate. Otherwise the message now counts as handed to the log.
+bool dedup_source_admit(const struct ox_topic *t, struct dedup_source *s, const struct dedup_origin *origin);
+// Notes a message that was read from the log. The calls follow the order of the log.
+void dedup_source_replay(struct ox_topic *t, const struct dedup_origin *origin);
+// Adds the stored positions to a snapshot.
+void dedup_sources_save(const struct ox_topic *t, struct ox_kv *snapshot);
+// Takes one property of a snapshot. False if it does not belong to a source.
+bool dedup_sources_load(struct ox_topic *t, const char *key, int64_t value);
+// Forgets all positions. The sources stay, because sends in flight point to them.
+void dedup_sources_forget(struct ox_topic *t);
+
+#endif

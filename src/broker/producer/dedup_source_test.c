@@ -1,0 +1,192 @@
+// dedup_source_test.c - replicated messages under faults: none passes for a duplicate unless it is stored.
+#include <stdio.h>
+
+#include "broker/fixture.h"
+#include "broker/producer/dedup_int.h"
+#include "wire/message_build.h"
+#include "wire/message_meta.h"
+
+#define KEY "pulsar.repl.east-->standalone"
+#define TEXT(literal) ((char[]){literal})
+
+struct world {
+    struct rig rig;
+    struct ox_topic *topic;
+    struct rig_producer replicator;
+    unsigned appends, failing_append; // counted from 1
+};
+
+static void world_attach(struct world *w)
+{
+    if (w->topic)
+        ox_topic_put(w->topic);
+    w->topic = rig_topic(&w->rig, "t");
+    assert_int_equal(rig_produce(&w->rig, &w->replicator, w->topic, KEY, true), OX_OK);
+    w->replicator.producer->by_position = true;
+}
+
+static void world_crash(struct world *w)
+{
+    ox_topic_put(w->topic);
+    w->topic = NULL;
+    rig_crash(&w->rig);
+    world_attach(w);
+}
+
+static int setup(void **state)
+{
+    struct world *w = *state = ox_malloc(sizeof *w);
+    rig_init(&w->rig);
+    w->rig.config.policies.dedup = true;
+    rig_restart(&w->rig);
+    world_attach(w);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct world *w = *state;
+    ox_topic_put(w->topic);
+    rig_fini(&w->rig);
+    ox_free(w);
+    return 0;
+}
+
+// Sends the entry of the cluster's ledger 7. All messages have the same producer, sequence id and publish time.
+static void world_send(struct world *w, char *cluster, int entry)
+{
+    char position[32];
+    snprintf(position, sizeof position, "7:%d", entry);
+    Oxpb__KeyValue property = OXPB__KEY_VALUE__INIT;
+    property.key = TEXT(OX_SOURCE_POSITION_PROPERTY);
+    property.value = position;
+    Oxpb__MessageMetadata metadata = OXPB__MESSAGE_METADATA__INIT;
+    metadata.producer_name = TEXT("p");
+    metadata.publish_time = 1000;
+    metadata.replicated_from = cluster;
+    metadata.properties = (Oxpb__KeyValue *[]){&property};
+    metadata.n_properties = 1;
+    struct ox_message_meta meta = {.producer_name = {(const uint8_t *)"p", 1}, .num_messages = 1};
+    struct ox_send send = {.entry = ox_entry_build(&metadata, "m", 1), .messages = 1, .meta = &meta};
+    ox_producer_publish(w->replicator.producer, &send);
+    ox_buf_unref(&send.entry);
+}
+
+static void world_send_range(struct world *w, int first, int end)
+{
+    for (; first < end; first++)
+        world_send(w, TEXT("east"), first);
+}
+
+static void world_expect(struct world *w, size_t receipts, uint64_t entries)
+{
+    rig_settle(&w->rig);
+    assert_int_equal(w->replicator.receipt_count, receipts);
+    for (size_t i = 0; i < receipts; i++)
+        assert_int_equal(w->replicator.receipts[i].err, OX_OK);
+    assert_int_equal(w->topic->ml->total_entries, entries);
+}
+
+static void test_a_refusal_closes_the_replicator_before_anything_later_is_stored(void **state)
+{
+    struct world *w = *state;
+    world_send_range(w, 0, 2);
+    ox_producer_refuse(w->replicator.producer, OX_E_CHECKSUM, 0, 0);
+    world_send_range(w, 3, 5);
+    world_expect(w, 2, 2);
+    assert_int_equal(w->replicator.closed, 0);
+    ox_sim_run_for(w->rig.sim, 5 * OX_SEC);
+    assert_int_equal(w->replicator.closed, 1);
+    world_attach(w);
+    world_send_range(w, 2, 5);
+    world_expect(w, 3, 5);
+}
+
+static void fail_one_append(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                            struct ox_sim_place_fault *fault)
+{
+    struct world *w = CONTAINER_OF(r, struct world, rig);
+    (void)ledger, (void)entry;
+    if (call == OX_SIM_CALL_APPEND && ++w->appends == w->failing_append)
+        fault->err = OX_E_TOO_BIG;
+}
+
+static void test_a_failed_append_and_its_duplicate_get_no_answer(void **state)
+{
+    struct world *w = *state;
+    w->failing_append = 3;
+    w->rig.on_place = fail_one_append;
+    world_send_range(w, 0, 4);
+    world_send_range(w, 0, 4);
+    rig_settle(&w->rig);
+    assert_int_equal(w->replicator.closed, 1);
+    assert_int_equal(w->replicator.receipt_count, 2);
+    world_attach(w);
+    world_send_range(w, 0, 4);
+    world_expect(w, 4, 4);
+}
+
+static void test_a_position_outlasts_idle_producers(void **state)
+{
+    struct world *w = *state;
+    w->rig.shard.config.dedup_idle_ns = OX_SEC;
+    world_send_range(w, 0, 2);
+    world_expect(w, 2, 2);
+    ox_producer_close(w->replicator.producer);
+    struct rig_producer local;
+    assert_int_equal(rig_produce(&w->rig, &local, w->topic, "local", true), OX_OK);
+    rig_send(&local, 0, "m");
+    ox_sim_run_for(w->rig.sim, 130 * OX_SEC);
+    const struct ox_kv *snapshot = &w->topic->producer.dedup->cursor->position_properties;
+    assert_string_equal(ox_kv_find(snapshot, KEY "_LID"), "7");
+    assert_string_equal(ox_kv_find(snapshot, KEY "_EID"), "1");
+    world_crash(w);
+    world_send_range(w, 0, 3);
+    world_expect(w, 3, 4);
+}
+
+static void test_a_snapshot_of_pulsar_is_understood(void **state)
+{
+    struct world *w = *state;
+    struct ox_kv snapshot = {0};
+    struct ox_cursor_ack ack = {0};
+    world_send_range(w, 0, 1);
+    world_expect(w, 1, 1);
+    ox_kv_set(&snapshot, KEY "_EID", "3");
+    ox_kv_set(&snapshot, KEY "_LID", "7");
+    rig_op(&w->rig, &ack.op);
+    ox_cursor_mark_delete_with(w->topic->producer.dedup->cursor, &ack, w->topic->ml->last, &snapshot);
+    assert_int_equal(rig_wait(&w->rig, &ack.op), OX_OK);
+    ox_kv_fini(&snapshot);
+    world_crash(w);
+    world_send_range(w, 2, 5);
+    world_expect(w, 3, 2);
+}
+
+static void test_sources_that_cannot_be_remembered_are_not_deduplicated(void **state)
+{
+    struct world *w = *state;
+    char name[16];
+    for (int twice = 0; twice < 2; twice++) {
+        world_send(w, TEXT("\xff"), 0);
+        for (unsigned i = 0; i <= OX_SOURCES_MAX; i++) {
+            snprintf(name, sizeof name, "c%u", i);
+            world_send(w, name, 0);
+        }
+    }
+    world_expect(w, (size_t)2 * (OX_SOURCES_MAX + 2), OX_SOURCES_MAX + 4);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_refusal_closes_the_replicator_before_anything_later_is_stored),
+        TEST(test_a_failed_append_and_its_duplicate_get_no_answer),
+        TEST(test_a_position_outlasts_idle_producers),
+        TEST(test_a_snapshot_of_pulsar_is_understood),
+        TEST(test_sources_that_cannot_be_remembered_are_not_deduplicated),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
