@@ -109,8 +109,8 @@ struct ox_delivery {
 #define OX_ACK_SET_WORDS_MAX 1024
 // The head of a message's frame: sizes and CommandMessage. The entry's entry_bytes bytes must follow it on the stream.
 struct ox_buf ox_encode_message_head(struct ox_encoder *e, const struct ox_delivery *d, size_t entry_bytes);
-// No such head is longer than this for an entry of so many messages, whichever of them are acknowledged.
-size_t ox_message_head_bytes_max(uint32_t messages);
+// No such head is longer than this, if its ack set has so many words.
+size_t ox_message_head_bytes_max(size_t ack_set_words);
 
 // A frame of any command of which only the sub-message is given: `ox_command_pack_sub(OXPB__BASE_COMMAND__TYPE__CONNECTED, &connected.base)`.
 // The caller owns one reference.

@@ -206,9 +206,8 @@ struct ox_buf ox_encode_message_head(struct ox_encoder *e, const struct ox_deliv
     return encoder_emit(e, OXPB__BASE_COMMAND__TYPE__MESSAGE, sub, at, entry_bytes);
 }
 
-size_t ox_message_head_bytes_max(uint32_t messages)
+size_t ox_message_head_bytes_max(size_t ack_set_words)
 {
-    size_t ack_set_words = OX_MIN(((size_t)messages + 63) / 64, (size_t)OX_ACK_SET_WORDS_MAX);
     return ENCODE_ENVELOPE_BYTES + ENCODE_ID_BYTES + (4 + ack_set_words) * ENCODE_VARINT_FIELD_BYTES;
 }
 

@@ -1,5 +1,6 @@
 """A Pulsar consumer is never sent a message that its client would discard, or disconnect over, for its size."""
 
+import bisect
 import contextlib
 import os
 import random
@@ -214,6 +215,43 @@ def test_a_send_gets_a_receipt_only_if_the_strictest_client_gets_it(broker, topi
                 assert answer.error() == "NotAllowedError"
                 refused[i] = re.search("maxMessageSize|marker_type", answer["message"])[0]
     assert refused == {1: "maxMessageSize", 3: "maxMessageSize", 6: "maxMessageSize", 7: "marker_type"}
+
+
+@pytest.mark.parametrize(("size", "words"), [(LIMIT // 2, 1000), (LIMIT, 0)])
+def test_an_ack_set_is_left_out_if_the_frame_would_be_too_large(broker, topic, size, words):
+    set_limit(broker, LIMIT)
+    with subscribed(broker, topic, "Pulsar-Java-v4.0.7") as consumer, producing(broker, topic) as send:
+        assert send(size, num_messages_in_batch=64_000).name == "send_receipt"
+        partly = consumer.expect("message")["message_id"] | {"ack_set": [-2] * 1000}
+        consumer.send("ack", consumer_id=1, ack_type=0, message_id=[partly])
+        consumer.ask("ping")
+    with subscribed(broker, topic, "Pulsar-Java-v4.0.7") as consumer:
+        assert len(consumer.expect("message").get("ack_set", [])) == words
+
+
+@pytest.mark.parametrize("compression", ["NONE", "LZ4"])
+@pytest.mark.parametrize("mode", ["plain", "batching_enabled", "chunking_enabled"])
+def test_the_largest_messages_of_the_python_client_are_delivered(broker, topic, mode, compression):
+    options = {"compression_type": getattr(pulsar.CompressionType, compression)}
+    options |= {} if mode == "plain" else {mode: True}
+    set_limit(broker, LIMIT)
+    sent = []
+    with client_of(broker) as client:
+        consumer = client.subscribe(topic, "s")
+        producer = client.create_producer(topic, batching_max_publish_delay_ms=1, **options)
+
+        def fits(size):
+            payload = os.urandom(size)
+            try:
+                producer.send(payload, partition_key="k" * 100)
+            except pulsar.MessageTooBig:  # the client's own check; the broker's refusal is a ChecksumError
+                return False
+            sent.append(payload)
+            return True
+
+        largest = bisect.bisect(range(3 * LIMIT), False, key=lambda size: not fits(size)) - 1
+        assert largest == 3 * LIMIT - 1 if mode == "chunking_enabled" else LIMIT - 1000 < largest <= LIMIT
+        assert take(consumer, len(sent)) == sent
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ enum ox_err handle_send(struct session *s, struct ox_buf sub, struct ox_buf body
         ox_producer_refuse(sp->producer, err, send.sequence_id, send.highest_sequence_id);
         return OX_OK;
     }
-    send.size = message_size_of_send(s, send.entry, send.messages);
+    send.size = message_size_of_send(s, send.entry);
     if (!ox_producer_publish(sp->producer, &send)) {
         s->blocked += !sp->waiting;
         sp->waiting = true;

@@ -76,10 +76,17 @@ size_t message_size_needed(const struct session *s, struct ox_buf entry, size_t 
     return size_needed(s->size.library, entry, frame_bytes);
 }
 
-size_t message_size_of_send(const struct session *s, struct ox_buf entry, uint32_t messages)
+size_t message_size_of_send(const struct session *s, struct ox_buf entry)
 {
-    size_t frame_bytes = ox_message_head_bytes_max(messages) + entry.len;
-    return frame_bytes <= s->server->shard->config.message_bytes_max ? 0 : size_needed(LIBRARY_OTHER, entry, frame_bytes);
+    if (entry.len <= s->server->shard->config.message_bytes_max)
+        return 0;
+    return size_needed(LIBRARY_OTHER, entry, ox_message_head_bytes_max(0) + entry.len);
+}
+
+bool message_size_allows_ack_set(const struct session *s, size_t entry_bytes, size_t words)
+{
+    return words <= OX_ACK_SET_WORDS_MAX &&
+           ox_message_head_bytes_max(words) + entry_bytes <= (size_t)s->size.bytes_max + OX_FRAME_SLACK_BYTES;
 }
 
 // Only a new connection tells a client the size. True if this one is ended for that.

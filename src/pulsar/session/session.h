@@ -252,8 +252,10 @@ void message_size_init(struct session *s);
 uint32_t message_size_announce(struct session *s);
 // The smallest maximum size at which the client accepts an entry in a frame of `frame_bytes`, with its length field.
 size_t message_size_needed(const struct session *s, struct ox_buf entry, size_t frame_bytes);
-// As ox_send.size: the maximum size at which every client accepts the entry, in any frame that it may be delivered in.
-size_t message_size_of_send(const struct session *s, struct ox_buf entry, uint32_t messages);
+// As ox_send.size: the maximum size at which every client accepts the entry, whatever its ids are.
+size_t message_size_of_send(const struct session *s, struct ox_buf entry);
+// False if an ack set of so many words could make the entry's frame too large. The whole batch is then delivered again.
+bool message_size_allows_ack_set(const struct session *s, size_t entry_bytes, size_t words);
 // As ox_consumer_events.withheld: logs an error, or lets the client reconnect if maxMessageSize is large enough by now.
 void message_size_withheld(struct ox_consumer *c, struct ox_pos pos, struct ox_fit fit);
 

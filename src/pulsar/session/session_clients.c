@@ -219,11 +219,12 @@ static struct ox_buf entry_for(const struct session *s, struct ox_buf entry)
 
 static struct ox_buf consumer_frame_head(const struct session_consumer *sc, const struct ox_dispatch *d, size_t entry_bytes)
 {
+    bool has_ack_set = d->ack_set && message_size_allows_ack_set(sc->session, entry_bytes, d->ack_words);
     struct ox_delivery head = {.consumer_id = sc->id,
                                .id = OX_MESSAGE_ID_NONE,
                                .redelivery_count = d->redelivery_count,
-                               .ack_set = d->ack_set,
-                               .ack_set_words = OX_MIN(d->ack_words, (size_t)OX_ACK_SET_WORDS_MAX),
+                               .ack_set = has_ack_set ? d->ack_set : NULL,
+                               .ack_set_words = has_ack_set ? d->ack_words : 0,
                                .has_epoch = sc->has_epoch || d->consumer_epoch > 0,
                                .consumer_epoch = d->consumer_epoch};
     head.id.ledger = d->pos.ledger;
@@ -244,7 +245,7 @@ static struct ox_fit consumer_measure(struct ox_consumer *c, const struct ox_dis
 {
     struct session_consumer *sc = c->owner;
     struct ox_fit fit = {d->entry.len, sc->session->size.bytes_max};
-    if (fit.bytes <= fit.bytes_max && !d->ack_set) // without an ack set, the command fits the frame's slack
+    if (fit.bytes <= fit.bytes_max) // the command fits the frame's slack
         return fit;
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf entry = entry_for(sc->session, d->entry);

@@ -299,6 +299,32 @@ public class Scenarios {
         }
     }
 
+    // Searches the largest message that the client itself lets pass. The broker must take and deliver each of them.
+    public static void largestMessages() throws Exception {
+        int limit = 5 << 20;
+        for (String mode : List.of("plain", "batching", "chunking")) {
+            String topic = topic("largest-" + mode);
+            try (Consumer<byte[]> c = consumer(topic, SubscriptionType.Exclusive).subscribe();
+                 Producer<byte[]> p = client.newProducer().topic(topic).enableBatching(mode.equals("batching"))
+                     .batchingMaxBytes(limit).enableChunking(mode.equals("chunking")).create()) {
+                int fits = limit - 256, above = limit + 256;
+                while (above - fits > 1) {
+                    int size = (fits + above) / 2;
+                    try {
+                        p.newMessage().key("k").value(new byte[size]).send();
+                    } catch (PulsarClientException.InvalidMessageException tooLarge) {
+                        above = size;
+                        continue;
+                    }
+                    Message<byte[]> m = c.receive(20, TimeUnit.SECONDS);
+                    check(m != null && m.size() == size, mode + ": " + size + " bytes arrive");
+                    fits = size;
+                }
+                check(fits > limit - 256, mode + ": some size fits");
+            }
+        }
+    }
+
     public static void accessModes() throws Exception {
         String topic = topic("access");
         Producer<byte[]> first = client.newProducer().topic(topic).accessMode(ProducerAccessMode.Exclusive).create();
