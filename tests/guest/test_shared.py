@@ -14,6 +14,7 @@ import pytest
 import restgen
 from confluent_kafka import Producer
 from pulsar_admin import QUIET
+from replicator import Replicator
 from rest import topic_path
 from sites import SECONDS
 from waiting import wait_for
@@ -331,6 +332,25 @@ def test_a_deduplicated_producer_without_a_receipt_is_moved(site, guest):
                 producer.send(b"%d" % next(numbers))
             producer.close()
         assert read_all(client, topic) == list(range(9))
+
+
+@pytest.mark.soak
+def test_both_sides_read_the_position_of_a_replicator(site, guest):
+    namespace = site.new_namespace(1, deduplicationEnabled=True)
+    topic = f"persistent://{namespace}/t"
+    site.must(site.pulsar, "PUT", f"{topic_path(topic)}/subscription/s")
+    cluster = site.must(site.pulsar, "GET", "brokers/configuration/runtime")["clusterName"]
+
+    def stored(entries):
+        with Replicator(site.owner(topic), topic, target=cluster) as east:
+            return [entry for entry in entries if east.copy(f"7:{entry}")["message_id"]["entry_id"] >= 0]
+
+    site.take(namespace)
+    assert stored([1]) == [1]
+    site.give_back(namespace)
+    assert stored(range(1, 1002)) == list(range(2, 1002))  # Pulsar writes a snapshot after 1,000 entries
+    site.take(namespace)
+    assert stored([2, 1001, 1002]) == [1002]
 
 
 @pytest.mark.soak

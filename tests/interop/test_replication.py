@@ -2,33 +2,12 @@
 
 import pytest
 from oxbowd import SMALL
-from rawpulsar import Connection
+from replicator import Replicator
 from rest import topic_path
 from test_producers import dropped, payloads, stored
 from waiting import wait_for
 
-POSITION = "__MSG_PROP_REPL_SOURCE_POSITION"
 DEDUPLICATION = "brokerDeduplicationEnabled=true"
-
-
-class Replicator(Connection):
-    def __init__(self, broker, topic="t", source="east", by_position=True):
-        super().__init__("127.0.0.1", broker.port)
-        self.source = source
-        self.features = self.connect(feature_flags={"supports_repl_dedup_by_lid_and_eid": by_position})["feature_flags"]
-        name = f"pulsar.repl.{source}-->west"  # the source need not know this cluster by its own name
-        opened = self.ask("producer", topic=topic, producer_id=1, request_id=1, producer_name=name)
-        assert opened.name == "producer_success"
-
-    def push(self, *positions, sequence_id=0, payload=None, **metadata):
-        """Sends a message of the producer "p". By default its payload is its position."""
-        usual = {"producer_name": "p", "replicated_from": self.source, "publish_time": 1000}
-        usual["properties"] = [{"key": POSITION, "value": position} for position in positions]
-        self.send_message(1, sequence_id, payload or positions[-1].encode(), metadata=usual | metadata)
-
-    def copy(self, *positions, **options):
-        self.push(*positions, **options)
-        return self.expect("send_receipt")
 
 
 def ids(receipt):
@@ -40,11 +19,14 @@ def broker(new_broker):
     return new_broker.start(*SMALL, DEDUPLICATION)
 
 
-def test_a_producer_that_restarts_at_the_source_loses_nothing(broker):
-    with Replicator(broker) as east:
+@pytest.mark.essential
+@pytest.mark.parametrize("by_position", [True, False])
+def test_a_producer_that_restarts_at_the_source_loses_nothing(broker, by_position):
+    """The flag is missing when a broker that does not know it relays the sends during a transfer."""
+    with Replicator(broker, by_position=by_position) as east:
         receipts = [east.copy(f"7:{i}", sequence_id=i % 10) for i in range(20)]
         assert [stored(receipt) for receipt in receipts] == [True] * 20
-        assert [ids(receipt) for receipt in receipts] == [(7, i) for i in range(20)]
+        assert [ids(receipt) for receipt in receipts] == [(7, i) if by_position else (i % 10, 0) for i in range(20)]
         assert east.features["supports_repl_dedup_by_lid_and_eid"]
     assert payloads(broker, "t", 20) == [b"7:%d" % i for i in range(20)]
 
@@ -102,10 +84,10 @@ def test_nothing_is_stored_beyond_a_refused_message(broker):
 
 def test_an_old_replicator_is_deduplicated_by_sequence_id(broker):
     with Replicator(broker, by_position=False) as east:
-        first = east.copy("7:0", sequence_id=5)
+        first = east.copy(payload=b"a", sequence_id=5)
         assert stored(first) and ids(first) == (5, 0)
-        assert dropped(east.copy("7:0", sequence_id=5))
-        assert stored(east.copy("7:1", sequence_id=5, highest_sequence_id=6, num_messages_in_batch=2))
+        assert dropped(east.copy(payload=b"a", sequence_id=5))
+        assert stored(east.copy(payload=b"b", sequence_id=5, highest_sequence_id=6, num_messages_in_batch=2))
 
 
 def test_receipts_without_deduplication(shared_broker, topic):

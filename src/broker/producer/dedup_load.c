@@ -47,13 +47,13 @@ static void read_note(struct ox_dedup *d, const struct ox_entry *entry)
     if (!ox_entry_is_native(&view) && d->topic->shard->entry_format->is_reserved(entry->data))
         return;
     struct dedup_origin origin;
-    if (dedup_origin_of(&view, &origin)) {
+    bool has_origin = dedup_origin_of(&view, &origin);
+    if (has_origin)
         dedup_source_replay(d->topic, &origin);
-        return;
-    }
     if (meta->has_marker || (meta->is_chunk && meta->chunk_id < meta->num_chunks - 1))
         return;
-    struct dedup_name *n = ox_dedup_name(d->topic, meta->producer_name.data, meta->producer_name.len);
+    struct dedup_name *n = has_origin ? dedup_origin_name(d->topic, &origin)
+                                      : ox_dedup_name(d->topic, meta->producer_name.data, meta->producer_name.len);
     dedup_note(n, (int64_t)ox_message_meta_last_sequence(meta));
     ox_dedup_unref(d->topic, n);
 }

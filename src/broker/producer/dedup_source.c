@@ -12,6 +12,7 @@
 #include "broker/producer/producer.h"
 
 #define KEY_TAIL_FORMAT "-->%s_%s" // this cluster and the field
+#define CLOCK_AHEAD_MS_MAX 60000   // less than it takes to rebuild a cluster
 
 enum source_field { FIELD_LEDGER, FIELD_ENTRY, FIELD_TIME, FIELD_COUNT };
 static const char *const field_names[FIELD_COUNT] = {"LID", "EID", "TIME"};
@@ -23,8 +24,16 @@ bool dedup_origin_of(const struct ox_entry_view *view, struct dedup_origin *ret)
     if (m->has_marker || !m->replicated_from.data ||
         !ox_message_source_position(view->parts.metadata.data, view->parts.metadata.len, &position))
         return false;
-    *ret = (struct dedup_origin){m->replicated_from, position, (int64_t)m->publish_time_ms};
+    *ret = (struct dedup_origin){m->replicated_from, m->producer_name, position, (int64_t)m->publish_time_ms};
     return true;
+}
+
+struct dedup_name *dedup_origin_name(struct ox_topic *t, const struct dedup_origin *origin)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf(OX_REPLICATOR_PREFIX "%.*s/%.*s", (int)origin->cluster.len, (const char *)origin->cluster.data,
+                             (int)origin->producer.len, (const char *)origin->producer.data);
+    return ox_dedup_name(t, name, strlen(name));
 }
 
 struct dedup_source *dedup_source_find(struct ox_topic *t, struct ox_span cluster)
@@ -44,26 +53,29 @@ struct dedup_source *dedup_source_find(struct ox_topic *t, struct ox_span cluste
     return s;
 }
 
-static void source_push(struct dedup_source *s, const struct dedup_origin *origin)
-{
-    s->pushed = origin->position.own;
-    s->latest_ms = OX_MAX(s->latest_ms, origin->publish_ms);
-}
-
 // A message that was published after all that we have seen cannot be a duplicate. If its position is old, then the
 // source has been rebuilt and counts its ledgers from the start again.
-bool dedup_source_admit(const struct ox_topic *t, struct dedup_source *s, const struct dedup_origin *origin)
+bool dedup_source_covers(const struct dedup_source *s, const struct dedup_origin *origin)
+{
+    return ox_pos_cmp(origin->position.own, s->pushed) <= 0 && origin->publish_ms <= s->latest_ms;
+}
+
+// Clients set the publish time. If one in the future counted, it would hide a rebuilt source until then.
+static void source_advance(const struct ox_topic *t, struct dedup_source *s, const struct dedup_origin *origin)
+{
+    s->pushed = origin->position.own;
+    if (origin->publish_ms <= (int64_t)ox_wall_ms(t->shard->loop) + CLOCK_AHEAD_MS_MAX)
+        s->latest_ms = OX_MAX(s->latest_ms, origin->publish_ms);
+}
+
+void dedup_source_push(const struct ox_topic *t, struct dedup_source *s, const struct dedup_origin *origin)
 {
     if (ox_pos_cmp(origin->position.own, s->pushed) <= 0) {
-        if (origin->publish_ms <= s->latest_ms)
-            return false;
-        ox_info(t->shard->log, "dedup.source.restarted",
-                "topic=%s source=" OX_LOG_Q " from=" OX_POS_FMT " to=" OX_POS_FMT, t->name.full, s->cluster,
-                OX_POS_ARG(s->pushed), OX_POS_ARG(origin->position.own));
-        s->stored = OX_POS_EARLIEST;
+        ox_info(t->shard->log, "dedup.source.rewound", "topic=%s source=" OX_LOG_Q " from=" OX_POS_FMT " to=" OX_POS_FMT,
+                t->name.full, s->cluster, OX_POS_ARG(s->pushed), OX_POS_ARG(origin->position.own));
+        s->stored = OX_POS_EARLIEST; // a snapshot must not pair the former position with the new time
     }
-    source_push(s, origin);
-    return true;
+    source_advance(t, s, origin);
 }
 
 void dedup_source_replay(struct ox_topic *t, const struct dedup_origin *origin)
@@ -71,7 +83,7 @@ void dedup_source_replay(struct ox_topic *t, const struct dedup_origin *origin)
     struct dedup_source *s = dedup_source_find(t, origin->cluster);
     if (!s)
         return;
-    source_push(s, origin);
+    source_advance(t, s, origin);
     s->stored = s->pushed;
 }
 

@@ -9,6 +9,7 @@
 // | pulsar.repl.SOURCE-->CLUSTER_LID  | the ledger of the last stored message, as in Pulsar      |
 // | pulsar.repl.SOURCE-->CLUSTER_EID  | its entry, as in Pulsar                                  |
 // | pulsar.repl.SOURCE-->CLUSTER_TIME | the latest publish time, in milliseconds; may be missing |
+// | pulsar.repl.SOURCE/PRODUCER       | that producer's highest sequence id, which does expire   |
 //
 // A reader that does not know a key takes it for a producer's name.
 #ifndef BROKER_PRODUCER_DEDUP_SOURCE_H
@@ -17,10 +18,12 @@
 #include "base/kv.h"
 #include "broker/core/topic.h"
 #include "broker/format/entry.h"
+#include "broker/producer/dedup.h"
 
 // What a replicated message says about itself.
 struct dedup_origin {
-    struct ox_span cluster; // borrowed from the entry
+    struct ox_span cluster;  // borrowed from the entry
+    struct ox_span producer; // borrowed from the entry
     struct ox_source_position position;
     int64_t publish_ms;
 };
@@ -30,17 +33,21 @@ struct dedup_source {
     struct ox_link link;  // private: in ox_dedup.sources
     struct ox_pos pushed; // private: of the last message that was handed to the log, or OX_POS_EARLIEST
     struct ox_pos stored; // public: of the last one that is in the log, or OX_POS_EARLIEST
-    int64_t latest_ms;    // private: no message that was handed to the log has a later publish time
+    int64_t latest_ms;    // private: the latest plausible publish time of the messages that were handed to the log
     char cluster[];       // read-only
 };
 
 // Reads the origin of an entry. False for a marker, and if the entry does not name its source cluster and position.
 bool dedup_origin_of(const struct ox_entry_view *view, struct dedup_origin *ret);
+// As ox_dedup_name, for the message's producer. A producer of the same name in another cluster has its own ids.
+struct dedup_name *dedup_origin_name(struct ox_topic *t, const struct dedup_origin *origin);
 // The source of that name, which is added if it is new. NULL if the name could not be stored, or at the limit of
 // sources: such messages are not deduplicated. The topic's dedup must not be NULL.
 struct dedup_source *dedup_source_find(struct ox_topic *t, struct ox_span cluster);
-// False for a duplicate. Otherwise the message now counts as handed to the log.
-bool dedup_source_admit(const struct ox_topic *t, struct dedup_source *s, const struct dedup_origin *origin);
+// True if the message's position and publish time are those of a duplicate.
+bool dedup_source_covers(const struct dedup_source *s, const struct dedup_origin *origin);
+// Notes a message that is handed to the log. Its position becomes the source's, even if it is lower.
+void dedup_source_push(const struct ox_topic *t, struct dedup_source *s, const struct dedup_origin *origin);
 // Notes a message that was read from the log. The calls follow the order of the log.
 void dedup_source_replay(struct ox_topic *t, const struct dedup_origin *origin);
 // Adds the stored positions to a snapshot.

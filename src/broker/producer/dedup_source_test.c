@@ -14,6 +14,9 @@ struct world {
     struct ox_topic *topic;
     struct rig_producer replicator;
     unsigned appends, failing_append; // counted from 1
+    bool is_unannounced;              // the replicator's connection lacks the feature flag
+    uint64_t first_id, last_id;       // of the next message
+    uint64_t publish_ms;              // of the next message
 };
 
 static void world_attach(struct world *w)
@@ -22,7 +25,7 @@ static void world_attach(struct world *w)
         ox_topic_put(w->topic);
     w->topic = rig_topic(&w->rig, "t");
     assert_int_equal(rig_produce(&w->rig, &w->replicator, w->topic, KEY, true), OX_OK);
-    w->replicator.producer->by_position = true;
+    w->replicator.producer->by_position = !w->is_unannounced;
 }
 
 static void world_crash(struct world *w)
@@ -39,6 +42,7 @@ static int setup(void **state)
     rig_init(&w->rig);
     w->rig.config.policies.dedup = true;
     rig_restart(&w->rig);
+    w->publish_ms = 1000;
     world_attach(w);
     return 0;
 }
@@ -52,7 +56,7 @@ static int teardown(void **state)
     return 0;
 }
 
-// Sends the entry of the cluster's ledger 7. All messages have the same producer, sequence id and publish time.
+// Sends the entry of the cluster's ledger 7. All messages have the same producer.
 static void world_send(struct world *w, char *cluster, int entry)
 {
     char position[32];
@@ -62,12 +66,16 @@ static void world_send(struct world *w, char *cluster, int entry)
     property.value = position;
     Oxpb__MessageMetadata metadata = OXPB__MESSAGE_METADATA__INIT;
     metadata.producer_name = TEXT("p");
-    metadata.publish_time = 1000;
+    metadata.sequence_id = w->first_id;
+    metadata.has_highest_sequence_id = 1;
+    metadata.highest_sequence_id = w->last_id;
+    metadata.publish_time = w->publish_ms;
     metadata.replicated_from = cluster;
     metadata.properties = (Oxpb__KeyValue *[]){&property};
     metadata.n_properties = 1;
-    struct ox_message_meta meta = {.producer_name = {(const uint8_t *)"p", 1}, .num_messages = 1};
-    struct ox_send send = {.entry = ox_entry_build(&metadata, "m", 1), .messages = 1, .meta = &meta};
+    struct ox_entry_view view;
+    struct ox_send send = {.entry = ox_entry_build(&metadata, "m", 1), .messages = 1, .meta = &view.meta};
+    assert_true(ox_entry_parse(send.entry, &view));
     ox_producer_publish(w->replicator.producer, &send);
     ox_buf_unref(&send.entry);
 }
@@ -163,6 +171,47 @@ static void test_a_snapshot_of_pulsar_is_understood(void **state)
     world_expect(w, 3, 2);
 }
 
+static void test_a_wrong_clock_does_not_hide_a_rebuilt_source(void **state)
+{
+    struct world *w = *state;
+    w->publish_ms = ox_wall_ms(w->topic->shard->loop) + (uint64_t)10 * 365 * 86400 * 1000;
+    world_send_range(w, 900, 901);
+    world_expect(w, 1, 1);
+    world_crash(w);
+    w->publish_ms = ox_wall_ms(w->topic->shard->loop) + 30000; // a clock that is a little ahead still counts
+    world_send_range(w, 0, 2);
+    world_send_range(w, 0, 3);
+    world_expect(w, 5, 4);
+}
+
+static void test_without_the_flag_a_duplicate_needs_an_old_position_and_an_old_id(void **state)
+{
+    struct world *w = *state;
+    w->is_unannounced = true;
+    world_crash(w);
+    world_send_range(w, 5, 7); // the producer has restarted
+    w->first_id = w->last_id = 1;
+    world_send_range(w, 2, 3); // the position is a copy
+    world_expect(w, 3, 3);
+    world_crash(w);
+    world_send_range(w, 2, 3);
+    world_expect(w, 1, 3);
+}
+
+static void test_a_batch_that_is_new_in_part_is_stored_once(void **state)
+{
+    struct world *w = *state;
+    w->is_unannounced = true;
+    world_crash(w);
+    w->last_id = 5;
+    world_send_range(w, 0, 1);
+    w->first_id = 4;
+    w->last_id = 9;
+    world_send_range(w, 1, 2);
+    world_send_range(w, 1, 2);
+    world_expect(w, 3, 2);
+}
+
 static void test_sources_that_cannot_be_remembered_are_not_deduplicated(void **state)
 {
     struct world *w = *state;
@@ -186,6 +235,9 @@ int main(void)
         TEST(test_a_failed_append_and_its_duplicate_get_no_answer),
         TEST(test_a_position_outlasts_idle_producers),
         TEST(test_a_snapshot_of_pulsar_is_understood),
+        TEST(test_a_wrong_clock_does_not_hide_a_rebuilt_source),
+        TEST(test_without_the_flag_a_duplicate_needs_an_old_position_and_an_old_id),
+        TEST(test_a_batch_that_is_new_in_part_is_stored_once),
         TEST(test_sources_that_cannot_be_remembered_are_not_deduplicated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,7 @@ struct ox_resend_scan;
 struct ox_subscription;
 
 // Names of producers that bring another cluster's messages. Those are deduplicated by their position in that cluster,
-// or by the names inside them if the replicator is too old for that.
+// or by the names inside them if they carry none.
 #define OX_REPLICATOR_PREFIX "pulsar.repl."
 
 // Numbers as in the protocol. All but SHARED want to be alone and draw a topic epoch.
@@ -70,7 +70,7 @@ struct ox_producer {
     struct ox_pos resent; // private: the stored entry that answered the last re-send
     const char *unfit;    // private: why the last send, or an earlier chunk of its message, was too large; or NULL
     bool replicator;   // its name begins with OX_REPLICATOR_PREFIX
-    bool by_position;  // a replicator whose messages and receipts carry the position in its cluster
+    bool by_position;  // a replicator that has announced positions: all its messages carry one, and receipts quote it
     enum ox_access_mode mode;
     const struct ox_producer_events *events; // public
     void *owner;                 // public

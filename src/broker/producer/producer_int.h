@@ -19,7 +19,7 @@ struct publish {
     struct dedup_name *dedup; // with a reference; NULL: nobody asks
     struct dedup_send seen;   // valid with dedup
     struct dedup_source *source; // NULL unless it is deduplicated by position
-    struct dedup_origin origin;  // valid if has_origin; its cluster only during ox_producer_publish
+    struct dedup_origin origin;  // valid if has_origin; its names only during ox_producer_publish
     bool has_origin;
     bool is_marker;
     bool gapless;             // of a replicator with deduplication: if it fails, no later send may be stored

@@ -35,8 +35,8 @@ static struct dedup_send publish_seen(const struct ox_producer *p, const struct 
 {
     const struct ox_message_meta *m = send->meta;
     struct dedup_send seen = {send->sequence_id, OX_MAX(send->highest_sequence_id, send->sequence_id), false};
-    if (m && p->replicator)
-        seen = (struct dedup_send){m->sequence_id, ox_message_meta_last_sequence(m), false};
+    if (m && p->replicator) // it cannot split a batch, so one that is new in part counts as new
+        seen.first = seen.last = ox_message_meta_last_sequence(m);
     seen.open_chunk = m && m->is_chunk && m->chunk_id < m->num_chunks - 1;
     return seen;
 }
@@ -44,7 +44,7 @@ static struct dedup_send publish_seen(const struct ox_producer *p, const struct 
 static bool send_origin(const struct ox_producer *p, const struct ox_send *send, struct dedup_origin *ret)
 {
     struct ox_entry_view view;
-    return p->by_position && send->meta && ox_entry_parse(send->entry, &view) && dedup_origin_of(&view, ret);
+    return p->replicator && send->meta && ox_entry_parse(send->entry, &view) && dedup_origin_of(&view, ret);
 }
 
 static struct publish *publish_new(struct ox_producer *p, const struct ox_send *send)
@@ -283,26 +283,33 @@ static bool publish_is_forbidden(struct ox_producer *p, const struct ox_send *se
 }
 
 // The name by which duplicates of a send are known, with a reference.
-static struct dedup_name *publish_name(struct ox_producer *p, const struct ox_send *send)
+static struct dedup_name *publish_name(struct ox_producer *p, const struct ox_send *send, const struct publish *pub)
 {
+    if (pub->has_origin)
+        return dedup_origin_name(p->topic, &pub->origin);
     if (p->replicator)
         return ox_dedup_name(p->topic, send->meta->producer_name.data, send->meta->producer_name.len);
     p->dedup->refs++;
     return p->dedup;
 }
 
-// A replicator's markers all have one name and id. Its batch that is new in part is stored, since it cannot split it.
+// A replicator's markers all have one name and id. Unless it has announced positions, a message's position may be one
+// that the application copied from another message, so the sequence id must confirm a duplicate.
 static enum dedup_answer publish_classify(struct ox_producer *p, const struct ox_send *send, struct publish *pub)
 {
     if (pub->is_marker)
         return DEDUP_NEW;
-    if (pub->has_origin) {
-        pub->source = dedup_source_find(p->topic, pub->origin.cluster);
-        return !pub->source || dedup_source_admit(p->topic, pub->source, &pub->origin) ? DEDUP_NEW : DEDUP_PENDING;
-    }
-    pub->dedup = publish_name(p, send);
-    enum dedup_answer answer = ox_dedup_check(p->topic, pub->dedup, &pub->seen);
-    return answer == DEDUP_PARTLY && p->replicator ? DEDUP_NEW : answer;
+    pub->dedup = publish_name(p, send, pub);
+    enum dedup_answer by_name = ox_dedup_check(p->topic, pub->dedup, &pub->seen);
+    if (!pub->has_origin)
+        return by_name;
+    pub->source = dedup_source_find(p->topic, pub->origin.cluster);
+    if (!pub->source)
+        return DEDUP_NEW;
+    if ((p->by_position || by_name != DEDUP_NEW) && dedup_source_covers(pub->source, &pub->origin))
+        return DEDUP_PENDING;
+    dedup_source_push(p->topic, pub->source, &pub->origin);
+    return DEDUP_NEW;
 }
 
 // Is it a duplicate? Then it is answered here. A batch that is new in part is neither stored nor said to be.

@@ -114,8 +114,8 @@ static void relay_send(struct parked *p, struct held *h)
     held_mark_relayed(h);
 }
 
-// The next send to relay, or NULL. A replicator resends its own, because the way in which they are deduplicated and
-// answered was agreed for its connection, not for the link.
+// The next send to relay, or NULL. A replicator resends its own, because the form of its receipts was agreed for
+// its connection, not for the link.
 static struct held *relay_next(struct parked *p)
 {
     struct held *h = p->replicator ? NULL : held_first(p);

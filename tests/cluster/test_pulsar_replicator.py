@@ -26,7 +26,8 @@ def admin(server, method, path, body=None):
 
 @pytest.fixture
 def target(new_broker):
-    new_broker.start(*SMALL, "clusterName=west", "brokerDeduplicationEnabled=true")
+    """Its size limit is 10 KiB above the source's, whose replicator would otherwise skip a full chunk."""
+    new_broker.start(*SMALL, "clusterName=west", "brokerDeduplicationEnabled=true", "maxMessageSize=5253120")
     new_broker.must("PUT", "namespaces/public/geo")
     new_broker.must("PUT", f"{topic_path(TOPIC)}/subscription/s")
     return new_broker
