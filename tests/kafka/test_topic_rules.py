@@ -90,6 +90,19 @@ def test_a_pulsar_topic_keeps_what_kafka_clients_wrote(oxbow, topic):
         assert applied(oxbow, log.name)[0] == retention(10080)
 
 
+def test_a_partition_that_is_added_while_kafka_clients_are_away_keeps_its_messages(oxbow, topic):
+    log, unused = create(oxbow, topic, "partitioned").write(["v"]), create(oxbow, f"{topic}-unused", "partitioned")
+    for name in (log.name, unused.name):
+        added = topic_path(f"{name}-partition-1")
+        oxbow.must("POST", f"{topic_path(name)}/partitions", "2")
+        oxbow.must("POST", f"{added}/messages", '{"value": "a"}')
+        oxbow.must("PUT", f"{added}/unload")
+        oxbow.must("POST", f"{added}/messages", '{"value": "b"}')
+        oxbow.must("POST", f"{added}/trim")
+    until(lambda: oxbow.must("GET", f"{added}/internalStats").json()["numberOfEntries"] == 1, "the trim")
+    assert [m.value() for m in read(oxbow.bootstrap, topic, 2) if m.partition() == 1] == [b"a", b"b"]
+
+
 @pytest.mark.parametrize("kind", OF_PULSAR)
 def test_describe_configs_neither_promises_nor_exports_pulsars_retention(oxbow, connection, topic, kind):
     def reported():

@@ -9,6 +9,7 @@
 #include "base/sets/search.h"
 #include "kafka/log/partition_int.h"
 
+#define SHARED_NAMESPACE "public/default" // the only one that Kafka clients see
 #define HOUR_MS INT64_C(3600000)
 #define WEEK_MS (168 * HOUR_MS)
 #define CONFIG(name) ox_json_text(configs, OX_CONFIG_PREFIX name)
@@ -26,7 +27,7 @@ static struct log_config config_parse(const json_t *configs, const struct ox_top
     const char *time_type = CONFIG("message.timestamp.type"), *ratio = CONFIG("min.cleanable.dirty.ratio");
     return (struct log_config){
         .rules = rules,
-        .stored = configs != NULL,
+        .of_kafka = configs != NULL,
         .mirror = ox_mirror_mark_parse(ox_json_text(configs, OX_MIRROR_MARK_PROPERTY)),
         .deletes = rules.cleanup.value & OX_CLEANUP_DELETES,
         .compacts = rules.cleanup.value & OX_CLEANUP_COMPACTS,
@@ -55,6 +56,32 @@ struct config_read {
     struct log_config *ret;
 };
 
+static void config_first_read(struct ox_op *op)
+{
+    struct config_read *r = CONTAINER_OF(op, struct config_read, get.op);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = op->err ? NULL : ox_configs_dup_of_log(r->get.value);
+    r->ret->of_kafka = text != NULL;
+    ox_buf_unref(&r->get.value);
+    ox_op_finish(r->op, op->err == OX_E_NOT_FOUND ? OX_OK : op->err);
+    ox_free(r);
+}
+
+// Kafka consumers may be away when a partition is added, so an empty partition follows the topic's first one.
+static bool config_read_first(struct config_read *r)
+{
+    const struct ox_topic *t = r->topic;
+    bool empty = t->state == OX_TOPIC_LOADING && !t->ml->unread && t->ml->total_entries == 0;
+    if (r->ret->of_kafka || !empty || t->name.partition == 0 || strcmp(t->name.ns, SHARED_NAMESPACE) != 0)
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_topic_name_log_path(&t->name);
+    int stem = (int)(strrchr(path, '-') - path);
+    ox_op_init(&r->get.op, t->shard->loop, config_first_read, "partition.config.first");
+    ox_meta_getf(t->shard->meta, &r->get, "%.*s-0", stem, path);
+    return true;
+}
+
 static void config_node_read(struct ox_op *op)
 {
     struct config_read *r = CONTAINER_OF(op, struct config_read, get.op);
@@ -67,6 +94,8 @@ static void config_node_read(struct ox_op *op)
         json_auto_t *configs = ox_configs_of_node(root);
         if (root)
             *r->ret = config_parse(configs, r->topic);
+        if (root && config_read_first(r))
+            return;
         err = root ? OX_OK : OX_E_CORRUPT;
     }
     ox_op_finish(r->op, err);

@@ -8,10 +8,10 @@
 
 struct log_config {
     struct ox_rule_configs rules; // what ox_rules_of weighs against the policies
-    bool stored;                  // the topic has configs, if only an id
-    bool deletes, compacts;       // cleanup.policy
-    bool append_time;             // message.timestamp.type
-    int codec;                    // compression.type, as in struct ox_krules
+    bool of_kafka;          // the topic has configs, or this partition was added to a topic that Kafka clients use
+    bool deletes, compacts; // cleanup.policy
+    bool append_time;       // message.timestamp.type
+    int codec;              // compression.type, as in struct ox_krules
     int64_t segment_ms, segment_bytes;
     int64_t before_ms_max, after_ms_max; // how far a timestamp may be from the broker's clock
     int64_t delete_retention_ms, lag_ms_min, lag_ms_max;

@@ -136,7 +136,7 @@ static void probe_read(struct ox_op *op)
     if (usable && p && t->ml->observer) {
         partition_configured(p);
         retention_check_soon(p);
-    } else if (usable && !p && probe->config.stored) {
+    } else if (usable && !p && probe->config.of_kafka) {
         ox_op_init(op, op->loop, probe_end, "partition.recover");
         partition_recover(partition_new(t), op);
         return;
