@@ -15,6 +15,7 @@
 #include "oxbowd/follow.h"
 #include "oxbowd/safety/first_start.h"
 #include "oxbowd/settings/settings.h"
+#include "oxbowd/settings/unused.h"
 #include "oxbowd/storage/store_settings.h"
 
 #define SWEEP_AGAIN_NS (30 * OX_SEC) // after a sweep that a store has cut short
@@ -603,6 +604,7 @@ static ox_step start_ready(struct ox_seq *s)
     if (b->config->pulsarGuestMode && !b->shard.owners.guest)
         ox_warn(b->log, "oxbowd.guest.ignored", "hint=" OX_LOG_Q,
                 "pulsarGuestMode has no effect, because the cluster is Oxbow's; remove the setting");
+    settings_log_unused_by_storage(b->config, &b->router, b->log);
     ox_info(b->log, "oxbowd.console", "url=%s/console/", b->web_url);
     ox_info(b->log, "oxbowd.ready", "version=%s pulsar=%s web=%s data=%s ms=%llu kafka=%s", OX_VERSION, b->service_url,
             b->web_url, b->data_dir, (unsigned long long)((ox_now_ns(b->loop) - b->started_ns) / OX_MS),

@@ -375,4 +375,4 @@ def test_a_wrong_setting_stops_the_start(new_broker, issuer, setting, error):
 
 def test_settings_without_effect_say_so(new_broker, issuer):
     broker = new_broker.start(*SMALL, *openid_settings(issuer, authenticationProviders="tls"))
-    assert "openID settings have no effect" in broker.log() and issuer.requests == []
+    assert "no effect without openid in authenticationProviders" in broker.log() and issuer.requests == []

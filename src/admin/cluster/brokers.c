@@ -1,7 +1,10 @@
 // brokers.c - the broker itself: health, readiness, version, who is there, settings.
 
 #include "admin/rest/op.h"
+#include "admin/rest/policy_effect.h"
 #include "admin/rest/scope.h"
+#include "admin/rest/warning.h"
+#include "base/text.h"
 #include "base/version.h"
 #include "gen/rest_routes.h"
 
@@ -98,6 +101,13 @@ static void broker_changed(struct admin_request *r, struct ox_op *op)
 {
     struct ox_admin_setting_put *put = CONTAINER_OF(op, struct ox_admin_setting_put, op);
     const char *why = ox_str_get(&put->why);
+    for (struct ox_word w = {.at = put->warnings.data}; ox_word_next(&w, "\n");) {
+        char *line = ox_strndup(w.at, w.len);
+        admin_warn(r, line);
+        ox_free(line);
+    }
+    if (op->err == OX_OK && put->value)
+        admin_warn_about_setting(r, put->name);
     if (op->err == OX_OK)
         admin_empty(r, HTTP_OK);
     else if (op->err == OX_E_NOT_OWNER)
@@ -111,6 +121,7 @@ static void broker_changed(struct admin_request *r, struct ox_op *op)
     else
         admin_error(r, op->err, "configuration", put->name);
     ox_str_fini(&put->why);
+    ox_str_fini(&put->warnings);
 }
 
 static void broker_change(struct admin_request *r, const char *value)

@@ -3,6 +3,7 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/policy_effect.h"
 #include "admin/rest/warning.h"
 #include "broker/core/peer.h"
 #include "broker/core/policy_scope.h"
@@ -229,12 +230,23 @@ static void ns_retention_check(struct admin_request *r, const json_t *stored)
     }
 }
 
+static void ns_policy_warn(const struct ns_policy *p, struct admin_node *n, json_t *value)
+{
+    json_auto_t *set = json_object();
+    ns_policy_put(p, n->request, set, json_incref(value));
+    admin_warn_about_namespace_policies(n->request, set);
+    const char *strategy = ox_json_text_or(n->value, "schema_compatibility_strategy", "UNDEFINED");
+    if (p->shape == &policy_update_strategy && strcmp(strategy, "UNDEFINED") != 0)
+        admin_warn(n->request, "this has no effect while schemaCompatibilityStrategy is set; change that instead");
+}
+
 static bool ns_policy_change(struct admin_node *n)
 {
     const struct ns_policy *p = ns_policy_of(n->request);
     json_t *value = policy_read(n->request, p->shape, p->name, n->request->json);
     if (!value)
         return false;
+    ns_policy_warn(p, n, value);
     ns_policy_put(p, n->request, n->value, value);
     if (p->shape == &policy_retention)
         ns_retention_check(n->request, n->value);

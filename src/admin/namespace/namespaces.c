@@ -3,7 +3,10 @@
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
+#include "admin/rest/policy_effect.h"
 #include "admin/rest/scope.h"
+#include "admin/rest/warning.h"
+#include "base/text.h"
 #include "broker/catalog/namespace_admin.h"
 #include "gen/rest_routes.h"
 
@@ -196,11 +199,40 @@ static bool ns_create_body(struct admin_request *r, json_t **ret)
            ns_clusters_known(r, json_object_get(*ret, "replication_clusters"));
 }
 
+// Pulsar's clients send every member, with one of these values where nothing was chosen.
+static bool ns_member_is_set(const json_t *value)
+{
+    return json_is_true(value) || json_object_size(value) || json_string_length(value) ||
+           (json_is_integer(value) && json_integer_value(value) >= 0);
+}
+
+// The members get the same warnings as the routes that set them.
+static void ns_create_warn(struct admin_request *r, const json_t *body)
+{
+    static const char stored_only[] =
+        "replicatorDispatchRate latency_stats_sample_rate offload_threshold offload_threshold_in_seconds "
+        "offload_deletion_lag_ms offload_policies resource_group_name migrated dispatcherPauseOnAckStatePersistentEnabled";
+    OX_JSON_MEMBERS(body, name, value)
+        if (ox_words_have(stored_only, " ", name, strlen(name)) && ns_member_is_set(value))
+            admin_warn_stored_only(r, name, name);
+    if (ns_member_is_set(json_object_get(body, "persistence")))
+        admin_warn_if_embedded(r);
+    bool restricts = ox_json_text_is(body, "subscription_auth_mode", "Prefix");
+    OX_JSON_MEMBERS(json_object_get(body, "auth_policies"), kind, grants)
+        restricts |= ns_member_is_set(grants);
+    if (restricts)
+        admin_warn_if_not_authorizing(r);
+    if (ox_json_true(body, "deleted"))
+        admin_warn(r, "the namespace is marked as deleted and serves no topics; delete it, and create it without deleted");
+    admin_warn_about_namespace_policies(r, body);
+}
+
 static void ns_create(struct admin_request *r)
 {
     json_t *body;
     if (!ns_create_body(r, &body))
         return;
+    ns_create_warn(r, body);
     struct ox_str text = {0};
     if (json_is_object(body))
         ox_json_append(&text, body, 0);

@@ -12,6 +12,7 @@ struct ox_admin_setting_put {
     const char *name, *value; // in, borrowed until done; a NULL value removes what was set
     bool own_only;            // in: a setting that Pulsar has too fails with NOT_OWNER
     struct ox_str why;        // result of NOT_FOUND, INVALID and CORRUPT: the reason, which the caller frees
+    struct ox_str warnings;   // result of OK: a line for each part that has no effect; the caller frees it
 };
 
 // The program's settings. If zeroed, there are none.

@@ -20,18 +20,61 @@ void admin_warn(struct admin_request *r, const char *sentence)
     ox_free(all);
 }
 
-void admin_warn_if_not_enforced(struct admin_request *r)
+// The feature is the path of a route, or the name of a member.
+static const char *warning_remedy(const char *feature)
+{
+    static const char no_replication[] = "it has no geo-replication, so copy the messages with a client of your own";
+    static const char *const remedies[][2] = {
+        {"offload", "it has no tiered storage, so limit the stored data with a retention policy"},
+        {"quota", "the load balancer measures the load, so tune its loadBalancer settings instead"},
+        {"resource", "set publishRate and dispatchRate on the namespace instead"},
+        {"dispatcherPause",
+         "keep managedLedgerMaxUnackedRangesToPersist high, so that all acknowledgements are stored"},
+        {"shadow", "subscribe to the source topic instead"},
+        {"migrat", "clients are not redirected, so change their service URL"},
+        {"peers", "clients are not redirected, so change their service URL"},
+        {"latency", "read the latencies from /metrics instead"},
+    };
+    for (size_t i = 0; i < OX_COUNT(remedies); i++)
+        if (strstr(feature, remedies[i][0]))
+            return remedies[i][1];
+    return strstr(feature, "replicat") ? no_replication : "remove it";
+}
+
+void admin_warn_stored_only(struct admin_request *r, const char *subject, const char *feature)
+{
+    char *text =
+        ox_asprintf("%s is stored but not enforced by this version of Oxbow: %s", subject, warning_remedy(feature));
+    admin_warn(r, text);
+    ox_free(text);
+}
+
+void admin_warn_if_embedded(struct admin_request *r)
 {
     const struct ox_router *router = r->admin->shard->router;
-    const struct ox_place *active = router && r->route->bookies_only ? ox_router_place(router, router->active) : NULL;
+    const struct ox_place *active = router ? ox_router_place(router, router->active) : NULL;
+    if (active && !active->shared)
+        admin_warn(r, "quorums, racks and bookie affinity have no effect while the active bookie cluster is embedded: "
+                      "switch to BookKeeper with oxbowctl bookie-clusters");
+}
+
+void admin_warn_if_not_authorizing(struct admin_request *r)
+{
+    if (!ox_auth_authorizes(r->admin->shard->auth))
+        admin_warn(r, "this setting is stored but not enforced: authorizationEnabled is false, so set it to true");
+}
+
+void admin_warn_if_not_enforced(struct admin_request *r)
+{
     if (r->route->stored_only)
-        admin_warn(r, "this setting is stored but not enforced by this version of Oxbow");
-    else if (r->route->authorization_only && !ox_auth_authorizes(r->admin->shard->auth))
-        admin_warn(r, "this setting is stored but not enforced: authorizationEnabled is false");
+        admin_warn_stored_only(r, "this setting", r->route->path);
+    else if (r->route->authorization_only)
+        admin_warn_if_not_authorizing(r);
     else if (r->route->cluster_only && !ox_owners_clustered(&r->admin->shard->owners))
-        admin_warn(r, "this setting is stored but not enforced: a broker on embedded metadata owns every bundle");
-    else if (active && !active->shared)
-        admin_warn(r, "quorums, racks and bookie affinity have no effect while the active bookie cluster is embedded");
+        admin_warn(r, "this setting is stored but not enforced: a broker on embedded metadata owns every bundle, so "
+                      "use ZooKeeper in metadataStoreUrl");
+    else if (r->route->bookies_only)
+        admin_warn_if_embedded(r);
 }
 
 bool admin_members_check(struct admin_request *r, const json_t *object, const char *known)
@@ -51,7 +94,7 @@ bool admin_members_check(struct admin_request *r, const json_t *object, const ch
     if (refused) {
         admin_fail(r, HTTP_BAD_REQUEST, "the body has only %s; the known ones are: %s", unknown.data, known);
     } else if (any_ignored) {
-        ox_str_adds(&unknown, " (they have no effect)");
+        ox_str_adds(&unknown, " (they have no effect, so correct or remove them)");
         admin_warn(r, unknown.data);
     }
     ox_str_fini(&unknown);

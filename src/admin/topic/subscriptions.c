@@ -127,7 +127,7 @@ static void subscription_create(struct admin_request *r)
     e->pos = pos;
     e->flag = admin_query_true(r, "replicated");
     if (e->flag)
-        admin_warn(r, "the replicated flag is stored but not enforced by this version of Oxbow");
+        admin_warn_stored_only(r, "the replicated flag", "replicated");
     e->properties = properties;
     each_start(e);
 }

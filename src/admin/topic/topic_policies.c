@@ -5,6 +5,7 @@
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/policy_effect.h"
 #include "admin/rest/warning.h"
 #include "admin/topic/topic_rules.h"
 #include "gen/rest_routes.h"
@@ -244,6 +245,7 @@ struct tp_call {
     size_t shadows;              // TP_SHADOWS: those that have been looked for
     const struct admin_rule *rule; // NULL unless Kafka's configs may have a say
     struct ox_rule_configs_get kafka;
+    uint32_t ignored; // the policies to warn about if Kafka clients use the topic
     bool changed; // the policy has been set or removed
     union {
         struct ox_topic_policies_get get;
@@ -495,12 +497,40 @@ static ox_step tp_weigh(struct ox_seq *s)
 
 // ---- setting and removing
 
+static uint32_t tp_warn(struct tp_call *c)
+{
+    json_auto_t *set = json_object();
+    OX_ASSERT(tp_change(&c->update, set) == OX_OK);
+    return admin_warn_about_topic_policy(c->request, c->policy->name, set, c->subscription);
+}
+
+// Without an answer, the topic may be Kafka's.
+static ox_step tp_kafka_found(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (s->err || c->kafka.configs.used)
+        admin_warn_about_kafka(c->request, c->ignored);
+    admin_empty(c->request, HTTP_NO_CONTENT);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step tp_kafka_find(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    ox_seq_bind(s, &c->kafka.op, "topic.kafka.find");
+    ox_rule_configs_get(c->request->admin->shard, &c->kafka, &c->request->topic);
+    return OX_WAIT(s, tp_kafka_found);
+}
+
 static ox_step tp_updated(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     if (s->err && !c->update.stored)
         return OX_FINISH(s, s->err);
     c->changed = true;
+    c->ignored = !s->err && c->value ? tp_warn(c) : 0;
+    if (c->ignored)
+        return OX_GOTO(s, tp_kafka_find);
     if (!s->err && c->rule)
         return OX_GOTO(s, tp_weigh);
     if (s->err)

@@ -3,6 +3,7 @@
 #include "broker/core/policy_scope.h"
 #include "broker/producer/producer.h"
 #include "kafka/log/partition_int.h"
+#include "kafka/log/rules/ignored.h"
 #include "mledger/checkpoint.h"
 
 #define IN_USE_NS (30 * OX_SEC) // Kafka clients do not attach, so a topic is in use for this long after a request
@@ -79,6 +80,19 @@ struct ox_rules partition_rules(const struct partition *p)
     return ox_rules_of(&p->config.rules, &t->policies, &t->shard->config);
 }
 
+// A policy may be older than the topic's first Kafka client. A namespace's policy would be logged for every partition,
+// so only the first is named.
+static void partition_log_ignored(const struct ox_topic *t)
+{
+    struct partition_feature *f = partition_feature_of(t->shard);
+    uint32_t fresh = t->is_system ? 0 : ox_ignored_policies_chosen(&t->policies) & ~f->ignored;
+    f->ignored |= fresh;
+    for (unsigned i = 0; i < OX_IGNORED_POLICY_COUNT; i++)
+        if (fresh >> i & 1)
+            ox_warn(t->shard->log, "kafka.policy.ignored", "first_topic=%s hint=" OX_LOG_Q, t->name.full,
+                    ox_ignored_policies[i].warning);
+}
+
 // Configs or policies that may have been lost could have asked for any retention.
 static void partition_follow_rules(struct partition *p)
 {
@@ -89,6 +103,7 @@ static void partition_follow_rules(struct partition *p)
     p->retention.bytes = keep ? -1 : rules.retention_bytes.value;
     ox_mledger_set_retention(t->ml, p->retention.ms, p->retention.bytes);
     bool limited = rules.message_bytes.source == OX_RULE_TOPIC_CONFIG;
+    partition_log_ignored(t);
     ox_producers_limit_size(t, limited ? (uint32_t)OX_MAX(rules.message_bytes.value, 1) : 0);
 }
 

@@ -25,6 +25,7 @@ struct partition_feature {
     struct ox_timer pause;
     unsigned loading;
     uint64_t ahead_bytes; // reserved by reads ahead
+    uint32_t ignored;     // the ignored policies that have been logged
 };
 
 struct partition {

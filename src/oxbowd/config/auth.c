@@ -156,10 +156,6 @@ char *settings_auth_dup_signed(const struct ox_config *c, const struct ox_token_
 
 static void settings_auth_warn(const struct ox_config *c, struct ox_str *warnings)
 {
-    if (!c->authenticationEnabled && *c->authenticationProviders)
-        ox_config_complain(warnings, "authenticationProviders has no effect without authenticationEnabled=true");
-    else if (!c->authenticationEnabled && (*c->tokenSecretKey || *c->tokenPublicKey || *c->basicAuthConf))
-        ox_config_complain(warnings, "token keys and basicAuthConf have no effect without authenticationEnabled=true");
     if (c->authenticationEnabled && !c->authorizationEnabled && *c->superUserRoles)
         ox_config_complain(warnings, "without authorizationEnabled=true, every role may do what superUserRoles may");
     if (c->authorizationEnabled && !*c->superUserRoles)

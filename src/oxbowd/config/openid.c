@@ -67,16 +67,6 @@ void settings_openid(const struct ox_config *c, struct ox_openid_config *config,
 
 void settings_openid_warn(const struct ox_config *c, const struct ox_auth_config *auth, struct ox_str *warnings)
 {
-    if (!auth->openid.issuers) {
-        if (*c->openIDAllowedTokenIssuers)
-            ox_config_complain(warnings,
-                               "the openID settings have no effect without authenticationEnabled=true and openid in "
-                               "authenticationProviders");
-        return;
-    }
-    if (!auth->tokens.key.algorithm && (*c->tokenSecretKey || *c->tokenPublicKey))
-        ox_config_complain(warnings,
-                           "tokenSecretKey and tokenPublicKey have no effect without token in authenticationProviders");
     if (c->openIDCacheSize < (int64_t)json_array_size(auth->openid.issuers))
         ox_config_complain(warnings, "openIDCacheSize has no effect: the keys of all issuers are cached");
     OX_JSON_EACH(auth->openid.issuers, issuer)

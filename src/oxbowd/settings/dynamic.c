@@ -2,11 +2,13 @@
 #include "oxbowd/settings/dynamic.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "base/encoding/json.h"
 #include "base/log/redact.h"
 #include "base/mem.h"
 #include "metastore/update.h"
+#include "oxbowd/settings/unused.h"
 
 #define TRIES_MAX 16u // of a change that meets others
 
@@ -88,10 +90,21 @@ static enum ox_err change_apply(struct ox_meta_update *u)
     return ox_meta_update_put(u, ox_json_encode(map, 0));
 }
 
+static void change_warn(const struct change *c)
+{
+    struct ox_admin_setting_put *p = c->user;
+    bool is_flag = p->value && ox_config_find(p->name)->type == OX_CONFIG_BOOL;
+    if (is_flag && strcasecmp(p->value, "true") != 0 && strcasecmp(p->value, "false") != 0)
+        ox_config_complain(&p->warnings, "%s is now false, because only the value true turns it on", p->name);
+    settings_find_unused(c->dynamic->live->config, p->name, &p->warnings);
+}
+
 // If the node could not be read back, the change is stored all the same, and a later read applies it.
 static void change_over(struct ox_op *op)
 {
     struct change *c = CONTAINER_OF(op, struct change, sync);
+    if (c->update.op.err == OX_OK)
+        change_warn(c);
     ox_op_finish(&c->user->op, c->update.op.err);
     ox_free(c);
 }

@@ -143,11 +143,23 @@ static void live_log_restarts(struct live *l, const struct ox_config *given)
     }
 }
 
+// A value that was just changed in the file stays without effect while the record has another.
+static void live_log_overridden(struct live *l, const struct ox_config *given)
+{
+    for (size_t i = 0; i < l->dynamic.count; i++) {
+        const struct ox_config_key *key = live_key(l->dynamic.pairs[i].key);
+        if (key && !ox_config_same(&l->given, given, key) && !ox_config_same(l->config, given, key))
+            ox_warn(l->log, "settings.overridden", "key=%s hint=" OX_LOG_Q, key->name,
+                    "the dynamic value applies until you run oxbowctl brokers delete-dynamic-config");
+    }
+}
+
 enum ox_err live_give(struct live *l, const struct ox_config *given)
 {
     enum ox_err err = live_go(l, given, &l->dynamic);
     if (err != OX_OK)
         return err;
+    live_log_overridden(l, given);
     ox_config_copy(&l->given, given);
     live_log_restarts(l, given);
     return OX_OK;

@@ -7,6 +7,7 @@
 #include "oxbowd/config/auth.h"
 #include "oxbowd/network/network.h"
 #include "oxbowd/settings/settings.h"
+#include "oxbowd/settings/unused.h"
 
 static void sources_note(enum ox_err *err, enum ox_err next)
 {
@@ -59,6 +60,8 @@ enum ox_err sources_read(const struct sources *s, struct ox_config *c, struct ox
     sources_note(&err, sources_check_advertised(c->advertisedAddress, t));
     sources_note(&err, sources_check(c, t));
     sources_note(&err, network_check_ports(c, t));
+    if (err == OX_OK)
+        settings_find_unused(c, NULL, &t->warnings);
     return err;
 }
 
@@ -89,6 +92,7 @@ static void reload_log_errors(struct reload *r)
 static void reload_done(struct ox_op *op)
 {
     struct reload *r = CONTAINER_OF(op, struct reload, job.op);
+    settings_log_warnings(r->log, &r->trouble.warnings);
     if (r->err != OX_OK)
         reload_log_errors(r);
     else if (op->err == OX_OK && live_give(r->live, &r->config) == OX_OK)

@@ -1,0 +1,17 @@
+// policy_effect.h - warnings about policies that are accepted, but that will not do all that they say.
+#ifndef ADMIN_REST_POLICY_EFFECT_H
+#define ADMIN_REST_POLICY_EFFECT_H
+
+#include "admin/rest/request.h"
+
+// Warns about the policies that a request sets for r->ns. `set` has only those, in their stored form.
+void admin_warn_about_namespace_policies(struct admin_request *r, const json_t *set);
+// Likewise for the policy `name` of r->topic. `subscription` is the one that it is for, or NULL. It returns the ignored
+// policies (kafka/log/rules/ignored.h) to warn about if Kafka clients use the topic.
+uint32_t admin_warn_about_topic_policy(struct admin_request *r, const char *name, const json_t *set, const char *subscription);
+// Warns if Kafka clients use this cluster, and ignore the policy that the broker's setting of this name now asks for.
+void admin_warn_about_setting(struct admin_request *r, const char *name);
+// Adds the warning of each ignored policy whose bit is set.
+void admin_warn_about_kafka(struct admin_request *r, uint32_t ignored);
+
+#endif

@@ -1,0 +1,225 @@
+// unused.c - which settings depend on which others.
+#include "oxbowd/settings/unused.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/text.h"
+#include "oxbowd/network/network.h"
+
+struct dependency {
+    bool unmet;
+    const char *keys;   // separated by spaces; one that ends in * is a prefix
+    const char *reason; // follows "has no effect", and names the remedy
+};
+
+struct search {
+    const struct ox_config *config;
+    struct ox_config defaults;
+    const char *about;
+    struct ox_str *lines;
+};
+
+static bool keys_have(const char *keys, const char *name)
+{
+    for (struct ox_word w = {.at = keys}; ox_word_next(&w, " ");)
+        if (w.at[w.len - 1] == '*' && strncmp(name, w.at, w.len - 1) == 0)
+            return true;
+    return ox_words_have(keys, " ", name, strlen(name));
+}
+
+static void search_report(const struct search *s, const struct dependency *d)
+{
+    struct ox_str line = {0};
+    size_t count = 0;
+    for (const struct ox_config_key *key = ox_config_keys; key < ox_config_keys + OX_CONFIG_KEY_COUNT; key++)
+        if (keys_have(d->keys, key->name) && !ox_config_same(s->config, &s->defaults, key))
+            ox_str_addf(&line, "%s%s", count++ ? ", " : "", key->name);
+    ox_str_addf(&line, " %s no effect %s", count > 1 ? "have" : "has", d->reason);
+    if (count && (!s->about || strstr(line.data, s->about)))
+        ox_config_complain(s->lines, "%s", line.data);
+    ox_str_fini(&line);
+}
+
+static void search_check(const struct search *s, const struct dependency *all, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (all[i].unmet)
+            search_report(s, &all[i]);
+}
+
+// Invalid listeners are reported elsewhere, and may be meant to have TLS.
+static bool kafka_may_have_tls(const struct ox_config *c)
+{
+    struct ox_kafka_listeners listeners;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    bool secure = !network_kafka_configure(c, &listeners, &why);
+    for (size_t i = 0; !secure && i < listeners.count; i++)
+        secure = listeners.items[i].secure;
+    return secure;
+}
+
+static void search_tls(const struct search *s)
+{
+    const struct ox_config *c = s->config;
+    bool kafka = kafka_may_have_tls(c);
+    bool served = kafka || c->brokerServicePortTls >= 0 || c->webServicePortTls >= 0;
+    bool called = c->brokerClientTlsEnabled || strcasestr(c->brokerClientAuthenticationPlugin, "tls") || kafka ||
+                  network_plain_port(c, NETWORK_PULSAR) < 0 || network_plain_port(c, NETWORK_WEB) < 0;
+    const struct dependency all[] = {
+        {!served, "tlsCertificateFilePath tlsKeyFilePath tlsTrustCertsFilePath tlsProtocols tlsCiphers",
+         "without a TLS port; set brokerServicePortTls, webServicePortTls or kafkaServicePortTls"},
+        {c->tlsEnabledWithKeyStore, "tlsCertificateFilePath tlsKeyFilePath tlsTrustCertsFilePath",
+         "with tlsEnabledWithKeyStore=true; use tlsKeyStore and tlsTrustStore"},
+        {!c->tlsEnabledWithKeyStore, "tlsKeyStore tlsKeyStorePassword tlsTrustStore tlsTrustStorePassword",
+         "without tlsEnabledWithKeyStore=true"},
+        {c->webServicePortTls < 0, "webServiceTls*", "without webServicePortTls"},
+        {!kafka, "kafkaAdvertisedAddressTls", "without kafkaServicePortTls"},
+        {!called,
+         "brokerClientTrustCertsFilePath brokerClientCertificateFilePath brokerClientKeyFilePath "
+         "brokerClientTlsProtocols brokerClientTlsCiphers brokerClientTlsEnabledWithKeyStore",
+         "without brokerClientTlsEnabled=true"},
+        {c->brokerClientTlsEnabledWithKeyStore, "brokerClientTrustCertsFilePath",
+         "with brokerClientTlsEnabledWithKeyStore=true; use brokerClientTlsTrustStore"},
+        {!c->brokerClientTlsEnabledWithKeyStore,
+         "brokerClientTlsKeyStore brokerClientTlsKeyStorePassword brokerClientTlsTrustStore "
+         "brokerClientTlsTrustStorePassword",
+         "without brokerClientTlsEnabledWithKeyStore=true"},
+        {!*c->brokerClientCertificateFilePath, "brokerClientKeyFilePath", "without brokerClientCertificateFilePath"},
+        {!c->bookkeeperTLSClientAuthentication,
+         "bookkeeperTLSTrustCertsFilePath bookkeeperTLSCertificateFilePath bookkeeperTLSKeyFilePath "
+         "bookkeeperTLSKeyStorePasswordPath bookkeeperTLSTrustStorePasswordPath bookkeeper_tls*",
+         "without bookkeeperTLSClientAuthentication=true"},
+    };
+    search_check(s, all, OX_COUNT(all));
+}
+
+// The short name of a provider is a part of Pulsar's class name.
+static bool provider_is_missing(const struct ox_config *c, const char *name)
+{
+    return c->authenticationEnabled && !strcasestr(c->authenticationProviders, name);
+}
+
+static void search_logins(const struct search *s)
+{
+    const struct ox_config *c = s->config;
+    const struct dependency all[] = {
+        {!c->authenticationEnabled,
+         "authenticationProviders authenticationRefreshCheckSeconds anonymousUserRole tokenSecretKey tokenPublicKey "
+         "tokenA* openID* basicAuthConf superUserRoles proxyRoles authenticateOriginalAuthData "
+         "kafkaConnectionMaxReauthMs",
+         "without authenticationEnabled=true"},
+        {provider_is_missing(c, "token"), "tokenSecretKey tokenPublicKey tokenA*", "without token in authenticationProviders"},
+        {provider_is_missing(c, "openid"), "openID*", "without openid in authenticationProviders"},
+        {provider_is_missing(c, "basic"), "basicAuthConf", "without basic in authenticationProviders"},
+        {!c->authorizationEnabled, "authorizationProvider authorizationAllowWildcardsMatching",
+         "without authorizationEnabled=true"},
+        {!*c->brokerClientAuthenticationPlugin, "brokerClientAuthenticationParameters",
+         "without brokerClientAuthenticationPlugin"},
+        {c->openIDCacheRefreshAfterWriteSeconds * 4 > c->openIDCacheExpirationSeconds * 3,
+         "openIDCacheRefreshAfterWriteSeconds", "above three quarters of openIDCacheExpirationSeconds; raise that"},
+    };
+    search_check(s, all, OX_COUNT(all));
+}
+
+static void search_policies(const struct search *s)
+{
+    const struct ox_config *c = s->config;
+    bool dispatch = c->dispatchThrottlingRatePerTopicInMsg > 0 || c->dispatchThrottlingRatePerTopicInByte > 0 ||
+                    c->dispatchThrottlingRatePerSubscriptionInMsg > 0 || c->dispatchThrottlingRatePerSubscriptionInByte > 0;
+    const struct dependency all[] = {
+        {!c->defaultRetentionSizeInMB, "defaultRetentionTimeInMinutes",
+         "while defaultRetentionSizeInMB is 0, so nothing is retained; set that to a size, or to -1"},
+        {!c->defaultRetentionTimeInMinutes, "defaultRetentionSizeInMB",
+         "while defaultRetentionTimeInMinutes is 0, so nothing is retained; set that to a time, or to -1"},
+        {!c->backlogQuotaCheckEnabled, "backlogQuotaDefault*", "without backlogQuotaCheckEnabled=true"},
+        {c->backlogQuotaDefaultLimitBytes < 0 && c->backlogQuotaDefaultLimitSecond <= 0, "backlogQuotaDefault*",
+         "without backlogQuotaDefaultLimitBytes or a backlogQuotaDefaultLimitSecond above 0"},
+        {!dispatch, "dispatchThrottlingRateRelativeToPublishRate",
+         "without a rate, such as dispatchThrottlingRatePerTopicInMsg"},
+        {c->subscribeThrottlingRatePerConsumer <= 0, "subscribeRatePeriodPerConsumerInSecond",
+         "without subscribeThrottlingRatePerConsumer"},
+    };
+    search_check(s, all, OX_COUNT(all));
+}
+
+static void search_tuning(const struct search *s)
+{
+    const struct ox_config *c = s->config;
+    int64_t dual_read_hours = c->bookieClusterSwitch_dualReadTimeoutDays * 24;
+    const struct dependency all[] = {
+        {!network_clustered(c), "metadataStoreSessionTimeoutMillis metadataStoreMaxPacketBytes loadBalance* bundleTransfer*",
+         "on a broker that is not part of a cluster; use ZooKeeper in metadataStoreUrl, or keep the default"},
+        {c->loadBalancerOverrideBrokerNicSpeedGbps <= 0, "loadBalancerBandwidth*",
+         "without loadBalancerOverrideBrokerNicSpeedGbps"},
+        {!c->exposeTopicLevelMetricsInPrometheus, "exposeConsumerLevel* exposeProducerLevel* splitTopicAndPartition*",
+         "without exposeTopicLevelMetricsInPrometheus=true"},
+        {c->maxTopicPublishBufferSizeInMB > c->maxMessagePublishBufferSizeInMB, "maxTopicPublishBufferSizeInMB",
+         "above maxMessagePublishBufferSizeInMB; raise that"},
+        {c->managedLedgerMinLedgerRolloverTimeMinutes > c->managedLedgerMaxLedgerRolloverTimeMinutes,
+         "managedLedgerMinLedgerRolloverTimeMinutes", "above managedLedgerMaxLedgerRolloverTimeMinutes; raise that"},
+        {c->storeSyncPolicy != OX_CONFIG_STORE_SYNC_POLICY_SYNC_INTERVAL, "storeSyncIntervalMs",
+         "without storeSyncPolicy=sync-interval"},
+        {c->kafkaGroupConsumerHeartbeatIntervalMs * 3 > c->kafkaGroupConsumerSessionTimeoutMs,
+         "kafkaGroupConsumerHeartbeatIntervalMs", "above a third of kafkaGroupConsumerSessionTimeoutMs; raise that"},
+        {c->bookieClusterSwitch_rollbackWindowHours < dual_read_hours, "bookieClusterSwitch.rollbackWindowHours",
+         "while bookieClusterSwitch.dualReadTimeoutDays is longer; lower that"},
+        {c->bookieClusterSwitch_rollbackWindowHours > dual_read_hours, "bookieClusterSwitch.dualReadTimeoutDays",
+         "while bookieClusterSwitch.rollbackWindowHours is longer; lower that"},
+    };
+    search_check(s, all, OX_COUNT(all));
+}
+
+void settings_find_unused(const struct ox_config *c, const char *about, struct ox_str *lines)
+{
+    struct search s = {.config = c, .about = about, .lines = lines};
+    ox_config_init(&s.defaults);
+    search_tls(&s);
+    search_logins(&s);
+    search_policies(&s);
+    search_tuning(&s);
+    ox_config_fini(&s.defaults);
+}
+
+// A place that is not open may be of either kind.
+static bool router_may_have(const struct ox_router *router, bool shared)
+{
+    for (uint32_t i = 0; i < router->count; i++) {
+        const struct ox_place *place = ox_router_place(router, i);
+        if (!place || place->shared == shared)
+            return true;
+    }
+    return false;
+}
+
+void settings_log_unused_by_storage(const struct ox_config *c, const struct ox_router *router, struct ox_log *log)
+{
+    const struct dependency all[] = {
+        {!router_may_have(router, true),
+         "managedLedgerDefaultEnsembleSize managedLedgerDefaultWriteQuorum managedLedgerDefaultAckQuorum "
+         "bookkeeperClient* bookkeeperTLSClientAuthentication",
+         "on the embedded store, which keeps one copy; switch to BookKeeper with oxbowctl bookie-clusters"},
+        {!router_may_have(router, false), "storeSync* storeReserveMB storeIndex* storeCompaction* journalBusyWait",
+         "on BookKeeper; configure the bookies instead"},
+    };
+    struct ox_str lines = {0};
+    struct search s = {.config = c, .lines = &lines};
+    ox_config_init(&s.defaults);
+    search_check(&s, all, OX_COUNT(all));
+    settings_log_warnings(log, &lines);
+    ox_config_fini(&s.defaults);
+    ox_str_fini(&lines);
+}
+
+void settings_log_warnings(struct ox_log *log, const struct ox_str *lines)
+{
+    for (struct ox_word w = {.at = ox_str_get(lines)}; ox_word_next(&w, "\n");) {
+        char *line = ox_strndup(w.at, w.len);
+        struct ox_str quoted = {0};
+        ox_log_quote(&quoted, line);
+        ox_warn(log, "settings.warning", "why=%s", quoted.data);
+        ox_str_fini(&quoted);
+        ox_free(line);
+    }
+}
