@@ -5,6 +5,7 @@ import json
 import threading
 
 import pulsar
+import pytest
 from waiting import wait_for
 
 QUICK = (
@@ -116,3 +117,62 @@ def test_anti_affinity_group_spreads_over_failure_domains(brokers):
 
     bundle = brokers.bundle("persistent://public/one/orders")
     assert "anti-affinity" in a.rest("PUT", f"namespaces/{bundle}/unload?destinationBroker={two.pop().id}").reason()
+
+
+def change(broker, **settings):
+    for name, value in settings.items():
+        broker.must("POST", f"brokers/configuration/{name}/{value}")
+
+
+def await_plan(broker, condition, what):
+    wait_for(lambda: condition(broker.must("GET", "ownership/balance").json()), what, 60, 0.1)
+
+
+@pytest.mark.soak
+def test_settings_of_load_reports(brokers):
+    def await_report(condition, **settings):
+        change(broker, **settings)
+        await_plan(broker, lambda plan: condition(plan["brokers"][0]), str(settings))
+
+    (broker,) = brokers.start(1, *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001")
+    with traffic(broker):
+        await_report(lambda report: report["usage"] > 0.3)
+        await_report(
+            lambda report: report["usage"] == 0,
+            loadBalancerHistoryResourcePercentage=0,
+            loadBalancerBandwidthInResourceWeight=0,
+            loadBalancerCPUResourceWeight=0,
+            loadBalancerReportUpdateThresholdPercentage=0,
+        )
+    await_report(lambda report: report.get("skipped") == "OutDatedData", loadBalancerBrokerLoadDataTTLInSeconds=1)
+    await_report(lambda report: not report.get("skipped"), loadBalancerReportUpdateMaxIntervalMinutes=0.003)
+
+
+@pytest.mark.soak
+def test_settings_of_shedding(brokers):
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerEnabled=false"
+    (hot,) = brokers.start(1, *settings, "loadBalancerMaxNumberOfBundlesInBundleLoadReport=1")
+    with traffic(hot):
+        brokers.start(1, *settings)
+        await_plan(hot, lambda plan: len(plan["moves"]) == 1, "a move of the only reported bundle")
+        assert moves(hot) == []
+        change(hot, loadBalancerSheddingConditionHitCountThreshold=0, loadBalancerEnabled="true")
+        wait_for(lambda: moves(hot), "a move", 60, 0.1)
+        assert "cycles=1 " in hot.log()
+        change(hot, loadBalancerEnabled="false", loadBalanceSheddingDelayInSeconds=0)
+        await_plan(hot, lambda plan: not any(b.get("skipped") for b in plan["brokers"]), "no cool-down")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("limit", ["loadBalancerNamespaceBundleMaxSessions", "loadBalancerNamespaceBundleMaxMsgRate"])
+def test_each_limit_splits_a_bundle(brokers, limit):
+    settings = (
+        "loadBalancerAutoBundleSplitEnabled=false",
+        "loadBalancerNamespaceBundleSplitConditionHitCountThreshold=0",
+    )
+    (broker,) = brokers.start(1, *QUICK, *settings, f"{limit}=1")
+    with traffic(broker):
+        await_plan(broker, lambda plan: plan["brokers"][0]["bytesPerSecond"] > 0, "a load report")
+        assert moves(broker) == []
+        change(broker, loadBalancerAutoBundleSplitEnabled="true")
+        assert wait_for(lambda: moves(broker), "a split", 60, 0.1)[0]["reason"] == "BundleTooLarge"

@@ -239,7 +239,14 @@ static void test_write_quorums_span_racks(void **state)
     ox_sim_bookie_unregister(&r->cluster->bookies[1]);
     ox_sim_run_for(r->sim, OX_SEC);
     assert_int_equal(bookies_used(r, NULL, NULL, 2), 0);
-    bk_cluster_of(r->places[0])->config.racks_enforced = false;
+    struct ox_bk_config *config = &bk_cluster_of(r->places[0])->config, enforcing = *config;
+    config->racks_min = 1;
+    assert_int_equal(bookies_used(r, NULL, NULL, 2), 0xfc);
+    *config = enforcing;
+    config->rack_aware = false;
+    assert_int_equal(bookies_used(r, NULL, NULL, 2), 0xfc);
+    *config = enforcing;
+    config->racks_enforced = false;
     assert_int_equal(bookies_used(r, NULL, NULL, 2), 0xfc);
 }
 
@@ -257,6 +264,25 @@ static void test_failing_bookie_is_quarantined_for_a_while(void **state)
     assert_int_equal(bookies_used(r, NULL, NULL, 3), 0x07);
     ox_sim_run_for(r->sim, r->params.config.quarantine_ns);
     assert_int_equal(bookies_used(r, NULL, NULL, 2), 0x07);
+}
+
+static void test_lenient_health_checks_quarantine_nobody(void **state)
+{
+    struct rig *r = start(state, 3, 3, 3, 2);
+    struct ox_ledger *l;
+    assert_int_equal(rig_create(r, next_id(r, 0), NULL, &l), OX_OK);
+    struct ox_bk_config *config = &bk_cluster_of(r->places[0])->config, lenient[] = {*config, *config, *config};
+    lenient[0].health_interval_ns = 1;
+    lenient[1].health_errors = 1000;
+    lenient[2].health_check = false;
+    r->cluster->bookies[0].faults.error = 1000000;
+    for (size_t i = 0; i < 10 * OX_COUNT(lenient); i++) {
+        *config = lenient[i / 10];
+        assert_int_equal(rig_append(r, l, 1), OX_OK);
+        ox_sim_run_for(r->sim, OX_SEC);
+    }
+    OX_MAP_EACH(&bk_cluster_of(r->places[0])->bookies, node)
+        assert_false(bk_bookie_is_quarantined(bk_bookie_of(node)));
 }
 
 static void test_new_ledgers_avoid_a_frozen_bookie(void **state)
@@ -299,6 +325,7 @@ int main(void)
         RIG_TEST(test_affinity_groups_are_used_in_order, &rig),
         RIG_TEST(test_write_quorums_span_racks, &rig),
         RIG_TEST(test_failing_bookie_is_quarantined_for_a_while, &rig),
+        RIG_TEST(test_lenient_health_checks_quarantine_nobody, &rig),
         RIG_TEST(test_new_ledgers_avoid_a_frozen_bookie, &rig),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,366 @@
+"""Each policy takes effect, is refused or gets a warning: on every level, and on the topics of both protocols."""
+
+import contextlib
+import json
+from dataclasses import dataclass, field
+
+import named_tests
+import probes
+import pytest
+from oxbowd import SMALL, checked_broker
+from probes import RATE, Topic
+from protocol import Error
+
+NAMESPACE = "namespaces/public/default"
+SPEC = {path.stem: json.loads(path.read_text()) for path in (named_tests.TOP / "spec/rest").glob("*.json")}
+ROUTES = {  # those that set a policy, with their methods
+    route["path"].removeprefix("/admin/v2/"): route["method"]
+    for group, spec in SPEC.items()
+    for route in spec["routes"]
+    if route["method"] in ("PUT", "POST")
+    and (route["state"] == "kept" or "polic" in group or "polic" in spec["about"] or group == "namespace_offload")
+}
+QUICK = (
+    "backlogQuotaCheckIntervalInSeconds=1",
+    "brokerDeleteInactiveTopicsFrequencySeconds=1",
+    "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds=3600",
+    "brokerServiceCompactionMonitorIntervalInSeconds=1",
+)
+
+
+@dataclass
+class Policy:
+    """`routes` has the namespace's route and the topic's, or "-". `settings` ask the broker for the same."""
+
+    routes: str
+    value: object
+    probe: object  # None: SHOWN_ELSEWHERE has the effect
+    kafka: str = ""  # the remedy in the warning about Kafka clients; empty: they obey it, or it is not about clients
+    settings: dict = field(default_factory=dict)
+    undo: object = None  # the value that lifts a namespace policy which cannot be deleted; "" is null
+    slow: bool = False
+
+
+def dispatch(messages=-1, size=-1):
+    return {"dispatchThrottlingRateInMsg": messages, "dispatchThrottlingRateInByte": size, "ratePeriodInSecond": 1}
+
+
+def inactive(seconds=1):
+    mode = "delete_when_subscriptions_caught_up"
+    return {"inactiveTopicDeleteMode": mode, "maxInactiveDurationSeconds": seconds, "deleteWhileInactive": True}
+
+
+def quota(**limits):
+    return {"policy": "producer_exception"} | limits
+
+
+ACLS, BYTE_RATE, BY_AGE = "kafka-acls.sh", "consumer_byte_rate", "backlogQuota?backlogQuotaType=message_age"
+REFUSING = {"backlogQuotaDefaultRetentionPolicy": "producer_exception"}
+# fmt: off
+POLICIES = [
+    Policy("maxProducersPerTopic maxProducers", 1, probes.one_producer, ACLS, {"maxProducersPerTopic": 1}),
+    Policy("maxConsumersPerTopic maxConsumers", 1, probes.one_consumer_per_topic, ACLS, {"maxConsumersPerTopic": 1}),
+    Policy("maxConsumersPerSubscription", 1, probes.one_consumer_per_subscription, "kafkaGroupMaxSize",
+           {"maxConsumersPerSubscription": 1}),
+    Policy("maxSubscriptionsPerTopic", 1, probes.one_subscription, ACLS, {"maxSubscriptionsPerTopic": 1}),
+    Policy("maxUnackedMessagesPerConsumer maxUnackedMessagesOnConsumer", 1, probes.one_unacknowledged,
+           "max.poll.records", {"maxUnackedMessagesPerConsumer": 1}),
+    Policy("maxUnackedMessagesPerSubscription maxUnackedMessagesOnSubscription", 1, probes.one_unacknowledged,
+           "max.poll.records", {"maxUnackedMessagesPerSubscription": 1}),
+    Policy("maxTopicsPerNamespace -", 1, probes.no_new_topic, "", {"maxTopicsPerNamespace": 1}),
+    Policy("autoTopicCreation -", {"allowAutoTopicCreation": False}, probes.no_new_topic, "",
+           {"allowAutoTopicCreation": "false"}),
+    Policy("autoSubscriptionCreation", {"allowAutoSubscriptionCreation": False}, probes.no_new_subscription, ACLS,
+           {"allowAutoSubscriptionCreation": "false"}),
+    Policy("subscriptionTypesEnabled", ["Shared"], probes.only_shared, ACLS, {"subscriptionTypesEnabled": "Shared"}),
+    Policy("subscribeRate", {"subscribeThrottlingRatePerConsumer": 1, "ratePeriodInSecond": 600}, probes.one_subscribe,
+           "request_percentage",
+           {"subscribeThrottlingRatePerConsumer": 1, "subscribeRatePeriodPerConsumerInSecond": 600}),
+    Policy("publishRate", {"publishThrottlingRateInMsg": RATE}, probes.slow_publishing, "",
+           {"maxPublishRatePerTopicInMessages": RATE}, slow=True),
+    Policy("publishRate", {"publishThrottlingRateInByte": 100 * RATE}, probes.slow_publishing, "",
+           {"maxPublishRatePerTopicInBytes": 100 * RATE}, slow=True),
+    Policy("- -", None, probes.slow_publishing, "", {"brokerPublisherThrottlingMaxByteRate": 100 * RATE}, slow=True),
+    Policy("dispatchRate", dispatch(RATE), probes.slow_dispatch, BYTE_RATE,
+           {"dispatchThrottlingRatePerTopicInMsg": RATE}, slow=True),
+    Policy("dispatchRate", dispatch(size=100 * RATE), probes.slow_dispatch, BYTE_RATE,
+           {"dispatchThrottlingRatePerTopicInByte": 100 * RATE}, slow=True),
+    Policy("subscriptionDispatchRate", dispatch(RATE), probes.slow_dispatch, BYTE_RATE,
+           {"dispatchThrottlingRatePerSubscriptionInMsg": RATE}, slow=True),
+    Policy("subscriptionDispatchRate {subscription}/dispatchRate", dispatch(size=100 * RATE), probes.slow_dispatch,
+           BYTE_RATE, {"dispatchThrottlingRatePerSubscriptionInByte": 100 * RATE}, slow=True),
+    Policy("deduplication deduplicationEnabled", True, probes.no_duplicates, "enable.idempotence",
+           {"brokerDeduplicationEnabled": "true"}),
+    Policy("deduplicationSnapshotInterval", 1, probes.quick_snapshots, "",
+           {"brokerDeduplicationSnapshotIntervalSeconds": 1}, undo="", slow=True),
+    Policy("delayedDelivery", {"active": False}, probes.no_delay, "", {"delayedDeliveryEnabled": "false"}),
+    Policy("delayedDelivery", {"active": True, "maxDeliveryDelayInMillis": 1}, probes.short_delays_only,
+           "Shared Pulsar subscription", {"delayedDeliveryMaxDelayInMillis": 1}),
+    Policy("backlogQuota", quota(limitSize=1), probes.no_backlog, "retention.bytes",
+           {"backlogQuotaDefaultLimitBytes": 1} | REFUSING, slow=True),
+    Policy(BY_AGE, quota(limitTime=1), probes.no_backlog, "retention.ms",
+           {"backlogQuotaDefaultLimitSecond": 1} | REFUSING, slow=True),
+    Policy("encryptionRequired -", True, probes.only_encrypted, undo=False),
+    Policy("schemaValidationEnforced", True, probes.only_with_schema, ACLS, {"isSchemaValidationEnforced": "true"},
+           undo=False),
+    Policy("isAllowAutoUpdateSchema -", False, probes.no_schema_from_clients, undo=True),
+    Policy("schemaCompatibilityStrategy", "ALWAYS_INCOMPATIBLE", probes.no_schema_change, "",
+           {"schemaCompatibilityStrategy": "ALWAYS_INCOMPATIBLE"}, undo="UNDEFINED"),
+    Policy("schemaAutoUpdateCompatibilityStrategy -", "AutoUpdateDisabled", probes.no_schema_change, undo=""),
+    Policy("inactiveTopicPolicies", inactive(), probes.deleted_when_caught_up, "kafka-topics.sh",
+           {"brokerDeleteInactiveTopicsMode": "delete_when_subscriptions_caught_up",
+            "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds": 1}, slow=True),
+    Policy("compactionThreshold", 1, probes.compacted, "", {"brokerServiceCompactionThresholdInBytes": 1}, slow=True),
+    Policy("messageTTL", 60, None, "retention.ms", {"ttlDurationDefaultInSeconds": 60}),
+    Policy("subscriptionExpirationTime -", 60, None, "kafkaOffsetsRetentionMinutes",
+           {"subscriptionExpirationTimeMinutes": 60}),
+]
+
+RULES, POLICING = "tests/kafka/test_topic_rules.py::test_", "src/broker/maintenance/policing_test.c::test_"
+PLACEMENT, BALANCING = "tests/cluster/test_placement.py::test_", "tests/cluster/test_balancing.py::test_"
+SHOWN_ELSEWHERE = [  # the routes, the test, and the word by which that test sets the policy
+    ("retention -", RULES + "a_namespace_policy_lengthens_but_does_not_shorten_kafkas_default", "retention"),
+    ("- retention", RULES + "a_longer_pulsar_policy_holds_on_a_kafka_topic", "retention"),
+    ("- maxMessageSize", RULES + "a_size_limit_of_either_protocol_binds_both", "maxMessageSize"),
+    ("- compactionThreshold", RULES + "a_policy_that_is_overruled_names_the_remedy", "compactionThreshold"),
+    ("messageTTL", POLICING + "ttl_lets_ledgers_go", "message_ttl_in_seconds"),
+    ("subscriptionExpirationTime -", POLICING + "inactive_subscription_is_deleted",
+     "subscription_expiration_time_minutes"),
+    ("persistence", PLACEMENT + "topic_persistence_overrides_namespace_overrides_broker", "persistence"),
+    ("persistence/bookieAffinity -", PLACEMENT + "affinity_uses_the_primary_group_and_fills_up_from_the_secondary",
+     "bookieAffinity"),
+    ("antiAffinity -", BALANCING + "anti_affinity_group_spreads_over_failure_domains", "antiAffinity"),
+    ("/clusters/{cluster}/namespaceIsolationPolicies/{policy}",
+     BALANCING + "isolation_policy_reserves_brokers_and_fails_over", "namespaceIsolationPolicies"),
+]
+
+OFFLOAD = {"managedLedgerOffloadDriver": "filesystem"}
+RESOURCES = {"msgRateIn": 1, "msgRateOut": 1, "bandwidthIn": 1, "bandwidthOut": 1, "memory": 1}
+ANSWERS = [  # the routes, a value, and the remedy in the warning or the status of the refusal
+    ("backlogQuota", quota(limitSize=-1, limitTime=60), "one of the type message_age"),
+    ("backlogQuota", quota(), "use -1 for no limit"),
+    (BY_AGE, quota(limitSize=5, limitTime=-1), "one of the type destination_storage"),
+    (BY_AGE, quota(), "a limitTime above 0"),
+    ("- inactiveTopicPolicies", inactive(0), "maxInactiveDurationSeconds above 0"),
+    ("- deduplicationSnapshotInterval", 0, "set a long interval"),
+    ("publishRate", {"publishThrottlingRateInMsg": -1, "burst": 1}, "correct or remove them"),
+    ("persistence", {"bookkeeperEnsemble": 3}, "switch to BookKeeper"),
+    ("persistence/bookieAffinity -", {"bookkeeperAffinityGroupPrimary": "g"}, "switch to BookKeeper"),
+    ("antiAffinity -", "group", "use ZooKeeper"),
+    ("subscriptionAuthMode -", "None", "authorizationEnabled is false, so set it"),
+    ("replicatorDispatchRate", dispatch(1), "copy the messages"),
+    ("- replication", ["standalone"], "copy the messages"),
+    ("- subscription/{subscription}/replicatedSubscriptionStatus", True, "copy the messages"),
+    ("dispatcherPauseOnAckStatePersistent", True, "managedLedgerMaxUnackedRangesToPersist"),
+    ("offloadPolicies", OFFLOAD, "a retention policy"),
+    ("offloadThreshold -", 1, "a retention policy"),
+    ("offloadThresholdInSeconds -", 1, "a retention policy"),
+    ("offloadDeletionLagMs -", 1, "a retention policy"),
+    ("- shadowTopics", ["persistent://public/default/shadow"], "subscribe to the source topic"),
+    ("migration -", False, "change their service URL"),
+    ("/clusters/{cluster}/migrate?migrated=false", {"brokerServiceUrl": "pulsar://localhost:1"}, "service URL"),
+    ("/clusters/{cluster}/peers", [], "change their service URL"),
+    ("/resourcegroups/{group}", {"publishRateInMsgs": 1}, "set publishRate and dispatchRate"),
+    ("resourcegroup/{group} -", None, "set publishRate and dispatchRate"),
+    ("/resource-quotas", RESOURCES, "loadBalancer settings"),
+    ("/resource-quotas/{tenant}/{namespace}/{bundle}", RESOURCES, "loadBalancer settings"),
+    ("entryFilters", {"entryFilterNames": "jms"}, 400),
+    ("- replication", ["standalone", "elsewhere"], 412),
+]
+
+MEMBERS = [  # of the body that creates a namespace: a member, its value, and the remedy in the warning
+    ("replicatorDispatchRate", {"standalone": dispatch(1)}, "copy the messages"),
+    ("latency_stats_sample_rate", {"publish": 1}, "/metrics"),
+    ("offload_threshold", 0, "a retention policy"),
+    ("offload_threshold_in_seconds", 1, "a retention policy"),
+    ("offload_deletion_lag_ms", 1, "a retention policy"),
+    ("offload_policies", OFFLOAD, "a retention policy"),
+    ("resource_group_name", "group", "set publishRate and dispatchRate"),
+    ("migrated", True, "change their service URL"),
+    ("dispatcherPauseOnAckStatePersistentEnabled", True, "managedLedgerMaxUnackedRangesToPersist"),
+    ("persistence", {"bookkeeperEnsemble": 3}, "switch to BookKeeper"),
+    ("subscription_auth_mode", "Prefix", "authorizationEnabled"),
+    ("auth_policies", {"namespace_auth": {"role": ["produce"]}}, "authorizationEnabled"),
+    ("deleted", True, "create it without deleted"),
+    ("backlog_quota_map", {"size": quota(limitSize=1)}, "use destination_storage or message_age"),
+    ("clusterDispatchRate", {"elsewhere": dispatch(1)}, "clusterName"),
+    ("topicDispatchRate", {"elsewhere": dispatch(1)}, "clusterName"),
+    ("subscriptionDispatchRate", {"elsewhere": dispatch(1)}, "clusterName"),
+    ("clusterSubscribeRate", {"elsewhere": {"subscribeThrottlingRatePerConsumer": 1}}, "clusterName"),
+    ("publishMaxMessageRate", {"elsewhere": {"publishThrottlingRateInMsg": 1}}, "clusterName"),
+]
+# fmt: on
+# These choose clusters and bundles or hold the user's text. They are not policies for topics.
+OTHER_MEMBERS = {"replication_clusters", "allowed_clusters", "clusterThatCanDeleteNamespace", "bundles", "properties"}
+
+
+def routes_of(text):
+    """The route of each level, with its query."""
+    if text.startswith("/"):
+        return {"cluster": text[1:]}
+    names = text.split()
+    return {
+        level: f"{{{level}}}/{name}" for level, name in (("namespace", names[0]), ("topic", names[-1])) if name != "-"
+    }
+
+
+def path_of(route, topic):
+    if route.startswith("resource-quotas/"):
+        return "resource-quotas/public/default/0x00000000_0x40000000"
+    return route.format(namespace=NAMESPACE, topic=topic, subscription="s", cluster="standalone", group="group")
+
+
+def ask(broker, route, topic, value):
+    return broker.rest(ROUTES[route.split("?")[0]], path_of(route, topic), json.dumps(value))
+
+
+def warning(answer):
+    return answer.ok().headers.get("X-Oxbow-Warning", "")
+
+
+@contextlib.contextmanager
+def changed(broker, settings):
+    """Changes live settings for a while, and gives the warnings."""
+    try:
+        yield " ".join(warning(broker.rest("POST", f"brokers/configuration/{k}/{v}")) for k, v in settings.items())
+    finally:
+        for name in settings:
+            broker.must("DELETE", f"brokers/configuration/{name}")
+
+
+@contextlib.contextmanager
+def applied(t, policy, level):
+    """Sets the policy for a while, and gives the warnings."""
+    if level == "broker":
+        with changed(t.broker, policy.settings) as said:
+            yield said
+        return
+    route = routes_of(policy.routes)[level]
+    try:
+        yield warning(ask(t.broker, route, t.path, policy.value))
+    finally:
+        if level == "namespace" and policy.undo is None:
+            t.broker.must("DELETE", path_of(route, t.path))
+        elif level == "namespace":
+            ask(t.broker, route, t.path, None if policy.undo == "" else policy.undo).ok()
+
+
+@pytest.fixture(scope="module")
+def oxbow(tmp_path_factory):
+    """Kafka clients use this broker."""
+    with checked_broker(tmp_path_factory.mktemp("broker")) as broker:
+        broker.start(*SMALL, *QUICK)
+        broker.must("PUT", "resourcegroups/group", "{}")
+        Topic(broker, "shadow", "kafka").close()
+        yield broker
+
+
+def cases():
+    """A slow probe runs for one level and kind of topic in the short tests, and for the others in `make soak`."""
+    for number, policy in enumerate(POLICIES):
+        levels = [*routes_of(policy.routes), *["broker"] * bool(policy.settings)]
+        for level in levels:
+            for kind in ("pulsar", "kafka"):
+                marks = [pytest.mark.soak] * (policy.slow and (level, kind) != (levels[-1], "kafka"))
+                yield pytest.param(policy, level, kind, marks=marks, id=f"{number}-{policy.routes[:20]}-{level}-{kind}")
+
+
+def test_every_policy_has_a_row():
+    rows = [policy.routes for policy in POLICIES if policy.probe] + [row[0] for row in SHOWN_ELSEWHERE + ANSWERS]
+    assert {route.split("?")[0] for row in rows for route in routes_of(row).values()} == ROUTES.keys()
+
+
+def test_every_member_of_a_new_namespace_has_a_row_or_a_route():
+    table = (named_tests.TOP / "src/admin/namespace/namespace_policies.c").read_text()
+    others = {member for member in SPEC["namespaces"]["bodies"]["policies"] if f'"{member}"' not in table}
+    assert others <= OTHER_MEMBERS | {row[0] for row in MEMBERS}
+
+
+@pytest.mark.parametrize("routes, test, word", SHOWN_ELSEWHERE)
+def test_the_named_test_sets_the_policy(routes, test, word):
+    assert named_tests.uses(test, word)
+
+
+@pytest.mark.parametrize("policy, level, kind", list(cases()))
+def test_a_policy_takes_effect_or_says_that_kafka_clients_ignore_it(oxbow, topic, policy, level, kind):
+    with Topic(oxbow, topic, kind) as t, applied(t, policy, level) as said:
+        if (level, kind) == ("topic", "pulsar"):
+            assert said == ""  # no Kafka client has used it
+        else:
+            assert policy.kafka in said
+        if policy.probe and (policy.probe, kind) != (probes.deleted_when_caught_up, "kafka"):
+            assert policy.probe(t)
+
+
+@pytest.mark.parametrize("probe", list({p.probe: 0 for p in POLICIES if p.probe and not p.slow}))
+def test_a_probe_sees_nothing_without_the_policy(oxbow, topic, probe):
+    with Topic(oxbow, topic) as t:
+        if probe is probes.no_delay:
+            t.reader.timeout = 0.3
+        with contextlib.suppress(TimeoutError):
+            assert not probe(t)
+
+
+@pytest.mark.parametrize("route, value, answer", [(r, *row[1:]) for row in ANSWERS for r in routes_of(row[0]).values()])
+def test_a_policy_without_effect_is_refused_or_names_the_remedy(oxbow, topic, route, value, answer):
+    with Topic(oxbow, topic) as t:
+        t.consumer()
+        got = ask(oxbow, route, t.path, value)
+        if route.startswith("{namespace}"):
+            oxbow.rest("DELETE", path_of(route, t.path))
+    assert got.status == answer if isinstance(answer, int) else answer in warning(got)
+
+
+@pytest.mark.parametrize("member, value, remedy", MEMBERS)
+def test_a_member_of_a_new_namespace_without_effect_names_the_remedy(oxbow, topic, member, value, remedy):
+    assert remedy in warning(oxbow.rest("PUT", f"namespaces/public/{topic}", json.dumps({member: value})))
+
+
+def test_a_copy_of_the_default_policies_gets_no_warning(oxbow):
+    assert (
+        warning(oxbow.rest("PUT", "namespaces/public/copy", oxbow.must("GET", "namespaces/pulsar/system").text)) == ""
+    )
+
+
+@pytest.mark.parametrize(
+    "setting, routes, value",
+    [
+        ("backlogQuotaCheckEnabled=false", "backlogQuota", quota(limitSize=1)),
+        ("brokerDeleteInactiveTopicsEnabled=false", "inactiveTopicPolicies", inactive(3600)),
+        ("isSchemaValidationEnforced=true", "schemaValidationEnforced", False),
+        ("encryptionRequireOnProducer=true", "encryptionRequired -", False),
+    ],
+)
+def test_a_policy_that_a_setting_overrules_names_it(new_broker, setting, routes, value):
+    with Topic(new_broker.start(*SMALL, setting), "t") as t:
+        for route in routes_of(routes).values():
+            assert setting.split("=")[0] in warning(ask(new_broker, route, t.path, value))
+
+
+def test_a_hidden_legacy_strategy_names_the_policy_that_hides_it(oxbow):
+    oxbow.must("PUT", "namespaces/public/legacy", json.dumps({"schema_compatibility_strategy": "FULL"}))
+    answer = oxbow.rest("PUT", "namespaces/public/legacy/schemaAutoUpdateCompatibilityStrategy", '"Backward"')
+    assert "schemaCompatibilityStrategy" in warning(answer)
+
+
+def test_policies_that_need_storage_name_persistent_topics(oxbow):
+    path, storing = "non-persistent/public/default/fleeting", set()
+    oxbow.must("PUT", f"{path}/partitions", "1")
+    for policy in POLICIES:
+        route = routes_of(policy.routes).get("topic")
+        if route and "use a persistent one" in warning(ask(oxbow, route, path, policy.value)):
+            storing.add(route.split("/")[-1].split("?")[0])
+    assert {"messageTTL", "backlogQuota", "dispatchRate", "deduplicationEnabled"} <= storing
+    assert not {"maxProducers", "publishRate", "schemaValidationEnforced"} & storing
+
+
+def test_kafka_clients_that_come_later_are_logged_once(broker):
+    with Topic(broker, "t") as t, Topic(broker, "u") as u:
+        assert warning(ask(broker, "{namespace}/messageTTL", None, 60)) == ""
+        assert warning(ask(broker, "{topic}/maxProducers", u.path, 1)) == ""
+        assert (t.produce(), u.produce()) == (Error.NONE, Error.NONE)
+        ttl, producers = broker.events("kafka.policy.ignored")
+        assert "t-partition-0" in ttl and "retention.ms" in ttl
+        assert "u-partition-0" in producers and ACLS in producers
+        assert ACLS in warning(ask(broker, "{topic}/maxProducers", u.path, 2))
+        assert "retention.ms" in warning(ask(broker, "{namespace}/messageTTL", None, 61))

@@ -1,0 +1,227 @@
+"""Each setting takes effect, is refused or gets a warning. setting_tests.txt names the tests that show the effects."""
+
+import json
+import re
+import signal
+import subprocess
+
+import pytest
+from binaries import BUILD
+from certificates import Authority
+from named_tests import TOP, uses
+from oxbowd import SMALL
+from test_every_policy import POLICIES, changed
+from waiting import wait_for
+
+SETTINGS = {key["name"] for key in json.loads((TOP / "spec/config.json").read_text())["keys"]}
+PULSAR = json.loads((TOP / "spec/pulsar_keys.json").read_text())["defaults"]
+
+
+def read_table():
+    """Gives the test, the setting, and the member by which a unit test knows it."""
+    for line in (TOP / "tests/kafka/setting_tests.txt").read_text().splitlines():
+        if line.startswith(("src/", "tests/")):
+            path = line
+        elif line and not line.startswith("#"):
+            test, *words = line.split()
+            for setting, _, member in (word.partition("=") for word in words):
+                yield f"{path}::{test}", setting, member
+
+
+TABLE = list(read_table())
+TLS = "brokerServicePortTls=0 tlsCertificateFilePath={certificate} tlsKeyFilePath={key}"
+PEERS, BOOKIES = f"{TLS} brokerClientTlsEnabled=true", "bookkeeperTLSClientAuthentication=true"
+STORES = f"{PEERS} brokerClientTlsEnabledWithKeyStore=true"
+LOGINS = "authenticationEnabled=true authenticationProviders=tls"
+# fmt: off
+WITHOUT_EFFECT = [  # the other settings, those that have no effect beside them, and the remedy
+    ("", "tlsCertificateFilePath=f tlsKeyFilePath=f tlsTrustCertsFilePath=f tlsProtocols=TLSv1.3 tlsCiphers=c",
+     "set brokerServicePortTls"),
+    ("brokerServicePortTls=0 tlsEnabledWithKeyStore=true tlsKeyStore={store} tlsKeyStorePassword=store-password",
+     "tlsTrustCertsFilePath=f", "use tlsKeyStore and tlsTrustStore"),
+    (TLS, "tlsKeyStore=f tlsKeyStorePassword=p tlsTrustStore=f tlsTrustStorePassword=p", "tlsEnabledWithKeyStore=true"),
+    (TLS, "webServiceTlsProtocols=TLSv1.3 webServiceTlsCiphers=c", "webServicePortTls"),
+    (TLS, "kafkaAdvertisedAddressTls=localhost:1", "kafkaServicePortTls"),
+    (TLS, "brokerClientTrustCertsFilePath=f brokerClientCertificateFilePath=f brokerClientKeyFilePath=f "
+     "brokerClientTlsProtocols=TLSv1.3 brokerClientTlsCiphers=c", "brokerClientTlsEnabled=true"),
+    (TLS, "brokerClientTlsEnabledWithKeyStore=true", "brokerClientTlsEnabled=true"),
+    (STORES, "brokerClientTrustCertsFilePath=f", "use brokerClientTlsTrustStore"),
+    (PEERS, "brokerClientTlsKeyStore=f brokerClientTlsKeyStorePassword=p brokerClientTlsTrustStore=f "
+     "brokerClientTlsTrustStorePassword=p", "brokerClientTlsEnabledWithKeyStore=true"),
+    (PEERS, "brokerClientKeyFilePath=f", "brokerClientCertificateFilePath"),
+    ("", "bookkeeperTLSTrustCertsFilePath=f bookkeeperTLSCertificateFilePath=f bookkeeperTLSKeyFilePath=f "
+     "bookkeeperTLSKeyStorePasswordPath=f bookkeeperTLSTrustStorePasswordPath=f "
+     "bookkeeper_tlsHostnameVerificationEnabled=true", BOOKIES),
+    ("", "authenticationProviders=tls authenticationRefreshCheckSeconds=1 anonymousUserRole=r superUserRoles=r "
+     "proxyRoles=r authenticateOriginalAuthData=true kafkaConnectionMaxReauthMs=1", "authenticationEnabled=true"),
+    (LOGINS, "tokenSecretKey=f tokenAuthClaim=c tokenAllowedClockSkewSeconds=1", "token in authenticationProviders"),
+    (LOGINS, "openIDRoleClaim=c openIDCacheSize=1", "openid in authenticationProviders"),
+    (LOGINS, "basicAuthConf=f", "basic in authenticationProviders"),
+    (LOGINS, "authorizationProvider=p authorizationAllowWildcardsMatching=true", "authorizationEnabled=true"),
+    ("", "openIDCacheRefreshAfterWriteSeconds=86400", "openIDCacheExpirationSeconds"),
+    ("", "defaultRetentionTimeInMinutes=60", "defaultRetentionSizeInMB"),
+    ("", "defaultRetentionSizeInMB=-1", "defaultRetentionTimeInMinutes"),
+    ("backlogQuotaCheckEnabled=false", "backlogQuotaDefaultLimitBytes=1", "backlogQuotaCheckEnabled=true"),
+    ("", "backlogQuotaDefaultLimitSecond=0 backlogQuotaDefaultRetentionPolicy=producer_exception", "above 0"),
+    ("", "dispatchThrottlingRateRelativeToPublishRate=true", "dispatchThrottlingRatePerTopicInMsg"),
+    ("", "subscribeRatePeriodPerConsumerInSecond=1", "subscribeThrottlingRatePerConsumer"),
+    ("", "metadataStoreSessionTimeoutMillis=5000 loadBalancerBrokerMaxTopics=1 bundleTransferAckWaitMillis=1",
+     "use ZooKeeper"),
+    ("", "loadBalancerBandwidthInResourceWeight=0 loadBalancerBandwidthOutResourceWeight=0", "NicSpeedGbps"),
+    ("exposeTopicLevelMetricsInPrometheus=false", "exposeConsumerLevelMetricsInPrometheus=true "
+     "exposeProducerLevelMetricsInPrometheus=true splitTopicAndPartitionLabelInPrometheus=true", "exposeTopicLevel"),
+    ("", "maxTopicPublishBufferSizeInMB=65", "maxMessagePublishBufferSizeInMB"),
+    ("", "managedLedgerMinLedgerRolloverTimeMinutes=241", "managedLedgerMaxLedgerRolloverTimeMinutes"),
+    ("", "storeSyncIntervalMs=5", "storeSyncPolicy=sync-interval"),
+    ("", "kafkaGroupConsumerHeartbeatIntervalMs=20000", "kafkaGroupConsumerSessionTimeoutMs"),
+    ("", "bookieClusterSwitch.rollbackWindowHours=48", "dualReadTimeoutDays"),
+    ("", "bookieClusterSwitch.dualReadTimeoutDays=0", "rollbackWindowHours"),
+]
+REFUSED = [  # the other settings, one whose value is read and found unusable, and the reason
+    ("", "tlsEnabled=true", "need a TLS port"),
+    *(("", f"{name}=PKCS11", "use PEM or PKCS12") for name in (
+        "tlsKeyStoreType", "tlsTrustStoreType", "brokerClientTlsKeyStoreType", "brokerClientTlsTrustStoreType",
+        "bookkeeperTLSKeyFileType", "bookkeeperTLSTrustCertTypes")),
+    ("brokerServicePortTls=0 tlsEnabledWithKeyStore=true tlsKeyStore={store} tlsKeyStorePassword=store-password "
+     "tlsTrustStore={store}", "tlsTrustStorePassword=wrong", "password"),
+    ("webServicePortTls=0 tlsCertificateFilePath={certificate} tlsKeyFilePath={key}", "webServiceTlsCiphers=c",
+     "for https"),
+    (PEERS, "brokerClientTlsProtocols=SSLv2", "for brokers"),
+    (PEERS, "brokerClientTlsCiphers=c", "for brokers"),
+    (PEERS, "brokerClientCertificateFilePath=absent", "absent"),
+    (f"{PEERS} brokerClientCertificateFilePath={{certificate}}", "brokerClientKeyFilePath=absent", "absent"),
+    (STORES, "brokerClientTlsKeyStore=absent", "absent"),
+    (STORES, "brokerClientTlsTrustStore=absent", "absent"),
+    (f"{STORES} brokerClientTlsKeyStore={{store}}", "brokerClientTlsKeyStorePassword=wrong", "password"),
+    (f"{STORES} brokerClientTlsTrustStore={{store}}", "brokerClientTlsTrustStorePassword=wrong", "password"),
+    (f"{PEERS} brokerClientTlsKeyStore=absent", "brokerClientTlsEnabledWithKeyStore=true", "absent"),
+    (BOOKIES, "bookkeeperTLSKeyStorePasswordPath=absent", "a readable file"),
+    (BOOKIES, "bookkeeperTLSTrustStorePasswordPath=absent", "a readable file"),
+    ("authenticationEnabled=true authenticationProviders=token tokenPublicKey={public}", "tokenPublicAlg=RS256",
+     "use ES256"),
+]
+# fmt: on
+# No test shows what another value of these does. Each is handed to the member that is named here, which its module
+# reads. Give a new setting a test instead of adding it.
+ONLY_TRACED = {
+    "bookieClusterSwitch.moveDataBytesPerSecond": "bytes_per_s",
+    "bookieClusterSwitch.moveDataOpsPerSecond": "ops_per_s",
+    "bookieClusterSwitch.skipIdgenPrecheck": "skip_idgen",
+    "brokerShutdownTimeoutMs": "brokerShutdownTimeoutMs",
+    "kafkaOffsetsRetentionMinutes": "retention_minutes",
+    "loadBalancerAutoUnloadSplitBundlesEnabled": "split.transfer",
+    "loadBalancerAverageResourceUsageDifferenceThresholdPercentage": "place.margin",
+    "loadBalancerMaxNumberOfBundlesToSplitPerCycle": "split.per_cycle",
+    "loadBalancerNamespaceBundleMaxBandwidthMbytes": "split.bytes_per_s_max",
+    "loadBalancerSheddingGracePeriodMinutes": "shed.grace_ns",
+    "loadBalancerSheddingBundlesWithPoliciesEnabled": "shed.with_policies",
+    "namespaceBundleUnloadingTimeoutMs": "request_ns",
+    "openIDHttpConnectionTimeoutMillis": "connect_ns",
+    "storeIndexCacheSizeMB": "index_cache_bytes",
+    "subscriptionBacklogScanMaxTimeMs": "scan_ms_max",
+    "tlsHostnameVerificationEnabled": "skip_hostname",
+}
+
+
+def names(pairs):
+    return [pair.split("=")[0] for pair in pairs.split()]
+
+
+@pytest.fixture(scope="module")
+def sources():
+    """The C code of oxbowd itself, and that of the modules."""
+    files = [path for path in (TOP / "src").rglob("*.c") if not path.name.endswith("_test.c")]
+    return [
+        "".join(p.read_text() for p in files if p.is_relative_to(TOP / "src/oxbowd") == own) for own in (True, False)
+    ]
+
+
+def is_handed_to(code, setting, member):
+    """Whether one function of oxbowd has both."""
+    words = (rf"->{setting.replace('.', '_')}\b", rf"\b{re.escape(member)}\b")
+    return any(all(re.search(word, function) for word in words) for function in code.split("\n}\n"))
+
+
+@pytest.fixture(scope="module")
+def check(tmp_path_factory):
+    authority = Authority(tmp_path_factory.mktemp("tls"))
+    identity, public = authority.issue("broker"), authority.directory / "public.pem"
+    subprocess.run(["openssl", "pkey", "-pubout", "-in", identity.key, "-out", public], check=True)
+    files = {"certificate": identity.certificate, "key": identity.key, "store": identity.pkcs12(), "public": public}
+
+    def run(pairs, *options):
+        command = [BUILD / "oxbowd", "--config", "/dev/stdin", "--check-config", *options]
+        return subprocess.run(command, input="\n".join(pairs.format(**files).split()), capture_output=True, text=True)
+
+    return run
+
+
+def test_every_setting_has_a_row():
+    rows = {setting for _, setting, _ in TABLE} | ONLY_TRACED.keys()
+    rows |= {setting for policy in POLICIES if policy.probe for setting in policy.settings}
+    rows |= {setting for row in WITHOUT_EFFECT + REFUSED for setting in names(row[1])}
+    assert rows == SETTINGS
+
+
+def test_the_named_tests_use_their_settings(sources):
+    assert [(test, setting) for test, setting, member in TABLE if not uses(test, member or setting)] == []
+    assert [setting for _, setting, member in TABLE if member and not is_handed_to(sources[0], setting, member)] == []
+
+
+def test_settings_without_a_test_reach_their_modules(sources):
+    for setting, member in ONLY_TRACED.items():
+        assert is_handed_to(sources[0], setting, member), setting
+        assert member == setting or re.search(rf"[.>]{re.escape(member)}\b(?! =)", sources[1]), setting
+
+
+@pytest.mark.parametrize("others, idle, remedy", WITHOUT_EFFECT, ids=[names(row[1])[0] for row in WITHOUT_EFFECT])
+def test_a_setting_without_effect_names_the_remedy(check, others, idle, remedy):
+    done = check(f"{others} {idle}")
+    warnings = re.findall(r"warning: (.*) ha(?:s|ve) no effect (.*)", done.stderr)
+    assert done.returncode == 0, done.stderr
+    assert any(set(names(idle)) <= set(keys.split(", ")) and remedy in why for keys, why in warnings), done.stderr
+
+
+@pytest.mark.parametrize("settings", [TLS, PEERS, LOGINS, "defaultRetentionTimeInMinutes=1 defaultRetentionSizeInMB=1"])
+def test_settings_with_effect_get_no_warning(check, settings):
+    assert check(settings).stderr == ""
+
+
+@pytest.mark.parametrize("others, setting, reason", REFUSED, ids=[names(row[1])[0] for row in REFUSED])
+def test_an_unusable_value_is_refused(check, others, setting, reason):
+    done = check(f"{others} {setting}")
+    assert done.returncode == 2 and reason in done.stderr, done.stderr
+
+
+def test_each_setting_that_only_pulsar_has_is_refused_or_named(check):
+    lacking = sorted(PULSAR.keys() - SETTINGS)
+    text = " ".join(f"{name}=changed" for name in lacking)
+    strict, lenient = check(text), check(text, "--lenient")
+    assert strict.returncode == 2 and "remove them" in strict.stderr
+    assert [name for name in lacking if not re.search(rf"\b{re.escape(name)}\b", lenient.stderr)] == []
+
+
+def test_quorums_on_the_embedded_store_are_logged(new_broker):
+    (line,) = new_broker.start(*SMALL, "managedLedgerDefaultEnsembleSize=3").events("settings.warning")
+    assert "managedLedgerDefaultEnsembleSize has no effect" in line and "switch to BookKeeper" in line
+
+
+def test_a_change_at_run_time_gets_the_warnings(shared_broker):
+    with changed(shared_broker, {"defaultRetentionTimeInMinutes": 60}) as said:
+        assert "while defaultRetentionSizeInMB is 0" in said
+        with changed(shared_broker, {"logLevel": "info", "defaultRetentionSizeInMB": -1}) as said:
+            assert not said.strip()
+    with changed(shared_broker, {"brokerDeduplicationEnabled": "yes"}) as said:
+        assert "is now false, because only the value true turns it on" in said
+
+
+def test_a_reload_logs_the_warnings_and_what_a_dynamic_value_hides(new_broker, tmp_path):
+    file, command = tmp_path / "broker.conf", new_broker.command
+    file.write_text("")
+    new_broker.command = lambda *settings: [*command(*settings), "--config", str(file)]
+    new_broker.start().must("POST", "brokers/configuration/maxProducersPerTopic/5")
+    file.write_text("maxProducersPerTopic=1\nstoreSyncIntervalMs=5\n")
+    new_broker.process.send_signal(signal.SIGHUP)
+    wait_for(lambda: new_broker.events("settings.reloaded"), "the reload", 30)
+    assert "storeSyncPolicy=sync-interval" in "".join(new_broker.events("settings.warning"))
+    assert re.search("maxProducersPerTopic .*delete-dynamic-config", "".join(new_broker.events("settings.overridden")))
