@@ -100,6 +100,14 @@ enum ox_err ox_router_find(const struct ox_router *r, const char *name, uint32_t
     return OX_E_NO_PLACE;
 }
 
+struct ox_location ox_router_locate(const struct ox_router *r, const char *stamp, int64_t id, int64_t physical)
+{
+    struct ox_location where = {0, id, physical};
+    if (stamp && ox_router_find(r, stamp, &where.place) != OX_OK)
+        where.place = OX_PLACE_UNKNOWN;
+    return where;
+}
+
 struct ox_place *ox_router_place(const struct ox_router *r, uint32_t index)
 {
     return router_slot(r, index)->place;

@@ -12,6 +12,8 @@ struct ox_location {
     int64_t id;
     int64_t physical;
 };
+#define OX_PLACE_UNKNOWN UINT32_MAX                  // the place of a location whose bookie cluster is not registered
+#define OX_NOWHERE ((struct ox_location){0, -1, -1}) // stands for no ledger
 
 // What an operator can do about a bookie cluster that is down: an active one, and one that a topic waits for.
 #define OX_REMEDY_ROLL_BACK "bring it back, or leave it with 'oxbowctl bookie-clusters rollback' or 'switch NAME'"
@@ -98,6 +100,10 @@ void ox_router_activate(struct ox_router *r, uint32_t index);
 void ox_router_block_reads(struct ox_router *r, uint32_t index, bool on);
 // The index of a named place. Errors: NO_PLACE.
 enum ox_err ox_router_find(const struct ox_router *r, const char *name, uint32_t *ret_index) OX_CHECKED;
+// The location that a record gives a ledger. This is the only way from metadata to a location. stamp is the name of the
+// place as the record has it; NULL if the record has none, which means the bootstrap place. If no such place is
+// registered, the location has OX_PLACE_UNKNOWN, and every open or delete of it answers NO_PLACE.
+struct ox_location ox_router_locate(const struct ox_router *r, const char *stamp, int64_t id, int64_t physical);
 // A registered place, or NULL while it is not open here. Borrowed.
 struct ox_place *ox_router_place(const struct ox_router *r, uint32_t index);
 // Which opening of a registered place this is, from 1; 0 while it is not open here.

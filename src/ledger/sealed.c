@@ -328,8 +328,9 @@ static struct sealed *sealed_new(struct ox_router *r, const struct ox_sealed *le
     ox_timer_init(&l->idle, r->loop, sealed_idle);
     sealed_add_source(l, ledger->primary);
     for (size_t i = ledger->copies->count; i-- > 0;) {
-        struct ox_location where = {.id = ledger->primary.id, .physical = ledger->copies->items[i].physical};
-        if (ox_router_find(r, ledger->copies->items[i].place, &where.place) == OX_OK)
+        const struct ox_copy *copy = &ledger->copies->items[i];
+        struct ox_location where = ox_router_locate(r, copy->place, ledger->primary.id, copy->physical);
+        if (where.place != OX_PLACE_UNKNOWN)
             sealed_add_source(l, where);
     }
     return l;

@@ -109,15 +109,13 @@ static ox_step compacted_begin(struct ox_seq *s)
     struct ox_kv owner = {0};
     const struct ox_compacted *stored = &j->ledger->stored;
     struct ox_sealed sealed = {.name = t->name.full,
-                               .primary = {.id = stored->id, .physical = stored->physical},
+                               .primary = ox_router_locate(t->shard->router, stored->place, stored->id, stored->physical),
                                .copies = &stored->copies,
                                .owner = &owner,
                                .entries = stored->entries,
                                .bytes = stored->bytes,
                                .digest = stored->digest,
                                .patience_ns = t->shard->mledgers->settings.away_read_ns};
-    if (ox_router_find(t->shard->router, stored->place, &sealed.primary.place) != OX_OK)
-        sealed.primary.place = UINT32_MAX; // opening it says why not
     compacted_owner(t, &owner);
     ox_seq_bind(s, &j->open.op, "compaction.open");
     ox_sealed_open(t->shard->router, &j->open, &sealed);

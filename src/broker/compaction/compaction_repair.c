@@ -62,9 +62,7 @@ static ox_step repair_opened(struct ox_seq *s);
 
 static ox_step repair_open_at(struct repair *r, const char *place, int64_t physical)
 {
-    r->where = (struct ox_location){.id = r->tried.id, .physical = physical};
-    if (ox_router_find(r->topic->shard->router, place, &r->where.place) != OX_OK)
-        r->where.place = UINT32_MAX; // opening it reports the cause
+    r->where = ox_router_locate(r->topic->shard->router, place, r->tried.id, physical);
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv owner = {0};
     compacted_owner(r->topic, &owner);

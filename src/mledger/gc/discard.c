@@ -134,7 +134,7 @@ void ml_discard(struct ox_ml_factory *f, struct ox_location where, const struct 
 
 void ml_discard_copy(struct ox_ml_factory *f, const struct ox_copy *copy, int64_t id, const struct ox_kv *owner)
 {
-    discard_start(f, copy->place, ml_locate(f, copy->place, id, copy->physical), owner);
+    discard_start(f, copy->place, ox_router_locate(f->router, copy->place, id, copy->physical), owner);
 }
 
 void ml_discard_copies(struct ox_ml_factory *f, const struct ox_copies *copies, int64_t id, const struct ox_kv *owner)

@@ -198,7 +198,7 @@ static struct removal_target removal_target(const struct ox_mledger *ml, const s
         t.place = ox_router_name(ml->factory->router, l->where.place);
     } else if (i <= l->copies.count) {
         t.place = l->copies.items[i - 1].place;
-        t.where = ml_locate(ml->factory, t.place, l->where.id, l->copies.items[i - 1].physical);
+        t.where = ox_router_locate(ml->factory->router, t.place, l->where.id, l->copies.items[i - 1].physical);
     }
     return t;
 }
@@ -306,7 +306,8 @@ static ox_step removal_ledger_kept(struct ox_seq *s)
 static struct removal_target removal_compacted_target(const struct ml_ending *e)
 {
     const struct ox_copy *c = &e->compacted.items[e->target];
-    return (struct removal_target){c->place, ml_locate(e->impl->ml->factory, c->place, c->physical, c->physical)};
+    const struct ox_router *router = e->impl->ml->factory->router;
+    return (struct removal_target){c->place, ox_router_locate(router, c->place, c->physical, c->physical)};
 }
 
 static ox_step removal_compacted(struct ox_seq *s)

@@ -183,7 +183,7 @@ static enum ox_err giving_up_edit_cursor(struct ml_node_edit *e, struct ox_buf v
     bool rewind = loss->kind == OX_ML_KIND_COMPACTED;
     if (!giving_up_may_edit(g))
         return OX_E_BUSY;
-    struct ox_location was = {0};
+    struct ox_location was = OX_NOWHERE;
     enum ox_err err = loss_edit_cursor(g->factory, value, rewind, &was, ret_value);
     e->nothing = err == OX_OK && e->unsure && was.id < 0 && g->cursor_ledger.id >= 0;
     if (err != OX_OK || e->nothing)

@@ -99,7 +99,6 @@ enum ox_err loss_edit_compacted(const struct ox_ml_factory *f, struct ox_record 
 enum ox_err loss_edit_cursor(const struct ox_ml_factory *f, struct ox_buf node, bool rewind,
                              struct ox_location *ret_ledger, struct ox_buf *ret)
 {
-    const struct ox_location nowhere = {0, -1, -1};
     Mldata__ManagedCursorInfo *info = NULL;
     OX_CLEANUP(ox_arena_fini)
     struct ox_arena arena;
@@ -116,7 +115,7 @@ enum ox_err loss_edit_cursor(const struct ox_ml_factory *f, struct ox_buf node, 
         info->mark_delete_ledger_id = info->mark_delete_entry_id = -1;
         info->n_properties = 0;
     }
-    cursor_node_locate(f, info, &arena, nowhere);
-    *ret = cursor_node_encode(f, info, nowhere);
+    cursor_node_locate(f, info, &arena, OX_NOWHERE);
+    *ret = cursor_node_encode(f, info, OX_NOWHERE);
     return OX_OK;
 }

@@ -108,10 +108,10 @@ static ox_step opening_node_written(struct ox_seq *s)
 // Where a ledger of the record is. Errors: NO_PLACE, CORRUPT (an impossible physical id).
 static enum ox_err opening_locate(struct ox_ml_factory *f, const struct ox_record_ledger *l, struct ox_location *ret)
 {
-    *ret = (struct ox_location){.id = l->id, .physical = l->physical};
+    *ret = ox_router_locate(f->router, l->place, l->id, l->physical);
     if (l->physical < 0)
         return OX_E_CORRUPT;
-    return l->place ? ox_router_find(f->router, l->place, &ret->place) : OX_OK;
+    return ret->place == OX_PLACE_UNKNOWN ? OX_E_NO_PLACE : OX_OK;
 }
 
 static enum ox_err opening_take_ledger(struct ox_mledger *ml, const struct ox_record_ledger *l)

@@ -79,9 +79,7 @@ static ox_step check_open(struct ox_seq *s)
             c->ledger = &c->listed.items[i];
     if (!c->ledger)
         return OX_FINISH(s, err);
-    struct ox_location where = {.id = c->ledger->id, .physical = c->ledger->physical};
-    if (ox_router_find(f->router, c->ledger->place, &where.place) != OX_OK)
-        return OX_FINISH(s, OX_E_NO_PLACE);
+    struct ox_location where = ox_router_locate(f->router, c->ledger->place, c->ledger->id, c->ledger->physical);
     struct ox_kv owner = {0};
     ox_ml_compacted_reader(f, c->ml->name, &owner);
     ox_seq_bind(s, &c->open.op, "mledger.compacted.open");

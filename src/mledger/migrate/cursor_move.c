@@ -266,7 +266,7 @@ static ox_step move_choose(struct ox_seq *s)
     struct cursor_move *v = move_of(s);
     ox_ledger_release(v->open.ledger);
     OX_CRASHPOINT(s->loop, "cursor_move.after_read");
-    v->to = (struct ox_location){0, -1, -1};
+    v->to = OX_NOWHERE;
     if (cursor_node_holds(v->factory, v->node, v->entry))
         return OX_GOTO(s, move_write);
     ox_seq_bind(s, &v->create.op, "cursor.move.create");

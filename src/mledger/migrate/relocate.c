@@ -456,7 +456,7 @@ static ox_step drop_changed(struct ox_seq *s)
     if (m->err != OX_OK)
         return OX_FINISH(s, m->err);
     OX_CRASHPOINT(s->loop, "cleanup.after_drop");
-    struct ox_location where = ml_locate(m->factory, m->drop->place, m->ledger, m->drop->physical);
+    struct ox_location where = ox_router_locate(m->factory->router, m->drop->place, m->ledger, m->drop->physical);
     ox_seq_bind(s, &m->del.op, "mledger.drop.delete");
     ml_ledger_delete(m->factory, &m->del, where, &m->owner);
     return OX_WAIT(s, drop_deleted);

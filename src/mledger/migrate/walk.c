@@ -244,8 +244,8 @@ static void walk_place(const struct walk *k, struct ox_ml_found *found, const ch
     const struct ox_router *router = k->factory->router;
     found->stamped = place != NULL;
     found->place = place ? place : ox_router_name(router, 0);
-    found->where = (struct ox_location){.id = id, .physical = physical};
-    found->known = ox_router_find(router, found->place, &found->where.place) == OX_OK;
+    found->where = ox_router_locate(router, found->place, id, physical);
+    found->known = found->where.place != OX_PLACE_UNKNOWN;
 }
 
 // A ledger's copies in the form of the contract; the texts stay with the list.

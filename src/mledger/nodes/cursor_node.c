@@ -51,14 +51,18 @@ Mldata__StringProperty *cursor_node_property(struct ox_arena *arena, const char 
 enum ox_err cursor_node_location(const struct ox_ml_factory *f, const Mldata__ManagedCursorInfo *info, struct ox_location *ret)
 {
     enum ox_err err = OX_OK;
-    struct ox_location where = {0, info->cursors_ledger_id, info->cursors_ledger_id};
-    for (size_t i = 0; where.id >= 0 && i < info->n_cursor_properties && err == OX_OK; i++) {
+    const char *stamp = NULL;
+    int64_t id = info->cursors_ledger_id, physical = id;
+    for (size_t i = 0; id >= 0 && i < info->n_cursor_properties && err == OX_OK; i++) {
         const Mldata__StringProperty *p = info->cursor_properties[i];
         if (node_key_is_place(p->name))
-            err = ox_router_find(f->router, p->value, &where.place);
+            stamp = p->value;
         else if (strcmp(p->name, OX_STAMP_PHYSICAL) == 0)
-            err = ox_parse_i64(p->value, 0, INT64_MAX, &where.physical) == OX_OK ? OX_OK : OX_E_CORRUPT;
+            err = ox_parse_i64(p->value, 0, INT64_MAX, &physical) == OX_OK ? OX_OK : OX_E_CORRUPT;
     }
+    struct ox_location where = ox_router_locate(f->router, stamp, id, physical);
+    if (where.place == OX_PLACE_UNKNOWN)
+        return OX_E_NO_PLACE;
     if (err == OX_OK)
         *ret = where;
     return err;
@@ -254,7 +258,7 @@ bool cursor_node_holds(const struct ox_ml_factory *f, struct ox_buf node, struct
     struct ox_buf value = ox_buf_empty();
     if (entry.len > 0 && !node_entry_fits(f, entry))
         return false;
-    bool fits = cursor_node_move(f, node, entry, (struct ox_location){0, -1, -1}, &value) == OX_OK &&
+    bool fits = cursor_node_move(f, node, entry, OX_NOWHERE, &value) == OX_OK &&
                 value.len <= f->meta->write_bytes_max;
     ox_buf_unref(&value);
     return fits;

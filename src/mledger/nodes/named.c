@@ -16,14 +16,6 @@ char *ml_child_path(const char *parent, const char *name)
     return ox_str_take(&path);
 }
 
-struct ox_location ml_locate(const struct ox_ml_factory *f, const char *place, int64_t id, int64_t physical)
-{
-    struct ox_location where = {.id = id, .physical = physical};
-    if (ox_router_find(f->router, place, &where.place) != OX_OK)
-        where.place = UINT32_MAX;
-    return where;
-}
-
 enum ox_err ml_cursor_ledger_find(struct ox_arena *arena, struct ox_buf node, struct ml_cursor_ledger *ret)
 {
     Mldata__ManagedCursorInfo *info;
@@ -96,7 +88,7 @@ static bool namesake(const struct ox_ml_factory *f, const char *place, int64_t l
 {
     if (logical != id && physical != id)
         return false;
-    *ret = place ? ml_locate(f, place, logical, physical) : (struct ox_location){0, logical, physical};
+    *ret = ox_router_locate(f->router, place, logical, physical);
     return true;
 }
 

@@ -9,9 +9,6 @@
 
 // The path of the node below `parent` that stands for a name, which is encoded. The caller frees it.
 char *ml_child_path(const char *parent, const char *name);
-// A location in a place that is given by name. Without a registered place of that name its index is UINT32_MAX, so that
-// whatever is asked of it answers NO_PLACE.
-struct ox_location ml_locate(const struct ox_ml_factory *f, const char *place, int64_t id, int64_t physical);
 
 // The ledger that a cursor's node names.
 struct ml_cursor_ledger {
@@ -32,7 +29,7 @@ enum ml_named {
 // Whether a log's (cursor false) or a cursor's node names a location. Only what is NOT_NAMED may be deleted.
 enum ml_named ml_node_names(const struct ox_ml_factory *f, struct ox_buf node, bool cursor, const char *place,
                             int64_t physical);
-// Whether a node has a ledger of this (logical or physical) id; *ret is where it says that one is (place UINT32_MAX: in none that is known here).
+// Whether a node has a ledger of this (logical or physical) id; *ret is where it says that one is (place OX_PLACE_UNKNOWN: in none that is known here).
 bool ml_node_namesake(const struct ox_ml_factory *f, struct ox_buf node, bool cursor, int64_t id, struct ox_location *ret);
 
 // refs.c

@@ -7,11 +7,10 @@
 
 #define REFS_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
 
-static void refs_add(const struct ox_ml_factory *f, struct ml_refs *refs, const char *place, struct ml_ref ref)
+static void refs_add(struct ml_refs *refs, struct ox_location where, const char *component, bool sealed)
 {
-    if (ref.where.physical < 0 || (place && ox_router_find(f->router, place, &ref.where.place) != OX_OK))
-        return;
-    *OX_APPEND(refs->items, refs->count, refs->cap) = ref;
+    if (where.physical >= 0 && where.place != OX_PLACE_UNKNOWN)
+        *OX_APPEND(refs->items, refs->count, refs->cap) = (struct ml_ref){where, component, sealed};
 }
 
 static void refs_add_copies(const struct ox_ml_factory *f, struct ml_refs *refs, const char *text, int64_t id)
@@ -20,7 +19,7 @@ static void refs_add_copies(const struct ox_ml_factory *f, struct ml_refs *refs,
     if (ox_copies_parse(&list, text) != OX_OK)
         return;
     for (const struct ox_copy *c = list.items; c && c < list.items + list.count; c++)
-        refs_add(f, refs, c->place, (struct ml_ref){.where = {0, id, c->physical}, .sealed = true});
+        refs_add(refs, ox_router_locate(f->router, c->place, id, c->physical), NULL, true);
     ox_copies_fini(&list);
 }
 
@@ -30,8 +29,7 @@ static void refs_add_compacted(const struct ox_ml_factory *f, struct ml_refs *re
     if (ox_record_compacted_locations(record, &list) != OX_OK)
         return;
     for (const struct ox_copy *c = list.items; c && c < list.items + list.count; c++)
-        refs_add(f, refs, c->place,
-                 (struct ml_ref){.where = {0, c->physical, c->physical}, .component = OX_COMPONENT_COMPACTED});
+        refs_add(refs, ox_router_locate(f->router, c->place, c->physical, c->physical), OX_COMPONENT_COMPACTED, false);
     ox_copies_fini(&list);
 }
 
@@ -41,7 +39,7 @@ static void refs_of_log(const struct ox_ml_factory *f, struct ml_refs *refs, str
     if (ox_record_decode(record, node) == OX_OK) {
         for (size_t i = 0; i < ox_record_count(record); i++) {
             struct ox_record_ledger l = ox_record_get(record, i);
-            refs_add(f, refs, l.place, (struct ml_ref){.where = {0, l.id, l.physical}, .sealed = l.entries > 0});
+            refs_add(refs, ox_router_locate(f->router, l.place, l.id, l.physical), NULL, l.entries > 0);
             refs_add_copies(f, refs, l.copies, l.id);
         }
         refs_add_compacted(f, refs, record);
@@ -61,12 +59,12 @@ static void refs_of_cursor(const struct ox_ml_factory *f, struct ml_refs *refs, 
     struct ml_cursor_ledger l;
     ox_arena_init(&arena, REFS_ARENA_BYTES);
     if (ml_cursor_ledger_find(&arena, node, &l) == OX_OK) {
-        refs_add(f, refs, l.place, (struct ml_ref){.where = {0, l.id, l.physical}});
+        refs_add(refs, ox_router_locate(f->router, l.place, l.id, l.physical), NULL, false);
         for (size_t i = 0; i < l.info->n_cursor_properties; i++) {
             const Mldata__StringProperty *p = l.info->cursor_properties[i];
             int64_t id;
             if (ml_key_is_bucket(p->name) && ox_parse_i64(p->value, 0, INT64_MAX, &id) == OX_OK)
-                refs_add(f, refs, NULL, (struct ml_ref){.where = {0, id, id}, .component = ML_COMPONENT_BUCKET});
+                refs_add(refs, ox_router_locate(f->router, NULL, id, id), ML_COMPONENT_BUCKET, false);
         }
     }
     ox_arena_fini(&arena);

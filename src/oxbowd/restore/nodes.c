@@ -77,7 +77,7 @@ static ox_step cursor_write(struct ox_seq *s)
 {
     struct nodes *n = nodes_of(s);
     const struct held *l = &n->holder->ledgers[n->cursor_at];
-    struct ox_location known = {.id = -1};
+    struct ox_location known = OX_NOWHERE;
     struct ox_buf value = ox_buf_empty();
     if (s->err == OX_E_NOT_FOUND)
         n->get.value = cursor_node_new(OX_POS_EARLIEST, NULL, 0);

@@ -100,12 +100,10 @@ static ox_step resolve_delete(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     OX_CLEANUP(ox_locator_fini)
     struct ox_locator locator = {0};
-    struct ox_location where = {.id = i->physical, .physical = i->physical};
+    struct ox_location where = ox_router_locate(router, i->place, i->physical, i->physical);
     enum ox_err err = ox_locator_decode(&locator, r->get.value);
-    if (!err)
-        err = ox_router_find(router, i->place, &where.place);
-    if (err)
-        return OX_FINISH(s, err);
+    if (err || where.place == OX_PLACE_UNKNOWN)
+        return OX_FINISH(s, err ? err : OX_E_NO_PLACE);
     if (ox_locator_references(&locator, ox_router_name(router, 0), i->place, i->physical))
         return OX_GOTO(s, resolve_forget);
     OX_CLEANUP(ox_kv_fini)

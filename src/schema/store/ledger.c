@@ -4,10 +4,7 @@
 
 struct ox_location ox_schema_locate(const struct ox_schema_store *store, const struct ox_locator_item *item)
 {
-    struct ox_location where = {0, item->ledger, item->physical};
-    if (item->place && ox_router_find(store->router, item->place, &where.place))
-        where.place = UINT32_MAX;
-    return where;
+    return ox_router_locate(store->router, item->place, item->ledger, item->physical);
 }
 
 // ---- reading

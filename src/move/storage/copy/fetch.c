@@ -38,8 +38,8 @@ static bool fetch_next(struct data_fetch *f, bool in_target, struct ox_location 
 {
     while (f->left > 0) {
         const struct ox_copy *copy = &f->ledger->copies.items[--f->left];
-        *ret = (struct ox_location){.id = f->ledger->primary.id, .physical = copy->physical};
-        if (ox_router_find(f->st->p.router, copy->place, &ret->place) == OX_OK && (ret->place == f->to) == in_target)
+        *ret = ox_router_locate(f->st->p.router, copy->place, f->ledger->primary.id, copy->physical);
+        if (ret->place != OX_PLACE_UNKNOWN && (ret->place == f->to) == in_target)
             return true;
     }
     return false;

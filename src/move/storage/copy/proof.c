@@ -171,13 +171,8 @@ static void proof_done(struct ox_seq *q, enum ox_err err)
 
 struct data_proof data_proof_of(struct ox_storage *st, const char *log, const struct ox_ml_found *f)
 {
-    return (struct data_proof){.st = st,
-                               .log = log,
-                               .kind = f->kind,
-                               .cursor = f->cursor,
-                               .where = {f->known ? f->where.place : UINT32_MAX, f->where.id, f->where.physical},
-                               .entries = f->entries,
-                               .digest = f->digest};
+    return (struct data_proof){
+        .st = st, .log = log, .kind = f->kind, .cursor = f->cursor, .where = f->where, .entries = f->entries, .digest = f->digest};
 }
 
 void data_proof_start(struct data_proof *p)

@@ -63,7 +63,7 @@ static bool job_goes_on(void *ctx)
 
 static const char *job_place(const struct job *j, struct ox_location where)
 {
-    return where.place == UINT32_MAX ? NULL : ox_router_name(j->st->p.router, where.place);
+    return where.place == OX_PLACE_UNKNOWN ? NULL : ox_router_name(j->st->p.router, where.place);
 }
 
 // ---- checking a copy. The sequence resumes after the last check.

@@ -62,7 +62,7 @@ static struct ox_ml_found walk_version(struct schema_walk *k, const struct ox_lo
     return (struct ox_ml_found){.kind = OX_ML_KIND_SCHEMA,
                                 .place = item->place ? item->place : ox_router_name(k->store.router, 0),
                                 .stamped = item->place != NULL,
-                                .known = where.place != UINT32_MAX,
+                                .known = where.place != OX_PLACE_UNKNOWN,
                                 .where = where,
                                 .entries = OX_MIN(item->entry, INT64_MAX - 1) + 1,
                                 .digest = ox_kv_find(&item->properties, OX_STAMP_DIGEST),

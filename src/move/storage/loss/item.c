@@ -28,11 +28,9 @@ void loss_item_init(struct loss_item *i, struct loss_search *s, const char *log,
     i->bytes = f->bytes;
     i->loss = (struct ox_ml_loss){.kind = f->kind, .cursor = i->cursor, .copy_count = f->copy_count, .open = f->open};
     i->locations = ox_calloc(i->count, sizeof *i->locations);
-    i->locations[0] = (struct ox_location){f->known ? f->where.place : UINT32_MAX, f->where.id, f->where.physical};
-    for (size_t k = 0; k < f->copy_count; k++) {
-        i->locations[k + 1] = (struct ox_location){UINT32_MAX, f->where.id, f->copies[k].physical};
-        (void)!ox_router_find(s->st->p.router, f->copies[k].place, &i->locations[k + 1].place);
-    }
+    i->locations[0] = f->where;
+    for (size_t k = 0; k < f->copy_count; k++)
+        i->locations[k + 1] = ox_router_locate(s->st->p.router, f->copies[k].place, f->where.id, f->copies[k].physical);
 }
 
 static void item_forget(struct loss_item *i)

@@ -126,8 +126,7 @@ static void audit_each(void *ctx, const struct ox_ml_walk *w, const struct ox_ml
 static void audit_visit(void *ctx, const struct ox_ml_walk *w)
 {
     if (w->log_err != OX_OK)
-        audit_bad(ctx, w->log, (struct ox_location){0, -1, -1}, -1,
-                  "its metadata cannot be decoded, so its ledgers were not read");
+        audit_bad(ctx, w->log, OX_NOWHERE, -1, "its metadata cannot be decoded, so its ledgers were not read");
 }
 
 static void audit_done(struct ox_op *op)

@@ -162,7 +162,7 @@ struct cleanup_target *cleanup_add(struct cleanup *k)
 void cleanup_set_primary(struct cleanup_target *t, const struct ox_ml_found *f)
 {
     t->has_primary = true;
-    t->primary = (struct ox_location){f->known ? f->where.place : UINT32_MAX, f->where.id, f->where.physical};
+    t->primary = f->where;
     t->entries = OX_MAX(t->entries, f->entries);
     t->digest = f->digest ? ox_strdup(f->digest) : NULL;
 }

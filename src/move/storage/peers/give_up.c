@@ -46,14 +46,14 @@ static enum ox_err give_up_parse_row(const struct ox_storage *st, json_t *row, s
         return OX_E_INVALID;
     while (ret->kind < OX_COUNT(give_up_kinds) && strcmp(kind, give_up_kinds[ret->kind]) != 0)
         ret->kind++;
-    ret->where = (struct ox_location){0, id, physical};
+    ret->where = ox_router_locate(st->p.router, place, id, physical);
     ret->copy_count = (size_t)copies;
     ret->open = open;
     ret->entries = entries;
     bool foreign = ranges && (ret->ranges.items[0].ledger != id || ox_gaps_newest(&ret->ranges) != id);
     if (ret->kind == OX_COUNT(give_up_kinds) || (ret->kind == OX_ML_KIND_CURSOR) != (ret->cursor != NULL) || foreign)
         return OX_E_INVALID;
-    return ox_router_find(st->p.router, place, &ret->where.place);
+    return ret->where.place == OX_PLACE_UNKNOWN ? OX_E_NO_PLACE : OX_OK;
 }
 
 static void give_up_finish(struct give_up *g, enum ox_err err)

@@ -84,9 +84,10 @@ static enum ox_err serve_promote_ledger(struct serve *s)
         id < 0 || from < 0 || to < 0)
         return OX_E_INVALID;
     struct ox_ml_relocate *r = &s->relocate;
-    *r = (struct ox_ml_relocate){.log = s->log, .ledger = id, .from = {0, id, from}, .to = {0, id, to}, .digest = digest};
-    r->compacted = s->compacted;
-    if (ox_router_find(s->st->p.router, source, &r->from.place) || ox_router_find(s->st->p.router, target, &r->to.place))
+    *r = (struct ox_ml_relocate){.log = s->log, .ledger = id, .digest = digest, .compacted = s->compacted};
+    r->from = ox_router_locate(s->st->p.router, source, id, from);
+    r->to = ox_router_locate(s->st->p.router, target, id, to);
+    if (r->from.place == OX_PLACE_UNKNOWN || r->to.place == OX_PLACE_UNKNOWN)
         return OX_E_NO_PLACE;
     ox_op_init(&r->op, s->st->p.loop, serve_relocated, "storage.promote_ledger");
     ox_ml_relocate(s->st->factory, r);
