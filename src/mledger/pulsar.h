@@ -28,9 +28,14 @@ void ox_ml_admit(struct ox_ml_factory *f, struct ox_ml_admit *a, const char *log
 void ox_ml_admit_prepare(struct ox_ml_factory *f, struct ox_op *op, const char *ns);
 // True if a log's local name is that of a subscription's pending-ack log, which is refused through its topic.
 bool ox_ml_is_pending_ack(const char *local);
+// True if it is that of a snapshot topic, which lists the topics that have used transactions. Pulsar reads that topic
+// before it loads any other.
+bool ox_ml_is_snapshots(const char *local);
+// What an operator must know before giving up a ledger of such a topic.
+#define OX_SNAPSHOTS_LOSS "topics whose snapshots are given up are no longer refused, and deliver aborted messages"
 
 // Rewrites the nodes of a log and of its cursors, loaded or not, for f->pulsar_place: without guards that are no longer
-// needed, and without delayed-delivery buckets. A refused log is left alone. log is borrowed until op is done.
+// needed, and without delayed-delivery buckets. log is borrowed until op is done.
 // Errors: BUSY (the log is being opened or closed), CORRUPT, and those of the metadata store.
 void ox_ml_unguard(struct ox_ml_factory *f, struct ox_op *op, const char *log);
 

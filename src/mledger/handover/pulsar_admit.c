@@ -19,7 +19,7 @@ struct admit {
     struct ox_ml_admit *result;
     const char *log;
     char *path;
-    bool snapshots; // see ml_transactions_shared
+    bool snapshots; // it is a snapshot topic, and this broker is a guest
     struct ml_transactions *transactions;
     struct ox_op load;
     struct ox_meta_get get, source;
@@ -50,7 +50,7 @@ static ox_step admit_start(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
     const char *local = strrchr(a->log, '/') + 1;
-    a->snapshots = ml_transactions_shared(a->factory, local);
+    a->snapshots = ox_ml_is_snapshots(local) && ox_ml_is_guest(a->factory);
     if (ml_transactions_own(local) && !a->snapshots)
         return admit_refuse(a, TRANSACTION_STATE);
     ox_seq_bind(s, &a->get.op, "mledger.admit.node");

@@ -5,6 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/text.h"
+#include "ledger/sealed.h"
+#include "mledger/format/compacted_record.h"
 #include "mledger/log/mledger_int.h"
 #include "mledger/nodes/named.h"
 #include "mledger/pulsar.h"
@@ -15,6 +17,7 @@
 #define COORDINATOR_LOG "__transaction_log_"
 #define COORDINATORS_PATH "/managed-ledgers/pulsar/system/persistent"
 #define PENDING_ACK "__transaction_pending_ack"
+#define SCAN_REREADS_MAX 3
 #define SCAN_READ_BYTES (1u << 20)
 #define SCAN_ARENA_BYTES (16u * OX_NODE_VALUE_BYTES_MAX)
 
@@ -53,7 +56,10 @@ struct scan {
     struct ox_record *record; // of that log
     size_t ledger;            // the next one of the record
     int64_t compacted;        // its compacted ledger, or -1
+    struct ox_gaps lost;      // its entries that were given up
     enum scan_part part;
+    int64_t open_id; // of the ledger that is being read
+    int rereads;
     struct ox_arena arena;
     struct ox_meta_get get;
     struct ox_ledger_open open;
@@ -65,9 +71,9 @@ bool ox_ml_is_pending_ack(const char *local)
     return ox_ends_with(local, PENDING_ACK);
 }
 
-bool ml_transactions_shared(const struct ox_ml_factory *f, const char *local)
+bool ox_ml_is_snapshots(const char *local)
 {
-    return ox_ml_is_guest(f) && ox_starts_with(local, SNAPSHOTS);
+    return ox_starts_with(local, SNAPSHOTS);
 }
 
 bool ml_transactions_own(const char *local)
@@ -229,7 +235,7 @@ static ox_step scan_record_read(struct ox_seq *s)
         return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_E_BUSY : s->err);
     enum ox_err err = ox_record_decode(k->record, k->get.value);
     ox_buf_unref(&k->get.value);
-    if (err != OX_OK)
+    if (err != OX_OK || ox_gaps_parse(&k->lost, ox_record_find_property(k->record, OX_PROPERTY_LOST)) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);
     k->ledger = 0;
     k->compacted = -1;
@@ -238,8 +244,8 @@ static ox_step scan_record_read(struct ox_seq *s)
     return OX_WAIT(s, scan_cursor_read);
 }
 
-// A read-only open would miss the last entries of a ledger that Pulsar did not close. These logs never leave place 0.
-static ox_step scan_open(struct scan *k, enum scan_part part, int64_t id)
+// A read-only open would miss the last entries of a ledger that Pulsar did not close. Only closed ones have copies.
+static ox_step scan_open(struct scan *k, enum scan_part part, struct ox_sealed ledger)
 {
     struct ox_kv owner = {0};
     char *log = ox_asprintf("%s/%s", k->state->path + strlen("/managed-ledgers/"), k->logs.names[k->log]);
@@ -248,12 +254,57 @@ static ox_step scan_open(struct scan *k, enum scan_part part, int64_t id)
     else
         ox_kv_set(&owner, "pulsar/managed-ledger", log);
     k->part = part;
+    k->open_id = ledger.primary.id;
+    ledger.name = log;
+    ledger.owner = &owner;
     ox_seq_bind(&k->seq, &k->open.op, "mledger.transactions.open");
-    ox_router_open(k->factory->router, &k->open, (struct ox_location){0, id, id},
-                   k->guest ? OX_OPEN_PEEK : OX_OPEN_RECOVER, &owner);
+    if (ledger.copies && ledger.copies->count > 0)
+        ox_sealed_open(k->factory->router, &k->open, &ledger);
+    else
+        ox_router_open(k->factory->router, &k->open, ledger.primary, k->guest ? OX_OPEN_PEEK : OX_OPEN_RECOVER, &owner);
     ox_kv_fini(&owner);
     ox_free(log);
-    return OX_THEN(&k->seq, scan_opened);
+    return OX_WAIT(&k->seq, scan_opened);
+}
+
+// Until it is moved, the record need not list a compacted ledger that Pulsar wrote.
+static ox_step scan_open_compacted(struct scan *k)
+{
+    const struct ox_router *router = k->factory->router;
+    OX_CLEANUP(ox_compacted_list_fini)
+    struct ox_compacted_list listed = {0};
+    if (ox_record_compacted(k->record, &listed) != OX_OK)
+        return OX_FINISH(&k->seq, OX_E_CORRUPT);
+    const struct ox_compacted *c = ox_compacted_list_find(&listed, k->compacted);
+    if (!c)
+        c = ox_compacted_list_add(&listed, ox_router_name(router, 0), k->compacted);
+    return scan_open(k, SCAN_COMPACTED,
+                     (struct ox_sealed){.primary = ox_router_locate(router, c->place, c->id, c->physical),
+                                        .copies = &c->copies,
+                                        .entries = c->entries,
+                                        .bytes = c->bytes,
+                                        .digest = c->digest});
+}
+
+static ox_step scan_open_data(struct scan *k, struct ox_record_ledger l)
+{
+    OX_CLEANUP(ox_copies_fini)
+    struct ox_copies copies = {0};
+    if (l.physical < 0 || ox_copies_parse(&copies, l.copies) != OX_OK)
+        return OX_FINISH(&k->seq, OX_E_CORRUPT);
+    return scan_open(k, SCAN_DATA,
+                     (struct ox_sealed){.primary = ox_router_locate(k->factory->router, l.place, l.id, l.physical),
+                                        .copies = &copies,
+                                        .entries = l.entries,
+                                        .bytes = l.bytes,
+                                        .digest = l.digest});
+}
+
+// A storage move deletes cursor ledgers and empty ones as soon as the nodes no longer reference them.
+static ox_step scan_failed(struct scan *k, enum ox_err err)
+{
+    bool again = err == OX_E_NO_LEDGER && k->rereads++ < SCAN_REREADS_MAX;
+    return again ? OX_GOTO(&k->seq, scan_log) : OX_FINISH(&k->seq, err);
 }
 
 static ox_step scan_cursor_read(struct ox_seq *s)
@@ -267,16 +318,17 @@ static ox_step scan_cursor_read(struct ox_seq *s)
     if (err != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);
     k->compacted = ml_compacted_id(cursor.info->properties, cursor.info->n_properties);
-    return cursor.id < 0 ? OX_GOTO(s, scan_ledger) : scan_open(k, SCAN_CURSOR, cursor.id);
+    struct ox_location where = ox_router_locate(k->factory->router, cursor.place, cursor.id, cursor.physical);
+    return cursor.id < 0 ? OX_GOTO(s, scan_ledger) : scan_open(k, SCAN_CURSOR, (struct ox_sealed){.primary = where});
 }
 
 static ox_step scan_ledger(struct ox_seq *s)
 {
     struct scan *k = scan_of(s);
     if (k->part == SCAN_CURSOR && k->compacted >= 0)
-        return scan_open(k, SCAN_COMPACTED, k->compacted);
+        return scan_open_compacted(k);
     if (k->ledger < ox_record_count(k->record))
-        return scan_open(k, SCAN_DATA, ox_record_get(k->record, k->ledger++).id);
+        return scan_open_data(k, ox_record_get(k->record, k->ledger++));
     k->log++;
     return OX_GOTO(s, scan_log);
 }
@@ -284,6 +336,8 @@ static ox_step scan_ledger(struct ox_seq *s)
 static ox_step scan_opened(struct ox_seq *s)
 {
     struct scan *k = scan_of(s);
+    if (s->err != OX_OK)
+        return scan_failed(k, s->err);
     k->read.first = k->part == SCAN_CURSOR ? OX_MAX(k->open.ledger->info.last_entry, 0) : 0;
     return OX_GOTO(s, scan_entries);
 }
@@ -291,10 +345,18 @@ static ox_step scan_opened(struct ox_seq *s)
 static ox_step scan_entries(struct ox_seq *s)
 {
     struct scan *k = scan_of(s);
-    k->read.last = OX_MIN(k->open.ledger->info.last_entry, k->read.first + ML_READ_ENTRIES_MAX - 1);
-    if (k->read.first > k->read.last) {
+    if (k->read.first > k->open.ledger->info.last_entry) {
         ox_ledger_release(k->open.ledger);
         return OX_GOTO(s, scan_ledger);
+    }
+    k->read.last = OX_MIN(k->open.ledger->info.last_entry, k->read.first + ML_READ_ENTRIES_MAX - 1);
+    const struct ox_gap *gap = ox_gaps_from(&k->lost, (struct ox_pos){k->open_id, k->read.first});
+    if (k->part == SCAN_DATA && gap && gap->ledger == k->open_id) {
+        if (gap->first <= k->read.first) {
+            k->read.first = gap->last + 1;
+            return OX_GOTO(s, scan_entries);
+        }
+        k->read.last = OX_MIN(k->read.last, gap->first - 1);
     }
     k->read.bytes_max = SCAN_READ_BYTES;
     ox_seq_bind(s, &k->read.op, "mledger.transactions.read");
@@ -313,7 +375,7 @@ static ox_step scan_entries_read(struct ox_seq *s)
     if (err == OX_OK)
         return OX_GOTO(s, scan_entries);
     ox_ledger_release(k->open.ledger);
-    return OX_FINISH(s, err);
+    return scan_failed(k, err);
 }
 
 static void scan_begin(struct ox_ml_factory *f, struct ml_transactions *t);
@@ -322,8 +384,10 @@ static void scan_done(struct ox_seq *s, enum ox_err err)
 {
     struct scan *k = scan_of(s);
     if (err != OX_OK && k->log < k->logs.count)
-        ox_warn(k->factory->log, "mledger.transactions.unreadable", "path=%s/%s error=%s hint=" OX_LOG_Q, k->state->path,
-                k->logs.names[k->log], ox_err_name(err), "no topic of the namespace loads until this log can be read");
+        ox_warn(k->factory->log, "mledger.transactions.unreadable", "path=%s/%s error=%s hint=" OX_LOG_Q,
+                k->state->path, k->logs.names[k->log], ox_err_name(err),
+                "no topic of the namespace loads until this log can be read: " OX_REMEDY_GIVE_UP
+                "; " OX_SNAPSHOTS_LOSS);
     struct ml_transactions *t = k->state;
     transactions_clear(err == OX_OK ? &t->names : &k->names);
     if (err == OX_OK)
@@ -338,6 +402,7 @@ static void scan_done(struct ox_seq *s, enum ox_err err)
         scan_begin(k->factory, t);
     ox_meta_names_free(k->logs.names, k->logs.count);
     ox_record_free(k->record);
+    ox_gaps_fini(&k->lost);
     ox_arena_fini(&k->arena);
     ox_free(k);
 }

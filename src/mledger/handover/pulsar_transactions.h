@@ -13,8 +13,6 @@ struct ml_transactions;
 
 // True if a log's local name is one under which Pulsar keeps transaction state.
 bool ml_transactions_own(const char *local);
-// True if a log is a snapshot topic and this broker is a guest. Pulsar reads that topic before it loads any other.
-bool ml_transactions_shared(const struct ox_ml_factory *f, const char *local);
 // The state of a log's namespace as it was last read, borrowed from the factory. The log's name must contain a slash.
 struct ml_transactions *ml_transactions_get(struct ox_ml_factory *f, const char *log);
 // Brings it up to date. Errors: CORRUPT and those of the stores; the next call reads again.

@@ -4,6 +4,7 @@
 
 #include "mledger/format/observed.h"
 #include "mledger/nodes/named.h"
+#include "mledger/pulsar.h"
 #include "move/storage/loss/loss_int.h"
 
 static ox_step item_examine(struct ox_seq *s);
@@ -67,6 +68,13 @@ static json_t *item_number(uint64_t value, bool known)
     return known ? json_integer((json_int_t)value) : json_null();
 }
 
+static json_t *item_cause(const struct loss_item *i)
+{
+    const char *slash = strrchr(i->log, '/'), *why = i->exams[i->subject].proof.why;
+    bool snapshots = slash && ox_ml_is_snapshots(slash + 1) && i->loss.kind != OX_ML_KIND_SCHEMA && i->subject == 0;
+    return snapshots ? json_sprintf("%s; " OX_SNAPSHOTS_LOSS, why) : json_string(why);
+}
+
 static json_t *item_loss_json(const struct loss_item *i, bool given_up)
 {
     const struct ox_gaps *ranges = &i->verdict.ranges;
@@ -78,10 +86,10 @@ static json_t *item_loss_json(const struct loss_item *i, bool given_up)
         json_array_append_new(list, json_pack("[I, I]", (json_int_t)gap->first, (json_int_t)gap->last));
         entries += gap->last - gap->first + 1;
     }
-    return json_pack("{s:o, s:s, s:o*, s:I, s:o, s:o, s:o*, s:s, s:b}", "topic", json_string_nocheck(i->log), "kind",
+    return json_pack("{s:o, s:s, s:o*, s:I, s:o, s:o, s:o*, s:o, s:b}", "topic", json_string_nocheck(i->log), "kind",
                      i->kind, "cursor", i->cursor ? json_string_nocheck(i->cursor) : NULL, "ledger",
                      (json_int_t)i->locations[0].id, "entries", item_number((uint64_t)entries, entries >= 0), "bytes",
-                     item_number(bytes, bytes > 0 && !list), "ranges", list, "cause", e->proof.why, "givenUp", given_up);
+                     item_number(bytes, bytes > 0 && !list), "ranges", list, "cause", item_cause(i), "givenUp", given_up);
 }
 
 static void item_leave(struct loss_item *i, const char *what, const char *cause)
