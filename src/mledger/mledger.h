@@ -122,7 +122,7 @@ struct ox_mledger {
     uint64_t unacked_messages;        // of the appends in flight
     struct ox_gaps lost;              // the entries that were given up; reads pass over them
     uint64_t gaps_added;              // how often `lost` has grown since the opening; any read can cause that
-    bool unread;                      // see ox_ml_open
+    bool unread, sealing;             // see ox_ml_open
     bool terminated;
     bool compacted; // it has a compacted ledger: positions in ledgers that are gone are legal, for that may hold their entries (compacted.h)
     bool full; // opened on a full disk, without a ledger for appends: they end with NO_SPACE until it is opened anew
@@ -142,7 +142,10 @@ struct ox_ml_open {
     struct ox_op op;
     struct ox_mledger *ml; // result
     const char *refusal;   // result, static: with UNSUPPORTED, the Pulsar state that Oxbow cannot honour; else NULL
-    bool owned_only; // in: fail with BUSY, before fencing anything, unless ox_ml_owns holds once the record is read
+    // in: the log is opened to seal its last ledger, and closed at once. Other openings wait for that. It is not trimmed.
+    // Of a refused log no cursor is opened, and it gets a fresh ledger only if it has offloaded ones. Fails with BUSY,
+    // before fencing anything, unless ox_ml_owns holds once the record is read.
+    bool sealing;
     // in: the log is about to be deleted, so no ledger is opened or created. It takes no appends, and its cursors do not
     // know their positions. Closing it changes nothing.
     bool unread;

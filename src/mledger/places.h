@@ -69,6 +69,7 @@ struct ox_ml_walk {
     size_t count;  // result: may be 0
     bool loaded;   // result: the log is open in this process
     bool observed; // result: an observer decides about its retention (observer.h)
+    bool ends_offloaded; // result: its last ledger is in tiered storage, so Pulsar would drop that one when it loads the log
     enum ox_err log_err; // result: not OK: the log's record (or, with `cursor` set, that cursor's) cannot be understood; count is 0 then
     const char *cursor; // result: see log_err
     void *private_;     // private
@@ -93,7 +94,6 @@ struct ox_ml_cursor_move {
     const char *log, *cursor; // in, borrowed until done
     int64_t expected;         // in: the cursor ledger (logical id) that the caller knows; -1: any
     bool already;             // result
-    const char *refusal;      // result: as in ox_ml_admit
     void *private_;           // private
 };
 void ox_ml_cursor_move(struct ox_ml_factory *f, struct ox_ml_cursor_move *m);

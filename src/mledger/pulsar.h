@@ -11,13 +11,15 @@ bool ox_ml_may_inherit(const struct ox_ml_factory *f);
 char *ox_ml_topic_dup(const char *log);
 
 // Checks whether a log has state that Oxbow cannot honour: offloaded ledgers, transactions, replication, a shadow
-// topic's ledgers or a migration. Nothing may change or move such a log. A log that does not exist passes.
+// topic's ledgers or a migration. Such a log is not served, trimmed or deleted, but a storage move takes its
+// ledgers along. A log that does not exist passes.
 struct ox_ml_admit {
     struct ox_op op;     // Errors: UNSUPPORTED (refused), and those of the stores (not known: try again)
     const char *refusal; // result, static: with UNSUPPORTED, the reason as a sentence for users; else NULL
 
     // In: log no refusal, and rely on an ox_ml_admit_prepare for the namespace, which must have succeeded.
     bool inspecting;
+    bool deleting; // in: a snapshot topic passes if no topic of its namespace has used transactions
 
     struct ox_meta_get *node; // in, or NULL: gets the value and stat of the log's node, which saves the caller a read
     bool has_node;            // result: `node` was filled in, and the caller owns its value

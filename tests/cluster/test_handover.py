@@ -8,6 +8,7 @@ from pathlib import Path
 
 import jvm
 import pytest
+from aftermath import restart_without
 from binaries import BUILD
 from kazoo.exceptions import NoNodeError
 from moving import Operator
@@ -225,7 +226,7 @@ def test_pulsar_takes_over_on_the_new_cluster_after_a_switch(site, cluster_a, ta
     site.start_oxbow(cluster_a)  # its configuration was not updated, and Pulsar's new ledgers have no stamps
     site.expect("holes", "i")
     assert site.client("compacted", "keys") == "c1 b2 a3"
-    site.ctl("unregister", "default")
+    restart_without("default", site.oxbow)
 
 
 def test_handover_with_pulsars_defaults_and_trimming_both_ways(site, cluster_a, target):
@@ -271,7 +272,11 @@ def mark_offloaded(site, topic):
         client.set(path, bytes([value[0], value[1] + len(context)]) + value[2:end] + context + value[end:])
 
 
-def test_transactions_and_offloaded_ledgers_are_refused_and_left_unchanged(site, cluster_a, target):
+@pytest.mark.parametrize("hand_back", [False, pytest.param(True, marks=pytest.mark.soak)])
+def test_transactions_and_offloaded_ledgers_are_refused_but_move(site, cluster_a, target, hand_back):
+    def refused_nodes():
+        return {path: node for path, node in site.nodes().items() if re.search("out-|plain-in|cold|__transact", path)}
+
     site.start_pulsar(cluster_a, transactionCoordinatorEnabled=True, **ONE_BOOKIE)
     refused = {"out-1": "transactions", "out-2": "transactions", "plain-in": "transactions", "cold": "tiered storage"}
     site.create("plain", *refused)
@@ -284,7 +289,7 @@ def test_transactions_and_offloaded_ledgers_are_refused_and_left_unchanged(site,
     site.client("transact", "out-2", f"{site.namespace}/plain-in")
     site.kill()  # ledgers stay open, and positions stay in cursor ledgers
     mark_offloaded(site, "cold")
-    before = {path: node for path, node in site.nodes().items() if re.search("out-|plain-in|cold|__transaction", path)}
+    before = refused_nodes()
 
     site.start_oxbow(cluster_a)
     site.expect("plain", "a b")
@@ -294,14 +299,26 @@ def test_transactions_and_offloaded_ledgers_are_refused_and_left_unchanged(site,
         answer = site.oxbow.rest("GET", f"persistent/{site.namespace}/{topic}/stats")
         assert re.search(f"{topic}.*{cause}", answer.text)
     assert site.oxbow.rest("DELETE", f"persistent/{site.namespace}/cold?force=true").status >= 400
+    assert before.items() <= site.nodes().items()
+
     site.ctl("register", "new", "--metadata-service-uri", target.uri)
-    site.ctl("switch", "new", "--wait", status=1)
-    site.ctl("move-data", "new", "--wait", status=1)
-    failures = Operator(site.oxbow).ask("GET", "/failures")
-    for topic, cause in refused.items():
-        assert any(f["topic"].endswith(f"/{topic}") and cause in f["reason"] for f in failures), failures
-    assert not any(re.search(b"out-|plain-in|cold", value) for value in site.ledgers(target).values())
+    for step in ("switch new --wait", "move-data new --wait", "cleanup --force"):
+        site.ctl(*step.split())
+    wait_for(lambda: Operator(site.oxbow).ask("GET", "/safe-to-release/default")["safe"], "the release", SECONDS, 0.2)
+    restart_without("default", site.oxbow, refused=(*refused, "__transaction_"))
     site.expect("plain", "a b")
+    if hand_back:
+        site.ctl("hand-back", "new")
+        assert site.oxbow.stop() == 0
+        site.start_pulsar(target, transactionCoordinatorEnabled=True, **ONE_BOOKIE)
+        for topic in ("out-1", "out-2"):
+            site.send(topic, "c")
+            site.expect(topic, "c")  # and not the aborted message
+        site.expect("plain-in", "a b")
+        site.client("transact", "out-1", f"{site.namespace}/plain-in")
+        site.pulsar.stop()
+        site.start_oxbow(target)
+    before = refused_nodes()
     assert site.oxbow.rest("DELETE", f"namespaces/{site.namespace}?force=true").status >= 400
     assert before.items() <= site.nodes().items()
 
@@ -369,8 +386,7 @@ def test_schemas_and_policies_outlive_the_cluster_that_pulsar_wrote_them_to(site
         assert site.topic("GET", "orders/maxProducers") == 11
         assert site.rest("GET", f"schemas/{site.namespace}/orders/metadata") == index
 
-    assert site.oxbow.stop() == 0  # so that nothing comes from its caches
-    site.start_oxbow(cluster_a)
+    restart_without("default", site.oxbow)
     check()
     site.ctl("hand-back", "new")
     assert site.oxbow.stop() == 0

@@ -1,6 +1,7 @@
 """The end of guest mode."""
 
 import pytest
+from aftermath import restart_without
 from loads import VERIFIABLE, verified_load
 from oxbowd import CRASH_STATUS
 from sites import EXTENSIBLE, SECONDS, broker_id
@@ -41,3 +42,36 @@ def test_a_finish_that_crashes_is_completed_and_the_clients_run_on(new_site, man
         assert site.must(first, "GET", "pulsar/status") == {"phase": "none"}
         site.guests.move(load.workloads[0].topic, first)
         assert len(second.events("oxbowd.ready")) == 1
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("restart", [False, True], ids=["loaded", "restarted"])
+def test_the_bookies_of_a_pulsar_with_unused_transactions_are_released(new_site, peers, bookies, restart):
+    """The guest serves the empty snapshot topic until it restarts. From then on that topic is refused."""
+    site = new_site(transactionCoordinatorEnabled=True, forceDeleteNamespaceAllowed=True)
+    namespace, new = site.new_namespace(1), peers.bookkeeper(bookies.zookeeper, f"new-{int(restart)}", 1)
+    site.callback(new.kill)
+    topic, snapshots = f"persistent://{namespace}/t", f"{namespace}/persistent/__transaction_buffer_snapshot"
+    site.must(site.pulsar, "PUT", f"persistent/{namespace}/t/subscription/s")
+    site.must(site.pulsar, "POST", f"persistent/{namespace}/t/maxProducers", 7)
+    wait_for(lambda: "__compaction" in site.children(f"/managed-ledgers/{snapshots}"), "the snapshot topic", SECONDS)
+    guest = site.start_guest(topicPreloadDelaySeconds=-1, forceDeleteNamespaceAllowed=True)
+    guest.ctl("produce", topic, stdin="a\nb\n")
+    site.take("--all", "--assume-no-transactions")
+    guest.must("GET", f"persistent/{namespace}/__transaction_buffer_snapshot/stats")
+    site.pulsar.stop()
+    wait_for(lambda: not site.status()["pulsarBrokers"], "Pulsar has left", SECONDS, 0.1)
+    guest.ctl("pulsar", "finish")
+    assert guest.ctl("consume", topic).stdout.split() == ["a", "b"]
+    if restart:
+        guest.restart()
+
+    guest.ctl("bookie-clusters", "register", "new", "--metadata-service-uri", new.uri)
+    for step in ("switch new --wait", "move-data new --wait", "cleanup --force"):
+        guest.ctl("bookie-clusters", *step.split())
+    assert "error=BUSY" not in guest.log()
+    wait_for(lambda: guest.must("GET", "bookie-clusters/safe-to-release/default").json()["safe"], "safe", SECONDS, 0.2)
+    restart_without("default", guest, refused=["__transaction_"])
+    assert guest.ctl("consume", topic).stdout.split() == ["a", "b"]
+    assert guest.must("GET", f"persistent/{namespace}/t/maxProducers").json() == 7
+    guest.must("DELETE", f"namespaces/{namespace}?force=true")

@@ -5,7 +5,6 @@ the process dies, `check` holds a new one against the promises: a send with a re
 was acknowledged with an answer does not come again; what was not acknowledged comes.
 """
 import random
-import time
 
 from oxbowd import CRASH_STATUS
 from rawpulsar import Closed, Connection
@@ -15,7 +14,6 @@ SETTINGS = ("storeSegmentSizeMB=8", "maxMessageSize=1048576", "managedLedgerMaxE
             "managedLedgerCursorMaxEntriesPerLedger=10", "managedLedgerDefaultMarkDeleteRateLimit=0", "storeCompactionRateMBPerSecond=1000")
 HELD, TRIMMED, DOOMED = "held", "trimmed", "doomed"
 BODY_BYTES = 60000
-SERVICE_NOT_READY = 6
 NOISE = random.Random(1).randbytes(1 << 17)
 
 
@@ -60,18 +58,12 @@ class Session:
         self.raw = Connection("127.0.0.1", story.broker.port)
         assert self.raw.connect().name == "connected"
 
-    def ask(self, name, tries=100, **values):
-        """Sends a request and takes frames until its answer comes.
-
-        A topic cannot load while a storage move seals its log. Like a real client, the session then asks again.
-        """
+    def ask(self, name, **values):
+        """Sends a request and takes frames until its answer comes."""
         self.requests += 1
         self.raw.send(name, request_id=self.requests, **values)
         while True:
             got = self.raw.receive()
-            if tries and got.name == "error" and got["error"] == SERVICE_NOT_READY and "is in use" in got["message"]:
-                time.sleep(0.1)
-                return self.ask(name, tries - 1, **values)
             self.note(got)
             if got.get("request_id") == self.requests:
                 assert got.error() is None, got

@@ -4,6 +4,7 @@
 #include "mledger/cursor.h"
 
 #define LOG "/managed-ledgers/public/default/persistent/t"
+#define SNAPSHOTS "__transaction_buffer_snapshot"
 
 static void put(struct rig *r, const char *path, struct ox_buf value)
 {
@@ -203,6 +204,33 @@ static void test_a_shadow_topic_is_refused_if_it_lists_the_ledgers_of_its_source
     rig_fini(&r);
 }
 
+static void test_a_snapshot_topic_can_be_deleted_only_while_it_holds_no_snapshot(void **state)
+{
+    (void)state;
+    for (int used = 0; used < 2; used++) {
+        struct rig r;
+        struct rig_producer p;
+        struct ox_topic_name name;
+        struct ox_topic_delete delete = {.force = true};
+        rig_init(&r); // it plays Pulsar until its store is shared
+        struct ox_topic *t = rig_topic(&r, SNAPSHOTS);
+        assert_int_equal(rig_produce(&r, &p, t, "p", false), OX_OK);
+        assert_true(!used || rig_send_keyed(&p, 0, "s", "persistent://public/default/t", 0));
+        rig_settle(&r);
+        ox_topic_put(t);
+        ox_sim_store_share(r.store);
+        rig_restart(&r);
+        assert_int_equal(rig_topic_err(&r, SNAPSHOTS, false), OX_E_UNSUPPORTED);
+        assert_int_equal(ox_topic_name_parse(&name, SNAPSHOTS), OX_OK);
+        rig_op(&r, &delete.op);
+        ox_topic_delete(&r.shard, &delete, &name);
+        assert_int_equal(rig_wait(&r, &delete.op), used ? OX_E_UNSUPPORTED : OX_OK);
+        assert_int_equal(ox_sim_store_count(r.store), used);
+        ox_topic_name_fini(&name);
+        rig_fini(&r);
+    }
+}
+
 static void test_a_policy_that_cannot_be_understood_deletes_nothing(void **state)
 {
     (void)state;
@@ -267,6 +295,7 @@ int main(void)
         cmocka_unit_test(test_a_refused_policy_log_refuses_its_namespace),
         cmocka_unit_test(test_a_migrated_topic_is_refused),
         cmocka_unit_test(test_a_shadow_topic_is_refused_if_it_lists_the_ledgers_of_its_source),
+        cmocka_unit_test(test_a_snapshot_topic_can_be_deleted_only_while_it_holds_no_snapshot),
         cmocka_unit_test(test_a_policy_that_cannot_be_understood_deletes_nothing),
         cmocka_unit_test(test_topics_without_any_policies_keep_the_broker_from_starting),
     };

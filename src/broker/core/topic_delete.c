@@ -45,13 +45,14 @@ static bool deletion_is_reserved(const struct deletion *d, const struct ox_topic
     return d->name.partition >= 0 && (!t || ox_kv_find(&t->ml->properties, OX_PROPERTY_STATE_LOG));
 }
 
-// A forced deletion needs no ledger: it is tried once more without reading or creating any.
+// A forced deletion needs no ledger: it is tried once more without reading or creating any. That also deletes a snapshot
+// topic of Pulsar's transactions that is not served but holds no snapshot. Other refused topics are refused again.
 static void deletion_conclude(struct deletion *d, enum ox_err err)
 {
     bool storage = ox_ml_is_unreadable(err) || err == OX_E_NOT_ENOUGH_BOOKIES;
     if (storage && deletion_is_reserved(d, NULL)) {
         deletion_finish(d, OX_E_NOT_ALLOWED);
-    } else if (storage && d->request->force && !d->request->absent && !d->unread) {
+    } else if ((storage || err == OX_E_UNSUPPORTED) && d->request->force && !d->request->absent && !d->unread) {
         d->unread = true;
         deletion_start(d);
     } else if (err || !d->shard->auth) {

@@ -112,6 +112,12 @@ static ox_step lookup_policies(struct ox_seq *s)
 static ox_step lookup_quorums(struct ox_seq *s)
 {
     struct lookup *l = lookup_of(s);
+    if (s->err == OX_E_UNSUPPORTED && !l->scope.system) { // the topic policies are refused, but the ledgers must move
+        l->scope.system = true;
+        ox_seq_bind(s, &l->scope.op, "placement.policies");
+        scope_get(l->placer->shard, &l->scope, l->topic.ns);
+        return OX_WAIT(s, lookup_quorums);
+    }
     if (s->err) // Pulsar keeps some topics, such as its health check, in namespaces that have no policies
         return OX_FINISH(s, s->err == OX_E_NAMESPACE_NOT_FOUND ? OX_OK : s->err);
     OX_CLEANUP(ox_free_ptr)

@@ -142,6 +142,17 @@ static const char *record_stamp_value(const record_ledger *l, const char *key)
     return pair ? pair->value : NULL;
 }
 
+static bool record_is_offloaded(const record_ledger *l)
+{
+    const Mldata__OffloadContext *offload = l->offload_context;
+    return offload && (offload->complete || offload->bookkeeper_deleted || offload->n_offload_segment > 0);
+}
+
+static bool record_is_tiered(const record_ledger *l)
+{
+    return l->offload_context && l->offload_context->bookkeeper_deleted;
+}
+
 struct ox_record_ledger ox_record_get(const struct ox_record *r, size_t i)
 {
     OX_ASSERT(i < r->info->n_ledger_info);
@@ -156,6 +167,8 @@ struct ox_record_ledger ox_record_get(const struct ox_record *r, size_t i)
     ret.copies = record_stamp_value(l, OX_STAMP_COPIES);
     ret.digest = record_stamp_value(l, OX_STAMP_DIGEST);
     ret.truncated = record_stamp_value(l, OX_STAMP_TRUNCATED) != NULL;
+    ret.offloaded = record_is_offloaded(l);
+    ret.tiered = record_is_tiered(l);
     ret.closed_ms = l->has_timestamp && l->timestamp > 0 ? (uint64_t)l->timestamp : 0;
     return ret;
 }
@@ -219,7 +232,7 @@ bool ox_record_is_foreign(const struct ox_record *r, const char *bootstrap)
     if ((observer && observer[0] == OX_OBSERVER_RETAINS) || ox_record_find_property(r, OX_PROPERTY_STATE_LOG))
         return true;
     for (size_t i = 0; i < r->info->n_ledger_info; i++)
-        if (record_ledger_is_foreign(r->info->ledger_info[i], bootstrap))
+        if (!record_is_tiered(r->info->ledger_info[i]) && record_ledger_is_foreign(r->info->ledger_info[i], bootstrap))
             return true;
     struct ox_compacted_list compacted = {0};
     bool foreign = ox_record_compacted(r, &compacted) != OX_OK;
@@ -233,11 +246,9 @@ bool ox_record_is_foreign(const struct ox_record *r, const char *bootstrap)
 
 bool ox_record_is_offloaded(const struct ox_record *r)
 {
-    for (size_t i = 0; i < r->info->n_ledger_info; i++) {
-        const Mldata__OffloadContext *offload = r->info->ledger_info[i]->offload_context;
-        if (offload && (offload->complete || offload->bookkeeper_deleted || offload->n_offload_segment > 0))
+    for (size_t i = 0; i < r->info->n_ledger_info; i++)
+        if (record_is_offloaded(r->info->ledger_info[i]))
             return true;
-    }
     return false;
 }
 

@@ -35,6 +35,8 @@ struct ox_record_ledger {
     const char *copies; // OX_STAMP_COPIES as it stands there (ox_copies_parse); NULL: none. Borrowed likewise
     const char *digest; // NULL: none. Borrowed likewise
     bool truncated;     // OX_STAMP_TRUNCATED
+    bool offloaded;     // Pulsar has copied it to tiered storage
+    bool tiered;        // Pulsar has also deleted it from its bookies, so it is in no place
 };
 
 // A new record without ledgers.

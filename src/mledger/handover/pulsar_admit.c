@@ -19,7 +19,7 @@ struct admit {
     struct ox_ml_admit *result;
     const char *log;
     char *path;
-    bool snapshots; // it is a snapshot topic, and this broker is a guest
+    bool snapshots; // it is a snapshot topic, and passes if its namespace has no transaction state
     struct ml_transactions *transactions;
     struct ox_op load;
     struct ox_meta_get get, source;
@@ -50,7 +50,7 @@ static ox_step admit_start(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
     const char *local = strrchr(a->log, '/') + 1;
-    a->snapshots = ox_ml_is_snapshots(local) && ox_ml_is_guest(a->factory);
+    a->snapshots = ox_ml_is_snapshots(local) && (ox_ml_is_guest(a->factory) || a->result->deleting);
     if (ml_transactions_own(local) && !a->snapshots)
         return admit_refuse(a, TRANSACTION_STATE);
     ox_seq_bind(s, &a->get.op, "mledger.admit.node");
@@ -82,8 +82,10 @@ static ox_step admit_record_read(struct ox_seq *s)
 {
     struct admit *a = admit_of(s);
     struct ox_pos end;
+    if (s->err == OX_E_NOT_FOUND && a->snapshots && !a->result->deleting)
+        return admit_refuse(a, TRANSACTION_STATE);
     if (s->err != OX_OK)
-        return a->snapshots && s->err == OX_E_NOT_FOUND ? admit_refuse(a, TRANSACTION_STATE) : OX_FINISH(s, s->err);
+        return OX_FINISH(s, s->err);
     a->record = ox_record_new();
     if (ox_record_decode(a->record, a->get.value) != OX_OK)
         return OX_GOTO(s, admit_transactions);
@@ -137,7 +139,7 @@ static ox_step admit_transactions_loaded(struct ox_seq *s)
 // A guest serves a snapshot topic that is still empty, provided that the compaction cursor will keep what Pulsar adds.
 static const char *admit_cursors_refusal(const struct admit *a)
 {
-    bool compacted = false;
+    bool compacted = a->result->deleting;
     for (size_t i = 0; i < a->cursors.count; i++)
         compacted |= strcmp(a->cursors.names[i], ML_COMPACTION_CURSOR) == 0;
     if (a->snapshots && (!compacted || !ml_transactions_empty(a->transactions)))

@@ -13,7 +13,6 @@ struct unguard {
     struct ox_op *op;
     const char *log;
     struct ml_claim claim;
-    struct ox_ml_admit admit;
     struct ox_meta_children cursors;
     size_t at;  // the next cursor; at cursors.count, the log's own node
     char *path; // of the node being written
@@ -22,7 +21,6 @@ struct unguard {
 };
 
 static ox_step unguard_claimed(struct ox_seq *s);
-static ox_step unguard_admitted(struct ox_seq *s);
 static ox_step unguard_next(struct ox_seq *s);
 
 static struct unguard *unguard_of(struct ox_seq *s)
@@ -71,16 +69,6 @@ static ox_step unguard_start(struct ox_seq *s)
 static ox_step unguard_claimed(struct ox_seq *s)
 {
     struct unguard *u = unguard_of(s);
-    ox_seq_bind(s, &u->admit.op, "mledger.unguard.admit");
-    ox_ml_admit(u->factory, &u->admit, u->log);
-    return OX_WAIT(s, unguard_admitted);
-}
-
-static ox_step unguard_admitted(struct ox_seq *s)
-{
-    struct unguard *u = unguard_of(s);
-    if (s->err != OX_OK)
-        return OX_FINISH(s, u->admit.refusal ? OX_OK : s->err);
     u->path = ox_asprintf("/managed-ledgers/%s", u->log);
     ox_seq_bind(s, &u->cursors.op, "mledger.unguard.cursors");
     ox_meta_children(u->factory->meta, &u->cursors, u->path);

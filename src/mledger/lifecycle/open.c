@@ -23,29 +23,53 @@ static void opening_done(struct ox_seq *s, enum ox_err err)
     struct ox_ml_open *op = o->op;
     op->ml = err == OX_OK ? o->ml : NULL;
     struct ox_mledger *opened = op->ml;
+    ox_free(o->name);
     ox_free(o);
     ox_op_finish(&op->op, err);
     if (opened)
         ml_trim_soon(opened);
 }
 
+static struct ox_mledger *opening_find_holder(const struct ox_ml_factory *f, const char *name)
+{
+    return CONTAINER_OR_NULL(ox_map_find_str(&f->open, name), struct ox_mledger, by_name);
+}
+
+static void opening_add_log(struct ml_opening *o)
+{
+    o->ml = ml_new(o->factory, o->name, &opening_cursor_ops);
+    o->ml->unread = o->op->unread;
+    o->ml->sealing = o->op->sealing;
+    o->ml->trim_holds = o->op->unread || o->op->sealing;
+}
+
+static ox_step opening_await_seal(struct ox_seq *s)
+{
+    struct ml_opening *o = opening_of(s);
+    const struct ox_mledger *holder = opening_find_holder(o->factory, o->name);
+    if (holder && holder->sealing)
+        return OX_PARK(s, &ml_impl(holder)->poked, OX_FOREVER, opening_await_seal);
+    if (holder || !ox_ml_owns(o->factory, o->name))
+        return OX_FINISH(s, holder ? OX_E_BUSY : OX_E_NOT_OWNER);
+    opening_add_log(o);
+    return OX_GOTO(s, opening_start);
+}
+
 void ox_mledger_open(struct ox_ml_factory *f, struct ox_ml_open *op, const char *name, bool create)
 {
+    const struct ox_mledger *holder = opening_find_holder(f, name);
     ox_op_begin(&op->op);
     op->ml = NULL;
     op->refusal = NULL;
-    if (ox_map_find_str(&f->open, name)) {
+    if (holder && (!holder->sealing || op->sealing)) {
         ox_op_finish(&op->op, OX_E_BUSY);
         return;
     }
     struct ml_opening *o = ox_malloc(sizeof *o);
-    o->op = op;
-    o->create = create;
-    o->dropped.id = -1;
-    o->ml = ml_new(f, name, &opening_cursor_ops);
-    o->ml->unread = op->unread;
-    o->ml->trim_holds = op->unread;
-    ox_seq_start(&o->seq, f->loop, "mledger.open", opening_start, opening_done);
+    *o = (struct ml_opening){.op = op, .factory = f, .name = ox_strdup(name), .create = create, .dropped = OX_NOWHERE};
+    if (!holder)
+        opening_add_log(o);
+    ox_seq_start(&o->seq, f->loop, "mledger.open", holder ? opening_await_seal : opening_start, opening_done);
 }
 
 // Nobody works on the nodes of this log any more; whoever wants to from now on finds it being opened.
@@ -92,10 +116,17 @@ static ox_step opening_undo(struct ox_seq *s)
 
 // ---- the fresh ledger ------------------------------------------------------------------------------------------------
 
+// Pulsar looks for a log's last ledger only on the bookies, and drops it if it is not there, even if the log is
+// terminated. So an offloaded ledger must never become the last.
+static bool opening_shields_offloaded(const struct ox_mledger *ml)
+{
+    return ml->sealing && ox_record_is_offloaded(ml_impl(ml)->record);
+}
+
 ox_step opening_extend(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
-    if (o->ml->terminated || o->ml->unread)
+    if ((o->ml->terminated || o->ml->unread) && !opening_shields_offloaded(o->ml))
         return OX_GOTO(s, opening_record);
     ox_seq_bind(s, &o->making.op, "mledger.open.create");
     int64_t above = OX_MAX(OX_MAX(ml_list_max(o->ml), ox_gaps_newest(&o->ml->lost)), o->dropped.id);
@@ -118,7 +149,7 @@ static ox_step opening_made(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
     struct mledger_impl *impl = ml_impl(o->ml);
-    if (s->err == OX_E_NO_SPACE && o->ml->ledger_count > 0)
+    if (s->err == OX_E_NO_SPACE && o->ml->ledger_count > 0 && !opening_shields_offloaded(o->ml))
         return OX_GOTO(s, opening_full);
     if (s->err != OX_OK)
         return opening_fail(s, s->err);
@@ -214,7 +245,10 @@ static ox_step opening_cursors(struct ox_seq *s)
     struct ml_opening *o = opening_of(s);
     opening_find_end(o->ml);
     ox_seq_bind(s, &o->step, "mledger.open.cursors");
-    ox_cursors_recover(o->ml, &o->step);
+    if (o->ml->unread && o->ml->sealing)
+        ox_op_complete(&o->step, OX_OK);
+    else
+        ox_cursors_recover(o->ml, &o->step);
     return OX_WAIT(s, opening_ready);
 }
 

@@ -10,7 +10,9 @@
 struct ml_opening {
     struct ox_seq seq;
     struct ox_ml_open *op;
-    struct ox_mledger *ml;
+    struct ox_ml_factory *factory;
+    char *name;
+    struct ox_mledger *ml; // NULL while it waits for a log of that name that is being sealed
     bool create;
     struct ml_claim claim;          // waited for, if somebody works on the log's nodes
     enum ox_err failed;             // why the log is taken down again

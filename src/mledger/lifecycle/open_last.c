@@ -11,7 +11,7 @@ ox_step opening_recover(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
     struct ox_mledger *ml = o->ml;
-    if (ml->ledger_count == 0 || ml->unread)
+    if (ml->ledger_count == 0 || (ml->unread && !ml->sealing))
         return OX_GOTO(s, opening_extend);
     o->last = ml->ledgers[ml->ledger_count - 1];
     bool followed = ox_gaps_newest(&ml->lost) > o->last->where.id; // by a ledger that was given up

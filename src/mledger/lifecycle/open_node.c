@@ -64,6 +64,10 @@ static ox_step opening_node_written(struct ox_seq *s);
 static ox_step opening_admitted(struct ox_seq *s)
 {
     struct ml_opening *o = opening_of(s);
+    if (o->admit.refusal && o->ml->sealing) {
+        o->ml->unread = true;
+        return OX_GOTO(s, opening_node);
+    }
     o->op->refusal = o->admit.refusal;
     if (o->admit.has_node)
         return OX_GOTO(s, opening_node_read);
@@ -75,6 +79,7 @@ static ox_step opening_admit(struct ox_seq *s)
     struct ml_opening *o = opening_of(s);
     ox_seq_bind(s, &o->admit.op, "mledger.open.admit");
     o->admit.node = &o->get;
+    o->admit.deleting = o->ml->unread;
     ox_ml_admit(opening_factory(o), &o->admit, o->ml->name);
     return OX_WAIT(s, opening_admitted);
 }
@@ -153,7 +158,7 @@ static enum ox_err opening_take_node(struct ml_opening *o)
 {
     struct ox_mledger *ml = o->ml;
     struct ox_record *record = ml_impl(ml)->record;
-    if (o->op->owned_only && !ox_ml_owns(ml->factory, ml->name))
+    if (ml->sealing && !ox_ml_owns(ml->factory, ml->name))
         return OX_E_BUSY;
     ml->node_version = o->get.stat.version;
     enum ox_err err = ox_record_decode(record, o->get.value);

@@ -154,6 +154,7 @@ void ml_free(struct ox_mledger *ml)
     while (ml->ledger_count)
         ml_list_remove(ml, ml->ledgers[ml->ledger_count - 1]);
     ox_map_remove(&ml->factory->open, &ml->by_name);
+    ml_poke(ml);
     ml_impl_free(ml_impl(ml));
     ox_kv_fini(&ml->properties);
     ox_gaps_fini(&ml->lost);

@@ -6,7 +6,6 @@
 #include "mledger/gc/offline.h"
 #include "mledger/nodes/named.h"
 #include "mledger/places.h"
-#include "mledger/pulsar.h"
 
 #define MOVE_TRIES 3 // beginnings anew, when the node names another ledger than it did
 
@@ -17,7 +16,6 @@ struct cursor_move {
     char *path; // of the cursor's node
     struct ox_kv owner;
     struct ml_claim claim;
-    struct ox_ml_admit admit;
     struct ox_op follow; // of an open log's cursor
     struct ox_meta_get get;
     struct ox_buf node;      // as read
@@ -95,7 +93,6 @@ void ox_ml_cursor_move(struct ox_ml_factory *f, struct ox_ml_cursor_move *m)
 {
     ox_op_begin(&m->op);
     m->already = false;
-    m->refusal = NULL;
     m->private_ = NULL;
     ox_list_push_back(&f->follow->moves, &m->op.link);
     move_begin_some(f);
@@ -150,26 +147,12 @@ static ox_step move_followed(struct ox_seq *s)
     return OX_FINISH(s, s->err == OX_E_CLOSED ? OX_E_BUSY : s->err);
 }
 
-static ox_step move_admitted(struct ox_seq *s)
-{
-    move_of(s)->m->refusal = move_of(s)->admit.refusal;
-    return s->err == OX_OK ? OX_GOTO(s, move_read) : OX_FINISH(s, s->err);
-}
-
-static ox_step move_admit(struct ox_seq *s)
-{
-    struct cursor_move *v = move_of(s);
-    ox_seq_bind(s, &v->admit.op, "cursor.move.admit");
-    ox_ml_admit(v->factory, &v->admit, v->m->log);
-    return OX_WAIT(s, move_admitted);
-}
-
 static ox_step move_claimed(struct ox_seq *s)
 {
     struct cursor_move *v = move_of(s);
     struct ox_mledger *ml = NULL;
     switch (ml_presence(v->factory, v->m->log, &ml)) {
-    case ML_AWAY: return OX_GOTO(s, move_admit);
+    case ML_AWAY: return OX_GOTO(s, move_read);
     case ML_HERE: return move_by_owner(s, ml);
     case ML_BETWEEN: break;
     }

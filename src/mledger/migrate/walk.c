@@ -123,6 +123,8 @@ static void walk_step_done(struct ox_seq *s)
     w->count = k->count;
     const char *observer = w->log ? ox_record_find_property(k->record, OX_PROPERTY_OBSERVER) : NULL;
     w->observed = observer && observer[0] == OX_OBSERVER_RETAINS;
+    size_t ledgers = w->log ? ox_record_count(k->record) : 0;
+    w->ends_offloaded = ledgers > 0 && ox_record_get(k->record, ledgers - 1).offloaded;
     w->loaded = w->log && ml_presence(k->factory, w->log, &ml) == ML_HERE;
 }
 
@@ -276,6 +278,8 @@ static void walk_take_ledger(struct walk *k)
 {
     struct ox_record_ledger l = ox_record_get(k->record, k->ledger++);
     struct ox_ml_found *found = &k->found[k->count];
+    if (l.tiered)
+        return;
     *found = (struct ox_ml_found){
         .kind = OX_ML_KIND_DATA, .entries = l.entries, .bytes = l.bytes, .open = l.entries == 0, .digest = l.digest};
     if (found->open)

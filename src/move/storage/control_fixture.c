@@ -29,7 +29,9 @@ static void cluster_log_write(void *ctx, const char *line, unsigned len)
     struct cluster *c = ctx;
     if (getenv("OX_LOG"))
         fwrite(line, 1, len, stderr);
+    size_t before = c->lines.len;
     ox_str_add(&c->lines, line, len);
+    c->released |= strstr(c->lines.data + before, " storage.unregistered ") != NULL;
 }
 
 static uint64_t cluster_log_time(void *ctx)
@@ -252,10 +254,44 @@ void cluster_init(struct cluster *c)
     assert_int_equal(broker_start(c, 0), OX_OK);
 }
 
+enum ox_err broker_load(struct broker *b, const char *log)
+{
+    struct ox_ml_open open = {0};
+    broker_op(b, &open.op);
+    ox_mledger_open(&b->factory, &open, log, false);
+    enum ox_err err = broker_wait(b, &open.op);
+    if (err == OX_OK)
+        broker_log_close(b, open.ml);
+    return err;
+}
+
+// A new process has nothing cached from the unregistered place.
+static void cluster_load_all(struct cluster *c)
+{
+    struct broker *b = &c->brokers[0];
+    struct ox_ml_walk walk = {0};
+    for (int i = 0; i < CLUSTER_BROKERS; i++)
+        broker_stop(c, i);
+    b->peers = NULL;
+    broker_restart(c, 0);
+    ox_ml_walk_begin(&b->factory, &walk, false);
+    do {
+        broker_op(b, &walk.op);
+        ox_ml_walk_next(&walk);
+        assert_int_equal(broker_wait(b, &walk.op), OX_OK);
+        enum ox_err err = walk.log ? broker_load(b, walk.log) : OX_OK;
+        if (err != OX_OK && err != OX_E_UNSUPPORTED)
+            fail_msg("%s does not load after the release: %s", walk.log, ox_err_name(err));
+    } while (walk.log);
+    ox_ml_walk_end(&walk);
+}
+
 void cluster_fini(struct cluster *c)
 {
     c->on_meta = NULL;
     c->on_place = NULL;
+    if (c->released)
+        cluster_load_all(c);
     for (int i = 0; i < CLUSTER_BROKERS; i++) {
         broker_stop(c, i);
         ox_str_fini(&c->brokers[i].trouble);

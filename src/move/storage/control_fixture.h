@@ -61,12 +61,14 @@ struct cluster {
     const struct broker *calling; // for hooks: whose call it is
     int hook_count;               // for hooks
     struct ox_str lines;          // what was logged as warning or error since cluster_forget
+    bool released;                // a place has been unregistered
 };
 
 // A world with broker 0 running, alone in the store "sim:a".
 void cluster_init(struct cluster *c);
 // The same without any broker running.
 void cluster_make(struct cluster *c, uint64_t seed);
+// If a place has been unregistered, it first restarts the brokers and requires that every log loads or is refused.
 void cluster_fini(struct cluster *c);
 // Starts a broker; its outcome. The sentence for the user is in b->trouble.
 enum ox_err broker_start(struct cluster *c, int i);
@@ -104,6 +106,8 @@ void cluster_sleep(struct cluster *c, uint64_t ns);
 struct ox_mledger *broker_log(struct broker *b, const char *name);
 void broker_append(struct broker *b, struct ox_mledger *ml, const char *text);
 char *broker_read(struct broker *b, struct ox_mledger *ml);
+// Opens a log that exists and closes it again; the outcome of the opening.
+enum ox_err broker_load(struct broker *b, const char *log);
 void broker_log_close(struct broker *b, struct ox_mledger *ml);
 
 #endif

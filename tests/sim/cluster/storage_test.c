@@ -1,4 +1,5 @@
 // storage_test.c - a storage switch over REST, under traffic, while owners and leaders change.
+#include <stdio.h>
 #include <string.h>
 
 #include "mledger/mledger.h"
@@ -42,6 +43,24 @@ static void release(struct scenario *s)
     assert_true(scenario_ask(s, "GET", "schemas/" RIG_NS "/idle/schema", NULL, "STRING"));
 }
 
+static void restart_all(struct scenario *s)
+{
+    rig_stop_all(s->rig);
+    rig_start_all(s->rig);
+    scenario_settle(s);
+}
+
+// New processes have nothing cached from the released cluster. The oracle reads the busy topics.
+static void end_without_it(struct scenario *s)
+{
+    ox_sim_cluster_set_down(s->rig->bookies[0], true);
+    restart_all(s);
+    assert_true(scenario_ask(s, "GET", "persistent/" RIG_NS "/idle/stats", NULL, ""));
+    assert_true(scenario_ask(s, "GET", "schemas/" RIG_NS "/idle/schema", NULL, "STRING"));
+    assert_true(scenario_ask(s, "GET", "bookie-clusters/verify/two", NULL, "\"badCount\":0"));
+    scenario_end(s);
+}
+
 static void test_clients_of_another_broker_notice_nothing(void **state)
 {
     (void)state;
@@ -54,7 +73,7 @@ static void test_clients_of_another_broker_notice_nothing(void **state)
     order(s, "bookie-clusters/move-data");
     release(s);
     assert_int_equal(s->traffic->reattachments, 0);
-    scenario_end(s);
+    end_without_it(s);
 }
 
 // fault: E12 E19
@@ -75,7 +94,7 @@ static void test_switch_races_with_transfers(void **state)
     }
     scenario_expect(s, OX_OK, NULL);
     release(s);
-    scenario_end(s);
+    end_without_it(s);
 }
 
 // fault: A1 A8
@@ -91,7 +110,7 @@ static void test_the_next_leader_resumes_each_stage(void **state)
         order(s, "bookie-clusters/move-data");
         release(s);
         assert_false(ox_sim_node_alive(s->leader->node));
-        scenario_end(s);
+        end_without_it(s);
     }
 }
 
@@ -108,7 +127,7 @@ static void test_an_owner_that_freezes_in_its_rollover_is_replaced(void **state)
     rig_freeze(s->source, false);
     scenario_settle(s);
     release(s);
-    scenario_end(s);
+    end_without_it(s);
 }
 
 // fault: G2
@@ -123,7 +142,7 @@ static void test_all_brokers_restart_in_the_switch(void **state)
     rig_run(s->rig, 2 * RIG_SESSION_NS);
     rig_start_all(s->rig);
     release(s);
-    scenario_end(s);
+    end_without_it(s);
 }
 
 static void test_a_topic_that_no_broker_can_own_moves_too(void **state)
@@ -140,7 +159,7 @@ static void test_a_topic_that_no_broker_can_own_moves_too(void **state)
     order(s, "bookie-clusters/switch");
     order(s, "bookie-clusters/move-data");
     release(s);
-    scenario_end(s);
+    end_without_it(s);
 }
 
 static void test_a_v1_namespace_is_served_and_moves_too(void **state)
@@ -172,7 +191,59 @@ static void test_a_v1_namespace_is_served_and_moves_too(void **state)
     for (size_t i = 0; i < ml->ledger_count; i++)
         assert_int_equal(ml->ledgers[i]->where.place, 1);
     ox_topic_name_fini(&name);
-    scenario_end(s);
+    end_without_it(s);
+}
+
+// Each topic of the namespace "idle" is sealed by the move, which needs the namespace's policies for the next ledger.
+static struct scenario *begin_with_idle_namespace(void)
+{
+    struct scenario *s = begin();
+    assert_true(scenario_ask(s, "PUT", "namespaces/public/idle", "{\"bundles\":{\"numBundles\":1}}", ""));
+    for (const char *name = "ABCD"; *name; name++) {
+        char path[64];
+        snprintf(path, sizeof path, "persistent/public/idle/%c", *name);
+        assert_true(scenario_ask(s, "PUT", path, NULL, ""));
+    }
+    assert_true(scenario_ask(s, "POST", "persistent/public/idle/A/maxProducers", "7", ""));
+    rig_set(s->rig, "topicPreloadDelaySeconds", "-1");
+    return s;
+}
+
+static int64_t count_load_failures(const struct scenario *s)
+{
+    int64_t failures = 0;
+    for (size_t i = 0; i < s->rig->count; i++)
+        failures += rig_serving(&s->rig->brokers[i])->shard.topic_load_failures.value;
+    return failures;
+}
+
+static void test_a_move_does_not_collide_with_the_load_of_the_policies(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_idle_namespace();
+    restart_all(s);
+    order(s, "bookie-clusters/switch");
+    await_done(s);
+    int64_t before = count_load_failures(s);
+    order(s, "bookie-clusters/move-data");
+    release(s);
+    assert_int_equal(count_load_failures(s), before);
+    end_without_it(s);
+}
+
+static void test_a_namespace_whose_policy_log_is_refused_moves_too(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_with_idle_namespace();
+    rig_stop_all(s->rig);
+    rig_put(s->rig, "/managed-ledgers/public/idle/persistent/__change_events/pulsar.repl.far",
+            "\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"); // no cursor ledger
+    restart_all(s);
+    assert_false(scenario_ask(s, "GET", "persistent/public/idle/A/stats", NULL, ""));
+    order(s, "bookie-clusters/switch");
+    order(s, "bookie-clusters/move-data");
+    release(s);
+    end_without_it(s);
 }
 
 // fault: D8
@@ -186,7 +257,7 @@ static void test_data_moves_out_of_a_read_only_cluster(void **state)
         ox_sim_bookie_start(&s->rig->bookies[0]->bookies[i], true);
     order(s, "bookie-clusters/move-data");
     release(s);
-    scenario_end(s);
+    end_without_it(s);
 }
 
 static void delay_directive(struct rig_broker *b, bool write, const char *path, struct ox_meta_fault *fault)
@@ -255,6 +326,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_all_brokers_restart_in_the_switch),
         cmocka_unit_test(test_a_topic_that_no_broker_can_own_moves_too),
         cmocka_unit_test(test_a_v1_namespace_is_served_and_moves_too),
+        cmocka_unit_test(test_a_move_does_not_collide_with_the_load_of_the_policies),
+        cmocka_unit_test(test_a_namespace_whose_policy_log_is_refused_moves_too),
         cmocka_unit_test(test_data_moves_out_of_a_read_only_cluster),
         cmocka_unit_test(test_a_switch_to_an_embedded_store_fails_if_a_broker_joins_after_its_precheck),
         cmocka_unit_test(test_a_broker_cannot_join_if_such_a_switch_overtakes_its_start),

@@ -301,9 +301,14 @@ static bool run_waits_for(const struct data_run *r, uint32_t place)
     return place == r->target;
 }
 
-static void run_job_failed(struct data_run *r, const struct data_job *j)
+static void run_job_failed(struct data_run *r, struct data_job *j)
 {
     bool at_target = j->outcome == DATA_BLOCKED;
+    if (j->err == OX_E_IDENTITY_MISMATCH && !j->fetch.at_target)
+        ox_str_addf(&j->why,
+                    "; if this is a shadow topic, check that `give-up %s` lists only its ledgers, then repeat that "
+                    "with --accept-loss",
+                    ox_router_name(r->st->p.router, j->ledger.primary.place));
     data_count_error(r->d, j->err);
     uint32_t tries = at_target && run_waits_for(r, j->to) ? 0 : j->outcome == DATA_REFUSED ? DATA_TRIES : 1;
     run_fail(r, j->log, j->ledger.primary.id, j->bad_entry, at_target ? j->to : j->ledger.primary.place,
@@ -311,7 +316,7 @@ static void run_job_failed(struct data_run *r, const struct data_job *j)
 }
 
 // Its place does not know the ledger. If the next pass still finds it on record, that is a loss.
-static void run_job_lost(struct data_run *r, const struct data_job *j)
+static void run_job_lost(struct data_run *r, struct data_job *j)
 {
     struct run_failed *f = run_failed_get(r, j->log, j->ledger.primary.id);
     if (f && f->tries++ == 0)

@@ -5,7 +5,6 @@
 #include "base/encoding/digest.h"
 #include "base/limits.h"
 #include "mledger/mledger.h"
-#include "mledger/pulsar.h"
 #include "move/storage/copy/throttle.h"
 #include "move/storage/registry/registry_int.h"
 

@@ -1,8 +1,6 @@
 // data_job.c - one ledger of the data stage: fetched into its target, then made primary by one compare-and-set.
 #include "move/storage/copy/data_job.h"
 
-static ox_step job_begin(struct ox_seq *q);
-static ox_step job_admitted(struct ox_seq *q);
 static ox_step job_copy(struct ox_seq *q);
 static ox_step job_copied(struct ox_seq *q);
 static ox_step job_relocate(struct ox_seq *q);
@@ -21,7 +19,7 @@ void data_job_start(struct data_job *j, struct storage_data *d)
 {
     j->fetch.st = d->st;
     j->bad_entry = -1;
-    ox_seq_start_op(&j->seq, d->st->p.loop, &j->op, "storage.job", job_begin, NULL);
+    ox_seq_start_op(&j->seq, d->st->p.loop, &j->op, "storage.job", j->seal ? job_seal : job_copy, NULL);
 }
 
 void data_job_free(struct data_job *j)
@@ -44,26 +42,6 @@ static ox_step job_over(struct data_job *j, enum data_outcome outcome, enum ox_e
     j->outcome = data_run_goes_on(j->run) || outcome == DATA_MOVED || outcome == DATA_GONE ? outcome : DATA_CANCELED;
     j->err = err;
     return OX_FINISH(&j->seq, OX_OK);
-}
-
-static ox_step job_begin(struct ox_seq *q)
-{
-    struct data_job *j = job_of(q);
-    ox_seq_bind(q, &j->admit.op, "storage.job.admit");
-    ox_ml_admit(job_storage(j)->factory, &j->admit, j->log);
-    return OX_WAIT(q, job_admitted);
-}
-
-static ox_step job_admitted(struct ox_seq *q)
-{
-    struct data_job *j = job_of(q);
-    if (q->err == OX_E_DISCONNECTED || q->err == OX_E_SESSION_EXPIRED)
-        return job_over(j, DATA_LATER, q->err);
-    if (q->err != OX_OK) {
-        ox_str_adds(&j->why, j->admit.refusal ? j->admit.refusal : ox_err_text(q->err));
-        return job_over(j, j->admit.refusal ? DATA_REFUSED : DATA_FAILED, q->err);
-    }
-    return j->seal ? OX_GOTO(q, job_seal) : OX_GOTO(q, job_copy);
 }
 
 // ---- the copy
@@ -188,7 +166,8 @@ static ox_step job_seal(struct ox_seq *q)
 static ox_step job_sealed(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    if (q->err == OX_OK || q->err == OX_E_BUSY || q->err == OX_E_FENCED)
+    bool outage = q->err == OX_E_DISCONNECTED || q->err == OX_E_SESSION_EXPIRED;
+    if (q->err == OX_OK || q->err == OX_E_BUSY || q->err == OX_E_FENCED || outage)
         return job_over(j, DATA_LATER, q->err);
     if (q->err == OX_E_NOT_FOUND)
         return job_over(j, DATA_GONE, OX_OK);

@@ -15,20 +15,19 @@ enum data_outcome {
     DATA_CANCELED, // the run is ending
 };
 struct data_job {
-    struct ox_op op;           // always OK: see outcome
-    struct data_run *run;      // in
-    char *log;                 // in, owned
-    struct data_ledger ledger; // in, owned
-    bool seal;                 // in: the log's open ledgers are to be sealed, nothing else
-    uint32_t to;               // in: place
-    int64_t physical;          // in: as data_copy
-    enum data_outcome outcome; // result
-    enum ox_err err;           // result
-    int64_t bad_entry;         // result
-    struct ox_str why;         // result
-    struct ox_seq seq;         // private
-    struct data_fetch fetch;   // result
-    struct ox_ml_admit admit;
+    struct ox_op op;              // always OK: see outcome
+    struct data_run *run;         // in
+    char *log;                    // in, owned
+    struct data_ledger ledger;    // in, owned
+    bool seal;                    // in: the log's open ledgers are to be sealed, nothing else
+    uint32_t to;                  // in: place
+    int64_t physical;             // in: as data_copy
+    enum data_outcome outcome;    // result
+    enum ox_err err;              // result
+    int64_t bad_entry;            // result
+    struct ox_str why;            // result
+    struct ox_seq seq;            // private
+    struct data_fetch fetch;      // result
     struct ox_storage_call owner; // private: a request to the log's owner
     struct ox_ledger_delete del;  // private
     int tries;                    // private

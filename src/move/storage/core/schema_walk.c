@@ -123,6 +123,7 @@ static ox_step walk_log_read(struct ox_seq *s)
     w->found = logs->found;
     w->count = logs->count;
     w->loaded = logs->loaded;
+    w->ends_offloaded = logs->ends_offloaded;
     w->log_err = logs->log_err;
     w->cursor = logs->cursor;
     return OX_FINISH(s, s->err);

@@ -49,6 +49,8 @@ struct hand_back_log {
     struct ox_seq seq;
     struct hand_back *hand_back;
     char *log;
+    bool ends_offloaded;
+    struct ox_storage_call seal;
     struct ox_op op;
     int tries;
 };
@@ -164,9 +166,22 @@ static ox_step hand_back_log_tried(struct ox_seq *s)
     return OX_SLEEP(s, HAND_BACK_PAUSE_NS, hand_back_log_try);
 }
 
+static ox_step hand_back_log_sealed(struct ox_seq *s)
+{
+    struct hand_back_log *l = CONTAINER_OF(s, struct hand_back_log, seq);
+    l->ends_offloaded = s->err != OX_OK;
+    return l->ends_offloaded ? OX_GOTO(s, hand_back_log_tried) : OX_GOTO(s, hand_back_log_try);
+}
+
+// A log ends with an offloaded ledger if the later ones were given up. Sealing it adds a fresh one.
 static ox_step hand_back_log_try(struct ox_seq *s)
 {
     struct hand_back_log *l = CONTAINER_OF(s, struct hand_back_log, seq);
+    if (l->ends_offloaded) {
+        ox_seq_bind(s, &l->seal.op, "storage.hand_back.seal");
+        storage_ask_owner(l->hand_back->st, &l->seal, "seal-ledger", json_pack("{s:s}", "topic", l->log));
+        return OX_WAIT(s, hand_back_log_sealed);
+    }
     ox_seq_bind(s, &l->op, "storage.hand_back.log");
     if (storage_schema_id(l->log))
         schema_unguard(l->hand_back->st, &l->op, l->log);
@@ -182,6 +197,7 @@ static void hand_back_log_done(struct ox_seq *s, enum ox_err err)
     if (err != OX_OK && h->walk.err == OX_OK)
         ox_str_addf(&h->call->why, "%s: ", l->log);
     data_walk_job_end(&h->walk, err);
+    ox_storage_call_fini(&l->seal);
     ox_free(l->log);
     ox_free(l);
 }
@@ -195,7 +211,7 @@ static void hand_back_log_start(void *ctx, const struct ox_ml_walk *w)
     h->last_log = ox_strdup(w->log);
     h->topics += !storage_schema_id(w->log);
     struct hand_back_log *l = ox_malloc(sizeof *l);
-    *l = (struct hand_back_log){.hand_back = h, .log = ox_strdup(w->log)};
+    *l = (struct hand_back_log){.hand_back = h, .log = ox_strdup(w->log), .ends_offloaded = w->ends_offloaded};
     data_walk_job_begin(&h->walk);
     ox_seq_start(&l->seq, h->st->p.loop, "storage.hand_back.log", hand_back_log_try, hand_back_log_done);
 }

@@ -221,10 +221,11 @@ static ox_step leave_deletes(struct ox_seq *s)
     if (l->ledgers + l->cursors + l->copies > 0)
         return leave_refuse(s, OX_E_CONFLICT,
                             "%s holds %llu ledgers, %llu cursor ledgers and %llu copies, for example of %s: move the "
-                            "data away (move-data) and let cleanup delete the copies; if it is gone for good, use "
-                            "--accept-loss",
+                            "data away (move-data) and let cleanup delete the copies; %s",
                             l->name, (unsigned long long)l->ledgers, (unsigned long long)l->cursors,
-                            (unsigned long long)l->copies, l->example);
+                            (unsigned long long)l->copies, l->example,
+                            l->search.how.accept_loss ? "what can still be read is never given up"
+                                                      : "if it is gone for good, use --accept-loss");
     if (l->poll.op.err != OX_OK)
         return leave_refuse(s, OX_E_CONFLICT, "%s", l->poll.why);
     l->count = (struct ox_ml_deletes_count){.place = l->name};

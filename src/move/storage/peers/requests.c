@@ -42,9 +42,7 @@ static void serve_done(struct ox_op *op)
 static void serve_cursor_moved(struct ox_op *op)
 {
     struct serve *s = CONTAINER_OF(op, struct serve, cursor.op);
-    if (s->cursor.refusal)
-        ox_str_adds(&s->call->why, s->cursor.refusal);
-    else if (op->err != OX_OK)
+    if (op->err != OX_OK)
         ox_str_addf(&s->call->why, "cursor %s of %s (cursor ledger %lld expected) was not moved: %s", s->cursor.cursor,
                     s->log, (long long)s->cursor.expected, ox_err_text(op->err));
     serve_finish(s, op->err);
@@ -159,7 +157,7 @@ static void serve_seal_opened(struct ox_op *op)
 // Opening a log seals its last ledger and creates the next one in the log's target.
 static enum ox_err serve_seal_ledger(struct serve *s)
 {
-    s->open.owned_only = true;
+    s->open.sealing = true;
     ox_op_init(&s->open.op, s->st->p.loop, serve_seal_opened, "storage.seal");
     ox_mledger_open(s->st->factory, &s->open, s->log, false);
     return OX_OK;
