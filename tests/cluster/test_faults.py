@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.exceptions import NoNodeError
+from aftermath import restart_without
 from moving import OVER, Operator
 from ports import HOST, free_port
 from rest import JSON, request
@@ -194,3 +195,4 @@ def test_switch_survives(scenario, zookeeper, chroot, fault, point):
 
     options = "--topics", str(TOPICS), "--ack", "holes", "--after", "1", "--drain", str(DEADLINE)
     Runner(broker)(*options, seconds=3 * DEADLINE, rate=100, during=during)
+    restart_without("default", broker)

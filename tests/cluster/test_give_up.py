@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka import Producer, TopicPartition
 from records import DEADLINE, assigned, client_config, create, read, write
 from test_placement import post, set_rack
+from aftermath import restart_without
 from test_switch import clusters, lines, move, register, settings
 from waiting import wait_for
 
@@ -94,4 +95,5 @@ def test_a_cluster_that_dies_after_the_move_is_unregistered(
     clusters(broker, "safe-to-release", "default")
     clusters(broker, "unregister", "default")
     wait_for(lambda: broker.rest("GET", "brokers/health").status == 200, "health", DEADLINE)
-    assert broker.restart().ctl("consume", "t", direct=True).stdout == lines(range(50))
+    restart_without("default", broker)
+    assert broker.ctl("consume", "t", direct=True).stdout == lines(range(50))

@@ -5,6 +5,7 @@ import subprocess
 
 import pulsar
 import pytest
+from aftermath import load_everything
 
 
 def run(broker, *arguments, crash_point=""):
@@ -64,6 +65,7 @@ def test_recommended_storage_is_the_active_bookie_cluster(zookeeper, chroot, new
     settings = run(broker, "--copy-metadata-to", f"zk:{zookeeper.address}{chroot}").stdout.splitlines()[1:]
     assert f"bookkeeperMetadataServiceUri={uri}" in settings
     assert send(broker.start(*settings), b"after")[1] == 2
+    load_everything(broker)
 
 
 def test_target_with_other_content_is_refused(zookeeper, chroot, new_broker):

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pulsar
 import pytest
+from aftermath import restart_without
 from binaries import BUILD
 from moving import Operator
 from oxbowd import SMALL, Broker
@@ -161,7 +162,7 @@ def test_round_trip_under_load(zookeeper, chroot, cluster_a, cluster_b, new_brok
         busy = load.advance().finish(broker)
     for name in bookies:
         clusters(broker, "unregister", name)
-    broker.restart()
+    restart_without("b", broker)
     assert_intact(broker, "idle", idle)
     assert_intact(broker, "busy", busy)
 
@@ -192,7 +193,7 @@ def test_switch_away_from_a_dead_cluster(zookeeper, chroot, cluster_a, cluster_b
     empty(broker, "default")
     clusters(broker, "unregister", "default")
     cluster_b.zookeeper.kill()
-    broker.restart()  # its configuration still names the old cluster
+    restart_without("default", broker)  # its configuration still names the old cluster
     assert_intact(broker, "idle", idle)
     assert_intact(broker, "busy", busy)
 
@@ -212,6 +213,7 @@ def test_an_interrupted_copy_keeps_its_ledger_id(cluster_a, cluster_b, new_broke
     move(broker.start(), "b")
     assert broker.events("storage.copy.redone") == []
     empty(broker, "default")
+    restart_without("default", broker)
     assert broker.ctl("consume", "large", direct=True).stdout == text
 
 
@@ -233,7 +235,7 @@ def test_a_bookie_of_each_cluster_dies_during_the_copy(zookeeper, chroot, cluste
     clusters(broker, "throttle", "--bytes", "0")
     clusters(broker, "watch")
     empty(broker, "default")
-    broker.restart()
+    restart_without("default", broker)
     assert [broker.ctl("consume", topic, direct=True).stdout == text for topic in topics] == [True] * len(topics)
 
 
@@ -310,4 +312,5 @@ def test_the_guide_works_as_written(zookeeper, chroot, cluster_a, cluster_b, new
     assert done.returncode == 0, done.stdout + done.stderr
     assert "2000" in done.stdout.splitlines()
     assert {cluster["name"] for cluster in Operator(broker).ask("GET", "")} == {"new", "disk"}
+    restart_without("default", broker)
     assert broker.ctl("consume", "orders", direct=True).stdout == lines(range(1, 2001))

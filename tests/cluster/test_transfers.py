@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 import pytest
+from aftermath import restart_without
 from proxy import Proxy
 from rawpulsar import Connection
 from rest import topic_path
@@ -154,6 +155,7 @@ def test_a_storage_switch_during_transfers(languages, brokers, cluster_b):
         assert members[0].ctl("bookie-clusters", "cleanup", "--force").returncode == 0
         release = "bookie-clusters/safe-to-release/default"
         wait_for(lambda: members[0].must("GET", release).json()["safe"], "the old cluster is empty", DEADLINE, 0.2)
+    restart_without("default", *members)
 
 
 def test_a_deduplicating_producer_without_a_receipt_loses_nothing(brokers, stalled_transfer):

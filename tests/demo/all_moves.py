@@ -12,6 +12,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "cluster", "../tools")]
+from aftermath import restart_without  # noqa: E402
 from brokers import Brokers  # noqa: E402
 from jvm import PeerError  # noqa: E402
 from mirroring import Log, until  # noqa: E402
@@ -95,6 +96,7 @@ class Demo:
 
     def verdict(self) -> bool:
         self.clients.close()
+        restart_without("default", self.first, self.second)
         stored = [(message.offset(), int(message.value())) for message in read(self.first.bootstrap, TOPIC)]
         intact, faults = stored == list(enumerate(range(self.stream.sent))), self.stream.faults()
         print("\n== The consumer's longest pause")

@@ -5,6 +5,7 @@ import shlex
 import time
 from collections.abc import Iterator, Sequence
 
+from aftermath import restart_without
 from link import Link
 from loads import VERIFIABLE, Load
 from peers import Peers
@@ -102,10 +103,11 @@ class Takeover(contextlib.ExitStack):
             self.site.guest.ctl("topics", "unload", workload.topic)
         self.load.verify(self.site.guest)
         assert all(len(guest.events("oxbowd.ready", whole=True)) == 1 for guest in self.site.guests.members)
+        restart_without("default", *self.site.guests.members)
         self.site.guests.stop()
         print("\n== The longest publish pause")
         for name, ms in self.pauses.items():
             print(f"{ms:7.0f} ms  {name}")
         sent = sum(len(workload.events["receipt"]) for workload in self.load.workloads)
         print(f"\n{sent:,} messages sent. Each subscription got all of them in order, and each is stored once.")
-        print("No client and no Oxbow broker was restarted.")
+        print("No client and no Oxbow broker was restarted for the moves. After a restart, every topic loads.")

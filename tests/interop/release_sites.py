@@ -25,6 +25,7 @@ import release_packs  # noqa: E402
 import release_pulsar  # noqa: E402
 import release_quotas  # noqa: E402
 import schemas  # noqa: E402
+from aftermath import load_everything  # noqa: E402
 from binaries import run  # noqa: E402
 from brokers import Brokers  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
@@ -256,6 +257,7 @@ class Embedded(contextlib.ExitStack):
         self.destroy(name)
         self.start_broker(self.broker, *self.stores())
         self.assert_whole(resumed=True)
+        load_everything(self.broker)
         Mirror(self.broker).fail_over()
         assert Log(self.broker, "feed").write(["ours"]).offset() == 41
         self.brokers.stop()

@@ -2,6 +2,7 @@
 import pulsar
 import pytest
 
+from aftermath import restart_without
 from conftest import new_client
 from oxbowd import SMALL
 from rest import topic_path
@@ -173,7 +174,7 @@ def test_compacted_topics_move_with_the_storage(new_broker, topic):
     assert any("compacted" in reason for reason in safe(new_broker, "default")["reasons"])
     run(new_broker, "move-data", "big", "--wait")
     release(new_broker, "default")
-    new_broker.restart("kill")
+    restart_without("default", new_broker.restart("kill"))
     client = new_client(new_broker)
     for name in topics:
         assert read_all(client, name) == want

@@ -4,6 +4,7 @@ import json
 import shutil
 
 import pytest
+from aftermath import restart_without
 from oxbowd import SMALL
 from rest import topic_path
 from waiting import wait_for
@@ -50,7 +51,8 @@ def test_a_store_that_dies_after_the_move_is_unregistered(switched):
     clusters(switched, "safe-to-release", "default")
     clusters(switched, "unregister", "default")
     switched.ctl("brokers", "health")
-    assert consume(switched.restart(), "t") == ["a", "b"]
+    restart_without("default", switched)
+    assert consume(switched, "t") == ["a", "b"]
     assert switched.rest("GET", "schemas/public/default/typed/schema").status == 200
 
 
@@ -78,6 +80,7 @@ def test_unregister_lists_what_exists_only_in_the_dead_store(switched):
     assert len(switched.events("mledger.given_up")) == 2
     switched.ctl("brokers", "health")
     assert consume(switched, "t") == ["c"]
+    restart_without("default", switched)
 
 
 def test_every_kind_of_ledger_is_given_up(new_broker, tmp_path):

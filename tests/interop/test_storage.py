@@ -13,6 +13,7 @@ import urllib.parse
 import pulsar
 import pytest
 
+from aftermath import restart_without
 from binaries import BUILD
 from conftest import new_client
 from oxbowd import SMALL
@@ -198,6 +199,7 @@ def test_old_directory_can_be_deleted_in_the_end(moving):
         assert [m.data() for m in receive(consumer, 80)] == numbers(120, 200)
     assert names_of(broker) == ["big", "spare"]
     client.close()
+    restart_without("default", broker)
 
 
 # fault: F6 H3
@@ -223,6 +225,7 @@ def test_rollback_and_back_again_lose_nothing(moving):
     client = new_client(broker)
     assert all_of(client, "t") == numbers(0, sent)
     client.close()
+    restart_without("big", broker)
 
 
 def test_registered_alone_changes_nothing(moving):
@@ -659,6 +662,7 @@ def test_topic_in_two_places_is_deleted_without_having_been_loaded(moving):
     assert all_of(client, "stays") == stays
     assert client.get_topic_partitions("gone") == ["persistent://public/default/gone"] and all_of(client, "gone") == []
     client.close()
+    restart_without("default", broker)
 
 
 # fault: E12
@@ -678,6 +682,7 @@ def test_topics_go_on_over_a_switch(moving):
     assert broker.rest("DELETE", topic_path("t") + "?force=true").status == 204
     client.close()
     release(broker, "default")
+    restart_without("default", broker)
 
 
 @pytest.mark.parametrize("loaded", [True, False])

@@ -9,6 +9,7 @@ import pytest
 from pulsar.schema import StringSchema
 from records import read, write
 
+from aftermath import restart_without
 from oxbowd import SMALL
 from rest import topic_path
 from waiting import wait_for
@@ -110,6 +111,7 @@ def test_a_lost_disk_costs_only_what_was_written_to_it(broker, disk):
     fill(broker, "orders")
     assert values(broker, "orders") == VALUES + VALUES
     assert health(broker).text == "ok"
+    restart_without("new", broker)
 
 
 def test_copies_serve_after_the_new_disk_is_lost(broker, disk):

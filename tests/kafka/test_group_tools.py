@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from aftermath import restart_without
 from group_clients import Readers, produce
 from group_requests import Classic, Group, payload
 from protocol import Error
@@ -154,3 +155,4 @@ def test_a_group_moves_with_a_storage_switch(broker, group, tmp_path):
     broker.restart("kill")
     member.connection = group.admin = group.connect()
     assert (member.heartbeat(), group.offsets()) == (Error.NONE, {0: 5})
+    restart_without("default", broker)

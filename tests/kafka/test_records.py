@@ -6,6 +6,7 @@ import time
 import pulsar
 import pytest
 from confluent_kafka import Producer
+from aftermath import restart_without
 from moving import Operator
 from protocol import Connection
 from records import CODECS, DEADLINE, Load, client_config, read, write
@@ -212,4 +213,5 @@ def test_load_survives_kill_and_a_storage_switch(broker, tmp_path):
         wait_for(lambda: operator.ask("GET", f"/safe-to-release/{old}")["safe"], "the old store empty", DEADLINE, 0.1)
         broker.restart("kill")
         load.advance()
+    restart_without(old, broker)
     assert pairs(broker, "table") == [(1, b"b")]

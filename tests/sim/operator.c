@@ -601,4 +601,6 @@ void operator_finale(struct world_operator *o)
     for (uint32_t i = 1; i < o->world->plan.places; i++)
         if (strcmp(place_names[i], o->target) != 0 && !finale_release(o, place_names[i]))
             return;
+    world_stop(o->world); // so that the last read finds nothing cached from them
+    (void)operator_has_broker(o);
 }

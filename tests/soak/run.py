@@ -14,6 +14,7 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path += [str(TESTS / folder) for folder in ("lib", "peers", "interop", "cluster", "kafka", "../tools")]
 
+from aftermath import load_everything  # noqa: E402
 from clients import KafkaClient, PulsarClient  # noqa: E402
 from moves import MIRROR, Moves, create_topics  # noqa: E402
 from testbed import require  # noqa: E402
@@ -82,9 +83,18 @@ class Run:
         for client in self.steady:
             client.advance()
 
+    def restart_without_spare(self):
+        """Unregisters and kills the cluster that the last move has emptied, and restarts all brokers at once."""
+        bed, spare = self.bed, self.moves.spare
+        self.say(f"restarting all brokers without {spare}")
+        self.attend(bed.insist, self.moves.storage, "unregister", spare)
+        bed.struck.update(bookie.kill() for bookie in bed.clusters[spare].bookies)
+        assert [broker.stop().process.returncode for broker in bed.brokers] == [0] * len(bed.brokers)
+        for broker in bed.brokers:
+            broker.start()
+        self.attend(load_everything, bed.brokers[0])
+
     def count_records(self):
-        for client in self.steady:
-            client.finish()
         assert self.bed.insist(self.bed.get, POLICY) == 77, "the topic policy has changed"
         print(f"\n{'topic':24}{'stream':22}acknowledged  lost  duplicated  reordered  forbidden")
         for client in self.clients:
@@ -111,6 +121,10 @@ class Run:
                 self.bed.start()
                 self.attend(self.start_clients)
                 self.play()
+                for client in self.steady:
+                    self.attend(client.finish)
+                if self.moves.done["clusters found safe to release"]:
+                    self.restart_without_spare()
                 self.say("reading every topic again")
                 self.attend(self.count_records)
             except (Exception, KeyboardInterrupt) as error:

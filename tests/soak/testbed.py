@@ -59,9 +59,13 @@ class Oxbow(Server):
     def ready(self):
         return request("GET", f"http://{self.address}/admin/v2/brokers/ready").status == 200
 
+    def rest(self, method, path, body=None):
+        """A request below /admin/v2/. A body is JSON text."""
+        return request(method, f"http://{self.address}/admin/v2/{path}", body, JSON)
+
     def must(self, method, path, body=None):
-        """A request below /admin/v2/ that must succeed. A body is JSON text."""
-        return request(method, f"http://{self.address}/admin/v2/{path}", body, JSON).ok()
+        """Like `rest`, for a call that must succeed."""
+        return self.rest(method, path, body).ok()
 
     @property
     def url(self):
