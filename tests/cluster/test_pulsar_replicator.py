@@ -33,9 +33,10 @@ def target(new_broker):
     return new_broker
 
 
-@pytest.fixture
-def source(peers, target):
-    server = peers.standalone(systemTopicEnabled=False, topicLevelPoliciesEnabled=False)
+@pytest.fixture(params=["pulsar.repl", "geo"])
+def source(peers, target, request):
+    prefix = request.param
+    server = peers.standalone(systemTopicEnabled=False, topicLevelPoliciesEnabled=False, replicatorPrefix=prefix)
     both = ["standalone", "west"]
     admin(server, "PUT", "clusters/west", {"serviceUrl": target.web_url, "brokerServiceUrl": target.url})
     admin(server, "POST", "tenants/public", {"adminRoles": [], "allowedClusters": both})

@@ -8,6 +8,7 @@ from test_producers import dropped, payloads, stored
 from waiting import wait_for
 
 DEDUPLICATION = "brokerDeduplicationEnabled=true"
+OTHER_PREFIX = "geo.east-->west"
 
 
 def ids(receipt):
@@ -69,7 +70,10 @@ def test_chunks_markers_and_copied_properties(broker):
         assert stored(dead_letter) and ids(dead_letter) == (1, 1)
 
 
-def test_nothing_is_stored_beyond_a_refused_message(broker):
+@pytest.mark.parametrize("deduplication", ["true", "false"])
+def test_nothing_is_stored_beyond_a_refused_message(new_broker, deduplication):
+    """A replicator takes a message below the position of its last receipt for stored, with or without deduplication."""
+    broker = new_broker.start(*SMALL, f"brokerDeduplicationEnabled={deduplication}")
     broker.must("PUT", topic_path("t"))
     broker.must("POST", f"{topic_path('t')}/maxMessageSize", "1000")
     with Replicator(broker) as east:
@@ -80,6 +84,30 @@ def test_nothing_is_stored_beyond_a_refused_message(broker):
     broker.must("DELETE", f"{topic_path('t')}/maxMessageSize")
     with Replicator(broker) as east:
         assert stored(east.copy("7:0", payload=bytes(2000))) and stored(east.copy("7:1", sequence_id=1))
+
+
+def test_a_source_with_another_replicator_prefix(broker):
+    with Replicator(broker, name=OTHER_PREFIX) as east:
+        east.push("7:0", crc=1)
+        east.push("7:1")
+        wait_for(lambda: broker.events("replicator.halted"), "the error")
+    with Replicator(broker, name=OTHER_PREFIX) as east:
+        receipts = [east.copy(f"7:{i}") for i in (0, 1, 1)]
+        assert [stored(receipt) for receipt in receipts[:2]] == [True, True] and dropped(receipts[2])
+        assert [ids(receipt) for receipt in receipts] == [(7, 0), (7, 1), (7, 1)]
+
+
+def test_a_replicator_is_known_by_its_name_and_its_messages(shared_broker, topic):
+    with Replicator(shared_broker, topic, name=OTHER_PREFIX) as east:
+        assert ids(east.copy("7:3", sequence_id=5)) == (7, 3)
+    with Replicator(shared_broker, topic, name="geo.east", by_position=False) as old:
+        assert stored(old.copy(payload=b"m", producer_name="pulsar.marker", marker_type=10))
+    with Replicator(shared_broker, topic, name="forwarder") as ordinary:
+        assert ids(ordinary.copy("7:3", sequence_id=5)) == (5, 0)
+    with Replicator(shared_broker, topic, name="orders-->billing") as ordinary:
+        ordinary.send_message(1, 4, b"m")
+        assert ids(ordinary.expect("send_receipt")) == (4, 0)
+        assert ids(ordinary.copy("7:3", sequence_id=5)) == (5, 0)
 
 
 def test_an_old_replicator_is_deduplicated_by_sequence_id(broker):

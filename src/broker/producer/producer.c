@@ -10,6 +10,7 @@
 #include "broker/core/topic_int.h"
 #include "broker/producer/producer_int.h"
 #include "broker/producer/resend.h"
+#include "wire/message_meta.h"
 
 #define PRODUCER_OF(l) CONTAINER_OF(l, struct ox_producer, link)
 #define HALT_NS (5 * OX_SEC) // a closed replicator is back at once, with all its pending messages
@@ -54,7 +55,8 @@ struct ox_producer *producer_new(struct ox_producer_open *o)
     p->owner = o->owner;
     p->mode = o->mode;
     p->replicator = !strncmp(p->name, OX_REPLICATOR_PREFIX, strlen(OX_REPLICATOR_PREFIX));
-    p->by_position = p->replicator && o->knows_positions && t->ml;
+    p->undecided = !p->replicator && strstr(p->name, "-->");
+    p->by_position = o->knows_positions && t->ml;
     ox_timer_init(&p->halt, t->shard->loop, producer_halt_over);
     p->resent = OX_POS_EARLIEST;
     p->waiter.resume = producer_resume;
@@ -71,6 +73,15 @@ struct ox_producer *producer_new(struct ox_producer_open *o)
     producer_join_dedup(p);
     t->shard->producers_count.value++;
     return p;
+}
+
+void producer_recognise(struct ox_producer *p, const struct ox_message_meta *m)
+{
+    if (!p->replicator && m->replicated_from.data && (p->undecided || m->has_marker)) {
+        p->replicator = true;
+        producer_join_dedup(p);
+    }
+    p->undecided = false;
 }
 
 int64_t ox_producer_last_sequence(const struct ox_producer *p)

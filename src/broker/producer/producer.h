@@ -14,7 +14,8 @@ struct ox_resend_scan;
 struct ox_subscription;
 
 // Names of producers that bring another cluster's messages. Those are deduplicated by their position in that cluster,
-// or by the names inside them if they carry none.
+// or by the names inside them if they carry none. A source may have another prefix: its replicator is then known by
+// the arrow in PREFIX.SOURCE-->TARGET and a first message with replicated_from, or by a marker with that field.
 #define OX_REPLICATOR_PREFIX "pulsar.repl."
 
 // Numbers as in the protocol. All but SHARED want to be alone and draw a topic epoch.
@@ -38,7 +39,7 @@ struct ox_receipt {
 
 // The owner's side. All are called from the loop, none inside a call of the owner's; inside receipt and unblocked the owner neither publishes nor closes.
 struct ox_producer_events {
-    // The outcome of each send, in order of the sends. With deduplication, a replicator is closed instead of being told an error.
+    // The outcome of each send, in order of the sends. On a persistent topic, a replicator is closed instead of being told an error.
     void (*receipt)(struct ox_producer *p, const struct ox_receipt *r);
     // Memory is there again after ox_producer_publish said to stop.
     void (*unblocked)(struct ox_producer *p);
@@ -69,8 +70,9 @@ struct ox_producer {
     bool resending;    // read-only: sends may be re-sends of stored ones
     struct ox_pos resent; // private: the stored entry that answered the last re-send
     const char *unfit;    // private: why the last send, or an earlier chunk of its message, was too large; or NULL
-    bool replicator;   // its name begins with OX_REPLICATOR_PREFIX
-    bool by_position;  // a replicator that has announced positions: all its messages carry one, and receipts quote it
+    bool replicator;   // see OX_REPLICATOR_PREFIX; it may become one by a send
+    bool undecided;    // its name could be a replicator's, and its first message will tell
+    bool by_position;  // if it is a replicator, all its messages carry a position, and receipts quote it
     enum ox_access_mode mode;
     const struct ox_producer_events *events; // public
     void *owner;                 // public
@@ -144,12 +146,12 @@ struct ox_send {
     bool is_marker;      // its metadata has a marker type, so no consumer would get it
     uint64_t sequence_id;
     uint64_t highest_sequence_id;       // of a batch, else 0
-    const struct ox_message_meta *meta; // its metadata, where ox_producer_looks; else NULL
+    const struct ox_message_meta *meta; // its metadata, for a marker and where ox_producer_looks; else NULL
 };
 // True if sends need their metadata: a policy or deduplication looks at it. chunk: the send says that it is a part of a message.
 static inline bool ox_producer_looks(const struct ox_producer *p, bool chunk)
 {
-    return chunk || p->topic->producer.looks || p->dedup || p->replicator;
+    return chunk || p->topic->producer.looks || p->dedup || p->replicator || p->undecided;
 }
 // Sets the size limit of a topic's messages, in place of its policy maxMessageSize. With 0 the policy applies again.
 void ox_producers_limit_size(struct ox_topic *t, uint32_t bytes_max);

@@ -22,7 +22,7 @@ struct publish {
     struct dedup_origin origin;  // valid if has_origin; its names only during ox_producer_publish
     bool has_origin;
     bool is_marker;
-    bool gapless;             // of a replicator with deduplication: if it fails, no later send may be stored
+    bool gapless;             // of a replicator on a persistent topic: if it fails, no later send may be stored
     bool duplicate;           // nothing is stored: it is the same as an earlier send
     bool over;                // the outcome is known; earlier sends of the producer may not be
     struct ox_link link;      // in producer->publishes, or in the pool
@@ -40,6 +40,8 @@ void producer_free(struct ox_producer *p);
 void producer_throw_out(struct ox_producer *p, enum ox_err why);
 // A gapless send has failed: the producer gets no further receipt, and is closed after a pause.
 void producer_halt(struct ox_producer *p, const struct ox_receipt *r);
+// Makes it a replicator if the metadata of one of its sends shows that it is one.
+void producer_recognise(struct ox_producer *p, const struct ox_message_meta *m);
 // Connects it with what deduplication knows of its name, or ends that.
 void producer_join_dedup(struct ox_producer *p);
 // A new one, attached, as asked for; the name is taken.

@@ -60,7 +60,7 @@ static struct publish *publish_new(struct ox_producer *p, const struct ox_send *
     pub->source = NULL;
     pub->has_origin = send_origin(p, send, &pub->origin);
     pub->is_marker = send->is_marker;
-    pub->gapless = p->replicator && ox_dedup_is_on(p->topic);
+    pub->gapless = p->replicator && p->topic->ml;
     ox_topic_hold(pub->topic);
     ox_list_push_back(&p->publishes, &pub->link);
     p->inflight++;
@@ -118,8 +118,8 @@ static void publish_quote_position(struct publish *pub)
     }
 }
 
-// A replicator that is told an error sends that message again only after later ones, when it would pass for a
-// duplicate. One that is closed resends all in their order.
+// A replicator that is told an error sends that message again only after later ones. We may then take it for a
+// duplicate, and the replicator itself takes any receipt for its own. One that is closed resends all in their order.
 static void publish_report(struct ox_producer *p, struct publish *pub)
 {
     if (ox_timer_started(&p->halt))
@@ -128,7 +128,7 @@ static void publish_report(struct ox_producer *p, struct publish *pub)
         producer_halt(p, &pub->receipt);
         return;
     }
-    if (!pub->receipt.err && p->by_position)
+    if (!pub->receipt.err && p->replicator && p->by_position)
         publish_quote_position(pub);
     p->events->receipt(p, &pub->receipt);
 }
@@ -381,6 +381,8 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
 {
     OX_ASSERT(p->magic == PRODUCER_MAGIC);
     struct ox_topic *t = p->topic;
+    if (send->meta)
+        producer_recognise(p, send->meta);
     if (t->state != OX_TOPIC_OPEN || p->failed || t->producer.terminating) {
         p->unanswered = true; // it will be told to reconnect, and sends again
         return true;
@@ -397,7 +399,7 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
         return true;
     if (t->producer.looks && send->meta && publish_is_forbidden(p, send, pub))
         return true;
-    if ((p->dedup || pub->gapless) && publish_is_duplicate(p, send, pub))
+    if ((p->dedup || (p->replicator && ox_dedup_is_on(t))) && publish_is_duplicate(p, send, pub))
         return true;
     p->resending = false; // only here: a refused send may be followed by sends that were stored
     if (t->ml)
@@ -412,5 +414,7 @@ bool ox_producer_publish(struct ox_producer *p, const struct ox_send *send)
 void ox_producer_refuse(struct ox_producer *p, enum ox_err err, uint64_t sequence_id, uint64_t highest_sequence_id)
 {
     struct ox_send send = {.sequence_id = sequence_id, .highest_sequence_id = highest_sequence_id};
-    publish_answer(publish_new(p, &send), err);
+    struct publish *pub = publish_new(p, &send);
+    pub->gapless |= p->undecided && p->topic->ml && err == OX_E_CHECKSUM; // it may be a replicator's first message
+    publish_answer(pub, err);
 }

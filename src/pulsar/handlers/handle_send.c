@@ -9,10 +9,11 @@ static enum ox_err send_check(const struct ox_producer *p, struct ox_buf body, b
     struct ox_message_view view;
     enum ox_err err = ox_message_parse(body, true, &view);
     bool looks = ox_producer_looks(p, chunk);
+    if (!err && !looks)
+        err = ox_message_meta_count(view.metadata.data, view.metadata.len, &ret->messages, &ret->is_marker);
+    looks |= ret->is_marker;
     if (!err && looks)
         err = ox_message_meta_scan(view.metadata.data, view.metadata.len, meta);
-    else if (!err)
-        err = ox_message_meta_count(view.metadata.data, view.metadata.len, &ret->messages, &ret->is_marker);
     if (err)
         return err;
     if (!view.has_checksum && p->topic->shard->entry_format->is_reserved(view.entry))

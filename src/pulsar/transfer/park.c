@@ -81,7 +81,7 @@ static void park_producer(struct group *g, struct ox_producer *producer)
     // A broker that relays for a producer may fail to pass a receipt on, so its pong proves nothing about the client.
     p->resending = producer->resending || p->session->is_relay;
     p->broken = producer->failed || sp->told;
-    p->replicator = producer->replicator;
+    p->replicator = producer->replicator || producer->undecided;
     producer->events = &draining_events;
     producer->owner = p;
     session_drop_producer(sp);

@@ -109,7 +109,7 @@ struct parked {
     bool broken;    // one of its sends has no answer, so later ones must not be stored
     bool served;    // the destination has answered a send
     bool vouched;
-    bool replicator; // its sends are not relayed
+    bool replicator; // or it may be one: its sends are not relayed
     uint64_t ping;   // the number of the ping that followed this broker's last receipt
     uint64_t relay_id;
     struct conn_peer relay; // its stand-in on the destination

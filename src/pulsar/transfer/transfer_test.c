@@ -267,6 +267,17 @@ static void test_a_replicator_is_closed_instead_of_being_relayed(void **state)
     assert_non_null(w->consumer.stream);
 }
 
+static void test_a_possible_replicator_is_not_relayed_either(void **state)
+{
+    struct world *w = *state;
+    peer_producer(&w->consumer, 1, TOPIC, "geo.east-->west", 0);
+    peer_next(&w->consumer, TYPE(PRODUCER_SUCCESS));
+    fence(w);
+    send_range(&w->consumer, 0, 2);
+    complete(w);
+    assert_string_equal(producer_closed(&w->consumer), NEW_URL);
+}
+
 static void test_sends_in_flight_get_receipts_only_if_stored_and_never_an_error(void **state)
 {
     struct world *w = *state;
@@ -677,6 +688,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_held_sends_are_answered_in_order_before_the_close),
         TEST(test_a_replicator_is_closed_instead_of_being_relayed),
+        TEST(test_a_possible_replicator_is_not_relayed_either),
         TEST(test_sends_in_flight_get_receipts_only_if_stored_and_never_an_error),
         TEST(test_lost_receipts_do_not_duplicate_messages),
         TEST(test_a_relayed_producer_may_resend_after_a_second_transfer),
