@@ -500,6 +500,26 @@ def test_a_key_goes_to_the_partition_that_oxbowctl_chooses(alone, console):
         assert [message["value"]["size"] for message in newest] == [4, 4]
 
 
+def test_a_key_on_which_kafka_clients_differ_gets_a_warning(alone, console):
+    def publish_form():
+        console.open(alone.web_url, "topic", name="shared")
+        console.press("Publish")
+        console.fill("Key", "alice")
+        console.shows("goes to partition 0.", console.dialog)
+
+    Caller(alone).must("PUT", f"{topic_path('shared')}/partitions", 6)
+    publish_form()
+    expect(console.dialog).not_to_contain_text("Java client chooses")
+    producer = Producer(client_config(alone.bootstrap))
+    producer.produce("shared", b"old", "alice")
+    assert producer.flush(30) == 0
+    console.page.goto("about:blank")
+    publish_form()
+    console.shows("Kafka's Java client chooses 3, and librdkafka 5", console.dialog)
+    console.dialog.get_by_label("Partition").select_option("By key, as librdkafka")
+    expect(console.dialog).not_to_contain_text("Java client chooses")
+
+
 def test_large_binary_null_and_avro_messages(alone, console):
     kinds = {
         "id": ("long", -(2**40)),

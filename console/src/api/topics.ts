@@ -40,6 +40,7 @@ type ConfigSource = "topic" | "namespace" | "broker" | "default";
 /** The configs and ACLs are absent if the role may not read them. */
 export interface KafkaTopic {
   createdThroughKafka: boolean;
+  usedByKafka?: boolean;
   authorization: boolean;
   mirror?: Mirrored;
   configs?: { name: string; value: string; source: ConfigSource; setBy?: string; enforced: boolean }[];

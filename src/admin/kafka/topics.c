@@ -161,6 +161,7 @@ static ox_step describe_answer(struct ox_seq *s)
         json_pack("{s:s, s:s, s:i, s:b, s:b, s:o*}", "name", topic->name, "id", ox_kafka_uuid_format(topic->id).text,
                   "partitions", topic->partitions, "createdThroughKafka", topic->native, "authorization",
                   ox_auth_authorizes(k->shard->auth), "mirror", admin_topic_mirror(job->r, &job->r->topic));
+    json_object_set_new(out, "usedByKafka", json_boolean(job->stored.configs.used));
     if (admin_may_read_configs(job->r))
         json_object_set_new(out, "configs", describe_configs(job, topic));
     if (ox_kafka_principal_may(k, &job->r->principal, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_CLUSTER, NULL}))

@@ -31,6 +31,8 @@ export function Publish({ topic }: { topic: Topic }) {
   const unknown = usual !== undefined && choice !== chosen && kafka.data === undefined;
   const byKey = partitioners.find(({ label }) => label === choice);
   const partition = byKey ? byKey.hash(key) % topic.partitions : Number(choice);
+  const [java, librdkafka] = partitioners.map(({ hash }) => hash(key) % topic.partitions);
+  const disputed = byKey && choice !== chosen && (partition !== java || partition !== librdkafka);
   const target = partitionOf(topic, partition);
   const lines = pairLines(headers);
   const options = [
@@ -63,6 +65,11 @@ export function Publish({ topic }: { topic: Topic }) {
       {topic.partitions > 1 && <Select label="Partition" value={choice} onChange={setChosen} options={choices} />}
       {unknown && kafka.error && <Notice tone="warn">Choose the partition: {kafka.error.message}</Notice>}
       {byKey && !unknown && <p>This key goes to partition {partition}.</p>}
+      {disputed && kafka.data?.usedByKafka && (
+        <Notice tone="warn">
+          Kafka's Java client chooses {java}, and librdkafka {librdkafka}. Choose as the topic's producers do.
+        </Notice>
+      )}
     </Action>
   );
 }
