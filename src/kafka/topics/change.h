@@ -37,7 +37,7 @@ struct ox_kafka_topic_configure {
     bool any;         // in: the topic may have been created through Pulsar
     // in: edits the stored configs, again after each conflict. False leaves the topic unchanged.
     bool (*edit)(struct ox_kafka_topic_configure *c, struct ox_kv *configs);
-    struct ox_kafka_topic topic; // for `edit`, which may also change `mirror` and `inherited`
+    struct ox_kafka_topic topic; // for `edit`, which may also change `mirror`, `archives` and `inherited`
     bool stored;                 // result, after an error: the configs are stored, but an owner has not confirmed them
     struct ox_peer_call owner;   // result, after an error: `broker` names the owner that has failed, or is empty
 

@@ -5,6 +5,9 @@
 #include "broker/catalog/partitions.h"
 #include "kafka/topics/configs.h"
 
+// It is not part of the mark, because release 0.2.0 takes a longer mark for a damaged one.
+#define ARCHIVES_PROPERTY OX_CONFIG_PREFIX "mirror.archives"
+
 struct property_name {
     char text[64];
 };
@@ -48,6 +51,7 @@ static void topic_decode(const json_t *configs, struct ox_kafka_topic *topic)
 {
     const char *id = ox_json_text(configs, OX_PARTITION_ID_PROPERTY);
     topic->mirror = ox_mirror_mark_parse(ox_json_text(configs, OX_MIRROR_MARK_PROPERTY));
+    topic->archives = (unsigned)ox_config_number(ox_json_text(configs, ARCHIVES_PROPERTY), 0);
     topic->native = id && ox_kafka_uuid_parse(id, &topic->id);
     topic->rules = configs_rules(configs, topic);
     if (configs) {
@@ -76,6 +80,10 @@ static void topic_encode(json_t *configs, const struct ox_kafka_topic *topic)
     if (mark->run)
         json_object_set_new(configs, OX_MIRROR_MARK_PROPERTY,
                             json_sprintf("%lld %d %d", (long long)mark->run, mark->read_only, mark->epoch));
+    if (topic->archives)
+        json_object_set_new(configs, ARCHIVES_PROPERTY, json_sprintf("%u", topic->archives));
+    else
+        json_object_del(configs, ARCHIVES_PROPERTY);
     configs_encode(configs, OX_CONFIG_PREFIX, &topic->configs);
     configs_encode(configs, OX_CONFIG_INHERITED_PREFIX, &topic->inherited);
 }

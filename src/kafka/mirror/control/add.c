@@ -108,6 +108,24 @@ static void plan_take(struct adding *a, struct plan *plan, const struct candidat
     t->n_keep = c->n_keep;
 }
 
+// False if the item is refused, because the mirror would delete what an earlier one has kept as an archive.
+static bool item_keeps_archive(struct ox_mirror_item *item, const struct candidate *c, const struct plan *plan)
+{
+    bool keeps_records = false;
+    for (int32_t i = 0; i < c->n_keep; i++)
+        keeps_records |= c->keep[i] > 0;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str missing = {0};
+    plan_name_archives(keeps_records ? c->local.archives & ~plan->filters.archives : 0, &missing);
+    if (missing.len)
+        REFUSE(item, OX_E_CONFLICT,
+               "the local topic was mirrored as an archive, and would lose the records that the source has deleted. "
+               "First add %s to this mirror's " OX_MIRROR_CONFIGS_EXCLUDE ". That exclusion can end once the topic has "
+               "no such records",
+               missing.data);
+    return !missing.len;
+}
+
 // Other calls may have changed the plans since the checks began.
 static enum ox_err add_edit(struct registry_update *u, struct plan *plan)
 {
@@ -115,7 +133,8 @@ static enum ox_err add_edit(struct registry_update *u, struct plan *plan)
     for (size_t i = 0; i < a->lineage.n_topics; i++) {
         struct ox_mirror_item *item = a->lineage.topics[i].item;
         const struct planned_topic *earlier = plan_find(plan, item->name);
-        if (!item->err && item_is_new(a->all, a->change->mirror, plan, item))
+        if (!item->err && item_is_new(a->all, a->change->mirror, plan, item) &&
+            item_keeps_archive(item, &a->candidates[i], plan))
             plan_take(a, plan, &a->candidates[i], earlier ? earlier->run : 0);
     }
     if (a->change->copies_quotas)

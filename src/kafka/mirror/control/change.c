@@ -176,12 +176,36 @@ static bool row_may_have_archive(const struct planned_topic *t, const struct oxk
     return row->start < 0 || (row->start < row->end && (t->paused || row->unconfirmed || *row->error));
 }
 
+// A topic whose rows prove nothing, or NULL. One that fails over still takes the source's configs, but no longer
+// fetches. One that had records before its run may lack rows.
+static const struct planned_topic *plan_find_unmeasured(const struct plan *plan, const struct oxk_mirror_record *rows)
+{
+    PLAN_EACH(plan, t) {
+        int32_t missing = t->phase <= PHASE_COPYING ? t->n_keep : 0;
+        for (size_t i = 0; missing && i < rows->n_rows; i++) {
+            const struct oxk_mirror_record_row *row = &rows->rows[i];
+            missing -= row->run == t->run && row->partition < t->n_keep && strcmp(row->topic, t->name) == 0;
+        }
+        if (missing || t->phase == PHASE_STOPPING)
+            return t;
+    }
+    return NULL;
+}
+
 static ox_step change_check_archives(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     const struct mirror *mirror = registry_find(g->all, g->change->mirror);
     if (s->err)
         return change_refuse(s, s->err, "the topic " OX_MIRROR_STATE_TOPIC " is not available");
+    const struct planned_topic *unmeasured = mirror ? plan_find_unmeasured(&mirror->plan, g->rows.reply) : NULL;
+    if (unmeasured) {
+        EXPLAIN(g->change,
+                "%.100s may have records that the source has deleted, and would lose them without its entry "
+                "in " OX_MIRROR_CONFIGS_EXCLUDE ". Try again when it is MIRRORING or STOPPED",
+                unmeasured->name);
+        return OX_FINISH(s, OX_E_CONFLICT);
+    }
     for (size_t i = 0; mirror && i < g->rows.reply->n_rows; i++) {
         const struct oxk_mirror_record_row *row = &g->rows.reply->rows[i];
         const struct planned_topic *t = plan_find(&mirror->plan, row->topic);

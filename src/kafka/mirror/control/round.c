@@ -2,6 +2,7 @@
 // release the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
 #include <stdlib.h>
 
+#include "broker/core/policy_scope.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/topics/catalog.h"
 #include "kafka/topics/configs.h"
@@ -187,6 +188,7 @@ static void task_edit(struct task *k)
         .partitions = follows ? k->source->n_partitions : 0,
         .configs = follows && configured ? &k->source->configs : NULL,
         .configs_exclude = &r->plan.filters.configs_exclude,
+        .archives = r->plan.filters.archives,
         .edit = task_mark,
     };
     r->pending++;
@@ -222,6 +224,23 @@ static long long configs_limit(const struct ox_kv *configs, const char *config)
     return strtoll(value ? value : ox_kafka_config_find(config)->default_value, NULL, 10);
 }
 
+// Likewise under Pulsar's policies. They can only raise it, so policies that are not loaded hide no warning.
+static long long topic_limit(struct ox_shard *shard, const struct ox_kafka_topic *topic, const char *config)
+{
+    long long limit = configs_limit(&topic->configs, config);
+    struct policy_scope *scope = scope_find(shard, OX_KAFKA_NAMESPACE);
+    if (limit < 0 || !scope || scope->state != SCOPE_READY)
+        return limit;
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, topic->name);
+    struct ox_policies policies = *scope_base(scope);
+    scope_apply(scope, name.full, &policies);
+    struct ox_rules rules = ox_rules_of(&topic->rules, &policies, &shard->config);
+    const struct ox_rule *rule = ox_rules_find_replacement(&rules, config);
+    return rule ? rule->value : limit;
+}
+
 // Until the failover, a copy keeps all that its source has, whatever its own retention.
 static void task_check_retention(const struct task *k, const char *config)
 {
@@ -230,7 +249,7 @@ static void task_check_retention(const struct task *k, const char *config)
     if (!topic || k->source->configs_error ||
         !(ox_patterns_match(excluded, config) || ox_patterns_match(excluded, "cleanup.policy")))
         return;
-    long long here = configs_limit(&topic->configs, config), there = configs_limit(&k->source->configs, config);
+    long long here = topic_limit(k->round->all->shard, topic, config), there = configs_limit(&k->source->configs, config);
     if (here < 0 || (there >= 0 && here >= there))
         return;
     const char *other = notes_last(&k->round->warnings, topic->name); // only a topic's last warning is shown

@@ -1,4 +1,5 @@
 // archive_test.c - a copy whose retention does not follow the source keeps what the source deletes.
+#include "broker/policy/topic_policies.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 
 #define TRANSACTION(producer) (&(struct sender){.id = (producer), .attributes = OX_KBATCH_TRANSACTIONAL})
@@ -89,6 +90,73 @@ static void test_an_exclusion_ends_only_once_the_archive_has_expired(void **stat
     assert_err(try_exclude(b, ""), OK);
     delete_before(a, 6);
     assert_archived(a, b, 6);
+}
+
+static void test_an_exclusion_does_not_end_during_a_failover(void **state)
+{
+    PAIR;
+    start_archive(a, b, "-1", 10);
+    delete_before(a, 4);
+    assert_archived(a, b, 0);
+    DO(b, REMOVE);
+    assert_err(try_exclude(b, ""), CONFLICT);
+    await_state(b, "STOPPED");
+    assert_err(try_exclude(b, ""), OK);
+}
+
+static void test_an_archive_is_added_again_only_with_its_exclusion(void **state)
+{
+    PAIR;
+    start_archive(a, b, "-1", 10);
+    delete_before(a, 4);
+    assert_archived(a, b, 0);
+    fail_over(b);
+    assert_err(try_exclude(b, "retention.bytes"), OK);
+    kafka_world_crash(b);
+    await_state(b, "STOPPED");
+    assert_err(TRY(b, ADD), CONFLICT);
+    assert_err(TRY(b, ADD, .truncate = true), CONFLICT);
+    assert_err(try_exclude(b, "retention.*"), OK);
+    DO(b, ADD);
+    assert_err(try_exclude(b, ""), CONFLICT);
+    assert_archived(a, b, 0);
+}
+
+static void test_a_former_archive_is_added_like_any_topic(void **state)
+{
+    PAIR;
+    start_archive(a, b, "-1", 10);
+    assert_archived(a, b, 0);
+    assert_err(try_exclude(b, ""), OK);
+    fail_over(b);
+    delete_before(a, 4);
+    DO(b, ADD);
+    assert_archived(a, b, 4);
+}
+
+static enum ox_err retain_for_ever(struct ox_topic_policies_update *u, json_t *policies)
+{
+    (void)u;
+    json_object_set_new(policies, "retentionPolicies",
+                        json_pack("{s:i, s:i}", "retentionTimeInMinutes", -1, "retentionSizeInMB", -1));
+    return OX_OK;
+}
+
+static void test_a_longer_pulsar_policy_ends_the_warning(void **state)
+{
+    PAIR;
+    start_archive(a, b, "60000", 10);
+    pass(b, 10000);
+    assert_non_null(strstr(shown(b, -1, "warning").text, "keeps less"));
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, "t");
+    struct ox_topic_policies_update update = {.change = retain_for_ever};
+    rig_op(&b->rig, &update.op);
+    ox_topic_policies_update(&b->rig.shard, &update, &name);
+    assert_err(rig_wait(&b->rig, &update.op), OK);
+    pass(b, 10000);
+    assert_string_equal(shown(b, -1, "warning").text, "");
 }
 
 static void test_a_new_archive_begins_where_the_source_does(void **state)
@@ -196,6 +264,10 @@ int main(void)
         PAIR_TEST(test_an_archive_keeps_what_the_source_deletes),
         PAIR_TEST(test_an_archive_deletes_what_has_expired_in_both_clusters),
         PAIR_TEST(test_an_exclusion_ends_only_once_the_archive_has_expired),
+        PAIR_TEST(test_an_exclusion_does_not_end_during_a_failover),
+        PAIR_TEST(test_an_archive_is_added_again_only_with_its_exclusion),
+        PAIR_TEST(test_a_former_archive_is_added_like_any_topic),
+        PAIR_TEST(test_a_longer_pulsar_policy_ends_the_warning),
         PAIR_TEST(test_a_new_archive_begins_where_the_source_does),
         PAIR_TEST(test_an_excluded_size_makes_an_archive_too),
         PAIR_TEST(test_an_excluded_policy_makes_an_archive_too),

@@ -147,12 +147,20 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
     return property_is_ours(key) ? "is not a property of mirrors" : NULL;
 }
 
+static const char *const archive_configs[] = {"retention.ms", "retention.bytes", "cleanup.policy"}; // by bit
+
+void plan_name_archives(unsigned archives, struct ox_str *names)
+{
+    for (size_t i = 0; i < OX_COUNT(archive_configs); i++)
+        if (archives & 1u << i)
+            ox_str_addf(names, "%s%s", names->len ? "," : "", archive_configs[i]);
+}
+
 static unsigned patterns_find_archives(const struct ox_patterns *excluded)
 {
-    static const char *const configs[] = {"retention.ms", "retention.bytes", "cleanup.policy"};
     unsigned bits = 0;
-    for (size_t i = 0; i < OX_COUNT(configs); i++)
-        bits |= (unsigned)ox_patterns_match(excluded, configs[i]) << i;
+    for (size_t i = 0; i < OX_COUNT(archive_configs); i++)
+        bits |= (unsigned)ox_patterns_match(excluded, archive_configs[i]) << i;
     return bits;
 }
 

@@ -64,7 +64,7 @@ struct plan {
         struct ox_patterns topics_include, topics_exclude, configs_exclude, groups_include, groups_exclude;
         struct ox_acl_rules acls;
         // A bit for each excluded config that decides on deletion. With any, the copies are archives: they keep what
-        // the source has deleted, until their own rules delete it too.
+        // the source has deleted, until their own rules delete it too. The bits are stored in the topics.
         unsigned archives;
     } filters;
 };
@@ -88,6 +88,8 @@ int64_t plan_keep(const struct planned_topic *t, int32_t partition);
 // Checks and parses the properties that start with "mirror.", and OX_MIRROR_COPY_QUOTAS.
 // Errors: INVALID, with a sentence in `why`.
 enum ox_err plan_configure(struct plan *p, struct ox_str *why) OX_CHECKED;
+// Adds the names of the configs that some bits of `archives` stand for, separated by commas.
+void plan_name_archives(unsigned archives, struct ox_str *names);
 // True if the other properties of two plans, and their source clusters, are the same.
 bool plan_connects_alike(const struct plan *a, const struct plan *b);
 

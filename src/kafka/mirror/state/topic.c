@@ -89,6 +89,7 @@ static bool editing_change(struct ox_kafka_topic_configure *c, struct ox_kv *con
     bool same = ox_kafka_uuid_is_zero(e->id) || ox_kafka_uuid_equal(e->id, c->topic.id);
     e->id = c->topic.id;
     e->mark = c->topic.mirror;
+    e->archives = e->configs_exclude ? e->archives : c->topic.archives;
     e->existed = true;
     g->refusal = !same ? OX_E_IDENTITY_MISMATCH : e->edit && !e->edit(e) ? OX_E_CANCELED : OX_OK;
     if (g->refusal)
@@ -97,8 +98,9 @@ static bool editing_change(struct ox_kafka_topic_configure *c, struct ox_kv *con
     struct ox_kv before = {0};
     ox_kv_copy(&before, configs);
     configs_follow(configs, e);
-    bool marked = e->mark.epoch != c->topic.mirror.epoch;
+    bool marked = e->mark.epoch != c->topic.mirror.epoch || e->archives != c->topic.archives;
     c->topic.mirror = e->mark;
+    c->topic.archives = e->archives;
     return marked || before.count != configs->count || !ox_kv_contains(&before, configs);
 }
 

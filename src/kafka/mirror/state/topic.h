@@ -22,6 +22,7 @@ struct ox_mirror_topic_edit {
     int32_t partitions;          // in: create or grow the topic to this count; 0: do neither. Result: the count
     const struct ox_kv *configs; // in, may be NULL: the configs to have. Invalid ones are skipped
     const struct ox_patterns *configs_exclude; // in, may be NULL: the configs to leave alone
+    unsigned archives; // in, with configs_exclude: as in struct plan_filters, to be stored. Otherwise a result
     // in, may be NULL: changes `mark`, again after each conflict. False leaves the whole topic unchanged.
     bool (*edit)(struct ox_mirror_topic_edit *e);
     struct ox_mirror_mark mark; // result
