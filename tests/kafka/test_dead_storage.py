@@ -159,7 +159,7 @@ def test_the_copy_serves_a_damaged_entry_until_a_move_replaces_it(broker, disk):
 
 def test_the_precheck_notices_at_once_that_the_store_was_removed(broker, disk):
     clusters(broker, "precheck", "new")
-    shutil.rmtree(disk)
+    shutil.rmtree(disk.rename(disk.with_name("aside")))  # the broker may be adding a file
     assert "were removed" in clusters(broker, "precheck", "new", status=1)
 
 
@@ -203,7 +203,7 @@ def test_a_store_that_is_removed_under_the_broker_is_no_evidence(broker, disk, r
     fill(broker, "orders")
     move(broker)
     if removed == "directory":
-        shutil.rmtree(disk)
+        shutil.rmtree(disk.rename(disk.with_name("aside")))  # the broker may be adding a file
     else:
         min(disk.glob("seg-*")).unlink()
     assert "would not survive a restart" in clusters(broker, "cleanup", "--force", status=1)
