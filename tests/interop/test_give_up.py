@@ -60,7 +60,7 @@ def test_a_store_that_is_removed_while_it_is_written_is_moved_away_whole(switche
     produce(switched, "t", "c")
     produce(switched, "unloaded", "d")
     switched.ctl("topics", "unload", "unloaded")
-    shutil.rmtree(tmp_path / "new")
+    shutil.rmtree((tmp_path / "new").rename(tmp_path / "aside"))  # the broker may be adding a file
     assert switched.rest("GET", "bookie-clusters/safe-to-release/default").json()["safe"] is False
     wait_for(lambda: switched.events("store.vanished"), "the store notices")
     assert not switched.events("store.failed"), "its hint advises a restart"
@@ -68,6 +68,19 @@ def test_a_store_that_is_removed_while_it_is_written_is_moved_away_whole(switche
     clusters(switched, "move-data", "default", "--wait")
     switched.restart("kill")
     assert (consume(switched, "t"), consume(switched, "unloaded")) == (["a", "b", "c"], ["d"])
+
+
+def test_skipping_gives_up_nothing_of_a_store_that_is_away_for_a_while(new_broker):
+    broker = new_broker.start(*KEEP, "autoSkipNonRecoverableData=true")
+    produce(broker, "t", *["x" * 1_000_000] * 40)
+    broker.restart()  # closes the files of the full segments
+    broker.ctl("topics", "create-subscription", "t", "-s", "s", "--messageId", "earliest")
+    away = (broker.data / "store").rename(broker.folder / "away")
+    peeked = broker.rest("GET", "persistent/public/default/t/subscription/s/position/1")
+    broker.kill()
+    away.rename(broker.data / "store")
+    assert len(consume(broker.start(), "t")) == 40
+    assert peeked.status != 200, "the file was open"
 
 
 def test_unregister_lists_what_exists_only_in_the_dead_store(switched):

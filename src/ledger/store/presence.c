@@ -26,6 +26,16 @@ void presence_lost(struct store *s, const char *path)
     journal_fail(s, OX_E_NOT_FOUND);
 }
 
+bool presence_note_absent(struct store *s, const struct segment *seg)
+{
+    if (!segment_is_written(seg))
+        return false;
+    OX_CLEANUP(ox_free_ptr)
+    char *path = segment_file_path(s, seg);
+    presence_lost(s, path);
+    return true;
+}
+
 enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t begun)
 {
     if (list_err == OX_E_NOT_FOUND)

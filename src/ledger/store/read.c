@@ -196,6 +196,9 @@ static void read_take_items(struct reading *g, const uint8_t *block)
 static ox_step read_index(struct ox_seq *q)
 {
     struct reading *g = read_of(q);
+    // A directory that was renamed or unmounted can come back, and a caller may give up for good what is damaged.
+    if (q->err == OX_E_NOT_FOUND && presence_note_absent(g->store, g->seg))
+        return read_end(g, OX_E_PLACE_FAILED);
     if (q->err == OX_E_NOT_FOUND)
         return read_corrupt(g, "the segment file is missing", 0);
     if (q->err != OX_OK)

@@ -137,6 +137,7 @@ static void segment_opened(struct ox_op *op)
     if (op->err == OX_OK && o->seg->file) {
         ox_file_close(o->file); // two asked at once
     } else if (op->err == OX_OK) {
+        segment_limit_files(o->store); // only now: if the directory is gone, a closed file is lost
         o->seg->file = o->file;
         o->seg->missing = false; // it may have been put back
         o->store->open_files++;
@@ -154,7 +155,6 @@ void segment_open(struct store *s, struct segment *seg, struct ox_op *op)
         return;
     }
     ox_op_begin(op);
-    segment_limit_files(s);
     struct segment_opening *o = ox_malloc(sizeof *o);
     o->store = s;
     o->seg = seg;

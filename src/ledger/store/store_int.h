@@ -330,6 +330,8 @@ void journal_write_cut(struct store *s, struct ox_op *op, const struct journal_c
 // presence.c
 // Fails the store for good, because this file or directory is gone. Reads continue.
 void presence_lost(struct store *s, const char *path);
+// A segment's file was not found. Fails the store and returns true if it has vanished since the store was opened.
+bool presence_note_absent(struct store *s, const struct segment *seg);
 // Compares a listing of the directory with the segments. `begun` is s->segments_begun from before the listing.
 // Errors: PLACE_FAILED (a file is gone, or was earlier), list_err.
 enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t begun) OX_CHECKED;

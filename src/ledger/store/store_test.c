@@ -319,6 +319,63 @@ static void test_removed_segment_fails_listings_and_appends_but_not_reads(void *
     store_rig_fini(&rig);
 }
 
+// Returns ledger 1 after a restart, which leaves its sealed segments closed. Entry 0 is in the first one.
+static struct ox_ledger *rig_start_sealed(struct store_rig *rig)
+{
+    struct ox_ledger *l;
+    rig_start(rig);
+    assert_int_equal(store_rig_create(rig, 1, &l), OX_OK);
+    rig_fill(rig, l, 0, 80, 10000);
+    ox_ledger_release(l);
+    assert_int_equal(store_rig_close(rig), OX_OK);
+    assert_int_equal(store_rig_open(rig), OX_OK);
+    assert_int_equal(store_rig_open_ledger(rig, 1, OX_OPEN_RECOVER, &l), OX_OK);
+    return l;
+}
+
+static void rig_rename(struct store_rig *rig, const char *from, const char *to)
+{
+    struct ox_op op;
+    ox_op_init(&op, rig->loop, ox_sim_done, "rename");
+    ox_fs_rename(ox_sim_fs(rig->node), &op, from, to);
+    assert_int_equal(ox_sim_wait(rig->sim, &op), OX_OK);
+}
+
+static void test_segment_that_vanishes_is_damage_only_after_a_restart(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_ledger *l = rig_start_sealed(&rig);
+    rig_rename(&rig, "store/seg-0000000000000001", "store/aside");
+    assert_int_equal(store_rig_read(&rig, l, 0, 10000), OX_E_PLACE_FAILED);
+    assert_int_equal(store_rig_metric(&rig, "oxbow_store_failed"), 1);
+    ox_ledger_release(l);
+    store_rig_crash(&rig, OX_SIM_CRASH_PROCESS);
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    assert_int_equal(store_rig_open_ledger(&rig, 1, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(store_rig_read(&rig, l, 0, 10000), OX_E_CORRUPT);
+    assert_int_equal(store_rig_metric(&rig, "oxbow_store_failed"), 0);
+    ox_ledger_release(l);
+    store_rig_fini(&rig);
+}
+
+static void test_failed_open_closes_no_file_that_has_been_removed(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_ledger *l = rig_start_sealed(&rig);
+    assert_int_equal(store_rig_read(&rig, l, 0, 10000), OX_OK);
+    rig_rename(&rig, "store/seg-0000000000000001", "store/first");
+    rig_rename(&rig, "store/seg-0000000000000002", "store/second");
+    store_of(rig.place)->open_files += STORE_OPEN_FILES_MAX;
+    for (int i = 0; i < 4; i++)
+        assert_int_not_equal(store_rig_read(&rig, l, 35, 10000), OX_OK);
+    store_of(rig.place)->open_files -= STORE_OPEN_FILES_MAX;
+    assert_int_equal(store_rig_read(&rig, l, 0, 10000), OX_OK);
+    ox_ledger_release(l);
+    store_rig_fini(&rig);
+}
+
 static void test_one_live_entry_keeps_its_segment(void **state)
 {
     (void)state;
@@ -706,6 +763,8 @@ int main(void)
         cmocka_unit_test(test_directory_in_use_is_refused),
         cmocka_unit_test(test_lost_table_is_refused_with_the_segments_untouched),
         cmocka_unit_test(test_removed_segment_fails_listings_and_appends_but_not_reads),
+        cmocka_unit_test(test_segment_that_vanishes_is_damage_only_after_a_restart),
+        cmocka_unit_test(test_failed_open_closes_no_file_that_has_been_removed),
         cmocka_unit_test(test_one_live_entry_keeps_its_segment),
         cmocka_unit_test(test_table_that_cannot_commit_stops_nothing_that_is_durable),
         cmocka_unit_test(test_entry_that_fits_no_segment_is_too_big),
