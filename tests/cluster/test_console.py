@@ -307,7 +307,7 @@ def test_a_topic_is_created_and_shows_its_configs_and_schema(alone, console):
     console.fill("Configs", "retention.ms=soon")
     console.press("Create", console.dialog)
     console.shows("retention.ms", console.dialog.get_by_role("alert"))
-    console.fill("Configs", "retention.ms=259200000\ncleanup.policy=delete,compact")
+    console.fill("Configs", "retention.ms=259200000\ncleanup.policy=delete,compact\nmin.insync.replicas=2")
     console.snapshot("topics-create")
     shell(console.command().replace("/clicks", "/pasted"))
     console.submit()
@@ -324,6 +324,7 @@ def test_a_topic_is_created_and_shows_its_configs_and_schema(alone, console):
     console.snapshot("topic-time")
     console.follow("Configs")
     console.shows("retention.ms259200000 (3 days) This topic", console.card("Kafka configs"))
+    console.shows("oxbowctl namespaces set-persistence", console.card("Kafka configs"))
     console.snapshot("topic-configs")
     for fields in ([], [{"name": "url", "type": "string", "default": MARKUP}]):
         schema = json.dumps({"type": "record", "name": "Click", "fields": fields})
@@ -351,6 +352,7 @@ def test_a_tenant_admin_lands_on_their_namespaces_and_permissions_are_shown(new_
             acl(MARKUP, "WRITE", "topic", "ord", resource_pattern_type=PREFIXED),
             acl("intern", "READ", "topic", "*", permission_type=DENY),
             acl("stranger", "READ", "topic", "wages"),
+            acl("temp*", "READ", "topic", "*", permission_type=DENY),
         )
     console.origin = broker.web_url
     console.page.goto(broker.web_url)
@@ -379,7 +381,8 @@ def test_a_tenant_admin_lands_on_their_namespaces_and_permissions_are_shown(new_
     console.follow("Permissions")
     acls = console.card("Kafka ACLs")
     console.shows(f"User:{MARKUP}AllowWriteAnyTopics that start with ord User:internDenyReadAnyAll topics", acls)
-    expect(acls.get_by_role("row")).to_have_count(3)
+    console.shows("Warning: a * is no wildcard here; name each user.", acls)
+    expect(acls.get_by_role("row")).to_have_count(4)
     console.shows("readerconsume", console.card("Pulsar grants"))
     console.snapshot("topic-permissions")
 

@@ -33,6 +33,7 @@ export interface Acl {
   patternType: string;
   name: string;
   mirror?: string;
+  warning?: string;
 }
 
 type ConfigSource = "topic" | "namespace" | "broker" | "default";
@@ -43,7 +44,7 @@ export interface KafkaTopic {
   usedByKafka?: boolean;
   authorization: boolean;
   mirror?: Mirrored;
-  configs?: { name: string; value: string; source: ConfigSource; setBy?: string; enforced: boolean }[];
+  configs?: { name: string; value: string; source: ConfigSource; setBy?: string; enforced: boolean; remedy?: string }[];
   acls?: { total: number; damaged: boolean; entries: Acl[] };
 }
 

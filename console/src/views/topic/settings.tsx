@@ -48,6 +48,7 @@ function KafkaConfigs({ configs }: KafkaTopic) {
             <>
               <code>{row.value}</code> <span class="muted">{meaning(row.name, row.value)}</span>{" "}
               {!row.enforced && <State name="no effect" />}
+              {row.remedy && <div class="muted">{row.remedy}</div>}
             </>
           ),
         ],
@@ -186,6 +187,7 @@ function KafkaAcls({ acls, authorization }: KafkaTopic) {
             (row) => (
               <>
                 {aclScope(row)} <span class="muted">{row.mirror && `copied by mirror ${row.mirror}`}</span>
+                {authorization && row.warning && <Notice tone="warn">Warning: {row.warning}.</Notice>}
               </>
             ),
           ],
