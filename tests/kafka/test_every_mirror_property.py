@@ -59,6 +59,7 @@ WARNED = {
     "fetch.max.bytes": "mirrors update --config NAME=",
     "replication.policy.class": "mirrors update --config NAME=",
     "ssl.protocol": "mirrors update --config NAME=",
+    "ssl.crl.location": "mirrors update --config NAME=",
     "ssl.ca.pem": "until security.protocol is SSL or SASL_SSL",
     "sasl.username": "until security.protocol is SASL_PLAINTEXT or SASL_SSL",
 }
@@ -112,6 +113,11 @@ def test_other_properties(broker, shared_broker):
             assert f"ignores {name}" in said and remedy in said
         assert "ignores" not in mirror.ctl("update", *options({name: "", "ssl.keystore.type": "PEM"}))
     assert "is not a property of mirrors" in mirror.ctl("update", *options({"mirror.speed": 1}), status=1)
+
+
+def test_a_long_name_is_not_cut_inside_a_character(broker, shared_broker):
+    mirror = Mirror(broker).create(shared_broker, *options({"x" + "é" * 100: "x"}))
+    assert "ignores xé" in mirror.describe()["warning"]
 
 
 def test_only_included_groups_are_copied(broker, shared_broker, topic):

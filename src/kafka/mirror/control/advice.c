@@ -1,4 +1,5 @@
 // advice.c - warnings about properties that are accepted, but are unsafe or probably not what the operator meant.
+#include "base/log/printable.h"
 #include "base/sets/search.h"
 #include "base/text.h"
 #include "client/kafka/references.h"
@@ -6,6 +7,7 @@
 #include "kafka/mirror/control/change.h"
 
 #define TYPOS_MAX 2u
+#define NAME_BYTES_MAX 200u
 #define NAMES_BYTES_MAX 2000u // in one warning
 #define PREFIX "mirror."
 
@@ -58,6 +60,8 @@ static const char *const used[] = {
 // The property that a name resembles without being it, or NULL.
 static const char *property_find_meant(const char *name)
 {
+    if (strcmp(name, "ssl.crl.location") == 0) // librdkafka's revocation list
+        return NULL;
     const char *meant = NULL;
     size_t best = TYPOS_MAX + 1;
     for (size_t i = 0; i < OX_COUNT(used); i++) {
@@ -118,9 +122,13 @@ static void advice_add_ignored(const struct ox_kv *config, bool (*is_ignored)(co
 {
     OX_CLEANUP(ox_str_fini)
     struct ox_str names = {0};
-    for (size_t i = 0; i < config->count && names.len < NAMES_BYTES_MAX; i++)
-        if (is_ignored(config, config->pairs[i].key))
-            ox_str_addf(&names, "%s%.200s", names.len ? ", " : "", config->pairs[i].key);
+    for (size_t i = 0; i < config->count && names.len < NAMES_BYTES_MAX; i++) {
+        const char *name = config->pairs[i].key;
+        if (!is_ignored(config, name))
+            continue;
+        ox_str_adds(&names, names.len ? ", " : "");
+        ox_printable_add(&names, name, strnlen(name, NAME_BYTES_MAX));
+    }
     if (names.len)
         ox_str_addf(text, "%sthe mirror ignores %s%s", text->len ? "; " : "", names.data, remedy);
 }
