@@ -8,6 +8,7 @@
 #include "base/version.h"
 #include "io/posix/posix.h"
 #include "kafka/log/extension.h"
+#include "kafka/security/doubt.h"
 #include "oxbowd/cluster.h"
 #include "oxbowd/cluster/metadata_copy.h"
 #include "oxbowd/config/auth.h"
@@ -428,6 +429,8 @@ static enum ox_err start_kafka(struct oxbowd *b)
     const struct ox_config *c = b->config;
     b->kafka = (struct ox_kafka){.shard = &b->shard, .net = b->net};
     b->kafka.access = b->shard.auth ? &b->access : NULL;
+    if (b->kafka.access)
+        ox_kafka_denials_warn(b->log, b->shard.auth, &b->access);
     const struct network_kafka *n = &b->network.kafka;
     enum ox_err err = network_kafka_listen(&b->network, &b->trouble);
     if (!n->listeners.count)

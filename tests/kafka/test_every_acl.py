@@ -174,3 +174,12 @@ def test_acls_need_authorization(new_broker):
     assert result.error_code == Error.SECURITY_DISABLED and "authorizationEnabled=true" in result.error_message
     (entry,) = json.loads(server.rest("GET", "persistent/public/default/t-kafka/kafka"))["acls"]["entries"]
     assert "authorizationEnabled=true" in entry["warning"]
+
+
+def test_a_start_warns_of_stored_denials(new_broker):
+    server = SecuredOxbow(new_broker)
+    with server.connect("admin") as admin:
+        admin.set_acls(*(acl(user, "READ", "topic", "t", permission_type=DENY) for user in ("ali*", "bob")))
+    new_broker.kill().start(*new_broker.settings)
+    (line,) = new_broker.events("kafka.acl.doubtful")
+    assert "name each user" in line and "DENY User:ali*" in line

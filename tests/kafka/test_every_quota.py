@@ -86,8 +86,17 @@ def test_doubts(secured, admin, entity, remedy):
         assert remedy in warnings(secured.broker, "kafka.quota.doubtful", f'"{kind} {name}"')
 
 
-def test_a_user_needs_authentication(shared_broker):
-    with Connection(shared_broker.bootstrap) as connection:
-        alter(connection, *(entry({USER: name}, **{FETCH: 1e9}) for name in ("ANONYMOUS", "alice")))
-    assert "authenticationEnabled=true" in warnings(shared_broker, "kafka.quota.doubtful", "user alice")
-    assert len(shared_broker.events("kafka.quota.doubtful")) == 1
+def test_a_user_needs_authentication(broker):
+    with Connection(broker.bootstrap) as connection:
+        alter(connection, *(entry({USER: name}, **{FETCH: 1e9}) for name in ("ANONYMOUS", "alice", "CN=bob")))
+    for user in ("alice", "CN=bob"):
+        assert "authenticationEnabled=true" in warnings(broker, "kafka.quota.doubtful", f"user {user}")
+    assert len(broker.events("kafka.quota.doubtful")) == 2
+
+
+def test_pulsar_clients_are_not_limited(broker):
+    with Connection(broker.bootstrap) as connection:
+        for rate in (1e9, 2e9):
+            alter(connection, entry({USER: None}, **{PRODUCE: rate}))
+    (line,) = broker.events("kafka.quota.kafka_only")
+    assert "set-publish-rate" in line

@@ -248,9 +248,10 @@ def test_a_mirror_changes_only_the_quotas_that_it_has_copied(server, connection,
         mirror.ctl("update", "--copy-quotas")
         until(lambda: mirror.describe().get("quotas"), "the first sync")
         assert values_of(here, app) == {PRODUCE: 1000, FETCH: 2000}
-        assert (
-            f"quotas: 2 synced\nquotas: {PRODUCE} of user own: 3000 is not copied, because 30 was set here\n"
-        ) in mirror.ctl("describe")
+        said = mirror.ctl("describe")
+        assert "quotas: 2 synced\n" in said
+        assert f"quotas: {PRODUCE} of user own: 3000 is not copied, because 30 was set here\n" in said
+        assert said.count("copied, but clients are the user ANONYMOUS until") == 2
 
         set_quota(here, app, **{FETCH: 20})
         set_quota(connection, own, **{PRODUCE: None})
@@ -278,7 +279,11 @@ def test_a_mirror_names_what_oxbow_lacks(kafka, mirror, topic):
             mirror.create(kafka).add(Log(kafka, topic).create(), "--copy-quotas")
             report = until(lambda: mirror.describe().get("quotas"), "the first sync")
     assert report["synced"] == 1
-    assert report["notes"].keys() == {"request_percentage", "connection_creation_rate"}
+    assert report["notes"].keys() == {
+        "request_percentage",
+        "connection_creation_rate",
+        f"{FETCH} of user {subject[USER]}",
+    }
 
 
 def test_a_mirror_without_permission_keeps_its_copies(secured, admin, mirror, topic):

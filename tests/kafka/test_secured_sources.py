@@ -5,7 +5,7 @@ import re
 
 import certificates
 import pytest
-from kafka_security import DENY, PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, credential, jaas, sasl
+from kafka_security import ALLOW, DENY, PASSWORD, PREFIXED, Operation, SecuredOxbow, acl, credential, jaas, sasl
 from mirroring import Log, Mirror, until
 from records import read, write
 from secured import token
@@ -13,7 +13,7 @@ from secured import token
 
 class Destination(SecuredOxbow):
     def mirrors(self, *words):
-        self.broker.ctl("--token", token("admin"), "mirrors", *words)
+        return self.broker.ctl("--token", token("admin"), "mirrors", *words).stdout
 
     def wait_for_acl_sync(self, mirror):
         """Returns the report of a run that began after this call."""
@@ -228,3 +228,29 @@ def test_mirrors_copy_acls_and_delete_only_their_own(secured, admin, new_broker,
         assert operator.has_acls(local, group, on_a, on_b, shared)
         admin.call("CreateAcls", 3, creations=access)
         until(lambda: operator.has_acls(local, group, on_b, shared), "the deletion of only what mirror a copied")
+
+
+def test_mirrors_copy_acls_that_miss_and_warn_of_them(secured, admin, new_broker, file, topic):
+    here = Destination(new_broker, "proxyRoles=proxy")
+    denial = acl("alice", "WRITE", "topic", topic, permission_type=DENY)
+    mistake = ALLOW if isinstance(secured, SecuredOxbow) else DENY  # Oxbow refuses to create such a DENY
+    missing = {
+        "User:NAME": denial | {"principal": "Group:ops", "permission_type": mistake},
+        "name each user": denial | {"principal": "User:ali*"},
+    }
+    acls = *missing.values(), denial | {"principal": "User:CN=alice,O=Example"}
+    admin.create_topic(topic)
+    admin.set_acls(*acls)
+    text = "security.protocol=SASL_PLAINTEXT\nmirror.groups.exclude=.*\n" + jaas("admin")
+    here.mirrors("create", "m", "--bootstrap-servers", secured.bootstrap, *file(text))
+    here.mirrors("add", "m", "--topics", topic, "--wait")
+    report = here.wait_for_acl_sync("m")
+    with here.connect("admin") as operator:
+        assert operator.has_acls(*acls, denial)
+    described, logged = here.mirrors("describe", "m"), new_broker.events("kafka.acl.doubtful")
+    for remedy, each in missing.items():
+        for lines in (described.splitlines(), logged):
+            assert sum(each["principal"] in line and remedy in line for line in lines) == 1
+    assert len(report["notes"]) == len(logged) == len(missing)
+    admin.set_acls(denial)
+    assert here.wait_for_acl_sync("m")["notes"] == {}

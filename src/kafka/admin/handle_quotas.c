@@ -237,21 +237,9 @@ static void alter_finish(struct ox_kafka_request *r, struct verdict verdict)
     ox_kafka_reply(r);
 }
 
-static bool name_imitates_default(const char *name)
-{
-    return name && (strcmp(name, "*") == 0 || strcmp(name, "<default>") == 0);
-}
-
-static const char *quota_doubt(const struct ox_auth *auth, const struct oxk_quota_record_quota *q)
-{
-    if (name_imitates_default(q->user) || name_imitates_default(q->client_id))
-        return "* and <default> are ordinary names; use --entity-default instead";
-    return q->user && *q->user ? ox_kafka_user_doubt(auth, q->user, false) : NULL;
-}
-
 static void quota_warn(struct ox_kafka_request *r, const struct oxk_quota_record_quota *q)
 {
-    const char *doubt = q->rate > 0 ? quota_doubt(r->server->shard->auth, q) : NULL;
+    const char *doubt = q->rate > 0 ? ox_kafka_quota_doubt(r->server->shard->auth, q) : NULL;
     if (!doubt)
         return;
     OX_CLEANUP(ox_str_fini)

@@ -26,6 +26,10 @@ static void quotas_changed(struct subtree *tree, const char *key, const struct o
         arena_free(arena);
         return;
     }
+    if (record.n_quotas && !all->record.n_quotas)
+        ox_warn(all->server->shard->log, "kafka.quota.kafka_only", "hint=" OX_LOG_Q,
+                "Kafka's quotas do not limit Pulsar clients; use oxbowctl namespaces set-publish-rate and "
+                "set-dispatch-rate for those");
     quotas_set_record(all, record);
     arena_free(all->arena);
     all->arena = arena;

@@ -10,6 +10,8 @@
 #include "kafka/security/permit.h"
 #include "kafka/topics/names.h"
 
+#define DENIALS_LOGGED_MAX 100u
+
 static bool user_resembles_subject(const char *user)
 {
     static const char *const starts[] = {
@@ -31,13 +33,13 @@ static const char *subject_doubt(const struct ox_auth *auth, const char *user, b
     return renamed ? "kafkaSslPrincipalMappingRules give this subject another name; use that name instead" : NULL;
 }
 
-const char *ox_kafka_user_doubt(const struct ox_auth *auth, const char *user, bool denied)
+static const char *user_doubt(const struct ox_auth *auth, const char *user, bool denied)
 {
-    if (user_resembles_subject(user))
-        return subject_doubt(auth, user, denied);
     bool anonymous = strcmp(user, OX_ACL_ANONYMOUS) == 0;
     if (!auth)
         return anonymous ? NULL : "clients are the user " OX_ACL_ANONYMOUS " until you set authenticationEnabled=true";
+    if (user_resembles_subject(user))
+        return subject_doubt(auth, user, denied);
     const char *anonymous_role = ox_auth_config_get(auth)->anonymous_role;
     if (anonymous && !(anonymous_role && strcmp(anonymous_role, user) == 0))
         return "a client without a login has the role in anonymousUserRole; name that role instead";
@@ -64,15 +66,15 @@ static bool user_is_superuser(const struct ox_auth *auth, const char *user)
     return ox_auth_decide(auth, &who, &(struct ox_auth_request){.action = OX_AUTH_SUPERUSER}, NULL);
 }
 
-static const char *denial_doubt(const struct ox_auth *auth, const char *user, const char *host)
+static const char *denial_doubt(const struct ox_auth *auth, const char *user, const struct oxk_access_record_acl *acl)
 {
     if (user_is_superuser(auth, user))
         return "no DENY holds for a superuser; remove the role from superUserRoles";
     if (!ox_auth_has_proxies(auth))
         return NULL;
-    if (user_resembles_subject(user))
+    if (user_resembles_subject(user) && !*acl->origin) // a mirror denies the common name too
         return "a proxy passes on only the common name; deny that name too";
-    if (strcmp(host, OX_ACL_WILDCARD) != 0)
+    if (strcmp(acl->host, OX_ACL_WILDCARD) != 0)
         return "a proxy does not pass on the address; deny the proxy's address too if the client can reach a proxy";
     return NULL;
 }
@@ -83,12 +85,51 @@ const char *ox_kafka_acl_doubt(const struct ox_auth *auth, const struct oxk_acce
         return "no ACL is enforced until you set authorizationEnabled=true";
     const char *user = ox_skip_prefix(acl->principal, OX_ACL_USER_PREFIX), *doubt = ox_kafka_acl_mistake(acl);
     if (!doubt && strcmp(user, OX_ACL_WILDCARD) != 0)
-        doubt = ox_kafka_user_doubt(auth, user, acl->permission == OX_ACL_DENY);
+        doubt = user_doubt(auth, user, acl->permission == OX_ACL_DENY);
     if (doubt)
         return doubt;
     if (!ox_kafka_operation_is_needed((enum ox_acl_operation)acl->operation, (enum ox_acl_resource)acl->resource))
         return "no request to Oxbow needs this operation on this type of resource; remove the ACL, or name another";
     if (strchr(acl->name, '*') && !ox_acl_covers(acl, ""))
         return "a * is a wildcard only as a whole LITERAL name; write a prefix as PREFIXED without it";
-    return acl->permission == OX_ACL_DENY ? denial_doubt(auth, user, acl->host) : NULL;
+    return acl->permission == OX_ACL_DENY ? denial_doubt(auth, user, acl) : NULL;
+}
+
+static bool name_imitates_default(const char *name)
+{
+    return name && (strcmp(name, "*") == 0 || strcmp(name, "<default>") == 0);
+}
+
+const char *ox_kafka_quota_doubt(const struct ox_auth *auth, const struct oxk_quota_record_quota *q)
+{
+    if (name_imitates_default(q->user) || name_imitates_default(q->client_id))
+        return "* and <default> are ordinary names; use --entity-default instead";
+    return q->user && *q->user ? user_doubt(auth, q->user, false) : NULL;
+}
+
+void ox_kafka_acl_warn(struct ox_log *log, const struct oxk_access_record_acl *acl, const char *doubt)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str quoted = {0};
+    ox_acl_format(acl, &text);
+    OX_CLEANUP(ox_free_ptr)
+    char *start = ox_asprintf("%.400s", text.data);
+    ox_log_quote(&quoted, start);
+    ox_warn(log, "kafka.acl.doubtful", "reason=" OX_LOG_Q " acl=%s", doubt, quoted.data);
+}
+
+void ox_kafka_denials_warn(struct ox_log *log, const struct ox_auth *auth, const struct ox_access *access)
+{
+    size_t logged = 0;
+    for (const struct ox_access_node *node = access->nodes; node < access->nodes + OX_ACCESS_NODES; node++) {
+        for (size_t i = 0; i < node->record.n_acls && logged < DENIALS_LOGGED_MAX; i++) {
+            const struct oxk_access_record_acl *acl = &node->record.acls[i];
+            const char *doubt = acl->permission == OX_ACL_DENY ? ox_kafka_acl_doubt(auth, acl) : NULL;
+            if (doubt)
+                ox_kafka_acl_warn(log, acl, doubt);
+            logged += doubt != NULL;
+        }
+    }
 }

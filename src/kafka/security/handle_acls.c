@@ -154,15 +154,8 @@ static const char *create_check(struct ox_kafka_request *r, const struct oxk_acc
 static void create_warn(const struct change *c, const struct oxk_access_record_acl *acl)
 {
     const char *doubt = ox_kafka_acl_doubt(c->r->server->shard->auth, acl);
-    if (!doubt)
-        return;
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str text = {0};
-    OX_CLEANUP(ox_str_fini)
-    struct ox_str quoted = {0};
-    ox_acl_format(acl, &text);
-    ox_log_quote(&quoted, ox_kafka_printf(c->r, "%.400s", text.data));
-    ox_warn(c->r->loop->log, "kafka.acl.doubtful", "reason=" OX_LOG_Q " acl=%s", doubt, quoted.data);
+    if (doubt)
+        ox_kafka_acl_warn(c->r->loop->log, acl, doubt);
 }
 
 static void create_respond(struct ox_op *op)

@@ -184,6 +184,8 @@ static void mirror_print_notes(const json_t *mirror)
         names_print("relayed transactional ids", json_object_get(mirror, "transactionalIds"));
     if (ox_json_text(json_object_get(mirror, "acls"), "error"))
         ctl_print_line("ACLs: %s", ox_json_text(json_object_get(mirror, "acls"), "error"));
+    OX_JSON_MEMBERS(json_object_get(json_object_get(mirror, "acls"), "notes"), name, item)
+        ctl_print_line("ACLs: %s: %s", name, json_string_value(item));
     quotas_print(json_object_get(mirror, "quotas"));
 }
 

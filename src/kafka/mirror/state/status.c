@@ -85,6 +85,7 @@ void status_fini(struct ox_mirror_status *status)
     notes_fini(&status->synced_runs);
     ox_free(status->acls.error);
     ox_free(status->acls.skipped);
+    notes_fini(&status->acls.notes);
     quotas_report_fini(&status->quotas);
     *status = (struct ox_mirror_status){0};
 }
@@ -137,8 +138,9 @@ void status_encode_shown(const struct ox_mirror_status *status, json_t *out)
         json_object_set_new(out, "groups", groups_report_encode(&status->groups));
     if (acls->at_ms)
         json_object_set_new(out, "acls",
-                            json_pack("{s:I, s:I, s:o, s:o}", "at", (json_int_t)acls->at_ms, "synced", (json_int_t)acls->synced,
-                                      "error", ox_json_string(acls->error), "skipped", ox_json_string(acls->skipped)));
+                            json_pack("{s:I, s:I, s:o, s:o, s:o}", "at", (json_int_t)acls->at_ms, "synced",
+                                      (json_int_t)acls->synced, "error", ox_json_string(acls->error), "skipped",
+                                      ox_json_string(acls->skipped), "notes", notes_encode(&acls->notes, false)));
     if (quotas->at_ms)
         json_object_set_new(out, "quotas",
                             json_pack("{s:I, s:I, s:o, s:o}", "at", (json_int_t)quotas->at_ms, "synced",
@@ -180,6 +182,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     status->acls.synced = ox_json_int(acls, "synced");
     status_set_text(&status->acls.error, ox_json_text(acls, "error"));
     status_set_text(&status->acls.skipped, ox_json_text(acls, "skipped"));
+    notes_decode(&status->acls.notes, json_object_get(acls, "notes"));
     const json_t *quotas = json_object_get(in, "quotas");
     status->quotas.at_ms = ox_json_int(quotas, "at");
     status->quotas.synced = ox_json_int(quotas, "synced");

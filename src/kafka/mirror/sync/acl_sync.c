@@ -1,8 +1,13 @@
 // acl_sync.c - replaces a mirror's own ACLs with those that the source has now.
 #include <string.h>
 
+#include "base/log/printable.h"
 #include "kafka/acl/store.h"
 #include "kafka/mirror/sync/sync.h"
+#include "kafka/security/doubt.h"
+
+#define NOTES_MAX 100u
+#define NOTE_BYTES_MAX 400u // of the text of its ACL
 
 struct acl_sync {
     struct ox_seq seq;
@@ -116,9 +121,34 @@ static ox_step sync_report(struct acl_sync *a, const char *error, const char *sk
     return OX_FINISH(&a->seq, error ? OX_E_IO : OX_OK);
 }
 
+// The log gets only what the last report lacks.
+static void sync_note(const struct acl_sync *a, const struct oxk_access_record_acl *acl, struct ox_map *notes)
+{
+    const char *doubt = ox_kafka_acl_doubt(a->server->shard->auth, acl);
+    if (!doubt)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str text = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str name = {0};
+    ox_acl_format(acl, &text);
+    ox_printable_add(&name, text.data, OX_MIN(text.len, NOTE_BYTES_MAX));
+    if (!notes_last(&a->sync->status->acls.notes, name.data))
+        ox_kafka_acl_warn(a->server->shard->log, acl, doubt);
+    notes_add(notes, name.data, doubt);
+}
+
+// The DENYs matter most, and are the last of `wanted`.
 static ox_step sync_stored(struct ox_seq *s)
 {
-    return sync_report(CONTAINER_OF(s, struct acl_sync, seq), s->err ? ox_access_error_text(s->err) : NULL, NULL);
+    struct acl_sync *a = CONTAINER_OF(s, struct acl_sync, seq);
+    if (s->err)
+        return sync_report(a, ox_access_error_text(s->err), NULL);
+    struct ox_map notes = {0};
+    for (size_t i = a->wanted.n_acls; i > 0 && ox_map_count(&notes) < NOTES_MAX; i--)
+        sync_note(a, &a->wanted.acls[i - 1], &notes);
+    notes_move(&a->sync->status->acls.notes, &notes);
+    return sync_report(a, NULL, NULL);
 }
 
 static ox_step sync_store(struct ox_seq *s)

@@ -2,6 +2,7 @@
 #include "base/log/printable.h"
 #include "kafka/mirror/sync/sync.h"
 #include "kafka/quotas/quotas.h"
+#include "kafka/security/doubt.h"
 
 #define NOTES_MAX 100u
 #define KEY_BYTES_MAX 200u
@@ -79,6 +80,9 @@ static void sync_compare(struct quota_sync *q, const struct oxk_quota_record_quo
                     (int)strcspn(ours->origin, "@"), ours->origin, ours->rate);
     else
         ox_str_addf(&text, "%.0f is not copied, because %.0f was set here", theirs->rate, ours->rate);
+    const char *doubt = text.len ? NULL : ox_kafka_quota_doubt(q->server->shard->auth, ours);
+    if (doubt)
+        ox_str_addf(&text, "copied, but %s", doubt);
     if (text.len)
         sync_note_quota(q, theirs, text.data);
 }
