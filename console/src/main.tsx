@@ -2,7 +2,7 @@
 import { type FunctionComponent, render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type Cluster, getCluster, getIdentity, type Identity } from "./api/brokers";
-import { hasStatus, token } from "./api/client";
+import { hasStatus, token, warningListeners } from "./api/client";
 import { words } from "./lib/format";
 import { FAST, NORMAL, type Polled, usePoll } from "./lib/poll";
 import { link, type Params, useRoute } from "./lib/route";
@@ -75,6 +75,24 @@ function Login({ refusal, onLogin }: { refusal?: Error; onLogin: (token: string)
       </button>
     </form>
   );
+}
+
+/** A warning stays until it is dismissed, because its action may lead to another view. */
+function Warnings() {
+  const [warnings, setWarnings] = useState<string[]>([]);
+  useLayoutEffect(() => {
+    const add = (warning: string) => setWarnings((before) => [...new Set([...before, warning])]);
+    warningListeners.add(add);
+    return () => warningListeners.delete(add);
+  }, []);
+  return warnings.map((warning) => (
+    <Notice key={warning} tone="warn">
+      <strong>Warning:</strong> {warning}{" "}
+      <button type="button" onClick={() => setWarnings(warnings.filter((other) => other !== warning))}>
+        Dismiss
+      </button>
+    </Notice>
+  ));
 }
 
 type ViewProps = { view: string; params: Params; cluster: Polled<Cluster | null> };
@@ -177,6 +195,7 @@ function App() {
           </Notice>
         )}
         {refusal && <Login refusal={refusal} onLogin={logIn} />}
+        {identity && <Warnings />}
         {identity && <Workspace view={view} params={params} cluster={cluster} />}
       </main>
     </>

@@ -299,6 +299,18 @@ def test_groups_are_listed_with_their_lag_and_members(alone, console):
         console.snapshot("group")
 
 
+def test_the_warning_of_an_action_stays_until_it_is_dismissed(alone, console):
+    console.open(alone.web_url, "topics")
+    console.press("Create topic")
+    console.fill("Name", "large")
+    console.fill("Configs", "max.message.bytes=100000000")
+    console.submit()
+    console.follow("Groups")
+    console.shows("Warning: max.message.bytes is above the broker's maxMessageSize")
+    console.press("Dismiss")
+    expect(console.main).not_to_contain_text("Warning:")
+
+
 def test_a_topic_is_created_and_shows_its_configs_and_schema(alone, console):
     console.open(alone.web_url, "topics")
     console.press("Create topic")

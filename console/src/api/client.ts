@@ -44,6 +44,9 @@ export function queryParts(name: string, values: string[]): string[] {
   return parts;
 }
 
+/** These hear the warning of each change that the broker accepted, but that does not have its full effect. */
+export const warningListeners = new Set<(warning: string) => void>();
+
 async function request<T>(target: string, init: RequestInit): Promise<T> {
   if (/\/\.\.?([/?]|$)/.test(target)) throw new Error("A browser cannot send the names “.” and “..” in a path.");
   // The page may talk to one broker only, so that broker relays what it would otherwise redirect.
@@ -53,6 +56,8 @@ async function request<T>(target: string, init: RequestInit): Promise<T> {
     const advice = init.method ? " Check whether the action took effect before you repeat it." : "";
     throw new ApiError(0, `The broker at ${location.host} does not answer.${advice}`);
   });
+  const warning = response.ok && init.method && response.headers.get("X-Oxbow-Warning");
+  if (warning) for (const listener of warningListeners) listener(warning);
   if (response.ok) return JSON.parse((await response.text()) || "null");
   const refusal = await response.json().catch(() => null);
   throw new ApiError(response.status, refusal?.reason ?? `The broker answered with status ${response.status}.`);
