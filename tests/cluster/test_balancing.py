@@ -3,6 +3,7 @@
 import contextlib
 import json
 import threading
+import time
 
 import pulsar
 import pytest
@@ -18,7 +19,7 @@ TOPICS = [f"order-{n}" for n in range(12)]
 
 
 @contextlib.contextmanager
-def traffic(broker):
+def traffic(broker, size=1000):
     """Publishes equally to all topics. Every send must succeed."""
     client, stop, results = pulsar.Client(broker.url), threading.Event(), set()
     producers = [client.create_producer(topic) for topic in TOPICS]
@@ -26,7 +27,7 @@ def traffic(broker):
     def publish():
         while not stop.wait(0.1):
             for producer in producers:
-                producer.send_async(bytes(1000), lambda result, _: results.add(result))
+                producer.send_async(bytes(size), lambda result, _: results.add(result))
 
     thread = threading.Thread(target=publish)
     thread.start()
@@ -164,15 +165,91 @@ def test_settings_of_shedding(brokers):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("limit", ["loadBalancerNamespaceBundleMaxSessions", "loadBalancerNamespaceBundleMaxMsgRate"])
-def test_each_limit_splits_a_bundle(brokers, limit):
+@pytest.mark.parametrize(
+    "limit, size",
+    [
+        ("loadBalancerNamespaceBundleMaxSessions", 1000),
+        ("loadBalancerNamespaceBundleMaxMsgRate", 1000),
+        ("loadBalancerNamespaceBundleMaxBandwidthMbytes", 60000),
+    ],
+)
+def test_each_limit_splits_a_bundle(brokers, limit, size):
     settings = (
         "loadBalancerAutoBundleSplitEnabled=false",
         "loadBalancerNamespaceBundleSplitConditionHitCountThreshold=0",
     )
     (broker,) = brokers.start(1, *QUICK, *settings, f"{limit}=1")
-    with traffic(broker):
+    with traffic(broker, size):
         await_plan(broker, lambda plan: plan["brokers"][0]["bytesPerSecond"] > 0, "a load report")
         assert moves(broker) == []
         change(broker, loadBalancerAutoBundleSplitEnabled="true")
         assert wait_for(lambda: moves(broker), "a split", 60, 0.1)[0]["reason"] == "BundleTooLarge"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("transfers", [False, True])
+def test_a_cycle_splits_a_limited_number_of_bundles_and_may_move_a_half(brokers, transfers):
+    settings = (
+        "loadBalancerNamespaceBundleMaxTopics=1",
+        "loadBalancerNamespaceBundleSplitConditionHitCountThreshold=0",
+        "loadBalancerMaxNumberOfBundlesToSplitPerCycle=1",
+        "loadBalancerSplitIntervalMinutes=0.05",
+        f"loadBalancerAutoUnloadSplitBundlesEnabled={transfers}",
+    )
+    (broker,) = brokers.start(1, *QUICK, *settings, "loadBalancerAutoBundleSplitEnabled=false")
+    with traffic(broker):
+        brokers.start(1, "loadBalancerSplitIntervalMinutes=1000")
+        await_plan(broker, lambda plan: any(b.get("bytesPerSecond") for b in plan["brokers"]), "a load report")
+        start = time.monotonic()
+        change(broker, loadBalancerAutoBundleSplitEnabled="true")
+        wait_for(lambda: [move["reason"] for move in moves(broker)].count("BundleTooLarge") >= 2, "two splits", 60, 0.1)
+        assert time.monotonic() - start > 2.9  # the second had to wait for the next cycle
+        assert ("Split" in [move["reason"] for move in moves(broker)]) == transfers
+
+
+@pytest.mark.soak
+def test_shedding_spares_bundles_that_have_just_moved_or_have_policies(brokers):
+    def await_moves(wanted, **settings):
+        change(hot, **settings)
+        await_plan(hot, lambda plan: bool(plan["moves"]) == wanted, str(settings))
+
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
+    hot, idle = brokers.start(2, *settings, "loadBalanceSheddingDelayInSeconds=0")
+    for destination in (idle, hot):
+        for topic in TOPICS:
+            brokers.move(topic, destination)
+    with traffic(hot):
+        await_moves(True, loadBalancerSheddingGracePeriodMinutes=0)
+        await_moves(False, loadBalancerSheddingGracePeriodMinutes=30)
+        await_moves(True, loadBalancerSheddingGracePeriodMinutes=0)
+        hot.must("POST", "namespaces/public/default/antiAffinity", "group")
+        await_moves(False)
+        await_moves(True, loadBalancerSheddingBundlesWithPoliciesEnabled="true")
+
+
+@pytest.mark.soak
+def test_new_bundles_go_to_a_broker_that_is_idle_by_the_margin(brokers):
+    def owners_with(margin):
+        change(hot, loadBalancerAverageResourceUsageDifferenceThresholdPercentage=margin)
+        hot.must("PUT", f"namespaces/public/m{margin}", json.dumps({"bundles": {"numBundles": 64}}))
+        return owners(brokers, f"public/m{margin}")
+
+    settings = *QUICK, "loadBalancerOverrideBrokerNicSpeedGbps=0.001", "loadBalancerSheddingEnabled=false"
+    (hot,) = brokers.start(1, *settings)
+    with traffic(hot):
+        (idle,) = brokers.start(1, *settings)
+        await_plan(hot, lambda plan: plan["moves"], "both load reports")
+        assert owners_with(0) == {idle}
+        assert hot in owners_with(100)  # it has fewer bundles
+
+
+@pytest.mark.soak
+def test_a_transfer_to_a_frozen_broker_is_answered_at_its_time_limit(brokers):
+    patient = "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis=600000"
+    first, second = brokers.start(2, patient)
+    brokers.move("t", first)
+    change(first, namespaceBundleUnloadingTimeoutMs=1000)
+    path = f"namespaces/{brokers.bundle('t')}/unload?destinationBroker={second.id}"
+    with second.frozen():
+        assert "no outcome within" in first.rest("PUT", path).reason()
+    change(first, namespaceBundleUnloadingTimeoutMs=60000)

@@ -123,6 +123,20 @@ def test_with_both_ports_the_close_names_both(brokers, authority):
     assert first.events("oxbowd.tls.no_kafka_port")
 
 
+@pytest.mark.soak
+@pytest.mark.parametrize("verifies", [True, False])
+def test_a_broker_checks_the_host_name_of_another_unless_told_not_to(brokers, authority, verifies):
+    far = authority.issue("far", "DNS:far.test")
+    tls = {"brokerServicePortTls": 0, "webServicePortTls": 0, **authority.broker_settings()}
+    tls |= {"tlsCertificateFilePath": far.certificate, "tlsKeyFilePath": far.key}
+    settings = [f"{name}={value}" for name, value in tls.items()]
+    (owner,) = brokers.start(1, *settings)
+    owner.must("PUT", "persistent/public/default/t")
+    (other,) = brokers.start(1, *settings, "brokerClientTlsEnabled=true", f"tlsHostnameVerificationEnabled={verifies}")
+    answer = other.http("GET", "/admin/v2/persistent/public/default/t/stats", None, {"Prefer": "no-redirect"})
+    assert (answer.status != 200) == verifies, answer.text
+
+
 def test_transactions_span_both_brokers(pair, brokers):
     first = pair[0]
     records.create(first.bootstrap, "t", PARTITIONS, **first.kafka_options)

@@ -92,10 +92,10 @@ def test_pulsar_settings_start_and_only_changed_keys_are_listed(new_broker):
         "tokenSecretKey": "x",
     }
     start_with(new_broker, "".join(f"{key}={value}\n" for key, value in (PULSAR | changes).items()), "--lenient")
-    warning, unused, of_clusters = re.findall("warning: .*", new_broker.log())
+    warning, unused = re.findall("warning: .*", new_broker.log())
     assert warning.endswith("these differ from Pulsar's defaults: maxTenants")
     assert unused.endswith("tokenSecretKey has no effect without authenticationEnabled=true")
-    assert "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis has no effect" in of_clusters  # the defaults differ
+    assert new_broker.events("settings.warning") == []
 
 
 @pytest.mark.parametrize(

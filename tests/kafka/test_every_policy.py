@@ -145,6 +145,9 @@ ANSWERS = [  # the routes, a value, and the remedy in the warning or the status 
     ("- deduplicationSnapshotInterval", 0, "set a long interval"),
     ("publishRate", {"publishThrottlingRateInMsg": -1, "burst": 1}, "correct or remove them"),
     ("persistence", {"bookkeeperEnsemble": 3}, "switch to BookKeeper"),
+    ("persistence", {"bookkeeperEnsemble": 65}, 400),
+    ("delayedDelivery", {"active": True, "tickTime": -1}, "tickTime to 0 or more"),
+    ("delayedDelivery", {"active": True, "maxDeliveryDelayInMillis": -1}, "0 for no limit"),
     ("persistence/bookieAffinity -", {"bookkeeperAffinityGroupPrimary": "g"}, "switch to BookKeeper"),
     ("antiAffinity -", "group", "use ZooKeeper"),
     ("subscriptionAuthMode -", "None", "authorizationEnabled is false, so set it"),
@@ -335,6 +338,29 @@ def test_a_policy_that_a_setting_overrules_names_it(new_broker, setting, routes,
     with Topic(new_broker.start(*SMALL, setting), "t") as t:
         for route in routes_of(routes).values():
             assert setting.split("=")[0] in warning(ask(new_broker, route, t.path, value))
+
+
+@pytest.mark.parametrize("minutes, said", [(-1, "is unlimited"), (121, "shorten that time"), (120, "")])
+@pytest.mark.parametrize("levels", ["namespace namespace", "namespace topic", "topic topic"])
+@pytest.mark.parametrize("order", [1, -1])
+def test_retention_that_keeps_inactive_topics_is_named(oxbow, topic, minutes, said, levels, order):
+    namespace = f"namespaces/public/{topic}"
+    paths = {"namespace": namespace, "topic": f"persistent/public/{topic}/t"}
+    oxbow.must("PUT", namespace), oxbow.must("PUT", paths["topic"])
+    retention = {"retentionTimeInMinutes": minutes, "retentionSizeInMB": -1}
+    policies = [("retention", retention), ("inactiveTopicPolicies", inactive(7200))][::order]
+    first, second = (
+        warning(oxbow.rest("POST", f"{paths[level]}/{name}", json.dumps(value)))
+        for level, (name, value) in zip(levels.split(), policies, strict=True)
+    )
+    assert first == "" and said in second and bool(second) == bool(said)
+
+
+def test_a_system_topic_says_why_it_has_no_policies(oxbow):
+    path = "persistent/public/default/__change_events"
+    oxbow.must("POST", "persistent/public/default/shadow/maxProducers", "5")  # creates it
+    answer = oxbow.rest("POST", f"{path}/maxProducers", "1")
+    assert answer.status == 405 and "is a system topic" in answer.reason()
 
 
 def test_a_hidden_legacy_strategy_names_the_policy_that_hides_it(oxbow):

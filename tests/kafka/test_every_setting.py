@@ -13,7 +13,8 @@ from oxbowd import SMALL
 from test_every_policy import POLICIES, changed
 from waiting import wait_for
 
-SETTINGS = {key["name"] for key in json.loads((TOP / "spec/config.json").read_text())["keys"]}
+KEYS = json.loads((TOP / "spec/config.json").read_text())["keys"]
+SETTINGS = {key["name"] for key in KEYS}
 PULSAR = json.loads((TOP / "spec/pulsar_keys.json").read_text())["defaults"]
 
 
@@ -55,12 +56,15 @@ WITHOUT_EFFECT = [  # the other settings, those that have no effect beside them,
     ("", "authenticationProviders=tls authenticationRefreshCheckSeconds=1 anonymousUserRole=r superUserRoles=r "
      "proxyRoles=r authenticateOriginalAuthData=true kafkaConnectionMaxReauthMs=1", "authenticationEnabled=true"),
     (LOGINS, "tokenSecretKey=f tokenAuthClaim=c tokenAllowedClockSkewSeconds=1", "token in authenticationProviders"),
+    ("tokenSecretKey=f", "tokenPublicAlg=ES256", "use tokenPublicKey"),
     (LOGINS, "openIDRoleClaim=c openIDCacheSize=1", "openid in authenticationProviders"),
     (LOGINS, "basicAuthConf=f", "basic in authenticationProviders"),
     (LOGINS, "authorizationProvider=p authorizationAllowWildcardsMatching=true", "authorizationEnabled=true"),
     ("", "openIDCacheRefreshAfterWriteSeconds=86400", "openIDCacheExpirationSeconds"),
     ("", "defaultRetentionTimeInMinutes=60", "defaultRetentionSizeInMB"),
     ("", "defaultRetentionSizeInMB=-1", "defaultRetentionTimeInMinutes"),
+    ("defaultRetentionTimeInMinutes=-1 defaultRetentionSizeInMB=-1",
+     "brokerDeleteInactiveTopicsMaxInactiveDurationSeconds=1", "limit that time"),
     ("backlogQuotaCheckEnabled=false", "backlogQuotaDefaultLimitBytes=1", "backlogQuotaCheckEnabled=true"),
     ("", "backlogQuotaDefaultLimitSecond=0 backlogQuotaDefaultRetentionPolicy=producer_exception", "above 0"),
     ("", "dispatchThrottlingRateRelativeToPublishRate=true", "dispatchThrottlingRatePerTopicInMsg"),
@@ -101,26 +105,6 @@ REFUSED = [  # the other settings, one whose value is read and found unusable, a
      "use ES256"),
 ]
 # fmt: on
-# No test shows what another value of these does. Each is handed to the member that is named here, which its module
-# reads. Give a new setting a test instead of adding it.
-ONLY_TRACED = {
-    "bookieClusterSwitch.moveDataBytesPerSecond": "bytes_per_s",
-    "bookieClusterSwitch.moveDataOpsPerSecond": "ops_per_s",
-    "bookieClusterSwitch.skipIdgenPrecheck": "skip_idgen",
-    "brokerShutdownTimeoutMs": "brokerShutdownTimeoutMs",
-    "kafkaOffsetsRetentionMinutes": "retention_minutes",
-    "loadBalancerAutoUnloadSplitBundlesEnabled": "split.transfer",
-    "loadBalancerAverageResourceUsageDifferenceThresholdPercentage": "place.margin",
-    "loadBalancerMaxNumberOfBundlesToSplitPerCycle": "split.per_cycle",
-    "loadBalancerNamespaceBundleMaxBandwidthMbytes": "split.bytes_per_s_max",
-    "loadBalancerSheddingGracePeriodMinutes": "shed.grace_ns",
-    "loadBalancerSheddingBundlesWithPoliciesEnabled": "shed.with_policies",
-    "namespaceBundleUnloadingTimeoutMs": "request_ns",
-    "openIDHttpConnectionTimeoutMillis": "connect_ns",
-    "storeIndexCacheSizeMB": "index_cache_bytes",
-    "subscriptionBacklogScanMaxTimeMs": "scan_ms_max",
-    "tlsHostnameVerificationEnabled": "skip_hostname",
-}
 
 
 def names(pairs):
@@ -129,11 +113,8 @@ def names(pairs):
 
 @pytest.fixture(scope="module")
 def sources():
-    """The C code of oxbowd itself, and that of the modules."""
-    files = [path for path in (TOP / "src").rglob("*.c") if not path.name.endswith("_test.c")]
-    return [
-        "".join(p.read_text() for p in files if p.is_relative_to(TOP / "src/oxbowd") == own) for own in (True, False)
-    ]
+    """The C code of oxbowd itself."""
+    return "".join(p.read_text() for p in (TOP / "src/oxbowd").rglob("*.c") if not p.name.endswith("_test.c"))
 
 
 def is_handed_to(code, setting, member):
@@ -157,7 +138,7 @@ def check(tmp_path_factory):
 
 
 def test_every_setting_has_a_row():
-    rows = {setting for _, setting, _ in TABLE} | ONLY_TRACED.keys()
+    rows = {setting for _, setting, _ in TABLE}
     rows |= {setting for policy in POLICIES if policy.probe for setting in policy.settings}
     rows |= {setting for row in WITHOUT_EFFECT + REFUSED for setting in names(row[1])}
     assert rows == SETTINGS
@@ -165,13 +146,7 @@ def test_every_setting_has_a_row():
 
 def test_the_named_tests_use_their_settings(sources):
     assert [(test, setting) for test, setting, member in TABLE if not uses(test, member or setting)] == []
-    assert [setting for _, setting, member in TABLE if member and not is_handed_to(sources[0], setting, member)] == []
-
-
-def test_settings_without_a_test_reach_their_modules(sources):
-    for setting, member in ONLY_TRACED.items():
-        assert is_handed_to(sources[0], setting, member), setting
-        assert member == setting or re.search(rf"[.>]{re.escape(member)}\b(?! =)", sources[1]), setting
+    assert [setting for _, setting, member in TABLE if member and not is_handed_to(sources, setting, member)] == []
 
 
 @pytest.mark.parametrize("others, idle, remedy", WITHOUT_EFFECT, ids=[names(row[1])[0] for row in WITHOUT_EFFECT])
@@ -182,9 +157,41 @@ def test_a_setting_without_effect_names_the_remedy(check, others, idle, remedy):
     assert any(set(names(idle)) <= set(keys.split(", ")) and remedy in why for keys, why in warnings), done.stderr
 
 
-@pytest.mark.parametrize("settings", [TLS, PEERS, LOGINS, "defaultRetentionTimeInMinutes=1 defaultRetentionSizeInMB=1"])
+@pytest.mark.parametrize(
+    "setting, remedy",
+    [
+        ("brokerEntryMetadataInterceptors=AppendIndexMetadataInterceptor", "names one interceptor"),
+        ("brokerEntryMetadataInterceptors=AppendBrokerTimestampMetadataInterceptor", "names one interceptor"),
+        ("kafkaGroupMaxSessionTimeoutMs=5999", "lower the minimum or raise the maximum"),
+    ],
+)
+def test_a_setting_with_a_surprising_effect_names_the_remedy(check, setting, remedy):
+    done = check(setting)
+    assert done.returncode == 0 and remedy in done.stderr, done.stderr
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "",
+        TLS,
+        PEERS,
+        LOGINS,
+        "defaultRetentionTimeInMinutes=-1 defaultRetentionSizeInMB=-1",
+        "brokerEntryMetadataInterceptors=AppendIndexMetadataInterceptor,AppendBrokerTimestampMetadataInterceptor",
+    ],
+)
 def test_settings_with_effect_get_no_warning(check, settings):
     assert check(settings).stderr == ""
+
+
+def test_the_values_in_pulsars_own_files_get_no_warning(new_broker):
+    stock = {key["name"]: key["pulsar"] for key in KEYS if re.fullmatch(r"\w+", key.get("pulsar", ""))}
+    stock |= {name: PULSAR[name] for name in SETTINGS & PULSAR.keys()}
+    standalone = {f"managedLedgerDefault{name}": 1 for name in ("EnsembleSize", "WriteQuorum", "AckQuorum")}
+    standalone |= {"loadBalancerEnabled": "false"}
+    new_broker.start(*SMALL, *(f"{name}={value}" for name, value in (stock | standalone).items()))
+    assert "no effect" not in new_broker.log()
 
 
 @pytest.mark.parametrize("others, setting, reason", REFUSED, ids=[names(row[1])[0] for row in REFUSED])

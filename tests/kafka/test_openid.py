@@ -4,7 +4,9 @@ import concurrent.futures
 import contextlib
 import hmac
 import json
+import socket
 import time
+import types
 
 import certificates
 import pytest
@@ -314,6 +316,14 @@ def test_a_silent_issuer_delays_neither_other_logins_nor_the_shutdown(new_broker
             accepted(broker, issuer.token())
             assert broker.stop() == 0
         assert silent.requests == [DISCOVERY]
+
+
+def test_a_handshake_that_gets_no_answer_ends_at_the_connection_timeout(new_broker):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        mute = types.SimpleNamespace(url=f"https://127.0.0.1:{listener.getsockname()[1]}")
+        limits = {"openIDHttpConnectionTimeoutMillis": 100, "openIDHttpReadTimeoutMillis": 600_000}
+        broker = new_broker.start(*SMALL, *openid_settings(mute, **limits), env={"no_proxy": "*"})
+        wait_for(lambda: broker.events("auth.openid.fetch_failed"), "a failure before the default of 10 s", 9)
 
 
 def test_https_needs_a_trusted_certificate_for_the_issuers_host(new_broker, keys, tmp_path):

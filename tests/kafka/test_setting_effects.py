@@ -5,6 +5,7 @@ import re
 
 import pytest
 from group_requests import Classic, Group, Modern
+from oxbowd import SMALL
 from probes import FAILOVER, KEY_SHARED, PATIENCE, Topic
 from protocol import Connection, Error
 from rest import topic_path
@@ -143,6 +144,26 @@ def test_the_path_of_the_bookie_cluster_registry(new_broker, tmp_path):
     new_broker.stop()
     new_broker.start(*new_broker.settings, "bookieClusterSwitch.configPath=/elsewhere")
     assert not names()
+
+
+def test_the_first_limits_of_moving_data(new_broker, tmp_path):
+    limits = "bookieClusterSwitch.moveDataBytesPerSecond=1234567", "bookieClusterSwitch.moveDataOpsPerSecond=89"
+    new_broker.start(*SMALL, *limits)
+    new_broker.ctl("bookie-clusters", "register", "spare", "--metadata-service-uri", f"embedded:{tmp_path}/spare")
+    new_broker.ctl("bookie-clusters", "switch", "spare", "--wait")
+    throttle = new_broker.must("GET", "bookie-clusters/status").json()["switch"]["throttle"]
+    assert (throttle["bytesPerSecond"], throttle["opsPerSecond"]) == (1234567, 89)
+
+
+def test_an_analysis_stops_when_its_time_is_up(t):
+    """It rests for a millisecond after every 100 entries."""
+    path, producer, _ = f"{topic_path(t.partition)}/subscription/s/analyzeBacklog", t.producer(), t.consumer()
+    for sequence in range(401):
+        t.raw.send_message(producer, sequence, b"x", checksum=False)
+    assert {t.raw.receive().name for _ in range(401)} == {"send_receipt"}
+    assert not t.broker.must("POST", path).json()["aborted"]
+    with changed(t.broker, {"subscriptionBacklogScanMaxTimeMs": 1}):
+        assert t.broker.must("POST", path).json()["aborted"]
 
 
 @pytest.mark.soak

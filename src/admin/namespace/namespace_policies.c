@@ -250,6 +250,8 @@ static bool ns_policy_change(struct admin_node *n)
     ns_policy_put(p, n->request, n->value, value);
     if (p->shape == &policy_retention)
         ns_retention_check(n->request, n->value);
+    if (p->shape == &policy_retention || p->shape == &policy_inactive)
+        admin_warn_about_namespace_retained(n->request, n->value);
     return true;
 }
 

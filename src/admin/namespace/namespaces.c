@@ -225,6 +225,7 @@ static void ns_create_warn(struct admin_request *r, const json_t *body)
     if (ox_json_true(body, "deleted"))
         admin_warn(r, "the namespace is marked as deleted and serves no topics; delete it, and create it without deleted");
     admin_warn_about_namespace_policies(r, body);
+    admin_warn_about_namespace_retained(r, body);
 }
 
 static void ns_create(struct admin_request *r)

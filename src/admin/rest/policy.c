@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "admin/rest/warning.h"
+#include "wire/bookkeeper/metadata.h"
 
 // ---- between members
 
@@ -30,11 +31,24 @@ static bool persistence_check(struct admin_request *r, const json_t *value)
 {
     int64_t ensemble = ox_json_int(value, "bookkeeperEnsemble"), write = ox_json_int(value, "bookkeeperWriteQuorum"),
             ack = ox_json_int(value, "bookkeeperAckQuorum");
+    if (ensemble > OX_BK_ENSEMBLE_MAX) {
+        admin_fail(r, HTTP_BAD_REQUEST, "bookkeeperEnsemble must be %u or less", OX_BK_ENSEMBLE_MAX);
+        return false;
+    }
     if (ack >= 0 && ensemble >= write && write >= ack)
         return true;
     admin_fail(r, HTTP_BAD_REQUEST, "Bookkeeper Ensemble (%lld) >= WriteQuorum (%lld) >= AckQuorum (%lld)",
                (long long)ensemble, (long long)write, (long long)ack);
     return false;
+}
+
+static bool delayed_check(struct admin_request *r, const json_t *value)
+{
+    if (ox_json_int(value, "tickTime") < 0)
+        admin_warn(r, "the inherited tick applies, unless you set tickTime to 0 or more");
+    if (ox_json_int(value, "maxDeliveryDelayInMillis") < 0)
+        admin_warn(r, "the inherited longest delay applies; set maxDeliveryDelayInMillis to 0 for no limit");
+    return true;
 }
 
 static const char *auto_topic_fault(const json_t *value)
@@ -142,7 +156,7 @@ const struct policy_shape policy_publish_rate = {.kind = POLICY_OBJECT, .fields 
 const struct policy_shape policy_retention = {.kind = POLICY_OBJECT, .fields = retention_fields, .check = retention_check};
 const struct policy_shape policy_persistence = {.kind = POLICY_OBJECT, .fields = persistence_fields, .check = persistence_check};
 const struct policy_shape policy_inactive = {.kind = POLICY_OBJECT, .fields = inactive_fields};
-const struct policy_shape policy_delayed = {.kind = POLICY_OBJECT, .fields = delayed_fields};
+const struct policy_shape policy_delayed = {.kind = POLICY_OBJECT, .fields = delayed_fields, .check = delayed_check};
 const struct policy_shape policy_auto_topic = {.kind = POLICY_OBJECT, .fields = auto_topic_fields, .check = auto_topic_check};
 const struct policy_shape policy_auto_subscription = {.kind = POLICY_OBJECT, .fields = auto_subscription_fields};
 const struct policy_shape policy_quota = {.kind = POLICY_OBJECT, .fields = quota_fields, .check = quota_check};

@@ -76,6 +76,21 @@ static void warn_about_values(struct admin_request *r, const json_t *set, const 
         admin_warn(r, "an interval of 0 gives a snapshot every second; set a long interval to get fewer");
 }
 
+// Deletion is on by default, so only the values of a policy show that somebody wants it.
+void admin_warn_about_retained(struct admin_request *r, const struct ox_policies *p, bool asked)
+{
+    const struct ox_policies *broker = &r->admin->shard->config.policies;
+    asked |= p->inactive_s != broker->inactive_s || p->inactive_mode != broker->inactive_mode;
+    if (!asked || !p->inactive_delete)
+        return;
+    if (p->retention_ms < 0)
+        admin_warn(r, "no inactive topic is deleted while its retention time is unlimited; limit that with a "
+                      "retention policy");
+    else if ((uint64_t)p->retention_ms / 1000 > p->inactive_s)
+        admin_warn(r, "an inactive topic is kept for its retention time, which is longer than "
+                      "maxInactiveDurationSeconds; shorten that time with a retention policy");
+}
+
 // ---- topics
 
 uint32_t admin_warn_about_topic_policy(struct admin_request *r, const char *name, const json_t *set, const char *subscription)
@@ -107,6 +122,16 @@ static void warn_about_clusters(struct admin_request *r, const json_t *set)
         if (json_object_size(by_cluster) && !json_object_get(by_cluster, r->admin->shard->config.cluster))
             admin_warn(r, "rates for other clusters have no effect here; use this broker's clusterName as the key");
     }
+}
+
+void admin_warn_about_namespace_retained(struct admin_request *r, const json_t *policies)
+{
+    const struct ox_shard *sh = r->admin->shard;
+    struct ox_policies p;
+    ox_policies_of_broker(&sh->config, &p);
+    p.retention_ms = sh->mledgers->settings.retention_ms;
+    ox_policies_apply_namespace(&p, policies, sh->config.cluster);
+    admin_warn_about_retained(r, &p, json_is_object(json_object_get(policies, "inactive_topic_policies")));
 }
 
 void admin_warn_about_namespace_policies(struct admin_request *r, const json_t *set)

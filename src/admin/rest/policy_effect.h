@@ -9,6 +9,11 @@ void admin_warn_about_namespace_policies(struct admin_request *r, const json_t *
 // Likewise for the policy `name` of r->topic. `subscription` is the one that it is for, or NULL. It returns the ignored
 // policies (kafka/log/rules/ignored.h) to warn about if Kafka clients use the topic.
 uint32_t admin_warn_about_topic_policy(struct admin_request *r, const char *name, const json_t *set, const char *subscription);
+// Warns if the retention in `p`, the values in force, outlasts a policy that deletes inactive topics. `asked` says that
+// such a policy is known to be set.
+void admin_warn_about_retained(struct admin_request *r, const struct ox_policies *p, bool asked);
+// Likewise for all the policies of a namespace, in their stored form.
+void admin_warn_about_namespace_retained(struct admin_request *r, const json_t *policies);
 // Warns if Kafka clients use this cluster, and ignore the policy that the broker's setting of this name now asks for.
 void admin_warn_about_setting(struct admin_request *r, const char *name);
 // Adds the warning of each ignored policy whose bit is set.

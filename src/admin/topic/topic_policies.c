@@ -263,7 +263,9 @@ static void tp_done(struct ox_seq *s, enum ox_err err)
 {
     struct tp_call *c = tp_of(s);
     struct admin_request *r = c->request;
-    if (err == OX_E_UNSUPPORTED)
+    if (err == OX_E_UNSUPPORTED && ox_topic_name_is_system(&r->topic))
+        admin_fail(r, HTTP_METHOD_NOT_ALLOWED, "%s is a system topic, which cannot have policies of its own", r->topic.full);
+    else if (err == OX_E_UNSUPPORTED)
         admin_fail(r, HTTP_METHOD_NOT_ALLOWED,
                    "%s: Topic level policies is disabled, to enable the topic level policy and retry.", r->topic.full);
     else if (err)
@@ -522,22 +524,52 @@ static ox_step tp_kafka_find(struct ox_seq *s)
     return OX_WAIT(s, tp_kafka_found);
 }
 
+static ox_step tp_conclude(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (c->ignored)
+        return OX_GOTO(s, tp_kafka_find);
+    if (c->rule)
+        return OX_GOTO(s, tp_weigh);
+    admin_empty(c->request, HTTP_NO_CONTENT);
+    return OX_FINISH(s, OX_OK);
+}
+
+// The policy is stored, so a failed read only costs the warning.
+static ox_step tp_retained_got(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (!s->err) {
+        admin_warn_about_retained(c->request, &c->get.applied, c->policy->shape == &policy_inactive);
+        json_decref(c->get.own);
+    }
+    return OX_GOTO(s, tp_conclude);
+}
+
+static ox_step tp_retained_get(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    c->get = (struct ox_topic_policies_get){0};
+    ox_seq_bind(s, &c->get.op, "topic.policies.retained");
+    ox_topic_policies_get(c->request->admin->shard, &c->get, &c->request->topic);
+    return OX_WAIT(s, tp_retained_got);
+}
+
 static ox_step tp_updated(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
     if (s->err && !c->update.stored)
         return OX_FINISH(s, s->err);
     c->changed = true;
-    c->ignored = !s->err && c->value ? tp_warn(c) : 0;
-    if (c->ignored)
-        return OX_GOTO(s, tp_kafka_find);
-    if (!s->err && c->rule)
-        return OX_GOTO(s, tp_weigh);
-    if (s->err)
+    if (s->err) {
         admin_unconfirmed(c->request, c->update.peers.broker, s->err);
-    else
-        admin_empty(c->request, HTTP_NO_CONTENT);
-    return OX_FINISH(s, OX_OK);
+        return OX_FINISH(s, OX_OK);
+    }
+    if (!c->value)
+        return OX_GOTO(s, tp_conclude);
+    c->ignored = tp_warn(c);
+    bool may_retain = c->policy->shape == &policy_retention || c->policy->shape == &policy_inactive;
+    return may_retain ? OX_GOTO(s, tp_retained_get) : OX_GOTO(s, tp_conclude);
 }
 
 static ox_step tp_update(struct ox_seq *s)

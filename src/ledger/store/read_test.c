@@ -1,4 +1,4 @@
-// read_test.c - large reads of interleaved ledgers, which bypass the page cache in whole blocks.
+// read_test.c - large reads of interleaved ledgers, which bypass the page cache in whole blocks, and the index cache.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -59,8 +59,35 @@ static void test_only_the_first_pass_over_a_synced_ledger_is_direct(void **state
     }
 }
 
+// Reads entries from many sealed segments, and returns the size of the index cache afterwards.
+static uint64_t index_bytes_cached(uint64_t limit)
+{
+    struct store_rig rig;
+    struct ox_ledger *l;
+    store_rig_init(&rig, 1);
+    rig.config.index_cache_bytes = limit;
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    assert_int_equal(store_rig_create(&rig, 1, &l), OX_OK);
+    for (int64_t e = 0; e < ENTRIES; e++)
+        assert_int_equal(store_rig_append(&rig, l, e, entry_bytes(e)), OX_OK);
+    for (int64_t e = 0; e < ENTRIES; e++)
+        assert_int_equal(store_rig_read(&rig, l, e, entry_bytes(e)), OX_OK);
+    uint64_t bytes = store_of(rig.place)->cache.bytes;
+    ox_ledger_release(l);
+    store_rig_fini(&rig);
+    return bytes;
+}
+
+static void test_the_index_cache_keeps_to_its_size(void **state)
+{
+    (void)state;
+    assert_in_range(index_bytes_cached(10000), 1, 10000);
+    assert_in_range(index_bytes_cached(100000), 10001, 100000);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_only_the_first_pass_over_a_synced_ledger_is_direct)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_only_the_first_pass_over_a_synced_ledger_is_direct),
+                                       cmocka_unit_test(test_the_index_cache_keeps_to_its_size)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

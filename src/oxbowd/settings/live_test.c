@@ -29,6 +29,7 @@ struct rig {
     struct ox_str lines;
     struct oxbowd broker;
     bool ended;
+    uint64_t late_ns; // when the broker said that its stop takes too long
 };
 
 static void rig_line(void *ctx, const char *line, unsigned len)
@@ -360,6 +361,24 @@ static char *node_text(struct rig *r)
     return text;
 }
 
+static void rig_late(struct oxbowd *b)
+{
+    ((struct rig *)b->owner)->late_ns = ox_now_ns(b->loop);
+}
+
+static void test_a_slow_stop_is_late_at_the_shutdown_timeout(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r);
+    r.broker.late = rig_late;
+    rig_set(&r, "brokerShutdownTimeoutMs", "100");
+    ox_sim_faults(r.sim)->slow_disk = ox_sim_faults(r.sim)->slow_job = UINT32_MAX;
+    uint64_t start = ox_now_ns(r.broker.loop);
+    rig_fini(&r);
+    assert_in_range(r.late_ns - start, 100 * OX_MS, 110 * OX_MS);
+}
+
 static void test_dynamic_set_holds_at_once_and_after_a_restart(void **state)
 {
     (void)state;
@@ -453,6 +472,7 @@ int main(void)
         cmocka_unit_test(test_live_the_record_is_stronger_and_what_is_wrong_in_it_has_no_effect),
         cmocka_unit_test(test_live_what_contradicts_in_the_record_leaves_the_rest_of_it_in_force),
         cmocka_unit_test(test_live_what_only_the_start_knows_stays),
+        cmocka_unit_test(test_a_slow_stop_is_late_at_the_shutdown_timeout),
         cmocka_unit_test(test_dynamic_set_holds_at_once_and_after_a_restart),
         cmocka_unit_test(test_dynamic_follows_the_node_and_keeps_what_others_have_in_it),
         cmocka_unit_test(test_dynamic_two_at_once_both_hold),

@@ -16,9 +16,45 @@ struct dependency {
 struct search {
     const struct ox_config *config;
     struct ox_config defaults;
+    struct ox_config stock; // the defaults as a file that was copied from Pulsar has them
     const char *about;
     struct ox_str *lines;
 };
+
+static void search_init(struct search *s)
+{
+    static const char *const pulsars[] = {"bookkeeperClientSpeculativeReadTimeoutInMillis=0",
+                                          "loadBalancerInFlightServiceUnitStateWaitingTimeInMillis=30000",
+                                          "managedLedgerDefaultAckQuorum=1",
+                                          "managedLedgerDefaultEnsembleSize=1",
+                                          "managedLedgerDefaultWriteQuorum=1",
+                                          "tokenPublicAlg=RS256"};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    ox_config_init(&s->defaults);
+    ox_config_init(&s->stock);
+    for (size_t i = 0; i < OX_COUNT(pulsars); i++)
+        OX_ASSERT(ox_config_set_pair(&s->stock, pulsars[i], &why) == OX_OK);
+}
+
+static void search_fini(struct search *s)
+{
+    ox_config_fini(&s->defaults);
+    ox_config_fini(&s->stock);
+}
+
+// Whoever turns off a feature that would not run anyway gets what they asked for.
+static bool search_is_asked_for(const struct search *s, const struct ox_config_key *key)
+{
+    bool turned_off = key->type == OX_CONFIG_BOOL && strcmp(key->default_text, "true") == 0;
+    return !turned_off && !ox_config_same(s->config, &s->defaults, key) && !ox_config_same(s->config, &s->stock, key);
+}
+
+static void search_say(const struct search *s, const char *line)
+{
+    if (!s->about || strstr(line, s->about))
+        ox_config_complain(s->lines, "%s", line);
+}
 
 static bool keys_have(const char *keys, const char *name)
 {
@@ -33,11 +69,11 @@ static void search_report(const struct search *s, const struct dependency *d)
     struct ox_str line = {0};
     size_t count = 0;
     for (const struct ox_config_key *key = ox_config_keys; key < ox_config_keys + OX_CONFIG_KEY_COUNT; key++)
-        if (keys_have(d->keys, key->name) && !ox_config_same(s->config, &s->defaults, key))
+        if (keys_have(d->keys, key->name) && search_is_asked_for(s, key))
             ox_str_addf(&line, "%s%s", count++ ? ", " : "", key->name);
     ox_str_addf(&line, " %s no effect %s", count > 1 ? "have" : "has", d->reason);
-    if (count && (!s->about || strstr(line.data, s->about)))
-        ox_config_complain(s->lines, "%s", line.data);
+    if (count)
+        search_say(s, line.data);
     ox_str_fini(&line);
 }
 
@@ -106,11 +142,12 @@ static void search_logins(const struct search *s)
     const struct ox_config *c = s->config;
     const struct dependency all[] = {
         {!c->authenticationEnabled,
-         "authenticationProviders authenticationRefreshCheckSeconds anonymousUserRole tokenSecretKey tokenPublicKey "
-         "tokenA* openID* basicAuthConf superUserRoles proxyRoles authenticateOriginalAuthData "
+         "authenticationProviders authenticationRefreshCheckSeconds anonymousUserRole token* openID* basicAuthConf "
+         "superUserRoles proxyRoles authenticateOriginalAuthData "
          "kafkaConnectionMaxReauthMs",
          "without authenticationEnabled=true"},
-        {provider_is_missing(c, "token"), "tokenSecretKey tokenPublicKey tokenA*", "without token in authenticationProviders"},
+        {provider_is_missing(c, "token"), "token*", "without token in authenticationProviders"},
+        {*c->tokenSecretKey != 0, "tokenPublicAlg", "beside tokenSecretKey; remove it, or use tokenPublicKey instead"},
         {provider_is_missing(c, "openid"), "openID*", "without openid in authenticationProviders"},
         {provider_is_missing(c, "basic"), "basicAuthConf", "without basic in authenticationProviders"},
         {!c->authorizationEnabled, "authorizationProvider authorizationAllowWildcardsMatching",
@@ -133,6 +170,8 @@ static void search_policies(const struct search *s)
          "while defaultRetentionSizeInMB is 0, so nothing is retained; set that to a size, or to -1"},
         {!c->defaultRetentionTimeInMinutes, "defaultRetentionSizeInMB",
          "while defaultRetentionTimeInMinutes is 0, so nothing is retained; set that to a time, or to -1"},
+        {c->defaultRetentionTimeInMinutes < 0, "brokerDeleteInactiveTopicsM*",
+         "on topics that inherit defaultRetentionTimeInMinutes=-1, which keeps them for ever; limit that time"},
         {!c->backlogQuotaCheckEnabled, "backlogQuotaDefault*", "without backlogQuotaCheckEnabled=true"},
         {c->backlogQuotaDefaultLimitBytes < 0 && c->backlogQuotaDefaultLimitSecond <= 0, "backlogQuotaDefault*",
          "without backlogQuotaDefaultLimitBytes or a backlogQuotaDefaultLimitSecond above 0"},
@@ -171,15 +210,29 @@ static void search_tuning(const struct search *s)
     search_check(s, all, OX_COUNT(all));
 }
 
+// These values have another effect than the one that they name.
+static void search_surprises(const struct search *s)
+{
+    const struct ox_config *c = s->config;
+    const char *interceptors = c->brokerEntryMetadataInterceptors;
+    if (!strstr(interceptors, "AppendIndex") != !strstr(interceptors, "AppendBrokerTimestamp"))
+        search_say(s, "brokerEntryMetadataInterceptors names one interceptor, but entries get both an index and a "
+                      "timestamp; name AppendIndexMetadataInterceptor and AppendBrokerTimestampMetadataInterceptor");
+    if (c->kafkaGroupMinSessionTimeoutMs > c->kafkaGroupMaxSessionTimeoutMs)
+        search_say(s, "kafkaGroupMinSessionTimeoutMs is above kafkaGroupMaxSessionTimeoutMs, so no consumer can join "
+                      "a classic group; lower the minimum or raise the maximum");
+}
+
 void settings_find_unused(const struct ox_config *c, const char *about, struct ox_str *lines)
 {
     struct search s = {.config = c, .about = about, .lines = lines};
-    ox_config_init(&s.defaults);
+    search_init(&s);
     search_tls(&s);
     search_logins(&s);
     search_policies(&s);
     search_tuning(&s);
-    ox_config_fini(&s.defaults);
+    search_surprises(&s);
+    search_fini(&s);
 }
 
 // A place that is not open may be of either kind.
@@ -205,10 +258,10 @@ void settings_log_unused_by_storage(const struct ox_config *c, const struct ox_r
     };
     struct ox_str lines = {0};
     struct search s = {.config = c, .lines = &lines};
-    ox_config_init(&s.defaults);
+    search_init(&s);
     search_check(&s, all, OX_COUNT(all));
     settings_log_warnings(log, &lines);
-    ox_config_fini(&s.defaults);
+    search_fini(&s);
     ox_str_fini(&lines);
 }
 

@@ -1,4 +1,4 @@
-// unused.h - finds settings that differ from their defaults, but have no effect because of another setting.
+// unused.h - finds settings that differ from Oxbow's and Pulsar's defaults, but cannot have their effect.
 //
 // They get warnings and not errors, because configurations that contain them must keep starting.
 #ifndef OXBOWD_SETTINGS_UNUSED_H

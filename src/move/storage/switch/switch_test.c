@@ -330,7 +330,7 @@ static void fail_append(struct cluster *c, enum ox_sim_place_call call, int64_t 
 static void fail_ids(struct cluster *c, enum ox_sim_place_call call, int64_t ledger, struct ox_sim_place_fault *fault)
 {
     (void)ledger;
-    if (call == OX_SIM_CALL_ID && c->hook_count++ > 0) // the canary's own id is given
+    if (call == OX_SIM_CALL_ID && c->hook_count++ == 1) // the canary's own id is given
         fault->err = OX_E_IO;
 }
 
@@ -368,6 +368,10 @@ static void test_precheck_says_what_fails(void **state)
                "canary: a test ledger could not be read in b: stored data is damaged");
     c.on_place = fail_ids;
     assert_err(b, broker_switch(b, "b", false), "CONFLICT", "ids: the ledger id generator of b cannot be advanced");
+    b->st->p.config.skip_idgen = true;
+    c.hook_count = 0;
+    assert_ok(b, broker_precheck(b, "b"));
+    assert_true(broker_says(b, "\"ready\":true") && broker_says(b, "{\"name\":\"ids\",\"result\":\"warn\""));
     c.on_place = NULL;
     assert_int_equal(ox_sim_store_count(c.stores[1]), 0);
     cluster_put(&c, 0, "/loadbalance/brokers/old:8080", "{}");
