@@ -103,6 +103,49 @@ def test_a_partition_that_is_added_while_kafka_clients_are_away_keeps_its_messag
     assert [m.value() for m in read(oxbow.bootstrap, topic, 2) if m.partition() == 1] == [b"a", b"b"]
 
 
+@pytest.mark.parametrize("used", [0, 1])
+def test_no_view_promises_what_an_unused_partition_does_not_keep(oxbow, connection, topic, used):
+    log = create(oxbow, topic, "partitioned")
+    oxbow.must("POST", f"{topic_path(topic)}/partitions", "2")
+    oxbow.must("POST", f"{topic_path(f'{topic}-partition-{1 - used}')}/messages", '{"value": "a"}')
+    log.offset(partition=used)
+    value, source = applied(oxbow, topic)
+    assert value == retention(0, 0) and "until Kafka clients have used every partition" in source
+    assert describe(connection, topic, keys=["retention.ms"]).configs == []
+    log.offset(partition=1 - used)
+    assert applied(oxbow, topic)[0] == retention(10080)
+
+
+def test_kafkas_default_settings_apply_to_a_pulsar_topic(new_broker):
+    broker = new_broker.start(*SMALL, "managedLedgerTrimDelaySeconds=0", "producerResendWindowSeconds=0")
+    log = create(broker, "t", "plain").write(["a"])
+    broker.must("PUT", f"{topic_path('t')}/unload")
+    log.write(["b"])
+    for setting in ("kafkaLogRetentionMs/3600000", "kafkaLogRetentionBytes/0"):
+        broker.must("POST", f"brokers/configuration/{setting}")
+    until(lambda: applied(broker, "t")[0] == retention(60, 0), "the settings")
+    assert "(kafkaLogRetentionBytes)" in applied(broker, "t")[1]
+    until(lambda: broker.must("POST", f"{topic_path('t')}/trim") and log.offset(EARLIEST) == 1, "the trim")
+
+
+def test_a_retention_can_be_lifted_while_the_policies_cannot_be_read(new_broker, tmp_path):
+    broker, disk = new_broker.start(*SMALL), tmp_path / "new"
+    broker.ctl("bookie-clusters", "register", "new", "--metadata-service-uri", f"embedded:{disk}")
+    broker.ctl("bookie-clusters", "switch", "new", "--wait")
+    create(broker, "t", "kafka")
+    set_policy(broker, "t", "retention", retention(20000))
+    broker.stop()
+    disk.rename(tmp_path / "aside")
+    with Connection(broker.start().bootstrap) as connection:
+        assert describe(connection, "t").error_code == Error.REQUEST_TIMED_OUT
+        assert alter(connection, "t", (SET, "retention.ms", "5")).error_code == Error.REQUEST_TIMED_OUT
+        assert alter(connection, "t", (SET, "retention.ms", "-1"), (SET, "segment.ms", "9")).error_code == Error.NONE
+    answer = broker.must("GET", f"{topic_path('t')}/kafka")
+    assert "configs" not in answer.json() and "policies" in answer.headers["X-Oxbow-Warning"]
+    (tmp_path / "aside").rename(disk)
+    assert applied(broker.restart(), "t")[0] == retention(-1)
+
+
 @pytest.mark.parametrize("kind", OF_PULSAR)
 def test_describe_configs_neither_promises_nor_exports_pulsars_retention(oxbow, connection, topic, kind):
     def reported():

@@ -162,7 +162,10 @@ static ox_step describe_answer(struct ox_seq *s)
                   "partitions", topic->partitions, "createdThroughKafka", topic->native, "authorization",
                   ox_auth_authorizes(k->shard->auth), "mirror", admin_topic_mirror(job->r, &job->r->topic));
     json_object_set_new(out, "usedByKafka", json_boolean(job->stored.configs.used));
-    if (admin_may_read_configs(job->r))
+    if (s->err)
+        admin_warn(job->r, "the configs are left out until the topic's Pulsar policies can be read; "
+                           "oxbowctl topicPolicies get-retention shows the cause");
+    else if (admin_may_read_configs(job->r))
         json_object_set_new(out, "configs", describe_configs(job, topic));
     if (ox_kafka_principal_may(k, &job->r->principal, (struct ox_acl_action){OX_ACL_DESCRIBE, OX_ACL_CLUSTER, NULL}))
         describe_add_acls(out, k, topic->name);
@@ -175,7 +178,7 @@ static ox_step describe_read_policies(struct ox_seq *s)
     struct topic_job *job = job_of(s);
     ox_seq_bind(s, &job->policies.op, "kafka.topic.policies");
     ox_topic_policies_get(job->server->shard, &job->policies, &job->r->topic);
-    return OX_THEN(s, describe_answer);
+    return OX_WAIT(s, describe_answer);
 }
 
 // The catalog does not know whether Kafka clients have used a topic.

@@ -13,6 +13,8 @@ void ox_broker_config_init(struct ox_broker_config *c)
         .metadata_url = "memory:",
         .message_bytes_max = OX_MESSAGE_BYTES_MAX,
         .kafka_batch_bytes_max = OX_KAFKA_BATCH_BYTES_MAX,
+        .kafka_retention_ms = OX_KAFKA_RETENTION_MS,
+        .kafka_retention_bytes = -1,
         .bundles = 4,
         .auto_topic_creation = true,
         .default_partitions = 1,

@@ -6,6 +6,8 @@
 #include "broker/model/policies.h"
 
 // Settings; the names in comments are the configuration keys. Strings are borrowed for the shard's life. ox_broker_config_init gives the defaults.
+#define OX_KAFKA_RETENTION_MS INT64_C(604800000) // Kafka's built-in retention.ms
+
 struct ox_broker_config {
     const char *cluster;             // clusterName "standalone"
     const char *service_url;         // "pulsar://<advertisedAddress>:<brokerServicePort>"; what look-ups answer
@@ -15,7 +17,8 @@ struct ox_broker_config {
     const char *metadata_url;        // metadataStoreUrl; what tools are told
     uint32_t message_bytes_max;      // maxMessageSize 5 MiB
     uint32_t kafka_batch_bytes_max;  // kafkaMessageMaxBytes
-    int64_t kafka_retention_ms;      // kafkaLogRetentionMs; 0 has no effect
+    int64_t kafka_retention_ms;      // kafkaLogRetentionMs
+    int64_t kafka_retention_bytes;   // kafkaLogRetentionBytes
     uint32_t bundles;                // defaultNumberOfNamespaceBundles 4
     bool auto_topic_creation;        // allowAutoTopicCreation true
     bool auto_topic_partitioned;     // allowAutoTopicCreationType non-partitioned

@@ -60,18 +60,31 @@ static bool alteration_suits_mirror(struct alteration *a, const struct ox_kv *be
     return true;
 }
 
+// While the policies cannot be read, they are taken to overrule all that they can.
+static struct ox_rules alteration_rules(const struct alteration *a)
+{
+    static const struct ox_policies worst = {
+        .retention_ms = -1, .retention_bytes = -1, .retention_level = OX_LEVEL_TOPIC, .message_bytes_max = 1};
+    struct ox_rule_configs configs = ox_kafka_topic_preview(&a->configure.topic);
+    return a->job.policies.op.err ? ox_rules_of(&configs, &worst, &a->job.each.r->server->shard->config)
+                                  : kafka_admin_rules(&a->job, a->job.name, &configs);
+}
+
 // Refuses a value that the topic's Pulsar policy would overrule, since the protocol has no warnings.
 static bool alteration_suits_policies(struct alteration *a, const struct ox_kv *before)
 {
     const struct ox_kafka_topic *topic = &a->configure.topic;
-    struct ox_rule_configs configs = ox_kafka_topic_preview(topic);
-    struct ox_rules rules = kafka_admin_rules(&a->job, a->job.name, &configs);
+    struct ox_rules rules = alteration_rules(a);
     for (size_t i = 0; i < topic->configs.count; i++) {
         const char *name = topic->configs.pairs[i].key, *was = ox_kv_find(before, name);
         const struct ox_rule *rule = ox_rules_find_replacement(&rules, name);
         bool changed = !was || strcmp(was, topic->configs.pairs[i].value) != 0;
         if (!rule || rule->source != OX_RULE_TOPIC_POLICY || !changed || !ox_kafka_topic_overrides(topic, name))
             continue;
+        if (a->job.policies.op.err) {
+            a->job.refusal = kafka_admin_verdict(a->job.each.r, a->job.name, a->job.policies.op.err);
+            return false;
+        }
         const char *policy = rule == &rules.batch_bytes ? "max-message-size" : "retention";
         const char *why =
             ox_kafka_printf(a->job.each.r,
@@ -135,8 +148,6 @@ static ox_step alteration_finish(struct ox_seq *s)
 static ox_step alteration_write(struct ox_seq *s)
 {
     struct alteration *a = ox_kafka_each_state(s);
-    if (a->job.policies.op.err)
-        return OX_FINISH(s, a->job.policies.op.err);
     a->configure = (struct ox_kafka_topic_configure){.name = a->job.name, .any = true, .edit = alteration_edit};
     ox_seq_bind(s, &a->configure.op, "kafka.topic.configure");
     ox_kafka_topic_configure(a->job.each.r->server, &a->configure);

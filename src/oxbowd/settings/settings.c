@@ -186,6 +186,7 @@ void settings_broker(const struct ox_config *c, struct ox_broker_config *ret)
     ret->message_bytes_max = (uint32_t)c->maxMessageSize;
     ret->kafka_batch_bytes_max = (uint32_t)c->kafkaMessageMaxBytes;
     ret->kafka_retention_ms = c->kafkaLogRetentionMs;
+    ret->kafka_retention_bytes = c->kafkaLogRetentionBytes;
     ret->bundles = (uint32_t)c->defaultNumberOfNamespaceBundles;
     ret->auto_topic_creation = c->allowAutoTopicCreation;
     ret->auto_topic_partitioned = c->allowAutoTopicCreationType == OX_CONFIG_ALLOW_AUTO_TOPIC_CREATION_TYPE_PARTITIONED;

@@ -43,11 +43,10 @@ static struct retention retention_of_pulsar(const struct ox_rule_configs *c, con
     return (struct retention){{p->retention_ms, source, NULL}, {p->retention_bytes, source, NULL}};
 }
 
-// The time for a topic that was created through Pulsar, and so has stored no default.
-static struct ox_rule retention_default(const struct ox_broker_config *broker)
+// A topic that was created through Pulsar has stored no default, so it follows the broker's present one.
+static struct ox_rule retention_default(struct ox_rule stored, const char *setting, int64_t value)
 {
-    struct ox_rule built_in = {OX_RULE_RETENTION_MS, OX_RULE_BUILT_IN, NULL};
-    return rule_larger(built_in, rule_of_setting("kafkaLogRetentionMs", broker->kafka_retention_ms));
+    return stored.source == OX_RULE_BUILT_IN && stored.value != value ? rule_of_setting(setting, value) : stored;
 }
 
 static bool retention_default_exceeds(struct ox_rule kafka, struct ox_rule pulsar)
@@ -78,16 +77,25 @@ static struct ox_rule retention_choose(const struct ox_rule_configs *c, struct o
     return kafka.source == OX_RULE_TOPIC_CONFIG || c->created ? rule_larger(kafka, pulsar) : pulsar;
 }
 
+// A view promises only what every partition keeps.
+static struct retention retention_of_unused_partitions(struct retention pulsar)
+{
+    pulsar.time.setting = pulsar.size.setting = "Pulsar's default until Kafka clients have used every partition";
+    return pulsar;
+}
+
 static struct retention retention_of(const struct ox_rule_configs *c, const struct ox_policies *p,
                                      const struct ox_broker_config *broker)
 {
     struct retention pulsar = retention_of_pulsar(c, p), kafka = {c->retention_ms, c->retention_bytes};
     if (!c->used && !c->managed)
         return pulsar;
-    if (!c->created && kafka.time.source == OX_RULE_BUILT_IN)
-        kafka.time = retention_default(broker);
+    if (!c->created) {
+        kafka.time = retention_default(kafka.time, "kafkaLogRetentionMs", broker->kafka_retention_ms);
+        kafka.size = retention_default(kafka.size, "kafkaLogRetentionBytes", broker->kafka_retention_bytes);
+    }
     if (!retention_counts(c, pulsar))
-        return kafka;
+        return c->partly ? retention_of_unused_partitions(pulsar) : kafka;
     return (struct retention){retention_choose(c, pulsar.time, kafka.time), retention_choose(c, pulsar.size, kafka.size)};
 }
 
@@ -105,7 +113,7 @@ static struct ox_rule size_of(const struct ox_rule_configs *c, const struct ox_p
 struct ox_rules ox_rules_of(const struct ox_rule_configs *configs, const struct ox_policies *policies,
                             const struct ox_broker_config *broker)
 {
-    OX_ASSERT(configs->managed || !configs->created);
+    OX_ASSERT(configs->managed ? !configs->partly : !configs->created);
     struct retention retention = retention_of(configs, policies, broker);
     struct ox_rule largest = rule_of_setting("maxMessageSize", broker->message_bytes_max), batch = configs->batch_bytes;
     if (batch.value != broker->kafka_batch_bytes_max)

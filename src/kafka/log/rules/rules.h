@@ -4,8 +4,6 @@
 
 #include "broker/model/config.h"
 
-#define OX_RULE_RETENTION_MS INT64_C(604800000) // Kafka's built-in retention.ms
-
 enum ox_rule_source {
     OX_RULE_BUILT_IN,         // Kafka's default
     OX_RULE_INHERITED,        // a broker's default that the topic has stored
@@ -18,7 +16,7 @@ enum ox_rule_source {
 struct ox_rule {
     int64_t value; // of a retention, -1: no limit
     enum ox_rule_source source;
-    const char *setting; // with OX_RULE_SETTING: its static name
+    const char *setting; // with OX_RULE_SETTING: its static name, or a phrase
 };
 
 // The bits of cleanup.policy.
@@ -29,6 +27,7 @@ struct ox_rule_configs {
     bool created; // through Kafka
     bool managed; // it was created through Kafka, or has been given a config for retention, segments or cleanup
     bool used;    // by a Kafka client
+    bool partly;  // it is used and not managed, but some partition is not used
     bool system;  // by its name, it is one of Pulsar's system topics
     struct ox_rule retention_ms, retention_bytes, cleanup, batch_bytes;
 };

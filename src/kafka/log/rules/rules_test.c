@@ -10,7 +10,7 @@
 #include "kafka/log/rules/rules.h"
 
 #define HOUR INT64_C(3600000)
-#define WEEK OX_RULE_RETENTION_MS
+#define WEEK OX_KAFKA_RETENTION_MS
 #define MONTH (720 * HOUR)
 #define MIB (INT64_C(1) << 20)
 #define BATCH 1048588
@@ -113,14 +113,17 @@ static void test_retention(void **state)
     }
 }
 
-static void test_default_setting_only_lengthens_the_retention_of_pulsar_topics(void **state)
+static void test_default_setting_replaces_only_the_default_of_pulsar_topics(void **state)
 {
     (void)state;
     struct retention_case c = {.kind = USED, .ms = BUILT_IN(WEEK), .bytes = BUILT_IN(-1)};
-    expect(0, rules_for(&c, HOUR).retention_ms, (struct ox_rule)BUILT_IN(WEEK));
+    expect(0, rules_for(&c, HOUR).retention_ms, (struct ox_rule)SETTING(HOUR));
     expect(1, rules_for(&c, -1).retention_ms, (struct ox_rule)SETTING(-1));
+    c.pulsar_ms = MONTH;
+    c.pulsar_bytes = -1;
+    expect(2, rules_for(&c, HOUR).retention_ms, (struct ox_rule)SETTING(MONTH));
     c.kind = CREATED;
-    expect(2, rules_for(&c, -1).retention_ms, (struct ox_rule)BUILT_IN(WEEK));
+    expect(3, rules_for(&c, HOUR).retention_ms, (struct ox_rule)BUILT_IN(WEEK));
 }
 
 static bool keeps(struct ox_rules rules, int64_t ms, int64_t bytes)
@@ -203,7 +206,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_retention),
-        cmocka_unit_test(test_default_setting_only_lengthens_the_retention_of_pulsar_topics),
+        cmocka_unit_test(test_default_setting_replaces_only_the_default_of_pulsar_topics),
         cmocka_unit_test(test_no_combination_keeps_too_little),
         cmocka_unit_test(test_size_limit),
         cmocka_unit_test(test_only_the_cleanup_policy_compacts_the_log),

@@ -73,7 +73,7 @@ struct ox_rule_configs ox_rule_configs_of(const json_t *configs, const struct ox
         .managed = created || ox_json_text(configs, OX_CONFIG_MANAGED),
         .used = true,
         .system = ox_topic_name_is_system(name),
-        .retention_ms = value_number(VALUE("retention.ms"), OX_RULE_RETENTION_MS),
+        .retention_ms = value_number(VALUE("retention.ms"), OX_KAFKA_RETENTION_MS),
         .retention_bytes = value_number(VALUE("retention.bytes"), -1),
         .cleanup = value_cleanup(VALUE("cleanup.policy")),
         .batch_bytes = value_number(VALUE("max.message.bytes"), OX_KAFKA_BATCH_BYTES_MAX),
@@ -100,8 +100,12 @@ static ox_step get_log_read(struct ox_seq *s)
     ox_buf_unref(&g->get.value);
     if (!g->partitions)
         g->configs = ox_rule_configs_of(configs, g->name);
-    g->configs.used = text != NULL;
-    return text || ++g->next >= g->partitions ? OX_FINISH(s, OX_OK) : OX_GOTO(s, get_log);
+    if (g->next == 0)
+        g->configs.used = text != NULL;
+    bool follows_first = s->err && g->configs.used; // once it is created
+    g->configs.partly = g->configs.used != (text || follows_first);
+    g->configs.used |= g->configs.partly;
+    return g->configs.partly || ++g->next >= g->partitions ? OX_FINISH(s, OX_OK) : OX_GOTO(s, get_log);
 }
 
 static ox_step get_log(struct ox_seq *s)

@@ -34,8 +34,8 @@ int64_t ox_config_number(const char *text, int64_t absent);
 // Kafka's side of a topic that Kafka clients use. `configs` may be NULL.
 struct ox_rule_configs ox_rule_configs_of(const json_t *configs, const struct ox_topic_name *name);
 
-// Reads Kafka's side of a topic from the metadata store. It is `used` if any of its partitions is.
-// Errors: CORRUPT, those of the metadata store.
+// Reads Kafka's side of a topic from the metadata store. It is `used` if any of its partitions is. Only this call sets
+// `partly`. Errors: CORRUPT, those of the metadata store.
 struct ox_rule_configs_get {
     struct ox_op op;
     struct ox_rule_configs configs; // result
