@@ -262,6 +262,20 @@ def test_an_excluded_retention_keeps_an_archive(mirror, source):
     mirror.ctl("ready")
 
 
+@pytest.mark.parametrize(
+    ("excluded", "followed"),
+    [
+        ("retention.ms", "retention.bytes,cleanup.policy"),
+        ("retention.*", "cleanup.policy"),
+        ("retention.*,cleanup.policy", None),
+        ("segment.*", None),
+    ],
+)
+def test_an_exclusion_names_what_can_still_delete_the_archive(mirror, excluded, followed):
+    said = mirror.ctl("update", "--config", f"mirror.topic.properties.exclude={excluded}")
+    assert (f"the source's {followed} can still delete" in said) if followed else ("can still delete" not in said)
+
+
 def test_patterns_find_new_topics_but_not_stopped_or_internal_ones(mirror, kafka, source):
     source.commit(1)
     mirror.ctl("update", "--include", r"found\..*,__.*", "--exclude", ".*-not")

@@ -97,6 +97,18 @@ void advice_add_spelling(const struct ox_kv *config, struct ox_str *text)
     }
 }
 
+void advice_add_archives(unsigned archives, struct ox_str *text)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str followed = {0};
+    plan_name_archives(archives ? ~archives : 0, &followed);
+    if (followed.len)
+        ox_str_addf(text,
+                    "%sthe source's %s can still delete records that only the copies have. To keep an archive, add "
+                    "that to " OX_MIRROR_CONFIGS_EXCLUDE,
+                    text->len ? "; " : "", followed.data);
+}
+
 // The type of a store is detected, and the name of a config provider is part of the key of its class.
 static bool property_is_unknown(const struct ox_kv *config, const char *name)
 {
