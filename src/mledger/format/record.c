@@ -161,7 +161,7 @@ struct ox_record_ledger ox_record_get(const struct ox_record *r, size_t i)
     const char *physical = record_stamp_value(l, OX_STAMP_PHYSICAL);
     if (physical && ox_parse_i64(physical, 0, INT64_MAX, &ret.physical) != OX_OK)
         ret.physical = -1;
-    ret.place = record_stamp_value(l, OX_STAMP_PLACE);
+    ret.place = record_is_tiered(l) ? NULL : record_stamp_value(l, OX_STAMP_PLACE);
     ret.entries = l->has_entries && l->entries > 0 ? l->entries : 0;
     ret.bytes = l->has_size && l->size > 0 ? (uint64_t)l->size : 0;
     ret.copies = record_stamp_value(l, OX_STAMP_COPIES);

@@ -7,6 +7,8 @@
 #include "mledger/cursor/cursor_impl.h"
 #include "mledger/gc/offline.h"
 #include "mledger/lifecycle/loss.h"
+#include "mledger/nodes/cursor_node.h"
+#include "mledger/nodes/named.h"
 
 struct giving_up {
     struct ox_seq seq;
@@ -176,6 +178,17 @@ static ox_step giving_up_conclude(struct ox_seq *s, enum ox_err outcome)
     return OX_GOTO(s, giving_up_next);
 }
 
+// True if the compaction cursor references a later ledger. Pulsar does not update the record's list when it compacts.
+static bool giving_up_is_replaced(struct ox_buf cursor_node, int64_t compacted)
+{
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    struct ml_cursor_ledger l;
+    ox_arena_init(&arena, CURSOR_ARENA_BYTES);
+    return ml_cursor_ledger_find(&arena, cursor_node, &l) == OX_OK &&
+           ml_compacted_id(l.info->properties, l.info->n_properties) > compacted;
+}
+
 static enum ox_err giving_up_edit_cursor(struct ml_node_edit *e, struct ox_buf value, struct ox_buf *ret_value)
 {
     struct giving_up *g = CONTAINER_OF(e, struct giving_up, edit);
@@ -183,6 +196,8 @@ static enum ox_err giving_up_edit_cursor(struct ml_node_edit *e, struct ox_buf v
     bool rewind = loss->kind == OX_ML_KIND_COMPACTED;
     if (!giving_up_may_edit(g))
         return OX_E_BUSY;
+    if (rewind && giving_up_is_replaced(value, loss->where.id))
+        return OX_E_NOT_FOUND;
     struct ox_location was = OX_NOWHERE;
     enum ox_err err = loss_edit_cursor(g->factory, value, rewind, &was, ret_value);
     e->nothing = err == OX_OK && e->unsure && was.id < 0 && g->cursor_ledger.id >= 0;

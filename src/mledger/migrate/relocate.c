@@ -236,13 +236,14 @@ static enum ox_err move_change_compacted(struct move *m, struct ox_record *draft
     return OX_OK;
 }
 
-// Until its topic is first loaded, the record does not list a compacted ledger that Pulsar wrote.
+// Until its topic is next loaded, the record does not list a compacted ledger that Pulsar wrote.
 static enum ox_err move_apply_compacted(struct move *m, struct ox_record *draft, bool unsure, bool *ret_nothing)
 {
     struct ox_compacted_list all = {0};
     enum ox_err err = ox_record_compacted(draft, &all);
     const struct ox_compacted *c = ox_compacted_list_find(&all, m->ledger);
-    if (err == OX_OK && all.count == 0 && m->relocate && m->relocate->from.place == 0 && ox_ml_may_inherit(m->factory))
+    bool newest = all.count == 0 || all.items[all.count - 1].id < m->ledger;
+    if (err == OX_OK && newest && m->relocate && m->relocate->from.place == 0 && ox_ml_may_inherit(m->factory))
         c = ox_compacted_list_add(&all, move_name(m, m->relocate->from), m->ledger);
     if (err == OX_OK)
         err = c ? move_change_compacted(m, draft, c, unsure, ret_nothing) : OX_E_NOT_FOUND;

@@ -406,12 +406,13 @@ static void walk_take_cursor(struct walk *k, char *take_name, const struct ml_cu
     k->count++;
 }
 
-// Until its topic is first loaded, the record does not list a compacted ledger that Pulsar wrote. Such a ledger is in
+// Until its topic is next loaded, the record does not list a compacted ledger that Pulsar wrote. Such a ledger is in
 // the bootstrap place, so there is none once that has been unregistered.
 static void walk_note_compacted(struct walk *k, const Mldata__ManagedCursorInfo *info)
 {
     int64_t id = ml_compacted_id(info->properties, info->n_properties);
-    if (id >= 0 && k->compacted.count == 0 && ml_is_journaled(k->factory, 0))
+    bool newest = k->compacted.count == 0 || k->compacted.items[k->compacted.count - 1].id < id;
+    if (id >= 0 && newest && ml_is_journaled(k->factory, 0))
         (void)ox_compacted_list_add(&k->compacted, ox_router_name(k->factory->router, 0), id);
 }
 

@@ -1,7 +1,7 @@
 // refused_test.c - the logs that Oxbow refuses to serve do not keep Pulsar's bookie cluster from being released.
 #include <string.h>
 
-#include "mledger/format/record.h"
+#include "mledger/format/compacted_record.h"
 #include "move/storage/give_up.h"
 #include "move/storage/hand_back.h"
 #include "move/storage/peers_fixture.h"
@@ -22,6 +22,7 @@ struct rig {
     struct cluster c;
     struct broker *b;
     int64_t snapshots, compacted; // ledgers of the snapshot log
+    int64_t replaced;             // the compacted ledger before that one
     int64_t plain;                // the ledger of the log that is served
 };
 
@@ -106,6 +107,8 @@ static int rig_setup(void **state)
     }
     ml = broker_log(r->b, NS SNAPSHOTS);
     r->snapshots = append_snapshot(r, ml, TOPIC("deleted"));
+    r->replaced = write_compacted(r, TOPIC("early"));
+    assert_true(ox_sim_store_lose(r->c.stores[0], r->replaced));
     r->compacted = write_compacted(r, TOPIC("early"));
     char *number = ox_asprintf("%lld", (long long)r->compacted);
     ox_kv_set(&properties, "CompactedTopicLedger", number);
@@ -241,6 +244,36 @@ static void test_snapshots_are_read_again_if_a_move_overtakes_the_read(void **st
     assert_int_equal(r->c.hook_count, 2);
 }
 
+// The record lists a compacted ledger, as after a move and a hand-back. Pulsar has since replaced and deleted that one.
+static void list_a_replaced_compacted_ledger(struct rig *r)
+{
+    struct ox_compacted_list listed = {0};
+    struct ox_record *record = record_get(r, "/managed-ledgers/" NS SNAPSHOTS);
+    ox_record_put_compacted(record, ox_compacted_list_add(&listed, "default", r->replaced));
+    record_put(r, "/managed-ledgers/" NS SNAPSHOTS, record);
+    ox_compacted_list_fini(&listed);
+}
+
+static void test_a_compacted_ledger_that_replaced_the_listed_one_moves(void **state)
+{
+    struct rig *r = *state;
+    list_a_replaced_compacted_ledger(r);
+    assert_int_equal(move(r), STORAGE_DONE_WITH_FAILURES);
+    assert_true(ox_sim_store_has(r->c.stores[1], r->compacted));
+    assert_err(broker_call_on(r->b, give_up, "default"), OX_OK);
+    release(r);
+    restart_and_load(r);
+}
+
+static void test_giving_up_a_replaced_compacted_ledger_keeps_the_one_in_use(void **state)
+{
+    struct rig *r = *state;
+    list_a_replaced_compacted_ledger(r);
+    broker_switch_done(r->b, "b");
+    assert_err(broker_call_on(r->b, give_up, "default"), OX_OK);
+    restart_and_load(r);
+}
+
 // An idle topic: its entries are only in tiered storage, and its last ledger is open and empty. Returns that one's id.
 static int64_t offload_plain(struct rig *r, bool terminated)
 {
@@ -297,6 +330,18 @@ static void test_hand_back_replaces_the_lost_end_of_an_offloaded_log(void **stat
     assert_pulsar_keeps_the_offloaded_ledger(r);
 }
 
+static void test_an_offloaded_log_moves_if_a_tiered_ledger_was_last_in_an_unregistered_cluster(void **state)
+{
+    struct rig *r = *state;
+    offload_plain(r, false);
+    struct ox_record *record = record_get(r, "/managed-ledgers/" NS "plain");
+    ox_record_stamp(record, (struct ox_location){0, r->plain, r->plain}, "gone");
+    record_put(r, "/managed-ledgers/" NS "plain", record);
+    assert_int_equal(move(r), STORAGE_DONE);
+    release(r);
+    assert_pulsar_keeps_the_offloaded_ledger(r);
+}
+
 static void test_giving_up_a_shadow_topic_leaves_its_source_whole(void **state)
 {
     struct rig *r = *state;
@@ -334,9 +379,12 @@ int main(void)
         TEST(test_snapshots_are_read_from_their_retained_copies),
         TEST(test_a_namespace_loads_once_a_damaged_snapshot_is_given_up),
         TEST(test_snapshots_are_read_again_if_a_move_overtakes_the_read),
+        TEST(test_a_compacted_ledger_that_replaced_the_listed_one_moves),
+        TEST(test_giving_up_a_replaced_compacted_ledger_keeps_the_one_in_use),
         TEST(test_a_ledger_that_is_only_in_tiered_storage_is_neither_moved_nor_given_up),
         TEST(test_a_terminated_log_does_not_end_with_an_offloaded_ledger),
         TEST(test_hand_back_replaces_the_lost_end_of_an_offloaded_log),
+        TEST(test_an_offloaded_log_moves_if_a_tiered_ledger_was_last_in_an_unregistered_cluster),
         TEST(test_giving_up_a_shadow_topic_leaves_its_source_whole),
         TEST(test_unregister_does_not_advise_the_flag_that_it_was_given),
     };
