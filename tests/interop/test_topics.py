@@ -343,9 +343,9 @@ def test_last_id_of_a_topic_without_a_message_is_none(shared_broker, topic):
 
 # ---- many ------------------------------------------------------------------------------------------------------------
 
-def resident_kib(broker):
+def resident_kib(broker, kind="VmRSS"):
     with open(f"/proc/{broker.process.pid}/status", encoding="ascii") as status:
-        return int(re.search(r"VmRSS:\s+(\d+)", status.read())[1])
+        return int(re.search(kind + r":\s+(\d+)", status.read())[1])
 
 
 @pytest.mark.skipif(b"__asan_init" in (BUILD / "oxbowd").read_bytes(), reason="sanitizers need memory of their own")
@@ -367,6 +367,6 @@ def test_ten_thousand_idle_topics_fit(broker, subscribed):
             answered += 1
     assert resident_kib(broker) < 200 * 1024
     if subscribed:
-        assert resident_kib(broker) < 120 * 1024
+        assert resident_kib(broker, "RssAnon") < 110 * 1024  # the resident pages of libraries vary between runs
     else:
         assert resident_kib(broker) < (12 + 2) * count  # 12 KiB each, and the process itself
