@@ -8,6 +8,7 @@ import signal
 import subprocess
 
 from binaries import BUILD, oxbowctl
+from ports import free_port
 from rest import JSON, request, topic_path
 from waiting import wait_for
 
@@ -58,9 +59,17 @@ class Broker:
         options = [word for pair in pairs for word in ("--set", pair)]
         return [str(self.build / "oxbowd"), "--data", str(self.data), *options]
 
+    def reserve_ports(self):
+        """Chooses the ports that the test has left open. Kafka's goes with Pulsar's, as it does in oxbowd."""
+        if not self.port:
+            self.port = free_port(self)
+            self.kafka_port = 0 if any("kafkaListeners=" in pair for pair in self.settings) else free_port(self)
+        self.web_port = self.web_port or free_port(self)
+
     def launch(self, *settings, crash_point=None, env=None):
         """Starts the process and does not wait. Settings are kept for the next start without any."""
         self.settings = settings or self.settings
+        self.reserve_ports()
         environment = dict(os.environ, **(env or {}))
         if crash_point:
             environment["OXBOW_CRASH_POINT"] = crash_point
