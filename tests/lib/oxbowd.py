@@ -63,7 +63,8 @@ class Broker:
         """Chooses the ports that the test has left open. Kafka's goes with Pulsar's, as it does in oxbowd."""
         if not self.port:
             self.port = free_port(self)
-            self.kafka_port = 0 if any("kafkaListeners=" in pair for pair in self.settings) else free_port(self)
+            chosen = any("kafkaListeners=" in pair or "brokerServicePort=" in pair for pair in self.settings)
+            self.kafka_port = 0 if chosen else free_port(self)
         self.web_port = self.web_port or free_port(self)
 
     def launch(self, *settings, crash_point=None, env=None):
