@@ -9,6 +9,7 @@
 #include "kafka/groups/membership/mixed.h"
 #include "kafka/groups/model/offsets.h"
 #include "kafka/mirror/promote/driver.h"
+#include "kafka/mirror/relay/incarnations.h"
 #include "kafka/mirror/relay/members.h"
 
 #define UNSTABLE_NS (5 * OX_MS)
@@ -21,6 +22,7 @@ struct moving {
     const char *id;
     struct ox_arena arena;
     struct routed_call description, offsets;
+    struct incarnations topics; // of the offsets
     struct oxk_group_record group;
     struct oxk_member_record *members;
     size_t n_members, members_cap;
@@ -67,12 +69,17 @@ static ox_step group_refuse_call(struct moving *g, const struct routed_call *cal
 
 // ---- storing
 
+static bool store_is_replaced(const struct moving *g, const struct plan *plan, const struct planned_topic *t)
+{
+    return incarnations_compare(&g->topics, plan, t->name, t->id) == INCARNATION_OTHER;
+}
+
 // The source may have deleted offsets that were copied earlier.
-static void store_forget_offsets(struct group *group, const struct plan *plan)
+static void store_forget_offsets(const struct moving *g, struct group *group, const struct plan *plan)
 {
     OX_MAP_EACH_OF(&group->topics, struct offset_topic, by_name, topic) {
         const struct planned_topic *t = plan_find(plan, topic->name);
-        if (t && t->phase == PHASE_COPYING)
+        if (t && t->phase == PHASE_COPYING && !store_is_replaced(g, plan, t))
             offsets_delete(topic, OFFSET_ALL_PARTITIONS);
     }
 }
@@ -82,7 +89,7 @@ static void store_offsets(struct moving *g, struct group_table *table, const str
     const struct oxk_offset_fetch_response *response = g->offsets.call.call.response;
     for (const struct oxk_offset_fetch_response_topic *t = response->topics; t < response->topics + response->n_topics; t++) {
         const struct planned_topic *planned = plan_find(plan, t->name);
-        if (!planned)
+        if (!planned || store_is_replaced(g, plan, planned))
             continue;
         struct oxk_offsets_record record = {g->id, t->name, .topic_id = planned->id};
         for (const struct oxk_offset_fetch_response_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)
@@ -112,7 +119,7 @@ static void store_run(struct ox_kafka_task *t)
     if (g->group.type == GROUP_CONSUMER && g->n_members)
         (g->incomplete ? consumer_raise_epoch : consumer_adopt_target)(group);
     membership_start(group);
-    store_forget_offsets(group, &mirror->plan);
+    store_forget_offsets(g, group, &mirror->plan);
     store_offsets(g, t->log->state, &mirror->plan);
     membership_log(group, "", "a promotion copied the group from a mirror's source");
 }
@@ -125,6 +132,18 @@ static void store_done(struct ox_kafka_task *t, enum ox_kafka_error error)
 // ---- offsets
 
 static ox_step offsets_fetch(struct ox_seq *s);
+
+static ox_step offsets_identified(struct ox_seq *s)
+{
+    struct moving *g = moving_of(s);
+    if (s->err)
+        return group_refuse_call(g, &g->topics.routed, 0);
+    g->task = (struct ox_kafka_task){.run = store_run, .done = store_done};
+    ox_seq_bind(s, &g->stored, "mirror.promotion.store_group");
+    ox_op_begin(&g->stored);
+    ox_kafka_task_start(&g->q->all->server->groups->coordinator, &g->task, ox_state_partition(g->id));
+    return OX_THEN(s, group_next);
+}
 
 static ox_step offsets_fetched(struct ox_seq *s)
 {
@@ -141,11 +160,12 @@ static ox_step offsets_fetched(struct ox_seq *s)
         }
     if (g->q->verb == VERB_AWAIT_OFFSETS)
         return OX_GOTO(s, group_next);
-    g->task = (struct ox_kafka_task){.run = store_run, .done = store_done};
-    ox_seq_bind(s, &g->stored, "mirror.promotion.store_group");
-    ox_op_begin(&g->stored);
-    ox_kafka_task_start(&g->q->all->server->groups->coordinator, &g->task, ox_state_partition(g->id));
-    return OX_THEN(s, group_next);
+    incarnations_fini(&g->topics);
+    for (size_t i = 0; i < response->n_topics; i++)
+        incarnations_want(&g->topics, &g->arena, response->topics[i].name);
+    ox_seq_bind(s, &g->topics.routed.op, "mirror.promotion.topics");
+    incarnations_ask(g->q->all, &g->topics, g->q->mirror, g->id);
+    return OX_WAIT(s, offsets_identified);
 }
 
 // A request for all offsets would leave out a partition whose first commit is pending.
@@ -329,6 +349,7 @@ static void groups_done(struct ox_seq *s)
     struct moving *g = moving_of(s);
     ox_kafka_call_fini(&g->description.call.call);
     ox_kafka_call_fini(&g->offsets.call.call);
+    incarnations_fini(&g->topics);
     ox_arena_fini(&g->arena);
     ox_free(g->members);
     ox_free(g);

@@ -164,6 +164,11 @@ static ox_step driver_listed_ends(struct ox_seq *s)
     struct driver *d = driver_of(s);
     PROMOTING_EACH(&d->plan, t) {
         const struct surveyed_topic *source = survey_find(&d->ends.survey, t->name);
+        if (!s->err && !source->error && t->shares_id && !ox_kafka_uuid_equal(source->id, t->id))
+            return driver_fail(d, OX_E_CONFLICT,
+                               "topic %s was re-created at the source, and this is a copy of the old one. To keep that "
+                               "and promote the others, run `oxbowctl mirrors remove` for it",
+                               t->name);
         if (!s->err && !source->error && source->n_partitions != t->partitions)
             return driver_fail(d, OX_E_CONFLICT, "topic %s has partitions at the source that are not copied yet", t->name);
         for (int32_t i = 0; i < t->partitions; i++)

@@ -55,26 +55,54 @@ static void *relay_copy_request(struct relay *v)
     return request;
 }
 
-// A commit that the source's response leaves out has not succeeded.
-static void commits_doubt(const struct offset_commits *all)
+static enum ox_kafka_error commit_want_topics(struct relay *v)
 {
-    for (size_t i = 0; i < all->n_error_codes; i++)
-        *all->error_codes[i] = OX_KAFKA_UNKNOWN_SERVER_ERROR;
+    OX_MAP_EACH_OF(&v->named, const struct note, node, named)
+        incarnations_want(&v->topics, &v->r->arena, named->name);
+    return OX_KAFKA_NONE;
+}
+
+// Refuses the commits for topics that the source no longer has, as it would for a deleted one. Any other counts as failed
+// until the source's response has it. True if the source knows all those topics by their ids.
+static bool commits_screen(struct relay *v)
+{
+    struct offset_commits *all = v->group->out;
+    bool by_id = v->api->key == OX_KAFKA_API_OFFSET_COMMIT && v->r->version >= OFFSETS_TOPIC_ID_VERSION, shared = true;
+    int16_t refusal = by_id ? OX_KAFKA_UNKNOWN_TOPIC_ID : OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, **codes = all->error_codes;
+    all->n_error_codes = 0;
+    for (struct oxk_offsets_record *r = all->records; r < all->records + all->n_records; r++) {
+        if (!r->n_commits)
+            continue;
+        enum incarnation found = incarnations_compare(&v->topics, relay_plan(v), r->topic, r->topic_id);
+        bool gone = found == INCARNATION_OTHER || found == INCARNATION_ABSENT;
+        for (size_t i = 0; i < r->n_commits; i++, codes++) {
+            **codes = gone ? refusal : OX_KAFKA_UNKNOWN_SERVER_ERROR;
+            if (!gone)
+                all->error_codes[all->n_error_codes++] = *codes;
+        }
+        r->n_commits = gone ? 0 : r->n_commits;
+        shared &= found != INCARNATION_UNTOLD;
+    }
+    return shared;
 }
 
 static void commit_prepare(struct relay *v)
 {
+    const struct offset_commits *commits = v->group->out;
     struct oxk_offset_commit_request *request = relay_copy_request(v);
+    if (!commits_screen(v))
+        v->routed.call.version_max = OX_MIN(v->r->version, COMMIT_WITH_NAMES);
     COMMITS_LIST(v, request);
-    commits_doubt(v->group->out);
-    v->routed.call.version_max = OX_MIN(v->r->version, COMMIT_WITH_NAMES);
+    for (size_t i = 0, listed = 0; i < commits->n_records && listed < request->n_topics; i++)
+        if (commits->records[i].n_commits)
+            request->topics[listed++].topic_id = commits->records[i].topic_id;
 }
 
 static void txn_commit_prepare(struct relay *v)
 {
     struct oxk_txn_offset_commit_request *request = relay_copy_request(v);
+    commits_screen(v);
     COMMITS_LIST(v, request);
-    commits_doubt(v->group->out);
     v->routed.call.version_min = v->r->version >= TXN_COMMIT_IMPLICIT_ADD ? TXN_COMMIT_IMPLICIT_ADD : 0;
 }
 
@@ -96,13 +124,24 @@ static enum ox_kafka_error commits_settle(const struct offset_commits *all, cons
     return of_group ? code : OX_KAFKA_NONE;
 }
 
+static const char *commit_topic_name(const struct relay *v, const struct oxk_offset_commit_response_topic *t)
+{
+    const struct offset_commits *all = v->group->out;
+    for (size_t i = 0; v->routed.call.call.version >= OFFSETS_TOPIC_ID_VERSION && i < all->n_records; i++)
+        if (all->records[i].n_commits && ox_kafka_uuid_equal(all->records[i].topic_id, t->topic_id))
+            return all->records[i].topic;
+    return t->name;
+}
+
 static enum ox_kafka_error commit_take(struct relay *v, void *answer)
 {
     const struct oxk_offset_commit_response *response = answer;
     enum ox_kafka_error error = OX_KAFKA_NONE;
-    for (const struct oxk_offset_commit_response_topic *t = response->topics; t < response->topics + response->n_topics; t++)
+    for (const struct oxk_offset_commit_response_topic *t = response->topics; t < response->topics + response->n_topics; t++) {
+        const char *name = commit_topic_name(v, t);
         for (size_t i = 0; !error && i < t->n_partitions; i++)
-            error = commits_settle(v->group->out, t->name, t->partitions[i].partition_index, i, t->partitions[i].error_code);
+            error = commits_settle(v->group->out, name, t->partitions[i].partition_index, i, t->partitions[i].error_code);
+    }
     return error;
 }
 
@@ -203,11 +242,33 @@ static enum ox_kafka_error fetch_take(struct relay *v, void *answer)
         struct oxk_offset_fetch_response_group_topic *out = OX_KAFKA_APPEND(&v->r->arena, group, topics);
         out->name = t->name;
         out->topic_id = local ? local->id : out->topic_id;
+        if (local)
+            incarnations_want(&v->topics, &v->r->arena, t->name);
         for (const struct oxk_offset_fetch_response_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)
             *OX_KAFKA_APPEND(&v->r->arena, out, partitions) = (struct oxk_offset_fetch_response_group_partition){
                 p->partition_index, p->committed_offset, -1, p->metadata, p->error_code};
     }
     return response->error_code;
+}
+
+// The group has no offsets in a topic that the source has replaced: they were deleted with it.
+static ox_step fetch_screen(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    const struct oxk_offset_fetch_response_group *group = v->group->out;
+    for (struct oxk_offset_fetch_response_group_topic *t = group->topics; t < group->topics + group->n_topics; t++) {
+        if (s->err || ox_kafka_uuid_is_zero(t->topic_id) ||
+            incarnations_compare(&v->topics, relay_plan(v), t->name, t->topic_id) != INCARNATION_OTHER)
+            continue;
+        for (struct oxk_offset_fetch_response_group_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)
+            *p = (struct oxk_offset_fetch_response_group_partition){p->partition_index, -1, -1, "", p->error_code};
+    }
+    return relay_store(s);
+}
+
+static ox_step fetch_confirm(struct ox_seq *s)
+{
+    return relay_identify(relay_of(s), fetch_screen);
 }
 
 // ---- OffsetDelete
@@ -240,10 +301,12 @@ static void delete_store(struct relay *v, struct ox_state_log *log)
 }
 
 const struct relay_api relay_offset_apis[] = {
-    {OX_KAFKA_API_OFFSET_COMMIT, PROMOTION_GROUPS, true, commit_name, commit_prepare, commit_take, .store = commit_store},
+    {OX_KAFKA_API_OFFSET_COMMIT, PROMOTION_GROUPS, true, commit_name, commit_prepare, commit_take, commit_want_topics,
+     .store = commit_store},
     {OX_KAFKA_API_TXN_OFFSET_COMMIT, PROMOTION_OFFSETS, true, commit_name, txn_commit_prepare, txn_commit_take,
-     .confirm = relay_confirm_home, .store = commit_store},
-    {OX_KAFKA_API_OFFSET_FETCH, PROMOTION_GROUPS, false, fetch_name, fetch_prepare, .take = fetch_take},
+     commit_want_topics, .confirm = relay_confirm_home, .store = commit_store},
+    {OX_KAFKA_API_OFFSET_FETCH, PROMOTION_GROUPS, false, fetch_name, fetch_prepare, .take = fetch_take,
+     .confirm = fetch_confirm},
     {OX_KAFKA_API_OFFSET_DELETE, PROMOTION_GROUPS, .check = delete_check, .take = delete_take, .store = delete_store},
     {0},
 };

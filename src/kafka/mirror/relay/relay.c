@@ -189,6 +189,30 @@ static ox_step relay_answered(struct ox_seq *s)
     return v->api->confirm ? v->api->confirm(s) : OX_GOTO(s, relay_store);
 }
 
+ox_step relay_identify(struct relay *v, ox_step_fn next)
+{
+    ox_seq_bind(&v->seq, &v->topics.routed.op, "mirror.relay.topics");
+    incarnations_ask(v->all, &v->topics, v->routed.mirror, relay_key(v));
+    return OX_WAIT(&v->seq, next);
+}
+
+static ox_step relay_call(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    if (s->err)
+        return relay_fail(v, OX_KAFKA_COORDINATOR_NOT_AVAILABLE);
+    v->routed.key = relay_key(v);
+    v->routed.transactional = !v->group;
+    v->routed.call = (struct ox_source_call){.key = v->api->key, .version_max = v->r->version};
+    v->routed.call.call.abandoned = &v->r->canceled; // it could take effect in the client's next transaction
+    v->routed.request = v->r->body;
+    if (v->api->prepare)
+        v->api->prepare(v);
+    ox_seq_bind(s, &v->routed.op, "mirror.relay");
+    route_call(v->all, &v->routed);
+    return OX_WAIT(s, relay_answered);
+}
+
 static ox_step relay_send(struct relay *v, const struct mirror *mirror)
 {
     if (mirror->plan.logs_in && !ox_auth_authorizes(v->all->shard->auth)) {
@@ -198,18 +222,9 @@ static ox_step relay_send(struct relay *v, const struct mirror *mirror)
     v->error = v->api->check ? v->api->check(v) : OX_KAFKA_NONE;
     if (v->error)
         return OX_FINISH(&v->seq, OX_OK);
-    v->routed.key = relay_key(v);
-    v->routed.transactional = !v->group;
-    v->routed.call = (struct ox_source_call){.key = v->api->key, .version_max = v->r->version};
-    v->routed.call.call.abandoned = &v->r->canceled; // it could take effect in the client's next transaction
-    v->routed.request = v->r->body;
-    if (v->api->prepare)
-        v->api->prepare(v);
     v->sent = true;
     worker_count_relayed(mirror);
-    ox_seq_bind(&v->seq, &v->routed.op, "mirror.relay");
-    route_call(v->all, &v->routed);
-    return OX_WAIT(&v->seq, relay_answered);
+    return relay_identify(v, relay_call);
 }
 
 static ox_step relay_hold(struct relay *v)
@@ -341,6 +356,7 @@ static void relay_done(struct ox_seq *s, enum ox_err err)
     ox_list_remove(&v->all->relays->active, &v->link);
     ox_op_finish_all(&v->all->progress_waiters, OX_OK);
     ox_kafka_call_fini(&v->routed.call.call);
+    incarnations_fini(&v->topics);
     notes_fini(&v->named);
     notes_fini(&v->use.topics);
     if (v->group && v->local) {

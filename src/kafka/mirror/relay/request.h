@@ -3,6 +3,7 @@
 #define KAFKA_MIRROR_RELAY_REQUEST_H
 
 #include "kafka/groups/model/call.h"
+#include "kafka/mirror/relay/incarnations.h"
 #include "kafka/mirror/relay/members.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/state/link.h"
@@ -20,7 +21,7 @@ struct relay_api {
     void (*prepare)(struct relay *v);
     // Fills in the client's response. The source's lives as long as that.
     enum ox_kafka_error (*take)(struct relay *v, void *response);
-    // Runs once it is known that the request is relayed.
+    // Runs once it is known that the request is relayed. `prepare` gets the answer for the v->topics that it wants.
     enum ox_kafka_error (*check)(struct relay *v);
     // After a success: waits for something else. It continues with relay_store.
     ox_step_fn confirm;
@@ -50,6 +51,7 @@ struct relay {
     unsigned attempts;
     uint64_t deadline_ns;
     struct link use;
+    struct incarnations topics;
     struct routed_call routed;
     struct ox_op step;
     struct ox_peer_call peers;
@@ -77,6 +79,8 @@ ox_step relay_fail(struct relay *v, enum ox_kafka_error error);
 // A `confirm` step that reads the plans again. No ledger stops a broker that has missed a promotion from passing on an
 // answer that stores nothing.
 ox_step relay_confirm_home(struct ox_seq *s);
+// Asks the source for the topics that v->topics wants. `next` gets any error.
+ox_step relay_identify(struct relay *v, ox_step_fn next);
 // The last step of a relayed request.
 ox_step relay_store(struct ox_seq *s);
 

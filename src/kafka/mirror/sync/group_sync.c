@@ -81,11 +81,19 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
                                  .lists = from->offset > row->end ? 1u << OX_MIRROR_GROUPS_AHEAD : 0};
 }
 
+// The ends are read after the offsets, so they show a topic that has been re-created since the round's survey.
+static bool snapshot_has_replaced(const struct group_snapshot *snapshot, const struct ox_mirror_sync_topic *topic)
+{
+    const struct surveyed_topic *source = topic ? survey_find(&snapshot->ends.survey, topic->name) : NULL;
+    return source && !source->error && topic->shares_id && !ox_kafka_uuid_equal(source->id, topic->id);
+}
+
 // `early`: the copies have not reached the snapshot's ends.
 static ox_step store_start(struct run *run, const struct group_snapshot *snapshot, bool early, ox_step_fn next)
 {
     for (size_t i = 0; i < snapshot->offsets.count; i++)
-        store_add(run, &snapshot->offsets.items[i], early);
+        if (!snapshot_has_replaced(snapshot, sync_topic_find(run->sync, snapshot->offsets.items[i].topic)))
+            store_add(run, &snapshot->offsets.items[i], early);
     for (struct group_import *import = run->imports; import < run->imports + OX_STATE_PARTITIONS; import++) {
         import->read_ns = snapshot->read_ns;
         ox_seq_fork(&run->seq, &import->op, "mirror.groups.import");
