@@ -73,11 +73,14 @@ static const char *change_read_topics(struct mirror_job *job)
 static const char *change_read_forward(struct mirror_job *job)
 {
     json_t *topics = NULL, *patterns = NULL;
-    int all = 0, stop = 0;
-    if (json_unpack(job->body, "{s?o, s?b, s?o, s?b !}", "topics", &topics, "allTopics", &all, "transactionalIds",
-                    &patterns, "stop", &stop))
+    int all = 0, stop = 0, force = 0;
+    if (json_unpack(job->body, "{s?o, s?b, s?o, s?b, s?b !}", "topics", &topics, "allTopics", &all, "transactionalIds",
+                    &patterns, "stop", &stop, "force", &force))
         return "the body must be an object with the lists \"topics\" and \"transactionalIds\", and the booleans "
-               "\"allTopics\" and \"stop\"";
+               "\"allTopics\", \"stop\" and \"force\"";
+    if (force && !stop)
+        return "\"force\" goes only with \"stop\"";
+    job->change.force = force;
     if (patterns && (!json_is_array(patterns) || json_array_size(patterns) > (stop ? 0 : PATTERNS_MAX)))
         return "\"transactionalIds\" must be a list of at most 100 patterns, and does not go with \"stop\"";
     OX_JSON_EACH(patterns, pattern) {

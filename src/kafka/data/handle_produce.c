@@ -208,7 +208,11 @@ static bool produce_forward(struct produce *p, const struct ox_kbatch *b)
         return false;
     p->forward = (struct ox_kafka_forward){p->item.r,       topic->name,         topic->id,        t->partition,
                                            p->append.batch, refusals_have(t, b), produce_forwarded};
-    return t->server->relay->produce(&p->forward, t->index);
+    struct ox_kafka_request *r = p->item.r;
+    bool taken = t->server->relay->produce(&p->forward, t->index);
+    if (taken)
+        ox_kafka_note_forwarder(r, topic->name);
+    return taken;
 }
 
 static void produce_ready(struct ox_kafka_target *t)

@@ -7,6 +7,7 @@
 #include "kafka/server/request.h"
 
 struct group_call;
+struct json_t;
 struct ox_partition;
 
 // A batch for a mirrored partition, from a client that has been authorized. The inputs are borrowed until `done`.
@@ -38,6 +39,11 @@ struct ox_kafka_relay {
     // The name is borrowed until done. Errors: NOT_ALLOWED (the source of a mirror that forwards may have the topic).
     void (*check_creation)(struct ox_kafka *k, struct ox_op *op, const char *topic);
 };
+
+// Notes that a mirror has taken a batch for the topic from the request's connection.
+void ox_kafka_note_forwarder(struct ox_kafka_request *r, const char *topic);
+// Appends {"topic", "peer"} for each such topic of each connection that is still open.
+void ox_kafka_list_forwarders(const struct ox_kafka *k, struct json_t *out);
 
 #define OX_KAFKA_SOURCE_TOPIC_TEXT                                                                             \
     "the source of a mirror that forwards has a topic of this name, or cannot be asked; add it to the mirror " \

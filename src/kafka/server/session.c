@@ -178,6 +178,7 @@ static void session_free(struct kafka_session *s)
     ox_list_remove(&k->sessions, &s->link);
     ox_principal_fini(&s->who);
     ox_scram_fini(&s->login.scram);
+    ox_kv_fini(&s->forwarded);
     ox_free(s);
     ox_kafka_release(k);
 }

@@ -32,6 +32,7 @@ struct kafka_session {
     size_t buffered_bytes;   // in `reader` and `next`
     size_t unsent_bytes;     // its share of the server's
     size_t request_bytes;    // in `requests` and `overdue`
+    struct ox_kv forwarded;  // only the keys count: see ox_kafka_note_forwarder
     bool paused, ended;
     bool librdkafka; // according to its ApiVersions request
     struct ox_op resume;

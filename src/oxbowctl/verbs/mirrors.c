@@ -156,27 +156,35 @@ static bool topic_is_failing_over(const json_t *topic)
     return ox_json_text_is(topic, "state", "STOPPING") || ox_json_text_is(topic, "state", "STOPPED");
 }
 
-// The set of the mirror's topics that have begun to fail over, or NULL if the broker does not tell. The list of all
-// mirrors needs no coordinator.
+// The mirror's topics by name, or NULL if the broker does not tell. The list of all mirrors needs no coordinator.
 static json_t *failovers_fetch(const struct ctl *ctl)
 {
     json_auto_t *mirrors = description_fetch(ctl, "/admin/v2/mirrors");
-    json_t *names = json_is_array(mirrors) ? json_object() : NULL;
+    json_t *topics = json_is_array(mirrors) ? json_object() : NULL;
     OX_JSON_EACH(mirrors, mirror)
         OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
-            if (ox_json_text_is(mirror, "name", ctl_text(ctl, "MIRROR")) && topic_is_failing_over(topic))
-                json_object_set(names, ctl_text_of(topic, "name"), json_true());
-    return names;
+            if (ox_json_text_is(mirror, "name", ctl_text(ctl, "MIRROR")))
+                json_object_set(topics, ctl_text_of(topic, "name"), (json_t *)topic);
+    return topics;
 }
 
-static void failovers_print_new(const struct ctl *ctl, const json_t *before)
+static void failovers_print_new(const struct ctl *ctl, const json_t *before, bool excluded)
 {
     json_auto_t *after = failovers_fetch(ctl);
-    if (!after)
+    if (!after && excluded)
         ctl_warn("mirrored topics that match " EXCLUDE " fail over; see `oxbowctl mirrors describe`");
-    OX_JSON_MEMBERS(after, name, value)
-        if (!json_object_get(before, name))
+    OX_JSON_MEMBERS(after, name, topic) {
+        const json_t *was = json_object_get(before, name);
+        if (!topic_is_failing_over(topic) || topic_is_failing_over(was))
+            continue;
+        if (excluded)
             ctl_warn("%s: it matches " EXCLUDE ", so it fails over: it is no longer copied, and becomes writable", name);
+        if (ox_json_true(was, "forwarding") && !ox_json_true(topic, "promoted"))
+            ctl_warn(
+                "%s: it was forwarded, and fails over without a promotion. If the source is alive, both clusters now "
+                "take writes: move or stop the clients that are left there",
+                name);
+    }
 }
 
 int ctl_mirrors_configure(struct ctl *ctl)
@@ -194,7 +202,7 @@ int ctl_mirrors_configure(struct ctl *ctl)
         status = ctl_request_send(ctl, &request, &answer);
     ctl_request_fini(&request);
     if (answer && excludes)
-        failovers_print_new(ctl, failovers);
+        failovers_print_new(ctl, failovers, true);
     if (answer)
         warnings_print_of_mirror(ctl);
     return answer ? ctl_row_show(ctl, answer) : status;
@@ -479,8 +487,10 @@ static bool add_is_under_way(const struct ctl *ctl)
 
 static int mirror_change_and_follow(struct ctl *ctl, enum ctl_mirror_goal goal, const char *reached)
 {
-    json_auto_t *answer = NULL;
+    json_auto_t *answer = NULL, *before = goal == CTL_UNTIL_WRITABLE && !ctl->print_request ? failovers_fetch(ctl) : NULL;
     int status = ctl_flag(ctl, "--wait") ? ctl_row_ask(ctl, &answer) : ctl_row_ask_and_show(ctl);
+    if (status == CTL_DONE && before)
+        failovers_print_new(ctl, before, false);
     if (status == CTL_DONE && goal == CTL_UNTIL_CAUGHT_UP && !ctl->print_request)
         warnings_print_of_topics(ctl);
     bool slow = status == CTL_FAILED && goal == CTL_UNTIL_CAUGHT_UP && ctl_flag(ctl, "--wait") && add_is_under_way(ctl);

@@ -2,6 +2,7 @@
 #include "kafka/mirror/control/change.h"
 
 #include "client/kafka/properties.h"
+#include "kafka/mirror/control/ending.h"
 #include "kafka/mirror/source/survey.h"
 
 #define RESERVED_SUFFIX ".removed"
@@ -160,7 +161,7 @@ static ox_step change_write(struct ox_seq *s)
                                          .deletes = g->change->verb == OX_MIRROR_DELETE,
                                          .edit = edit_plan};
     ox_seq_bind(s, &g->update.op, "mirror.change.write");
-    registry_update(g->all, &g->update);
+    ending_update(g->all, &g->update, g->change);
     return OX_WAIT(s, ox_seq_end);
 }
 
@@ -342,9 +343,6 @@ static void change_done(struct ox_seq *s)
                                         "resume", "recover",   "forget", "forward", "stop-forwarding"};
     struct changing *g = changing_of(s);
     struct ox_mirror_change *change = g->change;
-    if (s->err == OX_E_NOT_ALLOWED && !*change->why) {
-        EXPLAIN(change, HOMES_SPLIT_TEXT);
-    }
     if (s->err && !*change->why)
         EXPLAIN(change, "%s", s->err == OX_E_TOO_BIG ? "the mirror is too large: use several mirrors" : ox_err_text(s->err));
     if (!s->err && change->verb != OX_MIRROR_ADD)

@@ -4,6 +4,7 @@
 #include "auth/auth.h"
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/describe.h"
+#include "kafka/mirror/control/ending.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/source/offsets.h"
 
@@ -18,7 +19,6 @@ struct forwarding {
     struct ox_source *source;
     struct ox_map topics; // notes, of which only the names count
     struct ox_peer_call brokers;
-    json_t *members; // that come through this cluster
     struct ox_source_call versions;
     struct source_offsets ends;
     struct ox_mirror_describe describe;
@@ -76,30 +76,6 @@ static enum ox_err edit_patterns(struct forwarding *f, struct plan *plan)
     return OX_OK;
 }
 
-// Members that come through this cluster would form a second group here, and a transaction would stay open at the source.
-static enum ox_err edit_check_members(struct forwarding *f, struct plan *plan)
-{
-    const struct mirror *before = registry_find(f->all, f->change->mirror);
-    if (homes_tidy(plan))
-        return OX_E_NOT_ALLOWED;
-    OX_JSON_EACH(before ? f->members : NULL, pair) {
-        const char *group = "", *id = "";
-        json_unpack((json_t *)pair, "[ss]", &group, &id);
-        const struct relayed *was =
-            *group ? relayed_find(&before->plan.homes.groups, group) : homes_match(&before->plan.homes, id);
-        if (!was || was->promoted || relayed_find_active(*group ? &plan->homes.groups : &plan->homes.patterns, was->name))
-            continue;
-        if (*group)
-            EXPLAIN(f->change,
-                    "group '%.200s' has members that come through this cluster: point them at the source first", group);
-        else
-            EXPLAIN(f->change, "the transactional id '%.200s' has come through this cluster in the last minute: point its producer at the source first",
-                    id);
-        return OX_E_CONFLICT;
-    }
-    return OX_OK;
-}
-
 static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
 {
     struct forwarding *f = CONTAINER_OF(u, struct forwarding, update);
@@ -121,7 +97,7 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
         t->forwarding = starts;
     }
     plan->homes.old_producer_ids = OX_MAX(plan->homes.old_producer_ids, f->old_producer_ids);
-    return starts ? edit_patterns(f, plan) : edit_check_members(f, plan);
+    return starts ? edit_patterns(f, plan) : OX_OK;
 }
 
 // ---- the steps, last to first
@@ -149,7 +125,7 @@ static ox_step forwarding_write(struct ox_seq *s)
     struct forwarding *f = forwarding_of(s);
     f->update = (struct registry_update){.name = f->change->mirror, .edit = edit_plan};
     ox_seq_bind(s, &f->update.op, "mirror.forward.write");
-    registry_update(f->all, &f->update);
+    ending_update(f->all, &f->update, f->change);
     return OX_THEN(s, forwarding_tell);
 }
 
@@ -265,7 +241,7 @@ static ox_step forwarding_ask_versions(struct ox_seq *s)
 {
     static const struct oxk_api_versions_request request = {"oxbow", "1"};
     struct forwarding *f = forwarding_of(s);
-    f->members = f->brokers.result;
+    json_decref(f->brokers.result);
     if (s->err)
         return FORWARDING_FAIL(f, s->err, "broker %s cannot forward: %s", f->brokers.broker,
                                s->err == OX_E_MALFORMED ? "upgrade it, and open its Kafka port" : ox_err_text(s->err));
@@ -318,7 +294,6 @@ static void forwarding_done(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
     notes_fini(&f->topics);
-    json_decref(f->members);
     ox_kafka_call_fini(&f->versions.call);
     survey_fini(&f->ends.survey);
     ox_mirror_describe_fini(&f->describe);

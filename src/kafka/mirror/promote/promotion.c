@@ -164,18 +164,19 @@ static ox_step driver_listed_ends(struct ox_seq *s)
     struct driver *d = driver_of(s);
     PROMOTING_EACH(&d->plan, t) {
         const struct surveyed_topic *source = survey_find(&d->ends.survey, t->name);
-        if (!s->err && !source->error && t->shares_id && !ox_kafka_uuid_equal(source->id, t->id))
+        bool replaced = !source->error && t->shares_id && !ox_kafka_uuid_equal(source->id, t->id);
+        if (!s->err && (replaced || source->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION))
             return driver_fail(d, OX_E_CONFLICT,
-                               "topic %s was re-created at the source, and this is a copy of the old one. To keep that "
-                               "and promote the others, run `oxbowctl mirrors remove` for it",
-                               t->name);
+                               "topic %s %s at the source. To keep its copy and promote the others, run "
+                               "`oxbowctl mirrors remove --topics %s`",
+                               t->name, replaced ? "was re-created" : "does not exist", t->name);
         if (!s->err && !source->error && source->n_partitions != t->partitions)
             return driver_fail(d, OX_E_CONFLICT, "topic %s has partitions at the source that are not copied yet", t->name);
         for (int32_t i = 0; i < t->partitions; i++)
             if (source_offsets_find(&d->ends, t->name, i) < 0)
                 return driver_fail(d, OX_E_DISCONNECTED,
                                    "the source does not tell the end of partition %d of %s (%s). If it is dead, fail "
-                                   "over with `oxbowctl mirrors remove`",
+                                   "over with `oxbowctl mirrors remove --all-topics`",
                                    i, t->name,
                                    *d->ends.why    ? d->ends.why
                                    : source->error ? survey_error_text(source->error)

@@ -6,6 +6,7 @@
 #include "kafka/mirror/copy/seal.h"
 #include "kafka/mirror/relay/request.h"
 #include "kafka/mirror/relay/txn_offsets.h"
+#include "kafka/server/relay.h"
 
 #define MARKERS_NS (5 * OX_SEC)
 #define MOVING_NS (50 * OX_MS) // before asking again if a partition had no leader
@@ -53,6 +54,7 @@ static ox_step serve_members(struct ox_seq *s)
     struct serving *v = serving_of(s);
     v->request->result = json_array();
     seen_list(v->all->relays, ox_now_ns(s->loop), v->request->result);
+    ox_kafka_list_forwarders(v->all->server, v->request->result);
     return OX_FINISH(s, OX_OK);
 }
 

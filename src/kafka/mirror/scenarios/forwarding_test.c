@@ -321,7 +321,8 @@ static void test_a_batch_under_way_is_acknowledged_when_forwarding_stops(void **
     pass(b, 1000);
     struct ox_kafka_call *call = produce(b, 1, OUR_ID, 0);
     pass(b, 100);
-    DO(b, STOP_FORWARDING);
+    assert_err(TRY(b, STOP_FORWARDING), CONFLICT);
+    DO(b, STOP_FORWARDING, .force = true);
     override(a, fetch);
     assert_int_equal(outcome(b, call), 3);
     assert_int_equal(outcome(b, produce(b, 1, OUR_ID, 1)), -OX_KAFKA_POLICY_VIOLATION);

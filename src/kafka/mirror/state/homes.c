@@ -173,15 +173,7 @@ static bool group_is_in_transactions(const struct homes *h, const struct relayed
     return false;
 }
 
-static bool pattern_is_whole(const struct plan *p, const struct relayed *pattern)
-{
-    OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)
-        if (!plan_forwards(plan_find(p, used->name)))
-            return false;
-    return true;
-}
-
-enum ox_err homes_tidy(struct plan *p)
+void homes_tidy(struct plan *p)
 {
     struct homes *h = &p->homes;
     PLAN_EACH(p, t) {
@@ -193,15 +185,15 @@ enum ox_err homes_tidy(struct plan *p)
     bool split = homes_are_split(p);
     OX_MAP_EACH_OF(&h->patterns, struct relayed, node, pattern) {
         pattern->promoted |= !relayed_uses_forwarded(p, pattern, false);
-        if (!pattern->promoted && !pattern_is_whole(p, pattern))
-            return OX_E_NOT_ALLOWED;
+        OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)
+            if (!pattern->promoted && !plan_forwards(plan_find(p, used->name)))
+                notes_remove(&pattern->topics, used->name);
         if (!split)
             relayed_remove(&h->patterns, pattern);
     }
     OX_MAP_EACH_OF(&h->groups, struct relayed, node, group)
         if (group->promoted ? !split : !relayed_uses_forwarded(p, group, false) && !group_is_in_transactions(h, group))
             relayed_remove(&h->groups, group);
-    return OX_OK;
 }
 
 // ---- the stored form

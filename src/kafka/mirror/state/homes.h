@@ -69,11 +69,8 @@ void homes_connect(struct plan *p);
 // Ends the promotion. If it is committed, everything that it marks is now at home here.
 void homes_end_promotion(struct plan *p, int64_t now_ms);
 // Restores the invariants after any change of a plan: a failover ends a promotion of its topic unless that is committed,
-// and nothing is relayed that uses no forwarded topic. Errors: NOT_ALLOWED (see HOMES_SPLIT_TEXT).
-enum ox_err homes_tidy(struct plan *p) OX_CHECKED;
-#define HOMES_SPLIT_TEXT                                                                                        \
-    "relayed transactions use these topics together with others that would still be forwarded: name them all. " \
-    "`oxbowctl mirrors promote --dry-run` shows the set"
+// nothing is relayed that uses no forwarded topic, and a relayed pattern has only forwarded topics.
+void homes_tidy(struct plan *p);
 
 // The stored form, or NULL if nothing has ever been forwarded.
 json_t *homes_encode(const struct homes *h);

@@ -158,7 +158,7 @@ static enum ox_err update_edit(struct ox_meta_update *node)
     if (!err)
         err = u->edit(u, &plan);
     if (!err)
-        err = homes_tidy(&plan);
+        homes_tidy(&plan);
     if (err || u->deletes)
         return err ? err : ox_meta_update_delete(node);
     OX_CLEANUP(ox_buf_unref)

@@ -83,8 +83,7 @@ struct mirror *registry_find(const struct ox_mirrors *m, const char *name);
 void registry_forget(struct mirror *mirror);
 
 // Changes a plan by compare-and-set, applies homes_tidy, and then brings the view up to date.
-// Errors: those of `edit`, NOT_FOUND, EXISTS (with `creates`), TOO_BIG, those of plan_decode, homes_tidy and the
-// metadata store.
+// Errors: those of `edit`, NOT_FOUND, EXISTS (with `creates`), TOO_BIG, those of plan_decode and the metadata store.
 struct registry_update {
     struct ox_op op;
     const char *name;      // in: valid; borrowed until done
