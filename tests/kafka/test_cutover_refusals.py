@@ -136,8 +136,8 @@ def test_a_pulsar_producer_is_refused_until_the_promotion(mirror, source, broker
     assert (source.offset(), copy.offset()) == (11, 12)
 
 
-def test_a_forwarded_topic_is_not_created_grown_deleted_or_configured(mirror, source):
-    copy, name = mirror.add_and_forward(source), source.name
+def test_a_topic_that_is_only_mirrored_is_not_created_grown_deleted_or_configured(mirror, source):
+    copy, name = mirror.add(source), source.name
     resources = [{"resource_type": 2, "resource_name": name, "configs": [{"name": "retention.ms", "value": "1"}]}]
     topics = [{"name": name, "num_partitions": 1, "replication_factor": 1}]
     assert copy.call("CreateTopics", 4, topics=topics).topics[0].error_code == Error.TOPIC_ALREADY_EXISTS
@@ -150,7 +150,6 @@ def test_a_forwarded_topic_is_not_created_grown_deleted_or_configured(mirror, so
         assert result.error_code != Error.NONE and "mirror" in result.error_message, result
     assert copy.trim(5) != Error.NONE
     assert [(log.partitions(), "retention.ms" in log.configs()) for log in (source, copy)] == [(1, False)] * 2
-    assert_forwarded(source, copy)
     converge(source, copy)
 
 

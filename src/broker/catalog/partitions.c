@@ -696,6 +696,9 @@ static ox_step delete_got(struct ox_seq *s)
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
     if (!p->force && ox_partitions_mark(p->get.value).read_only)
         return OX_FINISH(s, OX_E_NOT_ALLOWED);
+    struct ox_mirror_mark mark = ox_partitions_mark(p->get.value);
+    if (p->mirror_run && !(mark.read_only && mark.run == p->mirror_run))
+        return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     p->version = p->get.stat.version;
     return delete_check(p);
 }

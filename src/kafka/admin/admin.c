@@ -57,6 +57,15 @@ static ox_step admin_read(struct topic_job *job, ox_step_fn next)
     return OX_WAIT(&job->each.seq, next);
 }
 
+static ox_step admin_relayed(struct ox_seq *s)
+{
+    struct topic_job *job = ox_kafka_each_state(s);
+    if (s->err)
+        return admin_read(job, job->serve);
+    job->refusal = (struct verdict){job->errand.error, job->errand.message};
+    return OX_FINISH(s, OX_OK);
+}
+
 ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next)
 {
     job->name = name;
@@ -66,7 +75,11 @@ ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicat
         return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "The request names this topic more than once.");
     if (ox_kafka_name_is_internal(name))
         return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "This is an internal topic, which the broker manages.");
-    return admin_read(job, next);
+    const struct ox_kafka_relay *relay = job->each.r->server->relay;
+    job->serve = next;
+    job->errand = (struct ox_kafka_errand){.r = job->each.r, .topic = name, .at = job->each.at};
+    ox_seq_bind(&job->each.seq, &job->errand.op, "kafka.topic.relay");
+    return relay && relay->administer(&job->errand) ? OX_WAIT(&job->each.seq, admin_relayed) : admin_read(job, next);
 }
 
 void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message)

@@ -218,9 +218,14 @@ static void creation_describe(const struct creation *c, struct oxk_create_topics
 {
     struct ox_kafka_request *r = c->job.each.r;
     const struct ox_kafka_topic_create *create = &c->create;
-    result->topic_id = create->id;
+    const struct oxk_create_topics_response_topic *relayed = c->job.errand.created;
+    result->topic_id = relayed ? relayed->topic_id : create->id;
     if (!ox_kafka_may(r, OX_ACL_DESCRIBE_CONFIGS, OX_ACL_TOPIC, create->name)) {
         result->topic_config_error_code = OX_KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        return;
+    }
+    if (relayed) {
+        *result = *relayed;
         return;
     }
     result->num_partitions = create->partitions;

@@ -35,6 +35,7 @@ struct survey {
     int32_t partition;
     uint64_t created; // partitions of the topics that this request has tried to create
     struct ox_kafka_topic_create create;
+    struct ox_kafka_errand errand;
     struct ox_owner_lookup lookup;
 };
 
@@ -73,6 +74,11 @@ static ox_step survey_create(struct ox_seq *s)
     survey->created += (uint64_t)survey->create.partitions;
     if (ox_request_partitions_refusal(survey->each.r->server->shard, survey->created + (uint64_t)survey->create.partitions))
         return OX_FINISH(s, s->err);
+    const struct ox_kafka_relay *relay = survey->each.r->server->relay;
+    survey->errand = (struct ox_kafka_errand){.r = survey->each.r, .topic = name};
+    ox_seq_bind(s, &survey->errand.op, "kafka.metadata.relay");
+    if (relay && relay->administer(&survey->errand))
+        return OX_WAIT(s, survey_assign);
     survey->create = (struct ox_kafka_topic_create){.name = name, .automatic = true, .inherits = true};
     ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
     ox_kafka_topic_create(survey->each.r->server, &survey->create);

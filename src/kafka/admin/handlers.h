@@ -5,6 +5,7 @@
 #include "broker/core/policy_scope.h"
 #include "kafka/security/permit.h"
 #include "kafka/server/each.h"
+#include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
 
 // The numbers of the config APIs.
@@ -34,6 +35,8 @@ struct topic_job {
     // Pulsar's policies. With `system`, which a handler may set, only the namespace's are read.
     struct scope_get policies;
     bool has_policies;
+    struct ox_kafka_errand errand; // of the current topic
+    ox_step_fn serve;              // private to kafka_admin_begin
 };
 // Reads Pulsar's policies, once for the request, and runs `next`. If that has failed, job->policies.op.err is set.
 ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next);
@@ -44,7 +47,7 @@ int8_t kafka_admin_source(const struct ox_rule *rule);
 // Ends the current topic's sequence with a refusal.
 ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message);
 // Refuses a topic that is internal, that the request names twice or that the client may not change.
-// Otherwise reads it into the catalog and runs `next`.
+// The source of a mirror serves one that is at home there. Any other is read into the catalog, and `next` runs.
 ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next);
 // The last step after a change: the catalog shows it before the client gets its answer.
 ox_step kafka_admin_refresh(struct ox_seq *s);

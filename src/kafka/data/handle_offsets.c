@@ -1,6 +1,7 @@
 // handle_offsets.c - ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 #include "kafka/data/data_int.h"
 #include "kafka/log/mirrored.h"
+#include "kafka/server/relay.h"
 
 // The three requests have the same shape, but name the topic and the partition number differently. A partition's
 // result says that it has timed out until it is known.
@@ -149,6 +150,7 @@ void kafka_handle_offset_for_leader_epoch(struct ox_kafka_request *r)
 struct deletion {
     struct kafka_item item;
     struct ox_op op;
+    struct ox_kafka_errand errand;
 };
 
 static void deletion_finish(struct deletion *d, int error)
@@ -165,9 +167,9 @@ static void deletion_stored(struct ox_op *op)
     deletion_finish(d, op->err == OX_E_INVALID ? OX_KAFKA_OFFSET_OUT_OF_RANGE : ox_kafka_partition_error(op->err));
 }
 
-static void deletion_ready(struct ox_kafka_target *t)
+static void deletion_serve(struct deletion *d)
 {
-    struct deletion *d = CONTAINER_OF(t, struct deletion, item.target);
+    struct ox_kafka_target *t = &d->item.target;
     const struct oxk_delete_records_request_partition *in = d->item.in;
     if (d->item.r->answered)
         t->error = OX_KAFKA_REQUEST_TIMED_OUT;
@@ -177,6 +179,30 @@ static void deletion_ready(struct ox_kafka_target *t)
     }
     ox_op_init(&d->op, d->item.r->loop, deletion_stored, "kafka.delete_records");
     ox_partition_delete_before(t->partition, &d->op, in->offset == LATEST ? t->partition->end : in->offset);
+}
+
+static void deletion_relayed(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, errand.op);
+    struct oxk_delete_records_response_partition *out = d->item.out;
+    if (op->err) {
+        deletion_serve(d);
+        return;
+    }
+    out->error_code = d->errand.error;
+    out->low_watermark = d->errand.error ? -1 : d->errand.offset;
+    kafka_item_finish(&d->item);
+}
+
+static void deletion_ready(struct ox_kafka_target *t)
+{
+    struct deletion *d = CONTAINER_OF(t, struct deletion, item.target);
+    const struct oxk_delete_records_request_partition *in = d->item.in;
+    d->errand = (struct ox_kafka_errand){
+        .r = d->item.r, .topic = t->name, .partition = t->partition, .index = t->index, .offset = in->offset};
+    ox_op_init(&d->errand.op, d->item.r->loop, deletion_relayed, "kafka.delete_records.relay");
+    if (t->error || !t->server->relay || !t->server->relay->administer(&d->errand))
+        deletion_serve(d);
 }
 
 static const void *deletion_overdue(struct ox_kafka_request *r)

@@ -23,7 +23,26 @@ struct ox_kafka_forward {
     void (*done)(struct ox_kafka_forward *f, const struct oxk_produce_response_partition *answer);
 };
 
+// One topic's part of a request that creates, grows, configures, trims or deletes it, from a client that has been
+// authorized. The inputs are borrowed until done, and the results live as long as the request.
+// Errors: NOT_OWNER (the topic's home has become this cluster, so the caller must serve the part).
+struct ox_kafka_errand {
+    struct ox_op op;
+    struct ox_kafka_request *r;                             // in
+    const char *topic;                                      // in
+    size_t at;                                              // in: its index in the request
+    const struct ox_partition *partition;                   // in, for DeleteRecords: held by the caller
+    int32_t index;                                          // in, likewise: of that partition
+    int64_t offset;                                         // in, likewise. Result: the source's log start offset
+    int16_t error;                                          // result: Kafka's
+    const char *message;                                    // result
+    const struct oxk_create_topics_response_topic *created; // result of CreateTopics, without an error
+};
+
 struct ox_kafka_relay {
+    // False if the topic's home is here. Otherwise `op`, which must be initialised, finishes once the source has
+    // answered and this cluster shows the effect.
+    bool (*administer)(struct ox_kafka_errand *e);
     // False if the caller must append the batch itself.
     bool (*produce)(struct ox_kafka_forward *f, int32_t index);
     // False if the caller must run the call. Otherwise group_call_run or group_call_end follows.

@@ -6,7 +6,8 @@
 #include "kafka/mirror/source/survey.h"
 #include "kafka/mirror/sync/lineage.h"
 
-#define CREATION_NS (10 * OX_SEC) // how long the coordinator gets to create the topics
+#define RUNS_PATH "/oxbow/kafka/mirror-runs" // the last run of any mirror, in decimal
+#define CREATION_NS (10 * OX_SEC)            // how long the coordinator gets to create the topics
 
 // A topic that the source has. Its lineage has the same index.
 struct candidate {
@@ -26,6 +27,8 @@ struct adding {
     struct candidate *candidates;
     size_t at;
     struct mirror_request rows, end;
+    struct ox_meta_update runs;
+    int64_t run;
     struct registry_update update;
     uint64_t deadline_ns; // for the creation of the topics
 };
@@ -97,12 +100,14 @@ static ox_step add_written(struct ox_seq *s)
 static void plan_take(struct adding *a, struct plan *plan, const struct candidate *c, int64_t earlier_run)
 {
     struct ox_loop *loop = a->all->loop;
+    bool forwards = !c->keep && plan_claims(plan, c->source->name);
     struct planned_topic *t = plan_add(plan, c->source->name);
     uint64_t high = ox_loop_random(loop);
     t->shares_id = !ox_kafka_uuid_is_zero(c->source->id);
     t->id = ox_kafka_uuid_is_zero(c->local.id) ? ox_kafka_uuid_make(high, ox_loop_random(loop)) : c->local.id;
     t->partitions = c->source->n_partitions;
-    t->run = OX_MAX((int64_t)ox_wall_ms(loop), OX_MAX(earlier_run, c->local.mark.run) + 1);
+    t->run = OX_MAX(a->run, earlier_run + 1);
+    t->forwarding = forwards;
     t->truncates = c->fails_back || a->change->truncate;
     t->keep = c->keep ? ox_memdup(c->keep, (size_t)c->n_keep * sizeof *c->keep) : NULL;
     t->n_keep = c->n_keep;
@@ -140,6 +145,45 @@ static enum ox_err add_edit(struct registry_update *u, struct plan *plan)
     if (a->change->copies_quotas)
         ox_kv_set(&plan->config, OX_MIRROR_COPY_QUOTAS, "true");
     return change_outcome(a->change);
+}
+
+static ox_step add_write(struct ox_seq *s)
+{
+    struct adding *a = adding_of(s);
+    a->update = (struct registry_update){.name = a->change->mirror, .edit = add_edit};
+    ox_seq_bind(s, &a->update.op, "mirror.add.write");
+    registry_update(a->all, &a->update);
+    return OX_WAIT(s, add_written);
+}
+
+// A mark names only its run. Two mirrors with the same run would therefore both take the topic for theirs.
+static enum ox_err add_draw_run(struct ox_meta_update *u)
+{
+    struct adding *a = CONTAINER_OF(u, struct adding, runs);
+    OX_CLEANUP(ox_free_ptr)
+    char *stored = u->exists ? ox_strndup((const char *)u->value.data, u->value.len) : ox_strdup("0");
+    int64_t last;
+    if (ox_parse_i64(stored, 0, INT64_MAX - 1, &last))
+        return OX_E_CORRUPT;
+    for (size_t i = 0; i < a->lineage.n_topics; i++)
+        last = OX_MAX(last, a->candidates[i].local.mark.run);
+    a->run = OX_MAX((int64_t)ox_wall_ms(a->all->loop), last + 1);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%lld", (long long)a->run);
+    return ox_meta_update_put(u, ox_buf_copy(text, strlen(text)));
+}
+
+// A discovery repeats its refusals at every refresh, and must write nothing then.
+static ox_step add_begin_run(struct ox_seq *s)
+{
+    struct adding *a = adding_of(s);
+    for (size_t i = 0; i < a->lineage.n_topics; i++)
+        if (!a->lineage.topics[i].item->err) {
+            ox_seq_bind(s, &a->runs.op, "mirror.add.run");
+            ox_meta_update(a->all->shard->meta, &a->runs, RUNS_PATH, add_draw_run);
+            return OX_THEN(s, add_write);
+        }
+    return OX_GOTO(s, add_write);
 }
 
 // ---- the local topics
@@ -229,12 +273,8 @@ static ox_step add_next_topic(struct ox_seq *s)
     struct adding *a = adding_of(s);
     while (a->at < a->lineage.n_topics && a->lineage.topics[a->at].item->err)
         a->at++;
-    if (a->at == a->lineage.n_topics) {
-        a->update = (struct registry_update){.name = a->change->mirror, .edit = add_edit};
-        ox_seq_bind(s, &a->update.op, "mirror.add.write");
-        registry_update(a->all, &a->update);
-        return OX_WAIT(s, add_written);
-    }
+    if (a->at == a->lineage.n_topics)
+        return OX_GOTO(s, add_begin_run);
     struct candidate *c = &a->candidates[a->at];
     c->local = (struct ox_mirror_topic_edit){.name = c->source->name, .id = c->source->id};
     ox_seq_bind(s, &c->local.op, "mirror.add.topic");

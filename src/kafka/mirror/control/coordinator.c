@@ -1,6 +1,8 @@
 // coordinator.c - decides when a round runs, and discovers topics.
 #include "kafka/mirror/control/coordinator.h"
 
+#include "kafka/topics/catalog.h"
+
 #define RETRY_NS OX_SEC
 #define PATIENCE_NS (5 * OX_SEC)         // how long a failover waits for each answer of the source
 #define SILENT_PATIENCE_NS (300 * OX_MS) // likewise, if the source has failed before
@@ -13,18 +15,18 @@ struct discovery {
     struct ox_mirror_change change;
     struct coordinator *coordinator;
     struct ox_kv names;
+    struct ox_map skipped; // notes
 };
 
 static void discovery_done(struct ox_op *op)
 {
     struct discovery *d = CONTAINER_OF(op, struct discovery, change.op);
-    struct ox_map *skipped = &d->coordinator->mirror->status.skipped_topics;
-    notes_fini(skipped);
     for (size_t i = 0; i < d->names.count; i++) {
         const struct ox_mirror_item *item = &d->change.topics[i];
         if (op->err || item->err)
-            notes_add(skipped, item->name, item->err ? item->why : d->change.why);
+            notes_add(&d->skipped, item->name, item->err ? item->why : d->change.why);
     }
+    notes_move(&d->coordinator->mirror->status.skipped_topics, &d->skipped);
     d->coordinator->discovering = false;
     mirrors_wake(d->coordinator->mirror->all);
     ox_kv_fini(&d->names);
@@ -32,25 +34,41 @@ static void discovery_done(struct ox_op *op)
     ox_free(d);
 }
 
-// A topic that has been failed over stays in the plan, so it is not found again.
+// A name that the plan does not select can be created here first, and at the source later.
+static void mirror_note_twin(const struct mirror *mirror, const char *name, struct ox_map *skipped)
+{
+    static const char why[] =
+        "both clusters have a topic of this name, so its clients do not see each other's records. "
+        "Move them all to one cluster, or list the name in " OX_MIRROR_TOPICS_EXCLUDE;
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(mirror->all->server, name);
+    if (!mirror->plan.forwards || !local || local->mirror.run || strncmp(name, "__", 2) == 0 ||
+        plan_find(&mirror->plan, name) || ox_patterns_match(&mirror->plan.filters.topics_exclude, name))
+        return;
+    if (!notes_last(&mirror->status.skipped_topics, name))
+        ox_warn(mirror->all->log, "mirror.topic.split", "mirror=%s topic=%s reason=" OX_LOG_Q, mirror->name, name, why);
+    notes_add(skipped, name, why);
+}
+
 void coordinator_discover(struct coordinator *c, const struct oxk_metadata_response *listing)
 {
-    const struct plan *plan = &c->mirror->plan;
     struct ox_kv names = {0};
+    struct ox_map skipped = {0};
     if (c->discovering)
         return;
     for (size_t i = 0; i < listing->n_topics; i++) {
         const char *name = listing->topics[i].name;
-        if (name && strncmp(name, "__", 2) != 0 && !plan_find(plan, name) &&
-            ox_patterns_match(&plan->filters.topics_include, name) && !ox_patterns_match(&plan->filters.topics_exclude, name))
+        if (name && plan_selects(&c->mirror->plan, name))
             ox_kv_add(&names, name, "");
+        else if (name)
+            mirror_note_twin(c->mirror, name, &skipped);
     }
     if (names.count == 0) {
-        notes_fini(&c->mirror->status.skipped_topics);
+        notes_move(&c->mirror->status.skipped_topics, &skipped);
         return;
     }
     struct discovery *d = ox_malloc(sizeof *d);
-    *d = (struct discovery){{.verb = OX_MIRROR_ADD, .mirror = c->mirror->name, .n_topics = names.count}, c, names};
+    *d = (struct discovery){{.verb = OX_MIRROR_ADD, .mirror = c->mirror->name, .n_topics = names.count}, c, names, {0}};
+    notes_move(&d->skipped, &skipped);
     d->change.topics = ox_calloc(names.count, sizeof *d->change.topics);
     for (size_t i = 0; i < names.count; i++)
         d->change.topics[i].name = names.pairs[i].key;
@@ -143,6 +161,7 @@ static void coordinator_free(struct coordinator *c)
 {
     status_fini(&c->mirror->status);
     group_snapshot_free(&c->deferred);
+    notes_fini(&c->missing);
     if (c->left_behind.registry)
         ox_metric_fini(&c->left_behind);
     c->mirror->coordinator = NULL;

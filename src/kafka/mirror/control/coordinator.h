@@ -24,6 +24,7 @@ struct coordinator {
     bool silent;                     // the last survey failed
     int64_t calm_ms;                 // the wall time of the last round in which no topic was STOPPING
     struct group_snapshot *deferred; // see struct ox_mirror_sync
+    struct ox_map missing;           // notes: since when each survey has lacked a forwarded topic, by the loop's clock
     struct ox_metric left_behind;
 };
 
@@ -33,7 +34,7 @@ void coordinator_wake(struct mirror *mirror);
 void coordinator_advance(struct mirror *mirror);
 // Call it when the round begins to wait for the source.
 void coordinator_note_asking(struct coordinator *c);
-// Adds the topics of a listing that the patterns ask for, in the background.
+// Adds the topics of a listing that the plan selects, in the background.
 void coordinator_discover(struct coordinator *c, const struct oxk_metadata_response *listing);
 
 // watch.c

@@ -76,6 +76,12 @@ static enum ox_err edit_patterns(struct forwarding *f, struct plan *plan)
     return OX_OK;
 }
 
+// True if the run has created the local topic, or is about to.
+static bool topic_is_new(const struct planned_topic *t)
+{
+    return !t->keep && !t->paused;
+}
+
 static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
 {
     struct forwarding *f = CONTAINER_OF(u, struct forwarding, update);
@@ -96,6 +102,11 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
         }
         t->forwarding = starts;
     }
+    PLAN_EACH(plan, t) // those that are new have had no checks, like all that follow them
+        if (f->change->n_topics == 0 && t->phase <= PHASE_COPYING && (!starts || topic_is_new(t)))
+            t->forwarding = starts;
+    if (f->change->n_topics == 0 && !starts)
+        notes_fini(&plan->deleted);
     plan->homes.old_producer_ids = OX_MAX(plan->homes.old_producer_ids, f->old_producer_ids);
     return starts ? edit_patterns(f, plan) : OX_OK;
 }
@@ -278,12 +289,13 @@ static ox_step forwarding_start(struct ox_seq *s)
         notes_add(&f->topics, change->topics[i].name, "");
     }
     PLAN_EACH(&mirror->plan, t) {
-        if (change->n_topics == 0 && (starts ? t->phase < PHASE_STOPPING : plan_forwards(t)))
+        bool checked = t->phase == PHASE_COPYING ? !t->deletion : t->phase == PHASE_ADDING && !topic_is_new(t);
+        if (change->n_topics == 0 && (starts ? checked : plan_forwards(t)))
             notes_add(&f->topics, t->name, "");
         if (notes_last(&f->topics, t->name) && topic_check(t, starts))
             return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: %s", t->name, topic_check(t, starts));
     }
-    if (ox_map_count(&f->topics) == 0)
+    if (ox_map_count(&f->topics) == 0 && (starts || !mirror->plan.forwards))
         return FORWARDING_FAIL(f, OX_E_CONFLICT, "no topic is being %s", starts ? "mirrored" : "forwarded");
     ox_seq_bind(s, &f->brokers.op, "mirror.forward.brokers");
     relays_ask_members(f->all, &f->brokers);

@@ -2,6 +2,7 @@
 // release the topics that have failed over, and record the new phases. Every step can be repeated by the next coordinator.
 #include <stdlib.h>
 
+#include "broker/catalog/partitions.h"
 #include "broker/core/policy_scope.h"
 #include "kafka/mirror/control/coordinator.h"
 #include "kafka/topics/catalog.h"
@@ -12,6 +13,7 @@
 #define PROMOTED_NOTICE_MS 600000      // likewise after a promotion, because only that makes their rows final
 #define FIRST_SYNC_NS (100 * OX_MS)    // after the first fetches of a topic
 #define UNSETTLED_SYNC_NS (2 * OX_SEC) // after a sync that leaves the mirror not ready
+#define MISSING_NS (3 * OX_SEC)        // for which a broker of the source may not know of a topic
 #define EDITS_AT_ONCE 64u
 
 // A topic that is not stopped.
@@ -22,7 +24,10 @@ struct task {
     int8_t stage;                        // the lowest of its partitions
     int32_t source_epoch;                // the highest
     bool behind;                         // a leader waits for a higher epoch
+    bool fetching;                       // the source has just answered a leader
+    bool deleted;                        // the source has deleted the topic, or the round has deleted its copy
     struct ox_mirror_topic_edit edit;
+    struct ox_partitions_delete discard;
 };
 
 struct round {
@@ -36,7 +41,7 @@ struct round {
     bool surveyed, releasing, advanced;
     uint64_t syncs_asked; // when it began
     enum ox_err err;
-    struct ox_map errors, warnings; // notes, by topic
+    struct ox_map errors, warnings, missing; // notes, by topic
     struct ox_op stored;
     struct survey survey;
     struct ox_mirror_sync sync;
@@ -60,6 +65,11 @@ static const struct oxk_mirror_record_row *task_row(const struct task *k, int32_
 static bool task_is_sealed(const struct task *k)
 {
     return k->planned->phase == PHASE_STOPPING && k->stage >= STAGE_SEALED;
+}
+
+static bool task_is_set_aside(const struct task *k)
+{
+    return k->planned->deletion == DELETION_KEEPING && k->planned->phase == PHASE_COPYING && k->stage >= STAGE_ALIGNED;
 }
 
 static void task_log_groups_behind(const struct task *k)
@@ -104,7 +114,9 @@ static void task_init(struct task *k, struct round *r, struct planned_topic *t)
         k->stage = (int8_t)OX_MIN(k->stage, row ? row->stage : STAGE_NEW);
         k->source_epoch = OX_MAX(k->source_epoch, row ? OX_MIN(row->source_epoch, SURVEY_EPOCH_MAX) : 0);
         k->behind |= row && row->source_epoch >= row->leader_epoch;
+        k->fetching |= row && row->stage == STAGE_COPYING && !row->unconfirmed;
     }
+    r->advanced |= task_is_set_aside(k);
     if (t->promoted)
         status_forget_groups(&r->coordinator->mirror->status.groups, t->name);
     bool overdue = t->promoted ? (int64_t)ox_wall_ms(r->all->loop) - t->failed_over_ms > PROMOTED_NOTICE_MS
@@ -122,6 +134,8 @@ static bool task_mark(struct ox_mirror_topic_edit *e)
     const struct planned_topic *t = k->planned;
     struct ox_mirror_mark *mark = &e->mark;
     if (t->phase == PHASE_ADDING && mark->run < t->run && !mark->read_only && (t->keep || !e->existed))
+        *mark = (struct ox_mirror_mark){t->run, true, mark->epoch + 1};
+    if (t->deletion && mark->run < t->run && mark->read_only)
         *mark = (struct ox_mirror_mark){t->run, true, mark->epoch + 1};
     if (mark->run != t->run || !mark->read_only)
         return false;
@@ -170,6 +184,33 @@ static void task_edited(struct ox_op *op)
         ox_seq_resume(&r->seq, OX_OK);
 }
 
+static void task_discarded(struct ox_op *op)
+{
+    struct task *k = CONTAINER_OF(op, struct task, discard.op);
+    struct round *r = k->round;
+    k->deleted = !op->err || op->err == OX_E_TOPIC_NOT_FOUND;
+    if (k->deleted) {
+        ox_info(r->all->log, "mirror.topic.deleted", "mirror=%s topic=%s", r->coordinator->mirror->name, k->planned->name);
+        r->advanced = true;
+        r->coordinator->refresh_ns = 0; // the source may have a new topic of this name
+    } else {
+        r->err = op->err;
+    }
+    if (--r->pending == 0)
+        ox_seq_resume(&r->seq, OX_OK);
+}
+
+static void task_discard(struct task *k)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_name_to_broker(&name, k->planned->name);
+    k->round->pending++;
+    k->discard = (struct ox_partitions_delete){.force = true, .mirror_run = k->planned->run};
+    ox_op_init(&k->discard.op, k->round->all->loop, task_discarded, "mirror.topic.delete");
+    ox_partitions_delete(k->round->all->shard, &k->discard, &name);
+}
+
 // A topic is created only with the source's configs: the default retention could delete what the source keeps.
 static void task_edit(struct task *k)
 {
@@ -178,9 +219,11 @@ static void task_edit(struct task *k)
     bool configured = k->source && !k->source->configs_error;
     bool follows = k->source && (!t->paused || t->phase == PHASE_ADDING);
     bool due = t->phase == PHASE_ADDING    ? configured
-               : t->phase == PHASE_COPYING ? follows || k->behind
+               : t->phase == PHASE_COPYING ? follows || k->behind || t->deletion
                                            : t->phase == PHASE_STOPPING;
-    if (t->promoting || (r->releasing ? !task_is_sealed(k) : !due))
+    if (t->deletion == DELETION_DISCARDING && !r->releasing)
+        task_discard(k);
+    if (t->promoting || t->deletion == DELETION_DISCARDING || (r->releasing ? !task_is_sealed(k) : !due))
         return;
     k->edit = (struct ox_mirror_topic_edit){
         .name = t->name,
@@ -261,6 +304,26 @@ static void task_check_retention(const struct task *k, const char *config)
     notes_add(&k->round->warnings, topic->name, text);
 }
 
+// One answer may be stale, so two of three signs must agree. A listing also omits what the mirror may not describe.
+static void task_check_deletion(struct task *k, const struct surveyed_topic *t)
+{
+    struct round *r = k->round;
+    struct coordinator *c = r->coordinator;
+    bool replaced = !t->error;
+    bool unknown = t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && t->configs_error == t->error;
+    if (!(replaced || unknown) || !plan_claims(&r->plan, t->name) || k->planned->deletion || k->planned->promoting)
+        return;
+    uint64_t now = ox_now_ns(r->all->loop);
+    const char *noted = notes_last(&c->missing, t->name);
+    uint64_t since = noted ? strtoull(noted, NULL, 10) : now;
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_asprintf("%llu", (unsigned long long)since);
+    notes_add(&r->missing, t->name, text);
+    c->refresh_ns = OX_MIN(c->refresh_ns, now + MISSING_NS / 6);
+    k->deleted = replaced + !k->fetching + (now - since >= MISSING_NS) >= 2;
+    r->advanced |= k->deleted;
+}
+
 static void task_take_survey(struct task *k)
 {
     const struct surveyed_topic *t = survey_find(&k->round->survey, k->planned->name);
@@ -270,7 +333,9 @@ static void task_take_survey(struct task *k)
     bool same = !t->error && (!k->planned->shares_id || ox_kafka_uuid_equal(t->id, k->planned->id));
     if ((error || !same) && k->planned->phase < PHASE_STOPPING)
         notes_add(&k->round->errors, t->name, error ? survey_error_text(error) : "the topic was re-created at the source");
-    if (same) {
+    if (!same) {
+        task_check_deletion(k, t);
+    } else if (!k->planned->deletion) {
         k->source = t;
         k->source_epoch = OX_MAX(k->source_epoch, t->epoch);
         task_check_size(k);
@@ -327,9 +392,21 @@ static ox_step round_end(struct ox_seq *s)
     return OX_FINISH(s, s->err ? s->err : round_of(s)->err);
 }
 
+static void task_merge_deletion(const struct task *k, struct plan *plan, struct planned_topic *t)
+{
+    if (task_is_set_aside(k) && t->deletion == DELETION_KEEPING && t->phase == PHASE_COPYING)
+        t->deletion = DELETION_DISCARDING;
+    else if (k->deleted && !k->planned->deletion)
+        plan_begin_deletion(t, true, (int64_t)ox_wall_ms(k->round->all->loop));
+    else if (k->deleted && t->deletion == DELETION_DISCARDING)
+        plan_end_deletion(plan, t);
+}
+
 static enum ox_err round_merge(struct registry_update *u, struct plan *plan)
 {
-    PLAN_EACH(&CONTAINER_OF(u, struct round, update)->plan, ours) {
+    const struct round *r = CONTAINER_OF(u, struct round, update);
+    for (const struct task *k = r->tasks; k < r->tasks + r->n_tasks; k++) {
+        const struct planned_topic *ours = k->planned;
         struct planned_topic *t = plan_find(plan, ours->name);
         if (!t || t->run != ours->run)
             continue;
@@ -338,6 +415,7 @@ static enum ox_err round_merge(struct registry_update *u, struct plan *plan)
         if (!t->failed_over_ms)
             t->failed_over_ms = ours->failed_over_ms;
         t->phase = OX_MAX(t->phase, ours->phase);
+        task_merge_deletion(k, plan, t);
     }
     return OX_OK;
 }
@@ -352,7 +430,7 @@ static ox_step round_record(struct ox_seq *s)
     if (!r->advanced)
         return OX_FINISH(s, r->err);
     OX_CRASHPOINT(s->loop, "mirror.after_mark");
-    r->update = (struct registry_update){.name = r->coordinator->mirror->name, .edit = round_merge};
+    r->update = (struct registry_update){.name = r->coordinator->mirror->name, .follows_source = true, .edit = round_merge};
     ox_seq_bind(s, &r->update.op, "mirror.round.record");
     registry_update(r->all, &r->update);
     return OX_WAIT(s, round_end);
@@ -438,6 +516,7 @@ static ox_step round_surveyed(struct ox_seq *s)
     status_set_text(&c->mirror->status.error, s->err ? why : NULL);
     for (size_t i = 0; !s->err && i < r->n_tasks; i++)
         task_take_survey(&r->tasks[i]);
+    notes_move(&c->missing, &r->missing);
     if (!s->err) {
         notes_move(&c->mirror->status.topic_warnings, &r->warnings);
         coordinator_discover(c, r->survey.listing);
@@ -466,7 +545,7 @@ static ox_step round_survey(struct ox_seq *s)
         return OX_GOTO(s, round_edit_topics);
     for (size_t i = 0; i < r->n_tasks; i++)
         survey_want(&r->survey, r->tasks[i].planned->name);
-    r->survey.all = ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_INCLUDE) != NULL;
+    r->survey.all = r->plan.forwards || ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_INCLUDE);
     r->survey.configs = true;
     coordinator_note_asking(c);
     ox_seq_bind(s, &r->survey.op, "mirror.round.survey");

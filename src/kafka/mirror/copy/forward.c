@@ -385,7 +385,7 @@ static bool plan_is_ahead_of_copy(const struct plan *plan, const struct ox_kafka
 {
     const struct planned_topic *t = plan_find(plan, client->topic);
     struct ox_mirror_mark mark = ox_partition_mark(client->partition);
-    return t && t->forwarding && mark.read_only && mark.run == t->run;
+    return t && t->forwarding && mark.read_only && (mark.run == t->run || plan_claims(plan, t->name));
 }
 
 // Even in a partition that has become writable, a batch waits behind those that are held.

@@ -50,13 +50,19 @@ static void inquiry_done(struct ox_seq *s)
     ox_free(q);
 }
 
-// An excluded name is one that the operator does not want from the source.
+// The operator does not want an excluded name from the source, nor one that has been promoted or failed over.
+static bool plan_leaves(const struct plan *plan, const char *topic)
+{
+    const struct planned_topic *t = plan_find(plan, topic);
+    return !plan->forwards || (t && t->phase > PHASE_COPYING) || ox_patterns_match(&plan->filters.topics_exclude, topic);
+}
+
 void relay_check_creation(struct ox_kafka *k, struct ox_op *op, const char *topic)
 {
     struct inquiry *q = ox_malloc_raw(sizeof *q);
     *q = (struct inquiry){.all = k->mirrors, .topic = topic};
     OX_MAP_EACH_OF(&k->mirrors->mirrors, const struct mirror, node, mirror)
-        if (mirror->plan.forwards && !ox_patterns_match(&mirror->plan.filters.topics_exclude, topic))
+        if (!plan_leaves(&mirror->plan, topic))
             ox_kv_add(&q->mirrors, mirror->name, "");
     ox_seq_start_op(&q->seq, op->loop, op, "mirror.creation", inquiry_ask, inquiry_done);
 }

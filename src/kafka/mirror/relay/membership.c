@@ -129,7 +129,7 @@ static void beat_name_matches(struct relay *v, const char *regex)
         return;
     OX_MAP_EACH_OF(&v->all->mirrors, const struct mirror, node, mirror)
         PLAN_EACH(&mirror->plan, t)
-            if (plan_forwards(t) && ox_topic_pattern_matches_text(pattern, t->name, strlen(t->name)))
+            if (plan_claims(&mirror->plan, t->name) && ox_topic_pattern_matches_text(pattern, t->name, strlen(t->name)))
                 relay_name(v, t->name);
     ox_topic_pattern_free(pattern);
 }

@@ -250,14 +250,13 @@ static ox_step relay_linked(struct ox_seq *s)
 }
 
 // Returns a topic that the request must not use, or NULL.
-static const char *relay_list_uses(struct relay *v, const struct plan *plan, const struct relayed *pattern)
+static const char *relay_list_uses(struct relay *v, const struct mirror *mirror, const struct relayed *pattern)
 {
     notes_fini(&v->use.topics);
     v->use.group = v->group ? relay_key(v) : NULL;
     v->use.pattern = pattern ? ox_kafka_strdup(v->r, pattern->name) : NULL;
     OX_MAP_EACH_OF(&v->named, const struct note, node, named) {
-        const struct planned_topic *t = plan_find(plan, named->name);
-        if (v->group ? t != NULL : plan_forwards(t))
+        if (mirror_claims(mirror, named->name) || (v->group && plan_find(&mirror->plan, named->name)))
             notes_add(&v->use.topics, named->name, "");
         else if (v->api->subscribes)
             return named->name;
@@ -268,7 +267,7 @@ static const char *relay_list_uses(struct relay *v, const struct plan *plan, con
 static ox_step relay_to(struct relay *v, struct mirror *mirror, const struct relayed *pattern)
 {
     v->routed.mirror = ox_kafka_strdup(v->r, mirror->name);
-    const char *foreign = relay_list_uses(v, &mirror->plan, pattern);
+    const char *foreign = relay_list_uses(v, mirror, pattern);
     if (foreign)
         return relay_fail(v, relay_refuse_topic(v, foreign));
     enum link_state state = link_check(&mirror->plan, &v->use);
@@ -290,7 +289,7 @@ static struct mirror *relay_adopter(const struct relay *v, struct home pattern)
         bool wanted = false;
         OX_MAP_EACH_OF(&v->named, const struct note, node, named) {
             const struct planned_topic *t = plan_find(&mirror->plan, named->name);
-            wanted |= plan_forwards(t) || (t && mirror == pattern.mirror);
+            wanted |= mirror_claims(mirror, named->name) || (t && mirror == pattern.mirror);
         }
         if (wanted && ox_patterns_match(&filters->groups_include, group) &&
             !ox_patterns_match(&filters->groups_exclude, group))
@@ -456,6 +455,7 @@ void relays_init(struct ox_mirrors *m)
         .splits = relay_splits,
         .transaction_version = relay_transaction_version,
         .check_creation = relay_check_creation,
+        .administer = relay_administer,
     };
     m->relays = ox_malloc(sizeof *m->relays);
     ox_list_init(&m->relays->active);

@@ -8,6 +8,7 @@
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/state/link.h"
 
+struct ox_kafka_errand;
 struct relay;
 
 // Only `key` and `take` are required. A function that returns an error ends the request with it.
@@ -94,6 +95,10 @@ ox_step relay_await_markers(struct ox_seq *s);
 // elections.c
 // The last step of a request that is served here. It defers a JoinGroup that would elect a second leader.
 ox_step relay_check_election(struct ox_seq *s);
+
+// admin.c
+// ox_kafka_relay.administer.
+bool relay_administer(struct ox_kafka_errand *errand);
 
 // creation.c
 // ox_kafka_relay.check_creation.

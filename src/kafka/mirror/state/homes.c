@@ -84,17 +84,14 @@ void homes_fini(struct homes *h)
 
 bool homes_are_split(const struct plan *p)
 {
-    PLAN_EACH(p, t)
-        if (plan_forwards(t))
-            return true;
-    return false;
+    return plan_has_forwarded(p) || ox_map_count(&p->deleted) > 0;
 }
 
 static bool relayed_uses_forwarded(const struct plan *p, const struct relayed *r, bool promoting_only)
 {
     OX_MAP_EACH_OF(&r->topics, const struct note, node, used) {
         const struct planned_topic *t = plan_find(p, used->name);
-        if (plan_forwards(t) && (t->promoting || !promoting_only))
+        if (promoting_only ? plan_forwards(t) && t->promoting : plan_claims(p, used->name))
             return true;
     }
     return false;
@@ -182,7 +179,7 @@ void homes_tidy(struct plan *p)
         else if (t->promoting && !plan_forwards(t))
             homes_end_promotion(p, 0);
     }
-    bool split = homes_are_split(p);
+    bool split = p->forwards = homes_are_split(p);
     OX_MAP_EACH_OF(&h->patterns, struct relayed, node, pattern) {
         pattern->promoted |= !relayed_uses_forwarded(p, pattern, false);
         OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)

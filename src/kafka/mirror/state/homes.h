@@ -61,7 +61,7 @@ struct relayed *relayed_find_active(const struct ox_map *all, const char *name);
 // How many entries are still relayed.
 size_t relayed_count_active(const struct ox_map *all);
 
-// True if any topic of the plan is forwarded.
+// True if any topic of the plan is forwarded, or will be when the source creates it again.
 bool homes_are_split(const struct plan *p);
 // Marks everything as promoting that must move together with what is marked: the groups that read those topics, and
 // the topics and groups of the transactional ids that use any of them.

@@ -42,6 +42,73 @@ bool plan_forwards(const struct planned_topic *t)
     return t && t->forwarding && t->phase == PHASE_COPYING;
 }
 
+static bool topic_is_claimed(const struct planned_topic *t)
+{
+    return t->forwarding && t->phase <= PHASE_COPYING;
+}
+
+bool plan_has_forwarded(const struct plan *p)
+{
+    PLAN_EACH(p, t)
+        if (topic_is_claimed(t))
+            return true;
+    return false;
+}
+
+static bool plan_includes(const struct plan *p, const char *name)
+{
+    return strncmp(name, "__", 2) != 0 && ox_patterns_match(&p->filters.topics_include, name);
+}
+
+// A topic that has been failed over stays in the plan, so it is not selected again.
+bool plan_selects(const struct plan *p, const char *name)
+{
+    return !plan_find(p, name) && (plan_includes(p, name) || notes_last(&p->deleted, name)) &&
+           !ox_patterns_match(&p->filters.topics_exclude, name);
+}
+
+bool plan_claims(const struct plan *p, const char *name)
+{
+    const struct planned_topic *t = plan_find(p, name);
+    return t ? topic_is_claimed(t) : p->forwards && plan_selects(p, name);
+}
+
+// No leader has copied anything of a topic that is being added.
+void plan_begin_deletion(struct planned_topic *t, bool keeps, int64_t now_ms)
+{
+    if (!topic_is_claimed(t) || t->promoting || t->deletion)
+        return;
+    t->deletion = keeps && t->phase == PHASE_COPYING ? DELETION_KEEPING : DELETION_DISCARDING;
+    if (t->deletion == DELETION_DISCARDING)
+        return;
+    t->run = OX_MAX(now_ms, t->run + 1);
+    ox_free(t->keep);
+    t->n_keep = t->partitions;
+    t->keep = ox_calloc((size_t)t->n_keep, sizeof *t->keep);
+}
+
+void plan_end_deletion(struct plan *p, struct planned_topic *t)
+{
+    OX_ASSERT(t->deletion == DELETION_DISCARDING);
+    if (t->forwarding)
+        notes_add(&p->deleted, t->name, "");
+    plan_remove(p, t);
+}
+
+// A deleted name that the patterns match is needed only to keep the mirror forwarding.
+void plan_tidy(struct plan *p, bool released)
+{
+    PLAN_EACH(p, t) {
+        if (t->deletion == DELETION_DISCARDING)
+            t->phase = OX_MIN(t->phase, PHASE_COPYING);
+        t->paused |= t->deletion && t->phase <= PHASE_COPYING;
+    }
+    bool others = plan_has_forwarded(p);
+    OX_MAP_EACH_OF(&p->deleted, struct note, node, deleted)
+        if (released || !plan_selects(p, deleted->name) || (others && plan_includes(p, deleted->name)))
+            notes_remove(&p->deleted, deleted->name);
+}
+
 bool plan_is_fenced(const struct planned_topic *t)
 {
     return t->fence && !t->unfenced_ms;
@@ -57,7 +124,7 @@ void plan_copy(struct plan *to, const struct plan *from)
     *to = *from;
     to->cluster_id = ox_strdup(from->cluster_id);
     to->config = (struct ox_kv){0};
-    to->topics = (struct ox_map){0};
+    to->topics = to->deleted = (struct ox_map){0};
     to->homes = (struct homes){0};
     to->filters = (struct plan_filters){0};
     ox_kv_copy(&to->config, &from->config);
@@ -65,6 +132,8 @@ void plan_copy(struct plan *to, const struct plan *from)
     struct ox_str why = {0};
     enum ox_err err = plan_configure(to, &why);
     OX_ASSERT(err == OX_OK);
+    OX_MAP_EACH_OF(&from->deleted, const struct note, node, deleted)
+        notes_add(&to->deleted, deleted->name, "");
     PLAN_EACH(from, t) {
         struct planned_topic *copy = ox_memdup(t, sizeof *t);
         copy->node = (struct ox_map_node){0};
@@ -91,6 +160,7 @@ void plan_fini(struct plan *p)
     OX_MAP_EACH_OF(&p->topics, struct planned_topic, node, topic)
         plan_remove(p, topic);
     homes_fini(&p->homes);
+    notes_fini(&p->deleted);
     ox_kv_fini(&p->config);
     ox_free(p->cluster_id);
     *p = (struct plan){0};
@@ -242,6 +312,10 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->promoted = ox_json_true(in, "promoted");
     t->unfenced_ms = ox_json_int(in, "unfencedMs");
     t->fence = (enum topic_fence)OX_MIN(OX_MAX(ox_json_int(in, "fence"), FENCE_NONE), FENCE_ALLOW);
+    json_int_t deletion = ox_json_int(in, "deletion");
+    if (deletion < DELETION_NONE || deletion > DELETION_DISCARDING)
+        return false;
+    t->deletion = (enum topic_deletion)deletion;
     if (json_object_get(in, "keep"))
         keep_decode(t, json_object_get(in, "keep"));
     return ox_kafka_uuid_parse(id, &t->id) && phase >= 0 && phase <= PHASE_STOPPED && t->partitions > 0 &&
@@ -267,6 +341,11 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
         if (!topic_decode(plan_add(p, key), value))
             return OX_E_CORRUPT;
     }
+    OX_JSON_EACH(json_object_get(root, "deleted"), name) {
+        if (!json_is_string(name))
+            return OX_E_CORRUPT;
+        notes_add(&p->deleted, json_string_value(name), "");
+    }
     p->forwards = homes_are_split(p);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
@@ -276,7 +355,7 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
 struct ox_buf plan_encode(const struct plan *p)
 {
     json_t *config = json_object(), *topics = json_object();
-    int format = 1;
+    int format = ox_map_count(&p->deleted) ? FORMAT : 1;
     for (size_t i = 0; i < p->config.count; i++)
         json_object_set_new(config, p->config.pairs[i].key, json_string(p->config.pairs[i].value));
     PLAN_EACH(p, t) {
@@ -290,6 +369,8 @@ struct ox_buf plan_encode(const struct plan *p)
         json_object_set_new(out, "failedOverMs", json_integer(t->failed_over_ms));
         if (t->recopies)
             json_object_set_new(out, "recopies", json_true());
+        if (t->deletion)
+            json_object_set_new(out, "deletion", json_integer(t->deletion));
         if (t->forwarding || t->fence)
             json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:i, s:I}", "forwarding", t->forwarding, "promoting",
                                                   t->promoting, "promoted", t->promoted, "fence", t->fence,
@@ -299,5 +380,7 @@ struct ox_buf plan_encode(const struct plan *p)
     }
     json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o, s:o*}", "format", format, "clusterId", p->cluster_id, "config",
                                   config, "topics", topics, "homes", homes_encode(&p->homes));
+    if (ox_map_count(&p->deleted))
+        json_object_set_new(root, "deleted", notes_encode_names(&p->deleted));
     return ox_json_encode(root, 0);
 }

@@ -1,7 +1,8 @@
 // plan.h - what the operator has asked of a mirror, and how far each of its topics has come. No I/O.
 //
 // It is stored as JSON, whose members are named like those of the structs. A change of meaning needs a new "format".
-// Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes.
+// Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes. Release 0.2.0
+// drops "deleted" and "deletion". That loses no record: the topic stays paused until its deletion is noticed again.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -27,6 +28,13 @@ enum topic_fence {
     FENCE_ALLOW, // also, the mirror's user is allowed to read, because the topic had no ACL and was open to all
 };
 
+// How far the copy of a forwarded topic has followed its deletion at the source. The numbers are stored.
+enum topic_deletion {
+    DELETION_NONE,
+    DELETION_KEEPING,    // waits for a run that keeps no offset, so that the leaders set all records aside
+    DELETION_DISCARDING, // cannot be undone; waits for the coordinator to delete the local topic
+};
+
 struct planned_topic {
     struct ox_map_node node;
     char *name;
@@ -46,6 +54,7 @@ struct planned_topic {
     int32_t n_keep;
     bool forwarding; // it stays set after the topic has become writable; see plan_forwards
     bool promoting, promoted;
+    enum topic_deletion deletion;
     enum topic_fence fence; // set before the ACLs are created, and cleared a minute after they have been deleted
     int64_t unfenced_ms;    // when they were, or 0. A request that creates them may still be on its way
 };
@@ -55,7 +64,8 @@ struct plan {
     struct ox_kv config;
     struct ox_map topics;
     struct homes homes;
-    bool forwards; // any topic, when the plan was decoded
+    struct ox_map deleted; // notes, of which only the names count: forwarded topics that the source may create again
+    bool forwards;         // homes_are_split, when the plan was decoded or tidied
     // Parsed from `config` by plan_configure.
     uint64_t throttle, refresh_ns;
     bool unclean, fail_on_gap, copies_quotas;
@@ -80,6 +90,19 @@ struct planned_topic *plan_add(struct plan *p, const char *name);
 void plan_remove(struct plan *p, struct planned_topic *t);
 // True if the topic, which may be NULL, takes writes and is at home at the source.
 bool plan_forwards(const struct planned_topic *t);
+// True if any topic is forwarded, or is being added to be forwarded.
+bool plan_has_forwarded(const struct plan *p);
+// True if the plan lacks a topic of this name, and is to take one that the source has.
+bool plan_selects(const struct plan *p, const char *name);
+// True if a name is at home at the source. While a mirror forwards, that includes all names that it selects.
+bool plan_claims(const struct plan *p, const char *name);
+// Notes that the source has deleted a topic, unless that is not forwarded or is being promoted. With `keeps`, the
+// records of its copy are set aside first.
+void plan_begin_deletion(struct planned_topic *t, bool keeps, int64_t now_ms);
+// Removes and frees a topic whose copy has been deleted.
+void plan_end_deletion(struct plan *p, struct planned_topic *t);
+// Restores the invariants of deletions after any change. `released`: the operator has ended the last topic's forwarding.
+void plan_tidy(struct plan *p, bool released);
 // True if the fence may be in force at the source.
 bool plan_is_fenced(const struct planned_topic *t);
 // The offset up to which a partition is kept at the start of the run.

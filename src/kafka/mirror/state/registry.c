@@ -1,6 +1,8 @@
 // registry.c - follows and changes the nodes of the plans.
 #include "kafka/mirror/state/registry.h"
 
+#include "kafka/topics/catalog.h"
+
 #define ROOT "/oxbow/mirrors"
 #define MESSAGE_SETTING_MAX (64 << 20) // the highest maxMessageSize
 #define FIRST_READ_RETRY_NS (200 * OX_MS)
@@ -35,6 +37,13 @@ struct mirror *registry_find(const struct ox_mirrors *m, const char *name)
 {
     struct ox_map_node *n = ox_map_find_str(&m->mirrors, name);
     return n && MIRROR_OF(n)->exists ? MIRROR_OF(n) : NULL;
+}
+
+bool mirror_claims(const struct mirror *mirror, const char *topic)
+{
+    return plan_claims(&mirror->plan, topic) &&
+           (plan_find(&mirror->plan, topic) ||
+            !(mirror_name_check(topic) || ox_kafka_topic_find(mirror->all->server, topic)));
 }
 
 static struct mirror *mirror_get(struct ox_mirrors *m, const char *name)
@@ -155,12 +164,15 @@ static enum ox_err update_edit(struct ox_meta_update *node)
     OX_CLEANUP(plan_fini)
     struct plan plan = {0};
     enum ox_err err = u->creates ? OX_OK : plan_decode(&plan, node->value);
+    bool forwarded = plan_has_forwarded(&plan);
     if (!err)
         err = u->edit(u, &plan);
-    if (!err)
-        homes_tidy(&plan);
-    if (err || u->deletes)
-        return err ? err : ox_meta_update_delete(node);
+    if (err)
+        return err;
+    plan_tidy(&plan, forwarded && !plan_has_forwarded(&plan) && !u->follows_source);
+    homes_tidy(&plan);
+    if (u->deletes)
+        return ox_meta_update_delete(node);
     OX_CLEANUP(ox_buf_unref)
     struct ox_buf value = plan_encode(&plan);
     return ox_buf_equal(value, node->value) ? OX_OK : ox_meta_update_put(node, ox_buf_ref(value));

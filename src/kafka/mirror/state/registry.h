@@ -79,15 +79,18 @@ void registry_stop(struct ox_mirrors *m);
 void registry_sync(struct ox_mirrors *m, struct ox_op *op);
 // The mirror of a name if it exists, else NULL.
 struct mirror *registry_find(const struct ox_mirrors *m, const char *name);
+// As plan_claims, but false for a local topic that is not in the mirror.
+bool mirror_claims(const struct mirror *mirror, const char *topic);
 // Frees a mirror that has no worker and no coordinator.
 void registry_forget(struct mirror *mirror);
 
-// Changes a plan by compare-and-set, applies homes_tidy, and then brings the view up to date.
+// Changes a plan by compare-and-set, applies plan_tidy and homes_tidy, and then brings the view up to date.
 // Errors: those of `edit`, NOT_FOUND, EXISTS (with `creates`), TOO_BIG, those of plan_decode and the metadata store.
 struct registry_update {
     struct ox_op op;
     const char *name;      // in: valid; borrowed until done
     bool creates, deletes; // in
+    bool follows_source;   // in: the mirror keeps forwarding even if the change removes its last forwarded topic
     // in: is called again after each conflict. Nothing is written if it fails or changes nothing.
     enum ox_err (*edit)(struct registry_update *u, struct plan *plan);
 

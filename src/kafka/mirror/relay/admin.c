@@ -1,0 +1,471 @@
+// admin.c - passes a request that changes a forwarded topic to the source, and answers once this cluster shows the effect.
+//
+// The coordinator and the leaders make the local change, as they do when a client of the source has asked for it.
+#include <string.h>
+
+#include "auth/auth.h"
+#include "kafka/log/partition.h"
+#include "kafka/mirror/relay/request.h"
+#include "kafka/mirror/source/survey.h"
+#include "kafka/mirror/state/request.h"
+#include "kafka/server/relay.h"
+#include "kafka/topics/catalog.h"
+
+#define SOURCE_TIMEOUT_MS 20000
+#define ERRAND_NS (40 * OX_SEC)  // longer than any promotion
+#define METADATA_NS (2 * OX_SEC) // its client asks again
+#define LOOK_NS (100 * OX_MS)    // between two looks at the source, whose brokers learn of a change after its answer
+#define CONFIG_SYNCS 3           // after which a change of configs is taken to have no effect here
+#define DELETE_BY_ID_VERSION 6
+#define FORBID_CREATION_VERSION 4
+
+struct errand {
+    struct ox_seq seq;
+    struct ox_mirrors *all;
+    struct ox_kafka_errand *client;
+    const struct errand_api *api;
+    const char *mirror;
+    uint64_t deadline_ns;
+    struct survey survey;
+    struct ox_source_call call;
+    struct ox_kafka_uuid id; // of the topic that the request is about, or zero
+    int64_t run;             // of that topic's copy when the request left, or 0
+    struct ox_kv configs;    // likewise
+    unsigned syncs;
+    struct ox_op read;
+    struct mirror_request sync;
+    struct registry_update update;
+};
+
+struct errand_api {
+    enum ox_kafka_api_key key;
+    const char *permission; // that the mirror's user needs
+    // Returns the request for the one topic, and may change e->call.
+    const void *(*prepare)(struct errand *e);
+    // Fills in the client's results. False if there is no effect to wait for.
+    bool (*take)(struct errand *e, const void *response);
+    // `local` and `planned` may be NULL.
+    bool (*is_shown)(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned);
+};
+
+static struct errand *errand_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct errand, seq);
+}
+
+// A copy in the request's arena.
+#define KEPT(e, value) \
+    ((__typeof__(value) *)memcpy(ox_kafka_alloc((e)->client->r, 1, sizeof(value)), &(value), sizeof(value)))
+
+static bool errand_set_result(struct errand *e, int16_t error, const char *message)
+{
+    e->client->error = error;
+    e->client->message = ox_kafka_strdup(e->client->r, message);
+    return !error;
+}
+
+// Takes the only result of a response. True if that is a success.
+#define TAKE_RESULT(e, response, member)                                                           \
+    ((response)->n_##member == 1                                                                   \
+         ? errand_set_result(e, (response)->member->error_code, (response)->member->error_message) \
+         : errand_set_result(e, OX_KAFKA_UNKNOWN_SERVER_ERROR, "The mirror's source gave no result."))
+
+// ---- creating
+
+// An assignment names the brokers of this cluster, so only its length counts.
+static const void *create_prepare(struct errand *e)
+{
+    const struct oxk_create_topics_request *in = e->client->r->body;
+    struct oxk_create_topics_request_topic topic = in->topics[e->client->at];
+    if (topic.n_assignments && topic.num_partitions == -1 && topic.replication_factor == -1) {
+        topic.num_partitions = (int32_t)topic.n_assignments;
+        topic.n_assignments = 0;
+    }
+    struct oxk_create_topics_request out = {KEPT(e, topic), 1, SOURCE_TIMEOUT_MS, in->validate_only};
+    return KEPT(e, out);
+}
+
+// A client that hears that the topic exists goes on to use it.
+static bool create_take(struct errand *e, const void *answer)
+{
+    const struct oxk_create_topics_response *response = answer;
+    struct ox_kafka_request *r = e->client->r;
+    if (!TAKE_RESULT(e, response, topics))
+        return e->client->error == OX_KAFKA_TOPIC_ALREADY_EXISTS;
+    struct oxk_create_topics_response_topic *created = KEPT(e, response->topics[0]);
+    created->name = e->client->topic;
+    created->error_message = NULL;
+    OX_KAFKA_ARRAY(&r->arena, created, configs, response->topics->n_configs);
+    for (size_t i = 0; i < created->n_configs; i++) {
+        created->configs[i] = response->topics->configs[i];
+        created->configs[i].name = ox_kafka_strdup(r, created->configs[i].name);
+        created->configs[i].value = ox_kafka_strdup(r, created->configs[i].value);
+    }
+    e->client->created = created;
+    e->id = created->topic_id;
+    return !((const struct oxk_create_topics_request *)r->body)->validate_only;
+}
+
+static bool create_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
+{
+    return local && planned && planned->phase >= PHASE_COPYING && !planned->deletion &&
+           (ox_kafka_uuid_is_zero(e->id) || ox_kafka_uuid_equal(e->id, local->id));
+}
+
+static const void *use_prepare(struct errand *e)
+{
+    struct oxk_metadata_request_topic topic = {.name = e->client->topic};
+    struct oxk_metadata_request out = {.topics = KEPT(e, topic), .n_topics = 1, .allow_auto_topic_creation = true};
+    e->call.version_min = FORBID_CREATION_VERSION;
+    e->deadline_ns = ox_now_ns(e->seq.loop) + METADATA_NS;
+    return KEPT(e, out);
+}
+
+// Kafka reports a topic that it has begun to create as unknown.
+static bool use_take(struct errand *e, const void *answer)
+{
+    const struct oxk_metadata_response *response = answer;
+    return response->n_topics == 1 && errand_set_result(e, response->topics->error_code, NULL);
+}
+
+// ---- growing
+
+static const void *grow_prepare(struct errand *e)
+{
+    const struct oxk_create_partitions_request *in = e->client->r->body;
+    struct oxk_create_partitions_request_topic topic = {.name = e->client->topic, .count = in->topics[e->client->at].count};
+    struct oxk_create_partitions_request out = {KEPT(e, topic), 1, SOURCE_TIMEOUT_MS, in->validate_only};
+    return KEPT(e, out);
+}
+
+static bool grow_take(struct errand *e, const void *answer)
+{
+    const struct oxk_create_partitions_request *in = e->client->r->body;
+    return TAKE_RESULT(e, (const struct oxk_create_partitions_response *)answer, results) && !in->validate_only;
+}
+
+static bool grow_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
+{
+    const struct oxk_create_partitions_request *in = e->client->r->body;
+    return local && planned && OX_MIN(local->partitions, planned->partitions) >= in->topics[e->client->at].count;
+}
+
+// ---- configuring
+
+static const void *replace_prepare(struct errand *e)
+{
+    const struct oxk_alter_configs_request *in = e->client->r->body;
+    struct oxk_alter_configs_request out = {&in->resources[e->client->at], 1, in->validate_only};
+    return KEPT(e, out);
+}
+
+static bool replace_take(struct errand *e, const void *answer)
+{
+    const struct oxk_alter_configs_request *in = e->client->r->body;
+    return TAKE_RESULT(e, (const struct oxk_alter_configs_response *)answer, responses) && !in->validate_only;
+}
+
+static const void *alter_prepare(struct errand *e)
+{
+    const struct oxk_incremental_alter_configs_request *in = e->client->r->body;
+    struct oxk_incremental_alter_configs_request out = {&in->resources[e->client->at], 1, in->validate_only};
+    return KEPT(e, out);
+}
+
+static bool alter_take(struct errand *e, const void *answer)
+{
+    const struct oxk_incremental_alter_configs_request *in = e->client->r->body;
+    return TAKE_RESULT(e, (const struct oxk_incremental_alter_configs_response *)answer, responses) && !in->validate_only;
+}
+
+static bool alter_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
+{
+    bool changed = local && (local->configs.count != e->configs.count || !ox_kv_contains(&local->configs, &e->configs));
+    return e->syncs >= (changed ? 1 : CONFIG_SYNCS) && !(planned && (planned->promoting || planned->promoted));
+}
+
+// The name of the request's i-th config, or NULL after the last.
+static const char *client_config_at(const struct ox_kafka_errand *client, size_t i)
+{
+    const struct oxk_alter_configs_request *all = client->r->body;
+    const struct oxk_incremental_alter_configs_request *some = client->r->body;
+    if (client->r->api->key == OX_KAFKA_API_ALTER_CONFIGS && i < all->resources[client->at].n_configs)
+        return all->resources[client->at].configs[i].name;
+    if (client->r->api->key == OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS && i < some->resources[client->at].n_configs)
+        return some->resources[client->at].configs[i].name;
+    return NULL;
+}
+
+// ---- deleting records
+
+static const void *trim_prepare(struct errand *e)
+{
+    const struct ox_kafka_errand *client = e->client;
+    const struct surveyed_topic *t = survey_find(&e->survey, client->topic);
+    struct oxk_delete_records_request_partition partition = {client->index, client->offset};
+    struct oxk_delete_records_request_topic topic = {client->topic, KEPT(e, partition), 1};
+    struct oxk_delete_records_request out = {KEPT(e, topic), 1, SOURCE_TIMEOUT_MS};
+    if (client->index < t->n_partitions && t->leaders[client->index].node >= 0)
+        e->call.node = t->leaders[client->index].node;
+    return KEPT(e, out);
+}
+
+// An archive keeps the records.
+static bool trim_take(struct errand *e, const void *answer)
+{
+    const struct oxk_delete_records_response *response = answer;
+    const struct mirror *mirror = registry_find(e->all, e->mirror);
+    if (response->n_topics != 1 || response->topics->n_partitions != 1)
+        return errand_set_result(e, OX_KAFKA_UNKNOWN_SERVER_ERROR, NULL);
+    if (!errand_set_result(e, response->topics->partitions->error_code, NULL))
+        return false;
+    e->client->offset = response->topics->partitions->low_watermark;
+    return mirror && !mirror->plan.filters.archives;
+}
+
+// Another leader follows the source by itself.
+static bool trim_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
+{
+    const struct ox_partition *p = e->client->partition;
+    (void)local;
+    return p->start >= e->client->offset || (p->topic->state != OX_TOPIC_OPEN && plan_forwards(planned));
+}
+
+// ---- deleting a topic
+
+// By its id, so that it is known which topic the source deletes.
+static const void *delete_prepare(struct errand *e)
+{
+    const struct oxk_delete_topics_request *in = e->client->r->body;
+    struct oxk_delete_topics_request out = {.timeout_ms = SOURCE_TIMEOUT_MS};
+    if (ox_kafka_uuid_is_zero(e->id)) {
+        out.topic_names = &e->client->topic;
+        out.n_topic_names = 1;
+        e->call.version_max = DELETE_BY_ID_VERSION - 1;
+        return KEPT(e, out);
+    }
+    if (in->n_topics && !in->topics[e->client->at].name)
+        e->id = in->topics[e->client->at].topic_id;
+    struct oxk_delete_topics_request_topic topic = {.topic_id = e->id};
+    out.topics = KEPT(e, topic);
+    out.n_topics = 1;
+    e->call.version_min = DELETE_BY_ID_VERSION;
+    return KEPT(e, out);
+}
+
+static bool delete_take(struct errand *e, const void *answer)
+{
+    return TAKE_RESULT(e, (const struct oxk_delete_topics_response *)answer, responses);
+}
+
+static bool delete_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
+{
+    return e->run ? !(planned && planned->run == e->run) && !(local && local->mirror.run == e->run)
+                  : !local || !ox_kafka_uuid_equal(local->id, e->id);
+}
+
+// A client of this cluster has asked for it, so the records of the copy are not set aside.
+static enum ox_err delete_edit(struct registry_update *u, struct plan *plan)
+{
+    const struct errand *e = CONTAINER_OF(u, struct errand, update);
+    struct planned_topic *t = plan_find(plan, e->client->topic);
+    if (t && t->run == e->run)
+        plan_begin_deletion(t, false, 0);
+    return OX_OK;
+}
+
+static const struct errand_api errand_apis[] = {
+    {OX_KAFKA_API_CREATE_TOPICS, "Create", create_prepare, create_take, create_is_shown},
+    {OX_KAFKA_API_METADATA, "Create", use_prepare, use_take, create_is_shown},
+    {OX_KAFKA_API_CREATE_PARTITIONS, "Alter", grow_prepare, grow_take, grow_is_shown},
+    {OX_KAFKA_API_ALTER_CONFIGS, "AlterConfigs", replace_prepare, replace_take, alter_is_shown},
+    {OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, "AlterConfigs", alter_prepare, alter_take, alter_is_shown},
+    {OX_KAFKA_API_DELETE_RECORDS, "Delete", trim_prepare, trim_take, trim_is_shown},
+    {OX_KAFKA_API_DELETE_TOPICS, "Delete", delete_prepare, delete_take, delete_is_shown},
+};
+
+// ---- the steps, last to first
+
+static ox_step errand_look(struct ox_seq *s);
+
+static ox_step errand_fail(struct errand *e, int16_t error, const char *why)
+{
+    struct ox_kafka_request *r = e->client->r;
+    errand_set_result(e, error,
+                      ox_kafka_printf(r, "The topic is at home at the source of the mirror %s: %s.", e->mirror, why));
+    ox_warn(e->all->log, "mirror.admin.failed", "mirror=%s api=%s topic=%s reason=" OX_LOG_Q, e->mirror, r->api->name,
+            e->client->topic, why);
+    return OX_FINISH(&e->seq, OX_OK);
+}
+
+static bool errand_is_late(const struct errand *e)
+{
+    return !e->all->running || e->seq.loop->dead || ox_now_ns(e->seq.loop) >= e->deadline_ns;
+}
+
+static ox_step errand_sync(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    e->syncs++;
+    ox_seq_bind(s, &e->sync.op, "mirror.admin.sync");
+    mirror_request(e->all, &e->sync, REQUEST_SYNC, &(struct oxk_mirror_record){.mirror_name = e->mirror});
+    return OX_WAIT(s, errand_look);
+}
+
+// If a promotion has overtaken the change, this cluster makes it too.
+static ox_step errand_judge(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    const char *topic = e->client->topic;
+    const struct mirror *mirror = registry_find(e->all, e->mirror);
+    const struct planned_topic *planned = mirror ? plan_find(&mirror->plan, topic) : NULL;
+    if (e->api->is_shown(e, ox_kafka_topic_find(e->all->server, topic), planned))
+        return OX_FINISH(s, OX_OK);
+    if (!mirror || !plan_claims(&mirror->plan, topic)) {
+        e->client->created = NULL;
+        return OX_FINISH(s, OX_E_NOT_OWNER);
+    }
+    if (errand_is_late(e))
+        return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT,
+                           "this cluster does not show it as the source does yet. See `oxbowctl mirrors describe`");
+    if (e->client->partition || (planned && (planned->promoting || planned->deletion)))
+        return OX_PARK(s, &e->all->progress_waiters, LOOK_NS, errand_look);
+    if (e->api->key == OX_KAFKA_API_DELETE_TOPICS && planned && planned->run == e->run && !e->update.name) {
+        e->update = (struct registry_update){.name = e->mirror, .edit = delete_edit};
+        ox_seq_bind(s, &e->update.op, "mirror.admin.delete");
+        registry_update(e->all, &e->update);
+        return OX_WAIT(s, errand_look);
+    }
+    e->update.name = NULL;
+    return e->syncs ? OX_PARK(s, &e->all->plan_waiters, LOOK_NS, errand_sync) : OX_GOTO(s, errand_sync);
+}
+
+static ox_step errand_look(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    if (e->client->partition || !e->all->running)
+        return OX_GOTO(s, errand_judge);
+    ox_seq_bind(s, &e->read, "mirror.admin.read");
+    ox_kafka_topic_read(e->all->server, &e->read, e->client->topic);
+    return OX_WAIT(s, errand_judge);
+}
+
+static ox_step errand_answered(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    struct ox_kafka_errand *client = e->client;
+    if (s->err)
+        return errand_fail(e, s->err == OX_E_UNSUPPORTED ? OX_KAFKA_UNSUPPORTED_VERSION : OX_KAFKA_REQUEST_TIMED_OUT,
+                           e->call.why);
+    if (e->api->take(e, e->call.call.response))
+        return OX_GOTO(s, errand_look);
+    if (client->error != OX_KAFKA_TOPIC_AUTHORIZATION_FAILED)
+        return OX_FINISH(s, OX_OK);
+    return errand_fail(
+        e, client->error,
+        ox_kafka_printf(client->r, "the mirror's user needs the permission %s on it there", e->api->permission));
+}
+
+static ox_step errand_survey(struct ox_seq *s);
+
+// A source with ZooKeeper takes most of these requests only at its controller.
+static ox_step errand_send(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    const struct mirror *mirror = registry_find(e->all, e->mirror);
+    const struct planned_topic *planned = mirror ? plan_find(&mirror->plan, e->client->topic) : NULL;
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(e->all->server, e->client->topic);
+    if (s->err)
+        return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, e->survey.why);
+    if (!mirror || !mirror_claims(mirror, e->client->topic) || (planned && planned->promoting))
+        return OX_GOTO(s, errand_survey);
+    int32_t controller = e->survey.listing->controller_id;
+    e->id = survey_find(&e->survey, e->client->topic)->id;
+    e->call = (struct ox_source_call){
+        .key = e->api->key, .version_max = INT16_MAX, .node = controller < 0 ? OX_SOURCE_ANY : controller, .lane = LANE_ADMIN};
+    e->call.call.abandoned = &e->client->r->answered;
+    const void *request = e->api->prepare(e);
+    e->run = planned && (!planned->shares_id || ox_kafka_uuid_equal(planned->id, e->id)) ? planned->run : 0;
+    if (local)
+        ox_kv_copy(&e->configs, &local->configs);
+    ox_seq_bind(s, &e->call.op, "mirror.admin");
+    ox_source_call(e->survey.source, &e->call, request);
+    return OX_WAIT(s, errand_answered);
+}
+
+static ox_step errand_survey(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    const struct mirror *mirror = registry_find(e->all, e->mirror);
+    if (!mirror || !mirror_claims(mirror, e->client->topic))
+        return OX_FINISH(s, OX_E_NOT_OWNER);
+    if (mirror->plan.logs_in && !ox_auth_authorizes(e->all->shard->auth))
+        return errand_fail(e, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, MIRROR_UNAUTHORIZED_TEXT);
+    if (errand_is_late(e) || !mirror->source)
+        return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT, "this broker cannot reach it now");
+    const struct planned_topic *planned = plan_find(&mirror->plan, e->client->topic);
+    if (planned && planned->promoting)
+        return OX_PARK(s, &e->all->plan_waiters, e->deadline_ns - ox_now_ns(s->loop), errand_survey);
+    survey_fini(&e->survey);
+    survey_want(&e->survey, e->client->topic);
+    ox_seq_bind(s, &e->survey.op, "mirror.admin.survey");
+    survey_start(&e->survey, mirror->source);
+    return OX_WAIT(s, errand_send);
+}
+
+static ox_step errand_viewed(struct ox_seq *s)
+{
+    return s->err ? errand_fail(errand_of(s), OX_KAFKA_REQUEST_TIMED_OUT, "the mirror's plan cannot be read")
+                  : OX_GOTO(s, errand_survey);
+}
+
+// This broker may have missed a promotion, after which a change of the source's topic would be a wrong one.
+static ox_step errand_start(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    ox_seq_bind(s, &e->read, "mirror.admin.plans");
+    registry_sync(e->all, &e->read);
+    return OX_WAIT(s, errand_viewed);
+}
+
+static void errand_done(struct ox_seq *s)
+{
+    struct errand *e = errand_of(s);
+    survey_fini(&e->survey);
+    ox_kafka_call_fini(&e->call.call);
+    mirror_request_fini(&e->sync);
+    ox_kv_fini(&e->configs);
+    ox_free(e);
+}
+
+// A config that the mirror excludes belongs to the copy.
+static bool mirror_serves(const struct mirror *mirror, const struct ox_kafka_errand *client)
+{
+    if (!mirror_claims(mirror, client->topic))
+        return false;
+    for (size_t i = 0; client_config_at(client, i); i++)
+        if (ox_patterns_match(&mirror->plan.filters.configs_exclude, client_config_at(client, i)))
+            return false;
+    return true;
+}
+
+bool relay_administer(struct ox_kafka_errand *errand)
+{
+    struct ox_kafka_request *r = errand->r;
+    const struct mirror *home = NULL;
+    OX_MAP_EACH_OF(&r->server->mirrors->mirrors, const struct mirror, node, mirror)
+        if (mirror_serves(mirror, errand) && (!home || plan_find(&mirror->plan, errand->topic)))
+            home = mirror;
+    if (!home)
+        return false;
+    struct errand *e = ox_malloc_raw(sizeof *e);
+    *e = (struct errand){.all = home->all,
+                         .client = errand,
+                         .mirror = ox_kafka_strdup(r, home->name),
+                         .deadline_ns = ox_now_ns(r->loop) + ERRAND_NS};
+    for (size_t i = 0; i < OX_COUNT(errand_apis); i++)
+        e->api = errand_apis[i].key == (enum ox_kafka_api_key)r->api->key ? &errand_apis[i] : e->api;
+    OX_ASSERT(e->api);
+    ox_seq_start_op(&e->seq, r->loop, &errand->op, "mirror.admin", errand_start, errand_done);
+    return true;
+}

@@ -1,0 +1,223 @@
+"""Topics are created, changed and deleted through both clusters while a mirror forwards. The source is real Kafka."""
+
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from cutover import Cutover, Writer, assert_forwarded, assert_promoted
+from group_requests import Classic, Group
+from kafka_security import SecuredOxbow
+from mirroring import EARLIEST, Log, converge, until
+from protocol import Error
+from records import read
+from secured import token
+from test_cutover_refusals import SecuredCutover, grant, mirror_as_bob
+
+NEVER = 3600000
+
+
+@pytest.fixture
+def source(kafka, request):
+    return Log(kafka, f"t{abs(hash(request.node.nodeid))}").create().write(range(10))
+
+
+def forwarding(broker, kafka, source, refresh_ms=200):
+    """A mirror that forwards the topic, and selects the names that continue its name with a dot."""
+    mirror = Cutover(broker).create(kafka.gated, refresh_ms=refresh_ms)
+    mirror.add(source)
+    mirror.ctl("update", "--include", rf"{source.name}\..*")
+    mirror.forward()
+    return mirror
+
+
+def both(kafka, broker, name):
+    return Log(kafka, name), Log(broker, name)
+
+
+def topic_id(log):
+    topic = log.metadata(12).topics[0]
+    return None if topic.error_code else topic.topic_id
+
+
+def values(log):
+    return [message.value().decode() for message in read(log.bootstrap, log.name)]
+
+
+def kept_aside(copy):
+    names = (topic.name for topic in copy.call("Metadata", 7, topics=None).topics)
+    return [value for name in names if name.startswith(f"{copy.name}.diverged-") for value in values(Log(copy, name))]
+
+
+def create(log, **options):
+    topic = {"name": log.name, "num_partitions": -1, "replication_factor": -1} | options.pop("topic", {})
+    return log.call("CreateTopics", 7, topics=[topic], **options).topics[0]
+
+
+def test_a_new_topic_of_the_source_is_forwarded(kafka, broker, source):
+    forwarding(broker, kafka, source)
+    new, copy = both(kafka, broker, f"{source.name}.new")
+    new.create()
+    with Writer(copy) as writer:
+        retriable = {Error.UNKNOWN_TOPIC_OR_PARTITION, Error.NOT_LEADER_OR_FOLLOWER}
+        result = until(
+            lambda: (r := writer.result(writer.begin("moved"))).error_code not in retriable and r, "a result"
+        )
+    assert result.error_code == Error.NONE
+    assert values(new) == values(copy) == ["moved"]
+
+
+def test_a_group_that_names_only_a_future_topic_is_relayed(kafka, broker, source):
+    forwarding(broker, kafka, source)
+    name = f"{source.name}.future"
+    with Group(broker, name) as group:
+        until(lambda: Classic(group).join().error_code == Error.NONE, "a member")
+        assert Log(kafka, name).call("DescribeGroups", 4, groups=[name]).groups[0].members
+
+
+def test_topics_that_are_selected_around_the_start_of_forwarding_are_forwarded(kafka, broker, source):
+    mirror = Cutover(broker).create(kafka.gated)
+    mirror.add(source)
+    before, after = (Log(kafka, f"{source.name}.{word}").create() for word in ("before", "after"))
+    mirror.rest("POST", body={"config": {"mirror.topics.include": before.name}}).ok()
+    until(lambda: mirror.post("forward").status < 300, "forwarding")
+    mirror.ctl("update", "--include", f"{before.name},{after.name}")
+    for log in (before, after):
+        Log(broker, log.name).offset()
+        until(lambda log=log: mirror.topic(log)["state"] == "MIRRORING", "the copy")
+        assert_forwarded(log, Log(broker, log.name))
+
+
+def test_after_the_last_promotion_new_topics_belong_to_their_own_cluster(kafka, broker, source):
+    mirror = forwarding(broker, kafka, source)
+    mirror.promote()
+    there, copy = both(kafka, broker, f"{source.name}.there")
+    there.create()
+    copy.offset()
+    assert not mirror.topic(there)["forwarding"]
+    absent, here = both(kafka, broker, f"{source.name}.here")
+    here.create()
+    assert not topic_id(absent)
+
+
+def test_a_moved_application_creates_its_topics_at_the_source(kafka, broker, source):
+    mirror = forwarding(broker, kafka, source, NEVER)
+    new, copy = both(kafka, broker, f"{source.name}.created")
+    assert create(copy, topic={"replication_factor": 3}).error_code == Error.INVALID_REPLICATION_FACTOR
+    assert create(copy, validate_only=True).error_code == Error.NONE and not topic_id(new)
+    result = create(copy, topic={"num_partitions": 2, "configs": [{"name": "retention.ms", "value": "12345678"}]})
+    assert (result.error_code, result.num_partitions) == (Error.NONE, 2)
+    assert result.topic_id == topic_id(copy) == topic_id(new)
+    assert copy.configs()["retention.ms"] == new.configs()["retention.ms"] == "12345678"
+    assert_forwarded(new, copy, 1)
+    assert create(copy).error_code == Error.TOPIC_ALREADY_EXISTS
+
+    unseen, copy = both(kafka, broker, f"{source.name}.unseen")
+    unseen.create()
+    assert create(copy).error_code == Error.TOPIC_ALREADY_EXISTS and topic_id(copy) == topic_id(unseen)
+
+    used, copy = both(kafka, broker, f"{source.name}.used")
+    copy.write(["moved"])
+    converge(used.write(["direct"]), copy)
+    assert values(copy) == ["moved", "direct"]
+    mirror.promote(force=True)
+    assert_promoted(used, copy)
+
+
+def test_a_topic_outside_the_patterns_that_both_clusters_get_is_reported(kafka, broker, source):
+    mirror = forwarding(broker, kafka, source)
+    there, here = both(kafka, broker, f"{source.name}-other")
+    here.create()
+    assert not topic_id(there)
+    there.create()
+    until(lambda: "both clusters have a topic of this name" in mirror.ctl("describe"), "the warning")
+    assert here.name in broker.events("mirror.topic.split")[0]
+
+
+def test_changes_of_a_forwarded_topic_are_made_at_the_source(kafka, broker, source):
+    mirror, copy = forwarding(broker, kafka, source, NEVER), Log(broker, source.name)
+    assert copy.grow(1) == Error.INVALID_PARTITIONS
+    assert copy.grow(2) == Error.NONE and (copy.partitions(), source.partitions()) == (2, 2)
+    assert_forwarded(source, copy, 1)
+
+    copy.configure({"retention.ms": "soon"}, Error.INVALID_CONFIG)
+    copy.configure({"retention.ms": "12345678"})
+    assert copy.configs()["retention.ms"] == source.configs()["retention.ms"] == "12345678"
+    resources = [
+        {"resource_type": 2, "resource_name": copy.name, "configs": [{"name": "retention.ms", "config_operation": 1}]}
+    ]
+    assert copy.call("IncrementalAlterConfigs", 1, resources=resources).responses[0].error_code == Error.NONE
+    assert "retention.ms" not in copy.configs() | source.configs()
+
+    assert copy.trim(11) == Error.OFFSET_OUT_OF_RANGE
+    assert copy.trim(4) == Error.NONE and (copy.offset(EARLIEST), source.offset(EARLIEST)) == (4, 4)
+
+    mirror.ctl("update", "--config", "mirror.topic.properties.exclude=segment.ms")
+    copy.configure(copy.configs() | {"segment.ms": "7654321"})
+    assert "segment.ms" in copy.configs() and "segment.ms" not in source.configs()
+
+
+def test_a_moved_application_deletes_a_topic_and_creates_it_again(kafka, broker, source):
+    mirror = Cutover(broker).create(kafka.gated, refresh_ms=NEVER)
+    copy = mirror.add_and_forward(source)
+    with kafka.gated.down():
+        assert copy.delete() == Error.REQUEST_TIMED_OUT
+    assert copy.delete() == Error.NONE
+    assert (topic_id(copy), topic_id(source), kept_aside(copy), mirror.describe()["topics"]) == (None, None, [], [])
+    assert copy.delete() == Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert create(copy).error_code == Error.NONE
+    assert_forwarded(source, copy)
+    assert values(copy) == ["forwarded"]
+
+
+@pytest.mark.parametrize("noticed", [True, False])
+def test_a_topic_that_the_source_creates_again_is_followed(kafka, broker, source, noticed):
+    mirror = Cutover(broker).create(kafka.gated)
+    copy = mirror.add_and_forward(source)
+    with contextlib.nullcontext() if noticed else kafka.gated.down():
+        assert source.delete() == Error.NONE
+        until(lambda: not topic_id(copy if noticed else source), "the deletion")
+        source.create().write(["new"])
+    until(lambda: topic_id(copy) == topic_id(source), "the new topic")
+    copy.write(["moved"])
+    assert values(copy) == values(source) == ["new", "moved"]
+    assert kept_aside(copy) == [str(n) for n in range(10)]
+    mirror.promote(force=True)
+    assert_promoted(source, copy)
+
+
+def test_a_client_changes_no_topic_with_the_rights_of_the_mirror(kafka, new_broker, source):
+    new_broker.login = "--token", token("admin")
+    here = SecuredOxbow(new_broker)
+    grant(source, bob="READ WRITE DESCRIBE_CONFIGS DELETE", alice="WRITE ALTER")
+    mirror = SecuredCutover(here.broker)
+    mirror_as_bob(mirror, kafka, source)
+    mirror.ctl("update", "--include", rf"{source.name}\..*")
+    mirror.forward()
+    new = {"name": f"{source.name}.new", "num_partitions": 1, "replication_factor": 1}
+    with here.connect("alice") as alice:
+
+        def grow():
+            topics = [{"name": source.name, "count": 2, "assignments": None}]
+            return alice.call("CreatePartitions", 1, topics=topics).results[0]
+
+        assert "permission Alter" in until(lambda: grow().error_message, "the copied ACL")
+        records = [{"name": source.name, "partitions": [{"offset": 5}]}]
+        for result in (
+            alice.call("DeleteTopics", 4, topic_names=[source.name]).responses[0],
+            alice.call("DeleteRecords", 1, topics=records).topics[0].partitions[0],
+            alice.call("CreateTopics", 4, topics=[new]).topics[0],
+            alice.call("Metadata", 7, topics=[{"name": new["name"]}]).topics[0],
+        ):
+            assert result.error_code == Error.TOPIC_AUTHORIZATION_FAILED
+    assert (source.partitions(), source.offset(EARLIEST), topic_id(Log(kafka, new["name"]))) == (1, 0, None)
+
+
+def test_only_one_of_two_mirrors_adds_a_topic(kafka, broker, source):
+    mirrors = [Cutover(broker, name).create(kafka.gated) for name in ("one", "two")]
+    with ThreadPoolExecutor() as pool:
+        for n in range(8):
+            log = Log(kafka, f"{source.name}-{n}").create()
+            with kafka.gated.hold("Metadata", replies=True) as gate:
+                calls = [pool.submit(mirror.post, "add", log) for mirror in mirrors]
+                gate.wait()
+            assert sorted(call.result().status for call in calls) == [204, 409]
