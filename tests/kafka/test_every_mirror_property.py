@@ -10,7 +10,10 @@ from kafka_security import PASSWORD
 from mirroring import Log, Mirror, until
 
 SCENARIOS, SECURED = "src/kafka/mirror/scenarios/copying_test.c", "tests/kafka/test_secured_sources.py"
-MIRRORING = "tests/kafka/test_mirroring.py"
+MIRRORING, SETTINGS = "tests/kafka/test_mirroring.py", "tests/kafka/test_cutover_settings.py"
+BEARER = (
+    "method token.endpoint.url client.id client.secret client.credentials.client.id client.credentials.client.secret"
+)
 SHOWN = {
     "bootstrap.servers": ShownBy(SECURED, "test_each_way_to_log_in", "--bootstrap-servers"),
     "config.providers": ShownBy("tests/kafka/test_mirror_secrets.py", "test_keys_are_read_from_a_directory"),
@@ -27,6 +30,9 @@ SHOWN = {
     "mirror.topics.include": ShownBy(SCENARIOS, "test_patterns_add_and_stop_topics", "TOPICS_INCLUDE"),
     "mirror.unclean.leader.election.enable": ShownBy(SCENARIOS, "test_divergence_at_equal_length_is_found", "_UNCLEAN"),
     "sasl.jaas.config": ShownBy(SECURED, "test_each_way_to_log_in", "jaas("),
+    **{f"sasl.oauthbearer.{name}": ShownBy(SETTINGS, "login") for name in f"{BEARER} scope extensions".split()},
+    **{f"https.ca.{form}": ShownBy(SETTINGS, "login") for form in ("location", "base64", "pem")},
+    "source.principal": ShownBy(SETTINGS, "test_the_fence_names_only_a_principal_that_the_source_confirms"),
     "ssl.endpoint.identification.algorithm": ShownBy(SECURED, "test_host_names_are_checked_unless_that_is_turned_off"),
     "sync.client.quotas.enabled": ShownBy(
         "tests/kafka/test_quotas.py", "test_a_mirror_changes_only_the_quotas_that_it_has_copied", "--copy-quotas"
@@ -61,6 +67,7 @@ WARNED = {
     "ssl.protocol": "mirrors update --config NAME=",
     "ssl.crl.location": "mirrors update --config NAME=",
     "ssl.ca.pem": "until security.protocol is SSL or SASL_SSL",
+    "sasl.oauthbearer.scope": "until security.protocol is SASL_PLAINTEXT or SASL_SSL",
     "sasl.username": "until security.protocol is SASL_PLAINTEXT or SASL_SSL",
 }
 
@@ -86,7 +93,7 @@ def options(properties):
 def test_each_property_has_a_row():
     """The list in advice.c is also complete, so that no property that has an effect gets a warning."""
     own = set(re.findall(r'#define OX_MIRROR_\w+ "([a-z]+\.[a-z.]+)"', source("src/kafka/mirror/mirror.h")))
-    names = r'"((?:security|sasl|ssl|enable|config)\.[a-z0-9.]*[a-z0-9])"'
+    names = r'"((?:security|sasl|ssl|https|enable|config)\.[a-z0-9.]*[a-z0-9])"'
     listed = re.search(r"used\[\] = \{(.*?)\};", source("src/kafka/mirror/control/advice.c"), re.S)[1]
     assert set(re.findall(names, listed)) == set(re.findall(names, source("src/client/kafka/security.c")))
     assert listed.count("OX_MIRROR_") == len(own)

@@ -27,7 +27,7 @@ struct ox_kafka_client {
     struct kafka_login login;
     enum { HEARD_NOTHING, HEARD_VERSIONS, HEARD_MORE } heard; // on this connection
     bool failed;                                              // this connection's calls have been failed
-    char error[640];
+    char error[700];
 };
 
 static struct ox_kafka_call *call_of(struct ox_link *link)
@@ -71,6 +71,7 @@ static void client_fail(struct ox_kafka_client *c, enum ox_err cause)
 {
     enum ox_err err = client_explain(c, cause);
     c->failed = true;
+    kafka_login_cancel(&c->login);
     ox_timer_stop(&c->timeout);
     ox_list_splice(&c->sent, &c->unsent);
     ox_op_finish_all(&c->sent, err);

@@ -1,8 +1,10 @@
-// login.c - SaslHandshake, then the messages of PLAIN or SCRAM in SaslAuthenticate.
+// login.c - SaslHandshake, then the messages of PLAIN, SCRAM or OAUTHBEARER in SaslAuthenticate.
 #include "client/kafka/login.h"
 
 #include <stdio.h>
 #include <string.h>
+
+#include "client/kafka/bearer.h"
 
 #define TIMEOUT_NS (10 * OX_SEC)
 #define RENEW_PERCENT 80 // of the session's lifetime
@@ -43,10 +45,15 @@ static ox_step login_finish(struct ox_seq *s)
     const struct oxk_sasl_authenticate_response *response = l->call.response;
     if (s->err)
         return OX_FINISH(s, s->err);
+    if (l->security->bearer && (response->error_code || response->auth_bytes.len)) { // a challenge is a refusal
+        kafka_bearer_refused(l->security->bearer, ox_now_ns(s->loop));
+        return login_refused(l, "authentication with OAUTHBEARER failed: the broker refuses the token. Check the token "
+                                "endpoint, the scope and the extensions");
+    }
     if (response->error_code) // the broker's own text could repeat what was sent
         return login_refused(l, "authentication with %s failed: the user name or password is wrong",
                              ox_sasl_name(l->security->mechanism));
-    if (l->security->mechanism != OX_SASL_PLAIN && !ox_scram_client_read_final(&l->scram, response->auth_bytes))
+    if (ox_sasl_is_scram((int)l->security->mechanism) && !ox_scram_client_read_final(&l->scram, response->auth_bytes))
         return login_refused(l, "the broker could not prove that it knows this user. Check the address");
     int64_t lifetime_ms = OX_MIN(response->session_lifetime_ms, INT32_MAX);
     l->renew_ns = UINT64_MAX;
@@ -87,6 +94,7 @@ static ox_step login_wrong_mechanism(struct kafka_login *l, const struct oxk_sas
 {
     if (response->error_code != OX_KAFKA_UNSUPPORTED_SASL_MECHANISM)
         return login_refused(l, "this port does not use SASL. Check the port and security.protocol");
+    ox_str_fini(&l->message); // it may hold a token
     for (size_t i = 0; i < response->n_mechanisms; i++)
         ox_str_addf(&l->message, "%s%s", i ? ", " : "", response->mechanisms[i]);
     return login_refused(l, "sasl.mechanism is %s, but the broker offers only %s", ox_sasl_name(l->security->mechanism),
@@ -109,10 +117,10 @@ static ox_step login_send_first(struct ox_seq *s)
     const struct oxk_sasl_handshake_response *response = l->call.response;
     if (s->err || response->error_code)
         return s->err ? OX_FINISH(s, s->err) : login_wrong_mechanism(l, response);
-    if (l->security->mechanism == OX_SASL_PLAIN) {
+    if (l->security->mechanism == OX_SASL_PLAIN)
         login_write_plain(l->security, &l->message);
+    if (!ox_sasl_is_scram((int)l->security->mechanism))
         return OX_GOTO(s, login_send_last);
-    }
     ox_scram_init(&l->scram, l->security->mechanism, ox_loop_random(s->loop), ox_loop_random(s->loop));
     ox_scram_client_write_first(&l->scram, l->security->user, l->security->delegated, &l->message);
     login_send(l);
@@ -127,6 +135,35 @@ static ox_step login_handshake(struct ox_seq *s)
     return OX_WAIT(s, login_send_first);
 }
 
+static ox_step login_get_token(struct ox_seq *s);
+
+static ox_step login_fetched(struct ox_seq *s)
+{
+    kafka_bearer_end(login_of(s)->security->bearer, &login_of(s)->fetch, ox_now_ns(s->loop));
+    return OX_GOTO(s, login_get_token);
+}
+
+// The token comes before the handshake, because a broker serves nothing else after that.
+static ox_step login_get_token(struct ox_seq *s)
+{
+    struct kafka_login *l = login_of(s);
+    struct kafka_bearer *b = l->security->bearer;
+    uint64_t now = ox_now_ns(s->loop);
+    if (l->canceled)
+        return OX_FINISH(s, OX_E_CANCELED);
+    if (b && !l->security->fetch)
+        return login_refused(l, "this program cannot log in with OAUTHBEARER");
+    if (b && !b->fetching && now >= b->due_ns) {
+        kafka_bearer_begin(b, &l->fetch);
+        ox_seq_bind(s, &l->fetch.op, "kafka.login.token");
+        l->security->fetch(&l->fetch);
+        return OX_WAIT(s, login_fetched);
+    }
+    if (b && b->fetching)
+        return OX_PARK(s, &b->waiters, OX_FOREVER, login_get_token);
+    return !b || kafka_bearer_write(b, now, &l->message) ? OX_GOTO(s, login_handshake) : login_refused(l, "%s", b->why);
+}
+
 static ox_step login_choose_version(struct ox_seq *s)
 {
     struct kafka_login *l = login_of(s);
@@ -134,7 +171,7 @@ static ox_step login_choose_version(struct ox_seq *s)
     for (size_t i = 0; i < response->n_api_keys; i++) {
         if (response->api_keys[i].api_key == OX_KAFKA_API_SASL_AUTHENTICATE) {
             l->version = (int16_t)(response->api_keys[i].max_version > 0);
-            return OX_GOTO(s, login_handshake);
+            return OX_GOTO(s, login_get_token);
         }
     }
     return login_refused(l, "the broker is too old: it does not support SaslAuthenticate");
@@ -157,6 +194,14 @@ static void login_done(struct ox_seq *s)
 void kafka_login_start(struct kafka_login *login, bool again)
 {
     login->why[0] = 0;
+    login->canceled = false;
     ox_seq_start_op(&login->seq, login->op.loop, &login->op, "kafka.login",
-                    again ? login_handshake : login_ask_versions, login_done);
+                    again ? login_get_token : login_ask_versions, login_done);
+}
+
+void kafka_login_cancel(struct kafka_login *login)
+{
+    login->canceled = true;
+    ox_op_cancel(&login->fetch.op);
+    ox_seq_wake(&login->seq, OX_OK);
 }

@@ -12,18 +12,22 @@ struct kafka_login {
     struct ox_kafka_client *client;           // in: it must let `call` overtake the calls that wait for the login
     const struct ox_kafka_security *security; // in
     uint64_t renew_ns;                        // result: when to log in again
-    char why[256];                            // result
+    char why[400];                            // result
     struct ox_kafka_call call;                // read-only
 
     // private
     struct ox_seq seq;
     struct ox_job proof;
+    struct ox_fetch fetch;
     struct ox_scram scram;
     struct ox_str message;
     int16_t version; // of SaslAuthenticate
+    bool canceled;
 };
 
 // Logs in. With `again`, it renews the session of a connection that has logged in before.
 void kafka_login_start(struct kafka_login *login, bool again);
+// Ends the wait of a login for a token, after its connection has failed. It has no effect at any other time.
+void kafka_login_cancel(struct kafka_login *login);
 
 #endif

@@ -1,5 +1,7 @@
 // properties_fuzz.c - reads the input as a client.properties file, with its JAAS entry, references, keys and certificates.
+// It also reads it as the answer of a token endpoint.
 #include "base/mem.h"
+#include "client/kafka/bearer.h"
 #include "client/kafka/references.h"
 #include "client/kafka/security.h"
 #include "fuzz.h"
@@ -20,6 +22,19 @@ static enum ox_err read_input(void *context, const char *path, struct ox_str *co
     OX_ASSERT(*path == '/');
     ox_str_add(contents, input->data, input->len);
     return OX_OK;
+}
+
+static void read_token(const uint8_t *data, size_t size)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str message = {0};
+    struct kafka_bearer *bearer = kafka_bearer_new("https://issuer/token", "id", "secret", NULL, NULL);
+    struct ox_fetch fetch;
+    kafka_bearer_begin(bearer, &fetch);
+    ox_str_add(&fetch.body, data, size);
+    kafka_bearer_end(bearer, &fetch, 0);
+    OX_ASSERT(bearer->due_ns > 0 && kafka_bearer_write(bearer, 0, &message) == !*bearer->why);
+    kafka_bearer_free(bearer);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -44,5 +59,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     OX_ASSERT(!err == !why.len);
     ox_kafka_security_unref(security);
     ox_sim_free(sim);
+    read_token(data, size);
     return 0;
 }

@@ -25,6 +25,12 @@ static const struct {
     {JAAS, true},
     {"sasl.username", false},
     {"sasl.password", true},
+    {"sasl.oauthbearer.client.id", false},
+    {"sasl.oauthbearer.client.secret", true},
+    {"sasl.oauthbearer.client.credentials.client.id", false},
+    {"sasl.oauthbearer.client.credentials.client.secret", true},
+    {"https.ca.pem", false},
+    {"https.ca.base64", false},
     {"ssl.key.password", true},
     {"ssl.key.pem", true},
     {"ssl.key.base64", true},
@@ -239,7 +245,7 @@ static bool property_is_clear(const struct ox_kv *properties, const struct ox_kv
     struct ox_str why = {0};
     const char *secret = pair->value;
     if (strcmp(pair->key, JAAS) == 0 && ox_kafka_jaas_parse(secret, &options, &why) == OX_OK)
-        secret = ox_kv_find(&options, "password");
+        secret = ox_kv_find(&options, ox_kv_find(&options, "clientSecret") ? "clientSecret" : "password");
     return secret && *secret && !reference_find(properties, secret);
 }
 

@@ -6,8 +6,12 @@
 
 #include "base/encoding/base64.h"
 #include "base/mem.h"
+#include "base/text.h"
+#include "client/kafka/bearer.h"
 
-enum material { TRUST, CERTIFICATE, KEY, MATERIALS };
+#define JAAS_EXTENSION "extension_"
+
+enum material { TRUST, CERTIFICATE, KEY, ENDPOINT_TRUST, MATERIALS };
 
 // The properties that supply each material: as a file, as an embedded file, or as PEM text.
 static const struct store {
@@ -20,6 +24,7 @@ static const struct store {
     {CERTIFICATE, "ssl.certificate.location", "ssl.certificate.base64", "ssl.certificate.pem"},
     {KEY, "ssl.key.location", "ssl.key.base64", "ssl.key.pem"},
     {KEY, .pem = "ssl.keystore.key"},
+    {ENDPOINT_TRUST, "https.ca.location", "https.ca.base64", "https.ca.pem"},
 };
 
 // An empty value counts as none. `key` may be NULL.
@@ -56,7 +61,8 @@ __attribute__((format(printf, 2, 3))) static enum ox_err security_refuse(struct 
 
 bool ox_kafka_property_is_security(const char *key)
 {
-    static const char *const prefixes[] = {"security.", "sasl.", "ssl.", "enable.ssl.", "config.providers"};
+    static const char *const prefixes[] = {"security.",   "sasl.",     "ssl.",
+                                           "enable.ssl.", "https.ca.", "config.providers"};
     for (size_t i = 0; i < OX_COUNT(prefixes); i++)
         if (strncmp(key, prefixes[i], strlen(prefixes[i])) == 0)
             return true;
@@ -75,9 +81,12 @@ static void properties_remove_material(struct ox_kv *properties, enum material m
 
 void ox_kafka_properties_supersede(struct ox_kv *properties, const char *key)
 {
-    static const char *const rivals[][2] = {{"sasl.jaas.config", "sasl.username"},
-                                            {"sasl.jaas.config", "sasl.password"},
-                                            {"sasl.mechanism", "sasl.mechanisms"}};
+    static const char *const rivals[][2] = {
+        {"sasl.jaas.config", "sasl.username"},
+        {"sasl.jaas.config", "sasl.password"},
+        {"sasl.mechanism", "sasl.mechanisms"},
+        {"sasl.oauthbearer.client.id", "sasl.oauthbearer.client.credentials.client.id"},
+        {"sasl.oauthbearer.client.secret", "sasl.oauthbearer.client.credentials.client.secret"}};
     for (size_t i = 0; i < OX_COUNT(rivals); i++)
         for (size_t side = 0; side < 2; side++)
             if (strcmp(key, rivals[i][side]) == 0)
@@ -98,13 +107,13 @@ static bool store_is_jks(const struct ox_str *file)
 
 enum ox_err ox_kafka_properties_embed(struct ox_kv *properties, ox_kafka_read_fn read, void *context, struct ox_str *why)
 {
-    for (const struct store *s = stores; ox_kafka_protocol_has_tls(properties) && s < stores + OX_COUNT(stores); s++) {
+    for (const struct store *s = stores; s < stores + OX_COUNT(stores); s++) {
         OX_CLEANUP(ox_str_fini)
         struct ox_str file = {0};
         OX_CLEANUP(ox_str_fini)
         struct ox_str encoded = {0};
         const char *path = property_find(properties, s->location, NULL);
-        if (!path)
+        if (!path || !(s->material == ENDPOINT_TRUST ? ox_kafka_protocol_has_sasl : ox_kafka_protocol_has_tls)(properties))
             continue;
         enum ox_err err = read(context, path, &file);
         if (err || !file.len)
@@ -149,7 +158,7 @@ static enum ox_err store_load(const struct store *s, const struct ox_kv *propert
         return security_refuse(why, "%s: the broker does not read its callers' files. Send the contents as %s or %s",
                                s->location, s->pem, s->embedded);
     if (!!embedded + !!pem + !!contents->len > 1)
-        return security_refuse(why, "%s: another ssl.* property already supplies this", pem ? s->pem : s->location);
+        return security_refuse(why, "%s: another property already supplies this", pem ? s->pem : s->location);
     if (embedded && !ox_base64_decode(contents, embedded, strlen(embedded)))
         return security_refuse(why, "%s is not base64", s->embedded);
     if (pem)
@@ -172,7 +181,8 @@ static enum ox_err security_set_tls(struct ox_kafka_security *security, struct o
     struct ox_str contents[MATERIALS] = {0};
     enum ox_err err = OX_OK;
     for (size_t i = 0; i < OX_COUNT(stores) && !err; i++)
-        err = store_load(&stores[i], p, &contents[stores[i].material], why);
+        if (stores[i].material != ENDPOINT_TRUST)
+            err = store_load(&stores[i], p, &contents[stores[i].material], why);
     const char *key_password = property_find(p, "ssl.key.password", NULL);
     struct ox_tls_config config = {
         .trust = {NULL, contents[TRUST].data, contents[TRUST].len, property_find(p, "ssl.truststore.password", NULL)},
@@ -192,6 +202,55 @@ static enum ox_err security_set_tls(struct ox_kafka_security *security, struct o
     return err;
 }
 
+// Java has the extensions as options of the login module, and librdkafka as a list of NAME=VALUE.
+static enum ox_err security_set_extensions(struct kafka_bearer *bearer, const struct ox_kv *p,
+                                           const struct ox_kv *options, struct ox_str *why)
+{
+    bool valid = true;
+    for (size_t i = 0; i < options->count; i++) {
+        const struct ox_kv_pair *option = &options->pairs[i];
+        if (ox_starts_with(option->key, "ssl."))
+            return security_refuse(why, "sasl.jaas.config cannot have options for TLS. Name the authority of the token "
+                                        "endpoint in https.ca.location");
+        if (ox_starts_with(option->key, JAAS_EXTENSION))
+            valid &= kafka_bearer_extend(bearer, option->key + strlen(JAAS_EXTENSION), option->value);
+    }
+    for (struct ox_word w = {.at = ox_kv_find(p, "sasl.oauthbearer.extensions")}; ox_word_next(&w, ",");) {
+        OX_CLEANUP(ox_free_ptr)
+        char *pair = ox_strndup(w.at, w.len);
+        char *value = pair;
+        const char *name = strsep(&value, "=");
+        valid &= value && kafka_bearer_extend(bearer, name + strspn(name, " "), value);
+    }
+    return valid ? OX_OK : security_refuse(why, "an extension in sasl.jaas.config or sasl.oauthbearer.extensions must be NAME=VALUE, with a name of letters other than auth, and a printable value");
+}
+
+static enum ox_err security_set_bearer(struct ox_kafka_security *security, const struct ox_kv *p,
+                                       const struct ox_kv *options, struct ox_str *why)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str trust = {0};
+    const char *url = property_find(p, "sasl.oauthbearer.token.endpoint.url", "");
+    const char *id = property_find(p, "sasl.oauthbearer.client.id", property_find(options, "clientId", NULL));
+    const char *secret = property_find(p, "sasl.oauthbearer.client.secret", property_find(options, "clientSecret", NULL));
+    const char *scope = property_find(p, "sasl.oauthbearer.scope", property_find(options, "scope", NULL));
+    id = property_find(p, "sasl.oauthbearer.client.credentials.client.id", id);
+    secret = property_find(p, "sasl.oauthbearer.client.credentials.client.secret", secret);
+    if (strcasecmp(property_find(p, "sasl.oauthbearer.method", "oidc"), "oidc") != 0)
+        return security_refuse(why, "sasl.oauthbearer.method must be oidc");
+    if (!ox_starts_with(url, "https://") && !ox_starts_with(url, "http://"))
+        return security_refuse(why,
+                               "OAUTHBEARER needs an https:// or http:// URL in sasl.oauthbearer.token.endpoint.url");
+    if (!id || !secret)
+        return security_refuse(why, "OAUTHBEARER needs sasl.oauthbearer.client.credentials.client.%s", id ? "secret" : "id");
+    for (const struct store *s = stores; s < stores + OX_COUNT(stores); s++)
+        if (s->material == ENDPOINT_TRUST && store_load(s, p, &trust, why))
+            return OX_E_INVALID;
+    security->user = ox_strdup(id);
+    security->bearer = kafka_bearer_new(url, id, secret, scope, trust.data);
+    return security_set_extensions(security->bearer, p, options, why);
+}
+
 static enum ox_err security_set_sasl(struct ox_kafka_security *security, const struct ox_kv *p, struct ox_str *why)
 {
     OX_CLEANUP(ox_kv_fini)
@@ -199,10 +258,13 @@ static enum ox_err security_set_sasl(struct ox_kafka_security *security, const s
     const char *mechanism = property_find(p, "sasl.mechanism", property_find(p, "sasl.mechanisms", "PLAIN"));
     const char *jaas = property_find(p, "sasl.jaas.config", NULL);
     security->mechanism = ox_sasl_find(mechanism);
-    if (security->mechanism > OX_SASL_SCRAM_512)
-        return security_refuse(why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, not '%.20s'", mechanism);
+    if (security->mechanism == OX_SASL_MECHANISMS)
+        return security_refuse(
+            why, "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, not '%.20s'", mechanism);
     if (jaas && ox_kafka_jaas_parse(jaas, &options, why) != OX_OK)
         return OX_E_INVALID;
+    if (security->mechanism == OX_SASL_OAUTHBEARER)
+        return security_set_bearer(security, p, &options, why);
     const char *user = property_find(&options, "username", property_find(p, "sasl.username", NULL));
     const char *password = property_find(&options, "password", property_find(p, "sasl.password", NULL));
     if (!user || !password)
@@ -246,6 +308,7 @@ void ox_kafka_security_unref(struct ox_kafka_security *security)
     if (!security || --security->refs)
         return;
     ox_tls_free(security->tls);
+    kafka_bearer_free(security->bearer);
     ox_free(security->user);
     ox_free(security->password);
     ox_free(security);

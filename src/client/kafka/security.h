@@ -4,6 +4,7 @@
 
 #include "client/credentials.h"
 #include "client/kafka/properties.h"
+#include "io/fetch.h"
 #include "io/tls/tls.h"
 #include "wire/sasl/sasl.h"
 
@@ -15,14 +16,17 @@ struct ox_kafka_security {
     char *user, *password;              // NULL without SASL
     bool delegated;                     // they are the id and the HMAC of a delegation token
     struct ox_credentials *credentials; // or NULL; it replaces the user and the password
+    struct kafka_bearer *bearer;        // private: with OAUTHBEARER, where the user is the client id
+    ox_fetch_fn fetch;                  // public: OAUTHBEARER needs it for its tokens
 };
 
 // True if security.protocol asks for TLS, or for SASL.
 bool ox_kafka_protocol_has_tls(const struct ox_kv *p);
 bool ox_kafka_protocol_has_sasl(const struct ox_kv *p);
 
-// Reads security.protocol, sasl.* and ssl.*, under their Java or librdkafka names, and ignores other properties. Files
-// must have been embedded (ox_kafka_properties_embed), and references resolved (references.h). *ret has one reference.
+// Reads security.protocol, sasl.*, ssl.* and https.ca.*, under their Java or librdkafka names, and ignores other
+// properties. Files must have been embedded (ox_kafka_properties_embed), and references resolved (references.h). *ret
+// has one reference.
 // Errors: INVALID, with a sentence in `why` that names the property and contains no secret.
 enum ox_err ox_kafka_security_new(struct ox_net *net, const struct ox_kv *properties, struct ox_kafka_security **ret,
                                   struct ox_str *why) OX_CHECKED;

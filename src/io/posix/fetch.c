@@ -106,6 +106,8 @@ static bool download_configure(struct download *d, CURL *curl)
     d->easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, download_check);
     d->easy_setopt(curl, CURLOPT_XFERINFODATA, d);
     d->easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    if (f->form)
+        d->easy_setopt(curl, CURLOPT_POSTFIELDS, f->form);
     if (strncasecmp(f->url, "https:", strlen("https:")) != 0) // a proxy could change the answer
         d->easy_setopt(curl, CURLOPT_PROXY, "");
     if (d->easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https") || d->easy_setopt(curl, CURLOPT_URL, f->url))
@@ -122,6 +124,11 @@ static bool download_configure(struct download *d, CURL *curl)
 static void download_perform(struct download *d)
 {
     CURL *curl = d->global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK ? d->easy_init() : NULL;
+    OX_CLEANUP(ox_free_ptr)
+    char *header = d->fetch->authorization ? ox_asprintf("Authorization: %s", d->fetch->authorization) : NULL;
+    struct curl_slist headers = {.data = header};
+    if (curl && header)
+        d->easy_setopt(curl, CURLOPT_HTTPHEADER, &headers);
     CURLcode code = curl && download_configure(d, curl) ? d->easy_perform(curl) : CURLE_FAILED_INIT;
     long status = 0;
     if (code != CURLE_OK)

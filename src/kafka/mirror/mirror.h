@@ -48,6 +48,8 @@ const char *ox_mirror_state_name(int state);
 #define OX_MIRROR_FAIL_ON_GAP "mirror.fail.on.gap"                  // true: fail if retention overtakes the copy
 // true: copy the source's client quotas. Older brokers refuse a plan with an unknown property that starts with "mirror.".
 #define OX_MIRROR_COPY_QUOTAS "sync.client.quotas.enabled"
+// The principal of the mirror at the source, for the fence; default: that of its user name.
+#define OX_MIRROR_PRINCIPAL "source.principal"
 
 // Every verb but CREATE fails with NOT_FOUND for an unknown mirror. All can fail with SHUTDOWN and the errors of the
 // metadata store. CREATE, ADD and a CONFIGURE of connection properties also have the errors of source/source.h, and

@@ -3,6 +3,7 @@
 #define KAFKA_SERVER_SERVER_H
 
 #include "broker/core/shard.h"
+#include "io/fetch.h"
 #include "io/stream.h"
 #include "kafka/server/listener.h"
 #include "wire/kafka/codec.h"
@@ -73,6 +74,7 @@ struct ox_kafka {
     const struct ox_kafka_service *const *services; // public: lowest first, NULL after the last
     struct ox_kafka_listeners listeners;            // public: open ones to take over; none: settings.host and .port
     struct ox_net *peer_net;                        // public: for calls to the inter-broker listener of named listeners
+    ox_fetch_fn fetch;                              // public: for the tokens of mirrors, or NULL
     uint16_t port;          // read-only: the real port of the first listener; 0 before ox_kafka_listen
     bool serving, stopping; // read-only
 

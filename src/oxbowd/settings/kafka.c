@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "io/posix/posix.h"
 #include "io/tls/confined.h"
 #include "kafka/topics/configs.h"
 #include "oxbowd/network/network.h"
@@ -84,6 +85,7 @@ void oxbowd_kafka_settings(const struct ox_config *c, struct ox_kafka_settings *
 enum ox_err oxbowd_kafka_listen(struct ox_kafka *k, const struct ox_config *c, const char *instance)
 {
     k->services = ox_kafka_services;
+    k->fetch = ox_posix_fetch;
     ox_kafka_settings_init(&k->settings);
     oxbowd_kafka_settings(c, &k->settings);
     k->settings.instance = instance;

@@ -25,6 +25,7 @@ static const char *const used[] = {
     OX_MIRROR_UNCLEAN,
     OX_MIRROR_FAIL_ON_GAP,
     OX_MIRROR_COPY_QUOTAS,
+    OX_MIRROR_PRINCIPAL,
     "config.providers",
     "security.protocol",
     "sasl.mechanism",
@@ -32,6 +33,17 @@ static const char *const used[] = {
     "sasl.jaas.config",
     "sasl.username",
     "sasl.password",
+    "sasl.oauthbearer.method",
+    "sasl.oauthbearer.token.endpoint.url",
+    "sasl.oauthbearer.client.id",
+    "sasl.oauthbearer.client.secret",
+    "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret",
+    "sasl.oauthbearer.scope",
+    "sasl.oauthbearer.extensions",
+    "https.ca.location",
+    "https.ca.base64",
+    "https.ca.pem",
     "ssl.truststore.location",
     "ssl.truststore.base64",
     "ssl.truststore.certificates",
@@ -109,11 +121,12 @@ void advice_add_archives(unsigned archives, struct ox_str *text)
                     text->len ? "; " : "", followed.data);
 }
 
-// The type of a store is detected, and the name of a config provider is part of the key of its class.
+// The type of a store is detected, Java's class for OAUTHBEARER does what the mirror does, and the name of a config
+// provider is part of the key of its class.
 static bool property_is_unknown(const struct ox_kv *config, const char *name)
 {
-    (void)config;
-    bool implied = strcmp(name, "ssl.keystore.type") == 0 || strcmp(name, "ssl.truststore.type") == 0 ||
+    bool implied = ox_ends_with(ox_kv_find(config, name), ".OAuthBearerLoginCallbackHandler") ||
+                   strcmp(name, "ssl.keystore.type") == 0 || strcmp(name, "ssl.truststore.type") == 0 ||
                    (ox_starts_with(name, "config.providers.") && ox_ends_with(name, ".class"));
     return !implied && !ox_strings_have(used, OX_COUNT(used), name) && !property_find_meant(name);
 }
@@ -125,8 +138,16 @@ static bool property_lacks_tls(const struct ox_kv *config, const char *name)
 
 static bool property_lacks_sasl(const struct ox_kv *config, const char *name)
 {
-    return ox_starts_with(name, "sasl.") && ox_strings_have(used, OX_COUNT(used), name) &&
-           !ox_kafka_protocol_has_sasl(config);
+    return (ox_starts_with(name, "sasl.") || ox_starts_with(name, "https.")) &&
+           ox_strings_have(used, OX_COUNT(used), name) && !ox_kafka_protocol_has_sasl(config);
+}
+
+static bool property_lacks_bearer(const struct ox_kv *config, const char *name)
+{
+    const char *mechanism = ox_kv_find(config, ox_kv_find(config, "sasl.mechanism") ? "sasl.mechanism" : "sasl.mechanisms");
+    return (strstr(name, ".oauthbearer.") || ox_starts_with(name, "https.")) &&
+           ox_strings_have(used, OX_COUNT(used), name) && ox_kafka_protocol_has_sasl(config) &&
+           ox_sasl_find(mechanism ? mechanism : "") != OX_SASL_OAUTHBEARER;
 }
 
 static void advice_add_ignored(const struct ox_kv *config, bool (*is_ignored)(const struct ox_kv *, const char *),
@@ -151,4 +172,5 @@ void advice_add_unused(const struct ox_kv *config, struct ox_str *text)
     advice_add_ignored(config, property_is_unknown, ". Remove a property with mirrors update --config NAME=", text);
     advice_add_ignored(config, property_lacks_tls, " until security.protocol is SSL or SASL_SSL", text);
     advice_add_ignored(config, property_lacks_sasl, " until security.protocol is SASL_PLAINTEXT or SASL_SSL", text);
+    advice_add_ignored(config, property_lacks_bearer, " until sasl.mechanism is OAUTHBEARER", text);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "kafka/acl/acl.h"
+#include "kafka/mirror/promote/principal.h"
 
 #define EVERYONE OX_ACL_USER_PREFIX OX_ACL_WILDCARD
 #define SPREAD_NS (10 * OX_MS) // a broker shows a change a moment after the controller has made it
@@ -17,6 +18,7 @@ struct fencing {
     struct ox_source *source;
     struct plan *plan;
     char *principal; // the mirror's, or NULL
+    struct principal_test test;
     struct ox_arena arena;
     struct oxk_create_acls_request create;
     struct oxk_delete_acls_request delete;
@@ -94,20 +96,44 @@ static enum coverage topic_coverage(const struct oxk_describe_acls_response *all
     return found;
 }
 
+static ox_step fencing_tested(struct ox_seq *s)
+{
+    struct fencing *f = fencing_of(s);
+    if (s->err)
+        return fencing_fail(f, s->err, f->test.why);
+    PLAN_EACH(f->plan, t) {
+        if (!fencing_concerns(f, t) || t->fence != FENCE_ALLOW)
+            continue;
+        if (f->test.superuser) {
+            t->fence = FENCE_DENY;
+        } else if (!f->test.confirmed) {
+            OX_CLEANUP(ox_free_ptr)
+            char *why = ox_asprintf("%.150s has no ACL, so the fence must allow the mirror to read it, but the "
+                                    "mirror's principal there is not %.100s. "
+                                    "Set the mirror's property " OX_MIRROR_PRINCIPAL ", as in User:NAME",
+                                    t->name, f->principal ? f->principal : "known");
+            return fencing_fail(f, OX_E_UNSUPPORTED, why);
+        }
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
 // A topic without ACLs may be open to all, which its first ACL would end for the mirror too.
 static ox_step fencing_plan(struct fencing *f, const struct oxk_describe_acls_response *all)
 {
+    bool allows = false;
     PLAN_EACH(f->plan, t) {
         if (!fencing_concerns(f, t))
             continue;
         enum coverage coverage = topic_coverage(all, t->name);
         t->fence = coverage == COVERAGE_FENCE ? FENCE_NONE : coverage == COVERAGE_SOME ? FENCE_DENY : FENCE_ALLOW;
-        if (t->fence == FENCE_ALLOW && !f->principal)
-            return fencing_fail(f, OX_E_UNSUPPORTED,
-                                "a topic has no ACL, so the fence would shut the mirror out too. "
-                                "First allow the mirror's user Read, Write and DescribeConfigs on it");
+        allows |= t->fence == FENCE_ALLOW;
     }
-    return OX_FINISH(&f->seq, OX_OK);
+    if (!allows || !(f->plan->logs_in || ox_kv_find(&f->plan->config, OX_MIRROR_PRINCIPAL)))
+        return OX_FINISH(&f->seq, OX_OK);
+    ox_seq_bind(&f->seq, &f->test.op, "mirror.fence.principal");
+    principal_test_start(&f->test, f->source, f->principal);
+    return OX_WAIT(&f->seq, fencing_tested);
 }
 
 static ox_step fencing_judge(struct ox_seq *s)
@@ -116,8 +142,9 @@ static ox_step fencing_judge(struct ox_seq *s)
     const struct oxk_describe_acls_response *all = f->call.call.response;
     if (s->err || all->error_code)
         return fencing_fail_with(f, s->err ? 0 : all->error_code);
+    const char *named = ox_kv_find(&f->plan->config, OX_MIRROR_PRINCIPAL);
     if (!f->principal)
-        f->principal = ox_source_dup_principal(f->source, f->plan->logs_in);
+        f->principal = named ? ox_strdup(named) : ox_source_dup_principal(f->source, f->plan->logs_in);
     if (f->verb == FENCE_PLAN)
         return fencing_plan(f, all);
     PLAN_EACH(f->plan, t) {

@@ -8,7 +8,7 @@
 #include "kafka/mirror/state/plan.h"
 
 enum fence_verb {
-    FENCE_PLAN,  // sets `fence` in the topics that are being promoted, and changes nothing at the source
+    FENCE_PLAN,  // sets `fence` in the topics that are being promoted, and changes none of their ACLs
     FENCE_RAISE, // creates the ACLs of those topics
     FENCE_LOWER, // deletes the ACLs that are left over
 };

@@ -26,10 +26,19 @@ static void secrets_read(struct ox_job *job)
         ox_kv_fini(&s->read);
 }
 
+static enum ox_err secrets_new_security(const struct source_secrets *s, const struct ox_kv *properties,
+                                        struct ox_kafka_security **ret, struct ox_str *why)
+{
+    enum ox_err err = ox_kafka_security_new(s->server->net, properties, ret, why);
+    if (!err)
+        (*ret)->fetch = s->server->fetch;
+    return err;
+}
+
 static void secrets_adopt(struct source_secrets *s)
 {
     struct ox_kafka_security *security;
-    if (ox_kv_contains(&s->used, &s->read) || ox_kafka_security_new(s->server->net, &s->read, &security, &s->read_fault))
+    if (ox_kv_contains(&s->used, &s->read) || secrets_new_security(s, &s->read, &security, &s->read_fault))
         return;
     if (s->security)
         ox_info(s->op.loop->log, "mirror.secrets.reloaded", "source=" OX_LOG_Q, ox_kv_find(&s->read, OX_MIRROR_BOOTSTRAP));
@@ -65,7 +74,7 @@ enum ox_err source_secrets_init(struct source_secrets *s, struct ox_kafka *serve
 {
     s->server = server;
     if (!ox_kafka_references_exist(properties))
-        return ox_kafka_security_new(server->net, properties, &s->security, why);
+        return secrets_new_security(s, properties, &s->security, why);
     ox_kv_copy(&s->properties, properties);
     s->job = (struct ox_job){.run = secrets_read, .lane = OX_LANE_TLS};
     ox_op_init(&s->job.op, server->shard->loop, secrets_were_read, "mirror.secrets.read");

@@ -61,8 +61,8 @@ bool ox_source_take_over(struct ox_source *s, const struct ox_source *former);
 struct ox_source *ox_source_ref(struct ox_source *s);
 // Releases a reference; NULL is allowed. A pending call has its own.
 void ox_source_unref(struct ox_source *s);
-// The principal under which the source knows the mirror, such as "User:mirror", or NULL if that depends on a client
-// certificate or the secrets have not been read. The caller frees it.
+// The principal that Kafka gives the mirror's login by default, such as "User:mirror", or NULL if that depends on a client
+// certificate or the secrets have not been read. A source may give it another. The caller frees it.
 char *ox_source_dup_principal(const struct ox_source *s, bool logs_in);
 // When the source last answered a call, by the loop's clock.
 uint64_t ox_source_answered_ns(const struct ox_source *s);

@@ -170,7 +170,8 @@ void plan_fini(struct plan *p)
 
 static bool property_is_ours(const char *key)
 {
-    return strncmp(key, PREFIX, strlen(PREFIX)) == 0 || strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0;
+    return strncmp(key, PREFIX, strlen(PREFIX)) == 0 || strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0 ||
+           strcmp(key, OX_MIRROR_PRINCIPAL) == 0;
 }
 
 static const char *flag_parse(const char *value, bool *ret)
@@ -207,6 +208,8 @@ static const char *property_parse(struct plan *p, const char *key, const char *v
         return flag_parse(value, &p->fail_on_gap);
     if (strcmp(key, OX_MIRROR_COPY_QUOTAS) == 0)
         return flag_parse(value, &p->copies_quotas);
+    if (strcmp(key, OX_MIRROR_PRINCIPAL) == 0)
+        return strchr(value, ':') && strcmp(strchr(value, ':'), ":*") != 0 ? NULL : "must be one principal, such as User:mirror";
     if (strcmp(key, OX_MIRROR_REFRESH_MS) == 0) {
         int64_t ms;
         if (ox_parse_i64(value, 100, INT32_MAX, &ms))
