@@ -29,7 +29,7 @@ static void copy_note_direct(struct copy *c, const struct arrived *a)
     c->row.direct_producer_id = a->producer_id;
     c->row.direct_records += a->count;
     if (a->transactional)
-        c->direct_transaction = OX_MAX(c->direct_transaction, a->offset);
+        c->forwarding.direct_transaction = OX_MAX(c->forwarding.direct_transaction, a->offset);
     if (!plan_forwards(c->planned))
         return;
     w->metrics[METRIC_DIRECT].value += a->count;
@@ -50,19 +50,39 @@ static void copy_note_backlog(struct copy *c, const struct ox_kbatch *b)
     c->row.direct_producer_id = b->producer_id;
 }
 
+void arrivals_watch(struct copy *c, int64_t source_end)
+{
+    OX_ASSERT(copy_is_proven(c));
+    if (c->forwarding.state == FORWARDING_BLIND)
+        c->forwarding = (struct copy_forwarding){FORWARDING_WATCHING, source_end, .direct_transaction = source_end - 1};
+}
+
+int64_t arrivals_direct_transaction(const struct copy *c)
+{
+    return c->forwarding.state == FORWARDING_BLIND ? INT64_MAX : c->forwarding.direct_transaction;
+}
+
+void arrivals_forget(struct copy *c)
+{
+    ox_free(c->forwarding.arrivals);
+    c->forwarding = (struct copy_forwarding){0};
+    OX_LIST_EACH_OF(&c->forwards, struct forward, in_copy, f)
+        f->arrivals = 0;
+}
+
 void arrivals_note(struct copy *c, const struct ox_kbatch *b)
 {
     struct arrived arrived = {
         b->base_offset, b->producer_id, b->base_sequence, b->count, b->attributes & OX_KBATCH_TRANSACTIONAL, false};
     if (b->attributes & OX_KBATCH_CONTROL || b->count <= 0)
         return;
-    if (c->watched_from < 0 || b->base_offset < c->watched_from) {
+    if (c->forwarding.state == FORWARDING_BLIND || b->base_offset < c->forwarding.watched_from) {
         copy_note_backlog(c, b);
     } else if (ox_list_empty(&c->forwards)) {
         copy_note_direct(c, &arrived);
     } else {
-        *OX_APPEND(c->arrivals.items, c->arrivals.count, c->arrivals.cap) = arrived;
-        c->arrivals.total++;
+        *OX_APPEND(c->forwarding.arrivals, c->forwarding.count, c->forwarding.cap) = arrived;
+        c->forwarding.total++;
     }
 }
 
@@ -75,9 +95,9 @@ static int arrived_compare(const void *key, const void *item)
 // The original of a batch that was sent again may have arrived long ago.
 bool arrivals_claim(struct copy *c, const struct forward *f)
 {
-    struct arrived *a = c->arrivals.count ? bsearch(&f->batch.base_offset, c->arrivals.items, c->arrivals.count,
-                                                    sizeof *a, arrived_compare)
-                                          : NULL;
+    struct arrived *a = c->forwarding.count ? bsearch(&f->batch.base_offset, c->forwarding.arrivals,
+                                                      c->forwarding.count, sizeof *a, arrived_compare)
+                                            : NULL;
     if (a && arrived_is_like(a, &f->batch))
         return a->claimed = true;
     return f->batch.producer_id >= 0 && ox_partition_find_original(c->partition, &f->batch) == f->batch.base_offset;
@@ -95,16 +115,16 @@ static bool arrived_was_lost(struct copy *c, const struct arrived *a)
 
 void arrivals_judge(struct copy *c)
 {
-    uint64_t first = c->arrivals.total - c->arrivals.count, until = c->arrivals.total;
+    uint64_t first = c->forwarding.total - c->forwarding.count, until = c->forwarding.total;
     OX_LIST_EACH_OF(&c->forwards, const struct forward, in_copy, f)
         if (f->state != FORWARD_HELD && f->state != FORWARD_LOST)
             until = OX_MIN(until, OX_MAX(f->arrivals, first));
     size_t judged = (size_t)(until - first);
     if (judged == 0)
         return;
-    for (const struct arrived *a = c->arrivals.items; a < c->arrivals.items + judged; a++)
+    for (const struct arrived *a = c->forwarding.arrivals; a < c->forwarding.arrivals + judged; a++)
         if (!a->claimed && !arrived_was_lost(c, a))
             copy_note_direct(c, a);
-    c->arrivals.count -= judged;
-    memmove(c->arrivals.items, c->arrivals.items + judged, c->arrivals.count * sizeof *c->arrivals.items);
+    c->forwarding.count -= judged;
+    memmove(c->forwarding.arrivals, c->forwarding.arrivals + judged, c->forwarding.count * sizeof *c->forwarding.arrivals);
 }

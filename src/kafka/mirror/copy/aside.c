@@ -53,7 +53,7 @@ static void aside_report(const struct aside *a)
     struct oxk_mirror_record_row *row = &c->row;
     if (strstr(row->divergent_topic, a->name))
         return;
-    int64_t end = c->partition->end, from = OX_MAX(OX_MIN(c->cut_from, a->undone_from), c->partition->start);
+    int64_t end = c->partition->end, from = OX_MAX(OX_MIN(c->cut.from, a->undone_from), c->partition->start);
     bool continues =
         row->divergent_from <= end && end < row->divergent_to && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
     OX_CLEANUP(ox_free_ptr)
@@ -62,7 +62,7 @@ static void aside_report(const struct aside *a)
     row->divergent_records = a->records + (continues ? row->divergent_records : 0);
     row->divergent_to = continues ? row->divergent_to : end;
     row->divergent_from = continues ? OX_MIN(from, row->divergent_from) : from;
-    row->state_epoch++;
+    copy_store_row(c);
     c->worker->metrics[METRIC_DIVERGENT_RECORDS].value += a->records;
     ox_warn(c->worker->all->log, "mirror.diverged",
             "mirror=%s topic=%s partition=%d from=%lld to=%lld records=%lld kept_in=%s", c->worker->mirror->name,
@@ -79,7 +79,7 @@ static struct begun *aside_find_begun(struct aside *a, int64_t producer_id)
 
 static void aside_count(struct aside *a, const struct ox_kbatch *b)
 {
-    bool is_cut = ox_kbatch_end(b) > a->copy->cut;
+    bool is_cut = ox_kbatch_end(b) > a->copy->cut.offset;
     struct begun *t = aside_find_begun(a, b->producer_id);
     struct ox_kmarker marker;
     if (b->attributes & OX_KBATCH_CONTROL) {
@@ -135,7 +135,7 @@ static ox_step aside_abort_open(struct ox_seq *s)
         aside_report(a);
         return OX_FINISH(s, OX_OK);
     }
-    struct ox_buf marker = copy_abort_marker(a->copy, p, kept->end, OX_MAX(a->copy->last.leader_epoch, 0));
+    struct ox_buf marker = copy_abort_marker(a->copy, p, kept->end, OX_MAX(a->copy->fetch.last.leader_epoch, 0));
     a->abort = (struct ox_partition_append){.origin = OX_FROM_MIRROR, .batch = marker, .follows = kept->end};
     ox_seq_bind(s, &a->abort.op, "mirror.aside.abort");
     ox_partition_append(kept, &a->abort);
@@ -168,8 +168,8 @@ static bool aside_choose_name(struct aside *a)
     const struct copy *c = a->copy;
     const struct ox_mirrors *m = c->worker->all;
     int64_t end = c->partition->end;
-    int64_t facts[] = {c->hash,    c->row.run, a->read.next, end, ox_partition_epoch_at(c->partition, end - 1),
-                       c->last.crc};
+    int64_t facts[] = {c->hash,          c->row.run, a->read.next, end, ox_partition_epoch_at(c->partition, end - 1),
+                       c->fetch.last.crc};
     uint32_t first = ox_crc32c(0, facts, sizeof facts);
     for (uint32_t i = 0; i < NAMES_MAX; i++) {
         ox_free(a->name);
@@ -189,11 +189,11 @@ static ox_step aside_create(struct ox_seq *s)
     if (p->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     if (a->effect.needs_all) { // the copy's next step asks again
-        a->copy->cuts_all = true;
+        a->copy->cut.all = true;
         return OX_FINISH(s, OX_OK);
     }
-    a->copy->cut_from = a->effect.end;
-    a->read.next = OX_MAX(OX_MIN(a->copy->kept_from, a->effect.undone_from), p->start);
+    a->copy->cut.from = a->effect.end;
+    a->read.next = OX_MAX(OX_MIN(a->copy->cut.kept_from, a->effect.undone_from), p->start);
     if (a->read.next >= p->end)
         return OX_FINISH(s, OX_OK);
     if (!aside_choose_name(a))
@@ -209,13 +209,14 @@ static ox_step aside_start(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
     struct copy *c = a->copy;
-    c->kept_from = copy_truncation_point(c);
-    a->effect = (struct ox_truncation_effect){.end = c->cut, .undone_from = INT64_MAX};
+    cut_set_state(c, CUT_KEPT);
+    c->cut.kept_from = copy_truncation_point(c);
+    a->effect = (struct ox_truncation_effect){.end = c->cut.offset, .undone_from = INT64_MAX};
     a->undone_from = INT64_MAX;
-    if (c->kept_from == 0)
+    if (c->cut.kept_from == 0)
         return aside_create(s);
     ox_seq_bind(s, &a->preview, "mirror.aside.preview");
-    ox_partition_preview_truncation(c->partition, &a->preview, c->kept_from, &a->effect);
+    ox_partition_preview_truncation(c->partition, &a->preview, c->cut.kept_from, &a->effect);
     return OX_THEN(s, aside_create);
 }
 
@@ -223,7 +224,7 @@ static void aside_done(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
     if (s->err)
-        a->copy->kept_from = -1;
+        cut_set_state(a->copy, CUT_DECIDED);
     if (a->get.partition)
         ox_topic_put(a->get.partition->topic);
     ox_topic_name_fini(&a->stored);

@@ -34,9 +34,16 @@ static bool copy_may_be_compacted(const struct copy *c)
     return ox_partition_is_compacted(c->partition) || !config_is_followed(&c->worker->mirror->plan, "cleanup.policy");
 }
 
+static void proof_set_due(struct copy *c, enum check_reason due)
+{
+    OX_ASSERT(due == CHECK_NONE || (c->proof.due == CHECK_NONE && due <= CHECK_TRANSACTIONS));
+    c->proof.due = due;
+}
+
 static void copy_suspect(struct copy *c)
 {
-    c->row.state_epoch += !c->row.suspect;
+    if (!c->row.suspect)
+        copy_store_row(c);
     c->row.suspect = true;
 }
 
@@ -53,28 +60,29 @@ static bool batches_match(const struct ox_kbatch *a, const struct ox_kbatch *b)
 
 bool check_last_batch(struct copy *c, const struct ox_kbatch *b)
 {
-    if (c->check && c->check->reason == CHECK_RECENT)
+    if (c->proof.check && c->proof.check->reason == CHECK_RECENT)
         check_abandon(c);
-    c->recent_to = c->last.base_offset > OX_MAX(c->partition->start, c->seen_start) ? c->last.base_offset : 0;
-    if (batches_match(&c->last, b) && c->last.crc != b->crc) // only its records can show whether it is the same
-        c->recent_to = c->tail;
-    if (batches_match(&c->last, b) || c->audited_end == c->tail)
+    c->proof.recent_to =
+        c->fetch.last.base_offset > OX_MAX(c->partition->start, c->fetch.seen_start) ? c->fetch.last.base_offset : 0;
+    if (batches_match(&c->fetch.last, b) && c->fetch.last.crc != b->crc) // only its records can show whether it is the same
+        c->proof.recent_to = c->fetch.tail;
+    if (batches_match(&c->fetch.last, b) || c->proof.audited_end == c->fetch.tail)
         return true;
     fetcher_leave(c);
     copy_suspect(c);
-    if (c->last.count > 0 && !copy_may_be_compacted(c) && !copy_may_truncate(c))
-        copy_diverged(c, c->last.base_offset);
+    if (c->fetch.last.count > 0 && !copy_may_be_compacted(c) && !copy_may_truncate(c))
+        copy_diverged(c, c->fetch.last.base_offset);
     else
-        c->check_due = CHECK_LAST_BATCH;
+        proof_set_due(c, CHECK_LAST_BATCH);
     return false;
 }
 
 // A marker stays for delete.retention.ms. Half of that leaves room for clocks that differ.
 static bool copy_may_have_missed_markers(const struct copy *c)
 {
-    int64_t now_ms = (int64_t)ox_wall_ms(c->op.loop), settled_ms = OX_MAX(c->settled_ms, c->row.current_ms);
-    if (c->last.attributes & OX_KBATCH_CONTROL) // only its time comes from the source's clock
-        settled_ms = OX_MAX(settled_ms, c->last.max_timestamp);
+    int64_t now_ms = (int64_t)ox_wall_ms(c->op.loop), settled_ms = OX_MAX(c->proof.settled_ms, c->row.current_ms);
+    if (c->fetch.last.attributes & OX_KBATCH_CONTROL) // only its time comes from the source's clock
+        settled_ms = OX_MAX(settled_ms, c->fetch.last.max_timestamp);
     return now_ms - settled_ms >= ox_partition_delete_retention_ms(c->partition) / 2 ||
            !config_is_followed(&c->worker->mirror->plan, "delete.retention.ms");
 }
@@ -88,15 +96,15 @@ static bool batch_is_whole(const struct copy *c, const struct ox_kbatch *b)
 bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction)
 {
     int64_t skipped_to = b->count > 0 ? b->base_offset : ox_kbatch_end(b);
-    if (skipped_to <= c->next && batch_is_whole(c, b))
+    if (skipped_to <= c->fetch.next && batch_is_whole(c, b))
         return true;
-    c->holes++;
-    c->check_from = c->row.source_end;
-    if (in_transaction && skipped_to > OX_MAX(c->next, c->cleared_to) && copy_may_have_missed_markers(c)) {
-        c->check_due = CHECK_TRANSACTIONS;
-        c->hole_end = skipped_to;
+    c->proof.holes++;
+    c->proof.check_from = c->row.source_end;
+    if (in_transaction && skipped_to > OX_MAX(c->fetch.next, c->proof.cleared_to) && copy_may_have_missed_markers(c)) {
+        proof_set_due(c, CHECK_TRANSACTIONS);
+        c->proof.hole_end = skipped_to;
     }
-    if (c->row.suspect && !c->check_due)
+    if (c->row.suspect && !c->proof.due)
         return true;
     fetcher_leave(c);
     copy_suspect(c);
@@ -115,10 +123,10 @@ static void check_free(struct check *k)
 
 void check_abandon(struct copy *c)
 {
-    struct check *k = c->check;
-    c->check = NULL;
-    c->check_due = CHECK_NONE;
-    c->check_troubled = false;
+    struct check *k = c->proof.check;
+    c->proof.check = NULL;
+    proof_set_due(c, CHECK_NONE);
+    c->proof.troubled = false;
     if (k && ox_op_pending(&k->audit->op))
         k->copy = NULL;
     else if (k)
@@ -128,15 +136,15 @@ void check_abandon(struct copy *c)
 static void check_passed(struct copy *c, const struct check *k)
 {
     if (k->reason == CHECK_LAST_BATCH) {
-        c->audited_end = k->audit->to;
+        c->proof.audited_end = k->audit->to;
     } else if (k->reason == CHECK_TRANSACTIONS) {
-        c->cleared_to = c->hole_end;
-        c->settled_ms = k->began_ms;
+        c->proof.cleared_to = c->proof.hole_end;
+        c->proof.settled_ms = k->began_ms;
     } else if (k->reason == CHECK_RECENT) {
-        c->recent_to = 0;
-    } else if (k->holes == c->holes) {
+        c->proof.recent_to = 0;
+    } else if (k->holes == c->proof.holes) {
         c->row.suspect = false;
-        c->row.state_epoch++;
+        copy_store_row(c);
     }
     check_abandon(c);
 }
@@ -151,7 +159,7 @@ static void copy_fail_lacking(struct copy *c, int64_t offset)
 
 static void copy_fail_different(struct copy *c, const struct ox_audit *a)
 {
-    if (a->comparison.lacking || (a->stale && c->losses))
+    if (a->comparison.lacking || (a->stale && c->proof.losses))
         copy_fail_lacking(c, a->comparison.next);
     else if (a->stale)
         copy_fail(
@@ -167,7 +175,7 @@ static void copy_fail_different(struct copy *c, const struct ox_audit *a)
 // source may be a new leader whose high watermark is behind, which the fetches tell apart.
 void check_take_difference(struct copy *c, const struct ox_audit *a)
 {
-    if (a->shorter || c->row.stage != STAGE_COPYING || c->cut >= 0)
+    if (a->shorter || c->row.stage != STAGE_COPYING || c->cut.state != CUT_NONE)
         return;
     copy_suspect(c);
     if (a->stale ? !copy_is_asked_to_truncate(c) : !copy_may_truncate(c))
@@ -178,9 +186,9 @@ void check_take_difference(struct copy *c, const struct ox_audit *a)
 static void check_failed(struct copy *c, struct check *k)
 {
     const struct ox_audit *a = k->audit;
-    c->check = NULL;
+    c->proof.check = NULL;
     check_abandon(c);
-    c->recent_to = 0;
+    c->proof.recent_to = 0;
     if (k->reason == CHECK_RECENT)
         check_take_difference(c, a);
     else if (!a->stale && (!a->comparison.lacking || copy_may_truncate(c)))
@@ -203,7 +211,7 @@ static void check_stalled(struct copy *c, struct check *k, const char *error)
         copy_trouble(c, why);
         return;
     }
-    c->check_troubled = true;
+    c->proof.troubled = true;
     copy_note_trouble(c, why);
 }
 
@@ -223,7 +231,7 @@ static void check_stepped(struct ox_op *op)
     else if (a->finished)
         check_passed(c, k);
     else
-        c->check_troubled = false;
+        c->proof.troubled = false;
     if (c)
         copy_advance(c);
     worker_release(w);
@@ -231,20 +239,20 @@ static void check_stepped(struct ox_op *op)
 
 static void check_start(struct copy *c, enum check_reason reason)
 {
-    struct check *k = c->check = ox_malloc(sizeof *k);
+    struct check *k = c->proof.check = ox_malloc(sizeof *k);
     struct ox_audit *a = ox_audit_new(c->worker->mirror->source, c->row.topic, c->row.partition);
-    *k = (struct check){a, c->worker, c, reason, c->holes, (int64_t)ox_wall_ms(c->op.loop), 0};
+    *k = (struct check){a, c->worker, c, reason, c->proof.holes, (int64_t)ox_wall_ms(c->op.loop), 0};
     c->worker->checks++;
     a->owner = k;
     a->scope = reason == CHECK_TRANSACTIONS ? OX_AUDIT_TRANSACTIONS : OX_AUDIT_ALL;
     a->compacted = copy_may_be_compacted(c);
-    a->from = OX_MAX(c->seen_start, reason == CHECK_TRANSACTIONS ? c->partition->stable : 0);
+    a->from = OX_MAX(c->fetch.seen_start, reason == CHECK_TRANSACTIONS ? c->partition->stable : 0);
     ox_op_init(&a->op, c->op.loop, check_stepped, "mirror.check");
     if (reason == CHECK_RECENT) { // too frequent for the log
         a->scope = OX_AUDIT_RANGE;
         a->compacted = true; // compares records, because the bytes of a translated batch may have changed
-        a->from = OX_MAX(a->from, c->recent_to - RECENT_OFFSETS);
-        a->to = c->recent_to;
+        a->from = OX_MAX(a->from, c->proof.recent_to - RECENT_OFFSETS);
+        a->to = c->proof.recent_to;
         return;
     }
     ox_info(c->worker->all->log, "mirror.check", "mirror=%s topic=%s partition=%d reason=%s", c->worker->mirror->name,
@@ -257,15 +265,17 @@ static void check_start(struct copy *c, enum check_reason reason)
 // What the holes may have hidden shows only once the copy has reached the end that the source had then.
 static enum check_reason check_wanted(const struct copy *c)
 {
-    bool caught_up = c->proven && c->partition->end >= c->check_from;
-    if (c->check_due)
-        return c->check_due;
-    return c->row.suspect && caught_up ? CHECK_HOLES : c->proven && c->recent_to ? CHECK_RECENT : CHECK_NONE;
+    bool caught_up = copy_is_proven(c) && c->partition->end >= c->proof.check_from;
+    if (c->proof.due)
+        return c->proof.due;
+    return c->row.suspect && caught_up               ? CHECK_HOLES
+           : copy_is_proven(c) && c->proof.recent_to ? CHECK_RECENT
+                                                     : CHECK_NONE;
 }
 
 static bool check_is_outdated(const struct copy *c, const struct check *k)
 {
-    return (c->check_due && c->check_due != k->reason) || k->audit->source != c->worker->mirror->source ||
+    return (c->proof.due && c->proof.due != k->reason) || k->audit->source != c->worker->mirror->source ||
            (k->audit->out_of_range && ox_now_ns(c->op.loop) >= k->after_ns);
 }
 
@@ -275,16 +285,16 @@ static bool check_losses(struct copy *c)
     const struct ox_partition *p = c->partition;
     const struct ox_mledger *ml = p->topic->ml;
     uint64_t losses = (ml->lost.count > 0) + ml->gaps_added; // a new gap can join an old one, so their count may not rise
-    bool lacks_start = losses && c->proven && p->start > c->seen_start;
-    if (losses > c->losses || lacks_start) {
-        c->holes++;
+    bool lacks_start = losses && copy_is_proven(c) && p->start > c->fetch.seen_start;
+    if (losses > c->proof.losses || lacks_start) {
+        c->proof.holes++;
         copy_suspect(c);
     }
-    c->losses = losses;
+    c->proof.losses = losses;
     if (lacks_start && copy_is_asked_to_truncate(c))
         copy_start_over(c);
     else if (lacks_start)
-        copy_fail_lacking(c, c->seen_start);
+        copy_fail_lacking(c, c->fetch.seen_start);
     return !lacks_start;
 }
 
@@ -293,14 +303,14 @@ void check_advance(struct copy *c)
     struct worker *w = c->worker;
     if (!check_losses(c))
         return;
-    enum check_reason due = c->check_due;
-    if (c->check && check_is_outdated(c, c->check)) {
+    enum check_reason due = c->proof.due;
+    if (c->proof.check && check_is_outdated(c, c->proof.check)) {
         check_abandon(c);
-        c->check_due = due;
+        proof_set_due(c, due);
     }
-    if (!c->check && check_wanted(c) && w->checks < CHECKS_AT_ONCE && w->mirror->source)
+    if (!c->proof.check && check_wanted(c) && w->checks < CHECKS_AT_ONCE && w->mirror->source)
         check_start(c, check_wanted(c));
-    struct check *k = c->check;
+    struct check *k = c->proof.check;
     if (!k || ox_op_pending(&k->audit->op))
         return;
     uint64_t due_ns = OX_MAX(k->after_ns, plan_forwards(c->planned) ? 0 : w->throttled_ns);

@@ -1,8 +1,6 @@
 // copy.c - the life of a copy. Each step looks only at the plan, the row and the log, so any leader can continue it.
 #include "kafka/mirror/copy/copy.h"
 
-#include "kafka/mirror/sync/group_rewind.h"
-
 #define SHOWN_AFTER_NS (5 * OX_SEC) // a leader election at the source is no failure
 #define RETRY_NS_MIN (50 * OX_MS)
 #define RETRY_NS_MAX (3 * OX_SEC)
@@ -13,10 +11,21 @@ static uint64_t copy_now_ns(const struct copy *c)
     return ox_now_ns(c->worker->all->loop);
 }
 
+void copy_store_row(struct copy *c)
+{
+    c->row.state_epoch++;
+}
+
+bool copy_is_stored(const struct copy *c)
+{
+    return c->row.claim && c->claim.stored_epoch == c->row.state_epoch;
+}
+
 void copy_set_stage(struct copy *c, enum copy_stage stage)
 {
+    OX_ASSERT(c->row.claim && (int)stage > c->row.stage);
     c->row.stage = (int8_t)stage;
-    c->row.state_epoch++;
+    copy_store_row(c);
 }
 
 static int32_t copy_open_transactions(const struct copy *c)
@@ -30,10 +39,10 @@ static int32_t copy_open_transactions(const struct copy *c)
 // True if the source's end in the row is recent, and belongs to the log that the copy follows.
 static bool copy_is_confirmed(const struct copy *c)
 {
-    if (!c->proven)
-        return c->planned && c->planned->paused && !c->row.failed && c->confirmed_ms;
-    int64_t confirmed_ms = OX_MAX(fetcher_answered_ms(c->fetcher), c->confirmed_ms);
-    return confirmed_ms >= OX_MAX(fetcher_throttled_ms(c->fetcher), (int64_t)ox_wall_ms(c->op.loop) - QUIET_MS);
+    if (!copy_is_proven(c))
+        return c->planned && c->planned->paused && !c->row.failed && c->fetch.confirmed_ms;
+    int64_t confirmed_ms = OX_MAX(fetcher_answered_ms(c->fetch.fetcher), c->fetch.confirmed_ms);
+    return confirmed_ms >= OX_MAX(fetcher_throttled_ms(c->fetch.fetcher), (int64_t)ox_wall_ms(c->op.loop) - QUIET_MS);
 }
 
 void copy_measure(struct copy *c)
@@ -48,9 +57,9 @@ void copy_measure(struct copy *c)
         c->row.source_end = OX_MAX(c->row.source_end, p->end);
     c->row.open_transactions = p->stable < p->end ? copy_open_transactions(c) : 0;
     c->row.unconfirmed = !copy_is_confirmed(c);
-    c->row.throttled = c->fetcher && fetcher_throttled_ms(c->fetcher);
-    if (c->proven && p->end == c->row.source_end)
-        c->row.current_ms = OX_MAX(c->row.current_ms, fetcher_answered_ms(c->fetcher));
+    c->row.throttled = c->fetch.fetcher && fetcher_throttled_ms(c->fetch.fetcher);
+    if (copy_is_proven(c) && p->end == c->row.source_end)
+        c->row.current_ms = OX_MAX(c->row.current_ms, fetcher_answered_ms(c->fetch.fetcher));
 }
 
 // ---- failures
@@ -75,18 +84,17 @@ void copy_note_trouble(struct copy *c, const char *why)
 
 void copy_trouble(struct copy *c, const char *why)
 {
-    fetcher_leave(c);
+    fetch_set_state(c, FETCH_LEADERLESS);
     copy_note_trouble(c, why);
     uint64_t now = copy_now_ns(c); // not before troubled_ns
-    c->audited_end = c->leader.node = -1;
-    c->confirmed_ms = 0;
+    c->proof.audited_end = c->fetch.confirmed_ms = 0;
     c->retry_ns = now + OX_MIN(RETRY_NS_MIN + (now - c->troubled_ns) / 2, RETRY_NS_MAX);
     mirrors_wake_at(c->worker->all, c->retry_ns);
 }
 
 void copy_recovered(struct copy *c)
 {
-    if (c->check_troubled)
+    if (c->proof.troubled)
         return;
     c->troubled_ns = 0;
     if (!c->row.failed)
@@ -107,37 +115,8 @@ void copy_fail(struct copy *c, const char *format, ...)
         return;
     c->row.failed = true;
     c->row.attempt = c->planned->attempt;
-    c->row.state_epoch++;
+    copy_store_row(c);
     copy_show(c, why.data);
-}
-
-bool copy_is_asked_to_truncate(const struct copy *c)
-{
-    return c->recopies || (c->planned->truncates && c->row.stage == STAGE_ALIGNED);
-}
-
-bool copy_may_truncate(const struct copy *c)
-{
-    return c->worker->mirror->plan.unclean || copy_is_asked_to_truncate(c);
-}
-
-// What was known about the source's log start may not hold for the records that follow the cut.
-static void copy_cut(struct copy *c, int64_t offset, bool rewinds)
-{
-    fetcher_leave(c);
-    check_abandon(c);
-    c->cut = c->cut_from = offset;
-    c->recent_to = 0;
-    c->rewinds = rewinds;
-    c->recopies &= offset > 0; // a second copy that fails too waits for the operator
-    c->row.source_start = OX_MIN(c->row.source_start, offset);
-    c->row.skipped_to = OX_MIN(c->row.skipped_to, offset);
-    c->row.state_epoch++;
-}
-
-void copy_start_over(struct copy *c)
-{
-    copy_cut(c, 0, false);
 }
 
 void copy_fail_diverged(struct copy *c, int64_t offset)
@@ -148,18 +127,6 @@ void copy_fail_diverged(struct copy *c, int64_t offset)
               "because it was restored from a backup. The copy is kept: fail over, or move the divergent records "
               "aside with `oxbowctl mirrors recover --truncate`",
               (long long)offset);
-}
-
-// Only the offsets that both logs have can be compared. Unless they begin with equal records, everything is copied again.
-// So it is if compaction has passed the offset. An earlier difference is then never found, so all records count as
-// divergent, both for the report and for the groups.
-void copy_diverged(struct copy *c, int64_t offset)
-{
-    bool shares_records = offset > c->seen_start && c->partition->start <= c->seen_start;
-    if (offset < c->tail ? copy_may_truncate(c) : c->tail > 0 && copy_is_asked_to_truncate(c))
-        copy_cut(c, shares_records && offset < c->tail ? ox_partition_truncation_point(c->partition, offset) : 0, true);
-    else
-        copy_fail_diverged(c, offset);
 }
 
 // ---- local operations
@@ -180,6 +147,7 @@ static void copy_waited(struct ox_op *op)
 
 struct ox_op *copy_wait(struct copy *c, const char *what, void (*then)(struct copy *c))
 {
+    OX_ASSERT(!c->partition || copy_is_stored(c)); // rule 4
     worker_hold(c->worker);
     c->then = then;
     ox_op_init(&c->op, c->worker->all->loop, copy_waited, what);
@@ -229,39 +197,38 @@ static void copy_load(struct copy *c)
 
 static void copy_unload(struct copy *c)
 {
+    OX_ASSERT(!c->fetch.fetcher && !c->fetch.appends && !c->proof.check);
     ox_topic_put(c->partition->topic);
     c->partition = NULL;
     c->row.claim = 0;
-    c->losses = 0;
+    c->claim = (struct copy_claim){0};
+    c->fetch = (struct copy_fetch){0};
+    c->proof = (struct copy_proof){0};
+    c->cut = (struct copy_cut){0};
     c->seal = (struct copy_seal){0};
-    c->arrivals.count = 0;
-    c->direct_transaction = INT64_MAX;
-    c->cut = c->kept_from = c->audited_end = c->watched_from = c->leader.node = -1;
-    c->last = (struct ox_kbatch){.last_offset_delta = -1};
-    c->transaction_end = c->cleared_to = c->confirmed_ms = c->empty_to = 0;
-    c->fenced = c->report_due = c->in_report = c->wants_leader = c->out_of_range = c->cuts_all = false;
+    arrivals_forget(c);
 }
 
 static void copy_last_arrived(struct ox_op *op)
 {
     struct copy *c = CONTAINER_OF(op, struct copy, read.op);
-    enum ox_err err = op->err ? op->err : ox_kbatch_parse(ox_span_of_buf(c->read.batches[0]), &c->last);
-    c->last.records = (struct ox_span){0};
+    enum ox_err err = op->err ? op->err : ox_kbatch_parse(ox_span_of_buf(c->read.batches[0]), &c->fetch.last);
+    c->fetch.last.records = (struct ox_span){0};
+    c->fetch.has_last = !err;
     ox_partition_read_fini(&c->read);
     ox_op_finish(&c->op, err);
 }
 
-static bool copy_knows_last_batch(const struct copy *c)
+bool copy_need_last_batch(struct copy *c)
 {
-    return c->partition->start == c->partition->end || ox_kbatch_end(&c->last) == c->partition->end;
-}
-
-static void copy_read_last_batch(struct copy *c)
-{
+    const struct ox_partition *p = c->partition;
+    if (p->start == p->end || (c->fetch.has_last && ox_kbatch_end(&c->fetch.last) == p->end))
+        return true;
     ox_op_begin(copy_wait(c, "read the last batch", NULL));
-    c->read = (struct ox_partition_read){.offset = c->partition->end - 1, .limit = c->partition->end, .bytes_max = 1};
+    c->read = (struct ox_partition_read){.offset = p->end - 1, .limit = p->end, .bytes_max = 1};
     ox_op_init(&c->read.op, c->op.loop, copy_last_arrived, "mirror.last_batch");
     ox_partition_read(c->partition, &c->read);
+    return false;
 }
 
 // ---- failing over
@@ -280,10 +247,10 @@ struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_
 
 static void copy_abort_transactions(struct copy *c, int32_t epoch)
 {
-    c->tail = c->partition->end;
+    c->fetch.tail = c->partition->end;
     for (const struct ox_partition_producer *p = NULL; (p = ox_partition_next_producer(c->partition, p));)
         if (p->transaction_start >= 0)
-            copy_append(c, copy_abort_marker(c, p, c->tail, epoch), c->tail + 1);
+            copy_append(c, copy_abort_marker(c, p, c->fetch.tail, epoch), c->fetch.tail + 1);
 }
 
 static void failover_sealed(struct copy *c)
@@ -297,6 +264,7 @@ static void failover_sealed(struct copy *c)
 static void failover_advance(struct copy *c)
 {
     struct oxk_mirror_record_row *row = &c->row;
+    OX_ASSERT(!c->fetch.fetcher && !c->proof.check); // rule 7
     if (row->stage < STAGE_STOPPING) {
         copy_measure(c);
         row->last_mirrored_offset =
@@ -311,7 +279,7 @@ static void failover_advance(struct copy *c)
         OX_CRASHPOINT(c->op.loop, "mirror.after_position");
         copy_abort_transactions(c, ox_partition_epoch(c->partition));
         // A producer that was forwarded has been told of every batch that the copy lacks, so its sequence continues.
-        if (!c->appends)
+        if (!c->fetch.appends)
             (c->planned->forwarding ? ox_partition_adopt_producers : ox_partition_inherit_producers)(
                 c->partition, copy_wait(c, "reset the producers", failover_sealed));
     } else if (row->stage == STAGE_SEALED && c->planned->phase == PHASE_RELEASED) {
@@ -339,50 +307,6 @@ static void failover_report_lost(struct copy *c)
 
 // ---- copying
 
-static void copy_rewound(struct copy *c)
-{
-    c->rewinds = false;
-}
-
-// Below the source's log start, a group would be out of range, and its consumers might go to the end.
-static void copy_rewind_groups(struct copy *c)
-{
-    int64_t offset = OX_MAX(c->cut_from, c->seen_start);
-    struct ox_op *op = copy_wait(c, "lower the offsets of the groups", copy_rewound);
-    ox_kafka_rewind_groups(c->worker->all->server, op, c->row.topic, c->key.id, c->key.partition, offset);
-}
-
-int64_t copy_truncation_point(const struct copy *c)
-{
-    return c->cuts_all ? 0 : ox_partition_truncation_point(c->partition, c->cut);
-}
-
-// The groups come before the truncation, because nothing would show after a crash that they are still due.
-static void copy_align(struct copy *c)
-{
-    if (c->cut < 0) {
-        c->cut = c->cut_from = plan_keep(c->planned, c->row.partition);
-        c->seen_start = 0; // no fetch of this run has shown it
-        c->rewinds = true;
-    }
-    if (c->partition->end <= c->cut) {
-        c->cut = -1;
-        copy_set_stage(c, (enum copy_stage)OX_MAX(c->row.stage, STAGE_ALIGNED));
-    } else if (c->row.stage != STAGE_NEW && c->cut > 0 && copy_truncation_point(c) == 0) {
-        copy_cut(c, 0, true); // as copy_diverged does, which did not know it yet
-    } else if (!copy_knows_last_batch(c)) {
-        copy_read_last_batch(c);
-    } else if (c->kept_from != copy_truncation_point(c)) {
-        copy_keep_aside(c, copy_wait(c, "move the divergent records aside", NULL));
-    } else if (c->rewinds) {
-        copy_rewind_groups(c);
-    } else {
-        OX_CRASHPOINT(c->op.loop, "mirror.after_aside");
-        c->kept_from = -1; // if it fails, compaction may have changed what has to be set aside
-        ox_partition_truncate(c->partition, copy_wait(c, "truncate the partition", NULL), copy_truncation_point(c));
-    }
-}
-
 // The source no longer has the offsets that the copy needs. For a new copy that is no loss.
 static void copy_skip(struct copy *c, int64_t from)
 {
@@ -396,7 +320,7 @@ static void copy_skip(struct copy *c, int64_t from)
         return;
     }
     row->skipped_to = row->source_start;
-    row->state_epoch++;
+    copy_store_row(c);
     if (!lost)
         return;
     row->gaps++;
@@ -433,42 +357,42 @@ static void copy_start_fetching(struct copy *c)
 {
     const struct ox_partition *p = c->partition;
     bool continues = p->end > OX_MAX(p->start, c->row.source_start);
-    c->tail = p->end;
-    c->next = OX_MAX(p->end, c->row.source_start);
-    c->last_epoch = continues && !batch_hides_epochs(&c->last) ? ox_partition_epoch_at(p, p->end - 1) : -1;
+    OX_ASSERT(ox_partition_mark(p).read_only && c->row.stage < STAGE_STOPPING && !c->row.promotion); // rule 1
+    OX_ASSERT(copy_is_stored(c) && !c->fetch.appends && c->cut.state == CUT_NONE && !c->proof.due);  // rules 3, 4 and 6
+    c->fetch.tail = p->end;
+    c->fetch.next = OX_MAX(p->end, c->row.source_start);
+    c->fetch.last_epoch = continues && !batch_hides_epochs(&c->fetch.last) ? ox_partition_epoch_at(p, p->end - 1) : -1;
     if (continues)
-        c->next--;
+        c->fetch.next--;
     fetcher_join(c);
 }
 
 static void copy_connect(struct copy *c)
 {
-    uint64_t stale_ns = c->listed_ns + c->worker->mirror->plan.refresh_ns;
+    uint64_t stale_ns = c->fetch.listed_ns + c->worker->mirror->plan.refresh_ns;
     if (!c->worker->mirror->source) {
         copy_trouble(c, "this broker cannot use the mirror's properties: see its log");
-    } else if (c->leader.node < 0) {
-        c->wants_leader = true;
+    } else if (c->fetch.state < FETCH_IDLE) {
+        fetch_set_state(c, FETCH_ASKING);
         worker_flush(c->worker);
-    } else if (c->out_of_range || c->planned->paused) {
-        if (!c->listing && (c->out_of_range || copy_now_ns(c) >= stale_ns))
+    } else if (c->fetch.state == FETCH_OUT_OF_RANGE || c->planned->paused) {
+        if (!c->fetch.listing && (c->fetch.state == FETCH_OUT_OF_RANGE || copy_now_ns(c) >= stale_ns))
             copy_list_offset(c);
-        else if (!c->listing)
+        else if (!c->fetch.listing)
             mirrors_wake_at(c->worker->all, stale_ns);
-    } else if (!copy_knows_last_batch(c)) {
-        copy_read_last_batch(c);
-    } else if (c->row.source_epoch < ox_partition_epoch(c->partition)) {
-        copy_start_fetching(c);
-    } else {
+    } else if (c->row.source_epoch >= ox_partition_epoch(c->partition)) {
         ox_partition_watch(c->partition, &c->watch); // until the coordinator has raised the epoch
+    } else if (copy_need_last_batch(c)) {
+        copy_start_fetching(c);
     }
 }
 
 static void copy_keep_fetching(struct copy *c)
 {
-    if (c->proven && !c->row.suspect && c->tail >= c->row.source_end)
+    if (copy_is_proven(c) && !c->row.suspect && c->fetch.tail >= c->row.source_end)
         c->recopies = false;
-    if (fetcher_is_held(c->fetcher) && !c->listing && copy_now_ns(c) - c->listed_ns >= HELD_LISTING_NS &&
-        (int64_t)ox_wall_ms(c->op.loop) - fetcher_answered_ms(c->fetcher) >= (int64_t)(HELD_LISTING_NS / OX_MS))
+    if (fetcher_is_held(c->fetch.fetcher) && !c->fetch.listing && copy_now_ns(c) - c->fetch.listed_ns >= HELD_LISTING_NS &&
+        (int64_t)ox_wall_ms(c->op.loop) - fetcher_answered_ms(c->fetch.fetcher) >= (int64_t)(HELD_LISTING_NS / OX_MS))
         copy_list_offset(c);
     check_advance(c);
 }
@@ -480,38 +404,33 @@ static int64_t copy_follow_start(struct copy *c)
     struct ox_partition *p = c->partition;
     int64_t start = OX_MIN(c->row.source_start, p->end);
     bool archives = c->worker->mirror->plan.filters.archives != 0;
-    if (p->start == p->end && !c->appends)
-        c->empty_to = c->row.source_start;
+    if (p->start == p->end && !c->fetch.appends)
+        c->fetch.empty_to = c->row.source_start;
     ox_partition_allow_expiry(p, archives ? start : 0);
-    return archives ? OX_MIN(start, c->empty_to) : start;
+    return archives ? OX_MIN(start, c->fetch.empty_to) : start;
 }
 
 static void copy_follow(struct copy *c)
 {
     struct ox_partition *p = c->partition;
     int64_t covered = OX_MAX(p->end, c->row.skipped_to), start = copy_follow_start(c);
-    if (c->row.stage == STAGE_NEW || c->cut >= 0)
+    if (c->row.stage == STAGE_NEW || c->cut.state != CUT_NONE)
         copy_align(c);
-    else if (!c->fetcher && c->row.source_start > covered)
+    else if (!c->fetch.fetcher && c->row.source_start > covered)
         copy_skip(c, covered);
     else if (start > p->start)
         ox_partition_delete_before(p, copy_wait(c, "raise the log start offset", NULL), start);
-    else if (!c->fetcher && covered > p->end && copy_open_transactions(c))
+    else if (!c->fetch.fetcher && covered > p->end && copy_open_transactions(c))
         copy_end_transactions(c, covered);
-    else if (c->fetcher)
+    else if (c->fetch.fetcher)
         copy_keep_fetching(c);
-    else if (c->check_due)
+    else if (c->proof.due)
         check_advance(c);
     else
         copy_connect(c);
 }
 
 // ---- the next step
-
-static bool copy_is_stored(const struct copy *c)
-{
-    return c->row.claim && c->stored_epoch == c->row.state_epoch;
-}
 
 static void copy_act(struct copy *c)
 {
@@ -522,8 +441,9 @@ static void copy_act(struct copy *c)
     c->attempt = c->planned->attempt;
     if (recovers) {
         c->row.failed = false;
-        c->row.state_epoch++;
+        copy_store_row(c);
         copy_recovered(c);
+        return;
     }
     if (failover_is_ahead_of_plan(c) && !c->row.failed) {
         registry_sync(c->worker->all, copy_wait(c, "read the mirror's plan", failover_report_lost));
@@ -533,7 +453,7 @@ static void copy_act(struct copy *c)
         return;
     if (!copy_has_mark(c))
         ox_partition_refresh(c->partition, copy_wait(c, "read the topic's properties", copy_refreshed));
-    else if (!c->fetcher && (c->appends || (c->partition->topic->inflight && c->row.stage < STAGE_SEALED)))
+    else if (!c->fetch.fetcher && (c->fetch.appends || (c->partition->topic->inflight && c->row.stage < STAGE_SEALED)))
         ox_partition_watch(c->partition, &c->watch); // the end of the log is not known yet
     else if (stops)
         failover_advance(c);
@@ -545,14 +465,14 @@ void copy_advance(struct copy *c)
 {
     if (ox_link_linked(&c->watch.link))
         ox_partition_unwatch(c->partition, &c->watch);
-    bool lost = c->partition && (!c->planned || c->fenced || c->partition->topic->state != OX_TOPIC_OPEN);
+    bool lost = c->partition && (!c->planned || c->claim.fenced || c->partition->topic->state != OX_TOPIC_OPEN);
     if (lost || !c->planned || c->planned->paused || c->planned->phase != PHASE_COPYING || fetcher_is_wrong(c)) {
         fetcher_leave(c);
         check_abandon(c);
-        c->audited_end = -1;
+        c->proof.audited_end = 0;
     }
     forwards_wake(c);
-    if (ox_op_pending(&c->op) || (lost && c->appends))
+    if (ox_op_pending(&c->op) || (lost && c->fetch.appends))
         return;
     if (lost)
         copy_unload(c);
@@ -572,10 +492,8 @@ void copy_advance(struct copy *c)
         copy_load(c);
     else if (copy_is_stored(c))
         copy_act(c);
-    if (c->partition && !copy_is_stored(c) && !c->in_report) {
-        c->report_due = true;
-        worker_flush(c->worker);
-    }
+    if (c->partition && !copy_is_stored(c))
+        worker_report(c);
 }
 
 void copy_new(struct worker *w, const struct planned_topic *t, int32_t partition)
@@ -585,10 +503,7 @@ void copy_new(struct worker *w, const struct planned_topic *t, int32_t partition
     mirror_partition_name(&name, t->name, partition);
     struct copy *c = ox_malloc(sizeof *c);
     *c = (struct copy){.key = {t->id, partition}, .worker = w, .planned = t, .attempt = t->attempt};
-    c->cut = c->kept_from = c->audited_end = c->watched_from = c->leader.node = -1;
     ox_list_init(&c->forwards);
-    c->direct_transaction = INT64_MAX;
-    c->last.last_offset_delta = -1;
     c->watch.changed = copy_log_changed;
     c->hash = ox_topic_name_hash(&name);
     row_copy(&c->row, &OX_KAFKA_DEFAULTS(oxk_mirror_record_row));

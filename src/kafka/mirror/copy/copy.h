@@ -65,6 +65,101 @@ struct copy_key {
     int32_t partition;
 };
 
+// A copy has one part for each of its jobs. The parts are zeroed when it loses the partition, so they hold only what a
+// new leader can find out again. Each state has one setter, which asserts the transition with this.
+#define FROM(state) (1u << (state))
+
+// The row's way to the coordinator.
+struct copy_claim {
+    enum report_state {
+        REPORT_IDLE, // waits for a change of the row
+        REPORT_DUE,  // waits for the worker's next report
+        REPORT_SENT, // waits for the answer
+    } state;
+    int32_t stored_epoch; // the state epoch that is durable
+    bool fenced;          // another leader has claimed the row
+    uint64_t reported;    // row_digest at the last report
+};
+
+struct copy_fetch {
+    enum fetch_state {
+        FETCH_LEADERLESS,   // waits until the copy needs the source
+        FETCH_ASKING,       // waits for the source to name its leader
+        FETCH_IDLE,         // waits for the copy's local steps
+        FETCH_OUT_OF_RANGE, // waits for the source's log start
+        FETCH_COMPARING,    // has a fetcher, and waits for its connection to show that the source continues this log
+        FETCH_PROVEN,       // waits for records
+    } state;
+    struct surveyed_leader leader; // from FETCH_IDLE on
+    struct fetcher *fetcher;       // from FETCH_COMPARING on
+    struct ox_link in_fetcher;
+    const struct listing *listing; // the ListOffsets that is on its way, or NULL
+    uint64_t listed_ns;
+    int64_t confirmed_ms; // when ListOffsets last returned the source's end
+    unsigned appends;     // in flight
+    int64_t tail;         // the end of the log after those
+    int64_t next;         // the offset to fetch
+    int64_t asked;        // the offset that the fetch session has, or -1
+    int32_t last_epoch;   // of the batch before `next`, or -1
+    bool has_last;
+    struct ox_kbatch last; // the header of the batch before `tail`, once it has been read or copied
+    int64_t seen_start;    // the source's log start, even if that has not been proven
+    int64_t empty_to;      // the copy was empty when the source began here, so it has nothing before this offset
+};
+
+// What the audits have shown, and what they have yet to show.
+struct copy_proof {
+    enum check_reason due;   // the audit that must pass before the next fetch
+    struct check *check;     // the running audit, or NULL
+    bool troubled;           // its last step failed
+    int64_t transaction_end; // of the last transactional batch that was received
+    int64_t settled_ms;      // at this time the source had the records of all transactions that are open here
+    uint64_t losses;         // rises whenever local entries are given up, as last seen; 0: none were
+    uint64_t holes;          // counts the batches before or in which the source had removed records
+    int64_t check_from;      // the end that the copy must reach before they are audited
+    int64_t audited_end;     // an audit has replaced the comparison of the batch that ends here; else 0
+    int64_t recent_to;       // the end of the offsets that CHECK_RECENT has yet to compare, or 0
+    int64_t hole_end;        // of the hole that CHECK_TRANSACTIONS is about
+    int64_t cleared_to;      // no hole below this offset has held the marker of an open transaction
+};
+
+struct copy_cut {
+    enum cut_state {
+        CUT_NONE,
+        CUT_DECIDED, // waits until its records can be set aside
+        CUT_KEPT,    // waits for them to be stored, for the groups and for the truncation
+    } state;
+    int64_t offset;    // to truncate to
+    int64_t from;      // `offset`, or the end of the last batch that is kept once the others have been set aside
+    int64_t kept_from; // the truncation point from which the records are set aside
+    bool all;          // a transaction that loses its marker may have been compacted, so no record stays
+    bool rewinds;      // the groups beyond `from` have yet to be lowered
+};
+
+struct copy_seal {
+    enum seal_state {
+        SEAL_NONE,
+        SEAL_ASKED,   // waits for the copy to reach `end`
+        SEAL_STOPPED, // waits for the appends in flight, and then for the outcome of the promotion
+    } state;
+    int64_t promotion, end;
+    int32_t markers;
+};
+
+// What tells forwarded batches from direct writes.
+struct copy_forwarding {
+    enum forwarding_state {
+        FORWARDING_BLIND, // waits for this leader to reach the source
+        FORWARDING_WATCHING,
+    } state;
+    int64_t watched_from;       // the source's end when it did
+    int64_t direct_transaction; // see arrivals_direct_transaction
+    struct arrived *arrivals;   // by offset
+    size_t count, cap;
+    uint64_t total;   // including those that have been judged
+    uint64_t sending; // the last request that has considered one of the copy's forwards
+};
+
 // Every broker has one for each partition, and it is idle except on the owner.
 struct copy {
     struct ox_map_node node;
@@ -73,72 +168,33 @@ struct copy {
     const struct planned_topic *planned; // NULL once the run has ended
     uint32_t hash;                       // of the partition's name
     struct oxk_mirror_record_row row;
-    uint64_t retry_ns;    // nothing is tried before this time
-    uint64_t troubled_ns; // since when it has made no progress; 0: it has
+    uint64_t retry_ns;       // nothing is tried before this time
+    uint64_t troubled_ns;    // since when it has made no progress; 0: it has
+    int64_t attempt;         // the topic's count of recoveries, as last seen
+    bool recopies;           // the operator has asked to set aside what made the partition fail
+    struct ox_list forwards; // in the order of their requests
+    struct ox_link awake;    // in the worker's list
 
     struct ox_partition *partition;  // held
     struct ox_partition_watch watch; // only while it waits for the log, because a watch counts as a reader
     struct ox_partition_get get;
+    struct ox_partition_read read;
     struct ox_op op;              // the one local operation that it waits for. It never waits for the source
     void (*then)(struct copy *c); // runs if that succeeds; may be NULL
-    unsigned appends;             // in flight
-    int32_t stored_epoch;         // the state epoch that is durable
-    bool fenced;                  // another leader has claimed the row
-    bool report_due, in_report;
-    uint64_t reported; // row_digest at the last report
-    int64_t empty_to;  // the copy was empty when the source began here, so it has nothing before this offset
-    int64_t cut;       // the offset to truncate to, or -1
-    int64_t cut_from;  // `cut`, or the end of the last batch that is kept once the others have been set aside
-    bool cuts_all;     // a transaction that loses its marker may have been compacted, so no record stays
-    bool rewinds;      // the groups beyond `cut_from` have yet to be lowered
-    bool recopies;     // the operator has asked to set aside what made the partition fail
-    int64_t attempt;   // the topic's count of recoveries, as last seen
-    int64_t kept_from; // the truncation point from which the records have been set aside, or -1
 
-    struct surveyed_leader leader;
-    bool wants_leader, listing, out_of_range;
-    uint64_t listed_ns;
-    int64_t confirmed_ms; // when ListOffsets last returned the source's end
-    struct fetcher *fetcher;
-    struct ox_link in_fetcher;
-    int64_t tail;       // the end of the log after the appends in flight
-    int64_t next;       // the offset to fetch
-    int64_t asked;      // the offset that the fetch session has, or -1
-    int32_t last_epoch; // of the batch before `next`, or -1
-
-    struct ox_partition_read read;
-    struct ox_kbatch last;   // the header of the batch before `tail`, once it has been read or copied
-    bool proven;             // the fetcher's connection has shown that the source continues this log
-    int64_t seen_start;      // the source's log start, even if that has not been proven
-    int64_t transaction_end; // of the last transactional batch that was received
-    int64_t settled_ms;      // at this time the source had the records of all transactions that are open here
-    struct check *check;     // the running audit, or NULL
-    enum check_reason check_due;
-    bool check_troubled; // its last step failed
-    uint64_t losses;     // rises whenever local entries are given up, as last seen; 0: none were
-    uint64_t holes;      // counts the batches before or in which the source had removed records
-    int64_t check_from;  // the end that the copy must reach before they are audited
-    int64_t audited_end; // an audit has replaced the comparison of the batch that ends here; else -1
-    int64_t recent_to;   // the end of the offsets that CHECK_RECENT has yet to compare, or 0
-    int64_t hole_end;    // of the hole that CHECK_TRANSACTIONS is about
-    int64_t cleared_to;  // no hole below this offset has held the marker of an open transaction
-
-    struct ox_list forwards;    // in the order of their requests
-    struct ox_link awake;       // in the worker's list
-    uint64_t sending;           // the last request that has considered one of its forwards
-    int64_t direct_transaction; // no transaction that begins after this offset has a direct write
-    int64_t watched_from;       // the source's end when this leader first reached it; -1 before
-    struct {
-        struct arrived *items; // by offset
-        size_t count, cap;
-        uint64_t total; // including those that have been judged
-    } arrivals;
-    struct copy_seal {
-        int64_t promotion, end; // 0, or the promotion for which it is to stop at this offset
-        int32_t markers;
-        bool stopped;
-    } seal;
+    struct copy_claim claim;
+    struct copy_fetch fetch;
+    struct copy_proof proof;
+    struct copy_cut cut;
+    struct copy_seal seal;
+    struct copy_forwarding forwarding;
 };
+
+// True if the fetcher's connection has shown that the source continues this log.
+static inline bool copy_is_proven(const struct copy *c)
+{
+    return c->fetch.state == FETCH_PROVEN;
+}
 
 // True for a batch that only stands for a gap. The gap may span elections, so the epoch before it says nothing.
 static inline bool batch_hides_epochs(const struct ox_kbatch *b)
@@ -154,18 +210,26 @@ void worker_hold(struct worker *w);
 void worker_release(struct worker *w);
 // Sends what the copies want from the coordinator and the source, at the end of this loop iteration.
 void worker_flush(struct worker *w);
+// Puts the copy's row into the next report, unless it is on its way.
+void worker_report(struct copy *c);
 
 // copy.c
 // Adds an idle copy.
 void copy_new(struct worker *w, const struct planned_topic *t, int32_t partition);
 // Does the next thing that the plan and the row ask for. It may free the copy.
 void copy_advance(struct copy *c);
-// Enters a stage, which must be durable before the next step.
+// Call it after a change of the row that must be durable before the next step.
+void copy_store_row(struct copy *c);
+// True if this leader has claimed the row, and all such changes are durable.
+bool copy_is_stored(const struct copy *c);
+// Enters a later stage, which must be durable before the next step.
 void copy_set_stage(struct copy *c, enum copy_stage stage);
 // The operation that the copy waits for next. `what` completes the sentence "cannot ...". `then` may be NULL.
 struct ox_op *copy_wait(struct copy *c, const char *what, void (*then)(struct copy *c));
 // For copy_wait, after the topic's mark has been read again: it is trouble if that is not what the plan calls for.
 void copy_refreshed(struct copy *c);
+// True if fetch.last is the header of the log's last batch. Otherwise the copy now waits for it to be read.
+bool copy_need_last_batch(struct copy *c);
 // Brings the offsets in the row up to date.
 void copy_measure(struct copy *c);
 // Stops fetching and tries again later. The text is shown if the trouble lasts.
@@ -178,6 +242,12 @@ void copy_recovered(struct copy *c);
 void copy_fail(struct copy *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 // Likewise, because the source has other records from this offset on.
 void copy_fail_diverged(struct copy *c, int64_t offset);
+// A marker at `offset` that aborts the producer's open transaction.
+struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_producer *p, int64_t offset, int32_t epoch);
+
+// cut.c
+// The setter of the cut's state.
+void cut_set_state(struct copy *c, enum cut_state state);
 // The source has other records from this offset on: truncates there if that is allowed, and fails otherwise.
 void copy_diverged(struct copy *c, int64_t offset);
 // True if the operator has asked for the truncation of records that differ, with a failback or with `--truncate`.
@@ -186,6 +256,10 @@ bool copy_is_asked_to_truncate(const struct copy *c);
 bool copy_may_truncate(const struct copy *c);
 // Sets all records aside, and copies the partition again. Groups keep their offsets.
 void copy_start_over(struct copy *c);
+// Where the pending cut truncates the partition: at its offset, or at 0 if compaction is in the way.
+int64_t copy_truncation_point(const struct copy *c);
+// Takes the next step of the pending cut, or of the one with which a run begins.
+void copy_align(struct copy *c);
 
 // check.c
 // Takes the source's batch at the last offset of the copy. Unless it matches, the copy stops fetching.
@@ -200,11 +274,6 @@ void check_advance(struct copy *c);
 // Ends the audit without a result.
 void check_abandon(struct copy *c);
 
-// Where the pending cut truncates the partition: at `cut`, or at 0 if compaction is in the way.
-int64_t copy_truncation_point(const struct copy *c);
-// A marker at `offset` that aborts the producer's open transaction.
-struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_producer *p, int64_t offset, int32_t epoch);
-
 // receive.c
 // Appends a batch that has its offsets, and ends at `end`.
 void copy_append(struct copy *c, struct ox_buf give_batch, int64_t end);
@@ -214,11 +283,13 @@ size_t copy_receive(struct copy *c, const struct oxk_fetch_response_partition *i
 void copy_list_offset(struct copy *c);
 
 // fetcher.c
+// The setter of the fetch state. The copy leaves its fetcher for a state that has none, and ignores its response.
+void fetch_set_state(struct copy *c, enum fetch_state state);
 // Adds a copy to the fetcher of its leader.
 void fetcher_join(struct copy *c);
 // True if it has joined the fetcher for forwarded topics although it is not forwarded, or the reverse.
 bool fetcher_is_wrong(const struct copy *c);
-// Removes it, if it has joined. A response that is on its way is ignored.
+// Makes it FETCH_IDLE, if it has joined.
 void fetcher_leave(struct copy *c);
 // When the source last confirmed the end offsets of the fetcher's partitions.
 int64_t fetcher_answered_ms(const struct fetcher *f);
@@ -248,6 +319,12 @@ bool forwards_are_drained(struct copy *c);
 void senders_free(struct worker *w);
 
 // arrivals.c
+// Takes the end of a source that has been proven. From the first one on, every forward is known to this leader.
+void arrivals_watch(struct copy *c, int64_t source_end);
+// No transaction that begins after this offset has a direct write.
+int64_t arrivals_direct_transaction(const struct copy *c);
+// Zeroes the copy's `forwarding`.
+void arrivals_forget(struct copy *c);
 // Takes a batch that is about to be appended, and finds out whether it was written to the source directly.
 void arrivals_note(struct copy *c, const struct ox_kbatch *b);
 
@@ -256,8 +333,8 @@ void arrivals_note(struct copy *c, const struct ox_kbatch *b);
 bool seal_advance(struct copy *c);
 
 // aside.c
-// Copies the records that a truncation to c->cut would drop into a topic of their own, and notes that in the row.
-// c->last must have been read.
+// Copies the records that a truncation to the cut would drop into a topic of their own, and notes that in the row.
+// fetch.last must have been read.
 void copy_keep_aside(struct copy *c, struct ox_op *op);
 
 #endif

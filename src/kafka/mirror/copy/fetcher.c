@@ -39,9 +39,9 @@ static void fetcher_add_partition(struct fetcher *f, struct copy *c)
     }
     struct oxk_fetch_request_partition *p = OX_KAFKA_APPEND(&f->arena, topic, partitions);
     p->partition = c->key.partition;
-    p->current_leader_epoch = c->leader.epoch;
-    p->fetch_offset = c->asked = c->next;
-    p->last_fetched_epoch = f->worker->legacy ? -1 : c->last_epoch;
+    p->current_leader_epoch = c->fetch.leader.epoch;
+    p->fetch_offset = c->fetch.asked = c->fetch.next;
+    p->last_fetched_epoch = f->worker->legacy ? -1 : c->fetch.last_epoch;
     p->partition_max_bytes = (int32_t)OX_MAX(RESPONSE_BYTES / f->copies.count, PARTITION_BYTES_MIN);
 }
 
@@ -62,10 +62,10 @@ static void fetcher_send(struct fetcher *f)
     f->changed = false;
     f->call.version_min = w->legacy ? WITH_ZSTD : WITH_DIVERGING_EPOCH;
     f->call.version_max = WITH_IDS;
-    OX_LIST_EACH_OF(&f->copies, struct copy, in_fetcher, c) {
+    OX_LIST_EACH_OF(&f->copies, struct copy, fetch.in_fetcher, c) {
         if (!c->planned->shares_id)
             f->call.version_max = WITH_IDS - 1;
-        if (f->session_epoch == 0 || c->asked != c->next)
+        if (f->session_epoch == 0 || c->fetch.asked != c->fetch.next)
             fetcher_add_partition(f, c);
     }
     worker_hold(w);
@@ -99,12 +99,12 @@ static size_t fetcher_take_topic(struct fetcher *f, const struct oxk_fetch_respo
     size_t total = 0;
     for (size_t i = 0; i < topic->n_partitions; i++) {
         struct copy *c = worker_find(f->worker, named ? named->id : topic->topic_id, topic->partitions[i].partition_index);
-        if (!c || c->fetcher != f || c->asked != c->next)
+        if (!c || c->fetch.fetcher != f || c->fetch.asked != c->fetch.next)
             continue;
         size_t bytes = copy_receive(c, &topic->partitions[i]);
-        if (bytes && c->fetcher) {
-            ox_list_remove(&f->copies, &c->in_fetcher);
-            ox_list_push_back(&f->copies, &c->in_fetcher);
+        if (bytes && c->fetch.fetcher) {
+            ox_list_remove(&f->copies, &c->fetch.in_fetcher);
+            ox_list_push_back(&f->copies, &c->fetch.in_fetcher);
         }
         total += bytes;
         copy_advance(c);
@@ -118,9 +118,9 @@ static void fetcher_note_connection(struct fetcher *f)
     if (f->connected_ns == f->call.call.connected_ns)
         return;
     f->connected_ns = f->call.call.connected_ns;
-    OX_LIST_EACH_OF(&f->copies, struct copy, in_fetcher, copy)
-        if (copy->proven) {
-            copy->audited_end = -1;
+    OX_LIST_EACH_OF(&f->copies, struct copy, fetch.in_fetcher, copy)
+        if (copy_is_proven(copy)) {
+            copy->proof.audited_end = 0;
             fetcher_leave(copy);
         }
 }
@@ -151,7 +151,7 @@ static void fetcher_answered(struct ox_op *op)
     const struct oxk_fetch_response *r = f->call.call.response;
     f->worker->legacy |= op->err == OX_E_UNSUPPORTED;
     if (op->err || r->error_code) {
-        OX_LIST_EACH_OF(&f->copies, struct copy, in_fetcher, copy)
+        OX_LIST_EACH_OF(&f->copies, struct copy, fetch.in_fetcher, copy)
             copy_trouble(copy, op->err ? f->call.why : survey_error_text(r->error_code));
     } else {
         fetcher_take(f, r);
@@ -179,30 +179,46 @@ static struct fetcher *fetcher_get(struct worker *w, int32_t node, unsigned lane
     return f;
 }
 
+void fetch_set_state(struct copy *c, enum fetch_state state)
+{
+    static const unsigned allowed[] = {
+        [FETCH_LEADERLESS] = ~0u,
+        [FETCH_ASKING] = FROM(FETCH_LEADERLESS) | FROM(FETCH_ASKING),
+        [FETCH_IDLE] = ~(FROM(FETCH_LEADERLESS) | FROM(FETCH_IDLE)),
+        [FETCH_OUT_OF_RANGE] = FROM(FETCH_COMPARING) | FROM(FETCH_PROVEN),
+        [FETCH_COMPARING] = FROM(FETCH_IDLE),
+        [FETCH_PROVEN] = FROM(FETCH_COMPARING),
+    };
+    OX_ASSERT(allowed[state] & FROM(c->fetch.state));
+    c->fetch.state = state;
+    if (state >= FETCH_COMPARING || !c->fetch.fetcher)
+        return;
+    c->fetch.fetcher->changed = true;
+    ox_list_remove(&c->fetch.fetcher->copies, &c->fetch.in_fetcher);
+    c->fetch.fetcher = NULL;
+    mirrors_wake(c->worker->all);
+}
+
 void fetcher_join(struct copy *c)
 {
     unsigned lane = plan_forwards(c->planned) ? LANE_FETCH_FORWARDED : LANE_FETCH + c->hash % FETCH_LANES;
-    struct fetcher *f = c->fetcher = fetcher_get(c->worker, c->leader.node, lane);
-    c->asked = -1;
+    struct fetcher *f = c->fetch.fetcher = fetcher_get(c->worker, c->fetch.leader.node, lane);
+    fetch_set_state(c, FETCH_COMPARING);
+    c->fetch.asked = -1;
     f->changed = true;
-    ox_list_push_back(&f->copies, &c->in_fetcher);
+    ox_list_push_back(&f->copies, &c->fetch.in_fetcher);
     ox_timer_start(&f->timer, 0);
 }
 
 bool fetcher_is_wrong(const struct copy *c)
 {
-    return c->fetcher && c->fetcher->forwarded != plan_forwards(c->planned);
+    return c->fetch.fetcher && c->fetch.fetcher->forwarded != plan_forwards(c->planned);
 }
 
 void fetcher_leave(struct copy *c)
 {
-    if (!c->fetcher)
-        return;
-    c->fetcher->changed = true;
-    ox_list_remove(&c->fetcher->copies, &c->in_fetcher);
-    c->fetcher = NULL;
-    c->proven = false;
-    mirrors_wake(c->worker->all);
+    if (c->fetch.fetcher)
+        fetch_set_state(c, FETCH_IDLE);
 }
 
 int64_t fetcher_answered_ms(const struct fetcher *f)

@@ -16,6 +16,19 @@ static bool forward_is_transactional(const struct forward *f)
     return f->batch.attributes & OX_KBATCH_TRANSACTIONAL;
 }
 
+void forward_set_state(struct forward *f, enum forward_state state)
+{
+    static const unsigned allowed[] = {
+        [FORWARD_HELD] = FROM(FORWARD_HELD) | FROM(FORWARD_QUEUED),
+        [FORWARD_QUEUED] = FROM(FORWARD_HELD),
+        [FORWARD_SENT] = FROM(FORWARD_QUEUED),
+        [FORWARD_ANSWERED] = FROM(FORWARD_SENT),
+        [FORWARD_LOST] = FROM(FORWARD_SENT) | FROM(FORWARD_ANSWERED),
+    };
+    OX_ASSERT(allowed[state] & FROM(f->state));
+    f->state = state;
+}
+
 void forwards_wake(struct copy *c)
 {
     struct worker *w = c->worker;
@@ -39,6 +52,7 @@ void forward_free(struct forward *f)
 static void forward_reply(struct forward *f, const struct oxk_produce_response_partition *answer)
 {
     struct ox_kafka_forward *client = f->client;
+    OX_ASSERT(!answer || answer->error_code || f->copy->partition->end > answer->base_offset); // rule 8
     f->client = NULL;
     ox_partition_unwatch(client->partition, &f->watch);
     client->done(client, answer);
@@ -64,7 +78,7 @@ static void forward_drop(struct forward *f, int16_t code, const char *why)
 static void forward_lose(struct forward *f, int16_t code, const char *why)
 {
     forward_refuse(f, code, why);
-    f->state = FORWARD_LOST;
+    forward_set_state(f, FORWARD_LOST);
     ox_timer_start(&f->deadline, LOST_NS);
 }
 
@@ -80,7 +94,7 @@ static void forward_guard_order(const struct forward *failed)
             continue;
         if (later->state == FORWARD_QUEUED)
             sender_remove(later);
-        later->state = FORWARD_HELD;
+        forward_set_state(later, FORWARD_HELD);
         later->client->from_zero = true;
     }
 }
@@ -149,7 +163,7 @@ void forward_answered(struct forward *f, const struct oxk_produce_response_parti
     }
     forwards_wake(c);
     if (answer && !answer->error_code && answer->base_offset >= 0) {
-        f->state = FORWARD_ANSWERED;
+        forward_set_state(f, FORWARD_ANSWERED);
         f->batch.base_offset = answer->base_offset;
         f->append_time = answer->log_append_time_ms;
         if (!f->client)
@@ -230,7 +244,7 @@ static bool copy_may_forward(const struct copy *c)
 {
     bool frozen = c->planned->promoting ? c->worker->mirror->plan.homes.promotion.step >= PROMOTION_WRITES
                                         : plan_is_fenced(c->planned);
-    return plan_forwards(c->planned) && !frozen && c->proven && !c->row.promotion && c->worker->mirror->source;
+    return plan_forwards(c->planned) && !frozen && copy_is_proven(c) && !c->row.promotion && c->worker->mirror->source;
 }
 
 // Returns false if it stays held, and the later ones with it.
@@ -252,7 +266,7 @@ static bool forward_offer(struct forward *f)
     } else if (forward_would_overtake(f)) {
         forward_drop(f, OX_KAFKA_NOT_ENOUGH_REPLICAS, "the producer's first batch has to be sent again");
     } else {
-        f->arrivals = c->arrivals.total;
+        f->arrivals = c->forwarding.total;
         sender_add(f);
     }
     return true;
@@ -325,7 +339,7 @@ static void forwards_advance(struct copy *c)
             forward_confirm(f);
         else if (f->state == FORWARD_HELD)
             blocked |= !forward_advance_held(f, blocked);
-        else if (!follows && !c->appends)
+        else if (!follows && !c->fetch.appends)
             forward_abandon(f);
     }
     arrivals_judge(c);
@@ -347,7 +361,6 @@ void forwards_end(struct copy *c)
         forward_abandon(forward);
     if (ox_link_linked(&c->awake))
         ox_list_remove(&c->worker->awake, &c->awake);
-    ox_free(c->arrivals.items);
 }
 
 bool forwards_are_drained(struct copy *c)

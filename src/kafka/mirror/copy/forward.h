@@ -33,6 +33,8 @@ struct forward {
 };
 
 // forward.c
+// The setter of a forward's state. No transition leads from SENT back, so nothing is sent twice.
+void forward_set_state(struct forward *f, enum forward_state state);
 // Takes the source's answer to a SENT forward, or NULL and the reason that there is none.
 void forward_answered(struct forward *f, const struct oxk_produce_response_partition *answer, const char *why);
 // Frees a forward that has no client and is not with a sender.

@@ -47,6 +47,7 @@ static void append_done(struct ox_op *op)
     struct append *a = CONTAINER_OF(op, struct append, append.op);
     struct copy *c = a->copy;
     struct worker *w = c->worker;
+    OX_ASSERT(op->err || c->partition->end > a->append.follows); // rule 3
     if (!op->err)
         append_count(c, a->append.batch);
     else if (!c->retry_ns)
@@ -56,7 +57,7 @@ static void append_done(struct ox_op *op)
     ox_free(a);
     if (plan_forwards(c->planned))
         ox_op_finish_all(&w->all->progress_waiters, OX_OK);
-    if (--c->appends == 0)
+    if (--c->fetch.appends == 0)
         copy_advance(c);
     fetchers_wake(w);
     worker_release(w);
@@ -64,10 +65,11 @@ static void append_done(struct ox_op *op)
 
 void copy_append(struct copy *c, struct ox_buf give_batch, int64_t end)
 {
+    OX_ASSERT(c->row.claim && !c->row.promotion && c->row.stage < STAGE_SEALED && end > c->fetch.tail); // rules 1, 3 and 4
     struct append *a = ox_malloc_raw(sizeof *a);
-    *a = (struct append){{.origin = OX_FROM_MIRROR, .batch = give_batch, .follows = c->tail}, c};
-    c->tail = end;
-    c->appends++;
+    *a = (struct append){{.origin = OX_FROM_MIRROR, .batch = give_batch, .follows = c->fetch.tail}, c};
+    c->fetch.tail = end;
+    c->fetch.appends++;
     c->worker->buffered += give_batch.len + APPEND_OVERHEAD_BYTES;
     worker_hold(c->worker);
     ox_op_init(&a->append.op, c->worker->all->loop, append_done, "mirror.append");
@@ -79,7 +81,7 @@ void copy_append(struct copy *c, struct ox_buf give_batch, int64_t end)
 // Where the local batches of an epoch and of all earlier ones end.
 static int64_t copy_epoch_end(const struct copy *c, int32_t epoch)
 {
-    return epoch >= c->last_epoch ? c->tail : OX_MAX(ox_partition_epoch_end(c->partition, &epoch), 0);
+    return epoch >= c->fetch.last_epoch ? c->fetch.tail : OX_MAX(ox_partition_epoch_end(c->partition, &epoch), 0);
 }
 
 // What a fetch response is appended to. The source reads a response at one time, so that needs no check in itself.
@@ -92,43 +94,46 @@ struct arrival {
 // entry, for a message in an old format or for a gap.
 static void receive_repeated(struct copy *c, const struct ox_kbatch *b)
 {
-    if (b->base_offset < c->tail && b->leader_epoch >= 0 && c->last_epoch >= 0 && b->leader_epoch != c->last_epoch &&
-        c->last.count > 0)
-        copy_diverged(c, copy_epoch_end(c, OX_MIN(b->leader_epoch, c->last_epoch - 1)));
+    if (b->base_offset < c->fetch.tail && b->leader_epoch >= 0 && c->fetch.last_epoch >= 0 &&
+        b->leader_epoch != c->fetch.last_epoch && c->fetch.last.count > 0)
+        copy_diverged(c, copy_epoch_end(c, OX_MIN(b->leader_epoch, c->fetch.last_epoch - 1)));
     else if (check_last_batch(c, b))
-        c->next = c->tail;
+        c->fetch.next = c->fetch.tail;
 }
 
 static void receive_new(struct copy *c, const struct ox_kbatch *b, struct ox_buf bytes)
 {
-    c->next = ox_kbatch_end(b);
-    c->last_epoch = batch_hides_epochs(b) ? -1 : OX_MAX(c->last_epoch, b->leader_epoch);
-    c->last = *b;
-    c->last.records = (struct ox_span){0};
+    OX_ASSERT(b->leader_epoch < ox_partition_epoch(c->partition));                  // rule 2
+    OX_ASSERT(c->fetch.fetcher && c->fetch.next >= c->fetch.tail && !c->proof.due); // rule 6
+    c->fetch.next = ox_kbatch_end(b);
+    c->fetch.has_last = true;
+    c->fetch.last_epoch = batch_hides_epochs(b) ? -1 : OX_MAX(c->fetch.last_epoch, b->leader_epoch);
+    c->fetch.last = *b;
+    c->fetch.last.records = (struct ox_span){0};
     if ((b->attributes & (OX_KBATCH_TRANSACTIONAL | OX_KBATCH_CONTROL)) == OX_KBATCH_TRANSACTIONAL)
-        c->transaction_end = c->next;
+        c->proof.transaction_end = c->fetch.next;
     arrivals_note(c, b);
-    copy_append(c, ox_buf_ref(bytes), c->next);
+    copy_append(c, ox_buf_ref(bytes), c->fetch.next);
 }
 
 static void receive_batch(struct copy *c, const struct ox_kbatch *b, struct ox_buf bytes, struct arrival arrival)
 {
     if (b->base_offset < 0 || b->base_offset > c->row.source_end || b->last_offset_delta < 0 ||
-        b->leader_epoch > SURVEY_EPOCH_MAX || ox_kbatch_end(b) <= c->next) {
+        b->leader_epoch > SURVEY_EPOCH_MAX || ox_kbatch_end(b) <= c->fetch.next) {
         copy_trouble(c, "the source sent a batch with impossible offsets or an impossible epoch");
         return;
     }
-    if (c->next < c->tail)
+    if (c->fetch.next < c->fetch.tail)
         receive_repeated(c, b);
-    if (!c->fetcher || ox_kbatch_end(b) <= c->tail)
+    if (!c->fetch.fetcher || ox_kbatch_end(b) <= c->fetch.tail)
         return;
-    if (b->base_offset < c->tail) {
+    if (b->base_offset < c->fetch.tail) {
         if (b->count > 0)
             copy_diverged(c, b->base_offset);
     } else if (b->leader_epoch >= ox_partition_epoch(c->partition)) {
         fetcher_leave(c);
         c->row.source_epoch = b->leader_epoch;
-        c->row.state_epoch++;
+        copy_store_row(c);
     } else if (!arrival.continues || check_hole(c, b, arrival.in_transaction)) {
         receive_new(c, b, bytes);
     }
@@ -148,18 +153,18 @@ static void receive_unconverted(struct copy *c, struct ox_span message)
         copy_fail(c,
                   "the message at offset %lld, in a format from before Kafka 0.11, %s. To continue without it, "
                   "delete the records up to it at the source, and run `oxbowctl mirrors recover`",
-                  (long long)c->next, err == OX_E_TOO_BIG ? "decompresses to more than 32 MiB" : "is malformed");
+                  (long long)c->fetch.next, err == OX_E_TOO_BIG ? "decompresses to more than 32 MiB" : "is malformed");
 }
 
 // The last batch may be cut off by the size limit.
 static void receive_batches(struct copy *c, struct ox_buf rest)
 {
     const struct ox_partition *p = c->partition;
-    struct arrival arrival = {c->tail > OX_MAX(p->start, c->row.source_start),
-                              p->stable < p->end || c->transaction_end > p->end};
+    struct arrival arrival = {c->fetch.tail > OX_MAX(p->start, c->row.source_start),
+                              p->stable < p->end || c->proof.transaction_end > p->end};
     if (!arrival.in_transaction)
-        c->settled_ms = (int64_t)ox_wall_ms(c->op.loop);
-    while (c->fetcher && rest.len) {
+        c->proof.settled_ms = (int64_t)ox_wall_ms(c->op.loop);
+    while (c->fetch.fetcher && rest.len) {
         struct ox_kbatch b;
         enum ox_err err = ox_kbatch_parse(ox_span_of_buf(rest), &b);
         if (err == OX_E_UNSUPPORTED)
@@ -180,27 +185,23 @@ static void receive_records(struct copy *c, const struct oxk_fetch_response_part
 {
     c->row.source_end = in->high_watermark;
     receive_batches(c, records);
-    if (!c->fetcher || c->next < c->tail)
+    if (!c->fetch.fetcher || c->fetch.next < c->fetch.tail)
         return;
-    if (!c->proven)
-        c->check_from = in->high_watermark;
-    c->proven = true;
-    if (c->watched_from < 0) {
-        c->watched_from = in->high_watermark;
-        c->direct_transaction = in->high_watermark - 1;
+    if (!copy_is_proven(c)) {
+        fetch_set_state(c, FETCH_PROVEN);
+        c->proof.check_from = in->high_watermark;
+        arrivals_watch(c, in->high_watermark);
     }
-    c->row.source_start = OX_MAX(c->row.source_start, OX_MIN(in->log_start_offset, c->asked));
-    if (c->next > c->tail && c->next == in->high_watermark) { // the source is empty: an empty batch moves the end there
-        struct ox_kbatch filler = ox_kbatch_blank(c->next - 1);
+    c->row.source_start = OX_MAX(c->row.source_start, OX_MIN(in->log_start_offset, c->fetch.asked));
+    if (c->fetch.next > c->fetch.tail && c->fetch.next == in->high_watermark) { // the source is empty: an empty batch moves the end there
+        struct ox_kbatch filler = ox_kbatch_blank(c->fetch.next - 1);
         filler.last_offset_delta = 0;
-        copy_append(c, ox_kbatch_seal(&filler), c->next);
+        copy_append(c, ox_kbatch_seal(&filler), c->fetch.next);
     }
-    if (!c->appends)
+    if (!c->fetch.appends)
         copy_recovered(c);
-    if (c->row.stage == STAGE_ALIGNED) {
-        c->row.stage = STAGE_COPYING;
-        c->row.state_epoch++;
-    }
+    if (c->row.stage == STAGE_ALIGNED)
+        copy_set_stage(c, STAGE_COPYING);
 }
 
 // A new leader's high watermark may be behind for a moment, so a shorter log is no failure yet.
@@ -216,13 +217,13 @@ static void receive_shorter(struct copy *c, int64_t source_end)
 // A copy without records has no batch to compare, and loses nothing by starting again at the source's log start.
 static bool copy_is_empty_beyond(const struct copy *c, int64_t source_start)
 {
-    return !c->proven && c->tail == c->partition->start && source_start >= 0 && source_start < c->tail;
+    return !copy_is_proven(c) && c->fetch.tail == c->partition->start && source_start >= 0 && source_start < c->fetch.tail;
 }
 
 // An archive has not asked for its last batch if the source had deleted it. A source that has it again may be restored.
 static bool copy_has_skipped_comparing(const struct copy *c, int64_t source_start)
 {
-    return !c->proven && c->tail <= c->row.source_start && source_start >= 0 && source_start < c->tail;
+    return !copy_is_proven(c) && c->fetch.tail <= c->row.source_start && source_start >= 0 && source_start < c->fetch.tail;
 }
 
 static void receive_earlier_start(struct copy *c, int64_t source_start)
@@ -230,24 +231,23 @@ static void receive_earlier_start(struct copy *c, int64_t source_start)
     fetcher_leave(c);
     c->row.source_start = source_start;
     c->row.skipped_to = OX_MIN(c->row.skipped_to, source_start);
-    c->row.state_epoch++;
+    copy_store_row(c);
 }
 
 size_t copy_receive(struct copy *c, const struct oxk_fetch_response_partition *in)
 {
     struct ox_buf records = in->records.n_parts ? in->records.parts[0] : ox_buf_empty();
     if (!in->error_code && in->log_start_offset >= 0)
-        c->seen_start = in->log_start_offset;
+        c->fetch.seen_start = in->log_start_offset;
     if (in->error_code == OX_KAFKA_OFFSET_OUT_OF_RANGE) {
-        fetcher_leave(c);
-        c->out_of_range = true;
+        fetch_set_state(c, FETCH_OUT_OF_RANGE);
     } else if (in->error_code) {
         copy_trouble(c, survey_error_text(in->error_code));
     } else if (in->diverging_epoch.end_offset >= 0) {
         copy_diverged(c, OX_MIN(in->diverging_epoch.end_offset, copy_epoch_end(c, in->diverging_epoch.epoch)));
     } else if (in->high_watermark < 0 || in->high_watermark > OFFSET_MAX) {
         copy_trouble(c, "the source sent an impossible high watermark");
-    } else if (c->next < c->tail && in->high_watermark < c->tail) {
+    } else if (c->fetch.next < c->fetch.tail && in->high_watermark < c->fetch.tail) {
         receive_shorter(c, in->high_watermark);
     } else if (copy_is_empty_beyond(c, in->log_start_offset)) {
         copy_start_over(c);
@@ -281,17 +281,18 @@ static void listing_take(struct copy *c, const struct listing *l)
         copy_trouble(c, in && in->error_code ? survey_error_text(in->error_code) : "the source sent no offset");
     } else if (l->partition.timestamp == LATEST) {
         c->row.source_end = in->offset;
-        c->confirmed_ms = in->offset >= c->partition->end ? (int64_t)ox_wall_ms(c->op.loop) : 0;
+        c->fetch.confirmed_ms = in->offset >= c->partition->end ? (int64_t)ox_wall_ms(c->op.loop) : 0;
         if (in->offset == c->partition->end)
-            c->row.current_ms = c->confirmed_ms;
+            c->row.current_ms = c->fetch.confirmed_ms;
         copy_recovered(c);
-    } else if (c->out_of_range && in->offset >= OX_MAX(c->next, c->tail) && in->offset > c->row.source_start) {
+    } else if (c->fetch.state == FETCH_OUT_OF_RANGE && in->offset >= OX_MAX(c->fetch.next, c->fetch.tail) &&
+               in->offset > c->row.source_start) {
         c->row.source_start = in->offset;
-    } else if (c->out_of_range && c->tail == 0) {
+    } else if (c->fetch.state == FETCH_OUT_OF_RANGE && c->fetch.tail == 0) {
         c->row.source_start = c->row.skipped_to = in->offset;
         copy_trouble(c, survey_error_text(OX_KAFKA_OFFSET_OUT_OF_RANGE));
-    } else if (c->out_of_range) {
-        c->seen_start = in->offset;
+    } else if (c->fetch.state == FETCH_OUT_OF_RANGE) {
+        c->fetch.seen_start = in->offset;
         copy_diverged(c, 0);
     }
 }
@@ -300,14 +301,16 @@ static void listing_done(struct ox_op *op)
 {
     struct listing *l = CONTAINER_OF(op, struct listing, call.op);
     struct copy *c = worker_find(l->worker, l->key.id, l->key.partition);
-    if (c && c->listing) {
+    if (c && c->fetch.listing == l) {
         bool wanted = c->planned && c->planned->phase == PHASE_COPYING && c->row.claim &&
-                      (!c->fetcher || (l->partition.timestamp == LATEST && fetcher_is_held(c->fetcher)));
+                      (!c->fetch.fetcher || (l->partition.timestamp == LATEST && fetcher_is_held(c->fetch.fetcher)));
         if (wanted && op->err)
             copy_trouble(c, l->call.why);
         else if (wanted)
             listing_take(c, l);
-        c->listing = c->out_of_range = false;
+        c->fetch.listing = NULL;
+        if (c->fetch.state == FETCH_OUT_OF_RANGE)
+            fetch_set_state(c, FETCH_IDLE);
         copy_advance(c);
     }
     worker_release(l->worker);
@@ -320,16 +323,16 @@ void copy_list_offset(struct copy *c)
 {
     struct listing *l = ox_malloc_raw(sizeof *l);
     *l = (struct listing){
-        .call = {.key = OX_KAFKA_API_LIST_OFFSETS, .version_min = 4, .version_max = 7, .node = c->leader.node},
+        .call = {.key = OX_KAFKA_API_LIST_OFFSETS, .version_min = 4, .version_max = 7, .node = c->fetch.leader.node},
         .worker = c->worker,
         .key = c->key,
         .request = {.replica_id = -1, .topics = &l->topic, .n_topics = 1},
         .topic = {ox_strdup(c->row.topic), &l->partition, 1},
-        .partition = {c->row.partition, c->leader.epoch, c->out_of_range ? EARLIEST : LATEST},
+        .partition = {c->row.partition, c->fetch.leader.epoch, c->fetch.state == FETCH_OUT_OF_RANGE ? EARLIEST : LATEST},
     };
     l->call.lane = LANE_LIST;
-    c->listing = true;
-    c->listed_ns = ox_now_ns(c->op.loop);
+    c->fetch.listing = l;
+    c->fetch.listed_ns = ox_now_ns(c->op.loop);
     worker_hold(c->worker);
     ox_op_init(&l->call.op, c->op.loop, listing_done, "mirror.list_offsets");
     ox_source_call(c->worker->mirror->source, &l->call, &l->request);

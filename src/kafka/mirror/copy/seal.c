@@ -9,7 +9,7 @@
 static struct copy *copy_led(const struct mirror *mirror, const struct planned_topic *t, int32_t partition)
 {
     struct copy *c = mirror->worker ? worker_find(mirror->worker, t->id, partition) : NULL;
-    bool led = c && c->planned == t && c->partition && c->row.claim && !c->fenced;
+    bool led = c && c->planned == t && c->partition && c->row.claim && !c->claim.fenced;
     return led && c->partition->topic->state == OX_TOPIC_OPEN ? c : NULL;
 }
 
@@ -18,19 +18,27 @@ static bool promotion_is_running(const struct copy *c, int64_t id)
     return c->planned->promoting && c->worker->mirror->plan.homes.promotion.id == id;
 }
 
+static void seal_set_state(struct copy *c, enum seal_state state)
+{
+    OX_ASSERT(state != SEAL_STOPPED || (c->seal.state == SEAL_ASKED && copy_is_proven(c)));
+    if (state == SEAL_NONE)
+        c->seal = (struct copy_seal){0};
+    c->seal.state = state;
+}
+
 // ---- the copy's steps
 
 static void seal_store(struct copy *c)
 {
-    if (!c->planned || !c->seal.stopped || !promotion_is_running(c, c->seal.promotion))
+    if (!c->planned || c->seal.state != SEAL_STOPPED || !promotion_is_running(c, c->seal.promotion))
         return;
     copy_measure(c);
     c->row.promotion = c->seal.promotion;
-    bool direct = c->partition->stable < c->partition->end && c->partition->stable <= c->direct_transaction;
+    bool direct = c->partition->stable < c->partition->end && c->partition->stable <= arrivals_direct_transaction(c);
     c->row.markers = direct ? 0 : c->seal.markers; // the marker of a direct producer may be a commit that is left behind
     c->row.last_mirrored_offset = c->row.end;
     c->row.last_mirrored_epoch = ox_partition_epoch_at(c->partition, c->row.end - 1);
-    c->row.state_epoch++;
+    copy_store_row(c);
 }
 
 // The view of the plan is current now.
@@ -40,7 +48,7 @@ static void seal_undo(struct copy *c)
         return;
     c->row.promotion = c->row.markers = 0;
     c->row.last_mirrored_offset = c->row.last_mirrored_epoch = -1;
-    c->row.state_epoch++;
+    copy_store_row(c);
 }
 
 // The log may have local records already.
@@ -77,17 +85,19 @@ bool seal_advance(struct copy *c)
         return true;
     }
     if (!promotion_is_running(c, c->seal.promotion))
-        c->seal = (struct copy_seal){0};
-    if (c->seal.promotion && c->proven && c->tail >= c->seal.end) {
-        c->seal.stopped = true;
+        seal_set_state(c, SEAL_NONE);
+    if (c->seal.state == SEAL_ASKED && copy_is_proven(c) && c->fetch.tail >= c->seal.end) {
+        seal_set_state(c, SEAL_STOPPED);
         fetcher_leave(c);
         check_abandon(c);
     }
-    if (!c->appends && c->partition->end < c->seal.end) // an append has been refused
-        c->seal.stopped = false;
-    if (c->seal.stopped && !c->appends)
+    if (c->seal.state != SEAL_STOPPED || c->fetch.appends)
+        return c->seal.state == SEAL_STOPPED;
+    if (c->partition->end < c->seal.end) // an append has been refused
+        seal_set_state(c, SEAL_ASKED);
+    else
         ox_partition_adopt_producers(c->partition, copy_wait(c, "store the producers", seal_store));
-    return c->seal.stopped;
+    return c->seal.state == SEAL_STOPPED;
 }
 
 // ---- questions
@@ -106,13 +116,14 @@ bool seal_partition(const struct mirror *mirror, const struct planned_topic *t, 
 {
     struct copy *c = copy_led(mirror, t, partition);
     int64_t id = mirror->plan.homes.promotion.id;
-    *ret = (struct sealed){c ? &c->row : NULL, NULL, c ? c->direct_transaction : -1};
+    *ret = (struct sealed){c ? &c->row : NULL, NULL, c ? arrivals_direct_transaction(c) : -1};
     if (!c || c->row.failed)
         return true;
     if (c->row.promotion == id) {
-        ret->partition = c->stored_epoch == c->row.state_epoch ? c->partition : NULL;
+        ret->partition = copy_is_stored(c) ? c->partition : NULL;
     } else if (c->seal.promotion != id) {
-        c->seal = (struct copy_seal){id, end, markers, false};
+        c->seal = (struct copy_seal){c->seal.state, id, end, markers};
+        seal_set_state(c, SEAL_ASKED);
         copy_advance(c);
     }
     return ret->partition != NULL;

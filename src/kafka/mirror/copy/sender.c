@@ -100,7 +100,7 @@ static void sending_add(struct sending *s, struct forward *f)
     *OX_APPEND(s->items, s->count, s->cap) = (struct sent){f, ox_buf_ref(f->client->batch), topic, f->copy->key.partition};
     s->bytes += f->client->batch.len;
     sender_remove(f);
-    f->state = FORWARD_SENT;
+    forward_set_state(f, FORWARD_SENT);
 }
 
 // A request has at most one batch of a partition, which must be its oldest.
@@ -112,8 +112,8 @@ static void sending_fill(struct sending *s)
     size_t scanned = 0;
     OX_LIST_EACH_OF(&sender->queue, struct forward, in_sender, f) {
         const char *its = forward_transaction(f);
-        bool oldest = f->copy->sending != number, same_id = id && its ? strcmp(id, its) == 0 : id == its;
-        f->copy->sending = number;
+        bool oldest = f->copy->forwarding.sending != number, same_id = id && its ? strcmp(id, its) == 0 : id == its;
+        f->copy->forwarding.sending = number;
         if (oldest && same_id && forward_version(f) == s->call.version_max)
             sending_add(s, f);
         if (s->bytes >= REQUEST_BYTES_MAX || ++scanned == SCAN_MAX)
@@ -169,7 +169,7 @@ void sender_add(struct forward *f)
 {
     struct worker *w = f->copy->worker;
     const char *peer = f->client->r->peer;
-    int32_t broker = f->copy->leader.node;
+    int32_t broker = f->copy->fetch.leader.node;
     unsigned lane = ox_crc32c(0, peer, strlen(peer)) % PRODUCE_LANES;
     uint64_t key = (uint64_t)broker * PRODUCE_LANES + lane;
     f->sender = CONTAINER_OR_NULL(ox_map_find_u64(&w->senders, key), struct sender, node);
@@ -179,7 +179,7 @@ void sender_add(struct forward *f)
         ox_list_init(&f->sender->queue);
         ox_map_put_u64(&w->senders, &f->sender->node, key);
     }
-    f->state = FORWARD_QUEUED;
+    forward_set_state(f, FORWARD_QUEUED);
     ox_list_push_back(&f->sender->queue, &f->in_sender);
 }
 

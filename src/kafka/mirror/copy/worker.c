@@ -105,6 +105,19 @@ void worker_flush(struct worker *w)
 
 // ---- reports
 
+static void report_set_state(struct copy *c, enum report_state state)
+{
+    OX_ASSERT(c->partition && state == (c->claim.state + 1) % (REPORT_SENT + 1));
+    c->claim.state = state;
+}
+
+void worker_report(struct copy *c)
+{
+    if (c->claim.state == REPORT_IDLE)
+        report_set_state(c, REPORT_DUE);
+    worker_flush(c->worker);
+}
+
 // Changes when the partition makes progress, falls behind or fails.
 static uint64_t row_digest(const struct oxk_mirror_record_row *row)
 {
@@ -116,11 +129,11 @@ static void report_take(struct worker *w, const struct oxk_mirror_record_row *ro
 {
     const struct planned_topic *t = plan_find(&w->mirror->plan, row->topic);
     struct copy *c = t ? worker_find(w, t->id, row->partition) : NULL;
-    if (!c || !c->in_report)
+    if (!c || c->claim.state != REPORT_SENT)
         return;
-    c->stored_epoch = row->state_epoch;
-    c->fenced = row->fenced;
-    c->reported = row_digest(row);
+    c->claim.stored_epoch = row->state_epoch;
+    c->claim.fenced = row->fenced;
+    c->claim.reported = row_digest(row);
     if (row->fenced)
         copy_trouble(c, "another broker has claimed the partition");
     else if (!c->row.claim)
@@ -137,8 +150,8 @@ static void report_answered(struct ox_op *op)
         report_take(w, &w->report.reply->rows[i]);
     mirror_request_fini(&w->report);
     OX_MAP_EACH_OF(&w->copies, struct copy, node, copy)
-        if (copy->in_report) {
-            copy->in_report = false;
+        if (copy->claim.state == REPORT_SENT) {
+            report_set_state(copy, REPORT_IDLE);
             copy_advance(copy);
         }
     ox_op_finish_all(&w->all->progress_waiters, OX_OK);
@@ -150,10 +163,9 @@ static void report_send(struct worker *w)
 {
     struct oxk_mirror_record record = {w->mirror->name, ox_malloc_raw(REQUEST_ROWS_MAX * sizeof *record.rows), 0};
     OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
-        if (!c->report_due || record.n_rows == REQUEST_ROWS_MAX)
+        if (c->claim.state != REPORT_DUE || record.n_rows == REQUEST_ROWS_MAX)
             continue;
-        c->report_due = false;
-        c->in_report = true;
+        report_set_state(c, REPORT_SENT);
         c->row.leader_epoch = ox_partition_epoch(c->partition);
         copy_measure(c);
         record.rows[record.n_rows++] = c->row;
@@ -180,9 +192,11 @@ static void leader_take(struct copy *c, const struct surveyed_topic *t)
     } else if (c->key.partition >= t->n_partitions || t->leaders[c->key.partition].node < 0) {
         copy_trouble(c, "the partition has no leader at the source");
     } else {
-        c->leader = t->leaders[c->key.partition];
-        c->row.source_epoch = OX_MAX(c->row.source_epoch, c->leader.epoch);
-        c->row.state_epoch += c->row.source_epoch >= ox_partition_epoch(c->partition);
+        fetch_set_state(c, FETCH_IDLE);
+        c->fetch.leader = t->leaders[c->key.partition];
+        c->row.source_epoch = OX_MAX(c->row.source_epoch, c->fetch.leader.epoch);
+        if (c->row.source_epoch >= ox_partition_epoch(c->partition))
+            copy_store_row(c);
     }
 }
 
@@ -190,11 +204,12 @@ static void leaders_answered(struct ox_op *op)
 {
     struct worker *w = CONTAINER_OF(op, struct worker, survey.op);
     OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
-        const struct surveyed_topic *t = c->wants_leader ? survey_find(&w->survey, c->row.topic) : NULL;
-        c->wants_leader &= !t;
-        if (!t || !c->planned || c->planned->phase != PHASE_COPYING)
+        const struct surveyed_topic *t = c->fetch.state == FETCH_ASKING ? survey_find(&w->survey, c->row.topic) : NULL;
+        if (!t)
             continue;
-        if (op->err == OX_E_IDENTITY_MISMATCH)
+        if (!c->planned || c->planned->phase != PHASE_COPYING)
+            fetch_set_state(c, FETCH_LEADERLESS);
+        else if (op->err == OX_E_IDENTITY_MISMATCH)
             copy_fail(c, "%s", w->survey.why);
         else if (op->err)
             copy_trouble(c, w->survey.why);
@@ -210,7 +225,7 @@ static void leaders_answered(struct ox_op *op)
 static void leaders_ask(struct worker *w)
 {
     OX_MAP_EACH_OF(&w->copies, struct copy, node, copy)
-        if (copy->wants_leader)
+        if (copy->fetch.state == FETCH_ASKING)
             survey_want(&w->survey, copy->row.topic);
     if (ox_map_count(&w->survey.topics) == 0)
         return;
@@ -249,13 +264,14 @@ static void worker_take_stock(struct ox_timer *timer)
     OX_MAP_EACH_OF(&w->copies, struct copy, node, c) {
         if (!c->planned || !worker_row(w->mirror, c->planned, c->key.partition))
             continue;
-        c->report_due |= c->row.claim && (idle_too || c->reported != row_digest(&c->row));
+        if (c->row.claim && (idle_too || c->claim.reported != row_digest(&c->row)))
+            worker_report(c);
         all[METRIC_PARTITIONS].value++;
         all[METRIC_FORWARDED_PARTITIONS].value += plan_forwards(c->planned);
         all[METRIC_FAILED].value += row_state(&c->row, c->planned) == OX_MIRROR_FAILED;
         all[METRIC_LAG].value += OX_MIN(OX_MAX(row_lag(&c->row), 0), INT64_MAX - all[METRIC_LAG].value);
         all[METRIC_LAG_SECONDS].value = OX_MAX(all[METRIC_LAG_SECONDS].value, row_lag_ms(&c->row, now_ms) / 1000);
-        if (c->fetcher && fetcher_is_held(c->fetcher)) // no fetch shows the source's end, so the copy asks for it
+        if (c->fetch.fetcher && fetcher_is_held(c->fetch.fetcher)) // no fetch shows the source's end, so the copy asks for it
             copy_advance(c);
     }
     worker_flush(w);
