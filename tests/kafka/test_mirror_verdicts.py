@@ -187,6 +187,7 @@ def test_ready_does_not_vouch_for_a_topic_that_is_added_again_during_the_check(b
         with link.hold_ready(mirror) as answer:
             mirror.ctl("add", "--topics", late.name, "--truncate")
             mirror.wait(late, state="MIRRORING", lag=0)
-        found = [problem["message"] for problem in answer.result().json()["problems"]]
-        assert found == ["the mirror's topics have changed during the check: run it again"]
+        found = answer.result().json()["problems"]
+        assert {problem["topic"] for problem in found} == {late.name}
+        assert any("during the check: run it again" in problem["message"] for problem in found)
         mirror.ctl("ready", "--watch", 0)

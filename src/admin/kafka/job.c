@@ -44,14 +44,16 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     ox_mirror_promote_fini(&job->promote);
     ox_mirror_clients_fini(&job->clients);
     ox_mirror_describe_fini(&job->describe);
-    ox_mirror_describe_fini(&job->whole);
     survey_fini(&job->source.survey);
     survey_fini(&job->watched.survey);
     for (size_t i = 0; i < job->n_verifications; i++)
         ox_mirror_verification_fini(&job->verifications[i]);
     ox_free(job->verifications);
-    admin_bounds_fini(&job->bounds);
-    admin_bounds_fini(&job->final_bounds);
+    reports_fini(&job->before);
+    reports_fini(&job->after);
+    notes_fini(&job->named);
+    notes_fini(&job->left_behind);
+    notes_fini(&job->unsearched);
     ox_kafka_release(job->server);
     ox_free(job);
 }
@@ -84,8 +86,6 @@ void mirror_job_start(struct admin_request *r, ox_step_fn first)
     } else if ((!name || admin_name_is_text(r, name)) && admin_body(r, &body)) {
         struct mirror_job *job = ox_malloc_raw(sizeof *job);
         *job = (struct mirror_job){.r = r, .server = k, .name = name, .body = body, .next = first};
-        admin_bounds_init(&job->bounds);
-        admin_bounds_init(&job->final_bounds);
         ox_kafka_hold(k);
         ox_seq_start(&job->seq, k->shard->loop, "admin.mirror", job_await_server, job_done);
     }
@@ -106,19 +106,13 @@ ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets
 {
     const struct ox_mirror_view *mirror = job->describe.mirrors;
     survey_fini(&offsets->survey);
-    *offsets = (struct source_offsets){.starts = starts};
+    *offsets =
+        (struct source_offsets){.starts = starts, .survey.all = ox_kv_find(&mirror->config, OX_MIRROR_TOPICS_INCLUDE)};
     for (size_t i = 0; i < mirror->n_topics; i++)
         survey_want(&offsets->survey, mirror->topics[i].name);
     ox_seq_bind(&job->seq, &offsets->op, "admin.mirror.survey");
     source_offsets_start(offsets, ox_mirror_source(job->server->mirrors, job->name));
     return OX_WAIT(&job->seq, next);
-}
-
-struct ox_mirror_verification *mirror_job_add_verification(struct mirror_job *job, const char *topic, int32_t partition)
-{
-    struct ox_mirror_verification *v = OX_APPEND(job->verifications, job->n_verifications, job->verifications_cap);
-    *v = (struct ox_mirror_verification){.mirror = job->name, .topic = ox_strdup(topic), .partition = partition};
-    return v;
 }
 
 const char *mirror_job_read_topics(struct mirror_job *job, const json_t *topics, bool all)

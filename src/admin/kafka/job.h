@@ -2,13 +2,11 @@
 #ifndef ADMIN_KAFKA_JOB_H
 #define ADMIN_KAFKA_JOB_H
 
-#include "admin/kafka/bounds.h"
 #include "admin/rest/request.h"
-#include "kafka/mirror/api/verify.h"
 #include "kafka/mirror/control/describe.h"
 #include "kafka/mirror/promote/clients.h"
 #include "kafka/mirror/promote/promotion.h"
-#include "kafka/mirror/source/offsets.h"
+#include "kafka/mirror/verdict/verdict.h"
 
 // A step that finishes without an error has answered the request. The job frees all of its members.
 struct mirror_job {
@@ -22,27 +20,18 @@ struct mirror_job {
     struct ox_mirror_promote promote;
     struct ox_mirror_clients clients;
     struct ox_mirror_describe describe; // of one mirror if the job has a name
-    struct ox_mirror_describe whole;    // of all its topics, whichever the query names
     struct source_offsets source;
-    struct admin_bounds bounds;
-    struct admin_bounds final_bounds; // read after the comparison, of the topics that lacked nothing before it
     struct ox_peer_request served;
-    struct ox_mirror_verification *verifications; // of whole partitions, or of their last batches
+    struct ox_mirror_verification *verifications;
     size_t n_verifications, verifications_cap, at;
     struct ox_mirror_verify verify;
     struct ox_op leftovers;
-    // A few last batches are compared at a time, so that a distant source does not cost a round trip for each.
-    struct mirror_lane {
-        struct ox_op op; // finishes when no verification is left
-        struct ox_mirror_verify verify;
-        struct mirror_job *job;
-    } lanes[16];
-    bool lane_failed;      // the other last batches are passed over, because each could wait for the same timeout
-    bool catching_up;      // only the records count, and those on their way get a moment to arrive
+    struct evidence evidence; // it refers to the next members
+    struct reports before, after;
+    struct ox_map named, left_behind, unsearched;
     int64_t watch_seconds; // how long the source's ends must stay as they are, or how far back direct writes count
     uint64_t watch_end_ns;
     struct source_offsets watched; // the ends as last seen meanwhile
-    bool quiet;                    // they were asked for after that time
 
     ox_step_fn next; // private
 };
@@ -51,10 +40,9 @@ struct mirror_job {
 void mirror_job_start(struct admin_request *r, ox_step_fn first);
 // Describes the mirror, or all, and keeps the topics that the query's `topics` names. `next` runs only on success.
 ox_step mirror_job_describe(struct mirror_job *job, ox_step_fn next);
-// Asks the source for the offsets of the described topics. `offsets` is a member of the job.
+// Asks the source for the offsets of the described topics, and for all its topics if the mirror has patterns.
+// `offsets` is a member of the job.
 ox_step mirror_job_survey(struct mirror_job *job, struct source_offsets *offsets, bool starts, ox_step_fn next);
-// Adds a verification of a partition of the mirror. Earlier ones may move.
-struct ox_mirror_verification *mirror_job_add_verification(struct mirror_job *job, const char *topic, int32_t partition);
 // Fills in the topics of `change` from a body's "topics", which may be NULL, and "allTopics". Returns what is wrong, or NULL.
 const char *mirror_job_read_topics(struct mirror_job *job, const json_t *topics, bool all);
 // Answers with the status of an error and a sentence, and finishes.
@@ -72,7 +60,6 @@ static inline struct mirror_job *mirror_job_of(struct ox_seq *s)
 void admin_mirror_promote(struct admin_request *r);
 void admin_mirror_clients(struct admin_request *r);
 void admin_mirror_ready(struct admin_request *r);
-void admin_mirror_caught_up(struct admin_request *r);
 void admin_mirror_verify(struct admin_request *r);
 
 #endif

@@ -8,6 +8,7 @@
 
 #define PROPERTIES_MAX 1000u
 #define PATTERNS_MAX 100u
+#define QUESTION(name) (&(const enum verdict_question){ASK_##name})
 #define VERB(name) (&(const enum ox_mirror_verb){OX_MIRROR_##name}) // a route's argument
 
 // ---- describing

@@ -108,7 +108,8 @@ static void verify_plan_topic(struct mirror_job *job, const struct ox_mirror_top
 {
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         const struct ox_mirror_partition_view *p = &topic->partitions[i];
-        struct ox_mirror_verification *v = mirror_job_add_verification(job, topic->name, i);
+        struct ox_mirror_verification *v = OX_APPEND(job->verifications, job->n_verifications, job->verifications_cap);
+        *v = (struct ox_mirror_verification){.mirror = job->name, .topic = ox_strdup(topic->name), .partition = i};
         v->next = source_offsets_find(&job->source, topic->name, i);
         v->to = p->state == OX_MIRROR_STOPPED ? p->row.last_mirrored_offset : -1;
     }

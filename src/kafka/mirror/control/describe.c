@@ -30,25 +30,6 @@ static void lag_add(struct ox_mirror_lag *total, struct ox_mirror_lag part)
     total->ms = total->ms < 0 || part.ms < 0 ? -1 : OX_MAX(total->ms, part.ms);
 }
 
-static int row_compare(const void *left, const void *right)
-{
-    const struct oxk_mirror_record_row *a = left, *b = right;
-    return a->partition != b->partition ? (a->partition < b->partition ? -1 : 1) : strcmp(a->topic, b->topic);
-}
-
-// A partition that this broker leads is shown as it is now, and any other as it was last reported.
-static struct oxk_mirror_record_row row_of(const struct mirror *mirror, const struct oxk_mirror_record *sorted,
-                                           const struct planned_topic *t, int32_t partition)
-{
-    struct oxk_mirror_record_row blank = OX_KAFKA_DEFAULTS(oxk_mirror_record_row);
-    blank.topic = t->name;
-    blank.partition = partition;
-    const struct oxk_mirror_record_row *row = worker_row(mirror, t, partition);
-    if (!row)
-        row = bsearch(&blank, sorted->rows, sorted->n_rows, sizeof blank, row_compare);
-    return row && row->run == t->run ? *row : blank;
-}
-
 static struct ox_mirror_partition_view partition_view(const struct describing *d, const struct planned_topic *t,
                                                       struct oxk_mirror_record_row row)
 {
@@ -63,12 +44,15 @@ static struct ox_mirror_partition_view partition_view(const struct describing *d
     return (struct ox_mirror_partition_view){state, row.error, row.error && !row.failed, lag, row};
 }
 
+// A partition that this broker leads is shown as it is now, and any other as it was last reported.
 static void topic_add_partitions(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
                                  struct ox_mirror_topic_view *view)
 {
     view->partitions = ox_arena_calloc(&d->describe->arena, (size_t)t->partitions, sizeof *view->partitions);
     for (int32_t i = 0; i < t->partitions; i++) {
-        struct oxk_mirror_record_row row = row_of(mirror, d->rows.reply, t, i);
+        const struct oxk_mirror_record_row *own = worker_row(mirror, t, i);
+        struct oxk_mirror_record_row row = own ? *own : *mirror_request_get(&d->rows, t, i);
+        row.partition = i;
         struct ox_mirror_partition_view *p = &view->partitions[i];
         if (view->error && t->phase == PHASE_ADDING)
             row.error = view->error;
@@ -90,6 +74,10 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         [PHASE_STOPPED] = OX_MIRROR_STOPPED,
     };
     struct ox_arena *arena = &d->describe->arena;
+    const char *other = notes_last(&whole->status.topic_warnings, t->name),
+               *loss = notes_last(&whole->status.topic_losses, t->name);
+    OX_CLEANUP(ox_free_ptr)
+    char *warning = ox_asprintf("%s%s%s", other ? other : "", other && loss ? "; " : "", loss ? loss : "");
     struct ox_mirror_topic_view *view = &whole->topics[whole->n_topics++];
     *view = (struct ox_mirror_topic_view){
         .name = text_keep(arena, t->name),
@@ -102,7 +90,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
         .fenced = plan_is_fenced(t),
         .groups_synced = status_is_synced(&whole->status, t->name, t->run),
         .error = text_keep(arena, notes_last(&whole->status.topic_errors, t->name)),
-        .warning = text_keep(arena, notes_last(&whole->status.topic_warnings, t->name)),
+        .warning = text_keep(arena, warning),
         .failed_over_ms = t->failed_over_ms ? t->failed_over_ms : -1,
         .n_partitions = t->partitions,
     };
@@ -200,24 +188,8 @@ static ox_step describe_show(struct ox_seq *s)
     const struct mirror *mirror = registry_find(d->all, d->names.pairs[d->at++].key);
     if (s->err)
         return OX_FINISH(s, s->err);
-    if (d->rows.reply)
-        qsort(d->rows.reply->rows, d->rows.reply->n_rows, sizeof *d->rows.reply->rows, row_compare);
     enum ox_err err = mirror ? describe_mirror(d, mirror) : OX_OK;
     return err ? OX_FINISH(s, err) : OX_GOTO(s, describe_next);
-}
-
-static ox_step describe_ask(struct describing *d, enum request_verb verb, ox_step_fn next)
-{
-    ox_seq_bind(&d->seq, &d->rows.op, "mirror.describe.rows");
-    mirror_request(d->all, &d->rows, verb, &(struct oxk_mirror_record){.mirror_name = d->names.pairs[d->at].key});
-    return OX_WAIT(&d->seq, next);
-}
-
-// A coordinator of release 0.1.0 does not know the request.
-static ox_step describe_synced(struct ox_seq *s)
-{
-    struct describing *d = CONTAINER_OF(s, struct describing, seq);
-    return s->err == OX_E_INVALID ? describe_ask(d, REQUEST_LIST, describe_show) : OX_GOTO(s, describe_show);
 }
 
 static ox_step describe_next(struct ox_seq *s)
@@ -227,8 +199,9 @@ static ox_step describe_next(struct ox_seq *s)
         return OX_FINISH(s, d->describe->mirror && !d->describe->n_mirrors ? OX_E_NOT_FOUND : OX_OK);
     if (d->describe->brief)
         return OX_GOTO(s, describe_show);
-    return d->describe->synced ? describe_ask(d, REQUEST_SYNC, describe_synced)
-                               : describe_ask(d, REQUEST_LIST, describe_show);
+    ox_seq_bind(s, &d->rows.op, "mirror.describe.rows");
+    mirror_request(d->all, &d->rows, REQUEST_LIST, &(struct oxk_mirror_record){.mirror_name = d->names.pairs[d->at].key});
+    return OX_WAIT(s, describe_show);
 }
 
 static ox_step describe_list(struct ox_seq *s)

@@ -58,7 +58,6 @@ struct ox_mirror_describe {
     const char *mirror;             // in: NULL for all
     const char *topics;             // in: the names of the topics to describe, separated by commas; NULL for all
     bool brief;                     // in: do not ask the coordinators
-    bool synced;                    // in: let them sync the groups first, if they can
     struct ox_mirror_view *mirrors; // result: lives until the next start or ox_mirror_describe_fini
     size_t n_mirrors;               // result: 0 after an error
     const char *unknown;            // result, else NULL: the place in `topics` of a name that the mirror lacks

@@ -83,6 +83,7 @@ void ox_mirrors_init(struct ox_kafka *k)
                              .cluster_id = ox_kafka_uuid_format(ox_kafka_name_id(k->settings.instance)),
                              .plan_changed = mirrors_plan_changed,
                              .rows_changed = coordinator_wake,
+                             .find_row = worker_row,
                              .owners.changed = mirrors_owners_changed};
     k->mirror_overrides = mirrors_override;
     m->shard->mirror_service = &mirror_request_service;

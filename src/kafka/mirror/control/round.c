@@ -41,7 +41,7 @@ struct round {
     bool surveyed, releasing, advanced;
     uint64_t syncs_asked; // when it began
     enum ox_err err;
-    struct ox_map errors, warnings, missing; // notes, by topic
+    struct ox_map errors, warnings, losses, missing; // notes, by topic
     struct ox_op stored;
     struct survey survey;
     struct ox_mirror_sync sync;
@@ -284,24 +284,42 @@ static long long topic_limit(struct ox_shard *shard, const struct ox_kafka_topic
     return rule ? rule->value : limit;
 }
 
-// Until the failover, a copy keeps all that its source has, whatever its own retention.
-static void task_check_retention(const struct task *k, const char *config)
+static bool configs_compact(const struct ox_kv *configs)
 {
+    return ox_kv_find(configs, "cleanup.policy") && strstr(ox_kv_find(configs, "cleanup.policy"), "compact");
+}
+
+// Until the failover, a copy keeps all that its source has, whatever its own retention.
+static void task_check_retention(const struct task *k)
+{
+    static const char *const limits[] = {"retention.bytes", "retention.ms"};
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(k->round->all->server, k->planned->name);
-    const struct ox_patterns *excluded = &k->round->plan.filters.configs_exclude;
-    if (!topic || k->source->configs_error ||
-        !(ox_patterns_match(excluded, config) || ox_patterns_match(excluded, "cleanup.policy")))
+    const struct plan_filters *filters = &k->round->plan.filters;
+    bool own_policy = ox_patterns_match(&filters->configs_exclude, "cleanup.policy");
+    if (!topic || !filters->archives)
         return;
-    long long here = topic_limit(k->round->all->shard, topic, config), there = configs_limit(&k->source->configs, config);
-    if (here < 0 || (there >= 0 && here >= there))
+    if (k->source->configs_error) {
+        notes_add(&k->round->losses, topic->name, "the copy may keep less than its source, which does not tell its configs");
         return;
-    const char *other = notes_last(&k->round->warnings, topic->name); // only a topic's last warning is shown
+    }
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str less = {0};
+    if (own_policy && configs_compact(&topic->configs) && !configs_compact(&k->source->configs))
+        ox_str_adds(&less, ", only the copy is compacted");
+    for (size_t i = 0; i < OX_COUNT(limits); i++) {
+        long long here = topic_limit(k->round->all->shard, topic, limits[i]),
+                  there = configs_limit(&k->source->configs, limits[i]);
+        if ((own_policy || ox_patterns_match(&filters->configs_exclude, limits[i])) && here >= 0 &&
+            (there < 0 || here < there))
+            ox_str_addf(&less, ", %s is %lld here and %lld there", limits[i], here, there);
+    }
     OX_CLEANUP(ox_free_ptr)
-    char *text = ox_asprintf("%s%sthe copy keeps less than its source: in effect, %s is %lld here and %lld there. That "
-                             "applies only from the failover, and then deletes at once. To keep the records, change "
-                             "the copy's retention or cleanup.policy with kafka-configs",
-                             other ? other : "", other ? "; " : "", config, here, there);
-    notes_add(&k->round->warnings, topic->name, text);
+    char *text = ox_asprintf("the copy keeps less than its source: in effect%s. After a failover or a promotion, that "
+                             "deletes at once. To keep the records, change the copy's retention or cleanup.policy "
+                             "with kafka-configs",
+                             ox_str_get(&less));
+    if (less.len)
+        notes_add(&k->round->losses, topic->name, text);
 }
 
 // One answer may be stale, so two of three signs must agree. A listing also omits what the mirror may not describe.
@@ -339,8 +357,7 @@ static void task_take_survey(struct task *k)
         k->source = t;
         k->source_epoch = OX_MAX(k->source_epoch, t->epoch);
         task_check_size(k);
-        task_check_retention(k, "retention.bytes");
-        task_check_retention(k, "retention.ms");
+        task_check_retention(k);
     }
 }
 
@@ -519,6 +536,7 @@ static ox_step round_surveyed(struct ox_seq *s)
     notes_move(&c->missing, &r->missing);
     if (!s->err) {
         notes_move(&c->mirror->status.topic_warnings, &r->warnings);
+        notes_move(&c->mirror->status.topic_losses, &r->losses);
         coordinator_discover(c, r->survey.listing);
     }
     watch_start(c);
@@ -579,6 +597,7 @@ static void round_done(struct ox_seq *s)
     survey_fini(&r->survey);
     notes_fini(&r->errors);
     notes_fini(&r->warnings);
+    notes_fini(&r->losses);
     plan_fini(&r->plan);
     ox_topic_put(r->log->topic);
     ox_free(r->tasks);

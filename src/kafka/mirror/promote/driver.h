@@ -6,8 +6,7 @@
 #include "kafka/mirror/promote/fence.h"
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/promote/transactions.h"
-#include "kafka/mirror/source/offsets.h"
-#include "kafka/mirror/state/request.h"
+#include "kafka/mirror/verdict/verdict.h"
 #include "kafka/state/coordinator.h"
 
 #define PROMOTING_EACH(plan, t) \
@@ -106,7 +105,5 @@ ox_step driver_begin(struct ox_seq *s);
 // checks.c
 // The steps that can refuse a promotion before it holds anything. They continue with driver_begin.
 ox_step checks_start(struct ox_seq *s);
-// Appends a sentence to `why` if the row has a direct write within quiet_ms, and tells whether it has.
-bool row_explain_direct_write(const struct oxk_mirror_record_row *row, int64_t now_ms, int64_t quiet_ms, struct ox_str *why);
 
 #endif

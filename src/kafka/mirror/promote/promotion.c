@@ -188,7 +188,7 @@ static ox_step driver_listed_ends(struct ox_seq *s)
 ox_step driver_list_ends(struct driver *d, ox_step_fn next)
 {
     survey_fini(&d->ends.survey);
-    d->ends = (struct source_offsets){0};
+    d->ends = (struct source_offsets){.survey.all = !d->id && d->promote->n_topics == 0}; // for the verdict
     PROMOTING_EACH(&d->plan, t)
         survey_want(&d->ends.survey, t->name);
     d->next = next;

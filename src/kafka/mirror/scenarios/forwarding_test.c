@@ -1,6 +1,7 @@
 // forwarding_test.c - the guards of forwarding and promotion that need exact timing.
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/scenarios/pair_test.h"
+#include "kafka/mirror/verdict/reports.h"
 
 #define OUR_ID ((INT64_C(1) << 62) + 7)
 
@@ -342,18 +343,19 @@ static void test_offsets_that_the_source_has_deleted_do_not_return(void **state)
     assert_int_equal(committed_offset(b), -1);
 }
 
-static void test_a_description_can_wait_for_a_new_sync(void **state)
+static void test_reports_can_wait_for_a_new_sync(void **state)
 {
     PAIR;
     start(a, b, 1, 3);
     configure(b, OX_MIRROR_REFRESH_MS, "600000");
     pass(b, 5000);
     commit_offset(a, 2);
-    struct ox_mirror_describe d = {.mirror = "m", .synced = true};
-    rig_op(&b->rig, &d.op);
-    ox_mirror_describe(b->kafka.mirrors, &d);
-    assert_err(rig_wait(&b->rig, &d.op), OK);
-    ox_mirror_describe_fini(&d);
+    struct reports r = {.mirror = "m", .synced = true};
+    rig_op(&b->rig, &r.op);
+    reports_start(b->kafka.mirrors, &r);
+    assert_err(rig_wait(&b->rig, &r.op), OK);
+    assert_int_equal(r.listed.reply->rows->end, 3);
+    reports_fini(&r);
     assert_int_equal(committed_offset(b), 2);
 }
 
@@ -374,7 +376,7 @@ int main(void)
         PAIR_TEST(test_an_open_transaction_of_a_direct_producer_refuses_a_promotion),
         PAIR_TEST(test_a_batch_under_way_is_acknowledged_when_forwarding_stops),
         PAIR_TEST(test_offsets_that_the_source_has_deleted_do_not_return),
-        PAIR_TEST(test_a_description_can_wait_for_a_new_sync),
+        PAIR_TEST(test_reports_can_wait_for_a_new_sync),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,6 +57,8 @@ struct ox_mirrors {
     bool used;            // a plan has been seen; until then no pass runs
     void (*plan_changed)(struct mirror *mirror);
     void (*rows_changed)(struct mirror *mirror); // on its coordinator, in a way that must be durable
+    // worker_row
+    const struct oxk_mirror_record_row *(*find_row)(const struct mirror *, const struct planned_topic *, int32_t partition);
 };
 
 // Asks for a pass at this time, unless that is OX_FOREVER. A pass advances every copy, coordinator and expiry.

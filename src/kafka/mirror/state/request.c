@@ -31,6 +31,13 @@ static enum ox_err message_decode(const json_t *message, struct ox_arena *arena,
     return ox_kafka_decode(&oxk_mirror_record_type, 0, arena, &input, (void *)ret);
 }
 
+static void row_keep_texts(struct oxk_mirror_record_row *row, struct ox_arena *arena)
+{
+    const char **texts[] = {&row->topic, &row->error, &row->divergent_topic};
+    for (size_t k = 0; k < OX_COUNT(texts); k++)
+        *texts[k] = ox_arena_strndup(arena, *texts[k], strlen(*texts[k]));
+}
+
 // ---- serving
 
 struct serving {
@@ -58,9 +65,7 @@ static void serve_report(struct serving *v, struct mirror *mirror)
     for (size_t i = 0; i < v->record->n_rows; i++) {
         struct oxk_mirror_record_row *row = &v->record->rows[i];
         changed |= table_report(v->state.log, v->record->mirror_name, row);
-        const char **texts[] = {&row->topic, &row->error, &row->divergent_topic};
-        for (size_t k = 0; k < OX_COUNT(texts); k++)
-            *texts[k] = ox_arena_strndup(&v->arena, *texts[k], strlen(*texts[k]));
+        row_keep_texts(row, &v->arena);
     }
     ox_op_finish_all(&v->all->row_waiters, OX_OK);
     if (changed && mirror)
@@ -118,10 +123,16 @@ static ox_step serve_want_sync(struct ox_seq *s)
 static ox_step serve_end(struct ox_seq *s)
 {
     struct serving *v = serving_of(s);
-    v->record->rows->end = v->partition.partition->end;
-    v->record->rows->open_transactions = v->partition.partition->stable < v->partition.partition->end;
-    ox_topic_put(v->partition.partition->topic);
+    struct oxk_mirror_record_row *row = v->record->rows;
+    const struct mirror *mirror = registry_find(v->all, v->record->mirror_name);
+    const struct planned_topic *t = mirror ? plan_find(&mirror->plan, row->topic) : NULL;
+    const struct oxk_mirror_record_row *own = t && t->run == row->run ? v->all->find_row(mirror, t, row->partition) : NULL;
+    const struct ox_partition *p = v->partition.partition;
+    *row = own ? *own : *row;
+    row->end = p->end;
+    row->open_transactions = p->stable < p->end ? OX_MAX(row->open_transactions, 1) : 0;
     v->request->result = message_encode(v->verb, v->record);
+    ox_topic_put(p->topic);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -178,12 +189,36 @@ const struct ox_peer_service mirror_request_service = {"mirror", serve_request};
 
 // ---- sending
 
+static int row_compare(const void *left, const void *right)
+{
+    const struct oxk_mirror_record_row *a = left, *b = right;
+    return a->partition != b->partition ? (a->partition < b->partition ? -1 : 1) : strcmp(a->topic, b->topic);
+}
+
+const struct oxk_mirror_record_row *mirror_request_get(const struct mirror_request *r, const struct planned_topic *t,
+                                                       int32_t partition)
+{
+    struct oxk_mirror_record_row key = {.topic = t->name, .partition = partition};
+    const struct oxk_mirror_record_row *row = bsearch(&key, r->reply->rows, r->reply->n_rows, sizeof key, row_compare);
+    return row && row->run == t->run ? row : &OX_KAFKA_DEFAULTS(oxk_mirror_record_row);
+}
+
+void mirror_request_replace(struct mirror_request *r, struct oxk_mirror_record_row *row,
+                            const struct oxk_mirror_record_row *later)
+{
+    *row = *later;
+    row_keep_texts(row, &r->arena);
+}
+
 static void request_answered(struct ox_op *op)
 {
     struct mirror_request *r = CONTAINER_OF(op, struct mirror_request, call.op);
     json_auto_t *result = r->call.result;
     status_decode(&r->status, json_object_get(result, "status"));
-    ox_op_finish(&r->op, op->err ? op->err : message_decode(result, &r->arena, &r->reply));
+    enum ox_err err = op->err ? op->err : message_decode(result, &r->arena, &r->reply);
+    if (!err)
+        qsort(r->reply->rows, r->reply->n_rows, sizeof *r->reply->rows, row_compare);
+    ox_op_finish(&r->op, err);
 }
 
 void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request_verb verb,

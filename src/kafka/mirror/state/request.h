@@ -14,8 +14,10 @@ enum request_verb {
     REQUEST_REPORT,    // table_report for each row
     REQUEST_LIST,      // table_list, and the mirror's status
     REQUEST_OVERWRITE, // table_overwrite for the only row
-    REQUEST_END,       // to the leader of the only row: its log end offset, and whether a transaction is open
-    REQUEST_SYNC,      // as REQUEST_LIST, after a sync of the groups that begins now. It also fails with TIMEOUT
+    // To the leader of the only row: its own row, if it copies the partition in that run. Otherwise, and from release
+    // 0.2.0, the row comes back with the log end offset, and with whether a transaction is open.
+    REQUEST_END,
+    REQUEST_SYNC, // as REQUEST_LIST, after a sync of the groups that begins now. It also fails with TIMEOUT
 };
 
 // Zero it before its first use. Errors: those of the verb, of ox_peer_call_service and of loading the topic.
@@ -30,6 +32,12 @@ struct mirror_request {
 // Starts a request. The record is borrowed for the call.
 void mirror_request(struct ox_mirrors *m, struct mirror_request *r, enum request_verb verb,
                     const struct oxk_mirror_record *record);
+// The listed row of a partition in the topic's run, or else one with the defaults, whose run is 0.
+const struct oxk_mirror_record_row *mirror_request_get(const struct mirror_request *r, const struct planned_topic *t,
+                                                       int32_t partition);
+// Replaces a listed row by a copy of a later one of the same partition.
+void mirror_request_replace(struct mirror_request *r, struct oxk_mirror_record_row *row,
+                            const struct oxk_mirror_record_row *later);
 // Frees the result.
 void mirror_request_fini(struct mirror_request *r);
 // Serves the requests. Its context is the struct ox_mirrors.

@@ -81,6 +81,7 @@ void status_fini(struct ox_mirror_status *status)
     notes_fini(&status->skipped_topics);
     notes_fini(&status->topic_errors);
     notes_fini(&status->topic_warnings);
+    notes_fini(&status->topic_losses);
     groups_report_fini(&status->groups);
     notes_fini(&status->synced_runs);
     ox_free(status->acls.error);
@@ -153,6 +154,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
     json_t *out = json_pack("{s:o, s:o}", "topicErrors", notes_encode(&status->topic_errors, false), "topicWarnings",
                             notes_encode(&status->topic_warnings, false));
     json_object_set_new(out, "syncedRuns", notes_encode(&status->synced_runs, false));
+    json_object_set_new(out, "topicLosses", notes_encode(&status->topic_losses, false));
     status_encode_shown(status, out);
     if (!status->surveyed) {
         json_object_del(out, "sourceReachable");
@@ -169,6 +171,8 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->skipped_topics, json_object_get(in, "skippedTopics"));
     notes_decode(&status->topic_errors, json_object_get(in, "topicErrors"));
     notes_decode(&status->topic_warnings, json_object_get(in, "topicWarnings"));
+    notes_decode(&status->topic_losses, json_object_get(in, "topicLosses"));
+    status->tells_losses = status->surveyed && json_object_get(in, "topicLosses");
     notes_decode(&status->synced_runs, json_object_get(in, "syncedRuns"));
     status->untracked = in && !json_object_get(in, "syncedRuns");
     status->groups.at_ms = ox_json_int(groups, "at");

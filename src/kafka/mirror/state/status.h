@@ -31,6 +31,8 @@ struct ox_mirror_status {
     char *error;                                // why that failed the last time, or NULL
     struct ox_map skipped_topics;               // notes: why a topic that matches a pattern is not mirrored
     struct ox_map topic_errors, topic_warnings; // notes
+    struct ox_map topic_losses;                 // notes: why a copy would delete records that its source keeps
+    bool tells_losses;                          // it is from a survey, and not from release 0.2.0
     struct ox_mirror_groups_report groups;
     struct ox_map synced_runs; // notes: by topic, the run for which the offsets of all groups have been stored once
     bool untracked;            // it is from release 0.1.0, which does not tell that

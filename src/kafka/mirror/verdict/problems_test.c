@@ -1,0 +1,213 @@
+// problems_test.c - each kind of problem, and the questions that it refuses.
+#include "kafka/mirror/verdict/verdict.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define RUN 7
+#define END 10
+#define NOW_MS 100000
+
+// The topic "t" has one partition, and is a complete copy. "old" has failed over, and the source no longer has it.
+struct world {
+    struct evidence e;
+    struct plan plan;
+    struct planned_topic *t, *old;
+    struct oxk_mirror_record_row before, after;
+    struct oxk_mirror_record records[2];
+    struct mirror_request listed[2];
+    struct ox_mirror_status *status;
+    struct source_offsets ends[2];
+    struct surveyed_topic *first, *last;
+    struct oxk_metadata_response listing;
+    struct oxk_metadata_response_topic at_source[2];
+    struct ox_mirror_verification proof;
+    struct ox_map names;
+};
+
+static void configure(struct world *w, const char *key, const char *value)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    ox_kv_set(&w->plan.config, key, value);
+    assert_int_equal(plan_configure(&w->plan, &why), OX_OK);
+}
+
+static struct surveyed_topic *ends_init(struct source_offsets *ends, const struct oxk_metadata_response *listing)
+{
+    survey_want(&ends->survey, "t");
+    struct surveyed_topic *t = survey_find(&ends->survey, "t");
+    t->n_partitions = 1;
+    t->leaders = ox_calloc(2, sizeof *t->leaders);
+    t->leaders->offset = END;
+    ends->survey.listing = listing;
+    return t;
+}
+
+static void world_init(struct world *w, enum verdict_question question)
+{
+    *w = (struct world){.before = OX_KAFKA_DEFAULTS(oxk_mirror_record_row), .proof = {.next = END, .to = END}};
+    configure(w, OX_MIRROR_TOPICS_INCLUDE, ".*");
+    w->t = plan_add(&w->plan, "t");
+    w->old = plan_add(&w->plan, "old");
+    w->t->run = w->old->run = w->before.run = RUN;
+    w->t->partitions = w->old->partitions = w->before.claim = 1;
+    w->t->phase = PHASE_COPYING;
+    w->old->phase = PHASE_STOPPED;
+    w->old->failed_over_ms = 1;
+    w->old->shares_id = true;
+    w->before.topic = w->at_source[0].name = "t";
+    w->before.stage = STAGE_COPYING;
+    w->before.start = 0;
+    w->before.end = w->before.source_end = END;
+    w->after = w->before;
+    for (size_t i = 0; i < 2; i++) {
+        w->records[i] = (struct oxk_mirror_record){"m", i ? &w->after : &w->before, 1};
+        w->listed[i].reply = &w->records[i];
+    }
+    w->status = &w->listed[1].status;
+    w->status->tells_losses = true;
+    status_set_synced(w->status, "t", RUN);
+    w->listing = (struct oxk_metadata_response){.topics = w->at_source, .n_topics = 2};
+    w->first = ends_init(&w->ends[0], &w->listing);
+    w->last = ends_init(&w->ends[1], &w->listing);
+    w->e = (struct evidence){question,
+                             &w->plan,
+                             .whole = true,
+                             .first = &w->ends[0],
+                             .last = &w->ends[1],
+                             .watched = question == ASK_READY,
+                             .before = &w->listed[0],
+                             .after = &w->listed[1],
+                             .proofs = &w->proof,
+                             .now_ms = NOW_MS,
+                             .quiet_ms = 1000};
+}
+
+static void world_fini(struct world *w)
+{
+    plan_fini(&w->plan);
+    status_fini(w->status);
+    survey_fini(&w->ends[0].survey);
+    survey_fini(&w->ends[1].survey);
+    notes_fini(&w->names);
+}
+
+static const struct ox_map *only(struct world *w, const char *name)
+{
+    notes_add(&w->names, name, "");
+    return &w->names;
+}
+
+#define GROUP(list) groups_report_name(&w->status->groups, OX_MIRROR_GROUPS_##list, "t", "g")
+#define OUT_OF_RANGE (w->proof.error = (char *)"OFFSET_OUT_OF_RANGE")
+#define ARCHIVE configure(w, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms")
+
+// The name, the questions that are refused (Ready, Caught up, Promote, Forced), the kinds that `ready` finds or else
+// that `promote` does, with '?' after a warning, and what differs from a complete copy.
+// clang-format off
+#define CASES(X) \
+    X(complete,              "",     "",              (void)w) \
+    X(source_silent,         "RC",   "source",        strcpy(w->ends[1].why, "down")) \
+    X(sync_failed,           "RP",   "groups",        status_set_text(&w->status->groups.error, "denied")) \
+    X(survey_failed,         "RP",   "groups",        status_set_text(&w->status->error, "down")) \
+    X(failed,                "RCPF", "state",         w->after.error = "broken") \
+    X(preparing,             "RCPF", "state",         w->after.stage = STAGE_ALIGNED) \
+    X(stopping,              "RCPF", "state",         w->t->phase = PHASE_STOPPING) \
+    X(no_row,                "RCPF", "state lag unknown", w->records[0].n_rows = w->records[1].n_rows = 0) \
+    X(paused,                "RC",   "paused",        w->t->paused = true) \
+    X(behind,                "RC",   "lag",           w->before.end = w->after.end = 9) \
+    X(complete_too_late,     "RC",   "lag",           w->before.end = 9) \
+    X(cut,                   "RC",   "lag",           w->after.end = 5) \
+    X(cut_and_copied_again,  "RC",   "unknown",       w->after.claim++) \
+    X(added_again,           "RC",   "unknown",       w->before.run--) \
+    X(leader_silent_before,  "RC",   "unknown",       w->before.fenced = true) \
+    X(leader_silent_after,   "RC",   "unknown",       w->after.fenced = true) \
+    X(source_end_unknown,    "RC",   "unknown",       w->first->leaders->offset = -1) \
+    X(new_partition,         "RC",   "unknown",       w->first->n_partitions = w->last->n_partitions = 2) \
+    X(writing,               "RC",   "writing",       w->last->leaders->offset++) \
+    X(not_watched,           "R",    "unknown",       w->e.watched = false) \
+    X(suspect,               "RCPF", "state suspect", w->after.suspect = true) \
+    X(open_transaction,      "R",    "transactions",  w->after.open_transactions = 1) \
+    X(unreadable,            "RC",   "unreadable",    w->proof.unreadable = (char *)"a ledger") \
+    X(other_batch,           "RC",   "diverged",      w->proof.difference = (char *)"the checksum") \
+    X(not_compared,          "RC",   "unknown",       w->proof.error = (char *)"timeout") \
+    X(last_batch_expired,    "",     "",              OUT_OF_RANGE) \
+    X(source_shorter,        "RC",   "diverged",      OUT_OF_RANGE; w->proof.to++) \
+    X(source_below_start,    "RC",   "diverged",      w->before.start = END; w->proof.to++) \
+    X(ahead_of_a_quiet_end,  "R",    "diverged",      w->proof.to++) \
+    X(direct_write,          "P",    "direct",        w->after.direct_ms = NOW_MS - 1000) \
+    X(old_direct_write,      "",     "",              w->after.direct_ms = NOW_MS - 1001) \
+    X(unsynced,              "RC",   "unsynced",      status_set_synced(w->status, "t", RUN - 1)) \
+    X(group_behind,          "RP",   "behind",        GROUP(BEHIND)) \
+    X(group_relayed,         "",     "",              GROUP(BEHIND); w->e.relayed = only(w, "g")) \
+    X(group_conflicting,     "RP",   "conflicting",   GROUP(CONFLICTING)) \
+    X(group_needs_topic,     "RP",   "unmirrored",    notes_add(&w->status->groups.unmirrored, "t", "x")) \
+    X(short_retention,       "RP",   "retention",     ARCHIVE; notes_add(&w->status->topic_losses, "t", "x")) \
+    X(long_retention,        "",     "",              ARCHIVE) \
+    X(old_coordinator,       "",     "",              w->status->tells_losses = false) \
+    X(old_one_of_an_archive, "RP",   "unknown",       ARCHIVE; w->status->tells_losses = false) \
+    X(not_added,             "RCP",  "notMirrored",   w->at_source[1].name = "new") \
+    X(not_asked_about,       "",     "notMirrored?",  w->at_source[1].name = "new"; w->e.whole = false) \
+    X(excluded,              "",     "",              w->at_source[1].name = "new"; configure(w, OX_MIRROR_TOPICS_EXCLUDE, "new")) \
+    X(internal,              "",     "",              w->at_source[1].name = "__consumer_offsets") \
+    X(failed_over,           "",     "",              w->at_source[1].name = "old") \
+    X(created_again,         "RCP",  "notMirrored",   w->at_source[1].name = "old"; w->old->id = ox_kafka_uuid_make(1, 2)) \
+    X(never_copied,          "RCP",  "notMirrored",   w->at_source[1].name = "old"; w->old->failed_over_ms = 0) \
+    X(left_behind,           "R",    "leftBehind",    w->e.left_behind = only(w, "old")) \
+    X(left_but_excluded,     "",     "",              w->e.left_behind = only(w, "old"); configure(w, OX_MIRROR_TOPICS_EXCLUDE, "old")) \
+    X(unsearched,            "R",    "unknown",       w->e.unsearched = only(w, "old")) \
+    X(no_topic,              "R",    "empty",         w->e.topics = only(w, "old")) \
+    X(paused_outside_a_set,  "RCP",  "notMirrored empty", w->t->paused = true; w->e.topics = only(w, "old")) \
+    X(forwarded,             "",     "forwarded?",    w->t->forwarding = true) \
+    X(throttled,             "",     "throttled?",    w->after.throttled = true) \
+    X(gap,                   "",     "gap?",          w->after.gap_records = 3) \
+    X(message_size,          "",     "messageSize?",  notes_add(&w->status->topic_warnings, "t", "x")) \
+    X(group_active,          "",     "activeAtSource?", GROUP(ACTIVE)) \
+    X(group_skipped,         "",     "skipped?",      GROUP(SKIPPED)) \
+    X(group_ahead,           "RC",   "lag ahead?",    GROUP(AHEAD); w->after.end = 9)
+
+#define X(name, refused, kinds, change) static void change_##name(struct world *w) { change; }
+CASES(X)
+#undef X
+#define X(name, refused, kinds, change) {#name, refused, kinds, change_##name},
+static const struct row { const char *name, *refused, *kinds; void (*change)(struct world *w); } rows[] = {CASES(X)};
+// clang-format on
+
+// Returns whether the question is refused, and fills in `kinds` if that is empty.
+static bool row_is_refused(const struct row *row, enum verdict_question question, struct ox_str *kinds)
+{
+    struct world w;
+    world_init(&w, question);
+    row->change(&w);
+    struct verdict v = verdict_judge(&w.e);
+    bool refused = v.problems > 0, first = kinds->len == 0;
+    for (size_t i = 0; first && i < v.n_findings; i++)
+        ox_str_addf(kinds, "%s%s%s", i ? " " : "", v.findings[i].kind, v.findings[i].refuses ? "" : "?");
+    verdict_fini(&v);
+    world_fini(&w);
+    return refused;
+}
+
+static void test_each_problem_refuses_its_questions(void **state)
+{
+    (void)state;
+    for (const struct row *row = rows; row < rows + OX_COUNT(rows); row++) {
+        struct ox_str refused = {0}, kinds = {0};
+        for (unsigned i = 0; i < 4; i++)
+            if (row_is_refused(row, (enum verdict_question)(1u << i), &kinds))
+                ox_str_addf(&refused, "%c", "RCPF"[i]);
+        if (strcmp(ox_str_get(&refused), row->refused) != 0 || strcmp(ox_str_get(&kinds), row->kinds) != 0)
+            fail_msg("%s: refuses '%s' with '%s'", row->name, ox_str_get(&refused), ox_str_get(&kinds));
+        ox_str_fini(&refused);
+        ox_str_fini(&kinds);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_each_problem_refuses_its_questions)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,275 @@
+// verdict.c - the rules of `ready`, `caught-up` and `promote`. Each names the questions that it refuses.
+#include "kafka/mirror/verdict/verdict.h"
+
+#include "kafka/mirror/copy/worker.h"
+
+enum {
+    WARNING = 0,
+    COPIED = ASK_READY | ASK_CAUGHT_UP, // a promotion needs none of these, because it seals the copy at the source's end
+    TAKEOVER = ASK_READY | ASK_PROMOTE,
+    ALWAYS = COPIED | ASK_PROMOTE | ASK_FORCED,
+};
+
+struct judge {
+    const struct evidence *e;
+    const struct ox_mirror_status *status;
+    struct verdict verdict;
+    const char *topic; // that the next findings are about, or NULL
+};
+
+// Of the partitions of one topic.
+struct tally {
+    struct judged_topic sum;
+    uint64_t gaps, written, unknown, changed, suspect, throttled;
+    const struct oxk_mirror_record_row *idle;     // one that is not being copied
+    const struct oxk_mirror_record_row *unproven; // one whose last batch is not known to be the source's
+    int32_t idle_partition;
+    const char *difference, *error; // why not
+};
+
+__attribute__((format(printf, 5, 6))) static void judge_if(struct judge *j, bool found, unsigned refuses,
+                                                           const char *kind, const char *format, ...)
+{
+    struct verdict *v = &j->verdict;
+    if (!found || (refuses && !(refuses & j->e->question)))
+        return;
+    struct ox_str text = {0};
+    va_list args;
+    va_start(args, format);
+    ox_str_addv(&text, format, args);
+    va_end(args);
+    *OX_APPEND(v->findings, v->n_findings, v->findings_cap) = (struct finding){kind, j->topic, text.data, refuses};
+    v->problems += refuses != WARNING;
+}
+
+static bool names_have(const struct ox_map *names, const char *name)
+{
+    return names && notes_last(names, name);
+}
+
+bool row_explain_direct_write(const struct oxk_mirror_record_row *row, int64_t now_ms, int64_t quiet_ms, struct ox_str *why)
+{
+    if (row->direct_ms < 0 || quiet_ms < 0 || now_ms - row->direct_ms > quiet_ms)
+        return false;
+    ox_str_addf(why,
+                "a producer (id %lld) wrote to partition %d of %s directly at the source %.1f s ago, and its later "
+                "records would be left behind. Point it at this cluster (see `oxbowctl mirrors clients`)",
+                (long long)row->direct_producer_id, row->partition, row->topic,
+                (double)OX_MAX(now_ms - row->direct_ms, 0) / 1000);
+    return true;
+}
+
+// ---- partitions
+
+// Equal offsets do not prove equal records. If the source lacks the last one although its log is long enough, its
+// retention has deleted the batch. A copy may be ahead of an end that was read before its own.
+static void judge_proof(struct judge *j, const struct oxk_mirror_record_row *row, int64_t source_end, struct tally *y)
+{
+    const struct ox_mirror_verification *v = &j->e->proofs[row - j->e->before->reply->rows];
+    bool absent = ox_mirror_verification_is_out_of_range(v);
+    bool shorter = source_end >= 0 && source_end < v->to && (absent || j->e->watched || row->start == row->end);
+    judge_if(j, v->unreadable, COPIED, "unreadable",
+             "the copy of partition %d is incomplete, because %s. Repair its bookie cluster, or run "
+             "`oxbowctl bookie-clusters give-up` and then `oxbowctl mirrors recover --truncate`",
+             row->partition, v->unreadable);
+    if (y->unproven || !(shorter || v->difference || (v->error && !absent)))
+        return;
+    y->unproven = row;
+    y->difference = shorter && !v->difference ? "the source's log ends before the copy" : v->difference;
+    y->error = v->error;
+}
+
+// Where a cluster has not answered, its last known offset counts. The copy's lower end counts, because it was cut.
+static void judge_partition(struct judge *j, const struct planned_topic *t, int32_t i, struct tally *y)
+{
+    const struct evidence *e = j->e;
+    const struct oxk_mirror_record_row *before = mirror_request_get(e->before, t, i),
+                                       *row = mirror_request_get(e->after, t, i);
+    bool changed = before->run != row->run || before->claim != row->claim, answered = row->run && !row->fenced;
+    int64_t first = source_offsets_find(e->first, t->name, i), last = source_offsets_find(e->last, t->name, i);
+    int64_t here = OX_MAX(changed || before->fenced ? row->end : OX_MIN(before->end, row->end), 0);
+    int64_t there = first >= 0 ? first : row->source_end;
+    y->changed += changed;
+    y->unknown += !answered || before->fenced || first < 0 || last < 0;
+    y->written += first >= 0 && last >= 0 && last != first;
+    y->suspect += row->suspect && !*row->error;
+    y->throttled += row->throttled;
+    y->gaps += (uint64_t)OX_MAX(row->gap_records, 0);
+    y->sum.missing += there > here ? (uint64_t)(there - here) : 0;
+    y->sum.transactions += (uint32_t)OX_MAX(row->open_transactions, 0);
+    enum ox_mirror_state state = i < t->partitions ? row_state(row, t) : y->sum.state;
+    if (i == 0 || (y->sum.state != OX_MIRROR_FAILED && (state == OX_MIRROR_FAILED || state < y->sum.state))) {
+        y->sum.state = state;
+        y->idle = row;
+        y->idle_partition = i;
+    }
+    if (e->proofs && before->run && !changed)
+        judge_proof(j, before, last, y);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    if (row_explain_direct_write(row, e->now_ms, e->quiet_ms, &why))
+        judge_if(j, true, ASK_PROMOTE, "direct", "%s", why.data);
+}
+
+// ---- topics
+
+static void judge_group_list(struct judge *j, enum ox_mirror_group_list list, unsigned refuses, const char *meaning)
+{
+    const struct note *groups = notes_get(&j->status->groups.lists[list], j->topic);
+    for (size_t i = 0; i < groups->count; i++)
+        judge_if(j, !names_have(j->e->relayed, groups->texts[i]), refuses, ox_mirror_group_list_names[list],
+                 "group '%.255s' %s", groups->texts[i], meaning);
+}
+
+static void judge_groups(struct judge *j, const struct planned_topic *t, bool lagging)
+{
+    const char *awaited = j->status->groups.awaited;
+    OX_CLEANUP(ox_free_ptr)
+    char *behind = ox_asprintf("would move back and read records again. Its offsets are copied once %s%s has caught "
+                               "up, and its open transactions have ended",
+                               awaited ? "topic " : "the mirror", awaited ? awaited : "");
+    judge_if(j, !status_is_synced(j->status, t->name, t->run), COPIED, "unsynced",
+             "the offsets of its groups have not been copied yet");
+    judge_group_list(j, OX_MIRROR_GROUPS_BEHIND, TAKEOVER, behind);
+    judge_group_list(j, OX_MIRROR_GROUPS_CONFLICTING, TAKEOVER,
+                     "is in use both here and at the source. To take the source's offsets, stop its consumers here, "
+                     "and delete all its offsets here with `oxbowctl groups delete`. To keep those, add the group "
+                     "to " OX_MIRROR_GROUPS_EXCLUDE);
+    const struct note *unmirrored = notes_get(&j->status->groups.unmirrored, t->name);
+    for (size_t i = 0; i < unmirrored->count; i++)
+        judge_if(j, true, TAKEOVER, "unmirrored",
+                 "%s. Add them to the mirror. If they or the group are not needed here, list them in %s or %s",
+                 unmirrored->texts[i], OX_MIRROR_TOPICS_EXCLUDE, OX_MIRROR_GROUPS_EXCLUDE);
+    judge_group_list(
+        j, OX_MIRROR_GROUPS_ACTIVE, WARNING,
+        "had members at the source at the last sync; what they read after the failover is read again here");
+    judge_group_list(j, OX_MIRROR_GROUPS_SKIPPED, WARNING, "is in use here, so its offsets are not copied");
+    if (lagging)
+        judge_group_list(j, OX_MIRROR_GROUPS_AHEAD, WARNING, "has read beyond the copy, and would continue at its end");
+}
+
+static void judge_count(struct judge *j, uint64_t count, unsigned refuses, const char *kind, const char *what)
+{
+    judge_if(j, count, refuses, kind, "%s: %llu", what, (unsigned long long)count);
+}
+
+// The source may have partitions that the copy lacks.
+static void judge_copy(struct judge *j, const struct planned_topic *t)
+{
+    const struct surveyed_topic *source = survey_find(&j->e->last->survey, t->name);
+    const char *loss = notes_last(&j->status->topic_losses, t->name),
+               *warning = notes_last(&j->status->topic_warnings, t->name);
+    struct verdict *v = &j->verdict;
+    struct tally y = {.sum.name = t->name};
+    for (int32_t i = 0; i < t->partitions || (source && i < source->n_partitions); i++)
+        judge_partition(j, t, i, &y);
+    const char *error = t->phase == PHASE_ADDING   ? notes_last(&j->status->topic_errors, t->name)
+                        : y.idle && *y.idle->error ? y.idle->error
+                                                   : NULL;
+    y.sum.state = error && t->phase == PHASE_ADDING ? OX_MIRROR_FAILED : y.sum.state;
+    judge_if(j, y.sum.state != OX_MIRROR_MIRRORING, ALWAYS, "state", "partition %d is %s%s%s", y.idle_partition,
+             ox_mirror_state_name((int)y.sum.state), error ? ": " : "", error ? error : "");
+    judge_if(j, t->paused, COPIED, "paused", "it is paused, so neither records nor group offsets are being copied");
+    judge_count(j, y.sum.missing, COPIED, "lag", "records that have not been copied");
+    judge_if(j, y.written, COPIED, "writing",
+             "a producer still writes to %llu of its partitions at the source. Stop it before the failover",
+             (unsigned long long)y.written);
+    judge_if(j, y.changed, COPIED, "unknown", "it was added, truncated or moved during the check: run it again");
+    judge_count(j, y.unknown, COPIED, "unknown", "partitions whose current end is unknown, and which may lose more");
+    if (y.unproven)
+        judge_if(j, true, COPIED, y.difference ? "diverged" : "unknown", "the last batch of partition %d %s: %s",
+                 y.unproven->partition, y.difference ? "is not the source's" : "could not be compared",
+                 y.difference ? y.difference : y.error);
+    judge_count(j, y.suspect, COPIED, "suspect", "partitions that have yet to be compared with the source");
+    judge_count(j, y.sum.transactions, ASK_READY, "transactions", "open transactions that would be aborted");
+    judge_if(j, loss, TAKEOVER, "retention", "%s", loss);
+    judge_if(j, plan_forwards(t), WARNING, "forwarded",
+             "it is forwarded, so `oxbowctl mirrors promote` can take it over while its clients run");
+    judge_count(j, y.throttled, WARNING, "throttled", "partitions that a quota at the source delays");
+    judge_if(j, warning, WARNING, "messageSize", "%s", warning);
+    judge_count(j, y.gaps, WARNING, "gap", "records that the source deleted before they were copied");
+    judge_groups(j, t, y.sum.missing);
+    *OX_APPEND(v->topics, v->n_topics, v->topics_cap) = y.sum;
+    v->lagging |= y.sum.missing > 0;
+    v->unsettled |= y.sum.missing || y.written || y.unknown || y.changed;
+}
+
+// The offsets of groups no longer wait for a topic that has failed over, although they may still write to it there.
+static void judge_stopped(struct judge *j)
+{
+    if (names_have(j->e->left_behind, j->topic))
+        judge_if(j, true, ASK_READY, "leftBehind",
+                 "it has failed over, but the source has later records. A group that wrote them would not write "
+                 "them again here. If they are not needed, list the topic in " OX_MIRROR_TOPICS_EXCLUDE);
+    else if (names_have(j->e->unsearched, j->topic))
+        judge_if(j, true, ASK_READY, "unknown", "it has failed over, and the source may have later records");
+}
+
+// Why a topic that the patterns select is not being copied, or NULL. One that has failed over is not added again.
+static const char *judge_explain_absence(const struct judge *j, const struct oxk_metadata_response_topic *listed)
+{
+    const struct plan *plan = j->e->plan;
+    const struct planned_topic *t = plan_find(plan, listed->name);
+    const char *refusal = notes_last(&j->status->skipped_topics, listed->name);
+    if (!t)
+        return !plan_selects(plan, listed->name) ? NULL : refusal ? refusal : "the mirror has not added it yet";
+    if (!ox_patterns_match(&plan->filters.topics_include, t->name) ||
+        ox_patterns_match(&plan->filters.topics_exclude, t->name))
+        return NULL;
+    bool unjudged = j->e->whole && j->e->topics && !names_have(j->e->topics, t->name) && t->phase <= PHASE_COPYING;
+    for (int32_t i = 0; unjudged && i < t->partitions; i++)
+        if (t->paused || row_state(mirror_request_get(j->e->after, t, i), t) != OX_MIRROR_MIRRORING)
+            return "its copy is paused, has failed or has not begun";
+    if (t->phase != PHASE_STOPPED)
+        return NULL;
+    if (t->shares_id && !listed->error_code && !ox_kafka_uuid_equal(t->id, listed->topic_id))
+        return "the source has created it again since it was failed over";
+    bool copied = t->failed_over_ms || mirror_request_get(j->e->after, t, 0)->last_mirrored_offset >= 0;
+    return copied ? NULL : "it was removed before its copy began";
+}
+
+static void judge_listing(struct judge *j)
+{
+    const struct oxk_metadata_response *listing = j->e->last->survey.listing;
+    for (size_t i = 0; listing && i < listing->n_topics; i++) {
+        j->topic = listing->topics[i].name;
+        const char *why = j->topic ? judge_explain_absence(j, &listing->topics[i]) : NULL;
+        judge_if(
+            j, why, j->e->whole ? COPIED | ASK_PROMOTE : WARNING, "notMirrored",
+            "it matches a pattern but is not mirrored: %s. If it is not needed, list it in " OX_MIRROR_TOPICS_EXCLUDE, why);
+    }
+    j->topic = NULL;
+}
+
+struct verdict verdict_judge(const struct evidence *e)
+{
+    struct judge judge = {e, &e->after->status, {0}, NULL}, *j = &judge;
+    const char *unsynced = j->status->error ? j->status->error : j->status->groups.error;
+    OX_ASSERT(e->proofs || !(e->question & COPIED));
+    judge_if(j, *e->last->why, COPIED, "source", "%s", e->last->why);
+    judge_if(j, unsynced && !j->verdict.problems, TAKEOVER, "groups", "the last sync of group offsets failed: %s", unsynced);
+    judge_if(j, e->plan->filters.archives && !j->status->tells_losses, TAKEOVER, "unknown",
+             "the mirror's coordinator has not compared the excluded retention with the source's. Finish any upgrade");
+    PLAN_EACH(e->plan, t) {
+        j->topic = t->name;
+        if (t->phase != PHASE_STOPPED && (!e->topics || names_have(e->topics, t->name)))
+            judge_copy(j, t);
+        else if (t->phase == PHASE_STOPPED && !ox_patterns_match(&e->plan->filters.topics_exclude, t->name))
+            judge_stopped(j);
+    }
+    judge_listing(j);
+    judge_if(j, j->verdict.n_topics == 0, ASK_READY, "empty", "no topic is being mirrored");
+    judge_if(j, !e->watched && !j->verdict.problems, ASK_READY, "unknown",
+             "the mirror has changed during the check: run it again");
+    j->verdict.unsettled |= j->verdict.n_topics == 0;
+    return j->verdict;
+}
+
+void verdict_fini(struct verdict *v)
+{
+    for (size_t i = 0; i < v->n_findings; i++)
+        ox_free(v->findings[i].message);
+    ox_free(v->findings);
+    ox_free(v->topics);
+    *v = (struct verdict){0};
+}

@@ -1,0 +1,52 @@
+// verdict.h - what keeps a copy from taking its source's place. No I/O.
+#ifndef KAFKA_MIRROR_VERDICT_VERDICT_H
+#define KAFKA_MIRROR_VERDICT_VERDICT_H
+
+#include "kafka/mirror/verdict/reports.h"
+
+#define VERDICT_FORCE_TEXT ". To go ahead all the same, use --force"
+
+// Each is a bit. ASK_FORCED is a promotion with --force.
+enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8 };
+
+// All is borrowed. The maps are notes, of which only the names count. NULL stands for none, unless it says otherwise.
+struct evidence {
+    enum verdict_question question;
+    const struct plan *plan;
+    const struct ox_map *topics;                   // those that are judged; NULL for all
+    bool whole;                                    // the question is also about topics that the mirror should have
+    const struct source_offsets *first, *last;     // the source's ends, and with `whole` its listing. Never NULL
+    bool watched;                                  // `last` was read after `before`, at the end of the watch
+    const struct mirror_request *before, *after;   // as in struct reports. Never NULL, but they may be the same
+    const struct ox_mirror_verification *proofs;   // for the rows of `before`
+    const struct ox_map *left_behind, *unsearched; // stopped topics of which the source has, or may have, later records
+    const struct ox_map *relayed;                  // the groups that a promotion takes over
+    int64_t now_ms, quiet_ms;                      // for a promotion: see row_explain_direct_write
+};
+
+// The names of topics are borrowed from the evidence. A zeroed verdict is empty.
+struct verdict {
+    struct finding {
+        const char *kind, *topic; // `topic` may be NULL
+        char *message;
+        unsigned refuses; // the questions for which it is a problem; 0: it is a warning
+    } * findings;
+    struct judged_topic {
+        const char *name;
+        enum ox_mirror_state state;     // that of its worst partition
+        uint64_t missing, transactions; // unsigned, because the source's numbers may be anything
+    } * topics;
+    size_t n_findings, findings_cap, n_topics, topics_cap;
+    size_t problems; // among the findings
+    bool lagging;    // a topic lacks records
+    bool unsettled;  // or an end is moving or not known, so that watching the source cannot lead to a yes
+};
+
+// Returns the warnings, and the problems that the question has. The answer is yes if there is no problem.
+struct verdict verdict_judge(const struct evidence *e);
+// Frees and zeroes a verdict.
+void verdict_fini(struct verdict *v);
+// Appends a sentence to `why` if the row has a direct write within quiet_ms, and tells whether it has.
+bool row_explain_direct_write(const struct oxk_mirror_record_row *row, int64_t now_ms, int64_t quiet_ms, struct ox_str *why);
+
+#endif

@@ -1,0 +1,56 @@
+"""No command calls a migration from real Kafka complete while records would be lost."""
+
+import pytest
+from cutover import Cutover, assert_forwarded
+from mirroring import Log
+
+NEVER_MS = 3600000
+
+
+@pytest.fixture
+def source(kafka, request):
+    return Log(kafka, f"v{abs(hash(request.node.nodeid))}").create().write(range(10))
+
+
+def problems(mirror, route="ready?watchSeconds=0"):
+    return {(found["kind"], found["topic"]) for found in mirror.rest("GET", f"/{route}").ok().json()["problems"]}
+
+
+def test_a_selected_topic_without_a_copy_is_a_problem(broker, kafka, source):
+    taken = Log(kafka, f"{source.name}b").create().write(range(3))
+    Log(broker, taken.name).create()
+    mirror = Cutover(broker).create(kafka, "--include", f"{source.name}.*")
+    copy = mirror.add_and_forward(source)
+    said = mirror.ctl("ready", "--watch", 0, status=1)
+    assert f"problem: {taken.name}: it matches a pattern" in said and "local topic" in said
+    assert problems(mirror, "caught-up") == {("notMirrored", taken.name)}
+    assert taken.name in mirror.refusal(409, "promote", quietMs=0)
+    assert_forwarded(source, copy)
+    mirror.ctl("ready", "--watch", 0, "--topics", source.name)
+    mirror.ctl("update", "--exclude", taken.name)
+    mirror.ctl("ready", "--watch", 0)
+    mirror.promote()
+
+
+def test_a_topic_that_is_new_at_the_source_is_a_problem(broker, kafka, source):
+    mirror = Cutover(broker).create(kafka, "--include", f"{source.name}.*", refresh_ms=NEVER_MS)
+    mirror.add(source)
+    mirror.ctl("ready", "--watch", 1)  # the rounds that follow an `add` are over
+    new = Log(kafka, f"{source.name}-new").create().write(range(3))
+    found = {topic for _, topic in problems(mirror, "caught-up")}
+    assert found == {new.name} or [topic["lag"] for topic in mirror.describe()["topics"]] == [0, 0]
+
+
+@pytest.mark.parametrize(
+    ("config", "value"), [("retention.ms", "1000"), ("retention.bytes", "1"), ("cleanup.policy", "compact")]
+)
+def test_a_copy_that_would_delete_what_the_source_keeps_is_not_ready(broker, kafka, source, config, value):
+    mirror = Cutover(broker).create(kafka, "--config", f"mirror.topic.properties.exclude={config}")
+    copy = mirror.add_and_forward(source)
+    mirror.ctl("ready", "--watch", 0)
+    copy.configure(copy.configs() | {config: value})
+    assert problems(mirror) == {("retention", source.name)}
+    assert not problems(mirror, "caught-up")
+    reason = mirror.refusal(409, "promote", source, quietMs=0)
+    assert "keeps less than its source" in reason and "--force" in reason
+    mirror.promote(source, force=True)
