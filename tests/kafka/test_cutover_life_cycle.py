@@ -5,13 +5,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted
-from group_requests import Classic, Group
-from kafka_security import SecuredOxbow
-from mirroring import EARLIEST, Log, converge, until
-from protocol import Error
+from group_requests import Classic, Group, Modern
+from kafka_security import EVERYTHING, Client, SecuredOxbow, acl
+from mirroring import EARLIEST, Log, Mirror, converge, until
+from protocol import Connection, Error
 from records import read
 from secured import token
+from test_cutover_groups import through
 from test_cutover_refusals import SecuredCutover, grant, mirror_as_bob
+from transactor import Transactor
+from word_count import Text, WordCount
 
 NEVER = 3600000
 
@@ -66,12 +69,17 @@ def test_a_new_topic_of_the_source_is_forwarded(kafka, broker, source):
     assert values(new) == values(copy) == ["moved"]
 
 
-def test_a_group_that_names_only_a_future_topic_is_relayed(kafka, broker, source):
-    forwarding(broker, kafka, source)
-    name = f"{source.name}.future"
-    with Group(broker, name) as group:
-        until(lambda: Classic(group).join().error_code == Error.NONE, "a member")
-        assert Log(kafka, name).call("DescribeGroups", 4, groups=[name]).groups[0].members
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_is_relayed_before_its_topic_is_here(kafka, broker, source, protocol):
+    forwarding(broker, kafka, source, NEVER)
+    with kafka.gated.hold("DescribeConfigs"), Group(kafka, f"{source.name}.new") as there:
+        here = through(broker, there)
+        if protocol == "classic":
+            Classic(here).settle()
+            assert len(there.describe().members) == 1
+        else:
+            assert there.topic_id in Modern(here).await_count(4).assigned
+        assert not topic_id(Log(broker, there.name))
 
 
 def test_topics_that_are_selected_around_the_start_of_forwarding_are_forwarded(kafka, broker, source):
@@ -210,6 +218,89 @@ def test_a_client_changes_no_topic_with_the_rights_of_the_mirror(kafka, new_brok
         ):
             assert result.error_code == Error.TOPIC_AUTHORIZATION_FAILED
     assert (source.partitions(), source.offset(EARLIEST), topic_id(Log(kafka, new["name"]))) == (1, 0, None)
+
+
+def test_the_acls_of_the_source_decide_who_creates_a_topic_and_stay_at_home_there(kafka, new_broker, source):
+    new_broker.login = "--token", token("admin")
+    here, new = SecuredOxbow(new_broker), Log(kafka, f"{source.name}.new")
+    grant(new, bob="ALL", alice="CREATE")
+    mirror = SecuredCutover(here.broker)
+    mirror_as_bob(mirror, kafka, source)
+    mirror.ctl("update", "--include", rf"{source.name}\..*")
+    mirror.forward()
+    with here.connect("alice") as alice, here.connect("admin") as operator:
+        mirror.wait_for_syncs()
+        topics = [{"name": new.name, "num_partitions": 1, "replication_factor": 1}]
+        assert alice.call("CreateTopics", 4, topics=topics).topics[0].error_code == Error.NONE and topic_id(new)
+        filters = [EVERYTHING | {"resource_name_filter": new.name}]
+        result = operator.call("DeleteAcls", 3, filters=filters).filter_results[0]
+        assert result.error_code == Error.INVALID_REQUEST and "at the source" in result.error_message
+        operator.call("CreateAcls", 3, creations=[acl("nobody", "READ", "topic", new.name)])
+        filters = [EVERYTHING | {"principal_filter": "User:nobody", "resource_name_filter": new.name}]
+        assert operator.call("DeleteAcls", 3, filters=filters).filter_results[0].matching_acls
+        mirror.wait(new, state="MIRRORING")
+        mirror.promote(new)
+        assert (
+            operator.call("DeleteAcls", 3, filters=[filters[0] | {"principal_filter": None}])
+            .filter_results[0]
+            .matching_acls
+        )
+    with Client(kafka.bootstrap) as client:
+        assert client.acls(resource_name_filter=new.name)
+
+
+def test_a_promotion_ends_forwarding_even_if_the_last_topic_has_been_deleted(kafka, broker, source):
+    mirror, copy = forwarding(broker, kafka, source), Log(broker, source.name)
+    assert copy.delete() == Error.NONE
+    assert mirror.promote()["topics"] == []
+    copy.create()
+    assert not topic_id(source)
+
+
+def test_a_promoted_application_creates_its_internal_topics_here(kafka, broker, source):
+    mirror, rest = Cutover(broker).create(kafka.gated), Log(kafka, f"{source.name}.rest").create()
+    mirror.add(source)
+    mirror.add_and_forward(rest)
+    mirror.ctl("update", "--include", f"{source.name}.*")
+    mirror.forward(source, transactionalIds=[source.name])
+    with Connection(broker.bootstrap) as connection:
+        producer = Transactor(connection, source.name, 2)
+        assert producer.init() == producer.send_offset(source.name, 1) == producer.end(True) == Error.NONE
+    mirror.promote(source)
+    there, here = both(kafka, broker, f"{source.name}-store-changelog")
+    here.create()
+    assert not topic_id(there)
+
+
+@pytest.mark.soak
+def test_a_moved_streams_application_creates_and_purges_its_internal_topics(kafka, broker, source, tmp_path, request):
+    topics = [Log(kafka, name) for name in ("lines", "counts")]
+    for log in topics:
+        log.delete()
+        until(lambda log=log: create(log).error_code == Error.NONE, log.name)
+        request.addfinalizer(log.delete)
+    mirror = Cutover(broker).create(kafka)
+    mirror.ctl("add", "--topics", "lines,counts", "--wait")
+    mirror.ctl("update", "--include", f"{source.name}-.*")
+    mirror.forward(transactionalIds=[f"{source.name}-.*"])
+    application = WordCount(tmp_path / "application", broker.bootstrap)
+    application.settings["application.id"] = source.name
+    request.addfinalizer(application.start().kill)
+    text = Text(broker.bootstrap, application)
+    text.feed()
+    text.check()
+    repartition, copy = both(kafka, broker, f"{source.name}-words-repartition")
+    text.wait(lambda: repartition.offset(EARLIEST) and copy.offset(EARLIEST), "a purge")
+    assert len(mirror.promote()["topics"]) == 4
+    text.feed()
+    text.check()
+    assert " ERROR " not in application.log()
+
+
+def test_the_refusal_of_a_pulsar_topic_protects_its_records(kafka, broker, source):
+    broker.ctl("topics", "create-partitioned-topic", source.name, "-p", 1)
+    said = Mirror(broker).create(kafka).ctl("add", "--topics", source.name, status=1)
+    assert "created through Pulsar" in said and "only copy" in said
 
 
 def test_only_one_of_two_mirrors_adds_a_topic(kafka, broker, source):

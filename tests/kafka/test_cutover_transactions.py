@@ -143,7 +143,7 @@ def test_scenario_15_a_streams_application_counts_exactly(kafka, broker, mirror,
     text.check()
     for instance, seen in zip(instances, before, strict=True):
         trouble = re.findall(r".*(?: ERROR |application state|TaskMigrated|TaskCorrupted).*", instance.log()[seen:])
-        assert not [line for line in trouble if "DeleteRecords" not in line], "only a purge is refused while forwarding"
+        assert not trouble
 
 
 @pytest.mark.parametrize("kafka", [*RELEASES, pytest.param(3, marks=pytest.mark.soak)], indirect=True)

@@ -4,6 +4,7 @@
 #include "kafka/security/doubt.h"
 #include "kafka/security/permit.h"
 #include "kafka/security/security.h"
+#include "kafka/server/relay.h"
 
 #define DISABLED "Authorization is not enabled on this broker. Set authorizationEnabled=true."
 #define ITEMS_MAX 10000u                // ACLs or filters in one request, as in Kafka
@@ -244,13 +245,32 @@ static void delete_respond(struct ox_op *op)
     ox_kafka_reply(c->r);
 }
 
+// A deletion that the next sync undoes would only seem to revoke a permission.
+static const char *delete_check(struct ox_kafka_request *r, const struct oxk_access_record_acl *filter)
+{
+    const char *invalid = ox_acl_filter_check(filter);
+    for (size_t n = 0; !invalid && r->server->relay && n < OX_ACCESS_NODES; n++) {
+        const struct oxk_access_record *record = &r->server->access->nodes[n].record;
+        for (size_t i = 0; i < record->n_acls; i++) {
+            const struct oxk_access_record_acl *acl = &record->acls[i];
+            if (*acl->origin && ox_acl_filter_selects(filter, acl) && r->server->relay->restores_acl(r->server, acl))
+                return ox_kafka_printf(
+                    r,
+                    "The filter selects an ACL that the mirror %s would copy again. Delete it at the "
+                    "source, or first set mirror.acl.include to none.",
+                    acl->origin);
+        }
+    }
+    return invalid;
+}
+
 static void handle_delete_acls(struct ox_kafka_request *r)
 {
     const struct oxk_delete_acls_request *request = r->body;
     struct change *c = change_new(r, request->n_filters);
     for (size_t i = 0; i < request->n_filters; i++) {
         c->items[i].acl = FILTER_FROM(&request->filters[i]);
-        c->items[i].mistake = ox_acl_filter_check(&c->items[i].acl);
+        c->items[i].mistake = c->refusal ? NULL : delete_check(r, &c->items[i].acl);
     }
     c->edit.change = delete_apply;
     change_start(c, delete_respond);

@@ -43,6 +43,8 @@ struct ox_kafka_relay {
     // False if the topic's home is here. Otherwise `op`, which must be initialised, finishes once the source has
     // answered and this cluster shows the effect.
     bool (*administer)(struct ox_kafka_errand *e);
+    // True if a mirror that forwards has copied the stored ACL, and would copy it again.
+    bool (*restores_acl)(const struct ox_kafka *k, const struct oxk_access_record_acl *acl);
     // False if the caller must append the batch itself.
     bool (*produce)(struct ox_kafka_forward *f, int32_t index);
     // False if the caller must run the call. Otherwise group_call_run or group_call_end follows.

@@ -5,9 +5,11 @@
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/source/survey.h"
 #include "kafka/mirror/sync/lineage.h"
+#include "kafka/topics/catalog.h"
 
 #define RUNS_PATH "/oxbow/kafka/mirror-runs" // the last run of any mirror, in decimal
 #define CREATION_NS (10 * OX_SEC)            // how long the coordinator gets to create the topics
+#define REPLACE_TEXT "It may have the only copy of some records: copy those to the source before you delete it"
 
 // A topic that the source has. Its lineage has the same index.
 struct candidate {
@@ -249,10 +251,15 @@ static ox_step add_check_topic(struct ox_seq *s)
     struct adding *a = adding_of(s);
     struct candidate *c = &a->candidates[a->at];
     struct ox_mirror_item *item = a->lineage.topics[a->at].item;
-    if (s->err == OX_E_IDENTITY_MISMATCH)
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(a->all->server, item->name);
+    if (s->err == OX_E_IDENTITY_MISMATCH && local && !local->native)
+        REFUSE(item, s->err,
+               "a local topic of the same name was created through Pulsar, and such a topic cannot follow a source, "
+               "even in a failback. " REPLACE_TEXT);
+    else if (s->err == OX_E_IDENTITY_MISMATCH)
         REFUSE(item, s->err,
                "a local topic of the same name exists with other data: its topic id is not the source's "
-               "(%s). Delete the local topic first",
+               "(%s). " REPLACE_TEXT,
                ox_kafka_uuid_format(c->source->id).text);
     else if (s->err == OX_E_EXISTS)
         REFUSE(item, s->err, "another local topic has the id %s", ox_kafka_uuid_format(c->source->id).text);

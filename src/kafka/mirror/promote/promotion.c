@@ -454,6 +454,25 @@ ox_step driver_begin(struct ox_seq *s)
 
 // ---- choosing the set
 
+// The last forwarded topics may have been deleted. Their names then come home too.
+static enum ox_err driver_release_names(struct registry_update *u, struct plan *plan)
+{
+    (void)u;
+    plan_tidy(plan, !plan_has_forwarded(plan));
+    return OX_OK;
+}
+
+static ox_step driver_skip(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    if (d->promote->dry_run || d->promote->n_topics || !d->plan.forwards)
+        return OX_FINISH(s, OX_OK);
+    d->update = (struct registry_update){.name = d->promote->mirror, .edit = driver_release_names};
+    ox_seq_bind(s, &d->update.op, "mirror.promotion.release");
+    registry_update(d->all, &d->update);
+    return OX_WAIT(s, ox_seq_end);
+}
+
 static ox_step driver_choose(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
@@ -490,7 +509,7 @@ static ox_step driver_choose(struct ox_seq *s)
     }
     homes_connect(&d->plan);
     driver_list_set(d, &d->plan);
-    return p->dry_run || ox_map_count(&p->moved_topics) == 0 ? OX_FINISH(s, OX_OK) : OX_GOTO(s, checks_start);
+    return p->dry_run || ox_map_count(&p->moved_topics) == 0 ? OX_GOTO(s, driver_skip) : OX_GOTO(s, checks_start);
 }
 
 static ox_step driver_start(struct ox_seq *s)

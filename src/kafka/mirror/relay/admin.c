@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "auth/auth.h"
+#include "kafka/acl/acl.h"
 #include "kafka/log/partition.h"
 #include "kafka/mirror/relay/request.h"
 #include "kafka/mirror/source/survey.h"
@@ -328,7 +329,7 @@ static ox_step errand_judge(struct ox_seq *s)
     if (errand_is_late(e))
         return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT,
                            "this cluster does not show it as the source does yet. See `oxbowctl mirrors describe`");
-    if (e->client->partition || (planned && (planned->promoting || planned->deletion)))
+    if (e->client->partition || (planned && (planned->promoting || plan_is_fenced(planned) || planned->deletion)))
         return OX_PARK(s, &e->all->progress_waiters, LOOK_NS, errand_look);
     if (e->api->key == OX_KAFKA_API_DELETE_TOPICS && planned && planned->run == e->run && !e->update.name) {
         e->update = (struct registry_update){.name = e->mirror, .edit = delete_edit};
@@ -438,15 +439,40 @@ static void errand_done(struct ox_seq *s)
     ox_free(e);
 }
 
+// Kafka Streams names its internal topics after its group, and a promoted id cannot write to a forwarded topic.
+static bool homes_keep_new_topic(const struct homes *h, const char *topic)
+{
+    OX_MAP_EACH_OF(&h->patterns, const struct relayed, node, pattern)
+        OX_MAP_EACH_OF(&pattern->groups, const struct note, node, used) {
+            const struct relayed *group = relayed_find(&h->groups, used->name);
+            size_t length = strlen(used->name);
+            if (group && group->promoted && strncmp(topic, used->name, length) == 0 && topic[length] == '-')
+                return true;
+        }
+    return false;
+}
+
 // A config that the mirror excludes belongs to the copy.
 static bool mirror_serves(const struct mirror *mirror, const struct ox_kafka_errand *client)
 {
-    if (!mirror_claims(mirror, client->topic))
+    if (!mirror_claims(mirror, client->topic) ||
+        (!plan_find(&mirror->plan, client->topic) && homes_keep_new_topic(&mirror->plan.homes, client->topic)))
         return false;
     for (size_t i = 0; client_config_at(client, i); i++)
         if (ox_patterns_match(&mirror->plan.filters.configs_exclude, client_config_at(client, i)))
             return false;
     return true;
+}
+
+bool relay_restores_acl(const struct ox_kafka *k, const struct oxk_access_record_acl *acl)
+{
+    const struct mirror *mirror = registry_find(k->mirrors, acl->origin);
+    if (!mirror || !mirror->plan.forwards || !mirror->plan.filters.acls.count)
+        return false;
+    PLAN_EACH(&mirror->plan, t)
+        if (plan_forwards(t) && ox_acl_covers(acl, t->name))
+            return true;
+    return acl->resource != OX_ACL_TOPIC || mirror_claims(mirror, acl->name);
 }
 
 bool relay_administer(struct ox_kafka_errand *errand)

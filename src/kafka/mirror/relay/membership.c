@@ -48,15 +48,20 @@ static void join_prepare(struct relay *v)
     v->routed.call.call.timeout_ns = (uint64_t)OX_MAX(timeout_ms, 0) * OX_MS + REBALANCE_MARGIN_NS;
 }
 
+static bool relay_may_use(const struct relay *v, const char *topic)
+{
+    const struct mirror *mirror = registry_find(v->all, v->routed.mirror);
+    return !mirror || plan_find(&mirror->plan, topic) || mirror_claims(mirror, topic);
+}
+
 // The leader assigns for the members at the source too.
 static enum ox_kafka_error join_check_members(struct relay *v, const struct oxk_join_group_response *response)
 {
-    const struct plan *plan = relay_plan(v);
-    for (size_t i = 0; plan && i < response->n_members; i++) {
+    for (size_t i = 0; i < response->n_members; i++) {
         const struct oxk_consumer_protocol_subscription *subscription =
             subscription_decode(v, response->members[i].metadata);
         for (size_t k = 0; subscription && k < subscription->n_topics; k++)
-            if (!plan_find(plan, subscription->topics[k]))
+            if (!relay_may_use(v, subscription->topics[k]))
                 return relay_refuse_topic(v, subscription->topics[k]);
     }
     return OX_KAFKA_NONE;
@@ -147,17 +152,36 @@ static enum ox_kafka_error beat_name(struct relay *v)
     return OX_KAFKA_NONE;
 }
 
-// The source matches a regular expression against its own topics.
-static enum ox_kafka_error beat_check_assignment(struct relay *v,
-                                                 const struct oxk_consumer_group_heartbeat_response_assignment *a)
+static ox_step beat_check_unknown(struct ox_seq *s)
 {
-    const struct plan *plan = relay_plan(v);
-    for (size_t i = 0; plan && a && i < a->n_topic_partitions; i++) {
+    struct relay *v = relay_of(s);
+    const struct oxk_metadata_response *response = v->routed.call.call.response;
+    for (size_t i = 0; !s->err && i < response->n_topics; i++)
+        if (!response->topics[i].error_code && response->topics[i].name && !relay_may_use(v, response->topics[i].name))
+            return relay_fail(v, relay_refuse_topic(v, response->topics[i].name));
+    return OX_GOTO(s, relay_store);
+}
+
+// The source matches a regular expression against its own topics. It also assigns a new topic before this cluster has it.
+static ox_step beat_check_assignment(struct ox_seq *s)
+{
+    struct relay *v = relay_of(s);
+    const struct oxk_consumer_group_heartbeat_response *response = v->r->response;
+    const struct oxk_consumer_group_heartbeat_response_assignment *a = response->assignment;
+    struct oxk_metadata_request *unknown = ox_kafka_alloc(v->r, 1, sizeof *unknown);
+    for (size_t i = 0; a && i < a->n_topic_partitions; i++) {
         const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(v->r->server, a->topic_partitions[i].topic_id);
-        if (!topic || !plan_find(plan, topic->name))
-            return relay_refuse_topic(v, ox_kafka_uuid_format(a->topic_partitions[i].topic_id).text);
+        if (!topic || !relay_may_use(v, topic->name))
+            OX_KAFKA_APPEND(&v->r->arena, unknown, topics)->topic_id = a->topic_partitions[i].topic_id;
     }
-    return OX_KAFKA_NONE;
+    if (!unknown->n_topics)
+        return OX_GOTO(s, relay_store);
+    ox_kafka_call_fini(&v->routed.call.call);
+    v->routed.call = (struct ox_source_call){.key = OX_KAFKA_API_METADATA, .version_min = 12, .version_max = 12};
+    v->routed.request = unknown;
+    ox_seq_bind(s, &v->routed.op, "mirror.relay.assigned");
+    route_call(v->all, &v->routed);
+    return OX_WAIT(s, beat_check_unknown);
 }
 
 static enum ox_kafka_error beat_take(struct relay *v, void *answer)
@@ -179,7 +203,7 @@ static enum ox_kafka_error beat_take(struct relay *v, void *answer)
         m->rebalance_ms = request->rebalance_timeout_ms;
     if (request->server_assignor)
         status_set_text(&m->assignor, request->server_assignor);
-    return beat_check_assignment(v, response->assignment);
+    return OX_KAFKA_NONE;
 }
 
 // ---- administration
@@ -266,7 +290,8 @@ const struct relay_api relay_membership_apis[] = {
     {OX_KAFKA_API_SYNC_GROUP, PROMOTION_GROUPS, .prepare = sync_prepare, .take = sync_take},
     {OX_KAFKA_API_HEARTBEAT, PROMOTION_GROUPS, .take = heartbeat_take},
     {OX_KAFKA_API_LEAVE_GROUP, PROMOTION_GROUPS, .prepare = leave_prepare, .take = leave_take},
-    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, PROMOTION_GROUPS, true, beat_name, .take = beat_take},
+    {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, PROMOTION_GROUPS, true, beat_name, .take = beat_take,
+     .confirm = beat_check_assignment},
     {OX_KAFKA_API_DESCRIBE_GROUPS, PROMOTION_GROUPS, .prepare = describe_prepare, .take = describe_take},
     {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, PROMOTION_GROUPS, .prepare = consumer_describe_prepare,
      .take = consumer_describe_take},

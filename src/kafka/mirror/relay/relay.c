@@ -456,6 +456,7 @@ void relays_init(struct ox_mirrors *m)
         .transaction_version = relay_transaction_version,
         .check_creation = relay_check_creation,
         .administer = relay_administer,
+        .restores_acl = relay_restores_acl,
     };
     m->relays = ox_malloc(sizeof *m->relays);
     ox_list_init(&m->relays->active);

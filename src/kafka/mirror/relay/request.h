@@ -97,8 +97,9 @@ ox_step relay_await_markers(struct ox_seq *s);
 ox_step relay_check_election(struct ox_seq *s);
 
 // admin.c
-// ox_kafka_relay.administer.
+// ox_kafka_relay.administer and restores_acl.
 bool relay_administer(struct ox_kafka_errand *errand);
+bool relay_restores_acl(const struct ox_kafka *k, const struct oxk_access_record_acl *acl);
 
 // creation.c
 // ox_kafka_relay.check_creation.

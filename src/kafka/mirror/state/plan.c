@@ -76,7 +76,7 @@ bool plan_claims(const struct plan *p, const char *name)
 // No leader has copied anything of a topic that is being added.
 void plan_begin_deletion(struct planned_topic *t, bool keeps, int64_t now_ms)
 {
-    if (!topic_is_claimed(t) || t->promoting || t->deletion)
+    if (!topic_is_claimed(t) || t->promoting || plan_is_fenced(t) || t->deletion)
         return;
     t->deletion = keeps && t->phase == PHASE_COPYING ? DELETION_KEEPING : DELETION_DISCARDING;
     if (t->deletion == DELETION_DISCARDING)

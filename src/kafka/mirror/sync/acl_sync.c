@@ -21,11 +21,14 @@ struct acl_sync {
 };
 
 // The ACLs of a topic that is paused or has failed over are left as they are, except for a DENY that limits a
-// copied ALLOW.
+// copied ALLOW. Those of a name that would be forwarded decide who may create it.
 static bool acl_is_in_scope(const struct acl_sync *a, const struct oxk_access_record_acl *acl)
 {
     if (acl->resource != OX_ACL_TOPIC)
         return acl->resource == OX_ACL_GROUP || acl->resource == OX_ACL_TRANSACTIONAL_ID;
+    const struct mirror *mirror = registry_find(a->server->mirrors, a->sync->mirror);
+    if (mirror && !plan_find(&mirror->plan, acl->name) && mirror_claims(mirror, acl->name))
+        return true;
     for (struct ox_map_node *n = ox_map_first(&a->sync->topics); n && acl->pattern == OX_ACL_PREFIXED; n = ox_map_next(n))
         if (ox_acl_covers(acl, CONTAINER_OF(n, struct ox_mirror_sync_topic, node)->name))
             return true;
