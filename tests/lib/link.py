@@ -45,6 +45,10 @@ class Link(contextlib.AbstractContextManager):
         while self._sockets:
             self._end(self._sockets.pop())
 
+    def connections(self) -> int:
+        """How many are open."""
+        return sum(end.fileno() >= 0 for end in self._sockets) // 2
+
     def repair(self) -> None:
         """Lifts the budget."""
         self.budget = math.inf

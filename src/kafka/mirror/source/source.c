@@ -9,8 +9,9 @@
 #define ADDRESSES_MAX 4096u
 #define ANY_ATTEMPTS_MAX 8u
 #define VERSIONS_TIMEOUT_NS (10 * OX_SEC)
-#define WITHOUT_CREATION 4  // the first version of Metadata that can forbid the creation of topics
-#define BOOTSTRAP INT32_MIN // the node id of a configured address
+#define RELAY_IDLE_NS (5 * OX_SEC) // longer than the usual time between two heartbeats
+#define WITHOUT_CREATION 4         // the first version of Metadata that can forbid the creation of topics
+#define BOOTSTRAP INT32_MIN        // the node id of a configured address
 
 struct address {
     int32_t node;
@@ -29,6 +30,7 @@ struct source_conn {
     unsigned calls;                           // that use the connection or wait for it
     struct ox_kafka_call versions;            // its response is kept until a call fails
     struct ox_list waiting;                   // calls, by op.link
+    struct ox_timer idle;                     // closes a connection of the relay, which needs many during a rebalance
     struct ox_op close;
 };
 
@@ -104,8 +106,8 @@ static enum ox_err addresses_learn(struct ox_source_call *c)
 
 static void call_leave_conn(struct ox_source_call *c)
 {
-    if (c->conn && !c->source->closed)
-        c->conn->calls--;
+    if (c->conn && !c->source->closed && --c->conn->calls == 0 && c->lane >= LANE_RELAY)
+        ox_timer_start(&c->conn->idle, RELAY_IDLE_NS);
     c->conn = NULL;
 }
 
@@ -219,8 +221,14 @@ static void conn_closed(struct ox_op *op)
 
 static void conn_close(struct source_conn *conn)
 {
+    ox_timer_stop(&conn->idle);
     ox_map_remove(&conn->source->conns, &conn->node);
     ox_kafka_client_close(conn->client, &conn->close);
+}
+
+static void conn_expired(struct ox_timer *timer)
+{
+    conn_close(CONTAINER_OF(timer, struct source_conn, idle));
 }
 
 // A connection with replaced credentials is closed once it is idle.
@@ -241,6 +249,7 @@ static struct source_conn *conn_get(struct ox_source *s, const struct address *a
     conn->versions = (struct ox_kafka_call){.key = OX_KAFKA_API_API_VERSIONS, .timeout_ns = VERSIONS_TIMEOUT_NS};
     ox_op_init(&conn->versions.op, s->server->shard->loop, conn_negotiated, "mirror.source.versions");
     ox_op_init(&conn->close, s->server->shard->loop, conn_closed, "mirror.source.close");
+    ox_timer_init(&conn->idle, s->server->shard->loop, conn_expired);
     ox_list_init(&conn->waiting);
     ox_map_put_str(&s->conns, &conn->node, conn->key);
     ox_kafka_hold(s->server);
@@ -263,6 +272,7 @@ static void call_attempt(struct ox_source_call *c)
     }
     struct source_conn *conn = c->conn = conn_get(s, a, c->lane);
     conn->calls++;
+    ox_timer_stop(&conn->idle);
     if (conn->versions.response && ox_list_empty(&conn->waiting)) {
         call_send(c);
         return;
