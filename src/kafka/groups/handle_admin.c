@@ -6,6 +6,7 @@
 #include "kafka/groups/membership/classic.h"
 #include "kafka/groups/model/set.h"
 #include "kafka/security/permit.h"
+#include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
 
 #define DESCRIBE_NOT_FOUND_VERSION 6
@@ -15,6 +16,7 @@
 struct listing {
     struct ox_kafka_task task;
     struct ox_kafka_request *r;
+    const struct ox_kafka_sourced *sourced; // or NULL
 };
 
 static bool filter_admits(const char *const *filter, size_t count, const char *value)
@@ -25,19 +27,30 @@ static bool filter_admits(const char *const *filter, size_t count, const char *v
     return count == 0;
 }
 
-static void list_run(struct ox_kafka_task *t)
+static void list_add(struct ox_kafka_request *r, struct oxk_list_groups_response_group g)
 {
-    struct ox_kafka_request *r = CONTAINER_OF(t, struct listing, task)->r;
     const struct oxk_list_groups_request *request = r->body;
     struct oxk_list_groups_response *response = r->response;
+    if (filter_admits(request->states_filter, request->n_states_filter, g.group_state) &&
+        filter_admits(request->types_filter, request->n_types_filter, g.group_type) &&
+        ox_kafka_permits(r, OX_ACL_GROUP, g.group_id))
+        *OX_KAFKA_APPEND(&r->arena, response, groups) = (struct oxk_list_groups_response_group){
+            ox_kafka_strdup(r, g.group_id), ox_kafka_strdup(r, g.protocol_type), g.group_state, g.group_type};
+}
+
+static void list_run(struct ox_kafka_task *t)
+{
+    const struct listing *l = CONTAINER_OF(t, struct listing, task);
+    const struct ox_kafka *k = t->server;
     const struct group_table *table = t->log->state;
-    OX_MAP_EACH_OF(&table->groups, const struct group, by_id, g) {
-        const char *state = group_state_name(g), *type = group_type_name(g);
-        if (filter_admits(request->states_filter, request->n_states_filter, state) &&
-            filter_admits(request->types_filter, request->n_types_filter, type) &&
-            ox_kafka_permits(r, OX_ACL_GROUP, g->r.group_id))
-            *OX_KAFKA_APPEND(&r->arena, response, groups) = (struct oxk_list_groups_response_group){
-                ox_kafka_strdup(r, g->r.group_id), ox_kafka_strdup(r, g->r.protocol_type), state, type};
+    OX_MAP_EACH_OF(&table->groups, const struct group, by_id, g)
+        if (!l->sourced || !k->relay->answers_for(k, g->r.group_id, g))
+            list_add(l->r, (struct oxk_list_groups_response_group){g->r.group_id, g->r.protocol_type,
+                                                                   group_state_name(g), group_type_name(g)});
+    for (size_t i = 0; l->sourced && i < l->sourced->n_groups; i++) {
+        const char *id = l->sourced->groups[i].group_id;
+        if (ox_state_partition(id) == t->log->partition && k->relay->answers_for(k, id, group_find(table, id)))
+            list_add(l->r, l->sourced->groups[i]);
     }
 }
 
@@ -50,15 +63,23 @@ static void list_done(struct ox_kafka_task *t, enum ox_kafka_error error)
     ox_kafka_reply(r);
 }
 
-void groups_handle_list(struct ox_kafka_request *r)
+static void list_serve(struct ox_kafka_request *r, const struct ox_kafka_sourced *sourced)
 {
+    struct oxk_list_groups_response *response = r->response;
+    response->error_code = sourced ? sourced->error : OX_KAFKA_NONE;
     struct listing *listings = ox_kafka_alloc(r, OX_STATE_PARTITIONS, sizeof *listings);
-    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
-        listings[i] = (struct listing){{.run = list_run, .done = list_done, .optional = true}, r};
+    for (int32_t i = 0; i < OX_STATE_PARTITIONS && !response->error_code; i++) {
+        listings[i] = (struct listing){{.run = list_run, .done = list_done, .optional = true}, r, sourced};
         ox_kafka_defer(r);
         ox_kafka_task_start(&r->server->groups->coordinator, &listings[i].task, i);
     }
     ox_kafka_reply(r);
+}
+
+void groups_handle_list(struct ox_kafka_request *r)
+{
+    if (!r->server->relay || !r->server->relay->list(r, list_serve))
+        list_serve(r, NULL);
 }
 
 // ---- DescribeGroups

@@ -6,6 +6,7 @@
 
 #include "kafka/server/request.h"
 
+struct group;
 struct group_call;
 struct json_t;
 struct ox_partition;
@@ -39,6 +40,14 @@ struct ox_kafka_errand {
     const struct oxk_create_topics_response_topic *created; // result of CreateTopics, without an error
 };
 
+// What the sources have listed for a ListGroups or a ListTransactions. It lives as long as the request.
+struct ox_kafka_sourced {
+    enum ox_kafka_error error;
+    struct oxk_list_groups_response_group *groups;                   // whatever their state and their home
+    struct oxk_list_transactions_response_transaction *transactions; // of relayed ids, if they pass the request's filters
+    size_t n_groups, n_transactions;
+};
+
 struct ox_kafka_relay {
     // False if the topic's home is here. Otherwise `op`, which must be initialised, finishes once the source has
     // answered and this cluster shows the effect.
@@ -51,6 +60,13 @@ struct ox_kafka_relay {
     bool (*group)(struct group_call *c);
     // False if the caller must serve the request. Otherwise it is answered, or `serve` is called later.
     bool (*transaction)(struct ox_kafka_request *r, const char *id, void (*serve)(struct ox_kafka_request *r));
+    // False if no source has anything to list. Otherwise `serve` is called later.
+    bool (*list)(struct ox_kafka_request *r,
+                 void (*serve)(struct ox_kafka_request *r, const struct ox_kafka_sourced *sourced));
+    // For an id that is unknown here. False unless its home is a source; then the result and one reply follow.
+    bool (*describe_transaction)(struct ox_kafka_request *r, struct oxk_describe_transactions_response_transaction *result);
+    // True if a source answers for the group, whose local state is `g` or NULL: it is relayed, or will be once it is used.
+    bool (*answers_for)(const struct ox_kafka *k, const char *group, const struct group *g);
     // True if the group's home is a source.
     bool (*has_group)(const struct ox_kafka *k, const char *group);
     // For an id that is unknown here: true, with a warning, if its home is a source, so that it cannot use `topic`.

@@ -3,6 +3,7 @@
 
 #include "broker/model/topic_pattern.h"
 #include "kafka/security/permit.h"
+#include "kafka/server/relay.h"
 #include "kafka/txn/txn_int.h"
 
 struct inquiry {
@@ -59,7 +60,10 @@ static void describe_done(struct ox_kafka_task *task, enum ox_kafka_error error)
     if (error)
         *q->result = (struct oxk_describe_transactions_response_transaction){error, .transactional_id =
                                                                                         q->result->transactional_id};
-    ox_kafka_reply(q->r);
+    const struct ox_kafka_relay *relay = q->r->server->relay;
+    if (q->result->error_code != OX_KAFKA_TRANSACTIONAL_ID_NOT_FOUND || !relay ||
+        !relay->describe_transaction(q->r, q->result))
+        ox_kafka_reply(q->r);
 }
 
 void txn_handle_describe(struct ox_kafka_request *r)
@@ -84,8 +88,9 @@ void txn_handle_describe(struct ox_kafka_request *r)
 
 struct filter {
     bool states[TXN_STATES];
-    struct ox_topic_pattern *pattern; // or NULL
-    int pending;                      // state logs
+    struct ox_topic_pattern *pattern;       // or NULL
+    const struct ox_kafka_sourced *sourced; // or NULL
+    int pending;                            // state logs
 };
 
 static int id_compare(const void *left, const void *right)
@@ -127,6 +132,13 @@ static void list_run(struct ox_kafka_task *task)
                 (struct oxk_list_transactions_response_transaction){ox_kafka_strdup(r, t->id), t->status.current.id,
                                                                     txn_state_name(t->status.state)};
     }
+    const struct ox_kafka_sourced *sourced = ((const struct filter *)r->state)->sourced;
+    for (size_t i = 0; sourced && i < sourced->n_transactions; i++) {
+        const char *id = sourced->transactions[i].transactional_id;
+        if (ox_state_partition(id) == task->log->partition && !txn_find(task->log, id) &&
+            ox_kafka_permits(r, OX_ACL_TRANSACTIONAL_ID, id))
+            *OX_KAFKA_APPEND(&r->arena, response, transaction_states) = sourced->transactions[i];
+    }
 }
 
 static void list_done(struct ox_kafka_task *task, enum ox_kafka_error error)
@@ -145,7 +157,7 @@ static void list_done(struct ox_kafka_task *task, enum ox_kafka_error error)
     ox_kafka_reply(r);
 }
 
-void txn_handle_list(struct ox_kafka_request *r)
+static void list_serve(struct ox_kafka_request *r, const struct ox_kafka_sourced *sourced)
 {
     const struct oxk_list_transactions_request *request = r->body;
     struct oxk_list_transactions_response *response = r->response;
@@ -161,8 +173,16 @@ void txn_handle_list(struct ox_kafka_request *r)
         if (!filter_add_state(f, request->state_filters[i]))
             *OX_KAFKA_APPEND(&r->arena, response, unknown_state_filters) = request->state_filters[i];
     qsort(request->producer_id_filters, request->n_producer_id_filters, sizeof(int64_t), id_compare);
+    f->sourced = sourced;
+    response->error_code = sourced ? sourced->error : OX_KAFKA_NONE;
     f->pending = OX_STATE_PARTITIONS;
     for (int32_t partition = 0; partition < OX_STATE_PARTITIONS; partition++)
         inquiry_start((struct inquiry){{.run = list_run, .done = list_done, .optional = true}, r, NULL}, partition);
     ox_kafka_reply(r);
+}
+
+void txn_handle_list(struct ox_kafka_request *r)
+{
+    if (!r->server->relay || !r->server->relay->list(r, list_serve))
+        list_serve(r, NULL);
 }

@@ -292,9 +292,10 @@ const struct relay_api relay_membership_apis[] = {
     {OX_KAFKA_API_LEAVE_GROUP, PROMOTION_GROUPS, .prepare = leave_prepare, .take = leave_take},
     {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, PROMOTION_GROUPS, true, beat_name, .take = beat_take,
      .confirm = beat_check_assignment},
-    {OX_KAFKA_API_DESCRIBE_GROUPS, PROMOTION_GROUPS, .prepare = describe_prepare, .take = describe_take},
+    {OX_KAFKA_API_DESCRIBE_GROUPS, PROMOTION_GROUPS, .prepare = describe_prepare, .take = describe_take, .administers = true},
     {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, PROMOTION_GROUPS, .prepare = consumer_describe_prepare,
-     .take = consumer_describe_take},
-    {OX_KAFKA_API_DELETE_GROUPS, PROMOTION_GROUPS, .prepare = delete_prepare, .take = delete_take, .store = delete_store},
+     .take = consumer_describe_take, .administers = true},
+    {OX_KAFKA_API_DELETE_GROUPS, PROMOTION_GROUPS, .prepare = delete_prepare, .take = delete_take,
+     .store = delete_store, .administers = true},
     {0},
 };

@@ -306,7 +306,8 @@ const struct relay_api relay_offset_apis[] = {
     {OX_KAFKA_API_TXN_OFFSET_COMMIT, PROMOTION_OFFSETS, true, commit_name, txn_commit_prepare, txn_commit_take,
      commit_want_topics, .confirm = relay_confirm_home, .store = commit_store},
     {OX_KAFKA_API_OFFSET_FETCH, PROMOTION_GROUPS, false, fetch_name, fetch_prepare, .take = fetch_take,
-     .confirm = fetch_confirm},
-    {OX_KAFKA_API_OFFSET_DELETE, PROMOTION_GROUPS, .check = delete_check, .take = delete_take, .store = delete_store},
+     .confirm = fetch_confirm, .administers = true},
+    {OX_KAFKA_API_OFFSET_DELETE, PROMOTION_GROUPS, .check = delete_check, .take = delete_take, .store = delete_store,
+     .administers = true},
     {0},
 };

@@ -108,10 +108,30 @@ static bool group_is_used(const struct group *g)
     return group_size(g) > 0;
 }
 
+static bool mirror_includes(const struct mirror *mirror, const char *group)
+{
+    const struct plan_filters *filters = &mirror->plan.filters;
+    return ox_patterns_match(&filters->groups_include, group) && !ox_patterns_match(&filters->groups_exclude, group);
+}
+
+// The mirror that has copied a group's offsets in a forwarded topic, if nothing else has happened to the group. Or NULL.
+static const struct mirror *group_find_origin(const struct ox_mirrors *m, const struct group *g)
+{
+    if (!g || link_find_group(m, g->r.group_id).entry || group_is_used(g))
+        return NULL;
+    OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, mirror)
+        OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
+            if (plan_forwards(plan_find(&mirror->plan, topic->name)) && mirror_includes(mirror, g->r.group_id))
+                return mirror;
+    return NULL;
+}
+
 static void task_look(struct ox_kafka_task *t)
 {
     struct relay *v = CONTAINER_OF(t, struct relay, task);
     const struct group *g = v->group ? group_find(t->log->state, relay_key(v)) : NULL;
+    const struct mirror *origin = v->api->administers ? group_find_origin(v->all, g) : NULL;
+    v->visited = origin && ox_map_count(&v->named) == 0 ? ox_kafka_strdup(v->r, origin->name) : NULL;
     v->epoch = t->log->epoch;
     if (v->group)
         v->used_here = g && !link_find_group(v->all, relay_key(v)).entry && group_is_used(g);
@@ -126,11 +146,12 @@ static void task_store(struct ox_kafka_task *t)
     struct relay *v = CONTAINER_OF(t, struct relay, task);
     struct home home = relay_home(v);
     const struct group *g = v->group ? group_find(t->log->state, relay_key(v)) : NULL;
-    if (!home.entry || (home.entry->promoting && home.mirror->plan.homes.promotion.step == PROMOTION_COMMITTED)) {
+    if (home.entry ? home.entry->promoting && home.mirror->plan.homes.promotion.step == PROMOTION_COMMITTED
+                   : !v->visited || (g && !group_find_origin(v->all, g))) {
         v->error = OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS; // the source's answer no longer counts
         return;
     }
-    if (g && !home.entry->promoting)
+    if (g && home.entry && !home.entry->promoting)
         OX_MAP_EACH_OF(&g->members, struct member, by_id, member)
             if (!member->waiting)
                 member_delete(member);
@@ -181,7 +202,7 @@ static ox_step relay_answered(struct ox_seq *s)
     enum ox_kafka_error error = v->api->take(v, response);
     route_note_error(&v->routed, (int16_t)error);
     if (error == OX_KAFKA_GROUP_AUTHORIZATION_FAILED)
-        relay_warn(v, "the source denies access: the mirror's user needs Read on the group");
+        relay_warn(v, "the source denies access: the mirror's user needs Read on the group, and Delete to delete it");
     if (error == OX_KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
         relay_warn(v, "the source denies access: the mirror's user needs Write on the transactional id");
     if (error)
@@ -285,14 +306,12 @@ static struct mirror *relay_adopter(const struct relay *v, struct home pattern)
     if (v->used_here || link_find_group(v->all, group).entry || !*group || !ox_utf8_valid(group, strlen(group)))
         return NULL;
     OX_MAP_EACH_OF(&v->all->mirrors, struct mirror, node, mirror) {
-        const struct plan_filters *filters = &mirror->plan.filters;
         bool wanted = false;
         OX_MAP_EACH_OF(&v->named, const struct note, node, named) {
             const struct planned_topic *t = plan_find(&mirror->plan, named->name);
             wanted |= mirror_claims(mirror, named->name) || (t && mirror == pattern.mirror);
         }
-        if (wanted && ox_patterns_match(&filters->groups_include, group) &&
-            !ox_patterns_match(&filters->groups_exclude, group))
+        if (wanted && mirror_includes(mirror, group))
             return mirror;
     }
     return NULL;
@@ -308,6 +327,11 @@ static ox_step relay_route(struct ox_seq *s)
         return relay_fail(v, OX_KAFKA_NOT_COORDINATOR);
     if (relay_is_held(v, home))
         return relay_hold(v);
+    const struct mirror *visited = !mirror && v->visited ? registry_find(v->all, v->visited) : NULL;
+    if (visited) {
+        v->routed.mirror = v->visited;
+        return relay_send(v, visited);
+    }
     v->local = !mirror;
     if (v->local)
         return OX_GOTO(s, relay_check_election);
@@ -419,6 +443,11 @@ static bool relay_has_group(const struct ox_kafka *k, const char *group)
     return home.entry && !home.entry->promoted;
 }
 
+static bool relay_answers_for(const struct ox_kafka *k, const char *group, const struct group *g)
+{
+    return relay_has_group(k, group) || group_find_origin(k->mirrors, g);
+}
+
 static bool relay_splits(const struct ox_kafka *k, const char *id, const char *topic)
 {
     struct home home = id ? link_find_pattern(k->mirrors, id) : (struct home){0};
@@ -451,6 +480,9 @@ void relays_init(struct ox_mirrors *m)
         .produce = worker_forward,
         .group = relay_take_group,
         .transaction = relay_take_transaction,
+        .list = relay_list,
+        .describe_transaction = relay_describe_transaction,
+        .answers_for = relay_answers_for,
         .has_group = relay_has_group,
         .splits = relay_splits,
         .transaction_version = relay_transaction_version,

@@ -7,6 +7,7 @@
 #include "kafka/mirror/relay/members.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/state/link.h"
+#include "kafka/server/relay.h"
 
 struct ox_kafka_errand;
 struct relay;
@@ -30,6 +31,8 @@ struct relay_api {
     void (*store)(struct relay *v, struct ox_state_log *log);
     // For a transactional id: puts an error into the response.
     void (*fail)(struct ox_kafka_request *r, enum ox_kafka_error error);
+    // It also goes to the source for a group that has only been copied from there, and does not make that a relayed one.
+    bool administers;
 };
 
 // It lives in the request's arena.
@@ -56,6 +59,7 @@ struct relay {
     struct routed_call routed;
     struct ox_op step;
     struct ox_peer_call peers;
+    const char *visited; // see `administers`: the mirror, or NULL
     bool sent, local;
     enum ox_kafka_error error;
 };
@@ -91,6 +95,13 @@ extern const struct relay_api relay_membership_apis[], relay_offset_apis[], rela
 // peers.c
 // A `confirm` step that waits until the copy has the markers of the commit, and then its groups have its offsets.
 ox_step relay_await_markers(struct ox_seq *s);
+
+// listings.c
+// ox_kafka_relay.list.
+bool relay_list(struct ox_kafka_request *r,
+                void (*serve)(struct ox_kafka_request *r, const struct ox_kafka_sourced *sourced));
+// ox_kafka_relay.describe_transaction.
+bool relay_describe_transaction(struct ox_kafka_request *r, struct oxk_describe_transactions_response_transaction *result);
 
 // elections.c
 // The last step of a request that is served here. It defers a JoinGroup that would elect a second leader.
