@@ -46,7 +46,7 @@ export type Selection = { mirror: string; topic?: string };
 /** Who uses the source without Oxbow. */
 interface Clients {
   producers: { topic: string; partition: number; producerId: string; lastWriteAt: number; records: number }[];
-  members: { group: string; member: string; client: string; host: string; topics: string[] }[];
+  members: { group: string; member: string; client: string; host: string; topics: string[]; note?: string }[];
   unmirroredTopics: string[];
 }
 

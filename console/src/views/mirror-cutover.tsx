@@ -131,11 +131,11 @@ export function SourceClients({ mirror }: { mirror: string }) {
             {members.length ? (
               <Table
                 rows={members}
-                id={(row) => `${row.group} ${row.member}`}
+                id={(row) => `${row.group} ${row.member} ${row.topics}`}
                 limit={8}
                 columns={[
                   ["Group at the source", (row) => row.group],
-                  ["Client id", (row) => <span title={row.member}>{row.client}</span>],
+                  ["Client id", (row) => row.note ?? <span title={row.member}>{row.client}</span>],
                   ["Host", (row) => row.host],
                   ["Topics", (row) => row.topics.join(", ")],
                 ]}

@@ -89,19 +89,22 @@ static ox_step clients_answer(struct ox_seq *s)
         return mirror_job_fail(job, s->err, clients->why);
     json_t *members = json_array();
     for (const struct ox_mirror_member *m = clients->members; m < clients->members + clients->n_members; m++)
-        json_array_append_new(members, json_pack("{s:o, s:o, s:o, s:o, s:o}", "group", ox_json_string(m->group), "member",
-                                                 ox_json_string(m->id), "client", ox_json_string(m->client), "host",
-                                                 ox_json_string(m->host), "topics", notes_encode_names(&m->topics)));
-    int64_t since_ms = (int64_t)ox_wall_ms(s->loop) - job->watch_seconds * 1000;
-    return mirror_job_answer(job, json_pack("{s:o, s:o, s:o}", "producers",
-                                            producers_encode(job->describe.mirrors, since_ms), "members", members,
-                                            "unmirroredTopics", notes_encode_names(&clients->unmirrored)));
+        json_array_append_new(members, json_pack("{s:o, s:o, s:o, s:o, s:o, s:o*}", "group", ox_json_string(m->group),
+                                                 "member", ox_json_string(m->id), "client", ox_json_string(m->client),
+                                                 "host", ox_json_string(m->host), "topics", notes_encode_names(&m->topics),
+                                                 "note", m->note ? ox_json_string(m->note) : NULL));
+    return mirror_job_answer(job, json_pack("{s:o, s:o, s:o, s:o*}", "producers",
+                                            producers_encode(job->describe.mirrors, clients->since_ms), "members",
+                                            members, "unmirroredTopics", notes_encode_names(&clients->unmirrored),
+                                            "warning", *clients->warning ? ox_json_string(clients->warning) : NULL));
 }
 
 static ox_step clients_list(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     job->clients.mirror = job->name;
+    job->clients.status = &job->describe.mirrors->status;
+    job->clients.since_ms = (int64_t)ox_wall_ms(s->loop) - job->watch_seconds * 1000;
     ox_seq_bind(s, &job->clients.op, "admin.mirror.clients");
     ox_mirror_list_clients(job->server->mirrors, &job->clients);
     return OX_WAIT(s, clients_answer);

@@ -55,6 +55,13 @@ static void warnings_print_of_topics(const struct ctl *ctl)
         warning_print(json_object_get(mirror, "topics"), json_string_value(name));
 }
 
+void ctl_mirror_warn_of_clients(const struct ctl *ctl)
+{
+    json_auto_t *clients = description_fetch(ctl, "/admin/v2/mirrors/{mirror}/clients");
+    if (ox_json_text(clients, "warning"))
+        ctl_warn("%s: %s", ctl_text(ctl, "MIRROR"), ctl_text_of(clients, "warning"));
+}
+
 // ---- create and update
 
 static enum ox_err file_read(void *context, const char *path, struct ox_str *contents)

@@ -39,4 +39,7 @@ const char *ctl_mirror_state(const json_t *topic, const json_t *part);
 // Prints one line for each topic of a mirror, and then its errors, gaps and groups.
 void ctl_show_mirror_topics(const json_t *mirror);
 
+// Prints the broker's warning about the clients that are still to move, if it has one.
+void ctl_mirror_warn_of_clients(const struct ctl *ctl);
+
 #endif

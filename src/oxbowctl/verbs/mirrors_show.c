@@ -301,6 +301,11 @@ void ctl_show_mirror_clients(const json_t *answer)
     printf("\ngroup members that use the source directly:%s\n", json_array_size(members) ? "" : " none");
     if (json_array_size(members))
         members_print(members);
+    OX_JSON_EACH(members, member)
+        if (ox_json_text(member, "note"))
+            ctl_print_line("group '%s' %s", ctl_text_of(member, "group"), ctl_text_of(member, "note"));
+    if (ox_json_text(answer, "warning"))
+        ctl_warn("%s", ctl_text_of(answer, "warning"));
     putchar('\n');
     names_print("topics of the source that are not mirrored", json_object_get(answer, "unmirroredTopics"));
 }

@@ -52,12 +52,8 @@ static ox_step checks_judge_members(struct ox_seq *s)
     for (size_t i = 0; i < d->clients.n_members && !d->promote->force; i++) {
         const struct ox_mirror_member *m = &d->clients.members[i];
         const char *topic = member_find_topic(d, m);
-        if (topic && m->opaque)
-            return driver_fail(
-                d, OX_E_CONFLICT,
-                "group '%.200s' at the source is a share or Streams group, which cannot be moved. Stop it, "
-                "list it in " OX_MIRROR_GROUPS_EXCLUDE " if it reads other topics" FORCE_TEXT,
-                m->group);
+        if (topic && m->note)
+            return driver_fail(d, OX_E_CONFLICT, "group '%.200s' %s" FORCE_TEXT, m->group, m->note);
         if (topic)
             return driver_fail(
                 d, OX_E_CONFLICT,
@@ -85,6 +81,8 @@ static ox_step checks_judge_rows(struct ox_seq *s)
             return driver_fail(d, OX_E_CONFLICT, "%s%s%s%s", f->topic ? f->topic : "", f->topic ? ": " : "", f->message,
                                f->refuses & ASK_FORCED ? "" : VERDICT_FORCE_TEXT);
     d->clients.mirror = d->promote->mirror;
+    d->clients.status = &d->rows.status;
+    d->clients.since_ms = (int64_t)ox_wall_ms(s->loop) - d->promote->quiet_ms;
     ox_seq_bind(s, &d->clients.op, "mirror.promotion.members");
     ox_mirror_list_clients(d->all, &d->clients);
     return OX_WAIT(s, checks_judge_members);

@@ -9,6 +9,10 @@
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/source/survey.h"
 
+#define BROKER_RESOURCE 4
+#define PER_IP "max.connections.per.ip"
+#define OTHER_CONNECTIONS 32u // of one broker here to one there, besides those of waiting members: see the lanes
+
 struct census {
     struct ox_seq seq;
     struct ox_mirrors *all;
@@ -20,6 +24,8 @@ struct census {
     struct ox_source_call list, describe;
     struct oxk_describe_groups_request classic;
     struct oxk_consumer_group_describe_request consumer;
+    const char *largest; // of that broker's classic groups, or NULL
+    size_t largest_size;
     struct ox_peer_call relayed;
 };
 
@@ -36,6 +42,7 @@ static void member_fini(struct ox_mirror_member *m)
     ox_free(m->id);
     ox_free(m->client);
     ox_free(m->host);
+    ox_free(m->note);
     notes_fini(&m->topics);
 }
 
@@ -45,6 +52,48 @@ static struct ox_mirror_member *census_add(struct census *c, const char *group, 
     struct ox_mirror_member *m = OX_APPEND(c->clients->members, c->clients->n_members, c->clients->members_cap);
     *m = (struct ox_mirror_member){ox_strdup(group), ox_strdup(id), ox_strdup(client), .host = ox_strdup(host)};
     return m;
+}
+
+static void census_add_opaque(struct census *c, const char *group, char *give_note)
+{
+    struct ox_mirror_member *m = census_add(c, group, "", "", "");
+    m->note = give_note;
+    m->opaque = true;
+}
+
+static void census_add_unreadable(struct census *c, const char *group, int16_t error)
+{
+    const char *remedy = error == OX_KAFKA_GROUP_AUTHORIZATION_FAILED ? GROUP_DENIED_TEXT
+                         : error == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED
+                             ? "give the mirror's user Describe on its topics, or list it in " OX_MIRROR_GROUPS_EXCLUDE
+                             : "try again";
+    census_add_opaque(c, group,
+                      ox_asprintf("cannot be described (%s), so it may still read at the source: %s",
+                                  ox_kafka_error_name(error), remedy));
+}
+
+static bool filters_include(const struct plan_filters *filters, const char *group)
+{
+    return ox_patterns_match(&filters->groups_include, group) && !ox_patterns_match(&filters->groups_exclude, group);
+}
+
+static void census_add_committers(struct census *c, const struct plan *plan)
+{
+    OX_MAP_EACH_OF(&c->clients->status->committers, const struct note, node, note) {
+        const char *space = strchr(note->name, ' ');
+        const struct planned_topic *t =
+            space ? plan_find(plan, ox_arena_strndup(&c->arena, note->name, (size_t)(space - note->name))) : NULL;
+        int64_t at_ms;
+        if (!t || t->phase != PHASE_COPYING || !filters_include(&plan->filters, space + 1) ||
+            ox_parse_i64(note->texts[0], 0, INT64_MAX, &at_ms) || at_ms <= c->clients->since_ms)
+            continue;
+        struct ox_mirror_member *m = census_add(c, space + 1, "", "", "");
+        notes_add(&m->topics, t->name, "");
+        m->note =
+            ox_asprintf("committed offsets of %s directly at the source %lld s ago, without a member, as a consumer "
+                        "does that assigns its partitions itself. Point it at this cluster",
+                        t->name, (long long)OX_MAX((int64_t)ox_wall_ms(c->seq.loop) - at_ms, 0) / 1000);
+    }
 }
 
 static ox_step census_fail(struct census *c, enum ox_err err, const char *why)
@@ -83,6 +132,9 @@ static ox_step census_subtract(struct ox_seq *s)
         else
             out->members[kept++] = *m;
     out->n_members = kept;
+    const struct mirror *mirror = registry_find(c->all, out->mirror);
+    if (mirror)
+        census_add_committers(c, &mirror->plan);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -95,7 +147,7 @@ static ox_step census_take_consumers(struct ox_seq *s)
     for (const struct oxk_consumer_group_describe_response_group *g = response->groups;
          g < response->groups + response->n_groups; g++) {
         if (g->error_code && g->error_code != OX_KAFKA_GROUP_ID_NOT_FOUND)
-            return census_fail_call(c, &c->describe, g->error_code);
+            census_add_unreadable(c, g->group_id, g->error_code);
         for (const struct oxk_consumer_group_describe_response_member *in = g->members; in < g->members + g->n_members; in++) {
             struct ox_mirror_member *m = census_add(c, g->group_id, in->member_id, in->client_id, in->client_host);
             for (size_t i = 0; i < in->n_subscribed_topic_names; i++)
@@ -125,6 +177,37 @@ static ox_step census_describe_consumers(struct ox_seq *s)
     return census_describe(c, OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, 1, &c->consumer, census_take_consumers);
 }
 
+// Each member of a classic group waits for a rebalance on its own connection, and all come from their coordinator here.
+// The mirror's user may not be allowed to see the limit.
+static ox_step census_judge_limit(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    const struct oxk_describe_configs_response *response = c->describe.call.response;
+    const struct oxk_describe_configs_response_result *result = !s->err && response->n_results ? response->results : NULL;
+    int64_t limit;
+    if (result && result->n_configs && result->configs->value &&
+        ox_parse_i64(result->configs->value, 0, (int64_t)(c->largest_size + OTHER_CONNECTIONS), &limit) == OX_OK)
+        snprintf(c->clients->warning, sizeof c->clients->warning,
+                 PER_IP
+                 " is %lld on broker %d of the source, and a rebalance of group '%.200s' through this cluster needs "
+                 "up to %zu connections from one address. Raise it, or list this cluster's brokers in " PER_IP
+                 ".overrides",
+                 (long long)limit, c->list.node, c->largest, c->largest_size + OTHER_CONNECTIONS);
+    return OX_GOTO(s, census_describe_consumers);
+}
+
+static ox_step census_ask_limit(struct ox_seq *s)
+{
+    struct census *c = census_of(s);
+    struct oxk_describe_configs_request *request = ox_kafka_values(&c->arena, NULL, sizeof *request, 1);
+    struct oxk_describe_configs_request_resource *broker = OX_KAFKA_ARRAY(&c->arena, request, resources, 1);
+    char node[16];
+    broker->resource_type = BROKER_RESOURCE;
+    broker->resource_name = ox_arena_strndup(&c->arena, node, (size_t)snprintf(node, sizeof node, "%d", c->list.node));
+    *OX_KAFKA_ARRAY(&c->arena, broker, configuration_keys, 1) = PER_IP;
+    return census_describe(c, OX_KAFKA_API_DESCRIBE_CONFIGS, 4, request, census_judge_limit);
+}
+
 static ox_step census_take_classic(struct ox_seq *s)
 {
     struct census *c = census_of(s);
@@ -134,7 +217,11 @@ static ox_step census_take_classic(struct ox_seq *s)
     for (const struct oxk_describe_groups_response_group *g = response->groups;
          g < response->groups + response->n_groups; g++) {
         if (g->error_code)
-            return census_fail_call(c, &c->describe, g->error_code);
+            census_add_unreadable(c, g->group_id, g->error_code);
+        if (g->n_members > c->largest_size) {
+            c->largest = ox_arena_strndup(&c->arena, g->group_id, strlen(g->group_id));
+            c->largest_size = g->n_members;
+        }
         for (const struct oxk_describe_groups_response_member *in = g->members; in < g->members + g->n_members; in++) {
             struct ox_mirror_member *m = census_add(c, g->group_id, in->member_id, in->client_id, in->client_host);
             struct oxk_member_record record = {.protocols = &(struct oxk_member_record_protocol){"", in->member_metadata},
@@ -144,21 +231,25 @@ static ox_step census_take_classic(struct ox_seq *s)
                 notes_add(&m->topics, subscription->topics[i], "");
         }
     }
-    return OX_GOTO(s, census_describe_consumers);
+    return c->largest ? OX_GOTO(s, census_ask_limit) : OX_GOTO(s, census_describe_consumers);
 }
 
+// A group without members is described too, which shows whether its commits can be seen.
 static void census_sort_group(struct census *c, const struct plan_filters *filters,
                               const struct oxk_list_groups_response_group *g)
 {
-    if (strcmp(g->group_state, "Empty") == 0 || strcmp(g->group_state, "Dead") == 0 ||
-        !ox_patterns_match(&filters->groups_include, g->group_id) ||
-        ox_patterns_match(&filters->groups_exclude, g->group_id))
+    bool idle = strcmp(g->group_state, "Empty") == 0 || strcmp(g->group_state, "Dead") == 0;
+    bool opaque = strcasecmp(g->group_type, "share") == 0 || strcasecmp(g->group_type, "streams") == 0;
+    if (!filters_include(filters, g->group_id) || (idle && opaque))
         return;
-    if (strcasecmp(g->group_type, "share") == 0 || strcasecmp(g->group_type, "streams") == 0)
-        census_add(c, g->group_id, "", "", "")->opaque = true;
+    if (opaque)
+        census_add_opaque(
+            c, g->group_id,
+            ox_strdup("at the source is a share or Streams group, which cannot be moved. Stop it, list it "
+                      "in " OX_MIRROR_GROUPS_EXCLUDE " if it reads other topics"));
     else if (strcasecmp(g->group_type, "consumer") == 0)
         *OX_KAFKA_APPEND(&c->arena, &c->consumer, group_ids) = g->group_id;
-    else if (strcmp(g->protocol_type, GROUP_CONSUMER_PROTOCOL) == 0)
+    else if (!*g->protocol_type || strcmp(g->protocol_type, GROUP_CONSUMER_PROTOCOL) == 0)
         *OX_KAFKA_APPEND(&c->arena, &c->classic, groups) = g->group_id;
 }
 
@@ -169,6 +260,8 @@ static ox_step census_listed(struct ox_seq *s)
     const struct mirror *mirror = registry_find(c->all, c->clients->mirror);
     if (s->err || response->error_code || !mirror)
         return mirror ? census_fail_call(c, &c->list, s->err ? 0 : response->error_code) : OX_FINISH(s, OX_E_NOT_FOUND);
+    c->largest = NULL;
+    c->largest_size = 0;
     c->classic = (struct oxk_describe_groups_request){0};
     c->consumer = (struct oxk_consumer_group_describe_request){0};
     for (size_t i = 0; i < response->n_groups; i++)

@@ -1,4 +1,4 @@
-// clients.h - the group members that use the source directly, and the source's topics that are not mirrored.
+// clients.h - the consumers that use the source directly, and the source's topics that are not mirrored.
 #ifndef KAFKA_MIRROR_PROMOTE_CLIENTS_H
 #define KAFKA_MIRROR_PROMOTE_CLIENTS_H
 
@@ -7,17 +7,21 @@
 struct ox_mirror_member {
     char *group, *id, *client, *host; // as the source sends them, which may not be UTF-8
     struct ox_map topics;             // notes, of which only the names count; none while a classic group rebalances
-    bool opaque;                      // it stands for a whole share or Streams group, whose topics are not known
+    char *note; // NULL, or it stands for a whole group, and this continues "group 'NAME' " with the cause and the remedy
+    bool opaque; // the topics of that group are not known
 };
 
 // Zero it before its first use. Groups that the mirror excludes are left out, and so are groups without topics, such as
 // those of Kafka Connect. Errors: NOT_FOUND, those of the source and of relays_ask_members.
 struct ox_mirror_clients {
     struct ox_op op;
-    const char *mirror;               // in: borrowed until done
+    const char *mirror;                    // in: borrowed until done
+    const struct ox_mirror_status *status; // in: likewise
+    int64_t since_ms; // in: a group without members counts if it has committed directly after this wall time
     struct ox_mirror_member *members; // result
     size_t n_members, members_cap;    // result
     struct ox_map unmirrored;         // result: notes, of which only the names count
+    char warning[512];                // result: empty, unless a rebalance could reach the source's limit on connections
     char why[512];                    // result: a sentence for the user, after an error
 };
 // Starts the operation. The caller holds the server.

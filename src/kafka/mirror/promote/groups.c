@@ -64,6 +64,8 @@ static ox_step group_refuse_call(struct moving *g, const struct routed_call *cal
     route_note_error(call, error);
     if (!request_mirror(g->q))
         return OX_FINISH(&g->seq, OX_E_TIMEOUT);
+    if (error == OX_KAFKA_GROUP_AUTHORIZATION_FAILED)
+        return group_refuse(g, "cannot be read at the source: ", "give the mirror's user Read on the group");
     return group_refuse(g, "cannot be read at the source: ", call->op.err ? call->call.why : ox_kafka_error_name(error));
 }
 

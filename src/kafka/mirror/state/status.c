@@ -83,6 +83,8 @@ void status_fini(struct ox_mirror_status *status)
     notes_fini(&status->topic_warnings);
     notes_fini(&status->topic_losses);
     groups_report_fini(&status->groups);
+    notes_fini(&status->committers);
+    notes_fini(&status->readings);
     notes_fini(&status->synced_runs);
     ox_free(status->acls.error);
     ox_free(status->acls.skipped);
@@ -153,6 +155,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
 {
     json_t *out = json_pack("{s:o, s:o}", "topicErrors", notes_encode(&status->topic_errors, false), "topicWarnings",
                             notes_encode(&status->topic_warnings, false));
+    json_object_set_new(out, "committers", notes_encode(&status->committers, false));
     json_object_set_new(out, "syncedRuns", notes_encode(&status->synced_runs, false));
     json_object_set_new(out, "topicLosses", notes_encode(&status->topic_losses, false));
     status_encode_shown(status, out);
@@ -173,6 +176,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->topic_warnings, json_object_get(in, "topicWarnings"));
     notes_decode(&status->topic_losses, json_object_get(in, "topicLosses"));
     status->tells_losses = status->surveyed && json_object_get(in, "topicLosses");
+    notes_decode(&status->committers, json_object_get(in, "committers"));
     notes_decode(&status->synced_runs, json_object_get(in, "syncedRuns"));
     status->untracked = in && !json_object_get(in, "syncedRuns");
     status->groups.at_ms = ox_json_int(groups, "at");

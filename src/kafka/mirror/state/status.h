@@ -34,6 +34,8 @@ struct ox_mirror_status {
     struct ox_map topic_losses;                 // notes: why a copy would delete records that its source keeps
     bool tells_losses;                          // it is from a survey, and not from release 0.2.0
     struct ox_mirror_groups_report groups;
+    struct ox_map committers; // notes: by "TOPIC GROUP", the wall time of its last commit without a member at the source
+    struct ox_map readings;   // of sync/committers.h; it is not sent
     struct ox_map synced_runs; // notes: by topic, the run for which the offsets of all groups have been stored once
     bool untracked;            // it is from release 0.1.0, which does not tell that
     struct ox_mirror_acls_report {
@@ -55,6 +57,9 @@ void status_set_text(char **member, const char *text);
 // Notes, and tells, that a sync has stored the offsets of all groups for a run of a topic.
 void status_set_synced(struct ox_mirror_status *status, const char *topic, int64_t run);
 bool status_is_synced(const struct ox_mirror_status *status, const char *topic, int64_t run);
+// How the error GROUP_AUTHORIZATION_FAILED at the source is overcome.
+#define GROUP_DENIED_TEXT \
+    "give the mirror's user Describe on the group at the source, or list it in mirror.groups.exclude"
 // Notes an error of the step `what` in a report, unless it has one.
 void groups_report_fail(struct ox_mirror_groups_report *report, const char *what, const char *why);
 // Adds a group to a list of a report, unless that is long enough for this topic.

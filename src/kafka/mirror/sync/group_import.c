@@ -16,6 +16,7 @@
 #define ESCAPE_BYTES 6u                // of JSON for one byte of a string, at most
 
 #define EARLY_ROWS "earlyRows"
+#define UNRELAYED "unrelayed"
 
 // ---- on the group coordinator
 
@@ -99,6 +100,8 @@ static void arrival_apply(struct import *im, struct arrival *a)
         (old->retention_ms == OFFSET_RETENTION_RELAYED || (home && !used_here && a->source_offset < old->offset));
     if (outdated || (copy && copy->mirror.run == a->run && !copy->mirror.read_only))
         return;
+    if (!old || old->imported != a->commit.imported)
+        json_array_append_new(json_object_get(im->lists, UNRELAYED), json_integer((json_int_t)a->index));
     if (used_here) {
         import_name(im, OX_MIRROR_GROUPS_SKIPPED, a->index);
         if (arrival_conflicts(a, old))
@@ -173,8 +176,10 @@ static void import_serve(void *server, struct ox_peer_request *request, const js
         return;
     }
     struct import *im = ox_malloc_raw(sizeof *im);
-    *im = (struct import){
-        .on_log = {.run = import_rows, .done = import_done}, .request = request, .args = args, .lists = json_object()};
+    *im = (struct import){.on_log = {.run = import_rows, .done = import_done},
+                          .request = request,
+                          .args = args,
+                          .lists = json_pack("{s:[]}", UNRELAYED)};
     for (size_t i = 0; i < OX_MIRROR_GROUP_LISTS; i++)
         json_object_set_new(im->lists, ox_mirror_group_list_names[i], json_array());
     ox_kafka_task_start(&k->groups->coordinator, &im->on_log, ox_state_partition(group_id));
@@ -238,6 +243,9 @@ static void import_answered(struct ox_op *op)
     import_take_list(import, OX_MIRROR_GROUPS_SKIPPED, result); // from release 0.1.0
     for (unsigned list = 0; list < OX_MIRROR_GROUP_LISTS; list++)
         import_take_list(import, list, json_object_get(result, ox_mirror_group_list_names[list]));
+    OX_JSON_EACH(json_object_get(result, UNRELAYED), index)
+        if ((size_t)json_integer_value(index) < import->sent)
+            import->offsets[import->stored + (size_t)json_integer_value(index)].unrelayed = true;
     import->stored += import->sent;
     import_continue(import);
 }

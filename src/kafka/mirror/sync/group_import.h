@@ -14,6 +14,8 @@ struct imported_offset {
     // -1, unless it is too early to raise the group's offset. A group that has none then gets this one, because its
     // auto.offset.reset could skip records.
     int64_t fallback;
+    bool changed;   // for the caller
+    bool unrelayed; // result: the group here did not know source_offset, so it was not committed through this cluster
     unsigned lists; // result, added to: a bit for each enum ox_mirror_group_list that names the group
 };
 
@@ -33,7 +35,8 @@ void group_import_start(struct ox_kafka *k, struct group_import *import);
 
 // The request, whose context is the struct ox_kafka. The arguments are {"topics": {name: [id, run]}, "lists": true,
 // "ageMs", "sentAt", "rows": [[group, topic, partition, offset, metadata, source offset, fallback]]}. The result has the
-// indexes of rows under the names of group lists. Release 0.1.0 sends neither "lists" nor the last two members of a row, and its result
+// indexes of rows under the names of group lists, and under "unrelayed".
+// Release 0.1.0 sends neither "lists" nor the last two members of a row, and its result
 // is only the list "skipped". It would store an early offset in full, so rows with a fallback are sent as "earlyRows".
 // It answers those with INVALID, and their groups count as behind.
 extern const struct ox_peer_service ox_mirror_import_offsets;

@@ -81,7 +81,9 @@ static void read_note_code(struct group_read *read, const char *what, int16_t co
 {
     read->retriable |= code == OX_KAFKA_NOT_COORDINATOR || code == OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS ||
                        code == OX_KAFKA_COORDINATOR_NOT_AVAILABLE;
-    if (code)
+    if (code == OX_KAFKA_GROUP_AUTHORIZATION_FAILED)
+        groups_report_fail(read->report, what, "GROUP_AUTHORIZATION_FAILED: " GROUP_DENIED_TEXT);
+    else if (code)
         groups_report_fail(read->report, what, ox_kafka_error_name(code));
 }
 
@@ -122,10 +124,11 @@ static void worker_take(const struct worker *w, const struct ox_mirror_sync_topi
     if (p->error_code || p->committed_offset < 0 || p->partition_index < 0 || p->partition_index >= topic->n_partitions)
         return;
     const char *metadata = p->metadata && ox_utf8_valid(p->metadata, strlen(p->metadata)) ? p->metadata : "";
+    bool active = *state && strcmp(state, "Empty") != 0 && strcmp(state, "Dead") != 0;
     *OX_APPEND(read->offsets.items, read->offsets.count, read->offsets.cap) =
-        (struct group_offset){ox_strdup(id), ox_strdup(topic->name), ox_strdup(metadata),
-                              topic->run,    p->partition_index,     p->committed_offset};
-    if (*state && strcmp(state, "Empty") != 0 && strcmp(state, "Dead") != 0)
+        (struct group_offset){ox_strdup(id),      ox_strdup(topic->name), ox_strdup(metadata), topic->run,
+                              p->partition_index, p->committed_offset,    .active = active};
+    if (active)
         groups_report_name(read->report, OX_MIRROR_GROUPS_ACTIVE, topic->name, id);
 }
 

@@ -11,6 +11,8 @@ struct group_offsets {
         int64_t run;                    // of the topic
         int32_t partition;
         int64_t offset;
+        bool active;  // the group had members
+        bool changed; // see committers.h
     } * items;
     size_t count, cap;
 };

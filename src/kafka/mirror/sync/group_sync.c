@@ -3,8 +3,7 @@
 //
 // A group may have written to any topic before it committed. If its offset were stored before those records, the death
 // of the source would lose them, and the group would not produce them again.
-#include "kafka/mirror/sync/group_import.h"
-#include "kafka/mirror/sync/group_read.h"
+#include "kafka/mirror/sync/committers.h"
 #include "kafka/mirror/sync/progress.h"
 #include "kafka/mirror/sync/unmirrored.h"
 
@@ -25,8 +24,9 @@ struct run {
     struct ox_kafka *server;
     struct ox_mirror_sync *sync;
     struct ox_mirror_groups_report report;
-    struct ox_map synced; // notes, of which only the names count: group ids
-    struct ox_map raised; // likewise: the topics in which offsets have been stored that were not early
+    struct ox_map synced;   // notes, of which only the names count: group ids
+    struct ox_map raised;   // likewise: the topics in which offsets have been stored that were not early
+    struct ox_map readings; // see committers.h
     struct ox_source_call metadata;
     struct group_read read;
     struct group_snapshot *current; // or NULL
@@ -78,6 +78,7 @@ static void store_add(struct run *run, const struct group_offset *from, bool ear
                                  .metadata = from->metadata,
                                  .source_offset = from->offset,
                                  .fallback = early ? shared_start : -1,
+                                 .changed = from->changed,
                                  .lists = from->offset > row->end ? 1u << OX_MIRROR_GROUPS_AHEAD : 0};
 }
 
@@ -109,6 +110,8 @@ static void store_report(struct run *run, const struct imported_offset *o)
             groups_report_name(&run->report, (enum ox_mirror_group_list)list, o->topic->name, o->group);
     if (!(o->lists & (1u << OX_MIRROR_GROUPS_SKIPPED | 1u << OX_MIRROR_GROUPS_BEHIND)))
         notes_add(&run->synced, o->group, "");
+    if (o->changed)
+        committers_note(run->sync, o, run->report.at_ms);
 }
 
 static void store_end(struct run *run, bool reports)
@@ -229,6 +232,7 @@ static ox_step run_take_offsets(struct ox_seq *s)
     struct group_snapshot *snapshot = run->current = ox_malloc(sizeof *snapshot);
     snapshot->read_ns = run->began_ns;
     group_offsets_move(&snapshot->offsets, &run->read.offsets);
+    committers_compare(run->sync, &snapshot->offsets, &run->readings);
     if (*run->sync->deferred)
         group_offsets_drop_undone(&(*run->sync->deferred)->offsets, &snapshot->offsets);
     for (size_t i = 0; i < run->sync->n_copies; i++)
@@ -301,6 +305,7 @@ static void run_done(struct ox_seq *s)
     run_keep_list(run, OX_MIRROR_GROUPS_BEHIND);
     run_keep_list(run, OX_MIRROR_GROUPS_CONFLICTING);
     run_judge_topics(run);
+    committers_end_run(run->sync, &run->readings, !error);
     groups_report_fini(&run->sync->status->groups);
     run->sync->status->groups = run->report;
     notes_fini(&run->synced);
