@@ -28,7 +28,6 @@ def test_forwarding_does_not_end_under_a_producer_unless_it_is_forced(kafka, mir
         assert "forwarded" in mirror.ctl("pause", *topics, status=1) and "promote" in mirror.ctl("delete", status=1)
         assert "without a promotion" in mirror.ctl("update", "--exclude", idle.name)
         assert writer.write("second") + 1 == source.offset()
-        assert "only with" in mirror.refusal(400, "forward", source, force=True)
         mirror.ctl("forward", *topics, "--stop", "--force")
         assert writer.result(writer.begin("third")).error_code == Error.POLICY_VIOLATION
 

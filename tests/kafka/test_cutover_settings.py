@@ -2,27 +2,48 @@
 
 import base64
 import json
+import re
 import threading
 import time
+from fnmatch import fnmatchcase
 from types import SimpleNamespace
 from urllib.parse import parse_qs
 
 import certificates
 import pytest
-from cutover import Cutover, Writer
+from audit import source as text_of
+from cutover import Cutover, Writer, assert_forwarded
+from group_requests import Classic, Group
 from issuers import Handler, Issuer
 from kafka_security import DENY, Client, SecuredOxbow, acl
+from kafka_settings import REASONS
 from mirroring import Log, converge, until
 from producers import PARTITIONS, Application
-from protocol import Error
+from peers import Peers, quorums
+from protocol import Connection, Error
 from records import read
 from secured import Caller, encode, token
+from transactor import Transactor
 
+from oxbowd import CRASH_STATUS, Broker
 from ports import HOST, free_port
 
 SECRET = "s3cr3t+/:x"
 SUBJECTS = {"key-1": "alice", "key-2": "admin", "bob": "bob"}  # by client id; the subject is Kafka's principal
 MODULE = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required"
+# Kafka's config, Oxbow's setting, and the value that the source has.
+RAISED = [
+    ("transaction.max.timeout.ms", "kafkaTransactionMaxTimeoutMs", 3600000),
+    ("transactional.id.expiration.ms", "kafkaTransactionalIdExpirationMs", 1209600000),
+    ("group.min.session.timeout.ms", "kafkaGroupMinSessionTimeoutMs", 5000),
+    ("group.max.session.timeout.ms", "kafkaGroupMaxSessionTimeoutMs", 3600000),
+    ("group.consumer.session.timeout.ms", "kafkaGroupConsumerSessionTimeoutMs", 50000),
+    ("group.consumer.max.size", "kafkaGroupMaxSize", 20000),
+    ("offsets.retention.minutes", "kafkaOffsetsRetentionMinutes", 20160),
+    ("message.max.bytes", "kafkaMessageMaxBytes", 2000000),
+    ("log.message.timestamp.after.max.ms", "kafkaLogMessageTimestampAfterMaxMs", 7200000),
+]
+MATCHING = *(f"{setting}={value}" for _, setting, value in RAISED), "kafkaGroupInitialRebalanceDelayMs=0"
 
 
 @pytest.fixture(scope="module")
@@ -38,7 +59,7 @@ def kafka(peers):
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "allow.everyone.if.no.acl.found": True,
         "super.users": "User:admin",
-    }
+    } | {config: value for config, _, value in RAISED}
     server = peers.kafka(settings, f",BEARER://{bearer}")
     server.bearer = SimpleNamespace(bootstrap=bearer)
     Log(server, "first").create().commit(0)  # the group coordinator is ready after this
@@ -49,6 +70,11 @@ def kafka(peers):
 def source(kafka, request):
     """Its name has no word that could pass for the cause in a message."""
     return Log(kafka, f"t{abs(hash(request.node.nodeid))}").create(PARTITIONS)
+
+
+@pytest.fixture
+def mirror(new_broker, kafka):
+    return Cutover(new_broker.start(*new_broker.settings, *MATCHING)).create(kafka)
 
 
 # ---- tokens
@@ -105,7 +131,7 @@ def open_mirror(new_mirror):
 def secured_mirror(new_mirror):
     """A mirror that logs in forwards only for a broker that authorizes."""
     new_mirror.broker.login = "--token", token("admin")
-    return SecuredCutover(SecuredOxbow(new_mirror.broker).broker)
+    return SecuredCutover(SecuredOxbow(new_mirror.broker, *MATCHING).broker)
 
 
 def login(issuer, client="key-1", way="librdkafka", secret=SECRET):
@@ -235,6 +261,180 @@ def test_the_fence_refuses_a_producer_that_stays_and_loses_nothing(kafka, mirror
     mirror.ctl("verify")
 
 
-@pytest.fixture
-def mirror(broker, kafka):
-    return Cutover(broker).create(kafka)
+# ---- limits
+
+
+def test_each_setting_of_kafka_is_compared_or_cannot_matter(kafka, source):
+    resources = [{"resource_type": t, "resource_name": n} for t, n in ((4, "0"), (2, source.name), (32, "group"))]
+    results = source.call("DescribeConfigs", 4, resources=[r | {"configuration_keys": None} for r in resources]).results
+    assert all(result.configs for result in results)
+    names = {config.name for result in results for config in result.configs}
+    tables = re.search(r"\} limits\[LIMITS\] = .*?topic_limits.*?;", text_of("src/kafka/mirror/promote/limits.c"), re.S)
+    compared = set(re.findall(r'"([a-z]+\.[a-z.]+)"', tables[0]))
+    patterns = " ".join(REASONS.values()).split()
+    assert compared <= names
+    rest = names - compared - {"allow.everyone.if.no.acl.found", "super.users"}
+    assert not {name for name in rest if not any(fnmatchcase(name, pattern) for pattern in patterns)}
+    assert not {pattern for pattern in patterns if not any(fnmatchcase(name, pattern) for name in rest)}
+
+
+def follow_advice(mirror, verb, source):
+    """Restarts the broker with the settings that the verb asks for, until it succeeds. Returns them."""
+    advised = set()
+    while (answer := mirror.post(verb, source)).status == 409:
+        wanted = set(re.findall(r"set (\w+=\w+)", answer.reason()))
+        assert wanted - advised and "--force" in answer.reason(), answer.reason()
+        advised |= wanted
+        kept = [s for s in mirror.broker.settings if not any(s.split("=")[0] == w.split("=")[0] for w in wanted)]
+        mirror.broker.stop()
+        mirror.broker.start(*kept, *wanted)
+        mirror.ctl("watch", "--until-caught-up")
+    answer.ok()
+    return advised
+
+
+def test_promote_names_each_limit_that_only_the_source_was_enforcing(kafka, new_broker, source):
+    broker = new_broker.start(*new_broker.settings, "kafkaLogMessageTimestampBeforeMaxMs=1000")
+    mirror = Cutover(broker).create(kafka)
+    copy = mirror.add(source)
+    mirror.forward(source, transactionalIds=[source.name])
+    past = f"kafkaLogMessageTimestampBeforeMaxMs={2**63 - 1}"
+    assert follow_advice(mirror, "promote", source) == {*MATCHING[:-1], past}
+    with Connection(copy.bootstrap) as connection:
+        assert Transactor(connection, source.name, 2).init(3600000) == Error.NONE
+
+
+def test_forward_names_each_limit_that_applies_here_at_once(kafka, new_broker, source):
+    source.configure({"max.message.bytes": "8000000"})
+    broker = new_broker.start(*new_broker.settings, "kafkaMaxRequestSize=10000000", "allowAutoTopicCreation=false")
+    mirror = Cutover(broker).create(kafka)
+    copy = mirror.add(source)
+    assert f"max.message.bytes of {source.name} is 8000000" in mirror.refusal(409, "forward", source)
+    mirror.ctl("forward", "--topics", source.name, "--force")
+    advised = {"maxMessageSize=8000000", "kafkaMaxRequestSize=104857600", "allowAutoTopicCreation=true"}
+    assert follow_advice(mirror, "forward", source) == advised
+    converge(source.write(["x" * 6000000], message_max_bytes=8000000), copy)
+    assert_forwarded(source, copy)
+
+
+def set_config(log, resource_type, name, value):
+    configs = [{"name": name, "config_operation": 0, "value": value}]
+    resources = [{"resource_type": resource_type, "resource_name": log.name, "configs": configs}]
+    assert log.call("IncrementalAlterConfigs", 1, resources=resources).responses[0].error_code == Error.NONE
+
+
+def test_promote_compares_the_configs_of_groups_and_the_excluded_ones_of_topics(kafka, mirror, source):
+    mirror.ctl("update", "--config", "mirror.topic.properties.exclude=message.timestamp.*,cleanup.policy")
+    copy = mirror.add_and_forward(source)
+    group = {"resource_type": 32, "resource_name": source.name, "configuration_keys": ["consumer.session.timeout.ms"]}
+    set_config(copy, 2, "cleanup.policy", "compact")
+    copy.commit(0)
+    set_config(source, 32, "consumer.session.timeout.ms", "55000")
+    until(lambda: "'55000'" in str(source.call("DescribeConfigs", 4, resources=[group])), "the group's config")
+    reason = mirror.refusal(409, "promote", source)
+    assert f"message.timestamp.after.max.ms of {source.name} is 7200000 at the source, but 3600000 here" in reason
+    assert f"cleanup.policy of {source.name} is delete at the source, but compact here" in reason
+    assert "kafkaGroupConsumerSessionTimeoutMs=55000" in mirror.ctl(
+        "promote", "--all-topics", "--force", "--timeout", "30s"
+    )
+
+
+def test_what_clients_ask_for_stands_in_for_configs_that_cannot_be_read(kafka, new_broker):
+    group, source = Group(kafka, "asking"), Log(kafka, "asking")
+    denial = [acl("ANONYMOUS", "ALL", "cluster"), acl("ANONYMOUS", "DESCRIBE_CONFIGS", "cluster", permission_type=DENY)]
+    broker = new_broker.start(*new_broker.settings, "kafkaGroupConsumerSessionTimeoutMs=50000", MATCHING[-1])
+    mirror, group.server = Cutover(broker).create(kafka), broker
+    copy = mirror.add(source)
+    mirror.forward(source, transactionalIds=[source.name])
+    with Client(kafka.bootstrap) as client, Connection(copy.bootstrap) as connection, group:
+        client.call("CreateAcls", 3, creations=denial)
+        try:
+            until(lambda: client.has_acls(*denial, resource_name_filter="kafka-cluster"), "the ACLs")
+            assert Transactor(connection, source.name, 2).init(2000000) == Error.NONE
+            member = Classic(group)
+            assert member.join(session_timeout_ms=2500000).error_code == Error.NONE
+            reason = mirror.refusal(409, "promote", source)
+            assert (
+                "the source tells no" in reason
+                and f"id '{source.name}'" in reason
+                and f"group '{source.name}'" in reason
+            )
+            wanted = {"kafkaTransactionMaxTimeoutMs": 2000000, "kafkaGroupMaxSessionTimeoutMs": 2500000}
+            assert set(re.findall(r"set (\w+)=(\d+)", reason)) >= {(name, str(value)) for name, value in wanted.items()}
+            member.leave()
+            broker.stop()
+            broker.start(*broker.settings, "kafkaTransactionMaxTimeoutMs=2000000")
+            mirror.ctl("watch", "--until-caught-up")
+            assert "needs DescribeConfigs on the cluster" in mirror.promote(source)["warning"]
+        finally:
+            client.delete_acls(resource_name_filter="kafka-cluster")
+
+
+# ---- many transactional ids
+
+
+def start_ids(source, names):
+    """Starts a producer for each id at the source, and returns their producer ids."""
+    with Connection(source.bootstrap) as connection:
+        first = Transactor(connection, f"{source.name}-first", 2)
+        assert first.init() == Error.NONE
+        found = {}
+        while missing := [name for name in names if name not in found][:100]:
+            fields = {"transaction_timeout_ms": 60000, "producer_id": -1, "producer_epoch": -1}
+            tickets = [connection.request("InitProducerId", 4, transactional_id=name, **fields) for name in missing]
+            answers = zip(missing, map(connection.response, tickets), strict=True)
+            found |= {name: answer.producer_id for name, answer in answers if not answer.error_code}
+        return found
+
+
+def assert_carried_over(ids, *brokers):
+    def listed():
+        answers = (Log(broker, "").call("ListTransactions", 0) for broker in brokers)
+        return {t.transactional_id: t.producer_id for answer in answers for t in answer.transaction_states}
+
+    until(lambda: ids.items() <= listed().items(), "all ids")
+
+
+@pytest.mark.parametrize(
+    "crash",
+    ["after_transactions", *(pytest.param(f"after_{step}", marks=pytest.mark.soak) for step in ("seal", "commit"))],
+)
+def test_ids_that_do_not_fit_the_plan_survive_a_crash(kafka, new_broker, source, crash):
+    ids = start_ids(source, [f"{source.name}-{n}-{'x' * 1000}" for n in range(100)])
+    broker = new_broker.start(*new_broker.settings, *MATCHING, crash_point=f"mirror.promotion.{crash}")
+    mirror = Cutover(broker).create(kafka)
+    copy = mirror.add(source)
+    mirror.forward(source, transactionalIds=[f"{source.name}.*"])
+    with Connection(copy.bootstrap) as connection:
+        zombie, producer = Transactor(connection, source.name, 1), Transactor(connection, source.name, 1)
+        assert [zombie.init(), producer.init(), producer.write(b"open")] == [Error.NONE] * 3
+    broker.ctl("mirrors", "promote", mirror.name, "--all-topics", "--quiet-time", 0, "--timeout", "2s", status=None)
+    assert broker.process.wait(30) == CRASH_STATUS
+    broker.start()
+    mirror.wait_for_topic(source, promoting=False, promoted=crash != "after_seal")
+    mirror.promote(source, force=True)  # a new leader cannot tell who has opened the transaction
+    assert_carried_over(ids, broker)
+    with Connection(copy.bootstrap) as zombie.connection, Connection(copy.bootstrap) as producer.connection:
+        assert (zombie.init(), producer.end(True)) == (Error.PRODUCER_FENCED, Error.NONE)
+
+
+@pytest.mark.soak
+def test_finished_ids_do_not_block_a_promotion_on_two_brokers_with_zookeeper(kafka, new_broker, source, tmp_path):
+    ids = start_ids(source, [f"{source.name}-{n:020}" for n in range(20000)])
+    with Peers(tmp_path / "peers") as servers, Broker(tmp_path / "other") as other:
+        zookeeper = servers.zookeeper()
+        stores = [f"metadataStoreUrl=zk:{zookeeper.address}/oxbow", *(f"{k}={v}" for k, v in quorums(1, 1, 1).items())]
+        stores.append(f"bookkeeperMetadataServiceUri={servers.bookkeeper(zookeeper, 'bookies', 1).uri}")
+        broker = new_broker.start(*MATCHING, *stores)
+        mirror = Cutover(broker).create(kafka)
+        mirror.add(source)
+        mirror.forward(source, transactionalIds=[f"{source.name}-0.*"])
+        other.start(*MATCHING[1:], *stores)
+        assert f":{other.web_port} has 900000: set {MATCHING[0]}" in mirror.refusal(409, "promote", source)
+        other.stop()
+        other.start(*MATCHING, *stores)
+        mirror.ctl("watch", "--until-caught-up")
+        done = mirror.promote(source)
+        assert done["transactions"] == len(ids)
+        assert_carried_over(ids, broker, other)
+        assert (other.stop(), broker.stop()) == (0, 0)

@@ -79,8 +79,6 @@ static const char *change_read_forward(struct mirror_job *job)
                     &patterns, "stop", &stop, "force", &force))
         return "the body must be an object with the lists \"topics\" and \"transactionalIds\", and the booleans "
                "\"allTopics\", \"stop\" and \"force\"";
-    if (force && !stop)
-        return "\"force\" goes only with \"stop\"";
     job->change.force = force;
     if (patterns && (!json_is_array(patterns) || json_array_size(patterns) > (stop ? 0 : PATTERNS_MAX)))
         return "\"transactionalIds\" must be a list of at most 100 patterns, and does not go with \"stop\"";

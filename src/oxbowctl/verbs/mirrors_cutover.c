@@ -194,6 +194,8 @@ static void promotion_print(const struct ctl *ctl, const json_t *preview, const 
         puts("the set has changed, and these were promoted:");
         ctl_show_mirror_promotion(done);
     }
+    if (ox_json_text(done, "warning"))
+        ctl_warn("%s", ox_json_text(done, "warning"));
     if (ox_json_int(done, "transactions") > 0)
         ctl_print_line("transactional ids carried over: %lld, of which %lld had an open transaction",
                        ox_json_int(done, "transactions"), ox_json_int(done, "openTransactions"));

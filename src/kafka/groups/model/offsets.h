@@ -7,6 +7,8 @@
 
 #include "kafka/groups/model/group.h"
 
+#define OFFSET_METADATA_BYTES_MAX 4096 // Kafka's offset.metadata.max.bytes
+
 #define OFFSET_NO_PRODUCER INT64_C(-1)
 // Every negative retention means the broker's. This one also tells a mirror's offset from one that a client committed.
 #define OFFSET_RETENTION_IMPORTED (-2)

@@ -9,7 +9,6 @@
 #include "kafka/server/txn_check.h"
 #include "kafka/topics/catalog.h"
 
-#define METADATA_BYTES_MAX 4096 // Kafka's offset.metadata.max.bytes
 #define MEMBER_EPOCH_VERSION 9  // of OffsetCommit
 #define TXN_ABORTABLE_VERSION 4 // of TxnOffsetCommit
 #define TXN_IMPLICIT_ADD_VERSION 5
@@ -60,7 +59,7 @@ static void commit_add(struct committing *job, const struct ox_kafka_topic *topi
         *error_code = OX_KAFKA_UNKNOWN_TOPIC_ID;
     else if (!ox_kafka_topic_has(topic, commit.partition))
         *error_code = OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    else if (strlen(commit.metadata) > METADATA_BYTES_MAX)
+    else if (strlen(commit.metadata) > OFFSET_METADATA_BYTES_MAX)
         *error_code = OX_KAFKA_OFFSET_METADATA_TOO_LARGE;
     if (*error_code)
         return;

@@ -5,6 +5,7 @@
 #include "kafka/mirror/control/change.h"
 #include "kafka/mirror/control/describe.h"
 #include "kafka/mirror/control/ending.h"
+#include "kafka/mirror/promote/limits.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/source/offsets.h"
 
@@ -21,6 +22,7 @@ struct forwarding {
     struct ox_peer_call brokers;
     struct ox_source_call versions;
     struct source_offsets ends;
+    struct limits_check limits;
     struct ox_mirror_describe describe;
     uint64_t deadline_ns;
     struct ox_meta_get old_ids;
@@ -198,6 +200,15 @@ static ox_step forwarding_describe(struct ox_seq *s)
     return OX_THEN(s, forwarding_judge_copies);
 }
 
+static ox_step forwarding_judge_limits(struct ox_seq *s)
+{
+    struct forwarding *f = forwarding_of(s);
+    if (s->err)
+        return FORWARDING_FAIL(f, s->err, "%.465s. Resolve that, or go ahead with --force", f->limits.why);
+    f->deadline_ns = ox_now_ns(s->loop) + CATCH_UP_NS;
+    return OX_GOTO(s, forwarding_describe);
+}
+
 // In the formats before 0.11 the source stores no batches, so none could be recognized in the copy.
 static ox_step forwarding_judge_topics(struct ox_seq *s)
 {
@@ -214,8 +225,12 @@ static ox_step forwarding_judge_topics(struct ox_seq *s)
         if (format && strncmp(format, "0.", 2) == 0 && strncmp(format, "0.11", 4) != 0)
             return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "%s: forwarding needs message.format.version 0.11 or later", t->name);
     }
-    f->deadline_ns = ox_now_ns(s->loop) + CATCH_UP_NS;
-    return OX_GOTO(s, forwarding_describe);
+    if (f->change->force)
+        return OX_GOTO(s, forwarding_judge_limits);
+    f->limits = (struct limits_check){.mirror = f->change->mirror, .topics = &f->topics};
+    ox_seq_bind(s, &f->limits.op, "mirror.forward.limits");
+    limits_check_start(f->all, &f->limits, f->source);
+    return OX_WAIT(s, forwarding_judge_limits);
 }
 
 static bool versions_have(const struct oxk_api_versions_response *all, enum ox_kafka_api_key key, int16_t version)

@@ -91,21 +91,34 @@ static ox_step checks_judge_rows(struct ox_seq *s)
 static ox_step checks_sync(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    if (s->err)
-        return driver_fail(d, s->err, "%s", d->fence.why);
+    if (s->err && !d->promote->force)
+        return driver_fail(d, s->err, "%s. Resolve that, or go ahead with --force", d->limits.why);
+    memcpy(d->promote->warning, d->limits.why, sizeof d->promote->warning);
     ox_seq_bind(s, &d->rows.op, "mirror.promotion.sync");
     mirror_request(d->all, &d->rows, REQUEST_SYNC, &(struct oxk_mirror_record){.mirror_name = d->promote->mirror});
     return OX_WAIT(s, checks_judge_rows);
+}
+
+static ox_step checks_compare_limits(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    if (s->err)
+        return driver_fail(d, s->err, "%s", d->fence.why);
+    d->limits =
+        (struct limits_check){.mirror = d->promote->mirror, .topics = &d->promote->moved_topics, .homes = &d->plan.homes};
+    ox_seq_bind(s, &d->limits.op, "mirror.promotion.limits");
+    limits_check_start(d->all, &d->limits, d->source);
+    return OX_WAIT(s, checks_sync);
 }
 
 static ox_step checks_plan_fence(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     if (!d->promote->fence)
-        return OX_GOTO(s, checks_sync);
+        return OX_GOTO(s, checks_compare_limits);
     ox_seq_bind(s, &d->fence.op, "mirror.promotion.acls");
     fence_start(&d->fence, FENCE_PLAN, d->source, &d->plan);
-    return OX_WAIT(s, checks_sync);
+    return OX_WAIT(s, checks_compare_limits);
 }
 
 // The listing also opens the connections that the promotion will need while it holds the producers.

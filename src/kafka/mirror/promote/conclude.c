@@ -25,6 +25,7 @@ struct conclusion {
     size_t n_releases;
     const struct planned_topic *released; // the last topic that has been dealt with
     struct fence fence;
+    struct ox_op sweep;
 };
 
 static struct conclusion *conclusion_of(struct ox_seq *s)
@@ -49,6 +50,22 @@ static enum ox_err conclusion_see(struct conclusion *c, const struct plan *plan)
     c->committed = p->id == c->id && p->step == PROMOTION_COMMITTED;
     status_set_text(&c->transactions, p->transactions);
     return OX_OK;
+}
+
+// Nodes that stay are deleted after the mirror's next promotion.
+static ox_step conclusion_swept(struct ox_seq *s)
+{
+    return OX_FINISH(s, OX_OK);
+}
+
+// The plan has been stored without this promotion, so nobody needs its ids any more.
+static ox_step conclusion_sweep(struct ox_seq *s)
+{
+    struct conclusion *c = conclusion_of(s);
+    OX_ASSERT(!c->committed);
+    ox_seq_bind(s, &c->sweep, "mirror.promotion.sweep");
+    handover_delete(c->all->shard->meta, &c->sweep, c->mirror, c->id);
+    return OX_WAIT(s, conclusion_swept);
 }
 
 // ---- after the commit
@@ -89,7 +106,7 @@ static ox_step committed_release(struct ox_seq *s)
     if (c->n_releases)
         return OX_JOIN(s, committed_release);
     OX_CRASHPOINT(s->loop, "mirror.promotion.after_marks");
-    return conclusion_edit(c, edit_complete, ox_seq_end);
+    return conclusion_edit(c, edit_complete, conclusion_sweep);
 }
 
 static ox_step committed_imported(struct ox_seq *s)
@@ -109,12 +126,12 @@ static ox_step committed_import(struct conclusion *c, const char *stored)
     OX_CLEANUP(transactions_fini)
     struct source_transactions transactions = {0};
     bool wanted[OX_STATE_PARTITIONS] = {0};
-    if (!transactions_decode(&transactions, stored))
+    if (!handover_is_used(stored) && !transactions_decode(&transactions, stored))
         return OX_FINISH(&c->seq, OX_E_CORRUPT);
     for (size_t i = 0; i < transactions.all.n_transaction_states; i++)
         wanted[ox_state_partition(transactions.all.transaction_states[i].transactional_id)] = true;
     for (int i = 0; i < OX_STATE_PARTITIONS; i++) {
-        if (!wanted[i])
+        if (!wanted[i] && !handover_is_used(stored))
             continue;
         json_t *args = request_args(VERB_IMPORT_TRANSACTIONS, c->mirror, c->id, OX_PROMOTION_MS_MAX * OX_MS);
         json_object_set_new(args, "log", json_integer(i));
@@ -146,12 +163,12 @@ static ox_step undone_unfenced(struct ox_seq *s)
 {
     struct conclusion *c = conclusion_of(s);
     if (!s->err)
-        return conclusion_edit(c, edit_unfenced, ox_seq_end);
+        return conclusion_edit(c, edit_unfenced, conclusion_sweep);
     bool holds = false;
     PLAN_EACH(&c->plan, t)
         holds |= fence_is_left_over(t) && plan_is_fenced(t);
     if (!holds)
-        return conclusion_edit(c, edit_unfenced, ox_seq_end);
+        return conclusion_edit(c, edit_unfenced, conclusion_sweep);
     ox_warn(c->all->log, "mirror.fence.stuck", "mirror=%s reason=" OX_LOG_Q, c->mirror, c->fence.why);
     return OX_FINISH(s, s->err);
 }

@@ -4,6 +4,8 @@
 
 #include "kafka/mirror/promote/clients.h"
 #include "kafka/mirror/promote/fence.h"
+#include "kafka/mirror/promote/handover.h"
+#include "kafka/mirror/promote/limits.h"
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/promote/transactions.h"
 #include "kafka/mirror/verdict/verdict.h"
@@ -16,9 +18,10 @@
 // A request is {"verb", "mirror", "promotion", "timeoutMs", ...}. The numbers are sent. The broker first brings its view of
 // the plans up to date. The result is an array of objects, and {"problem": TEXT} among them fails the promotion.
 enum promotion_verb {
-    VERB_DRAIN, // to all: waits until nothing that the promotion holds is with the source
+    VERB_DRAIN, // to all: waits until nothing that the promotion holds is with the source; gives {"handover"}
     VERB_SEAL,  // to all: {"ends": {topic: [offset]}, "transactions", "quietMs"} gives {"topic", "sealed": [index]}
-    VERB_CHECK_GROUPS, // to a group coordinator: {"groups": [id], "force"}
+    // To a group coordinator: {"groups": [id], "force"}. To all: {"limits": {id: true}} gives limits_report, and nothing in 0.2.0.
+    VERB_CHECK_GROUPS,
     VERB_AWAIT_OFFSETS,
     VERB_IMPORT_GROUPS,
     VERB_IMPORT_TRANSACTIONS, // to a transaction coordinator: {"log": index}
@@ -36,6 +39,7 @@ struct promotion_request {
     json_t *result;
     struct ox_op step;
     struct ox_kafka_task task;
+    struct ox_meta_get ids;
     struct source_transactions transactions;
 };
 
@@ -81,6 +85,8 @@ struct driver {
     struct mirror_request rows;
     struct ox_mirror_clients clients;
     struct fence fence;
+    struct limits_check limits;
+    bool hands_over; // every broker knows handover.h and, once the ids have been read, they need it
     struct source_transactions transactions, recheck;
 };
 

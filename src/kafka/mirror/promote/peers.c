@@ -55,9 +55,10 @@ static ox_step serve_drain(struct ox_seq *s)
         return OX_FINISH(s, OX_E_TIMEOUT);
     bool holds_writes = mirror->plan.homes.promotion.step >= PROMOTION_WRITES;
     bool unfencing = ox_op_pending(&mirror->concluding.op); // for an earlier promotion; it could remove the new fence
-    return relays_are_drained(mirror) && (!holds_writes || (seal_is_drained(mirror) && !unfencing))
-               ? OX_FINISH(s, OX_OK)
-               : request_wait(q, serve_drain);
+    if (!relays_are_drained(mirror) || (holds_writes && (!seal_is_drained(mirror) || unfencing)))
+        return request_wait(q, serve_drain);
+    json_array_append_new(q->result, json_pack("{s:b}", "handover", true));
+    return OX_FINISH(s, OX_OK);
 }
 
 // ---- sealing
@@ -145,17 +146,38 @@ static void import_done(struct ox_kafka_task *t, enum ox_kafka_error error)
     ox_op_finish(&q->step, error ? OX_E_TOPIC_FENCED : request_mirror(q) ? OX_OK : OX_E_TIMEOUT);
 }
 
-static ox_step serve_import(struct promotion_request *q, const struct promotion *promotion)
+static ox_step import_start(struct promotion_request *q, const char *text)
 {
-    json_int_t log = ox_json_int(q->args, "log");
-    if (promotion->step != PROMOTION_COMMITTED || log < 0 || log >= OX_STATE_PARTITIONS ||
-        !transactions_decode(&q->transactions, promotion->transactions))
+    if (!transactions_decode(&q->transactions, text))
         return OX_FINISH(&q->seq, OX_E_INVALID);
+    if (q->transactions.all.n_transaction_states == 0)
+        return OX_FINISH(&q->seq, OX_OK);
     q->task = (struct ox_kafka_task){.run = import_run, .done = import_done};
     ox_seq_bind(&q->seq, &q->step, "mirror.promotion.store");
     ox_op_begin(&q->step);
-    ox_kafka_task_start(ox_kafka_txn_coordinator(q->all->server), &q->task, (int32_t)log);
+    ox_kafka_task_start(ox_kafka_txn_coordinator(q->all->server), &q->task, (int32_t)ox_json_int(q->args, "log"));
     return OX_WAIT(&q->seq, ox_seq_end);
+}
+
+static ox_step import_take_node(struct ox_seq *s)
+{
+    struct promotion_request *q = request_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_strndup((const char *)q->ids.value.data, q->ids.value.len);
+    ox_buf_unref(&q->ids.value);
+    return import_start(q, text);
+}
+
+static ox_step serve_import(struct promotion_request *q, const struct promotion *promotion)
+{
+    json_int_t log = ox_json_int(q->args, "log");
+    if (promotion->step != PROMOTION_COMMITTED || log < 0 || log >= OX_STATE_PARTITIONS)
+        return OX_FINISH(&q->seq, OX_E_INVALID);
+    if (!handover_is_used(promotion->transactions))
+        return import_start(q, promotion->transactions);
+    ox_seq_bind(&q->seq, &q->ids.op, "mirror.promotion.ids");
+    handover_get(q->all->shard->meta, &q->ids, q->mirror, promotion->id, (int)log);
+    return OX_THEN(&q->seq, import_take_node);
 }
 
 // ---- the service
@@ -166,6 +188,10 @@ static ox_step serve_dispatch(struct ox_seq *s)
     const struct mirror *mirror = request_mirror(q);
     if (!mirror)
         return OX_FINISH(s, OX_E_TIMEOUT);
+    if (json_object_get(q->args, "limits")) {
+        json_array_append_new(q->result, limits_report(q->all, json_object_get(q->args, "limits")));
+        return OX_FINISH(s, OX_OK);
+    }
     switch (q->verb) {
     case VERB_DRAIN: return OX_GOTO(s, serve_drain);
     case VERB_SEAL:

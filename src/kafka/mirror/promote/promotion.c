@@ -257,7 +257,7 @@ static enum ox_err edit_step(struct registry_update *u, struct plan *plan)
         t->unfenced_ms = fence ? 0 : t->unfenced_ms;
     }
     if (d->step == PROMOTION_COMMITTED)
-        status_set_text(&p->transactions, d->transactions.text);
+        status_set_text(&p->transactions, d->hands_over ? HANDOVER_TEXT : d->transactions.text);
     return OX_OK;
 }
 
@@ -266,6 +266,9 @@ static ox_step driver_entered(struct ox_seq *s)
     struct driver *d = driver_of(s);
     if (s->err == OX_E_BUSY)
         return driver_fail(d, s->err, "another command has changed the mirror or ended the promotion");
+    if (s->err == OX_E_TOO_BIG && d->transactions.text && !d->hands_over)
+        return driver_fail(d, s->err, "%zu transactional ids do not fit into the mirror's plan: upgrade every broker first",
+                           d->transactions.all.n_transaction_states);
     if (s->err)
         return driver_fail(d, s->err, "the mirror's plan cannot be stored: %s", ox_err_text(s->err));
     return d->next(s);
@@ -310,7 +313,7 @@ static ox_step writes_commit(struct ox_seq *s)
 static void driver_read_transactions(struct driver *d, struct source_transactions *into)
 {
     ox_seq_bind(&d->seq, &into->op, "mirror.promotion.transactions");
-    transactions_read(into, d->source, &d->plan.homes);
+    transactions_read(into, d->source, &d->plan.homes, into == &d->recheck);
 }
 
 static ox_step writes_seal(struct ox_seq *s);
@@ -342,10 +345,19 @@ static ox_step writes_seal(struct ox_seq *s)
             json_array_append_new(offsets, json_integer(source_offsets_find(&d->ends, t->name, i)));
         json_object_set_new(ends, t->name, offsets);
     }
-    json_object_update_new(args, json_pack("{s:s*, s:I}", "transactions", d->transactions.text, "quietMs",
+    json_object_update_new(args, json_pack("{s:s*, s:I}", "transactions", d->transactions.open_text, "quietMs",
                                            (json_int_t)(d->promote->force ? -1 : quiet_ms)));
     d->waiting = "the copy was catching up with the source";
     return driver_ask_all(d, args, writes_sealed);
+}
+
+static ox_step writes_list_ends(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    if (s->err)
+        return driver_fail(d, s->err, "the transactional ids cannot be stored: %s", ox_err_text(s->err));
+    d->waiting = "the source was asked for its end offsets";
+    return driver_list_ends(d, writes_seal);
 }
 
 static ox_step writes_read_transactions(struct ox_seq *s);
@@ -365,8 +377,13 @@ static ox_step writes_check_transactions(struct ox_seq *s)
             return driver_fail(d, OX_E_CONFLICT, "the open transaction of '%.200s' uses the topic %s, which is not in the set",
                                all->transaction_states[i].transactional_id, topic);
     }
-    d->waiting = "the source was asked for its end offsets";
-    return driver_list_ends(d, writes_seal);
+    d->hands_over &= d->transactions.text && strlen(d->transactions.text) > HANDOVER_FROM_BYTES;
+    if (!d->hands_over)
+        return OX_GOTO(s, writes_list_ends);
+    d->waiting = "the transactional ids were being stored";
+    ox_seq_bind(s, &d->op, "mirror.promotion.handover");
+    handover_put(d->all->shard->meta, &d->op, d->promote->mirror, d->id, &d->transactions);
+    return OX_WAIT(s, writes_list_ends);
 }
 
 static ox_step writes_read_transactions(struct ox_seq *s)
@@ -389,7 +406,9 @@ static ox_step writes_fenced(struct ox_seq *s)
 static ox_step writes_fence(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
+    struct ox_broker_info silent; // release 0.2.0 gives no answer
     OX_CRASHPOINT(s->loop, "mirror.promotion.after_drain");
+    d->hands_over = !ox_owners_broker_at(&d->all->shard->owners, json_array_size(d->answers), &silent);
     d->waiting = "the source was being fenced";
     ox_seq_bind(s, &d->fence.op, "mirror.promotion.fence");
     fence_start(&d->fence, FENCE_RAISE, d->source, &d->plan);

@@ -6,7 +6,11 @@
 #include <string.h>
 
 #include "base/encoding/base64.h"
+#include "base/sets/search.h"
 #include "kafka/topics/names.h"
+
+#define DESCRIBED_AT_ONCE 5000u
+#define OPEN_STATES "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"
 
 bool transaction_is_ongoing(const struct oxk_describe_transactions_response_transaction *t)
 {
@@ -44,14 +48,27 @@ int32_t transactions_count_open(const struct source_transactions *t, const char 
 
 bool transactions_equal(const struct source_transactions *a, const struct source_transactions *b)
 {
-    return a->text && b->text ? strcmp(a->text, b->text) == 0 : a->text == b->text;
+    return a->open_text && b->open_text ? strcmp(a->open_text, b->open_text) == 0 : a->open_text == b->open_text;
 }
 
 void transactions_fini(struct source_transactions *t)
 {
     ox_arena_fini(&t->arena);
     ox_free(t->text);
+    ox_free(t->open_text);
     *t = (struct source_transactions){.op = t->op};
+}
+
+// What has been decoded in a version can be encoded in it.
+char *transactions_encode(const struct oxk_describe_transactions_response *all)
+{
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf bytes = {0};
+    struct ox_str text = {0};
+    enum ox_err err = ox_kafka_encode(&oxk_describe_transactions_response_type, 0, all, &bytes);
+    OX_ASSERT(err == OX_OK);
+    ox_base64_encode(&text, bytes.data, bytes.len);
+    return ox_str_take(&text);
 }
 
 bool transactions_decode(struct source_transactions *t, const char *text)
@@ -76,13 +93,21 @@ struct reading {
     struct source_transactions *result;
     struct ox_source *source;
     const struct homes *homes;
-    struct ox_source_call metadata, list, *describes; // one of the last for each broker
+    struct ox_source_call metadata, list;
+    struct description {
+        struct ox_source_call call;
+        struct description *earlier;
+    } * last;
     size_t at, n_brokers;
+    size_t listed; // how many ids of the broker's list have been dealt with
+    const char *states[4];
+    struct oxk_list_transactions_request filter;
     struct ox_arena arena;
     struct oxk_describe_transactions_request request;
     struct oxk_describe_transactions_response all; // points into the responses
 };
 
+static ox_step reading_describe(struct ox_seq *s);
 static ox_step reading_list(struct ox_seq *s);
 
 static struct reading *reading_of(struct ox_seq *s)
@@ -105,33 +130,35 @@ static int transaction_compare(const void *left, const void *right)
 
 static ox_step reading_end(struct reading *r)
 {
-    OX_CLEANUP(ox_buf_unref)
-    struct ox_buf bytes = {0};
-    struct ox_str text = {0};
+    struct oxk_describe_transactions_response open = {0};
     if (r->all.n_transaction_states == 0)
         return OX_FINISH(&r->seq, OX_OK);
     qsort(r->all.transaction_states, r->all.n_transaction_states, sizeof *r->all.transaction_states, transaction_compare);
-    enum ox_err err = ox_kafka_encode(&oxk_describe_transactions_response_type, 0, &r->all, &bytes);
-    ox_base64_encode(&text, bytes.data, bytes.len);
-    r->result->text = text.data;
-    return OX_FINISH(&r->seq, err ? err : transactions_decode(r->result, text.data) ? OX_OK : OX_E_MALFORMED);
+    for (size_t i = 0; i < r->all.n_transaction_states; i++)
+        if (ox_strings_have(r->states, OX_COUNT(r->states), r->all.transaction_states[i].transaction_state))
+            *OX_KAFKA_APPEND(&r->arena, &open, transaction_states) = r->all.transaction_states[i];
+    r->result->open_text = open.n_transaction_states ? transactions_encode(&open) : NULL;
+    r->result->text = transactions_encode(&r->all);
+    return OX_FINISH(&r->seq, transactions_decode(r->result, r->result->text) ? OX_OK : OX_E_MALFORMED);
 }
 
 static ox_step reading_described(struct ox_seq *s)
 {
     struct reading *r = reading_of(s);
-    const struct ox_source_call *call = &r->describes[r->at - 1];
+    const struct ox_source_call *call = &r->last->call;
     const struct oxk_describe_transactions_response *response = call->call.response;
     if (s->err)
         return reading_fail(r, call, 0);
     for (size_t i = 0; i < response->n_transaction_states; i++) {
         const struct oxk_describe_transactions_response_transaction *t = &response->transaction_states[i];
+        if (t->error_code == OX_KAFKA_TRANSACTIONAL_ID_NOT_FOUND) // its coordinator has expired it since the listing
+            continue;
         if (t->error_code)
             return reading_fail(r, call, t->error_code);
         r->result->ending |= strncmp(t->transaction_state, "Prepare", strlen("Prepare")) == 0;
         *OX_KAFKA_APPEND(&r->arena, &r->all, transaction_states) = *t;
     }
-    return OX_GOTO(s, reading_list);
+    return OX_GOTO(s, reading_describe);
 }
 
 static ox_step reading_describe(struct ox_seq *s)
@@ -141,15 +168,16 @@ static ox_step reading_describe(struct ox_seq *s)
     if (s->err || response->error_code)
         return reading_fail(r, &r->list, s->err ? 0 : response->error_code);
     r->request = (struct oxk_describe_transactions_request){0};
-    for (size_t i = 0; i < response->n_transaction_states; i++) {
-        const char *id = response->transaction_states[i].transactional_id;
+    while (r->listed < response->n_transaction_states && r->request.n_transactional_ids < DESCRIBED_AT_ONCE) {
+        const char *id = response->transaction_states[r->listed++].transactional_id;
         const struct relayed *pattern = homes_match(r->homes, id);
         if (pattern && pattern->promoting)
             *OX_KAFKA_APPEND(&r->arena, &r->request, transactional_ids) = id;
     }
     if (r->request.n_transactional_ids == 0)
         return OX_GOTO(s, reading_list);
-    struct ox_source_call *call = &r->describes[r->at - 1];
+    r->last = ox_memdup(&(struct description){.earlier = r->last}, sizeof *r->last);
+    struct ox_source_call *call = &r->last->call;
     *call = (struct ox_source_call){.key = OX_KAFKA_API_DESCRIBE_TRANSACTIONS, .node = r->list.node};
     ox_seq_bind(s, &call->op, "mirror.transactions.describe");
     ox_source_call(r->source, call, &r->request);
@@ -162,10 +190,11 @@ static ox_step reading_list(struct ox_seq *s)
     const struct oxk_metadata_response *metadata = r->metadata.call.response;
     if (r->at == r->n_brokers)
         return reading_end(r);
+    r->listed = 0;
     r->list.key = OX_KAFKA_API_LIST_TRANSACTIONS;
     r->list.node = metadata->brokers[r->at++].node_id;
     ox_seq_bind(s, &r->list.op, "mirror.transactions.list");
-    ox_source_call(r->source, &r->list, &OX_KAFKA_DEFAULTS(oxk_list_transactions_request));
+    ox_source_call(r->source, &r->list, &r->filter);
     return OX_WAIT(s, reading_describe);
 }
 
@@ -175,7 +204,6 @@ static ox_step reading_found_brokers(struct ox_seq *s)
     if (s->err)
         return reading_fail(r, &r->metadata, 0);
     r->n_brokers = ((const struct oxk_metadata_response *)r->metadata.call.response)->n_brokers;
-    r->describes = ox_calloc(r->n_brokers, sizeof *r->describes);
     return OX_GOTO(s, reading_list);
 }
 
@@ -195,22 +223,24 @@ static ox_step reading_start(struct ox_seq *s)
 static void reading_done(struct ox_seq *s)
 {
     struct reading *r = reading_of(s);
-    for (size_t i = 0; i < r->n_brokers; i++)
-        ox_kafka_call_fini(&r->describes[i].call);
-    ox_free(r->describes);
+    for (struct description *d; (d = r->last); ox_free(d)) {
+        r->last = d->earlier;
+        ox_kafka_call_fini(&d->call.call);
+    }
     ox_kafka_call_fini(&r->list.call);
     ox_kafka_call_fini(&r->metadata.call);
     ox_arena_fini(&r->arena);
     ox_free(r);
 }
 
-void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes)
+void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes, bool only_open)
 {
-    struct reading *r = ox_malloc(sizeof *r);
+    struct reading *r = ox_malloc_raw(sizeof *r);
     transactions_fini(t);
-    r->result = t;
-    r->source = source;
-    r->homes = homes;
+    *r = (struct reading){.result = t, .source = source, .homes = homes, .states = {OPEN_STATES}};
+    r->filter = OX_KAFKA_DEFAULTS(oxk_list_transactions_request);
+    r->filter.state_filters = r->states;
+    r->filter.n_state_filters = only_open ? OX_COUNT(r->states) : 0;
     ox_arena_init(&r->arena, SIZE_MAX);
     ox_seq_start_op(&r->seq, t->op.loop, &t->op, "mirror.transactions", reading_start, reading_done);
 }

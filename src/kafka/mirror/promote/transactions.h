@@ -10,17 +10,21 @@ struct source_transactions {
     struct ox_op op;
     struct oxk_describe_transactions_response all; // result: sorted by id
     char *text;                                    // result: `all` in version 0 and base64, or NULL if it has no ids
+    char *open_text;                               // result: likewise, of the ids whose transaction has not ended
     bool ending;                                   // result: markers are still being written, so read again
     char why[512];                                 // result: a sentence for the user, after an error
     struct ox_arena arena;                         // private
 };
 
-// Reads the ids whose first matching pattern is being promoted. The inputs are borrowed until done.
+// Reads the ids whose first matching pattern is being promoted; with `only_open`, those whose transaction has not
+// ended. The inputs are borrowed until done.
 // Errors: those of ox_source_call, DISCONNECTED (a coordinator of the source is unavailable).
-void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes);
+void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes, bool only_open);
+// The text form of ids, which the caller frees.
+char *transactions_encode(const struct oxk_describe_transactions_response *all);
 // Fills in `all` from a `text`, which may be NULL. False if it is malformed.
 bool transactions_decode(struct source_transactions *t, const char *text);
-// True if two readings agree.
+// True if two readings agree on the transactions that have not ended.
 bool transactions_equal(const struct source_transactions *a, const struct source_transactions *b);
 // How many open transactions have the partition: of this producer, or of any for -1.
 int32_t transactions_count_open(const struct source_transactions *t, const char *topic, int32_t partition,

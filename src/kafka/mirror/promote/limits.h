@@ -1,0 +1,24 @@
+// limits.h - compares the settings that decide whether a request is accepted, so that no broker here refuses what the
+// source accepts. The table is in limits.c.
+#ifndef KAFKA_MIRROR_PROMOTE_LIMITS_H
+#define KAFKA_MIRROR_PROMOTE_LIMITS_H
+
+#include "kafka/mirror/state/registry.h"
+
+// Zero it and set the inputs, which are borrowed until done. Brokers of release 0.2.0 are not compared.
+// Errors: CONFLICT (a limit here is stricter), NOT_FOUND, those of the source and of ox_peer_call_everywhere.
+struct limits_check {
+    struct ox_op op;
+    const char *mirror;          // in
+    const struct ox_map *topics; // in: notes, of which only the names count
+    const struct homes *homes;   // in: with what a promotion marks; NULL: only what is judged here while forwarding
+    // result: a sentence for the user, after an error. After a success it is empty, or says what could not be compared
+    char why[768];
+};
+// Starts the operation. The caller holds the server and the source.
+void limits_check_start(struct ox_mirrors *m, struct limits_check *check, struct ox_source *source);
+
+// This broker's answer to that operation: its limits, and what the members of the groups (an object) ask for through it.
+json_t *limits_report(const struct ox_mirrors *m, const json_t *groups);
+
+#endif
