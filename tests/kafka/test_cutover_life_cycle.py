@@ -131,6 +131,13 @@ def test_a_moved_application_creates_its_topics_at_the_source(kafka, broker, sou
     assert_promoted(used, copy)
 
 
+def test_one_request_creates_many_topics(kafka, broker, source):
+    forwarding(broker, kafka, source, NEVER)
+    topics = [{"name": f"{source.name}.{n}", "num_partitions": 1, "replication_factor": 1} for n in range(20)]
+    results = Log(broker, source.name).call("CreateTopics", 7, topics=topics).topics
+    assert [topic_id(Log(broker, topic["name"])) for topic in topics] == [result.topic_id for result in results]
+
+
 def test_a_topic_outside_the_patterns_that_both_clusters_get_is_reported(kafka, broker, source):
     mirror = forwarding(broker, kafka, source)
     there, here = both(kafka, broker, f"{source.name}-other")

@@ -17,6 +17,7 @@
 #define METADATA_NS (2 * OX_SEC) // its client asks again
 #define LOOK_NS (100 * OX_MS)    // between two looks at the source, whose brokers learn of a change after its answer
 #define CONFIG_SYNCS 3           // after which a change of configs is taken to have no effect here
+#define AWAITED_CREATIONS 8u     // the last of a request. The round that finds one of them finds the earlier ones too
 #define DELETE_BY_ID_VERSION 6
 #define FORBID_CREATION_VERSION 4
 
@@ -91,8 +92,10 @@ static bool create_take(struct errand *e, const void *answer)
 {
     const struct oxk_create_topics_response *response = answer;
     struct ox_kafka_request *r = e->client->r;
+    const struct oxk_create_topics_request *in = r->body;
+    bool awaited = !in->validate_only && in->n_topics - e->client->at <= AWAITED_CREATIONS;
     if (!TAKE_RESULT(e, response, topics))
-        return e->client->error == OX_KAFKA_TOPIC_ALREADY_EXISTS;
+        return awaited && e->client->error == OX_KAFKA_TOPIC_ALREADY_EXISTS;
     struct oxk_create_topics_response_topic *created = KEPT(e, response->topics[0]);
     created->name = e->client->topic;
     created->error_message = NULL;
@@ -104,7 +107,7 @@ static bool create_take(struct errand *e, const void *answer)
     }
     e->client->created = created;
     e->id = created->topic_id;
-    return !((const struct oxk_create_topics_request *)r->body)->validate_only;
+    return awaited;
 }
 
 static bool create_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)

@@ -49,12 +49,20 @@ static void test_only_one_of_two_mirrors_adds_a_topic(void **state)
     }
 }
 
-static void test_the_records_of_a_deleted_topic_are_set_aside(void **state)
+static void test_the_records_of_a_deleted_topic_are_set_aside_despite_crashes(void **state)
 {
+    static const char *const points[] = {"mirror.after_mark", "mirror.after_aside", "partitions.after_mark",
+                                         "partitions.after_delete", "mirror.after_mark"};
     PAIR;
     forward(a, b);
     struct ox_str bytes = log_bytes(b, PART(b, 0), 0);
     assert_int_equal(delete_topic(a), 0);
+    for (size_t i = 0; i < OX_COUNT(points); i++) {
+        ox_sim_arm(b->rig.node, points[i], 1, OX_SIM_CRASH_MACHINE);
+        for (int ms = 0; ms < 20000 && ox_sim_armed(b->rig.node); ms += 100)
+            pass(b, 100);
+        assert_false(ox_sim_armed(b->rig.node));
+    }
     pass(b, 10000);
     assert_null(ox_kafka_topic_find(&b->kafka, "t"));
     assert_non_null(find_aside(b));
@@ -129,7 +137,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_only_one_of_two_mirrors_adds_a_topic),
-        PAIR_TEST(test_the_records_of_a_deleted_topic_are_set_aside),
+        PAIR_TEST(test_the_records_of_a_deleted_topic_are_set_aside_despite_crashes),
         PAIR_TEST(test_a_topic_that_is_only_mirrored_outlives_its_source),
         PAIR_TEST(test_a_deletion_spares_the_topic_of_another_run),
         PAIR_TEST(test_only_a_deletion_that_the_source_confirms_discards_the_copy),
