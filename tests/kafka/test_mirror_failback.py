@@ -268,6 +268,7 @@ def test_a_group_is_lowered_to_the_start_of_the_batch_that_is_cut(sites, tmp_pat
 
 
 COMPACTED = {"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": 1}  # compacted only on request
+LOG = "persistent/public/default/t-partition-0"
 
 
 def fill(broker, numbers, batch=1):
@@ -277,9 +278,8 @@ def fill(broker, numbers, batch=1):
 
 def compact(broker, entries):
     def done():
-        log = "persistent/public/default/t-partition-0"
-        broker.rest("PUT", f"{log}/compaction")
-        return broker.must("GET", f"{log}/internalStats").json()["compactedLedger"]["entries"] == entries
+        broker.rest("PUT", f"{LOG}/compaction")
+        return broker.must("GET", f"{LOG}/internalStats").json()["compactedLedger"]["entries"] == entries
 
     until(done, "the compaction")
 
@@ -308,7 +308,7 @@ def test_all_records_of_a_compacted_copy_are_reported_when_they_are_moved_aside(
     assert copy.committed("only here") == 2
 
 
-def test_a_compaction_that_passes_a_pending_cut_moves_the_cut_to_the_start(sites, tmp_path):
+def test_no_compaction_passes_a_pending_cut(sites, tmp_path):
     a, b, _ = sites
     original = Log(a, "t").create(1, COMPACTED)
     fill(a, range(5))
@@ -327,12 +327,12 @@ def test_a_compaction_that_passes_a_pending_cut_moves_the_cut_to_the_start(sites
     forward.ctl("watch", "--until-caught-up", status=1)
     forward.ctl("recover", "--all-topics", "--truncate")
     until(lambda: "cannot move the divergent records aside" in forward.ctl("describe"), "a cut that has to wait")
-    compact(b, 15)
+    b.must("PUT", f"{LOG}/compaction")
+    until(lambda: b.must("GET", f"{LOG}/compaction").json()["status"] != "RUNNING", "the end of the compaction")
     b.must("DELETE", limit)
-    shown = forward.wait(original, divergentTo=15)
-    assert (shown["divergentFrom"], shown["divergentRecords"]) == (0, 15)
+    assert forward.wait(original, divergentFrom=5, lag=0)["divergentRecords"] == 10
     converge(original, copy)
-    assert copy.committed("only here") == 0
+    assert copy.committed("only here") == 5
 
 
 @pytest.mark.parametrize("shared", [10, 5], ids=["one cut", "two cuts"])
@@ -386,7 +386,7 @@ def test_a_failback_sets_a_transaction_aside_that_was_committed_after_the_failov
     converge(copy, back.add(copy, "--truncate"))
     assert values(original) == [*range(15)]
     shown = back.wait(original, lag=0)
-    assert (shown["divergentFrom"], shown["divergentTo"], shown["divergentRecords"]) == (16, 22, 3)
+    assert (shown["divergentFrom"], shown["divergentRecords"]) == (15, 5)
     assert values(Log(sites[0], shown["divergentTopic"])) == [16, 17, 100]
 
 

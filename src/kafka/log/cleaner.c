@@ -47,7 +47,7 @@ static bool cleaner_may_run(const struct partition *p, struct ox_pos end)
     if (topic_has_restore_hold(p->pub.topic))
         return false;
     struct ox_pos pulsar = cleaner_pulsar_horizon(p);
-    return end.ledger >= 0 && (pulsar.ledger < 0 || (p->config.compacts && ox_pos_cmp(end, pulsar) >= 0));
+    return !p->held && end.ledger >= 0 && (pulsar.ledger < 0 || (p->config.compacts && ox_pos_cmp(end, pulsar) >= 0));
 }
 
 // ---- planning

@@ -50,6 +50,7 @@ void spans_split(struct spans *all, size_t i, struct ox_pos pos, int64_t offset)
     memmove(s + 1, s, (all->count - 1 - i) * sizeof *s);
     s[1].pos = pos;
     s[1].offset = offset;
+    s[1].reach = 0;
 }
 
 static size_t spans_upto(const struct spans *all, int64_t offset, struct ox_pos pos)

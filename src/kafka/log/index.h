@@ -20,6 +20,9 @@ struct span {
     int64_t bytes;
     bool counted; // it has Pulsar entries, whose offsets are found by counting from the start of the span
     bool apart;   // it cannot be merged with the span before it
+    // 0: unknown. Otherwise the oldest transaction that is open before its first entry, if any, began at
+    // offset + 1 - reach.
+    int64_t reach;
 };
 // The time by which a span ages. A Pulsar event time does not count: it is not validated and may have any unit.
 static inline int64_t span_time_ms(const struct span *s)

@@ -37,23 +37,26 @@ const struct ox_partition_producer *ox_partition_find_producer(const struct ox_p
 // The offset of the stored batch that `b` repeats, or -1.
 int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox_kbatch *b);
 
-// The end that a truncation to `offset` leaves at most. It is 0 if no record before the offset is left, or if
-// compaction has passed the offset and may have dropped records before it in favour of records after it.
-int64_t ox_partition_truncation_point(const struct ox_partition *p, int64_t offset);
+// While a partition is held, no compaction starts and no ledger is trimmed. A hold ends when the topic closes.
+void ox_partition_hold(struct ox_partition *p, bool held);
+// True if the log can be cut back to `offset` and keep records. False if none is left before the offset, or if
+// compaction has passed it and may have dropped records before it in favour of records after it.
+bool ox_partition_can_keep(const struct ox_partition *p, int64_t offset);
 
-struct ox_truncation_effect {
-    int64_t end;         // of the last batch that is kept: below the point if that is inside a batch or after a hole
-    int64_t undone_from; // the start of the oldest transaction that loses its commit marker, or INT64_MAX
-    // A transaction that loses its marker may have been compacted according to it, which cannot be undone. The caller
-    // must then truncate to 0, and the other members mean nothing.
-    bool needs_all;
+// Chooses where to truncate a read-only partition whose records differ from some offset on, and changes nothing. The
+// cut is at the stable point: the first offset of the oldest transaction that is open there. It is at 0 if
+// ox_partition_can_keep says so, or if it would split another transaction of a compacted partition.
+// The result is true while the partition is held. Errors: as for ox_partition_truncate.
+struct ox_partition_cut {
+    int64_t divergence; // in. Result: the end of the batch before it, unless the offset cannot be kept
+    bool is_archive;    // in: the source may not send earlier records again, so the cut is at the divergence
+    int64_t end;        // result: for ox_partition_truncate
+    int64_t from;       // result: the stable point of `end`. The cut changes the outcome of no record before it
 };
-// Finds out what a truncation to a `point` above 0 would do. Errors: as for ox_partition_truncate.
-void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, int64_t point,
-                                     struct ox_truncation_effect *effect);
-// Removes the batches that end after the truncation point from a read-only partition, atomically, and unloads the
-// topic. The caller must get the partition again and check its end. Errors: BUSY (preview and try again),
-// TOPIC_FENCED, those of the stores.
+void ox_partition_find_cut(struct ox_partition *p, struct ox_op *op, struct ox_partition_cut *cut);
+// Removes the batches that end after `offset` from a read-only partition, atomically, and unloads the topic. It removes
+// all if the offset cannot be kept. The caller must get the partition again and check its end.
+// Errors: BUSY (a compaction runs), TOPIC_FENCED, those of the stores.
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset);
 
 #endif

@@ -38,6 +38,7 @@ struct partition {
     struct ox_list openers; // operations that wait for that
     struct ox_list watches;
     uint64_t used_ns;              // when a client last used it; 0: never
+    bool held;                     // ox_partition_hold
     struct truncation *truncation; // that has closed the topic, or NULL
 
     struct {

@@ -314,7 +314,7 @@ static void test_index_stays_small(void **state)
     (void)state;
     struct spans all = {0};
     for (int64_t i = 0; i < 100000; i++)
-        spans_add(&all, &(struct span){{i / 500, i % 500}, i, i, 0, SPAN_BYTES, false, i % 500 == 0});
+        spans_add(&all, &(struct span){{i / 500, i % 500}, i, i, 0, SPAN_BYTES, false, i % 500 == 0, 1});
     assert_in_range(all.count, SPANS_MAX / 4, SPANS_MAX);
     for (int64_t i = 0; i < 100000; i += 97) {
         const struct span *s = &all.items[spans_upto_offset(&all, i) - 1];

@@ -135,6 +135,14 @@ void ox_partition_allow_expiry(struct ox_partition *pub, int64_t before)
     p->upkeep.expirable_end = before;
 }
 
+void ox_partition_hold(struct ox_partition *pub, bool held)
+{
+    struct partition *p = PARTITION_OF(pub);
+    if (p->held != held && partition_is_open(p))
+        (held ? ox_mledger_hold_trim : ox_mledger_release_trim)(pub->topic->ml);
+    p->held = held;
+}
+
 static bool retention_wants_roll(const struct partition *p)
 {
     const struct ox_mledger *ml = p->pub.topic->ml;

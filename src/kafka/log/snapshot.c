@@ -51,7 +51,9 @@ static void code_span(struct coder *c, struct span *s, const struct span *before
     CODE(c, s->max_timestamp, s->written_ms);
     CODE(c, s->bytes, before->bytes);
     CODE(c, s->counted, 0);
-    CODE(c, s->apart, 0);
+    uint64_t both = (uint64_t)code_number(c, (int64_t)((uint64_t)s->reach << 1 | s->apart), 0);
+    s->apart = both & 1;
+    s->reach = (int64_t)(both >> 1);
     c->failed |= !c->out && (s->offset < before->offset || ox_pos_cmp(s->pos, before->pos) < 0);
 }
 

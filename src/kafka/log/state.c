@@ -66,6 +66,8 @@ void log_state_apply(struct log_state *s, const struct ox_kentry *e, struct ox_p
                          .bytes = (int64_t)bytes,
                          .counted = !e->is_batch,
                          .apart = pos.entry == 0 || pos.ledger != s->last.ledger || pos.entry != s->last.entry + 1};
+    const struct kproducer *oldest = kproducers_oldest_open(&s->producers);
+    entry.reach = 1 + (oldest ? OX_MAX(s->end - oldest->info.transaction_start, 0) : 0);
     spans_add(&s->spans, &entry);
     s->last = pos;
     s->end = e->is_batch ? OX_MAX(s->end, ox_kbatch_end(&e->batch)) : s->end + e->offsets;
@@ -73,7 +75,7 @@ void log_state_apply(struct log_state *s, const struct ox_kentry *e, struct ox_p
         state_apply_batch(s, &e->batch, pos, entry.written_ms);
     else if (!e->is_readable || !e->meta.has_marker)
         s->last_decided = pos;
-    const struct kproducer *oldest = kproducers_oldest_open(&s->producers);
+    oldest = kproducers_oldest_open(&s->producers);
     if (!oldest || ox_pos_cmp(s->last_decided, oldest->first_pos) < 0)
         s->last_visible = s->last_decided;
 }

@@ -1,8 +1,7 @@
 // truncate.c - cuts off the end of a read-only partition.
 //
 // The state at the cut is rebuilt by replay while the topic still serves reads. The topic then closes, and its last
-// snapshot stores that state and drops the later entries in one compare-and-set. A preview is the same replay, and
-// changes nothing.
+// snapshot stores that state and drops the later entries in one compare-and-set.
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -20,13 +19,13 @@ struct truncation {
     struct ox_ml_read read;
     struct ox_ml_property cut_from;
     int64_t offset;
-    struct ox_truncation_effect *preview; // if set, the replay fills it in, and nothing is cut off
-    struct log_state state;
+    struct ox_partition_cut *cut; // if set, the replays fill it in, and nothing is cut off
+    ox_step (*replayed)(struct ox_seq *s);
+    struct log_state state;      // at `offset`, after a replay
     struct ox_pos last, horizon; // of the partition at the start
-    bool whole;                  // the replay began at the first entry that is not compacted
-    bool begun;                  // it has applied an entry
-    bool passed;                 // it has reached the cut
-    bool needs_all;              // as in struct ox_truncation_effect
+    struct span span;            // that holds `offset`
+    int64_t oldest;              // no transaction that is open at `offset` began before it; -1: none has been seen
+    bool passed;                 // the replay has reached `offset`
     enum ox_err outcome;
 };
 
@@ -47,11 +46,11 @@ int64_t ox_partition_delete_retention_ms(const struct ox_partition *p)
     return PARTITION_OF(p)->config.delete_retention_ms;
 }
 
-int64_t ox_partition_truncation_point(const struct ox_partition *pub, int64_t offset)
+bool ox_partition_can_keep(const struct ox_partition *pub, int64_t offset)
 {
     const struct partition *p = PARTITION_OF(pub);
     bool compacted_by_pulsar = p->cleaned.horizon.ledger < 0 && ox_compaction_view(pub->topic);
-    return offset <= p->state.start || offset < p->cleaned.end || compacted_by_pulsar ? 0 : offset;
+    return offset > p->state.start && offset >= p->cleaned.end && !compacted_by_pulsar;
 }
 
 static int64_t partition_cut_from(const struct ox_partition *p)
@@ -143,82 +142,78 @@ static ox_step truncation_roll(struct ox_seq *s)
 
 // ---- rebuilding the state
 
-// True if the whole log has a commit marker for a transaction that is open at the cut.
-static bool replay_undoes(const struct truncation *t, const struct ox_partition_producer *open)
+// The span that holds an offset, or else the first one that is not compacted.
+static size_t replay_span_of(const struct partition *p, int64_t offset)
 {
-    const struct kproducers *all = &t->partition->state.producers;
-    const struct kproducer *now = kproducers_find(all, open->id);
-    int64_t start = open->transaction_start;
-    for (const struct aborted *a = NULL; (a = aborted_next(all, start, start + 1, a));)
-        if (a->id.producer_id == open->id)
-            return false;
-    return !now || now->info.transaction_start < 0 || now->info.transaction_start > start;
+    const struct spans *spans = &p->state.spans;
+    return OX_MAX(spans_upto_pos(spans, p->cleaned.horizon) + 1, spans_upto_offset(spans, offset)) - 1;
 }
 
-// The source may never have seen a transaction whose records are all deleted. No marker would then end it.
-static void replay_forget_deleted(struct truncation *t)
-{
-    OX_LIST_EACH_OF(&t->state.producers.open, struct kproducer, link, kproducer) {
-        const struct stored_batch *last = &kproducer->batches[0];
-        if (last->offset + ((last->last_sequence - last->first_sequence) & INT32_MAX) < t->partition->pub.start)
-            kproducers_remove(&t->state.producers, kproducer);
-    }
-}
-
+// What lies before the span of the cut is taken from the partition, because the replay saw only part of it.
 static ox_step replay_finish(struct ox_seq *s)
 {
     struct truncation *t = truncation_of(s);
-    if (!t->preview) {
-        replay_forget_deleted(t);
-        return t->needs_all ? OX_FINISH(s, OX_E_BUSY) : truncation_roll(s);
-    }
-    t->preview->needs_all = t->needs_all;
-    t->preview->end = t->state.end;
-    OX_LIST_EACH_OF(&t->state.producers.open, struct kproducer, link, p)
-        if (replay_undoes(t, &p->info))
-            t->preview->undone_from = OX_MIN(t->preview->undone_from, p->info.transaction_start);
-    return OX_FINISH(s, OX_OK);
-}
-
-// Starts from the state before a span. It has no producers, so no transaction may be open there.
-static ox_step replay_start(struct truncation *t, bool whole)
-{
-    const struct partition *p = t->partition;
-    const struct log_state *old = &p->state;
+    const struct log_state *old = &t->partition->state;
     struct log_state *new = &t->state;
-    size_t n = spans_upto_pos(&old->spans, p->cleaned.horizon), upto = spans_upto_offset(&old->spans, t->offset);
-    if (!whole && upto > n)
-        n = upto - 1;
-    if (n == old->spans.count)
-        return OX_FINISH(&t->seq, OX_E_CORRUPT);
-    t->whole = whole;
-    t->begun = t->passed = false;
-    t->read.next = old->spans.items[n].pos;
-    log_state_fini(new);
-    log_state_init(new);
-    new->end = old->spans.items[n].offset;
-    new->last = new->last_decided = new->last_visible = ox_ml_prev(p->pub.topic->ml, t->read.next);
-    for (size_t i = 0; i < n; i++)
-        *ARRAY_PUSH(&new->spans) = old->spans.items[i];
+    size_t before = spans_upto_pos(&old->spans, (struct ox_pos){t->span.pos.ledger, t->span.pos.entry - 1});
+    spans_replace_front(&new->spans, 0, &(struct spans){old->spans.items, before, before});
+    new->epochs.count = new->producers.aborted.count = 0;
     for (size_t i = 0; i < old->epochs.count && old->epochs.items[i].offset < new->end; i++)
         *ARRAY_PUSH(&new->epochs) = old->epochs.items[i];
-    for (size_t i = 0; i < old->producers.aborted.count && old->producers.aborted.items[i].marker < new->end; i++) {
+    for (size_t i = 0; i < old->producers.aborted.count && old->producers.aborted.items[i].marker < new->end; i++)
         *ARRAY_PUSH(&new->producers.aborted) = old->producers.aborted.items[i];
-        aborted_link(&new->producers, new->producers.aborted.count - 1);
-    }
+    return OX_GOTO(s, t->replayed);
+}
+
+static ox_step replay_from(struct truncation *t, int64_t oldest)
+{
+    const struct partition *p = t->partition;
+    const struct span *first = &p->state.spans.items[replay_span_of(p, oldest < 0 ? t->offset : oldest)];
+    t->oldest = oldest;
+    t->passed = false;
+    t->read.next = first->pos;
+    log_state_fini(&t->state);
+    log_state_init(&t->state);
+    t->state.end = first->offset;
+    t->state.last = t->state.last_decided = t->state.last_visible = ox_ml_prev(p->pub.topic->ml, first->pos);
     return OX_GOTO(&t->seq, replay_read);
 }
 
-// A replay does not see what compaction has passed, so a producer's first marker may end a transaction from there.
-static bool replay_may_end_compacted(const struct truncation *t, const struct ox_kentry *e)
+// Rebuilds the state at an offset. If its span does not know its oldest transaction, any transaction from there to the
+// end of the log may have begun anywhere.
+static ox_step replay_start(struct truncation *t, int64_t offset, ox_step (*replayed)(struct ox_seq *s))
 {
-    if (!t->whole || t->horizon.ledger < 0 || !e->is_batch || !(e->batch.attributes & OX_KBATCH_CONTROL))
-        return false;
-    const struct kproducer *p = kproducers_find(&t->state.producers, e->batch.producer_id);
-    return !p || p->info.coordinator_epoch < 0;
+    struct partition *p = t->partition;
+    size_t i = replay_span_of(p, offset);
+    if (i == p->state.spans.count)
+        return OX_FINISH(&t->seq, OX_E_CORRUPT);
+    t->offset = offset;
+    t->replayed = replayed;
+    t->span = p->state.spans.items[i];
+    if (t->span.reach)
+        return replay_from(t, OX_MAX(t->span.offset - (t->span.reach - 1), 0));
+    return replay_from(t, kproducers_oldest_open(&p->state.producers) ? 0 : -1);
 }
 
-// A transaction near or after the cut may have begun anywhere, so it makes the replay start over from the beginning.
+// True if the entry belongs to a transaction.
+static bool replay_entry(struct truncation *t, const struct ox_entry *entry)
+{
+    struct log_state *state = &t->state;
+    struct ox_kentry e;
+    ox_kentry_parse(entry->data, &e);
+    bool is_early = ox_pos_cmp(entry->pos, t->span.pos) < 0;
+    if (!is_early)
+        state->end = OX_MAX(state->end, t->span.offset);
+    if (!t->passed && e.is_batch && e.batch.base_offset > state->end && state->end < t->partition->pub.start)
+        kproducers_clear(&state->producers); // as the mirror did at this gap, which may have held their markers
+    t->passed |= (e.is_batch ? ox_kbatch_end(&e.batch) : state->end + e.offsets) > t->offset;
+    if (!t->passed)
+        log_state_apply(state, &e, entry->pos, entry->data.len);
+    if (is_early)
+        state->spans.count = 0;
+    return e.is_batch && e.batch.attributes & OX_KBATCH_TRANSACTIONAL;
+}
+
 static ox_step replay_apply(struct ox_seq *s)
 {
     struct truncation *t = truncation_of(s);
@@ -229,24 +224,10 @@ static ox_step replay_apply(struct ox_seq *s)
     }
     if (s->err)
         return OX_FINISH(s, s->err);
-    for (size_t i = 0; i < t->read.count; i++) {
-        const struct ox_entry *entry = &t->read.entries[i];
-        struct ox_kentry e;
-        ox_kentry_parse(entry->data, &e);
-        transactional |= e.is_batch && e.batch.attributes & OX_KBATCH_TRANSACTIONAL;
-        if (!t->passed && e.is_batch && e.batch.base_offset > t->state.end && t->state.end < t->partition->pub.start)
-            kproducers_clear(&t->state.producers); // as the mirror did at this gap, which may have held their markers
-        t->passed |= (e.is_batch ? ox_kbatch_end(&e.batch) : t->state.end + e.offsets) > t->offset;
-        t->needs_all |= t->passed && replay_may_end_compacted(t, &e);
-        if (t->passed)
-            continue;
-        if (!t->begun) // the entry began a span, which must not merge with a compacted one before it
-            t->state.last = OX_POS_EARLIEST;
-        t->begun = true;
-        log_state_apply(&t->state, &e, entry->pos, entry->data.len);
-    }
+    for (size_t i = 0; i < t->read.count; i++)
+        transactional |= replay_entry(t, &t->read.entries[i]);
     ox_ml_read_fini(&t->read);
-    return transactional && !t->whole ? replay_start(t, true) : OX_GOTO(s, replay_read);
+    return transactional && t->oldest < 0 ? replay_from(t, 0) : OX_GOTO(s, replay_read);
 }
 
 static ox_step replay_read(struct ox_seq *s)
@@ -254,13 +235,48 @@ static ox_step replay_read(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     if (!partition_is_open(t->partition))
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if ((t->passed && t->whole && t->horizon.ledger < 0) || ox_pos_cmp(t->read.next, t->last) > 0)
+    if ((t->passed && t->oldest >= 0) || ox_pos_cmp(t->read.next, t->last) > 0)
         return OX_GOTO(s, replay_finish);
     t->read = (struct ox_ml_read){.from = t->read.next, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &t->read.op, "partition.replay");
     ox_mledger_read(t->partition->pub.topic->ml, &t->read);
     return OX_WAIT(s, replay_apply);
 }
+
+// ---- choosing the cut
+
+// The stable point of the replayed offset. It is 0 if it cannot be kept, or if a transaction may come from the
+// compacted part, which no replay sees.
+static int64_t cut_stable_point(struct truncation *t)
+{
+    const struct kproducer *open = kproducers_oldest_open(&t->state.producers);
+    int64_t stable = open ? open->info.transaction_start : t->state.end;
+    bool is_hidden = t->oldest >= 0 && t->oldest < t->partition->cleaned.end;
+    return !is_hidden && ox_partition_can_keep(&t->partition->pub, stable) ? stable : 0;
+}
+
+// A compacted source may have dropped the marker of a transaction that the cut opens again.
+static ox_step cut_choose(struct ox_seq *s)
+{
+    struct truncation *t = truncation_of(s);
+    int64_t stable = cut_stable_point(t);
+    bool may_split = t->cut->is_archive || !ox_partition_is_compacted(&t->partition->pub);
+    if (stable > 0 && (stable == t->state.end || may_split)) {
+        t->cut->end = t->state.end;
+        t->cut->from = stable;
+    }
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step cut_step_back(struct ox_seq *s)
+{
+    struct truncation *t = truncation_of(s);
+    int64_t stable = cut_stable_point(t);
+    t->cut->divergence = t->state.end;
+    return stable == 0 || stable == t->state.end || t->cut->is_archive ? cut_choose(s) : replay_start(t, stable, cut_choose);
+}
+
+// ---- the start
 
 // Dropping everything takes two writes if the topic is compacted, so its records are declared deleted first.
 static ox_step truncation_rebuild(struct ox_seq *s)
@@ -270,7 +286,7 @@ static ox_step truncation_rebuild(struct ox_seq *s)
     if (!partition_is_open(p) || p->cleaned.run)
         return OX_FINISH(s, partition_is_open(p) ? OX_E_BUSY : OX_E_TOPIC_FENCED);
     if (t->offset > 0)
-        return replay_start(t, kproducers_oldest_open(&p->state.producers) != NULL);
+        return replay_start(t, t->offset, truncation_roll);
     ox_seq_bind(s, &t->step, "partition.delete");
     ox_partition_delete_before(&p->pub, &t->step, p->pub.end);
     return OX_WAIT(s, truncation_roll);
@@ -281,7 +297,9 @@ static ox_step truncation_start(struct ox_seq *s)
     struct truncation *t = truncation_of(s);
     const struct ox_partition *p = &t->partition->pub;
     char end[24];
-    if (t->preview || p->end <= partition_cut_from(p))
+    if (t->cut)
+        return t->offset > 0 ? replay_start(t, t->offset, cut_step_back) : OX_FINISH(s, OX_OK);
+    if (p->end <= partition_cut_from(p))
         return truncation_rebuild(s);
     snprintf(end, sizeof end, "%lld", (long long)p->end);
     ox_seq_bind(s, &t->cut_from.op, "partition.note_end");
@@ -303,7 +321,7 @@ static void truncation_done(struct ox_seq *s, enum ox_err err)
     ox_topic_put(topic);
 }
 
-static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t offset, struct ox_truncation_effect *preview)
+static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t offset, struct ox_partition_cut *cut)
 {
     struct partition *p = PARTITION_OF(pub);
     ox_op_begin(op);
@@ -313,8 +331,8 @@ static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t
     }
     struct truncation *t = ox_malloc(sizeof *t);
     *t = (struct truncation){.partition = p, .op = op, .last = p->state.last, .horizon = p->cleaned.horizon};
-    t->offset = ox_partition_truncation_point(pub, offset);
-    t->preview = preview;
+    t->offset = ox_partition_can_keep(pub, offset) ? offset : 0;
+    t->cut = cut;
     log_state_init(&t->state);
     ox_topic_hold(pub->topic);
     ox_topic_pin(pub->topic);
@@ -322,12 +340,11 @@ static void truncation_begin(struct ox_partition *pub, struct ox_op *op, int64_t
     ox_seq_start(&t->seq, partition_loop(p), "partition.truncate", truncation_start, truncation_done);
 }
 
-void ox_partition_preview_truncation(struct ox_partition *p, struct ox_op *op, int64_t point,
-                                     struct ox_truncation_effect *effect)
+void ox_partition_find_cut(struct ox_partition *p, struct ox_op *op, struct ox_partition_cut *cut)
 {
-    OX_ASSERT(ox_partition_truncation_point(p, point) > 0);
-    *effect = (struct ox_truncation_effect){.undone_from = INT64_MAX};
-    truncation_begin(p, op, point, effect);
+    OX_ASSERT(PARTITION_OF(p)->held && cut->divergence < p->end);
+    cut->end = cut->from = 0;
+    truncation_begin(p, op, cut->divergence, cut);
 }
 
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset)

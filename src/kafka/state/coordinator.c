@@ -1,6 +1,7 @@
 // coordinator.c - loading state logs in the background, and running tasks on them.
 #include "kafka/state/coordinator.h"
 
+#include "base/encoding/json.h"
 #include "kafka/topics/catalog.h"
 
 #define LOADER_NS OX_SEC
@@ -94,4 +95,46 @@ void ox_kafka_task_start(struct ox_kafka_coordinator *c, struct ox_kafka_task *t
         ox_op_init(&t->get.op, c->server->shard->loop, task_loaded, "kafka.task.load");
         ox_state_get(&c->logs, &t->get, partition);
     }
+}
+
+struct broadcast {
+    struct ox_op *op;
+    struct broadcast_part {
+        struct ox_peer_call call;
+        struct broadcast *whole;
+    } parts[OX_STATE_PARTITIONS];
+    size_t pending;
+    bool optional;
+    enum ox_err err;
+};
+
+static void broadcast_part_done(struct ox_op *op)
+{
+    struct broadcast_part *part = CONTAINER_OF(op, struct broadcast_part, call.op);
+    struct broadcast *b = part->whole;
+    if (!b->err && !(b->optional && op->err == OX_E_UNSUPPORTED))
+        b->err = op->err;
+    json_decref(part->call.result);
+    if (--b->pending > 0)
+        return;
+    ox_op_finish(b->op, b->err);
+    ox_free(b);
+}
+
+void ox_kafka_coordinator_call_all(struct ox_kafka_coordinator *c, struct ox_op *op,
+                                   const struct ox_peer_service *service, bool optional, json_t *give_args)
+{
+    struct broadcast *b = ox_malloc(sizeof *b);
+    ox_op_begin(b->op = op);
+    b->optional = optional;
+    b->pending = OX_STATE_PARTITIONS;
+    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
+        struct broadcast_part *part = &b->parts[i];
+        json_t *args = json_copy(give_args);
+        json_object_set_new(args, "log", json_integer(i));
+        part->whole = b;
+        ox_op_init(&part->call.op, op->loop, broadcast_part_done, service->name);
+        ox_peer_call_service(c->server->shard, &part->call, &c->logs.names[i], service, c->server, args);
+    }
+    json_decref(give_args);
 }

@@ -2,6 +2,7 @@
 #ifndef KAFKA_STATE_COORDINATOR_H
 #define KAFKA_STATE_COORDINATOR_H
 
+#include "broker/core/peer.h"
 #include "kafka/server/request.h"
 #include "kafka/state/state_log.h"
 
@@ -38,6 +39,12 @@ void ox_kafka_task_start(struct ox_kafka_coordinator *c, struct ox_kafka_task *t
 // Continues a parked task, also from inside its `run`. It waits for the records that were written before this call.
 // The machine's `stop` must resume all parked tasks.
 void ox_kafka_task_resume(struct ox_kafka_task *t);
+
+// Sends a request to the owner of each of the coordinator's logs, with the log's number as the further argument "log".
+// The service's context is the server. With `optional`, an owner whose release does not know the request is left out.
+// Errors: the first one of any request.
+void ox_kafka_coordinator_call_all(struct ox_kafka_coordinator *c, struct ox_op *op,
+                                   const struct ox_peer_service *service, bool optional, struct json_t *give_args);
 
 // FindCoordinator.
 extern const struct ox_kafka_service ox_kafka_coordinator_service;

@@ -2,7 +2,7 @@
 // describes its status.
 //
 //     Dead --init--> Empty --add--> Ongoing --end--> PrepareCommit --markers written--> CompleteCommit
-//                                      '--end, timeout, init--> PrepareAbort --markers written--> CompleteAbort
+//                                      '--end, timeout, init, fence--> PrepareAbort --markers written--> CompleteAbort
 //
 // The two Complete states accept what Empty accepts.
 #ifndef KAFKA_TXN_MACHINE_H
@@ -28,6 +28,7 @@ enum txn_verb {
     TXN_VERIFY, // is the transaction open?
     TXN_END,    // EndTxn
     TXN_TICK,   // abort after the timeout
+    TXN_FENCE,  // abort now, because one of its topics has become read-only
 };
 
 struct txn_input {

@@ -21,6 +21,14 @@ bool txn_has_partition(const struct txn *t, struct oxk_transaction_record_partit
     return ox_map_find_str(&t->partitions, key) != NULL;
 }
 
+bool txn_has_topic(const struct txn *t, const char *topic)
+{
+    OX_MAP_EACH_OF(&t->partitions, const struct member, node, member)
+        if (strcmp(member->partition.topic, topic) == 0)
+            return true;
+    return false;
+}
+
 static void txn_add_partition(struct txn *t, struct oxk_transaction_record_partition partition)
 {
     if (txn_has_partition(t, partition))

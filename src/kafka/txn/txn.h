@@ -16,6 +16,14 @@ void ox_kafka_txn_forget(struct ox_state_log *log, const char *id);
 void ox_kafka_txn_import(struct ox_state_log *log, const struct oxk_describe_transactions_response_transaction *from,
                          bool bumps);
 
+// Aborts the open transactions that include a topic, at all coordinators, so that their producers cannot commit. It is
+// done when the decisions are durable. A coordinator of release 0.2.0 is left out. The name is borrowed for the call.
+// Errors: those of a coordinator that is unavailable.
+void ox_kafka_txn_fence(struct ox_kafka *k, struct ox_op *op, const char *topic);
+// The request that does it for one log; its context is the struct ox_kafka. The arguments are log and topic.
+// Errors: INVALID, TOPIC_FENCED (the coordinator is unavailable), SHUTDOWN.
+extern const struct ox_peer_service ox_kafka_txn_fence_service;
+
 extern const struct ox_kafka_service ox_kafka_txn_service;
 
 #endif

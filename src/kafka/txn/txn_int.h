@@ -34,6 +34,8 @@ struct txn {
 struct txn *txn_find(const struct ox_state_log *log, const char *id);
 // True if the partition is in the transaction.
 bool txn_has_partition(const struct txn *t, struct oxk_transaction_record_partition partition);
+// True if any partition of the topic is.
+bool txn_has_topic(const struct txn *t, const char *topic);
 // The t->partitions, sorted by topic. Give the array to ox_free; its names are borrowed until the transaction ends.
 struct oxk_transaction_record_partition *txn_dup_partitions(const struct txn *t);
 // Writes a record and applies it. Returns its id, or NULL if it is Dead.

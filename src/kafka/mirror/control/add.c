@@ -1,4 +1,4 @@
-// add.c - adds topics to a mirror. It checks the source and the local topics, and changes nothing but the plan.
+// add.c - adds topics to a mirror. It checks both clusters, changes the plan, and aborts the local topics' transactions.
 //
 // A local topic may have records only as far as they are known to equal the source's. In a failback the source says
 // how far that is, and the records after that offset are set aside.
@@ -6,6 +6,7 @@
 #include "kafka/mirror/source/survey.h"
 #include "kafka/mirror/sync/lineage.h"
 #include "kafka/topics/catalog.h"
+#include "kafka/txn/txn.h"
 
 #define RUNS_PATH "/oxbow/kafka/mirror-runs" // the last run of any mirror, in decimal
 #define CREATION_NS (10 * OX_SEC)            // how long the coordinator gets to create the topics
@@ -17,7 +18,7 @@ struct candidate {
     struct ox_mirror_topic_edit local;
     int64_t *keep; // as in struct planned_topic, for the partitions that have been checked so far
     int32_t n_keep;
-    bool fails_back;
+    bool fails_back, has_transactions;
 };
 
 struct adding {
@@ -32,6 +33,7 @@ struct adding {
     struct ox_meta_update runs;
     int64_t run;
     struct registry_update update;
+    struct ox_op fence;
     uint64_t deadline_ns; // for the creation of the topics
 };
 
@@ -93,10 +95,24 @@ static ox_step add_await_topics(struct ox_seq *s)
     return OX_FINISH(s, change_outcome(a->change));
 }
 
+// The leaders fence again before they cut, so an error does not matter. This lets no commit succeed after `add`.
+static ox_step add_fence(struct ox_seq *s)
+{
+    struct adding *a = adding_of(s);
+    s->err = OX_OK;
+    while (a->at > 0)
+        if (a->candidates[--a->at].has_transactions && !a->lineage.topics[a->at].item->err) {
+            ox_seq_bind(s, &a->fence, "mirror.add.fence");
+            ox_kafka_txn_fence(a->all->server, &a->fence, a->candidates[a->at].source->name);
+            return OX_WAIT(s, add_fence);
+        }
+    return OX_GOTO(s, add_await_topics);
+}
+
 static ox_step add_written(struct ox_seq *s)
 {
     adding_of(s)->deadline_ns = ox_now_ns(s->loop) + CREATION_NS;
-    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, add_await_topics);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, add_fence);
 }
 
 static void plan_take(struct adding *a, struct plan *plan, const struct candidate *c, int64_t earlier_run)
@@ -221,12 +237,13 @@ static ox_step add_check_partition(struct ox_seq *s)
                "the local topic has other data: offsets %lld to %lld of partition %d are not known to come from the "
                "source. Delete the topic, or add it with --truncate to set these records aside",
                (long long)keep, (long long)end - 1, partition);
-    else if (a->end.reply->rows->open_transactions && !a->change->truncate) // its marker would be dropped
+    else if (a->end.reply->rows->open_transactions && !a->change->truncate)
         REFUSE(lineage->item, OX_E_BUSY,
-               "partition %d of the local topic has an open transaction, whose commit would be acknowledged and lost. "
-               "Wait until it has ended or timed out. If its producer has stopped for good, add the topic with "
-               "--truncate, which also sets aside all records that are not known to come from the source",
+               "partition %d of the local topic has an open transaction. Wait until it has ended or timed out, or add "
+               "the topic with --truncate, which aborts it and sets aside all records that are not known to come from "
+               "the source",
                partition);
+    c->has_transactions |= a->end.reply->rows->open_transactions > 0;
     c->fails_back |= theirs == keep;
     c->keep[c->n_keep++] = OX_MIN(keep, end);
     return OX_GOTO(s, add_next_partition);

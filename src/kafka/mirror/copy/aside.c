@@ -3,9 +3,6 @@
 // The name of that topic follows from the records, including the checksum of the last batch, so an interrupted attempt
 // is continued and other records at the same offsets get another topic. The name is also chosen so that
 // this broker owns the topic.
-//
-// A transaction that began before the cut and was committed after it is saved whole, because the source's marker may
-// abort it.
 #include "base/encoding/crc32c.h"
 #include "kafka/mirror/copy/copy.h"
 
@@ -13,30 +10,19 @@
 #define NAMES_MAX 100000u
 #define SHOWN_NAMES_BYTES_MAX 400u
 
-// The part of a transaction that lies before the cut.
-struct begun {
-    int64_t producer_id, first_offset, records;
-};
-
 struct aside {
     struct ox_seq seq;
     struct copy *copy;
     char *name;
     struct ox_topic_name stored;
     struct ox_kv configs;
-    struct ox_op preview;
-    struct ox_truncation_effect effect;
     struct ox_mirror_topic_edit edit;
     struct ox_partition_get get;
     struct ox_partition_read read;
     struct ox_partition_append *appends; // one for each batch of `read`
     struct ox_partition_append abort;
-    int64_t records;     // after the cut, and before it in transactions that lose their commit marker
-    int64_t undone_from; // the start of the oldest such transaction, or INT64_MAX
-    struct {
-        struct begun *items;
-        size_t count, cap;
-    } begun; // those whose marker has not been read yet
+    int64_t divergence;
+    int64_t records, from; // how many count as divergent, and where they begin
 };
 
 static ox_step aside_read(struct ox_seq *s);
@@ -53,7 +39,7 @@ static void aside_report(const struct aside *a)
     struct oxk_mirror_record_row *row = &c->row;
     if (strstr(row->divergent_topic, a->name))
         return;
-    int64_t end = c->partition->end, from = OX_MAX(OX_MIN(c->cut.from, a->undone_from), c->partition->start);
+    int64_t end = c->partition->end, from = OX_MAX(a->from, c->partition->start);
     bool continues =
         row->divergent_from <= end && end < row->divergent_to && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
     OX_CLEANUP(ox_free_ptr)
@@ -69,36 +55,14 @@ static void aside_report(const struct aside *a)
             row->topic, row->partition, (long long)from, (long long)end, (long long)a->records, a->name);
 }
 
-static struct begun *aside_find_begun(struct aside *a, int64_t producer_id)
+// The source may end a transaction from before the divergence in another way.
+static void aside_note(struct aside *a, const struct ox_kbatch *b)
 {
-    for (size_t i = 0; i < a->begun.count; i++)
-        if (a->begun.items[i].producer_id == producer_id)
-            return &a->begun.items[i];
-    return NULL;
-}
-
-static void aside_count(struct aside *a, const struct ox_kbatch *b)
-{
-    bool is_cut = ox_kbatch_end(b) > a->copy->cut.offset;
-    struct begun *t = aside_find_begun(a, b->producer_id);
-    struct ox_kmarker marker;
-    if (b->attributes & OX_KBATCH_CONTROL) {
-        if (!t || !ox_kmarker_parse(b, &marker))
-            return;
-        if (is_cut && marker.commit) {
-            a->records += t->records;
-            a->undone_from = OX_MIN(a->undone_from, t->first_offset);
-        }
-        *t = a->begun.items[--a->begun.count];
-    } else if (is_cut) {
-        a->records += b->count;
-    } else if (b->attributes & OX_KBATCH_TRANSACTIONAL) {
-        if (t)
-            t->records += b->count;
-        else
-            *OX_APPEND(a->begun.items, a->begun.count, a->begun.cap) =
-                (struct begun){b->producer_id, b->base_offset, b->count};
-    }
+    if (b->attributes & OX_KBATCH_CONTROL ||
+        (ox_kbatch_end(b) <= a->divergence && !(b->attributes & OX_KBATCH_TRANSACTIONAL)))
+        return;
+    a->records += b->count;
+    a->from = OX_MIN(a->from, b->base_offset);
 }
 
 static ox_step aside_write(struct ox_seq *s)
@@ -109,7 +73,7 @@ static ox_step aside_write(struct ox_seq *s)
     for (size_t i = 0; i < a->read.count; i++) {
         struct ox_kbatch b;
         OX_ASSERT(ox_kbatch_parse(ox_span_of_buf(a->read.batches[i]), &b) == OX_OK);
-        aside_count(a, &b);
+        aside_note(a, &b);
         if (b.base_offset < tail)
             continue;
         a->appends[i] = (struct ox_partition_append){.origin = OX_FROM_MIRROR, .batch = a->read.batches[i], .follows = tail};
@@ -188,12 +152,7 @@ static ox_step aside_create(struct ox_seq *s)
     const struct ox_partition *p = a->copy->partition;
     if (p->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
-    if (a->effect.needs_all) { // the copy's next step asks again
-        a->copy->cut.all = true;
-        return OX_FINISH(s, OX_OK);
-    }
-    a->copy->cut.from = a->effect.end;
-    a->read.next = OX_MAX(OX_MIN(a->copy->cut.kept_from, a->effect.undone_from), p->start);
+    a->read.next = OX_MAX(a->copy->row.cut_aside, p->start);
     if (a->read.next >= p->end)
         return OX_FINISH(s, OX_OK);
     if (!aside_choose_name(a))
@@ -205,39 +164,21 @@ static ox_step aside_create(struct ox_seq *s)
     return OX_THEN(s, aside_load);
 }
 
-static ox_step aside_start(struct ox_seq *s)
-{
-    struct aside *a = aside_of(s);
-    struct copy *c = a->copy;
-    cut_set_state(c, CUT_KEPT);
-    c->cut.kept_from = copy_truncation_point(c);
-    a->effect = (struct ox_truncation_effect){.end = c->cut.offset, .undone_from = INT64_MAX};
-    a->undone_from = INT64_MAX;
-    if (c->cut.kept_from == 0)
-        return aside_create(s);
-    ox_seq_bind(s, &a->preview, "mirror.aside.preview");
-    ox_partition_preview_truncation(c->partition, &a->preview, c->cut.kept_from, &a->effect);
-    return OX_THEN(s, aside_create);
-}
-
 static void aside_done(struct ox_seq *s)
 {
     struct aside *a = aside_of(s);
-    if (s->err)
-        cut_set_state(a->copy, CUT_DECIDED);
     if (a->get.partition)
         ox_topic_put(a->get.partition->topic);
     ox_topic_name_fini(&a->stored);
     ox_kv_fini(&a->configs);
-    ox_free(a->begun.items);
     ox_free(a->appends);
     ox_free(a->name);
     ox_free(a);
 }
 
-void copy_keep_aside(struct copy *c, struct ox_op *op)
+void copy_keep_aside(struct copy *c, struct ox_op *op, int64_t divergence)
 {
     struct aside *a = ox_malloc(sizeof *a);
-    a->copy = c;
-    ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_start, aside_done);
+    *a = (struct aside){.copy = c, .divergence = divergence, .from = divergence};
+    ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_create, aside_done);
 }

@@ -111,6 +111,12 @@ bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction)
     return false;
 }
 
+void check_source_went_back(struct copy *c)
+{
+    if (copy_may_be_compacted(c))
+        copy_suspect(c);
+}
+
 // ---- audits
 
 static void check_free(struct check *k)
@@ -175,7 +181,7 @@ static void copy_fail_different(struct copy *c, const struct ox_audit *a)
 // source may be a new leader whose high watermark is behind, which the fetches tell apart.
 void check_take_difference(struct copy *c, const struct ox_audit *a)
 {
-    if (a->shorter || c->row.stage != STAGE_COPYING || c->cut.state != CUT_NONE)
+    if (a->shorter || c->row.stage != STAGE_COPYING || cut_is_pending(c))
         return;
     copy_suspect(c);
     if (a->stale ? !copy_is_asked_to_truncate(c) : !copy_may_truncate(c))

@@ -198,6 +198,7 @@ static void copy_load(struct copy *c)
 static void copy_unload(struct copy *c)
 {
     OX_ASSERT(!c->fetch.fetcher && !c->fetch.appends && !c->proof.check);
+    ox_partition_hold(c->partition, false);
     ox_topic_put(c->partition->topic);
     c->partition = NULL;
     c->row.claim = 0;
@@ -267,8 +268,8 @@ static void failover_advance(struct copy *c)
     OX_ASSERT(!c->fetch.fetcher && !c->proof.check); // rule 7
     if (row->stage < STAGE_STOPPING) {
         copy_measure(c);
-        row->last_mirrored_offset =
-            OX_MIN(row->end, row->stage == STAGE_NEW ? plan_keep(c->planned, row->partition) : INT64_MAX);
+        int64_t common = row->stage == STAGE_NEW ? plan_keep(c->planned, row->partition) : row->cut;
+        row->last_mirrored_offset = common < 0 ? row->end : OX_MIN(row->end, common);
         if (row->failed && row->suspect) // a failback must not take any of its records for the source's
             row->last_mirrored_offset = 0;
         row->last_mirrored_epoch = ox_partition_epoch_at(c->partition, row->last_mirrored_offset - 1);
@@ -358,7 +359,7 @@ static void copy_start_fetching(struct copy *c)
     const struct ox_partition *p = c->partition;
     bool continues = p->end > OX_MAX(p->start, c->row.source_start);
     OX_ASSERT(ox_partition_mark(p).read_only && c->row.stage < STAGE_STOPPING && !c->row.promotion); // rule 1
-    OX_ASSERT(copy_is_stored(c) && !c->fetch.appends && c->cut.state == CUT_NONE && !c->proof.due);  // rules 3, 4 and 6
+    OX_ASSERT(copy_is_stored(c) && !c->fetch.appends && !cut_is_pending(c) && !c->proof.due);        // rules 3, 4 and 6
     c->fetch.tail = p->end;
     c->fetch.next = OX_MAX(p->end, c->row.source_start);
     c->fetch.last_epoch = continues && !batch_hides_epochs(&c->fetch.last) ? ox_partition_epoch_at(p, p->end - 1) : -1;
@@ -414,8 +415,8 @@ static void copy_follow(struct copy *c)
 {
     struct ox_partition *p = c->partition;
     int64_t covered = OX_MAX(p->end, c->row.skipped_to), start = copy_follow_start(c);
-    if (c->row.stage == STAGE_NEW || c->cut.state != CUT_NONE)
-        copy_align(c);
+    if (c->row.stage == STAGE_NEW || cut_is_pending(c))
+        cut_advance(c);
     else if (!c->fetch.fetcher && c->row.source_start > covered)
         copy_skip(c, covered);
     else if (start > p->start)

@@ -2,6 +2,7 @@
 #ifndef KAFKA_MIRROR_COPY_COPY_H
 #define KAFKA_MIRROR_COPY_COPY_H
 
+#include "kafka/log/mirrored.h"
 #include "kafka/log/partition.h"
 #include "kafka/mirror/copy/worker.h"
 #include "kafka/mirror/source/survey.h"
@@ -123,17 +124,17 @@ struct copy_proof {
     int64_t cleared_to;      // no hole below this offset has held the marker of an open transaction
 };
 
+// The partition is held unless the state is CUT_NONE.
 struct copy_cut {
     enum cut_state {
         CUT_NONE,
-        CUT_DECIDED, // waits until its records can be set aside
-        CUT_KEPT,    // waits for them to be stored, for the groups and for the truncation
+        CUT_FENCING,  // waits for the coordinators to abort the transactions from before the run
+        CUT_CHOOSING, // waits for the log to find the stable point
+        CUT_STORED,   // the row has the cut; waits for the records to be set aside
+        CUT_KEPT,     // waits for the groups to be lowered
+        CUT_LOWERED,  // waits for the truncation
     } state;
-    int64_t offset;    // to truncate to
-    int64_t from;      // `offset`, or the end of the last batch that is kept once the others have been set aside
-    int64_t kept_from; // the truncation point from which the records are set aside
-    bool all;          // a transaction that loses its marker may have been compacted, so no record stays
-    bool rewinds;      // the groups beyond `from` have yet to be lowered
+    struct ox_partition_cut choice;
 };
 
 struct copy_seal {
@@ -246,8 +247,6 @@ void copy_fail_diverged(struct copy *c, int64_t offset);
 struct ox_buf copy_abort_marker(const struct copy *c, const struct ox_partition_producer *p, int64_t offset, int32_t epoch);
 
 // cut.c
-// The setter of the cut's state.
-void cut_set_state(struct copy *c, enum cut_state state);
 // The source has other records from this offset on: truncates there if that is allowed, and fails otherwise.
 void copy_diverged(struct copy *c, int64_t offset);
 // True if the operator has asked for the truncation of records that differ, with a failback or with `--truncate`.
@@ -256,10 +255,10 @@ bool copy_is_asked_to_truncate(const struct copy *c);
 bool copy_may_truncate(const struct copy *c);
 // Sets all records aside, and copies the partition again. Groups keep their offsets.
 void copy_start_over(struct copy *c);
-// Where the pending cut truncates the partition: at its offset, or at 0 if compaction is in the way.
-int64_t copy_truncation_point(const struct copy *c);
+// True if a cut has begun, under this leader or an earlier one.
+bool cut_is_pending(const struct copy *c);
 // Takes the next step of the pending cut, or of the one with which a run begins.
-void copy_align(struct copy *c);
+void cut_advance(struct copy *c);
 
 // check.c
 // Takes the source's batch at the last offset of the copy. Unless it matches, the copy stops fetching.
@@ -269,6 +268,8 @@ bool check_last_batch(struct copy *c, const struct ox_kbatch *b);
 bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction);
 // Takes the difference that an audit has found outside the copy's own audits of the whole partition.
 void check_take_difference(struct copy *c, const struct ox_audit *a);
+// Takes the news that the source has lost records. It may have regained older ones that it had compacted away.
+void check_source_went_back(struct copy *c);
 // Starts or continues the audit that is due, if any.
 void check_advance(struct copy *c);
 // Ends the audit without a result.
@@ -333,8 +334,8 @@ void arrivals_note(struct copy *c, const struct ox_kbatch *b);
 bool seal_advance(struct copy *c);
 
 // aside.c
-// Copies the records that a truncation to the cut would drop into a topic of their own, and notes that in the row.
-// fetch.last must have been read.
-void copy_keep_aside(struct copy *c, struct ox_op *op);
+// Copies the records from the row's cut_aside on into a topic of their own, and reports those in the row that lie after
+// `divergence` or in a transaction. The last batch must have been read.
+void copy_keep_aside(struct copy *c, struct ox_op *op, int64_t divergence);
 
 #endif

@@ -1,13 +1,29 @@
-// cut.c - decides where a copy is truncated, and takes the steps that must come before that.
+// cut.c - removes the records of a copy that are not the source's.
+//
+// The cut is chosen once, while the partition is held, and is stored in the row. The records are then set aside, the
+// groups are lowered, and the log is truncated. That reloads the partition, and any leader repeats these steps until
+// the log is short enough.
 #include "kafka/mirror/copy/copy.h"
 #include "kafka/mirror/sync/group_rewind.h"
+#include "kafka/txn/txn.h"
 
-void cut_set_state(struct copy *c, enum cut_state state)
+static void cut_set_state(struct copy *c, enum cut_state state)
 {
-    OX_ASSERT(state == CUT_DECIDED || c->cut.state != CUT_NONE);
-    if (state == CUT_NONE || c->cut.state == CUT_NONE)
-        c->cut = (struct copy_cut){0};
+    // A leader may find a stored cut, and any cut may give way to one of the whole partition.
+    OX_ASSERT(state == c->cut.state + 1 || state == CUT_NONE || state == CUT_STORED ||
+              (state == CUT_CHOOSING && !cut_is_pending(c)));
     c->cut.state = state;
+    ox_partition_hold(c->partition, state != CUT_NONE);
+}
+
+static void cut_step_done(struct copy *c)
+{
+    cut_set_state(c, c->cut.state + 1);
+}
+
+bool cut_is_pending(const struct copy *c)
+{
+    return c->cut.state != CUT_NONE || c->row.cut >= 0;
 }
 
 bool copy_is_asked_to_truncate(const struct copy *c)
@@ -21,81 +37,105 @@ bool copy_may_truncate(const struct copy *c)
 }
 
 // What was known about the source's log start may not hold for the records that follow the cut.
-static void copy_cut(struct copy *c, int64_t offset, bool rewinds)
+static void cut_store(struct copy *c, int64_t end, int64_t aside, int64_t groups)
+{
+    c->row.cut = end;
+    c->row.cut_aside = aside;
+    c->row.cut_groups = groups;
+    c->row.source_start = OX_MIN(c->row.source_start, end);
+    c->row.skipped_to = OX_MIN(c->row.skipped_to, end);
+    copy_store_row(c);
+    c->recopies &= end > 0; // a second copy that fails too waits for the operator
+    cut_set_state(c, CUT_STORED);
+}
+
+// A new run knows where the logs diverge. A running copy never finds a difference among the records that it drops, so
+// its groups go back to the cut. Below the source's log start, they would be out of range, and might go to the end.
+static int64_t cut_groups(const struct copy *c, int64_t divergence, int64_t end)
+{
+    return c->row.stage == STAGE_NEW ? divergence : OX_MAX(end, c->fetch.seen_start);
+}
+
+static void cut_chosen(struct copy *c)
+{
+    const struct ox_partition_cut *choice = &c->cut.choice;
+    cut_store(c, choice->end, choice->from, cut_groups(c, choice->divergence, choice->end));
+}
+
+static void cut_stop_copying(struct copy *c)
 {
     fetcher_leave(c);
     check_abandon(c);
-    cut_set_state(c, CUT_DECIDED);
-    c->cut.offset = c->cut.from = offset;
     c->proof.recent_to = 0;
-    c->cut.rewinds = rewinds;
-    c->recopies &= offset > 0; // a second copy that fails too waits for the operator
-    c->row.source_start = OX_MIN(c->row.source_start, offset);
-    c->row.skipped_to = OX_MIN(c->row.skipped_to, offset);
-    copy_store_row(c);
+}
+
+// Only the offsets that both logs have can be compared. Unless they begin with equal records, everything is copied again.
+void copy_diverged(struct copy *c, int64_t offset)
+{
+    bool shares_records = offset > c->fetch.seen_start && c->partition->start <= c->fetch.seen_start;
+    if (cut_is_pending(c)) // the answer is older than the cut
+        return;
+    if (!(offset < c->fetch.tail ? copy_may_truncate(c) : c->fetch.tail > 0 && copy_is_asked_to_truncate(c))) {
+        copy_fail_diverged(c, offset);
+        return;
+    }
+    cut_stop_copying(c);
+    check_source_went_back(c);
+    c->cut.choice.divergence = shares_records && offset < c->fetch.tail ? offset : 0;
+    cut_set_state(c, CUT_CHOOSING);
 }
 
 void copy_start_over(struct copy *c)
 {
-    copy_cut(c, 0, false);
+    cut_stop_copying(c);
+    cut_store(c, 0, 0, -1);
 }
 
-// Only the offsets that both logs have can be compared. Unless they begin with equal records, everything is copied again.
-// So it is if compaction has passed the offset. An earlier difference is then never found, so all records count as
-// divergent, both for the report and for the groups.
-void copy_diverged(struct copy *c, int64_t offset)
+static void cut_finish(struct copy *c)
 {
-    bool shares_records = offset > c->fetch.seen_start && c->partition->start <= c->fetch.seen_start;
-    if (offset < c->fetch.tail ? copy_may_truncate(c) : c->fetch.tail > 0 && copy_is_asked_to_truncate(c))
-        copy_cut(c, shares_records && offset < c->fetch.tail ? ox_partition_truncation_point(c->partition, offset) : 0, true);
+    c->row.cut = -1;
+    cut_set_state(c, CUT_NONE);
+    if (c->row.stage == STAGE_NEW)
+        copy_set_stage(c, STAGE_ALIGNED);
     else
-        copy_fail_diverged(c, offset);
+        copy_store_row(c);
 }
 
-static void copy_rewound(struct copy *c)
+// The topic is read-only by now, so no further transaction can write to the partition.
+static void cut_begin_run(struct copy *c)
 {
-    c->cut.rewinds = false;
+    c->cut.choice.divergence = plan_keep(c->planned, c->row.partition);
+    cut_set_state(c, c->partition->stable < c->partition->end ? CUT_FENCING : CUT_CHOOSING);
 }
 
-// Below the source's log start, a group would be out of range, and its consumers might go to the end.
-static void copy_rewind_groups(struct copy *c)
+void cut_advance(struct copy *c)
 {
-    int64_t offset = OX_MAX(c->cut.from, c->fetch.seen_start);
-    struct ox_op *op = copy_wait(c, "lower the offsets of the groups", copy_rewound);
-    ox_kafka_rewind_groups(c->worker->all->server, op, c->row.topic, c->key.id, c->key.partition, offset);
-}
-
-int64_t copy_truncation_point(const struct copy *c)
-{
-    return c->cut.all ? 0 : ox_partition_truncation_point(c->partition, c->cut.offset);
-}
-
-// The groups come before the truncation, because nothing would show after a crash that they are still due.
-void copy_align(struct copy *c)
-{
-    if (c->cut.state == CUT_NONE) {
-        cut_set_state(c, CUT_DECIDED);
-        c->cut.offset = c->cut.from = plan_keep(c->planned, c->row.partition);
-        c->fetch.seen_start = 0; // no fetch of this run has shown it
-        c->cut.rewinds = true;
-    }
-    if (c->partition->end <= c->cut.offset) {
-        cut_set_state(c, CUT_NONE);
-        if (c->row.stage == STAGE_NEW)
-            copy_set_stage(c, STAGE_ALIGNED);
-        else
-            copy_store_row(c);
-    } else if (c->row.stage != STAGE_NEW && c->cut.offset > 0 && copy_truncation_point(c) == 0) {
-        copy_cut(c, 0, true); // as copy_diverged does, which did not know it yet
-    } else if (c->cut.state != CUT_KEPT || c->cut.kept_from != copy_truncation_point(c)) {
+    struct ox_partition *p = c->partition;
+    struct ox_kafka *server = c->worker->all->server;
+    const struct oxk_mirror_record_row *row = &c->row;
+    if (c->cut.state == CUT_NONE && row->cut >= 0)
+        cut_set_state(c, CUT_STORED);
+    else if (c->cut.state == CUT_NONE)
+        cut_begin_run(c);
+    if (c->cut.state == CUT_FENCING) {
+        ox_kafka_txn_fence(server, copy_wait(c, "abort the open transactions", cut_step_done), row->topic);
+    } else if (p->end <= (row->cut >= 0 ? row->cut : c->cut.choice.divergence)) {
+        cut_finish(c);
+    } else if (c->cut.state == CUT_CHOOSING) {
+        c->cut.choice.is_archive = c->worker->mirror->plan.filters.archives != 0;
+        ox_partition_find_cut(p, copy_wait(c, "find where to truncate", cut_chosen), &c->cut.choice);
+    } else if (row->cut > 0 && !ox_partition_can_keep(p, row->cut_aside)) { // it was not held between two leaders
+        cut_store(c, 0, 0, cut_groups(c, row->cut_groups, 0));
+    } else if (c->cut.state == CUT_STORED) {
         if (copy_need_last_batch(c))
-            copy_keep_aside(c, copy_wait(c, "move the divergent records aside", NULL));
-    } else if (c->cut.rewinds) {
-        copy_rewind_groups(c);
+            copy_keep_aside(c, copy_wait(c, "move the divergent records aside", cut_step_done),
+                            row->stage == STAGE_NEW ? row->cut_groups : row->cut);
+    } else if (c->cut.state == CUT_KEPT && row->cut_groups >= 0) {
+        ox_kafka_rewind_groups(server, copy_wait(c, "lower the offsets of the groups", cut_step_done), row->topic,
+                               c->key.id, c->key.partition, row->cut_groups);
     } else {
         OX_CRASHPOINT(c->op.loop, "mirror.after_aside");
-        OX_ASSERT(c->cut.state == CUT_KEPT && !c->fetch.fetcher && !c->fetch.appends); // rule 5
-        cut_set_state(c, CUT_DECIDED); // if it fails, compaction may have changed what has to be set aside
-        ox_partition_truncate(c->partition, copy_wait(c, "truncate the partition", NULL), copy_truncation_point(c));
+        OX_ASSERT(c->cut.state >= CUT_KEPT && copy_is_stored(c) && !c->fetch.fetcher && !c->fetch.appends); // rule 5
+        ox_partition_truncate(p, copy_wait(c, "truncate the partition", NULL), row->cut);
     }
 }

@@ -454,9 +454,7 @@ static void fill_span(struct kafka_world *w)
         assert_true(SEND(w, 0, NULL, spec) >= 0);
 }
 
-// The first truncation must not merge the entries after the compaction horizon into the span before it. That takes a
-// horizon inside a ledger, because each ledger begins a span. The compacted span must begin in an earlier ledger, or
-// the next load would split it again.
+// The horizon lies inside a ledger, and the compacted span begins in an earlier one.
 static void test_a_second_truncation_finds_a_transaction_after_the_horizon(void **state)
 {
     struct kafka_world *a = *state;
@@ -464,7 +462,7 @@ static void test_a_second_truncation_finds_a_transaction_after_the_horizon(void 
     fill(a, 2);
     compact(a);
     fill_span(a);
-    COMMIT(a, 0, 7); // shows that the next transaction begins after the horizon
+    COMMIT(a, 0, 7);
     assert_int_equal(SEND(a, 0, TRANSACTION(7), "open=1"), 11);
     fill(a, 2);
     compact(a); // stops before the span with the open transaction

@@ -69,40 +69,10 @@ const struct ox_peer_service ox_mirror_rewind_offsets = {"mirror-rewind", loweri
 
 // ---- on the partition's leader
 
-struct rewinding {
-    struct ox_op *op;
-    struct rewinding_part {
-        struct ox_peer_call call;
-        struct rewinding *whole;
-    } parts[OX_STATE_PARTITIONS];
-    size_t pending;
-    enum ox_err err;
-};
-
-static void rewinding_part_done(struct ox_op *op)
-{
-    struct rewinding_part *part = CONTAINER_OF(op, struct rewinding_part, call.op);
-    struct rewinding *r = part->whole;
-    r->err = r->err ? r->err : op->err;
-    json_decref(part->call.result);
-    if (--r->pending > 0)
-        return;
-    ox_op_finish(r->op, r->err);
-    ox_free(r);
-}
-
 void ox_kafka_rewind_groups(struct ox_kafka *k, struct ox_op *op, const char *topic, struct ox_kafka_uuid id,
                             int32_t partition, int64_t offset)
 {
-    struct rewinding *r = ox_malloc(sizeof *r);
-    ox_op_begin(r->op = op);
-    r->pending = OX_STATE_PARTITIONS;
-    for (int32_t i = 0; i < OX_STATE_PARTITIONS; i++) {
-        struct rewinding_part *part = &r->parts[i];
-        json_t *args = json_pack("{s:i, s:s, s:s, s:i, s:I}", "log", i, "topic", topic, "id",
-                                 ox_kafka_uuid_format(id).text, "partition", partition, "offset", (json_int_t)offset);
-        part->whole = r;
-        ox_op_init(&part->call.op, k->shard->loop, rewinding_part_done, "mirror.rewind");
-        ox_peer_call_service(k->shard, &part->call, &k->groups->coordinator.logs.names[i], &ox_mirror_rewind_offsets, k, args);
-    }
+    json_t *args = json_pack("{s:s, s:s, s:i, s:I}", "topic", topic, "id", ox_kafka_uuid_format(id).text, "partition",
+                             partition, "offset", (json_int_t)offset);
+    ox_kafka_coordinator_call_all(&k->groups->coordinator, op, &ox_mirror_rewind_offsets, false, args);
 }
