@@ -1,6 +1,8 @@
 // copy.c - the life of a copy. Each step looks only at the plan, the row and the log, so any leader can continue it.
 #include "kafka/mirror/copy/copy.h"
 
+#include "kafka/mirror/sync/group_rewind.h"
+
 #define SHOWN_AFTER_NS (5 * OX_SEC) // a leader election at the source is no failure
 #define RETRY_NS_MIN (50 * OX_MS)
 #define RETRY_NS_MAX (3 * OX_SEC)
@@ -262,6 +264,11 @@ static void failover_sealed(struct copy *c)
     copy_set_stage(c, STAGE_SEALED);
 }
 
+static void failover_lowered(struct copy *c)
+{
+    c->row.cut_groups = -1;
+}
+
 static void failover_advance(struct copy *c)
 {
     struct oxk_mirror_record_row *row = &c->row;
@@ -276,6 +283,9 @@ static void failover_advance(struct copy *c)
         row->aborted_transactions = copy_open_transactions(c);
         copy_recovered(c);
         copy_set_stage(c, STAGE_STOPPING);
+    } else if (row->stage == STAGE_STOPPING && row->cut_groups > row->end) { // the source has not refilled a cut
+        ox_kafka_rewind_groups(c->worker->all->server, copy_wait(c, "lower the offsets of the groups", failover_lowered),
+                               row->topic, c->key.id, c->key.partition, row->end);
     } else if (row->stage == STAGE_STOPPING) {
         OX_CRASHPOINT(c->op.loop, "mirror.after_position");
         copy_abort_transactions(c, ox_partition_epoch(c->partition));

@@ -120,6 +120,16 @@ static void test_an_old_index_gives_the_same_cut(void **state)
     cut_at_the_stable_point(a, b);
 }
 
+// The group would skip the records that get the offsets 11 and 12 after the failover.
+static void test_a_failover_right_after_a_cut_leaves_no_group_beyond_the_end(void **state)
+{
+    PAIR;
+    overlap(a, b, "delete");
+    assert_int_equal(cut_back(a, b), 10);
+    fail_over(a);
+    assert_int_equal(committed_offset(a), 10);
+}
+
 static void test_a_compacted_log_is_not_cut_inside_a_transaction(void **state)
 {
     PAIR;
@@ -165,6 +175,7 @@ int main(void)
         PAIR_TEST(test_an_old_index_without_transactions_needs_no_long_replay),
         PAIR_TEST(test_a_cut_is_at_the_oldest_open_transaction),
         PAIR_TEST(test_an_old_index_gives_the_same_cut),
+        PAIR_TEST(test_a_failover_right_after_a_cut_leaves_no_group_beyond_the_end),
         PAIR_TEST(test_a_compacted_log_is_not_cut_inside_a_transaction),
         PAIR_TEST(test_an_archive_keeps_all_that_precedes_the_divergence),
         PAIR_TEST(test_a_transaction_from_the_compacted_part_is_not_opened_again),
