@@ -6,6 +6,7 @@ against what was promised to clients, and then an operator must be able to bring
 """
 import json
 
+from aftermath import restart_without
 from rest import topic_path
 from story import DOOMED, HELD, SETTINGS, TRIMMED, Crashed, Session, Story
 from waiting import wait_for
@@ -165,6 +166,7 @@ class MovingStory(Story):
         self.operator.cleanup()
         assert not self.operator.ask("GET", "/verify/two")["bad"]
         wait_for(lambda: self.operator.empty("default"), "the first one to be empty", 60, 0.1)
+        restart_without("default", self.broker)
         session = Session(self)
         session.open(HELD, 1, ("s", "hold"))
         session.open(TRIMMED, 2)
