@@ -117,6 +117,7 @@ void cut_advance(struct copy *c)
         cut_set_state(c, CUT_STORED);
     else if (c->cut.state == CUT_NONE)
         cut_begin_run(c);
+    ox_partition_hold(p, true); // the copy of an earlier mirror may have released the partition since
     if (c->cut.state == CUT_FENCING) {
         ox_kafka_txn_fence(server, copy_wait(c, "abort the open transactions", cut_step_done), row->topic);
     } else if (p->end <= (row->cut >= 0 ? row->cut : c->cut.choice.divergence)) {
