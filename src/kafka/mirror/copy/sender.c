@@ -8,8 +8,10 @@
 #include "kafka/mirror/copy/forward.h"
 
 #define CALLS_MAX 5u // in flight; further batches wait, and then share a request
-#define REQUEST_BYTES_MAX (4u << 20)
-#define SCAN_MAX 4096u // queued batches that are considered for one request
+// Batches share a request only up to this size. Azure Event Hubs closes the connection above 1,046,528 bytes.
+#define REQUEST_BYTES_MAX 1000000u
+#define BATCH_OVERHEAD_BYTES 20u // in a request, besides the name of its topic
+#define SCAN_MAX 4096u           // queued batches that are considered for one request
 #define SOURCE_TIMEOUT_MS 25000
 
 struct sender {
@@ -31,7 +33,7 @@ struct sending {
         const char *topic;
         int32_t partition;
     } * items;
-    size_t count, cap, bytes;
+    size_t count, cap;
 };
 
 static const struct oxk_produce_request *forward_request(const struct forward *f)
@@ -98,7 +100,6 @@ static void sending_add(struct sending *s, struct forward *f)
     bool repeats = s->count && strcmp(s->items[s->count - 1].topic, topic) == 0;
     topic = repeats ? s->items[s->count - 1].topic : ox_arena_strndup(&s->arena, topic, strlen(topic));
     *OX_APPEND(s->items, s->count, s->cap) = (struct sent){f, ox_buf_ref(f->client->batch), topic, f->copy->key.partition};
-    s->bytes += f->client->batch.len;
     sender_remove(f);
     forward_set_state(f, FORWARD_SENT);
 }
@@ -109,15 +110,19 @@ static void sending_fill(struct sending *s)
     struct sender *sender = s->sender;
     const char *id = s->request.transactional_id;
     uint64_t number = ++sender->worker->sendings;
-    size_t scanned = 0;
+    size_t scanned = 0, bytes = 0;
     OX_LIST_EACH_OF(&sender->queue, struct forward, in_sender, f) {
         const char *its = forward_transaction(f);
         bool oldest = f->copy->forwarding.sending != number, same_id = id && its ? strcmp(id, its) == 0 : id == its;
         f->copy->forwarding.sending = number;
-        if (oldest && same_id && forward_version(f) == s->call.version_max)
-            sending_add(s, f);
-        if (s->bytes >= REQUEST_BYTES_MAX || ++scanned == SCAN_MAX)
+        if (++scanned > SCAN_MAX)
             break;
+        if (!oldest || !same_id || forward_version(f) != s->call.version_max)
+            continue;
+        bytes += f->client->batch.len + strlen(f->copy->row.topic) + BATCH_OVERHEAD_BYTES;
+        if (s->count && bytes > REQUEST_BYTES_MAX)
+            break;
+        sending_add(s, f);
     }
 }
 
