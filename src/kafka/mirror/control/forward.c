@@ -179,7 +179,7 @@ static ox_step forwarding_judge_copies(struct ox_seq *s)
         if (p->state != OX_MIRROR_FAILED && ox_now_ns(s->loop) < f->deadline_ns)
             return OX_SLEEP(s, REPORT_NS, forwarding_describe);
         if (p->state != OX_MIRROR_MIRRORING)
-            return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: partition %d is %s%s%.200s", t->name, i,
+            return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: partition %d is %s%s%.300s", t->name, i,
                                    ox_mirror_state_name((int)p->state), p->error ? ": " : "", p->error ? p->error : "");
         return FORWARDING_FAIL(f, OX_E_CONFLICT,
                                "%s: the copy of partition %d is behind the source, and producers would wait for it. "

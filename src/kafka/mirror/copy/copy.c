@@ -80,7 +80,7 @@ void copy_note_trouble(struct copy *c, const char *why)
     c->worker->metrics[METRIC_ERRORS].value++;
     if (!c->troubled_ns)
         c->troubled_ns = now;
-    if (now - c->troubled_ns >= SHOWN_AFTER_NS && !c->row.failed)
+    if ((c->fetch.oversized || now - c->troubled_ns >= SHOWN_AFTER_NS) && !c->row.failed)
         copy_show(c, why);
 }
 
@@ -96,6 +96,7 @@ void copy_trouble(struct copy *c, const char *why)
 
 void copy_recovered(struct copy *c)
 {
+    c->fetch.oversized = false;
     if (c->proof.troubled)
         return;
     c->troubled_ns = 0;

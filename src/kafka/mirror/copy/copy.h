@@ -102,6 +102,7 @@ struct copy_fetch {
     int64_t next;         // the offset to fetch
     int64_t asked;        // the offset that the fetch session has, or -1
     int32_t last_epoch;   // of the batch before `next`, or -1
+    bool oversized;       // the batch at the end of the log was above maxMessageSize, and nothing has been stored since
     bool has_last;
     struct ox_kbatch last; // the header of the batch before `tail`, once it has been read or copied
     int64_t seen_start;    // the source's log start, even if that has not been proven

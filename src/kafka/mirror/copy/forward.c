@@ -303,9 +303,10 @@ static bool forward_advance_held(struct forward *f, bool blocked)
         forward_drop(f, OX_KAFKA_NOT_LEADER_OR_FOLLOWER, "the partition is no longer forwarded by this broker");
     } else if (f->verdict.code) {
         forward_drop(f, f->verdict.code, f->verdict.why);
-    } else if (c->row.failed && c->planned->phase == PHASE_COPYING) {
+    } else if ((c->row.failed || c->fetch.oversized) && c->planned->phase == PHASE_COPYING) {
         forward_guard_order(f);
-        forward_drop(f, OX_KAFKA_NOT_ENOUGH_REPLICAS, "the mirror has failed: see `oxbowctl mirrors describe`");
+        forward_drop(f, OX_KAFKA_NOT_ENOUGH_REPLICAS,
+                     c->row.failed ? "the mirror has failed: see `oxbowctl mirrors describe`" : c->row.error);
     } else {
         return !blocked && forward_offer(f);
     }

@@ -19,7 +19,8 @@ static void append_failed(struct copy *c, const struct ox_partition_append *a)
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
     ox_str_addf(&why, "cannot store the batch at offset %lld: ", (long long)a->follows);
-    if (a->verdict.code == OX_KREFUSAL_TOO_LARGE) {
+    c->fetch.oversized = a->verdict.code == OX_KREFUSAL_TOO_LARGE;
+    if (c->fetch.oversized) {
         ox_str_addf(&why, "it has %zu bytes", a->batch.len);
         mirror_explain_size(c->worker->all, (int64_t)a->batch.len, &why);
     } else {
@@ -198,7 +199,7 @@ static void receive_records(struct copy *c, const struct oxk_fetch_response_part
         filler.last_offset_delta = 0;
         copy_append(c, ox_kbatch_seal(&filler), c->fetch.next);
     }
-    if (!c->fetch.appends)
+    if (!c->fetch.appends && c->fetch.next >= in->high_watermark) // otherwise the next batch may be the trouble
         copy_recovered(c);
     if (c->row.stage == STAGE_ALIGNED)
         copy_set_stage(c, STAGE_COPYING);
