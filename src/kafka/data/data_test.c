@@ -219,10 +219,24 @@ static void test_a_second_batch_does_not_overtake_a_refused_first_one(void **sta
     struct sender s = {.id = 1}, retry = s;
     assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "a")), OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
     kafka_create_topic(w, "t", 2, NULL);
+    for (int i = 0; i < 4; i++) // no more can have been in flight behind it
+        assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "b")), OX_KAFKA_NOT_ENOUGH_REPLICAS);
     assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "b")), OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_int_equal(produce_error(w, batch_of(&w->rig, &retry, "a")), OX_KAFKA_NONE);
     assert_int_equal(produce_error(w, batch_of(&w->rig, &retry, "b")), OX_KAFKA_NONE);
     assert_int_equal(produce_wait(w, produce_send(w, 12, -1, 1, batch_of(&w->rig, &s, "c")))->error_code, 0);
+}
+
+static void test_later_refusals_do_not_prolong_the_wait_for_a_first_batch(void **state)
+{
+    struct kafka_world *w = *state;
+    struct sender s = {.id = 1};
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "a")), OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
+        ox_sim_run_for(w->rig.sim, 200 * OX_SEC);
+    }
+    kafka_create_topic(w, "t", 1, NULL);
+    assert_int_equal(produce_error(w, batch_of(&w->rig, &s, "b")), OX_KAFKA_NONE);
 }
 
 static void test_a_request_has_one_batch_for_a_partition(void **state)
@@ -494,6 +508,7 @@ int main(void)
         KAFKA_TEST(test_nothing_is_read_ahead_for_a_slow_consumer),
         KAFKA_TEST(test_former_leader_names_the_new_one),
         KAFKA_TEST(test_a_second_batch_does_not_overtake_a_refused_first_one),
+        KAFKA_TEST(test_later_refusals_do_not_prolong_the_wait_for_a_first_batch),
         KAFKA_TEST(test_a_request_has_one_batch_for_a_partition),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

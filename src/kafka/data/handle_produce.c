@@ -52,15 +52,19 @@ static void produce_fail(struct produce *p, struct ox_kverdict verdict)
     struct oxk_produce_response_partition *out = p->item.out;
     if (verdict.code == OX_KAFKA_KAFKA_STORAGE_ERROR && r->version < WITH_STORAGE_ERROR)
         verdict.code = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
-    out->error_code = p->item.target.error = verdict.code;
+    p->item.target.error = verdict.code;
+    struct ox_kbatch b;
+    if (ox_kbatch_parse(ox_span_of_buf(p->append.batch), &b))
+        b = ox_kbatch_blank(0);
+    refusals_note(&p->item.target, &b);
+    if (verdict.code == OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && refusals_explain_gap(&p->item.target, &b))
+        verdict = (struct ox_kverdict){.code = OX_KAFKA_NOT_ENOUGH_REPLICAS, .why = "an earlier batch has to be sent again"};
+    out->error_code = verdict.code;
     out->error_message = verdict.why;
     out->base_offset = -1;
     if (verdict.of_records)
         produce_list_records(p);
     ox_free(p->errors.items);
-    struct ox_kbatch b;
-    if (ox_kbatch_parse(ox_span_of_buf(p->append.batch), &b) == OX_OK)
-        refusals_note(&p->item.target, &b);
     KAFKA_HINT_LEADER(r, response, out, &p->item.target);
     r->disconnect |= r->silent; // the only way to make such a client refresh its metadata
     kafka_item_finish(&p->item);

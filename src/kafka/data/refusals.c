@@ -8,6 +8,7 @@
 
 #define REFUSALS_MAX 50000u
 #define KEEP_NS (300 * OX_SEC)
+#define FOLLOWERS_MAX 4u // an idempotent producer has at most five batches of a partition in flight
 
 struct refusal_key {
     int64_t producer_id, producer_epoch;
@@ -19,6 +20,8 @@ struct refusal {
     struct ox_map_node node;
     struct refusal_key key;
     uint64_t expires_ns;
+    uint64_t first_expires_ns; // for the batch with sequence number 0; 0 if that was not refused
+    unsigned followers;        // the batches that may still arrive behind the last refused one
 };
 
 static struct refusal_key refusal_key(const struct ox_kafka_target *t, const struct ox_kbatch *b)
@@ -42,14 +45,14 @@ static void refusals_expire(struct ox_map *all, uint64_t now_ns)
     }
 }
 
-static struct ox_map_node *refusals_find(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+static struct refusal *refusals_find(const struct ox_kafka_target *t, const struct ox_kbatch *b)
 {
     struct ox_map *all = &t->server->data->refusals;
     if (ox_map_count(all) == 0)
         return NULL;
     struct refusal_key key = refusal_key(t, b);
     refusals_expire(all, ox_now_ns(t->server->shard->loop));
-    return ox_map_find(all, &key, sizeof key);
+    return CONTAINER_OR_NULL(ox_map_find(all, &key, sizeof key), struct refusal, node);
 }
 
 void refusals_note(const struct ox_kafka_target *t, const struct ox_kbatch *b)
@@ -58,21 +61,35 @@ void refusals_note(const struct ox_kafka_target *t, const struct ox_kbatch *b)
                      t->error == OX_KAFKA_NOT_LEADER_OR_FOLLOWER || t->error == OX_KAFKA_KAFKA_STORAGE_ERROR ||
                      t->error == OX_KAFKA_NOT_ENOUGH_REPLICAS ||
                      t->error == OX_KAFKA_NOT_ENOUGH_REPLICAS_AFTER_APPEND || t->error == OX_KAFKA_REQUEST_TIMED_OUT;
-    if (!retriable || b->producer_id < 0 || b->base_sequence != 0)
+    if (!retriable || b->producer_id < 0)
         return;
     struct ox_map *all = &t->server->data->refusals;
-    struct ox_map_node *earlier = refusals_find(t, b);
-    if (earlier)
-        refusal_remove(all, earlier);
-    struct refusal *refusal = ox_malloc(sizeof *refusal);
+    struct refusal *refusal = refusals_find(t, b);
+    if (refusal)
+        ox_map_remove(all, &refusal->node);
+    else
+        refusal = ox_malloc(sizeof *refusal);
+    refusal->followers = FOLLOWERS_MAX;
     refusal->key = refusal_key(t, b);
     refusal->expires_ns = ox_now_ns(t->server->shard->loop) + KEEP_NS;
+    if (b->base_sequence == 0)
+        refusal->first_expires_ns = refusal->expires_ns;
     ox_map_put(all, &refusal->node, &refusal->key, sizeof refusal->key);
 }
 
 bool refusals_have(const struct ox_kafka_target *t, const struct ox_kbatch *b)
 {
-    return refusals_find(t, b) != NULL;
+    const struct refusal *refusal = refusals_find(t, b);
+    return refusal && refusal->first_expires_ns > ox_now_ns(t->server->shard->loop);
+}
+
+bool refusals_explain_gap(const struct ox_kafka_target *t, const struct ox_kbatch *b)
+{
+    struct refusal *refusal = refusals_find(t, b);
+    if (!refusal || !refusal->followers)
+        return false;
+    refusal->followers--;
+    return true;
 }
 
 void refusals_clear(struct ox_kafka *k)

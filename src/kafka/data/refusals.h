@@ -1,16 +1,22 @@
-// refusals.h - remembers the producers whose first batch for a partition has to be sent again.
+// refusals.h - remembers the producers that have to send a batch for a partition again.
 //
 // A partition accepts any sequence number from a producer that it does not know. If the first batch is refused while
 // the partition is unavailable, the second one, which is already on its way, would be stored before it.
+//
+// The batches behind any refused one find a gap in the sequence. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise
+// its epoch and number all unacknowledged batches again, so that one whose outcome was unknown could be stored twice.
 #ifndef KAFKA_DATA_REFUSALS_H
 #define KAFKA_DATA_REFUSALS_H
 
 #include "kafka/data/target.h"
 
-// Notes the refusal of a batch with the target's error, if it is its producer's first and the producer will retry.
+// Notes the refusal of a batch with the target's error, if the producer will retry.
 void refusals_note(const struct ox_kafka_target *t, const struct ox_kbatch *b);
 // True if the first batch of this producer and epoch was refused for the target in the last five minutes.
 bool refusals_have(const struct ox_kafka_target *t, const struct ox_kbatch *b);
+// True if a batch that is out of order may have been on its way behind a refused one. That is so for only as many
+// calls as there can be such batches, so a producer learns of a gap that it cannot fill.
+bool refusals_explain_gap(const struct ox_kafka_target *t, const struct ox_kbatch *b);
 // Forgets all refusals.
 void refusals_clear(struct ox_kafka *k);
 
