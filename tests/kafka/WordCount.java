@@ -17,12 +17,16 @@ public class WordCount {
             settings.load(file);
         }
         StreamsBuilder builder = new StreamsBuilder();
-        builder.stream("lines", Consumed.with(Serdes.String(), Serdes.String()))
-            .flatMapValues(line -> List.of(line.split(" ")))
+        var lines = builder.stream("lines", Consumed.with(Serdes.String(), Serdes.String()));
+        lines.flatMapValues(line -> List.of(line.split(" ")))
             .groupBy((key, word) -> word, Grouped.with("words", Serdes.String(), Serdes.String()))
             .count(Materialized.as("store"))
             .toStream()
             .to("counts", Produced.with(Serdes.String(), Serdes.Long()));
+        if (settings.containsKey("counts.lines")) { // a later version, with two more internal topics
+            lines.groupBy((key, line) -> line, Grouped.with("lines", Serdes.String(), Serdes.String()))
+                .count(Materialized.as("lines"));
+        }
 
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         streams.setStateListener((state, previous) -> {

@@ -42,7 +42,7 @@ def test_a_failover_is_not_refused_for_a_producer_but_warns(broker, mirror, sour
 
 @pytest.mark.parametrize("verb", ["remove", "stop", "exclude"])
 def test_a_topic_that_the_source_has_deleted_does_not_hold_the_others_back(broker, kafka, source, verb):
-    mirror = Cutover(broker).create(kafka, refresh_ms=3600000)
+    mirror = Cutover(broker).create(kafka.gated, refresh_ms=3600000)
     unused = Log(kafka, f"{source.name}-unused").create()
     copy, _ = mirror.add(source), mirror.add(unused)
     mirror.forward(transactionalIds=[source.name])
@@ -55,10 +55,11 @@ def test_a_topic_that_the_source_has_deleted_does_not_hold_the_others_back(broke
         producer = Transactor(connection, source.name, 2)
         assert producer.init() == producer.write(b"before") == Error.NONE
         assert "together with" in mirror.ctl(*words, status=1)
-        assert unused.delete() == Error.NONE
-        until(lambda: not unused.partitions(), "the deletion")
-        assert "mirrors remove" in mirror.post("promote", quietMs=0).reason()
-        mirror.ctl(*words)
+        with kafka.gated.hold("DescribeConfigs"):  # no round can notice the deletion
+            assert unused.delete() == Error.NONE
+            until(lambda: not unused.partitions(), "the deletion")
+            assert "mirrors remove" in mirror.post("promote", quietMs=0).reason()
+            mirror.ctl(*words)
         assert producer.end(True) == producer.write(b"across") == Error.NONE
         assert mirror.promote()["topics"] == [source.name]
         assert producer.end(True) == Error.NONE

@@ -1,11 +1,12 @@
 """Topics are created, changed and deleted through both clusters while a mirror forwards. The source is real Kafka."""
 
 import contextlib
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cutover import Cutover, Writer, assert_forwarded, assert_promoted
-from group_requests import Classic, Group, Modern
+from group_requests import Classic, Group, Modern, payload
 from kafka_security import EVERYTHING, Client, SecuredOxbow, acl
 from mirroring import EARLIEST, Log, Mirror, converge, until
 from protocol import Connection, Error
@@ -46,9 +47,13 @@ def values(log):
     return [message.value().decode() for message in read(log.bootstrap, log.name)]
 
 
+def matches(log, pattern):
+    """The topics that a consumer gets for a pattern."""
+    return [topic.name for topic in log.call("Metadata", 7, topics=None).topics if re.fullmatch(pattern, topic.name)]
+
+
 def kept_aside(copy):
-    names = (topic.name for topic in copy.call("Metadata", 7, topics=None).topics)
-    return [value for name in names if name.startswith(f"{copy.name}.diverged-") for value in values(Log(copy, name))]
+    return [value for name in matches(copy, rf".*{copy.name}\.diverged-.*") for value in values(Log(copy, name))]
 
 
 def create(log, **options):
@@ -80,6 +85,50 @@ def test_a_group_is_relayed_before_its_topic_is_here(kafka, broker, source, prot
         else:
             assert there.topic_id in Modern(here).await_count(4).assigned
         assert not topic_id(Log(broker, there.name))
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_whose_pattern_has_no_match_yet_is_relayed_with_its_first_topic(kafka, broker, source, protocol):
+    forwarding(broker, kafka, source)
+    new, copy = both(kafka, broker, f"{source.name}.new")
+    with Group(kafka, f"{source.name}-group") as there:
+        here = through(broker, there)
+
+        def join(*topics):
+            metadata = payload("ConsumerProtocolSubscription", topics=list(topics))
+            return member.join(protocols=[{"name": "range", "metadata": metadata}]).error_code
+
+        if protocol == "classic":
+            member = Classic(here)
+            assert join() == member.sync({member: b""}).error_code == Error.NONE
+        else:
+            member = Modern(here, subscribed_topic_names=[])
+            assert member.heartbeat(subscribed_topic_regex=rf"{source.name}\..*") == Error.NONE
+        new.create()
+        copy.offset()
+        if protocol == "classic":
+            assert join(new.name) == Error.UNKNOWN_MEMBER_ID
+            member.id = ""
+            assert join(new.name) == Error.NONE and len(there.describe().members) == 1
+        else:
+            assert member.heartbeat() == Error.UNKNOWN_MEMBER_ID
+            member.epoch = 0
+            assert member.heartbeat(subscribed_topic_regex=rf"{source.name}\..*") == Error.NONE
+            assert topic_id(new) in member.await_count(1).assigned
+            assert there.admin.call("ConsumerGroupDescribe", 0, group_ids=[there.name]).groups[0].members
+
+
+def test_a_new_topic_that_cannot_be_forwarded_shows_why(kafka, new_broker, source):
+    new_broker.login = "--token", token("admin")
+    mirror, new = SecuredCutover(SecuredOxbow(new_broker).broker), Log(kafka, f"{source.name}.new")
+    mirror_as_bob(mirror, kafka, source)
+    mirror.ctl("update", "--include", rf"{source.name}\..*")
+    mirror.forward()
+    grant(new, bob="READ DESCRIBE_CONFIGS")
+    new.create()
+    until(lambda: f"{new.name}: the mirror's user needs the permission Write" in mirror.ctl("describe"), "the error")
+    grant(new, bob="WRITE")
+    mirror.wait_for_topic(new, forwarding=True, error=None)
 
 
 def test_topics_that_are_selected_around_the_start_of_forwarding_are_forwarded(kafka, broker, source):
@@ -171,6 +220,31 @@ def test_changes_of_a_forwarded_topic_are_made_at_the_source(kafka, broker, sour
     assert "segment.ms" in copy.configs() and "segment.ms" not in source.configs()
 
 
+def test_replacing_the_configs_spares_those_that_only_the_source_shows(kafka, broker, source):
+    hidden = {"unclean.leader.election.enable": "true", "retention.ms": "-1"}
+    source.configure(hidden | {"max.message.bytes": "12345"})
+    mirror = Cutover(broker).create(kafka, refresh_ms=NEVER)
+    mirror.ctl("update", "--config", "mirror.topic.properties.exclude=retention.ms")
+    copy = mirror.add_and_forward(source)
+    assert copy.configs() == {"max.message.bytes": "12345"}
+    copy.configure({"delete.retention.ms": "54321"})
+    assert source.configs() == hidden | copy.configs() == hidden | {"delete.retention.ms": "54321"}
+    copy.configure({})
+    assert (source.configs(), copy.configs()) == (hidden, {})
+
+
+def test_a_deletion_by_id_spares_the_next_topic_of_that_name(kafka, broker, source):
+    copy = Cutover(broker).create(kafka.gated, refresh_ms=NEVER).add_and_forward(source)
+    topics = [{"name": None, "topic_id": topic_id(copy)}]
+    with ThreadPoolExecutor() as pool, kafka.gated.hold("DescribeConfigs"), kafka.gated.hold("DeleteTopics") as gate:
+        assert source.delete() == Error.NONE
+        until(lambda: not topic_id(source), "the deletion")
+        answer = pool.submit(copy.call, "DeleteTopics", 6, topics=topics)
+        gate.wait()
+        source.create()
+    assert answer.result().responses[0].error_code == Error.UNKNOWN_TOPIC_ID and topic_id(source)
+
+
 def test_a_moved_application_deletes_a_topic_and_creates_it_again(kafka, broker, source):
     mirror = Cutover(broker).create(kafka.gated, refresh_ms=NEVER)
     copy = mirror.add_and_forward(source)
@@ -196,6 +270,8 @@ def test_a_topic_that_the_source_creates_again_is_followed(kafka, broker, source
     copy.write(["moved"])
     assert values(copy) == values(source) == ["new", "moved"]
     assert kept_aside(copy) == [str(n) for n in range(10)]
+    assert matches(copy, f"{copy.name}.*") == [copy.name]
+    assert matches(copy, ".*diverged.*")[0] in mirror.ctl("describe")
     mirror.promote(force=True)
     assert_promoted(source, copy)
 
@@ -280,7 +356,9 @@ def test_a_promoted_application_creates_its_internal_topics_here(kafka, broker, 
 
 
 @pytest.mark.soak
-def test_a_moved_streams_application_creates_and_purges_its_internal_topics(kafka, broker, source, tmp_path, request):
+def test_a_moved_streams_application_changes_its_topology_and_purges_its_topics(
+    kafka, broker, source, tmp_path, request
+):
     topics = [Log(kafka, name) for name in ("lines", "counts")]
     for log in topics:
         log.delete()
@@ -298,7 +376,17 @@ def test_a_moved_streams_application_creates_and_purges_its_internal_topics(kafk
     text.check()
     repartition, copy = both(kafka, broker, f"{source.name}-words-repartition")
     text.wait(lambda: repartition.offset(EARLIEST) and copy.offset(EARLIEST), "a purge")
-    assert len(mirror.promote()["topics"]) == 4
+    application.stop()
+    members = [{"group_instance_id": "application-1"}]  # its thread, which would keep the old assignment
+    assert copy.call("LeaveGroup", 4, group_id=source.name, members=members).members[0].error_code == Error.NONE
+    application.settings["counts.lines"] = True
+    request.addfinalizer(application.start().kill)
+    text.feed()
+    text.check()
+    changelog, copy = both(kafka, broker, f"{source.name}-lines-changelog")
+    text.wait(changelog.offset, "the new store's records at the source")
+    assert topic_id(copy) == topic_id(changelog)
+    assert len(mirror.promote()["topics"]) == 6
     text.feed()
     text.check()
     assert " ERROR " not in application.log()

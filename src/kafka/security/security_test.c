@@ -234,16 +234,20 @@ static void test_two_writers_lose_no_acl_and_hosts_match_in_any_form(void **stat
 static void test_divergent_records_inherit_only_denials(void **state)
 {
     struct secured *t = *state;
-    struct ox_auth_request request = {OX_AUTH_PRODUCE, "public/default",
-                                      .topic = "persistent://public/default/t.diverged-0-1a2b3c4d"};
+    static const char *const topics[] = {"persistent://public/default/t.diverged-0-1a2b3c4d",
+                                         "persistent://public/default/_deleted.t.diverged-0-1a2b3c4d"};
     for (int denies = 0; denies < 2; denies++) {
         struct addition addition;
         addition_start(&t->w.rig, &t->access, &addition, "*");
         addition.acl.permission = denies ? OX_ACL_DENY : OX_ACL_ALLOW;
         assert_int_equal(addition_wait(&t->w.rig, &addition), OX_OK);
         rig_settle(&t->w.rig);
-        assert_int_equal(ox_kafka_acls_match(&t->access.acls, &(struct ox_names){{"me"}, 1, 1}, "10.0.0.1:5", &request, NULL),
-                         denies ? OX_AUTH_ACL_DENY : OX_AUTH_ACL_NONE);
+        for (size_t i = 0; i < OX_COUNT(topics); i++) {
+            struct ox_auth_request request = {OX_AUTH_PRODUCE, "public/default", .topic = topics[i]};
+            assert_int_equal(
+                ox_kafka_acls_match(&t->access.acls, &(struct ox_names){{"me"}, 1, 1}, "10.0.0.1:5", &request, NULL),
+                denies ? OX_AUTH_ACL_DENY : OX_AUTH_ACL_NONE);
+        }
     }
 }
 

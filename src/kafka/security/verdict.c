@@ -1,6 +1,7 @@
 // verdict.c - what the ACLs say about a request on any port.
 #include <string.h>
 
+#include "base/text.h"
 #include "kafka/security/security.h"
 #include "kafka/topics/names.h"
 
@@ -47,7 +48,7 @@ static const struct oxk_access_record_acl *inquiry_find_named(const struct inqui
     return found;
 }
 
-// The records that a mirror sets aside in TOPIC.diverged-* stay under the denials of TOPIC.
+// The records that a mirror sets aside in TOPIC.diverged-* or _deleted.TOPIC.diverged-* stay under the denials of TOPIC.
 static const struct oxk_access_record_acl *inquiry_find(const struct inquiry *q, struct ox_acl_action action)
 {
     const char *at = action.resource == OX_ACL_TOPIC ? action.name : NULL;
@@ -56,6 +57,9 @@ static const struct oxk_access_record_acl *inquiry_find(const struct inquiry *q,
         char *origin = ox_strndup(action.name, (size_t)(at - action.name));
         const struct oxk_access_record_acl *acl =
             inquiry_find_named(q, (struct ox_acl_action){action.operation, OX_ACL_TOPIC, origin});
+        const char *deleted = ox_skip_prefix(origin, OX_KAFKA_DELETED_PREFIX);
+        if (!acl_denies(acl) && deleted != origin)
+            acl = inquiry_find_named(q, (struct ox_acl_action){action.operation, OX_ACL_TOPIC, deleted});
         if (acl_denies(acl))
             return acl;
     }

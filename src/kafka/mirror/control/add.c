@@ -175,17 +175,18 @@ static ox_step add_write(struct ox_seq *s)
 }
 
 // A mark names only its run. Two mirrors with the same run would therefore both take the topic for theirs.
+// Each run leaves the next number to plan_begin_deletion.
 static enum ox_err add_draw_run(struct ox_meta_update *u)
 {
     struct adding *a = CONTAINER_OF(u, struct adding, runs);
     OX_CLEANUP(ox_free_ptr)
     char *stored = u->exists ? ox_strndup((const char *)u->value.data, u->value.len) : ox_strdup("0");
     int64_t last;
-    if (ox_parse_i64(stored, 0, INT64_MAX - 1, &last))
+    if (ox_parse_i64(stored, 0, INT64_MAX - 3, &last))
         return OX_E_CORRUPT;
     for (size_t i = 0; i < a->lineage.n_topics; i++)
         last = OX_MAX(last, a->candidates[i].local.mark.run);
-    a->run = OX_MAX((int64_t)ox_wall_ms(a->all->loop), last + 1);
+    a->run = OX_MAX((int64_t)ox_wall_ms(a->all->loop), last + 2);
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_asprintf("%lld", (long long)a->run);
     return ox_meta_update_put(u, ox_buf_copy(text, strlen(text)));

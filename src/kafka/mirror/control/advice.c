@@ -1,14 +1,16 @@
-// advice.c - warnings about properties that are accepted, but are unsafe or probably not what the operator meant.
+// advice.c - warnings about properties that are unsafe or probably not what the operator meant, and about kept records.
 #include "base/log/printable.h"
 #include "base/sets/search.h"
 #include "base/text.h"
 #include "client/kafka/references.h"
 #include "client/kafka/security.h"
 #include "kafka/mirror/control/change.h"
+#include "kafka/topics/catalog.h"
 
 #define TYPOS_MAX 2u
 #define NAME_BYTES_MAX 200u
 #define NAMES_BYTES_MAX 2000u // in one warning
+#define KEPT_NAMES_MAX 10u
 #define PREFIX "mirror."
 
 // Other properties of Kafka's clients are not refused, so that their files can be used as they are.
@@ -119,6 +121,30 @@ void advice_add_archives(unsigned archives, struct ox_str *text)
                     "%sthe source's %s can still delete records that only the copies have. To keep an archive, add "
                     "that to " OX_MIRROR_CONFIGS_EXCLUDE,
                     text->len ? "; " : "", followed.data);
+}
+
+static bool plan_has_set_aside(const struct plan *plan, const char *topic)
+{
+    const char *name = ox_skip_prefix(topic, OX_KAFKA_DELETED_PREFIX);
+    const char *end = name != topic ? strstr(name, ".diverged-") : NULL;
+    OX_CLEANUP(ox_free_ptr)
+    char *origin = end ? ox_strndup(name, (size_t)(end - name)) : NULL;
+    return origin && (plan_find(plan, origin) || plan_selects(plan, origin));
+}
+
+void advice_add_deleted(const struct mirror *mirror, struct ox_str *text)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str names = {0};
+    size_t count = 0;
+    for (const struct ox_kafka_topic *t = NULL; (t = ox_kafka_topic_next(mirror->all->server, t));)
+        if (plan_has_set_aside(&mirror->plan, t->name) && ++count <= KEPT_NAMES_MAX)
+            ox_str_addf(&names, "%s%s", names.len ? ", " : "", t->name);
+    if (count > KEPT_NAMES_MAX)
+        ox_str_addf(&names, " and %zu more", count - KEPT_NAMES_MAX);
+    if (count)
+        ox_str_addf(text, "%sthe records of topics that the source has deleted are kept in %s. They may be the only copy, and stay until you delete them",
+                    text->len ? "; " : "", names.data);
 }
 
 // The type of a store is detected, Java's class for OAUTHBEARER does what the mirror does, and the name of a config

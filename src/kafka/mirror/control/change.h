@@ -25,6 +25,8 @@ void advice_add_spelling(const struct ox_kv *config, struct ox_str *text);
 void advice_add_unused(const struct ox_kv *config, struct ox_str *text);
 // Likewise about the configs that decide on deletion and follow the source, although others are excluded.
 void advice_add_archives(unsigned archives, struct ox_str *text);
+// Likewise about the topics that keep the records of deleted ones, whose names the mirror has or would select.
+void advice_add_deleted(const struct mirror *mirror, struct ox_str *text);
 
 // add.c
 // OX_MIRROR_ADD, for a mirror that has a source. The outcome goes to `op`.

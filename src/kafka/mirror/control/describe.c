@@ -134,6 +134,7 @@ static enum ox_err describe_mirror(struct describing *d, const struct mirror *mi
     advice_add_unused(&plan->config, &warning);
     advice_add_secrets(&plan->config, &warning);
     advice_add_archives(plan->filters.archives, &warning);
+    advice_add_deleted(mirror, &warning);
     struct ox_mirror_view *view = &d->describe->mirrors[d->describe->n_mirrors++];
     *view = (struct ox_mirror_view){
         .name = text_keep(arena, mirror->name),

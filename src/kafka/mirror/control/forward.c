@@ -104,7 +104,7 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
         }
         t->forwarding = starts;
     }
-    PLAN_EACH(plan, t) // those that are new have had no checks, like all that follow them
+    PLAN_EACH(plan, t) // the rounds check those that are new, like all that follow them
         if (f->change->n_topics == 0 && t->phase <= PHASE_COPYING && (!starts || topic_is_new(t)))
             t->forwarding = starts;
     if (f->change->n_topics == 0 && !starts)
@@ -209,21 +209,17 @@ static ox_step forwarding_judge_limits(struct ox_seq *s)
     return OX_GOTO(s, forwarding_describe);
 }
 
-// In the formats before 0.11 the source stores no batches, so none could be recognized in the copy.
 static ox_step forwarding_judge_topics(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
     if (*f->ends.why)
         return FORWARDING_FAIL(f, s->err ? s->err : OX_E_DISCONNECTED, "%s", f->ends.why);
     OX_MAP_EACH_OF(&f->ends.survey.topics, const struct surveyed_topic, node, t) {
-        const char *format = ox_kv_find(&t->configs, "message.format.version");
+        const char *obstacle = survey_explain_unwritable(t);
         if (t->error)
             return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: %s", t->name, survey_error_text(t->error));
-        if (t->unwritable)
-            return FORWARDING_FAIL(f, OX_E_ACCESS,
-                                   "%s: the mirror's user needs the permission Write on the topic at the source", t->name);
-        if (format && strncmp(format, "0.", 2) == 0 && strncmp(format, "0.11", 4) != 0)
-            return FORWARDING_FAIL(f, OX_E_UNSUPPORTED, "%s: forwarding needs message.format.version 0.11 or later", t->name);
+        if (obstacle)
+            return FORWARDING_FAIL(f, t->unwritable ? OX_E_ACCESS : OX_E_UNSUPPORTED, "%s: %s", t->name, obstacle);
     }
     if (f->change->force)
         return OX_GOTO(s, forwarding_judge_limits);

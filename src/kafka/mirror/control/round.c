@@ -322,13 +322,15 @@ static void task_check_retention(const struct task *k)
         notes_add(&k->round->losses, topic->name, text);
 }
 
-// One answer may be stale, so two of three signs must agree. A listing also omits what the mirror may not describe.
+// One answer may be stale, so two of three signs must agree. A listing also omits what the mirror may not describe, and
+// a broker with ZooKeeper lists neither brokers nor topics until its controller has reached it.
 static void task_check_deletion(struct task *k, const struct surveyed_topic *t)
 {
     struct round *r = k->round;
     struct coordinator *c = r->coordinator;
     bool replaced = !t->error;
-    bool unknown = t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && t->configs_error == t->error;
+    bool unknown =
+        t->error == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && t->configs_error == t->error && r->survey.listing->n_brokers;
     if (!(replaced || unknown) || !plan_claims(&r->plan, t->name) || k->planned->deletion || k->planned->promoting)
         return;
     uint64_t now = ox_now_ns(r->all->loop);
@@ -340,6 +342,15 @@ static void task_check_deletion(struct task *k, const struct surveyed_topic *t)
     c->refresh_ns = OX_MIN(c->refresh_ns, now + MISSING_NS / 6);
     k->deleted = replaced + !k->fetching + (now - since >= MISSING_NS) >= 2;
     r->advanced |= k->deleted;
+}
+
+// A new topic is forwarded whatever `forward` would say, because its consumers need it. A fence denies Write on purpose.
+static void task_check_forwarding(const struct task *k)
+{
+    const struct planned_topic *t = k->planned;
+    const char *obstacle = survey_explain_unwritable(k->source);
+    if (obstacle && plan_forwards(t) && !t->promoting && !t->fence)
+        notes_add(&k->round->errors, t->name, obstacle);
 }
 
 static void task_take_survey(struct task *k)
@@ -356,6 +367,7 @@ static void task_take_survey(struct task *k)
     } else if (!k->planned->deletion) {
         k->source = t;
         k->source_epoch = OX_MAX(k->source_epoch, t->epoch);
+        task_check_forwarding(k);
         task_check_size(k);
         task_check_retention(k);
     }
@@ -414,7 +426,7 @@ static void task_merge_deletion(const struct task *k, struct plan *plan, struct 
     if (task_is_set_aside(k) && t->deletion == DELETION_KEEPING && t->phase == PHASE_COPYING)
         t->deletion = DELETION_DISCARDING;
     else if (k->deleted && !k->planned->deletion)
-        plan_begin_deletion(t, true, (int64_t)ox_wall_ms(k->round->all->loop));
+        plan_begin_deletion(t, true);
     else if (k->deleted && t->deletion == DELETION_DISCARDING)
         plan_end_deletion(plan, t);
 }
@@ -565,6 +577,7 @@ static ox_step round_survey(struct ox_seq *s)
         survey_want(&r->survey, r->tasks[i].planned->name);
     r->survey.all = r->plan.forwards || ox_kv_find(&r->plan.config, OX_MIRROR_TOPICS_INCLUDE);
     r->survey.configs = true;
+    r->survey.permissions = r->plan.forwards;
     coordinator_note_asking(c);
     ox_seq_bind(s, &r->survey.op, "mirror.round.survey");
     survey_start(&r->survey, r->sync.source);

@@ -5,6 +5,7 @@
 // this broker owns the topic.
 #include "base/encoding/crc32c.h"
 #include "kafka/mirror/copy/copy.h"
+#include "kafka/topics/names.h"
 
 #define READ_BYTES (4u << 20)
 #define NAMES_MAX 100000u
@@ -135,10 +136,12 @@ static bool aside_choose_name(struct aside *a)
     int64_t facts[] = {c->hash,          c->row.run, a->read.next, end, ox_partition_epoch_at(c->partition, end - 1),
                        c->fetch.last.crc};
     uint32_t first = ox_crc32c(0, facts, sizeof facts);
+    const char *prefix = c->planned && c->planned->deletion ? OX_KAFKA_DELETED_PREFIX : "";
     for (uint32_t i = 0; i < NAMES_MAX; i++) {
         ox_free(a->name);
         ox_topic_name_fini(&a->stored);
-        a->name = ox_asprintf("%.225s.diverged-%d-%08x", c->row.topic, c->row.partition, first + i);
+        a->name = ox_asprintf("%s%.*s.diverged-%d-%08x", prefix, 225 - (int)strlen(prefix), c->row.topic,
+                              c->row.partition, first + i);
         mirror_partition_name(&a->stored, a->name, 0);
         if (ox_owner_is_local(&m->shard->owners, &a->stored))
             return true;

@@ -11,6 +11,7 @@
 #include "kafka/mirror/state/request.h"
 #include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
+#include "kafka/topics/configs.h"
 
 #define SOURCE_TIMEOUT_MS 20000
 #define ERRAND_NS (40 * OX_SEC)  // longer than any promotion
@@ -156,17 +157,53 @@ static bool grow_is_shown(const struct errand *e, const struct ox_kafka_topic *l
 
 // ---- configuring
 
+// The name of the request's i-th config, or NULL after the last.
+static const char *client_config_at(const struct ox_kafka_errand *client, size_t i)
+{
+    const struct oxk_alter_configs_request *all = client->r->body;
+    const struct oxk_incremental_alter_configs_request *some = client->r->body;
+    if (client->r->api->key == OX_KAFKA_API_ALTER_CONFIGS && i < all->resources[client->at].n_configs)
+        return all->resources[client->at].configs[i].name;
+    if (client->r->api->key == OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS && i < some->resources[client->at].n_configs)
+        return some->resources[client->at].configs[i].name;
+    return NULL;
+}
+
+static bool client_names_config(const struct ox_kafka_errand *client, const char *name)
+{
+    for (size_t i = 0; client_config_at(client, i); i++)
+        if (strcmp(client_config_at(client, i), name) == 0)
+            return true;
+    return false;
+}
+
+// AlterConfigs resets all configs that it omits. But a client cannot repeat those that it does not see here, such as
+// the source's min.insync.replicas or the retention of an archive's source. So only those that follow are reset.
 static const void *replace_prepare(struct errand *e)
 {
-    const struct oxk_alter_configs_request *in = e->client->r->body;
-    struct oxk_alter_configs_request out = {&in->resources[e->client->at], 1, in->validate_only};
+    struct ox_kafka_request *r = e->client->r;
+    const struct oxk_alter_configs_request *in = r->body;
+    const struct oxk_alter_configs_request_resource *all = &in->resources[e->client->at];
+    const struct ox_patterns *excluded = &registry_find(e->all, e->mirror)->plan.filters.configs_exclude;
+    const struct ox_kv *known = &survey_find(&e->survey, e->client->topic)->configs;
+    struct oxk_incremental_alter_configs_request_resource edits = {all->resource_type, .resource_name = all->resource_name};
+    for (size_t i = 0; i < all->n_configs; i++)
+        *OX_KAFKA_APPEND(&r->arena, &edits, configs) = (struct oxk_incremental_alter_configs_request_config){
+            all->configs[i].name, OX_KAFKA_EDIT_SET, all->configs[i].value};
+    for (const struct ox_kafka_config *c = ox_kafka_configs; c->name; c++)
+        if (c->help && ox_kv_find(known, c->name) && !ox_patterns_match(excluded, c->name) &&
+            !client_names_config(e->client, c->name))
+            *OX_KAFKA_APPEND(&r->arena, &edits, configs) =
+                (struct oxk_incremental_alter_configs_request_config){c->name, OX_KAFKA_EDIT_DELETE, NULL};
+    struct oxk_incremental_alter_configs_request out = {KEPT(e, edits), 1, in->validate_only};
+    e->call.key = OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS;
     return KEPT(e, out);
 }
 
 static bool replace_take(struct errand *e, const void *answer)
 {
     const struct oxk_alter_configs_request *in = e->client->r->body;
-    return TAKE_RESULT(e, (const struct oxk_alter_configs_response *)answer, responses) && !in->validate_only;
+    return TAKE_RESULT(e, (const struct oxk_incremental_alter_configs_response *)answer, responses) && !in->validate_only;
 }
 
 static const void *alter_prepare(struct errand *e)
@@ -186,18 +223,6 @@ static bool alter_is_shown(const struct errand *e, const struct ox_kafka_topic *
 {
     bool changed = local && (local->configs.count != e->configs.count || !ox_kv_contains(&local->configs, &e->configs));
     return e->syncs >= (changed ? 1 : CONFIG_SYNCS) && !(planned && (planned->promoting || planned->promoted));
-}
-
-// The name of the request's i-th config, or NULL after the last.
-static const char *client_config_at(const struct ox_kafka_errand *client, size_t i)
-{
-    const struct oxk_alter_configs_request *all = client->r->body;
-    const struct oxk_incremental_alter_configs_request *some = client->r->body;
-    if (client->r->api->key == OX_KAFKA_API_ALTER_CONFIGS && i < all->resources[client->at].n_configs)
-        return all->resources[client->at].configs[i].name;
-    if (client->r->api->key == OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS && i < some->resources[client->at].n_configs)
-        return some->resources[client->at].configs[i].name;
-    return NULL;
 }
 
 // ---- deleting records
@@ -242,14 +267,15 @@ static const void *delete_prepare(struct errand *e)
 {
     const struct oxk_delete_topics_request *in = e->client->r->body;
     struct oxk_delete_topics_request out = {.timeout_ms = SOURCE_TIMEOUT_MS};
+    const struct planned_topic *planned = plan_find(&registry_find(e->all, e->mirror)->plan, e->client->topic);
+    if (in->n_topics && !in->topics[e->client->at].name && (!planned || planned->shares_id))
+        e->id = in->topics[e->client->at].topic_id;
     if (ox_kafka_uuid_is_zero(e->id)) {
         out.topic_names = &e->client->topic;
         out.n_topic_names = 1;
         e->call.version_max = DELETE_BY_ID_VERSION - 1;
         return KEPT(e, out);
     }
-    if (in->n_topics && !in->topics[e->client->at].name)
-        e->id = in->topics[e->client->at].topic_id;
     struct oxk_delete_topics_request_topic topic = {.topic_id = e->id};
     out.topics = KEPT(e, topic);
     out.n_topics = 1;
@@ -274,7 +300,7 @@ static enum ox_err delete_edit(struct registry_update *u, struct plan *plan)
     const struct errand *e = CONTAINER_OF(u, struct errand, update);
     struct planned_topic *t = plan_find(plan, e->client->topic);
     if (t && t->run == e->run)
-        plan_begin_deletion(t, false, 0);
+        plan_begin_deletion(t, false);
     return OX_OK;
 }
 
@@ -412,6 +438,7 @@ static ox_step errand_survey(struct ox_seq *s)
         return OX_PARK(s, &e->all->plan_waiters, e->deadline_ns - ox_now_ns(s->loop), errand_survey);
     survey_fini(&e->survey);
     survey_want(&e->survey, e->client->topic);
+    e->survey.configs = e->api->key == OX_KAFKA_API_ALTER_CONFIGS;
     ox_seq_bind(s, &e->survey.op, "mirror.admin.survey");
     survey_start(&e->survey, mirror->source);
     return OX_WAIT(s, errand_send);

@@ -152,6 +152,17 @@ static enum ox_kafka_error beat_name(struct relay *v)
     return OX_KAFKA_NONE;
 }
 
+// A member sends its regular expression only once.
+static void beat_recall(struct relay *v, const struct group *g)
+{
+    const char *tried = "";
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m)
+        if (m->r->regex && strcmp(m->r->regex, tried) != 0) {
+            tried = m->r->regex;
+            beat_name_matches(v, tried);
+        }
+}
+
 static ox_step beat_check_unknown(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
@@ -189,6 +200,8 @@ static enum ox_kafka_error beat_take(struct relay *v, void *answer)
     const struct oxk_consumer_group_heartbeat_request *request = v->r->body;
     struct oxk_consumer_group_heartbeat_response *response = v->r->response;
     *response = *(struct oxk_consumer_group_heartbeat_response *)answer;
+    if (response->error_code == OX_KAFKA_GROUP_ID_NOT_FOUND && request->member_epoch > 0)
+        return OX_KAFKA_UNKNOWN_MEMBER_ID; // it has joined here, and must join again
     if (response->error_code)
         return response->error_code;
     const char *id = response->member_id ? response->member_id : request->member_id;
@@ -291,7 +304,7 @@ const struct relay_api relay_membership_apis[] = {
     {OX_KAFKA_API_HEARTBEAT, PROMOTION_GROUPS, .take = heartbeat_take},
     {OX_KAFKA_API_LEAVE_GROUP, PROMOTION_GROUPS, .prepare = leave_prepare, .take = leave_take},
     {OX_KAFKA_API_CONSUMER_GROUP_HEARTBEAT, PROMOTION_GROUPS, true, beat_name, .take = beat_take,
-     .confirm = beat_check_assignment},
+     .confirm = beat_check_assignment, .recall = beat_recall},
     {OX_KAFKA_API_DESCRIBE_GROUPS, PROMOTION_GROUPS, .prepare = describe_prepare, .take = describe_take, .administers = true},
     {OX_KAFKA_API_CONSUMER_GROUP_DESCRIBE, PROMOTION_GROUPS, .prepare = consumer_describe_prepare,
      .take = consumer_describe_take, .administers = true},

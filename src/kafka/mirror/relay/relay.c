@@ -97,7 +97,7 @@ static void relay_run_task(struct relay *v, void (*run)(struct ox_kafka_task *t)
                         ox_state_partition(relay_key(v)));
 }
 
-static bool group_is_used(const struct group *g)
+static bool group_has_local_offsets(const struct group *g)
 {
     OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
         OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, partition) {
@@ -105,7 +105,16 @@ static bool group_is_used(const struct group *g)
             if (!commit || offset_is_local(commit))
                 return true;
         }
-    return group_size(g) > 0;
+    return false;
+}
+
+// A consumer whose pattern matches no topic yet does not decide where its group is at home.
+static bool group_is_used(const struct group *g)
+{
+    OX_MAP_EACH_OF(&g->members, const struct member, by_id, m)
+        if ((member_is_classic(m) && !m->r->topics) || m->r->n_topics || m->r->assigned.n_items || m->r->revoking.n_items)
+            return true;
+    return group_has_local_offsets(g);
 }
 
 static bool mirror_includes(const struct mirror *mirror, const char *group)
@@ -117,7 +126,7 @@ static bool mirror_includes(const struct mirror *mirror, const char *group)
 // The mirror that has copied a group's offsets in a forwarded topic, if nothing else has happened to the group. Or NULL.
 static const struct mirror *group_find_origin(const struct ox_mirrors *m, const struct group *g)
 {
-    if (!g || link_find_group(m, g->r.group_id).entry || group_is_used(g))
+    if (!g || link_find_group(m, g->r.group_id).entry || group_size(g) > 0 || group_has_local_offsets(g))
         return NULL;
     OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, mirror)
         OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
@@ -133,14 +142,17 @@ static void task_look(struct ox_kafka_task *t)
     const struct mirror *origin = v->api->administers ? group_find_origin(v->all, g) : NULL;
     v->visited = origin && ox_map_count(&v->named) == 0 ? ox_kafka_strdup(v->r, origin->name) : NULL;
     v->epoch = t->log->epoch;
+    bool homeless = g && !link_find_group(v->all, relay_key(v)).entry;
     if (v->group)
-        v->used_here = g && !link_find_group(v->all, relay_key(v)).entry && group_is_used(g);
+        v->used_here = homeless && group_is_used(g);
     else
         // a new instance follows the pattern, unless that would leave a transaction open here
         v->used_here = ox_kafka_txn_is_known(t->log, relay_key(v), v->starts);
+    if (homeless && !v->used_here && v->api->recall)
+        v->api->recall(v, g);
 }
 
-// Members here are left over from a promotion that was not committed.
+// Members here are left over from a promotion that was not committed, or had no topic when they joined.
 static void task_store(struct ox_kafka_task *t)
 {
     struct relay *v = CONTAINER_OF(t, struct relay, task);

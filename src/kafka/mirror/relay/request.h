@@ -33,6 +33,8 @@ struct relay_api {
     void (*fail)(struct ox_kafka_request *r, enum ox_kafka_error error);
     // It also goes to the source for a group that has only been copied from there, and does not make that a relayed one.
     bool administers;
+    // Like `name`, for what the request takes from its local group, which has yet to use a topic.
+    void (*recall)(struct relay *v, const struct group *g);
 };
 
 // It lives in the request's arena.

@@ -1,4 +1,5 @@
 // life_cycle_test.c - topics that are added twice, or that the source deletes while they are forwarded.
+#include "kafka/admin/handlers.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "kafka/mirror/state/registry.h"
 
@@ -83,6 +84,70 @@ static void test_a_topic_that_is_only_mirrored_outlives_its_source(void **state)
     assert_int_equal(PART(b, 0)->end, 5);
 }
 
+// A broker with ZooKeeper knows neither brokers nor topics until the controller has reached it.
+static void list_nothing(struct ox_kafka_request *r)
+{
+    ox_kafka_reply(r);
+}
+
+static void test_a_source_that_is_starting_has_deleted_nothing(void **state)
+{
+    PAIR;
+    forward(a, b);
+    override(a, &(struct ox_kafka_handler){OX_KAFKA_API_METADATA, list_nothing, false});
+    assert_int_equal(delete_topic(a), 0); // so that the other requests do not find it either
+    pass(b, 30000);
+    assert_null(find_aside(b));
+}
+
+static void list_no_topics(struct ox_kafka_request *r)
+{
+    struct oxk_metadata_request *request = (struct oxk_metadata_request *)r->body;
+    if (!request->topics)
+        request->topics = ox_kafka_alloc(r, 1, sizeof *request->topics);
+    kafka_handle_metadata(r);
+}
+
+static void test_a_topic_that_the_source_still_serves_is_not_deleted(void **state)
+{
+    PAIR;
+    forward(a, b);
+    override(a, &(struct ox_kafka_handler){OX_KAFKA_API_METADATA, list_no_topics, false});
+    override(a, &(struct ox_kafka_handler){OX_KAFKA_API_DESCRIBE_CONFIGS, list_nothing, false});
+    pass(b, 30000);
+    assert_null(find_aside(b));
+}
+
+static void test_one_answer_does_not_prove_a_deletion(void **state)
+{
+    PAIR;
+    forward(a, b);
+    configure(b, OX_MIRROR_REFRESH_MS, "3600000");
+    pass(b, 4000);
+    assert_int_equal(delete_topic(a), 0);
+    pass(b, 10000);
+    configure(b, OX_MIRROR_REFRESH_MS, "100");
+    pass(b, 2000);
+    assert_null(find_aside(b));
+    pass(b, 3000);
+    assert_non_null(find_aside(b));
+}
+
+static void test_the_next_topic_has_a_new_run_although_the_clock_is_behind(void **state)
+{
+    PAIR;
+    ox_sim_step_clock(b->rig.sim, 600000);
+    forward(a, b);
+    ox_sim_step_clock(b->rig.sim, -600000);
+    assert_int_equal(delete_topic(a), 0);
+    int64_t run = 0;
+    for (int ms = 0; ms < 20000 && ox_kafka_topic_find(&b->kafka, "t"); ms++, pass(b, 1))
+        run = ox_kafka_topic_find(&b->kafka, "t")->mirror.run;
+    kafka_create_topic(a, "t", 1, NULL);
+    pass(b, 4000);
+    assert_true(ox_kafka_topic_find(&b->kafka, "t")->mirror.run > run);
+}
+
 static void test_a_deletion_spares_the_topic_of_another_run(void **state)
 {
     PAIR;
@@ -139,6 +204,10 @@ int main(void)
         PAIR_TEST(test_only_one_of_two_mirrors_adds_a_topic),
         PAIR_TEST(test_the_records_of_a_deleted_topic_are_set_aside_despite_crashes),
         PAIR_TEST(test_a_topic_that_is_only_mirrored_outlives_its_source),
+        PAIR_TEST(test_a_source_that_is_starting_has_deleted_nothing),
+        PAIR_TEST(test_a_topic_that_the_source_still_serves_is_not_deleted),
+        PAIR_TEST(test_one_answer_does_not_prove_a_deletion),
+        PAIR_TEST(test_the_next_topic_has_a_new_run_although_the_clock_is_behind),
         PAIR_TEST(test_a_deletion_spares_the_topic_of_another_run),
         PAIR_TEST(test_only_a_deletion_that_the_source_confirms_discards_the_copy),
         PAIR_TEST(test_deleting_the_successor_does_not_discard_the_copy_of_its_predecessor),

@@ -19,6 +19,17 @@ const char *survey_error_text(int16_t error)
     return ox_kafka_error_name(error);
 }
 
+// In the formats before 0.11 the source stores no batches, so none could be recognized in the copy.
+const char *survey_explain_unwritable(const struct surveyed_topic *t)
+{
+    const char *format = ox_kv_find(&t->configs, "message.format.version");
+    if (t->unwritable)
+        return "the mirror's user needs the permission Write on the topic at the source";
+    if (format && strncmp(format, "0.", 2) == 0 && strncmp(format, "0.11", 4) != 0)
+        return "forwarding needs message.format.version 0.11 or later";
+    return NULL;
+}
+
 struct surveyed_topic *survey_find(const struct survey *v, const char *name)
 {
     return CONTAINER_OR_NULL(name ? ox_map_find_str(&v->topics, name) : NULL, struct surveyed_topic, node);

@@ -48,5 +48,7 @@ struct surveyed_topic *survey_find(const struct survey *v, const char *name);
 void survey_fini(struct survey *v);
 // A static sentence for an error that a source returns for a topic or partition, or else the error's name.
 const char *survey_error_text(int16_t error);
+// A static sentence on why no batch can be forwarded to a topic, or NULL. It needs `configs` and `permissions`.
+const char *survey_explain_unwritable(const struct surveyed_topic *t);
 
 #endif

@@ -74,14 +74,14 @@ bool plan_claims(const struct plan *p, const char *name)
 }
 
 // No leader has copied anything of a topic that is being added.
-void plan_begin_deletion(struct planned_topic *t, bool keeps, int64_t now_ms)
+void plan_begin_deletion(struct planned_topic *t, bool keeps)
 {
     if (!topic_is_claimed(t) || t->promoting || plan_is_fenced(t) || t->deletion)
         return;
     t->deletion = keeps && t->phase == PHASE_COPYING ? DELETION_KEEPING : DELETION_DISCARDING;
     if (t->deletion == DELETION_DISCARDING)
         return;
-    t->run = OX_MAX(now_ms, t->run + 1);
+    t->run++;
     ox_free(t->keep);
     t->n_keep = t->partitions;
     t->keep = ox_calloc((size_t)t->n_keep, sizeof *t->keep);

@@ -97,8 +97,8 @@ bool plan_selects(const struct plan *p, const char *name);
 // True if a name is at home at the source. While a mirror forwards, that includes all names that it selects.
 bool plan_claims(const struct plan *p, const char *name);
 // Notes that the source has deleted a topic, unless that is not forwarded, is being promoted or is fenced. With
-// `keeps`, the records of its copy are set aside first.
-void plan_begin_deletion(struct planned_topic *t, bool keeps, int64_t now_ms);
+// `keeps`, the records of its copy are set aside first, in the run with the next number.
+void plan_begin_deletion(struct planned_topic *t, bool keeps);
 // Removes and frees a topic whose copy has been deleted.
 void plan_end_deletion(struct plan *p, struct planned_topic *t);
 // Restores the invariants of deletions after any change. `released`: the operator has ended the last topic's forwarding.
