@@ -28,6 +28,7 @@ def test_mirroring_continues_through_transfers_and_a_storage_switch(brokers, clu
         source.commit(1, group)
     for member in (first, second):
         assert "equal" in Mirror(member).ctl("verify")
+        Mirror(member).ctl("ready", "--watch", 0)
         assert Mirror(member).describe()["topicCount"] == 1
     Mirror(second).fail_over()
     assert {copy.committed(group) for group in groups} == {1}

@@ -54,3 +54,54 @@ def test_a_copy_that_would_delete_what_the_source_keeps_is_not_ready(broker, kaf
     reason = mirror.refusal(409, "promote", source, quietMs=0)
     assert "keeps less than its source" in reason and "--force" in reason
     mirror.promote(source, force=True)
+
+
+@pytest.mark.parametrize("config", ["min.compaction.lag.ms", "delete.retention.ms"])
+def test_a_copy_that_compacts_sooner_than_its_source_is_not_ready(broker, kafka, source, config):
+    source.configure({"cleanup.policy": "compact", config: "864000000"})
+    mirror = Cutover(broker).create(kafka, "--config", f"mirror.topic.properties.exclude={config}")
+    copy = mirror.add(source)
+    assert problems(mirror) == {("retention", source.name)}
+    copy.configure(copy.configs() | {config: "864000000"})
+    assert not problems(mirror)
+
+
+def test_promote_names_the_other_problems_that_force_would_override(broker, kafka, source):
+    taken = Log(kafka, f"{source.name}b").create()
+    Log(broker, taken.name).create()
+    exclusion = "mirror.topic.properties.exclude=retention.ms"
+    mirror = Cutover(broker).create(kafka, "--include", f"{source.name}.*", "--config", exclusion)
+    copy = mirror.add_and_forward(source)
+    copy.configure(copy.configs() | {"retention.ms": "1000"})
+    reason = mirror.refusal(409, "promote", quietMs=0)
+    assert "keeps less than its source" in reason and f"notMirrored ({taken.name})" in reason
+
+
+def test_remove_reports_what_a_paused_topic_lacks(broker, kafka, source):
+    mirror = Cutover(broker).create(kafka, refresh_ms=NEVER_MS)
+    mirror.add(source)
+    mirror.ctl("pause", "--all-topics")
+    source.write(range(10))
+    said = mirror.fail_over()
+    assert "at least 10 records exist only at the source" in said and "it was paused" in said
+
+
+def test_remove_shows_a_lag_of_zero_only_if_the_source_has_answered(broker, kafka, source):
+    other = Log(kafka, f"{source.name}-other").create().write([0])
+    mirror = Cutover(broker).create(kafka.gated, refresh_ms=NEVER_MS)
+    mirror.add(source)
+    mirror.add(other)
+    assert mirror.json("remove", "--topics", other.name, "--wait")["topics"][0]["lag"] == 0
+    with kafka.gated.down():
+        source.write(range(10))
+        assert f"{source.name}: records may be missing" in mirror.fail_over()
+        assert mirror.topic(source)["lag"] == -1
+
+
+@pytest.mark.soak
+def test_a_wait_for_all_topics_names_one_that_cannot_be_copied(broker, kafka, source):
+    taken = Log(kafka, f"{source.name}b").create()
+    Log(broker, taken.name).create()
+    mirror = Cutover(broker).create(kafka, "--include", f"{source.name}.*")
+    mirror.add(source)
+    assert f"there is no copy of topic {taken.name}" in mirror.ctl("watch", "--until-caught-up", status=1)

@@ -33,8 +33,9 @@ function Findings({ items }: { items: Finding[] }) {
 
 function Readiness({ mirror, topic }: Selection) {
   const readiness = usePoll(() => getReadiness(mirror, topic), NORMAL, [], WATCH_MS);
+  // An earlier answer is not shown once the check fails.
   return (
-    <Loaded from={readiness}>
+    <Loaded from={readiness.error ? { error: readiness.error } : readiness}>
       {({ ready, problems, warnings }) => (
         <Notice tone={ready ? "good" : "warn"}>
           {ready ? "Ready to fail over: the copy has caught up." : "Not ready: a failover now may lose data."}

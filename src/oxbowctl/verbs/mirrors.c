@@ -13,6 +13,7 @@
 
 #define FILE_BYTES_MAX (512u << 10)
 #define PROTOCOL "security.protocol"
+#define INCLUDE "mirror.topics.include"
 #define EXCLUDE "mirror.topics.exclude"
 #define GOES_ON (-1)
 #define PATIENCE_SECONDS 60  // for a broker that restarts while it is followed
@@ -92,7 +93,7 @@ static int config_read_options(const struct ctl *ctl, struct ox_kv *config)
 {
     static const char *const properties[][2] = {
         {"--bootstrap-servers", "bootstrap.servers"},
-        {"--include", "mirror.topics.include"},
+        {"--include", INCLUDE},
         {"--exclude", EXCLUDE},
         {"--throttle", "mirror.replication.throttled.rate"},
     };
@@ -186,6 +187,8 @@ static void failovers_print_new(const struct ctl *ctl, const json_t *before, boo
             continue;
         if (excluded)
             ctl_warn("%s: it matches " EXCLUDE ", so it fails over: it is no longer copied, and becomes writable", name);
+        if (ox_json_true(was, "paused"))
+            ctl_warn("%s: it was paused, so it fails over without the records that the source has received since", name);
         if (ox_json_true(was, "forwarding") && !ox_json_true(topic, "promoted"))
             ctl_warn(
                 "%s: it was forwarded, and fails over without a promotion. If the source is alive, both clusters now "
@@ -227,6 +230,7 @@ struct follower {
     time_t started, heard, shown;
     time_t troubled; // since when such an error has lasted, or 0
     char *cause;     // of the wait, as last shown
+    json_t *absent;  // the last confirmation's problem with a topic that has no copy, or NULL
     bool silent;     // the last request failed
 };
 
@@ -269,7 +273,7 @@ static char *follower_confirmation_path(const struct follower *f)
 }
 
 // A described lag is as old as the last fetch, so the broker asks the source. An older broker does not have the route.
-static bool follower_confirm(const struct follower *f)
+static bool follower_confirm(struct follower *f)
 {
     OX_CLEANUP(ox_free_ptr)
     char *path = follower_confirmation_path(f);
@@ -279,18 +283,22 @@ static bool follower_confirm(const struct follower *f)
     json_auto_t *body = ctl_answer_json(&answer);
     OX_JSON_EACH(json_object_get(body, "problems"), problem) {
         const char *topic = ox_json_text(problem, "topic");
-        confirmed &= topic && json_object_size(f->wanted) && !json_object_get(f->wanted, topic);
+        bool of_others = topic && json_object_size(f->wanted) && !json_object_get(f->wanted, topic);
+        confirmed &= of_others;
+        if (!of_others && !f->absent && ox_json_text_is(problem, "kind", "notMirrored"))
+            f->absent = json_deep_copy(problem);
     }
     ctl_answer_fini(&answer);
     return confirmed;
 }
 
-static bool mirror_is_copying(const json_t *mirror)
+// True if it copies a followed topic, or if its patterns may select one.
+static bool follower_expects_copies(const struct follower *f, const json_t *mirror)
 {
     OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
         if (!ox_json_text_is(topic, "state", "STOPPED"))
             return true;
-    return false;
+    return !json_object_size(f->wanted) && ox_json_text(json_object_get(mirror, "config"), INCLUDE);
 }
 
 // A topic that cannot be created yet is shown as FAILED, so its state does not tell.
@@ -384,6 +392,9 @@ static struct obstacle obstacle_find(const json_t *mirror, const json_t *all_top
 static int follower_explain(struct follower *f, const json_t *mirror, const json_t *all_topics, bool copied)
 {
     struct obstacle o = obstacle_find(mirror, all_topics);
+    if (f->absent)
+        o = (struct obstacle){"there is no copy of topic", ctl_text_of(f->absent, "topic"),
+                              ctl_text_of(f->absent, "message"), false};
     f->troubled = !o.error ? 0 : f->troubled ? f->troubled : f->heard;
     if (!o.what)
         return GOES_ON;
@@ -401,9 +412,10 @@ static int follower_explain(struct follower *f, const json_t *mirror, const json
     return GOES_ON;
 }
 
-static int follower_take(struct follower *f, const struct ctl_answer *answer)
+// `current`: the broker has just asked the source about the topics that have failed over.
+static int follower_take(struct follower *f, json_t *take_mirror, bool current)
 {
-    json_auto_t *mirror = ctl_answer_json(answer);
+    json_auto_t *mirror = take_mirror;
     json_t *topics = json_object_get(mirror, "topics");
     if (!topics)
         return ctl_fail("%s does not answer like a broker; check that --url is the broker's HTTP port", f->ctl->url);
@@ -418,7 +430,15 @@ static int follower_take(struct follower *f, const struct ctl_answer *answer)
             return ctl_fail("%s: topic %s was failed over before it had caught up", f->name, ctl_text_of(topic, "name"));
     int status = follower_judge(f, mirror);
     bool copied = status == CTL_DONE;
-    if (status == CTL_DONE && f->wait.goal == CTL_UNTIL_CAUGHT_UP && mirror_is_copying(mirror) && !follower_confirm(f))
+    bool asks =
+        copied && f->wait.goal != CTL_UNTIL_CAUGHT_UP && !f->wait.quiet && !current && !ox_json_text(mirror, "error");
+    json_t *later = asks ? description_fetch(f->ctl, "/admin/v2/mirrors/{mirror}?current=true") : NULL;
+    if (json_object_get(later, "topics"))
+        return follower_take(f, later, true);
+    json_decref(later);
+    json_decref(f->absent);
+    f->absent = NULL;
+    if (copied && f->wait.goal == CTL_UNTIL_CAUGHT_UP && follower_expects_copies(f, mirror) && !follower_confirm(f))
         status = GOES_ON;
     f->heard = time(NULL);
     if (status != CTL_DONE || !f->wait.quiet)
@@ -440,7 +460,7 @@ static int follower_poll(struct follower *f)
     int status = GOES_ON;
     bool answered = ctl_rest_get(f->ctl, f->path, &answer);
     if (answered && answer.status == 200)
-        status = follower_take(f, &answer);
+        status = follower_take(f, ctl_answer_json(&answer), false);
     else if ((answered && answer.status < 500) || time(NULL) - f->heard > PATIENCE_SECONDS)
         status = ctl_answer_failed(f->ctl, &answer, f->name);
     else if (!f->silent)
@@ -466,6 +486,7 @@ int ctl_mirror_follow(struct ctl *ctl, struct ctl_mirror_wait wait)
         usleep(us);
     json_decref(f.wanted);
     json_decref(f.states);
+    json_decref(f.absent);
     ox_free(f.path);
     ox_free(f.cause);
     return status;

@@ -30,6 +30,13 @@ static void lag_add(struct ox_mirror_lag *total, struct ox_mirror_lag part)
     total->ms = total->ms < 0 || part.ms < 0 ? -1 : OX_MAX(total->ms, part.ms);
 }
 
+void ox_mirror_topic_sum_lag(struct ox_mirror_topic_view *topic)
+{
+    topic->lag = (struct ox_mirror_lag){topic->added_records, topic->added_records ? -1 : 0};
+    for (int32_t i = 0; i < topic->n_partitions; i++)
+        lag_add(&topic->lag, topic->partitions[i].lag);
+}
+
 static struct ox_mirror_partition_view partition_view(const struct describing *d, const struct planned_topic *t,
                                                       struct oxk_mirror_record_row row)
 {
@@ -38,6 +45,8 @@ static struct ox_mirror_partition_view partition_view(const struct describing *d
     bool differs = t->phase >= PHASE_STOPPING && row.failed && row.suspect; // a failover does not repair that
     bool shows_error = state == OX_MIRROR_FAILED || (state == OX_MIRROR_STOPPING && !row.failed) || differs;
     struct ox_mirror_lag lag = {row_lag(&row), row_lag_ms(&row, (int64_t)ox_wall_ms(d->all->loop))};
+    if (t->paused && lag.records == 0 && lag.ms != 0) // its leader asks the source only at each refresh
+        lag.records = -1;
     row.topic = NULL;
     row.error = shows_error ? text_keep(arena, row.error) : NULL;
     row.divergent_topic = text_keep(arena, row.divergent_topic);
@@ -61,8 +70,8 @@ static void topic_add_partitions(const struct describing *d, const struct mirror
             view->error = p->error;
         if (p->state == OX_MIRROR_FAILED || (p->state < view->state && view->state != OX_MIRROR_FAILED))
             view->state = p->state;
-        lag_add(&view->lag, p->lag);
     }
+    ox_mirror_topic_sum_lag(view);
 }
 
 static void view_add_topic(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,

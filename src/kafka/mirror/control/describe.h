@@ -67,6 +67,8 @@ struct ox_mirror_describe {
 void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describe);
 // Frees the result.
 void ox_mirror_describe_fini(struct ox_mirror_describe *describe);
+// Adds up the lag of a topic from its partitions, and from those that only the source has.
+void ox_mirror_topic_sum_lag(struct ox_mirror_topic_view *topic);
 // The described topic of a name, or NULL.
 const struct ox_mirror_topic_view *ox_mirror_view_find(const struct ox_mirror_view *mirror, const char *topic);
 

@@ -1,6 +1,7 @@
 // leftovers.c - lists the source's ends, and asks about its own mirrors if one of them has moved.
 #include "kafka/mirror/control/leftovers.h"
 
+#include "kafka/mirror/copy/worker.h"
 #include "kafka/mirror/source/offsets.h"
 #include "kafka/mirror/state/registry.h"
 #include "kafka/mirror/sync/lineage.h"
@@ -72,10 +73,8 @@ static void topic_take_ends(struct ox_mirror_topic_view *topic, const struct sou
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
         int64_t end = source_offsets_find(ends, topic->name, i);
-        if (end <= p->row.source_end || p->row.end < 0)
-            continue;
-        p->row.source_end = end;
-        p->lag.records = OX_MAX(end - p->row.end - p->row.markers, 0);
+        if (p->row.end >= 0)
+            p->row.source_end = OX_MAX(p->row.source_end, end);
     }
 }
 
@@ -132,9 +131,23 @@ static ox_step search_list_ends(struct ox_seq *s)
     return OX_THEN(s, search_ask_lineage);
 }
 
+// A failover does not ask the source, so only a later answer shows that nothing is missing.
+static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *topic)
+{
+    if (!topic_is_same(topic, survey_find(&q->ends.survey, topic->name)))
+        return;
+    for (int32_t i = 0; i < topic->n_partitions; i++) {
+        struct ox_mirror_partition_view *p = &topic->partitions[i];
+        p->row.unconfirmed &= source_offsets_find(&q->ends, topic->name, i) < 0;
+        p->lag = (struct ox_mirror_lag){row_lag(&p->row), row_lag(&p->row) == 0 ? 0 : -1};
+    }
+}
+
 static void search_done(struct ox_seq *s)
 {
     struct search *q = search_of(s);
+    for (size_t i = 0; !s->err && i < q->view->n_topics; i++)
+        topic_confirm(q, &q->view->topics[i]);
     for (size_t i = 0; i < q->lineage.n_topics; i++)
         ox_free(q->lineage.topics[i].offsets);
     ox_free(q->lineage.topics);

@@ -5,8 +5,9 @@
 #include "kafka/mirror/control/describe.h"
 
 // Asks the source for the ends of a described mirror's STOPPED topics, and raises the source offset and the lag of their
-// partitions to them. A topic that the source has taken back in a failback is left as it is. The view must live, and
-// the caller must hold the server, until it is done. Errors: those of source/offsets.h and sync/lineage.h.
+// partitions to them. Each end that it tells confirms the row. A topic that the source has taken back in a failback is
+// not raised. The view must live, and the caller must hold the server, until it is done.
+// Errors: those of source/offsets.h and sync/lineage.h.
 void ox_mirror_find_leftovers(struct ox_mirrors *m, struct ox_op *op, struct ox_mirror_view *view);
 
 #endif

@@ -258,11 +258,16 @@ static void task_check_size(const struct task *k)
     notes_add(&k->round->warnings, name, text.data);
 }
 
-// The limit that retention.ms or retention.bytes sets under a topic's cleanup.policy, or -1.
+static bool config_is_retention(const char *config)
+{
+    return strstr(config, "retention.") == config;
+}
+
+// The limit that a config of retention or of compaction sets under a topic's cleanup.policy, or -1.
 static long long configs_limit(const struct ox_kv *configs, const char *config)
 {
     const char *policy = ox_kv_find(configs, "cleanup.policy"), *value = ox_kv_find(configs, config);
-    if (policy && !strstr(policy, "delete"))
+    if (!strstr(policy ? policy : "delete", config_is_retention(config) ? "delete" : "compact"))
         return -1;
     return strtoll(value ? value : ox_kafka_config_find(config)->default_value, NULL, 10);
 }
@@ -292,11 +297,13 @@ static bool configs_compact(const struct ox_kv *configs)
 // Until the failover, a copy keeps all that its source has, whatever its own retention.
 static void task_check_retention(const struct task *k)
 {
-    static const char *const limits[] = {"retention.bytes", "retention.ms"};
+    static const char *const limits[] = {"retention.bytes", "retention.ms", "delete.retention.ms", "min.compaction.lag.ms"};
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(k->round->all->server, k->planned->name);
     const struct plan_filters *filters = &k->round->plan.filters;
-    bool own_policy = ox_patterns_match(&filters->configs_exclude, "cleanup.policy");
-    if (!topic || !filters->archives)
+    bool own_policy = ox_patterns_match(&filters->configs_exclude, "cleanup.policy"), own = own_policy;
+    for (size_t i = 0; i < OX_COUNT(limits); i++)
+        own |= ox_patterns_match(&filters->configs_exclude, limits[i]);
+    if (!topic || !own)
         return;
     if (k->source->configs_error) {
         notes_add(&k->round->losses, topic->name, "the copy may keep less than its source, which does not tell its configs");
@@ -310,13 +317,13 @@ static void task_check_retention(const struct task *k)
         long long here = topic_limit(k->round->all->shard, topic, limits[i]),
                   there = configs_limit(&k->source->configs, limits[i]);
         if ((own_policy || ox_patterns_match(&filters->configs_exclude, limits[i])) && here >= 0 &&
-            (there < 0 || here < there))
+            (there < 0 ? config_is_retention(limits[i]) : here < there))
             ox_str_addf(&less, ", %s is %lld here and %lld there", limits[i], here, there);
     }
     OX_CLEANUP(ox_free_ptr)
     char *text = ox_asprintf("the copy keeps less than its source: in effect%s. After a failover or a promotion, that "
-                             "deletes at once. To keep the records, change the copy's retention or cleanup.policy "
-                             "with kafka-configs",
+                             "deletes at once. To keep the records, change that config or the cleanup.policy of "
+                             "the copy with kafka-configs",
                              ox_str_get(&less));
     if (less.len)
         notes_add(&k->round->losses, topic->name, text);

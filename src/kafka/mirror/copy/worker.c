@@ -38,7 +38,7 @@ int64_t row_lag(const struct oxk_mirror_record_row *row)
     if (row->source_end < 0 || row->end < 0)
         return -1;
     int64_t lag = row->source_end - row->end - row->markers;
-    return lag > 0 ? lag : row->unconfirmed && row->stage < STAGE_STOPPING ? -1 : 0;
+    return lag > 0 ? lag : row->unconfirmed && !row->promotion ? -1 : 0;
 }
 
 int64_t row_lag_ms(const struct oxk_mirror_record_row *row, int64_t now_ms)

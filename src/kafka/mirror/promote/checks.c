@@ -65,6 +65,28 @@ static ox_step checks_judge_members(struct ox_seq *s)
     return OX_GOTO(s, checks_ask_groups);
 }
 
+// --force overrides all problems at once, so the first one comes with an example of each other kind.
+static ox_step checks_refuse(struct driver *d, const struct verdict *v, const struct finding *first)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str others = {0};
+    OX_CLEANUP(notes_fini)
+    struct ox_map kinds = {0};
+    for (const struct finding *f = first; f < v->findings + v->n_findings; f++) {
+        if (!f->refuses || notes_last(&kinds, f->kind))
+            continue;
+        notes_add(&kinds, f->kind, "");
+        if (f != first)
+            ox_str_addf(&others, "%s%s (%.60s)", others.len ? ", " : ". Other problems: ", f->kind,
+                        f->topic ? f->topic : d->promote->mirror);
+    }
+    if (d->limits.op.err == OX_E_CONFLICT && !d->promote->force)
+        ox_str_addf(&others, ". Also, %s", d->limits.why);
+    return driver_fail(d, OX_E_CONFLICT, "%s%s%s%s%s", first->topic ? first->topic : "", first->topic ? ": " : "",
+                       first->message, ox_str_get(&others), first->refuses & ASK_FORCED ? "" : VERDICT_FORCE_TEXT);
+}
+
+// A loss of records is named before a stricter limit.
 static ox_step checks_judge_rows(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
@@ -78,8 +100,10 @@ static ox_step checks_judge_rows(struct ox_seq *s)
                                                         .now_ms = (int64_t)ox_wall_ms(s->loop), .quiet_ms = p->quiet_ms});
     for (const struct finding *f = v.findings; f < v.findings + v.n_findings; f++)
         if (f->refuses)
-            return driver_fail(d, OX_E_CONFLICT, "%s%s%s%s", f->topic ? f->topic : "", f->topic ? ": " : "", f->message,
-                               f->refuses & ASK_FORCED ? "" : VERDICT_FORCE_TEXT);
+            return checks_refuse(d, &v, f);
+    if (d->limits.op.err && !p->force)
+        return driver_fail(d, d->limits.op.err, "%s. Resolve that, or go ahead with --force", d->limits.why);
+    memcpy(d->promote->warning, d->limits.why, sizeof d->promote->warning);
     d->clients.mirror = d->promote->mirror;
     d->clients.status = &d->rows.status;
     d->clients.since_ms = (int64_t)ox_wall_ms(s->loop) - d->promote->quiet_ms;
@@ -91,9 +115,6 @@ static ox_step checks_judge_rows(struct ox_seq *s)
 static ox_step checks_sync(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
-    if (s->err && !d->promote->force)
-        return driver_fail(d, s->err, "%s. Resolve that, or go ahead with --force", d->limits.why);
-    memcpy(d->promote->warning, d->limits.why, sizeof d->promote->warning);
     ox_seq_bind(s, &d->rows.op, "mirror.promotion.sync");
     mirror_request(d->all, &d->rows, REQUEST_SYNC, &(struct oxk_mirror_record){.mirror_name = d->promote->mirror});
     return OX_WAIT(s, checks_judge_rows);

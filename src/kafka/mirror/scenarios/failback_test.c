@@ -273,6 +273,34 @@ static void test_a_source_that_grows_after_the_failover_is_remembered(void **sta
     assert_int_equal(shown(b, 0, "lastMirroredOffset").number, 5);
 }
 
+static void test_a_lag_of_zero_needs_the_word_of_the_source(void **state)
+{
+    PAIR;
+    start(a, b, 1, 5);
+    configure(b, OX_MIRROR_REFRESH_MS, "60000");
+    DO(b, PAUSE);
+    for (int seconds = 0; shown(b, -1, "lag").number != 0 || seconds < 10; seconds++) { // until a refresh
+        assert_true(seconds < 80);
+        pass(b, 1000);
+    }
+    fill(a, 1);
+    pass(b, 5000);
+    assert_int_equal(shown(b, -1, "lag").number, -1);
+    pass(b, 60000);
+    assert_int_equal(shown(b, -1, "lag").number, 1);
+    DO(b, RESUME);
+    assert_copied(a, b, 0);
+    ox_sim_net_partition(a->rig.node, b->rig.node, true);
+    fail_over(b);
+    assert_int_equal(shown(b, -1, "lag").number, -1);
+    ox_sim_net_partition(a->rig.node, b->rig.node, false);
+    pass(b, 130000);
+    assert_int_equal(shown(b, -1, "lag").number, 0);
+    ox_sim_net_partition(a->rig.node, b->rig.node, true);
+    kafka_world_crash(b);
+    assert_int_equal(shown(b, -1, "lag").number, 0);
+}
+
 static void test_a_failback_leaves_nothing_behind(void **state)
 {
     PAIR;
@@ -323,6 +351,7 @@ int main(void)
         PAIR_TEST(test_a_restored_plan_without_its_rows_truncates_nothing),
         PAIR_TEST(test_the_rows_of_a_later_run_do_not_block_a_restored_plan),
         PAIR_TEST(test_a_source_that_grows_after_the_failover_is_remembered),
+        PAIR_TEST(test_a_lag_of_zero_needs_the_word_of_the_source),
         PAIR_TEST(test_a_failback_leaves_nothing_behind),
         PAIR_TEST(test_the_gauge_of_leftovers_does_not_start_at_zero),
     };

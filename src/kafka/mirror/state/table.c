@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#define STALE_NS (5 * OX_SEC) // a leader reports twice in this time
 #define SILENT_NS (15 * OX_SEC)
 #define SWEEP_NS (60 * OX_SEC)
 
@@ -166,11 +167,14 @@ bool table_raise_source_end(struct ox_state_log *log, const char *mirror, const 
                             const struct oxk_mirror_record_row *row)
 {
     struct entry *e = entry_find(log, mirror, topic, row->partition);
-    if (!e || e->row.run != row->run || e->row.stage < STAGE_SEALED || e->row.source_end >= row->source_end)
+    if (!e || e->row.run != row->run || e->row.stage < STAGE_SEALED)
         return false;
-    e->row.source_end = row->source_end;
-    entry_write(log, RECORD_ROWS, e);
-    return true;
+    bool grown = e->row.source_end < row->source_end, confirmed = e->row.unconfirmed && !row->unconfirmed;
+    e->row.source_end = OX_MAX(e->row.source_end, row->source_end);
+    e->row.unconfirmed &= row->unconfirmed;
+    if (grown || confirmed)
+        entry_write(log, RECORD_ROWS, e);
+    return grown;
 }
 
 void table_list(const struct ox_state_log *log, struct ox_arena *arena, struct oxk_mirror_record *record)
@@ -181,6 +185,7 @@ void table_list(const struct ox_state_log *log, struct ox_arena *arena, struct o
             continue;
         struct oxk_mirror_record_row *row = OX_KAFKA_APPEND(arena, record, rows);
         *row = e->row;
+        row->unconfirmed |= row->stage < STAGE_STOPPING && now - e->reported_ns > STALE_NS;
         if (!row->failed && row->stage < STAGE_SEALED && now - e->reported_ns > SILENT_NS)
             row->error = "no broker reports on the partition: see the log of its owner";
     }

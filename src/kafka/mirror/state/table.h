@@ -34,8 +34,8 @@ const struct oxk_mirror_record_row *table_find(const struct ox_state_log *log, c
 bool table_report(struct ox_state_log *log, const char *mirror, struct oxk_mirror_record_row *row);
 // Takes the last mirrored offset from `row`. Errors: as for ox_mirror_write.
 enum ox_err table_overwrite(struct ox_state_log *log, const char *mirror, const struct oxk_mirror_record_row *row) OX_CHECKED;
-// Takes the source's end from `row`, for a partition of `topic` that has failed over in that row's run. False if it is not
-// higher than before.
+// Takes the source's end from `row`, and whether that is confirmed, for a partition of `topic` that has failed over in
+// that row's run. False if it is not higher than before.
 bool table_raise_source_end(struct ox_state_log *log, const char *mirror, const char *topic,
                             const struct oxk_mirror_record_row *row);
 // Appends the rows of record->mirror_name, whose strings are borrowed. A row without a recent report has an error.
