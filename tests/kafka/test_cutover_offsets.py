@@ -6,9 +6,11 @@ No round can notice it while DescribeConfigs is held.
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import Producer
 from cutover import Cutover
 from mirroring import Log, until
 from protocol import Connection, Error
+from records import DEADLINE, client_config
 from transactor import Transactor
 
 NEVER_MS = 3600000
@@ -50,17 +52,33 @@ def test_offsets_are_not_relayed_between_the_old_topic_and_the_new(broker, kafka
         assert producer.send_offset(source.name, 121) == Error.UNKNOWN_TOPIC_OR_PARTITION
         assert (source.committed(), other.committed(source.name)) == (-1, 121)
         source.commit(7)
-        assert copy.committed() == -1
+        asked = [{"name": source.name, "partition_indexes": [0]}]
+        answer = copy.call("OffsetFetch", 7, group_id=source.name, topics=asked)
+        assert answer.error_code == Error.COORDINATOR_LOAD_IN_PROGRESS
 
 
-def test_a_commit_by_topic_id_cannot_be_overtaken_by_the_new_topic(broker, kafka, source):
+@pytest.mark.parametrize("version", [2, 9, 10])
+def test_a_commit_cannot_be_overtaken_by_the_new_topic(broker, kafka, source, version):
     copy = Cutover(broker).create(kafka.gated, refresh_ms=NEVER_MS).add_and_forward(source)
     copy.commit(120)
     with ThreadPoolExecutor() as pool, kafka.gated.hold("DescribeConfigs"), kafka.gated.hold("OffsetCommit") as gate:
-        errors = pool.submit(commit, copy, 121, 10, copy.metadata(12).topics[0].topic_id)
+        errors = pool.submit(commit, copy, 121, version, copy.metadata(12).topics[0].topic_id)
         gate.wait()
         recreate(source)
-    assert (errors.result(), source.committed()) == ([Error.UNKNOWN_TOPIC_ID], -1)
+    refusal = Error.UNKNOWN_TOPIC_ID if version >= 10 else Error.UNKNOWN_TOPIC_OR_PARTITION
+    assert (errors.result(), source.committed()) == ([refusal], -1)
+
+
+def test_a_commit_gets_the_errors_of_its_own_version(broker, kafka, source):
+    def error(log, version):
+        topics = [{"name": log.name, "partitions": [{"committed_offset": 1}]}]
+        member = {"group_id": f"{log.name}-unknown", "member_id": "gone", "generation_id_or_member_epoch": 1}
+        return log.call("OffsetCommit", version, topics=topics, **member).topics[0].partitions[0].error_code
+
+    copy = Cutover(broker).create(kafka).add_and_forward(source)
+    copy.committed(f"{source.name}-unknown")
+    for log in (source, copy):
+        assert [error(log, 8), error(log, 9)] == [Error.ILLEGAL_GENERATION, Error.GROUP_ID_NOT_FOUND]
 
 
 def test_a_sync_that_has_begun_does_not_copy_the_offsets_of_the_new_topic(broker, kafka, source):
@@ -94,3 +112,43 @@ def test_a_promotion_takes_neither_the_ends_nor_the_offsets_of_the_new_topic(bro
     mirror.wait_for_topic(source, state="STOPPED")
     assert mirror.promote(other, force=True)["groups"] == [source.name]
     assert copy.committed() == 3
+
+
+def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(broker, kafka, topic):
+    def fill(prefix, count):
+        producer = Producer(client_config(kafka.bootstrap))
+        values = {f"{prefix}{p}-{n}".encode(): p for p in (0, 1) for n in range(count)}
+        for value, partition in values.items():
+            producer.produce(topic, value, partition=partition)
+        assert producer.flush(DEADLINE) == 0
+        return set(values)
+
+    def poll():
+        for member in members:
+            read.update(message.value() for message in member.consume(1000, 0.02))
+        return [len(member.assignment()) for member in members]
+
+    source, read = Log(kafka, topic).create(2), set()
+    mirror = Cutover(broker).create(kafka, refresh_ms=NEVER_MS)
+    copy = mirror.add_and_forward(source)
+    options = {"auto_offset_reset": "earliest", "heartbeat_interval_ms": 100}
+    # The direct member does not commit: a late retry of that would reach the new topic, on Kafka alone too.
+    with (
+        source.consumer(topic_metadata_refresh_interval_ms=200, **options) as direct,
+        copy.consumer(enable_auto_commit=True, **options) as moved,
+    ):
+        members = direct, moved
+        direct.subscribe([topic])
+        until(lambda: poll() == [2, 0], "the direct member leads the group")
+        moved.subscribe([topic])
+        until(lambda: poll() == [1, 1], "a partition for each member")
+        old = fill("old", 121)
+        until(lambda: poll() and old <= read, "the old records")
+        assert source.delete() == Error.NONE
+        until(lambda: not poll()[0], "the direct member notices the deletion")
+        source.create(2)
+        new = fill("new", 150)
+        until(lambda: poll() == [1, 1] and new & read, "the rebalance")
+        assert 121 not in {source.committed(partition=p) for p in (0, 1)}
+        mirror.ctl("update", "--config", "mirror.metadata.refresh.interval.ms=200")
+        until(lambda: poll() and new <= read, "all new records")

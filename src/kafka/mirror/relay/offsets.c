@@ -11,7 +11,8 @@
 #include "kafka/security/permit.h"
 #include "kafka/topics/catalog.h"
 
-#define COMMIT_WITH_NAMES 9 // the last version of OffsetCommit that names its topics
+#define COMMIT_WITH_NAMES 9  // the last version of OffsetCommit that names its topics
+#define COMMIT_WITH_EPOCHS 9 // the first that has the errors of the consumer protocol
 #define TXN_COMMIT_IMPLICIT_ADD 5
 #define FETCH_SINGLE 7 // the last version of OffsetFetch for one group
 
@@ -86,12 +87,14 @@ static bool commits_screen(struct relay *v)
     return shared;
 }
 
+// The topics go by id whatever the client's version, so that a source which knows that form checks them as it commits.
+// Only early versions can carry a retention.
 static void commit_prepare(struct relay *v)
 {
     const struct offset_commits *commits = v->group->out;
     struct oxk_offset_commit_request *request = relay_copy_request(v);
-    if (!commits_screen(v))
-        v->routed.call.version_max = OX_MIN(v->r->version, COMMIT_WITH_NAMES);
+    bool by_id = commits_screen(v) && request->retention_time_ms == -1;
+    v->routed.call.version_max = by_id ? OFFSETS_TOPIC_ID_VERSION : OX_MIN(v->r->version, COMMIT_WITH_NAMES);
     COMMITS_LIST(v, request);
     for (size_t i = 0, listed = 0; i < commits->n_records && listed < request->n_topics; i++)
         if (commits->records[i].n_commits)
@@ -133,6 +136,14 @@ static const char *commit_topic_name(const struct relay *v, const struct oxk_off
     return t->name;
 }
 
+// The error as the client's version has it.
+static int16_t commit_error(const struct relay *v, int16_t code)
+{
+    if (code == OX_KAFKA_UNKNOWN_TOPIC_ID && v->r->version < OFFSETS_TOPIC_ID_VERSION)
+        return OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    return code == OX_KAFKA_GROUP_ID_NOT_FOUND && v->r->version < COMMIT_WITH_EPOCHS ? OX_KAFKA_ILLEGAL_GENERATION : code;
+}
+
 static enum ox_kafka_error commit_take(struct relay *v, void *answer)
 {
     const struct oxk_offset_commit_response *response = answer;
@@ -140,7 +151,8 @@ static enum ox_kafka_error commit_take(struct relay *v, void *answer)
     for (const struct oxk_offset_commit_response_topic *t = response->topics; t < response->topics + response->n_topics; t++) {
         const char *name = commit_topic_name(v, t);
         for (size_t i = 0; !error && i < t->n_partitions; i++)
-            error = commits_settle(v->group->out, name, t->partitions[i].partition_index, i, t->partitions[i].error_code);
+            error = commits_settle(v->group->out, name, t->partitions[i].partition_index, i,
+                                   commit_error(v, t->partitions[i].error_code));
     }
     return error;
 }
@@ -251,14 +263,26 @@ static enum ox_kafka_error fetch_take(struct relay *v, void *answer)
     return response->error_code;
 }
 
-// The group has no offsets in a topic that the source has replaced: they were deleted with it.
+// False for a topic that has been refused, or that does not exist here.
+static bool fetch_topic_is_relayed(const struct oxk_offset_fetch_response_group_topic *t)
+{
+    return !ox_kafka_uuid_is_zero(t->topic_id) && t->n_partitions > 0 && !t->partitions->error_code;
+}
+
+// The group has no offsets in a topic that the source has replaced: they were deleted with it. If the mirror is going to
+// follow, the consumer waits for that. It would otherwise read the old copy, and keep its position in the new one.
 static ox_step fetch_screen(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
+    const struct plan *plan = relay_plan(v);
     const struct oxk_offset_fetch_response_group *group = v->group->out;
     for (struct oxk_offset_fetch_response_group_topic *t = group->topics; t < group->topics + group->n_topics; t++) {
-        if (s->err || ox_kafka_uuid_is_zero(t->topic_id) ||
-            incarnations_compare(&v->topics, relay_plan(v), t->name, t->topic_id) != INCARNATION_OTHER)
+        if (s->err || !fetch_topic_is_relayed(t))
+            continue;
+        enum incarnation found = incarnations_compare(&v->topics, plan, t->name, t->topic_id);
+        if ((found == INCARNATION_OTHER || found == INCARNATION_ABSENT) && plan && plan_forwards(plan_find(plan, t->name)))
+            return relay_fail(v, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
+        if (found != INCARNATION_OTHER)
             continue;
         for (struct oxk_offset_fetch_response_group_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)
             *p = (struct oxk_offset_fetch_response_group_partition){p->partition_index, -1, -1, "", p->error_code};
