@@ -3,7 +3,7 @@ ox_module(NAME kafka LEVEL 7 USES base io wire wire/kafka wire/records metastore
         io/tls wire/sasl auth client
     FOLDERS acl server quotas topics security data state groups/model groups/membership groups/offsets groups txn admin
         mirror mirror/source mirror/state mirror/audit mirror/sync mirror/copy mirror/verdict mirror/relay
-          mirror/promote mirror/control mirror/api mirror/scenarios .
+          mirror/promote mirror/rescue mirror/control mirror/api mirror/scenarios .
     PACKAGES jansson
     TEST_SOURCES fixture.c ../broker/fixture.c
     TEST_USES sim sim/place)

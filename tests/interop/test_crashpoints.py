@@ -72,6 +72,8 @@ mirror.promotion.after_groups: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_marks: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_seal: a promotion; tests/sim/cutover/faults.c
 mirror.promotion.after_transactions: a promotion; tests/sim/cutover/faults.c
+mirror.rescue.after_append: a mirrored topic; tests/kafka/test_cutover_rescue.py
+mirror.rescue.before_append: a mirrored topic; tests/kafka/test_cutover_rescue.py
 ownership.take.after_lock: a guest; tests/guest/test_crashes.py
 ownership.take.before_owned: a guest; tests/guest/test_crashes.py
 ownership.take.before_unload: a guest; tests/guest/test_crashes.py

@@ -66,7 +66,7 @@ def test_records_at_the_source_after_the_failover_are_reported(mirror, source, b
     until(lambda: metric() == [130], "the metric")
     assert "130 records exist only at the source" in mirror.ctl("describe")
     assert broker.events("mirror.left_behind")
-    mirror.ctl("delete")
+    mirror.ctl("delete", "--force")
     until(lambda: not metric(), "the end of the watch")
 
 

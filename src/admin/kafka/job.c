@@ -49,6 +49,10 @@ static void job_done(struct ox_seq *s, enum ox_err err)
     for (size_t i = 0; i < job->n_verifications; i++)
         ox_mirror_verification_fini(&job->verifications[i]);
     ox_free(job->verifications);
+    for (size_t i = 0; i < job->rescue.count; i++)
+        ox_mirror_rescue_fini(&job->rescue.items[i]);
+    ox_free(job->rescue.items);
+    json_decref(job->rescue.rows);
     reports_fini(&job->before);
     reports_fini(&job->after);
     notes_fini(&job->named);

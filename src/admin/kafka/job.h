@@ -6,6 +6,7 @@
 #include "kafka/mirror/control/describe.h"
 #include "kafka/mirror/promote/clients.h"
 #include "kafka/mirror/promote/promotion.h"
+#include "kafka/mirror/rescue/rescue.h"
 #include "kafka/mirror/verdict/verdict.h"
 
 // A step that finishes without an error has answered the request. The job frees all of its members.
@@ -26,6 +27,11 @@ struct mirror_job {
     size_t n_verifications, verifications_cap, at;
     struct ox_mirror_verify verify;
     struct ox_op leftovers;
+    struct {
+        struct ox_mirror_rescue *items;
+        size_t count, cap;
+        json_t *rows; // of the answer
+    } rescue;
     struct evidence evidence; // it refers to the next members
     struct reports before, after;
     struct ox_map named, left_behind, unsearched;
@@ -56,10 +62,11 @@ static inline struct mirror_job *mirror_job_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct mirror_job, seq);
 }
 
-// The handlers in promote.c, ready.c and verify.c.
+// The handlers in promote.c, ready.c, rescue.c and verify.c.
 void admin_mirror_promote(struct admin_request *r);
 void admin_mirror_clients(struct admin_request *r);
 void admin_mirror_ready(struct admin_request *r);
+void admin_mirror_rescue(struct admin_request *r);
 void admin_mirror_verify(struct admin_request *r);
 
 #endif

@@ -124,7 +124,9 @@ static ox_step change_start(struct ox_seq *s)
     job->change = (struct ox_mirror_change){.verb = verb, .mirror = job->name, .config = &job->config, .all_or_none = true};
     if (verb == OX_MIRROR_CREATE || verb == OX_MIRROR_CONFIGURE)
         wrong = change_read_config(job);
-    else if (verb != OX_MIRROR_DELETE)
+    else if (verb == OX_MIRROR_DELETE)
+        job->change.force = admin_query_true(job->r, "force");
+    else
         wrong = verb == OX_MIRROR_FORWARD ? change_read_forward(job) : change_read_topics(job);
     if (wrong)
         return mirror_job_fail(job, OX_E_INVALID, wrong);

@@ -48,9 +48,7 @@ static ox_step ready_take_leftovers(struct ox_seq *s)
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_view *mirror = job->describe.mirrors;
     for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++) {
-        bool left = t->added_records > 0;
-        for (int32_t i = 0; i < t->n_partitions; i++)
-            left |= t->partitions[i].lag.records > 0;
+        bool left = leftovers_exist(t);
         if (left || s->err || t->source_unknown || t->state != OX_MIRROR_STOPPED)
             notes_add(left ? &job->left_behind : &job->unsearched, t->name, "");
     }

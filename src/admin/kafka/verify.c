@@ -48,8 +48,9 @@ static ox_step verify_searched(struct ox_seq *s)
             v->error = ox_asprintf("the source's end is not known: %s",
                                    s->err ? ox_err_text(s->err) : "a leader did not tell it");
         else if (topic->added_records && v->partition == 0)
-            v->error = ox_asprintf("the source has %lld records in partitions that the copy lacks",
-                                   (long long)topic->added_records);
+            v->error = ox_asprintf(
+                "the source has %lld records in partitions that the copy lacks: run `oxbowctl mirrors rescue`",
+                (long long)topic->added_records);
     }
     return verify_answer(job);
 }

@@ -27,7 +27,7 @@ struct ox_kafka_client {
     struct kafka_login login;
     enum { HEARD_NOTHING, HEARD_VERSIONS, HEARD_MORE } heard; // on this connection
     bool failed;                                              // this connection's calls have been failed
-    char error[700];
+    char error[768];
 };
 
 static struct ox_kafka_call *call_of(struct ox_link *link)

@@ -57,7 +57,7 @@ const char *ox_mirror_state_name(int state);
 enum ox_mirror_verb {
     OX_MIRROR_CREATE,    // with `config`. INVALID_TOPIC_NAME (the mirror's name), INVALID, EXISTS, CONFLICT (a loop)
     OX_MIRROR_CONFIGURE, // merges `config`; an empty value removes a property. INVALID
-    OX_MIRROR_DELETE,    // NOT_EMPTY (a topic is not STOPPED)
+    OX_MIRROR_DELETE,    // NOT_EMPTY (a topic is not STOPPED, or is known to have records left behind)
     // Per topic: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (at the source), ACCESS, BUSY (in another mirror, or stopping),
     // IDENTITY_MISMATCH (another id), EXISTS (other data), CONFLICT (a loop), TIMEOUT (it is in the plan, but the local
     // topic has not been created or marked). Otherwise the local topics exist afterwards.
@@ -93,7 +93,9 @@ struct ox_mirror_change {
     // in, for ADD: set local records aside even if this is no failback. For RECOVER: set aside those that differ
     bool truncate;
     bool copies_quotas;     // in, for ADD: also sets OX_MIRROR_COPY_QUOTAS
-    bool force;             // in, for FORWARD: despite promote/limits.h. For STOP_FORWARDING: see control/ending.h
+    // in, for FORWARD: despite promote/limits.h. For STOP_FORWARDING: see control/ending.h. For DELETE: give up what is
+    // left behind
+    bool force;
     bool replaces_security; // in, for CONFIGURE: the stored security properties are removed first
     char why[512];          // result: a sentence for the user, after an error
 };

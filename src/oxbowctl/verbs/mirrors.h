@@ -31,6 +31,7 @@ void ctl_show_mirrors(const json_t *mirrors);
 void ctl_show_mirror(const json_t *mirror);
 void ctl_show_mirror_ready(const json_t *answer);
 void ctl_show_mirror_verify(const json_t *answer);
+void ctl_show_mirror_rescue(const json_t *answer);
 void ctl_show_mirror_clients(const json_t *answer);
 // Prints the topics, groups and transactional ids of a promotion.
 void ctl_show_mirror_promotion(const json_t *answer);

@@ -4,6 +4,8 @@
 #include "base/text.h"
 #include "oxbowctl/verbs/mirrors.h"
 
+#define RESCUE_TEXT "`oxbowctl mirrors rescue` brings them over"
+
 // Adds a cell for each member, whose names are separated by spaces. A negative number is unknown.
 static void table_add_members(struct ctl_table *table, const json_t *object, const char *names)
 {
@@ -138,9 +140,9 @@ static void topic_print_notes(const json_t *mirror, const json_t *topic)
     if (ox_json_text(topic, "warning"))
         ctl_print_line("%s: %s", name, ox_json_text(topic, "warning"));
     if (strcmp(ctl_text_of(topic, "state"), "STOPPED") == 0 && ox_json_int(topic, "lag") > 0)
-        ctl_print_line("%s: at least %lld records exist only at the source: they were written after the %s", name,
-                       ox_json_int(topic, "lag"),
-                       ox_json_true(topic, "promoted") ? "promotion" : "failover, or had not been copied");
+        ctl_print_line(
+            "%s: at least %lld records exist only at the source: they were written after the %s. " RESCUE_TEXT, name,
+            ox_json_int(topic, "lag"), ox_json_true(topic, "promoted") ? "promotion" : "failover, or had not been copied");
     if (ox_json_text_is(topic, "state", "STOPPED") && ox_json_int(topic, "lag") < 0 && ox_json_int(topic, "failedOverAt") > 0)
         ctl_print_line("%s: records may be missing here: the source has not told its end since the failover", name);
     topic_print_groups(mirror, name, "skipped", "is in use here, so its offsets are not copied");
@@ -255,11 +257,33 @@ void ctl_show_mirror_verify(const json_t *answer)
         else if (ox_json_text(p, "error"))
             ctl_table_add(&table, "NOT VERIFIED: %s", ox_json_text(p, "error"));
         else if (ox_json_int(p, "leftBehind") > 0)
-            ctl_table_add(&table, "INCOMPLETE: %lld later records exist only at the source", ox_json_int(p, "leftBehind"));
+            ctl_table_add(&table, "INCOMPLETE: %lld later records exist only at the source. " RESCUE_TEXT,
+                          ox_json_int(p, "leftBehind"));
         else
             ctl_table_add(&table, "%s", ox_json_int(p, "from") < ox_json_int(p, "to") ? "equal" : "nothing to compare");
     }
     ctl_table_print(&table, stdout);
+}
+
+void ctl_show_mirror_rescue(const json_t *answer)
+{
+    const json_t *partitions = json_object_get(answer, "partitions");
+    struct ctl_table table = {0};
+    if (!json_array_size(partitions)) {
+        puts("no records are left behind");
+        return;
+    }
+    CTL_TABLE_HEAD(&table, "TOPIC", "PARTITION", "TARGET", "RECORDS", "RESULT");
+    OX_JSON_EACH(partitions, p) {
+        table_add_members(&table, p, "topic partition target records");
+        ctl_table_add(&table, "%s%s", ox_json_text(p, "error") ? "STOPPED: " : "done",
+                      ox_json_text(p, "error") ? ox_json_text(p, "error") : "");
+    }
+    ctl_table_print(&table, stdout);
+    OX_JSON_EACH(partitions, p)
+        if (ox_json_int(p, "deleted") > 0)
+            ctl_print_line("%s-%lld: the source had already deleted up to %lld records", ctl_text_of(p, "topic"),
+                           ox_json_int(p, "partition"), ox_json_int(p, "deleted"));
 }
 
 static void producers_print(const json_t *producers)

@@ -236,7 +236,7 @@ static ox_step add_check_partition(struct ox_seq *s)
     else if (differs && !a->change->truncate)
         REFUSE(lineage->item, OX_E_EXISTS,
                "the local topic has other data: offsets %lld to %lld of partition %d are not known to come from the "
-               "source. Delete the topic, or add it with --truncate to set these records aside",
+               "source. Add it with --truncate, which moves these records to another topic",
                (long long)keep, (long long)end - 1, partition);
     else if (a->end.reply->rows->open_transactions && !a->change->truncate)
         REFUSE(lineage->item, OX_E_BUSY,

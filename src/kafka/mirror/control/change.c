@@ -3,6 +3,7 @@
 
 #include "client/kafka/properties.h"
 #include "kafka/mirror/control/ending.h"
+#include "kafka/mirror/control/leftovers.h"
 #include "kafka/mirror/source/survey.h"
 
 #define RESERVED_SUFFIX ".removed"
@@ -17,6 +18,7 @@ struct changing {
     struct survey survey;
     bool ends_archives; // a config that decides on deletion would follow the source again
     struct mirror_request rows;
+    struct ox_mirror_describe describe;
     struct registry_update update;
 };
 
@@ -143,9 +145,10 @@ static enum ox_err edit_plan(struct registry_update *u, struct plan *plan)
     PLAN_EACH(plan, t)
         if (t->phase != PHASE_STOPPED) {
             EXPLAIN(g->change, "the mirror still has the topic %s: %s", t->name,
-                    plan_forwards(t)             ? "promote its topics first"
-                    : t->phase >= PHASE_STOPPING ? "wait until it is STOPPED"
-                                                 : "remove its topics first, which fails them over");
+                    plan_forwards(t) ? "promote its topics first"
+                    : t->phase >= PHASE_STOPPING
+                        ? "wait until it is STOPPED"
+                        : "check its topics with `oxbowctl mirrors ready`, and remove them, which fails them over");
             return OX_E_NOT_EMPTY;
         }
     return OX_OK;
@@ -169,6 +172,42 @@ static ox_step change_refuse(struct ox_seq *s, enum ox_err err, const char *why)
 {
     EXPLAIN(changing_of(s)->change, "%s", why);
     return OX_FINISH(s, err);
+}
+
+// A source that does not answer may have been shut down for good, so then only what was found earlier counts.
+static ox_step change_check_leftovers(struct ox_seq *s)
+{
+    struct changing *g = changing_of(s);
+    const struct ox_mirror_view *view = g->describe.mirrors;
+    for (const struct ox_mirror_topic_view *t = view->topics; t < view->topics + view->n_topics; t++) {
+        if (leftovers_exist(t)) {
+            EXPLAIN(g->change,
+                    "topic %s has records that only the source has, and nothing would report them any more. Bring "
+                    "them over with `oxbowctl mirrors rescue`, or give them up with `oxbowctl mirrors delete --force`",
+                    t->name);
+            return OX_FINISH(s, OX_E_NOT_EMPTY);
+        }
+    }
+    return OX_GOTO(s, change_write);
+}
+
+static ox_step change_find_leftovers(struct ox_seq *s)
+{
+    struct changing *g = changing_of(s);
+    if (g->describe.mirrors->active_topics) // the edit refuses that
+        return OX_GOTO(s, change_write);
+    ox_seq_bind(s, &g->step, "mirror.change.leftovers");
+    ox_mirror_find_leftovers(g->all, &g->step, g->describe.mirrors);
+    return OX_WAIT(s, change_check_leftovers);
+}
+
+static ox_step change_describe(struct ox_seq *s)
+{
+    struct changing *g = changing_of(s);
+    g->describe.mirror = g->change->mirror;
+    ox_seq_bind(s, &g->describe.op, "mirror.change.describe");
+    ox_mirror_describe(g->all, &g->describe);
+    return OX_THEN(s, change_find_leftovers);
 }
 
 // The source's log start in a row is current only while its leader fetches.
@@ -301,6 +340,8 @@ static ox_step change_dispatch(struct ox_seq *s)
         return mirror ? change_refuse(s, OX_E_EXISTS, "a mirror of this name already exists") : change_probe(s, NULL);
     if (!mirror)
         return change_refuse(s, OX_E_NOT_FOUND, "no mirror has this name");
+    if (g->change->verb == OX_MIRROR_DELETE && !g->change->force && ox_map_count(&mirror->plan.topics))
+        return OX_GOTO(s, change_describe);
     if (g->change->verb != OX_MIRROR_ADD && g->change->verb < OX_MIRROR_FORWARD)
         return g->change->verb == OX_MIRROR_CONFIGURE ? change_probe(s, mirror) : OX_GOTO(s, change_write);
     if (!mirror->source)
@@ -352,6 +393,7 @@ static void change_done(struct ox_seq *s)
         change_log_warning(g->all, change);
     survey_fini(&g->survey);
     mirror_request_fini(&g->rows);
+    ox_mirror_describe_fini(&g->describe);
     ox_source_unref(g->probed);
     ox_list_remove(&g->all->changes, &g->link);
     ox_kafka_release(g->all->server);

@@ -2,6 +2,7 @@
 #include "kafka/mirror/control/describe.h"
 
 #include "kafka/mirror/control/change.h"
+#include "kafka/mirror/control/leftovers.h"
 #include "kafka/mirror/copy/worker.h"
 
 struct describing {
@@ -44,7 +45,7 @@ static struct ox_mirror_partition_view partition_view(const struct describing *d
     enum ox_mirror_state state = row_state(&row, t);
     bool differs = t->phase >= PHASE_STOPPING && row.failed && row.suspect; // a failover does not repair that
     bool shows_error = state == OX_MIRROR_FAILED || (state == OX_MIRROR_STOPPING && !row.failed) || differs;
-    struct ox_mirror_lag lag = {row_lag(&row), row_lag_ms(&row, (int64_t)ox_wall_ms(d->all->loop))};
+    struct ox_mirror_lag lag = {leftovers_lag(t, row), row_lag_ms(&row, (int64_t)ox_wall_ms(d->all->loop))};
     if (t->paused && lag.records == 0 && lag.ms != 0) // its leader asks the source only at each refresh
         lag.records = -1;
     row.topic = NULL;

@@ -36,6 +36,7 @@ struct ox_mirror_topic_view {
     struct ox_mirror_lag lag;                    // not in a brief description
     int64_t added_records;                       // from leftovers.h: those in partitions that only the source has
     bool source_unknown;                         // likewise: the source has not told all ends
+    bool taken_back;                             // likewise: the source's later records are from a failback
 };
 
 struct ox_mirror_view {

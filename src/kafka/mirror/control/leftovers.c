@@ -20,6 +20,31 @@ static struct search *search_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct search, seq);
 }
 
+// A rescue passes the end of the copy only when the transactions that a promotion took over have ended at the source.
+int64_t leftovers_lag(const struct planned_topic *t, struct oxk_mirror_record_row row)
+{
+    int64_t next = t ? rescued_get(&t->rescued, row.partition).next : 0;
+    if (row.end >= 0 && next > row.end) {
+        row.end = next;
+        row.markers = 0;
+    }
+    return row_lag(&row);
+}
+
+bool leftovers_exist(const struct ox_mirror_topic_view *topic)
+{
+    bool left = topic->added_records > 0;
+    for (int32_t i = 0; i < topic->n_partitions; i++)
+        left |= topic->partitions[i].lag.records > 0;
+    return left && !topic->taken_back;
+}
+
+static const struct planned_topic *search_find_planned(const struct search *q, const struct ox_mirror_topic_view *topic)
+{
+    const struct mirror *mirror = registry_find(q->all, q->view->name);
+    return mirror ? plan_find(&mirror->plan, topic->name) : NULL;
+}
+
 // False for another topic that has been created under the same name.
 static bool topic_is_same(const struct ox_mirror_topic_view *topic, const struct surveyed_topic *source)
 {
@@ -27,23 +52,28 @@ static bool topic_is_same(const struct ox_mirror_topic_view *topic, const struct
 }
 
 // The records in partitions that only the source has.
-static int64_t topic_count_added(const struct ox_mirror_topic_view *topic, const struct surveyed_topic *source)
+static int64_t topic_count_added(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
+    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    const struct planned_topic *t = search_find_planned(q, topic);
     int64_t records = 0;
-    for (int32_t i = topic->n_partitions; i < source->n_partitions; i++)
-        records += OX_MIN(OX_MAX(source->leaders[i].offset, 0), INT64_MAX - records);
+    for (int32_t i = topic->n_partitions; i < source->n_partitions; i++) {
+        int64_t left = OX_MAX(source->leaders[i].offset, 0) - (t ? rescued_get(&t->rescued, i).next : 0);
+        records += OX_MIN(OX_MAX(left, 0), INT64_MAX - records);
+    }
     return records;
 }
 
-static bool topic_has_grown(const struct search *q, const struct ox_mirror_topic_view *topic)
+static bool topic_has_more(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
     const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
     if (!topic_is_same(topic, source))
         return false;
     for (int32_t i = 0; i < topic->n_partitions; i++)
-        if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.source_end)
+        if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.source_end ||
+            topic->partitions[i].lag.records > 0)
             return true;
-    return topic_count_added(topic, source) > 0;
+    return topic_count_added(q, topic) > 0;
 }
 
 // True if the source still has the topic, but has not told all of its ends.
@@ -67,12 +97,12 @@ static bool topic_was_taken_back(const struct ox_mirror_topic_view *topic, const
     return lineage->item->err != OX_OK;
 }
 
-static void topic_take_ends(struct ox_mirror_topic_view *topic, const struct source_offsets *ends)
+static void topic_take_ends(const struct search *q, struct ox_mirror_topic_view *topic)
 {
-    topic->added_records = topic_count_added(topic, survey_find(&ends->survey, topic->name));
+    topic->added_records = topic_count_added(q, topic);
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
-        int64_t end = source_offsets_find(ends, topic->name, i);
+        int64_t end = source_offsets_find(&q->ends, topic->name, i);
         if (p->row.end >= 0)
             p->row.source_end = OX_MAX(p->row.source_end, end);
     }
@@ -83,8 +113,9 @@ static ox_step search_take_ends(struct ox_seq *s)
     struct search *q = search_of(s);
     for (const struct ox_mirror_lineage_topic *l = q->lineage.topics; l < q->lineage.topics + q->lineage.n_topics; l++) {
         struct ox_mirror_topic_view *topic = &q->view->topics[l->item - q->items];
-        if (!topic_was_taken_back(topic, l))
-            topic_take_ends(topic, &q->ends);
+        topic->taken_back = topic_was_taken_back(topic, l);
+        if (!topic->taken_back)
+            topic_take_ends(q, topic);
     }
     return OX_FINISH(s, OX_OK);
 }
@@ -107,7 +138,7 @@ static ox_step search_ask_lineage(struct ox_seq *s)
     q->lineage.topics = ox_calloc(q->view->n_topics, sizeof *q->lineage.topics);
     for (size_t i = 0; i < q->view->n_topics; i++) {
         q->view->topics[i].source_unknown = topic_is_unknown(q, &q->view->topics[i]);
-        if (topic_has_grown(q, &q->view->topics[i]))
+        if (topic_has_more(q, &q->view->topics[i]))
             search_want_lineage(q, i);
     }
     if (q->lineage.n_topics == 0)
@@ -139,7 +170,8 @@ static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *t
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
         p->row.unconfirmed &= source_offsets_find(&q->ends, topic->name, i) < 0;
-        p->lag = (struct ox_mirror_lag){row_lag(&p->row), row_lag(&p->row) == 0 ? 0 : -1};
+        p->lag.records = leftovers_lag(search_find_planned(q, topic), p->row);
+        p->lag.ms = p->lag.records == 0 ? 0 : -1;
     }
 }
 

@@ -32,8 +32,8 @@ static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_l
     int64_t before = OX_MAX(topic->lag.records, 0);
     if (grown && (records ^ before) > before)
         ox_warn(mirror->all->log, "mirror.left_behind", "mirror=%s topic=%s records=%lld reason=" OX_LOG_Q,
-                mirror->name, topic->name, (long long)records,
-                "the source has records that were not copied before the failover: stop its producers");
+                mirror->name, topic->name,
+                (long long)records, "the source has records that were not copied before the failover: stop its producers, and run `oxbowctl mirrors rescue`");
     return records;
 }
 

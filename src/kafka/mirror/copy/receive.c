@@ -152,8 +152,9 @@ static void receive_unconverted(struct copy *c, struct ox_span message)
         copy_trouble(c, "the source sent a message that does not match its CRC");
     else
         copy_fail(c,
-                  "the message at offset %lld, in a format from before Kafka 0.11, %s. To continue without it, "
-                  "delete the records up to it at the source, and run `oxbowctl mirrors recover`",
+                  "the message at offset %lld, in a format from before Kafka 0.11, %s. Deleting the records up to "
+                  "it at the source lets `oxbowctl mirrors recover` continue, but deletes them in the copy too, so "
+                  "save them first",
                   (long long)c->fetch.next, err == OX_E_TOO_BIG ? "decompresses to more than 32 MiB" : "is malformed");
 }
 

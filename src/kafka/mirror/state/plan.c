@@ -5,7 +5,7 @@
 #include "broker/catalog/partitions.h"
 #include "client/kafka/security.h"
 
-#define FORMAT 2
+#define FORMAT 3
 #define PREFIX "mirror."
 #define REFRESH_MS 3000
 
@@ -33,6 +33,7 @@ void plan_remove(struct plan *p, struct planned_topic *t)
 {
     ox_map_remove(&p->topics, &t->node);
     ox_free(t->keep);
+    ox_free(t->rescued.items);
     ox_free(t->name);
     ox_free(t);
 }
@@ -139,6 +140,8 @@ void plan_copy(struct plan *to, const struct plan *from)
         copy->node = (struct ox_map_node){0};
         copy->name = ox_strdup(t->name);
         copy->keep = t->keep ? ox_memdup(t->keep, (size_t)t->n_keep * sizeof *t->keep) : NULL;
+        copy->rescued.items =
+            t->rescued.count ? ox_memdup(t->rescued.items, t->rescued.count * sizeof(struct rescued)) : NULL;
         ox_map_put_str(&to->topics, &copy->node, copy->name);
     }
 }
@@ -321,6 +324,8 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->deletion = (enum topic_deletion)deletion;
     if (json_object_get(in, "keep"))
         keep_decode(t, json_object_get(in, "keep"));
+    if (!rescued_decode(&t->rescued, json_object_get(in, "rescued")))
+        return false;
     return ox_kafka_uuid_parse(id, &t->id) && phase >= 0 && phase <= PHASE_STOPPED && t->partitions > 0 &&
            t->partitions <= (int32_t)OX_PARTITIONS_MAX;
 }
@@ -378,7 +383,9 @@ struct ox_buf plan_encode(const struct plan *p)
             json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:i, s:I}", "forwarding", t->forwarding, "promoting",
                                                   t->promoting, "promoted", t->promoted, "fence", t->fence,
                                                   "unfencedMs", (json_int_t)t->unfenced_ms));
-        format = t->forwarding && t->phase < PHASE_STOPPED ? FORMAT : format;
+        if (t->rescued.count)
+            json_object_set_new(out, "rescued", rescued_encode(&t->rescued));
+        format = OX_MAX(format, t->rescued.count ? 3 : t->forwarding && t->phase < PHASE_STOPPED ? 2 : 1);
         json_object_set_new(topics, t->name, out);
     }
     json_auto_t *root = json_pack("{s:i, s:s, s:o, s:o, s:o*}", "format", format, "clusterId", p->cluster_id, "config",

@@ -3,6 +3,7 @@
 // It is stored as JSON, whose members are named like those of the structs. A change of meaning needs a new "format".
 // Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes. Release 0.2.0
 // drops "deleted" and "deletion". That loses no record: the topic stays paused until its deletion is noticed again.
+// Format 3 is written only once records have been rescued, because release 0.2.0 would forget that.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
 
@@ -11,6 +12,7 @@
 #include "kafka/mirror/mirror.h"
 #include "kafka/mirror/source/acl_rules.h"
 #include "kafka/mirror/state/homes.h"
+#include "kafka/mirror/state/rescued.h"
 
 // The numbers are stored. Within a run, the phase only rises.
 enum topic_phase {
@@ -52,6 +54,7 @@ struct planned_topic {
     // did not exist.
     int64_t *keep;
     int32_t n_keep;
+    struct rescued_list rescued;
     bool forwarding; // it stays set after the topic has become writable; see plan_forwards
     bool promoting, promoted;
     enum topic_deletion deletion;

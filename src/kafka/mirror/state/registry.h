@@ -48,6 +48,7 @@ struct ox_mirrors {
     struct ox_op first_sync;
     struct relays *relays;     // relay/
     struct ox_list promotions; // promote/
+    bool rescuing;             // rescue/: a step is running
     struct ox_state_logs logs;
     struct ox_list changes; // control/
     struct ox_list audits;  // audit/

@@ -69,8 +69,9 @@ static void judge_proof(struct judge *j, const struct oxk_mirror_record_row *row
     bool absent = ox_mirror_verification_is_out_of_range(v);
     bool shorter = source_end >= 0 && source_end < v->to && (absent || j->e->watched || row->start == row->end);
     judge_if(j, v->unreadable, COPIED, "unreadable",
-             "the copy of partition %d is incomplete, because %s. Repair its bookie cluster, or run "
-             "`oxbowctl bookie-clusters give-up` and then `oxbowctl mirrors recover --truncate`",
+             "the copy of partition %d is incomplete, because %s. Repair its bookie cluster, or, only if the source "
+             "still has all its records, run `oxbowctl bookie-clusters give-up` and then `oxbowctl mirrors recover "
+             "--truncate`",
              row->partition, v->unreadable);
     if (y->unproven || !(shorter || v->difference || (v->error && !absent)))
         return;
@@ -200,7 +201,8 @@ static void judge_stopped(struct judge *j)
     if (names_have(j->e->left_behind, j->topic))
         judge_if(j, true, ASK_READY, "leftBehind",
                  "it has failed over, but the source has later records. A group that wrote them would not write "
-                 "them again here. If they are not needed, list the topic in " OX_MIRROR_TOPICS_EXCLUDE);
+                 "them again here. Bring them over with `oxbowctl mirrors rescue`. Only if they are not needed, "
+                 "list the topic in " OX_MIRROR_TOPICS_EXCLUDE);
     else if (names_have(j->e->unsearched, j->topic))
         judge_if(j, true, ASK_READY, "unknown", "it has failed over, and the source may have later records");
 }

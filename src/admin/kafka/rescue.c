@@ -1,0 +1,108 @@
+// rescue.c - brings over the records that are left behind at the source, one partition after another.
+#include "admin/kafka/job.h"
+#include "kafka/mirror/control/leftovers.h"
+
+static void rescue_report(struct mirror_job *job, const struct ox_mirror_rescue *r, const char *error)
+{
+    json_array_append_new(job->rescue.rows,
+                          json_pack("{s:s, s:i, s:s, s:I, s:I, s:o*}", "topic", r->topic, "partition", r->partition,
+                                    "target", r->target ? r->target : r->topic, "records", (json_int_t)r->records,
+                                    "deleted", (json_int_t)r->deleted, "error", error ? ox_json_string(error) : NULL));
+}
+
+static ox_step rescue_answer(struct mirror_job *job)
+{
+    bool complete = true;
+    OX_JSON_EACH(job->rescue.rows, row)
+        complete &= !ox_json_text(row, "error") && !ox_json_int(row, "deleted");
+    return mirror_job_answer(job, json_pack("{s:b, s:O}", "complete", complete, "partitions", job->rescue.rows));
+}
+
+static ox_step rescue_next(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    if (!job->r->connection || !job->server->serving)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    for (; job->at < job->rescue.count; job->at++) {
+        struct ox_mirror_rescue *r = &job->rescue.items[job->at];
+        if (!r->finished) {
+            ox_seq_bind(s, &job->leftovers, "admin.mirror.rescue");
+            ox_mirror_rescue_advance(job->server->mirrors, &job->leftovers, r);
+            return OX_THEN(s, rescue_next);
+        }
+        rescue_report(job, r, r->error);
+    }
+    return rescue_answer(job);
+}
+
+static void rescue_plan_topic(struct mirror_job *job, const struct ox_mirror_topic_view *topic)
+{
+    const struct surveyed_topic *source = survey_find(&job->source.survey, topic->name);
+    int32_t count = OX_MAX(topic->n_partitions, topic->added_records ? source->n_partitions : 0);
+    for (int32_t i = 0; i < count; i++) {
+        const struct ox_mirror_partition_view *p = i < topic->n_partitions ? &topic->partitions[i] : NULL;
+        struct ox_mirror_rescue r = {.mirror = job->name,
+                                     .topic = topic->name,
+                                     .partition = i,
+                                     .row = p ? &p->row : NULL,
+                                     .to = p ? p->row.source_end : source_offsets_find(&job->source, topic->name, i),
+                                     .target = ox_json_text(job->body, "to")};
+        if (topic->source_unknown && source_offsets_find(&job->source, topic->name, i) < 0)
+            rescue_report(job, &r, "the source does not tell the end of the partition");
+        else if (p ? p->lag.records > 0 : r.to != 0)
+            *OX_APPEND(job->rescue.items, job->rescue.count, job->rescue.cap) = r;
+    }
+}
+
+static ox_step rescue_plan(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    if (s->err) {
+        admin_fail(job->r, HTTP_PRECONDITION_FAILED, "the source cannot be asked for its records: %s",
+                   *job->source.why ? job->source.why : ox_err_text(s->err));
+        return OX_FINISH(s, OX_OK);
+    }
+    job->rescue.rows = json_array();
+    for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++)
+        if (t->state == OX_MIRROR_STOPPED && !t->taken_back)
+            rescue_plan_topic(job, t);
+    return OX_GOTO(s, rescue_next);
+}
+
+static ox_step rescue_list_ends(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    return s->err ? rescue_plan(s) : mirror_job_survey(job, &job->source, false, rescue_plan);
+}
+
+static ox_step rescue_search(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const struct ox_mirror_view *mirror = job->describe.mirrors;
+    if (json_object_get(job->body, "to") && (!job->describe.topics || mirror->n_topics != 1))
+        return mirror_job_fail(job, OX_E_INVALID, "a target takes the records of one topic: name it with --topics");
+    for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++)
+        if (t->state != OX_MIRROR_STOPPED && (job->describe.topics || t->promoted || t->state == OX_MIRROR_STOPPING)) {
+            admin_fail(job->r, HTTP_CONFLICT, "topic %s is %s. Records can be rescued once it is STOPPED", t->name,
+                       ox_mirror_state_name(t->state));
+            return OX_FINISH(s, OX_OK);
+        }
+    ox_seq_bind(s, &job->leftovers, "admin.mirror.rescue.search");
+    ox_mirror_find_leftovers(job->server->mirrors, &job->leftovers, job->describe.mirrors);
+    return OX_WAIT(s, rescue_list_ends);
+}
+
+static ox_step rescue_start(struct ox_seq *s)
+{
+    struct mirror_job *job = mirror_job_of(s);
+    const char *to;
+    if (job->body && json_unpack(job->body, "{s?s !}", "to", &to))
+        return mirror_job_fail(job, OX_E_INVALID, "the body must be an object with at most the string \"to\"");
+    return mirror_job_describe(job, rescue_search);
+}
+
+void admin_mirror_rescue(struct admin_request *r)
+{
+    mirror_job_start(r, rescue_start);
+}

@@ -1,0 +1,107 @@
+// gather.c - walks the batches of a fetch response as a committed reader does.
+#include "kafka/mirror/rescue/gather.h"
+
+#include <stdio.h>
+
+#include "wire/records/check.h"
+
+struct producer_key {
+    char text[24];
+};
+
+static struct producer_key producer_key(const struct ox_kbatch *b)
+{
+    struct producer_key key;
+    snprintf(key.text, sizeof key.text, "%lld", (long long)b->producer_id);
+    return key;
+}
+
+static struct ox_span fetched_bytes(const struct oxk_fetch_response_partition *fetched)
+{
+    return fetched->records.n_parts ? ox_span_of_buf(fetched->records.parts[0]) : (struct ox_span){0};
+}
+
+// False at the end, and at a batch that is cut off or damaged.
+static bool batch_take(struct ox_span *rest, struct ox_kbatch *ret)
+{
+    if (ox_kbatch_parse(*rest, ret))
+        return false;
+    struct ox_span bytes = {rest->data, OX_KBATCH_HEADER_BYTES + ret->records.len};
+    *rest = (struct ox_span){rest->data + bytes.len, rest->len - bytes.len};
+    return !ox_kbatch_check_frame(bytes, SIZE_MAX, ret).code && ret->base_offset >= 0 &&
+           ret->base_offset <= INT64_MAX / 2 && ret->last_offset_delta >= 0;
+}
+
+void gather_transactions(struct gather *g, const struct oxk_fetch_response_partition *fetched)
+{
+    struct ox_span rest = fetched_bytes(fetched);
+    for (struct ox_kbatch b; g->next < g->copy_end && batch_take(&rest, &b);) {
+        struct producer_key key = producer_key(&b);
+        bool counts = b.attributes & OX_KBATCH_TRANSACTIONAL && b.base_offset < g->copy_end;
+        if (counts && b.attributes & OX_KBATCH_CONTROL)
+            json_object_del(g->open, key.text);
+        else if (counts && !json_object_get(g->open, key.text))
+            json_object_set_new(g->open, key.text, json_integer(b.base_offset));
+        g->next = OX_MAX(g->next, ox_kbatch_end(&b));
+    }
+}
+
+int64_t gather_first_offset(const struct gather *g)
+{
+    int64_t first = g->copy_end;
+    OX_JSON_MEMBERS(g->open, key, offset)
+        first = OX_MIN(first, json_integer_value(offset));
+    return first;
+}
+
+// A marker ends its transaction's entry, so that the producer's later batches count again.
+static bool batch_is_committed(const struct ox_kbatch *b, const struct oxk_fetch_response_partition *fetched)
+{
+    bool marker = b->attributes & OX_KBATCH_CONTROL, aborted = false;
+    for (size_t i = 0; b->attributes & OX_KBATCH_TRANSACTIONAL && i < fetched->n_aborted_transactions; i++) {
+        int64_t *first = &fetched->aborted_transactions[i].first_offset;
+        if (fetched->aborted_transactions[i].producer_id != b->producer_id || *first > b->base_offset)
+            continue;
+        aborted = true;
+        *first = marker ? INT64_MAX : *first;
+    }
+    return !marker && !aborted;
+}
+
+static bool batch_is_missing(const struct gather *g, const struct ox_kbatch *b)
+{
+    return ox_kbatch_end(b) > g->copy_end || (b->attributes & OX_KBATCH_TRANSACTIONAL &&
+                                              ox_json_int_or(g->open, producer_key(b).text, INT64_MAX) <= b->base_offset);
+}
+
+// False if not all records fit, or they cannot be read. The codec of the first one keeps a large record small.
+static bool gather_batch(struct gather *g, const struct ox_kbatch *b, struct ox_inflater *z)
+{
+    struct ox_span plain;
+    if (ox_kbatch_inflate(b, z, &plain))
+        return false;
+    for (struct ox_krecord r; ox_krecord_next(b, &plain, &r);) {
+        int64_t offset = b->base_offset + r.offset_delta;
+        if (offset < g->next)
+            continue;
+        if (g->batch.count == 0)
+            g->batch.attributes = b->attributes & OX_KBATCH_CODEC;
+        else if (g->plain.len + r.encoded.len > g->bytes_max)
+            return false;
+        r.offset_delta = g->batch.count;
+        ox_krecord_add(&g->batch, &g->plain, &r);
+        g->next = offset + 1;
+    }
+    return plain.len == 0;
+}
+
+void gather_records(struct gather *g, const struct oxk_fetch_response_partition *fetched)
+{
+    OX_CLEANUP(ox_inflater_fini)
+    struct ox_inflater z = {0};
+    struct ox_span rest = fetched_bytes(fetched);
+    g->batch = ox_kbatch_blank(0);
+    for (struct ox_kbatch b; batch_take(&rest, &b); g->next = OX_MAX(g->next, ox_kbatch_end(&b)))
+        if (batch_is_committed(&b, fetched) && batch_is_missing(g, &b) && !gather_batch(g, &b, &z))
+            return;
+}

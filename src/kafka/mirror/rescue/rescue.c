@@ -1,0 +1,134 @@
+// rescue.c - checks the target, and asks its leader for the next step.
+#include "kafka/mirror/rescue/rescue.h"
+
+#include "kafka/topics/catalog.h"
+
+#define ELSEWHERE "name another topic with --to"
+
+static struct ox_mirror_rescue *rescue_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct ox_mirror_rescue, seq);
+}
+
+static ox_step rescue_finish(struct ox_mirror_rescue *r, char *give_error)
+{
+    r->finished = true;
+    r->error = give_error;
+    return OX_FINISH(&r->seq, OX_OK);
+}
+
+static ox_step rescue_interrupted(struct ox_seq *s)
+{
+    return rescue_finish(rescue_of(s), ox_asprintf("%s. Run the command again", ox_err_text(s->err)));
+}
+
+static ox_step rescue_answered(struct ox_seq *s)
+{
+    struct ox_mirror_rescue *r = rescue_of(s);
+    if (s->err)
+        return rescue_interrupted(s);
+    json_auto_t *result = r->call.result;
+    json_decref(r->carried);
+    r->carried = json_incref(json_object_get(result, "carried"));
+    r->records += ox_json_int(result, "records");
+    r->deleted += ox_json_int(result, "deleted");
+    const char *error = ox_json_text(result, "error");
+    return error ? rescue_finish(r, ox_strdup(error)) : OX_FINISH(s, OX_OK);
+}
+
+// Release 0.1.0 did not store the last stable offset.
+static int64_t row_find_stable(const struct oxk_mirror_record_row *row)
+{
+    return row->stable >= 0 ? row->stable : row->aborted_transactions ? row->start : row->end;
+}
+
+static ox_step rescue_call(struct ox_mirror_rescue *r, int64_t run, const struct ox_kafka_topic *target, int32_t index,
+                           bool settles)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name;
+    ox_kafka_partition_name(&name, target, index);
+    if (!r->carried)
+        r->carried = json_pack("{s:I, s:{}}", "scanned", (json_int_t)(r->row ? row_find_stable(r->row) : 0), "open");
+    json_t *args = json_pack("{s:s, s:s, s:I, s:i, s:I, s:I, s:s, s:i, s:b, s:O}", "mirror", r->mirror, "topic",
+                             r->topic, "run", (json_int_t)run, "partition", r->partition, "copyEnd",
+                             (json_int_t)(r->row ? r->row->last_mirrored_offset : 0), "to", (json_int_t)r->to, "target",
+                             target->name, "targetPartition", index, "settles", settles, "carried", r->carried);
+    r->call = (struct ox_peer_call){0};
+    ox_seq_bind(&r->seq, &r->call.op, "mirror.rescue.step");
+    ox_peer_call_service(r->all->shard, &r->call, &name, &ox_mirror_rescue_step, r->all->server, args);
+    return OX_WAIT(&r->seq, rescue_answered);
+}
+
+// Why the records must not go to the topic, or NULL. The caller frees it.
+static char *rescue_check(const struct ox_mirror_rescue *r, const struct planned_topic *t, const struct ox_kafka_topic *target)
+{
+    const struct ox_kafka_topic *own = ox_kafka_topic_find(r->all->server, r->topic);
+    if (!target || target->internal)
+        return ox_asprintf("there is no topic %s here. Create it, or " ELSEWHERE, r->target ? r->target : r->topic);
+    if (target->mirror.read_only)
+        return ox_asprintf("topic %s is being mirrored: " ELSEWHERE, target->name);
+    if (r->target)
+        return NULL;
+    const char *policy = ox_kv_find(&own->configs, "cleanup.policy");
+    if (own->mirror.run > t->run)
+        return ox_strdup("another mirror has copied the topic since, so it may have these records. Use that mirror, "
+                         "or " ELSEWHERE);
+    if (r->row && r->row->last_mirrored_offset != r->row->end)
+        return ox_strdup("the copy differed from the source when it failed over, so it is not known which records it "
+                         "lacks: " ELSEWHERE);
+    if (policy && strstr(policy, "compact"))
+        return ox_asprintf("the topic is compacted, so an older value from the source would replace a newer one here. "
+                           "To keep both, " ELSEWHERE ". To accept that, pass --to %s",
+                           r->topic);
+    if (r->partition >= own->partitions)
+        return ox_asprintf("the source has added this partition. Grow the topic here to at least %d partitions, "
+                           "or " ELSEWHERE,
+                           r->partition + 1);
+    return NULL;
+}
+
+static ox_step rescue_choose(struct ox_seq *s)
+{
+    struct ox_mirror_rescue *r = rescue_of(s);
+    if (s->err)
+        return rescue_interrupted(s);
+    const struct mirror *mirror = registry_find(r->all, r->mirror);
+    const struct planned_topic *t = mirror ? plan_find(&mirror->plan, r->topic) : NULL;
+    if (!t || t->phase != PHASE_STOPPED || (r->row && r->row->run != t->run))
+        return rescue_finish(r, ox_strdup("the topic has left the mirror, or has been added again"));
+    struct rescued done = rescued_get(&t->rescued, r->partition);
+    if (done.next >= r->to)
+        return rescue_finish(r, NULL);
+    const char *name = done.pending.producer_id ? done.pending.topic : r->target ? r->target : r->topic;
+    const struct ox_kafka_topic *target = ox_kafka_topic_find(r->all->server, name);
+    if (done.pending.producer_id && !ox_kafka_topic_has(target, done.pending.partition))
+        return rescue_finish(r, ox_asprintf("an interrupted run was writing to partition %d of topic %s, which is not "
+                                            "found. If it has been deleted, create it again",
+                                            done.pending.partition, name));
+    if (done.pending.producer_id)
+        return rescue_call(r, t->run, target, done.pending.partition, true);
+    char *wrong = rescue_check(r, t, target);
+    return wrong ? rescue_finish(r, wrong) : rescue_call(r, t->run, target, r->partition % target->partitions, false);
+}
+
+static ox_step rescue_sync(struct ox_seq *s)
+{
+    struct ox_mirror_rescue *r = rescue_of(s);
+    ox_seq_bind(s, &r->sync, "mirror.rescue.sync");
+    registry_sync(r->all, &r->sync);
+    return OX_WAIT(s, rescue_choose);
+}
+
+void ox_mirror_rescue_advance(struct ox_mirrors *m, struct ox_op *op, struct ox_mirror_rescue *r)
+{
+    OX_ASSERT(!r->finished);
+    r->all = m;
+    ox_seq_start_op(&r->seq, m->loop, op, "mirror.rescue.advance", rescue_sync, NULL);
+}
+
+void ox_mirror_rescue_fini(struct ox_mirror_rescue *r)
+{
+    json_decref(r->carried);
+    ox_free(r->error);
+}

@@ -1,0 +1,371 @@
+// step.c - settles a pending batch, or fetches from the source, enters the batch in the plan, and appends it.
+#include "kafka/mirror/rescue/step.h"
+
+#include <stdio.h>
+
+#include "kafka/data/target.h"
+#include "kafka/log/mirrored.h"
+#include "kafka/mirror/rescue/gather.h"
+#include "kafka/mirror/source/offsets.h"
+#include "kafka/mirror/state/registry.h"
+#include "kafka/topics/catalog.h"
+
+#define BATCH_BYTES (512 << 10)
+#define SEARCH_BYTES (8u << 20)
+
+struct step {
+    struct ox_seq seq;
+    struct ox_mirrors *all;
+    struct ox_peer_request *request;
+    const json_t *args;
+    const char *mirror, *topic;
+    int32_t partition;
+    json_t *result, *carried; // the first owns the second
+    bool has_lock, scanning;
+    struct ox_kafka_target target;
+    struct ox_op sync;
+    struct rescued stored, wanted;
+    struct registry_update update;
+    struct ox_partition_read read;
+    struct source_offsets starts;
+    struct ox_source_call fetch;
+    struct oxk_fetch_request fetch_request;
+    struct oxk_fetch_request_topic fetch_topic;
+    struct oxk_fetch_request_partition fetch_partition;
+    struct gather gather;
+    struct ox_partition_append append;
+};
+
+static struct step *step_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct step, seq);
+}
+
+static void step_explain(struct step *v, char *give_why)
+{
+    json_object_set_new(v->result, "error", ox_json_string(give_why));
+    ox_free(give_why);
+}
+#define STEP_FAIL(v, ...) (step_explain((v), ox_asprintf(__VA_ARGS__)), OX_FINISH(&(v)->seq, OX_OK))
+
+// ---- the plan
+
+static struct planned_topic *step_find_topic(const struct step *v, const struct plan *plan)
+{
+    struct planned_topic *t = plan_find(plan, v->topic);
+    return t && t->run == ox_json_int(v->args, "run") && t->phase == PHASE_STOPPED ? t : NULL;
+}
+
+static enum ox_err step_edit(struct registry_update *u, struct plan *plan)
+{
+    struct step *v = CONTAINER_OF(u, struct step, update);
+    struct planned_topic *t = step_find_topic(v, plan);
+    if (!t)
+        return OX_E_NOT_FOUND;
+    struct rescued now = rescued_get(&t->rescued, v->partition);
+    if (now.next != v->stored.next || now.pending.producer_id != v->stored.pending.producer_id)
+        return OX_E_CANCELED;
+    rescued_set(&t->rescued, &v->wanted);
+    return OX_OK;
+}
+
+static ox_step step_store(struct step *v, ox_step_fn next)
+{
+    v->update = (struct registry_update){.name = v->mirror, .edit = step_edit};
+    ox_seq_bind(&v->seq, &v->update.op, "mirror.rescue.store");
+    registry_update(v->all, &v->update);
+    return OX_THEN(&v->seq, next);
+}
+
+static ox_step step_settle(struct step *v, bool is_stored)
+{
+    v->wanted = (struct rescued){.partition = v->partition, .next = is_stored ? v->stored.pending.next : v->stored.next};
+    return step_store(v, ox_seq_end);
+}
+
+// ---- a batch that an earlier step has left pending
+
+static ox_step pending_searched(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    struct ox_kbatch b;
+    for (size_t i = 0; i < v->read.count; i++)
+        if (!ox_kbatch_parse(ox_span_of_buf(v->read.batches[i]), &b) && b.producer_id == v->stored.pending.producer_id)
+            return step_settle(v, true);
+    if (v->read.next >= v->read.limit)
+        return step_settle(v, false);
+    v->wanted.pending.offset = v->read.next;
+    return step_store(v, ox_seq_end);
+}
+
+// The partition forgets a producer after a day, so then its log is searched.
+static ox_step pending_search(struct step *v, const struct ox_kafka_topic *target)
+{
+    const struct rescued_batch *b = &v->stored.pending;
+    struct ox_partition *p = v->target.partition;
+    if (strcmp(b->topic, v->target.name) != 0 || b->partition != v->target.index)
+        return OX_FINISH(&v->seq, OX_OK);
+    if (!ox_kafka_uuid_equal(b->topic_id, target->id))
+        return step_settle(v, false);
+    if (ox_partition_epoch(p) < b->leader_epoch && ox_owners_clustered(&v->all->shard->owners))
+        return OX_FINISH(&v->seq, OX_E_NOT_OWNER);
+    const struct ox_partition_producer *producer = ox_partition_find_producer(p, b->producer_id);
+    bool is_stored = producer && producer->last_sequence >= 0;
+    v->read = (struct ox_partition_read){.offset = OX_MAX(b->offset, p->start), .limit = p->end, .bytes_max = SEARCH_BYTES};
+    if (is_stored || v->read.offset >= p->end)
+        return step_settle(v, is_stored);
+    ox_seq_bind(&v->seq, &v->read.op, "mirror.rescue.search");
+    ox_partition_read(p, &v->read);
+    return OX_THEN(&v->seq, pending_searched);
+}
+
+// ---- a new batch, last step to first
+
+// A refused batch is halved until the record at fault is alone.
+static void step_note_refusal(struct step *v)
+{
+    const struct gather *g = &v->gather;
+    const struct ox_kverdict *verdict = &v->append.verdict;
+    if (g->batch.count > 1)
+        json_object_set_new(v->carried, "batchBytes", json_integer((json_int_t)g->plain.len / 2));
+    else
+        step_explain(v, ox_asprintf("topic %s refuses the next record, which has %zu bytes: %s. Change that, or name "
+                                    "another topic with --to",
+                                    v->target.name, g->plain.len,
+                                    verdict->code ? verdict->why : "it exceeds the largest entry of the storage"));
+}
+
+static ox_step step_appended(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    if (s->err && s->err != OX_E_INVALID && s->err != OX_E_TOO_BIG)
+        return OX_FINISH(s, s->err);
+    OX_CRASHPOINT(s->loop, "mirror.rescue.after_append");
+    if (s->err)
+        step_note_refusal(v);
+    else
+        json_object_set_new(v->result, "records", json_integer(v->gather.batch.count));
+    return step_settle(v, !s->err);
+}
+
+static ox_step step_append(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    struct ox_kbatch *b = &v->gather.batch;
+    OX_CRASHPOINT(s->loop, "mirror.rescue.before_append");
+    v->stored = v->wanted;
+    b->producer_id = v->stored.pending.producer_id;
+    b->producer_epoch = 0;
+    b->base_sequence = 0;
+    v->append.origin = OX_FROM_PRODUCER;
+    v->append.batch = ox_kbatch_build(b, ox_span_of_str(&v->gather.plain));
+    ox_seq_bind(s, &v->append.op, "mirror.rescue.append");
+    ox_partition_append(v->target.partition, &v->append);
+    return OX_WAIT(s, step_appended);
+}
+
+static ox_step step_announce(struct step *v)
+{
+    struct rescued_batch *b = &v->wanted.pending;
+    OX_ASSERT(!v->stored.pending.producer_id && v->gather.next > v->stored.next);
+    b->producer_id = (int64_t)(ox_loop_random(v->seq.loop) >> 1) | 1;
+    b->next = v->gather.next;
+    snprintf(b->topic, sizeof b->topic, "%s", v->target.name);
+    b->partition = v->target.index;
+    b->leader_epoch = ox_partition_epoch(v->target.partition);
+    b->offset = v->target.partition->end;
+    return step_store(v, step_append);
+}
+
+static ox_step step_take(struct step *v, const struct oxk_fetch_response_partition *p)
+{
+    struct gather *g = &v->gather;
+    long long from = g->next;
+    (v->scanning ? gather_transactions : gather_records)(g, p);
+    if (g->next == from && p->last_stable_offset <= from && from < p->high_watermark)
+        return STEP_FAIL(v,
+                         "a transaction is open at the source from offset %lld. Run the command again when it has "
+                         "ended. One that a promotion has taken over ends there at its timeout",
+                         (long long)p->last_stable_offset);
+    if (g->next == from)
+        return STEP_FAIL(v, "the source sent no readable batch at offset %lld", from);
+    if (v->scanning) {
+        json_object_set_new(v->carried, "scanned", json_integer(g->next));
+        return OX_FINISH(&v->seq, OX_OK);
+    }
+    if (g->batch.count)
+        return step_announce(v);
+    v->wanted.next = g->next;
+    return step_store(v, ox_seq_end);
+}
+
+static ox_step step_fetched(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    const struct oxk_fetch_response *r = v->fetch.call.response;
+    if (s->err)
+        return STEP_FAIL(v, "%s", v->fetch.why);
+    if (r->n_responses != 1 || r->responses[0].n_partitions != 1)
+        return r->throttle_time_ms > 0 ? OX_SLEEP(s, OX_MIN((uint64_t)r->throttle_time_ms * OX_MS, OX_SEC), ox_seq_end)
+                                       : STEP_FAIL(v, "the source did not answer for this partition");
+    const struct oxk_fetch_response_partition *p = r->responses[0].partitions;
+    if (p->error_code)
+        return STEP_FAIL(v, "offset %lld cannot be fetched: %s", (long long)v->gather.next, survey_error_text(p->error_code));
+    return step_take(v, p);
+}
+
+static ox_step step_fetch(struct step *v, struct ox_source *source, int32_t leader)
+{
+    v->fetch_partition = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    v->fetch_partition.partition = v->partition;
+    v->fetch_partition.fetch_offset = v->gather.next;
+    v->fetch_partition.partition_max_bytes = BATCH_BYTES;
+    v->fetch_topic =
+        (struct oxk_fetch_request_topic){.topic = v->topic, .partitions = &v->fetch_partition, .n_partitions = 1};
+    v->fetch_request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    v->fetch_request.isolation_level = 1;
+    v->fetch_request.topics = &v->fetch_topic;
+    v->fetch_request.n_topics = 1;
+    v->fetch = (struct ox_source_call){
+        .key = OX_KAFKA_API_FETCH, .version_min = 4, .version_max = 12, .node = leader, .lane = LANE_AUDIT};
+    ox_seq_bind(&v->seq, &v->fetch.op, "mirror.rescue.fetch");
+    ox_source_call(source, &v->fetch, &v->fetch_request);
+    return OX_WAIT(&v->seq, step_fetched);
+}
+
+static ox_step step_skipped(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    json_object_set_new(v->result, "deleted", json_integer(v->wanted.next - v->gather.next));
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step step_choose_offset(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    struct gather *g = &v->gather;
+    const struct mirror *mirror = registry_find(v->all, v->mirror);
+    const struct planned_topic *t = mirror && mirror->source ? step_find_topic(v, &mirror->plan) : NULL;
+    const struct surveyed_topic *source = survey_find(&v->starts.survey, v->topic);
+    int64_t start = source_offsets_find(&v->starts, v->topic, v->partition);
+    if (!t)
+        return OX_FINISH(s, OX_E_NOT_FOUND);
+    if (start < 0)
+        return STEP_FAIL(v, "the source does not serve the partition: %s",
+                         *v->starts.why ? v->starts.why : survey_error_text(source->error));
+    if (!ox_kafka_uuid_is_zero(source->id) && !ox_kafka_uuid_equal(source->id, t->id))
+        return STEP_FAIL(v, "the topic has been deleted and created again at the source");
+    int64_t scanned = OX_MAX(ox_json_int(v->carried, "scanned"), start);
+    v->scanning = OX_MAX(scanned, v->stored.next) < g->copy_end;
+    g->next = v->scanning ? scanned : OX_MAX(v->stored.next, gather_first_offset(g));
+    if (g->next >= start)
+        return step_fetch(v, mirror->source, source->leaders[v->partition].node);
+    v->wanted.next = start;
+    return step_store(v, step_skipped);
+}
+
+static ox_step step_read_plan(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    const struct mirror *mirror = registry_find(v->all, v->mirror);
+    const struct planned_topic *t = mirror ? step_find_topic(v, &mirror->plan) : NULL;
+    const struct ox_kafka_topic *target = ox_kafka_target_topic(&v->target);
+    if (!t)
+        return OX_FINISH(s, OX_E_NOT_FOUND);
+    if (!target || !v->target.partition || v->target.partition->topic->state != OX_TOPIC_OPEN)
+        return OX_FINISH(s, OX_E_NOT_OWNER);
+    v->stored = v->wanted = rescued_get(&t->rescued, v->partition);
+    if (v->stored.pending.producer_id)
+        return pending_search(v, target);
+    if (ox_json_true(v->args, "settles") || v->stored.next >= ox_json_int(v->args, "to"))
+        return OX_FINISH(s, OX_OK);
+    v->wanted.pending.topic_id = target->id;
+    v->starts.starts = true;
+    survey_want(&v->starts.survey, v->topic);
+    ox_seq_bind(s, &v->starts.op, "mirror.rescue.start");
+    source_offsets_start(&v->starts, ox_mirror_source(v->all, v->mirror));
+    return OX_WAIT(s, step_choose_offset);
+}
+
+static ox_step step_sync(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    ox_seq_bind(s, &v->sync, "mirror.rescue.plan");
+    registry_sync(v->all, &v->sync);
+    return OX_THEN(s, step_read_plan);
+}
+
+static void step_opened(struct ox_kafka_target *target)
+{
+    ox_seq_resume(&CONTAINER_OF(target, struct step, target)->seq, OX_OK);
+}
+
+static ox_step step_lock(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    if (!v->all->running)
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    if (v->all->rescuing)
+        return OX_PARK(s, &v->all->progress_waiters, OX_FOREVER, step_lock);
+    v->all->rescuing = v->has_lock = true;
+    ox_kafka_target_open(&v->target);
+    return OX_WAIT(s, step_sync);
+}
+
+static void step_done(struct ox_seq *s, enum ox_err err)
+{
+    struct step *v = step_of(s);
+    err = err == OX_E_CANCELED ? OX_OK : err;
+    v->request->result = err ? NULL : json_incref(v->result);
+    ox_op_finish(&v->request->op, err);
+    if (v->has_lock) {
+        v->all->rescuing = false;
+        ox_op_finish_all(&v->all->progress_waiters, OX_OK);
+    }
+    ox_kafka_target_release(&v->target);
+    ox_partition_read_fini(&v->read);
+    survey_fini(&v->starts.survey);
+    ox_kafka_call_fini(&v->fetch.call);
+    ox_str_fini(&v->gather.plain);
+    ox_buf_unref(&v->append.batch);
+    json_decref(v->result);
+    ox_kafka_release(v->all->server);
+    ox_free(v);
+}
+
+static bool arguments_are_valid(const json_t *args)
+{
+    int64_t partition = ox_json_int_or(args, "partition", -1), index = ox_json_int_or(args, "targetPartition", -1);
+    return ox_json_text(args, "mirror") && ox_json_text(args, "topic") && ox_json_text(args, "target") &&
+           partition >= 0 && partition <= INT32_MAX && index >= 0 && index <= INT32_MAX &&
+           json_is_object(json_object_get(json_object_get(args, "carried"), "open"));
+}
+
+static void step_serve(void *server, struct ox_peer_request *request, const json_t *args)
+{
+    struct ox_kafka *k = server;
+    if (!k->serving || !arguments_are_valid(args)) {
+        ox_op_finish(&request->op, k->serving ? OX_E_INVALID : OX_E_SHUTDOWN);
+        return;
+    }
+    struct step *v = ox_malloc(sizeof *v);
+    v->all = k->mirrors;
+    v->request = request;
+    v->args = args;
+    v->mirror = ox_json_text(args, "mirror");
+    v->topic = ox_json_text(args, "topic");
+    v->partition = (int32_t)ox_json_int(args, "partition");
+    v->carried = json_deep_copy(json_object_get(args, "carried"));
+    v->result = json_pack("{s:o}", "carried", v->carried);
+    v->gather = (struct gather){.copy_end = ox_json_int(args, "copyEnd"),
+                                .open = json_object_get(v->carried, "open"),
+                                .bytes_max = (size_t)ox_json_int_or(v->carried, "batchBytes", BATCH_BYTES)};
+    v->target = (struct ox_kafka_target){.server = k,
+                                         .name = ox_json_text(args, "target"),
+                                         .index = (int32_t)ox_json_int(args, "targetPartition"),
+                                         .ready = step_opened};
+    ox_kafka_hold(k);
+    ox_seq_start(&v->seq, k->shard->loop, "mirror.rescue", step_lock, step_done);
+}
+
+const struct ox_peer_service ox_mirror_rescue_step = {"mirror-rescue", step_serve};

@@ -1,0 +1,208 @@
+"""`mirrors rescue` with real Kafka as the source, and the advice that could cost the only copy of a record."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from cutover import Cutover, Writer
+from mirroring import Log, until
+from protocol import Connection, Error
+from records import DEADLINE, read, write
+from transactor import Transactor
+
+from oxbowd import CRASH_STATUS
+
+COMMIT, ABORT = True, False
+
+
+@pytest.fixture
+def mirror(broker, kafka):
+    return Cutover(broker).create(kafka)
+
+
+@pytest.fixture
+def source(kafka, topic):
+    return Log(kafka, topic).create()
+
+
+@pytest.fixture
+def transactor(source):
+    """Starts a producer at the source, whose transactional id is the topic's name and a suffix."""
+
+    def start(suffix):
+        producer = Transactor(connection, source.name, 2)
+        producer.name += suffix
+        assert producer.init() == Error.NONE
+        return producer
+
+    with Connection(source.bootstrap) as connection:
+        yield start
+
+
+def failed_over(mirror, source):
+    copy = mirror.add(source)
+    mirror.fail_over()
+    return copy
+
+
+def values(log):
+    return [m.value().decode() for m in read(log.bootstrap, log.name, log.partitions())]
+
+
+def rescue(mirror, *words, status=0):
+    return mirror.json("rescue", *words, status=status)["partitions"]
+
+
+def end_transaction(producer, outcome):
+    assert producer.end(outcome) == Error.NONE
+    producer.wait_for_state("CompleteCommit" if outcome else "CompleteAbort")
+
+
+def test_forgotten_records_arrive_once_and_are_no_longer_counted(broker, kafka, mirror, source):
+    def contents(log):
+        return [(m.key(), m.value(), m.headers(), m.timestamp()) for m in read(log.bootstrap, log.name)]
+
+    copy = mirror.add_and_forward(source.write(["copied"]))
+    assert "STOPPED" in mirror.ctl("rescue", "--topics", source.name, status=1)
+    mirror.promote(copy)
+    mirror.wait(copy, state="STOPPED")
+    mirror.add(Log(kafka, f"{source.name}.other").create())
+    copy.write(["local"])
+    then = int(time.time() * 1000) - 60000
+    for codec in ("none", "zstd"):
+        records = [{"key": "k", "value": None, "timestamp": then}, {"value": codec, "headers": [("h", b"1")]}]
+        write(source.bootstrap, source.name, records, compression_type=codec)
+    until(lambda: mirror.metric("left_behind_records") == 4, "the metric")
+    reports = [mirror.ctl("describe"), mirror.ctl("verify", status=1), mirror.ctl("ready", "--watch", 0, status=1)]
+    assert all("mirrors rescue" in report for report in [*reports, broker.events("mirror.left_behind")[0]])
+
+    assert [row["records"] for row in rescue(mirror)] == [4]
+    assert contents(copy)[2:] == contents(source)[1:]
+    assert "no records are left" in mirror.ctl("rescue") and "only at the source" not in mirror.ctl("describe")
+    mirror.ctl("verify")
+    mirror.ctl("ready", "--watch", 0)
+    until(lambda: mirror.metric("left_behind_records") == 0, "the metric")
+    source.write(["later"])
+    assert "done" in mirror.ctl("rescue") and contents(copy)[2:] == contents(source)[1:]
+
+
+def test_transactions_that_the_failover_cut_arrive_whole_if_they_commit(mirror, source, transactor):
+    commits, aborts, ended = transactor(".commits"), transactor(".aborts"), transactor(".ended")
+    assert aborts.write(b"aborted 1") == commits.write(b"copied") == ended.write(b"copied too") == Error.NONE
+    end_transaction(commits, COMMIT)
+    assert commits.write(b"first half") == Error.NONE
+    end_transaction(ended, COMMIT)
+    mirror.ctl("add", "--topics", source.name)
+    mirror.wait(source, destinationOffset=source.offset())
+    mirror.fail_over()
+    copy = Log(mirror.broker, source.name)
+    assert commits.write(b"second half") == aborts.write(b"aborted 2") == Error.NONE
+    assert "transaction is open" in rescue(mirror, status=1)[0]["error"]
+    end_transaction(aborts, ABORT)
+    end_transaction(commits, COMMIT)
+    assert aborts.write(b"after the abort") == Error.NONE
+    end_transaction(aborts, COMMIT)
+    assert ended.write(b"open") == Error.NONE
+    (row,) = rescue(mirror, status=1)
+    assert row["records"] == 3 and "transaction is open" in row["error"]
+    end_transaction(ended, ABORT)
+    rescue(mirror)
+    assert values(copy) == ["copied", "copied too", "first half", "second half", "after the abort"]
+    mirror.ctl("verify")
+
+
+def test_a_transaction_that_the_promotion_took_over_is_not_repeated(mirror, source, transactor):
+    mirror.forward(copy := mirror.add(source), transactionalIds=[f"{source.name}.*"])
+    with Connection(copy.bootstrap) as connection:
+        producer = Transactor(connection, copy.name, 2)
+        assert producer.init() == producer.write(b"carried") == Error.NONE
+        mirror.promote(copy)
+        end_transaction(producer, COMMIT)
+    mirror.wait(copy, state="STOPPED")
+    source.write(["forgotten", "too"])
+    assert "timeout" in rescue(mirror, status=1)[0]["error"]
+    transactor("")  # the source aborts its half, as it would after the timeout
+    rescue(mirror)
+    assert values(copy) == ["carried", "forgotten", "too"]
+    source.write(["one more"])
+    mirror.wait(copy, lag=1)
+
+
+@pytest.mark.parametrize("point", ["mirror.rescue.before_append", "mirror.rescue.after_append"])
+def test_a_crash_and_several_runs_at_once_repeat_nothing(broker, mirror, source, point):
+    copy, other = failed_over(mirror, source), Log(broker, "other").create()
+    source.write(sent := [f"{n:01000}" for n in range(3000)])
+    broker.restart(crash_point=f"{point}:2")
+    mirror.describe()
+    mirror.ctl("rescue", status=1)
+    assert broker.process.wait(DEADLINE) == CRASH_STATUS
+    broker.start()
+    mirror.describe()
+    with ThreadPoolExecutor() as pool:
+        targets = [other.name, copy.name, other.name]
+        list(pool.map(lambda name: rescue(mirror, "--topics", copy.name, "--to", name), targets))
+    assert sorted(values(copy) + values(other)) == sent and values(copy) == sorted(values(copy))
+
+
+def test_a_compacted_topic_needs_a_named_target(broker, kafka, mirror, topic):
+    source = Log(kafka, topic).create(configs={"cleanup.policy": "compact"})
+    copy = failed_over(mirror, source)
+    write(source.bootstrap, topic, [{"key": "k", "value": "older"}])
+    write(copy.bootstrap, topic, [{"key": "k", "value": "newer"}])
+    assert "compacted" in rescue(mirror, status=1)[0]["error"]
+    assert "--topics" in mirror.ctl("rescue", "--to", "late", status=1)
+    assert mirror.rest("POST", "/rescue", {"to": 1}).status == 400
+    assert "no topic late" in rescue(mirror, "--topics", topic, "--to", "late", status=1)[0]["error"]
+    late = Log(broker, "late").create()
+    rescue(mirror, "--topics", topic, "--to", "late")
+    assert (values(copy), values(late)) == (["newer"], ["older"])
+    mirror.ctl("verify")
+
+
+def test_added_partitions_deleted_records_and_large_records(mirror, source):
+    copy = failed_over(mirror, source)
+    copy.configure({"max.message.bytes": "1000"})
+    source.write(["deleted"] * 2 + (sent := [*(f"{n:0100}" for n in range(30)), "x" * 2000, "last"]))
+    assert source.trim(2) == source.grow(2) == Error.NONE
+    source.offset(partition=1)
+    with Writer(source, 1) as writer:
+        writer.write("added")
+    first, added = rescue(mirror, status=1)
+    assert (first["deleted"], first["records"]) == (2, 30) and "max.message.bytes" in first["error"]
+    assert "at least 2 partitions" in added["error"]
+    copy.configure({})
+    assert copy.grow(2) == Error.NONE
+    rescue(mirror)
+    assert [value for value in values(copy) if value != "added"] == sent and copy.offset(partition=1) == 1
+    until(lambda: mirror.metric("left_behind_records") == 0, "the metric")
+
+
+def test_another_topic_of_the_same_name_is_not_read(mirror, source):
+    copy = failed_over(mirror, source)
+    mirror.wait(source.write(["gone"]), lag=1)
+    assert source.delete() == Error.NONE
+    until(lambda: source.metadata().topics[0].error_code, "the deletion")
+    assert "does not serve" in rescue(mirror, status=1)[0]["error"]
+    source.create().write(["other"] * 2)
+    assert "created again" in rescue(mirror, status=1)[0]["error"] and copy.offset() == 0
+
+
+def test_a_mirror_with_records_left_behind_is_deleted_only_by_force(broker, kafka, source):
+    """No periodic search has seen the record."""
+    mirror = Cutover(broker).create(kafka, refresh_ms=600000)
+    mirror.ctl("add", "--topics", source.name)
+    mirror.wait(source, state="MIRRORING")
+    mirror.fail_over()
+    source.write(["forgotten"])
+    refusal = mirror.ctl("delete", status=1)
+    assert source.name in refusal and "mirrors rescue" in refusal
+    mirror.ctl("delete", "--force")
+
+
+def test_nobody_is_told_to_delete_a_local_topic_with_its_records(broker, mirror, source):
+    Log(broker, source.name).create().write(["only here"])
+    refusal = mirror.ctl("add", "--topics", source.name, status=1)
+    mirror.ctl("update", "--include", source.name)
+    skipped = until(lambda: mirror.describe()["skippedTopics"].get(source.name), "the note")
+    for advice in (refusal, skipped):
+        assert "only copy" in advice and "Delete the local topic" not in advice
