@@ -196,6 +196,11 @@ def test_a_mirror_with_records_left_behind_is_deleted_only_by_force(broker, kafk
     source.write(["forgotten"])
     refusal = mirror.ctl("delete", status=1)
     assert source.name in refusal and "mirrors rescue" in refusal
+    with Connection(broker.bootstrap) as admin:
+        deleted = admin.call("DeleteMirror", 0, mirror_name="old")
+        forgotten = admin.call("WriteMirrorStates", 0, mirror_name="old", removed_topics=[source.name])
+    for answer in (deleted, forgotten):
+        assert answer.error_code == Error.POLICY_VIOLATION and "mirrors rescue" in answer.error_message
     mirror.ctl("delete", "--force")
 
 

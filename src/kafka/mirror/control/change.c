@@ -194,7 +194,7 @@ static ox_step change_check_leftovers(struct ox_seq *s)
 static ox_step change_find_leftovers(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
-    if (g->describe.mirrors->active_topics) // the edit refuses that
+    if (g->change->verb == OX_MIRROR_DELETE && g->describe.mirrors->active_topics) // the edit refuses that
         return OX_GOTO(s, change_write);
     ox_seq_bind(s, &g->step, "mirror.change.leftovers");
     ox_mirror_find_leftovers(g->all, &g->step, g->describe.mirrors);
@@ -205,6 +205,7 @@ static ox_step change_describe(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     g->describe.mirror = g->change->mirror;
+    g->describe.topics = g->change->verb == OX_MIRROR_FORGET ? g->change->topics->name : NULL;
     ox_seq_bind(s, &g->describe.op, "mirror.change.describe");
     ox_mirror_describe(g->all, &g->describe);
     return OX_THEN(s, change_find_leftovers);
@@ -330,6 +331,16 @@ static ox_step change_probe(struct ox_seq *s, const struct mirror *mirror)
     return OX_WAIT(s, change_probed);
 }
 
+// True if the change ends the watch for records that are left behind at the source.
+static bool change_ends_watch(const struct ox_mirror_change *change, const struct plan *plan)
+{
+    if (change->verb != OX_MIRROR_FORGET)
+        return change->verb == OX_MIRROR_DELETE && ox_map_count(&plan->topics) > 0;
+    OX_ASSERT(change->n_topics == 1);
+    const struct planned_topic *t = plan_find(plan, change->topics->name);
+    return t && t->phase == PHASE_STOPPED;
+}
+
 static ox_step change_dispatch(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
@@ -340,7 +351,7 @@ static ox_step change_dispatch(struct ox_seq *s)
         return mirror ? change_refuse(s, OX_E_EXISTS, "a mirror of this name already exists") : change_probe(s, NULL);
     if (!mirror)
         return change_refuse(s, OX_E_NOT_FOUND, "no mirror has this name");
-    if (g->change->verb == OX_MIRROR_DELETE && !g->change->force && ox_map_count(&mirror->plan.topics))
+    if (!g->change->force && change_ends_watch(g->change, &mirror->plan))
         return OX_GOTO(s, change_describe);
     if (g->change->verb != OX_MIRROR_ADD && g->change->verb < OX_MIRROR_FORWARD)
         return g->change->verb == OX_MIRROR_CONFIGURE ? change_probe(s, mirror) : OX_GOTO(s, change_write);

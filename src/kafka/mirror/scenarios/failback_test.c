@@ -235,7 +235,7 @@ static void test_a_restored_plan_without_its_rows_truncates_nothing(void **state
     PAIR;
     struct backup backup;
     back_up_and_fail_over(a, b, &backup);
-    DO(b, FORGET);
+    DO(b, FORGET, .force = true);
     pass(b, 150000);
     restore(b, &backup);
     assert_string_equal(shown(b, 0, "state").text, "FAILED");

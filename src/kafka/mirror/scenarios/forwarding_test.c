@@ -155,6 +155,17 @@ static void test_an_earlier_release_can_read_the_plan_unless_a_topic_is_forwarde
     assert_int_equal(shown(b, 0, "lastMirroredOffset").number, 3);
 }
 
+static void test_only_a_rescue_makes_the_plan_too_new_for_the_last_release(void **state)
+{
+    PAIR;
+    start(a, b, 1, 3);
+    struct plan *plan = &registry_find(b->kafka.mirrors, "m")->plan;
+    notes_add(&plan->deleted, "gone", "");
+    assert_int_equal(plan_format(b), 2);
+    rescued_set(&plan_find(plan, "t")->rescued, &(struct rescued){.next = 4});
+    assert_int_equal(plan_format(b), 3);
+}
+
 // Opens a transaction through the mirror, with the offset 2 of the group "g".
 static struct oxk_end_txn_request transaction_with_offset(struct kafka_world *w)
 {
@@ -367,6 +378,7 @@ int main(void)
         PAIR_TEST(test_a_first_batch_that_was_lost_is_not_overtaken),
         PAIR_TEST(test_a_producer_id_of_an_earlier_release_is_not_forwarded),
         PAIR_TEST(test_an_earlier_release_can_read_the_plan_unless_a_topic_is_forwarded),
+        PAIR_TEST(test_only_a_rescue_makes_the_plan_too_new_for_the_last_release),
         PAIR_TEST(test_a_promotion_waits_for_pending_offsets_and_holds_no_batch_meanwhile),
         PAIR_TEST(test_the_offsets_of_an_acknowledged_transaction_survive_a_failover),
         PAIR_TEST(test_the_topics_of_a_pattern_leave_only_together),

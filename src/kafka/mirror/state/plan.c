@@ -363,7 +363,7 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
 struct ox_buf plan_encode(const struct plan *p)
 {
     json_t *config = json_object(), *topics = json_object();
-    int format = ox_map_count(&p->deleted) ? FORMAT : 1;
+    int format = ox_map_count(&p->deleted) ? 2 : 1;
     for (size_t i = 0; i < p->config.count; i++)
         json_object_set_new(config, p->config.pairs[i].key, json_string(p->config.pairs[i].value));
     PLAN_EACH(p, t) {
