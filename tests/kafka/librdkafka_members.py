@@ -14,6 +14,8 @@ class Member(threading.Thread):
         super().__init__(name=name, daemon=True)
         self.kind, self.group, self.topic, self.output = kind, group, topic, output
         self.settings = {"bootstrap.servers": bootstrap, "client.id": name, "log_level": 3}
+        # After a new bootstrap, librdkafka 2.16 can wait for a retired connection instead of sending TxnOffsetCommit.
+        self.settings["metadata.recovery.strategy"] = "none"
         self.running, self.polled = True, []
 
     def report(self, *words):
