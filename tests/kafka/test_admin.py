@@ -283,8 +283,9 @@ def test_an_interrupted_deletion_can_be_completed(new_broker):
             delete(connection, name="t")
     with Connection(new_broker.restart("kill").bootstrap) as connection:
         assert all_topics(connection) == {}
-        assert "delete it again" in connection.call("CreateTopics", 7, topics=[new("t")]).topics[0].error_message
-        assert delete(connection, name="t").error_code == Error.NONE
+        refusal = connection.call("CreateTopics", 7, topics=[new("t")]).topics[0]
+        assert refusal.error_code == Error.REQUEST_TIMED_OUT and "delete it again" in refusal.error_message
+        assert delete(connection, name="t").error_code == Error.UNKNOWN_TOPIC_OR_PARTITION
         connection.create_topic("t")
 
 

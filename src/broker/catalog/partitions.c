@@ -700,6 +700,7 @@ static ox_step delete_got(struct ox_seq *s)
     if (p->mirror_run && !(mark.read_only && mark.run == p->mirror_run))
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     p->version = p->get.stat.version;
+    p->resumed = p->marked;
     return delete_check(p);
 }
 

@@ -91,6 +91,7 @@ struct ox_partitions_delete {
     bool only_empty;                  // in: only if no partition is there
     bool with_namespace;              // in: its namespace is being deleted
     int64_t mirror_run;               // in: unless it is 0, any topic but the copy of this run counts as not found
+    bool resumed;                     // result without an error: an earlier deletion had marked it
     struct ox_shard *shard;           // private
     struct ox_topic_name name;        // private
     char *path;                       // private

@@ -10,6 +10,8 @@
 #include "kafka/topics/defaults.h"
 
 #define TOPICS_PER_REQUEST_MAX 20000u // each result lists all configs
+#define DELETION_WAIT_NS (100 * OX_MS)
+#define DELETION_WAITS_MAX 10u
 // An id that a caller chose has a node here, which holds the topic's name for good. The catalog alone would let two
 // concurrent requests take the same id.
 #define ID_CLAIMS_PATH "/oxbow/kafka/topic-ids/"
@@ -51,6 +53,7 @@ struct creation {
     const struct oxk_create_topics_request_topic *topic;
     struct ox_kafka_topic_create create;
     struct ox_meta_update claim;
+    unsigned waits; // for deletions to end, in the whole request
 };
 
 static const char *creation_check_assignments(struct ox_kafka_request *r, const struct oxk_create_topics_request_topic *t)
@@ -161,12 +164,17 @@ static ox_step creation_claim(struct ox_seq *s)
     return OX_THEN(s, creation_write);
 }
 
+static ox_step creation_read(struct ox_seq *s);
+
+// Every other request says that a topic which is marked for deletion does not exist, so this one must not say it does.
 static ox_step creation_check(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
+    if (s->err == OX_E_TOPIC_FENCED && c->waits++ < DELETION_WAITS_MAX)
+        return OX_SLEEP(s, DELETION_WAIT_NS, creation_read);
     if (s->err == OX_E_TOPIC_FENCED)
         return kafka_admin_refuse(
-            &c->job, OX_KAFKA_TOPIC_ALREADY_EXISTS,
+            &c->job, OX_KAFKA_REQUEST_TIMED_OUT,
             "The topic is marked for deletion. If the deletion was interrupted, delete it again.");
     if (s->err != OX_E_TOPIC_NOT_FOUND)
         return OX_FINISH(s, s->err ? s->err : OX_E_EXISTS);
@@ -312,6 +320,9 @@ static ox_step growth_finish(struct ox_seq *s)
     if (s->err == OX_E_NOT_ALLOWED)
         return kafka_admin_refuse(&g->job, OX_KAFKA_POLICY_VIOLATION, g->update.why);
     const struct oxk_create_partitions_request *request = g->job.each.r->body;
+    if ((!s->err || s->err == OX_E_INVALID) && g->update.had >= g->update.partitions)
+        return kafka_admin_refuse(&g->job, OX_KAFKA_INVALID_PARTITIONS,
+                                  ox_kafka_printf(g->job.each.r, "The topic has just grown to %u partitions.", g->update.had));
     if (!s->err && request->topics[g->job.each.at].n_assignments)
         replicas_report(&g->job);
     return kafka_admin_refresh(s);

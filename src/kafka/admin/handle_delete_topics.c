@@ -5,6 +5,7 @@
 struct deletion {
     struct topic_job job;
     const bool *duplicate;
+    bool by_name;
     struct oxk_delete_topics_response_topic *result;
     struct ox_partitions_delete partitioned;
     struct ox_topic_delete plain;
@@ -22,11 +23,14 @@ static ox_step deletion_report(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err == OX_E_TOPIC_FENCED ? OX_E_BUSY : s->err);
     ox_info(r->server->shard->log, "kafka.topic.deleted", "topic=%s peer=%s", d->job.name, r->peer);
+    if (d->partitioned.resumed)
+        d->job.refusal = (struct verdict){d->by_name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID,
+                                          "An earlier request has deleted the topic. That deletion is now complete."};
     return OX_GOTO(s, kafka_admin_refresh);
 }
 
 // As in Kafka, connected clients do not prevent it. A topic that is marked for deletion is deleted again, which
-// completes an interrupted attempt.
+// completes an interrupted attempt. Only the request that has marked it succeeds.
 static ox_step deletion_delete(struct ox_seq *s)
 {
     struct deletion *d = ox_kafka_each_state(s);
@@ -42,8 +46,8 @@ static ox_step deletion_delete(struct ox_seq *s)
     ox_kafka_name_to_broker(&name, d->job.name);
     if (topic)
         d->result->topic_id = topic->id;
+    d->partitioned = (struct ox_partitions_delete){.force = true};
     if (!topic || topic->partitioned) {
-        d->partitioned = (struct ox_partitions_delete){.force = true};
         ox_seq_bind(s, &d->partitioned.op, "kafka.topic.delete");
         ox_partitions_delete(k->shard, &d->partitioned, &name);
     } else {
@@ -61,7 +65,7 @@ static ox_step deletion_begin(struct ox_seq *s)
     struct ox_kafka_request *r = d->job.each.r;
     struct oxk_delete_topics_response *response = r->response;
     d->result = &response->responses[d->job.each.at];
-    bool by_name = d->result->name != NULL;
+    bool by_name = d->by_name = d->result->name != NULL;
     if (by_name != ox_kafka_uuid_is_zero(d->result->topic_id))
         return kafka_admin_refuse(&d->job, OX_KAFKA_INVALID_REQUEST, "Give either a topic's name or its id.");
     if (!by_name) {
