@@ -34,6 +34,7 @@ struct errand {
     struct ox_kafka_uuid id; // of the topic that the request is about, or zero
     int64_t run;             // of that topic's copy when the request left, or 0
     struct ox_kv configs;    // likewise
+    int64_t named_run;       // of the copy that had its name then, or 0
     unsigned syncs;
     struct ox_op read;
     struct mirror_request sync;
@@ -262,13 +263,19 @@ static bool trim_is_shown(const struct errand *e, const struct ox_kafka_topic *l
 
 // ---- deleting a topic
 
+static bool delete_is_by_id(const struct errand *e)
+{
+    const struct oxk_delete_topics_request *in = e->client->r->body;
+    return in->n_topics && !in->topics[e->client->at].name;
+}
+
 // By its id, so that it is known which topic the source deletes.
 static const void *delete_prepare(struct errand *e)
 {
     const struct oxk_delete_topics_request *in = e->client->r->body;
     struct oxk_delete_topics_request out = {.timeout_ms = SOURCE_TIMEOUT_MS};
     const struct planned_topic *planned = plan_find(&registry_find(e->all, e->mirror)->plan, e->client->topic);
-    if (in->n_topics && !in->topics[e->client->at].name && (!planned || planned->shares_id))
+    if (delete_is_by_id(e) && (!planned || planned->shares_id))
         e->id = in->topics[e->client->at].topic_id;
     if (ox_kafka_uuid_is_zero(e->id)) {
         out.topic_names = &e->client->topic;
@@ -285,7 +292,10 @@ static const void *delete_prepare(struct errand *e)
 
 static bool delete_take(struct errand *e, const void *answer)
 {
-    return TAKE_RESULT(e, (const struct oxk_delete_topics_response *)answer, responses);
+    bool deleted = TAKE_RESULT(e, (const struct oxk_delete_topics_response *)answer, responses);
+    if (e->client->error == OX_KAFKA_UNKNOWN_TOPIC_ID && !delete_is_by_id(e))
+        errand_set_result(e, OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION, "Another client has just deleted the topic.");
+    return deleted;
 }
 
 static bool delete_is_shown(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned)
@@ -342,6 +352,17 @@ static ox_step errand_sync(struct ox_seq *s)
     return OX_WAIT(s, errand_look);
 }
 
+// True if the source has since deleted the topic that it changed. Its successor never shows the change, and must not get it.
+static bool errand_is_outlived(const struct errand *e, const struct planned_topic *planned)
+{
+    if (e->api->key == OX_KAFKA_API_DELETE_TOPICS)
+        return false;
+    if (e->run)
+        return !planned || planned->run != e->run;
+    return planned && planned->phase >= PHASE_COPYING && planned->run != e->named_run &&
+           !ox_kafka_uuid_is_zero(e->id) && !ox_kafka_uuid_equal(planned->id, e->id);
+}
+
 // If a promotion has overtaken the change, this cluster makes it too.
 static ox_step errand_judge(struct ox_seq *s)
 {
@@ -349,7 +370,8 @@ static ox_step errand_judge(struct ox_seq *s)
     const char *topic = e->client->topic;
     const struct mirror *mirror = registry_find(e->all, e->mirror);
     const struct planned_topic *planned = mirror ? plan_find(&mirror->plan, topic) : NULL;
-    if (e->api->is_shown(e, ox_kafka_topic_find(e->all->server, topic), planned))
+    if (e->api->is_shown(e, ox_kafka_topic_find(e->all->server, topic), planned) ||
+        (mirror && errand_is_outlived(e, planned)))
         return OX_FINISH(s, OX_OK);
     if (!mirror || !plan_claims(&mirror->plan, topic)) {
         e->client->created = NULL;
@@ -415,6 +437,7 @@ static ox_step errand_send(struct ox_seq *s)
         .key = e->api->key, .version_max = INT16_MAX, .node = controller < 0 ? OX_SOURCE_ANY : controller, .lane = LANE_ADMIN};
     e->call.call.abandoned = &e->client->r->answered;
     const void *request = e->api->prepare(e);
+    e->named_run = planned ? planned->run : 0;
     e->run = planned && (!planned->shares_id || ox_kafka_uuid_equal(planned->id, e->id)) ? planned->run : 0;
     if (local)
         ox_kv_copy(&e->configs, &local->configs);

@@ -16,6 +16,11 @@
 #define TXN_COMMIT_IMPLICIT_ADD 5
 #define FETCH_SINGLE 7 // the last version of OffsetFetch for one group
 
+static bool incarnation_is_gone(enum incarnation found)
+{
+    return found == INCARNATION_OTHER || found == INCARNATION_ABSENT;
+}
+
 // ---- OffsetCommit and TxnOffsetCommit
 
 // Builds the topics of either request from the commits that have passed the local checks.
@@ -75,7 +80,7 @@ static bool commits_screen(struct relay *v)
         if (!r->n_commits)
             continue;
         enum incarnation found = incarnations_compare(&v->topics, relay_plan(v), r->topic, r->topic_id);
-        bool gone = found == INCARNATION_OTHER || found == INCARNATION_ABSENT;
+        bool gone = incarnation_is_gone(found);
         for (size_t i = 0; i < r->n_commits; i++, codes++) {
             **codes = gone ? refusal : OX_KAFKA_UNKNOWN_SERVER_ERROR;
             if (!gone)
@@ -269,8 +274,9 @@ static bool fetch_topic_is_relayed(const struct oxk_offset_fetch_response_group_
     return !ox_kafka_uuid_is_zero(t->topic_id) && t->n_partitions > 0 && !t->partitions->error_code;
 }
 
-// The group has no offsets in a topic that the source has replaced: they were deleted with it. If the mirror is going to
-// follow, the consumer waits for that. It would otherwise read the old copy, and keep its position in the new one.
+// The group has no offsets in a topic that the source has replaced or deleted: those in the response may be of a
+// successor. If the mirror is going to follow, the consumer waits for that. It would otherwise read the old copy, and
+// keep its position in the new one.
 static ox_step fetch_screen(struct ox_seq *s)
 {
     struct relay *v = relay_of(s);
@@ -280,9 +286,9 @@ static ox_step fetch_screen(struct ox_seq *s)
         if (s->err || !fetch_topic_is_relayed(t))
             continue;
         enum incarnation found = incarnations_compare(&v->topics, plan, t->name, t->topic_id);
-        if ((found == INCARNATION_OTHER || found == INCARNATION_ABSENT) && plan && plan_forwards(plan_find(plan, t->name)))
+        if (incarnation_is_gone(found) && plan && plan_forwards(plan_find(plan, t->name)))
             return relay_fail(v, OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS);
-        if (found != INCARNATION_OTHER)
+        if (!incarnation_is_gone(found))
             continue;
         for (struct oxk_offset_fetch_response_group_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)
             *p = (struct oxk_offset_fetch_response_group_partition){p->partition_index, -1, -1, "", p->error_code};

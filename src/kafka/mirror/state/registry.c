@@ -39,11 +39,22 @@ struct mirror *registry_find(const struct ox_mirrors *m, const char *name)
     return n && MIRROR_OF(n)->exists ? MIRROR_OF(n) : NULL;
 }
 
+// The catalog may still show a copy that has been deleted. No plan has such a copy, but an unusable plan may hide one.
+static bool registry_is_taken(const struct ox_mirrors *m, const char *topic)
+{
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(m->server, topic);
+    if (!local || !local->mirror.read_only)
+        return local != NULL;
+    OX_MAP_EACH_OF(&m->mirrors, const struct mirror, node, mirror)
+        if (mirror->exists && (!mirror->source || plan_find(&mirror->plan, topic)))
+            return true;
+    return false;
+}
+
 bool mirror_claims(const struct mirror *mirror, const char *topic)
 {
     return plan_claims(&mirror->plan, topic) &&
-           (plan_find(&mirror->plan, topic) ||
-            !(mirror_name_check(topic) || ox_kafka_topic_find(mirror->all->server, topic)));
+           (plan_find(&mirror->plan, topic) || !(mirror_name_check(topic) || registry_is_taken(mirror->all, topic)));
 }
 
 static struct mirror *mirror_get(struct ox_mirrors *m, const char *name)
