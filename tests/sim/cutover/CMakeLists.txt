@@ -1,5 +1,6 @@
 # Forwarding and promotion while brokers and the source fail: `oxsim --cutover`.
-add_library(sim_cutover STATIC client.c cutover.c faults.c member.c operator.c oracle.c producer.c transactions.c)
+add_library(sim_cutover STATIC client.c cutover.c faults.c life.c member.c model.c operator.c oracle.c producer.c
+    tenant.c transactions.c)
 target_link_libraries(sim_cutover PUBLIC sim_cluster PRIVATE ox_strict)
 add_executable(test_sim_cutover_scenarios scenarios_test.c)
 set_target_properties(test_sim_cutover_scenarios PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)

@@ -27,13 +27,19 @@ bool error_is_retriable(int error)
 
 #define RESPONSE(api) ((const struct oxk_##api##_response *)call->response)
 
-// Every request but Produce is about one partition, or gets the same answer for all.
+// Every request of client_call is about one partition, or gets the same answer for all.
 static int call_error(const struct ox_kafka_call *call)
 {
     if (call->op.err)
         return OX_KAFKA_NETWORK_EXCEPTION;
     switch ((int)call->key) {
     case OX_KAFKA_API_CREATE_TOPICS: return RESPONSE(create_topics)->topics->error_code;
+    case OX_KAFKA_API_DELETE_TOPICS: return RESPONSE(delete_topics)->responses->error_code;
+    case OX_KAFKA_API_CREATE_PARTITIONS: return RESPONSE(create_partitions)->results->error_code;
+    case OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS: return RESPONSE(incremental_alter_configs)->responses->error_code;
+    case OX_KAFKA_API_DESCRIBE_CONFIGS: return RESPONSE(describe_configs)->results->error_code;
+    case OX_KAFKA_API_METADATA: return RESPONSE(metadata)->topics->error_code;
+    case OX_KAFKA_API_PRODUCE: return RESPONSE(produce)->responses->partition_responses->error_code;
     case OX_KAFKA_API_FETCH: return RESPONSE(fetch)->responses->partitions->error_code;
     case OX_KAFKA_API_INIT_PRODUCER_ID: return RESPONSE(init_producer_id)->error_code;
     case OX_KAFKA_API_ADD_PARTITIONS_TO_TXN:
@@ -43,6 +49,7 @@ static int call_error(const struct ox_kafka_call *call)
     case OX_KAFKA_API_END_TXN: return RESPONSE(end_txn)->error_code;
     case OX_KAFKA_API_JOIN_GROUP: return RESPONSE(join_group)->error_code;
     case OX_KAFKA_API_SYNC_GROUP: return RESPONSE(sync_group)->error_code;
+    case OX_KAFKA_API_LEAVE_GROUP: return RESPONSE(leave_group)->error_code;
     case OX_KAFKA_API_HEARTBEAT: return RESPONSE(heartbeat)->error_code;
     case OX_KAFKA_API_OFFSET_COMMIT: return RESPONSE(offset_commit)->topics->partitions->error_code;
     default:
@@ -67,10 +74,15 @@ void client_send(struct client *c, const struct rig_broker *b, struct ox_kafka_c
 
 // ---- routes
 
-static struct rig_broker *client_any_broker(struct client *c)
+uint32_t client_roll(struct client *c, size_t n)
+{
+    return (uint32_t)ox_random_below(c->random ? c->random : &c->run->rig->random, n);
+}
+
+struct rig_broker *client_any_broker(struct client *c)
 {
     struct rig *r = c->run->rig;
-    return c->direct ? c->run->source : &r->brokers[rig_roll(r, r->count)];
+    return c->direct ? c->run->source : &r->brokers[client_roll(c, r->count)];
 }
 
 static struct rig_broker *client_broker_at(struct client *c, const char *host)
@@ -84,13 +96,21 @@ static struct rig_broker *client_broker_at(struct client *c, const char *host)
     return c->run->source;
 }
 
+struct rig_broker *client_find_leader(struct client *c, const struct oxk_metadata_response *m,
+                                      const struct oxk_metadata_response_partition *p)
+{
+    for (const struct oxk_metadata_response_broker *b = m->brokers; b < m->brokers + m->n_brokers; b++)
+        if (b->node_id == p->leader_id)
+            return client_broker_at(c, b->host);
+    return NULL;
+}
+
 static void client_learn_leaders(struct client *c, const struct oxk_metadata_response *m)
 {
     for (const struct oxk_metadata_response_topic *t = m->topics; t < m->topics + m->n_topics; t++)
         for (const struct oxk_metadata_response_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)
-            for (const struct oxk_metadata_response_broker *b = m->brokers; b < m->brokers + m->n_brokers; b++)
-                if (b->node_id == p->leader_id)
-                    c->routes[(*t->name - 'a') * TOPIC_PARTITIONS + p->partition_index] = client_broker_at(c, b->host);
+            if (client_find_leader(c, m, p))
+                c->routes[(*t->name - 'a') * TOPIC_PARTITIONS + p->partition_index] = client_find_leader(c, m, p);
 }
 
 static void client_looked_up(struct ox_op *op)
@@ -144,6 +164,12 @@ bool client_call(struct client *c, int role, enum ox_kafka_api_key key, int vers
     return b != NULL;
 }
 
+void client_call_at(struct client *c, const struct rig_broker *b, enum ox_kafka_api_key key, int version, const void *request)
+{
+    c->call_role = ROLES;
+    client_send(c, b, &c->call, key, version, request);
+}
+
 const void *client_ask(struct client *c, int role, enum ox_kafka_api_key key, int version, const void *request)
 {
     struct rig *r = c->run->rig;
@@ -161,7 +187,7 @@ const void *client_ask(struct client *c, int role, enum ox_kafka_api_key key, in
 static void client_pace(struct ox_timer *timer)
 {
     struct client *c = CONTAINER_OF(timer, struct client, pace);
-    ox_timer_start(timer, OX_MS + rig_roll(c->run->rig, (cutover_now(c->run) < c->run->hurried_until_ns ? 12 : 150) * OX_MS));
+    ox_timer_start(timer, OX_MS + client_roll(c, (cutover_now(c->run) < c->run->hurried_until_ns ? 12 : 150) * OX_MS));
     if (!ox_op_pending(&c->call.op))
         c->act(c);
 }

@@ -10,7 +10,9 @@
 #define SEGMENT_BYTES (256U << 10)
 #define BOTH_TOPICS "\"topics\":[\"a\",\"b\"]"
 #define PATTERN "\"transactionalIds\":[\"t.*\"]"
+#define SERVERS "\"bootstrap.servers\":\"source:9092\""
 #define ATTEMPTS_MAX 6
+#define SEEDS_PER_PLAIN_ONE 5 // which has no tenants
 #define SEEDS_FOR_ALL_OUTCOMES 20
 
 uint64_t cutover_now(const struct cutover *run)
@@ -45,6 +47,7 @@ struct cutover *cutover_new(uint64_t seed, size_t brokers, bool verbose)
     r->verbose = verbose;
     r->segment_bytes = SEGMENT_BYTES;
     run->source = rig_add_standalone(r, "source");
+    ox_random_seed(&run->life.random, ~seed);
     run->transactions = true;
     run->request_timeout_ns = 3 * OX_SEC;
     rig_set(r, "kafkaServicePort", "9092");
@@ -82,7 +85,9 @@ void cutover_forward(struct cutover *run)
     RIG_UNTIL(r, rig_serving(run->source));
     faults_start(run);
     cutover_fill_source(run);
-    operator_insist(run, "PUT", "mirrors/" MIRROR, "{\"config\":{\"bootstrap.servers\":\"source:9092\"}}");
+    life_start(run);
+    operator_insist(run, "PUT", "mirrors/" MIRROR,
+                    run->life.copied_first ? "{\"config\":{" SERVERS "," LIVING_INCLUDE "}}" : "{\"config\":{" SERVERS "}}");
     operator_insist(run, "POST", "mirrors/" MIRROR "/add", "{" BOTH_TOPICS "}");
     rig_run(r, 500 * OX_MS);
     cutover_stop_direct(run);
@@ -97,6 +102,7 @@ void cutover_forward(struct cutover *run)
         producer_start(&run->producers[i], run, i < PRODUCERS - 1);
     for (int i = 0; i < MEMBERS; i++)
         member_start(&run->members[i], run);
+    life_forward(run);
     cutover_await_progress(run);
 }
 
@@ -128,6 +134,7 @@ void cutover_finish(struct cutover *run)
 {
     struct rig *r = run->rig;
     faults_heal(run);
+    life_finish(run);
     if (!run->removed)
         operator_await_homes(run);
     if (run->promoted_ns[0] && run->promoted_ns[1] && !run->source_lost && rig_roll(r, 2))
@@ -184,6 +191,7 @@ static void seed_promote(struct cutover *run, bool loses_source)
     uint32_t plan = rig_roll(r, 8);
     const char *point = promotion_points[rig_roll(r, PROMOTION_POINTS)];
     topic = run->promoted_ns[topic] ? 1 - topic : topic;
+    life_prepare_promotion(run);
     if (plan == 0) {
         seed_strike(run);
         rig_run(r, faults_roll_time(run));
@@ -200,9 +208,14 @@ static void seed_promote(struct cutover *run, bool loses_source)
         operator_await_homes(run);
 }
 
-// A topic whose promotion was committed before the source died needs no `remove`.
+// A topic whose promotion was committed before the source died needs no `remove`. A failover may lose what the tenant at
+// the source has done, so the tenants end first.
 static void seed_remove(struct cutover *run)
 {
+    if (run->life.active) {
+        faults_heal(run);
+        life_finish(run);
+    }
     if (rig_roll(run->rig, 2))
         seed_promote(run, true);
     else
@@ -240,7 +253,9 @@ static void seed_run(struct cutover *run)
         seed_remove(run);
     } else if (rig_roll(r, 4)) {
         faults_heal(run);
+        life_settle(run);
         operator_promote_all(run);
+        rig_run(r, run->life.active ? 2 * OX_SEC : 0);
     }
     cutover_finish(run);
 }
@@ -249,6 +264,8 @@ bool cutover_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash
 {
     struct cutover *run = cutover_new(seed, 2 + seed % 2, verbose);
     run->counts = counts;
+    run->life.active = seed % SEEDS_PER_PLAIN_ONE != 0;
+    run->life.copied_first = run->life.active && ox_random_below(&run->life.random, 2);
     cutover_count(run, "seeds", 1);
     seed_run(run);
     *ret_hash = ox_sim_hash(run->rig->sim);

@@ -6,6 +6,7 @@
 #include "../cluster/rig.h"
 #include "client/http/call.h"
 #include "client/kafka/client.h"
+#include "model.h"
 #include "wire/records/batch.h"
 
 #define MIRROR "m"
@@ -22,6 +23,10 @@
 #define BATCHES_MAX 60000
 #define TRANSACTIONS_MAX 5000
 #define PROMOTION_POINTS 8
+#define LIVING_TOPIC "c" // the tenants create and delete it
+#define LIVING_GROUP "k"
+#define LIVING_INCLUDE "\"mirror.topics.include\":\"" LIVING_TOPIC "\""
+#define EVENTS_MAX 20000
 
 // What a broker can be for a client or a fault. The roles below PARTITIONS are the owners of those partitions.
 enum role { ROLE_GROUP = PARTITIONS, ROLE_TRANSACTION, ROLE_MIRROR, ROLE_DRIVER, ROLE_SOURCE, ROLES };
@@ -35,6 +40,7 @@ struct client {
     struct cutover *run;
     const char *group;
     bool direct;                                   // it uses the source
+    struct ox_random *random;                      // NULL: the rig's
     uint64_t timeout_ns;                           // of its requests
     void (*act)(struct client *c);                 // is called at random intervals
     void (*answered)(struct client *c, int error); // is called when `call` ends
@@ -113,12 +119,47 @@ struct transactor {
 
 struct member {
     struct client client;
+    bool idle;      // it subscribes to LIVING_TOPIC, and leaves the offsets to its tenant
+    bool away;      // it leaves the group, and stays out
     bool stable;    // it has its assignment
     bool disturbed; // it has had an error since it read its offset
     char id[128];
     int32_t generation;
     int64_t sent, committed;      // offsets; -1: none
     bool unanswered[BATCHES_MAX]; // by offset: a commit had an unknown outcome, and may take effect at any time
+};
+
+struct tenant {
+    struct client client;
+    struct member member;
+    unsigned barred, done; // a bit for each kind of event that it does not begin, and that has succeeded
+    uint64_t paused_until_ns;
+    bool poised;    // it begins nothing, so that it can change the topic at a step of the promotion
+    bool deleting;  // its last deletion has had no answer
+    bool informed;  // it has no reason to ask for metadata
+    int partitions; // 0: there is no topic
+    struct rig_broker *leaders[MODEL_PARTITIONS_MAX];
+    struct event *event;       // the last one
+    struct rig_broker *broker; // that has got it
+    // A request for offsets is enclosed by two for metadata.
+    enum event_kind next;
+    struct event *enclosed;
+    int id_before;
+};
+
+// The life cycle of LIVING_TOPIC. It is promoted with the first of the other topics.
+struct life {
+    bool active;       // the run has tenants
+    bool copied_first; // the mirror copies the topic before it forwards anything
+    struct ox_random random;
+    struct tenant direct, moved;
+    bool resting;       // they begin nothing
+    uint64_t agreed_ns; // all brokers have shown the state of this time, or a later one
+    int attempt;        // the events that had ended at the source when the operator's last call began
+    int parting;        // the first event that a promotion may have overtaken, or 0
+    struct event events[EVENTS_MAX];
+    struct ox_kafka_uuid ids[MODEL_IDS_MAX];
+    int n_events, n_ids;
 };
 
 struct cutover {
@@ -135,6 +176,7 @@ struct cutover {
     struct producer direct, producers[PRODUCERS];
     struct transactor transactor;
     struct member members[MEMBERS];
+    struct life life;
     uint64_t hurried_until_ns; // the clients are busy
     bool finishing;            // the clients begin nothing new
     struct batch batches[BATCHES_MAX];
@@ -177,6 +219,13 @@ void cutover_note(struct cutover *run, const char *format, ...) __attribute__((f
 void client_open(struct client *c, struct cutover *run);
 // Fails the calls of an open client without calling it back, and waits for that.
 void client_close(struct client *c);
+// A random number below n, from the client's stream.
+uint32_t client_roll(struct client *c, size_t n);
+// A random broker of the client's cluster.
+struct rig_broker *client_any_broker(struct client *c);
+// The leader of a partition of a response, or NULL.
+struct rig_broker *client_find_leader(struct client *c, const struct oxk_metadata_response *m,
+                                      const struct oxk_metadata_response_partition *p);
 // The broker that has a role, or NULL after starting a lookup.
 struct rig_broker *client_route(struct client *c, int role);
 // Sends a request to a broker. The call's operation has been prepared.
@@ -184,6 +233,8 @@ void client_send(struct client *c, const struct rig_broker *b, struct ox_kafka_c
                  int version, const void *request);
 // Starts c->call to the broker that has a role, or to any broker (ROLES). False if the client must look it up first.
 bool client_call(struct client *c, int role, enum ox_kafka_api_key key, int version, const void *request);
+// Starts c->call to a certain broker.
+void client_call_at(struct client *c, const struct rig_broker *b, enum ox_kafka_api_key key, int version, const void *request);
 // Repeats a call until it has no error, and returns the response. NULL after a violation.
 const void *client_ask(struct client *c, int role, enum ox_kafka_api_key key, int version, const void *request);
 // True for the errors after which Kafka's clients send the same request again.
@@ -215,8 +266,49 @@ void transactor_start(struct transactor *t, struct cutover *run, bool version_2,
 
 // Opens a member of GROUP, which commits and reads back its offset until the run finishes.
 void member_start(struct member *m, struct cutover *run);
+// Opens a member that only stays in the group of `client`.
+void member_start_idle(struct member *m, struct cutover *run, struct client client);
 // Checks an offset that the group has for the partition of a member.
 void member_check_offset(const struct member *m, int64_t offset);
+
+// ---- tenant.c
+
+// Opens a tenant and its member of LIVING_GROUP, at the source or at the cluster.
+void tenant_start(struct tenant *t, struct cutover *run, bool direct);
+// Closes both.
+void tenant_close(struct tenant *t);
+// Starts a request of a tenant that has none in flight. A record goes to its leader instead, if that is known.
+struct event *tenant_send(struct tenant *t, struct rig_broker *b, enum event_kind kind);
+// Starts a random change of the topic, and ends `poised`. False if the tenant is busy.
+bool tenant_change(struct tenant *t);
+
+// ---- life.c: without tenants, these do nothing
+
+extern const char *const event_names[];
+// Adds an event that begins now.
+struct event *life_add_event(struct cutover *run, enum event_kind kind, bool direct);
+// The number of a topic id, in the order in which they were first seen.
+int life_number_id(struct cutover *run, struct ox_kafka_uuid id);
+// True if there are tenants, and the operator does not know of a promotion of their topic.
+bool life_is_forwarded(const struct cutover *run);
+// Starts the tenant at the source.
+void life_start(struct cutover *run);
+// Has the topic forwarded, and starts the other tenant.
+void life_forward(struct cutover *run);
+// Stops the producer and the member at the source until the next promotion is answered. Admin requests go on.
+void life_prepare_promotion(struct cutover *run);
+// The operator begins a call.
+void life_note_call(struct cutover *run);
+// A promotion passes a crash point, at which the tenants change the topic.
+void life_note_step(struct cutover *run, const char *point);
+// The last call was a promotion, and has ended.
+void life_note_answer(struct cutover *run, bool refused);
+// The last call has shown that no promotion is under way.
+void life_note_homes(struct cutover *run);
+// Waits until all brokers, and the source until the promotion, show the same topic. There must be no faults.
+void life_settle(struct cutover *run);
+// Likewise, and then ends the tenants, reads the topic and checks the events.
+void life_finish(struct cutover *run);
 
 // ---- faults.c
 
@@ -255,6 +347,8 @@ void operator_promote_all(struct cutover *run);
 
 // ---- oracle.c
 
+// The number that is the value of a batch's first record.
+int32_t batch_serial(struct ox_kbatch b);
 // Reads the logs and offsets of both clusters, and compares them with what the clients were told.
 void oracle_check(struct cutover *run);
 

@@ -15,7 +15,8 @@ static int member_partition(const struct member *m)
 
 static void member_join(struct member *m)
 {
-    struct oxk_consumer_protocol_subscription subscription = {.topics = (const char *[]){"a"}, .n_topics = 1};
+    struct oxk_consumer_protocol_subscription subscription = {.topics = (const char *[]){m->idle ? LIVING_TOPIC : "a"},
+                                                              .n_topics = 1};
     struct ox_buf body;
     OX_ASSERT(ox_kafka_encode(&oxk_consumer_protocol_subscription_type, 0, &subscription, &body) == OX_OK);
     OX_CLEANUP(ox_str_fini)
@@ -24,9 +25,9 @@ static void member_join(struct member *m)
     ox_str_add(&versioned, body.data, body.len);
     ox_buf_unref(&body);
     struct oxk_join_group_request_protocol protocol = {"range", ox_buf_static(versioned.data, versioned.len)};
-    client_call(
-        &m->client, ROLE_GROUP, OX_KAFKA_API_JOIN_GROUP, 7,
-        &(struct oxk_join_group_request){GROUP, SESSION_MS, REBALANCE_MS, m->id, NULL, "consumer", &protocol, 1, NULL});
+    client_call(&m->client, ROLE_GROUP, OX_KAFKA_API_JOIN_GROUP, 7,
+                &(struct oxk_join_group_request){m->client.group, SESSION_MS, REBALANCE_MS, m->id, NULL, "consumer",
+                                                 &protocol, 1, NULL});
 }
 
 // Only the leader's response lists the members. It gives each of them an assignment without partitions.
@@ -40,7 +41,8 @@ static void member_sync(struct member *m, const struct oxk_join_group_response *
                                                                     ox_buf_static(nothing, sizeof nothing)};
     m->generation = joined->generation_id;
     client_call(&m->client, ROLE_GROUP, OX_KAFKA_API_SYNC_GROUP, 5,
-                &(struct oxk_sync_group_request){GROUP, m->generation, m->id, NULL, "consumer", "range", assignments, count});
+                &(struct oxk_sync_group_request){m->client.group, m->generation, m->id, NULL, "consumer", "range",
+                                                 assignments, count});
 }
 
 static void member_act(struct client *c)
@@ -64,6 +66,18 @@ static void member_act(struct client *c)
         m->sent = offset.committed_offset;
 }
 
+static void member_act_idle(struct client *c)
+{
+    struct member *m = OF_CLIENT(c);
+    if (m->away && *m->id)
+        client_call(c, ROLE_GROUP, OX_KAFKA_API_LEAVE_GROUP, 2, &(struct oxk_leave_group_request){c->group, m->id, NULL, 0});
+    else if (m->stable)
+        client_call(c, ROLE_GROUP, OX_KAFKA_API_HEARTBEAT, 4,
+                    &(struct oxk_heartbeat_request){c->group, m->generation, m->id, NULL});
+    else if (!m->away)
+        member_join(m);
+}
+
 void member_check_offset(const struct member *m, int64_t offset)
 {
     if (offset > m->sent || (offset < m->committed && (offset < 0 || !m->unanswered[offset])))
@@ -77,6 +91,9 @@ static void member_succeed(struct member *m, enum ox_kafka_api_key key, const vo
         member_sync(m, response);
     } else if (key == OX_KAFKA_API_SYNC_GROUP) {
         m->stable = true;
+    } else if (key == OX_KAFKA_API_LEAVE_GROUP) {
+        m->stable = false;
+        *m->id = '\0';
     } else if (key == OX_KAFKA_API_OFFSET_COMMIT) {
         cutover_note(m->client.run, "offset %lld of partition %d is committed", (long long)m->sent, member_partition(m));
         m->committed = m->sent;
@@ -107,6 +124,14 @@ static void member_answered(struct client *c, int error)
         m->stable = false;
     else if (!error_is_retriable(error) && error != OX_KAFKA_MEMBER_ID_REQUIRED)
         rig_violation(c->run->rig, "%s fails with %s", ox_kafka_api_find((int)c->call.key)->name, ox_kafka_error_name(error));
+}
+
+void member_start_idle(struct member *m, struct cutover *run, struct client client)
+{
+    *m = (struct member){.client = client, .idle = true};
+    m->client.act = member_act_idle;
+    m->client.answered = member_answered;
+    client_open(&m->client, run);
 }
 
 void member_start(struct member *m, struct cutover *run)

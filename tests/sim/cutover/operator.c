@@ -12,6 +12,7 @@
 static void rest_start(struct cutover *run, const char *method, const char *path, const char *body)
 {
     struct rig *r = run->rig;
+    life_note_call(run);
     if (*r->violation)
         return;
     run->driver = &r->brokers[rig_roll(r, r->count)];
@@ -73,7 +74,8 @@ bool operator_promote(struct cutover *run, int topic, unsigned timeout_ms, const
 {
     struct rig *r = run->rig;
     char body[128];
-    snprintf(body, sizeof body, "{\"topics\":[\"%c\"],\"timeoutMs\":%u,\"quietMs\":%d}", 'a' + topic, timeout_ms, QUIET_MS);
+    snprintf(body, sizeof body, "{\"topics\":[\"%c\"%s],\"timeoutMs\":%u,\"quietMs\":%d}", 'a' + topic,
+             life_is_forwarded(run) ? ",\"" LIVING_TOPIC "\"" : "", timeout_ms, QUIET_MS);
     run->hurried_until_ns = cutover_now(run) + 400 * OX_MS;
     rig_run(r, 150 * OX_MS);
     rest_start(run, "POST", "mirrors/" MIRROR "/promote", body);
@@ -87,24 +89,29 @@ bool operator_promote(struct cutover *run, int topic, unsigned timeout_ms, const
         ox_sim_arm(r->brokers[i].node, NULL, 0, how);
     cutover_note(run, "%s is %s", point, passed ? "passed" : "not reached");
     cutover_count(run, point, passed);
+    if (passed)
+        life_note_step(run, point);
     return passed;
 }
 
 unsigned operator_await(struct cutover *run, int topic)
 {
     unsigned status = rest_wait(run);
-    bool refused = status == 409 || status == 412;
+    bool refused = status == 409 || status == 412 || (status == 404 && life_is_forwarded(run));
     cutover_count(run,
                   status == 200 ? "promotions done"
                   : refused     ? "promotions refused"
                                 : "promotions interrupted",
                   1);
-    run->in_doubt |=
-        status != 200 && !refused && !(status && strstr(ox_str_get(&run->rest.body), "Nothing has been promoted"));
+    refused |= status && strstr(ox_str_get(&run->rest.body), "Nothing has been promoted");
+    run->in_doubt |= status != 200 && !refused;
+    life_note_answer(run, refused);
     if (status != 200)
         return status;
     json_auto_t *answer = rest_answer(run);
-    size_t topics = json_array_size(json_object_get(answer, "topics"));
+    size_t topics = 0;
+    OX_JSON_EACH(json_object_get(answer, "topics"), name)
+        topics += strcmp(json_string_value(name), LIVING_TOPIC) != 0;
     size_t expected = run->transactions ? TOPICS : 1; // or none, if an unanswered promotion has moved them
     if (!ox_json_true(answer, "promoted") || (topics != expected && (topics || !run->in_doubt)))
         rig_violation(run->rig, "the promotion does not cover its connected set: %s", ox_str_get(&run->rest.body));
@@ -121,8 +128,9 @@ static bool operator_describe(struct cutover *run)
     operator_insist(run, "GET", "mirrors/" MIRROR, NULL);
     json_auto_t *mirror = rest_answer(run);
     bool settled = true;
-    for (size_t i = 0; i < TOPICS && !*run->rig->violation; i++) {
-        const json_t *topic = json_array_get(json_object_get(mirror, "topics"), i);
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic) {
+        if (ox_json_text_is(topic, "name", LIVING_TOPIC))
+            continue;
         int index = *ox_json_text_or(topic, "name", "a") - 'a';
         bool promoted = ox_json_true(topic, "promoted");
         if (promoted && !run->promoted_ns[index] && !run->in_doubt)
@@ -140,6 +148,7 @@ void operator_await_homes(struct cutover *run)
 {
     for (uint64_t began_ns = cutover_now(run);
          !operator_describe(run) && operator_retry(run, began_ns, "the end of the promotion");) {}
+    life_note_homes(run);
     if (run->transactions && !run->promoted_ns[0] != !run->promoted_ns[1])
         rig_violation(run->rig, "only one of two connected topics is promoted");
 }
@@ -149,6 +158,7 @@ void operator_promote_all(struct cutover *run)
     uint64_t began_ns = cutover_now(run);
     for (int i = 0; i < TOPICS; i++) {
         for (operator_await_homes(run); !run->promoted_ns[i] && !*run->rig->violation; operator_await_homes(run)) {
+            life_prepare_promotion(run);
             operator_promote(run, i, PROMOTE_TIMEOUT_MS, NULL, OX_SIM_CRASH_NONE);
             if (operator_await(run, i) != 200)
                 operator_retry(run, began_ns, "the promotion");

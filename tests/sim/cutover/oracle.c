@@ -32,14 +32,20 @@ static bool batch_is_aborted(const struct ox_kbatch *b, const struct oxk_fetch_r
     return aborted;
 }
 
-static struct batch *batch_identify(struct cutover *run, struct ox_kbatch b)
+int32_t batch_serial(struct ox_kbatch b)
 {
     struct ox_krecord record;
     int32_t serial;
-    if (b.attributes & OX_KBATCH_CONTROL)
-        return NULL;
     OX_ASSERT(ox_krecord_next(&b, &b.records, &record) && record.value.len == sizeof serial);
     memcpy(&serial, record.value.data, sizeof serial);
+    return serial;
+}
+
+static struct batch *batch_identify(struct cutover *run, struct ox_kbatch b)
+{
+    if (b.attributes & OX_KBATCH_CONTROL)
+        return NULL;
+    int32_t serial = batch_serial(b);
     OX_ASSERT(serial < run->n_batches && b.count == run->batches[serial].records);
     return &run->batches[serial];
 }
