@@ -1,8 +1,11 @@
 """No command calls a migration from real Kafka complete while records would be lost."""
 
+import contextlib
+
 import pytest
+from confluent_kafka import Consumer
 from cutover import Cutover, assert_forwarded
-from mirroring import Log
+from mirroring import Log, until
 
 NEVER_MS = 3600000
 
@@ -66,15 +69,38 @@ def test_a_copy_that_compacts_sooner_than_its_source_is_not_ready(broker, kafka,
     assert not problems(mirror)
 
 
-def test_promote_names_the_other_problems_that_force_would_override(broker, kafka, source):
-    taken = Log(kafka, f"{source.name}b").create()
-    Log(broker, taken.name).create()
+def test_ready_fails_if_the_default_of_an_excluded_retention_is_shorter(broker, kafka, source):
+    source.configure({"retention.ms": "-1"})
+    mirror = Cutover(broker).create(kafka, "--config", "mirror.topic.properties.exclude=retention.*")
+    mirror.add(source)
+    assert "retention.ms is 604800000 here and -1 there" in mirror.ctl("ready", "--watch", 0, status=1)
+
+
+def test_promote_names_all_that_force_would_override(broker, kafka, source):
+    taken = [Log(kafka, f"{source.name}-{i}").create().name for i in range(22)]
+    for name in taken:
+        Log(broker, name).create()
     exclusion = "mirror.topic.properties.exclude=retention.ms"
     mirror = Cutover(broker).create(kafka, "--include", f"{source.name}.*", "--config", exclusion)
     copy = mirror.add_and_forward(source)
     copy.configure(copy.configs() | {"retention.ms": "1000"})
-    reason = mirror.refusal(409, "promote", quietMs=0)
-    assert "keeps less than its source" in reason and f"notMirrored ({taken.name})" in reason
+    reader = Consumer({"bootstrap.servers": source.bootstrap, "group.id": source.name, "enable.auto.commit": False})
+    with contextlib.closing(reader):
+        reader.subscribe([source.name])
+        until(lambda: reader.poll(0.1) or reader.assignment(), "a member at the source")
+        reason = mirror.refusal(409, "promote", quietMs=0)
+    assert "keeps less than its source" in reason and f"group '{source.name}' has a member" in reason
+    assert sum(f"{name}: it matches a pattern" in reason for name in taken) == 20
+    assert "2 more problems of these kinds" in reason and "--force" in reason
+
+
+def test_a_wait_ends_if_nothing_is_copied_and_the_source_is_dead(broker, kafka, source):
+    mirror = Cutover(broker).create(kafka.gated, "--include", source.name)
+    mirror.add(source)
+    mirror.fail_over()
+    mirror.ctl("watch", "--until-caught-up")
+    with kafka.gated.down():
+        assert "every topic has failed over" in mirror.ctl("watch", "--until-caught-up", "--timeout", 1, status=1)
 
 
 def test_remove_reports_what_a_paused_topic_lacks(broker, kafka, source):

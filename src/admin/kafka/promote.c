@@ -12,13 +12,13 @@ static ox_step promote_answer(struct ox_seq *s)
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_promote *p = &job->promote;
     if (s->err)
-        return mirror_job_fail(job, s->err, p->why);
+        return mirror_job_fail(job, s->err, ox_str_get(&p->why));
     return mirror_job_answer(
         job, json_pack("{s:o, s:o, s:o, s:b, s:I, s:I, s:I, s:o*}", "topics", notes_encode_names(&p->moved_topics),
                        "groups", notes_encode_names(&p->groups), "transactionalIds", notes_encode_names(&p->patterns),
                        "promoted", !p->dry_run, "pauseMs", (json_int_t)p->pause_ms, "transactions",
                        (json_int_t)p->transactions, "openTransactions", (json_int_t)p->open_transactions, "warning",
-                       *p->warning ? ox_json_string(p->warning) : NULL));
+                       p->warning.len ? ox_json_string(p->warning.data) : NULL));
 }
 
 // Returns what is wrong with the body, or NULL.

@@ -230,7 +230,7 @@ struct follower {
     time_t started, heard, shown;
     time_t troubled; // since when such an error has lasted, or 0
     char *cause;     // of the wait, as last shown
-    json_t *absent;  // the last confirmation's problem with a topic that has no copy, or NULL
+    json_t *absent;  // the last confirmation's problem with a topic that has, or may have, no copy; or NULL
     bool silent;     // the last request failed
 };
 
@@ -272,9 +272,20 @@ static char *follower_confirmation_path(const struct follower *f)
     return path.data;
 }
 
-// A described lag is as old as the last fetch, so the broker asks the source. An older broker does not have the route.
-static bool follower_confirm(struct follower *f)
+static bool mirror_has_copies(const json_t *mirror)
 {
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        if (!ox_json_text_is(topic, "state", "STOPPED"))
+            return true;
+    return false;
+}
+
+// A described lag is as old as the last fetch, so the broker asks the source. An older broker does not have the route.
+static bool follower_confirm(struct follower *f, const json_t *mirror)
+{
+    bool copies = mirror_has_copies(mirror);
+    if (!copies && (json_object_size(f->wanted) || !ox_json_text(json_object_get(mirror, "config"), INCLUDE)))
+        return true; // and no pattern can select another topic
     OX_CLEANUP(ox_free_ptr)
     char *path = follower_confirmation_path(f);
     struct ctl_answer answer;
@@ -285,20 +296,12 @@ static bool follower_confirm(struct follower *f)
         const char *topic = ox_json_text(problem, "topic");
         bool of_others = topic && json_object_size(f->wanted) && !json_object_get(f->wanted, topic);
         confirmed &= of_others;
-        if (!of_others && !f->absent && ox_json_text_is(problem, "kind", "notMirrored"))
+        if (!of_others && !f->absent &&
+            (ox_json_text_is(problem, "kind", "notMirrored") || (!copies && ox_json_text_is(problem, "kind", "source"))))
             f->absent = json_deep_copy(problem);
     }
     ctl_answer_fini(&answer);
     return confirmed;
-}
-
-// True if it copies a followed topic, or if its patterns may select one.
-static bool follower_expects_copies(const struct follower *f, const json_t *mirror)
-{
-    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
-        if (!ox_json_text_is(topic, "state", "STOPPED"))
-            return true;
-    return !json_object_size(f->wanted) && ox_json_text(json_object_get(mirror, "config"), INCLUDE);
 }
 
 // A topic that cannot be created yet is shown as FAILED, so its state does not tell.
@@ -392,6 +395,10 @@ static struct obstacle obstacle_find(const json_t *mirror, const json_t *all_top
 static int follower_explain(struct follower *f, const json_t *mirror, const json_t *all_topics, bool copied)
 {
     struct obstacle o = obstacle_find(mirror, all_topics);
+    if (ox_json_text_is(f->absent, "kind", "source"))
+        return ctl_fail("%s: every topic has failed over, and the source does not tell whether the patterns select "
+                        "another: %s",
+                        f->name, ctl_text_of(f->absent, "message"));
     if (f->absent)
         o = (struct obstacle){"there is no copy of topic", ctl_text_of(f->absent, "topic"),
                               ctl_text_of(f->absent, "message"), false};
@@ -438,7 +445,7 @@ static int follower_take(struct follower *f, json_t *take_mirror, bool current)
     json_decref(later);
     json_decref(f->absent);
     f->absent = NULL;
-    if (copied && f->wait.goal == CTL_UNTIL_CAUGHT_UP && follower_expects_copies(f, mirror) && !follower_confirm(f))
+    if (copied && f->wait.goal == CTL_UNTIL_CAUGHT_UP && !follower_confirm(f, mirror))
         status = GOES_ON;
     f->heard = time(NULL);
     if (status != CTL_DONE || !f->wait.quiet)

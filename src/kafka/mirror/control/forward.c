@@ -204,7 +204,7 @@ static ox_step forwarding_judge_limits(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
     if (s->err)
-        return FORWARDING_FAIL(f, s->err, "%.465s. Resolve that, or go ahead with --force", f->limits.why);
+        return FORWARDING_FAIL(f, s->err, "%.970s. Resolve that, or go ahead with --force", f->limits.why);
     f->deadline_ns = ox_now_ns(s->loop) + CATCH_UP_NS;
     return OX_GOTO(s, forwarding_describe);
 }

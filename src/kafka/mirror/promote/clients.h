@@ -3,13 +3,7 @@
 #define KAFKA_MIRROR_PROMOTE_CLIENTS_H
 
 #include "kafka/mirror/state/registry.h"
-
-struct ox_mirror_member {
-    char *group, *id, *client, *host; // as the source sends them, which may not be UTF-8
-    struct ox_map topics;             // notes, of which only the names count; none while a classic group rebalances
-    char *note; // NULL, or it stands for a whole group, and this continues "group 'NAME' " with the cause and the remedy
-    bool opaque; // the topics of that group are not known
-};
+#include "kafka/mirror/verdict/verdict.h"
 
 // Zero it before its first use. Groups that the mirror excludes are left out, and so are groups without topics, such as
 // those of Kafka Connect. Errors: NOT_FOUND, those of the source and of relays_ask_members.

@@ -11,6 +11,9 @@
 #include "kafka/mirror/verdict/verdict.h"
 #include "kafka/state/coordinator.h"
 
+#define PROBLEMS_NAMED_MAX 20 // of one kind, in a refusal
+#define PROBLEMS_OMITTED_FORMAT ". There are %zu more problems of these kinds"
+
 #define PROMOTING_EACH(plan, t) \
     PLAN_EACH(plan, t)          \
         if (t->promoting)
@@ -101,8 +104,8 @@ static inline struct driver *driver_of(struct ox_seq *s)
 ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...) __attribute__((format(printf, 3, 4)));
 // Sends a verb to the coordinators of the set's groups. `next` runs if all have answered, with d->answers.
 ox_step driver_ask_groups(struct driver *d, enum promotion_verb verb, ox_step_fn next);
-// The first problem in d->answers, or NULL.
-const char *driver_problem(const struct driver *d);
+// Appends the problems in d->answers to `why`, and tells whether there are any.
+bool driver_explain_problems(const struct driver *d, struct ox_str *why);
 // Lists the source's ends of the set's topics. `next` runs if all are known.
 ox_step driver_list_ends(struct driver *d, ox_step_fn next);
 // The first step that changes anything.

@@ -16,7 +16,7 @@
 #include "kafka/topics/defaults.h"
 
 #define BATCH_BYTES_MAX (64 << 20) // the highest value of the settings
-#define TEXT_BYTES_MAX 330u        // after which further differences are only counted
+#define TEXT_BYTES_MAX 3000u       // after which further differences are only counted
 #define TOPIC_SIZE "max.message.bytes"
 
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4, RESOURCE_GROUP = 32 };

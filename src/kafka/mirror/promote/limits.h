@@ -13,7 +13,7 @@ struct limits_check {
     const struct ox_map *topics; // in: notes, of which only the names count
     const struct homes *homes;   // in: with what a promotion marks; NULL: only what is judged here while forwarding
     // result: a sentence for the user, after an error. After a success it is empty, or says what could not be compared
-    char why[768];
+    char why[4096];
 };
 // Starts the operation. The caller holds the server and the source.
 void limits_check_start(struct ox_mirrors *m, struct limits_check *check, struct ox_source *source);

@@ -2,7 +2,6 @@
 //
 // Groups move first, so that producers are held only for the last step. Everything before the commit can be undone, and
 // any broker can finish what follows it (conclude.c).
-#include <stdio.h>
 #include <string.h>
 
 #include "kafka/groups/manage.h"
@@ -38,19 +37,20 @@ static ox_step driver_concluded(struct ox_seq *s)
                 (long long)p->pause_ms);
         return OX_FINISH(s, OX_OK);
     }
-    size_t len = strlen(p->why);
     bool unknown = d->step == PROMOTION_COMMITTED && s->err;
-    if (unknown)
-        snprintf(p->why, sizeof p->why,
-                 "the promotion may be committed, but is not complete (%s). The brokers keep "
-                 "trying: see `oxbowctl mirrors describe`",
-                 ox_err_text(s->err));
-    else
-        snprintf(p->why + len, sizeof p->why - len, ". Nothing has been promoted%s",
-                 s->err ? ", and forwarding continues once the brokers have undone the attempt"
-                 : driver_sees_all(d, plan, false) ? ", and forwarding continues"
-                                                   : "");
-    ox_warn(d->all->log, "mirror.promotion.failed", "mirror=%s reason=" OX_LOG_Q, p->mirror, p->why);
+    if (unknown) {
+        ox_str_fini(&p->why);
+        ox_str_addf(&p->why,
+                    "the promotion may be committed, but is not complete (%s). The brokers keep "
+                    "trying: see `oxbowctl mirrors describe`",
+                    ox_err_text(s->err));
+    } else {
+        ox_str_addf(&p->why, ". Nothing has been promoted%s",
+                    s->err ? ", and forwarding continues once the brokers have undone the attempt"
+                    : driver_sees_all(d, plan, false) ? ", and forwarding continues"
+                                                      : "");
+    }
+    ox_warn(d->all->log, "mirror.promotion.failed", "mirror=%s reason=" OX_LOG_Q, p->mirror, p->why.data);
     return OX_FINISH(s, d->err && !unknown ? d->err : OX_E_TIMEOUT);
 }
 
@@ -70,16 +70,16 @@ static bool driver_is_late(const struct driver *d)
 
 ox_step driver_fail(struct driver *d, enum ox_err err, const char *format, ...)
 {
+    bool timed_out = driver_is_late(d) && err != OX_E_CONFLICT;
     va_list args;
     va_start(args, format);
-    vsnprintf(d->promote->why, sizeof d->promote->why, format, args);
+    if (timed_out)
+        ox_str_addf(&d->promote->why, "the promotion timed out after %lld ms, while %s",
+                    (long long)d->promote->timeout_ms, d->waiting);
+    else
+        ox_str_addv(&d->promote->why, format, args);
     va_end(args);
-    d->err = err;
-    if (driver_is_late(d) && err != OX_E_CONFLICT) {
-        d->err = OX_E_CONFLICT;
-        snprintf(d->promote->why, sizeof d->promote->why, "the promotion timed out after %lld ms, while %s",
-                 (long long)d->promote->timeout_ms, d->waiting);
-    }
+    d->err = timed_out ? OX_E_CONFLICT : err;
     return d->id ? OX_GOTO(&d->seq, driver_conclude) : OX_FINISH(&d->seq, d->err);
 }
 
@@ -103,12 +103,15 @@ static json_t *driver_args(const struct driver *d, enum promotion_verb verb)
     return request_args(verb, d->promote->mirror, d->id, d->deadline_ns > now ? d->deadline_ns - now : 0);
 }
 
-const char *driver_problem(const struct driver *d)
+bool driver_explain_problems(const struct driver *d, struct ox_str *why)
 {
+    size_t count = 0;
     OX_JSON_EACH(d->answers, answer)
-        if (ox_json_text(answer, "problem"))
-            return ox_json_text(answer, "problem");
-    return NULL;
+        if (ox_json_text(answer, "problem") && ++count <= PROBLEMS_NAMED_MAX)
+            ox_str_addf(why, "%s%s", count > 1 ? ". Also, " : "", ox_json_text(answer, "problem"));
+    if (count > PROBLEMS_NAMED_MAX)
+        ox_str_addf(why, PROBLEMS_OMITTED_FORMAT, count - PROBLEMS_NAMED_MAX);
+    return count > 0;
 }
 
 static ox_step driver_answered(struct ox_seq *s)
@@ -122,8 +125,10 @@ static ox_step driver_answered(struct ox_seq *s)
     }
     if (s->err)
         return driver_fail(d, s->err, "a broker failed (%s), while %s", ox_err_text(s->err), d->waiting);
-    if (d->id && driver_problem(d))
-        return driver_fail(d, OX_E_CONFLICT, "%s", driver_problem(d));
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    if (d->id && driver_explain_problems(d, &why))
+        return driver_fail(d, OX_E_CONFLICT, "%s", why.data);
     return d->next(s);
 }
 
@@ -199,10 +204,17 @@ ox_step driver_list_ends(struct driver *d, ox_step_fn next)
 
 // ---- changing the plan
 
+static void promote_forget_set(struct ox_mirror_promote *p)
+{
+    notes_fini(&p->moved_topics);
+    notes_fini(&p->groups);
+    notes_fini(&p->patterns);
+}
+
 static void driver_list_set(struct driver *d, const struct plan *plan)
 {
     struct ox_mirror_promote *p = d->promote;
-    ox_mirror_promote_fini(p);
+    promote_forget_set(p);
     PROMOTING_EACH(plan, t)
         notes_add(&p->moved_topics, t->name, "");
     OX_MAP_EACH_OF(&plan->homes.groups, const struct relayed, node, group)
@@ -571,9 +583,9 @@ void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote)
 
 void ox_mirror_promote_fini(struct ox_mirror_promote *promote)
 {
-    notes_fini(&promote->moved_topics);
-    notes_fini(&promote->groups);
-    notes_fini(&promote->patterns);
+    promote_forget_set(promote);
+    ox_str_fini(&promote->warning);
+    ox_str_fini(&promote->why);
 }
 
 void promotions_stop(struct ox_mirrors *m)

@@ -29,8 +29,8 @@ struct ox_mirror_promote {
     struct ox_map moved_topics, groups, patterns; // result, also after an error: notes, of which only the names count
     int64_t pause_ms;                             // result: for how long writes were held
     int64_t transactions, open_transactions;      // result: ids that were taken over
-    char warning[768];                            // result: about the limits of the two clusters, or empty
-    char why[768];                                // result: a sentence for the user, after an error
+    struct ox_str warning;                        // result: about the limits of the two clusters, or empty
+    struct ox_str why;                            // result: a sentence for the user, after an error
 };
 // Starts the operation.
 void ox_mirror_promote(struct ox_mirrors *m, struct ox_mirror_promote *promote);

@@ -49,6 +49,13 @@ static enum ox_err promote_wait(struct kafka_world *w, struct ox_mirror_promote 
     return err;
 }
 
+static void assert_refused(struct kafka_world *w, struct ox_mirror_promote *p, const char *reason)
+{
+    assert_err(rig_wait(&w->rig, &p->op), CONFLICT);
+    assert_non_null(strstr(p->why.data, reason));
+    ox_mirror_promote_fini(p);
+}
+
 static void drop_connection(struct ox_kafka_request *r)
 {
     r->disconnect = true;
@@ -191,8 +198,7 @@ static void test_a_promotion_waits_for_pending_offsets_and_holds_no_batch_meanwh
     forward(b, "x");
     struct oxk_end_txn_request end = transaction_with_offset(b);
     promote_start(b, &p);
-    assert_err(promote_wait(b, &p), CONFLICT);
-    assert_non_null(strstr(p.why, "a transaction with offsets was open"));
+    assert_refused(b, &p, "a transaction with offsets was open");
 
     promote_start(b, &p);
     pass(b, 3000);
@@ -311,8 +317,7 @@ static void test_an_open_transaction_of_a_direct_producer_refuses_a_promotion(vo
     assert_int_equal(SEND(a, 0, &direct, "k=v"), 3);
     pass(b, 20000);
     promote_start(b, &p);
-    assert_err(promote_wait(b, &p), CONFLICT);
-    assert_non_null(strstr(p.why, "may have been written directly"));
+    assert_refused(b, &p, "may have been written directly");
     assert_int_equal(outcome(b, produce(b, 1, -1, 0)), 4);
 
     promote_start(b, &p);

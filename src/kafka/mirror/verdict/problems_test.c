@@ -25,6 +25,7 @@ struct world {
     struct oxk_metadata_response_topic at_source[2];
     struct ox_mirror_verification proof;
     struct ox_map names;
+    struct ox_mirror_member member;
 };
 
 static void configure(struct world *w, const char *key, const char *value)
@@ -93,12 +94,24 @@ static void world_fini(struct world *w)
     survey_fini(&w->ends[0].survey);
     survey_fini(&w->ends[1].survey);
     notes_fini(&w->names);
+    notes_fini(&w->member.topics);
 }
 
 static const struct ox_map *only(struct world *w, const char *name)
 {
     notes_add(&w->names, name, "");
     return &w->names;
+}
+
+// A member of group "g" at the source. The topic may be NULL.
+static struct ox_mirror_member *member(struct world *w, const char *topic)
+{
+    w->member = (struct ox_mirror_member){(char *)"g", (char *)"id", (char *)"client", .host = (char *)"host"};
+    if (topic)
+        notes_add(&w->member.topics, topic, "");
+    w->e.members = &w->member;
+    w->e.n_members = 1;
+    return &w->member;
 }
 
 #define GROUP(list) groups_report_name(&w->status->groups, OX_MIRROR_GROUPS_##list, "t", "g")
@@ -140,6 +153,12 @@ static const struct ox_map *only(struct world *w, const char *name)
     X(ahead_of_a_quiet_end,  "R",    "diverged",      w->proof.to++) \
     X(direct_write,          "P",    "direct",        w->after.direct_ms = NOW_MS - 1000) \
     X(old_direct_write,      "",     "",              w->after.direct_ms = NOW_MS - 1001) \
+    X(stricter_limit,        "P",    "limits",        w->e.stricter = "x") \
+    X(direct_member,         "P",    "directMember",  member(w, "t")) \
+    X(member_of_other_topic, "",     "",              member(w, "other")) \
+    X(member_of_moved_group, "P",    "directMember",  member(w, "other"); w->e.relayed = only(w, "g")) \
+    X(member_rebalancing,    "P",    "activeAtSource?", member(w, NULL); GROUP(ACTIVE)) \
+    X(opaque_group,          "P",    "directGroup",   member(w, NULL)->opaque = true; w->member.note = (char *)"x") \
     X(unsynced,              "RC",   "unsynced",      status_set_synced(w->status, "t", RUN - 1)) \
     X(group_behind,          "RP",   "behind",        GROUP(BEHIND)) \
     X(group_relayed,         "",     "",              GROUP(BEHIND); w->e.relayed = only(w, "g")) \

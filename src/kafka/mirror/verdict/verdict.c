@@ -243,6 +243,37 @@ static void judge_listing(struct judge *j)
     j->topic = NULL;
 }
 
+static bool note_has(const struct note *note, const char *text)
+{
+    for (size_t i = 0; i < note->count; i++)
+        if (strcmp(note->texts[i], text) == 0)
+            return true;
+    return false;
+}
+
+// What the member reads that a promotion affects, or NULL. A rebalancing group shows no topics, but its offsets do.
+static const char *member_find_topic(const struct judge *j, const struct ox_mirror_member *m)
+{
+    const struct ox_map *active = &j->status->groups.lists[OX_MIRROR_GROUPS_ACTIVE];
+    for (const struct judged_topic *t = j->verdict.topics; t < j->verdict.topics + j->verdict.n_topics; t++)
+        if (m->opaque || names_have(&m->topics, t->name) ||
+            (!ox_map_count(&m->topics) && note_has(notes_get(active, t->name), m->group)))
+            return t->name;
+    return ox_map_count(&m->topics) && names_have(j->e->relayed, m->group) ? "other topics" : NULL;
+}
+
+static void judge_member(struct judge *j, const struct ox_mirror_member *m)
+{
+    const char *topic = member_find_topic(j, m);
+    if (topic && m->note)
+        judge_if(j, true, ASK_PROMOTE, "directGroup", "group '%.200s' %s", m->group, m->note);
+    else if (topic)
+        judge_if(j, true, ASK_PROMOTE, "directMember",
+                 "group '%.200s' has a member that reads %s directly at the source (client '%.100s' on %.60s). Point "
+                 "it at this cluster",
+                 m->group, topic, m->client, m->host);
+}
+
 struct verdict verdict_judge(const struct evidence *e)
 {
     struct judge judge = {e, &e->after->status, {0}, NULL}, *j = &judge;
@@ -260,6 +291,9 @@ struct verdict verdict_judge(const struct evidence *e)
             judge_stopped(j);
     }
     judge_listing(j);
+    for (size_t i = 0; i < e->n_members; i++)
+        judge_member(j, &e->members[i]);
+    judge_if(j, e->stricter, ASK_PROMOTE, "limits", "%s", e->stricter);
     judge_if(j, j->verdict.n_topics == 0, ASK_READY, "empty", "no topic is being mirrored");
     judge_if(j, !e->watched && !j->verdict.problems, ASK_READY, "unknown",
              "the mirror has changed during the check: run it again");

@@ -4,10 +4,16 @@
 
 #include "kafka/mirror/verdict/reports.h"
 
-#define VERDICT_FORCE_TEXT ". To go ahead all the same, use --force"
-
 // Each is a bit. ASK_FORCED is a promotion with --force.
 enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8 };
+
+// A consumer that uses the source directly.
+struct ox_mirror_member {
+    char *group, *id, *client, *host; // as the source sends them, which may not be UTF-8
+    struct ox_map topics;             // notes, of which only the names count; none while a classic group rebalances
+    char *note; // NULL, or it stands for a whole group, and this continues "group 'NAME' " with the cause and the remedy
+    bool opaque; // the topics of that group are not known
+};
 
 // All is borrowed. The maps are notes, of which only the names count. NULL stands for none, unless it says otherwise.
 struct evidence {
@@ -22,6 +28,9 @@ struct evidence {
     const struct ox_map *left_behind, *unsearched; // stopped topics of which the source has, or may have, later records
     const struct ox_map *relayed;                  // the groups that a promotion takes over
     int64_t now_ms, quiet_ms;                      // for a promotion: see row_explain_direct_write
+    const char *stricter;                          // likewise: how the limits here may be below the source's
+    const struct ox_mirror_member *members;        // likewise
+    size_t n_members;
 };
 
 // The names of topics are borrowed from the evidence. A zeroed verdict is empty.
