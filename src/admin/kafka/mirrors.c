@@ -2,7 +2,6 @@
 #include "admin/kafka/job.h"
 #include "gen/rest_routes.h"
 #include "kafka/mirror/api/description.h"
-#include "kafka/mirror/control/leftovers.h"
 #include "kafka/mirror/relay/relay.h"
 #include "kafka/mirror/sync/group_import.h"
 #include "kafka/mirror/sync/group_rewind.h"
@@ -24,28 +23,12 @@ static ox_step describe_answer(struct ox_seq *s)
     return mirror_job_answer(job, json_incref(job->name ? json_array_get(all, 0) : all));
 }
 
-static ox_step describe_searched(struct ox_seq *s)
-{
-    struct ox_mirror_view *mirror = mirror_job_of(s)->describe.mirrors;
-    for (size_t i = 0; i < mirror->n_topics; i++)
-        ox_mirror_topic_sum_lag(&mirror->topics[i]);
-    return OX_GOTO(s, describe_answer);
-}
-
-static ox_step describe_search(struct ox_seq *s)
-{
-    struct mirror_job *job = mirror_job_of(s);
-    ox_seq_bind(s, &job->leftovers, "admin.mirror.leftovers");
-    ox_mirror_find_leftovers(job->server->mirrors, &job->leftovers, job->describe.mirrors);
-    return OX_WAIT(s, describe_searched);
-}
-
 static ox_step describe_start(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    bool current = job->name && admin_query_true(job->r, "current");
+    job->describe.current = job->name && admin_query_true(job->r, "current");
     job->describe.brief = !job->name && !admin_query_true(job->r, "details");
-    return mirror_job_describe(job, current ? describe_search : describe_answer);
+    return mirror_job_describe(job, describe_answer);
 }
 
 static void mirrors_describe(struct admin_request *r)

@@ -49,18 +49,10 @@ static ox_step ready_take_leftovers(struct ox_seq *s)
     const struct ox_mirror_view *mirror = job->describe.mirrors;
     for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++) {
         bool left = leftovers_exist(t);
-        if (left || s->err || t->source_unknown || t->state != OX_MIRROR_STOPPED)
+        if (left || job->describe.search_err || t->source_unknown || t->state != OX_MIRROR_STOPPED)
             notes_add(left ? &job->left_behind : &job->unsearched, t->name, "");
     }
     return OX_GOTO(s, ready_answer);
-}
-
-static ox_step ready_find_leftovers(struct ox_seq *s)
-{
-    struct mirror_job *job = mirror_job_of(s);
-    ox_seq_bind(s, &job->leftovers, "admin.mirror.leftovers");
-    ox_mirror_find_leftovers(job->server->mirrors, &job->leftovers, job->describe.mirrors);
-    return OX_WAIT(s, ready_take_leftovers);
 }
 
 // If the source has not answered, the answer is no, and need not wait for it once more.
@@ -71,9 +63,10 @@ static ox_step ready_describe_whole(struct ox_seq *s)
         return OX_GOTO(s, ready_answer);
     job->describe.topics = NULL;
     job->describe.brief = false;
+    job->describe.current = true;
     ox_seq_bind(s, &job->describe.op, "admin.mirror.whole");
     ox_mirror_describe(job->server->mirrors, &job->describe);
-    return OX_THEN(s, ready_find_leftovers);
+    return OX_THEN(s, ready_take_leftovers);
 }
 
 static ox_step ready_ask_leaders(struct mirror_job *job, struct reports *reports, ox_step_fn next)

@@ -1,6 +1,5 @@
 // rescue.c - brings over the records that are left behind at the source, one partition after another.
 #include "admin/kafka/job.h"
-#include "kafka/mirror/control/leftovers.h"
 
 static void rescue_report(struct mirror_job *job, const struct ox_mirror_rescue *r, const char *error)
 {
@@ -58,9 +57,10 @@ static ox_step rescue_plan(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_view *mirror = job->describe.mirrors;
-    if (s->err) {
+    enum ox_err err = s->err ? s->err : job->describe.search_err;
+    if (err) {
         admin_fail(job->r, HTTP_PRECONDITION_FAILED, "the source cannot be asked for its records: %s",
-                   *job->source.why ? job->source.why : ox_err_text(s->err));
+                   *job->source.why ? job->source.why : ox_err_text(err));
         return OX_FINISH(s, OX_OK);
     }
     job->rescue.rows = json_array();
@@ -73,12 +73,6 @@ static ox_step rescue_plan(struct ox_seq *s)
 static ox_step rescue_list_ends(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
-    return s->err ? rescue_plan(s) : mirror_job_survey(job, &job->source, false, rescue_plan);
-}
-
-static ox_step rescue_search(struct ox_seq *s)
-{
-    struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_view *mirror = job->describe.mirrors;
     if (json_object_get(job->body, "to") && (!job->describe.topics || mirror->n_topics != 1))
         return mirror_job_fail(job, OX_E_INVALID, "a target takes the records of one topic: name it with --topics");
@@ -88,9 +82,7 @@ static ox_step rescue_search(struct ox_seq *s)
                        ox_mirror_state_name(t->state));
             return OX_FINISH(s, OX_OK);
         }
-    ox_seq_bind(s, &job->leftovers, "admin.mirror.rescue.search");
-    ox_mirror_find_leftovers(job->server->mirrors, &job->leftovers, job->describe.mirrors);
-    return OX_WAIT(s, rescue_list_ends);
+    return job->describe.search_err ? rescue_plan(s) : mirror_job_survey(job, &job->source, false, rescue_plan);
 }
 
 static ox_step rescue_start(struct ox_seq *s)
@@ -99,7 +91,8 @@ static ox_step rescue_start(struct ox_seq *s)
     const char *to;
     if (job->body && json_unpack(job->body, "{s?s !}", "to", &to))
         return mirror_job_fail(job, OX_E_INVALID, "the body must be an object with at most the string \"to\"");
-    return mirror_job_describe(job, rescue_search);
+    job->describe.current = true;
+    return mirror_job_describe(job, rescue_list_ends);
 }
 
 void admin_mirror_rescue(struct admin_request *r)

@@ -179,6 +179,8 @@ static ox_step change_check_leftovers(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     const struct ox_mirror_view *view = g->describe.mirrors;
+    if (g->change->verb == OX_MIRROR_DELETE && view->active_topics) // the edit refuses that
+        return OX_GOTO(s, change_write);
     for (const struct ox_mirror_topic_view *t = view->topics; t < view->topics + view->n_topics; t++) {
         if (leftovers_exist(t)) {
             EXPLAIN(g->change,
@@ -191,24 +193,15 @@ static ox_step change_check_leftovers(struct ox_seq *s)
     return OX_GOTO(s, change_write);
 }
 
-static ox_step change_find_leftovers(struct ox_seq *s)
-{
-    struct changing *g = changing_of(s);
-    if (g->change->verb == OX_MIRROR_DELETE && g->describe.mirrors->active_topics) // the edit refuses that
-        return OX_GOTO(s, change_write);
-    ox_seq_bind(s, &g->step, "mirror.change.leftovers");
-    ox_mirror_find_leftovers(g->all, &g->step, g->describe.mirrors);
-    return OX_WAIT(s, change_check_leftovers);
-}
-
 static ox_step change_describe(struct ox_seq *s)
 {
     struct changing *g = changing_of(s);
     g->describe.mirror = g->change->mirror;
     g->describe.topics = g->change->verb == OX_MIRROR_FORGET ? g->change->topics->name : NULL;
+    g->describe.current = true;
     ox_seq_bind(s, &g->describe.op, "mirror.change.describe");
     ox_mirror_describe(g->all, &g->describe);
-    return OX_THEN(s, change_find_leftovers);
+    return OX_THEN(s, change_check_leftovers);
 }
 
 // The source's log start in a row is current only while its leader fetches.
@@ -219,14 +212,12 @@ static bool row_may_have_archive(const struct planned_topic *t, const struct oxk
 
 // A topic whose rows prove nothing, or NULL. One that fails over still takes the source's configs, but no longer
 // fetches. One that had records before its run may lack rows.
-static const struct planned_topic *plan_find_unmeasured(const struct plan *plan, const struct oxk_mirror_record *rows)
+static const struct planned_topic *plan_find_unmeasured(const struct plan *plan, const struct mirror_request *rows)
 {
     PLAN_EACH(plan, t) {
-        int32_t missing = t->phase <= PHASE_COPYING ? t->n_keep : 0;
-        for (size_t i = 0; missing && i < rows->n_rows; i++) {
-            const struct oxk_mirror_record_row *row = &rows->rows[i];
-            missing -= row->run == t->run && row->partition < t->n_keep && strcmp(row->topic, t->name) == 0;
-        }
+        bool missing = false;
+        for (int32_t i = 0; t->phase <= PHASE_COPYING && i < t->n_keep; i++)
+            missing |= !mirror_request_get(rows, t, i)->run;
         if (missing || t->phase == PHASE_STOPPING)
             return t;
     }
@@ -239,7 +230,7 @@ static ox_step change_check_archives(struct ox_seq *s)
     const struct mirror *mirror = registry_find(g->all, g->change->mirror);
     if (s->err)
         return change_refuse(s, s->err, "the topic " OX_MIRROR_STATE_TOPIC " is not available");
-    const struct planned_topic *unmeasured = mirror ? plan_find_unmeasured(&mirror->plan, g->rows.reply) : NULL;
+    const struct planned_topic *unmeasured = mirror ? plan_find_unmeasured(&mirror->plan, &g->rows) : NULL;
     if (unmeasured) {
         EXPLAIN(g->change,
                 "%.100s may have records that the source has deleted, and would lose them without its entry "

@@ -9,7 +9,7 @@ struct describing {
     struct ox_seq seq;
     struct ox_mirrors *all;
     struct ox_mirror_describe *describe;
-    struct ox_op sync;
+    struct ox_op step;
     struct ox_kv names;
     size_t at;
     struct mirror_request rows;
@@ -31,7 +31,7 @@ static void lag_add(struct ox_mirror_lag *total, struct ox_mirror_lag part)
     total->ms = total->ms < 0 || part.ms < 0 ? -1 : OX_MAX(total->ms, part.ms);
 }
 
-void ox_mirror_topic_sum_lag(struct ox_mirror_topic_view *topic)
+static void topic_sum_lag(struct ox_mirror_topic_view *topic)
 {
     topic->lag = (struct ox_mirror_lag){topic->added_records, topic->added_records ? -1 : 0};
     for (int32_t i = 0; i < topic->n_partitions; i++)
@@ -72,7 +72,8 @@ static void topic_add_partitions(const struct describing *d, const struct mirror
         if (p->state == OX_MIRROR_FAILED || (p->state < view->state && view->state != OX_MIRROR_FAILED))
             view->state = p->state;
     }
-    ox_mirror_topic_sum_lag(view);
+    topic_sum_lag(view);
+    view->reported_lag = view->lag.records;
 }
 
 static void view_add_topic(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
@@ -193,6 +194,15 @@ void ox_mirror_describe_fini(struct ox_mirror_describe *describe)
 
 static ox_step describe_next(struct ox_seq *s);
 
+static ox_step describe_searched(struct ox_seq *s)
+{
+    struct ox_mirror_describe *describe = CONTAINER_OF(s, struct describing, seq)->describe;
+    describe->search_err = s->err;
+    for (size_t i = 0; i < describe->mirrors->n_topics; i++)
+        topic_sum_lag(&describe->mirrors->topics[i]);
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step describe_show(struct ox_seq *s)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);
@@ -200,7 +210,12 @@ static ox_step describe_show(struct ox_seq *s)
     if (s->err)
         return OX_FINISH(s, s->err);
     enum ox_err err = mirror ? describe_mirror(d, mirror) : OX_OK;
-    return err ? OX_FINISH(s, err) : OX_GOTO(s, describe_next);
+    if (err || !mirror || !d->describe->current)
+        return err ? OX_FINISH(s, err) : OX_GOTO(s, describe_next);
+    OX_ASSERT(d->describe->mirror && !d->describe->brief);
+    ox_seq_bind(s, &d->step, "mirror.describe.leftovers");
+    ox_mirror_find_leftovers(d->all, &d->step, d->describe->mirrors);
+    return OX_WAIT(s, describe_searched);
 }
 
 static ox_step describe_next(struct ox_seq *s)
@@ -228,8 +243,8 @@ static ox_step describe_list(struct ox_seq *s)
 static ox_step describe_start(struct ox_seq *s)
 {
     struct describing *d = CONTAINER_OF(s, struct describing, seq);
-    ox_seq_bind(s, &d->sync, "mirror.describe.read");
-    registry_sync(d->all, &d->sync);
+    ox_seq_bind(s, &d->step, "mirror.describe.read");
+    registry_sync(d->all, &d->step);
     return OX_WAIT(s, describe_list);
 }
 

@@ -34,6 +34,7 @@ struct ox_mirror_topic_view {
     int32_t n_partitions;
     struct ox_mirror_partition_view *partitions; // NULL if the description is brief
     struct ox_mirror_lag lag;                    // not in a brief description
+    int64_t reported_lag;                        // lag.records according to the rows alone
     int64_t added_records;                       // from leftovers.h: those in partitions that only the source has
     bool source_unknown;                         // likewise: the source has not told all ends
     bool taken_back;                             // likewise: the source's later records are from a failback
@@ -56,9 +57,11 @@ struct ox_mirror_view {
 // coordinator that is unavailable.
 struct ox_mirror_describe {
     struct ox_op op;
-    const char *mirror;             // in: NULL for all
-    const char *topics;             // in: the names of the topics to describe, separated by commas; NULL for all
-    bool brief;                     // in: do not ask the coordinators
+    const char *mirror;     // in: NULL for all
+    const char *topics;     // in: the names of the topics to describe, separated by commas; NULL for all
+    bool brief;             // in: do not ask the coordinators
+    bool current;           // in, for one mirror and without `brief`: also search the source, as leftovers.h says
+    enum ox_err search_err; // result of that, which does not fail the description
     struct ox_mirror_view *mirrors; // result: lives until the next start or ox_mirror_describe_fini
     size_t n_mirrors;               // result: 0 after an error
     const char *unknown;            // result, else NULL: the place in `topics` of a name that the mirror lacks
@@ -68,8 +71,6 @@ struct ox_mirror_describe {
 void ox_mirror_describe(struct ox_mirrors *m, struct ox_mirror_describe *describe);
 // Frees the result.
 void ox_mirror_describe_fini(struct ox_mirror_describe *describe);
-// Adds up the lag of a topic from its partitions, and from those that only the source has.
-void ox_mirror_topic_sum_lag(struct ox_mirror_topic_view *topic);
 // The described topic of a name, or NULL.
 const struct ox_mirror_topic_view *ox_mirror_view_find(const struct ox_mirror_view *mirror, const char *topic);
 

@@ -1,12 +1,11 @@
 // watch.c - the coordinator's periodic search for records that producers write to the source after a failover.
 #include "kafka/mirror/control/coordinator.h"
-#include "kafka/mirror/control/leftovers.h"
+#include "kafka/mirror/control/describe.h"
 
 struct watch {
     struct ox_seq seq;
     struct coordinator *coordinator;
     struct ox_mirror_describe describe;
-    struct ox_op search;
 };
 
 static struct watch *watch_of(struct ox_seq *s)
@@ -29,7 +28,7 @@ static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_l
         grown |= table_raise_source_end(log, mirror->name, topic->name, &p->row);
         records = records_add(records, p->lag.records);
     }
-    int64_t before = OX_MAX(topic->lag.records, 0);
+    int64_t before = OX_MAX(topic->reported_lag, 0);
     if (grown && (records ^ before) > before)
         ox_warn(mirror->all->log, "mirror.left_behind", "mirror=%s topic=%s records=%lld reason=" OX_LOG_Q,
                 mirror->name, topic->name,
@@ -60,25 +59,18 @@ static ox_step watch_record(struct ox_seq *s)
         if (view->topics[i].state == OX_MIRROR_STOPPED)
             records = records_add(records, watch_record_topic(mirror, log, &view->topics[i]));
     if (log)
-        watch_publish(w->coordinator, s->err ? OX_MAX(records, w->coordinator->left_behind.value) : records);
+        watch_publish(w->coordinator, w->describe.search_err ? OX_MAX(records, w->coordinator->left_behind.value) : records);
     return OX_FINISH(s, OX_OK);
-}
-
-static ox_step watch_search(struct ox_seq *s)
-{
-    struct watch *w = watch_of(s);
-    ox_seq_bind(s, &w->search, "mirror.watch.search");
-    ox_mirror_find_leftovers(w->coordinator->mirror->all, &w->search, w->describe.mirrors);
-    return OX_WAIT(s, watch_record);
 }
 
 static ox_step watch_describe(struct ox_seq *s)
 {
     struct watch *w = watch_of(s);
     w->describe.mirror = w->coordinator->mirror->name;
+    w->describe.current = true;
     ox_seq_bind(s, &w->describe.op, "mirror.watch.describe");
     ox_mirror_describe(w->coordinator->mirror->all, &w->describe);
-    return OX_THEN(s, watch_search);
+    return OX_THEN(s, watch_record);
 }
 
 static void watch_done(struct ox_seq *s, enum ox_err err)

@@ -1,6 +1,7 @@
 // verdict.c - the rules of `ready`, `caught-up` and `promote`. Each names the questions that it refuses.
 #include "kafka/mirror/verdict/verdict.h"
 
+#include "base/sets/search.h"
 #include "kafka/mirror/copy/worker.h"
 
 enum {
@@ -243,22 +244,15 @@ static void judge_listing(struct judge *j)
     j->topic = NULL;
 }
 
-static bool note_has(const struct note *note, const char *text)
-{
-    for (size_t i = 0; i < note->count; i++)
-        if (strcmp(note->texts[i], text) == 0)
-            return true;
-    return false;
-}
-
 // What the member reads that a promotion affects, or NULL. A rebalancing group shows no topics, but its offsets do.
 static const char *member_find_topic(const struct judge *j, const struct ox_mirror_member *m)
 {
-    const struct ox_map *active = &j->status->groups.lists[OX_MIRROR_GROUPS_ACTIVE];
-    for (const struct judged_topic *t = j->verdict.topics; t < j->verdict.topics + j->verdict.n_topics; t++)
+    for (const struct judged_topic *t = j->verdict.topics; t < j->verdict.topics + j->verdict.n_topics; t++) {
+        const struct note *active = notes_get(&j->status->groups.lists[OX_MIRROR_GROUPS_ACTIVE], t->name);
         if (m->opaque || names_have(&m->topics, t->name) ||
-            (!ox_map_count(&m->topics) && note_has(notes_get(active, t->name), m->group)))
+            (!ox_map_count(&m->topics) && ox_strings_have(active->texts, active->count, m->group)))
             return t->name;
+    }
     return ox_map_count(&m->topics) && names_have(j->e->relayed, m->group) ? "other topics" : NULL;
 }
 
