@@ -8,7 +8,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 from cutover import Cutover, GatedLink, Writer, assert_forwarded
 from mirroring import Log, converge, until
 from protocol import Error
@@ -84,6 +84,34 @@ def test_a_batch_behind_lost_ones_does_not_make_librdkafka_repeat_them(kafka, br
     assert values(copy) == ["acknowledged", "stored", "lost", "held"] and len(epochs(copy)) == 1
 
 
+def test_a_repeat_that_the_source_no_longer_recognises_gets_its_offset(kafka, broker, topic, monkeypatch):
+    """The link answers as a restarted Kafka does. That is fatal for librdkafka's oldest batch."""
+    new_tap, success = GatedLink.new_tap, topic.encode() + b"\2" + bytes(6)  # one partition, its index and its error
+
+    def forgetting_tap(link):
+        tap, refusal = new_tap(link), success[:-2] + Error.OUT_OF_ORDER_SEQUENCE_NUMBER.to_bytes(2)
+        return lambda frame, reply: tap(frame.replace(success, refusal) if reply and forgets else frame, reply)
+
+    def error(sequence):
+        return writer.result(writer.begin("again", sequence)).error_code
+
+    forgets = False
+    monkeypatch.setattr(GatedLink, "new_tap", forgetting_tap)
+    source, mirror = Log(kafka, topic).create(), Cutover(broker).create(kafka.gated, refresh_ms=NEVER)
+    copy = mirror.add_and_forward(source)
+    with Writer(copy).init() as writer, Writer(source) as unanswered:
+        assert [writer.write("copied", n) for n in range(2)] == [0, 1]
+        assert error(9) == Error.OUT_OF_ORDER_SEQUENCE_NUMBER
+        with kafka.gated.hold("Fetch", replies=True) as fetch:
+            fetch.wait()
+            forgets, unanswered.id = True, writer.id
+            assert [unanswered.write("not copied", n) for n in (2, 3)] == [2, 3]
+            assert writer.write("again", 0) == 0
+            assert [error(2), error(3)] == [Error.NOT_ENOUGH_REPLICAS_AFTER_APPEND, Error.NOT_ENOUGH_REPLICAS]
+        converge(source, copy)
+        assert writer.write("again", 2) == 2
+
+
 @pytest.mark.parametrize("forwarded", [False, True])
 def test_a_batch_that_cannot_be_copied_is_named_at_once(kafka, broker, topic, forwarded):
     """It is too large to arrive in one response with the batch before it."""
@@ -135,22 +163,28 @@ def test_no_request_is_larger_than_a_managed_source_takes(kafka, broker, topic, 
 
 
 def produce_until(stop, log, clients):
-    """Returns the values that were sent."""
+    """Returns the values that were sent, and the producers that have failed."""
     producers, sent = [Idempotent(log) for _ in range(clients)], []
     while not stop.wait(0.004):
         for producer in producers:
             sent.append(str(len(sent)))
             producer.send(sent[-1], len(sent) // clients % PARTITIONS)
+    failed = []
     for producer in producers:
-        producer.flush()
-    return sent
+        try:
+            producer.flush()
+        except (AssertionError, KafkaException, SystemError) as error:
+            failed.append(error)
+    return sent, failed
 
 
 @pytest.mark.soak
 def test_a_kill_of_kafka_during_a_promotion_repeats_no_record(peers, broker):
-    """Producers that use the same Kafka alone must see the same."""
+    """It also prints the counts of producers that use the same Kafka alone."""
     kafka, clients, counts = peers.kafka(), 8, collections.Counter()
-    mirror = Cutover(broker).create(kafka)
+    mirror, first = Cutover(broker).create(kafka), Log(kafka, "first").create()
+    with Writer(first_copy := mirror.add_and_forward(first)).init() as early:
+        assert [early.write("stored", n) for n in range(2)] == [0, 1]
     for turn in range(int(os.environ.get("OX_KILLS", "12"))):
         source, alone = (Log(kafka, f"{name}-{turn}").create(PARTITIONS) for name in ("forwarded", "alone"))
         logs, stop = {"forwarded": mirror.add_and_forward(source), "alone": alone}, threading.Event()
@@ -159,18 +193,23 @@ def test_a_kill_of_kafka_during_a_promotion_repeats_no_record(peers, broker):
             sent = {name: pool.submit(produce_until, stop, log, clients) for name, log in logs.items()}
             until(lambda logs=logs: all(log.offset() > 200 for log in logs.values()), "records")
             promotion = pool.submit(mirror.post, "promote", source, quietMs=0, timeoutMs=3000)
-            stop.wait(turn % 6 * 0.01)  # varies the step at which the kill comes
+            stop.wait(turn % 12 * 0.03)  # varies the step at which the kill comes
             kafka.kill()
             stop.wait(1)
             stop.set()
             kafka.start()
             counts["promoted"] += promotion.result().status == 200
         for name, log in logs.items():
-            stored = values(log, PARTITIONS)
-            assert set(stored) == set(sent[name].result())
+            (written, failed), stored = sent[name].result(), values(log, PARTITIONS)
+            assert failed or set(stored) == set(written)
+            counts[f"{name}: failed producers"] += len(failed)
             counts[f"{name}: records"] += len(stored)
             counts[f"{name}: repeated"] += len(stored) - len(set(stored))
             counts[f"{name}: new epochs"] += len(epochs(log, PARTITIONS)) - clients
     print(dict(counts))
-    assert not any(count for name, count in counts.items() if name.endswith(("repeated", "new epochs"))), counts
+    with Writer(first) as direct, Writer(first_copy) as forwarded:  # a restarted Kafka knows only the last batch
+        direct.id = forwarded.id = early.id
+        assert direct.result(direct.begin("stored", 0)).error_code == Error.OUT_OF_ORDER_SEQUENCE_NUMBER
+        assert forwarded.write("stored", 0) == 0
     kafka.stop()
+    assert not any(counts[f"forwarded: {name}"] for name in ("failed producers", "repeated", "new epochs")), counts

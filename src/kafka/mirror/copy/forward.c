@@ -131,6 +131,25 @@ static void forward_deny(struct forward *f, const char *permission)
     forward_drop(f, OX_KAFKA_NOT_ENOUGH_REPLICAS, why);
 }
 
+// After a restart, Kafka recognises only the last batch of a producer, and calls a repeat of an earlier one out of order.
+// The copy remembers five. If the batch is the next one that the copy expects, its original is still on the way.
+static struct oxk_produce_response_partition forward_review_order(const struct forward *f,
+                                                                  struct oxk_produce_response_partition answer)
+{
+    const struct ox_partition *p = f->copy->partition;
+    const struct ox_kbatch *b = &f->batch;
+    if (answer.error_code != OX_KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER || !p)
+        return answer;
+    const struct ox_partition_producer *known = ox_partition_find_producer(p, b->producer_id);
+    int64_t last = known && known->epoch == b->producer_epoch ? known->last_sequence : -1;
+    int64_t original = ox_partition_find_original(p, b);
+    if (original >= 0)
+        return (struct oxk_produce_response_partition){.base_offset = original, .log_append_time_ms = -1};
+    if (b->base_sequence == ((last + 1) & INT32_MAX))
+        answer.error_code = OX_KAFKA_DUPLICATE_SEQUENCE_NUMBER;
+    return answer;
+}
+
 // Errors that are about the source's brokers or the mirror's user become ones that the client retries.
 static void forward_take_refusal(struct forward *f, const struct oxk_produce_response_partition *answer)
 {
@@ -160,6 +179,11 @@ void forward_answered(struct forward *f, const struct oxk_produce_response_parti
     if (!c) {
         forward_free(f);
         return;
+    }
+    struct oxk_produce_response_partition reviewed;
+    if (answer) {
+        reviewed = forward_review_order(f, *answer);
+        answer = &reviewed;
     }
     forwards_wake(c);
     if (answer && !answer->error_code && answer->base_offset >= 0) {
