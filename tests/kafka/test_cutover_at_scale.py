@@ -8,14 +8,6 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
-from confluent_kafka.admin import (
-    AclBindingFilter,
-    AclOperation,
-    AclPermissionType,
-    AdminClient,
-    ResourcePatternType,
-    ResourceType,
-)
 from cutover import Cutover
 from kafka_security import PASSWORD
 from kafka_variants import MirrorMaker, start
@@ -39,7 +31,11 @@ STEPS = sorted(
     for step in re.findall(r'OX_CRASHPOINT\(.*"mirror\.promotion\.(\w+)"', path.read_text())
 )
 COMMITTED_STEPS = {"after_commit", "after_transactions", "after_marks"}
-ANY_ACL = AclOperation.ANY, AclPermissionType.ANY
+ADMIN_PROPERTIES = f"""security.protocol=SASL_PLAINTEXT
+sasl.mechanism=PLAIN
+sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\
+    username="admin" password="{PASSWORD}";
+"""
 
 
 @pytest.fixture
@@ -133,7 +129,8 @@ def test_a_crash_during_a_promotion_loses_and_repeats_nothing(peers, broker, kaf
             producer.advance()
             if step not in COMMITTED_STEPS:
                 applications.wait_for_commits(source)
-                mirror.promote(force=True)  # the restart has forgotten that the open transaction was forwarded
+                until(lambda: "before a restart" in mirror.refusal(409, "promote", quietMs=0), "the refusal")
+                mirror.promote(force=True)
             with Connection(broker.bootstrap) as transactor.connection:
                 assert transactor.write(b"after") == transactor.end(True) == Error.NONE
             applications.wait_for_commits(log)
@@ -142,35 +139,39 @@ def test_a_crash_during_a_promotion_loses_and_repeats_nothing(peers, broker, kaf
     assert values(Log(broker, held)) == ["before", "after"]
 
 
-def guide_properties():
+def guide_block(language, names):
+    """The lines of a block in the guide's section, with other names for those in its example."""
     guide = (ROOT / "docs/kafka-disaster-recovery.md").read_text()
-    block = re.search(r"### To Kafka\n.*?```properties\n(.*?)```", guide, re.DOTALL)[1]
-    return dict(line.split("=", 1) for line in block.splitlines())
+    block = re.search(rf"### To Kafka\n.*?```{language}\n(.*?)```", guide, re.DOTALL)[1]
+    return re.sub("|".join(map(re.escape, names)), lambda name: str(names[name[0]]), block).splitlines()
 
 
-def test_the_guide_leads_back_to_kafka(broker, kafka, mirror, tmp_path):
+def test_the_guide_leads_back_to_kafka(broker, kafka, mirror, tool, topic, tmp_path):
     """The fence does not stop a superuser, who stands for a forgotten producer."""
-    source = Log(kafka, "orders").create().write(range(100))
+    source = Log(kafka, topic).create().write(range(100))
     copy = mirror.add_and_forward(source)
-    mirror.ctl("promote", "--topics", "orders", "--quiet-time", 0, "--fence", "--wait")
+    mirror.ctl("promote", "--topics", topic, "--quiet-time", 0, "--fence", "--wait")
     copy.write(range(100, 1000)).commit(900)
     login = {"security_protocol": "SASL_PLAINTEXT", "sasl_mechanism": "PLAIN", "sasl_username": "admin"}
-    login |= {"sasl_password": PASSWORD}
-    write(kafka.sasl, "orders", [{"value": "1000"}], **login)
-
+    write(kafka.sasl, topic, [{"value": "1000"}], sasl_password=PASSWORD, **login)
     mirror.ctl("delete", status=1)
-    mirror.ctl("rescue")
-    mirror.ctl("delete")
-    admin = AdminClient(client_config(kafka.sasl, **login))
-    fence = AclBindingFilter(ResourceType.TOPIC, "orders", ResourcePatternType.LITERAL, None, None, *ANY_ACL)
-    assert admin.delete_acls([fence])[fence].result(DEADLINE)
-    until(lambda: source.delete() == Error.NONE, "the deletion")
+
+    (admin := tmp_path / "login").write_text(ADMIN_PROPERTIES)
+    for line in guide_block("sh", {"orders": topic, "kafka1:9092": kafka.sasl, "admin.properties": admin}):
+        program, *words = line.split()
+        if program == "oxbowctl":
+            broker.ctl(*words)
+        else:
+            tool(program.removeprefix("kafka-").removesuffix(".sh"), *words)
+    until(lambda: source.metadata().topics[0].error_code == Error.UNKNOWN_TOPIC_OR_PARTITION, "the deletion")
+    names = {"orders": topic, "oxbow:9092": broker.bootstrap, "kafka1:9092": kafka.bootstrap}
     with Peers(tmp_path / "peers") as servers:
-        maker = MirrorMaker(servers.directory / "maker", broker.bootstrap, kafka.bootstrap, "orders")
+        maker = MirrorMaker(servers.directory / "maker", broker.bootstrap, kafka.bootstrap, topic)
         factors = {name: value for name, value in maker.settings.items() if name.endswith("replication.factor")}
-        addresses = {"source.bootstrap.servers": broker.bootstrap, "target.bootstrap.servers": kafka.bootstrap}
-        maker.settings = guide_properties() | addresses | factors | {"plugin.discovery": "service_load"}
+        maker.settings = dict(line.split("=", 1) for line in guide_block("properties", names))
+        maker.settings |= factors | {"plugin.discovery": "service_load"}
         start(servers, maker)
+        wait_for(lambda: source.metadata().topics[0].partitions, "the new topic", 3 * DEADLINE, 1)
         until(lambda: source.offset() == 1001, "the records")
         wait_for(lambda: source.committed() >= 0, "the group's offset", 3 * DEADLINE, 1)
     assert values(source) == [str(n) for n in range(1001)] and source.committed() <= 900

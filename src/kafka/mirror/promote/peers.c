@@ -80,12 +80,12 @@ static void seal_check(struct promotion_request *q, const struct sealed *sealed)
                 row->partition, row->topic, (long long)p->id);
         else if (p->transaction_start >= 0 && p->transaction_start <= sealed->direct_transaction &&
                  ox_json_int(q->args, "quietMs") >= 0)
-            request_note_problem(
-                q,
-                "partition %d of %s has an open transaction (producer id %lld) that may have been written directly at "
-                "the source, "
-                "where its commit would be left behind. Wait until it has ended, or go ahead with --force",
-                row->partition, row->topic, (long long)p->id);
+            request_note_problem(q,
+                                 "partition %d of %s has an open transaction (producer id %lld) that was written "
+                                 "directly at the source, or began before a restart or a transfer here. A commit at "
+                                 "the source would be left behind. Promote again once it has ended, or with --force "
+                                 "if its producer uses this cluster",
+                                 row->partition, row->topic, (long long)p->id);
 }
 
 // With `reports`, all partitions are known to have their outcome. Returns false if one has none yet.

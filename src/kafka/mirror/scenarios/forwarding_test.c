@@ -317,7 +317,7 @@ static void test_an_open_transaction_of_a_direct_producer_refuses_a_promotion(vo
     assert_int_equal(SEND(a, 0, &direct, "k=v"), 3);
     pass(b, 20000);
     promote_start(b, &p);
-    assert_refused(b, &p, "may have been written directly");
+    assert_refused(b, &p, "was written directly");
     assert_int_equal(outcome(b, produce(b, 1, -1, 0)), 4);
 
     promote_start(b, &p);
