@@ -1,6 +1,11 @@
 """A mirror on two brokers and BookKeeper, while its partitions and coordinators move and its storage is switched."""
 
+import os
+from pathlib import Path
+
+import pytest
 from mirroring import Log, Mirror, converge, until
+from records import read, write
 from test_switch import move, register
 
 
@@ -33,3 +38,24 @@ def test_mirroring_continues_through_transfers_and_a_storage_switch(brokers, clu
     Mirror(second).fail_over()
     assert {copy.committed(group) for group in groups} == {1}
     assert copy.write(["ours"]).offset() == source.offset() + 1
+
+
+@pytest.mark.soak
+@pytest.mark.skipif("OX_RELEASE_BUILD" not in os.environ, reason="OX_RELEASE_BUILD must name a build of 0.2.0")
+def test_a_rescue_waits_for_the_upgrade_of_every_broker(brokers, new_broker):
+    first, second = brokers.start(2)
+    source, mirror = Log(new_broker.start(), "t").create(), Mirror(first)
+    copy = mirror.create(source).add(source)
+    mirror.fail_over()
+    write(source.bootstrap, source.name, [{"value": "forgotten"}])
+    second.build = Path(os.environ["OX_RELEASE_BUILD"])
+    second.restart()
+    until(lambda: second.id in first.must("GET", "brokers").json(), "the broker of the release")
+    mirror.describe()
+    assert f"broker {second.id} runs an earlier release" in mirror.ctl("rescue", status=1)
+    second.build = first.build
+    second.restart()
+    brokers.move("t-partition-0", second)
+    mirror.describe()
+    mirror.ctl("rescue")
+    assert [message.value() for message in read(copy.bootstrap, copy.name)] == [b"forgotten"]

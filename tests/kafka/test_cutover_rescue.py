@@ -8,7 +8,7 @@ from cutover import Cutover, Writer
 from mirroring import Log, until
 from protocol import Connection, Error
 from records import DEADLINE, read, write
-from transactor import Transactor
+from transactor import Transactor, batch
 
 from oxbowd import CRASH_STATUS
 
@@ -43,6 +43,13 @@ def failed_over(mirror, source):
     copy = mirror.add(source)
     mirror.fail_over()
     return copy
+
+
+def failed_over_in_a_transaction(mirror, source):
+    mirror.ctl("add", "--topics", source.name)
+    mirror.wait(source, destinationOffset=source.offset())
+    mirror.fail_over()
+    return Log(mirror.broker, source.name)
 
 
 def values(log):
@@ -92,10 +99,7 @@ def test_transactions_that_the_failover_cut_arrive_whole_if_they_commit(mirror, 
     end_transaction(commits, COMMIT)
     assert commits.write(b"first half") == Error.NONE
     end_transaction(ended, COMMIT)
-    mirror.ctl("add", "--topics", source.name)
-    mirror.wait(source, destinationOffset=source.offset())
-    mirror.fail_over()
-    copy = Log(mirror.broker, source.name)
+    copy = failed_over_in_a_transaction(mirror, source)
     assert commits.write(b"second half") == aborts.write(b"aborted 2") == Error.NONE
     assert "transaction is open" in rescue(mirror, status=1)[0]["error"]
     end_transaction(aborts, ABORT)
@@ -144,6 +148,112 @@ def test_a_crash_and_several_runs_at_once_repeat_nothing(broker, mirror, source,
     assert sorted(values(copy) + values(other)) == sent and values(copy) == sorted(values(copy))
 
 
+def test_a_crash_within_a_transaction_that_the_failover_cut(broker, mirror, source, transactor):
+    cut, ended = transactor(".cut"), transactor(".ended")
+    for n in range(6):
+        assert cut.write(b"cut %d" % n) == ended.write(b"ended %d" % n) == Error.NONE
+        end_transaction(ended, COMMIT)
+    copy = failed_over_in_a_transaction(mirror, source)
+    copy.configure({"max.message.bytes": "80"})  # one record in each batch
+    end_transaction(cut, COMMIT)
+    broker.restart(crash_point="mirror.rescue.after_append:5")
+    mirror.describe()
+    mirror.ctl("rescue", status=1)
+    assert broker.process.wait(DEADLINE) == CRASH_STATUS
+    broker.start()
+    assert 6 < len(values(copy)) < 12
+    mirror.describe()
+    rescue(mirror)
+    assert values(copy) == [f"{name} {n}" for name in ("ended", "cut") for n in range(6)]
+
+
+def test_a_transaction_whose_beginning_the_source_has_deleted_is_not_complete(mirror, source, transactor):
+    cut = transactor("")
+    assert cut.write(b"deleted") == cut.write(b"kept") == Error.NONE
+    copy = failed_over_in_a_transaction(mirror, source)
+    end_transaction(cut, COMMIT)
+    assert source.trim(1) == Error.NONE
+    assert rescue(mirror, status=1)[0]["deleted"] == 1 and values(copy) == ["kept"]
+
+
+@pytest.mark.parametrize("forgotten", [False, True])
+def test_the_marker_that_a_promotion_expects_hides_no_record_and_is_none(kafka, mirror, topic, forgotten):
+    source = Log(kafka, topic).create()
+    mirror.forward(copy := mirror.add(source), transactionalIds=[topic])
+    with Connection(copy.bootstrap) as here, Connection(source.bootstrap) as there:
+        producer = Transactor(here, topic, 2)
+        assert producer.init() == producer.write(b"carried") == Error.NONE
+        mirror.promote(copy)
+        mirror.wait(copy, state="STOPPED")
+        if forgotten:
+            source.write(["forgotten"])
+            assert "transaction is open" in rescue(mirror, status=1)[0]["error"]
+        assert Transactor(there, topic, 2).init() == Error.NONE
+    if not forgotten:
+        copy.configure({"cleanup.policy": "compact"})
+        until(lambda: source.offset() == 2, "the marker")
+        assert source.trim(1) == Error.NONE
+    assert [row["records"] for row in rescue(mirror)] == [1] * forgotten
+
+
+def test_a_batch_that_its_producer_has_sent_again_here_is_not_repeated(mirror, source):
+    """The first producer has had no answers from the source. The others have, and the third only shares its id."""
+
+    def send(log, *batches):
+        for records in batches:
+            data = [{"name": log.name, "partition_data": [{"records": records}]}]
+            answer = log.call("Produce", 11, transactional_id=None, acks=-1, timeout_ms=50000, topic_data=data)
+            assert answer.responses[0].partition_responses[0].error_code == Error.NONE
+
+    def batches(name):
+        with Writer(source) as writer:
+            return [
+                batch(f"{name} {n}".encode(), writer.init().id if n == 0 else writer.id, 0, n, False) for n in range(4)
+            ]
+
+    copy, retried, moved, third = mirror.add_and_forward(source), *map(batches, ("retried", "moved", "third"))
+    send(copy, retried[0])
+    mirror.fail_over()
+    send(source, moved[0], retried[1], third[0], retried[2], moved[1], retried[3])
+    copy.write(["x" * 900000] * 10)  # more than one read
+    send(copy, retried[1], retried[2], moved[2], batch(b"another", int.from_bytes(third[0][43:51]), 0, 0, False))
+    assert [row["records"] for row in rescue(mirror)] == [4]
+    assert values(copy)[11:] == [
+        *("retried 1", "retried 2", "moved 2", "another"),
+        *("moved 0", "third 0", "moved 1", "retried 3"),
+    ]
+
+
+def test_a_source_that_does_not_tell_its_end_is_not_taken_for_empty(broker, kafka, source):
+    mirror = Cutover(broker).create(kafka.gated, refresh_ms=600000)
+    mirror.ctl("add", "--topics", source.name)
+    mirror.wait(source, state="MIRRORING")
+    mirror.fail_over()
+    source.write(["forgotten"])
+    with ThreadPoolExecutor() as pool:
+        with kafka.gated.hold("ListOffsets") as gate:
+            answer = pool.submit(mirror.rest, "POST", "/rescue")
+            gate.wait()
+            gate.lose = True
+        assert "does not tell" in answer.result().ok().json()["partitions"][0]["error"]
+    assert [row["records"] for row in rescue(mirror)] == [1]
+
+
+def test_a_copy_that_differed_does_not_hide_the_records_of_the_source(broker, mirror, source):
+    def call(api, **fields):
+        topics = [{"name": source.name, "partitions": [fields]}]
+        return copy.call(api, 0, mirror_name="old", topics=topics).topics[0].partitions[0]
+
+    copy, late = failed_over(mirror, source.write(["same", "doubted"])), Log(broker, "late").create()
+    row = call("ReadMirrorStates")
+    assert not call(
+        "WriteMirrorStates", state=row.state, state_epoch=row.state_epoch, last_mirrored_offset=1
+    ).error_code
+    assert "differed" in rescue(mirror, status=1)[0]["error"]
+    rescue(mirror, "--topics", source.name, "--to", late.name)
+    assert values(late) == ["doubted"] and rescue(mirror) == []
+
+
 def test_a_compacted_topic_needs_a_named_target(broker, kafka, mirror, topic):
     source = Log(kafka, topic).create(configs={"cleanup.policy": "compact"})
     copy = failed_over(mirror, source)
@@ -182,7 +292,7 @@ def test_another_topic_of_the_same_name_is_not_read(mirror, source):
     mirror.wait(source.write(["gone"]), lag=1)
     assert source.delete() == Error.NONE
     until(lambda: source.metadata().topics[0].error_code, "the deletion")
-    assert "does not serve" in rescue(mirror, status=1)[0]["error"]
+    assert "does not list" in rescue(mirror, status=1)[0]["error"]
     source.create().write(["other"] * 2)
     assert "created again" in rescue(mirror, status=1)[0]["error"] and copy.offset() == 0
 

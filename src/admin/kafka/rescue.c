@@ -29,26 +29,28 @@ static ox_step rescue_next(struct ox_seq *s)
             ox_mirror_rescue_advance(job->server->mirrors, &job->leftovers, r);
             return OX_THEN(s, rescue_next);
         }
-        rescue_report(job, r, r->error);
+        if (r->records || r->deleted || r->error)
+            rescue_report(job, r, r->error);
     }
     return rescue_answer(job);
 }
 
+// The lag does not tell what is left: it counts on markers that may not be written yet, and on a copy that did not differ.
 static void rescue_plan_topic(struct mirror_job *job, const struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = survey_find(&job->source.survey, topic->name);
-    int32_t count = OX_MAX(topic->n_partitions, topic->added_records ? source->n_partitions : 0);
-    for (int32_t i = 0; i < count; i++) {
+    for (int32_t i = 0; i < OX_MAX(topic->n_partitions, topic->n_source_ends); i++) {
         const struct ox_mirror_partition_view *p = i < topic->n_partitions ? &topic->partitions[i] : NULL;
         struct ox_mirror_rescue r = {.mirror = job->name,
                                      .topic = topic->name,
                                      .partition = i,
                                      .row = p ? &p->row : NULL,
-                                     .to = p ? p->row.source_end : source_offsets_find(&job->source, topic->name, i),
+                                     .to = i < topic->n_source_ends ? topic->source_ends[i] : -1,
                                      .target = ox_json_text(job->body, "to")};
-        if (topic->source_unknown && source_offsets_find(&job->source, topic->name, i) < 0)
-            rescue_report(job, &r, "the source does not tell the end of the partition");
-        else if (p ? p->lag.records > 0 : r.to != 0)
+        if (r.to < 0 && (!p || topic->source_unknown))
+            rescue_report(job, &r, "the source does not tell the end of the partition. Run the command again");
+        else if (r.to < 0 && p->lag.records != 0)
+            rescue_report(job, &r, "the source does not list the partition, or its topic has been created again");
+        else if (r.to > (p ? OX_MAX(p->row.last_mirrored_offset, 0) : 0))
             *OX_APPEND(job->rescue.items, job->rescue.count, job->rescue.cap) = r;
     }
 }
@@ -57,10 +59,9 @@ static ox_step rescue_plan(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_view *mirror = job->describe.mirrors;
-    enum ox_err err = s->err ? s->err : job->describe.search_err;
+    enum ox_err err = job->describe.search_err;
     if (err) {
-        admin_fail(job->r, HTTP_PRECONDITION_FAILED, "the source cannot be asked for its records: %s",
-                   *job->source.why ? job->source.why : ox_err_text(err));
+        admin_fail(job->r, HTTP_PRECONDITION_FAILED, "the source cannot be asked for its records: %s", ox_err_text(err));
         return OX_FINISH(s, OX_OK);
     }
     job->rescue.rows = json_array();
@@ -70,7 +71,7 @@ static ox_step rescue_plan(struct ox_seq *s)
     return OX_GOTO(s, rescue_next);
 }
 
-static ox_step rescue_list_ends(struct ox_seq *s)
+static ox_step rescue_check_topics(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     const struct ox_mirror_view *mirror = job->describe.mirrors;
@@ -82,7 +83,7 @@ static ox_step rescue_list_ends(struct ox_seq *s)
                        ox_mirror_state_name(t->state));
             return OX_FINISH(s, OX_OK);
         }
-    return job->describe.search_err ? rescue_plan(s) : mirror_job_survey(job, &job->source, false, rescue_plan);
+    return rescue_plan(s);
 }
 
 static ox_step rescue_start(struct ox_seq *s)
@@ -92,7 +93,7 @@ static ox_step rescue_start(struct ox_seq *s)
     if (job->body && json_unpack(job->body, "{s?s !}", "to", &to))
         return mirror_job_fail(job, OX_E_INVALID, "the body must be an object with at most the string \"to\"");
     job->describe.current = true;
-    return mirror_job_describe(job, rescue_list_ends);
+    return mirror_job_describe(job, rescue_check_topics);
 }
 
 void admin_mirror_rescue(struct admin_request *r)

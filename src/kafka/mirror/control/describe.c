@@ -181,6 +181,8 @@ void ox_mirror_describe_fini(struct ox_mirror_describe *describe)
         struct ox_mirror_view *view = &describe->mirrors[describe->n_mirrors - 1];
         OX_MAP_EACH(&view->by_name, n)
             ox_map_remove(&view->by_name, n);
+        for (size_t i = 0; i < view->n_topics; i++)
+            ox_free(view->topics[i].source_ends);
         ox_kv_fini(&view->config);
         notes_fini(&view->relayed_groups);
         notes_fini(&view->relayed_patterns);

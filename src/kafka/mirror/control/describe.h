@@ -36,6 +36,8 @@ struct ox_mirror_topic_view {
     struct ox_mirror_lag lag;                    // not in a brief description
     int64_t reported_lag;                        // lag.records according to the rows alone
     int64_t added_records;                       // from leftovers.h: those in partitions that only the source has
+    int64_t *source_ends;                        // likewise: of all partitions that the source has listed
+    int32_t n_source_ends;                       // likewise
     bool source_unknown;                         // likewise: the source has not told all ends
     bool taken_back;                             // likewise: the source's later records are from a failback
 };

@@ -70,7 +70,7 @@ static bool topic_has_more(const struct search *q, const struct ox_mirror_topic_
     if (!topic_is_same(topic, source))
         return false;
     for (int32_t i = 0; i < topic->n_partitions; i++)
-        if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.source_end ||
+        if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.last_mirrored_offset ||
             topic->partitions[i].lag.records > 0)
             return true;
     return topic_count_added(q, topic) > 0;
@@ -165,8 +165,14 @@ static ox_step search_list_ends(struct ox_seq *s)
 // A failover does not ask the source, so only a later answer shows that nothing is missing.
 static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *topic)
 {
-    if (!topic_is_same(topic, survey_find(&q->ends.survey, topic->name)))
+    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    if (!topic_is_same(topic, source))
         return;
+    ox_free(topic->source_ends);
+    topic->source_ends = ox_calloc((size_t)source->n_partitions, sizeof *topic->source_ends);
+    topic->n_source_ends = source->n_partitions;
+    for (int32_t i = 0; i < source->n_partitions; i++)
+        topic->source_ends[i] = source->leaders[i].offset;
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
         p->row.unconfirmed &= source_offsets_find(&q->ends, topic->name, i) < 0;

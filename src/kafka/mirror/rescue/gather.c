@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "kafka/log/partition.h"
 #include "wire/records/check.h"
 
 struct producer_key {
@@ -74,6 +75,30 @@ static bool batch_is_missing(const struct gather *g, const struct ox_kbatch *b)
                                               ox_json_int_or(g->open, producer_key(b).text, INT64_MAX) <= b->base_offset);
 }
 
+static int64_t position_of(int16_t epoch, int32_t sequence)
+{
+    return (int64_t)epoch * ((int64_t)1 << 32) + sequence;
+}
+
+int64_t gather_position(const struct ox_kbatch *b)
+{
+    return position_of(b->producer_epoch, b->base_sequence);
+}
+
+void gather_note_absent(struct gather *g, int64_t position)
+{
+    json_object_set_new(g->absent, producer_key(&g->doubted).text, json_integer(position));
+}
+
+static bool batch_is_doubted(const struct gather *g, const struct ox_kbatch *b)
+{
+    if (!g->own || b->producer_id < 0 || b->attributes & OX_KBATCH_TRANSACTIONAL || b->count <= 0)
+        return false;
+    const struct ox_partition_producer *p = ox_partition_find_producer(g->own, b->producer_id);
+    return p && position_of(p->epoch, p->last_sequence) >= gather_position(b) &&
+           gather_position(b) >= ox_json_int_or(g->absent, producer_key(b).text, INT64_MIN);
+}
+
 // False if not all records fit, or they cannot be read. The codec of the first one keeps a large record small.
 static bool gather_batch(struct gather *g, const struct ox_kbatch *b, struct ox_inflater *z)
 {
@@ -101,7 +126,12 @@ void gather_records(struct gather *g, const struct oxk_fetch_response_partition 
     struct ox_inflater z = {0};
     struct ox_span rest = fetched_bytes(fetched);
     g->batch = ox_kbatch_blank(0);
-    for (struct ox_kbatch b; batch_take(&rest, &b); g->next = OX_MAX(g->next, ox_kbatch_end(&b)))
-        if (batch_is_committed(&b, fetched) && batch_is_missing(g, &b) && !gather_batch(g, &b, &z))
+    for (struct ox_kbatch b; batch_take(&rest, &b); g->next = OX_MAX(g->next, ox_kbatch_end(&b))) {
+        if (!batch_is_committed(&b, fetched) || !batch_is_missing(g, &b) || ox_kbatch_end(&b) <= g->next)
+            continue;
+        if (batch_is_doubted(g, &b))
+            g->doubted = b;
+        if (g->doubted.count || !gather_batch(g, &b, &z))
             return;
+    }
 }

@@ -31,7 +31,8 @@ static ox_step rescue_answered(struct ox_seq *s)
     json_decref(r->carried);
     r->carried = json_incref(json_object_get(result, "carried"));
     r->records += ox_json_int(result, "records");
-    r->deleted += ox_json_int(result, "deleted");
+    if (!r->row || !r->row->markers || r->to > r->row->end + r->row->markers) // otherwise they were only markers
+        r->deleted += ox_json_int(result, "deleted");
     const char *error = ox_json_text(result, "error");
     return error ? rescue_finish(r, ox_strdup(error)) : OX_FINISH(s, OX_OK);
 }
@@ -43,33 +44,27 @@ static int64_t row_find_stable(const struct oxk_mirror_record_row *row)
 }
 
 static ox_step rescue_call(struct ox_mirror_rescue *r, int64_t run, const struct ox_kafka_topic *target, int32_t index,
-                           bool settles)
+                           bool settles, const char *refusal)
 {
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
     ox_kafka_partition_name(&name, target, index);
     if (!r->carried)
-        r->carried = json_pack("{s:I, s:{}}", "scanned", (json_int_t)(r->row ? row_find_stable(r->row) : 0), "open");
-    json_t *args = json_pack("{s:s, s:s, s:I, s:i, s:I, s:I, s:s, s:i, s:b, s:O}", "mirror", r->mirror, "topic",
-                             r->topic, "run", (json_int_t)run, "partition", r->partition, "copyEnd",
-                             (json_int_t)(r->row ? r->row->last_mirrored_offset : 0), "to", (json_int_t)r->to, "target",
-                             target->name, "targetPartition", index, "settles", settles, "carried", r->carried);
+        r->carried = json_pack("{s:I}", "scanned", (json_int_t)(r->row ? row_find_stable(r->row) : 0));
+    json_t *args =
+        json_pack("{s:s, s:s, s:I, s:i, s:I, s:I, s:s, s:i, s:b, s:s*, s:O}", "mirror", r->mirror, "topic", r->topic,
+                  "run", (json_int_t)run, "partition", r->partition, "copyEnd",
+                  (json_int_t)(r->row ? r->row->last_mirrored_offset : 0), "to", (json_int_t)r->to, "target",
+                  target->name, "targetPartition", index, "settles", settles, "refusal", refusal, "carried", r->carried);
     r->call = (struct ox_peer_call){0};
     ox_seq_bind(&r->seq, &r->call.op, "mirror.rescue.step");
     ox_peer_call_service(r->all->shard, &r->call, &name, &ox_mirror_rescue_step, r->all->server, args);
     return OX_WAIT(&r->seq, rescue_answered);
 }
 
-// Why the records must not go to the topic, or NULL. The caller frees it.
-static char *rescue_check(const struct ox_mirror_rescue *r, const struct planned_topic *t, const struct ox_kafka_topic *target)
+// Why records must not go to the topic of their own name unless it is named, or NULL. The caller frees it.
+static char *rescue_check(const struct ox_mirror_rescue *r, const struct planned_topic *t, const struct ox_kafka_topic *own)
 {
-    const struct ox_kafka_topic *own = ox_kafka_topic_find(r->all->server, r->topic);
-    if (!target || target->internal)
-        return ox_asprintf("there is no topic %s here. Create it, or " ELSEWHERE, r->target ? r->target : r->topic);
-    if (target->mirror.read_only)
-        return ox_asprintf("topic %s is being mirrored: " ELSEWHERE, target->name);
-    if (r->target)
-        return NULL;
     const char *policy = ox_kv_find(&own->configs, "cleanup.policy");
     if (own->mirror.run > t->run)
         return ox_strdup("another mirror has copied the topic since, so it may have these records. Use that mirror, "
@@ -107,9 +102,14 @@ static ox_step rescue_choose(struct ox_seq *s)
                                             "found. If it has been deleted, create it again",
                                             done.pending.partition, name));
     if (done.pending.producer_id)
-        return rescue_call(r, t->run, target, done.pending.partition, true);
-    char *wrong = rescue_check(r, t, target);
-    return wrong ? rescue_finish(r, wrong) : rescue_call(r, t->run, target, r->partition % target->partitions, false);
+        return rescue_call(r, t->run, target, done.pending.partition, true, NULL);
+    if (!target || target->internal)
+        return rescue_finish(r, ox_asprintf("there is no topic %s here. Create it, or " ELSEWHERE, name));
+    if (target->mirror.read_only)
+        return rescue_finish(r, ox_asprintf("topic %s is being mirrored: " ELSEWHERE, name));
+    OX_CLEANUP(ox_free_ptr)
+    char *refusal = r->target ? NULL : rescue_check(r, t, target);
+    return rescue_call(r, t->run, target, r->partition % target->partitions, false, refusal);
 }
 
 static ox_step rescue_sync(struct ox_seq *s)
@@ -120,11 +120,30 @@ static ox_step rescue_sync(struct ox_seq *s)
     return OX_WAIT(s, rescue_choose);
 }
 
+static ox_step rescue_brokers_answered(struct ox_seq *s)
+{
+    struct ox_mirror_rescue *r = rescue_of(s);
+    if (s->err == OX_E_UNSUPPORTED || s->err == OX_E_MALFORMED)
+        return rescue_finish(r, ox_asprintf("broker %s runs an earlier release, which could no longer read the mirror: "
+                                            "upgrade it first",
+                                            r->call.broker));
+    return s->err ? rescue_interrupted(s) : OX_GOTO(s, rescue_sync);
+}
+
+// The progress gives the plan a format that only the brokers with this service can read.
+static ox_step rescue_ask_brokers(struct ox_seq *s)
+{
+    struct ox_mirror_rescue *r = rescue_of(s);
+    ox_seq_bind(s, &r->call.op, "mirror.rescue.brokers");
+    ox_peer_call_all(r->all->shard, &r->call, ox_mirror_rescue_step.name, json_object());
+    return OX_WAIT(s, rescue_brokers_answered);
+}
+
 void ox_mirror_rescue_advance(struct ox_mirrors *m, struct ox_op *op, struct ox_mirror_rescue *r)
 {
     OX_ASSERT(!r->finished);
     r->all = m;
-    ox_seq_start_op(&r->seq, m->loop, op, "mirror.rescue.advance", rescue_sync, NULL);
+    ox_seq_start_op(&r->seq, m->loop, op, "mirror.rescue.advance", r->carried ? rescue_sync : rescue_ask_brokers, NULL);
 }
 
 void ox_mirror_rescue_fini(struct ox_mirror_rescue *r)

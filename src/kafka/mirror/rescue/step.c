@@ -119,6 +119,48 @@ static ox_step pending_search(struct step *v, const struct ox_kafka_topic *targe
     return OX_THEN(&v->seq, pending_searched);
 }
 
+// ---- a batch that its producer may have sent again here
+
+static ox_step doubt_dismiss(struct step *v, int64_t position)
+{
+    gather_note_absent(&v->gather, position);
+    return OX_FINISH(&v->seq, OX_OK);
+}
+
+// Two producers can have the same id, so the timestamp counts too.
+static ox_step doubt_searched(struct ox_seq *s)
+{
+    struct step *v = step_of(s);
+    const struct ox_kbatch *doubted = &v->gather.doubted;
+    struct ox_kbatch b;
+    for (size_t i = 0; i < v->read.count; i++) {
+        if (ox_kbatch_parse(ox_span_of_buf(v->read.batches[i]), &b) || b.producer_id != doubted->producer_id ||
+            gather_position(&b) < gather_position(doubted))
+            continue;
+        if (gather_position(&b) > gather_position(doubted) || b.base_timestamp != doubted->base_timestamp ||
+            b.last_offset_delta != doubted->last_offset_delta)
+            return doubt_dismiss(v, OX_MAX(gather_position(&b), gather_position(doubted) + 1));
+        v->wanted.next = ox_kbatch_end(doubted);
+        return step_store(v, ox_seq_end);
+    }
+    json_object_set_new(v->carried, "doubted", json_integer(doubted->base_offset));
+    json_object_set_new(v->carried, "searched", json_integer(v->read.next));
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step doubt_search(struct step *v)
+{
+    struct ox_partition *p = v->target.partition;
+    bool continues = ox_json_int_or(v->carried, "doubted", -1) == v->gather.doubted.base_offset;
+    int64_t from = OX_MAX(continues ? ox_json_int(v->carried, "searched") : v->gather.copy_end, p->start);
+    if (from >= p->end)
+        return doubt_dismiss(v, INT64_MAX);
+    v->read = (struct ox_partition_read){.offset = from, .limit = p->end, .bytes_max = SEARCH_BYTES};
+    ox_seq_bind(&v->seq, &v->read.op, "mirror.rescue.doubt");
+    ox_partition_read(p, &v->read);
+    return OX_THEN(&v->seq, doubt_searched);
+}
+
 // ---- a new batch, last step to first
 
 // A refused batch is halved until the record at fault is alone.
@@ -181,7 +223,10 @@ static ox_step step_take(struct step *v, const struct oxk_fetch_response_partiti
 {
     struct gather *g = &v->gather;
     long long from = g->next;
+    g->own = strcmp(v->topic, v->target.name) == 0 && v->partition == v->target.index ? v->target.partition : NULL;
     (v->scanning ? gather_transactions : gather_records)(g, p);
+    if (g->next == from && g->doubted.count)
+        return doubt_search(v);
     if (g->next == from && p->last_stable_offset <= from && from < p->high_watermark)
         return STEP_FAIL(v,
                          "a transaction is open at the source from offset %lld. Run the command again when it has "
@@ -193,8 +238,9 @@ static ox_step step_take(struct step *v, const struct oxk_fetch_response_partiti
         json_object_set_new(v->carried, "scanned", json_integer(g->next));
         return OX_FINISH(&v->seq, OX_OK);
     }
+    const char *refusal = ox_json_text(v->args, "refusal");
     if (g->batch.count)
-        return step_announce(v);
+        return refusal ? STEP_FAIL(v, "%s", refusal) : step_announce(v);
     v->wanted.next = g->next;
     return step_store(v, ox_seq_end);
 }
@@ -255,13 +301,14 @@ static ox_step step_choose_offset(struct ox_seq *s)
                          *v->starts.why ? v->starts.why : survey_error_text(source->error));
     if (!ox_kafka_uuid_is_zero(source->id) && !ox_kafka_uuid_equal(source->id, t->id))
         return STEP_FAIL(v, "the topic has been deleted and created again at the source");
-    int64_t scanned = OX_MAX(ox_json_int(v->carried, "scanned"), start);
+    int64_t scanned = ox_json_int(v->carried, "scanned");
     v->scanning = OX_MAX(scanned, v->stored.next) < g->copy_end;
-    g->next = v->scanning ? scanned : OX_MAX(v->stored.next, gather_first_offset(g));
-    if (g->next >= start)
-        return step_fetch(v, mirror->source, source->leaders[v->partition].node);
-    v->wanted.next = start;
-    return step_store(v, step_skipped);
+    g->next = OX_MAX(v->stored.next, v->scanning ? scanned : gather_first_offset(g));
+    if (g->next < start) {
+        v->wanted.next = start;
+        return step_store(v, step_skipped);
+    }
+    return step_fetch(v, mirror->source, source->leaders[v->partition].node);
 }
 
 static ox_step step_read_plan(struct ox_seq *s)
@@ -336,16 +383,15 @@ static void step_done(struct ox_seq *s, enum ox_err err)
 static bool arguments_are_valid(const json_t *args)
 {
     int64_t partition = ox_json_int_or(args, "partition", -1), index = ox_json_int_or(args, "targetPartition", -1);
-    return ox_json_text(args, "mirror") && ox_json_text(args, "topic") && ox_json_text(args, "target") &&
-           partition >= 0 && partition <= INT32_MAX && index >= 0 && index <= INT32_MAX &&
-           json_is_object(json_object_get(json_object_get(args, "carried"), "open"));
+    return ox_json_text(args, "mirror") && ox_json_text(args, "topic") && ox_json_text(args, "target") && partition >= 0 &&
+           partition <= INT32_MAX && index >= 0 && index <= INT32_MAX && json_is_object(json_object_get(args, "carried"));
 }
 
 static void step_serve(void *server, struct ox_peer_request *request, const json_t *args)
 {
     struct ox_kafka *k = server;
     if (!k->serving || !arguments_are_valid(args)) {
-        ox_op_finish(&request->op, k->serving ? OX_E_INVALID : OX_E_SHUTDOWN);
+        ox_op_finish(&request->op, !json_object_size(args) ? OX_OK : k->serving ? OX_E_INVALID : OX_E_SHUTDOWN);
         return;
     }
     struct step *v = ox_malloc(sizeof *v);
@@ -358,7 +404,8 @@ static void step_serve(void *server, struct ox_peer_request *request, const json
     v->carried = json_deep_copy(json_object_get(args, "carried"));
     v->result = json_pack("{s:o}", "carried", v->carried);
     v->gather = (struct gather){.copy_end = ox_json_int(args, "copyEnd"),
-                                .open = json_object_get(v->carried, "open"),
+                                .open = ox_json_object_at(v->carried, "open"),
+                                .absent = ox_json_object_at(v->carried, "absent"),
                                 .bytes_max = (size_t)ox_json_int_or(v->carried, "batchBytes", BATCH_BYTES)};
     v->target = (struct ox_kafka_target){.server = k,
                                          .name = ox_json_text(args, "target"),

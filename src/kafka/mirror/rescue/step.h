@@ -5,7 +5,7 @@
 #include "broker/core/peer.h"
 
 // Settles the plan's pending batch, or else fetches once and appends at most one batch. A step that another run has
-// overtaken does nothing. Its context is the struct ox_kafka.
+// overtaken does nothing, and neither does one without arguments. Its context is the struct ox_kafka.
 //
 // | argument | meaning |
 // |---|---|
@@ -13,6 +13,7 @@
 // | copyEnd, to | the offset up to which it was copied, and the one at which the rescue ends |
 // | target, targetPartition | where the records go |
 // | settles | if true, the target is that of the pending batch, and nothing is fetched |
+// | refusal | if present, the error of a step that finds a record to append |
 // | carried | what the last step has returned under this name. Its `scanned` starts at the copy's last stable offset |
 //
 // The result has `carried`, the `records` that were appended, the offsets that the source has `deleted` before they
