@@ -473,6 +473,33 @@ static ox_step delete_mark(struct ox_partitions_delete *p, bool deleted, ox_step
     return ox_seq_goto(&p->seq, next, step, OX_STEP_WAIT);
 }
 
+// The versions of a new node begin again, so they do not tell it from its predecessor.
+static ox_step delete_confirmed(struct ox_seq *s)
+{
+    struct ox_partitions_delete *p = delete_of(s);
+    if (s->err && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    if (!s->err)
+        ox_buf_unref(&p->again.value);
+    if (s->err || p->again.stat.created_ms != p->get.stat.created_ms)
+        return OX_FINISH(s, p->marked ? OX_OK : OX_E_TOPIC_NOT_FOUND);
+    return p->confirmed(s);
+}
+
+// Ends the deletion if another one has completed it, since the name may then belong to a new topic.
+static ox_step delete_confirm(struct ox_partitions_delete *p, ox_step_fn next)
+{
+    p->confirmed = next;
+    ox_seq_bind(&p->seq, &p->again.op, "partitions.confirm");
+    ox_meta_get(p->shard->meta, &p->again, p->path);
+    return OX_WAIT(&p->seq, delete_confirmed);
+}
+
+static ox_step delete_unmark(struct ox_seq *s)
+{
+    return delete_mark(delete_of(s), false, delete_unmarked, "delete_unmarked");
+}
+
 static ox_step delete_node_gone(struct ox_seq *s)
 {
     if (!s->err)
@@ -491,7 +518,7 @@ static ox_step delete_part_gone(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     if (s->err == OX_E_BUSY)
-        return delete_mark(p, false, delete_unmarked, "delete_unmarked");
+        return delete_confirm(p, delete_unmark);
     return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, delete_part);
 }
 
@@ -510,7 +537,8 @@ static void delete_part_start(struct ox_partitions_delete *p, struct partition_d
 {
     struct ox_topic_name name;
     ox_partition_name(&name, &p->name, p->at++);
-    *one = (struct partition_delete){.delete_ = {.force = p->force, .marked = true, .absent = p->only_empty}, .whole = p};
+    *one = (struct partition_delete){
+        .delete_ = {.force = p->force, .marked = true, .of_marked = true, .absent = p->only_empty}, .whole = p};
     ox_op_init(&one->delete_.op, p->shard->loop, delete_part_done, "partition.delete");
     p->running++;
     ox_topic_delete(p->shard, &one->delete_, &name);
@@ -548,7 +576,7 @@ static ox_step delete_part(struct ox_seq *s)
 {
     struct ox_partitions_delete *p = delete_of(s);
     if (p->at == p->count)
-        return OX_GOTO(s, delete_schema);
+        return delete_confirm(p, delete_schema);
     if (!p->parts)
         p->parts = ox_calloc(DELETES_AT_ONCE, sizeof *p->parts);
     for (uint32_t i = 0; i < DELETES_AT_ONCE && p->at < p->count; i++)
@@ -575,7 +603,7 @@ static ox_step delete_forgotten(struct ox_seq *s)
     if (s->err && !forget_is_needless(s->err))
         return OX_FINISH(s, s->err);
     if (s->err || f->get.global)
-        return OX_GOTO(s, delete_node);
+        return delete_confirm(delete_of(s), delete_node);
     f->get.global = f->update.global = true;
     return OX_GOTO(s, delete_policies_get);
 }
@@ -645,15 +673,21 @@ static ox_step delete_checked(struct ox_partitions_delete *p, enum ox_err err)
 {
     p->err = err;
     if (err && p->version != p->get.stat.version)
-        return delete_mark(p, false, delete_unmarked, "delete_unmarked");
+        return delete_unmark(&p->seq);
     if (err)
         return OX_FINISH(&p->seq, err);
     return p->marked ? OX_GOTO(&p->seq, delete_part) : delete_mark(p, true, delete_marked, "delete_marked");
 }
 
+static ox_step delete_peers_confirmed(struct ox_seq *s)
+{
+    return delete_checked(delete_of(s), delete_of(s)->err);
+}
+
 static ox_step delete_peers_checked(struct ox_seq *s)
 {
-    return delete_checked(delete_of(s), s->err);
+    delete_of(s)->err = s->err;
+    return delete_confirm(delete_of(s), delete_peers_confirmed);
 }
 
 // Pulsar has no call that deletes a partition only if it does not exist. It may have created one again at any moment.

@@ -99,7 +99,8 @@ struct ox_partitions_delete {
     int64_t version;                  // private
     enum ox_err err;                  // private: why it stops
     struct partitions_forget *forget; // private: removing the topic's own policies
-    struct ox_meta_get get;           // private
+    struct ox_meta_get get, again;    // private
+    ox_step_fn confirmed;             // private: the step after `again`
     struct ox_meta_put put;           // private
     struct ox_meta_del del;           // private
     struct partition_delete *parts;   // private: those under way

@@ -484,6 +484,56 @@ static void test_partitioned_topic_that_gets_a_user_meanwhile_keeps_all_partitio
     rig_fini(&r);
 }
 
+static const char *stall_at; // the answer to the next call on a path with this text is late
+
+static void stall(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    (void)f, (void)write;
+    if (stall_at && strstr(path, stall_at)) {
+        fault->after_ns = 10 * OX_SEC;
+        stall_at = NULL;
+    }
+}
+
+// Another broker completes the deletion, and the topic is created again, before the first deleter goes on.
+static void stall_deleter(const char *path)
+{
+    struct rig r, stalled;
+    struct ox_topic_name name = name_of("t");
+    struct ox_partitions_delete op = {.force = true};
+    rig_init(&r);
+    assert_int_equal(create(&r, "t", 1), OX_OK);
+    rig_join(&stalled, &r, "stalled");
+    rig_settle(&r);
+    stall_at = path;
+    stalled.meta_faults.choose = stall;
+    rig_op(&stalled, &op.op);
+    ox_partitions_delete(&stalled.shard, &op, &name);
+    rig_settle(&r);
+    assert_int_equal(delete (&r, "t", true), OX_OK);
+    assert_int_equal(create(&r, "t", 2), OX_OK);
+    assert_int_equal(grow(&r, "t", 3), OX_OK); // its node now has the version that the deleter knows
+    send_to(&r, "t-partition-0", "m");
+    rig_restart(&r);
+    assert_true(ox_op_pending(&op.op));
+    rig_wait(&stalled, &op.op);
+    rig_restart(&r);
+    expect_count(&r, "t", 3);
+    struct ox_topic *t = rig_topic(&r, "t-partition-0");
+    assert_int_equal(t->ml->total_entries, 1);
+    ox_topic_put(t);
+    ox_topic_name_fini(&name);
+    rig_fini(&stalled);
+    rig_fini(&r);
+}
+
+static void test_partitioned_topic_is_spared_by_a_stalled_deleter_of_its_predecessor(void **state)
+{
+    (void)state;
+    stall_deleter("/admin/policies/"); // as it loads the first partition
+    stall_deleter("/schemas/");        // after the last one
+}
+
 static void test_partitioned_topic_goes_with_its_policies(void **state)
 {
     (void)state;
@@ -583,6 +633,7 @@ int main(void)
         cmocka_unit_test(test_partitioned_topic_that_came_to_life_again_is_not_deleted),
         cmocka_unit_test(test_partitioned_topic_that_gets_a_user_meanwhile_keeps_all_partitions),
         cmocka_unit_test(test_partitioned_topic_with_partitions_on_pulsar_is_left_alone),
+        cmocka_unit_test(test_partitioned_topic_is_spared_by_a_stalled_deleter_of_its_predecessor),
         cmocka_unit_test(test_partitioned_topic_goes_with_its_policies),
         cmocka_unit_test(test_partitioned_topic_half_deleted_is_not_used_and_repeating_completes),
         cmocka_unit_test(test_partitions_of_a_non_persistent_topic_need_no_nodes),

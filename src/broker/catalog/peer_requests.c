@@ -37,6 +37,7 @@ static ox_step serve_delete_topic(struct ox_seq *s)
     struct serve *v = serve_of(s);
     v->delete = (struct ox_topic_delete){.force = ox_json_true(v->args, "force"),
                                          .marked = ox_json_true(v->args, "marked"),
+                                         .of_marked = ox_json_true(v->args, "ofMarked"),
                                          .absent = ox_json_true(v->args, "absent"),
                                          .only_here = true};
     ox_seq_bind(s, &v->delete.op, "topic.delete");

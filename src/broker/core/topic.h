@@ -105,6 +105,7 @@ struct ox_topic_delete {
     struct ox_op op;
     bool force;     // in: connected clients are closed, and unreadable ledgers do not matter
     bool marked;    // in: as in ox_topic_get
+    bool of_marked; // in: a partition, which is left unless its partitioned topic is still marked (BAD_VERSION)
     bool absent;    // in: it should not be there: one that is, is left as it is, BUSY
     bool only_here; // in: fail with NOT_OWNER instead of asking the owner to delete it
 };

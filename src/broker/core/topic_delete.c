@@ -5,6 +5,7 @@
 #include "broker/core/grants.h"
 #include "broker/core/peer.h"
 #include "broker/core/topic_int.h"
+#include "broker/format/partitions_node.h"
 #include "broker/model/internal_topic.h"
 #include "mledger/format/observed.h"
 #include "mledger/loss.h"
@@ -15,12 +16,14 @@ struct deletion {
     struct ox_topic_delete *request;
     struct ox_topic_name name;
     struct ox_topic_get get;
+    struct ox_meta_get node; // of its partitioned topic
     struct ox_op close;
     struct ox_peer_call forward;
     bool unread; // a first attempt failed because of the topic's ledgers
 };
 
 static void deletion_start(struct deletion *d);
+static void deletion_confirm(struct deletion *d);
 
 static void deletion_finish(struct deletion *d, enum ox_err err)
 {
@@ -54,7 +57,11 @@ static void deletion_conclude(struct deletion *d, enum ox_err err)
         deletion_finish(d, OX_E_NOT_ALLOWED);
     } else if ((storage || err == OX_E_UNSUPPORTED) && d->request->force && !d->request->absent && !d->unread) {
         d->unread = true;
-        deletion_start(d);
+        d->get.topic = NULL;
+        if (d->request->of_marked)
+            deletion_confirm(d);
+        else
+            deletion_start(d);
     } else if (err || !d->shard->auth) {
         deletion_finish(d, err);
     } else {
@@ -110,21 +117,15 @@ static void deletion_forwarded(struct ox_op *op)
 static void deletion_forward(struct deletion *d)
 {
     const struct ox_topic_delete *r = d->request;
-    json_t *args = json_pack("{s:s, s:b, s:b, s:b}", "topic", d->name.full, "force", r->force, "marked", r->marked,
-                             "absent", r->absent);
+    json_t *args = json_pack("{s:s, s:b, s:b, s:b, s:b}", "topic", d->name.full, "force", r->force, "marked", r->marked,
+                             "ofMarked", r->of_marked, "absent", r->absent);
     ox_op_init(&d->forward.op, d->shard->loop, deletion_forwarded, "topic.delete.forward");
     ox_peer_call_owner(d->shard, &d->forward, &d->name, "delete-topic", args);
 }
 
-static void deletion_got(struct ox_op *op)
+static void deletion_judge(struct deletion *d, struct ox_topic *t)
 {
-    struct deletion *d = CONTAINER_OF(op, struct deletion, get.op);
-    struct ox_topic *t = d->get.topic;
-    if (op->err == OX_E_NOT_OWNER && !d->request->only_here) {
-        deletion_forward(d);
-    } else if (op->err) {
-        deletion_conclude(d, d->get.deleted ? OX_OK : op->err);
-    } else if (t->state != OX_TOPIC_OPEN) {
+    if (t->state != OX_TOPIC_OPEN) {
         deletion_finish(d, OX_E_TOPIC_FENCED);
     } else if (deletion_is_reserved(d, t)) {
         deletion_finish(d, OX_E_NOT_ALLOWED);
@@ -136,8 +137,51 @@ static void deletion_got(struct ox_op *op)
         ox_op_init(&d->close, d->shard->loop, deletion_closed, "topic.delete");
         topic_delete(t, &d->close);
     }
+    ox_topic_put(t);
+}
+
+// A partition that is open before and after its topic's node has been read as marked belongs to that topic.
+static void deletion_confirmed(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, node.op);
+    struct ox_topic *t = d->get.topic;
+    uint32_t count;
+    bool marked = false;
+    enum ox_err err = op->err ? op->err : ox_partitions_decode(d->node.value, &count, &marked);
+    if (!op->err)
+        ox_buf_unref(&d->node.value);
+    if (!err && marked && t && t->state == OX_TOPIC_OPEN) {
+        deletion_judge(d, t);
+        return;
+    }
     if (t)
         ox_topic_put(t);
+    if (!err && marked)
+        deletion_start(d);
+    else
+        deletion_finish(d, err == OX_E_NOT_FOUND ? OX_E_TOPIC_NOT_FOUND : err ? err : OX_E_BAD_VERSION);
+}
+
+// Another request may have completed the deletion long ago, and the name may belong to a new topic.
+static void deletion_confirm(struct deletion *d)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_topic_name_partitions_path(&d->name);
+    ox_op_init(&d->node.op, d->shard->loop, deletion_confirmed, "topic.delete.confirm");
+    ox_meta_get(d->shard->meta, &d->node, path);
+}
+
+static void deletion_got(struct ox_op *op)
+{
+    struct deletion *d = CONTAINER_OF(op, struct deletion, get.op);
+    if (op->err == OX_E_NOT_OWNER && !d->request->only_here)
+        deletion_forward(d);
+    else if (op->err)
+        deletion_conclude(d, d->get.deleted ? OX_OK : op->err);
+    else if (d->request->of_marked)
+        deletion_confirm(d);
+    else
+        deletion_judge(d, d->get.topic);
 }
 
 static void deletion_start(struct deletion *d)
