@@ -550,6 +550,19 @@ int ctl_mirrors_remove(struct ctl *ctl)
     return mirror_change_and_follow(ctl, CTL_UNTIL_WRITABLE, "the topics have failed over and are writable");
 }
 
+// A source that has been shut down for good must not prevent it.
+int ctl_mirrors_delete(struct ctl *ctl)
+{
+    json_auto_t *mirror = ctl->print_request ? NULL : description_fetch(ctl, "/admin/v2/mirrors/{mirror}");
+    int status = ctl_row_ask_and_show(ctl);
+    if (status == CTL_DONE && json_is_false(json_object_get(mirror, "sourceReachable")) &&
+        json_array_size(json_object_get(mirror, "topics")))
+        ctl_warn("%s: the source cannot be reached, so it may have records that were not copied. Check its topics "
+                 "before you delete them",
+                 ctl_text(ctl, "MIRROR"));
+    return status;
+}
+
 int ctl_mirrors_watch(struct ctl *ctl)
 {
     return mirror_follow(ctl, ctl_flag(ctl, "--until-caught-up") ? CTL_UNTIL_CAUGHT_UP : CTL_UNTIL_FAILOVER);

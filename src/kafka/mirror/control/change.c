@@ -181,6 +181,7 @@ static ox_step change_check_leftovers(struct ox_seq *s)
     const struct ox_mirror_view *view = g->describe.mirrors;
     if (g->change->verb == OX_MIRROR_DELETE && view->active_topics) // the edit refuses that
         return OX_GOTO(s, change_write);
+    bool unknown = g->describe.search_err != OX_OK;
     for (const struct ox_mirror_topic_view *t = view->topics; t < view->topics + view->n_topics; t++) {
         if (leftovers_exist(t)) {
             EXPLAIN(g->change,
@@ -189,7 +190,11 @@ static ox_step change_check_leftovers(struct ox_seq *s)
                     t->name);
             return OX_FINISH(s, OX_E_NOT_EMPTY);
         }
+        unknown |= t->source_unknown;
     }
+    if (unknown)
+        ox_warn(g->all->log, "mirror.left_behind.unknown", "mirror=%s reason=" OX_LOG_Q, view->name,
+                "the source has not told its ends, so it may have records that were not copied");
     return OX_GOTO(s, change_write);
 }
 
