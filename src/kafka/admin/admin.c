@@ -77,7 +77,8 @@ ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicat
         return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "This is an internal topic, which the broker manages.");
     const struct ox_kafka_relay *relay = job->each.r->server->relay;
     job->serve = next;
-    job->errand = (struct ox_kafka_errand){.r = job->each.r, .topic = name, .at = job->each.at};
+    job->errand =
+        (struct ox_kafka_errand){.r = job->each.r, .topic = name, .at = job->each.at, .asked_ns = job->errand.asked_ns};
     ox_seq_bind(&job->each.seq, &job->errand.op, "kafka.topic.relay");
     return relay && relay->administer(&job->errand) ? OX_WAIT(&job->each.seq, admin_relayed) : admin_read(job, next);
 }

@@ -59,7 +59,7 @@ enum ox_mirror_verb {
     OX_MIRROR_CONFIGURE, // merges `config`; an empty value removes a property. INVALID
     OX_MIRROR_DELETE,    // NOT_EMPTY (a topic is not STOPPED, or is known to have records left behind)
     // Per topic: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (at the source), ACCESS, BUSY (in another mirror, or stopping),
-    // IDENTITY_MISMATCH (another id), EXISTS (other data), CONFLICT (a loop), TIMEOUT (it is in the plan, but the local
+    // IDENTITY_MISMATCH (another id), EXISTS (other data, or at home here), CONFLICT (a loop), TIMEOUT (it is in the plan, but the local
     // topic has not been created or marked). Otherwise the local topics exist afterwards.
     OX_MIRROR_ADD,
     // These take all suitable topics if `n_topics` is 0. Per topic: TOPIC_NOT_FOUND (not in this mirror), CONFLICT.

@@ -35,6 +35,7 @@ struct ox_kafka_errand {
     const struct ox_partition *partition;                   // in, for DeleteRecords: held by the caller
     int32_t index;                                          // in, likewise: of that partition
     int64_t offset;                                         // in, likewise. Result: the source's log start offset
+    uint64_t asked_ns;                                      // in and result: when any part first asked a source, or 0
     int16_t error;                                          // result: Kafka's
     const char *message;                                    // result
     const struct oxk_create_topics_response_topic *created; // result of CreateTopics, without an error
@@ -49,8 +50,8 @@ struct ox_kafka_sourced {
 };
 
 struct ox_kafka_relay {
-    // False if the topic's home is here. Otherwise `op`, which must be initialised, finishes once the source has
-    // answered and this cluster shows the effect.
+    // False if the caller must serve the part. Otherwise `op`, which must be initialised, finishes with an error in the
+    // results, or once the source has answered and this cluster shows the effect.
     bool (*administer)(struct ox_kafka_errand *e);
     // True if a mirror that forwards has copied the stored ACL, and would copy it again.
     bool (*restores_acl)(const struct ox_kafka *k, const struct oxk_access_record_acl *acl);

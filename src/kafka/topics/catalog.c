@@ -118,6 +118,8 @@ static enum ox_err entry_show(struct entry *e, struct ox_kafka_topic now)
     now.internal = ox_kafka_name_is_internal(now.name);
     if (!now.native)
         now.id = ox_kafka_name_id(now.name);
+    bool was_writable = e->visible && !e->topic.mirror.read_only && ox_kafka_uuid_equal(now.id, e->topic.id);
+    now.writable_ns = was_writable ? e->topic.writable_ns : ox_now_ns(c->server->shard->loop);
     bool same_configs = now.configs.count == e->topic.configs.count && ox_kv_contains(&now.configs, &e->topic.configs);
     same_configs &= now.mirror.epoch == e->topic.mirror.epoch; // every change of the mark raises it
     if (!same_configs || now.partitions != e->topic.partitions || !ox_kafka_uuid_equal(now.id, e->topic.id))

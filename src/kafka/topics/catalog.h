@@ -23,6 +23,7 @@ struct ox_kafka_topic {
     struct ox_kv configs;   // those that were set or inherited, by Kafka's names
     struct ox_kv inherited; // the values that it took from a broker's defaults (defaults.h)
     struct ox_mirror_mark mirror;
+    uint64_t writable_ns;         // unless it is read-only: since when this broker has known it as writable
     unsigned archives;            // of its last mirror, as in struct plan_filters; current only for an edit (change.h)
     struct ox_rule_configs rules; // for ox_rules_of; `used` is only assumed, unless it is managed
 };

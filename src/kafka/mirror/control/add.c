@@ -250,13 +250,27 @@ static ox_step add_check_partition(struct ox_seq *s)
     return OX_GOTO(s, add_next_partition);
 }
 
+// A former copy is at home here until the source takes it back. Without --truncate, only a failover can be undone, and
+// only in the mirror that still lists it, where no pattern selects it.
+static void add_check_home(const struct adding *a, const struct candidate *c, struct ox_mirror_item *item)
+{
+    const struct mirror *mirror = registry_find(a->all, a->change->mirror);
+    const struct planned_topic *earlier = mirror ? plan_find(&mirror->plan, item->name) : NULL;
+    bool undoes_failover = earlier && earlier->run == c->local.mark.run && !earlier->promoted;
+    if (!item->err && c->local.mark.run && !c->fails_back && !undoes_failover && !a->change->truncate)
+        REFUSE(item, OX_E_EXISTS,
+               "the local topic has been promoted or has failed over. To keep it, name it in `oxbowctl mirrors update "
+               "--exclude`. To make it a read-only copy again, whose groups get the source's offsets, add it with "
+               "--truncate");
+}
+
 static ox_step add_next_partition(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
     const struct candidate *c = &a->candidates[a->at];
     struct oxk_mirror_record_row row = {.topic = c->source->name, .partition = c->n_keep};
     if (a->lineage.topics[a->at].item->err || !c->keep || row.partition == c->local.partitions) {
-        a->at++;
+        add_check_home(a, c, a->lineage.topics[a->at++].item);
         return OX_GOTO(s, add_next_topic);
     }
     ox_seq_bind(s, &a->end.op, "mirror.add.end");

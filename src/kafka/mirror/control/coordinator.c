@@ -41,7 +41,7 @@ static void mirror_note_twin(const struct mirror *mirror, const char *name, stru
         "both clusters have a topic of this name, so its clients do not see each other's records. "
         "Move them all to one cluster, or list the name in " OX_MIRROR_TOPICS_EXCLUDE;
     const struct ox_kafka_topic *local = ox_kafka_topic_find(mirror->all->server, name);
-    if (!mirror->plan.forwards || !local || local->mirror.run || strncmp(name, "__", 2) == 0 ||
+    if (!mirror->plan.forwards || !local || local->mirror.run || !plan_may_select(name) ||
         plan_find(&mirror->plan, name) || ox_patterns_match(&mirror->plan.filters.topics_exclude, name))
         return;
     if (!notes_last(&mirror->status.skipped_topics, name))

@@ -295,7 +295,7 @@ static ox_step census_surveyed(struct ox_seq *s)
         return census_fail(c, s->err, c->survey.why);
     for (size_t i = 0; mirror && i < c->survey.listing->n_topics; i++) {
         const char *name = c->survey.listing->topics[i].name;
-        if (name && strncmp(name, "__", 2) != 0 && !plan_find(&mirror->plan, name))
+        if (name && plan_may_select(name) && !plan_find(&mirror->plan, name))
             notes_add(&c->clients->unmirrored, name, "");
     }
     return OX_GOTO(s, census_list);

@@ -50,6 +50,7 @@ struct errand_api {
     bool (*take)(struct errand *e, const void *response);
     // `local` and `planned` may be NULL.
     bool (*is_shown)(const struct errand *e, const struct ox_kafka_topic *local, const struct planned_topic *planned);
+    bool is_harmless; // it cannot delete a record
 };
 
 static struct errand *errand_of(struct ox_seq *s)
@@ -315,14 +316,39 @@ static enum ox_err delete_edit(struct registry_update *u, struct plan *plan)
 }
 
 static const struct errand_api errand_apis[] = {
-    {OX_KAFKA_API_CREATE_TOPICS, "Create", create_prepare, create_take, create_is_shown},
-    {OX_KAFKA_API_METADATA, "Create", use_prepare, use_take, create_is_shown},
-    {OX_KAFKA_API_CREATE_PARTITIONS, "Alter", grow_prepare, grow_take, grow_is_shown},
-    {OX_KAFKA_API_ALTER_CONFIGS, "AlterConfigs", replace_prepare, replace_take, alter_is_shown},
-    {OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, "AlterConfigs", alter_prepare, alter_take, alter_is_shown},
-    {OX_KAFKA_API_DELETE_RECORDS, "Delete", trim_prepare, trim_take, trim_is_shown},
-    {OX_KAFKA_API_DELETE_TOPICS, "Delete", delete_prepare, delete_take, delete_is_shown},
+    {OX_KAFKA_API_CREATE_TOPICS, "Create", create_prepare, create_take, create_is_shown, true},
+    {OX_KAFKA_API_METADATA, "Create", use_prepare, use_take, create_is_shown, true},
+    {OX_KAFKA_API_CREATE_PARTITIONS, "Alter", grow_prepare, grow_take, grow_is_shown, true},
+    {OX_KAFKA_API_ALTER_CONFIGS, "AlterConfigs", replace_prepare, replace_take, alter_is_shown, false},
+    {OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, "AlterConfigs", alter_prepare, alter_take, alter_is_shown, false},
+    {OX_KAFKA_API_DELETE_RECORDS, "Delete", trim_prepare, trim_take, trim_is_shown, false},
+    {OX_KAFKA_API_DELETE_TOPICS, "Delete", delete_prepare, delete_take, delete_is_shown, false},
 };
+
+static const struct errand_api *client_api(const struct ox_kafka_errand *client)
+{
+    const struct errand_api *api = NULL;
+    for (size_t i = 0; i < OX_COUNT(errand_apis); i++)
+        api = errand_apis[i].key == (enum ox_kafka_api_key)client->r->api->key ? &errand_apis[i] : api;
+    OX_ASSERT(api);
+    return api;
+}
+
+// Refuses a part that must not be served here, and returns true then. A source can hold a request up for minutes. Its
+// client may have given up by then, and a topic that has `moved` here meanwhile has records that it did not mean.
+static bool client_refuse_late(struct ox_kafka_errand *client, bool moved)
+{
+    struct ox_kafka_request *r = client->r;
+    if (!client->asked_ns || !(r->answered || r->canceled || (moved && !client_api(client)->is_harmless)))
+        return false;
+    client->error = OX_KAFKA_REQUEST_TIMED_OUT;
+    client->message = moved ? "The topic's home has changed while the request waited for the source of a mirror. Only "
+                              "the source may have made the change. To make it here, repeat the request."
+                            : "The client has given up while the request waited for the source of a mirror.";
+    ox_warn(r->server->shard->log, "mirror.admin.dropped", "api=%s topic=%s reason=" OX_LOG_Q, r->api->name,
+            client->topic, client->message);
+    return true;
+}
 
 // ---- the steps, last to first
 
@@ -336,6 +362,13 @@ static ox_step errand_fail(struct errand *e, int16_t error, const char *why)
     ox_warn(e->all->log, "mirror.admin.failed", "mirror=%s api=%s topic=%s reason=" OX_LOG_Q, e->mirror, r->api->name,
             e->client->topic, why);
     return OX_FINISH(&e->seq, OX_OK);
+}
+
+// The topic's home is no longer the source.
+static ox_step errand_hand_back(struct errand *e)
+{
+    e->client->created = NULL;
+    return OX_FINISH(&e->seq, client_refuse_late(e->client, true) ? OX_OK : OX_E_NOT_OWNER);
 }
 
 static bool errand_is_late(const struct errand *e)
@@ -363,7 +396,6 @@ static bool errand_is_outlived(const struct errand *e, const struct planned_topi
            !ox_kafka_uuid_is_zero(e->id) && !ox_kafka_uuid_equal(planned->id, e->id);
 }
 
-// If a promotion has overtaken the change, this cluster makes it too.
 static ox_step errand_judge(struct ox_seq *s)
 {
     struct errand *e = errand_of(s);
@@ -373,10 +405,8 @@ static ox_step errand_judge(struct ox_seq *s)
     if (e->api->is_shown(e, ox_kafka_topic_find(e->all->server, topic), planned) ||
         (mirror && errand_is_outlived(e, planned)))
         return OX_FINISH(s, OX_OK);
-    if (!mirror || !plan_claims(&mirror->plan, topic)) {
-        e->client->created = NULL;
-        return OX_FINISH(s, OX_E_NOT_OWNER);
-    }
+    if (!mirror || !plan_claims(&mirror->plan, topic))
+        return errand_hand_back(e);
     if (errand_is_late(e))
         return errand_fail(e, OX_KAFKA_REQUEST_TIMED_OUT,
                            "this cluster does not show it as the source does yet. See `oxbowctl mirrors describe`");
@@ -451,7 +481,7 @@ static ox_step errand_survey(struct ox_seq *s)
     struct errand *e = errand_of(s);
     const struct mirror *mirror = registry_find(e->all, e->mirror);
     if (!mirror || !mirror_claims(mirror, e->client->topic))
-        return OX_FINISH(s, OX_E_NOT_OWNER);
+        return errand_hand_back(e);
     if (mirror->plan.logs_in && !ox_auth_authorizes(e->all->shard->auth))
         return errand_fail(e, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, MIRROR_UNAUTHORIZED_TEXT);
     if (errand_is_late(e) || !mirror->source)
@@ -459,6 +489,8 @@ static ox_step errand_survey(struct ox_seq *s)
     const struct planned_topic *planned = plan_find(&mirror->plan, e->client->topic);
     if (planned && planned->promoting)
         return OX_PARK(s, &e->all->plan_waiters, e->deadline_ns - ox_now_ns(s->loop), errand_survey);
+    if (!e->client->asked_ns)
+        e->client->asked_ns = ox_now_ns(s->loop);
     survey_fini(&e->survey);
     survey_want(&e->survey, e->client->topic);
     e->survey.configs = e->api->key == OX_KAFKA_API_ALTER_CONFIGS;
@@ -535,16 +567,20 @@ bool relay_administer(struct ox_kafka_errand *errand)
     OX_MAP_EACH_OF(&r->server->mirrors->mirrors, const struct mirror, node, mirror)
         if (mirror_serves(mirror, errand) && (!home || plan_find(&mirror->plan, errand->topic)))
             home = mirror;
-    if (!home)
-        return false;
+    if (!home) {
+        const struct ox_kafka_topic *local = ox_kafka_topic_find(r->server, errand->topic);
+        bool refused =
+            client_refuse_late(errand, local && !local->mirror.read_only && local->writable_ns > errand->asked_ns);
+        if (refused)
+            ox_op_complete(&errand->op, OX_OK);
+        return refused;
+    }
     struct errand *e = ox_malloc_raw(sizeof *e);
     *e = (struct errand){.all = home->all,
                          .client = errand,
+                         .api = client_api(errand),
                          .mirror = ox_kafka_strdup(r, home->name),
                          .deadline_ns = ox_now_ns(r->loop) + ERRAND_NS};
-    for (size_t i = 0; i < OX_COUNT(errand_apis); i++)
-        e->api = errand_apis[i].key == (enum ox_kafka_api_key)r->api->key ? &errand_apis[i] : e->api;
-    OX_ASSERT(e->api);
     ox_seq_start_op(&e->seq, r->loop, &errand->op, "mirror.admin", errand_start, errand_done);
     return true;
 }

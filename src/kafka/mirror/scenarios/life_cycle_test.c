@@ -1,5 +1,6 @@
-// life_cycle_test.c - topics that are added twice, or that the source deletes while they are forwarded.
+// life_cycle_test.c - topics that are added twice, or that are changed or deleted while they are forwarded.
 #include "kafka/admin/handlers.h"
+#include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/scenarios/pair_test.h"
 #include "kafka/mirror/state/registry.h"
 
@@ -198,6 +199,194 @@ static void test_deleting_the_successor_does_not_discard_the_copy_of_its_predece
     assert_true(!ox_kafka_topic_find(&a->kafka, "t") && !ox_kafka_topic_find(&b->kafka, "t") && find_aside(b));
 }
 
+// ---- requests that a failover or a promotion overtakes
+
+static struct {
+    const struct ox_kafka_handler *usual;
+    struct ox_kafka_handler handler;
+    struct ox_kafka_request *request;
+} held;
+
+static void hold_request(struct ox_kafka_request *r)
+{
+    const struct oxk_metadata_request *survey = r->body;
+    if (held.request || (r->api->key == OX_KAFKA_API_METADATA && survey->n_topics != 1))
+        held.usual->handle(r);
+    else
+        held.request = r;
+}
+
+// The source holds its next request of this API.
+static void hold(struct kafka_world *w, enum ox_kafka_api_key key)
+{
+    held.usual = w->kafka.routes[ox_kafka_api_find((int)key) - ox_kafka_apis].handler;
+    held.handler = (struct ox_kafka_handler){key, hold_request, false};
+    held.request = NULL;
+    override(w, &held.handler);
+}
+
+static void release(struct kafka_world *w)
+{
+    assert_non_null(held.request);
+    override(w, held.usual);
+    held.usual->handle(held.request);
+    pass(w, 2000);
+}
+
+static void promote(struct kafka_world *w)
+{
+    struct ox_mirror_promote p = {.mirror = "m", .timeout_ms = OX_PROMOTION_MS};
+    rig_op(&w->rig, &p.op);
+    ox_mirror_promote(w->kafka.mirrors, &p);
+    assert_err(rig_wait(&w->rig, &p.op), OK);
+    ox_mirror_promote_fini(&p);
+    await_state(w, "STOPPED");
+}
+
+// Takes the topic over and writes to it while the source holds a request, which must then change nothing here.
+static void overtake(struct kafka_world *from, struct kafka_world *to, void (*take_over)(struct kafka_world *w))
+{
+    pass(to, 1500);
+    take_over(to);
+    fill(to, 2);
+    release(from);
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(&to->kafka, "t");
+    assert_non_null(topic);
+    assert_true(topic->partitions == 1 && !ox_kv_find(&topic->configs, "retention.bytes"));
+    assert_true(PART(to, 0)->start == 0 && PART(to, 0)->end == 7);
+}
+
+// The source never gets a request for which this cluster is still asking it about the topic.
+static void test_a_deletion_that_waits_for_the_source_spares_a_topic_that_fails_over(void **state)
+{
+    PAIR;
+    forward(a, b);
+    configure(b, OX_MIRROR_REFRESH_MS, "3600000");
+    pass(b, 4000);
+    hold(a, OX_KAFKA_API_METADATA);
+    struct oxk_delete_topics_request request = {.topic_names = (const char *[]){"t"}, .n_topic_names = 1};
+    struct ox_kafka_call *call = kafka_send(b, 1, OX_KAFKA_API_DELETE_TOPICS, 5, &request);
+    overtake(a, b, fail_over);
+    const struct oxk_delete_topics_response *response = kafka_wait(b, call);
+    assert_int_equal(response->responses->error_code, OX_KAFKA_REQUEST_TIMED_OUT);
+    assert_non_null(ox_kafka_topic_find(&a->kafka, "t"));
+    assert_int_equal(delete_topic(b), 0);
+}
+
+static void test_a_deletion_that_waits_behind_another_spares_a_topic_that_fails_over(void **state)
+{
+    PAIR;
+    forward(a, b);
+    kafka_create_topic(a, "u", 1, NULL);
+    kafka_create_topic(b, "local", 1, NULL);
+    DO(b, ADD, ONLY("u"));
+    pass(b, 2000);
+    DO(b, FORWARD, ONLY("u"));
+    hold(a, OX_KAFKA_API_DELETE_TOPICS);
+    struct oxk_delete_topics_request request = {.topic_names = (const char *[]){"u", "t", "local"}, .n_topic_names = 3};
+    struct ox_kafka_call *call = kafka_send(b, 1, OX_KAFKA_API_DELETE_TOPICS, 5, &request);
+    overtake(a, b, fail_over);
+    const struct oxk_delete_topics_response *response = kafka_wait(b, call);
+    assert_true(!response->responses[0].error_code && !response->responses[2].error_code);
+    assert_int_equal(response->responses[1].error_code, OX_KAFKA_REQUEST_TIMED_OUT);
+}
+
+static void test_a_relayed_trim_spares_a_promoted_topic(void **state)
+{
+    PAIR;
+    forward(a, b);
+    hold(a, OX_KAFKA_API_DELETE_RECORDS);
+    struct oxk_delete_records_request_topic topic = {"t", &(struct oxk_delete_records_request_partition){0, -1}, 1};
+    struct ox_kafka_call *call =
+        kafka_send(b, 1, OX_KAFKA_API_DELETE_RECORDS, 2, &(struct oxk_delete_records_request){&topic, 1, 60000});
+    overtake(a, b, promote);
+    const struct oxk_delete_records_response *response = kafka_wait(b, call);
+    assert_int_equal(response->topics->partitions->error_code, OX_KAFKA_REQUEST_TIMED_OUT);
+}
+
+static void test_a_relayed_retention_spares_a_promoted_topic(void **state)
+{
+    PAIR;
+    forward(a, b);
+    hold(a, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS);
+    struct oxk_incremental_alter_configs_request_config config = {.name = "retention.bytes", .value = "1"};
+    struct oxk_incremental_alter_configs_request_resource topic = {2, "t", &config, 1};
+    struct ox_kafka_call *call = kafka_send(b, 1, OX_KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1,
+                                            &(struct oxk_incremental_alter_configs_request){&topic, 1, false});
+    overtake(a, b, promote);
+    const struct oxk_incremental_alter_configs_response *response = kafka_wait(b, call);
+    assert_int_equal(response->responses->error_code, OX_KAFKA_REQUEST_TIMED_OUT);
+}
+
+static void grow_held(struct kafka_world *from, struct kafka_world *to, int32_t timeout_ms)
+{
+    forward(from, to);
+    hold(from, OX_KAFKA_API_CREATE_PARTITIONS);
+    struct oxk_create_partitions_request_topic topic = {.name = "t", .count = 2};
+    kafka_send(to, 1, OX_KAFKA_API_CREATE_PARTITIONS, 3,
+               &(struct oxk_create_partitions_request){&topic, 1, timeout_ms, false});
+}
+
+static void test_a_relayed_growth_follows_the_topic_while_its_client_waits(void **state)
+{
+    PAIR;
+    grow_held(a, b, 60000);
+    pass(b, 1500);
+    promote(b);
+    release(a);
+    assert_int_equal(ox_kafka_topic_find(&b->kafka, "t")->partitions, 2);
+}
+
+static void test_a_relayed_growth_that_has_timed_out_is_not_made_here(void **state)
+{
+    PAIR;
+    grow_held(a, b, 1000);
+    overtake(a, b, promote);
+}
+
+// ---- what a mirror does not take
+
+static void test_only_consent_returns_a_promoted_topic_to_its_source(void **state)
+{
+    PAIR;
+    forward(a, b);
+    promote(b);
+    assert_err(TRY(b, ADD), EXISTS);
+    DO(b, DELETE);
+    configure(b, OX_MIRROR_BOOTSTRAP, a->address);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, ".*");
+    pass(b, 10000);
+    assert_false(ox_kafka_topic_find(&b->kafka, "t")->mirror.read_only);
+    assert_err(TRY(b, ADD), EXISTS);
+    DO(b, ADD, .truncate = true);
+    assert_copied(a, b, 0);
+    assert_null(find_aside(b));
+}
+
+static void test_a_promoted_topic_that_the_source_has_taken_back_needs_no_consent(void **state)
+{
+    PAIR;
+    forward(a, b);
+    promote(b);
+    DO(a, ADD);
+    assert_copied(b, a, 0);
+    fail_over(a);
+    DO(b, ADD);
+}
+
+static void test_patterns_leave_out_the_topics_of_records_that_were_set_aside(void **state)
+{
+    static const char *const names[] = {"t.diverged-0-0123abcd", "_deleted.t.diverged-12-0123abcd", "t.diverged-orders"};
+    PAIR;
+    for (size_t i = 0; i < OX_COUNT(names); i++)
+        kafka_create_topic(a, names[i], 1, NULL);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, ".*");
+    pass(b, 5000);
+    for (size_t i = 0; i < OX_COUNT(names); i++)
+        assert_int_equal(ox_kafka_topic_find(&b->kafka, names[i]) != NULL, i == 2);
+    DO(b, ADD, ONLY(names[0]));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -211,6 +400,15 @@ int main(void)
         PAIR_TEST(test_a_deletion_spares_the_topic_of_another_run),
         PAIR_TEST(test_only_a_deletion_that_the_source_confirms_discards_the_copy),
         PAIR_TEST(test_deleting_the_successor_does_not_discard_the_copy_of_its_predecessor),
+        PAIR_TEST(test_a_deletion_that_waits_for_the_source_spares_a_topic_that_fails_over),
+        PAIR_TEST(test_a_deletion_that_waits_behind_another_spares_a_topic_that_fails_over),
+        PAIR_TEST(test_a_relayed_trim_spares_a_promoted_topic),
+        PAIR_TEST(test_a_relayed_retention_spares_a_promoted_topic),
+        PAIR_TEST(test_a_relayed_growth_follows_the_topic_while_its_client_waits),
+        PAIR_TEST(test_a_relayed_growth_that_has_timed_out_is_not_made_here),
+        PAIR_TEST(test_only_consent_returns_a_promoted_topic_to_its_source),
+        PAIR_TEST(test_a_promoted_topic_that_the_source_has_taken_back_needs_no_consent),
+        PAIR_TEST(test_patterns_leave_out_the_topics_of_records_that_were_set_aside),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

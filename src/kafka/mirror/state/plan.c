@@ -2,6 +2,7 @@
 #include "kafka/mirror/state/plan.h"
 
 #include "base/encoding/json.h"
+#include "base/text.h"
 #include "broker/catalog/partitions.h"
 #include "client/kafka/security.h"
 
@@ -56,9 +57,18 @@ bool plan_has_forwarded(const struct plan *p)
     return false;
 }
 
+// The name that copy/aside.c gives ends in .diverged-PARTITION-ID.
+bool plan_may_select(const char *name)
+{
+    const char *last = strrchr(name, '.'), *partition = last ? ox_skip_prefix(last, ".diverged-") : NULL;
+    const char *id = partition != last ? partition + strspn(partition, "0123456789") : NULL;
+    bool aside = id && id > partition && *id == '-' && strspn(id + 1, "0123456789abcdef") == 8 && !id[9];
+    return !aside && strncmp(name, "__", 2) != 0;
+}
+
 static bool plan_includes(const struct plan *p, const char *name)
 {
-    return strncmp(name, "__", 2) != 0 && ox_patterns_match(&p->filters.topics_include, name);
+    return plan_may_select(name) && ox_patterns_match(&p->filters.topics_include, name);
 }
 
 // A topic that has been failed over stays in the plan, so it is not selected again.

@@ -95,6 +95,8 @@ void plan_remove(struct plan *p, struct planned_topic *t);
 bool plan_forwards(const struct planned_topic *t);
 // True if any topic is forwarded, or is being added to be forwarded.
 bool plan_has_forwarded(const struct plan *p);
+// False for the names that no pattern selects: internal ones, and those of topics with records that were set aside.
+bool plan_may_select(const char *name);
 // True if the plan lacks a topic of this name, and is to take one that the source has.
 bool plan_selects(const struct plan *p, const char *name);
 // True if a name is at home at the source. While a mirror forwards, that includes all names that it selects.
