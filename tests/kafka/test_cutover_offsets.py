@@ -3,6 +3,7 @@
 No round can notice it while DescribeConfigs is held.
 """
 
+import struct
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -112,6 +113,36 @@ def test_a_promotion_takes_neither_the_ends_nor_the_offsets_of_the_new_topic(bro
     mirror.wait_for_topic(source, state="STOPPED")
     assert mirror.promote(other, force=True)["groups"] == [source.name]
     assert copy.committed() == 3
+
+
+def test_a_member_joins_again_before_it_commits_in_the_new_topic(broker, kafka, source):
+    def join(member_id):
+        metadata = struct.pack(">hih", 0, 1, len(copy.name)) + copy.name.encode() + bytes(4)
+        fields = {"protocol_type": "consumer", "protocols": [{"name": "range", "metadata": metadata}]}
+        fields |= {"session_timeout_ms": 300000, "rebalance_timeout_ms": 10000}
+        joined = copy.call("JoinGroup", 3, group_id=copy.name, member_id=member_id, **fields)
+        member = {"group_id": copy.name, "member_id": joined.member_id}
+        assert copy.call("SyncGroup", 2, generation_id=joined.generation_id, **member).error_code == Error.NONE
+        return member, joined.generation_id
+
+    def commit_and_beat():
+        topics = [{"name": copy.name, "partitions": [{"committed_offset": 121}]}]
+        answer = copy.call("OffsetCommit", 9, topics=topics, generation_id_or_member_epoch=generation, **member)
+        beat = copy.call("Heartbeat", 2, generation_id=generation, **member)
+        return answer.topics[0].partitions[0].error_code, beat.error_code, source.committed()
+
+    copy = Cutover(broker).create(kafka).add_and_forward(source)
+    old = copy.metadata(12).topics[0]
+    copy.committed()
+    member, generation = join("")
+    recreate(source)
+    until(lambda: (t := copy.metadata(12).topics[0]).partitions and t.topic_id != old.topic_id, "the new topic")
+    until(lambda: copy.offset() == 150, "its records")
+    # librdkafka ignores a leader whose epoch has gone back.
+    assert copy.metadata().topics[0].partitions[0].leader_epoch > old.partitions[0].leader_epoch
+    assert commit_and_beat() == (Error.UNKNOWN_TOPIC_OR_PARTITION, Error.ILLEGAL_GENERATION, -1)
+    member, generation = join(member["member_id"])
+    assert commit_and_beat() == (Error.NONE, Error.NONE, 121)
 
 
 def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(broker, kafka, topic):

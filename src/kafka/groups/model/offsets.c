@@ -245,6 +245,28 @@ void offsets_store(struct group_table *table, const struct oxk_offsets_record *r
     ox_state_change(table->log, RECORD_OFFSETS, record);
 }
 
+int64_t offsets_lower(struct offset_partition *p, int64_t offset)
+{
+    if (!p)
+        return -1;
+    OX_CLEANUP(ox_arena_fini)
+    struct ox_arena arena;
+    ox_arena_init(&arena, SIZE_MAX);
+    struct oxk_offsets_record record = {p->topic->group->r.group_id, p->topic->name, .topic_id = p->topic->id};
+    int64_t highest = -1;
+    OX_LIST_EACH_OF(&p->commits, struct commit, in_partition, commit) {
+        struct oxk_offsets_record_commit *next = OX_KAFKA_APPEND(&arena, &record, commits);
+        *next = commit->r;
+        next->metadata = ox_arena_strndup(&arena, commit->metadata, strlen(commit->metadata));
+        next->leader_epoch = next->offset > offset ? -1 : next->leader_epoch;
+        next->offset = OX_MIN(next->offset, offset);
+        highest = OX_MAX(highest, commit->r.offset);
+    }
+    if (highest > offset)
+        offsets_store(p->topic->group->table, &record);
+    return highest;
+}
+
 static void topic_snapshot(const struct offset_topic *topic)
 {
     OX_CLEANUP(ox_arena_fini)

@@ -58,6 +58,9 @@ bool offset_is_local(const struct oxk_offsets_record_commit *commit);
 void offsets_store(struct group_table *table, const struct oxk_offsets_record *record);
 // Deletes the offsets of one partition or of OFFSET_ALL_PARTITIONS. The topic is freed with its last partition.
 void offsets_delete(struct offset_topic *topic, int32_t index);
+// Lowers the offsets of a partition, which may be NULL, to `offset`: the committed one and those that are pending. They
+// keep their times and their order. Returns the highest that it had, or -1.
+int64_t offsets_lower(struct offset_partition *p, int64_t offset);
 // A producer that has written offsets or a marker, or NULL.
 struct offset_producer *offset_producer_find(const struct group_table *table, int64_t id);
 // Forgets a producer without pending offsets.

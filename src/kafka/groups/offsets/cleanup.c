@@ -3,6 +3,7 @@
 
 #include "io/age.h"
 #include "kafka/groups/membership/membership.h"
+#include "kafka/server/relay.h"
 #include "kafka/topics/catalog.h"
 
 #define MINUTE_MS INT64_C(60000)
@@ -47,6 +48,8 @@ static void expire_group(struct group *g)
 {
     if (ox_map_count(&g->invited) || (g->r.type == GROUP_CLASSIC && g->r.phase == PHASE_JOINING))
         return; // the subscriptions are not known yet
+    if (g->table->server->relay && g->table->server->relay->has_group(g->table->server, g->r.group_id))
+        return; // only a mirror's source knows them
     size_t expired = 0;
     OX_MAP_EACH_OF(&g->topics, struct offset_topic, by_name, topic)
         expired += expire_topic(topic);

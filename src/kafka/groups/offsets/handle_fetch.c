@@ -8,8 +8,8 @@
 #define GROUP_ERROR_VERSION 2
 #define MANY_GROUPS_VERSION 8
 
-static struct oxk_offset_fetch_response_group_partition fetch_partition(struct group_call *c,
-                                                                        struct offset_partition *p, int32_t index)
+struct oxk_offset_fetch_response_group_partition fetch_partition(struct group_call *c, struct offset_partition *p,
+                                                                 int32_t index)
 {
     const struct oxk_offset_fetch_request *request = c->r->body;
     const struct oxk_offsets_record_commit *commit = offset_committed(p);
@@ -26,7 +26,7 @@ static struct oxk_offset_fetch_response_group_partition fetch_partition(struct g
     return result;
 }
 
-static void fetch_whole_topic(struct group_call *c, const struct offset_topic *topic)
+void fetch_whole_topic(struct group_call *c, const struct offset_topic *topic)
 {
     struct oxk_offset_fetch_response_group *group = c->out;
     struct oxk_offset_fetch_response_group_topic out = {.name = ox_kafka_strdup(c->r, topic->name), .topic_id = topic->id};

@@ -2,6 +2,8 @@
 #ifndef KAFKA_GROUPS_OFFSETS_HANDLERS_H
 #define KAFKA_GROUPS_OFFSETS_HANDLERS_H
 
+#include "kafka/groups/model/call.h"
+#include "kafka/groups/model/offsets.h"
 #include "kafka/server/request.h"
 
 #define OFFSETS_TOPIC_ID_VERSION 10 // of OffsetCommit and OffsetFetch
@@ -20,6 +22,11 @@ void groups_handle_offset_commit(struct ox_kafka_request *r);
 void groups_handle_txn_offset_commit(struct ox_kafka_request *r);
 // OffsetFetch.
 void groups_handle_offset_fetch(struct ox_kafka_request *r);
+// For an OffsetFetch that is relayed: the answer for a partition, whose offsets `p` may be NULL.
+struct oxk_offset_fetch_response_group_partition fetch_partition(struct group_call *c, struct offset_partition *p,
+                                                                 int32_t index);
+// Likewise: adds all offsets of a topic to the response, if the client may see them.
+void fetch_whole_topic(struct group_call *c, const struct offset_topic *topic);
 // OffsetDelete.
 void groups_handle_offset_delete(struct ox_kafka_request *r);
 

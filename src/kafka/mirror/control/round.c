@@ -23,6 +23,7 @@ struct task {
     const struct surveyed_topic *source; // NULL unless the source has just shown this very topic
     int8_t stage;                        // the lowest of its partitions
     int32_t source_epoch;                // the highest
+    int32_t marked_epoch;                // of the local topic, when the round began
     bool behind;                         // a leader waits for a higher epoch
     bool fetching;                       // the source has just answered a leader
     bool deleted;                        // the source has deleted the topic, or the round has deleted its copy
@@ -108,7 +109,8 @@ static void status_forget_groups(struct ox_mirror_groups_report *report, const c
 
 static void task_init(struct task *k, struct round *r, struct planned_topic *t)
 {
-    *k = (struct task){.round = r, .planned = t, .stage = STAGE_STOPPED};
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(r->all->server, t->name);
+    *k = (struct task){.round = r, .planned = t, .stage = STAGE_STOPPED, .marked_epoch = local ? local->mirror.epoch : 0};
     for (int32_t i = 0; i < t->partitions; i++) {
         const struct oxk_mirror_record_row *row = task_row(k, i);
         k->stage = (int8_t)OX_MIN(k->stage, row ? row->stage : STAGE_NEW);
@@ -134,7 +136,7 @@ static bool task_mark(struct ox_mirror_topic_edit *e)
     const struct planned_topic *t = k->planned;
     struct ox_mirror_mark *mark = &e->mark;
     if (t->phase == PHASE_ADDING && mark->run < t->run && !mark->read_only && (t->keep || !e->existed))
-        *mark = (struct ox_mirror_mark){t->run, true, mark->epoch + 1};
+        *mark = (struct ox_mirror_mark){t->run, true, OX_MAX(mark->epoch, k->round->plan.deleted_epoch) + 1};
     if (t->deletion && mark->run < t->run && mark->read_only)
         *mark = (struct ox_mirror_mark){t->run, true, mark->epoch + 1};
     if (mark->run != t->run || !mark->read_only)
@@ -430,6 +432,8 @@ static ox_step round_end(struct ox_seq *s)
 
 static void task_merge_deletion(const struct task *k, struct plan *plan, struct planned_topic *t)
 {
+    if (t->deletion)
+        plan->deleted_epoch = OX_MAX(plan->deleted_epoch, k->marked_epoch);
     if (task_is_set_aside(k) && t->deletion == DELETION_KEEPING && t->phase == PHASE_COPYING)
         t->deletion = DELETION_DISCARDING;
     else if (k->deleted && !k->planned->deletion)

@@ -85,10 +85,11 @@ void copy_diverged(struct copy *c, int64_t offset)
     cut_set_state(c, CUT_CHOOSING);
 }
 
+// The groups keep their offsets, but a failover lowers those that the new copy has not reached.
 void copy_start_over(struct copy *c)
 {
     cut_stop_copying(c);
-    cut_store(c, 0, 0, -1);
+    cut_store(c, 0, 0, INT64_MAX);
 }
 
 static void cut_finish(struct copy *c)

@@ -11,6 +11,7 @@
 #include "kafka/mirror/promote/driver.h"
 #include "kafka/mirror/relay/incarnations.h"
 #include "kafka/mirror/relay/members.h"
+#include "kafka/mirror/state/link.h"
 
 #define UNSTABLE_NS (5 * OX_MS)
 
@@ -81,8 +82,11 @@ static void store_forget_offsets(const struct moving *g, struct group *group, co
 {
     OX_MAP_EACH_OF(&group->topics, struct offset_topic, by_name, topic) {
         const struct planned_topic *t = plan_find(plan, topic->name);
-        if (t && t->phase == PHASE_COPYING && !store_is_replaced(g, plan, t))
-            offsets_delete(topic, OFFSET_ALL_PARTITIONS);
+        if (!t || t->phase != PHASE_COPYING || store_is_replaced(g, plan, t))
+            continue;
+        OX_MAP_EACH_OF(&topic->partitions, struct offset_partition, by_index, p)
+            if (!offset_committed(p) || !offset_is_local(offset_committed(p)))
+                offsets_delete(topic, p->index);
     }
 }
 
@@ -91,7 +95,7 @@ static void store_offsets(struct moving *g, struct group_table *table, const str
     const struct oxk_offset_fetch_response *response = g->offsets.call.call.response;
     for (const struct oxk_offset_fetch_response_topic *t = response->topics; t < response->topics + response->n_topics; t++) {
         const struct planned_topic *planned = plan_find(plan, t->name);
-        if (!planned || store_is_replaced(g, plan, planned))
+        if (!planned || link_topic_is_here(g->q->all, plan, t->name) || store_is_replaced(g, plan, planned))
             continue;
         struct oxk_offsets_record record = {g->id, t->name, .topic_id = planned->id};
         for (const struct oxk_offset_fetch_response_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++)

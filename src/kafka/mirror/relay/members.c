@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "auth/auth.h"
+#include "kafka/topics/catalog.h"
 
 #define SESSION_MS 60000    // unless its JoinGroup was seen: the most that Kafka allows a consumer group by default
 #define REBALANCE_MS 300000 // the clients' default
@@ -30,6 +31,7 @@ static void member_free(struct relays *all, struct seen_member *m)
     ox_free(m->subject);
     ox_free(m->assignor);
     ox_free(m->protocol);
+    notes_fini(&m->topics);
     ox_free(m);
 }
 
@@ -68,6 +70,31 @@ struct seen_member *seen_find(const struct relays *all, uint64_t now_ns, const c
     struct ox_str key = {0};
     struct seen_member *m = member_lookup(all, group, id, &key);
     return m && member_is_alive(m, now_ns) ? m : NULL;
+}
+
+void seen_note_topics(struct seen_member *m, const struct ox_kafka *k, const struct ox_map *names)
+{
+    notes_fini(&m->topics);
+    OX_MAP_EACH_OF(names, const struct note, node, named) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, named->name);
+        if (topic)
+            notes_add(&m->topics, named->name, ox_kafka_uuid_format(topic->id).text);
+    }
+}
+
+bool seen_is_replaced(const struct seen_member *m, const struct ox_kafka *k, const char *topic)
+{
+    const char *joined = notes_last(&m->topics, topic);
+    const struct ox_kafka_topic *current = ox_kafka_topic_find(k, topic);
+    return joined && current && strcmp(joined, ox_kafka_uuid_format(current->id).text) != 0;
+}
+
+bool seen_has_group(const struct relays *all, uint64_t now_ns, const char *group)
+{
+    OX_MAP_EACH_OF(&all->members, const struct seen_member, node, m)
+        if (member_is_alive(m, now_ns) && strcmp(m->key, group) == 0)
+            return true;
+    return false;
 }
 
 void seen_forget(struct relays *all, const char *group, const char *id)

@@ -18,8 +18,9 @@ struct seen_member {
     int32_t previous_epoch;        // the member epoch before that
     int32_t led_generation;        // the last one in which it was the leader, or -1
     int32_t session_ms, rebalance_ms;
-    char *assignor; // that it has asked the broker for, or NULL
-    char *protocol; // NULL unless it is a classic member: the one that it was given, or an empty string
+    char *assignor;       // that it has asked the broker for, or NULL
+    char *protocol;       // NULL unless it is a classic member: the one that it was given, or an empty string
+    struct ox_map topics; // notes: the id that each topic of a classic member had here when it joined
     uint64_t seen_ns;
 };
 
@@ -27,6 +28,13 @@ struct seen_member {
 struct seen_member *seen_touch(struct relays *all, const struct ox_kafka_request *r, const char *group, const char *id);
 // A member that has been seen within its session timeout, or NULL.
 struct seen_member *seen_find(const struct relays *all, uint64_t now_ns, const char *group, const char *id);
+// Notes the ids of the topics that a classic member has joined with, which are the names of some notes.
+void seen_note_topics(struct seen_member *m, const struct ox_kafka *k, const struct ox_map *names);
+// True if another topic has taken the name since then, so that the member's position may be in the deleted one. A
+// successor appears here right after the deletion, however long the source was without it, and a client can miss that.
+bool seen_is_replaced(const struct seen_member *m, const struct ox_kafka *k, const char *topic);
+// True if seen_find would return any member of the group.
+bool seen_has_group(const struct relays *all, uint64_t now_ns, const char *group);
 // Forgets a member that has left.
 void seen_forget(struct relays *all, const char *group, const char *id);
 // Appends [group, id] for each of the members that seen_find would return.

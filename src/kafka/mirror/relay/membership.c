@@ -77,6 +77,7 @@ static enum ox_kafka_error join_take(struct relay *v, void *answer)
     struct seen_member *m = relay_touch(v, response->member_id);
     m->generation = response->generation_id;
     status_set_text(&m->protocol, response->protocol_name ? response->protocol_name : "");
+    seen_note_topics(m, v->r->server, &v->named);
     m->session_ms = request->session_timeout_ms;
     m->rebalance_ms = request->rebalance_timeout_ms > 0 ? request->rebalance_timeout_ms : request->session_timeout_ms;
     if (strcmp(response->leader, response->member_id) == 0)
@@ -100,12 +101,18 @@ static enum ox_kafka_error sync_take(struct relay *v, void *answer)
     return response->error_code;
 }
 
+// ILLEGAL_GENERATION makes a member give up its positions and join again.
 static enum ox_kafka_error heartbeat_take(struct relay *v, void *answer)
 {
     const struct oxk_heartbeat_request *request = v->r->body;
     const struct oxk_heartbeat_response *response = answer;
-    if (!response->error_code || response->error_code == OX_KAFKA_REBALANCE_IN_PROGRESS)
-        relay_touch(v, request->member_id)->generation = request->generation_id;
+    if (response->error_code && response->error_code != OX_KAFKA_REBALANCE_IN_PROGRESS)
+        return response->error_code;
+    struct seen_member *m = relay_touch(v, request->member_id);
+    m->generation = request->generation_id;
+    OX_MAP_EACH_OF(&m->topics, const struct note, node, joined)
+        if (seen_is_replaced(m, v->r->server, joined->name))
+            return OX_KAFKA_ILLEGAL_GENERATION;
     return response->error_code;
 }
 

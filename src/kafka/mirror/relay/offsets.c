@@ -21,22 +21,33 @@ static bool incarnation_is_gone(enum incarnation found)
     return found == INCARNATION_OTHER || found == INCARNATION_ABSENT;
 }
 
+static bool topic_is_here(const struct relay *v, const char *topic)
+{
+    return link_topic_is_here(v->all, relay_plan(v), topic);
+}
+
 // ---- OffsetCommit and TxnOffsetCommit
 
+static bool record_is_relayed(const struct relay *v, const struct oxk_offsets_record *r)
+{
+    return r->n_commits && !notes_last(&v->here, r->topic);
+}
+
 // Builds the topics of either request from the commits that have passed the local checks.
-#define COMMITS_LIST(v, request)                                                                                             \
-    do {                                                                                                                     \
-        const struct offset_commits *all = (v)->group->out;                                                                  \
-        (request)->topics = NULL;                                                                                            \
-        (request)->n_topics = 0;                                                                                             \
-        for (const struct oxk_offsets_record *from = all->records; from < all->records + all->n_records; from++) {           \
-            __typeof__((request)->topics) to = from->n_commits ? OX_KAFKA_APPEND(&(v)->r->arena, request, topics) : NULL;    \
-            for (const struct oxk_offsets_record_commit *c = from->commits; c && c < from->commits + from->n_commits; c++) { \
-                to->name = from->topic;                                                                                      \
-                *OX_KAFKA_APPEND(&(v)->r->arena, to, partitions) =                                                           \
-                    (__typeof__(*to->partitions)){c->partition, c->offset, -1, c->metadata};                                 \
-            }                                                                                                                \
-        }                                                                                                                    \
+#define COMMITS_LIST(v, request)                                                                                              \
+    do {                                                                                                                      \
+        const struct offset_commits *all = (v)->group->out;                                                                   \
+        (request)->topics = NULL;                                                                                             \
+        (request)->n_topics = 0;                                                                                              \
+        for (const struct oxk_offsets_record *from = all->records; from < all->records + all->n_records; from++) {            \
+            __typeof__((request)->topics) to =                                                                                \
+                record_is_relayed(v, from) ? OX_KAFKA_APPEND(&(v)->r->arena, request, topics) : NULL;                         \
+            for (const struct oxk_offsets_record_commit *c = from->commits; to && c < from->commits + from->n_commits; c++) { \
+                to->name = from->topic;                                                                                       \
+                *OX_KAFKA_APPEND(&(v)->r->arena, to, partitions) =                                                            \
+                    (__typeof__(*to->partitions)){c->partition, c->offset, -1, c->metadata};                                  \
+            }                                                                                                                 \
+        }                                                                                                                     \
     } while (0)
 
 static enum ox_kafka_error commit_name(struct relay *v)
@@ -61,11 +72,43 @@ static void *relay_copy_request(struct relay *v)
     return request;
 }
 
-static enum ox_kafka_error commit_want_topics(struct relay *v)
+// The source judges the member only if it gets an offset. Its answers to the member's other requests stand in for that.
+// A member that is not known may have come through another broker, and its next heartbeat settles that.
+static enum ox_kafka_error commit_check_member(const struct relay *v)
 {
-    OX_MAP_EACH_OF(&v->named, const struct note, node, named)
-        incarnations_want(&v->topics, &v->r->arena, named->name);
-    return OX_KAFKA_NONE;
+    const struct oxk_offset_commit_request *request = v->r->body;
+    uint64_t now = ox_now_ns(v->r->loop);
+    if (request->generation_id_or_member_epoch < 0)
+        return seen_has_group(v->all->relays, now, request->group_id) ? OX_KAFKA_UNKNOWN_MEMBER_ID : OX_KAFKA_NONE;
+    const struct seen_member *m = seen_find(v->all->relays, now, request->group_id, request->member_id);
+    if (!m)
+        return OX_KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    if (m->generation == request->generation_id_or_member_epoch)
+        return OX_KAFKA_NONE;
+    return m->protocol ? OX_KAFKA_ILLEGAL_GENERATION : OX_KAFKA_STALE_MEMBER_EPOCH;
+}
+
+// The source could not commit an offset that stays here together with its transaction.
+static enum ox_kafka_error commit_check(struct relay *v)
+{
+    OX_MAP_EACH_OF(&v->named, const struct note, node, named) {
+        if (!topic_is_here(v, named->name))
+            incarnations_want(&v->topics, &v->r->arena, named->name);
+        else if (v->transactional_id)
+            return relay_refuse_split(v, registry_find(v->all, v->routed.mirror), false, named->name);
+        else
+            notes_add(&v->here, named->name, "");
+    }
+    return ox_map_count(&v->here) && !v->topics.request.n_topics ? commit_check_member(v) : OX_KAFKA_NONE;
+}
+
+// True if the member of either request has joined before the topic was created again.
+static bool commit_is_outdated(const struct relay *v, const char *topic)
+{
+    const char *id = v->transactional_id ? ((const struct oxk_txn_offset_commit_request *)v->r->body)->member_id
+                                         : ((const struct oxk_offset_commit_request *)v->r->body)->member_id;
+    const struct seen_member *m = seen_find(v->all->relays, ox_now_ns(v->r->loop), v->group->group_id, id);
+    return m && seen_is_replaced(m, v->r->server, topic);
 }
 
 // Refuses the commits for topics that the source no longer has, as it would for a deleted one. Any other counts as failed
@@ -79,10 +122,12 @@ static bool commits_screen(struct relay *v)
     for (struct oxk_offsets_record *r = all->records; r < all->records + all->n_records; r++) {
         if (!r->n_commits)
             continue;
-        enum incarnation found = incarnations_compare(&v->topics, relay_plan(v), r->topic, r->topic_id);
-        bool gone = incarnation_is_gone(found);
+        bool relayed = record_is_relayed(v, r);
+        enum incarnation found =
+            relayed ? incarnations_compare(&v->topics, relay_plan(v), r->topic, r->topic_id) : INCARNATION_SAME;
+        bool gone = incarnation_is_gone(found) || commit_is_outdated(v, r->topic);
         for (size_t i = 0; i < r->n_commits; i++, codes++) {
-            **codes = gone ? refusal : OX_KAFKA_UNKNOWN_SERVER_ERROR;
+            **codes = gone ? refusal : relayed ? OX_KAFKA_UNKNOWN_SERVER_ERROR : OX_KAFKA_NONE;
             if (!gone)
                 all->error_codes[all->n_error_codes++] = *codes;
         }
@@ -102,7 +147,7 @@ static void commit_prepare(struct relay *v)
     v->routed.call.version_max = by_id ? OFFSETS_TOPIC_ID_VERSION : OX_MIN(v->r->version, COMMIT_WITH_NAMES);
     COMMITS_LIST(v, request);
     for (size_t i = 0, listed = 0; i < commits->n_records && listed < request->n_topics; i++)
-        if (commits->records[i].n_commits)
+        if (record_is_relayed(v, &commits->records[i]))
             request->topics[listed++].topic_id = commits->records[i].topic_id;
 }
 
@@ -127,9 +172,9 @@ static enum ox_kafka_error commits_settle(const struct offset_commits *all, cons
             *codes[at] = code;
             break;
         }
-    bool of_group = code == OX_KAFKA_NOT_COORDINATOR || code == OX_KAFKA_COORDINATOR_NOT_AVAILABLE ||
-                    code == OX_KAFKA_GROUP_AUTHORIZATION_FAILED;
-    return of_group ? code : OX_KAFKA_NONE;
+    bool of_partition = code == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION || code == OX_KAFKA_UNKNOWN_TOPIC_ID ||
+                        code == OX_KAFKA_TOPIC_AUTHORIZATION_FAILED || code == OX_KAFKA_OFFSET_METADATA_TOO_LARGE;
+    return of_partition ? OX_KAFKA_NONE : code;
 }
 
 static const char *commit_topic_name(const struct relay *v, const struct oxk_offset_commit_response_topic *t)
@@ -179,8 +224,9 @@ static void commit_store(struct relay *v, struct ox_state_log *log)
     int16_t **codes = all->error_codes;
     for (struct oxk_offsets_record *r = all->records; r < all->records + all->n_records; r++) {
         size_t count = r->n_commits;
-        r->n_commits = 0;
-        for (size_t i = 0; i < count; i++)
+        bool relayed = record_is_relayed(v, r);
+        r->n_commits = relayed ? 0 : count;
+        for (size_t i = 0; relayed && i < count; i++)
             if (*codes[i] == OX_KAFKA_NONE)
                 r->commits[r->n_commits++] =
                     offset_relayed(v->r->loop, r->commits[i].partition, r->commits[i].offset, r->commits[i].metadata);
@@ -301,6 +347,47 @@ static ox_step fetch_confirm(struct ox_seq *s)
     return relay_identify(relay_of(s), fetch_screen);
 }
 
+// The offsets of a group in a topic, unless they belong to an earlier one of its name. Or NULL.
+static const struct offset_topic *fetch_find_stored(const struct relay *v, const struct group *g, const char *name)
+{
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(v->r->server, name);
+    const struct offset_topic *stored = offset_topic_find(g, name);
+    return local && stored && ox_kafka_uuid_equal(stored->id, local->id) ? stored : NULL;
+}
+
+// After a failback, an offset that was committed here counts until the source has one.
+static void fetch_complete_topic(struct relay *v, const struct group *g, struct oxk_offset_fetch_response_group_topic *t)
+{
+    if (!t->name || !*t->name || !ox_kafka_permits(v->r, OX_ACL_TOPIC, t->name))
+        return;
+    const struct offset_topic *stored = fetch_find_stored(v, g, t->name);
+    bool here = topic_is_here(v, t->name);
+    for (struct oxk_offset_fetch_response_group_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++) {
+        struct offset_partition *partition = offset_partition_find(stored, p->partition_index);
+        const struct oxk_offsets_record_commit *commit = offset_committed(partition);
+        if (here || (p->committed_offset < 0 && !p->error_code && commit && offset_is_local(commit)))
+            *p = fetch_partition(v->group, partition, p->partition_index);
+    }
+}
+
+static void fetch_complete(struct relay *v, struct ox_state_log *log)
+{
+    const struct oxk_offset_fetch_request_group *in = v->group->in;
+    struct oxk_offset_fetch_response_group *out = v->group->out;
+    const struct group *g = group_find(log->state, v->group->group_id);
+    size_t kept = 0;
+    for (size_t i = 0; i < out->n_topics; i++) {
+        fetch_complete_topic(v, g, &out->topics[i]);
+        if (in->topics || !topic_is_here(v, out->topics[i].name))
+            out->topics[kept++] = out->topics[i];
+    }
+    out->n_topics = kept;
+    if (g && !in->topics)
+        OX_MAP_EACH_OF(&g->topics, const struct offset_topic, by_name, topic)
+            if (topic_is_here(v, topic->name) && fetch_find_stored(v, g, topic->name))
+                fetch_whole_topic(v->group, topic);
+}
+
 // ---- OffsetDelete
 
 static enum ox_kafka_error delete_check(struct relay *v)
@@ -323,20 +410,23 @@ static void delete_store(struct relay *v, struct ox_state_log *log)
 {
     const struct oxk_offset_delete_response *response = v->r->response;
     for (const struct oxk_offset_delete_response_topic *t = response->topics; t < response->topics + response->n_topics; t++)
-        for (size_t i = 0; i < t->n_partitions; i++) {
+        for (struct oxk_offset_delete_response_partition *p = t->partitions; p < t->partitions + t->n_partitions; p++) {
             struct offset_topic *topic = offset_topic_find(group_find(log->state, v->group->group_id), t->name);
-            if (!t->partitions[i].error_code && offset_partition_find(topic, t->partitions[i].partition_index))
-                offsets_delete(topic, t->partitions[i].partition_index);
+            if (p->error_code == OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION && topic_is_here(v, t->name) &&
+                ox_kafka_topic_has(ox_kafka_topic_find(v->r->server, t->name), p->partition_index))
+                p->error_code = OX_KAFKA_NONE;
+            if (!p->error_code && offset_partition_find(topic, p->partition_index))
+                offsets_delete(topic, p->partition_index);
         }
 }
 
 const struct relay_api relay_offset_apis[] = {
-    {OX_KAFKA_API_OFFSET_COMMIT, PROMOTION_GROUPS, true, commit_name, commit_prepare, commit_take, commit_want_topics,
+    {OX_KAFKA_API_OFFSET_COMMIT, PROMOTION_GROUPS, true, commit_name, commit_prepare, commit_take, commit_check,
      .store = commit_store},
     {OX_KAFKA_API_TXN_OFFSET_COMMIT, PROMOTION_OFFSETS, true, commit_name, txn_commit_prepare, txn_commit_take,
-     commit_want_topics, .confirm = relay_confirm_home, .store = commit_store},
+     commit_check, .confirm = relay_confirm_home, .store = commit_store},
     {OX_KAFKA_API_OFFSET_FETCH, PROMOTION_GROUPS, false, fetch_name, fetch_prepare, .take = fetch_take,
-     .confirm = fetch_confirm, .administers = true},
+     .confirm = fetch_confirm, .store = fetch_complete, .administers = true},
     {OX_KAFKA_API_OFFSET_DELETE, PROMOTION_GROUPS, .check = delete_check, .take = delete_take, .store = delete_store,
      .administers = true},
     {0},

@@ -66,6 +66,12 @@ enum ox_kafka_error relay_refuse_topic(const struct relay *v, const char *topic)
     return OX_KAFKA_POLICY_VIOLATION;
 }
 
+enum ox_kafka_error relay_refuse_split(const struct relay *v, const struct mirror *mirror, bool id_is_here, const char *subject)
+{
+    link_warn_split(mirror, v->transactional_id, id_is_here, subject);
+    return v->r->version >= 4 ? OX_KAFKA_TRANSACTION_ABORTABLE : OX_KAFKA_ILLEGAL_GENERATION; // both abort
+}
+
 // The entry that makes the key's home a source.
 static struct home relay_home(const struct relay *v)
 {
@@ -351,8 +357,7 @@ static ox_step relay_route(struct ox_seq *s)
         (pattern.mirror == mirror &&
          (!v->group || homes_match_producer(&mirror->plan.homes, v->transactional_id, v->producer_id))))
         return relay_to(v, mirror, pattern.entry);
-    link_warn_split(mirror, v->transactional_id, true, relay_key(v));
-    return relay_fail(v, v->r->version >= 4 ? OX_KAFKA_TRANSACTION_ABORTABLE : OX_KAFKA_ILLEGAL_GENERATION); // both abort
+    return relay_fail(v, relay_refuse_split(v, mirror, true, relay_key(v)));
 }
 
 static ox_step relay_viewed(struct ox_seq *s)
@@ -393,6 +398,7 @@ static void relay_done(struct ox_seq *s, enum ox_err err)
     ox_kafka_call_fini(&v->routed.call.call);
     incarnations_fini(&v->topics);
     notes_fini(&v->named);
+    notes_fini(&v->here);
     notes_fini(&v->use.topics);
     if (v->group && v->local) {
         group_call_run(v->group);

@@ -51,6 +51,7 @@ struct relay {
     bool starts;                               // the request is the first of a transactional id's new instance
     bool elects;                               // the request joins a group that is not a consumer group
     struct ox_map named;                       // notes, of which only the names count: topics
+    struct ox_map here;                        // likewise: those of a commit whose offsets stay here
     struct ox_kafka_task task;
     bool used_here; // the local log has state for the key
     int32_t epoch;  // of that log
@@ -81,6 +82,9 @@ const struct plan *relay_plan(const struct relay *v);
 void relay_warn(const struct relay *v, const char *why);
 // Logs that a group or a transaction uses a topic that is not in the mirror, and returns the error for the client.
 enum ox_kafka_error relay_refuse_topic(const struct relay *v, const char *topic);
+// Logs that a group's request has another home than its transaction, and returns the error that makes the client abort.
+enum ox_kafka_error relay_refuse_split(const struct relay *v, const struct mirror *mirror, bool id_is_here,
+                                       const char *subject);
 // Ends the request with an error.
 ox_step relay_fail(struct relay *v, enum ox_kafka_error error);
 // A `confirm` step that reads the plans again. No ledger stops a broker that has missed a promotion from passing on an

@@ -22,17 +22,10 @@ static void forget_reach(struct kafka_world *w)
         spans->items[i].reach = 0;
 }
 
-static void refuse_fetch(struct ox_kafka_request *r)
-{
-    ((struct oxk_fetch_response *)r->response)->error_code = OX_KAFKA_UNKNOWN_SERVER_ERROR;
-    ox_kafka_reply(r);
-}
-
 // Fails back, and returns the end that the cut leaves. The source serves no fetch until its next start.
 static int64_t cut_back(struct kafka_world *w, struct kafka_world *source)
 {
-    static const struct ox_kafka_handler refusing = {.key = OX_KAFKA_API_FETCH, .handle = refuse_fetch};
-    override(source, &refusing);
+    refuse_fetches(source);
     DO(w, ADD);
     pass(w, 5000);
     return PART(w, 0)->end;

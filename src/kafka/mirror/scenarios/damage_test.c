@@ -104,9 +104,8 @@ static void test_a_gap_that_grows_is_noticed(void **state)
     assert_non_null(strstr(shown(b, 0, "error").text, "the copy lacks records"));
 }
 
-static void give_up_and_copy_again(void **state, int nth)
+static void give_up(struct kafka_world *a, struct kafka_world *b, int nth)
 {
-    PAIR;
     int64_t ids[LEDGERS];
     start_with_ledgers(a, b, ids);
     struct ox_ml_loss loss = {.kind = OX_ML_KIND_DATA, .where = {0, ids[nth], ids[nth]}, .entries = RECORDS};
@@ -118,9 +117,32 @@ static void give_up_and_copy_again(void **state, int nth)
     pass(b, 10000);
     assert_string_equal(shown(b, 0, "state").text, "FAILED");
     assert_non_null(strstr(shown(b, 0, "error").text, "the copy lacks records"));
+}
+
+static void give_up_and_copy_again(void **state, int nth)
+{
+    PAIR;
+    give_up(a, b, nth);
     DO(b, RECOVER, .truncate = true);
     pass(b, 10000);
     assert_copied(a, b, 0);
+}
+
+// The group would skip the records that are written after the failover.
+static void test_a_failover_during_a_second_copy_leaves_no_group_beyond_the_end(void **state)
+{
+    PAIR;
+    give_up(a, b, 0);
+    commit_offset(b, 2 * RECORDS);
+    DO(b, RECOVER, .truncate = true);
+    for (int i = 0; i < 100000 && PART(b, 0)->end == LEDGERS * RECORDS; i++)
+        ox_sim_run_for(b->rig.sim, OX_MS / 10);
+    refuse_fetches(a);
+    pass(b, 1000);
+    assert_int_equal(committed_offset(b), 2 * RECORDS);
+    fail_over(b);
+    assert_in_range(PART(b, 0)->end, 0, 2 * RECORDS - 1);
+    assert_int_equal(committed_offset(b), PART(b, 0)->end);
 }
 
 static void test_a_first_ledger_that_was_given_up_is_copied_again(void **state)
@@ -159,6 +181,7 @@ int main(void)
         PAIR_TEST(test_an_unreadable_ledger_of_the_copy_is_found),
         PAIR_TEST(test_a_skipped_ledger_of_the_copy_is_found_after_a_restart),
         PAIR_TEST(test_a_gap_that_grows_is_noticed),
+        PAIR_TEST(test_a_failover_during_a_second_copy_leaves_no_group_beyond_the_end),
         PAIR_TEST(test_a_first_ledger_that_was_given_up_is_copied_again),
         PAIR_TEST(test_a_middle_ledger_that_was_given_up_is_copied_again),
         PAIR_TEST(test_a_last_ledger_that_was_given_up_is_copied_again),

@@ -252,6 +252,20 @@ static inline void override(struct kafka_world *w, const struct ox_kafka_handler
     w->kafka.routes[ox_kafka_api_find((int)handler->key) - ox_kafka_apis].handler = handler;
 }
 
+// For `refuse_fetches`.
+static inline void refuse_fetch(struct ox_kafka_request *r)
+{
+    ((struct oxk_fetch_response *)r->response)->error_code = OX_KAFKA_UNKNOWN_SERVER_ERROR;
+    ox_kafka_reply(r);
+}
+
+// The source serves no fetch until its next start.
+static inline void refuse_fetches(struct kafka_world *w)
+{
+    static const struct ox_kafka_handler refusing = {.key = OX_KAFKA_API_FETCH, .handle = refuse_fetch};
+    override(w, &refusing);
+}
+
 // The offset of the group "g" in partition 0, or -1.
 static inline int64_t committed_offset(struct kafka_world *w)
 {

@@ -1,6 +1,8 @@
 // link.c - the homes of groups and transactional ids across all plans.
 #include "kafka/mirror/state/link.h"
 
+#include "kafka/topics/catalog.h"
+
 #define GROUPS_MAX 5000u // of one plan, which must keep room for a promotion
 
 struct home link_find_group(const struct ox_mirrors *m, const char *group)
@@ -21,6 +23,14 @@ struct home link_find_pattern(const struct ox_mirrors *m, const char *id)
             return (struct home){mirror, entry};
     }
     return (struct home){0};
+}
+
+// Either of the plan and the catalog may be the first to show a promotion.
+bool link_topic_is_here(const struct ox_mirrors *m, const struct plan *plan, const char *topic)
+{
+    const struct planned_topic *planned = plan ? plan_find(plan, topic) : NULL;
+    const struct ox_kafka_topic *local = ox_kafka_topic_find(m->server, topic);
+    return (planned && planned->phase >= PHASE_RELEASED) || (local && !local->mirror.read_only);
 }
 
 enum link_state link_check(const struct plan *plan, const struct link *l)
@@ -72,5 +82,5 @@ void link_warn_split(const struct mirror *mirror, const char *id, bool id_is_her
             id_is_here ? "the id is at home here, and what it uses at the source. Name the id in `oxbowctl mirrors "
                          "forward --transactional-ids` and restart its producer, or promote the topics"
                        : "the id is at home at the source, and what it uses is not. Forward all topics of the "
-                         "application, and do not exclude its group");
+                         "application and do not exclude its group, or promote the rest");
 }

@@ -15,6 +15,9 @@ struct home {
 struct home link_find_group(const struct ox_mirrors *m, const char *group);
 // The pattern that matches a transactional id.
 struct home link_find_pattern(const struct ox_mirrors *m, const char *id);
+// True if a topic is writable here. The offsets of all groups in it are then kept only here, because the source may
+// delete its topic of that name or give the same offsets to other records. The plan may be NULL.
+bool link_topic_is_here(const struct ox_mirrors *m, const struct plan *plan, const char *topic);
 
 // A pattern's use of a group or, without a group, of topics; and a group's use of topics.
 struct link {

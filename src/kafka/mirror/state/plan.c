@@ -364,6 +364,7 @@ enum ox_err plan_decode(struct plan *p, struct ox_buf node)
             return OX_E_CORRUPT;
         notes_add(&p->deleted, json_string_value(name), "");
     }
+    p->deleted_epoch = (int32_t)OX_MIN(OX_MAX(ox_json_int(root, "deletedEpoch"), 0), INT32_MAX / 2);
     p->forwards = homes_are_split(p);
     OX_CLEANUP(ox_str_fini)
     struct ox_str why = {0};
@@ -402,5 +403,7 @@ struct ox_buf plan_encode(const struct plan *p)
                                   config, "topics", topics, "homes", homes_encode(&p->homes));
     if (ox_map_count(&p->deleted))
         json_object_set_new(root, "deleted", notes_encode_names(&p->deleted));
+    if (p->deleted_epoch)
+        json_object_set_new(root, "deletedEpoch", json_integer(p->deleted_epoch));
     return ox_json_encode(root, 0);
 }

@@ -19,18 +19,13 @@ struct lowering {
 static void lowering_apply(const struct lowering *l, const struct group *g)
 {
     const struct offset_topic *topic = offset_topic_find(g, l->topic);
-    const struct oxk_offsets_record_commit *old = offset_committed(offset_partition_find(topic, l->partition));
-    if (!old || !ox_kafka_uuid_equal(topic->id, l->id) || old->offset <= l->offset)
+    if (!topic || !ox_kafka_uuid_equal(topic->id, l->id))
         return;
-    OX_CLEANUP(ox_free_ptr)
-    char *metadata = ox_strdup(old->metadata);
-    struct oxk_offsets_record_commit commit = *old;
-    ox_warn(l->on_log.server->shard->log, "mirror.group.lowered", "group=" OX_LOG_Q " topic=%s partition=%d from=%lld to=%lld",
-            g->r.group_id, l->topic, l->partition, (long long)old->offset, l->offset);
-    commit.offset = l->offset;
-    commit.leader_epoch = -1;
-    commit.metadata = metadata;
-    ox_state_change(l->on_log.log, RECORD_OFFSETS, &(struct oxk_offsets_record){g->r.group_id, l->topic, l->id, &commit, 1});
+    int64_t old = offsets_lower(offset_partition_find(topic, l->partition), l->offset);
+    if (old > l->offset)
+        ox_warn(l->on_log.server->shard->log, "mirror.group.lowered",
+                "group=" OX_LOG_Q " topic=%s partition=%d from=%lld to=%lld", g->r.group_id, l->topic, l->partition,
+                (long long)old, l->offset);
 }
 
 static void lowering_run(struct ox_kafka_task *t)

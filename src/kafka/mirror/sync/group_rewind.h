@@ -5,7 +5,7 @@
 #include "broker/core/peer.h"
 #include "kafka/server/server.h"
 
-// Lowers the committed offsets of all local groups in one partition to `offset`, if they are higher. The topic's name
+// Lowers the committed and pending offsets of all local groups in one partition to `offset`. The topic's name
 // is borrowed for the call. Errors: those of a group coordinator that is unavailable.
 void ox_kafka_rewind_groups(struct ox_kafka *k, struct ox_op *op, const char *topic, struct ox_kafka_uuid id,
                             int32_t partition, int64_t offset);
