@@ -80,7 +80,7 @@ static ox_step rescue_check_topics(struct ox_seq *s)
     for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++)
         if (t->state != OX_MIRROR_STOPPED && (job->describe.topics || t->promoted || t->state == OX_MIRROR_STOPPING)) {
             admin_fail(job->r, HTTP_CONFLICT, "topic %s is %s. Records can be rescued once it is STOPPED", t->name,
-                       ox_mirror_state_name(t->state));
+                       ox_mirror_state_name((int)t->state));
             return OX_FINISH(s, OX_OK);
         }
     return rescue_plan(s);
