@@ -193,12 +193,15 @@ def test_a_kill_of_kafka_during_a_promotion_repeats_no_record(peers, broker):
             sent = {name: pool.submit(produce_until, stop, log, clients) for name, log in logs.items()}
             until(lambda logs=logs: all(log.offset() > 200 for log in logs.values()), "records")
             promotion = pool.submit(mirror.post, "promote", source, quietMs=0, timeoutMs=3000)
-            stop.wait(turn % 12 * 0.03)  # varies the step at which the kill comes
+            while not promotion.done() and not mirror.topic(source)["promoting"]:  # the checks hold no request
+                stop.wait(0.005)
+            stop.wait(turn % 6 * 0.01)  # varies the step at which the kill comes
             kafka.kill()
             stop.wait(1)
             stop.set()
             kafka.start()
-            counts["promoted"] += promotion.result().status == 200
+            answer = promotion.result()
+            counts["promoted" if answer.status == 200 else answer.reason()[:60]] += 1
         for name, log in logs.items():
             (written, failed), stored = sent[name].result(), values(log, PARTITIONS)
             assert failed or set(stored) == set(written)
