@@ -145,7 +145,8 @@ def test_a_member_joins_again_before_it_commits_in_the_new_topic(broker, kafka, 
     assert commit_and_beat() == (Error.NONE, Error.NONE, 121)
 
 
-def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(broker, kafka, topic):
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(broker, kafka, topic, protocol):
     def fill(prefix, count):
         producer = Producer(client_config(kafka.bootstrap))
         values = {f"{prefix}{p}-{n}".encode(): p for p in (0, 1) for n in range(count)}
@@ -162,7 +163,8 @@ def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(
     source, read = Log(kafka, topic).create(2), set()
     mirror = Cutover(broker).create(kafka, refresh_ms=NEVER_MS)
     copy = mirror.add_and_forward(source)
-    options = {"auto_offset_reset": "earliest", "heartbeat_interval_ms": 100}
+    options = {"auto_offset_reset": "earliest", "group_protocol": protocol}
+    options |= {"heartbeat_interval_ms": 100} if protocol == "classic" else {}
     # The direct member does not commit: a late retry of that would reach the new topic, on Kafka alone too.
     with (
         source.consumer(topic_metadata_refresh_interval_ms=200, **options) as direct,
@@ -179,7 +181,8 @@ def test_a_group_with_a_member_on_each_cluster_skips_no_record_of_the_new_topic(
         until(lambda: not poll()[0], "the direct member notices the deletion")
         source.create(2)
         new = fill("new", 150)
-        until(lambda: poll() == [1, 1] and new & read, "the rebalance")
+        # The consumer protocol assigns by topic id, which the moved member knows only once the mirror follows.
+        until(lambda: poll() == [1, int(protocol == "classic")] and new & read, "the rebalance")
         assert 121 not in {source.committed(partition=p) for p in (0, 1)}
         mirror.ctl("update", "--config", "mirror.metadata.refresh.interval.ms=200")
         until(lambda: poll() and new <= read, "all new records")
