@@ -1,6 +1,9 @@
 """A group's offsets in a topic that is writable here stay here, also while another topic keeps the group relayed."""
 
+import contextlib
+
 import pytest
+from confluent_kafka import KafkaException
 from cutover import Cutover
 from mirroring import Log, until
 from protocol import Connection, Error
@@ -118,3 +121,45 @@ def test_a_failback_lowers_the_offsets_of_an_open_transaction(broker, mirror, so
         assert producer.end(True) == Error.NONE
         producer.wait_for_state("CompleteCommit")
     assert copy.committed() == lowered
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_member_that_runs_across_a_failback_cannot_commit_beyond_the_cut(mirror, source, protocol):
+    copy = mirror.add(source)
+    mirror.fail_over()
+    copy.write(range(3)).commit(2)
+    source.write(f"new{n}" for n in range(5))
+    options = {"heartbeat_interval_ms": 100} if protocol == "classic" else {}
+    with copy.consumer(group_protocol=protocol, **options) as consumer:
+        consumer.subscribe([copy.name])
+        assert len(consumer.consume(5, DEADLINE)) == 5
+        mirror.ctl("add", "--topics", source.name, "--truncate", "--wait")
+        with contextlib.suppress(KafkaException):
+            consumer.commit(asynchronous=False)
+        assert copy.committed() == 2
+        read = set()
+        until(
+            lambda: read.update(m.value() for m in consumer.consume(10, 0.05)) or b"new0" in read,
+            "the first record after the cut",
+        )
+
+
+@pytest.mark.parametrize("first", ["input", "output"])
+def test_an_idle_streams_application_is_not_promoted_by_halves(broker, kafka, mirror, source, forwarded, first):
+    group = f"{source.name}-app"
+    with Connection(kafka.bootstrap) as connection:
+        producer = Transactor(connection, f"{group}-1", 2)
+        producer.topic = source.name
+        assert (producer.init(), producer.send_offset(group, 2), producer.end(True)) == (Error.NONE,) * 3
+    until(lambda: source.committed(group) == 2, "the commit")
+    copy = mirror.add_and_forward(source)
+    mirror.forward(forwarded, transactionalIds=[f"{group}-.*"])
+    named, missing = (source, forwarded) if first == "input" else (forwarded, source)
+    reason = mirror.refusal(409, "promote", named, quietMs=0)
+    assert f"group '{group}'" in reason and f"Promote {missing.name} in the same command" in reason
+    mirror.promote(source, forwarded)
+    with Connection(broker.bootstrap) as connection:
+        producer = Transactor(connection, f"{group}-1", 2)
+        producer.topic = source.name
+        assert (producer.init(), producer.send_offset(group, 3), producer.end(True)) == (Error.NONE,) * 3
+    until(lambda: copy.committed(group) == 3, "the commit here")

@@ -56,20 +56,24 @@ static ox_step checks_judge(struct ox_seq *s)
 {
     struct driver *d = driver_of(s);
     struct ox_mirror_promote *p = d->promote;
-    if (s->err)
-        return driver_fail(d, s->err, "%s", d->clients.why);
     OX_CLEANUP(verdict_fini)
     struct verdict v = verdict_judge(
         &(struct evidence){p->force ? ASK_FORCED : ASK_PROMOTE, &d->plan, &p->moved_topics, .whole = p->n_topics == 0,
                            .first = &d->ends, .last = &d->ends, .before = &d->rows, .after = &d->rows,
                            .relayed = &p->groups, .now_ms = d->clients.since_ms + p->quiet_ms, .quiet_ms = p->quiet_ms,
                            .stricter = d->limits.op.err ? d->limits.why : NULL, .members = d->clients.members,
-                           .n_members = d->clients.n_members});
+                           .n_members = d->clients.n_members, .tied_ids = &d->tied_ids, .tied_topics = &d->tied_topics});
     if (v.problems)
         return checks_refuse(d, &v);
     ox_str_adds(&p->warning, d->limits.why);
     d->deadline_ns = ox_now_ns(s->loop) + (uint64_t)p->timeout_ms * OX_MS + 2 * REBALANCE_NS;
     return OX_GOTO(s, checks_ask_groups);
+}
+
+static ox_step checks_find_ties(struct ox_seq *s)
+{
+    struct driver *d = driver_of(s);
+    return s->err ? driver_fail(d, s->err, "%s", d->clients.why) : ties_start(d, checks_judge);
 }
 
 static ox_step checks_list_members(struct ox_seq *s)
@@ -82,7 +86,7 @@ static ox_step checks_list_members(struct ox_seq *s)
     d->clients.since_ms = (int64_t)ox_wall_ms(s->loop) - d->promote->quiet_ms;
     ox_seq_bind(s, &d->clients.op, "mirror.promotion.members");
     ox_mirror_list_clients(d->all, &d->clients);
-    return OX_WAIT(s, checks_judge);
+    return OX_WAIT(s, checks_find_ties);
 }
 
 static ox_step checks_sync(struct ox_seq *s)

@@ -242,6 +242,7 @@ static void census_sort_group(struct census *c, const struct plan_filters *filte
     bool opaque = strcasecmp(g->group_type, "share") == 0 || strcasecmp(g->group_type, "streams") == 0;
     if (!filters_include(filters, g->group_id) || (idle && opaque))
         return;
+    notes_add(&c->clients->groups, g->group_id, "");
     if (opaque)
         census_add_opaque(
             c, g->group_id,
@@ -339,5 +340,6 @@ void ox_mirror_clients_fini(struct ox_mirror_clients *clients)
         member_fini(&clients->members[--clients->n_members]);
     ox_free(clients->members);
     notes_fini(&clients->unmirrored);
+    notes_fini(&clients->groups);
     *clients = (struct ox_mirror_clients){0};
 }

@@ -8,6 +8,7 @@
 #include "kafka/mirror/promote/limits.h"
 #include "kafka/mirror/promote/promotion.h"
 #include "kafka/mirror/promote/transactions.h"
+#include "kafka/mirror/relay/route.h"
 #include "kafka/mirror/verdict/verdict.h"
 #include "kafka/state/coordinator.h"
 
@@ -87,6 +88,9 @@ struct driver {
     struct source_offsets ends;
     struct mirror_request rows;
     struct ox_mirror_clients clients;
+    struct ox_map tied_ids, tied_topics; // see struct evidence
+    struct routed_call tie;
+    struct oxk_offset_fetch_request tie_request;
     struct fence fence;
     struct limits_check limits;
     bool hands_over; // every broker knows handover.h and, once the ids have been read, they need it
@@ -110,6 +114,10 @@ bool driver_explain_problems(const struct driver *d, struct ox_str *why);
 ox_step driver_list_ends(struct driver *d, ox_step_fn next);
 // The first step that changes anything.
 ox_step driver_begin(struct ox_seq *s);
+
+// ties.c
+// Fills in tied_ids and tied_topics from d->clients and the source, if they can matter. `next` runs after a success.
+ox_step ties_start(struct driver *d, ox_step_fn next);
 
 // checks.c
 // The steps that can refuse a promotion before it holds anything. They continue with driver_begin.

@@ -325,7 +325,7 @@ static ox_step writes_commit(struct ox_seq *s)
 static void driver_read_transactions(struct driver *d, struct source_transactions *into)
 {
     ox_seq_bind(&d->seq, &into->op, "mirror.promotion.transactions");
-    transactions_read(into, d->source, &d->plan.homes, into == &d->recheck);
+    transactions_read(into, d->source, &d->plan.homes, into == &d->recheck ? IDS_OPEN : IDS_PROMOTING);
 }
 
 static ox_step writes_seal(struct ox_seq *s);
@@ -558,6 +558,9 @@ static void driver_done(struct ox_seq *s)
     transactions_fini(&d->transactions);
     transactions_fini(&d->recheck);
     ox_mirror_clients_fini(&d->clients);
+    notes_fini(&d->tied_ids);
+    notes_fini(&d->tied_topics);
+    ox_kafka_call_fini(&d->tie.call.call);
     mirror_request_fini(&d->rows);
     survey_fini(&d->ends.survey);
     json_decref(d->answers);

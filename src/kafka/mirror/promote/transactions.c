@@ -93,6 +93,7 @@ struct reading {
     struct source_transactions *result;
     struct ox_source *source;
     const struct homes *homes;
+    enum id_choice choice;
     struct ox_source_call metadata, list;
     struct description {
         struct ox_source_call call;
@@ -113,6 +114,11 @@ static ox_step reading_list(struct ox_seq *s);
 static struct reading *reading_of(struct ox_seq *s)
 {
     return CONTAINER_OF(s, struct reading, seq);
+}
+
+static bool reading_wants(const struct reading *r, const struct relayed *pattern)
+{
+    return pattern && (r->choice == IDS_RELAYED ? !pattern->promoted : pattern->promoting);
 }
 
 static ox_step reading_fail(struct reading *r, const struct ox_source_call *call, int16_t error)
@@ -170,8 +176,7 @@ static ox_step reading_describe(struct ox_seq *s)
     r->request = (struct oxk_describe_transactions_request){0};
     while (r->listed < response->n_transaction_states && r->request.n_transactional_ids < DESCRIBED_AT_ONCE) {
         const char *id = response->transaction_states[r->listed++].transactional_id;
-        const struct relayed *pattern = homes_match(r->homes, id);
-        if (pattern && pattern->promoting)
+        if (reading_wants(r, homes_match(r->homes, id)))
             *OX_KAFKA_APPEND(&r->arena, &r->request, transactional_ids) = id;
     }
     if (r->request.n_transactional_ids == 0)
@@ -212,7 +217,7 @@ static ox_step reading_start(struct ox_seq *s)
     struct reading *r = reading_of(s);
     bool wanted = false;
     OX_MAP_EACH_OF(&r->homes->patterns, const struct relayed, node, pattern)
-        wanted |= pattern->promoting;
+        wanted |= reading_wants(r, pattern);
     if (!wanted)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &r->metadata.op, "mirror.transactions.brokers");
@@ -233,14 +238,14 @@ static void reading_done(struct ox_seq *s)
     ox_free(r);
 }
 
-void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes, bool only_open)
+void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes, enum id_choice choice)
 {
     struct reading *r = ox_malloc_raw(sizeof *r);
     transactions_fini(t);
-    *r = (struct reading){.result = t, .source = source, .homes = homes, .states = {OPEN_STATES}};
+    *r = (struct reading){.result = t, .source = source, .homes = homes, .choice = choice, .states = {OPEN_STATES}};
     r->filter = OX_KAFKA_DEFAULTS(oxk_list_transactions_request);
     r->filter.state_filters = r->states;
-    r->filter.n_state_filters = only_open ? OX_COUNT(r->states) : 0;
+    r->filter.n_state_filters = choice == IDS_OPEN ? OX_COUNT(r->states) : 0;
     ox_arena_init(&r->arena, SIZE_MAX);
     ox_seq_start_op(&r->seq, t->op.loop, &t->op, "mirror.transactions", reading_start, reading_done);
 }

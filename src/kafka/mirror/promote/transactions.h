@@ -16,10 +16,15 @@ struct source_transactions {
     struct ox_arena arena;                         // private
 };
 
-// Reads the ids whose first matching pattern is being promoted; with `only_open`, those whose transaction has not
-// ended. The inputs are borrowed until done.
+enum id_choice {
+    IDS_RELAYED,   // all whose first matching pattern has not been promoted
+    IDS_PROMOTING, // those of them whose pattern is being promoted
+    IDS_OPEN,      // those of the latter whose transaction has not ended
+};
+// Reads some ids. The inputs are borrowed until done.
 // Errors: those of ox_source_call, DISCONNECTED (a coordinator of the source is unavailable).
-void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes, bool only_open);
+void transactions_read(struct source_transactions *t, struct ox_source *source, const struct homes *homes,
+                       enum id_choice choice);
 // The text form of ids, which the caller frees.
 char *transactions_encode(const struct oxk_describe_transactions_response *all);
 // Fills in `all` from a `text`, which may be NULL. False if it is malformed.

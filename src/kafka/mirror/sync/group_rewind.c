@@ -2,6 +2,7 @@
 #include "kafka/mirror/sync/group_rewind.h"
 
 #include "base/encoding/json.h"
+#include "kafka/groups/membership/membership.h"
 #include "kafka/groups/model/offsets.h"
 
 // ---- on a coordinator
@@ -15,8 +16,9 @@ struct lowering {
     json_int_t offset;
 };
 
-// The commit keeps its time, so that the source's offset still replaces it if the source knows the group.
-static void lowering_apply(const struct lowering *l, const struct group *g)
+// The commit keeps its time, so that the source's offset still replaces it if the source knows the group. A member may
+// have read further than it has committed, so it loses its position. It could not find that again without an offset.
+static void lowering_apply(const struct lowering *l, struct group *g)
 {
     const struct offset_topic *topic = offset_topic_find(g, l->topic);
     if (!topic || !ox_kafka_uuid_equal(topic->id, l->id))
@@ -26,6 +28,10 @@ static void lowering_apply(const struct lowering *l, const struct group *g)
         ox_warn(l->on_log.server->shard->log, "mirror.group.lowered",
                 "group=" OX_LOG_Q " topic=%s partition=%d from=%lld to=%lld", g->r.group_id, l->topic, l->partition,
                 (long long)old, l->offset);
+    if (old >= 0 && l->offset < INT64_MAX && membership_subscribes(g, l->topic))
+        while (group_size(g) > 0)
+            member_expel(MEMBER_OF(ox_map_first(&g->members)),
+                         "a mirror removes records that the member may have read");
 }
 
 static void lowering_run(struct ox_kafka_task *t)

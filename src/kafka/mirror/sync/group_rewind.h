@@ -5,8 +5,9 @@
 #include "broker/core/peer.h"
 #include "kafka/server/server.h"
 
-// Lowers the committed and pending offsets of all local groups in one partition to `offset`. The topic's name
-// is borrowed for the call. Errors: those of a group coordinator that is unavailable.
+// Lowers the committed and pending offsets of all local groups in one partition to `offset`, and makes their members
+// join again unless that is INT64_MAX. The topic's name is borrowed for the call.
+// Errors: those of a group coordinator that is unavailable.
 void ox_kafka_rewind_groups(struct ox_kafka *k, struct ox_op *op, const char *topic, struct ox_kafka_uuid id,
                             int32_t partition, int64_t offset);
 

@@ -24,7 +24,7 @@ struct world {
     struct oxk_metadata_response listing;
     struct oxk_metadata_response_topic at_source[2];
     struct ox_mirror_verification proof;
-    struct ox_map names;
+    struct ox_map names, tied_topics;
     struct ox_mirror_member member;
 };
 
@@ -94,6 +94,7 @@ static void world_fini(struct world *w)
     survey_fini(&w->ends[0].survey);
     survey_fini(&w->ends[1].survey);
     notes_fini(&w->names);
+    notes_fini(&w->tied_topics);
     notes_fini(&w->member.topics);
 }
 
@@ -114,6 +115,24 @@ static struct ox_mirror_member *member(struct world *w, const char *topic)
     return &w->member;
 }
 
+// Group "g" has offsets in "t". The id "g-1" belongs to a pattern that writes to the topic "out". True: it is promoted.
+static void tie(struct world *w, bool input, bool output)
+{
+    struct planned_topic *out = plan_add(&w->plan, "out");
+    struct relayed *pattern = homes_add_pattern(&w->plan.homes, "g-.*");
+    out->phase = PHASE_COPYING;
+    out->forwarding = w->t->forwarding = true;
+    out->promoting = pattern->promoting = output;
+    w->t->promoting = input;
+    notes_add(&pattern->topics, "out", "");
+    notes_add(&w->names, "g", "g-1");
+    notes_add(&w->tied_topics, "g", "t");
+    w->e.topics = w->e.tied_ids = &w->names;
+    w->e.tied_topics = &w->tied_topics;
+    w->e.whole = false;
+}
+
+#define MOVES (homes_add_group(&w->plan.homes, "g")->promoting = true)
 #define GROUP(list) groups_report_name(&w->status->groups, OX_MIRROR_GROUPS_##list, "t", "g")
 #define OUT_OF_RANGE (w->proof.error = (char *)"OFFSET_OUT_OF_RANGE")
 #define ARCHIVE configure(w, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms")
@@ -159,6 +178,11 @@ static struct ox_mirror_member *member(struct world *w, const char *topic)
     X(member_of_moved_group, "P",    "directMember",  member(w, "other"); w->e.relayed = only(w, "g")) \
     X(member_rebalancing,    "P",    "activeAtSource?", member(w, NULL); GROUP(ACTIVE)) \
     X(opaque_group,          "P",    "directGroup",   member(w, NULL)->opaque = true; w->member.note = (char *)"x") \
+    X(input_alone,           "RP",   "empty",         tie(w, true, false)) \
+    X(output_alone,          "RP",   "empty",         tie(w, false, true)) \
+    X(input_and_output,      "R",    "empty",         tie(w, true, true)) \
+    X(group_alone,           "RP",   "empty",         tie(w, false, false); MOVES) \
+    X(group_and_output,      "R",    "empty",         tie(w, false, true); MOVES) \
     X(unsynced,              "RC",   "unsynced",      status_set_synced(w->status, "t", RUN - 1)) \
     X(group_behind,          "RP",   "behind",        GROUP(BEHIND)) \
     X(group_relayed,         "",     "",              GROUP(BEHIND); w->e.relayed = only(w, "g")) \

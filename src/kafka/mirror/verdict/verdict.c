@@ -268,6 +268,37 @@ static void judge_member(struct judge *j, const struct ox_mirror_member *m)
                  m->group, topic, m->client, m->host);
 }
 
+// A forwarded topic of the pattern, or else NULL.
+static const char *pattern_find_topic(const struct plan *plan, const struct relayed *pattern)
+{
+    OX_MAP_EACH_OF(&pattern->topics, const struct note, node, used)
+        if (plan_forwards(plan_find(plan, used->name)))
+            return used->name;
+    return NULL;
+}
+
+// A transaction can commit an offset only while its id and the offset have the same home. A group that moves takes all
+// its offsets along.
+static void judge_tie(struct judge *j, const char *name, const char *id)
+{
+    const struct plan *plan = j->e->plan;
+    const struct relayed *group = relayed_find(&plan->homes.groups, name), *pattern = homes_match(&plan->homes, id);
+    const struct note *topics = notes_get(j->e->tied_topics, name);
+    bool moves = group && group->promoting;
+    if (!pattern || (group && group->promoted) || (moves && pattern->promoting))
+        return;
+    const char *missing = moves ? pattern_find_topic(plan, pattern) : NULL;
+    for (size_t i = 0; !missing && i < topics->count; i++) {
+        const struct planned_topic *t = plan_find(plan, topics->texts[i]);
+        if (plan_forwards(t) && t->promoting != pattern->promoting)
+            missing = t->promoting ? pattern_find_topic(plan, pattern) : t->name;
+    }
+    judge_if(j, missing, ASK_PROMOTE, "split",
+             "group '%.200s' seems to commit in the transactions of the id '%.200s', which would abort while only one "
+             "of the two is promoted. Promote %s in the same command",
+             name, id, missing);
+}
+
 struct verdict verdict_judge(const struct evidence *e)
 {
     struct judge judge = {e, &e->after->status, {0}, NULL}, *j = &judge;
@@ -287,6 +318,9 @@ struct verdict verdict_judge(const struct evidence *e)
     judge_listing(j);
     for (size_t i = 0; i < e->n_members; i++)
         judge_member(j, &e->members[i]);
+    if (e->tied_ids)
+        OX_MAP_EACH_OF(e->tied_ids, const struct note, node, tie)
+            judge_tie(j, tie->name, tie->texts[0]);
     judge_if(j, e->stricter, ASK_PROMOTE, "limits", "%s", e->stricter);
     judge_if(j, j->verdict.n_topics == 0, ASK_READY, "empty", "no topic is being mirrored");
     judge_if(j, !e->watched && !j->verdict.problems, ASK_READY, "unknown",

@@ -31,6 +31,8 @@ struct evidence {
     const char *stricter;                          // likewise: how the limits here may be below the source's
     const struct ox_mirror_member *members;        // likewise
     size_t n_members;
+    // Likewise, with texts. By group: an id that is named after it, and the topics in which it has offsets at the source.
+    const struct ox_map *tied_ids, *tied_topics;
 };
 
 // The names of topics are borrowed from the evidence. A zeroed verdict is empty.
