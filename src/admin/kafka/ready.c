@@ -49,8 +49,8 @@ static ox_step ready_take_leftovers(struct ox_seq *s)
     const struct ox_mirror_view *mirror = job->describe.mirrors;
     for (const struct ox_mirror_topic_view *t = mirror->topics; t < mirror->topics + mirror->n_topics; t++) {
         bool left = leftovers_exist(t);
-        if (left || job->describe.search_err || t->source_unknown || t->state != OX_MIRROR_STOPPED)
-            notes_add(left ? &job->left_behind : &job->unsearched, t->name, "");
+        if (left || t->source_unknown || t->state != OX_MIRROR_STOPPED)
+            notes_add(left ? &job->left_behind : &job->unsearched, t->name, t->recreated ? OX_MIRROR_RECREATED_TEXT : "");
     }
     return OX_GOTO(s, ready_answer);
 }

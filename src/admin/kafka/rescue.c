@@ -46,7 +46,9 @@ static void rescue_plan_topic(struct mirror_job *job, const struct ox_mirror_top
                                      .row = p ? &p->row : NULL,
                                      .to = i < topic->n_source_ends ? topic->source_ends[i] : -1,
                                      .target = ox_json_text(job->body, "to")};
-        if (r.to < 0 && (!p || topic->source_unknown))
+        if (topic->recreated && i == 0)
+            rescue_report(job, &r, OX_MIRROR_RECREATED_TEXT);
+        else if (r.to < 0 && (!p || topic->source_unknown))
             rescue_report(job, &r, "the source does not tell the end of the partition. Run the command again");
         else if (r.to < 0 && p->lag.records != 0)
             rescue_report(job, &r, "the source does not list the partition, or its topic has been created again");

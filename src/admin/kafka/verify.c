@@ -47,6 +47,8 @@ static ox_step verify_searched(struct ox_seq *s)
         if (s->err || topic->source_unknown)
             v->error = ox_asprintf("the source's end is not known: %s",
                                    s->err ? ox_err_text(s->err) : "a leader did not tell it");
+        else if (topic->recreated)
+            v->error = ox_strdup(OX_MIRROR_RECREATED_TEXT);
         else if (topic->added_records && v->partition == 0)
             v->error = ox_asprintf(
                 "the source has %lld records in partitions that the copy lacks: run `oxbowctl mirrors rescue`",

@@ -555,9 +555,11 @@ int ctl_mirrors_delete(struct ctl *ctl)
 {
     json_auto_t *mirror = ctl->print_request ? NULL : description_fetch(ctl, "/admin/v2/mirrors/{mirror}");
     int status = ctl_row_ask_and_show(ctl);
-    if (status == CTL_DONE && json_is_false(json_object_get(mirror, "sourceReachable")) &&
-        json_array_size(json_object_get(mirror, "topics")))
-        ctl_warn("%s: the source cannot be reached, so it may have records that were not copied. Check its topics "
+    bool unknown = false;
+    OX_JSON_EACH(json_object_get(mirror, "topics"), topic)
+        unknown |= ox_json_int(topic, "lag") < 0 || json_is_false(json_object_get(mirror, "sourceReachable"));
+    if (status == CTL_DONE && unknown)
+        ctl_warn("%s: the source has not told its ends, so it may have records that were not copied. Check its topics "
                  "before you delete them",
                  ctl_text(ctl, "MIRROR"));
     return status;

@@ -139,12 +139,14 @@ static void topic_print_notes(const json_t *mirror, const json_t *topic)
     topic_print_direct_writes(topic);
     if (ox_json_text(topic, "warning"))
         ctl_print_line("%s: %s", name, ox_json_text(topic, "warning"));
-    if (strcmp(ctl_text_of(topic, "state"), "STOPPED") == 0 && ox_json_int(topic, "lag") > 0)
+    if (ox_json_true(topic, "recreated"))
+        ctl_print_line("%s: %lld records have been written only to the source", name, ox_json_int(topic, "lag"));
+    else if (strcmp(ctl_text_of(topic, "state"), "STOPPED") == 0 && ox_json_int(topic, "lag") > 0)
         ctl_print_line(
             "%s: at least %lld records exist only at the source: they were written after the %s. " RESCUE_TEXT, name,
             ox_json_int(topic, "lag"), ox_json_true(topic, "promoted") ? "promotion" : "failover, or had not been copied");
     if (ox_json_text_is(topic, "state", "STOPPED") && ox_json_int(topic, "lag") < 0 && ox_json_int(topic, "failedOverAt") > 0)
-        ctl_print_line("%s: records may be missing here: the source has not told its end since the failover", name);
+        ctl_print_line("%s: records may be missing here: the source has not told its current end", name);
     topic_print_groups(mirror, name, "skipped", "is in use here, so its offsets are not copied");
     topic_print_groups(mirror, name, "conflicting", "has also committed at the source, but keeps its offsets here");
     topic_print_groups(mirror, name, "behind", "is behind its offset at the source, so it reads records again here");

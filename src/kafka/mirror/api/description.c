@@ -53,9 +53,12 @@ static json_t *topic_encode(const struct ox_mirror_topic_view *t)
     json_t *out = json_pack("{s:s, s:s, s:i, s:s, s:b, s:s?, s:s?, s:I, s:o*}", "name", t->name, "id",
                             ox_kafka_uuid_format(t->id).text, "partitionCount", t->n_partitions, "state",
                             ox_mirror_state_name((int)t->state), "paused", t->paused, "error", t->error, "warning",
-                            t->warning, "failedOverAt", (json_int_t)t->failed_over_ms, "partitions", partitions);
+                            t->recreated ? OX_MIRROR_RECREATED_TEXT : t->warning, "failedOverAt",
+                            (json_int_t)t->failed_over_ms, "partitions", partitions);
     json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:b}", "forwarding", t->forwarding, "promoting",
                                           t->promoting, "promoted", t->promoted, "fenced", t->fenced));
+    if (t->recreated)
+        json_object_set_new(out, "recreated", json_true());
     if (t->partitions) {
         lag_encode(out, t->lag);
         json_object_set_new(out, "groupsSynced", json_boolean(t->groups_synced));

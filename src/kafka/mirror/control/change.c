@@ -181,8 +181,12 @@ static ox_step change_check_leftovers(struct ox_seq *s)
     const struct ox_mirror_view *view = g->describe.mirrors;
     if (g->change->verb == OX_MIRROR_DELETE && view->active_topics) // the edit refuses that
         return OX_GOTO(s, change_write);
-    bool unknown = g->describe.search_err != OX_OK;
+    bool unknown = false;
     for (const struct ox_mirror_topic_view *t = view->topics; t < view->topics + view->n_topics; t++) {
+        if (t->recreated) {
+            EXPLAIN(g->change, "%s: " OX_MIRROR_RECREATED_TEXT, t->name);
+            return OX_FINISH(s, OX_E_NOT_EMPTY);
+        }
         if (leftovers_exist(t)) {
             EXPLAIN(g->change,
                     "topic %s has records that only the source has, and nothing would report them any more. Bring "

@@ -33,8 +33,9 @@ static void lag_add(struct ox_mirror_lag *total, struct ox_mirror_lag part)
 
 static void topic_sum_lag(struct ox_mirror_topic_view *topic)
 {
-    topic->lag = (struct ox_mirror_lag){topic->added_records, topic->added_records ? -1 : 0};
-    for (int32_t i = 0; i < topic->n_partitions; i++)
+    int64_t left = topic->state == OX_MIRROR_STOPPED ? leftovers_count(topic) : 0;
+    topic->lag = left || topic->source_unknown ? (struct ox_mirror_lag){left ? left : -1, -1} : (struct ox_mirror_lag){0};
+    for (int32_t i = 0; !left && i < topic->n_partitions; i++)
         lag_add(&topic->lag, topic->partitions[i].lag);
 }
 
@@ -56,7 +57,7 @@ static struct ox_mirror_partition_view partition_view(const struct describing *d
 
 // A partition that this broker leads is shown as it is now, and any other as it was last reported.
 static void topic_add_partitions(const struct describing *d, const struct mirror *mirror, const struct planned_topic *t,
-                                 struct ox_mirror_topic_view *view)
+                                 const struct ox_mirror_status *status, struct ox_mirror_topic_view *view)
 {
     view->partitions = ox_arena_calloc(&d->describe->arena, (size_t)t->partitions, sizeof *view->partitions);
     for (int32_t i = 0; i < t->partitions; i++) {
@@ -72,6 +73,8 @@ static void topic_add_partitions(const struct describing *d, const struct mirror
         if (p->state == OX_MIRROR_FAILED || (p->state < view->state && view->state != OX_MIRROR_FAILED))
             view->state = p->state;
     }
+    if (view->state == OX_MIRROR_STOPPED)
+        leftovers_recall(mirror, status, view);
     topic_sum_lag(view);
     view->reported_lag = view->lag.records;
 }
@@ -107,7 +110,7 @@ static void view_add_topic(const struct describing *d, const struct mirror *mirr
     };
     ox_map_put_str(&whole->by_name, &view->node, view->name);
     if (!d->describe->brief)
-        topic_add_partitions(d, mirror, t, view);
+        topic_add_partitions(d, mirror, t, &whole->status, view);
     if (view->state != OX_MIRROR_STOPPED)
         lag_add(&whole->lag, view->lag);
 }

@@ -8,7 +8,14 @@
 #include "kafka/mirror/state/status.h"
 #include "wire/kafka/codec.h"
 
-// How far a copy is behind its source. A total is unknown if any of its parts is.
+// What is wrong with a topic that is `recreated`, and the remedies.
+#define OX_MIRROR_RECREATED_TEXT                                                                                       \
+    "the topic has been created again at the source, and `rescue` cannot read the records in it. Stop its producers, " \
+    "copy the records with a Kafka client, and delete it there. If it is meant to be there, list it "                  \
+    "in " OX_MIRROR_TOPICS_EXCLUDE
+
+// How far a copy is behind its source. A total is unknown if any of its parts is, except that a STOPPED topic shows the
+// records that are known to be left behind.
 struct ox_mirror_lag {
     int64_t records, ms;
 };
@@ -34,11 +41,12 @@ struct ox_mirror_topic_view {
     int32_t n_partitions;
     struct ox_mirror_partition_view *partitions; // NULL if the description is brief
     struct ox_mirror_lag lag;                    // not in a brief description
-    int64_t reported_lag;                        // lag.records according to the rows alone
+    int64_t reported_lag;                        // lag.records before the source was searched
     int64_t added_records;                       // from leftovers.h: those in partitions that only the source has
     int64_t *source_ends;                        // likewise: of all partitions that the source has listed
     int32_t n_source_ends;                       // likewise
     bool source_unknown;                         // likewise: the source has not told all ends
+    bool recreated;                              // likewise: the added records are in another topic of this name
     bool taken_back;                             // likewise: the source's later records are from a failback
 };
 

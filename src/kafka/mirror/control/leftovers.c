@@ -6,6 +6,8 @@
 #include "kafka/mirror/state/registry.h"
 #include "kafka/mirror/sync/lineage.h"
 
+#define OVERDUE_MS 5000 // how long a search may take before the previous one no longer counts
+
 struct search {
     struct ox_seq seq;
     struct ox_mirrors *all;
@@ -31,13 +33,64 @@ int64_t leftovers_lag(const struct planned_topic *t, struct oxk_mirror_record_ro
     return row_lag(&row);
 }
 
+static int64_t records_add(int64_t sum, int64_t records)
+{
+    return sum + OX_MIN(OX_MAX(records, 0), INT64_MAX - sum);
+}
+
+int64_t leftovers_count(const struct ox_mirror_topic_view *topic)
+{
+    int64_t records = topic->added_records;
+    for (int32_t i = 0; i < topic->n_partitions; i++)
+        records = records_add(records, topic->partitions[i].lag.records);
+    return records;
+}
+
 bool leftovers_exist(const struct ox_mirror_topic_view *topic)
 {
-    bool left = topic->added_records > 0;
-    for (int32_t i = 0; i < topic->n_partitions; i++)
-        left |= topic->partitions[i].lag.records > 0;
-    return left && !topic->taken_back;
+    return leftovers_count(topic) > 0 && !topic->taken_back;
 }
+
+// ---- between two searches
+
+// How far a rescue has come in the partitions that only the source has.
+static int64_t topic_count_rescued(const struct planned_topic *t)
+{
+    int64_t records = 0;
+    for (size_t i = 0; i < t->rescued.count; i++)
+        if (t->rescued.items[i].partition >= t->partitions)
+            records = records_add(records, t->rescued.items[i].next);
+    return records;
+}
+
+void leftovers_remember(struct mirror *mirror, const struct ox_mirror_view *view)
+{
+    json_decref(mirror->status.leftovers);
+    mirror->status.leftovers = json_object();
+    for (const struct ox_mirror_topic_view *topic = view->topics; topic < view->topics + view->n_topics; topic++) {
+        const struct planned_topic *t = plan_find(&mirror->plan, topic->name);
+        if (t && t->phase == PHASE_STOPPED && (topic->added_records || topic->source_unknown))
+            json_object_set_new(mirror->status.leftovers, t->name,
+                                json_pack("{s:I, s:I, s:b, s:b}", "run", (json_int_t)t->run, "added",
+                                          (json_int_t)records_add(topic->added_records, topic_count_rescued(t)),
+                                          "recreated", topic->recreated, "unknown", topic->source_unknown));
+    }
+}
+
+void leftovers_recall(const struct mirror *mirror, const struct ox_mirror_status *status, struct ox_mirror_topic_view *topic)
+{
+    const struct planned_topic *t = plan_find(&mirror->plan, topic->name);
+    const json_t *found = json_object_get(status->leftovers, t->name);
+    int64_t due_ms = (int64_t)ox_wall_ms(mirror->all->loop) - (int64_t)(mirror->plan.refresh_ns / OX_MS) - OVERDUE_MS;
+    topic->source_unknown = status->error || status->searched_ms <= OX_MAX(due_ms, 0);
+    if (!found || ox_json_int(found, "run") != t->run)
+        return;
+    topic->source_unknown |= ox_json_true(found, "unknown");
+    topic->added_records = OX_MAX(OX_MAX(ox_json_int(found, "added"), 0) - topic_count_rescued(t), 0);
+    topic->recreated = topic->added_records && ox_json_true(found, "recreated");
+}
+
+// ---- the search
 
 static const struct planned_topic *search_find_planned(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
@@ -46,30 +99,38 @@ static const struct planned_topic *search_find_planned(const struct search *q, c
 }
 
 // False for another topic that has been created under the same name.
-static bool topic_is_same(const struct ox_mirror_topic_view *topic, const struct surveyed_topic *source)
-{
-    return source && (ox_kafka_uuid_is_zero(source->id) || ox_kafka_uuid_equal(source->id, topic->id));
-}
-
-// The records in partitions that only the source has.
-static int64_t topic_count_added(const struct search *q, const struct ox_mirror_topic_view *topic)
+static bool topic_is_same(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
     const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
     const struct planned_topic *t = search_find_planned(q, topic);
+    return source &&
+           (ox_kafka_uuid_is_zero(source->id) || (t && !t->shares_id) || ox_kafka_uuid_equal(source->id, topic->id));
+}
+
+// What the source has under the topic's name, or NULL if that was not asked for or is no concern of the mirror.
+static const struct surveyed_topic *search_find_source(const struct search *q, const struct ox_mirror_topic_view *topic)
+{
+    const struct mirror *mirror = registry_find(q->all, q->view->name);
+    bool excluded = mirror && ox_patterns_match(&mirror->plan.filters.topics_exclude, topic->name);
+    return excluded && !topic_is_same(q, topic) ? NULL : survey_find(&q->ends.survey, topic->name);
+}
+
+// The records in partitions that only the source has, as all those of another topic are.
+static int64_t topic_count_added(const struct search *q, const struct ox_mirror_topic_view *topic)
+{
+    const struct surveyed_topic *source = search_find_source(q, topic);
+    bool same = topic_is_same(q, topic);
+    const struct planned_topic *t = same ? search_find_planned(q, topic) : NULL;
     int64_t records = 0;
-    for (int32_t i = topic->n_partitions; i < source->n_partitions; i++) {
-        int64_t left = OX_MAX(source->leaders[i].offset, 0) - (t ? rescued_get(&t->rescued, i).next : 0);
-        records += OX_MIN(OX_MAX(left, 0), INT64_MAX - records);
-    }
+    for (int32_t i = same ? topic->n_partitions : 0; source && i < source->n_partitions; i++)
+        records = records_add(records, OX_MAX(source->leaders[i].offset, 0) - (t ? rescued_get(&t->rescued, i).next : 0));
     return records;
 }
 
 static bool topic_has_more(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
-    if (!topic_is_same(topic, source))
-        return false;
-    for (int32_t i = 0; i < topic->n_partitions; i++)
+    bool same = topic_is_same(q, topic);
+    for (int32_t i = 0; same && i < topic->n_partitions; i++)
         if (source_offsets_find(&q->ends, topic->name, i) > topic->partitions[i].row.last_mirrored_offset ||
             topic->partitions[i].lag.records > 0)
             return true;
@@ -79,10 +140,10 @@ static bool topic_has_more(const struct search *q, const struct ox_mirror_topic_
 // True if the source still has the topic, but has not told all of its ends.
 static bool topic_is_unknown(const struct search *q, const struct ox_mirror_topic_view *topic)
 {
-    const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
+    const struct surveyed_topic *source = search_find_source(q, topic);
     if (source && source->error)
         return source->error != OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    for (int32_t i = 0; topic_is_same(topic, source) && i < source->n_partitions; i++)
+    for (int32_t i = 0; source && i < source->n_partitions; i++)
         if (source->leaders[i].offset < 0)
             return true;
     return false;
@@ -97,9 +158,18 @@ static bool topic_was_taken_back(const struct ox_mirror_topic_view *topic, const
     return lineage->item->err != OX_OK;
 }
 
+// A partial answer does not lower what was found earlier.
+static void topic_take_added(const struct search *q, struct ox_mirror_topic_view *topic)
+{
+    int64_t records = topic->taken_back ? 0 : topic_count_added(q, topic);
+    if (topic->source_unknown && records <= topic->added_records)
+        return;
+    topic->added_records = records;
+    topic->recreated = records && !topic_is_same(q, topic);
+}
+
 static void topic_take_ends(const struct search *q, struct ox_mirror_topic_view *topic)
 {
-    topic->added_records = topic_count_added(q, topic);
     for (int32_t i = 0; i < topic->n_partitions; i++) {
         struct ox_mirror_partition_view *p = &topic->partitions[i];
         int64_t end = source_offsets_find(&q->ends, topic->name, i);
@@ -114,7 +184,7 @@ static ox_step search_take_ends(struct ox_seq *s)
     for (const struct ox_mirror_lineage_topic *l = q->lineage.topics; l < q->lineage.topics + q->lineage.n_topics; l++) {
         struct ox_mirror_topic_view *topic = &q->view->topics[l->item - q->items];
         topic->taken_back = topic_was_taken_back(topic, l);
-        if (!topic->taken_back)
+        if (!topic->taken_back && topic_is_same(q, topic))
             topic_take_ends(q, topic);
     }
     return OX_FINISH(s, OX_OK);
@@ -166,7 +236,7 @@ static ox_step search_list_ends(struct ox_seq *s)
 static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *topic)
 {
     const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
-    if (!topic_is_same(topic, source))
+    if (!topic_is_same(q, topic))
         return;
     ox_free(topic->source_ends);
     topic->source_ends = ox_calloc((size_t)source->n_partitions, sizeof *topic->source_ends);
@@ -184,8 +254,14 @@ static void topic_confirm(const struct search *q, struct ox_mirror_topic_view *t
 static void search_done(struct ox_seq *s)
 {
     struct search *q = search_of(s);
-    for (size_t i = 0; !s->err && i < q->view->n_topics; i++)
-        topic_confirm(q, &q->view->topics[i]);
+    for (struct ox_mirror_topic_view *topic = q->view->topics; topic < q->view->topics + q->view->n_topics; topic++) {
+        if (s->err) {
+            topic->source_unknown = topic->state == OX_MIRROR_STOPPED;
+        } else {
+            topic_take_added(q, topic);
+            topic_confirm(q, topic);
+        }
+    }
     for (size_t i = 0; i < q->lineage.n_topics; i++)
         ox_free(q->lineage.topics[i].offsets);
     ox_free(q->lineage.topics);

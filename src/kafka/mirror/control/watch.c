@@ -1,6 +1,6 @@
 // watch.c - the coordinator's periodic search for records that producers write to the source after a failover.
 #include "kafka/mirror/control/coordinator.h"
-#include "kafka/mirror/control/describe.h"
+#include "kafka/mirror/control/leftovers.h"
 
 struct watch {
     struct ox_seq seq;
@@ -13,26 +13,19 @@ static struct watch *watch_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct watch, seq);
 }
 
-static int64_t records_add(int64_t sum, int64_t records)
-{
-    return sum + OX_MIN(OX_MAX(records, 0), INT64_MAX - sum);
-}
-
 // Returns the records that only the source has. A producer that goes on is logged whenever they pass a power of two.
 static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_log *log,
                                   const struct ox_mirror_topic_view *topic)
 {
-    int64_t records = topic->added_records;
-    bool grown = false;
-    for (const struct ox_mirror_partition_view *p = topic->partitions; p < topic->partitions + topic->n_partitions; p++) {
+    int64_t records = leftovers_count(topic);
+    bool grown = topic->added_records > 0;
+    for (const struct ox_mirror_partition_view *p = topic->partitions; p < topic->partitions + topic->n_partitions; p++)
         grown |= table_raise_source_end(log, mirror->name, topic->name, &p->row);
-        records = records_add(records, p->lag.records);
-    }
     int64_t before = OX_MAX(topic->reported_lag, 0);
     if (grown && (records ^ before) > before)
         ox_warn(mirror->all->log, "mirror.left_behind", "mirror=%s topic=%s records=%lld reason=" OX_LOG_Q,
-                mirror->name, topic->name,
-                (long long)records, "the source has records that were not copied before the failover: stop its producers, and run `oxbowctl mirrors rescue`");
+                mirror->name, topic->name, (long long)records,
+                topic->recreated ? OX_MIRROR_RECREATED_TEXT : "the source has records that were not copied before the failover: stop its producers, and run `oxbowctl mirrors rescue`");
     return records;
 }
 
@@ -55,11 +48,15 @@ static ox_step watch_record(struct ox_seq *s)
     const struct ox_mirror_view *view = w->describe.mirrors;
     struct ox_state_log *log = ox_state_find(&mirror->all->logs, ox_state_partition(mirror->name));
     int64_t records = 0;
-    for (size_t i = 0; log && i < view->n_topics; i++)
-        if (view->topics[i].state == OX_MIRROR_STOPPED)
-            records = records_add(records, watch_record_topic(mirror, log, &view->topics[i]));
-    if (log)
-        watch_publish(w->coordinator, w->describe.search_err ? OX_MAX(records, w->coordinator->left_behind.value) : records);
+    if (!log)
+        return OX_FINISH(s, OX_OK);
+    for (size_t i = 0; i < view->n_topics; i++) {
+        int64_t more = view->topics[i].state == OX_MIRROR_STOPPED ? watch_record_topic(mirror, log, &view->topics[i]) : 0;
+        records += OX_MIN(more, INT64_MAX - records);
+    }
+    leftovers_remember(mirror, view);
+    mirror->status.searched_ms = (int64_t)ox_wall_ms(s->loop);
+    watch_publish(w->coordinator, w->describe.search_err ? OX_MAX(records, w->coordinator->left_behind.value) : records);
     return OX_FINISH(s, OX_OK);
 }
 
@@ -90,8 +87,10 @@ void watch_start(struct coordinator *c)
     bool stopped = false;
     PLAN_EACH(&c->mirror->plan, t)
         stopped |= t->phase == PHASE_STOPPED;
-    if (!stopped)
+    if (!stopped) {
+        c->mirror->status.searched_ms = (int64_t)ox_wall_ms(c->round.loop);
         watch_publish(c, 0);
+    }
     if (!stopped || c->watching)
         return;
     struct watch *w = ox_malloc(sizeof *w);

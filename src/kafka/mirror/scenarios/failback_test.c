@@ -298,7 +298,8 @@ static void test_a_lag_of_zero_needs_the_word_of_the_source(void **state)
     assert_int_equal(shown(b, -1, "lag").number, 0);
     ox_sim_net_partition(a->rig.node, b->rig.node, true);
     kafka_world_crash(b);
-    assert_int_equal(shown(b, -1, "lag").number, 0);
+    assert_int_equal(shown(b, 0, "lag").number, 0);
+    assert_int_equal(shown(b, -1, "lag").number, -1); // the source may have grown since
 }
 
 static void test_a_failback_leaves_nothing_behind(void **state)

@@ -199,7 +199,10 @@ static void judge_copy(struct judge *j, const struct planned_topic *t)
 // The offsets of groups no longer wait for a topic that has failed over, although they may still write to it there.
 static void judge_stopped(struct judge *j)
 {
-    if (names_have(j->e->left_behind, j->topic))
+    const char *cause = j->e->left_behind ? notes_last(j->e->left_behind, j->topic) : NULL;
+    if (cause && *cause)
+        judge_if(j, true, ASK_READY, "leftBehind", "%s", cause);
+    else if (cause)
         judge_if(j, true, ASK_READY, "leftBehind",
                  "it has failed over, but the source has later records. A group that wrote them would not write "
                  "them again here. Bring them over with `oxbowctl mirrors rescue`. Only if they are not needed, "

@@ -25,7 +25,7 @@ struct evidence {
     bool watched;                                  // `last` was read after `before`, at the end of the watch
     const struct mirror_request *before, *after;   // as in struct reports. Never NULL, but they may be the same
     const struct ox_mirror_verification *proofs;   // for the rows of `before`
-    const struct ox_map *left_behind, *unsearched; // stopped topics of which the source has, or may have, later records
+    const struct ox_map *left_behind, *unsearched; // stopped topics with (possible) later records; a text is the advice
     const struct ox_map *relayed;                  // the groups that a promotion takes over
     int64_t now_ms, quiet_ms;                      // for a promotion: see row_explain_direct_write
     const char *stricter;                          // likewise: how the limits here may be below the source's
