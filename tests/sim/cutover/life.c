@@ -139,8 +139,10 @@ static void life_part(struct cutover *run)
     uint64_t promoted_ns = OX_MIN(run->promoted_ns[0] - 1, run->promoted_ns[1] - 1) + 1;
     for (struct event *e = &l->events[l->parting - 1]; e < l->events + l->n_events; e++) {
         bool writes = e->kind < EVENT_LOOK && (e->outcome == OUTCOME_DONE || e->outcome == OUTCOME_UNKNOWN);
-        if (e->direct)
-            e->outcome = writes && e->began_ns < promoted_ns ? OUTCOME_UNKNOWN : OUTCOME_VOID;
+        if (!e->direct)
+            continue;
+        e->answered = e->outcome == OUTCOME_DONE;
+        e->outcome = writes && e->began_ns < promoted_ns ? OUTCOME_UNKNOWN : OUTCOME_VOID;
     }
 }
 

@@ -174,12 +174,14 @@ static bool search_from(struct search *s, const struct kafka *k, uint64_t hash)
 }
 
 // A write of unknown outcome has happened if somebody has seen its value. Otherwise it would explain nothing.
+// If it was answered, it happened before that answer.
 static void event_decide(struct event *e, const struct event *events, size_t count)
 {
     bool seen = e->kept;
     for (const struct event *other = events; other < events + count; other++)
         seen |= other->kind >= EVENT_LOOK && other->outcome == OUTCOME_DONE && other->seen == e->serial;
-    e->ended_ns = MODEL_NEVER;
+    if (!e->answered || e->kind < EVENT_CONFIGURE)
+        e->ended_ns = MODEL_NEVER;
     if (e->kind == EVENT_CREATE && e->seen && !seen)
         e->seen = UNSEEN_CONFIG;
     if (e->kind >= EVENT_CONFIGURE)

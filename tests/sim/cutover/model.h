@@ -36,6 +36,7 @@ struct event {
     int seen;       // the serial of the config or offset that it reads; 0: none
     int64_t offset; // of PRODUCE
     bool kept;      // READ has found its record
+    bool answered;  // its outcome is unknown only because another Kafka may have given the answer
     bool direct;    // it was sent to the source
 };
 
