@@ -8,12 +8,8 @@ target_link_libraries(test_sim_cutover_scenarios PRIVATE sim_cutover ox_strict o
 ox_test(NAME sim.cutover.scenarios LABELS release TIMEOUT 300 COMMAND test_sim_cutover_scenarios)
 ox_test(NAME sim.cutover LABELS release TIMEOUT 300 COMMAND oxsim --cutover --seeds 1-20)
 ox_test(NAME sim.cutover.long LABELS release soak TIMEOUT 1800 COMMAND oxsim --cutover --once --seeds 1-500 --jobs 2)
-# Each of these seeds catches a mutant.
-ox_test(NAME sim.cutover.seed_2 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 2)
-ox_test(NAME sim.cutover.seed_58 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 58)
-ox_test(NAME sim.cutover.seed_99 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 99)
-ox_test(NAME sim.cutover.seed_137 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 137)
-ox_test(NAME sim.cutover.seed_287 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 287)
+# This seed catches a mutant.
+ox_test(NAME sim.cutover.seed_92 LABELS release TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 92)
 if(NOT OX_PLAIN_RELEASE AND NOT OX_FUZZ)
     ox_test(NAME sim.cutover.sanitized LABELS unit TIMEOUT 300 COMMAND oxsim --cutover --once --seeds 21-23)
 endif()

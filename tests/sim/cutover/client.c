@@ -28,7 +28,7 @@ bool error_is_retriable(int error)
 #define RESPONSE(api) ((const struct oxk_##api##_response *)call->response)
 
 // Every request of client_call is about one partition, or gets the same answer for all.
-static int call_error(const struct ox_kafka_call *call)
+int call_error(const struct ox_kafka_call *call)
 {
     if (call->op.err)
         return OX_KAFKA_NETWORK_EXCEPTION;

@@ -239,6 +239,8 @@ void client_call_at(struct client *c, const struct rig_broker *b, enum ox_kafka_
 const void *client_ask(struct client *c, int role, enum ox_kafka_api_key key, int version, const void *request);
 // True for the errors after which Kafka's clients send the same request again.
 bool error_is_retriable(int error);
+// Kafka's error code in the answer to a call that has ended.
+int call_error(const struct ox_kafka_call *call);
 
 // ---- producer.c
 

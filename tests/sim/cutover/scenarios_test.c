@@ -154,10 +154,9 @@ static void test_relayed_request_is_not_sent_after_its_client_has_gone(void **st
 
 // The sync waits between two brokers while the members commit. No later sync repairs its effect, because the source is
 // lost before it arrives.
-static void test_delayed_group_sync_does_not_lower_a_relayed_offset(void **state)
+static void scenario_delay_group_sync(uint64_t seed)
 {
-    (void)state;
-    struct cutover *run = cutover_new(1, 3, getenv("OX_SIM_VERBOSE") != NULL);
+    struct cutover *run = cutover_new(seed, 3, getenv("OX_SIM_VERBOSE") != NULL);
     struct rig *r = run->rig;
     run->transactions = false;
     cutover_forward(run);
@@ -183,6 +182,51 @@ static void test_delayed_group_sync_does_not_lower_a_relayed_offset(void **state
     scenario_end(run);
 }
 
+// Whether the late request does harm depends on the schedule.
+static void test_delayed_group_sync_does_not_lower_a_relayed_offset(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 4; seed++)
+        scenario_delay_group_sync(seed);
+}
+
+// Two clients send the request to two brokers, `gap_ns` apart. Returns how many of them succeed.
+static int scenario_race(struct cutover *run, uint64_t gap_ns, enum ox_kafka_api_key key, int16_t version, const void *request)
+{
+    struct client rivals[2] = {0};
+    int successes = 0;
+    for (struct client *c = rivals; c < rivals + OX_COUNT(rivals); c++) {
+        client_open(c, run);
+        client_call_at(c, &run->rig->brokers[c - rivals], key, version, request);
+        rig_run(run->rig, gap_ns);
+    }
+    for (struct client *c = rivals; c < rivals + OX_COUNT(rivals); c++) {
+        assert_int_equal(rig_wait(run->rig, &c->call.op), OX_OK);
+        successes += !call_error(&c->call);
+        client_close(c);
+    }
+    rig_run(run->rig, 100 * OX_MS); // every broker learns of it
+    return successes;
+}
+
+static void test_only_one_of_two_equal_changes_of_a_topic_succeeds(void **state)
+{
+    (void)state;
+    struct cutover *run = scenario_begin(1);
+    struct oxk_create_topics_request_topic created = {.name = "raced", .num_partitions = 1, .replication_factor = 1};
+    struct oxk_create_partitions_request_topic grown = {.name = "raced", .count = 2};
+    struct oxk_delete_topics_request_topic deleted = {.name = "raced"};
+    struct oxk_create_topics_request creation = {&created, 1, TIMEOUT_MS, false};
+    struct oxk_create_partitions_request growth = {&grown, 1, TIMEOUT_MS, false};
+    struct oxk_delete_topics_request deletion = {&deleted, 1, .timeout_ms = TIMEOUT_MS};
+    for (uint64_t gap_ns = 0; gap_ns < 12 * OX_MS; gap_ns += OX_MS / 4) {
+        assert_int_equal(scenario_race(run, gap_ns, OX_KAFKA_API_CREATE_TOPICS, 7, &creation), 1);
+        assert_int_equal(scenario_race(run, gap_ns, OX_KAFKA_API_CREATE_PARTITIONS, 3, &growth), 1);
+        assert_int_equal(scenario_race(run, gap_ns, OX_KAFKA_API_DELETE_TOPICS, 6, &deletion), 1);
+    }
+    scenario_end(run);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +235,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_forwarding_continues_through_transfers_and_a_storage_switch),
         cmocka_unit_test(test_relayed_request_is_not_sent_after_its_client_has_gone),
         cmocka_unit_test(test_delayed_group_sync_does_not_lower_a_relayed_offset),
+        cmocka_unit_test(test_only_one_of_two_equal_changes_of_a_topic_succeeds),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -199,6 +199,22 @@ static void test_deleting_the_successor_does_not_discard_the_copy_of_its_predece
     assert_true(!ox_kafka_topic_find(&a->kafka, "t") && !ox_kafka_topic_find(&b->kafka, "t") && find_aside(b));
 }
 
+// A broker can learn of the plan without a deleted copy before its catalog drops that copy.
+static void test_a_deleted_copy_in_a_stale_catalog_does_not_make_its_name_local(void **state)
+{
+    PAIR;
+    forward(a, b);
+    kafka_create_topic(b, "u", 1, NULL);
+    configure(b, OX_MIRROR_TOPICS_INCLUDE, ".*");
+    pass(b, 1000);
+    const struct mirror *mirror = registry_find(b->kafka.mirrors, "m");
+    assert_false(mirror_claims(mirror, "u"));
+    struct ox_kafka_topic *stale = (struct ox_kafka_topic *)ox_kafka_topic_find(&b->kafka, "u");
+    stale->mirror.read_only = true;
+    assert_true(mirror_claims(mirror, "u"));
+    stale->mirror.read_only = false;
+}
+
 // ---- requests that a failover or a promotion overtakes
 
 static struct {
@@ -344,6 +360,24 @@ static void test_a_relayed_growth_that_has_timed_out_is_not_made_here(void **sta
     overtake(a, b, promote);
 }
 
+// The source's answer is late: it has grown a topic that it has replaced since.
+static void test_a_relayed_growth_spares_the_promoted_successor_of_its_topic(void **state)
+{
+    PAIR;
+    grow_held(a, b, 60000);
+    pass(b, 1500);
+    assert_int_equal(delete_topic(a), 0);
+    kafka_create_topic(a, "t", 1, NULL);
+    pass(b, 8000);
+    assert_non_null(find_aside(b));
+    promote(b);
+    struct oxk_create_partitions_response *response = held.request->response;
+    OX_KAFKA_APPEND(&held.request->arena, response, results)->name = "t";
+    ox_kafka_reply(held.request);
+    pass(b, 2000);
+    assert_int_equal(ox_kafka_topic_find(&b->kafka, "t")->partitions, 1);
+}
+
 // ---- what a mirror does not take
 
 static void test_only_consent_returns_a_promoted_topic_to_its_source(void **state)
@@ -400,12 +434,14 @@ int main(void)
         PAIR_TEST(test_a_deletion_spares_the_topic_of_another_run),
         PAIR_TEST(test_only_a_deletion_that_the_source_confirms_discards_the_copy),
         PAIR_TEST(test_deleting_the_successor_does_not_discard_the_copy_of_its_predecessor),
+        PAIR_TEST(test_a_deleted_copy_in_a_stale_catalog_does_not_make_its_name_local),
         PAIR_TEST(test_a_deletion_that_waits_for_the_source_spares_a_topic_that_fails_over),
         PAIR_TEST(test_a_deletion_that_waits_behind_another_spares_a_topic_that_fails_over),
         PAIR_TEST(test_a_relayed_trim_spares_a_promoted_topic),
         PAIR_TEST(test_a_relayed_retention_spares_a_promoted_topic),
         PAIR_TEST(test_a_relayed_growth_follows_the_topic_while_its_client_waits),
         PAIR_TEST(test_a_relayed_growth_that_has_timed_out_is_not_made_here),
+        PAIR_TEST(test_a_relayed_growth_spares_the_promoted_successor_of_its_topic),
         PAIR_TEST(test_only_consent_returns_a_promoted_topic_to_its_source),
         PAIR_TEST(test_a_promoted_topic_that_the_source_has_taken_back_needs_no_consent),
         PAIR_TEST(test_patterns_leave_out_the_topics_of_records_that_were_set_aside),
