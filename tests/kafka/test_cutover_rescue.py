@@ -60,6 +60,13 @@ def rescue(mirror, *words, status=0):
     return mirror.json("rescue", *words, status=status)["partitions"]
 
 
+def send(log, *batches):
+    for records in batches:
+        data = [{"name": log.name, "partition_data": [{"records": records}]}]
+        answer = log.call("Produce", 11, transactional_id=None, acks=-1, timeout_ms=50000, topic_data=data)
+        assert answer.responses[0].partition_responses[0].error_code == Error.NONE
+
+
 def end_transaction(producer, outcome):
     assert producer.end(outcome) == Error.NONE
     producer.wait_for_state("CompleteCommit" if outcome else "CompleteAbort")
@@ -107,7 +114,7 @@ def test_transactions_that_the_failover_cut_arrive_whole_if_they_commit(mirror, 
     assert aborts.write(b"after the abort") == Error.NONE
     end_transaction(aborts, COMMIT)
     assert ended.write(b"open") == Error.NONE
-    (row,) = rescue(mirror, status=1)
+    (row,) = rescue(mirror, "--force", status=1)
     assert row["records"] == 3 and "transaction is open" in row["error"]
     end_transaction(ended, ABORT)
     rescue(mirror)
@@ -158,12 +165,12 @@ def test_a_crash_within_a_transaction_that_the_failover_cut(broker, mirror, sour
     end_transaction(cut, COMMIT)
     broker.restart(crash_point="mirror.rescue.after_append:5")
     mirror.describe()
-    mirror.ctl("rescue", status=1)
+    mirror.ctl("rescue", "--force", status=1)
     assert broker.process.wait(DEADLINE) == CRASH_STATUS
     broker.start()
     assert 6 < len(values(copy)) < 12
     mirror.describe()
-    rescue(mirror)
+    rescue(mirror, "--force")
     assert values(copy) == [f"{name} {n}" for name in ("ended", "cut") for n in range(6)]
 
 
@@ -173,7 +180,7 @@ def test_a_transaction_whose_beginning_the_source_has_deleted_is_not_complete(mi
     copy = failed_over_in_a_transaction(mirror, source)
     end_transaction(cut, COMMIT)
     assert source.trim(1) == Error.NONE
-    assert rescue(mirror, status=1)[0]["deleted"] == 1 and values(copy) == ["kept"]
+    assert rescue(mirror, "--force", status=1)[0]["deleted"] == 1 and values(copy) == ["kept"]
 
 
 @pytest.mark.parametrize("forgotten", [False, True])
@@ -199,12 +206,6 @@ def test_the_marker_that_a_promotion_expects_hides_no_record_and_is_none(kafka, 
 def test_a_batch_that_its_producer_has_sent_again_here_is_not_repeated(mirror, source):
     """The first producer has had no answers from the source. The others have, and the third only shares its id."""
 
-    def send(log, *batches):
-        for records in batches:
-            data = [{"name": log.name, "partition_data": [{"records": records}]}]
-            answer = log.call("Produce", 11, transactional_id=None, acks=-1, timeout_ms=50000, topic_data=data)
-            assert answer.responses[0].partition_responses[0].error_code == Error.NONE
-
     def batches(name):
         with Writer(source) as writer:
             return [
@@ -222,6 +223,66 @@ def test_a_batch_that_its_producer_has_sent_again_here_is_not_repeated(mirror, s
         *("retried 1", "retried 2", "moved 2", "another"),
         *("moved 0", "third 0", "moved 1", "retried 3"),
     ]
+
+
+@pytest.mark.parametrize("words", [["--force"], ["--to", "late"]])
+def test_a_transaction_that_may_have_been_repeated_here_needs_a_decision(broker, mirror, source, transactor, words):
+    copy, late, application = failed_over(mirror, source), Log(broker, "late").create(), transactor("")
+    source.write(["plain"])
+    assert application.write(b"output") == Error.NONE
+    end_transaction(application, COMMIT)
+    copy.write(["output"])
+    for target in ([], ["--topics", copy.name, "--to", copy.name]):
+        error = rescue(mirror, *target, status=1)[0]["error"]
+        assert all(part in error for part in ("offset 1", "transaction", "--to", "--force"))
+    assert values(copy) == ["output", "plain"]
+    assert "Unless their application writes them again" in mirror.ctl("ready", "--watch", 0, status=1)
+    rescue(mirror, "--topics", copy.name, *words)
+    assert (values(copy)[2:], values(late)) == (([], ["output"]) if "--to" in words else (["output"], []))
+    assert "later records" not in mirror.ctl("ready", "--watch", 0, status=1)
+
+
+def resent(mirror, source, count):
+    """Both clusters get the same batches after a failover. The source also has a record before and one after them."""
+    copy = failed_over(mirror, source)
+    with Writer(source) as writer:
+        producer_id = writer.init().id
+    batches = [batch(b"%d" % n, producer_id, 0, n, False) for n in range(count + 1)]
+    send(source.write(["before"]), *batches)
+    send(copy, *batches[:count])
+    return copy
+
+
+def test_another_target_gets_no_batch_that_was_sent_again(broker, mirror, source):
+    copy, late = resent(mirror, source, 7), Log(broker, "late").create()
+    assert not rescue(mirror, "--topics", copy.name, "--to", late.name)[0].get("unchecked")
+    assert values(late) == ["before", "7"] and copy.offset() == 7
+
+
+def test_a_trimmed_partition_remembers_the_last_batches_of_a_producer(mirror, source):
+    copy = resent(mirror, source, 5)
+    assert copy.trim(5) == Error.NONE
+    assert not rescue(mirror)[0].get("unchecked") and values(copy) == ["before", "5"]
+
+
+@pytest.mark.parametrize("words", [["--force"], ["--to", "late"]])
+def test_a_batch_that_cannot_be_checked_needs_a_decision(broker, mirror, source, words):
+    copy, late = resent(mirror, source, 7), Log(broker, "late").create()
+    assert copy.trim(7) == Error.NONE
+    assert "cannot check" in rescue(mirror, status=1)[0]["error"] and values(copy) == ["before"]
+    assert "may be duplicates" in mirror.ctl("rescue", "--topics", copy.name, *words)
+    assert values(copy) + values(late) == ["before", "0", "1", "7"]
+
+
+def test_divergent_records_are_reported_as_they_were_set_aside_after_a_trim(broker, mirror, source):
+    """The log starts within a batch, which is set aside whole."""
+    copy = failed_over(mirror, source.write(["copied"] * 3))
+    write(copy.bootstrap, copy.name, [{"value": "local"}] * 6, linger_ms=1000, batch_num_messages=6)
+    assert copy.trim(7) == Error.NONE
+    mirror.ctl("add", "--topics", source.name, "--truncate", "--wait")
+    row = mirror.wait(copy, divergentRecords=6)
+    assert [m.offset() for m in read(broker.bootstrap, row["divergentTopic"])] == [*range(3, 9)]
+    assert "6 divergent records, offsets 3 to 8" in mirror.ctl("describe")
 
 
 def test_a_source_that_does_not_tell_its_end_is_not_taken_for_empty(broker, kafka, source):

@@ -4,9 +4,10 @@
 static void rescue_report(struct mirror_job *job, const struct ox_mirror_rescue *r, const char *error)
 {
     json_array_append_new(job->rescue.rows,
-                          json_pack("{s:s, s:i, s:s, s:I, s:I, s:o*}", "topic", r->topic, "partition", r->partition,
-                                    "target", r->target ? r->target : r->topic, "records", (json_int_t)r->records,
-                                    "deleted", (json_int_t)r->deleted, "error", error ? ox_json_string(error) : NULL));
+                          json_pack("{s:s, s:i, s:s, s:I, s:I, s:b, s:o*}", "topic", r->topic, "partition",
+                                    r->partition, "target", r->target ? r->target : r->topic, "records",
+                                    (json_int_t)r->records, "deleted", (json_int_t)r->deleted, "unchecked",
+                                    r->unchecked, "error", error ? ox_json_string(error) : NULL));
 }
 
 static ox_step rescue_answer(struct mirror_job *job)
@@ -45,7 +46,8 @@ static void rescue_plan_topic(struct mirror_job *job, const struct ox_mirror_top
                                      .partition = i,
                                      .row = p ? &p->row : NULL,
                                      .to = i < topic->n_source_ends ? topic->source_ends[i] : -1,
-                                     .target = ox_json_text(job->body, "to")};
+                                     .target = ox_json_text(job->body, "to"),
+                                     .force = ox_json_true(job->body, "force")};
         if (topic->recreated && i == 0)
             rescue_report(job, &r, OX_MIRROR_RECREATED_TEXT);
         else if (r.to < 0 && (!p || topic->source_unknown))
@@ -92,8 +94,10 @@ static ox_step rescue_start(struct ox_seq *s)
 {
     struct mirror_job *job = mirror_job_of(s);
     const char *to;
-    if (job->body && json_unpack(job->body, "{s?s !}", "to", &to))
-        return mirror_job_fail(job, OX_E_INVALID, "the body must be an object with at most the string \"to\"");
+    int force;
+    if (job->body && json_unpack(job->body, "{s?s, s?b !}", "to", &to, "force", &force))
+        return mirror_job_fail(job, OX_E_INVALID,
+                               "the body must be an object with at most the string \"to\" and the boolean \"force\"");
     job->describe.current = true;
     return mirror_job_describe(job, rescue_check_topics);
 }

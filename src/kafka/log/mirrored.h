@@ -36,6 +36,8 @@ void ox_partition_adopt_producers(struct ox_partition *p, struct ox_op *op);
 const struct ox_partition_producer *ox_partition_find_producer(const struct ox_partition *p, int64_t id);
 // The offset of the stored batch that `b` repeats, or -1.
 int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox_kbatch *b);
+// True if `b` is one of its producer's last batches here, with the same timestamp. The log may no longer have it.
+bool ox_partition_remembers(const struct ox_partition *p, const struct ox_kbatch *b);
 
 // While a partition is held, no compaction starts and no ledger is trimmed. A hold ends when the topic closes.
 void ox_partition_hold(struct ox_partition *p, bool held);

@@ -190,11 +190,22 @@ const struct ox_partition_producer *ox_partition_find_producer(const struct ox_p
     return known ? &known->info : NULL;
 }
 
-int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox_kbatch *b)
+static const struct stored_batch *partition_find_repeated(const struct ox_partition *p, const struct ox_kbatch *b)
 {
     const struct kproducer *known = kproducers_find(&PARTITION_OF(p)->state.producers, b->producer_id);
-    const struct stored_batch *stored = known ? kproducer_find_repeated(known, b) : NULL;
+    return known ? kproducer_find_repeated(known, b) : NULL;
+}
+
+int64_t ox_partition_find_original(const struct ox_partition *p, const struct ox_kbatch *b)
+{
+    const struct stored_batch *stored = partition_find_repeated(p, b);
     return stored ? stored->offset : -1;
+}
+
+bool ox_partition_remembers(const struct ox_partition *p, const struct ox_kbatch *b)
+{
+    const struct stored_batch *stored = partition_find_repeated(p, b);
+    return stored && stored->timestamp == b->max_timestamp;
 }
 
 void ox_partition_reconfigure(struct ox_shard *sh, const struct ox_topic_name *base, uint32_t partitions)

@@ -286,6 +286,12 @@ void ctl_show_mirror_rescue(const json_t *answer)
         if (ox_json_int(p, "deleted") > 0)
             ctl_print_line("%s-%lld: the source had already deleted up to %lld records", ctl_text_of(p, "topic"),
                            ox_json_int(p, "partition"), ox_json_int(p, "deleted"));
+    OX_JSON_EACH(partitions, p)
+        if (ox_json_true(p, "unchecked"))
+            ctl_print_line(
+                "%s-%lld: some records may be duplicates. The partition has been trimmed or is compacted, so "
+                "it could not be checked whether their producer sent them again",
+                ctl_text_of(p, "topic"), ox_json_int(p, "partition"));
 }
 
 static void producers_print(const json_t *producers)

@@ -40,7 +40,7 @@ static void aside_report(const struct aside *a)
     struct oxk_mirror_record_row *row = &c->row;
     if (strstr(row->divergent_topic, a->name))
         return;
-    int64_t end = c->partition->end, from = OX_MAX(a->from, c->partition->start);
+    int64_t end = c->partition->end, from = a->from;
     bool continues =
         row->divergent_from <= end && end < row->divergent_to && strlen(row->divergent_topic) < SHOWN_NAMES_BYTES_MAX;
     OX_CLEANUP(ox_free_ptr)
@@ -182,6 +182,6 @@ static void aside_done(struct ox_seq *s)
 void copy_keep_aside(struct copy *c, struct ox_op *op, int64_t divergence)
 {
     struct aside *a = ox_malloc(sizeof *a);
-    *a = (struct aside){.copy = c, .divergence = divergence, .from = divergence};
+    *a = (struct aside){.copy = c, .divergence = divergence, .from = OX_MAX(divergence, c->partition->start)};
     ox_seq_start_op(&a->seq, op->loop, op, "mirror.aside", aside_create, aside_done);
 }

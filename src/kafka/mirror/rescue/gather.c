@@ -92,8 +92,12 @@ void gather_note_absent(struct gather *g, int64_t position)
 
 static bool batch_is_doubted(const struct gather *g, const struct ox_kbatch *b)
 {
-    if (!g->own || b->producer_id < 0 || b->attributes & OX_KBATCH_TRANSACTIONAL || b->count <= 0)
+    if (b->attributes & OX_KBATCH_TRANSACTIONAL)
+        return g->doubts_transactions && b->count > 0;
+    if (!g->own || b->producer_id < 0 || b->count <= 0)
         return false;
+    if (ox_partition_remembers(g->own, b))
+        return true;
     const struct ox_partition_producer *p = ox_partition_find_producer(g->own, b->producer_id);
     return p && position_of(p->epoch, p->last_sequence) >= gather_position(b) &&
            gather_position(b) >= ox_json_int_or(g->absent, producer_key(b).text, INT64_MIN);
@@ -126,7 +130,8 @@ void gather_records(struct gather *g, const struct oxk_fetch_response_partition 
     struct ox_inflater z = {0};
     struct ox_span rest = fetched_bytes(fetched);
     g->batch = ox_kbatch_blank(0);
-    for (struct ox_kbatch b; batch_take(&rest, &b); g->next = OX_MAX(g->next, ox_kbatch_end(&b))) {
+    for (struct ox_kbatch b; batch_take(&rest, &b) && b.base_offset < g->limit;
+         g->next = OX_MAX(g->next, ox_kbatch_end(&b))) {
         if (!batch_is_committed(&b, fetched) || !batch_is_missing(g, &b) || ox_kbatch_end(&b) <= g->next)
             continue;
         if (batch_is_doubted(g, &b))

@@ -9,17 +9,19 @@
 
 // Zero it and set the inputs. The caller frees `plain`.
 struct gather {
-    int64_t next;     // in: the first offset to read. Result: the first that was not dealt with
-    int64_t copy_end; // in: the copy has the source's log up to here
-    json_t *open;     // in: the first offsets of the transactions that are open there, by producer id
-    // in: the partition that continues the copy, if it is the target. An idempotent producer that had no answer may have
-    // sent a batch again there.
+    int64_t next;             // in: the first offset to read. Result: the first that was not dealt with
+    int64_t copy_end;         // in: the copy has the source's log up to here
+    json_t *open;             // in: the first offsets of the transactions that are open there, by producer id
+    int64_t limit;            // in: it stops before a batch that starts here or later
+    bool doubts_transactions; // in: an application may have repeated any transaction here, with other batches
+    // in, may be NULL: the partition that continues the copy. An idempotent producer that had no answer may have sent a
+    // batch again there.
     const struct ox_partition *own;
     json_t *absent; // in: by producer id, a gather_position before which `own` has none of the source's batches
-    struct ox_kbatch doubted; // result: the batch at which it stopped because `own` may have it, if its count is not 0
+    struct ox_kbatch doubted; // result: the batch at which it stopped because it may be here already, if its count is not 0
     size_t bytes_max;         // in: of `plain`; only a first record can exceed it
-    struct ox_kbatch batch;   // result: the header for `plain`, without a producer
-    struct ox_str plain;      // result: the records
+    struct ox_kbatch batch; // result: the header for `plain`, without a producer
+    struct ox_str plain;    // result: the records
 };
 
 // Both take the response to a fetch of committed records, and stop before a batch that is damaged.

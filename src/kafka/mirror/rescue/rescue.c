@@ -31,6 +31,7 @@ static ox_step rescue_answered(struct ox_seq *s)
     json_decref(r->carried);
     r->carried = json_incref(json_object_get(result, "carried"));
     r->records += ox_json_int(result, "records");
+    r->unchecked |= ox_json_true(result, "unchecked");
     if (!r->row || !r->row->markers || r->to > r->row->end + r->row->markers) // otherwise they were only markers
         r->deleted += ox_json_int(result, "deleted");
     const char *error = ox_json_text(result, "error");
@@ -43,19 +44,21 @@ static int64_t row_find_stable(const struct oxk_mirror_record_row *row)
     return row->stable >= 0 ? row->stable : row->aborted_transactions ? row->start : row->end;
 }
 
+// `give_args` has the arguments that depend on the kind of step.
 static ox_step rescue_call(struct ox_mirror_rescue *r, int64_t run, const struct ox_kafka_topic *target, int32_t index,
-                           bool settles, const char *refusal)
+                           json_t *give_args)
 {
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name name;
     ox_kafka_partition_name(&name, target, index);
     if (!r->carried)
         r->carried = json_pack("{s:I}", "scanned", (json_int_t)(r->row ? row_find_stable(r->row) : 0));
-    json_t *args =
-        json_pack("{s:s, s:s, s:I, s:i, s:I, s:I, s:s, s:i, s:b, s:s*, s:O}", "mirror", r->mirror, "topic", r->topic,
-                  "run", (json_int_t)run, "partition", r->partition, "copyEnd",
-                  (json_int_t)(r->row ? r->row->last_mirrored_offset : 0), "to", (json_int_t)r->to, "target",
-                  target->name, "targetPartition", index, "settles", settles, "refusal", refusal, "carried", r->carried);
+    json_t *args = json_pack("{s:s, s:s, s:I, s:i, s:I, s:I, s:s, s:i, s:b, s:O}", "mirror", r->mirror, "topic",
+                             r->topic, "run", (json_int_t)run, "partition", r->partition, "copyEnd",
+                             (json_int_t)(r->row ? r->row->last_mirrored_offset : 0), "to", (json_int_t)r->to, "target",
+                             target->name, "targetPartition", index, "repeats",
+                             r->force || (r->target && strcmp(r->target, r->topic) != 0), "carried", r->carried);
+    json_object_update_new(args, give_args);
     r->call = (struct ox_peer_call){0};
     ox_seq_bind(&r->seq, &r->call.op, "mirror.rescue.step");
     ox_peer_call_service(r->all->shard, &r->call, &name, &ox_mirror_rescue_step, r->all->server, args);
@@ -83,6 +86,22 @@ static char *rescue_check(const struct ox_mirror_rescue *r, const struct planned
     return NULL;
 }
 
+// Only the leader of the partition that continues the copy can tell which batches were sent again. For another target,
+// its steps therefore alternate with those that append.
+static ox_step rescue_fetch(struct ox_mirror_rescue *r, const struct planned_topic *t,
+                            const struct ox_kafka_topic *target, int64_t next)
+{
+    const struct ox_kafka_topic *own = ox_kafka_topic_find(r->all->server, r->topic);
+    int32_t index = r->partition % target->partitions;
+    json_int_t checked = ox_json_int(r->carried, "checked");
+    if (own != target && ox_kafka_topic_has(own, r->partition) && own->mirror.run <= t->run)
+        return next < checked ? rescue_call(r, t->run, target, index, json_pack("{s:I}", "limit", checked))
+                              : rescue_call(r, t->run, own, r->partition, json_pack("{s:b}", "checks", true));
+    OX_CLEANUP(ox_free_ptr)
+    char *refusal = r->target ? NULL : rescue_check(r, t, target);
+    return rescue_call(r, t->run, target, index, json_pack("{s:s*}", "refusal", refusal));
+}
+
 static ox_step rescue_choose(struct ox_seq *s)
 {
     struct ox_mirror_rescue *r = rescue_of(s);
@@ -102,14 +121,12 @@ static ox_step rescue_choose(struct ox_seq *s)
                                             "found. If it has been deleted, create it again",
                                             done.pending.partition, name));
     if (done.pending.producer_id)
-        return rescue_call(r, t->run, target, done.pending.partition, true, NULL);
+        return rescue_call(r, t->run, target, done.pending.partition, json_pack("{s:b}", "settles", true));
     if (!target || target->internal)
         return rescue_finish(r, ox_asprintf("there is no topic %s here. Create it, or " ELSEWHERE, name));
     if (target->mirror.read_only)
         return rescue_finish(r, ox_asprintf("topic %s is being mirrored: " ELSEWHERE, name));
-    OX_CLEANUP(ox_free_ptr)
-    char *refusal = r->target ? NULL : rescue_check(r, t, target);
-    return rescue_call(r, t->run, target, r->partition % target->partitions, false, refusal);
+    return rescue_fetch(r, t, target, done.next);
 }
 
 static ox_step rescue_sync(struct ox_seq *s)

@@ -15,6 +15,8 @@ struct ox_mirror_rescue {
     // in: NULL for the same partition of the same topic, if that is safe. Otherwise any topic, in which the number of
     // the partition is taken modulo the count.
     const char *target;
+    bool force;               // in: the topic itself also takes records that may have been written again here
+    bool unchecked;           // result: it has taken a batch that the deleted part of the log here may have had
     bool finished;            // result
     int64_t records, deleted; // result: the records appended, and the offsets that the source no longer had
     char *error;              // result: why it finished early, or NULL

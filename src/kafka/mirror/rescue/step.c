@@ -12,6 +12,8 @@
 
 #define BATCH_BYTES (512 << 10)
 #define SEARCH_BYTES (8u << 20)
+#define REPEAT_REMEDY \
+    "To review the remaining records, move them to another topic with --to. To append them here anyway, pass --force"
 
 struct step {
     struct ox_seq seq;
@@ -121,10 +123,28 @@ static ox_step pending_search(struct step *v, const struct ox_kafka_topic *targe
 
 // ---- a batch that its producer may have sent again here
 
+// The log has none of the producer's batches from the doubted one up to `position`. That proves nothing if it has lost
+// records, unless another batch has the doubted one's place.
 static ox_step doubt_dismiss(struct step *v, int64_t position)
 {
-    gather_note_absent(&v->gather, position);
+    const struct gather *g = &v->gather;
+    bool is_replaced = position == gather_position(&g->doubted);
+    if (!is_replaced && (g->own->start > g->copy_end || ox_partition_is_compacted(g->own))) {
+        if (!ox_json_true(v->args, "repeats"))
+            return STEP_FAIL(v,
+                             "cannot check whether the producer of the batch at offset %lld has sent it again here, "
+                             "because the partition has been trimmed or is compacted. " REPEAT_REMEDY,
+                             (long long)g->doubted.base_offset);
+        json_object_set_new(v->result, "unchecked", json_true());
+    }
+    gather_note_absent(&v->gather, is_replaced ? position + 1 : position);
     return OX_FINISH(&v->seq, OX_OK);
+}
+
+static ox_step doubt_confirm(struct step *v)
+{
+    v->wanted.next = ox_kbatch_end(&v->gather.doubted);
+    return step_store(v, ox_seq_end);
 }
 
 // Two producers can have the same id, so the timestamp counts too.
@@ -139,9 +159,8 @@ static ox_step doubt_searched(struct ox_seq *s)
             continue;
         if (gather_position(&b) > gather_position(doubted) || b.base_timestamp != doubted->base_timestamp ||
             b.last_offset_delta != doubted->last_offset_delta)
-            return doubt_dismiss(v, OX_MAX(gather_position(&b), gather_position(doubted) + 1));
-        v->wanted.next = ox_kbatch_end(doubted);
-        return step_store(v, ox_seq_end);
+            return doubt_dismiss(v, gather_position(&b));
+        return doubt_confirm(v);
     }
     json_object_set_new(v->carried, "doubted", json_integer(doubted->base_offset));
     json_object_set_new(v->carried, "searched", json_integer(v->read.next));
@@ -151,6 +170,8 @@ static ox_step doubt_searched(struct ox_seq *s)
 static ox_step doubt_search(struct step *v)
 {
     struct ox_partition *p = v->target.partition;
+    if (ox_partition_remembers(p, &v->gather.doubted))
+        return doubt_confirm(v);
     bool continues = ox_json_int_or(v->carried, "doubted", -1) == v->gather.doubted.base_offset;
     int64_t from = OX_MAX(continues ? ox_json_int(v->carried, "searched") : v->gather.copy_end, p->start);
     if (from >= p->end)
@@ -225,6 +246,12 @@ static ox_step step_take(struct step *v, const struct oxk_fetch_response_partiti
     long long from = g->next;
     g->own = strcmp(v->topic, v->target.name) == 0 && v->partition == v->target.index ? v->target.partition : NULL;
     (v->scanning ? gather_transactions : gather_records)(g, p);
+    if (g->next == from && g->doubted.attributes & OX_KBATCH_TRANSACTIONAL)
+        return STEP_FAIL(
+            v,
+            "the records at offset %lld belong to a transaction. An exactly-once application that reads its "
+            "input again here writes them a second time, and that cannot be checked. " REPEAT_REMEDY,
+            from);
     if (g->next == from && g->doubted.count)
         return doubt_search(v);
     if (g->next == from && p->last_stable_offset <= from && from < p->high_watermark)
@@ -236,6 +263,10 @@ static ox_step step_take(struct step *v, const struct oxk_fetch_response_partiti
         return STEP_FAIL(v, "the source sent no readable batch at offset %lld", from);
     if (v->scanning) {
         json_object_set_new(v->carried, "scanned", json_integer(g->next));
+        return OX_FINISH(&v->seq, OX_OK);
+    }
+    if (g->batch.count && ox_json_true(v->args, "checks")) {
+        json_object_set_new(v->carried, "checked", json_integer(g->next));
         return OX_FINISH(&v->seq, OX_OK);
     }
     const char *refusal = ox_json_text(v->args, "refusal");
@@ -324,7 +355,7 @@ static ox_step step_read_plan(struct ox_seq *s)
     v->stored = v->wanted = rescued_get(&t->rescued, v->partition);
     if (v->stored.pending.producer_id)
         return pending_search(v, target);
-    if (ox_json_true(v->args, "settles") || v->stored.next >= ox_json_int(v->args, "to"))
+    if (ox_json_true(v->args, "settles") || v->stored.next >= OX_MIN(ox_json_int(v->args, "to"), v->gather.limit))
         return OX_FINISH(s, OX_OK);
     v->wanted.pending.topic_id = target->id;
     v->starts.starts = true;
@@ -404,6 +435,8 @@ static void step_serve(void *server, struct ox_peer_request *request, const json
     v->carried = json_deep_copy(json_object_get(args, "carried"));
     v->result = json_pack("{s:o}", "carried", v->carried);
     v->gather = (struct gather){.copy_end = ox_json_int(args, "copyEnd"),
+                                .limit = ox_json_int_or(args, "limit", INT64_MAX),
+                                .doubts_transactions = !ox_json_true(args, "repeats"),
                                 .open = ox_json_object_at(v->carried, "open"),
                                 .absent = ox_json_object_at(v->carried, "absent"),
                                 .bytes_max = (size_t)ox_json_int_or(v->carried, "batchBytes", BATCH_BYTES)};

@@ -204,9 +204,9 @@ static void judge_stopped(struct judge *j)
         judge_if(j, true, ASK_READY, "leftBehind", "%s", cause);
     else if (cause)
         judge_if(j, true, ASK_READY, "leftBehind",
-                 "it has failed over, but the source has later records. A group that wrote them would not write "
-                 "them again here. Bring them over with `oxbowctl mirrors rescue`. Only if they are not needed, "
-                 "list the topic in " OX_MIRROR_TOPICS_EXCLUDE);
+                 "it has failed over, but the source has later records. Unless their application writes them again "
+                 "here, bring them over with `oxbowctl mirrors rescue`, which stops before transactions. If they are "
+                 "not needed, list the topic in " OX_MIRROR_TOPICS_EXCLUDE);
     else if (names_have(j->e->unsearched, j->topic))
         judge_if(j, true, ASK_READY, "unknown", "it has failed over, and the source may have later records");
 }
