@@ -35,9 +35,9 @@ def test_forward_names_a_limit_on_connections_that_a_rebalance_could_reach(broke
         mirror, log = Cutover(broker).create(kafka), Log(kafka, topic)
         mirror.add(log)
         Classic(there).settle()
-        for _ in range(MEMBERS):
+        for _ in range(MEMBERS + 1):  # the largest group is named, and that of the test above may still exist
             Classic(there).start_join()
-        there.await_state("PreparingRebalance", MEMBERS + 1)
+        there.await_state("PreparingRebalance", MEMBERS + 2)
         assert "max.connections" not in mirror.ctl("forward", "--all-topics")
         limit("60")
         try:

@@ -262,6 +262,7 @@ def test_forwarding_continues_after_a_kill(mirror, source, copy):
 def test_a_partition_that_the_source_adds_is_forwarded_and_promoted(mirror, source, copy):
     assert source.grow(PARTITIONS + 1) == Error.NONE
     until(lambda: copy.partitions() > PARTITIONS, "the new partition")
+    assert source.offset(partition=PARTITIONS) == copy.offset(partition=PARTITIONS) == 0  # waits for both leaders
     assert_forwarded(source, copy, PARTITIONS)
     mirror.promote(source)
     with Writer(copy, PARTITIONS) as writer:
