@@ -19,6 +19,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "../tools")]
+import steal  # noqa: E402
 from beside_kafka import FREE_DELETED  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results, Side, cpu_seconds, resident_mb, start_oxbow  # noqa: E402
 from confluent_kafka import Producer, TopicPartition  # noqa: E402
@@ -200,7 +201,7 @@ def main() -> None:
             beside_mirrormaker(bench, kafka, mirror)
         if "failover" in args.parts:
             few, many = (
-                Median(failover_seconds(kafka, mirror, count) for _ in range(args.rounds))
+                Median(steal.each(args.rounds, failover_seconds, kafka, mirror, count))
                 for count in (args.partitions, 10 * args.partitions)
             )
             bench.row(f"failover of {args.partitions} partitions, s", "< 1", f"{few:.2f}", few < 1, "")

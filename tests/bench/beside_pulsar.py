@@ -29,6 +29,7 @@ from typing import Any, NoReturn
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
 import jvm  # noqa: E402
+import steal  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
 from peers import Peers  # noqa: E402
@@ -146,11 +147,12 @@ class Bench:
         got: dict[str, list[Results]] = {side.name: [] for side in sides}
         for number in range(self.args.rounds):
             for side in sides[:: -1 if number % 2 else 1]:
-                wait_until_idle()
-                got[side.name].append(results := self.again(side, measure))
-                side.delete_topics()
-                rounded = {key: round(value, 3) for key, value in results.items()}
-                print(time.strftime("%T"), what, side.name, json.dumps(rounded), file=sys.stderr, flush=True)
+                for _ in steal.rounds(1, got[side.name]):
+                    wait_until_idle()
+                    got[side.name].append(results := self.again(side, measure))
+                    side.delete_topics()
+                    rounded = {key: round(value, 3) for key, value in results.items()}
+                    print(time.strftime("%T"), what, side.name, json.dumps(rounded), file=sys.stderr, flush=True)
         return {side: {key: Median(r[key] for r in rounds) for key in rounds[0]} for side, rounds in got.items()}
 
     def again(self, side: Side, measure: Callable[[Any], Results]) -> Results:

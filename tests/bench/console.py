@@ -21,6 +21,7 @@ from pathlib import Path
 sys.path[:0] = [
     str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "cluster", "kafka", "../tools")
 ]
+import steal  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from browser import Console, chromium  # noqa: E402
 from mirroring import Log  # noqa: E402
@@ -77,7 +78,7 @@ def latency(report: Report, broker: Broker, rounds: int, seconds: int) -> None:
         os.nice(5)
         with chromium() as browser:
             console = Console(browser)
-            for _ in range(rounds):
+            for _ in steal.rounds(rounds, *results.values()):
                 for name, values in results.items():
                     console.page.goto("about:blank")
                     if name in VIEWS:
@@ -154,7 +155,7 @@ def group_views(report: Report, broker: Broker, counts: list[int], rounds: int) 
             )
             assert broker.rest("GET", "kafka/group-search").json()["total"] == count
             for name, (view, params, text) in GROUP_VIEWS.items():
-                slowest = max(view_ms(console, broker, view, params, text) for _ in range(rounds))
+                slowest = max(steal.each(rounds, view_ms, console, broker, view, params, text))
                 report.line(f"{name} with {count:,} groups, slowest of {rounds}", slowest, "ms", 1000)
 
 

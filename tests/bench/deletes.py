@@ -12,6 +12,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
+import steal
 from binaries import BUILD
 from moves import SEGMENT, finish, load
 from oxbowd import Broker
@@ -59,7 +60,7 @@ def main() -> int:
     args = parser.parse_args()
     os.environ["OX_BUILD"] = str(BUILD)
     rounds = []
-    for _ in range(args.rounds):
+    for _ in steal.rounds(args.rounds, rounds):
         with tempfile.TemporaryDirectory(prefix="oxbow-deletes-", dir=args.folder) as folder, Broker(folder) as broker:
             rounds.append(measure(broker.start(SEGMENT), args.gb))
     report = Report()

@@ -9,17 +9,18 @@ build=$1
 work=${2:-/tmp/oxbow-bench-engine.$$}
 seconds=${3:-3}
 rounds=${4:-3}
+steal=$(dirname "$0")/steal.py began=$(head -n 1 /proc/stat)
 mkdir -p "$work"
 trap 'rm -rf "$work"' EXIT
 dd if=/dev/zero of="$work/fio.dat" bs=1M count=64 conv=fsync 2>/dev/null
 
 fio_rate() { # bytes
-    fio --name=seq --filename="$work/fio.dat" --rw=write --bs="$1" --size=64m --fdatasync=1 --ioengine=psync --overwrite=1 \
+    python3 "$steal" fio --name=seq --filename="$work/fio.dat" --rw=write --bs="$1" --size=64m --fdatasync=1 --ioengine=psync --overwrite=1 \
         --fallocate=none --time_based --runtime="$seconds" --output-format=terse --terse-version=3 | cut -d';' -f49
 }
 engine_rate() { # bytes depth [recycle|apart|busy]
-    rm -rf "$work/store"
-    "$build/oxbow-bench-engine" "$work/store" "$1" "$2" "$seconds" ${3:-} | sed 's/.*appends_per_s=\([0-9]*\).*/\1/'
+    python3 "$steal" sh -c 'rm -rf "$2" && exec "$@"' sh \
+        "$build/oxbow-bench-engine" "$work/store" "$1" "$2" "$seconds" ${3:-} | sed 's/.*appends_per_s=\([0-9]*\).*/\1/'
 }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 
@@ -43,3 +44,4 @@ done
 for depth in 8 64 512; do
     printf '1 KiB entries, depth %4d: %s appends/s\n' "$depth" "$(engine_rate 1184 "$depth")"
 done
+python3 "$steal" --since "$began"

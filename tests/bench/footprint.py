@@ -15,6 +15,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / folder) for folder in ("lib", "interop")]
+import steal  # noqa: E402
 from report import Report  # noqa: E402
 
 FRESH_MS, COLD_MS, IDLE_RSS_MB, IDLE_CPU_PERCENT = 300, 1000, 30, 0.5
@@ -88,8 +89,8 @@ def memory_mb(pid):
 
 def measure_fresh(report, folder, Broker):
     times = []
-    for i in range(5):
-        with Broker(folder / f"fresh{i}") as broker:
+    for _ in steal.rounds(5, times):
+        with Broker(pathlib.Path(tempfile.mkdtemp(dir=folder))) as broker:
             times.append(start(broker, "storeSegmentSizeMB=64"))
             broker.stop()
     report.line("ready from an empty folder, median of 5", sorted(times)[2], "ms", FRESH_MS)

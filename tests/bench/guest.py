@@ -16,6 +16,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "cluster", "guest")]
+import steal  # noqa: E402
 from peers import Peers, quorums  # noqa: E402
 from report import Median, Report  # noqa: E402
 from server import announce  # noqa: E402
@@ -72,7 +73,7 @@ class Bench:
         results = {name: Result() for name in moves}
         for number in range(self.args.warm_up):
             self.measure("warm-up", *moves[UNLOAD], Result(), 0 if number else 10)
-        for _ in range(self.args.rounds):
+        for _ in steal.rounds(self.args.rounds, *(times for result in results.values() for times in result.times)):
             for name, (owner, move) in moves.items():
                 self.measure(name, owner, move, results[name], 0)
         return results

@@ -17,6 +17,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / folder) for folder in ("lib", "interop", "peers", "kafka", "cluster", "demo", "../tools")]
+import steal  # noqa: E402
 from beside_pulsar import start_oxbow  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from brokers import Brokers  # noqa: E402
@@ -67,12 +68,16 @@ def moves(node: Node, topic: str, move: Callable[[], object]) -> list[Trace]:
     """Two moves before the measured ones warm the JVMs up."""
     stream, traces = Stream(topic), []
     with stream.pulsar_clients(node.url):
-        for rest in (WARM_UP, BEFORE, *[AFTER + BEFORE] * ROUNDS):
+        for rest in (WARM_UP, BEFORE):
             stream.flow(rest)
-            traces.append((stream, stream.now()))
             move()
         stream.flow(AFTER)
-    return traces[-ROUNDS:]
+        for _ in steal.rounds(ROUNDS, traces):
+            stream.flow(BEFORE)
+            traces.append((stream, stream.now()))
+            move()
+            stream.flow(AFTER)
+    return traces
 
 
 def transfer(nodes: Sequence[Node]) -> list[Trace]:
@@ -147,15 +152,15 @@ def failover_with_mirrormaker(peers: Peers, source: Log, target: Kafka) -> Trace
 
 
 def plot_beside_mirrormaker(peers: Peers, folder: Path) -> None:
-    kafka, theirs = peers.kafka(), []
-    for number in range(ROUNDS):
+    kafka, theirs, numbers = peers.kafka(), [], itertools.count()
+    for _ in steal.rounds(ROUNDS, theirs):
         target = peers.kafka()  # in a used one, the new MirrorMaker would wait for the killed one to return
-        theirs.append(failover_with_mirrormaker(peers, Log(kafka, f"theirs-{number}").create(), target))
+        theirs.append(failover_with_mirrormaker(peers, Log(kafka, f"theirs-{next(numbers)}").create(), target))
         target.kill()
     with Broker(peers.directory) as oxbow:
         mirror = Mirror(start_oxbow(oxbow, "kafkaGroupInitialRebalanceDelayMs=0")).create(kafka, refresh_ms=3000)
-        sources = (Log(kafka, f"ours-{number}").create() for number in range(ROUNDS))
-        ours = [failover(source, mirror.add(source), mirror.fail_over) for source in sources]
+        sources = (Log(kafka, f"ours-{number}").create() for number in numbers)
+        ours = steal.each(ROUNDS, lambda: failover(source := next(sources), mirror.add(source), mirror.fail_over))
     labelled = {
         f"{name}: {Median(stream.faults()['duplicated'] for stream, _ in rounds):,.0f} records repeated": rounds
         for name, rounds in (("Oxbow", ours), ("MirrorMaker 2", theirs))

@@ -21,6 +21,7 @@ import sys
 import tempfile
 import time
 
+import steal
 from footprint import Report, client_of, memory_mb, stored_mb
 
 MEDIAN_MS, MAXIMUM_MS = 20, 40  # how much later at most, with a switch in the window
@@ -68,7 +69,7 @@ def measure_pauses(report, folder, Broker, args):
             broker.start(SEGMENT)
             second_place(broker)
             target, gaps = "two", {True: [], False: []}
-            for window in range(2 * args.windows):
+            for window in steal.rounds(2 * args.windows, *gaps.values()):
                 switch = window % 2 == 1
                 process = load(broker, rate, 1.0)
                 if switch:
@@ -132,7 +133,7 @@ def measure_copy(report, folder, Broker, args):
         fill(broker, args.gb)
         second_place(broker)
         plain, moved, target = [], [], "two"
-        for round_ in range(args.rounds):
+        for round_ in steal.rounds(args.rounds, plain, moved):
             os.sync()
             plain.append(plain_copy(broker.data / ("store" if target == "two" else "two"), folder / "plain"))
             shutil.rmtree(folder / "plain")
@@ -161,7 +162,7 @@ def measure_throttle(report, folder, Broker, args):
         broker.ctl("bookie-clusters", "switch", "two", "--wait", timeout=None)
         broker.ctl("bookie-clusters", "throttle", "--bytes", str(rate))
         broker.ctl("bookie-clusters", "move-data", "two")
-        for _ in range(2 * args.rounds):
+        for _ in steal.rounds(2 * args.rounds, alone, beside, seen):
             broker.ctl("bookie-clusters", "pause")
             alone.append(finish(load(broker, 2000, 2.5))["latencyUs"]["p99"])
             broker.ctl("bookie-clusters", "resume")

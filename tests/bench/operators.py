@@ -17,6 +17,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / folder) for folder in ("lib", "interop")]
+import steal  # noqa: E402
 from report import Report  # noqa: E402
 
 CTL_MS, MAKE_SECONDS, LIST_MS, METRICS_MS, TURN_MS, RATIO = 20, 20, 200, 300, 5, 1.5
@@ -188,7 +189,7 @@ def measure_beside(report, folder, Broker, rounds):
     with Broker(folder / "beside") as broker:
         start(broker, "storeSegmentSizeMB=64")
         publish(broker, 2, lambda: None)
-        for _ in range(rounds):
+        for _ in steal.rounds(rounds, alone, beside, call_p99, turns):
             alone.append(publish(broker, PUBLISH_SECONDS, lambda: longest_turn_ms(broker)))
             turns.append(longest_turn_ms(broker))
 

@@ -15,6 +15,7 @@ work=${DIR:-$(mktemp -d "${TMPDIR:-/var/tmp}/oxbow-bench.XXXXXX")}
 mkdir -p "$work"
 bench=$build/oxbow-bench
 null_pid='' broker_pid=''
+steal=$top/tests/bench/steal.py began=$(head -n 1 /proc/stat)
 
 stop() {
     [ -z "$null_pid" ] || kill "$null_pid" 2>/dev/null || true
@@ -45,12 +46,12 @@ publish() { # label, port, further options
     label=$1 to=$2
     shift 2
     printf '{"label":"%s","result":%s}\n' "$label" \
-        "$("$bench" publish --service-url "pulsar://127.0.0.1:$to" --size "$size" --duration "$duration" --warmup 1s -o json "$@")"
+        "$(python3 "$steal" "$bench" publish --service-url "pulsar://127.0.0.1:$to" --size "$size" --duration "$duration" --warmup 1s -o json "$@")"
 }
 disk() { # label, further options
     label=$1
     shift
-    printf '{"label":"%s","result":%s}\n' "$label" "$("$bench" disk --dir "$work" --duration "$duration" --warmup 1s -o json "$@")"
+    printf '{"label":"%s","result":%s}\n' "$label" "$(python3 "$steal" "$bench" disk --dir "$work" --duration "$duration" --warmup 1s -o json "$@")"
 }
 round() {
     publish null.rate "$null_port" --rate "$rate"
@@ -69,4 +70,5 @@ for _ in $(seq "$rounds"); do
     round
 done >"$work/results"
 cat "$work/results"
+python3 "$steal" --since "$began"
 python3 "$top/tests/bench/ratios.py" <"$work/results"

@@ -1,8 +1,13 @@
 """Results with their targets and ranges, for the programs of this folder."""
 
+import atexit
 import math
 import statistics
 from collections.abc import Iterable
+
+import steal
+
+atexit.register(steal.summarize, steal.Ticks.now())  # every benchmark imports this module
 
 
 class Median(float):

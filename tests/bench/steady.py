@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+import steal  # noqa: E402
 from beside_pulsar import resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from moves import load  # noqa: E402
@@ -111,7 +112,7 @@ def bare_disk(folder: Path, seconds: float) -> dict[str, float]:
 def single(report: Report, broker: Broker, args: argparse.Namespace) -> None:
     run = Run(broker, [Stream("short", 100, 500)], 0)
     run.publish(args.seconds / 4)  # until retention is at work
-    rounds = [(run.publish(args.seconds / 6), bare_disk(broker.folder, args.seconds / 12)) for _ in range(3)]
+    rounds = steal.each(3, lambda: (run.publish(args.seconds / 6), bare_disk(broker.folder, args.seconds / 12)))
     report.line("one topic: messages not sent during stalls", run.skipped, "", 1)
     for key, label, limit in (("p50", "p50", None), ("p99", "p99", 5), ("p999", "p99.9", 25)):
         ours, disk = (Median(figures[key] for figures in side) for side in zip(*rounds, strict=True))

@@ -21,6 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+import steal  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from moves import build, finish, load, moved_bytes  # noqa: E402
 from moving import Operator  # noqa: E402
@@ -67,7 +68,7 @@ def measure_copy(report: Report, new_move: Callable[[], Move], args: argparse.Na
     move, plain, moved = new_move(), [], []
     with move.broker:
         finish(load(move.broker, 40000, args.megabytes / 40, topics=8, batch=args.batch, **{"batch-delay": "50ms"}))
-        for _ in range(args.rounds + 1):
+        for _ in steal.rounds(args.rounds + 1, plain, moved):
             move.switch()
             plain.append(float(subprocess.check_output([build("oxbow-bench-copy"), *reversed(move.uris)])))
             seconds = move.move_data()
@@ -93,7 +94,7 @@ def measure_gap(report: Report, new_move: Callable[[], Move], args: argparse.Nam
         for _ in move.names:  # warms up the bookies of both clusters
             finish(load(move.broker, 10000, 8))
             move.switch()
-        pairs = [(longest_gap(move, False), longest_gap(move, True)) for _ in range(args.windows)]
+        pairs = steal.each(args.windows, lambda: (longest_gap(move, False), longest_gap(move, True)))
     for summary in (statistics.median, max):
         without, with_switch = (summary(gaps) for gaps in zip(*pairs, strict=True))
         what = f"longest gap, {summary.__name__}: {without:.1f} ms; a switch adds"

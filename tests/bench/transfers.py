@@ -11,6 +11,7 @@ Exits with status 1 if a target is missed.
 import argparse
 import bisect
 import dataclasses
+import itertools
 import functools
 import json
 import re
@@ -25,6 +26,7 @@ from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers", "cluster")]
 import golang  # noqa: E402
+import steal  # noqa: E402
 from brokers import Brokers, Member  # noqa: E402
 from peers import Peers, Pulsar  # noqa: E402
 from rawpulsar import Connection  # noqa: E402
@@ -52,6 +54,11 @@ class Result:
     redelivered: int = 0
     failed: int = 0
     stalled: int = 0
+
+    @property
+    def times(self) -> list[list[float]]:
+        """What a round that is repeated takes back. Its faults still count."""
+        return [self.publish_ms, self.delivery_ms, self.calm_ms, self.longest_ms]
 
 
 def progress(text: str) -> None:
@@ -167,7 +174,7 @@ def measure(nodes: list[Node], topics: list[str], args: argparse.Namespace) -> R
         call(nodes[0], "GET", f"/lookup/v2/topic/{topic_path(topic)}")
     move(nodes[1], nodes[0])
     result = Result()
-    for number in range(-args.warm_up, args.moves):
+    for number in itertools.chain(range(-args.warm_up, 0), steal.rounds(args.moves, *result.times)):
         load_topics(nodes[0], topics[args.producers :])
         # A new client for each move, so that one that stays paused does not spoil the later moves.
         with start_client(nodes[0], topics[: args.producers], args.rate) as client:

@@ -5,6 +5,7 @@ Oxbow and on a Pulsar broker that use the same three bookies. The exit status is
 """
 
 import argparse
+import itertools
 import os
 import statistics
 import sys
@@ -13,6 +14,7 @@ import time
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+import steal  # noqa: E402
 from beside_pulsar import SCRATCH, Bench, Results, Side, start_oxbow  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
@@ -27,7 +29,7 @@ def publishing(bench: Bench, broker: Broker) -> None:
     side = Side("oxbow", broker.port, broker.process.pid)
     load = ("--rate", 0, "--window", 10000, "--consumers", 0, "--duration", bench.args.duration, "--warmup", "500ms")
     rates: dict[bool, list[float]] = {True: [], False: []}
-    for turn in range(bench.args.rounds):
+    for turn in steal.rounds(bench.args.rounds, *rates.values()):
         for typed in (turn % 2 == 0, turn % 2 == 1):
             schema = ("--avro-schema", '{"type":"fixed","name":"Block","size":1024}') if typed else ()
             prefix = side.topic()
@@ -58,9 +60,9 @@ def creating(args: argparse.Namespace, broker: Broker) -> Results:
     """Each round has a topic of its own."""
     bodies = [avro(*"abcdefghij", f"field{n}") for n in range(args.versions + 10)]
     known, new = bodies[:-10], bodies[-10:]
-    rounds = []
-    for number in range(args.creation_rounds):
-        topic = Topic(broker, f"versions-{number}")
+    rounds, numbers = [], itertools.count()
+    for _ in steal.rounds(args.creation_rounds, rounds):
+        topic = Topic(broker, f"versions-{next(numbers)}")
         assert [topic.produce(body) for body in known] == list(range(args.versions))
         creation_ms(topic, known * 3)  # warms up Pulsar's JIT compiler
         rounds.append((creation_ms(topic, known), creation_ms(topic, new)))
