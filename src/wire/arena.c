@@ -65,6 +65,11 @@ void ox_arena_fini(struct ox_arena *arena)
     arena->used = 0;
 }
 
+static size_t arena_round(size_t n)
+{
+    return (n + alignof(max_align_t) - 1) & ~(alignof(max_align_t) - 1);
+}
+
 static void arena_grow(struct ox_arena *arena, size_t n)
 {
     size_t size = arena->blocks ? OX_MIN(arena->blocks->size * 2, ARENA_BLOCK_BYTES_MAX) : ARENA_BLOCK_BYTES;
@@ -76,6 +81,19 @@ static void arena_grow(struct ox_arena *arena, size_t n)
     arena->blocks = block;
 }
 
+void ox_arena_reserve(struct ox_arena *arena, size_t n)
+{
+    if (arena->blocks == NULL || arena->blocks->size - arena->blocks->used < n)
+        arena_grow(arena, arena_round(n));
+}
+
+void *ox_arena_spare(const struct ox_arena *arena, size_t *ret_n)
+{
+    struct ox_arena_block *block = arena->blocks;
+    *ret_n = block ? block->size - block->used : 0;
+    return block ? block->data + block->used : NULL;
+}
+
 void *ox_arena_alloc(struct ox_arena *arena, size_t n)
 {
     size_t left = arena->limit - arena->used;
@@ -83,9 +101,8 @@ void *ox_arena_alloc(struct ox_arena *arena, size_t n)
         arena->over = true;
         return NULL;
     }
-    size_t rounded = (n + alignof(max_align_t) - 1) & ~(alignof(max_align_t) - 1);
-    if (arena->blocks == NULL || arena->blocks->size - arena->blocks->used < rounded)
-        arena_grow(arena, rounded);
+    size_t rounded = arena_round(n);
+    ox_arena_reserve(arena, rounded);
     void *p = arena->blocks->data + arena->blocks->used;
     arena->blocks->used += rounded;
     arena->used += OX_MIN(rounded, left);

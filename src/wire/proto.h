@@ -32,6 +32,10 @@ void ox_arena_reset(struct ox_arena *arena);
 void ox_arena_fini(struct ox_arena *arena);
 // n bytes, not initialised, aligned for any type; NULL if the limit would be passed. Valid until the next reset.
 void *ox_arena_alloc(struct ox_arena *arena, size_t n);
+// Makes room for n bytes in one block. They do not count towards the limit until they are handed out.
+void ox_arena_reserve(struct ox_arena *arena, size_t n);
+// What the next ox_arena_alloc returns if it asks for at most *ret_n bytes, or NULL. The caller may write there first.
+void *ox_arena_spare(const struct ox_arena *arena, size_t *ret_n);
 // count * size zeroed bytes; NULL if the limit would be passed or the product overflows.
 void *ox_arena_calloc(struct ox_arena *arena, size_t count, size_t size);
 // A zero-terminated copy of len bytes; NULL if the limit would be passed.

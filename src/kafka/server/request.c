@@ -8,6 +8,7 @@
 #define ITEMS_MAX 500000u // in all arrays of a request: most handlers do the work for each in one loop iteration
 #define WAITING_BYTES_MAX (128u << 20)
 #define TIMEOUT_MS_MIN 1000
+#define ARENA_FIRST_BYTES 960u // enough for a Produce with one batch, and still a small allocation for malloc
 
 static struct ox_kafka_route *request_find_route(struct ox_kafka *k, struct ox_buf bytes)
 {
@@ -50,6 +51,7 @@ static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_k
         .pipelined = route->handler->pipelined,
     };
     ox_arena_init(&r->arena, DECODED_BYTES_MAX);
+    ox_arena_reserve(&r->arena, ARENA_FIRST_BYTES);
     r->response = ox_kafka_values(&r->arena, r->api->response, r->api->response->size, 1);
     ox_list_push_back(&s->requests, &r->link);
     s->request_bytes += bytes.len;

@@ -8,6 +8,7 @@ static bool transcode(const struct ox_kafka_type *type, int version, struct ox_b
     struct ox_arena arena;
     const void *message;
     ox_arena_init(&arena, 64u << 20);
+    ox_arena_reserve(&arena, 1); // small messages then take one pass, and larger ones two
     bool valid = ox_kafka_decode(type, version, &arena, input, &message) == OX_OK;
     if (valid) {
         OX_ASSERT(!ox_kafka_lost_field(type, version, message));

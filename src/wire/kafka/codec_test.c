@@ -53,6 +53,40 @@ static void test_counts_are_checked_before_memory_is_taken(void **state)
     assert_int_equal(arena.used, 0);
 }
 
+// The names take every length around those at which the encoder's draft and the arena's spare room end.
+static void test_one_pass_and_two_give_the_same_result(void **state)
+{
+    (void)state;
+    const struct ox_kafka_api *api = ox_kafka_api_find(OX_KAFKA_API_PRODUCE);
+    char name[1200] = "z\xC0\x80\xC0\xC0\x80";
+    struct oxk_produce_response_partition partition = OX_KAFKA_DEFAULTS(oxk_produce_response_partition);
+    partition.base_offset = 0x0102030405060708;
+    partition.current_leader.leader_id = 3; // a tagged field
+    struct oxk_produce_response_topic topic = {.name = name, .partition_responses = &partition, .n_partition_responses = 1};
+    struct oxk_produce_response response = {.responses = &topic, .n_responses = 1, .throttle_time_ms = 9}, *decoded;
+    for (size_t length = strlen(name); length + 1 < sizeof name; name[length++] = 'x') {
+        struct ox_kafka_frame frame;
+        struct ox_buf plain;
+        assert_int_equal(ox_kafka_frame_response(api, 12, 7, &response, &frame), OX_OK);
+        assert_int_equal(ox_kafka_encode(api->response, 12, &response, &plain), OX_OK);
+        assert_int_equal(ox_get_be32(frame.parts[0].data), plain.len + 5);
+        struct ox_buf body = {NULL, frame.parts[0].data + 9, frame.parts[0].len - 9};
+        assert_true(ox_buf_equal(body, plain));
+
+        ARENA(arena, SIZE_MAX);
+        ox_arena_reserve(&arena, 960);
+        assert_int_equal(ox_kafka_decode(api->response, 12, &arena, &body, &decoded), OX_OK);
+        assert_non_null(ox_arena_calloc(&arena, 1, 16)); // which must not overlap the message
+        assert_int_equal(body.len, 0);
+        assert_string_equal(decoded->responses->name, name);
+        assert_int_equal(decoded->responses->partition_responses->base_offset, partition.base_offset);
+        assert_int_equal(decoded->responses->partition_responses->current_leader.leader_id, 3);
+        assert_int_equal(decoded->throttle_time_ms, 9);
+        ox_buf_unref(&plain);
+        ox_kafka_frame_fini(&frame);
+    }
+}
+
 static void test_unknown_tags_are_skipped_and_known_ones_stay_within_their_size(void **state)
 {
     (void)state;
@@ -102,6 +136,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_records_are_not_copied),
         cmocka_unit_test(test_counts_are_checked_before_memory_is_taken),
+        cmocka_unit_test(test_one_pass_and_two_give_the_same_result),
         cmocka_unit_test(test_unknown_tags_are_skipped_and_known_ones_stay_within_their_size),
         cmocka_unit_test(test_a_request_that_cannot_be_expressed_is_refused),
         cmocka_unit_test(test_duplicates_compare_all_map_keys),

@@ -1,4 +1,5 @@
-// decode.c - reads any message by its descriptor. The first pass validates and measures; the second fills one block.
+// decode.c - reads any message by its descriptor, into one block. The first pass validates and measures, and fills the
+// arena's spare room meanwhile. Only a message that does not fit there needs a second pass.
 #include <stdalign.h>
 
 #include "base/bytes.h"
@@ -11,8 +12,8 @@ struct reader {
     size_t left;
     struct ox_slab *slab;
     int version;
-    uint8_t *block; // NULL in the first pass
-    size_t used, limit;
+    uint8_t *block; // NULL once the message has outgrown `room`
+    size_t used, room, limit;
     enum ox_err err; // the first error; nothing is read after it
 };
 
@@ -25,7 +26,7 @@ static void reader_fail(struct reader *r, enum ox_err err)
 }
 
 // The next n bytes, or NULL.
-static const uint8_t *reader_take(struct reader *r, size_t n)
+static inline const uint8_t *reader_take(struct reader *r, size_t n)
 {
     if (r->err || n > r->left) {
         reader_fail(r, OX_E_MALFORMED);
@@ -49,12 +50,14 @@ static size_t reader_reserve(struct reader *r, size_t pointer, size_t size)
     r->used = offset + size;
     if (r->used > r->limit)
         reader_fail(r, OX_E_TOO_BIG);
+    if (r->used > r->room)
+        r->block = NULL;
     if (r->block)
         reader_store(r, pointer, &(void *){r->block + offset}, sizeof(void *));
     return offset;
 }
 
-static uint64_t reader_number(struct reader *r, size_t size)
+static inline uint64_t reader_number(struct reader *r, size_t size)
 {
     const uint8_t *p = reader_take(r, size);
     if (!p)
@@ -62,7 +65,20 @@ static uint64_t reader_number(struct reader *r, size_t size)
     return size == 4 ? ox_get_be32(p) : size == 8 ? ox_get_be64(p) : size == 2 ? ox_get_be16(p) : *p;
 }
 
-static uint32_t reader_varint(struct reader *r)
+// Each size has its own copy, which the compiler turns into one instruction.
+static inline void reader_number_field(struct reader *r, size_t size, size_t to)
+{
+    if (size == 4)
+        reader_store(r, to, &(uint32_t){(uint32_t)reader_number(r, 4)}, 4);
+    else if (size == 8)
+        reader_store(r, to, &(uint64_t){reader_number(r, 8)}, 8);
+    else if (size == 2)
+        reader_store(r, to, &(uint16_t){(uint16_t)reader_number(r, 2)}, 2);
+    else
+        reader_store(r, to, &(uint8_t){(uint8_t)reader_number(r, 1)}, 1);
+}
+
+static inline uint32_t reader_varint(struct reader *r)
 {
     uint64_t value = 0;
     size_t n = ox_varint_get(r->at, r->at + r->left, &value);
@@ -98,11 +114,13 @@ static void reader_string(struct reader *r, struct ox_buf text, size_t to)
         reader_store(r, to, &text.data, sizeof text.data);
         return;
     }
-    size_t at = reader_reserve(r, to, (memchr(text.data, 0, text.len) ? 2 * text.len : text.len) + 1);
+    const uint8_t *zero = memchr(text.data, 0, text.len);
+    size_t at = reader_reserve(r, to, (zero ? 2 * text.len : text.len) + 1);
     if (!r->block)
         return;
-    uint8_t *out = r->block + at;
-    for (size_t i = 0; i < text.len; i++) {
+    size_t plain = zero ? (size_t)(zero - text.data) : text.len;
+    uint8_t *out = (uint8_t *)memcpy(r->block + at, text.data, plain) + plain;
+    for (size_t i = plain; i < text.len; i++) {
         if (!text.data[i])
             *out++ = 0xC0;
         *out++ = text.data[i] ? text.data[i] : 0x80;
@@ -115,9 +133,7 @@ static void reader_value(struct reader *r, const struct ox_kafka_field *field, s
     struct ox_buf slice;
     switch (field->kind) {
     case OX_KAFKA_KIND_BOOL: reader_store(r, to, &(bool){reader_number(r, 1) != 0}, sizeof(bool)); break;
-    case OX_KAFKA_KIND_NUMBER: // the host is little-endian, as base/bytes.h assumes
-        reader_store(r, to, &(uint64_t){reader_number(r, field->size)}, field->size);
-        break;
+    case OX_KAFKA_KIND_NUMBER: reader_number_field(r, field->size, to); break;
     case OX_KAFKA_KIND_UUID:
         if (reader_take(r, field->size))
             reader_store(r, to, r->at - field->size, field->size);
@@ -195,7 +211,7 @@ enum ox_err ox_kafka_decode(const struct ox_kafka_type *type, int version, struc
 {
     if (!ox_kafka_versions_have(type->versions, version))
         return OX_E_UNSUPPORTED;
-    struct reader fill = {
+    const struct reader start = {
         .at = input->data ? input->data : (const uint8_t *)"",
         .left = input->len,
         .slab = input->slab,
@@ -203,16 +219,24 @@ enum ox_err ox_kafka_decode(const struct ox_kafka_type *type, int version, struc
         .used = type->size,
         .limit = arena->limit,
     };
-    struct reader measure = fill;
-    reader_struct(&measure, type, 0);
-    if (measure.err)
-        return measure.err;
-    fill.block = ox_arena_alloc(arena, measure.used);
-    if (!fill.block)
+    struct reader r = start;
+    uint8_t *spare = ox_arena_spare(arena, &r.room);
+    r.block = r.used <= r.room ? spare : NULL;
+    reader_struct(&r, type, 0);
+    if (r.err)
+        return r.err;
+    uint8_t *block = ox_arena_alloc(arena, r.used);
+    if (!block)
         return OX_E_TOO_BIG;
-    reader_struct(&fill, type, 0);
-    input->data = fill.at;
-    input->len = fill.left;
-    memcpy(ret_message, &fill.block, sizeof fill.block);
+    OX_ASSERT(!r.block || r.block == block);
+    if (!r.block) {
+        r = start;
+        r.block = block;
+        r.room = SIZE_MAX;
+        reader_struct(&r, type, 0);
+    }
+    input->data = r.at;
+    input->len = r.left;
+    memcpy(ret_message, &block, sizeof block);
     return OX_OK;
 }

@@ -1,23 +1,25 @@
-// encode.c - writes any message by its descriptor. The first pass measures; the second fills one buffer.
+// encode.c - writes any message by its descriptor, into one buffer. The first pass measures, and for a frame it fills a
+// small draft meanwhile. Only a frame that does not fit there needs the second pass.
 #include "base/bytes.h"
 #include "base/encoding/varint.h"
 #include "base/mem.h"
 #include "wire/kafka/codec.h"
 
 #define SHARED_BYTES_MIN 1024u // a shorter slice of records costs less to copy than to write as a part of its own
+#define DRAFT_BYTES 1024u
 #define ZERO_BYTE "\xC0\x80"
 
 struct writer {
     int version;
-    uint8_t *out; // NULL in the first pass
-    size_t used;
+    uint8_t *out; // NULL if it only measures, as it does once the message has outgrown `room`
+    size_t used, room;
     bool too_big;
     bool find_lost;
     const char *lost;
     // For frames, whose parts alternate between pieces of `buffer` and shared records.
     struct ox_kafka_frame *frame;
-    struct ox_buf buffer;
-    size_t cut; // bytes of `buffer` that are in the frame already
+    struct ox_buf buffer; // empty in the first pass
+    size_t cut;           // bytes of `buffer` that are in the frame already
     size_t shared_parts, shared_bytes;
 };
 
@@ -56,25 +58,43 @@ static bool struct_is_default(const struct ox_kafka_type *type, const uint8_t *f
     return true;
 }
 
-static void writer_put(struct writer *w, const void *data, size_t len)
+// Where the next n bytes go, or NULL.
+static inline uint8_t *writer_take(struct writer *w, size_t n)
 {
-    if (w->out && len)
-        memcpy(w->out + w->used, data, len);
-    w->used += len;
+    w->used += n;
+    if (w->used > w->room)
+        w->out = NULL;
+    return w->out ? w->out + w->used - n : NULL;
+}
+
+static inline void writer_put(struct writer *w, const void *data, size_t len)
+{
+    uint8_t *out = writer_take(w, len);
+    if (out && len)
+        memcpy(out, data, len);
 }
 
 // The host is little-endian, as base/bytes.h assumes.
-static void writer_number(struct writer *w, const void *number, size_t size)
+static inline void writer_number(struct writer *w, const uint8_t *number, size_t size)
 {
-    uint8_t *out = w->out ? w->out + w->used : NULL;
-    for (size_t i = 0; out && i < size; i++)
-        out[i] = ((const uint8_t *)number)[size - 1 - i];
-    w->used += size;
+    uint8_t *out = writer_take(w, size);
+    if (!out)
+        return;
+    if (size == 4)
+        ox_put_be32(out, ox_get_le32(number));
+    else if (size == 8)
+        ox_put_be64(out, ox_get_le64(number));
+    else if (size == 2)
+        ox_put_be16(out, (uint16_t)(number[0] | number[1] << 8));
+    else
+        *out = *number;
 }
 
-static void writer_varint(struct writer *w, uint64_t value)
+static inline void writer_varint(struct writer *w, uint64_t value)
 {
-    w->used += w->out ? ox_varint_put(w->out + w->used, value) : ox_varint_size(value);
+    uint8_t *out = writer_take(w, value < 0x80 ? 1 : ox_varint_size(value));
+    if (out)
+        ox_varint_put(out, value);
 }
 
 static void writer_length(struct writer *w, const struct ox_kafka_field *field, size_t width, size_t length, bool null)
@@ -87,23 +107,29 @@ static void writer_length(struct writer *w, const struct ox_kafka_field *field, 
         writer_put(w, plain + sizeof plain - width, width);
 }
 
-static void writer_text(struct writer *w, const char *text)
+// UTF-8 never has the first byte of ZERO_BYTE, and strchr rules that out several times faster than strstr.
+static const char *text_find_zero(const char *text)
 {
-    for (const char *zero = strstr(text, ZERO_BYTE); zero; zero = strstr(text, ZERO_BYTE)) {
-        writer_put(w, text, (size_t)(zero - text));
-        writer_put(w, "", 1);
-        text = zero + strlen(ZERO_BYTE);
-    }
-    writer_put(w, text, strlen(text));
+    const char *first = strchr(text, ZERO_BYTE[0]);
+    return first ? strstr(first, ZERO_BYTE) : NULL;
 }
 
 static void writer_string(struct writer *w, const struct ox_kafka_field *field, const char *text, bool nullable)
 {
-    struct writer measure = {0};
-    writer_text(&measure, text ? text : "");
-    w->too_big |= measure.used > OX_KAFKA_STRING_BYTES_MAX;
-    writer_length(w, field, 2, measure.used, nullable && !text);
-    writer_text(w, text ? text : "");
+    size_t zeros = 0;
+    for (const char *zero = text ? text_find_zero(text) : NULL; zero; zero = text_find_zero(zero + 1))
+        zeros++;
+    size_t length = text ? strlen(text) - zeros : 0;
+    w->too_big |= length > OX_KAFKA_STRING_BYTES_MAX;
+    writer_length(w, field, 2, length, nullable && !text);
+    for (; zeros; zeros--) {
+        size_t plain = (size_t)(text_find_zero(text) - text);
+        writer_put(w, text, plain);
+        writer_put(w, "", 1);
+        text += plain + strlen(ZERO_BYTE);
+        length -= plain + 1;
+    }
+    writer_put(w, text, length);
 }
 
 static void writer_cut(struct writer *w)
@@ -117,7 +143,7 @@ static void writer_share(struct writer *w, struct ox_buf part)
 {
     w->shared_parts++;
     w->shared_bytes += part.len;
-    if (w->out) {
+    if (w->buffer.slab) {
         writer_cut(w);
         w->frame->parts[w->frame->n_parts++] = ox_buf_ref(part);
     }
@@ -240,6 +266,7 @@ enum ox_err ox_kafka_encode(const struct ox_kafka_type *type, int version, const
     if (err)
         return err;
     *ret_bytes = ox_buf_new(measure.used, &fill.out);
+    fill.room = measure.used;
     writer_section(&fill, section);
     return OX_OK;
 }
@@ -253,7 +280,8 @@ const char *ox_kafka_lost_field(const struct ox_kafka_type *type, int version, c
 
 static enum ox_err frame_build(struct section header, struct section body, struct ox_kafka_frame *ret_frame)
 {
-    struct writer measure = {.frame = ret_frame, .used = sizeof(int32_t)}, fill = measure;
+    uint8_t draft[DRAFT_BYTES];
+    struct writer measure = {.frame = ret_frame, .out = draft, .used = sizeof(int32_t), .room = sizeof draft};
     writer_section(&measure, header);
     enum ox_err err = writer_measure(&measure, body);
     if (err)
@@ -262,8 +290,14 @@ static enum ox_err frame_build(struct section header, struct section body, struc
         .parts = ox_malloc_raw((2 * measure.shared_parts + 1) * sizeof(struct ox_buf)),
         .bytes = measure.used + measure.shared_bytes,
     };
+    ox_put_be32(draft, (uint32_t)(ret_frame->bytes - sizeof(int32_t)));
+    if (measure.out && !measure.shared_parts) {
+        ret_frame->parts[ret_frame->n_parts++] = ox_buf_copy(draft, measure.used);
+        return OX_OK;
+    }
+    struct writer fill = {.frame = ret_frame, .room = measure.used};
     fill.buffer = ox_buf_new(measure.used, &fill.out);
-    ox_put_be32(fill.out, (uint32_t)(ret_frame->bytes - sizeof(int32_t)));
+    writer_put(&fill, draft, sizeof(int32_t));
     writer_section(&fill, header);
     writer_section(&fill, body);
     writer_cut(&fill);
