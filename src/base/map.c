@@ -1,14 +1,7 @@
 // map.c - hash maps over embedded nodes; the only user of uthash's macros.
 #include "base/mem.h"
 
-// Integers are mixed by two multiplications, other keys by uthash's own function.
-#define HASH_FUNCTION(key, len, value) \
-    do {                               \
-        if ((len) == sizeof(uint64_t)) \
-            (value) = map_mix(key);    \
-        else                           \
-            HASH_JEN(key, len, value); \
-    } while (0)
+#define HASH_FUNCTION(key, len, value) ((value) = map_hash(key, len))
 #define HASH_KEYCMP(a, b, len) map_differ(a, b, len)
 #define uthash_malloc(n) ox_malloc_raw(n)
 #define uthash_free(p, n) ox_free(p)
@@ -17,6 +10,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 
 // Most maps hold a few nodes, and there is one for each topic.
 #undef HASH_INITIAL_NUM_BUCKETS
@@ -34,14 +28,24 @@ static inline int map_differ(const void *a, const void *b, size_t len)
     return x != y;
 }
 
-static inline unsigned map_mix(const void *key)
+static inline uint64_t map_mix(uint64_t x)
 {
-    uint64_t x;
-    memcpy(&x, key, sizeof x);
     x *= UINT64_C(0x9e3779b97f4a7c15);
     x ^= x >> 32;
     x *= UINT64_C(0xd6e8feb86659fd93);
-    return (unsigned)(x >> 32);
+    return x ^ (x >> 32);
+}
+
+// It takes eight bytes at a time, which for a topic's name is several times faster than uthash's own function.
+static inline unsigned map_hash(const void *key, size_t len)
+{
+    const uint8_t *at = key;
+    uint64_t hash = len, rest = 0;
+    for (; len >= sizeof hash; at += sizeof hash, len -= sizeof hash)
+        hash = map_mix(hash ^ ox_get_le64(at));
+    for (size_t i = 0; i < len; i++)
+        rest = rest << 8 | at[i];
+    return (unsigned)(len ? map_mix(map_mix(hash) ^ rest) : hash);
 }
 
 void ox_map_put(struct ox_map *map, struct ox_map_node *node, const void *key, size_t key_len)
