@@ -52,6 +52,24 @@ uint64_t bench_pauses_max(const struct bench_pauses *p);
 uint64_t bench_pauses_median(const struct bench_pauses *p);
 void bench_pauses_fini(struct bench_pauses *p);
 
+// ---- stalls.c: the periods in which messages, or writes, waited for long
+
+#define BENCH_STALL_NS (100 * OX_MS)
+
+struct bench_stall {
+    uint64_t from_ns, to_ns; // on the monotonic clock, which all processes of a machine share
+    uint64_t longest_ns;     // wait of a single message
+};
+// In order of time, without overlaps. Zeroed memory is empty.
+struct bench_stalls {
+    struct bench_stall *items;
+    size_t count, cap;
+};
+// A message that was due at `due_ns` is done now. A wait of BENCH_STALL_NS or more joins the stalls that it overlaps.
+void bench_stalls_note(struct bench_stalls *s, uint64_t due_ns, uint64_t now_ns);
+// Frees the stalls.
+void bench_stalls_fini(struct bench_stalls *s);
+
 // ---- null.c: a server that answers everything at once and stores nothing
 
 struct bench_null_config {
@@ -72,6 +90,7 @@ struct bench_result {
     uint64_t elapsed_ns;
     struct ox_hist latency; // ns, from the intended time
     struct bench_pauses pauses;
+    struct bench_stalls stalls;
     uint64_t consumed;
     struct ox_hist end_to_end; // ns
     const char *error;         // of the first failure, or NULL

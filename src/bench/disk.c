@@ -60,7 +60,9 @@ static bool disk_loop(const struct bench_options *o, int fd, struct bench_result
             return false;
         if (intended < measured)
             continue;
-        ox_hist_add(&r->latency, disk_now() - intended);
+        uint64_t now = disk_now();
+        ox_hist_add(&r->latency, now - intended);
+        bench_stalls_note(&r->stalls, intended, now);
         r->sent++;
         r->done++;
         r->bytes += o->size;
@@ -82,5 +84,6 @@ int bench_disk(const struct bench_options *o)
         fprintf(stderr, "oxbow-bench: %s: %s\n", path, strerror(errno));
     if (fd >= 0)
         close(fd);
+    bench_stalls_fini(&r.stalls);
     return good ? 0 : 1;
 }

@@ -90,6 +90,7 @@ static void load_count(struct load *l, const struct load_message *m, enum ox_err
     l->result.done++;
     l->result.bytes += l->o->size;
     ox_hist_add(&l->result.latency, now - m->intended_ns);
+    bench_stalls_note(&l->result.stalls, m->intended_ns, now);
     bench_pauses_note(&l->result.pauses, now);
 }
 

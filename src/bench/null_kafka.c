@@ -5,6 +5,7 @@
 #include "wire/kafka/codec.h"
 
 #define DECODED_BYTES_MAX (1u << 20) // of a request, without its records
+#define DECODED_BYTES_USUAL 480u
 #define DESCRIBED_PARTITIONS_MAX 1000000
 
 struct exchange {
@@ -28,6 +29,23 @@ static enum ox_err answer_produce(struct exchange *x)
         OX_KAFKA_ARRAY(&x->arena, topic, partition_responses, sent->n_partition_data);
         for (size_t p = 0; p < sent->n_partition_data; p++)
             topic->partition_responses[p].index = sent->partition_data[p].index;
+    }
+    return OX_OK;
+}
+
+// Every partition is empty. A producer of oxbow-bench asks once, to see that its partition is ready.
+static enum ox_err answer_fetch(struct exchange *x)
+{
+    const struct oxk_fetch_request *request = x->request;
+    struct oxk_fetch_response *response = x->response;
+    OX_KAFKA_ARRAY(&x->arena, response, responses, request->n_topics);
+    for (size_t t = 0; t < request->n_topics; t++) {
+        const struct oxk_fetch_request_topic *asked = &request->topics[t];
+        struct oxk_fetch_response_topic *topic = &response->responses[t];
+        topic->topic = asked->topic;
+        OX_KAFKA_ARRAY(&x->arena, topic, partitions, asked->n_partitions);
+        for (size_t p = 0; p < asked->n_partitions; p++)
+            topic->partitions[p].partition_index = asked->partitions[p].partition;
     }
     return OX_OK;
 }
@@ -70,6 +88,7 @@ static const struct route {
     enum ox_err (*answer)(struct exchange *x);
 } routes[] = {
     {OX_KAFKA_API_PRODUCE, 12, answer_produce}, // later versions need topic ids
+    {OX_KAFKA_API_FETCH, 12, answer_fetch},
     {OX_KAFKA_API_METADATA, 12, answer_metadata},
     {OX_KAFKA_API_INIT_PRODUCER_ID, 5, answer_producer_id},
     {OX_KAFKA_API_API_VERSIONS, 4, answer_versions},
@@ -107,6 +126,7 @@ enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, stru
     struct ox_kafka_frame frame = {0};
     struct ox_arena decoded;
     ox_arena_init(&decoded, DECODED_BYTES_MAX);
+    ox_arena_reserve(&decoded, DECODED_BYTES_USUAL);
     ox_arena_init(&x.arena, SIZE_MAX); // the size of the request bounds that of the response
     x.response = ox_kafka_values(&x.arena, api->response, api->response->size, 1);
     enum ox_err err = ox_kafka_decode(&oxk_request_header_type, ox_kafka_request_header_version(api, version), &decoded,

@@ -74,7 +74,7 @@ static void test_null_serves_a_kafka_producer(void **state)
 
     assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_API_VERSIONS, 4, &OX_KAFKA_DEFAULTS(oxk_api_versions_request)),
                      OX_OK);
-    assert_int_equal(((const struct oxk_api_versions_response *)call.response)->n_api_keys, 4);
+    assert_int_equal(((const struct oxk_api_versions_response *)call.response)->n_api_keys, 5);
 
     struct oxk_metadata_request describe = {.topics = &(struct oxk_metadata_request_topic){.name = "t"}, .n_topics = 1};
     assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_METADATA, 12, &describe), OX_OK);
@@ -96,7 +96,17 @@ static void test_null_serves_a_kafka_producer(void **state)
     assert_int_equal(acked->n_partition_responses, 2);
     assert_int_equal(acked->partition_responses[1].index, 9);
 
-    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_FETCH, 11, &OX_KAFKA_DEFAULTS(oxk_fetch_request)),
+    struct oxk_fetch_request fetch = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    struct oxk_fetch_request_partition wanted = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    wanted.partition = 9;
+    fetch.topics = &(struct oxk_fetch_request_topic){.topic = "t", .partitions = &wanted, .n_partitions = 1};
+    fetch.n_topics = 1;
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_FETCH, 11, &fetch), OX_OK);
+    const struct oxk_fetch_response_topic *fetched = ((const struct oxk_fetch_response *)call.response)->responses;
+    assert_int_equal(fetched->partitions->partition_index, 9);
+    assert_int_equal(fetched->partitions->high_watermark, 0);
+
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_HEARTBEAT, 4, &OX_KAFKA_DEFAULTS(oxk_heartbeat_request)),
                      OX_E_DISCONNECTED);
     ox_kafka_call_fini(&call);
     ox_kafka_client_close(client, &call.op);

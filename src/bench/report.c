@@ -15,6 +15,14 @@ static void json_quantiles(const char *name, const struct ox_hist *h)
            us(ox_hist_quantile(h, 0.999)), us(h->max));
 }
 
+static void json_stalls(const struct bench_stalls *s)
+{
+    for (size_t i = 0; i < s->count; i++)
+        printf("%s{\"fromMs\":%.1f,\"toMs\":%.1f,\"longestMs\":%.1f}%s", i ? "," : ",\"stalls\":[",
+               us(s->items[i].from_ns) / 1e3, us(s->items[i].to_ns) / 1e3, us(s->items[i].longest_ns) / 1e3,
+               i + 1 < s->count ? "" : "]");
+}
+
 static void table_quantiles(const char *name, const struct ox_hist *h)
 {
     printf("%-12s p50 %.1f  p90 %.1f  p99 %.1f  p99.9 %.1f  max %.1f us\n", name, us(ox_hist_quantile(h, 0.5)),
@@ -30,6 +38,7 @@ static void report_json(const struct bench_result *r, double seconds)
     if (r->pauses.count)
         printf(",\"pauseMs\":{\"max\":%.3f,\"median\":%.3f,\"windows\":%zu}", us(bench_pauses_max(&r->pauses)) / 1e3,
                us(bench_pauses_median(&r->pauses)) / 1e3, r->pauses.count);
+    json_stalls(&r->stalls);
     if (r->consumed) {
         printf(",\"consumed\":%llu", (unsigned long long)r->consumed);
         json_quantiles("endToEndUs", &r->end_to_end);

@@ -45,6 +45,9 @@ class KafkaSide(Side):
     def topics(self, count: int, partitions: int) -> Iterator[str]:
         """Yields the PREFIX of new topics PREFIX-0, PREFIX-1, ..., and deletes them afterwards."""
         prefix = self.topic().rsplit("/", 1)[1]
+        if self.name == "null":  # it has every topic
+            yield prefix
+            return
         names = [f"{prefix}-{n}" for n in range(count)]
         for created in self.admin.create_topics([NewTopic(name, partitions) for name in names]).values():
             created.result()

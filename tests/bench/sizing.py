@@ -1,6 +1,7 @@
 """The figures of docs/sizing.md, for one broker on the embedded store.
 
-core         the rate of each kind of load, and how busy it keeps the event loop thread
+core         the rate of each kind of load, and how busy it keeps the event loop thread. The null server beside the
+             Kafka loads shows what it costs to receive, decode and answer the same requests without storing them.
 topics       resident memory for each loaded Pulsar topic
 partitions   resident memory for each Kafka partition
 connections  resident memory for each idle connection
@@ -14,7 +15,7 @@ import resource
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
@@ -22,9 +23,10 @@ sys.path[:0] = [str(TOP / folder) for folder in ("tools", "tests/lib", "tests/in
 import bulk  # noqa: E402
 import protocol  # noqa: E402
 from beside_kafka import KafkaSide, write_to_each  # noqa: E402
-from beside_pulsar import SCRATCH, Bench, Results, Side, resident_mb, start_oxbow  # noqa: E402
+from beside_pulsar import SCRATCH, Bench, Results, Side, null_server, resident_mb, start_oxbow  # noqa: E402
 from binaries import BUILD  # noqa: E402
 from oxbowd import Broker  # noqa: E402
+from ports import HOST  # noqa: E402
 from report import Report  # noqa: E402
 
 PULSAR_LOADS = {
@@ -52,11 +54,18 @@ def loop_seconds(pid: int) -> float:
     return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e9
 
 
+def loop_ticks(pid: int) -> list[int]:
+    """How often the clock found the main thread in user space, and in the kernel."""
+    return [int(ticks) for ticks in Path(f"/proc/{pid}/task/{pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]]
+
+
 def publish(bench: Bench, side: Side, topic: str, load: str) -> Results:
-    before, began = loop_seconds(side.pid), time.monotonic()
+    before, ticks, began = loop_seconds(side.pid), loop_ticks(side.pid), time.monotonic()
     got = bench.bench("publish", side, "--topic", topic, *load.split(), *"--rate 0 --warmup 0 --duration 2s".split())
     used = loop_seconds(side.pid) - before
-    return {"rate": got["perSecond"] / 1e3, "busy": used / (time.monotonic() - began), "us": used / got["done"] * 1e6}
+    user, kernel = (now - then for now, then in zip(loop_ticks(side.pid), ticks, strict=True))
+    us, busy = used / got["done"] * 1e6, used / (time.monotonic() - began)
+    return {"rate": got["perSecond"] / 1e3, "busy": busy, "us": us, "kernel": us * kernel / max(1, user + kernel)}
 
 
 def core(bench: Bench) -> None:
@@ -64,17 +73,20 @@ def core(bench: Bench) -> None:
         with side.topics(KAFKA_PARTITIONS, 1) as prefix:
             return publish(bench, side, prefix, f"{load} --topics {KAFKA_PARTITIONS}")
 
-    def show(what: str, side: Side, measure: Callable[..., Results]) -> None:
-        got = bench.turns(what, [side], measure)[side.name]
-        print(f"{what}: {got['rate']:.0f} thousand/s; loop {got['busy']:.0%} busy, {got['us']:.2f} us each", flush=True)
+    def show(what: str, sides: Sequence[Side], measure: Callable[..., Results]) -> None:
+        for name, got in bench.turns(what, sides, measure).items():
+            loop = f"loop {got['busy']:.0%} busy, {got['us']:.2f} us each, {got['kernel']:.2f} of them in the kernel"
+            print(f"{what}, {name}: {got['rate']:.0f} thousand/s; {loop}", flush=True)
 
     with fresh_broker() as broker:
         pulsar = Side("oxbow", broker.port, broker.process.pid, broker.web_url)
         for what, load in PULSAR_LOADS.items():
-            show(what, pulsar, lambda side, load=load: publish(bench, side, side.topic(), load))
+            show(what, [pulsar], lambda side, load=load: publish(bench, side, side.topic(), load))
         kafka = KafkaSide("oxbow", broker.bootstrap, broker.process.pid)
         for what, load in KAFKA_LOADS.items():
-            show(what, kafka, lambda side, load=load: publish_kafka(side, load))
+            with null_server("--kafka-partitions", 1) as null:
+                sides = [kafka, KafkaSide("null", f"{HOST}:{null.port}", null.pid)]
+                show(what, sides, lambda side, load=load: publish_kafka(side, load))
 
 
 def pulsar_topics(broker: Broker, count: int, opened: contextlib.ExitStack) -> None:

@@ -2,7 +2,8 @@
 
 single  100 MB/s to a topic that keeps 500 MB, in turns with a bare loop that writes and syncs as much
 mixed   the same, and 40 MB/s to a topic that keeps everything
-long    30 minutes of the mixed load with a consumer on each topic, where the second keeps 4 GB; writes a plot
+long    30 minutes of the mixed load with a consumer on each topic, where the second keeps 4 GB; writes a plot.
+        A bare loop of syncs runs beside it, and a table shows what that loop saw during each stall of the broker.
 
 The exit status is 1 if a target is missed.
 """
@@ -18,8 +19,10 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "interop", "peers")]
+import stalls  # noqa: E402
 import steal  # noqa: E402
 from beside_pulsar import resident_mb  # noqa: E402
 from binaries import BUILD  # noqa: E402
@@ -30,6 +33,7 @@ from report import Median, Report  # noqa: E402
 # By default a ledger stays open for ten minutes, and retention can delete only whole ledgers.
 SETTINGS = ("managedLedgerMinLedgerRolloverTimeMinutes=0", "managedLedgerMaxSizePerLedgerMbytes=128")
 WINDOW_SECONDS = 30  # of one latency figure in the long run
+LISTED_SECONDS = 0.5  # stalls in which no message waits for so long are only counted
 
 
 @dataclass(frozen=True)
@@ -50,6 +54,7 @@ class Sample:
     live_gb: float
     resident_mb: float
     written_gb: float
+    ticks: steal.Ticks
 
 
 def disk_gb(broker: Broker) -> float:
@@ -70,6 +75,7 @@ class Run:
     def __init__(self, broker: Broker, streams: list[Stream], consumers: int) -> None:
         self.broker, self.streams, self.consumers = broker, streams, consumers
         self.samples: list[Sample] = []
+        self.results: list[Any] = []  # of oxbow-bench
         self.skipped = 0  # messages that a publisher did not send, because too many were pending
         self.began = time.monotonic()
         for stream in streams:
@@ -87,9 +93,14 @@ class Run:
     def sample(self) -> None:
         live = sum(self.broker.stats(f"{stream.topic}-0")["storageSize"] for stream in self.streams) / 1e9
         minutes = (time.monotonic() - self.began) / 60
-        self.samples.append(
-            Sample(minutes, disk_gb(self.broker), live, resident_mb(self.broker.process.pid), written_gb(self.broker))
-        )
+        resident, written = resident_mb(self.broker.process.pid), written_gb(self.broker)
+        self.samples.append(Sample(minutes, disk_gb(self.broker), live, resident, written, steal.Ticks.now()))
+
+    def around(self, stall: stalls.Stall) -> tuple[Sample, Sample]:
+        """The last sample before a stall, and the first one after it."""
+        start, end = ((at - self.began) / 60 for at in (stall.start, stall.end))
+        first = next((sample for sample in reversed(self.samples) if sample.minutes <= start), self.samples[0])
+        return first, next((sample for sample in self.samples if sample.minutes >= end), self.samples[-1])
 
     def publish(self, seconds: float) -> dict[str, float]:
         """Returns the worst of the streams' latencies, in ms."""
@@ -98,14 +109,19 @@ class Run:
             self.sample()
         results = [json.loads(publisher.communicate()[0]) for publisher in publishers]
         assert all(result.get("error", "LIMIT") == "LIMIT" for result in results if result["failed"]), results
+        self.results += results
         self.skipped += sum(result["failed"] for result in results)
         return {key: max(result["latencyUs"][key] for result in results) / 1e3 for key in ("p50", "p99", "p999")}
 
 
+def disk_command(folder: Path, seconds: float, load: str) -> list[str]:
+    options = f"{load} --duration {seconds * 1000:.0f}ms --warmup 300ms -o json"
+    return [str(BUILD / "oxbow-bench"), "disk", "--dir", str(folder), *options.split()]
+
+
 def bare_disk(folder: Path, seconds: float) -> dict[str, float]:
     """The latencies of 100 MB/s in writes of a batch's size, in ms."""
-    options = f"--size 100k --rate {10**8 // 102400} --duration {seconds * 1000:.0f}ms --warmup 300ms -o json"
-    command = [str(BUILD / "oxbow-bench"), "disk", "--dir", str(folder), *options.split()]
+    command = disk_command(folder, seconds, f"--size 100k --rate {10**8 // 102400}")
     return {key: us / 1e3 for key, us in json.loads(subprocess.check_output(command))["latencyUs"].items()}
 
 
@@ -153,12 +169,40 @@ def plot(file: Path, samples: list[Sample], windows: list[tuple[float, dict[str,
     figure.savefig(file, metadata=dict.fromkeys(("Date", "Creator", "Format", "Type")))
 
 
+def show_stalls(report: Report, run: Run, bare: Any) -> None:
+    """A stall that the bare loop shares is the disk's, although the broker's own writes may have caused it there."""
+    ours, theirs = stalls.joined(run.results), stalls.joined([bare])
+    listed = [(stall, *stalls.beside(stall, theirs)) for stall in ours if stall.longest >= LISTED_SECONDS]
+    if listed:
+        print("| minute | length, s | longest wait, s | the bare loop stalls too | its longest wait, s | around it |")
+        print("|---|---|---|---|---|---|")
+    for stall, share, longest in listed:
+        first, last = run.around(stall)
+        seconds, gb = (last.minutes - first.minutes) * 60, last.written_gb - first.written_gb
+        written = f"in {seconds:.1f} s the broker wrote {gb:.2f} GB"
+        times = f"{(stall.start - run.began) / 60:.2f} | {stall.end - stall.start:.2f} | {stall.longest:.2f}"
+        print(f"| {times} | {share:.0%} of it | {longest:.2f} | {written}, and {last.ticks.since(first.ticks)} |")
+    for name, found in (("the broker", ours), ("the bare loop", theirs)):
+        highest = f"longest wait {max((stall.longest for stall in found), default=0):.2f} s"
+        report.line(f"long run: stalls of 0.1 s or more, {name}", len(found), "", None, highest)
+    alone = sum(share < 0.5 for _, share, _ in listed)
+    report.line(f"long run: stalls of {LISTED_SECONDS} s, mostly without the bare loop", alone, "", 1)
+    report.line("long run: p99 of the bare loop", bare["latencyUs"]["p99"] / 1e3, "ms")
+
+
 def long(report: Report, broker: Broker, args: argparse.Namespace) -> None:
     """Flat means that the last third of the run needs no more than the third before it."""
     run = Run(broker, [Stream("short", 100, 500), Stream("long", 40, 4000)], 1)
-    windows = []
-    while (minutes := (time.monotonic() - run.began) / 60) < args.minutes:
-        windows.append((minutes, run.publish(WINDOW_SECONDS)))
+    windows, window = [], min(WINDOW_SECONDS, args.minutes * 60)
+    # The loop is light, so that it does not disturb the broker, and it outlasts the last window.
+    command = disk_command(broker.folder, args.minutes * 60 + window + 5, "--size 4k --rate 50 --file-bytes 4m")
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as loop:
+        try:
+            while (minutes := (time.monotonic() - run.began) / 60) < args.minutes:
+                windows.append((minutes, run.publish(window)))
+            bare = json.loads(loop.communicate()[0])
+        finally:
+            loop.kill()
     third = len(run.samples) // 3
     for what, key, unit in (("disk use", "disk_gb", "GB"), ("resident memory", "resident_mb", "MB")):
         values = [getattr(sample, key) for sample in run.samples]
@@ -168,6 +212,7 @@ def long(report: Report, broker: Broker, args: argparse.Namespace) -> None:
     p99 = [figures["p99"] for _, figures in windows]
     report.line("long run: p99, median of the windows", statistics.median(p99), "ms", 20, f"highest {max(p99):.1f} ms")
     report.line("long run: messages not sent during stalls", run.skipped, "", 1)
+    show_stalls(report, run, bare)
     plot(args.plot, run.samples, windows)
 
 
