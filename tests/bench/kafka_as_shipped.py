@@ -6,9 +6,12 @@ Parts:
 Cases:
   16       kafka-producer-perf-test on 16 partitions, and then kafka-consumer-perf-test from the start
   500      the same on 500 partitions
-  cold     kafka-consumer-perf-test on 16 partitions with a cold page cache, and again on new records beside a producer
-           of 2,000 records/s (oxbow-bench), whose p99 is measured. Bookies keep the caches in their own memory.
+  cold     kafka-consumer-perf-test on 16 partitions, with a backlog of ten times Oxbow's cache, and with the files of
+           all servers dropped from the page cache. Bookies keep the caches in their own memory. Then the same on new
+           records beside a producer of 2,000 records/s (oxbow-bench), whose p99 is measured.
   large    kafka-producer-perf-test on 16 partitions with batches of 256 KiB
+  small    100 producers with linger.ms=0 (oxbow-bench) on 20 partitions. Each has a connection of its own, sends one
+           record in each request, and keeps one request in flight, or five.
   latency  from produce to consume, one record at a time
 
 Kafka's tools start in a new JVM each time, so their rates leave out the first third of the records. CPU times cover a
@@ -46,6 +49,8 @@ CASES = {"16": (16, 16384), "large": (16, 262144), "500": (500, 16384), "cold": 
 RECORDS = {"one": 1_500_000, "three": 750_000}
 WARMUP_SECONDS = {"one": 25, "three": 60}
 PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.5, "three": 1.2}, {"one": 1.0, "three": 0.5}
+CATCH_UP_TARGET, COLD_P99_TARGET = 1.1, 1.2
+COLD_P99 = "a producer's p99 during a cold catch-up, ms"
 PAYLOAD = b"x" * 1024
 NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
 
@@ -53,9 +58,27 @@ NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
 class Cluster(KafkaSide):
     """A side with all of its processes, and the directories of their data."""
 
-    def __init__(self, name: str, bootstrap: str, pids: list[int], folders: list[Path]) -> None:
+    def __init__(
+        self, name: str, bootstrap: str, pids: list[int], folders: list[Path], oxbow: Broker | None = None
+    ) -> None:
         super().__init__(name, bootstrap, pids[0])
-        self.pids, self.folders = pids, folders
+        self.pids, self.folders, self.oxbow = pids, folders, oxbow
+
+    @contextmanager
+    def cache_of(self, megabytes: int) -> Iterator[None]:
+        """Limits Oxbow's cache meanwhile. Kafka has only the page cache."""
+        path = "brokers/configuration/managedLedgerCacheSizeMB"
+        if self.oxbow:
+            announce("Oxbow", {"managedLedgerCacheSizeMB": f"{megabytes} (case cold)"})
+            self.oxbow.must("POST", f"{path}/{megabytes}")
+        yield
+        if self.oxbow:
+            self.oxbow.must("DELETE", path)
+
+    def read_mb(self) -> float:
+        """What the servers have read from the disk so far."""
+        files = (Path(f"/proc/{pid}/io").read_text() for pid in self.pids)
+        return sum(int(re.findall(r"\bread_bytes: (\d+)", text)[0]) for text in files) / 1e6
 
     def drop_page_cache(self) -> None:
         """Only of this side's files, which needs no privileges and leaves the clients' jars in memory."""
@@ -122,9 +145,10 @@ def consuming(side: Cluster, topic: str, records: int) -> Iterator[Results]:
 
 def catch_up(side: Cluster, topic: str, records: int, what: str) -> Results:
     results: Results = {}
+    before = side.read_mb()
     with side.cpu(results, what), consuming(side, topic, records) as read:
         pass
-    return {f"{what}: records/s": read["rate"]} | results
+    return {f"{what}: records/s": read["rate"], f"{what}: read from the disk, MB": side.read_mb() - before} | results
 
 
 @contextmanager
@@ -144,7 +168,7 @@ def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
     """The first read tells how long the producer can run without outlasting the second."""
     with backlog(side, "cold", records) as (topic, _):
         side.drop_page_cache()
-        results = catch_up(side, topic, records, what := "catch up with a cold page cache")
+        results = catch_up(side, topic, records, what := "cold catch-up")
     ms = round(0.9 * (records * 2 / 3) / results[f"{what}: records/s"] * 1000)
     with backlog(side, "cold", records) as (topic, _), side.topics(1, 1) as prefix:
         write_to_each(side.bootstrap, [f"{prefix}-0"], 1)
@@ -152,16 +176,24 @@ def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
         load = f"--topic {prefix} --rate 2000 --batch 1000 --batch-bytes 16k --batch-delay 0 --warmup 0"
         with consuming(side, topic, records):
             got = bench.bench("publish", side, *load.split(), "--duration", f"{ms}ms")
-    return results | {"a producer's p99 during a cold catch-up, ms": got["latencyUs"]["p99"] / 1e3}
+    return results | {COLD_P99: got["latencyUs"]["p99"] / 1e3}
 
 
-def throughput(bench: Bench, side: Cluster, case: str, records: int) -> Results:
+def throughput(side: Cluster, case: str, records: int) -> Results:
     if side.name == "null":
         return produce(side, "null", records, CASES[case][1])
-    if case == "cold":
-        return cold_catch_up(bench, side, records)
     with backlog(side, case, records) as (topic, results):
         return results if case == "large" else results | catch_up(side, topic, records, "catch up")
+
+
+def small_requests(bench: Bench, side: Cluster, in_flight: int) -> Results:
+    with side.topics(20, 1) as prefix:
+        write_to_each(side.bootstrap, [f"{prefix}-{n}" for n in range(20)], 1)
+        load = f"--topic {prefix} --topics 20 --producers 5 --rate 0 --batch 1 --batch-delay 0 --window {in_flight}"
+        before, ms = sum(map(cpu_seconds, side.pids)), round(bench.args.seconds * 1000)
+        got = bench.bench("publish", side, *load.split(), "--warmup", 0, "--duration", f"{ms}ms")
+        us = (sum(map(cpu_seconds, side.pids)) - before) / got["done"] * 1e6
+    return {"records/s": got["perSecond"], "p99, ms": got["latencyUs"]["p99"] / 1e3, "server CPU, us/record": us}
 
 
 def latency(side: Cluster, seconds: float) -> Results:
@@ -184,7 +216,9 @@ def latency(side: Cluster, seconds: float) -> Results:
 
 def cluster_of(name: str, bootstrap: str, servers: list[Server], oxbow: Broker | None = None) -> Cluster:
     pids = [server.process.pid for server in [*servers, oxbow] if server]
-    return Cluster(name, bootstrap, pids, [server.directory for server in servers] + ([oxbow.data] if oxbow else []))
+    return Cluster(
+        name, bootstrap, pids, [server.directory for server in servers] + ([oxbow.data] if oxbow else []), oxbow
+    )
 
 
 def start_one(peers: Peers, oxbow: Broker) -> list[Cluster]:
@@ -206,16 +240,48 @@ def start_three(peers: Peers, oxbow: Broker) -> list[Cluster]:
     return [ours, cluster_of("kafka", kafka.bootstrap, peers.servers[:3])]
 
 
-def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str, records: int) -> None:
+@contextmanager
+def ceiling(part: str, partitions: int) -> Iterator[list[Cluster]]:
     """With three copies the servers are the bottleneck, so only the part "one" has the null server as a side."""
+    with null_server("--kafka-partitions", partitions) as null:
+        yield [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])] if part == "one" else []
+
+
+def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str, records: int) -> None:
     partitions, batch_bytes = CASES[case]
     what = f"{part}, {partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
-    with null_server("--kafka-partitions", partitions) as null:
-        ceiling = [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])] if part == "one" and case != "cold" else []
-        medians = bench.turns(what, sides + ceiling, lambda side: throughput(bench, side, case, records))
+    with ceiling(part, partitions) as null:
+        medians = bench.turns(what, sides + null, lambda side: throughput(side, case, records))
+    targets = {"produce: records/s": PRODUCE_TARGET[part], "catch up: records/s": CATCH_UP_TARGET}
     for key in medians["oxbow"]:
-        least = PRODUCE_TARGET[part] if key.startswith("produce") else 1
-        bench.ratio(f"{what}, {key}", medians, key, least=least if key.endswith("records/s") else 0)
+        bench.ratio(f"{what}, {key}", medians, key, least=targets.get(key, 0))
+
+
+def compare_cold(bench: Bench, sides: list[Cluster], part: str, records: int) -> None:
+    what = f"{part}, ten times the cache"
+    with sides[0].cache_of(max(1, records * len(PAYLOAD) // 10 >> 20)):
+        medians = bench.turns(what, sides, lambda side: cold_catch_up(bench, side, records))
+    for key in medians["oxbow"]:
+        least, most = 1 if key.endswith("records/s") else 0, COLD_P99_TARGET if key == COLD_P99 else 0
+        bench.ratio(f"{what}, {key}", medians, key, least, most)
+
+
+def compare_small(bench: Bench, sides: list[Cluster], part: str, in_flight: int) -> None:
+    what = f"{part}, 100 producers with linger.ms=0, {in_flight} in flight each"
+    for side in sides:
+        small_requests(bench, side, in_flight)  # warms the JVMs up
+    with ceiling(part, 1) as null:
+        medians = bench.turns(what, sides + null, lambda side: small_requests(bench, side, in_flight))
+    for key in medians["oxbow"]:
+        bench.ratio(f"{what}: {key}", medians, key, least=1 if key == "records/s" else 0)
+
+
+def compare_latency(bench: Bench, sides: list[Cluster], part: str) -> None:
+    for side in sides:
+        latency(side, bench.args.seconds)
+    medians = bench.turns(f"{part}, latency", sides, lambda side: latency(side, bench.args.seconds))
+    bench.ratio(f"{part}, produce to consume: p50, ms", medians, "p50")
+    bench.ratio(f"{part}, produce to consume: p99, ms", medians, "p99", most=LATENCY_TARGET[part])
 
 
 def warm_up(bench: Bench, side: Cluster, records: int, seconds: float) -> None:
@@ -238,25 +304,26 @@ def measure(bench: Bench, sides: list[Cluster], part: str) -> None:
         warm_up(bench, sides[0], records, seconds / 4)  # bookies have much less code than Kafka
     warm_up(bench, sides[1], records, seconds)
     for case in args.cases:
-        if case != "latency":
+        if case == "latency":
+            compare_latency(bench, sides, part)
+        elif case == "small":
+            for in_flight in (1, 5):
+                compare_small(bench, sides, part, in_flight)
+        elif case == "cold":
+            compare_cold(bench, sides, part, records)
+        else:
             compare_throughput(bench, sides, part, case, records)
-            continue
-        for side in sides:
-            latency(side, args.seconds)
-        medians = bench.turns(f"{part}, latency", sides, lambda side: latency(side, args.seconds))
-        bench.ratio(f"{part}, produce to consume: p50, ms", medians, "p50")
-        bench.ratio(f"{part}, produce to consume: p99, ms", medians, "p99", most=LATENCY_TARGET[part])
 
 
 def main() -> None:
-    parts, cases = {"one": start_one, "three": start_three}, [*CASES, "latency"]
+    parts, cases = {"one": start_one, "three": start_three}, [*CASES, "small", "latency"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     parser.add_argument("--cases", nargs="+", choices=cases, default=cases)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--records", type=int, help=f"of one measurement; the defaults are {RECORDS}")
     parser.add_argument("--warmup", type=float, help=f"seconds of load for Kafka's JIT compiler: {WARMUP_SECONDS}")
-    parser.add_argument("--seconds", type=float, default=4, help="length of one measurement of latency")
+    parser.add_argument("--seconds", type=float, default=4, help="length of one measurement of small and latency")
     bench = Bench(parser.parse_args(namespace=argparse.Namespace(build=BUILD)))
     announce("Kafka's perf tools", {"batch.size": f"{CASES['large'][1]} (case large)"}, shipped.KAFKA_TOOL_JVM)
     for part in bench.args.parts:
