@@ -83,6 +83,8 @@ static void one_deliver(struct ox_consumer *c, const struct ox_dispatch *d)
 {
     struct one *one = c->owner;
     struct world *w = one->world;
+    if (w->r.loop->dead) // a read that ends after the crash reaches no client
+        return;
     struct entry *e = entry_at(w, d->pos);
     uint64_t bits = d->ack_set ? d->ack_set[0] & e->all : e->all;
     assert_int_equal(bits & (e->stored | e->asked), 0);

@@ -211,6 +211,7 @@ static void test_policies_that_lack_an_event_do_not_end_their_log(void **state)
     assert_int_equal(policy_event_build(&t->name, NULL, &(struct policy_event_from){.producer = "p"}, &entry), OX_OK);
     struct ox_ml_append append = {.messages = 1, .body = entry};
     w.fails_reads = true;
+    ox_cache_limit(&w.rig.factory.cache, 0);
     rig_op(&w.rig, &append.op);
     ox_mledger_append(events->ml, &append);
     assert_int_equal(rig_wait(&w.rig, &append.op), OX_OK);

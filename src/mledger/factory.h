@@ -1,4 +1,4 @@
-// factory.h - what all managed ledgers of a process share: stores, router, tail cache, settings, counters.
+// factory.h - what all managed ledgers of a process share: stores, router, entry cache, settings, counters.
 #ifndef MLEDGER_FACTORY_H
 #define MLEDGER_FACTORY_H
 
@@ -8,7 +8,7 @@
 #include "io/seq.h"
 #include "ledger/router.h"
 #include "metastore/metastore.h"
-#include "mledger/cache/tail_cache.h"
+#include "mledger/cache/cache.h"
 
 struct ml_follow;
 
@@ -83,9 +83,7 @@ struct ox_ml_factory {
     struct ox_metrics *metrics;     // public
     struct ox_ml_settings settings; // public
     const char *instance;           // public: this Oxbow instance's id, written into custom metadata as oxbow/instance
-    struct ox_tail_cache cache;     // read-only
-    struct ox_timer shrink;         // private: brings the cache down to cache_bytes, bit by bit
-    uint64_t cache_bytes;           // private: what the cache may hold
+    struct ox_cache cache;          // public: for its statistics and ox_cache_limit
     struct ox_map open;             // private: managed ledgers by name
     struct ox_map claims;           // private: logs whose nodes are being worked on from outside, by name (offline.h)
     struct ox_list handles;         // private: ledgers with a handle that can be closed, the longest unused first
@@ -120,10 +118,8 @@ static inline bool ox_ml_is_guest(const struct ox_ml_factory *f)
 {
     return f->guest && *f->guest;
 }
-// Registers the metrics and makes the cache (settings' cache size: cache_bytes).
+// Registers the metrics and makes the cache (cache_bytes: as for ox_cache_limit).
 void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes);
-// Changes what the cache may hold; a smaller one gives its oldest entries up over some milliseconds.
-void ox_ml_factory_resize(struct ox_ml_factory *f, uint64_t cache_bytes);
 // Waits for deletes of dropped ledgers that are in flight; what pauses before another try is left to the next start's sweep. Once, before fini.
 void ox_ml_factory_drain(struct ox_ml_factory *f, struct ox_op *op);
 // Frees the cache; all managed ledgers must be closed and the factory drained (asserted).

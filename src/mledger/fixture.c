@@ -296,7 +296,7 @@ char *world_read_all(struct world *w, struct ox_mledger *ml, struct ox_pos from)
 {
     struct ox_str out = {0};
     for (;;) {
-        struct ox_ml_read r = {.from = from, .entries_max = 7, .bytes_max = 1000};
+        struct ox_ml_read r = {.from = from, .entries_max = 7, .bytes_max = 1000, .cached = true};
         world_op(w, &r.op);
         ox_mledger_read(ml, &r);
         enum ox_err err = world_wait(w, &r.op);

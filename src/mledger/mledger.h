@@ -46,6 +46,8 @@ struct ox_ml_ledger {
     uint64_t entries_before, bytes_before; // private: in the ledgers before it
     struct ox_mledger *ml;                 // private
     struct ox_link idle;                   // private: in factory->handles while its handle can be closed
+    uint64_t cache_id;                     // private: names it in the cache
+    struct ox_list fetches;                // private: cached reads that are waiting for its storage
 };
 
 // An entry as read.
@@ -80,6 +82,9 @@ struct ox_ml_read {
     struct ox_pos from;   // in: the first entry wanted; one that does not exist any more is moved to the next that does
     uint32_t entries_max; // in: at least 1
     uint64_t bytes_max;   // in: stop after passing it; at least one entry comes
+    // in: the read may use the cache and the results of other reads. Without it every entry comes from its storage,
+    // which is what a read must leave it at if its result is evidence that data is stored.
+    bool cached;
     struct ox_entry *entries;    // result: owned by the caller, ox_ml_read_fini
     size_t count;                // result; may be 0 with OK when everything up to `next` was lost and skipped
     struct ox_pos next;          // result: where to read on
@@ -92,6 +97,9 @@ struct ox_ml_read {
     int64_t damaged;             // private: entries from `next` on that were found damaged, and have no gap yet
     size_t cap;                  // private: of entries
     bool has_copies;             // private: the open or read under way can fall back to a copy
+    bool has_waited;             // private: for another read of the same entries, which it does only once
+    struct ox_link link;         // private: in its ledger's `fetches`, or in another read's `followers`
+    struct ox_list followers;    // private: reads that wait for this one's result
 };
 // Frees a read's result.
 void ox_ml_read_fini(struct ox_ml_read *r);
@@ -156,7 +164,7 @@ void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a);
 // While a bookie cluster takes no writes, appends wait for it or for a switch. After this call they fail instead, so that
 // the caller can drain them and close the log.
 void ox_mledger_stop_waiting(struct ox_mledger *ml);
-// Reads entries that are acknowledged, from the tail cache or the ledgers.
+// Reads entries that are acknowledged, from the cache or the ledgers.
 void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r);
 // The caller lacks data that no gap explains, in or after a ledger (below 1: before every ledger that Oxbow
 // writes). With autoSkipNonRecoverableData, this stores a gap there that hides no entry. Errors: CORRUPT (the setting

@@ -164,7 +164,7 @@ static void model_check(struct model *m)
     int after = -1;
     check_ids(m);
     for (;;) {
-        struct ox_ml_read r = {.from = from, .entries_max = 1 + (uint32_t)below(m, 9), .bytes_max = 400};
+        struct ox_ml_read r = {.from = from, .entries_max = 1 + (uint32_t)below(m, 9), .bytes_max = 400, .cached = true};
         world_op(&m->w, &r.op);
         ox_mledger_read(m->ml, &r);
         enum ox_err err = world_wait(&m->w, &r.op);

@@ -21,7 +21,6 @@ struct ox_ml_observer {
     struct ox_pos last_visible; // the last entry before that which is not hidden
     size_t undecided_appends;   // appends in flight whose entries may be undecided
     bool owns_retention;        // may_trim replaces the log's retention; cursors still keep their backlog
-    bool reads_tail;            // new entries go into the tail cache even if the log has no cursor
     bool mirrored;              // the log is a copy of another cluster's, which clients must not change
 };
 

@@ -31,7 +31,7 @@ static void follow_mledgers(struct oxbowd *b)
     settings_mledger(b->config, s);
     s->stamps = before.stamps;
     s->unstamped_max = before.unstamped_max;
-    ox_ml_factory_resize(&b->mledgers, settings_cache_bytes(b->config));
+    ox_cache_limit(&b->mledgers.cache, settings_cache_bytes(b->config));
 }
 
 static void follow_shard(struct oxbowd *b)

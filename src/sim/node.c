@@ -103,7 +103,8 @@ static const struct ox_loop_body process_body = {.now_ns = process_now,
                                                  .wall_ms = process_wall,
                                                  .random = process_random,
                                                  .submit = process_submit,
-                                                 .crash_point = process_crash_point};
+                                                 .crash_point = process_crash_point,
+                                                 .pages = &sim_pages_body};
 
 static struct sim_process *process_new(struct ox_sim_node *node)
 {
@@ -119,6 +120,7 @@ static struct sim_process *process_new(struct ox_sim_node *node)
     for (int i = 0; i < OX_LANES; i++)
         p->lanes[i].threads = i == OX_LANE_POOL ? 2 : 1;
     ox_list_init(&p->tasks);
+    ox_list_init(&p->offered);
     ox_list_init(&p->ends);
     ox_list_init(&p->listeners);
     ox_list_init(&p->connects);

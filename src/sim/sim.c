@@ -20,6 +20,8 @@ struct ox_sim *ox_sim_new(uint64_t seed, struct ox_log *log)
     ox_loop_init(&sim->world, &world_body, log);
     sim->log = log;
     ox_random_seed(&sim->random, seed);
+    ox_random_seed(&sim->pages_random, ~seed);
+    sim->cache_budget = UINT64_C(32) << 20;
     ox_list_init(&sim->nodes);
     ox_list_init(&sim->processes);
     sim->hash = UINT64_C(0x9e3779b97f4a7c15);

@@ -44,6 +44,7 @@ struct ox_sim_faults {
     uint32_t net_chop;   // a delivery is cut into small pieces
     uint32_t net_slow;   // a delivery takes up to a second
     uint32_t net_refuse; // a connect is refused
+    uint32_t page_taken; // the kernel takes an offered page (io/pages.h); drawn for each of them at every offer
 };
 
 // A new world. The log may be NULL; it is the caller's and must outlive the world.
@@ -65,6 +66,11 @@ void ox_sim_step_clock(struct ox_sim *sim, int64_t ms);
 uint64_t ox_sim_steps(const struct ox_sim *sim);
 // Adds an event of the caller's (a metadata answer, an acknowledged entry) to the hash; kind is a short static text.
 void ox_sim_note(struct ox_sim *sim, const char *kind, uint64_t value);
+
+// Sets the size of the caches that have none configured, for processes that start later. It is 32 MiB at first.
+void ox_sim_set_cache_budget(struct ox_sim *sim, uint64_t bytes);
+// The node's kernel takes each offered page of its process with this chance, in parts per million.
+void ox_sim_take_pages(struct ox_sim_node *node, uint32_t ppm);
 
 // A new node, switched on, with an empty disk. The name (copied) is its host name too. It lives until ox_sim_free.
 struct ox_sim_node *ox_sim_node_new(struct ox_sim *sim, const char *name);

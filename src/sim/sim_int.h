@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "io/pages.h"
 #include "sim/sim.h"
 
 struct sim_disk;
@@ -21,6 +22,8 @@ struct ox_sim {
     uint64_t steps_at_now; // to notice a world in which no time passes
     uint64_t disk_min_ns, disk_max_ns, job_max_ns;
     struct sim_net_world *net;
+    uint64_t cache_budget;
+    struct ox_random pages_random; // separate, so that taking pages changes no other choice
 };
 
 // The threads of one lane.
@@ -40,6 +43,7 @@ struct sim_process {
     struct sim_lane lanes[OX_LANES];
     struct ox_list tasks;                     // pending, in order of submission
     struct ox_list ends, listeners, connects; // the network's
+    struct ox_list offered;                   // stretches of the memory port
     bool frozen;
     struct ox_link link;
 };
@@ -84,6 +88,8 @@ static inline struct sim_process *sim_process_of(struct ox_loop *loop)
 {
     return CONTAINER_OF(loop, struct sim_process, loop);
 }
+
+extern const struct ox_pages_body sim_pages_body;
 
 extern const struct ox_fs_body sim_fs_body;
 struct sim_disk *sim_disk_new(struct ox_sim_node *node);

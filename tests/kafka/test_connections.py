@@ -151,7 +151,7 @@ def test_consumers_that_stop_reading_shrink_further_responses(broker):
 @pytest.mark.soak
 def test_the_memory_of_a_peak_returns_to_the_system(broker):
     def resident_mib():
-        return broker.metrics()["process_resident_memory_bytes"] / (1 << 20)
+        return broker.metrics()["oxbow_memory_needed_bytes"] / (1 << 20)
 
     write_backlog(broker)
     with Connection(broker.bootstrap) as last:

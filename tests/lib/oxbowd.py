@@ -173,7 +173,9 @@ class Broker:
 
     def metrics(self):
         """The metrics page as {name with labels: value}, the cluster's label left out."""
-        cluster_label = re.compile(r'^((?:pulsar|process|topic)_\w+){cluster="[^"]*"(?:,|(}))', re.M)
+        cluster_label = re.compile(
+            r'^((?:pulsar|process|topic|oxbow_cache|oxbow_memory)_\w+){cluster="[^"]*"(?:,|(}))', re.M
+        )
         page = cluster_label.sub(lambda m: m[1] if m[2] else m[1] + "{", self.http("GET", "/metrics").text)
         samples = (line.rsplit(" ", 1) for line in page.splitlines() if line and line[0] != "#")
         return {name: float(value) for name, value in samples}

@@ -264,6 +264,10 @@ struct world *world_new(uint64_t seed, bool bookies, struct ox_log *log)
     if (w->plan.slow)
         *ox_sim_faults(w->sim) = (struct ox_sim_faults){
             .slow_disk = 5000, .slow_job = 2000, .net_chop = 200000, .net_slow = 2000, .net_refuse = 50000};
+    if (seed % 4 == 1) { // a cache that overflows, and a kernel that takes its pages
+        ox_sim_set_cache_budget(w->sim, seed % 8 == 1 ? 64 << 10 : 256 << 10);
+        ox_sim_faults(w->sim)->page_taken = 100000;
+    }
     world_start(w);
     return w;
 }

@@ -181,7 +181,7 @@ static ox_step forward_read(struct ox_seq *s)
     if (t->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     struct ox_cursor_view *view = ox_compaction_view(t);
-    b->read = (struct ox_ml_read){.from = b->from.pos, .entries_max = 1, .bytes_max = 1};
+    b->read = (struct ox_ml_read){.from = b->from.pos, .entries_max = 1, .bytes_max = 1, .cached = true};
     ox_topic_pin(t);
     ox_seq_bind(s, &b->read.op, "admin.browse.forward");
     if (view && b->from.pos.ledger < ox_ml_first(t->ml).ledger && ox_pos_cmp(b->from.pos, view->upto) <= 0)
@@ -209,7 +209,7 @@ static ox_step jump_to_offset(struct ox_seq *s)
     if (!p)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     b->by_offset = (struct ox_partition_read){
-        .offset = OX_MAX(b->offset, p->start), .limit = p->end, .bytes_max = 1, .first = OX_POS_EARLIEST};
+        .offset = OX_MAX(b->offset, p->start), .limit = p->end, .bytes_max = 1, .first = OX_POS_EARLIEST, .cached = true};
     if (b->offset < 0 || b->by_offset.offset >= p->end)
         return browse_answer(b, json_null());
     ox_seq_bind(s, &b->by_offset.op, "admin.browse.offset");

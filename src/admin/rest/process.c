@@ -27,7 +27,8 @@ static double share(double used, double limit)
 void admin_load_now(struct ox_admin *admin, struct admin_load *ret)
 {
     struct ox_admin_process process = {0};
-    const struct ox_tail_cache *cache = &admin->shard->mledgers->cache;
+    const struct ox_cache *cache = &admin->shard->mledgers->cache;
+    struct ox_cache_memory cached = ox_cache_measure(cache);
     if (admin->process)
         admin->process(&process);
     *ret = (struct admin_load){.cpu_percent = load_cpu(admin, process.cpu_ns),
@@ -36,11 +37,13 @@ void admin_load_now(struct ox_admin *admin, struct admin_load *ret)
                                .processors = process.processors,
                                .resident_bytes = process.resident_bytes,
                                .memory_bytes = process.memory_bytes,
-                               .cache_bytes = cache->bytes,
+                               .cache_bytes = cached.bytes,
+                               .reclaimable_bytes = cached.reclaimable_bytes,
                                .cache_limit_bytes = cache->bytes_max,
                                .started_ms = admin->started_ms};
+    ret->needed_bytes = process.resident_bytes - OX_MIN(process.resident_bytes, cached.reclaimable_bytes);
     ret->max_share = OX_MAX(share(ret->cpu_percent, ret->cpu_limit_percent),
-                            share((double)process.resident_bytes, (double)process.memory_bytes));
+                            share((double)ret->needed_bytes, (double)process.memory_bytes));
 }
 
 // Healthy = clients are served, the metadata session lives, and the place where new ledgers go takes appends.

@@ -10,7 +10,9 @@ struct admin_load {
     double cpu_seconds;       // since the process began
     uint64_t processors;
     uint64_t resident_bytes, memory_bytes;   // used, and there are so many
-    uint64_t cache_bytes, cache_limit_bytes; // the tail cache
+    uint64_t cache_bytes, cache_limit_bytes; // the entry cache
+    uint64_t reclaimable_bytes;              // of the cache: what the kernel may take back
+    uint64_t needed_bytes;                   // resident, without those
     double max_share;                        // the largest share of the above that is used, 0 to 1
     uint64_t started_ms;                     // wall time
 };

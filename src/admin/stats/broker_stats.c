@@ -279,7 +279,7 @@ static void load_machine(json_t *report, const struct admin_load *load)
 {
     const double mib = 1024 * 1024;
     put(report, "cpu", usage(load->cpu_percent, load->cpu_limit_percent));
-    put(report, "memory", usage((double)load->resident_bytes / mib, (double)load->memory_bytes / mib));
+    put(report, "memory", usage((double)load->needed_bytes / mib, (double)load->memory_bytes / mib));
     put(report, "directMemory", usage((double)load->cache_bytes / mib, (double)load->cache_limit_bytes / mib));
     put_real(report, "maxResourceUsage", load->max_share);
 }
@@ -369,7 +369,7 @@ static void metrics_broker(json_t *list, const struct admin_request *r, const st
     m = group_new(list, broker_dimensions(r, "loadBalancing"));
     put_real(m, "brk_lb_cpu_usage", load->cpu_percent);
     put_real(m, "brk_lb_memory_usage",
-             load->memory_bytes ? 100.0 * (double)load->resident_bytes / (double)load->memory_bytes : 0);
+             load->memory_bytes ? 100.0 * (double)load->needed_bytes / (double)load->memory_bytes : 0);
     m = group_new(list, broker_dimensions(r, "process"));
     put_count(m, "resident_memory_bytes", load->resident_bytes);
     put_real(m, "cpu_seconds_total", load->cpu_seconds);
@@ -446,7 +446,7 @@ static void stats_allocator(struct admin_request *r)
         json_pack("{s:i, s:i, s:i, s:i, s:i, s:[], s:[]}", "numDirectArenas", 0, "numHeapArenas", 0,
                   "numThreadLocalCaches", 0, "normalCacheSize", 0, "smallCacheSize", 0, "directArenas", "heapArenas");
     put_count(o, "usedDirectMemory", load.cache_bytes);
-    put(o, "usedHeapMemory", json_integer(cache ? -1 : (json_int_t)load.resident_bytes));
+    put(o, "usedHeapMemory", json_integer(cache ? -1 : (json_int_t)load.needed_bytes));
     admin_json(r, HTTP_OK, o);
 }
 

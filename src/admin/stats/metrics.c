@@ -119,8 +119,12 @@ static void label_host(struct ox_str *labels, const struct ox_admin *admin, cons
 static void fill_process(const struct admin_metrics *m, const struct admin_load *load, double *row)
 {
     row[OX_GAUGE_PROCESS_START_TIME_SECONDS] = (double)load->started_ms / 1000;
+    row[OX_GAUGE_ML_CACHE_USED_SIZE] = (double)load->cache_bytes;
+    row[OX_GAUGE_OXBOW_CACHE_LIMIT_BYTES] = (double)load->cache_limit_bytes;
+    row[OX_GAUGE_OXBOW_CACHE_RECLAIMABLE_BYTES] = (double)load->reclaimable_bytes;
     if (!m->admin->process)
         return;
+    row[OX_GAUGE_OXBOW_MEMORY_NEEDED_BYTES] = (double)load->needed_bytes;
     row[OX_GAUGE_PROCESS_CPU_SECONDS_TOTAL] = load->cpu_seconds;
     row[OX_GAUGE_PROCESS_RESIDENT_MEMORY_BYTES] = (double)load->resident_bytes;
     row[OX_GAUGE_PROCESS_VIRTUAL_MEMORY_BYTES] = (double)m->process.virtual_bytes;
@@ -140,7 +144,7 @@ static void fill_broker(struct admin_metrics *m)
     label_host(&labels, m->admin, "loadBalancing");
     double *row = ox_gauges_broker_row(m->gauges, sh, ox_str_get(&labels));
     row[OX_GAUGE_LB_CPU_USAGE] = load.cpu_limit_percent > 0 ? 100 * load.cpu_percent / load.cpu_limit_percent : 0;
-    row[OX_GAUGE_LB_MEMORY_USAGE] = load.memory_bytes ? 100 * (double)load.resident_bytes / (double)load.memory_bytes : 0;
+    row[OX_GAUGE_LB_MEMORY_USAGE] = load.memory_bytes ? 100 * (double)load.needed_bytes / (double)load.memory_bytes : 0;
     ox_gauges_broker_row(m->gauges, sh, "version=\"" OX_VERSION "\",commit=\"\"")[OX_GAUGE_VERSION_INFO] = 1;
     ox_str_fini(&labels);
 }

@@ -194,7 +194,8 @@ static ox_step run_read(struct ox_seq *s)
     if (ox_pos_cmp(run->from, run->end) > 0)
         return OX_GOTO(s, run_pass_over);
     run->at = 0;
-    run->read = (struct ox_ml_read){.from = run->from, .entries_max = RUN_ENTRIES, .bytes_max = RUN_BYTES};
+    run->read = (struct ox_ml_read){
+        .from = run->from, .entries_max = RUN_ENTRIES, .bytes_max = RUN_BYTES, .cached = true};
     ox_seq_bind(s, &run->read.op, "compaction.source");
     if (run_reads_compacted(run))
         compacted_read(&run->compaction->view, &run->read);

@@ -100,6 +100,7 @@ static bool shared_read_again(struct shared *d)
     again->dispatcher = d;
     again->read = (struct ox_ml_read){
         .from = from, .entries_max = count, .bytes_max = shared_sub(d)->topic->shard->config.dispatch_bytes_max};
+    again->read.cached = true;
     again->reload = !d->look;
     ox_op_init(&again->read.op, shared_loop(d), again_done, "dispatch.again");
     ox_mledger_read(shared_sub(d)->topic->ml, &again->read);

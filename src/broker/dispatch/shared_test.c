@@ -358,6 +358,7 @@ static void test_what_is_lost_while_it_waits_is_passed(void **state)
     assert_int_equal(w.c[0].got_count, 0);
     struct ox_pos lost = w.p.receipts[0].pos;
     ox_sim_store_damage(w.r.store, ox_ml_ledger(w.t->ml, lost.ledger)->where.physical, lost.entry);
+    ox_cache_clear(&w.r.factory.cache);
     w.c[0].full = false;
     ox_consumer_writable(w.c[0].consumer);
     rig_settle(&w.r);

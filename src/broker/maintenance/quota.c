@@ -96,6 +96,7 @@ static void quota_look_at_age(struct topic_round *r, struct ox_topic *t)
     struct quota_age *q = ox_malloc(sizeof *q);
     *q = (struct quota_age){
         .topic = t, .round = r, .read = {.from = ox_ml_next(t->ml, oldest), .entries_max = 1, .bytes_max = 1}};
+    q->read.cached = true;
     ox_topic_pin(t);
     topic_round_busy(r);
     ox_op_init(&q->read.op, t->shard->loop, quota_aged, "quota.oldest");

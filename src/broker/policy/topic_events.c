@@ -251,7 +251,7 @@ static ox_step events_read(struct ox_seq *s)
     if (ox_pos_cmp(e->next, e->topic->ml->last) > 0)
         return OX_FINISH(s, OX_OK);
     e->read_view = events_view(e);
-    e->read = (struct ox_ml_read){.from = e->next, .entries_max = READ_ENTRIES, .bytes_max = READ_BYTES};
+    e->read = (struct ox_ml_read){.from = e->next, .entries_max = READ_ENTRIES, .bytes_max = READ_BYTES, .cached = true};
     ox_seq_bind(s, &e->read.op, "topic.policies.read");
     if (e->read_view)
         e->read_view->read(e->read_view, &e->read);

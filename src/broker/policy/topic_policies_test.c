@@ -385,6 +385,7 @@ static void test_unread_events_suspend_deletion_and_are_read_again(void **state)
     assert_int_equal(update(&r, "t", &ttl), OX_OK);
     assert_int_equal(policy_event_build(&t->name, NULL, &(struct policy_event_from){.producer = "p"}, &entry), OX_OK);
     r.on_place = fail_reads;
+    ox_cache_limit(&r.factory.cache, 0);
     publish_event(&r, entry);
     assert_true(keeps_data(&r, t));
     r.on_place = NULL;

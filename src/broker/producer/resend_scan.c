@@ -180,6 +180,7 @@ static void scan_read(struct ox_resend_scan *scan)
     uint64_t most = OX_MIN((uint64_t)(scan->high - scan->low + 1), (uint64_t)scan->step);
     scan->read =
         (struct ox_ml_read){.from = {scan->ledger, scan->low}, .entries_max = (uint32_t)most, .bytes_max = CHUNK_BYTES};
+    scan->read.cached = true;
     ox_op_init(&scan->read.op, t->shard->loop, scan_read_done, "resend.read");
     ox_mledger_read(t->ml, &scan->read);
 }

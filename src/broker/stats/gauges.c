@@ -475,10 +475,9 @@ static bool walk_step(struct ox_gauges *g)
 
 static void gauges_cache(const struct ox_shard *sh, double *v)
 {
-    const struct ox_tail_cache *c = &sh->mledgers->cache;
+    const struct ox_cache *c = &sh->mledgers->cache;
     double seconds = sh->stats.last.seconds > 0 ? sh->stats.last.seconds : 1; // no interval: nothing in it
     v[OX_GAUGE_ML_COUNT] = (double)ox_map_count(&sh->mledgers->open);
-    v[OX_GAUGE_ML_CACHE_USED_SIZE] = (double)c->bytes;
     v[OX_GAUGE_ML_CACHE_ENTRIES] = (double)(c->inserted - c->dropped);
     v[OX_GAUGE_ML_CACHE_INSERTED_ENTRIES_TOTAL] = (double)c->inserted;
     v[OX_GAUGE_ML_CACHE_EVICTED_ENTRIES_TOTAL] = (double)c->dropped;

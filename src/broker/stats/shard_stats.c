@@ -36,7 +36,7 @@ static struct ox_metric *shard_metric(struct ox_shard *sh, const struct shard_me
 
 static struct shard_interval shard_totals(const struct ox_shard *sh)
 {
-    const struct ox_tail_cache *c = &sh->mledgers->cache;
+    const struct ox_cache *c = &sh->mledgers->cache;
     return (struct shard_interval){.cache_hits = c->hits,
                                    .cache_misses = c->misses,
                                    .cache_evictions = c->dropped,

@@ -63,7 +63,8 @@ static ox_step analyze_read(struct ox_seq *q)
     struct ox_backlog_analysis *o = analyze_of(q);
     if (o->topic->state != OX_TOPIC_OPEN)
         return OX_FINISH(q, OX_E_TOPIC_FENCED);
-    o->read = (struct ox_ml_read){.from = o->next, .entries_max = ANALYZE_ENTRIES, .bytes_max = ANALYZE_BYTES};
+    o->read = (struct ox_ml_read){
+        .from = o->next, .entries_max = ANALYZE_ENTRIES, .bytes_max = ANALYZE_BYTES, .cached = true};
     ox_seq_bind(q, &o->read.op, "analyze.read");
     ox_mledger_read(o->topic->ml, &o->read);
     return OX_WAIT(q, analyze_got);

@@ -127,7 +127,7 @@ static ox_step expire_start(struct ox_seq *q)
     struct ox_pos oldest = topic_oldest(t, e, false);
     if (ox_pos_equal(oldest, OX_POS_LATEST))
         return OX_FINISH(q, OX_OK);
-    e->read = (struct ox_ml_read){.from = ox_ml_next(t->ml, oldest), .entries_max = 1, .bytes_max = 1};
+    e->read = (struct ox_ml_read){.from = ox_ml_next(t->ml, oldest), .entries_max = 1, .bytes_max = 1, .cached = true};
     ox_seq_bind(q, &e->read.op, "expire.oldest");
     ox_mledger_read(t->ml, &e->read);
     return OX_WAIT(q, expire_looked);

@@ -32,7 +32,7 @@ static void last_id_read(struct ox_op *op)
 
 static void last_id_start_read(struct ox_last_id *o, struct ox_pos pos, ox_op_fn done)
 {
-    o->read = (struct ox_ml_read){.from = pos, .entries_max = 1, .bytes_max = 1};
+    o->read = (struct ox_ml_read){.from = pos, .entries_max = 1, .bytes_max = 1, .cached = true};
     ox_op_init(&o->read.op, o->topic->shard->loop, done, "last_id.read");
     ox_mledger_read(o->topic->ml, &o->read);
 }

@@ -90,7 +90,7 @@ void ox_topic_peek(struct ox_topic *t, struct ox_peek *o)
         return;
     o->topic = t;
     o->plain = ox_buf_empty();
-    o->read = (struct ox_ml_read){.from = o->pos, .entries_max = 1, .bytes_max = 1};
+    o->read = (struct ox_ml_read){.from = o->pos, .entries_max = 1, .bytes_max = 1, .cached = true};
     ox_op_init(&o->read.op, t->shard->loop, peek_read, "peek.read");
     ox_mledger_read(t->ml, &o->read);
 }
@@ -116,7 +116,7 @@ static void before_read_from(struct ox_peek *o, struct ox_pos probe)
 {
     struct ox_cursor_view *view = ox_compaction_view(o->topic);
     o->probe = probe;
-    o->read = (struct ox_ml_read){.from = probe, .entries_max = 1, .bytes_max = 1};
+    o->read = (struct ox_ml_read){.from = probe, .entries_max = 1, .bytes_max = 1, .cached = true};
     ox_op_init(&o->read.op, o->topic->shard->loop, before_read, "peek.before");
     if (view && probe.ledger < ox_ml_first(o->topic->ml).ledger && ox_pos_cmp(probe, view->upto) <= 0)
         view->read(view, &o->read);

@@ -58,7 +58,7 @@ static ox_step seek_stopped(struct ox_seq *q)
     struct ox_mledger *ml = o->sub->topic->ml;
     const struct ox_ml_ledger *l = o->skip ? ox_ml_ledger(ml, o->pos.ledger) : NULL;
     if (l && o->pos.entry >= 0 && o->pos.entry < l->entries) {
-        o->read = (struct ox_ml_read){.from = o->pos, .entries_max = 1, .bytes_max = 1};
+        o->read = (struct ox_ml_read){.from = o->pos, .entries_max = 1, .bytes_max = 1, .cached = true};
         ox_seq_bind(q, &o->read.op, "seek.batch");
         ox_mledger_read(ml, &o->read);
         return OX_THEN(q, seek_counted);

@@ -51,8 +51,12 @@ static void posix_crash_point(struct ox_loop *loop, const char *name)
     raise(SIGSTOP);
 }
 
-static const struct ox_loop_body posix_body = {
-    .now_ns = posix_now, .wall_ms = posix_wall, .random = posix_random, .submit = posix_submit, .crash_point = posix_crash_point};
+static const struct ox_loop_body posix_body = {.now_ns = posix_now,
+                                               .wall_ms = posix_wall,
+                                               .random = posix_random,
+                                               .submit = posix_submit,
+                                               .crash_point = posix_crash_point,
+                                               .pages = &posix_pages_body};
 
 static void posix_arm_crash(struct posix_loop *p)
 {
@@ -196,6 +200,7 @@ void ox_posix_loop_free(struct ox_loop *loop)
 {
     struct posix_loop *p = posix_of(loop);
     posix_lanes_stop(p);
+    posix_pages_fini(p);
     uv_run(&p->uv, UV_RUN_NOWAIT);
     (void)ox_loop_turn(loop);
     uv_walk(&p->uv, handle_close, NULL);

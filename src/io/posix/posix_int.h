@@ -7,10 +7,12 @@
 #include <uv.h>
 
 #include "base/mem.h"
+#include "io/pages.h"
 #include "io/posix/posix.h"
 #include "io/posix/read.h"
 
 #define POSIX_THREADS_MAX 2
+#define POSIX_RESERVES 3
 #define POSIX_SCRATCH_BYTES 65536u
 
 struct posix_loop;
@@ -26,6 +28,13 @@ struct posix_lane {
     uv_cond_t wake;
     struct ox_list jobs; // by op.link
     bool stopping;
+};
+
+// A stretch of the memory port that is prepared before it is needed.
+struct posix_reserve {
+    struct ox_job job;
+    uint8_t *pages; // or NULL; the job's while it is filling
+    bool filling;
 };
 
 struct posix_loop {
@@ -57,6 +66,7 @@ struct posix_loop {
     void *zeros;             // that are written ahead, of file.c; NULL until needed
     char *scratch;           // for bytes nobody wants, of stream.c; NULL until needed
     struct posix_read_queue read_queues[POSIX_THREADS_MAX];
+    struct posix_reserve reserves[POSIX_RESERVES];
     char *crash_name;
     unsigned long crash_nth;
     bool crash_stops; // the crash point suspends the process instead of ending it
@@ -88,5 +98,10 @@ void posix_crash_stack_free(void *stack);
 extern const struct ox_fs_body posix_fs_body;
 void posix_file_fini(struct posix_loop *p);
 extern const struct ox_net_body posix_net_body;
+extern const struct ox_pages_body posix_pages_body;
+// Frees the reserves, once the lanes have stopped.
+void posix_pages_fini(struct posix_loop *p);
+// The machine's memory or the cgroup's limit, whichever is less. `root` precedes /proc and /sys: "" except in tests.
+uint64_t posix_memory_bytes(const char *root);
 
 #endif

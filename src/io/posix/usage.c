@@ -7,7 +7,7 @@
 #include <uv.h>
 
 #include "io/loop.h"
-#include "io/posix/posix.h"
+#include "io/posix/posix_int.h"
 
 #define SMALL_RESIDENT_BYTES (64U << 20)
 
@@ -20,12 +20,11 @@ void ox_posix_usage(struct ox_posix_usage *ret)
 {
     uv_rusage_t used = {0};
     size_t resident = 0;
-    uint64_t allowed = uv_get_constrained_memory(), all = uv_get_total_memory();
     (void)uv_getrusage(&used);
     (void)uv_resident_set_memory(&resident);
     *ret = (struct ox_posix_usage){.cpu_ns = time_ns(&used.ru_utime) + time_ns(&used.ru_stime),
                                    .resident_bytes = resident,
-                                   .memory_bytes = allowed && allowed < all ? allowed : all,
+                                   .memory_bytes = posix_memory_bytes(""),
                                    .processors = uv_available_parallelism()};
 }
 

@@ -390,7 +390,7 @@ static void slow_reads(struct rig *r, enum ox_sim_place_call call, int64_t ledge
     fault->after_ns = call == OX_SIM_CALL_READ ? 100 * OX_MS : 0;
 }
 
-// Stores 20 batches that are not in the tail cache, and fetches the first two.
+// Stores 20 batches that are not in the cache, and fetches the first two.
 static void start_catching_up(struct kafka_world *w, struct fetcher *f)
 {
     fetcher_init(f, w, 1);

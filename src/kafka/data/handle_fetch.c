@@ -134,7 +134,7 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
     if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0))
         return 0;
     part->read = (struct ox_partition_read){
-        .offset = part->wanted.fetch_offset, .limit = limit, .bytes_max = share, .covers_tail = true};
+        .offset = part->wanted.fetch_offset, .limit = limit, .bytes_max = share, .covers_tail = true, .cached = true};
     f->pending++;
     ox_op_init(&part->read.op, f->r->loop, part_read_done, "kafka.fetch");
     ox_partition_read(p, &part->read);

@@ -95,8 +95,8 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
     a->partition = p;
     a->running = true;
     a->splits = p->aligned.splits;
-    a->read =
-        (struct ox_partition_read){.offset = offset, .limit = pub->stable, .bytes_max = bytes_max, .covers_tail = true};
+    a->read = (struct ox_partition_read){
+        .offset = offset, .limit = pub->stable, .bytes_max = bytes_max, .covers_tail = true, .cached = true};
     ahead_charge(a, bytes_max);
     ox_list_push_back(&p->reads.ahead, &a->link);
     ox_timer_init(&a->expiry, partition_loop(p), ahead_expire);
@@ -109,7 +109,8 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
 bool ahead_claim(struct partition *p, struct ox_partition_read *c)
 {
     OX_LIST_EACH_OF(&p->reads.ahead, struct ahead, link, a) {
-        if (a->read.offset != c->offset || a->read.bytes_max != c->bytes_max || a->read.limit > c->limit || !c->covers_tail)
+        if (a->read.offset != c->offset || a->read.bytes_max != c->bytes_max || a->read.limit > c->limit ||
+            !c->covers_tail || !c->cached)
             continue;
         ox_list_remove(&p->reads.ahead, &a->link);
         a->claimant = c;

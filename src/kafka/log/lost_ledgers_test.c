@@ -519,8 +519,10 @@ static void test_skipping_passes_a_damaged_last_ledger_but_no_silent_one(void **
     assert_int_equal(world_put(&w, NULL, "c"), OX_GAP_MESSAGES);
 }
 
+// Readers meet damage only in entries that are not cached.
 static void set_skipping(struct world *w, bool on)
 {
+    ox_cache_clear(&w->rig.factory.cache);
     w->rig.settings.skip_unrecoverable = w->rig.factory.settings.skip_unrecoverable = on;
 }
 

@@ -379,7 +379,6 @@ void ox_partition_get(struct ox_shard *sh, struct ox_partition_get *g, const str
 void ox_partition_watch(struct ox_partition *pub, struct ox_partition_watch *w)
 {
     struct partition *p = PARTITION_OF(pub);
-    p->observer.reads_tail = true;
     ox_list_push_back(&p->watches, &w->link);
 }
 

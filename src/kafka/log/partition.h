@@ -101,6 +101,7 @@ struct ox_partition_read {
     int64_t offset, limit;        // in: offset < limit <= end; no batch starts at or after `limit`
     size_t bytes_max;             // in: only a first batch can exceed it
     bool covers_tail;             // in: the empty batch also follows the last records, if it fits
+    bool cached;                  // in: as in ox_ml_read
     struct ox_buf *batches;       // result: must be NULL at the start; free with ox_partition_read_fini
     size_t count, bytes, records; // result
     int64_t next;                 // result: the offset after the last batch
@@ -113,7 +114,7 @@ struct ox_partition_read {
 void ox_partition_read(struct ox_partition *p, struct ox_partition_read *r);
 #define OX_PARTITION_AHEAD_NS OX_SEC
 // Starts the read that a consumer is expected to ask for next, unless too much memory is in such reads already. A read
-// with the same offset and bytes_max, and with covers_tail, gets the result. It is kept for OX_PARTITION_AHEAD_NS.
+// with the same offset and bytes_max, with covers_tail and cached, gets the result. It is kept for OX_PARTITION_AHEAD_NS.
 void ox_partition_read_ahead(struct ox_partition *p, int64_t offset, size_t bytes_max);
 // Frees the result.
 void ox_partition_read_fini(struct ox_partition_read *r);

@@ -84,7 +84,7 @@ static ox_step read_bisect(struct ox_seq *s)
     if (r->at.offset >= r->caller->offset || r->high - r->at.pos.entry <= 1)
         return OX_GOTO(s, read_more);
     struct ox_pos middle = {r->at.pos.ledger, (r->at.pos.entry + r->high) / 2};
-    r->read = (struct ox_ml_read){.from = middle, .entries_max = 1, .bytes_max = 1};
+    r->read = (struct ox_ml_read){.from = middle, .entries_max = 1, .bytes_max = 1, .cached = r->caller->cached};
     ox_seq_bind(s, &r->read.op, "partition.probe");
     ox_mledger_read(r->partition->pub.topic->ml, &r->read);
     return OX_WAIT(s, read_probed);
@@ -121,7 +121,8 @@ static ox_step read_more(struct ox_seq *s)
     uint64_t bytes = c->bytes + average < c->bytes_max ? c->bytes_max - c->bytes - average : 1;
     r->read = (struct ox_ml_read){.from = r->at.pos,
                                   .entries_max = (uint32_t)OX_MIN(c->limit - r->at.offset, READ_ENTRIES),
-                                  .bytes_max = r->at.offset < c->offset ? OX_MAX(bytes, SEEK_BYTES) : bytes};
+                                  .bytes_max = r->at.offset < c->offset ? OX_MAX(bytes, SEEK_BYTES) : bytes,
+                                  .cached = c->cached};
     r->cleaned = partition_is_cleaned(r->partition, r->at.pos);
     ox_seq_bind(s, &r->read.op, "partition.read");
     if (r->cleaned)
@@ -293,7 +294,6 @@ void partition_read_start(struct partition *p, struct ox_partition_read *c)
     r->partition = p;
     r->caller = c;
     p->used_ns = shard_turn_ns(p->pub.topic->shard);
-    p->observer.reads_tail = true;
     ox_topic_pin(p->pub.topic);
     ox_seq_start(&r->seq, partition_loop(p), "partition.read", read_locate, read_done);
 }

@@ -220,7 +220,6 @@ static void check_start(struct ox_timer *timer)
     }
     if (!timer->loop->dead)
         ox_timer_start(timer, retention_idle_ns(p));
-    p->observer.reads_tail = p->watches.count > 0;
     kproducers_expire(&p->state.producers, partition_age_now_ms(p));
     if (!check_has_work(p))
         return;

@@ -216,7 +216,7 @@ static inline const char *world_read(struct world *w, int64_t offset)
 {
     ox_str_truncate(&w->text, 0);
     while (offset < w->p->stable) {
-        struct ox_partition_read r = {.offset = offset, .limit = w->p->stable, .bytes_max = 400};
+        struct ox_partition_read r = {.offset = offset, .limit = w->p->stable, .bytes_max = 400, .cached = true};
         rig_op(&w->rig, &r.op);
         ox_partition_read(w->p, &r);
         assert_int_equal(rig_wait(&w->rig, &r.op), OX_OK);

@@ -96,7 +96,7 @@ static ox_step search_next(struct ox_seq *s)
     for (size_t i = n ? n - 1 : 0; i < p->state.spans.count && x->from < x->caller->limit; i++) {
         int64_t end = OX_MIN(log_state_span_offset(&p->state, i + 1), x->caller->limit);
         if (x->from < end && search_matches(x, p->state.spans.items[i].max_timestamp)) {
-            x->read = (struct ox_partition_read){.offset = x->from, .limit = end, .bytes_max = SEARCH_BYTES};
+            x->read = (struct ox_partition_read){.offset = x->from, .limit = end, .bytes_max = SEARCH_BYTES, .cached = true};
             ox_seq_bind(s, &x->read.op, "partition.search");
             ox_partition_read(&p->pub, &x->read);
             return OX_WAIT(s, search_arrived);

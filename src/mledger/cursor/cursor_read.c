@@ -13,6 +13,7 @@ static void cursor_read_more(struct ox_cursor_read *r)
     r->read.from = r->cursor->read;
     r->read.entries_max = r->entries_max;
     r->read.bytes_max = r->bytes_max;
+    r->read.cached = true;
     r->epoch = r->cursor->ack_epoch;
     r->viewed = r->view && ox_pos_cmp(r->read.from, r->view->upto) <= 0;
     if (r->viewed)

@@ -263,7 +263,6 @@ static ox_step removal_ledger(struct ox_seq *s)
         return OX_GOTO(s, removal_ledger);
     }
     ml_handle_release(l);
-    ox_tail_cache_drop_ledger(&ml->factory->cache, l->where.id);
     ox_seq_bind(s, &impl->ending->del.op, "mledger.remove.ledger");
     ox_router_delete(ml->factory->router, &impl->ending->del, t.where, &impl->owner);
     return OX_WAIT(s, removal_ledger_deleted);

@@ -320,7 +320,6 @@ static void giving_up_discard(struct giving_up *g, const struct ox_ml_loss *loss
         ox_ml_compacted_owner(g->factory, g->request->log, &owner);
     else
         ox_kv_copy(&owner, &g->owner);
-    ox_tail_cache_drop_ledger(&g->factory->cache, loss->where.id);
     ml_discard_copies(g->factory, copies, loss->where.id, &owner);
     ml_discard(g->factory, loss->where, &owner);
     ox_kv_fini(&owner);

@@ -62,6 +62,16 @@ static void append_end(struct ox_ml_append *a, enum ox_err err)
     ox_op_finish(&a->op, err);
 }
 
+// Entries that nothing retains would only evict others.
+static void append_cache(const struct ox_ml_append *a)
+{
+    const struct ox_mledger *ml = a->ml;
+    if (ox_list_empty(&ml->cursors) && !ml->observer && !ml_has_retention(ml))
+        return;
+    struct ox_cache_entry entry = {a->append.parts, a->append.part_count, a->tail_len, a->tail_crc};
+    ox_cache_put(&ml->factory->cache, OX_CACHE_APPENDED, (struct ox_cache_key){a->home->cache_id, a->pos.entry}, entry);
+}
+
 static void append_acknowledge(struct mledger_impl *impl, struct ox_ml_append *a)
 {
     struct ox_mledger *ml = impl->ml;
@@ -77,8 +87,7 @@ static void append_acknowledge(struct mledger_impl *impl, struct ox_ml_append *a
     f->append_bytes.value += (int64_t)bytes;
     if (ml->observer && ml->observer->stored)
         ml->observer->stored(ml->observer, a);
-    if (!ox_list_empty(&ml->cursors) || (ml->observer && ml->observer->reads_tail)) // otherwise nobody reads it soon
-        ox_tail_cache_put(&f->cache, a->pos, a->append.parts, a->append.part_count);
+    append_cache(a);
     append_end(a, OX_OK);
 }
 

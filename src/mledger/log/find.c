@@ -44,6 +44,7 @@ static ox_step find_probe(struct ox_seq *s)
     f->read.from = ml_position_of(f->ml, f->mid);
     f->read.entries_max = 1;
     f->read.bytes_max = 1;
+    f->read.cached = true;
     ox_seq_bind(s, &f->read.op, "mledger.find.read");
     ox_mledger_read(f->ml, &f->read);
     return OX_WAIT(s, find_read);

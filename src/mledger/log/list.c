@@ -39,6 +39,8 @@ struct ox_ml_ledger *ml_list_add(struct ox_mledger *ml, struct ox_location where
     struct ox_ml_ledger *l = ox_malloc(sizeof *l);
     l->ml = ml;
     l->where = where;
+    l->cache_id = ox_cache_new_ledger(&ml->factory->cache);
+    ox_list_init(&l->fetches);
     *OX_APPEND(ml->ledgers, ml->ledger_count, ml->ledger_cap) = l;
     ml_list_count(ml);
     return l;
@@ -70,6 +72,7 @@ struct ox_ml_ledger *ml_list_relocate(struct ox_mledger *ml, struct ox_ml_ledger
     moved->pins = moved->late = 0;
     moved->lost = false;
     moved->idle = (struct ox_link){0};
+    ox_list_init(&moved->fetches);
     l->copies = (struct ox_copies){0};
     ml->ledgers[i] = moved;
     list_let_go(l);

@@ -254,6 +254,8 @@ extern const struct ml_follower_ops ml_log_follower_ops;
 
 // trim.c
 void ml_trim_init(struct ox_mledger *ml);
+// True if consumed entries are kept for some time or size.
+bool ml_has_retention(const struct ox_mledger *ml);
 // Looks a little later what may be trimmed.
 void ml_trim_soon(struct ox_mledger *ml);
 void ml_trim_fini(struct ox_mledger *ml);

@@ -1,4 +1,4 @@
-// read.c - reads: from the tail cache, else from the ledgers; lost ledgers and damaged entries are errors, or become gaps (skip.c).
+// read.c - reads: from the cache, else from the ledgers; lost ledgers and damaged entries are errors, or become gaps (skip.c).
 #include <string.h>
 
 #include "ledger/sealed.h"
@@ -26,6 +26,84 @@ static struct ox_ml_read *read_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct ox_ml_read, seq);
 }
 
+static void read_take(struct ox_ml_read *r, struct ox_buf take_entry)
+{
+    *OX_APPEND(r->entries, r->count, r->cap) = (struct ox_entry){r->next, take_entry};
+    r->next.entry++;
+}
+
+// ---- the cache, and reads of the same entries ------------------------------------------------------------------------
+
+// Takes what the cache has, up to the end of the ledger or the next gap.
+static void read_cached(struct ox_ml_read *r, const struct ox_ml_ledger *l)
+{
+    const struct ox_gap *gap = ox_gaps_from(&r->ml->lost, r->next);
+    int64_t end = gap && gap->ledger == r->next.ledger ? OX_MIN(gap->first, l->entries) : l->entries;
+    end = OX_MIN(end, r->next.entry + r->entries_max);
+    for (uint64_t bytes = 0; r->next.entry < end && (r->count == 0 || bytes < r->bytes_max);) {
+        struct ox_buf entries[OX_CACHE_RUN];
+        size_t count = ox_cache_get(&r->ml->factory->cache, (struct ox_cache_key){l->cache_id, r->next.entry},
+                                    (size_t)(end - r->next.entry), r->bytes_max - bytes, entries);
+        if (count == 0)
+            return;
+        for (size_t i = 0; i < count; i++) {
+            bytes += entries[i].len;
+            read_take(r, entries[i]);
+        }
+    }
+}
+
+static void read_cache_result(const struct ox_ml_read *r)
+{
+    for (size_t i = 0; i < r->count; i++)
+        ox_cache_put(&r->ml->factory->cache, OX_CACHE_FETCHED,
+                     (struct ox_cache_key){r->ledger->cache_id, r->entries[i].pos.entry},
+                     (struct ox_cache_entry){.parts = &r->entries[i].data, .part_count = 1});
+}
+
+// True if another read is fetching from the same position, and r now waits for it. Readers of a backlog meet like that,
+// because the cache lets each of them catch up with the first.
+static bool read_follow(struct ox_ml_read *r, struct ox_ml_ledger *l)
+{
+    OX_LIST_EACH_OF(&l->fetches, struct ox_ml_read, link, leader) {
+        if (r->has_waited || leader->next.entry != r->next.entry)
+            continue;
+        r->has_waited = true;
+        ox_list_push_back(&leader->followers, &r->link);
+        return true;
+    }
+    ox_list_push_back(&l->fetches, &r->link);
+    return false;
+}
+
+static ox_step read_followed(struct ox_seq *s)
+{
+    if (read_of(s)->count > 0 || s->err == OX_E_TIMEOUT)
+        return OX_FINISH(s, s->err);
+    return OX_GOTO(s, read_start);
+}
+
+// The read is done with its ledger's storage. Its followers get its entries; without any, they start again.
+static void read_leave_ledger(struct ox_ml_read *r, enum ox_err err)
+{
+    if (r->cached) {
+        ox_list_remove(&r->ledger->fetches, &r->link);
+        read_cache_result(r);
+    }
+    OX_LIST_DRAIN(&r->followers, struct ox_ml_read, link, f) {
+        size_t count = OX_MIN(r->count, f->entries_max);
+        for (uint64_t bytes = 0; f->count < count && (f->count == 0 || bytes < f->bytes_max);) {
+            bytes += r->entries[f->count].data.len;
+            read_take(f, ox_buf_ref(r->entries[f->count].data));
+        }
+        ox_seq_resume(&f->seq, err);
+    }
+    ml_handle_unpin(r->ledger);
+    r->ledger = NULL;
+}
+
+// ---- a read ----------------------------------------------------------------------------------------------------------
+
 static void read_count(struct ox_ml_read *r)
 {
     uint64_t bytes = 0;
@@ -45,8 +123,7 @@ static void read_done(struct ox_seq *s, enum ox_err err)
     struct mledger_impl *impl = ml_impl(r->ml);
     read_count(r);
     if (r->ledger)
-        ml_handle_unpin(r->ledger);
-    r->ledger = NULL;
+        read_leave_ledger(r, err);
     impl->reads--;
     ox_op_finish(&r->op, err);
     ml_poke(impl->ml);
@@ -63,6 +140,9 @@ void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r)
     r->ledger = NULL;
     r->single = false;
     r->damaged = 0;
+    r->has_waited = false;
+    r->link = (struct ox_link){0};
+    ox_list_init(&r->followers);
     ml_impl(ml)->reads++;
     ox_seq_start(&r->seq, ml->factory->loop, "mledger.read", read_start, read_done);
 }
@@ -93,29 +173,6 @@ static struct ox_ml_ledger *read_locate(struct ox_ml_read *r)
     return NULL;
 }
 
-static void read_take(struct ox_ml_read *r, struct ox_buf take_entry)
-{
-    *OX_APPEND(r->entries, r->count, r->cap) = (struct ox_entry){r->next, take_entry};
-    r->next.entry++;
-}
-
-// Takes what the tail cache has, up to the end of the ledger. The cache is keyed by ledger id, and ids are unique only
-// among the ledgers that this process wrote: two bookie clusters can give the same id to two logs.
-static void read_cached(struct ox_ml_read *r, const struct ox_ml_ledger *l)
-{
-    uint64_t bytes = 0;
-    struct ox_buf entry;
-    if (l->given == 0) {
-        ox_tail_cache_note_miss(&r->ml->factory->cache);
-        return;
-    }
-    while (r->next.entry < l->entries && r->count < r->entries_max && (r->count == 0 || bytes < r->bytes_max) &&
-           ox_tail_cache_get(&r->ml->factory->cache, r->next, &entry)) {
-        bytes += entry.len;
-        read_take(r, entry);
-    }
-}
-
 static enum ox_err read_refused_by(const struct ox_mledger *ml)
 {
     if (ml->state == OX_ML_FENCED)
@@ -136,9 +193,12 @@ static ox_step read_start(struct ox_seq *s)
         (void)read_locate(r);
         return OX_FINISH(s, OX_OK);
     }
-    read_cached(r, l);
+    if (r->cached)
+        read_cached(r, l);
     if (r->count > 0)
         return OX_FINISH(s, OX_OK);
+    if (r->cached && read_follow(r, l))
+        return OX_WAIT(s, read_followed);
     r->ledger = l;
     ml_handle_pin(l);
     return l->handle ? OX_GOTO(s, read_entries) : read_open(s, OX_OPEN_READ_ONLY);
@@ -277,8 +337,7 @@ static ox_step read_open(struct ox_seq *s, enum ox_open_mode mode)
 static ox_step read_again(struct ox_seq *s)
 {
     struct ox_ml_read *r = read_of(s);
-    ml_handle_unpin(r->ledger);
-    r->ledger = NULL;
+    read_leave_ledger(r, OX_OK);
     r->single = false;
     r->damaged = 0;
     return OX_GOTO(s, read_start);

@@ -93,7 +93,7 @@ static void check_slow_place(bool opens, bool trimmed)
     world_settle(&r.w);
     struct ox_ml_ledger *old = r.ml->ledgers[0];
     assert_int_equal(old->where.place, 0);
-    ox_tail_cache_drop_ledger(&r.w.factory.cache, old->where.id);
+    ox_cache_clear(&r.w.factory.cache);
     if (opens)
         ml_handle_release(old);
     else if (!old->handle)

@@ -29,6 +29,11 @@ static int64_t trim_retention_bytes(const struct ox_mledger *ml)
     return impl->own_retention ? impl->retention_bytes : ml->factory->settings.retention_bytes;
 }
 
+bool ml_has_retention(const struct ox_mledger *ml)
+{
+    return trim_retention_ms(ml) != 0 || trim_retention_bytes(ml) != 0;
+}
+
 // True if retention lets a consumed ledger go; `kept` are the bytes of the log without those that go before it.
 static bool trim_is_expired(const struct ox_mledger *ml, const struct ox_ml_ledger *l, uint64_t kept)
 {
@@ -265,7 +270,6 @@ void ml_trim_forget(struct ox_mledger *ml, struct ox_ml_ledger *l)
         ml_handle_release(l);
     ml_discard_copies(ml->factory, &l->copies, where.id, &impl->owner);
     ml_list_remove(ml, l);
-    ox_tail_cache_drop_ledger(&ml->factory->cache, where.id);
     ml_impl(ml)->cursors->ledger_gone(ml, where.id);
     ml_discard(ml->factory, where, &impl->owner);
 }

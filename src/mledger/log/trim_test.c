@@ -317,8 +317,6 @@ static void test_trim_read_of_a_ledger_that_goes_ends_well(void **state)
     (void)state;
     struct trim_rig r;
     rig_init(&r);
-    r.w.factory.cache.bytes_max = 0;
-    ox_tail_cache_fini(&r.w.factory.cache);
     struct ox_ml_read read = {.from = OX_POS_EARLIEST, .entries_max = 2, .bytes_max = 100};
     world_op(&r.w, &read.op);
     ox_mledger_read(r.ml, &read);

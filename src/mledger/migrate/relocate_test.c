@@ -19,8 +19,7 @@ struct move_rig {
 // Nothing is read from memory.
 static void rig_forget(struct move_rig *r)
 {
-    for (size_t i = 0; i < OX_COUNT(r->at); i++)
-        ox_tail_cache_drop_ledger(&r->w.factory.cache, r->at[i].id);
+    ox_cache_clear(&r->w.factory.cache);
 }
 
 // Three sealed ledgers of five entries in the bootstrap place and an empty current one; a cursor keeps them.
@@ -701,8 +700,7 @@ static void chaos_check(struct chaos *c)
     struct ox_str want = {0};
     for (int n = c->acked; n < c->next; n++)
         ox_str_addf(&want, "%s%d", n > c->acked ? " " : "", n);
-    ox_tail_cache_fini(&c->w.factory.cache); // nothing comes from memory
-    ox_tail_cache_init(&c->w.factory.cache, 1 << 20);
+    ox_cache_clear(&c->w.factory.cache); // nothing comes from memory
     char *got = c->acked < c->next ? world_read_all(&c->w, c->ml, c->at[c->acked]) : ox_strdup("");
     assert_string_equal(got, ox_str_get(&want));
     ox_free(got);
@@ -969,7 +967,7 @@ static void torn_move(struct world *w, struct ox_mledger *ml)
     ox_ml_relocate(&w->factory, &op);
     assert_int_equal(world_wait(w, &op.op), OX_OK);
     assert_int_equal(ox_sim_store_find(w->other_store, op.to.physical)->last_entry + 1, ml->ledgers[0]->entries);
-    ox_tail_cache_drop_ledger(&w->factory.cache, op.to.id);
+    ox_cache_clear(&w->factory.cache);
 }
 
 // Returns how many of the entries in flight are gone: those were never acknowledged.

@@ -489,7 +489,7 @@ char *broker_read(struct broker *b, struct ox_mledger *ml)
     struct ox_str out = {0};
     struct ox_pos from = OX_POS_EARLIEST;
     for (;;) {
-        struct ox_ml_read r = {.from = from, .entries_max = 7, .bytes_max = 1000};
+        struct ox_ml_read r = {.from = from, .entries_max = 7, .bytes_max = 1000, .cached = true};
         broker_op(b, &r.op);
         ox_mledger_read(ml, &r);
         enum ox_err err = broker_wait(b, &r.op);

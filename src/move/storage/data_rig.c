@@ -131,7 +131,7 @@ char *rig_content(struct rig *r, const char *name)
     struct ox_pos from = ox_ml_first(ml);
     enum ox_err err = OX_OK;
     while (err == OX_OK) {
-        struct ox_ml_read read = {.from = from, .entries_max = 100, .bytes_max = 1 << 20};
+        struct ox_ml_read read = {.from = from, .entries_max = 100, .bytes_max = 1 << 20, .cached = true};
         world_op(&r->w, &read.op);
         ox_mledger_read(ml, &read);
         err = world_wait(&r->w, &read.op);

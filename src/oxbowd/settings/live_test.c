@@ -159,7 +159,7 @@ static void snapshot_take(struct rig *r, struct snapshot *s)
     memcpy(&s->kafka, &b->kafka.settings, sizeof s->kafka);
     s->ownership = b->ownership_settings;
     memcpy(&s->balance, &b->balance_settings, sizeof s->balance);
-    s->cache_bytes = b->mledgers.cache_bytes;
+    s->cache_bytes = b->mledgers.cache.setting;
     s->shutdown_ms = b->config->brokerShutdownTimeoutMs;
     s->level = (int)b->log->level;
     char role[] = "Shared";

@@ -250,7 +250,7 @@ void settings_admin(const struct ox_config *c, struct ox_admin_limits *ret)
 
 uint64_t settings_cache_bytes(const struct ox_config *c)
 {
-    return (uint64_t)c->managedLedgerCacheSizeMB * MIB;
+    return c->managedLedgerCacheSizeMB < 0 ? OX_CACHE_AUTO : (uint64_t)c->managedLedgerCacheSizeMB * MIB;
 }
 
 // One interceptor's class name, with or without its package.

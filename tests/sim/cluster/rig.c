@@ -452,6 +452,10 @@ struct rig *rig_new(uint64_t seed, size_t brokers)
     ox_random_seed(&r->random, ~seed);
     ox_list_init(&r->processes);
     r->sim = ox_sim_new(seed, NULL);
+    if (seed % 4 == 0) { // a cache that overflows, and a kernel that takes its pages
+        ox_sim_set_cache_budget(r->sim, 64 << 10);
+        ox_sim_faults(r->sim)->page_taken = 100000;
+    }
     r->tree = ox_meta_memory_tree_new();
     r->outside = ox_sim_node_new(r->sim, "outside");
     r->bookies[0] = ox_sim_cluster_new(r->sim, "default", 3);

@@ -157,7 +157,7 @@ static void assert_entries(struct rig *r, const char *expected)
 {
     if (!r->ml)
         r->ml = broker_log(r->t.owner, LOG);
-    ox_tail_cache_drop_ledger(&r->t.owner->factory.cache, r->ledgers[0]);
+    ox_cache_clear(&r->t.owner->factory.cache);
     char *text = broker_read(r->t.owner, r->ml);
     assert_string_equal(text, expected);
     ox_free(text);

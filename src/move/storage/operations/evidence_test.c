@@ -210,6 +210,26 @@ static void test_cleanup_keeps_the_copy_of_a_primary_that_is_not_intact(void **s
     }
 }
 
+static void test_cached_entries_are_no_evidence(void **state)
+{
+    struct scene s;
+    scene_init_moved(&s, state);
+    struct ox_mledger *ml = world_open(&s.r.w, LOG);
+    char *before = world_read_all(&s.r.w, ml, OX_POS_EARLIEST);
+    harm(&s, NEW, HARM_ENTRY);
+    s.reads = 0;
+    char *after = world_read_all(&s.r.w, ml, OX_POS_EARLIEST);
+    assert_true(strcmp(before, after) == 0 && s.reads == 0);
+    assert_int_equal(verify_bad(&s, "other"), 1);
+    cleanup(&s, (struct ox_cleanup_order){.source = "default"});
+    assert_true(ox_sim_store_has(store(&s, OLD), s.id));
+    assert_false(is_safe(&s, "default"));
+    ox_free(before);
+    ox_free(after);
+    assert_int_equal(world_close(&s.r.w, ml), OX_OK);
+    scene_fini(&s);
+}
+
 static void test_accept_loss_lists_what_it_gives_up(void **state)
 {
     struct scene s;
@@ -553,6 +573,8 @@ int main(void)
         ALL(test_an_unfinished_copy_stays_while_its_source_is_lost),
         ALL(test_copying_and_cleanup_follow_the_throttle),
         ALL(test_deleting_the_log_deletes_the_retained_copy),
+        VARIANT(test_cached_entries_are_no_evidence, data),
+        VARIANT(test_cached_entries_are_no_evidence, shared_data),
         VARIANT(test_a_silent_cluster_costs_few_timeouts_and_losses_are_limited, data),
         VARIANT(test_a_cluster_that_answers_with_damage_is_not_taken_as_silent, data),
         VARIANT(test_a_compacted_ledger_that_pulsar_wrote_is_moved_and_retained, shared_data),

@@ -1,0 +1,185 @@
+// ring.c - a queue of bytes in chunks of marked pages.
+#include "mledger/cache/ring.h"
+
+#include <stdatomic.h>
+#include <string.h>
+
+#include "io/pages.h"
+
+#define PAGE_DATA_BYTES (OX_PAGE_BYTES - sizeof(uint64_t)) // after the marker, which is the page's number plus one
+#define CHUNKS_MIN 8U                                      // chunks are small enough for a ring to have this many
+#define CHUNKS_KEPT 3U      // the newest are not offered, so consumers that keep up never depend on free memory
+#define CHUNKS_FREED 2U     // in one call of cache_ring_limit
+#define CHUNKS_SAMPLED 256U // by cache_ring_measure
+
+struct ring_chunk {
+    uint8_t *pages;
+    bool offered;
+};
+
+static const struct ox_pages_body *ring_port(const struct cache_ring *r)
+{
+    return r->loop->body->pages;
+}
+
+static struct ring_chunk *ring_chunk(const struct cache_ring *r, uint64_t number)
+{
+    return &r->chunks[number & (r->cap - 1)];
+}
+
+static uint64_t ring_chunk_start(const struct cache_ring *r, uint64_t number)
+{
+    return number * (r->chunk_bytes / OX_PAGE_BYTES) * PAGE_DATA_BYTES;
+}
+
+static uint8_t *ring_page(const struct cache_ring *r, uint64_t page)
+{
+    uint64_t offset = page * OX_PAGE_BYTES;
+    return ring_chunk(r, offset >> __builtin_ctzll(r->chunk_bytes))->pages + (offset & (r->chunk_bytes - 1));
+}
+
+void cache_ring_init(struct cache_ring *r, struct ox_loop *loop)
+{
+    *r = (struct cache_ring){.loop = loop, .chunk_bytes = OX_PAGE_BYTES};
+}
+
+// ---- chunks
+
+static struct ring_chunk ring_pop(struct cache_ring *r)
+{
+    OX_ASSERT(r->count > 0);
+    struct ring_chunk oldest = *ring_chunk(r, r->first++);
+    r->count--;
+    r->head = ring_chunk_start(r, r->first);
+    r->tail = OX_MAX(r->tail, r->head);
+    return oldest;
+}
+
+static void ring_push(struct cache_ring *r, struct ring_chunk chunk)
+{
+    if (r->count == r->cap) {
+        struct cache_ring old = *r;
+        r->cap = OX_MAX(2 * old.cap, CHUNKS_MIN);
+        r->chunks = ox_calloc(r->cap, sizeof *r->chunks);
+        for (uint64_t i = r->first; i < r->first + r->count; i++)
+            *ring_chunk(r, i) = *ring_chunk(&old, i);
+        ox_free(old.chunks);
+    }
+    *ring_chunk(r, r->first + r->count++) = chunk;
+}
+
+static bool ring_add_chunk(struct cache_ring *r)
+{
+    struct ring_chunk chunk = {0};
+    if (r->count < r->bytes_max / r->chunk_bytes)
+        chunk.pages = ring_port(r)->map(r->loop, r->chunk_bytes, r->count > 0);
+    if (!chunk.pages && (r->count == 0 || ring_chunk_start(r, r->first + 1) > r->tail))
+        return false;
+    if (!chunk.pages)
+        chunk = ring_pop(r);
+    if (chunk.offered)
+        ring_port(r)->keep(r->loop, chunk.pages, r->chunk_bytes);
+    ring_push(r, (struct ring_chunk){.pages = chunk.pages});
+    return true;
+}
+
+// Writing has reached this chunk.
+static void ring_enter(struct cache_ring *r, uint64_t number)
+{
+    if (number < r->first + CHUNKS_KEPT)
+        return;
+    struct ring_chunk *chunk = ring_chunk(r, number - CHUNKS_KEPT);
+    chunk->offered = ring_port(r)->offer(r->loop, chunk->pages, r->chunk_bytes);
+}
+
+void cache_ring_clear(struct cache_ring *r)
+{
+    while (r->count > 0)
+        ring_port(r)->unmap(r->loop, ring_pop(r).pages, r->chunk_bytes);
+    ox_free(r->chunks);
+    r->chunks = NULL;
+    r->cap = 0;
+}
+
+bool cache_ring_limit(struct cache_ring *r, uint64_t bytes_max)
+{
+    r->bytes_max = bytes_max;
+    for (unsigned freed = 0; r->count > bytes_max / r->chunk_bytes; freed++) {
+        if (freed == CHUNKS_FREED)
+            return false;
+        ring_port(r)->unmap(r->loop, ring_pop(r).pages, r->chunk_bytes);
+    }
+    size_t chunk_bytes = OX_PAGES_BYTES_MAX;
+    while (chunk_bytes > OX_PAGE_BYTES && chunk_bytes > bytes_max / CHUNKS_MIN)
+        chunk_bytes /= 2;
+    if (chunk_bytes != r->chunk_bytes) {
+        cache_ring_clear(r);
+        r->chunk_bytes = chunk_bytes;
+        r->first = r->tail / ring_chunk_start(r, 1) + 1;
+        r->head = r->tail = ring_chunk_start(r, r->first);
+    }
+    return true;
+}
+
+// ---- bytes
+
+bool cache_ring_reserve(struct cache_ring *r, size_t len)
+{
+    while (r->tail + len > ring_chunk_start(r, r->first + r->count)) {
+        // The bytes may start at the very end of a chunk.
+        bool fits = len + ring_chunk_start(r, 1) <= ring_chunk_start(r, r->bytes_max / r->chunk_bytes);
+        if (!fits || !ring_add_chunk(r))
+            return false;
+    }
+    return true;
+}
+
+void cache_ring_write(struct cache_ring *r, const void *data, size_t len)
+{
+    OX_ASSERT(r->tail + len <= ring_chunk_start(r, r->first + r->count));
+    for (const uint8_t *from = data; len > 0;) {
+        uint64_t number = r->tail / PAGE_DATA_BYTES, marker = number + 1;
+        size_t offset = r->tail % PAGE_DATA_BYTES, n = OX_MIN(len, PAGE_DATA_BYTES - offset);
+        uint8_t *page = ring_page(r, number);
+        if (offset == 0)
+            memcpy(page, &marker, sizeof marker);
+        if (offset == 0 && (number * OX_PAGE_BYTES & (r->chunk_bytes - 1)) == 0)
+            ring_enter(r, number * OX_PAGE_BYTES / r->chunk_bytes);
+        memcpy(page + sizeof marker + offset, from, n);
+        r->tail += n;
+        from += n;
+        len -= n;
+    }
+}
+
+// The kernel can take a page during the copy, so the marker is read after it.
+bool cache_ring_read(const struct cache_ring *r, uint64_t at, void *to, size_t len)
+{
+    if (at < r->head || at > r->tail || len > r->tail - at)
+        return false;
+    for (uint8_t *next = to; len > 0;) {
+        uint64_t number = at / PAGE_DATA_BYTES;
+        size_t offset = at % PAGE_DATA_BYTES, n = OX_MIN(len, PAGE_DATA_BYTES - offset);
+        const uint8_t *page = ring_page(r, number);
+        memcpy(next, page + sizeof(uint64_t) + offset, n);
+        atomic_thread_fence(memory_order_acquire);
+        if (*(const volatile uint64_t *)(const void *)page != number + 1)
+            return false;
+        at += n;
+        next += n;
+        len -= n;
+    }
+    return true;
+}
+
+void cache_ring_measure(const struct cache_ring *r, struct ox_cache_memory *sum)
+{
+    size_t step = r->count / CHUNKS_SAMPLED + 1, kept = OX_MIN(r->count, CHUNKS_KEPT);
+    for (size_t i = 0, n = 0; i < r->count; i += n) {
+        n = i < r->count - kept ? OX_MIN(step, r->count - kept - i) : 1;
+        const struct ring_chunk *chunk = ring_chunk(r, r->first + i + n / 2);
+        uint64_t bytes = n * ring_port(r)->resident(r->loop, chunk->pages, r->chunk_bytes);
+        sum->bytes += bytes;
+        sum->reclaimable_bytes += chunk->offered ? bytes : 0;
+    }
+}

@@ -1,0 +1,168 @@
+// read_cache_test.c - which reads the cache serves, and how many of them reach the storage.
+#include "mledger/fixture.h"
+
+#define NAME "public/default/persistent/x"
+
+// One sealed ledger with the entries 0 to 9.
+struct rig {
+    struct world w;
+    struct ox_mledger *ml;
+    int64_t ledger;
+    unsigned reads;   // of the storage
+    unsigned failing; // so many of the next ones fail
+    enum ox_err err;  // with this error
+};
+
+static void count_reads(struct world *w, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                        struct ox_sim_place_fault *fault)
+{
+    (void)ledger, (void)entry;
+    struct rig *r = CONTAINER_OF(w, struct rig, w);
+    if (call != OX_SIM_CALL_READ)
+        return;
+    r->reads++;
+    fault->before_ns = OX_MS;
+    if (r->failing > 0) {
+        r->failing--;
+        fault->err = r->err;
+    }
+}
+
+static void rig_init(struct rig *r)
+{
+    *r = (struct rig){0};
+    world_init(&r->w, 1);
+    r->ml = world_open(&r->w, NAME);
+    world_cursor(&r->w, r->ml, "keep", OX_POS_EARLIEST);
+    world_fill(&r->w, r->ml, 0, 10);
+    r->ledger = r->ml->last.ledger;
+    assert_int_equal(world_roll(&r->w, r->ml), OX_OK);
+    r->w.on_place = count_reads;
+}
+
+static void rig_fini(struct rig *r)
+{
+    world_close(&r->w, r->ml);
+    world_fini(&r->w);
+}
+
+static void rig_expect(struct rig *r, const char *want)
+{
+    char *got = world_read_all(&r->w, r->ml, OX_POS_EARLIEST);
+    assert_string_equal(got, want);
+    ox_free(got);
+}
+
+static void read_start(struct rig *r, struct ox_ml_read *read, int64_t entry, uint32_t count, bool cached)
+{
+    *read = (struct ox_ml_read){.from = {r->ledger, entry}, .entries_max = count, .bytes_max = 1000, .cached = cached};
+    world_op(&r->w, &read->op);
+    ox_mledger_read(r->ml, read);
+}
+
+static void read_expect(struct rig *r, struct ox_ml_read *read, enum ox_err err, size_t count)
+{
+    assert_int_equal(world_wait(&r->w, &read->op), err);
+    assert_int_equal(read->count, count);
+    for (size_t i = 0; i < count; i++) {
+        struct ox_buf data = read->entries[i].data;
+        assert_int_equal(read->entries[i].pos.entry, read->from.entry + (int64_t)i);
+        assert_int_equal(data.data[data.len - 1] - '0', read->entries[i].pos.entry);
+    }
+    ox_ml_read_fini(read);
+}
+
+static void test_entries_are_read_from_storage_at_most_once(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r);
+    rig_expect(&r, "0 1 2 3 4 5 6 7 8 9");
+    assert_int_equal(r.reads, 0);
+    ox_cache_clear(&r.w.factory.cache);
+    for (int i = 0; i < 3; i++) {
+        rig_expect(&r, "0 1 2 3 4 5 6 7 8 9");
+        assert_int_equal(r.reads, 2);
+    }
+    rig_fini(&r);
+}
+
+static void test_concurrent_reads_share_one_read_even_without_a_cache(void **state)
+{
+    (void)state;
+    static const uint32_t counts[] = {5, 2, 5, 9};
+    struct rig r;
+    struct ox_ml_read reads[OX_COUNT(counts)];
+    rig_init(&r);
+    ox_cache_limit(&r.w.factory.cache, 0);
+    for (size_t i = 0; i < OX_COUNT(reads); i++)
+        read_start(&r, &reads[i], 1, counts[i], true);
+    for (size_t i = 0; i < OX_COUNT(reads); i++)
+        read_expect(&r, &reads[i], OX_OK, OX_MIN(counts[i], 5));
+    assert_int_equal(r.reads, 1);
+    rig_fini(&r);
+}
+
+static void test_only_a_timeout_is_passed_on_to_waiting_reads(void **state)
+{
+    (void)state;
+    for (int timeout = 0; timeout < 2; timeout++) {
+        struct rig r;
+        struct ox_ml_read reads[3];
+        rig_init(&r);
+        ox_cache_clear(&r.w.factory.cache);
+        r.failing = 1;
+        r.err = timeout ? OX_E_TIMEOUT : OX_E_IO;
+        for (size_t i = 0; i < OX_COUNT(reads); i++)
+            read_start(&r, &reads[i], 0, 4, true);
+        for (size_t i = 0; i < OX_COUNT(reads); i++)
+            read_expect(&r, &reads[i], i == 0 || timeout ? r.err : OX_OK, i == 0 || timeout ? 0 : 4);
+        rig_fini(&r);
+    }
+}
+
+static void test_read_for_evidence_sees_damage_that_the_cache_hides(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_ml_read read, other;
+    rig_init(&r);
+    ox_sim_store_damage(r.w.store, r.ledger, 3);
+    rig_expect(&r, "0 1 2 3 4 5 6 7 8 9");
+    read_start(&r, &read, 3, 1, false);
+    read_expect(&r, &read, OX_E_CORRUPT, 0);
+    ox_cache_clear(&r.w.factory.cache);
+    r.reads = 0;
+    read_start(&r, &other, 4, 1, true);
+    read_start(&r, &read, 4, 1, false);
+    read_expect(&r, &other, OX_OK, 1);
+    read_expect(&r, &read, OX_OK, 1);
+    assert_int_equal(r.reads, 2);
+    rig_fini(&r);
+}
+
+static void test_cached_entries_in_a_stored_gap_are_not_returned(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_ml_read read;
+    rig_init(&r);
+    r.w.factory.settings.skip_unrecoverable = true;
+    ox_sim_store_damage(r.w.store, r.ledger, 3);
+    read_start(&r, &read, 3, 1, false);
+    read_expect(&r, &read, OX_OK, 0);
+    rig_expect(&r, "0 1 2 4 5 6 7 8 9");
+    rig_fini(&r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_entries_are_read_from_storage_at_most_once),
+        cmocka_unit_test(test_concurrent_reads_share_one_read_even_without_a_cache),
+        cmocka_unit_test(test_only_a_timeout_is_passed_on_to_waiting_reads),
+        cmocka_unit_test(test_read_for_evidence_sees_damage_that_the_cache_hides),
+        cmocka_unit_test(test_cached_entries_in_a_stored_gap_are_not_returned),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
