@@ -6,6 +6,7 @@
 
 #define CALLS_ACTIVE_MAX 256u // a server throttles all its clients at 1,000 outstanding requests
 #define CALLS_SENDS_MAX 32u   // of one call
+#define CALLS_PAIRS_MAX 256u  // of paths that are compared for two calls; larger writes do not overlap
 
 enum ox_err zk_error(int rc)
 {
@@ -119,19 +120,34 @@ static bool calls_paths_related(const char *a, const char *b)
     return (!a[i] && (i == 1 || !b[i] || b[i] == '/')) || (!b[i] && (i == 1 || a[i] == '/'));
 }
 
-// A write that may create nodes may have to be sent again, so a later call that could notice must not overtake it.
-static bool calls_conflict(const struct ox_meta_request *earlier, const struct ox_meta_request *later)
+static bool calls_may_create(const struct ox_meta_request *request)
 {
-    if (earlier->edit_count != 1)
-        return earlier->edit_count > 1;
-    const struct ox_meta_edit *edit = &earlier->edits[0];
-    if (edit->kind == OX_META_DELETE || edit->expected >= 0)
-        return false;
+    for (size_t i = 0; i < request->edit_count; i++)
+        if (request->edits[i].kind != OX_META_DELETE && request->edits[i].expected < 0)
+            return true;
+    return false;
+}
+
+static bool calls_edit_affects(const struct ox_meta_edit *edit, const struct ox_meta_request *later)
+{
     for (size_t i = 0; i < later->edit_count; i++)
         if (!(edit->flags & later->edits[i].flags & OX_META_SEQUENTIAL) &&
             calls_paths_related(edit->path, later->edits[i].path))
             return true;
     return later->path && calls_paths_related(edit->path, later->path);
+}
+
+// A write that may create nodes may have to be sent again, so a later call that could notice must not overtake it.
+static bool calls_conflict(const struct ox_meta_request *earlier, const struct ox_meta_request *later)
+{
+    if (!calls_may_create(earlier))
+        return false;
+    if (earlier->edit_count * OX_MAX(later->edit_count, 1) > CALLS_PAIRS_MAX)
+        return true;
+    for (size_t i = 0; i < earlier->edit_count; i++)
+        if (calls_edit_affects(&earlier->edits[i], later))
+            return true;
+    return false;
 }
 
 static bool calls_may_admit(struct zk_store *zk, const struct zk_call *next)

@@ -347,6 +347,57 @@ static void test_reads_are_pipelined(void **state)
         assert_int_equal(fixture_wait(r->f, &gets[i].op), OX_E_NOT_FOUND);
 }
 
+// A transaction that creates /a/NAME and /b/NAME.
+struct pair {
+    struct ox_meta_multi multi;
+    struct ox_meta_step steps[2];
+    char paths[2][16];
+};
+
+static void pair_start(struct rig *r, struct pair *p, size_t name)
+{
+    p->multi = (struct ox_meta_multi){.steps = p->steps, .count = OX_COUNT(p->steps)};
+    for (size_t i = 0; i < OX_COUNT(p->steps); i++) {
+        snprintf(p->paths[i], sizeof p->paths[i], "/%c/%u", "ab"[i], (unsigned)name);
+        p->steps[i] = (struct ox_meta_step){OX_META_PUT, p->paths[i], .expected = OX_META_ABSENT};
+    }
+    ox_op_init(&p->multi.op, &r->f->loop, rig_done, "multi");
+    ox_meta_multi(r->meta, &p->multi);
+}
+
+// A write whose answer is lost has been sent. One that waited for another is sent on the next connection, and succeeds.
+static void test_unrelated_transactions_are_pipelined(void **state)
+{
+    struct rig *r = *state;
+    struct pair pairs[20];
+    size_t before = r->relay.request_bytes;
+    r->relay.drop_replies = true;
+    for (size_t i = 0; i < OX_COUNT(pairs); i++)
+        pair_start(r, &pairs[i], i);
+    UNTIL(r, r->relay.request_bytes >= before + 2 * strlen(r->chroot));
+    relay_cut(&r->relay);
+    size_t sent = 0;
+    for (size_t i = 0; i < OX_COUNT(pairs); i++)
+        sent += fixture_wait(r->f, &pairs[i].multi.op) == OX_E_UNKNOWN_OUTCOME;
+    assert_int_equal(sent, OX_COUNT(pairs));
+}
+
+// The parents are missing, so the transactions are sent again.
+static void test_no_call_overtakes_a_related_transaction(void **state)
+{
+    struct rig *r = *state;
+    struct pair pairs[3];
+    pair_start(r, &pairs[0], 0);
+    pair_start(r, &pairs[1], 1);
+    expect_node(r->f, r->meta, "/b/1", "", 0);
+    assert_int_equal(pairs[0].multi.op.err, OX_OK);
+    assert_int_equal(fixture_del(r->f, r->meta, "/b/0", OX_META_ANY), OX_OK);
+    assert_int_equal(fixture_del(r->f, r->meta, "/b/1", OX_META_ANY), OX_OK);
+    assert_int_equal(fixture_del(r->f, r->meta, "/b", OX_META_ANY), OX_OK);
+    pair_start(r, &pairs[2], 2);
+    expect_children(r->f, r->meta, "/a", "0,1,2");
+}
+
 // The puts also race for their missing parents, and the listing must not overtake them.
 static void test_child_list_may_exceed_a_packet(void **state)
 {
@@ -467,6 +518,8 @@ int main(int argc, char **argv)
         RIG_TEST(test_chroot_is_created_by_the_first_write_only),
         RIG_TEST(test_server_that_lost_the_chroot_is_not_believed),
         RIG_TEST(test_reads_are_pipelined),
+        RIG_TEST(test_unrelated_transactions_are_pipelined),
+        RIG_TEST(test_no_call_overtakes_a_related_transaction),
         RIG_TEST(test_child_list_may_exceed_a_packet),
         RIG_TEST(test_oversized_write_keeps_the_connection),
         RIG_TEST(test_cache_follows_writes_and_outlasts_an_outage),
