@@ -14,6 +14,8 @@
 #define ROTATION_SECONDS 10U
 #define ROTATION_READS_MAX 100U // a second, so that a large tree does not delay other metadata calls
 #define PAUSE_NS_PER_NAME 20000U
+#define PAUSE_LONG_LIST 256U // from so many names on, the time that a read takes counts too
+#define PAUSE_PER_READ 10U   // as a multiple of that time
 
 struct subtree_waiter {
     struct ox_link link;
@@ -36,6 +38,7 @@ struct subtree_node {
     struct ox_meta_get get;       // of a leaf
     struct ox_meta_children list; // of any other node
     bool reading, read_again;
+    uint64_t began_ns;             // of the last read
     uint64_t ticket, again_ticket; // of the read in flight, and of its repetition
     uint64_t first_ticket;         // the lowest that its reads have had
     size_t reads;                  // in flight, here and below
@@ -297,6 +300,7 @@ static void node_read_for(struct subtree_node *n, uint64_t ticket)
     if (n->reading || t->closing)
         return;
     n->reading = true;
+    n->began_ns = ox_now_ns(t->meta->loop);
     n->ticket = ticket;
     node_owe(n, ticket, 1);
     n->stale = false;
@@ -357,9 +361,11 @@ void subtree_sync(struct subtree *t, struct ox_op *op, const char *key)
     ox_list_push_back(&top->waiters, &w->link);
 }
 
+// The count alone misses long names, a busy store, and the other brokers that list the same node after each change.
 void subtree_pace(struct subtree *t, size_t count)
 {
-    t->pause_ns = OX_MIN(count * PAUSE_NS_PER_NAME, OX_SEC);
+    uint64_t read_ns = t->root && count >= PAUSE_LONG_LIST ? ox_now_ns(t->meta->loop) - t->root->began_ns : 0;
+    t->pause_ns = OX_MIN(OX_MAX(count * PAUSE_NS_PER_NAME, read_ns * PAUSE_PER_READ), OX_SEC);
 }
 
 void subtree_close(struct subtree *t, struct ox_op *op)
