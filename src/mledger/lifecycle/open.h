@@ -14,7 +14,7 @@ struct ml_opening {
     char *name;
     struct ox_mledger *ml; // NULL while it waits for a log of that name that is being sealed
     bool create;
-    struct ml_claim claim;          // waited for, if somebody works on the log's nodes
+    struct ml_claim claim;          // waited for, if somebody works on the log's nodes; then the one on the places
     enum ox_err failed;             // why the log is taken down again
     uint32_t place;                 // whose identity is being checked
     struct ox_meta_update identity; // of that place

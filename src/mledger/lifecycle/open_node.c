@@ -12,6 +12,8 @@ static struct ox_ml_factory *opening_factory(const struct ml_opening *o)
 // ---- places ----------------------------------------------------------------------------------------------------------
 // "No such ledger" is believed only from the place that the record means (rule 8): its identity is kept under /oxbow/places.
 
+#define PLACES_PATH "/oxbow/places" // also the name of a claim, which no log can have
+
 static ox_step opening_admit(struct ox_seq *s);
 static ox_step opening_node(struct ox_seq *s);
 
@@ -37,7 +39,23 @@ static enum ox_err opening_check_place(struct ox_meta_update *u)
 // A place counts as known only once its identity has been read, so one that was just written is checked again.
 static ox_step opening_place_checked(struct ox_seq *s)
 {
+    ml_claim_release(&opening_of(s)->claim);
     return s->err == OX_OK || s->err == OX_E_UNKNOWN_OUTCOME ? OX_GOTO(s, opening_places) : opening_fail(s, s->err);
+}
+
+// One opening at a time does this. Thousands that all tried to create the same node would hold up every other metadata
+// call, since ZooKeeper gets such writes one after another.
+static ox_step opening_place_claimed(struct ox_seq *s)
+{
+    struct ml_opening *o = opening_of(s);
+    struct ox_ml_factory *f = opening_factory(o);
+    if (f->places_known > o->place || !ox_router_place(f->router, o->place))
+        return OX_GOTO(s, opening_place_checked);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ml_child_path(PLACES_PATH, ox_router_place(f->router, o->place)->name);
+    ox_seq_bind(s, &o->identity.op, "mledger.open.place");
+    ox_meta_update(f->meta, &o->identity, path, opening_check_place);
+    return OX_WAIT(s, opening_place_checked);
 }
 
 ox_step opening_places(struct ox_seq *s)
@@ -49,11 +67,9 @@ ox_step opening_places(struct ox_seq *s)
     if (f->places_known >= f->router->count)
         return OX_GOTO(s, opening_admit);
     o->place = f->places_known;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ml_child_path("/oxbow/places", ox_router_place(f->router, o->place)->name);
-    ox_seq_bind(s, &o->identity.op, "mledger.open.place");
-    ox_meta_update(f->meta, &o->identity, path, opening_check_place);
-    return OX_WAIT(s, opening_place_checked);
+    ox_seq_bind(s, &o->claim.op, "mledger.open.place_claim");
+    ml_claim(f, &o->claim, PLACES_PATH);
+    return OX_WAIT(s, opening_place_claimed);
 }
 
 // ---- node ------------------------------------------------------------------------------------------------------------
