@@ -129,26 +129,6 @@ static void admission_done(struct ox_op *op)
     ox_free(a);
 }
 
-// A topic that an earlier version let a client create still loads, so that it can be read and deleted.
-static void admission_found(struct ox_op *op)
-{
-    struct admission *a = CONTAINER_OF(op, struct admission, node.op);
-    if (op->err == OX_E_NOT_FOUND)
-        ox_topic_load_explain(a->topic, OX_INTERNAL_TEXT("create"));
-    ox_op_finish(a->op, op->err == OX_E_NOT_FOUND ? OX_E_NOT_ALLOWED : op->err);
-    ox_buf_unref(&a->node.value);
-    ox_free(a);
-}
-
-static void admission_find(struct admission *a)
-{
-    struct ox_shard *sh = a->topic->shard;
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_topic_name_log_path(&a->topic->name);
-    ox_op_init(&a->node.op, sh->loop, admission_found, "topic.reserved");
-    ox_meta_get(sh->meta, &a->node, path);
-}
-
 // A load may create a counted partition of an internal topic, or a __change_events without partitions. For any caller,
 // the result is the empty log that the broker would create itself.
 static bool admission_is_reserved(const struct ox_topic *t)
@@ -158,20 +138,35 @@ static bool admission_is_reserved(const struct ox_topic *t)
     return ox_topic_name_is_internal(&t->name) && !t->impl->partitions;
 }
 
+// A topic that exists always loads. That spares a listing of its namespace, and one that an earlier version let a client
+// create can still be read and deleted.
+static void admission_found(struct ox_op *op)
+{
+    struct admission *a = CONTAINER_OF(op, struct admission, node.op);
+    struct ox_topic *t = a->topic;
+    ox_buf_unref(&a->node.value);
+    if (op->err == OX_E_NOT_FOUND && !admission_is_reserved(t)) {
+        ox_op_init(&a->room.op, t->shard->loop, admission_done, "topic.room");
+        ox_topic_room(t->shard, &a->room, &t->name);
+        return;
+    }
+    if (op->err == OX_E_NOT_FOUND)
+        ox_topic_load_explain(t, OX_INTERNAL_TEXT("create"));
+    ox_op_finish(a->op, op->err == OX_E_NOT_FOUND ? OX_E_NOT_ALLOWED : op->err);
+    ox_free(a);
+}
+
 static void admission_start(struct ox_topic *t, struct ox_op *op)
 {
-    bool reserved = admission_is_reserved(t);
-    if (!reserved && !t->policies.max_topics)
+    if (!admission_is_reserved(t) && !t->policies.max_topics)
         return;
     struct admission *a = ox_malloc(sizeof *a);
     *a = (struct admission){.topic = t, .op = op};
     ox_op_begin(op);
-    if (reserved) {
-        admission_find(a);
-        return;
-    }
-    ox_op_init(&a->room.op, t->shard->loop, admission_done, "topic.room");
-    ox_topic_room(t->shard, &a->room, &t->name);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_topic_name_log_path(&t->name);
+    ox_op_init(&a->node.op, t->shard->loop, admission_found, "topic.exists");
+    ox_meta_get(t->shard->meta, &a->node, path);
 }
 
 const struct ox_topic_hooks topic_room_hooks = {.admit = admission_start};
