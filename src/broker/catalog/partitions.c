@@ -507,8 +507,6 @@ static ox_step delete_node_gone(struct ox_seq *s)
     return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
 }
 
-// Some partitions at once: most of the time is spent waiting for the disk.
-#define DELETES_AT_ONCE 16u
 struct partition_delete {
     struct ox_topic_delete delete_;
     struct ox_partitions_delete *whole;
@@ -578,8 +576,8 @@ static ox_step delete_part(struct ox_seq *s)
     if (p->at == p->count)
         return delete_confirm(p, delete_schema);
     if (!p->parts)
-        p->parts = ox_calloc(DELETES_AT_ONCE, sizeof *p->parts);
-    for (uint32_t i = 0; i < DELETES_AT_ONCE && p->at < p->count; i++)
+        p->parts = ox_calloc(OX_PARTITION_DELETES_AT_ONCE, sizeof *p->parts);
+    for (uint32_t i = 0; i < OX_PARTITION_DELETES_AT_ONCE && p->at < p->count; i++)
         delete_part_start(p, &p->parts[i]);
     return OX_WAIT(s, delete_part_gone);
 }

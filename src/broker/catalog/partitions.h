@@ -10,6 +10,7 @@
 #include "broker/format/partitions_node.h"
 
 #define OX_PARTITIONS_MAX 100000u // of one topic
+#define OX_PARTITION_DELETES_AT_ONCE 16u // of one topic: most of the time is spent waiting for the disk
 
 struct ox_seed;
 

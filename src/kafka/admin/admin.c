@@ -80,7 +80,11 @@ ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicat
     job->errand =
         (struct ox_kafka_errand){.r = job->each.r, .topic = name, .at = job->each.at, .asked_ns = job->errand.asked_ns};
     ox_seq_bind(&job->each.seq, &job->errand.op, "kafka.topic.relay");
-    return relay && relay->administer(&job->errand) ? OX_WAIT(&job->each.seq, admin_relayed) : admin_read(job, next);
+    if (relay && relay->administer(&job->errand))
+        return OX_WAIT(&job->each.seq, admin_relayed);
+    if (job->weight)
+        ox_kafka_each_overlap(&job->each, job->weight);
+    return admin_read(job, next);
 }
 
 void kafka_admin_end(struct topic_job *job, enum ox_err err, int16_t *ret_code, const char **ret_message)

@@ -48,12 +48,12 @@ static void replicas_report(const struct topic_job *job)
 
 struct creation {
     struct topic_job job;
-    const bool *duplicate;
-    const char *too_many; // why the whole request is refused, or NULL
+    const bool *duplicate; // only in r->state
+    const char *too_many;  // only in r->state: why the whole request is refused, or NULL
     const struct oxk_create_topics_request_topic *topic;
     struct ox_kafka_topic_create create;
     struct ox_meta_update claim;
-    unsigned waits; // for deletions to end, in the whole request
+    unsigned waits; // for deletions to end, by all topics of this job
 };
 
 static const char *creation_check_assignments(struct ox_kafka_request *r, const struct oxk_create_topics_request_topic *t)
@@ -184,15 +184,25 @@ static ox_step creation_check(struct ox_seq *s)
     return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_claim);
 }
 
+// The limit of the namespace counts only the topics that exist, so it holds only if they are created one at a time.
+static size_t creation_weight(const struct creation *c)
+{
+    if (!c->job.policies.scope || scope_base(c->job.policies.scope)->max_topics)
+        return 0;
+    return (size_t)OX_MAX(creation_count(c->job.each.r, c->topic), 1);
+}
+
 static ox_step creation_read(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
+    const struct creation *whole = c->job.each.r->state;
     const struct oxk_create_topics_request *request = c->job.each.r->body;
     c->topic = &request->topics[c->job.each.at];
     c->create = (struct ox_kafka_topic_create){.name = c->topic->name, .id = c->topic->topic_id, .inherits = true};
-    if (c->too_many)
-        return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, c->too_many);
-    return kafka_admin_begin(&c->job, c->topic->name, c->duplicate[c->job.each.at], creation_check);
+    if (whole->too_many)
+        return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, whole->too_many);
+    c->job.weight = creation_weight(c);
+    return kafka_admin_begin(&c->job, c->topic->name, whole->duplicate[c->job.each.at], creation_check);
 }
 
 // A new topic has no Pulsar policies of its own.
@@ -251,9 +261,9 @@ static void creation_describe(const struct creation *c, struct oxk_create_topics
 
 static void creation_end(struct ox_kafka_each *each, enum ox_err err)
 {
-    struct creation *c = each->r->state;
+    struct creation *c = CONTAINER_OF(each, struct creation, job.each);
     struct oxk_create_topics_response *response = each->r->response;
-    struct oxk_create_topics_response_topic *result = OX_KAFKA_APPEND(&each->r->arena, response, topics);
+    struct oxk_create_topics_response_topic *result = &response->topics[each->at];
     result->name = c->topic->name;
     kafka_admin_end(&c->job, err, &result->error_code, &result->error_message);
     if (!result->error_code)
@@ -264,6 +274,8 @@ static void creation_end(struct ox_kafka_each *each, enum ox_err err)
 void kafka_handle_create_topics(struct ox_kafka_request *r)
 {
     const struct oxk_create_topics_request *request = r->body;
+    struct oxk_create_topics_response *response = r->response;
+    OX_KAFKA_ARRAY(&r->arena, response, topics, request->n_topics);
     struct creation *c = ox_kafka_each(r, sizeof *c, request->n_topics, creation_begin);
     c->job.each.item_done = creation_end;
     ox_kafka_set_timeout(r, request->timeout_ms, kafka_create_topics_overdue);

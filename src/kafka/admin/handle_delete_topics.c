@@ -4,7 +4,8 @@
 
 struct deletion {
     struct topic_job job;
-    const bool *duplicate;
+    const bool *duplicate; // only in r->state: another item has the same name
+    const bool *repeated;  // likewise: another item means the same topic, by its name or its id
     bool by_name;
     struct oxk_delete_topics_response_topic *result;
     struct ox_partitions_delete partitioned;
@@ -59,10 +60,17 @@ static ox_step deletion_delete(struct ox_seq *s)
     return OX_WAIT(s, deletion_report);
 }
 
+static size_t deletion_weight(const struct deletion *d)
+{
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(d->job.each.r->server, d->result->name);
+    return topic ? OX_MIN((size_t)OX_MAX(topic->partitions, 1), OX_PARTITION_DELETES_AT_ONCE) : OX_PARTITION_DELETES_AT_ONCE;
+}
+
 static ox_step deletion_begin(struct ox_seq *s)
 {
     struct deletion *d = ox_kafka_each_state(s);
     struct ox_kafka_request *r = d->job.each.r;
+    const struct deletion *whole = r->state;
     struct oxk_delete_topics_response *response = r->response;
     d->result = &response->responses[d->job.each.at];
     bool by_name = d->by_name = d->result->name != NULL;
@@ -76,13 +84,31 @@ static ox_step deletion_begin(struct ox_seq *s)
             return kafka_admin_refuse(&d->job, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED, NULL); // without its name
         d->result->name = ox_kafka_strdup(r, topic->name);
     }
-    return kafka_admin_begin(&d->job, d->result->name, by_name && d->duplicate[d->job.each.at], deletion_delete);
+    d->job.weight = whole->repeated[d->job.each.at] ? 0 : deletion_weight(d);
+    return kafka_admin_begin(&d->job, d->result->name, by_name && whole->duplicate[d->job.each.at], deletion_delete);
 }
 
 static void deletion_end(struct ox_kafka_each *each, enum ox_err err)
 {
-    struct deletion *d = each->r->state;
+    struct deletion *d = CONTAINER_OF(each, struct deletion, job.each);
     kafka_admin_end(&d->job, err, &d->result->error_code, &d->result->error_message);
+}
+
+static const bool *deletion_find_repeated(const struct deletion *d)
+{
+    struct ox_kafka_request *r = d->job.each.r;
+    const struct oxk_delete_topics_response *response = r->response;
+    struct oxk_delete_topics_response_topic *named = ox_calloc(response->n_responses, sizeof *named);
+    bool by_id = false;
+    for (size_t i = 0; i < response->n_responses; i++) {
+        const struct ox_kafka_topic *topic = ox_kafka_topic_find_id(r->server, response->responses[i].topic_id);
+        named[i].name = topic ? topic->name : response->responses[i].name;
+        by_id |= topic != NULL;
+    }
+    const bool *repeated =
+        by_id ? ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(named), named, response->n_responses) : d->duplicate;
+    ox_free(named);
+    return repeated;
 }
 
 void kafka_handle_delete_topics(struct ox_kafka_request *r)
@@ -101,4 +127,5 @@ void kafka_handle_delete_topics(struct ox_kafka_request *r)
     d->job.each.item_done = deletion_end;
     ox_kafka_set_timeout(r, request->timeout_ms, kafka_delete_topics_overdue);
     d->duplicate = ox_kafka_duplicates(&r->arena, OX_KAFKA_TYPE(results), results, count);
+    d->repeated = deletion_find_repeated(d);
 }

@@ -32,13 +32,14 @@ struct topic_job {
     struct ox_kafka_each each;
     const char *name;       // of the current topic
     struct verdict refusal; // of the current topic; it overrules the outcome of the sequence
+    size_t weight;          // of the current topic, for ox_kafka_each_overlap; 0: the next topic waits for it
     // Pulsar's policies. With `system`, which a handler may set, only the namespace's are read.
     struct scope_get policies;
     bool has_policies;
     struct ox_kafka_errand errand; // of the current topic
     ox_step_fn serve;              // private to kafka_admin_begin
 };
-// Reads Pulsar's policies, once for the request, and runs `next`. If that has failed, job->policies.op.err is set.
+// Reads Pulsar's policies, once for each job, and runs `next`. If that has failed, job->policies.op.err is set.
 ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next);
 // The rules of a topic. The policies must have been read without an error.
 struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic, const struct ox_rule_configs *configs);
@@ -47,7 +48,8 @@ int8_t kafka_admin_source(const struct ox_rule *rule);
 // Ends the current topic's sequence with a refusal.
 ox_step kafka_admin_refuse(struct topic_job *job, enum ox_kafka_error code, const char *message);
 // Refuses a topic that is internal, that the request names twice or that the client may not change.
-// The source of a mirror serves one that is at home there. Any other is read into the catalog, and `next` runs.
+// The source of a mirror serves one that is at home there, and the next topic waits for that. Any other is read into the
+// catalog, and `next` runs.
 ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicate, ox_step_fn next);
 // The last step after a change: the catalog shows it before the client gets its answer.
 ox_step kafka_admin_refresh(struct ox_seq *s);

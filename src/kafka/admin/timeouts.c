@@ -1,20 +1,21 @@
 // timeouts.c - the responses for requests that change topics and reach their timeout.
 //
-// The topics that are done keep their results. The change of the current topic goes on and may still succeed, and the
-// later ones are not begun. Each response is a copy, because the handler still writes the current topic's result.
+// The topics that are done keep their results. The changes that have begun go on and may still succeed, and the later
+// ones are not begun. Each response is a copy, because the handler still writes the results of those that go on.
 #include "kafka/admin/handlers.h"
 
 #define TIMED_OUT_TEXT "The request timed out before this topic was done. The change may still take effect."
 
-// Fills `copy` with the results so far, followed by a timeout for each other topic. `name_of_i` may use the index i.
+// Fills `copy` with the results so far, and a timeout for each other topic. `name_of_i` may use the index i.
 #define FILL_RESULTS(r, copy, member, count, name_of_i)                \
     do {                                                               \
-        const struct ox_kafka_each *each = (r)->state;                 \
         __typeof__(copy) so_far = (r)->response;                       \
         OX_KAFKA_ARRAY(&(r)->arena, copy, member, count);              \
-        for (size_t i = 0; i < each->at; i++)                          \
-            (copy)->member[i] = so_far->member[i];                     \
-        for (size_t i = each->at; i < (count); i++) {                  \
+        for (size_t i = 0; i < (count); i++) {                         \
+            if (ox_kafka_each_finished((r)->state, i)) {               \
+                (copy)->member[i] = so_far->member[i];                 \
+                continue;                                              \
+            }                                                          \
             (copy)->member[i].name = (name_of_i);                      \
             (copy)->member[i].error_code = OX_KAFKA_REQUEST_TIMED_OUT; \
             (copy)->member[i].error_message = TIMED_OUT_TEXT;          \
