@@ -26,6 +26,7 @@ class Strain:
 
     def __init__(self, broker: Broker, seconds_max: float, megabytes_max: int) -> None:
         self.broker, self.proc = broker, Path(f"/proc/{broker.process.pid}")
+        broker.must("POST", "brokers/configuration/managedLedgerCacheSizeMB/32")  # a peak includes the cache
         slack = 10 if "libasan" in (self.proc / "maps").read_text() else 1
         if slack == 1:  # a broker that fails the test must not take the machine's memory
             resource.prlimit(broker.process.pid, resource.RLIMIT_DATA, (3000 * MIB, 3000 * MIB))
