@@ -264,6 +264,7 @@ static void run_loop(struct program *p, const struct options *o)
         snprintf(p->path, sizeof p->path, "%s", o->argv[0]);
     b->lost = on_lost;
     service_start(&p->service, b->loop);
+    ox_posix_retain_memory();
     ox_timer_init(&p->release, b->loop, release_memory);
     ox_timer_start(&p->release, RELEASE_MEMORY_NS);
     oxbowd_start(b);

@@ -81,6 +81,8 @@ struct ox_posix_usage {
     uint32_t processors;
 };
 void ox_posix_usage(struct ox_posix_usage *ret);
+// Where memory is ample, lets the heap keep that of large buffers for the next ones, until ox_posix_release_memory.
+void ox_posix_retain_memory(void);
 // Gives the heap's free pages back to the system, unless the process is small. Allocations wait meanwhile.
 void ox_posix_release_memory(void);
 // The processor time that the calling thread has used, in ns.

@@ -10,6 +10,8 @@
 #include "io/posix/posix_int.h"
 
 #define SMALL_RESIDENT_BYTES (64U << 20)
+#define HEAP_BLOCK_BYTES_MAX (32 << 20)
+#define AMPLE_MEMORY_BYTES (UINT64_C(2) << 30)
 
 static uint64_t time_ns(const uv_timeval_t *t)
 {
@@ -26,6 +28,16 @@ void ox_posix_usage(struct ox_posix_usage *ret)
                                    .resident_bytes = resident,
                                    .memory_bytes = posix_memory_bytes(""),
                                    .processors = uv_available_parallelism()};
+}
+
+// glibc reaches these values by itself only after it has freed one block of that size. Until then, it unmaps the
+// buffers of each large response, and the next one pays for their page faults.
+void ox_posix_retain_memory(void)
+{
+    if (posix_memory_bytes("") < AMPLE_MEMORY_BYTES)
+        return;
+    (void)mallopt(M_MMAP_THRESHOLD, HEAP_BLOCK_BYTES_MAX);
+    (void)mallopt(M_TRIM_THRESHOLD, 2 * HEAP_BLOCK_BYTES_MAX);
 }
 
 // By itself, glibc shrinks the heap only from its end, so one block that is still in use keeps a whole peak resident.
