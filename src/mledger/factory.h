@@ -84,6 +84,8 @@ struct ox_ml_factory {
     struct ox_ml_settings settings; // public
     const char *instance;           // public: this Oxbow instance's id, written into custom metadata as oxbow/instance
     struct ox_cache cache;          // public: for its statistics and ox_cache_limit
+    uint64_t copied_bytes;          // private: out of the cache, since large reads last paused
+    struct ox_timer copy_pause;     // private: started while they pause
     struct ox_map open;             // private: managed ledgers by name
     struct ox_map claims;           // private: logs whose nodes are being worked on from outside, by name (offline.h)
     struct ox_list handles;         // private: ledgers with a handle that can be closed, the longest unused first

@@ -35,6 +35,7 @@ static void factory_counter(struct ox_ml_factory *f, struct ox_metric *m, const 
 void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes)
 {
     ox_cache_init(&f->cache, f->loop, cache_bytes);
+    ox_timer_init(&f->copy_pause, f->loop, ml_read_resume);
     f->open = f->claims = (struct ox_map){0};
     ox_list_init(&f->handles);
     ox_list_init(&f->discards);
@@ -64,6 +65,7 @@ void ox_ml_factory_fini(struct ox_ml_factory *f)
     for (size_t i = 0; i < OX_COUNT(all); i++)
         ox_metric_fini(all[i]);
     ox_timer_stop(&f->idle);
+    ox_timer_stop(&f->copy_pause);
     ox_free(f->sweep_bounds);
     ml_discard_fini(f);
     ml_follow_fini(f);

@@ -15,6 +15,8 @@
 #define ML_ROLL_PAUSE_NS (1 * OX_SEC)   // after a next ledger could not be made
 #define ML_ROLL_RECORD_NS (30 * OX_SEC) // a record that can't be written for so long fails the log
 #define ML_READ_ENTRIES_MAX 1024        // asked of a ledger at once
+#define ML_COPY_SLICE_BYTES (1U << 20)  // are copied from the cache before large reads let the loop serve I/O
+#define ML_READ_LARGE_BYTES (64U << 10) // a read of this size is large
 #define ML_ROLL_TRIES 3                 // next ledgers made for one rollover
 #define ML_TRIM_CHECK_NS (120 * OX_SEC) // retention is looked at so often
 #define ML_TRIM_SOON_NS (100 * OX_MS)   // after the opening: who has opened it may hold it until then
@@ -193,6 +195,10 @@ struct ox_pos ml_position_of(const struct ox_mledger *ml, int64_t number);
 // Gives up entries that their storage has just reported as missing or damaged. They are in ml->lost when op succeeds.
 // Errors: as for ox_mledger_skip_missing.
 void ml_skip(struct ox_mledger *ml, struct ox_op *op, struct ox_gap gap);
+
+// read.c
+// The factory's timer: large reads may copy from the cache again.
+void ml_read_resume(struct ox_timer *t);
 
 // handles.c
 // Opens a sealed ledger for reading, through its copies if the primary is unreadable. Errors: those of ox_sealed_open.

@@ -34,6 +34,25 @@ static void read_take(struct ox_ml_read *r, struct ox_buf take_entry)
 
 // ---- the cache, and reads of the same entries ------------------------------------------------------------------------
 
+void ml_read_resume(struct ox_timer *t)
+{
+    CONTAINER_OF(t, struct ox_ml_factory, copy_pause)->copied_bytes = 0;
+}
+
+// One Fetch can start reads of 50 MB. Appends and consumers that keep up must not wait until all of that is copied.
+static bool read_pauses(const struct ox_ml_read *r, const struct ox_ml_ledger *l)
+{
+    struct ox_ml_factory *f = r->ml->factory;
+    if (f->copied_bytes < ML_COPY_SLICE_BYTES)
+        return false;
+    uint64_t entries = (uint64_t)OX_MIN(l->entries - r->next.entry, r->entries_max);
+    if (entries == 1 || OX_MIN(entries * (l->bytes / (uint64_t)l->entries), r->bytes_max) < ML_READ_LARGE_BYTES)
+        return false;
+    if (!ox_timer_started(&f->copy_pause))
+        ox_timer_start(&f->copy_pause, 0);
+    return true;
+}
+
 // Takes what the cache has, up to the end of the ledger or the next gap.
 static void read_cached(struct ox_ml_read *r, const struct ox_ml_ledger *l)
 {
@@ -48,6 +67,7 @@ static void read_cached(struct ox_ml_read *r, const struct ox_ml_ledger *l)
             return;
         for (size_t i = 0; i < count; i++) {
             bytes += entries[i].len;
+            r->ml->factory->copied_bytes += entries[i].len;
             read_take(r, entries[i]);
         }
     }
@@ -187,6 +207,8 @@ static ox_step read_start(struct ox_seq *s)
     struct ox_ml_ledger *l = err == OX_OK ? read_locate(r) : NULL;
     if (!l)
         return OX_FINISH(s, err == OX_OK ? OX_E_NO_ENTRY : err);
+    if (r->cached && read_pauses(r, l))
+        return OX_SLEEP(s, 0, read_start);
     const struct ox_gap *gap = ox_gaps_find(&r->ml->lost, r->next);
     if (gap) {
         r->next.entry = gap->last + 1;

@@ -1,4 +1,6 @@
 // read_cache_test.c - which reads the cache serves, and how many of them reach the storage.
+#include <string.h>
+
 #include "mledger/fixture.h"
 
 #define NAME "public/default/persistent/x"
@@ -155,6 +157,33 @@ static void test_cached_entries_in_a_stored_gap_are_not_returned(void **state)
     rig_fini(&r);
 }
 
+static void test_large_reads_leave_the_loop_to_others(void **state)
+{
+    (void)state;
+    static char text[32 << 10];
+    struct rig r;
+    struct ox_ml_read large[40], small;
+    rig_init(&r);
+    memset(text, 'x', sizeof text - 1);
+    for (int i = 0; i < 16; i++)
+        assert_int_equal(world_append(&r.w, r.ml, text, NULL), OX_OK);
+    for (size_t i = 0; i < OX_COUNT(large); i++) {
+        large[i] = (struct ox_ml_read){.from = {r.ml->last.ledger, 0}, .entries_max = 16, .bytes_max = 1 << 20};
+        large[i].cached = true;
+        world_op(&r.w, &large[i].op);
+        ox_mledger_read(r.ml, &large[i]);
+    }
+    read_start(&r, &small, 8, 2, true);
+    read_expect(&r, &small, OX_OK, 2);
+    assert_true(r.w.factory.cache.hit_bytes < 4 << 20);
+    for (size_t i = 0; i < OX_COUNT(large); i++) {
+        assert_true(world_wait(&r.w, &large[i].op) == OX_OK && large[i].count == 16);
+        ox_ml_read_fini(&large[i]);
+    }
+    assert_int_equal(r.reads, 0);
+    rig_fini(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -163,6 +192,7 @@ int main(void)
         cmocka_unit_test(test_only_a_timeout_is_passed_on_to_waiting_reads),
         cmocka_unit_test(test_read_for_evidence_sees_damage_that_the_cache_hides),
         cmocka_unit_test(test_cached_entries_in_a_stored_gap_are_not_returned),
+        cmocka_unit_test(test_large_reads_leave_the_loop_to_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
