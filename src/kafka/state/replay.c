@@ -1,8 +1,7 @@
 // replay.c - rebuilding the state from the published snapshot and the changes after it.
-#include <string.h>
-
 #include "broker/core/hooks.h"
 #include "kafka/state/state_log_int.h"
+#include "mledger/format/observed.h"
 
 #define READ_ENTRIES_MAX 1000
 #define READ_BYTES_MAX (1u << 20)
@@ -122,21 +121,12 @@ static ox_step replay_read(struct ox_seq *s)
     return OX_WAIT(s, replay_apply);
 }
 
-static bool position_parse(const char *text, struct ox_pos *pos)
-{
-    size_t colon = strcspn(text, ":");
-    OX_CLEANUP(ox_free_ptr)
-    char *ledger = ox_strndup(text, colon);
-    return text[colon] && ox_parse_i64(ledger, -1, INT64_MAX, &pos->ledger) == OX_OK &&
-           ox_parse_i64(text + colon + 1, -1, INT64_MAX, &pos->entry) == OX_OK;
-}
-
 static ox_step replay_locate(struct ox_seq *s)
 {
     struct replay *r = replay_of(s);
     struct state_log *log = r->log;
     const char *property = ox_kv_find(&r->ml->properties, OX_PROPERTY_STATE_LOG);
-    if (!position_parse(property ? property : STATE_NO_SNAPSHOT, &log->snapshot.first))
+    if (!ox_snapshot_position_parse(property ? property : STATE_NO_SNAPSHOT, &log->snapshot.first))
         return OX_FINISH(s, OX_E_CORRUPT);
     r->gaps_added = r->ml->gaps_added;
     r->needs_snapshot = log->snapshot.first.ledger >= 0;
@@ -164,7 +154,8 @@ static void replay_done(struct ox_seq *s)
         ox_topic_load_explain(r->log->pub.topic, "the state log was written by a newer version of the broker");
     if (s->err == OX_E_CORRUPT)
         ox_topic_load_explain(r->log->pub.topic, "the state log is damaged, or its snapshot is missing: restore it, or "
-                                                 "run `oxbowctl bookie-clusters give-up`");
+                                                 "run `oxbowctl bookie-clusters give-up`; if that lists nothing, set "
+                                                 "autoSkipNonRecoverableData until the log has loaded");
     ox_str_fini(&r->batch);
     ox_free(r);
 }

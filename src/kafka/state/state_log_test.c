@@ -187,13 +187,15 @@ static void test_a_damaged_or_newer_log_does_not_load(void **state)
 }
 
 // As after a store has lost the end of its journal: no read fails, but the published snapshot is not there.
-static void test_a_missing_snapshot_is_skipped_once_and_for_all(void **state)
+static void world_skip_missing_snapshot(struct world *w, bool sealed)
 {
-    struct world *w = *state;
-    struct ox_mledger *ml = world_write(w, 2, false)->topic->ml;
+    struct ox_pos last = world_write(w, 2, false)->topic->ml->last;
+    if (sealed)
+        world_crash(w, &machine);
+    struct ox_mledger *ml = world_write(w, 0, false)->topic->ml;
     struct ox_ml_property property = {0};
     OX_CLEANUP(ox_free_ptr)
-    char *beyond = ox_asprintf("%lld:1000", (long long)ml->last.ledger);
+    char *beyond = ox_asprintf("%lld:1000", (long long)last.ledger);
     rig_op(&w->rig, &property.op);
     ox_mledger_set_property(ml, &property, OX_PROPERTY_STATE_LOG, beyond);
     assert_int_equal(rig_wait(&w->rig, &property.op), OX_OK);
@@ -204,6 +206,16 @@ static void test_a_missing_snapshot_is_skipped_once_and_for_all(void **state)
         world_crash(w, &machine);
         assert_int_equal(counter_value(world_write(w, 0, false)), 4);
     }
+}
+
+static void test_a_missing_snapshot_is_skipped_once_and_for_all(void **state)
+{
+    world_skip_missing_snapshot(*state, true);
+}
+
+static void test_a_snapshot_beyond_the_open_ledger_is_skipped_too(void **state)
+{
+    world_skip_missing_snapshot(*state, false);
 }
 
 // Loses the open ledger, which holds all records.
@@ -338,6 +350,7 @@ int main(void)
         WORLD_TEST(test_snapshots_bound_the_replay_and_release_ledgers),
         WORLD_TEST(test_a_damaged_or_newer_log_does_not_load),
         WORLD_TEST(test_a_missing_snapshot_is_skipped_once_and_for_all),
+        WORLD_TEST(test_a_snapshot_beyond_the_open_ledger_is_skipped_too),
         WORLD_TEST(test_state_in_memory_survives_a_ledger_that_is_given_up),
         WORLD_TEST(test_clients_cannot_write_terminate_or_delete),
         WORLD_TEST(test_an_ordinary_topic_with_the_name_is_left_alone),

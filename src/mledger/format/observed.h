@@ -2,6 +2,11 @@
 #ifndef MLEDGER_FORMAT_OBSERVED_H
 #define MLEDGER_FORMAT_OBSERVED_H
 
+#include "base/pos.h"
+
+struct ox_gaps;
+struct ox_record;
+
 // The property of the log in which the observer stores its state. A log that has it is not trimmed without an observer.
 #define OX_PROPERTY_OBSERVER "oxbow.kafka"
 // Its first character if the observer decides about retention. The record is then guarded: Pulsar would trim the log.
@@ -10,5 +15,10 @@
 #define OX_PROPERTY_CUT_FROM "oxbow.kafka.cut"
 // The property that marks a state log (kafka/state), to which only the broker may write. Its record is guarded too.
 #define OX_PROPERTY_STATE_LOG "oxbow.state"
+
+// Parses that property's value, the position of the published snapshot. False if it is none.
+bool ox_snapshot_position_parse(const char *text, struct ox_pos *ret);
+// How many entries a ledger must have had, because the record names a snapshot in it that is not in a gap. Otherwise 0.
+int64_t ox_record_entries_min(const struct ox_record *record, const struct ox_gaps *lost, int64_t ledger);
 
 #endif

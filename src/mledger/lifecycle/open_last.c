@@ -1,6 +1,7 @@
 // open_last.c - opening a log, second part: its last ledger is recovered (which fences a former owner) and the last index found.
 #include "io/age.h"
 #include "mledger/checkpoint.h"
+#include "mledger/format/observed.h"
 #include "mledger/lifecycle/open.h"
 
 static ox_step opening_recovered(struct ox_seq *s);
@@ -77,6 +78,17 @@ static ox_step opening_last_short(struct ox_seq *s)
     return OX_GOTO(s, opening_extend);
 }
 
+// Sealing the ledger at its present end would erase the evidence that entries are lost, which give-up and a restore need.
+static ox_step opening_last_went_back(struct ml_opening *o, int64_t entries_min)
+{
+    o->last->entries = entries_min;
+    o->last->bytes = o->open.ledger->info.length;
+    o->last->closed_ms = ox_age_stamp_ms(o->seq.loop);
+    o->sealed_now = true;
+    ml_list_count(o->ml);
+    return OX_GOTO(&o->seq, opening_last_short);
+}
+
 // True if the last ledger is in a place that the log has left, which does not answer, and the log's end is known.
 static bool opening_knows_end(const struct ml_opening *o, enum ox_err err, struct ox_pos *ret_next)
 {
@@ -131,6 +143,9 @@ static ox_step opening_recovered(struct ox_seq *s)
     const struct ox_ledger_info *info = &o->open.ledger->info;
     if (info->last_entry + 1 < o->last->entries)
         return OX_GOTO(s, opening_last_short);
+    int64_t entries_min = ox_record_entries_min(ml_impl(ml)->record, &ml->lost, o->last->where.id);
+    if (o->last->entries == 0 && info->last_entry + 1 < entries_min)
+        return opening_last_went_back(o, entries_min);
     o->last->entries = info->last_entry + 1;
     o->last->bytes = info->length;
     o->last->closed_ms = ox_age_stamp_ms(s->loop);

@@ -67,7 +67,8 @@ static void draft_check_length(struct draft *d, const struct ox_record_ledger *l
     if (l->entries > 0 || !held->closed)
         return;
     // Only a finished ledger is copied. The original may have grown after the backup of its cluster.
-    if (!held->copy && draft_went_back(d, held->where.place)) {
+    if ((!held->copy && draft_went_back(d, held->where.place)) ||
+        held->entries < ox_record_entries_min(d->record, &d->gaps, l->id)) {
         draft_lose(d, (struct loss){
                           .kind = LOSS_LEDGER_WENT_BACK, .ledger = l->id, .held = held->entries, .place = held->where.place});
         draft_add_gap(d, (struct ox_gap){l->id, held->entries, OX_GAP_UNCOUNTED});

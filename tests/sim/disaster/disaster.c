@@ -226,8 +226,7 @@ static void run_configure(struct run *run)
     r->channel.changed = bundle_ignore;
 }
 
-// Half of the seeds have two BookKeeper clusters and up to three brokers. The others have one or two embedded stores.
-static struct run *run_new(uint64_t seed)
+struct run *run_new(uint64_t seed)
 {
     static const char *const names[SITES] = {"default", "two"};
     struct run *run = ox_malloc(sizeof *run);
@@ -247,7 +246,7 @@ static struct run *run_new(uint64_t seed)
     return run;
 }
 
-static void run_free(struct run *run)
+void run_free(struct run *run)
 {
     model_fini(&run->model);
     for (size_t i = 0; i < SITES; i++)

@@ -23,6 +23,11 @@ struct run {
     bool seen[ITEMS_MAX];
 };
 
+// Prepares a run whose brokers are not started yet. With seed % 6 below 3, it has two BookKeeper clusters and up to
+// three brokers. Otherwise it has one broker, and the first site, the second or both are embedded stores.
+struct run *run_new(uint64_t seed);
+// Frees a run whose brokers have stopped.
+void run_free(struct run *run);
 // Prints a step of a verbose run, and counts it under its text.
 void run_note(struct run *run, const char *format, ...) __attribute__((format(printf, 2, 3)));
 // Waits for an operation of a client and returns its outcome.

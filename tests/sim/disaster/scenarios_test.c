@@ -1,0 +1,108 @@
+// scenarios_test.c - faults that seeds have found, with fixed steps.
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "broker/core/checkpoint.h"
+#include "disaster_int.h"
+#include "kafka/state/state_log.h"
+
+#define SEED_EMBEDDED 3 // one broker, which starts on an embedded store
+
+static bool commit(struct run *run, struct item *group)
+{
+    kafka_write(run, group, 1);
+    return group->acknowledged;
+}
+
+static void write_snapshot(struct run *run, const struct item *group)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *name = ox_asprintf("persistent://" RIG_NS "/__consumer_offsets-partition-%d", ox_state_partition(group->marker));
+    struct ox_topic *topic = ox_topic_find(&rig_serving(run->rig->brokers)->shard, name);
+    struct ox_op op;
+    ox_op_init(&op, topic->shard->loop, ox_sim_done, "test.snapshot");
+    ox_topic_checkpoint(topic, &op);
+    assert_int_equal(run_wait(run, &op), OX_OK);
+}
+
+// The store goes back to before a published snapshot, but not far enough for its generation to show it. The open ledger
+// is left with a commit, or empty.
+static struct run *lose_snapshot(bool keeps_commit)
+{
+    struct run *run = run_new(SEED_EMBEDDED);
+    struct site *site = &run->sites[0];
+    rig_set(run->rig, "managedLedgerMaxEntriesPerLedger", "100");
+    rig_start_all(run->rig);
+    kafka_create_topics(run);
+    struct item *group = model_add(&run->model, ITEM_OFFSET);
+    assert_true(commit(run, group));
+    assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL));
+    assert_true(!keeps_commit || commit(run, group));
+    rig_run(run->rig, 15 * OX_SEC);
+    site->ops->save(site);
+    write_snapshot(run, group);
+    site->ops->set_down(site, true);
+    site->ops->restore(site);
+    site->ops->set_down(site, false);
+    run_stop_brokers(run);
+    model_audit(&run->model, CAUSE_DISASTER, "a restore");
+    return run;
+}
+
+static void expect_coordinator(struct run *run)
+{
+    assert_true(run_start_brokers(run));
+    assert_true(commit(run, run->model.items));
+    run_stop_brokers(run);
+    assert_true(run_start_brokers(run));
+    run->model.items->given_up = false;
+    model_audit(&run->model, CAUSE_BROKER, "a commit");
+    assert_true(item_is_due(run->model.items));
+    assert_null(clients_read(run, ITEM_OFFSET));
+    assert_true(rig_stop_all(run->rig));
+    run_free(run);
+}
+
+static void test_restore_of_the_metadata_lists_a_lost_snapshot(void **state)
+{
+    (void)state;
+    for (int keeps_commit = 0; keeps_commit < 2; keeps_commit++) {
+        struct run *run = lose_snapshot(keeps_commit);
+        run->counts = json_object();
+        operator_restore_metadata(run);
+        assert_non_null(json_object_get(run->counts, "--restore-metadata --accept-loss: done"));
+        json_decref(run->counts);
+        run->counts = NULL;
+        expect_coordinator(run);
+    }
+}
+
+static void test_give_up_lists_a_lost_snapshot(void **state)
+{
+    (void)state;
+    for (int keeps_commit = 0; keeps_commit < 2; keeps_commit++) {
+        struct run *run = lose_snapshot(keeps_commit);
+        json_t *answer;
+        assert_true(run_start_brokers(run));
+        assert_false(commit(run, run->model.items));
+        assert_true(rest_call(run, "POST", "bookie-clusters/give-up/default?acceptLoss=true", NULL, &answer));
+        const json_t *lost = json_object_get(answer, "lost");
+        assert_int_equal(json_array_size(lost), 1);
+        assert_string_equal(json_string_value(json_object_get(json_array_get(lost, 0), "kind")), "state");
+        json_decref(answer);
+        expect_coordinator(run);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_restore_of_the_metadata_lists_a_lost_snapshot),
+        cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
