@@ -80,6 +80,7 @@ class Hour:
         level = float(re.search(r"exposure level for oxbowd.service: ([\d.]+)", exposure).group(1))
         if level > 2:
             self.fail(f"the exposure level is {level}, above 2")
+        self.check("systemctl show -P SystemCallFilter oxbowd", r"\bmincore\b")
         self.check("stat -c %U /proc/$(systemctl show -P MainPID oxbowd)", r"^oxbow")
         self.check("stat -c '%a %U:%G' /var/lib/oxbow /etc/oxbow /etc/oxbow/oxbowd.conf", r"750 oxbow:oxbow\n750 root:oxbow\n640 root:oxbow")
 

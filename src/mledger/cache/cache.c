@@ -7,6 +7,7 @@
 #include "base/encoding/crc32c.h"
 #include "io/pages.h"
 
+#define BYTES_MAX (UINT64_C(64) << 30)          // each chunk is a mapping, and malloc fails at vm.max_map_count
 #define FETCHED_BYTES_MAX (UINT64_C(512) << 20) // a scan must not make the kernel take much of the other share
 #define INDEX_SMALL_BYTES (UINT64_C(4) << 20)   // up to this size, the index may be large compared with its share
 #define RUNS_DROPPED 1024U                      // at once
@@ -181,6 +182,7 @@ void ox_cache_limit(struct ox_cache *c, uint64_t setting)
     struct ox_loop *loop = c->shrink.loop;
     c->setting = setting;
     c->bytes_max = setting == OX_CACHE_AUTO ? loop->body->pages->budget(loop) : setting;
+    c->bytes_max = OX_MIN(c->bytes_max, BYTES_MAX);
     cache_fit(&c->shrink);
 }
 

@@ -46,8 +46,8 @@ struct ox_cache {
 void ox_cache_init(struct ox_cache *c, struct ox_loop *loop, uint64_t setting);
 // Drops all entries and frees all memory. The cache stays usable.
 void ox_cache_clear(struct ox_cache *c);
-// Sets the size in bytes: 0 turns the cache off, and OX_CACHE_AUTO asks the memory port. Excess memory is freed over
-// several loop iterations. The index comes on top: at most a 16th of a small cache, and a 512th of a large one.
+// Sets the size in bytes, up to 64 GiB: 0 turns the cache off, and OX_CACHE_AUTO asks the memory port. Excess memory is
+// freed over several loop iterations. The index comes on top: a 16th of a small cache, and a 512th of a large one.
 void ox_cache_limit(struct ox_cache *c, uint64_t setting);
 // A number for a ledger's keys that no other ledger gets. Ledger ids would not do, because they can repeat.
 uint64_t ox_cache_new_ledger(struct ox_cache *c);

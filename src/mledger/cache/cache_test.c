@@ -187,6 +187,30 @@ static void test_cache_index_is_bounded(void **state)
     rig_fini(&r);
 }
 
+// As under a limit that the broker cannot see. The index and the page tables would otherwise grow until it is killed.
+static void test_cache_does_not_grow_while_the_kernel_takes_its_pages(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1, UINT64_C(18) << 30);
+    ox_sim_faults(r.sim)->page_taken = ALL;
+    fill(&r, OX_CACHE_APPENDED, 1, 4000, 16 * KIB);
+    assert_in_range(r.cache.inserted - r.cache.dropped, 250, 600);
+    assert_in_range(r.cache.shares[OX_CACHE_APPENDED].ring.count, 3, 4);
+    rig_fini(&r);
+}
+
+static void test_cache_leaves_mappings_for_the_heap_on_a_large_machine(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1, 0);
+    ox_sim_set_cache_budget(r.sim, UINT64_C(1) << 40);
+    ox_cache_limit(&r.cache, OX_CACHE_AUTO);
+    assert_int_equal(r.cache.bytes_max / (2 * MIB), 32768);
+    rig_fini(&r);
+}
+
 static void test_cache_shrinks_in_steps_and_can_be_turned_off(void **state)
 {
     (void)state;
@@ -243,6 +267,8 @@ int main(void)
         cmocka_unit_test(test_cache_keeps_its_newest_entries_when_the_kernel_takes_all_it_can),
         cmocka_unit_test(test_cache_notices_a_taken_page_that_the_checksum_misses),
         cmocka_unit_test(test_cache_index_is_bounded),
+        cmocka_unit_test(test_cache_does_not_grow_while_the_kernel_takes_its_pages),
+        cmocka_unit_test(test_cache_leaves_mappings_for_the_heap_on_a_large_machine),
         cmocka_unit_test(test_cache_shrinks_in_steps_and_can_be_turned_off),
         cmocka_unit_test(test_cache_never_returns_wrong_bytes),
     };

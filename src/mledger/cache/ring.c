@@ -9,7 +9,7 @@
 #define PAGE_DATA_BYTES (OX_PAGE_BYTES - sizeof(uint64_t)) // after the marker, which is the page's number plus one
 #define CHUNKS_MIN 8U                                      // chunks are small enough for a ring to have this many
 #define CHUNKS_KEPT 3U      // the newest are not offered, so consumers that keep up never depend on free memory
-#define CHUNKS_FREED 2U     // in one call of cache_ring_limit
+#define CHUNKS_FREED 2U     // at once
 #define CHUNKS_SAMPLED 256U // by cache_ring_measure
 
 struct ring_chunk {
@@ -68,9 +68,21 @@ static void ring_push(struct cache_ring *r, struct ring_chunk chunk)
     *ring_chunk(r, r->first + r->count++) = chunk;
 }
 
+// The kernel cannot take the page tables and the index, so they must not grow with chunks whose pages are gone.
+static void ring_drop_taken(struct cache_ring *r)
+{
+    for (unsigned freed = 0; freed < CHUNKS_FREED && r->count > 0; freed++) {
+        const struct ring_chunk *oldest = ring_chunk(r, r->first);
+        if (!oldest->offered || ring_port(r)->resident(r->loop, oldest->pages, r->chunk_bytes) >= r->chunk_bytes / 2)
+            return;
+        ring_port(r)->unmap(r->loop, ring_pop(r).pages, r->chunk_bytes);
+    }
+}
+
 static bool ring_add_chunk(struct cache_ring *r)
 {
     struct ring_chunk chunk = {0};
+    ring_drop_taken(r);
     if (r->count < r->bytes_max / r->chunk_bytes)
         chunk.pages = ring_port(r)->map(r->loop, r->chunk_bytes, r->count > 0);
     if (!chunk.pages && (r->count == 0 || ring_chunk_start(r, r->first + 1) > r->tail))
