@@ -22,6 +22,10 @@
 void ox_ml_compacted_owner(const struct ox_ml_factory *f, const char *log, struct ox_kv *ret);
 // Adds the custom metadata that identifies a compacted ledger of the log, whether Oxbow or Pulsar wrote it.
 void ox_ml_compacted_reader(const struct ox_ml_factory *f, const char *log, struct ox_kv *ret);
+// Answers a read of a compacted ledger from the cache, without using r->op. False if the first entry is not there.
+bool ox_ml_compacted_read_cached(struct ox_ml_factory *f, uint64_t cache_id, struct ox_read *r);
+// True if so much has been copied from the cache that a large read must first wait for the next loop iteration.
+bool ox_ml_large_reads_pause(struct ox_ml_factory *f);
 // The list: each ledger's primary cluster, with its logical id as `physical`. The caller frees ret. Errors: CORRUPT.
 enum ox_err ox_ml_compacted(const struct ox_mledger *ml, struct ox_copies *ret) OX_CHECKED;
 // Every location of every listed ledger, primaries and copies. The caller frees ret. Errors: CORRUPT.

@@ -225,6 +225,33 @@ static void test_the_originals_stay_while_the_compacted_ledger_is_not_intact(voi
     }
 }
 
+static void test_readers_share_the_cached_entries_of_a_compacted_ledger(void **state)
+{
+    (void)state;
+    struct scene s = {0};
+    world_init(&s.w);
+    s.w.r.on_place = on_old_place;
+    put(&s.w, "k1=a");
+    put(&s.w, "k2=b");
+    assert_int_equal(compact(&s.w), OX_OK);
+    assert_reads(&s.w, "k1=a k2=b ");
+    s.refused = OX_SIM_CALL_READ;
+    s.refusing = true;
+    assert_reads(&s.w, "k1=a k2=b ");
+    assert_true(s.refusing);
+
+    struct ox_ml_read evidence = {.from = OX_POS_EARLIEST, .entries_max = 1, .bytes_max = 1};
+    struct ox_cursor_view *view = ox_compaction_view(s.w.t);
+    rig_op(&s.w.r, &evidence.op);
+    view->read(view, &evidence);
+    assert_int_equal(rig_wait(&s.w.r, &evidence.op), OX_E_NO_SPACE);
+
+    put(&s.w, "k1=c");
+    assert_int_equal(compact(&s.w), OX_OK);
+    assert_reads(&s.w, "k2=b k1=c ");
+    world_fini(&s.w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +263,7 @@ int main(void)
         cmocka_unit_test(test_a_compaction_goes_on_if_the_former_cluster_takes_no_copy),
         cmocka_unit_test(test_a_compaction_replaces_a_ledger_that_is_stored_under_another_id),
         cmocka_unit_test(test_a_compacted_ledger_that_is_too_short_is_not_compacted_further),
+        cmocka_unit_test(test_readers_share_the_cached_entries_of_a_compacted_ledger),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

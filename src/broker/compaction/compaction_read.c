@@ -28,6 +28,7 @@ struct compacted_ledger *compacted_new(struct ox_compaction *c, int64_t id, stru
     struct compacted_ledger *l = ox_malloc(sizeof *l);
     l->compaction = c;
     l->upto = upto;
+    l->cache_id = ox_cache_new_ledger(&t->shard->mledgers->cache);
     if (ox_ml_compacted_find(t->ml, id, &l->stored) != OX_OK)
         l->stored = (struct ox_compacted){.id = id,
                                           .physical = id,
@@ -166,10 +167,25 @@ static ox_step compacted_search(struct ox_seq *s)
     return OX_GOTO(s, compacted_fetch);
 }
 
+static struct ox_ml_factory *compacted_factory(const struct compacted_job *j)
+{
+    return j->ledger->compaction->topic->shard->mledgers;
+}
+
+static void compacted_cache_result(const struct compacted_job *j)
+{
+    for (size_t i = 0; j->result->cached && i < j->read.count; i++)
+        ox_cache_put(&compacted_factory(j)->cache, OX_CACHE_FETCHED,
+                     (struct ox_cache_key){j->ledger->cache_id, j->read.first + (int64_t)i},
+                     (struct ox_cache_entry){.parts = &j->read.entries[i], .part_count = 1});
+}
+
 static ox_step compacted_ask(struct ox_seq *s, int64_t first, int64_t last, uint64_t bytes, ox_step_fn then, const char *name)
 {
     struct compacted_job *j = job_of(s);
     j->read = (struct ox_read){.first = first, .last = last, .bytes_max = bytes};
+    if (j->result->cached && ox_ml_compacted_read_cached(compacted_factory(j), j->ledger->cache_id, &j->read))
+        return ox_seq_goto(s, then, name, OX_STEP_NEXT);
     ox_seq_bind(s, &j->read.op, "compaction.read.entries");
     ox_ledger_read(j->ledger->handle, &j->read);
     return ox_seq_goto(s, then, name, OX_STEP_WAIT);
@@ -182,6 +198,7 @@ static ox_step compacted_probed(struct ox_seq *s)
     struct ox_buf entry;
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
+    compacted_cache_result(j);
     int64_t mid = j->read.first;
     enum ox_err err = compaction_stored_parse(j->read.entries[0], &pos, &entry);
     ox_read_fini(&j->read);
@@ -214,6 +231,8 @@ static ox_step compacted_fetch(struct ox_seq *s)
     if (j->low >= count)
         return compacted_end(s);
     int64_t last = OX_MIN(count, j->low + (int64_t)j->result->entries_max) - 1;
+    if (j->result->cached && last > j->low && ox_ml_large_reads_pause(compacted_factory(j)))
+        return OX_SLEEP(s, 0, compacted_fetch);
     return compacted_ask(s, j->low, last, j->result->bytes_max, compacted_fetched, "compacted_fetched");
 }
 
@@ -242,6 +261,7 @@ static ox_step compacted_fetched(struct ox_seq *s)
     struct compacted_ledger *l = j->ledger;
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
+    compacted_cache_result(j);
     int64_t number = j->read.first + (int64_t)j->read.count;
     enum ox_err err = compacted_take(j);
     ox_read_fini(&j->read);

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "ledger/sealed.h"
+#include "mledger/compacted.h"
 #include "mledger/log/mledger_int.h"
 
 static ox_step read_start(struct ox_seq *s);
@@ -40,17 +41,40 @@ void ml_read_resume(struct ox_timer *t)
 }
 
 // One Fetch can start reads of 50 MB. Appends and consumers that keep up must not wait until all of that is copied.
-static bool read_pauses(const struct ox_ml_read *r, const struct ox_ml_ledger *l)
+bool ox_ml_large_reads_pause(struct ox_ml_factory *f)
 {
-    struct ox_ml_factory *f = r->ml->factory;
     if (f->copied_bytes < ML_COPY_SLICE_BYTES)
-        return false;
-    uint64_t entries = (uint64_t)OX_MIN(l->entries - r->next.entry, r->entries_max);
-    if (entries == 1 || OX_MIN(entries * (l->bytes / (uint64_t)l->entries), r->bytes_max) < ML_READ_LARGE_BYTES)
         return false;
     if (!ox_timer_started(&f->copy_pause))
         ox_timer_start(&f->copy_pause, 0);
     return true;
+}
+
+static bool read_pauses(const struct ox_ml_read *r, const struct ox_ml_ledger *l)
+{
+    uint64_t entries = (uint64_t)OX_MIN(l->entries - r->next.entry, r->entries_max);
+    uint64_t bytes = OX_MIN(entries * (l->bytes / (uint64_t)l->entries), r->bytes_max);
+    return entries > 1 && bytes >= ML_READ_LARGE_BYTES && ox_ml_large_reads_pause(r->ml->factory);
+}
+
+bool ox_ml_compacted_read_cached(struct ox_ml_factory *f, uint64_t cache_id, struct ox_read *r)
+{
+    struct ox_buf entries[OX_CACHE_RUN];
+    r->count = ox_cache_get(&f->cache, (struct ox_cache_key){cache_id, r->first}, (size_t)(r->last - r->first + 1),
+                            r->bytes_max, entries);
+    r->entries = r->count > 0 ? ox_calloc(r->count, sizeof *r->entries) : NULL;
+    for (size_t i = 0; i < r->count; i++) {
+        r->entries[i] = entries[i];
+        f->copied_bytes += entries[i].len;
+    }
+    return r->count > 0;
+}
+
+// A read mode rehearses the loss of a cluster, which a cached backlog would hide.
+static bool read_is_blocked(const struct ox_ml_read *r, const struct ox_ml_ledger *l)
+{
+    const struct ox_router *router = r->ml->factory->router;
+    return l->sealed && l->where.place < router->count && router->slots[l->where.place].reads_blocked;
 }
 
 // Takes what the cache has, up to the end of the ledger or the next gap.
@@ -215,7 +239,7 @@ static ox_step read_start(struct ox_seq *s)
         (void)read_locate(r);
         return OX_FINISH(s, OX_OK);
     }
-    if (r->cached)
+    if (r->cached && !read_is_blocked(r, l))
         read_cached(r, l);
     if (r->count > 0)
         return OX_FINISH(s, OX_OK);

@@ -157,6 +157,22 @@ static void test_cached_entries_in_a_stored_gap_are_not_returned(void **state)
     rig_fini(&r);
 }
 
+static void test_rehearsed_loss_of_a_cluster_is_not_hidden(void **state)
+{
+    (void)state;
+    struct rig r;
+    struct ox_ml_read read;
+    rig_init(&r);
+    ox_sim_run_for(r.w.sim, 300 * OX_SEC); // an open handle would still read
+    for (int blocked = 1; blocked >= 0; blocked--) {
+        ox_router_block_reads(r.w.factory.router, 0, blocked);
+        read_start(&r, &read, 0, 4, true);
+        read_expect(&r, &read, blocked ? OX_E_PLACE_BLOCKED : OX_OK, blocked ? 0 : 4);
+    }
+    assert_int_equal(r.reads, 0);
+    rig_fini(&r);
+}
+
 static void test_large_reads_leave_the_loop_to_others(void **state)
 {
     (void)state;
@@ -192,6 +208,7 @@ int main(void)
         cmocka_unit_test(test_only_a_timeout_is_passed_on_to_waiting_reads),
         cmocka_unit_test(test_read_for_evidence_sees_damage_that_the_cache_hides),
         cmocka_unit_test(test_cached_entries_in_a_stored_gap_are_not_returned),
+        cmocka_unit_test(test_rehearsed_loss_of_a_cluster_is_not_hidden),
         cmocka_unit_test(test_large_reads_leave_the_loop_to_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
