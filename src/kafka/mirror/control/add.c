@@ -219,6 +219,9 @@ static const struct oxk_mirror_record_row *add_earlier_row(const struct adding *
 }
 
 // If both clusters have mirrored the partition from each other, the higher offset belongs to the later failover.
+//
+// A log that is shorter than what the source has copied from it has lost records, as in a restore, and may have used
+// their offsets again. No comparison shows that where the source has compacted, so only what was copied here is kept.
 static ox_step add_check_partition(struct ox_seq *s)
 {
     struct adding *a = adding_of(s);
@@ -246,6 +249,8 @@ static ox_step add_check_partition(struct ox_seq *s)
                partition);
     c->has_transactions |= a->end.reply->rows->open_transactions > 0;
     c->fails_back |= theirs == keep;
+    if (end < theirs && mirror_configs_compact(&c->source->configs))
+        keep = OX_MAX(own->last_mirrored_offset, 0);
     c->keep[c->n_keep++] = OX_MIN(keep, end);
     return OX_GOTO(s, add_next_partition);
 }

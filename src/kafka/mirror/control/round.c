@@ -291,11 +291,6 @@ static long long topic_limit(struct ox_shard *shard, const struct ox_kafka_topic
     return rule ? rule->value : limit;
 }
 
-static bool configs_compact(const struct ox_kv *configs)
-{
-    return ox_kv_find(configs, "cleanup.policy") && strstr(ox_kv_find(configs, "cleanup.policy"), "compact");
-}
-
 // Until the failover, a copy keeps all that its source has, whatever its own retention.
 static void task_check_retention(const struct task *k)
 {
@@ -313,7 +308,7 @@ static void task_check_retention(const struct task *k)
     }
     OX_CLEANUP(ox_str_fini)
     struct ox_str less = {0};
-    if (own_policy && configs_compact(&topic->configs) && !configs_compact(&k->source->configs))
+    if (own_policy && mirror_configs_compact(&topic->configs) && !mirror_configs_compact(&k->source->configs))
         ox_str_adds(&less, ", only the copy is compacted");
     for (size_t i = 0; i < OX_COUNT(limits); i++) {
         long long here = topic_limit(k->round->all->shard, topic, limits[i]),

@@ -68,14 +68,13 @@ static ox_step rescue_call(struct ox_mirror_rescue *r, int64_t run, const struct
 // Why records must not go to the topic of their own name unless it is named, or NULL. The caller frees it.
 static char *rescue_check(const struct ox_mirror_rescue *r, const struct planned_topic *t, const struct ox_kafka_topic *own)
 {
-    const char *policy = ox_kv_find(&own->configs, "cleanup.policy");
     if (own->mirror.run > t->run)
         return ox_strdup("another mirror has copied the topic since, so it may have these records. Use that mirror, "
                          "or " ELSEWHERE);
     if (r->row && r->row->last_mirrored_offset != r->row->end)
         return ox_strdup("the copy differed from the source when it failed over, so it is not known which records it "
                          "lacks: " ELSEWHERE);
-    if (policy && strstr(policy, "compact"))
+    if (mirror_configs_compact(&own->configs))
         return ox_asprintf("the topic is compacted, so an older value from the source would replace a newer one here. "
                            "To keep both, " ELSEWHERE ". To accept that, pass --to %s",
                            r->topic);

@@ -415,6 +415,29 @@ static void test_a_failback_keeps_nothing_in_common_with_a_copy_that_differed(vo
     assert_kept_aside(a, 0, 14, all);
 }
 
+// The restored cluster writes the offsets 1 and 2, which the other has compacted away. No comparison finds that, because
+// an older record of the same key follows there.
+static void test_a_write_to_a_restored_cluster_survives_a_failback_into_a_hole(void **state)
+{
+    PAIR;
+    kafka_create_topic(a, "t", 1, "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "1", NULL);
+    elect(a, 1, false);
+    SEND(a, 0, NULL, "kept=1");
+    for (int i = 0; i < 4; i++)
+        SEND(a, 0, NULL, "k=old");
+    DO(b, ADD);
+    assert_copied(a, b, 0);
+    fail_over(b);
+    compact(b);
+    restore(a, 1, 0);
+    assert_int_equal(SEND(a, 0, NULL, "k=new k=newest"), 1);
+    struct ox_str all = log_bytes(a, PART(a, 0), 0);
+    DO(a, ADD);
+    pass(a, 10000);
+    assert_kept_aside(a, 0, 3, all);
+    assert_copied(b, a, 0);
+}
+
 // The source disowns the copy's last epoch, but names no offset within the copy.
 static void fetch_diverging_at_the_end(struct ox_kafka_request *r)
 {
@@ -556,6 +579,7 @@ int main(void)
         PAIR_TEST(test_a_copy_that_starts_after_the_divergence_is_copied_whole),
         PAIR_TEST(test_a_second_truncation_finds_a_transaction_after_the_horizon),
         PAIR_TEST(test_a_failback_keeps_nothing_in_common_with_a_copy_that_differed),
+        PAIR_TEST(test_a_write_to_a_restored_cluster_survives_a_failback_into_a_hole),
         PAIR_TEST(test_a_divergence_without_an_offset_can_be_recovered),
         PAIR_TEST(test_each_truncation_keeps_its_own_records_aside),
         PAIR_TEST(test_a_restore_between_two_fetches_is_found),

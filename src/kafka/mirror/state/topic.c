@@ -22,6 +22,12 @@ const char *mirror_name_check(const char *topic)
     return ox_kafka_name_is_internal(topic) ? "An internal topic cannot be mirrored." : ox_kafka_name_check(topic);
 }
 
+bool mirror_configs_compact(const struct ox_kv *configs)
+{
+    const char *policy = ox_kv_find(configs, "cleanup.policy");
+    return policy && strstr(policy, "compact");
+}
+
 void mirror_partition_name(struct ox_topic_name *ret, const char *topic, int32_t partition)
 {
     OX_CLEANUP(ox_topic_name_fini)

@@ -9,6 +9,8 @@
 
 // NULL if a topic of this name can be mirrored, else a sentence that says why not.
 const char *mirror_name_check(const char *topic);
+// True if the cleanup.policy among a topic's configs includes "compact".
+bool mirror_configs_compact(const struct ox_kv *configs);
 // The broker's name of a partition of a valid Kafka topic. Free it with ox_topic_name_fini.
 void mirror_partition_name(struct ox_topic_name *ret, const char *topic, int32_t partition);
 
