@@ -3,11 +3,10 @@
 
 #include "auth/auth.h"
 #include "kafka/mirror/control/change.h"
-#include "kafka/mirror/control/describe.h"
 #include "kafka/mirror/control/ending.h"
 #include "kafka/mirror/promote/limits.h"
 #include "kafka/mirror/relay/relay.h"
-#include "kafka/mirror/source/offsets.h"
+#include "kafka/mirror/verdict/verdict.h"
 
 #define OLD_IDS_PATH "/oxbow/kafka/producer-ids" // the counter of release 0.1.0
 #define CATCH_UP_NS (2 * OX_SEC)                 // for the records that the source had when it was asked
@@ -23,7 +22,7 @@ struct forwarding {
     struct ox_source_call versions;
     struct source_offsets ends;
     struct limits_check limits;
-    struct ox_mirror_describe describe;
+    struct reports reports;
     uint64_t deadline_ns;
     struct ox_meta_get old_ids;
     int64_t old_producer_ids;
@@ -154,49 +153,40 @@ static ox_step forwarding_take_old_ids(struct ox_seq *s)
                                                                   : OX_GOTO(s, forwarding_write);
 }
 
-static ox_step forwarding_describe(struct ox_seq *s);
-
-// The first partition of the topic that lacks records or is not being copied, or -1.
-static int32_t topic_find_laggard(const struct forwarding *f, const struct ox_mirror_topic_view *t)
-{
-    for (int32_t i = 0; i < t->n_partitions; i++) {
-        int64_t end = source_offsets_find(&f->ends, t->name, i);
-        if (t->partitions[i].state != OX_MIRROR_MIRRORING || end < 0 || t->partitions[i].row.end < end)
-            return i;
-    }
-    return -1;
-}
+static ox_step forwarding_ask_leaders(struct ox_seq *s);
 
 static ox_step forwarding_judge_copies(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
-    OX_MAP_EACH_OF(&f->topics, const struct note, node, topic) {
-        const struct ox_mirror_topic_view *t = ox_mirror_view_find(f->describe.mirrors, topic->name);
-        int32_t i = t ? topic_find_laggard(f, t) : -1;
-        if (i < 0)
-            continue;
-        const struct ox_mirror_partition_view *p = &t->partitions[i];
-        if (p->state != OX_MIRROR_FAILED && ox_now_ns(s->loop) < f->deadline_ns)
-            return OX_SLEEP(s, REPORT_NS, forwarding_describe);
-        if (p->state != OX_MIRROR_MIRRORING)
-            return FORWARDING_FAIL(f, OX_E_CONFLICT, "%s: partition %d is %s%s%.300s", t->name, i,
-                                   ox_mirror_state_name((int)p->state), p->error ? ": " : "", p->error ? p->error : "");
-        return FORWARDING_FAIL(f, OX_E_CONFLICT,
-                               "%s: the copy of partition %d is behind the source, and producers would wait for it. "
-                               "Let it catch up first",
-                               t->name, i);
-    }
+    const struct mirror *mirror = registry_find(f->all, f->change->mirror);
+    if (!mirror)
+        return OX_FINISH(s, OX_E_NOT_FOUND);
+    OX_CLEANUP(verdict_fini)
+    struct verdict v =
+        verdict_judge(&(struct evidence){ASK_FORWARD, &mirror->plan, &f->topics, .first = &f->ends, .last = &f->ends,
+                                         .before = &f->reports.listed, .after = &f->reports.listed});
+    bool failed = false;
+    for (size_t i = 0; i < v.n_topics; i++)
+        failed |= v.topics[i].state == OX_MIRROR_FAILED;
+    if (v.problems && !failed && ox_now_ns(s->loop) < f->deadline_ns)
+        return OX_SLEEP(s, REPORT_NS, forwarding_ask_leaders);
+    for (const struct finding *p = v.findings; p < v.findings + v.n_findings; p++)
+        if (p->refuses)
+            return FORWARDING_FAIL(f, OX_E_CONFLICT,
+                                   "%s: %.600s. Producers would wait for the copy, so it must catch up first", p->topic,
+                                   p->message);
     ox_seq_bind(s, &f->old_ids.op, "mirror.forward.ids");
     ox_meta_get(f->all->shard->meta, &f->old_ids, OLD_IDS_PATH);
     return OX_WAIT(s, forwarding_take_old_ids);
 }
 
-static ox_step forwarding_describe(struct ox_seq *s)
+static ox_step forwarding_ask_leaders(struct ox_seq *s)
 {
     struct forwarding *f = forwarding_of(s);
-    f->describe.mirror = f->change->mirror;
-    ox_seq_bind(s, &f->describe.op, "mirror.forward.describe");
-    ox_mirror_describe(f->all, &f->describe);
+    f->reports.mirror = f->change->mirror;
+    f->reports.topics = &f->topics;
+    ox_seq_bind(s, &f->reports.op, "mirror.forward.reports");
+    reports_start(f->all, &f->reports);
     return OX_THEN(s, forwarding_judge_copies);
 }
 
@@ -206,7 +196,7 @@ static ox_step forwarding_judge_limits(struct ox_seq *s)
     if (s->err)
         return FORWARDING_FAIL(f, s->err, "%.970s. Resolve that, or go ahead with --force", f->limits.why);
     f->deadline_ns = ox_now_ns(s->loop) + CATCH_UP_NS;
-    return OX_GOTO(s, forwarding_describe);
+    return OX_GOTO(s, forwarding_ask_leaders);
 }
 
 static ox_step forwarding_judge_topics(struct ox_seq *s)
@@ -319,7 +309,7 @@ static void forwarding_done(struct ox_seq *s)
     notes_fini(&f->topics);
     ox_kafka_call_fini(&f->versions.call);
     survey_fini(&f->ends.survey);
-    ox_mirror_describe_fini(&f->describe);
+    reports_fini(&f->reports);
     ox_source_unref(f->source);
     ox_free(f);
 }

@@ -90,6 +90,19 @@ static void test_a_batch_is_acknowledged_only_when_it_has_been_copied(void **sta
     assert_int_equal(shown(b, 0, "directRecords").number, 0);
 }
 
+static void test_a_copy_that_lacks_records_is_not_forwarded(void **state)
+{
+    PAIR;
+    start(a, b, 1, 3);
+    const struct ox_kafka_handler *fetch = handler_of(a, OX_KAFKA_API_FETCH);
+    override(a, &(struct ox_kafka_handler){OX_KAFKA_API_FETCH, fetch_nothing, false});
+    pass(b, 1000);
+    fill(a, 1);
+    assert_err(TRY(b, FORWARD, .force = true), CONFLICT);
+    override(a, fetch);
+    forward(b, NULL);
+}
+
 // As a source answers whose log has been replaced by a shorter one.
 static void produce_claim_offset_1(struct ox_kafka_request *r)
 {
@@ -379,6 +392,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         PAIR_TEST(test_a_batch_is_acknowledged_only_when_it_has_been_copied),
+        PAIR_TEST(test_a_copy_that_lacks_records_is_not_forwarded),
         PAIR_TEST(test_an_offset_at_which_the_copy_has_another_batch_is_not_acknowledged),
         PAIR_TEST(test_a_first_batch_that_was_lost_is_not_overtaken),
         PAIR_TEST(test_a_producer_id_of_an_earlier_release_is_not_forwarded),

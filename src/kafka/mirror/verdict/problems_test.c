@@ -137,31 +137,31 @@ static void tie(struct world *w, bool input, bool output)
 #define OUT_OF_RANGE (w->proof.error = (char *)"OFFSET_OUT_OF_RANGE")
 #define ARCHIVE configure(w, OX_MIRROR_CONFIGS_EXCLUDE, "retention.ms")
 
-// The name, the questions that are refused (Ready, Caught up, Promote, Forced), the kinds that `ready` finds or else
-// that `promote` does, with '?' after a warning, and what differs from a complete copy.
+// The name, the questions that are refused (Ready, Caught up, Promote, Forced, forWard), the kinds that `ready` finds
+// or else that `promote` does, with '?' after a warning, and what differs from a complete copy.
 // clang-format off
 #define CASES(X) \
     X(complete,              "",     "",              (void)w) \
     X(source_silent,         "RC",   "source",        strcpy(w->ends[1].why, "down")) \
     X(sync_failed,           "RP",   "groups",        status_set_text(&w->status->groups.error, "denied")) \
     X(survey_failed,         "RP",   "groups",        status_set_text(&w->status->error, "down")) \
-    X(failed,                "RCPF", "state",         w->after.error = "broken") \
-    X(preparing,             "RCPF", "state",         w->after.stage = STAGE_ALIGNED) \
-    X(stopping,              "RCPF", "state",         w->t->phase = PHASE_STOPPING) \
-    X(no_row,                "RCPF", "state lag unknown", w->records[0].n_rows = w->records[1].n_rows = 0) \
+    X(failed,                "RCPFW", "state",         w->after.error = "broken") \
+    X(preparing,             "RCPFW", "state",         w->after.stage = STAGE_ALIGNED) \
+    X(stopping,              "RCPFW", "state",         w->t->phase = PHASE_STOPPING) \
+    X(no_row,                "RCPFW", "state lag unknown", w->records[0].n_rows = w->records[1].n_rows = 0) \
     X(paused,                "RC",   "paused",        w->t->paused = true) \
-    X(behind,                "RC",   "lag",           w->before.end = w->after.end = 9) \
-    X(complete_too_late,     "RC",   "lag",           w->before.end = 9) \
-    X(cut,                   "RC",   "lag",           w->after.end = 5) \
+    X(behind,                "RCW",  "lag",           w->before.end = w->after.end = 9) \
+    X(complete_too_late,     "RCW",  "lag",           w->before.end = 9) \
+    X(cut,                   "RCW",  "lag",           w->after.end = 5) \
     X(cut_and_copied_again,  "RC",   "unknown",       w->after.claim++) \
     X(added_again,           "RC",   "unknown",       w->before.run--) \
-    X(leader_silent_before,  "RC",   "unknown",       w->before.fenced = true) \
-    X(leader_silent_after,   "RC",   "unknown",       w->after.fenced = true) \
-    X(source_end_unknown,    "RC",   "unknown",       w->first->leaders->offset = -1) \
-    X(new_partition,         "RC",   "unknown",       w->first->n_partitions = w->last->n_partitions = 2) \
+    X(leader_silent_before,  "RCW",  "unknown",       w->before.fenced = true) \
+    X(leader_silent_after,   "RCW",  "unknown",       w->after.fenced = true) \
+    X(source_end_unknown,    "RCW",  "unknown",       w->first->leaders->offset = -1) \
+    X(new_partition,         "RCW",  "unknown",       w->first->n_partitions = w->last->n_partitions = 2) \
     X(writing,               "RC",   "writing",       w->last->leaders->offset++) \
     X(not_watched,           "R",    "unknown",       w->e.watched = false) \
-    X(suspect,               "RCPF", "state suspect", w->after.suspect = true) \
+    X(suspect,               "RCPFW", "state suspect", w->after.suspect = true) \
     X(open_transaction,      "R",    "transactions",  w->after.open_transactions = 1) \
     X(unreadable,            "RC",   "unreadable",    w->proof.unreadable = (char *)"a ledger") \
     X(other_batch,           "RC",   "diverged",      w->proof.difference = (char *)"the checksum") \
@@ -210,7 +210,7 @@ static void tie(struct world *w, bool input, bool output)
     X(message_size,          "",     "messageSize?",  notes_add(&w->status->topic_warnings, "t", "x")) \
     X(group_active,          "",     "activeAtSource?", GROUP(ACTIVE)) \
     X(group_skipped,         "",     "skipped?",      GROUP(SKIPPED)) \
-    X(group_ahead,           "RC",   "lag ahead?",    GROUP(AHEAD); w->after.end = 9)
+    X(group_ahead,           "RCW",  "lag ahead?",    GROUP(AHEAD); w->after.end = 9)
 
 #define X(name, refused, kinds, change) static void change_##name(struct world *w) { change; }
 CASES(X)
@@ -239,9 +239,9 @@ static void test_each_problem_refuses_its_questions(void **state)
     (void)state;
     for (const struct row *row = rows; row < rows + OX_COUNT(rows); row++) {
         struct ox_str refused = {0}, kinds = {0};
-        for (unsigned i = 0; i < 4; i++)
+        for (unsigned i = 0; i < 5; i++)
             if (row_is_refused(row, (enum verdict_question)(1u << i), &kinds))
-                ox_str_addf(&refused, "%c", "RCPF"[i]);
+                ox_str_addf(&refused, "%c", "RCPFW"[i]);
         if (strcmp(ox_str_get(&refused), row->refused) != 0 || strcmp(ox_str_get(&kinds), row->kinds) != 0)
             fail_msg("%s: refuses '%s' with '%s'", row->name, ox_str_get(&refused), ox_str_get(&kinds));
         ox_str_fini(&refused);

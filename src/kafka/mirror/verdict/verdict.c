@@ -1,4 +1,4 @@
-// verdict.c - the rules of `ready`, `caught-up` and `promote`. Each names the questions that it refuses.
+// verdict.c - the rules of `ready`, `caught-up`, `forward` and `promote`. Each names the questions that it refuses.
 #include "kafka/mirror/verdict/verdict.h"
 
 #include "base/sets/search.h"
@@ -8,7 +8,8 @@ enum {
     WARNING = 0,
     COPIED = ASK_READY | ASK_CAUGHT_UP, // a promotion needs none of these, because it seals the copy at the source's end
     TAKEOVER = ASK_READY | ASK_PROMOTE,
-    ALWAYS = COPIED | ASK_PROMOTE | ASK_FORCED,
+    CURRENT = COPIED | ASK_FORWARD,
+    ALWAYS = CURRENT | ASK_PROMOTE | ASK_FORCED,
 };
 
 struct judge {
@@ -172,12 +173,12 @@ static void judge_copy(struct judge *j, const struct planned_topic *t)
     judge_if(j, y.sum.state != OX_MIRROR_MIRRORING, ALWAYS, "state", "partition %d is %s%s%s", y.idle_partition,
              ox_mirror_state_name((int)y.sum.state), error ? ": " : "", error ? error : "");
     judge_if(j, t->paused, COPIED, "paused", "it is paused, so neither records nor group offsets are being copied");
-    judge_count(j, y.sum.missing, COPIED, "lag", "records that have not been copied");
+    judge_count(j, y.sum.missing, CURRENT, "lag", "records that have not been copied");
     judge_if(j, y.written, COPIED, "writing",
              "a producer still writes to %llu of its partitions at the source. Stop it before the failover",
              (unsigned long long)y.written);
     judge_if(j, y.changed, COPIED, "unknown", "it was added, truncated or moved during the check: run it again");
-    judge_count(j, y.unknown, COPIED, "unknown", "partitions whose current end is unknown, and which may lose more");
+    judge_count(j, y.unknown, CURRENT, "unknown", "partitions whose current end is unknown, and which may lose more");
     if (y.unproven)
         judge_if(j, true, COPIED, y.difference ? "diverged" : "unknown", "the last batch of partition %d %s: %s",
                  y.unproven->partition, y.difference ? "is not the source's" : "could not be compared",

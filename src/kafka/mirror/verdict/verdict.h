@@ -5,7 +5,7 @@
 #include "kafka/mirror/verdict/reports.h"
 
 // Each is a bit. ASK_FORCED is a promotion with --force.
-enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8 };
+enum verdict_question { ASK_READY = 1, ASK_CAUGHT_UP = 2, ASK_PROMOTE = 4, ASK_FORCED = 8, ASK_FORWARD = 16 };
 
 // A consumer that uses the source directly.
 struct ox_mirror_member {
