@@ -88,7 +88,7 @@ groups:
       - alert: OxbowMirrorSourceStillWritten
         expr: delta(oxbow_mirror_left_behind_records[15m]) > 0
         labels: {severity: critical}
-        annotations: {summary: "The source has records that a failover left behind. Stop its producers, and run oxbowctl mirrors rescue."}
+        annotations: {summary: "The source has records that a failover left behind. Stop its producers. Unless their application writes them again here, run oxbowctl mirrors rescue."}
 
       - alert: OxbowMirrorGap
         expr: increase(oxbow_mirror_gap_records_total[15m]) > 0

@@ -88,7 +88,8 @@ def test_forgotten_records_arrive_once_and_are_no_longer_counted(broker, kafka, 
         write(source.bootstrap, source.name, records, compression_type=codec)
     until(lambda: mirror.metric("left_behind_records") == 4, "the metric")
     reports = [mirror.ctl("describe"), mirror.ctl("verify", status=1), mirror.ctl("ready", "--watch", 0, status=1)]
-    assert all("mirrors rescue" in report for report in [*reports, broker.events("mirror.left_behind")[0]])
+    for report in [*reports, broker.events("mirror.left_behind")[0]]:
+        assert "mirrors rescue" in report and "Unless their application writes them again" in report
 
     assert [row["records"] for row in rescue(mirror)] == [4]
     assert contents(copy)[2:] == contents(source)[1:]
@@ -366,7 +367,7 @@ def test_a_mirror_with_records_left_behind_is_deleted_only_by_force(broker, kafk
     mirror.fail_over()
     source.write(["forgotten"])
     refusal = mirror.ctl("delete", status=1)
-    assert source.name in refusal and "mirrors rescue" in refusal
+    assert source.name in refusal and "mirrors rescue" in refusal and "Unless their application" in refusal
     with Connection(broker.bootstrap) as admin:
         deleted = admin.call("DeleteMirror", 0, mirror_name="old")
         forgotten = admin.call("WriteMirrorStates", 0, mirror_name="old", removed_topics=[source.name])

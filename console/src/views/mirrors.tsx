@@ -123,7 +123,8 @@ function MirroredTopicView({ mirror, topic }: { mirror: string; topic: MirroredT
       {topic.state === "STOPPED" && topic.lag > 0 && (
         <Notice tone="bad">
           The source has {plural(topic.lag, "record")} that this cluster lacks. If the number grows, a producer still
-          writes there. Stop it, and run <code>oxbowctl mirrors rescue</code>.
+          writes there. Stop it. Unless its application writes those records again here, bring them over with{" "}
+          <code>oxbowctl mirrors rescue</code>.
         </Notice>
       )}
       <Table

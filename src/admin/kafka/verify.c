@@ -50,9 +50,9 @@ static ox_step verify_searched(struct ox_seq *s)
         else if (topic->recreated)
             v->error = ox_strdup(OX_MIRROR_RECREATED_TEXT);
         else if (topic->added_records && v->partition == 0)
-            v->error = ox_asprintf(
-                "the source has %lld records in partitions that the copy lacks: run `oxbowctl mirrors rescue`",
-                (long long)topic->added_records);
+            v->error =
+                ox_asprintf("the source has %lld records in partitions that the copy lacks. " OX_MIRROR_RESCUE_TEXT,
+                            (long long)topic->added_records);
     }
     return verify_answer(job);
 }

@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "oxbowctl/verbs/mirrors.h"
 
-#define RESCUE_TEXT "`oxbowctl mirrors rescue` brings them over"
+#define RESCUE_TEXT "Unless their application writes them again here, `oxbowctl mirrors rescue` brings them over"
 
 // Adds a cell for each member, whose names are separated by spaces. A negative number is unknown.
 static void table_add_members(struct ctl_table *table, const json_t *object, const char *names)

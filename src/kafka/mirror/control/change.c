@@ -189,8 +189,8 @@ static ox_step change_check_leftovers(struct ox_seq *s)
         }
         if (leftovers_exist(t)) {
             EXPLAIN(g->change,
-                    "topic %s has records that only the source has, and nothing would report them any more. Bring "
-                    "them over with `oxbowctl mirrors rescue`, or give them up with `oxbowctl mirrors delete --force`",
+                    "topic %s has records that only the source has, and nothing would report them any "
+                    "more. " OX_MIRROR_RESCUE_TEXT ". To give them up, run `oxbowctl mirrors delete --force`",
                     t->name);
             return OX_FINISH(s, OX_E_NOT_EMPTY);
         }

@@ -8,6 +8,11 @@
 #include "kafka/mirror/state/status.h"
 #include "wire/kafka/codec.h"
 
+// The remedy for records that are left behind. Nothing in the logs shows whether an application has repeated them.
+#define OX_MIRROR_RESCUE_TEXT                                                                                 \
+    "Stop the producers there. Unless their application writes them again here, bring the records over with " \
+    "`oxbowctl mirrors rescue`. If in doubt, add --to with another topic, and review them"
+
 // What is wrong with a topic that is `recreated`, and the remedies.
 #define OX_MIRROR_RECREATED_TEXT                                                                                       \
     "the topic has been created again at the source, and `rescue` cannot read the records in it. Stop its producers, " \

@@ -103,8 +103,7 @@ static bool topic_is_same(const struct search *q, const struct ox_mirror_topic_v
 {
     const struct surveyed_topic *source = survey_find(&q->ends.survey, topic->name);
     const struct planned_topic *t = search_find_planned(q, topic);
-    return source &&
-           (ox_kafka_uuid_is_zero(source->id) || (t && !t->shares_id) || ox_kafka_uuid_equal(source->id, topic->id));
+    return source && !(t && plan_is_replaced(t, source->id));
 }
 
 // What the source has under the topic's name, or NULL if that was not asked for or is no concern of the mirror.

@@ -25,7 +25,9 @@ static int64_t watch_record_topic(const struct mirror *mirror, struct ox_state_l
     if (grown && (records ^ before) > before)
         ox_warn(mirror->all->log, "mirror.left_behind", "mirror=%s topic=%s records=%lld reason=" OX_LOG_Q,
                 mirror->name, topic->name, (long long)records,
-                topic->recreated ? OX_MIRROR_RECREATED_TEXT : "the source has records that were not copied before the failover: stop its producers, and run `oxbowctl mirrors rescue`");
+                topic->recreated
+                    ? OX_MIRROR_RECREATED_TEXT
+                    : "the source has records that were not copied before the failover. " OX_MIRROR_RESCUE_TEXT);
     return records;
 }
 

@@ -124,12 +124,13 @@ static ox_step pending_search(struct step *v, const struct ox_kafka_topic *targe
 // ---- a batch that its producer may have sent again here
 
 // The log has none of the producer's batches from the doubted one up to `position`. That proves nothing if it has lost
-// records, unless another batch has the doubted one's place.
+// records, unless another batch has the doubted one's place. Kafka's cleaner changes timestamps, so in a compacted
+// topic that may be the same batch.
 static ox_step doubt_dismiss(struct step *v, int64_t position)
 {
     const struct gather *g = &v->gather;
     bool is_replaced = position == gather_position(&g->doubted);
-    if (!is_replaced && (g->own->start > g->copy_end || ox_partition_is_compacted(g->own))) {
+    if (ox_partition_is_compacted(g->own) || (!is_replaced && g->own->start > g->copy_end)) {
         if (!ox_json_true(v->args, "repeats"))
             return STEP_FAIL(v,
                              "cannot check whether the producer of the batch at offset %lld has sent it again here, "
@@ -330,7 +331,7 @@ static ox_step step_choose_offset(struct ox_seq *s)
     if (start < 0)
         return STEP_FAIL(v, "the source does not serve the partition: %s",
                          *v->starts.why ? v->starts.why : survey_error_text(source->error));
-    if (!ox_kafka_uuid_is_zero(source->id) && !ox_kafka_uuid_equal(source->id, t->id))
+    if (plan_is_replaced(t, source->id))
         return STEP_FAIL(v, "the topic has been deleted and created again at the source");
     int64_t scanned = ox_json_int(v->carried, "scanned");
     v->scanning = OX_MAX(scanned, v->stored.next) < g->copy_end;

@@ -49,6 +49,11 @@ static bool topic_is_claimed(const struct planned_topic *t)
     return t->forwarding && t->phase <= PHASE_COPYING;
 }
 
+bool plan_is_replaced(const struct planned_topic *t, struct ox_kafka_uuid source_id)
+{
+    return t->shares_id && !ox_kafka_uuid_is_zero(source_id) && !ox_kafka_uuid_equal(source_id, t->id);
+}
+
 bool plan_has_forwarded(const struct plan *p)
 {
     PLAN_EACH(p, t)

@@ -94,6 +94,8 @@ struct planned_topic *plan_add(struct plan *p, const char *name);
 void plan_remove(struct plan *p, struct planned_topic *t);
 // True if the topic, which may be NULL, takes writes and is at home at the source.
 bool plan_forwards(const struct planned_topic *t);
+// True if the id that the source gives for the topic's name, which may be zero, shows that it is another topic.
+bool plan_is_replaced(const struct planned_topic *t, struct ox_kafka_uuid source_id);
 // True if any topic is forwarded, or is being added to be forwarded.
 bool plan_has_forwarded(const struct plan *p);
 // False for the names that no pattern selects: internal ones, and those of topics with records that were set aside.
