@@ -60,8 +60,7 @@ static bool storage_is_rollback_place(void *ctx, uint32_t place)
     const struct ox_storage *st = ctx;
     const struct storage_directive *d = &st->directive;
     const struct storage_place *previous = d->previous && !d->rollback ? storage_place_find(st, d->previous) : NULL;
-    return previous && previous->index == place && ox_router_place(st->p.router, place) &&
-           ox_age_now_ms(st->p.loop) < d->ts_ms + st->p.config.window_ms;
+    return previous && previous->index == place && ox_age_now_ms(st->p.loop) < d->ts_ms + st->p.config.window_ms;
 }
 
 void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f)

@@ -920,6 +920,23 @@ static void test_a_closed_place_opens_when_it_is_asked_for(void **state)
     cluster_fini(&c);
 }
 
+// State logs keep their ledgers for it, and the cluster that they write to may still fail.
+static void test_a_rollback_may_need_a_cluster_whose_client_is_closed(void **state)
+{
+    (void)state;
+    struct cluster c;
+    struct ox_op op;
+    start(&c);
+    struct broker *b = one(&c);
+    assert_ok(b, broker_switch(b, "b", false));
+    ox_sim_run_for(c.sim, 120 * OX_SEC);
+    ox_op_init(&op, b->loop, ox_sim_done, "test");
+    ox_router_detach(&b->router, &op, 0, OX_E_PLACE_CLOSED);
+    assert_int_equal(ox_sim_wait(c.sim, &op), OX_OK);
+    assert_true(b->factory.is_rollback_place(b->factory.target_ctx, 0));
+    cluster_fini(&c);
+}
+
 static void test_read_modes(void **state)
 {
     (void)state;
@@ -1022,6 +1039,7 @@ int main(void)
         cmocka_unit_test(test_cursors_wait_for_metadata),
         cmocka_unit_test(test_pause_resume_abort),
         cmocka_unit_test(test_a_closed_place_opens_when_it_is_asked_for),
+        cmocka_unit_test(test_a_rollback_may_need_a_cluster_whose_client_is_closed),
         cmocka_unit_test(test_read_modes),
         cmocka_unit_test(test_calls_before_the_start_are_told_to_wait),
         cmocka_unit_test(test_stop_ends_what_is_at_work),
