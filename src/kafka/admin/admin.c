@@ -59,7 +59,9 @@ static ox_step admin_read(struct topic_job *job, ox_step_fn next)
 
 static ox_step admin_relayed(struct ox_seq *s)
 {
-    struct topic_job *job = ox_kafka_each_state(s);
+    struct topic_job *job = ox_kafka_each_state(s), *whole = job->each.r->state;
+    if (!whole->asked_ns)
+        whole->asked_ns = job->errand.asked_ns;
     if (s->err)
         return admin_read(job, job->serve);
     job->refusal = (struct verdict){job->errand.error, job->errand.message};
@@ -76,9 +78,9 @@ ox_step kafka_admin_begin(struct topic_job *job, const char *name, bool duplicat
     if (ox_kafka_name_is_internal(name))
         return kafka_admin_refuse(job, OX_KAFKA_INVALID_REQUEST, "This is an internal topic, which the broker manages.");
     const struct ox_kafka_relay *relay = job->each.r->server->relay;
+    const struct topic_job *whole = job->each.r->state;
     job->serve = next;
-    job->errand =
-        (struct ox_kafka_errand){.r = job->each.r, .topic = name, .at = job->each.at, .asked_ns = job->errand.asked_ns};
+    job->errand = (struct ox_kafka_errand){.r = job->each.r, .topic = name, .at = job->each.at, .asked_ns = whole->asked_ns};
     ox_seq_bind(&job->each.seq, &job->errand.op, "kafka.topic.relay");
     if (relay && relay->administer(&job->errand))
         return OX_WAIT(&job->each.seq, admin_relayed);

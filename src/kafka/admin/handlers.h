@@ -38,6 +38,7 @@ struct topic_job {
     bool has_policies;
     struct ox_kafka_errand errand; // of the current topic
     ox_step_fn serve;              // private to kafka_admin_begin
+    uint64_t asked_ns;             // likewise, and only in r->state: the errands' member, for the whole request
 };
 // Reads Pulsar's policies, once for each job, and runs `next`. If that has failed, job->policies.op.err is set.
 ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next);

@@ -289,22 +289,25 @@ static void test_a_deletion_that_waits_for_the_source_spares_a_topic_that_fails_
     assert_int_equal(delete_topic(b), 0);
 }
 
+// The first topic is still being deleted when "u" begins, so the two have states of their own.
 static void test_a_deletion_that_waits_behind_another_spares_a_topic_that_fails_over(void **state)
 {
     PAIR;
     forward(a, b);
     kafka_create_topic(a, "u", 1, NULL);
-    kafka_create_topic(b, "local", 1, NULL);
+    kafka_create_topic(b, "first", 1, NULL);
+    kafka_create_topic(b, "last", 1, NULL);
     DO(b, ADD, ONLY("u"));
     pass(b, 2000);
     DO(b, FORWARD, ONLY("u"));
     hold(a, OX_KAFKA_API_DELETE_TOPICS);
-    struct oxk_delete_topics_request request = {.topic_names = (const char *[]){"u", "t", "local"}, .n_topic_names = 3};
+    struct oxk_delete_topics_request request = {.topic_names = (const char *[]){"first", "u", "t", "last"},
+                                                .n_topic_names = 4};
     struct ox_kafka_call *call = kafka_send(b, 1, OX_KAFKA_API_DELETE_TOPICS, 5, &request);
     overtake(a, b, fail_over);
     const struct oxk_delete_topics_response *response = kafka_wait(b, call);
-    assert_true(!response->responses[0].error_code && !response->responses[2].error_code);
-    assert_int_equal(response->responses[1].error_code, OX_KAFKA_REQUEST_TIMED_OUT);
+    for (size_t i = 0; i < request.n_topic_names; i++)
+        assert_int_equal(response->responses[i].error_code, i == 2 ? OX_KAFKA_REQUEST_TIMED_OUT : OX_KAFKA_NONE);
 }
 
 static void test_a_relayed_trim_spares_a_promoted_topic(void **state)
