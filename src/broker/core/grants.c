@@ -6,10 +6,14 @@
 #include "base/encoding/json.h"
 #include "metastore/update.h"
 
+// A broker runs one at a time, because updates of the same node would make each other start again.
 struct removal {
     struct ox_meta_update update;
-    struct ox_op *op;
-    const char *topic;
+    struct ox_shard *shard;
+    struct ox_link link; // in shard->grant_removals
+    char *path;
+    json_t *revoked;        // the topics, as for grants_revoke
+    struct ox_list waiters; // of struct ox_op
 };
 
 // Returns how many grants it has removed.
@@ -51,26 +55,52 @@ size_t grants_revoke(json_t *policies, const json_t *revoked)
 static enum ox_err removal_change(struct ox_meta_update *u)
 {
     json_auto_t *policies = ox_json_parse(u->value);
-    json_auto_t *revoked = json_pack("{s:b}", CONTAINER_OF(u, struct removal, update)->topic, true);
-    if (ox_json_true(policies, "deleted") || grants_revoke(policies, revoked) == 0)
+    if (ox_json_true(policies, "deleted") || grants_revoke(policies, CONTAINER_OF(u, struct removal, update)->revoked) == 0)
         return OX_OK;
     return ox_meta_update_put(u, ox_json_encode(policies, 0));
+}
+
+static void removal_start_first(struct ox_shard *sh)
+{
+    struct removal *r = CONTAINER_OR_NULL(ox_list_first(&sh->grant_removals), struct removal, link);
+    if (r)
+        ox_meta_update(sh->meta, &r->update, r->path, removal_change);
 }
 
 static void removal_done(struct ox_op *op)
 {
     struct removal *r = CONTAINER_OF(op, struct removal, update.op);
-    ox_op_finish(r->op, op->err);
+    ox_op_finish_all(&r->waiters, op->err);
+    ox_list_remove(&r->shard->grant_removals, &r->link);
+    removal_start_first(r->shard);
+    json_decref(r->revoked);
+    ox_free(r->path);
     ox_free(r);
+}
+
+// The removal for a namespace that has not begun yet.
+static struct removal *removal_get(struct ox_shard *sh, const char *ns)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf("/admin/policies/%s", ns);
+    OX_LIST_EACH_OF(&sh->grant_removals, struct removal, link, waiting)
+        if (&waiting->link != ox_list_first(&sh->grant_removals) && strcmp(waiting->path, path) == 0)
+            return waiting;
+    struct removal *r = ox_malloc(sizeof *r);
+    *r = (struct removal){.shard = sh, .path = ox_strdup(path), .revoked = json_object()};
+    ox_list_init(&r->waiters);
+    ox_op_init(&r->update.op, sh->loop, removal_done, "grants.remove");
+    ox_list_push_back(&sh->grant_removals, &r->link);
+    return r;
 }
 
 void grants_remove(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *topic)
 {
-    OX_CLEANUP(ox_free_ptr)
-    char *path = ox_asprintf("/admin/policies/%s", topic->ns);
-    struct removal *r = ox_malloc(sizeof *r);
-    *r = (struct removal){.op = op, .topic = topic->full};
+    bool idle = ox_list_empty(&sh->grant_removals);
+    struct removal *r = removal_get(sh, topic->ns);
+    json_object_set_new(r->revoked, topic->full, json_true());
     ox_op_begin(op);
-    ox_op_init(&r->update.op, sh->loop, removal_done, "grants.remove");
-    ox_meta_update(sh->meta, &r->update, path, removal_change);
+    ox_list_push_back(&r->waiters, &op->link);
+    if (idle)
+        removal_start_first(sh);
 }

@@ -6,7 +6,7 @@
 #include "broker/model/topic_name.h"
 
 // Removes the stored grants on a deleted topic and its partitions, so that a later topic does not inherit them.
-// `topic` is borrowed until `op` finishes. Errors: those of the metadata store.
+// Errors: those of the metadata store.
 void grants_remove(struct ox_shard *sh, struct ox_op *op, const struct ox_topic_name *topic);
 
 struct json_t;

@@ -80,6 +80,7 @@ struct ox_shard {
     const struct scope_source *scope_source; // reads the topic policies of a scope
     struct placer *placer;                   // applies policies to new ledgers
     struct ox_list scans;                    // running scans over the topics
+    struct ox_list grant_removals;           // the first is running, and the others wait for it
     uint64_t turn_ns;                        // the time of this loop iteration; 0 until it is needed
     size_t turn_decoded;                     // bytes that decoding.h has spent in it
     struct ox_turn_hook turn_over;           // resets both
