@@ -310,6 +310,7 @@ void ox_shard_fini(struct ox_shard *sh)
     checkpoints_fini(sh);
     load_failures_fini(sh);
     namespaces_fini(sh);
+    topic_room_fini(sh);
     placer_free(sh->placer);
     publish_pool_free(sh);
     shard_stats_fini(sh);

@@ -1,10 +1,16 @@
 // topic_room.c - the checks before a creation, cheapest first. Topics are counted only where there is a limit.
 #include "broker/catalog/topic_room.h"
 
+#include <string.h>
+
 #include "base/sets/search.h"
 #include "broker/catalog/partition_census.h"
 #include "broker/core/lifecycle_int.h"
 #include "broker/model/internal_topic.h"
+
+#define ROOM_LONG_LIST 256u // a shorter one is read for each creation
+#define ROOM_FRESH_NS OX_SEC
+#define ROOM_SHARES 16u // a broker gives away one such part of the room before it lists again
 
 static struct ox_topic_room *room_of(struct ox_seq *s)
 {
@@ -47,6 +53,29 @@ static ox_step room_count_cluster(struct ox_seq *s)
     return OX_THEN(s, room_reserve);
 }
 
+void topic_room_fini(struct ox_shard *sh)
+{
+    ox_free_ptr(&sh->room.ns);
+}
+
+static void room_remember(const struct ox_topic_room *o)
+{
+    topic_room_fini(o->shard);
+    o->shard->room = (struct shard_room_part){ox_strdup(o->name.ns), o->list.count, ox_now_ns(o->seq.loop), OX_MAX(o->partitions, 1u)};
+}
+
+// A listing for each creation would make filling a namespace quadratic. Near the limit, each still gets its own.
+static bool room_take_remembered(const struct ox_topic_room *o)
+{
+    struct shard_room_part *last = &o->shard->room;
+    uint64_t admitted = last->admitted + OX_MAX(o->partitions, 1u);
+    if (last->listed < ROOM_LONG_LIST || strcmp(last->ns, o->name.ns) != 0 || ox_now_ns(o->seq.loop) - last->listed_ns >= ROOM_FRESH_NS ||
+        last->listed + admitted * ROOM_SHARES > o->max)
+        return false;
+    last->admitted = admitted;
+    return true;
+}
+
 static ox_step room_listed(struct ox_seq *s)
 {
     struct ox_topic_room *o = room_of(s);
@@ -55,6 +84,7 @@ static ox_step room_listed(struct ox_seq *s)
                 (!o->partitions && ox_strings_have(o->list.names, o->list.count, o->name.full));
     if (!room)
         ox_log_limit(o->shard->log, "maxTopicsPerNamespace", o->max, "topic=%s", o->name.full);
+    room_remember(o);
     ox_topics_list_fini(&o->list);
     return room ? OX_GOTO(s, room_count_cluster) : room_refuse(o, "Exceed maximum number of topics in namespace.");
 }
@@ -64,7 +94,7 @@ static ox_step room_scoped(struct ox_seq *s)
     struct ox_topic_room *o = room_of(s);
     o->max = scope_base(o->scope.scope)->max_topics;
     scope_put(o->scope.scope);
-    if (!o->max)
+    if (!o->max || room_take_remembered(o))
         return OX_GOTO(s, room_count_cluster);
     o->list = (struct ox_topics_list){.mode = OX_TOPICS_ALL};
     ox_seq_bind(s, &o->list.op, "topics.list");

@@ -31,6 +31,8 @@ void ox_topic_room_release(struct ox_topic_room *room, bool created);
 // Why one request may not create this many partitions (a static sentence, with a warning in the log), or NULL.
 const char *ox_request_partitions_refusal(struct ox_shard *sh, uint64_t partitions);
 
+// Frees what the shard remembers of the checks.
+void topic_room_fini(struct ox_shard *sh);
 // Applies the rules to topics that a load would create.
 extern const struct ox_topic_hooks topic_room_hooks;
 

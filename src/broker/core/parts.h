@@ -89,6 +89,13 @@ struct shard_census_part {
     struct census_walk *walk; // NULL unless they are being counted
 };
 
+// The last listing of a namespace for its topic limit.
+struct shard_room_part {
+    char *ns; // or NULL
+    uint64_t listed, listed_ns;
+    uint64_t admitted; // by this broker since then
+};
+
 // ---- maintenance/
 
 struct topic_maintenance_part {
