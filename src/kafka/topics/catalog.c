@@ -168,14 +168,15 @@ struct reading {
 static ox_step reading_apply(struct ox_seq *s)
 {
     struct reading *g = CONTAINER_OF(s, struct reading, seq);
-    if (s->err && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
+    enum ox_err failure = g->log.op.err && g->log.op.err != OX_E_NOT_FOUND ? g->log.op.err : g->node.op.err;
+    if (failure && failure != OX_E_NOT_FOUND)
+        return OX_FINISH(s, failure);
     struct entry *e = entry_get(g->catalog, g->name);
-    if (s->err && g->log.op.err) {
+    if (g->node.op.err && g->log.op.err) {
         (ox_kafka_name_is_internal(g->name) ? entry_hide : entry_free)(e);
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
     }
-    if (s->err)
+    if (g->node.op.err)
         return OX_FINISH(s, entry_show_plain(e, g->log.value));
     entry_watch(e);
     struct ox_kafka_topic now = {.name = e->topic.name};
@@ -185,33 +186,24 @@ static ox_step reading_apply(struct ox_seq *s)
     return OX_FINISH(s, err ? err : entry_show(e, now));
 }
 
-// This node is read last and applied at once, so that overlapping reads cannot put an older state over a newer one.
-static ox_step reading_node(struct ox_seq *s)
+// The node is answered last and applied at once, so that overlapping reads cannot put an older state over a newer one.
+static ox_step reading_ask(struct ox_seq *s)
 {
     struct reading *g = CONTAINER_OF(s, struct reading, seq);
-    if (s->err && s->err != OX_E_NOT_FOUND)
-        return OX_FINISH(s, s->err);
-    char *path = ox_kafka_name_dup_path(g->name);
-    ox_seq_bind(s, &g->node.op, "kafka.catalog.node");
-    ox_meta_get(g->catalog->server->shard->meta, &g->node, path);
-    ox_free(path);
-    return OX_WAIT(s, reading_apply);
-}
-
-static ox_step reading_log(struct ox_seq *s)
-{
-    struct reading *g = CONTAINER_OF(s, struct reading, seq);
+    struct ox_meta *meta = g->catalog->server->shard->meta;
     if (ox_kafka_name_check(g->name))
         return OX_FINISH(s, OX_E_INVALID_TOPIC_NAME);
     OX_CLEANUP(ox_topic_name_fini)
     struct ox_topic_name stored;
     ox_kafka_name_to_broker(&stored, g->name);
-    char *log = ox_topic_name_storage(&stored), *path = ox_asprintf("/managed-ledgers/%s", log);
-    ox_seq_bind(s, &g->log.op, "kafka.catalog.log");
-    ox_meta_get(g->catalog->server->shard->meta, &g->log, path);
-    ox_free(path);
+    char *log = ox_topic_name_log_path(&stored), *node = ox_kafka_name_dup_path(g->name);
+    ox_seq_fork(s, &g->log.op, "kafka.catalog.log");
+    ox_meta_get(meta, &g->log, log);
+    ox_seq_fork(s, &g->node.op, "kafka.catalog.node");
+    ox_meta_get(meta, &g->node, node);
+    ox_free(node);
     ox_free(log);
-    return OX_WAIT(s, reading_node);
+    return OX_JOIN(s, reading_apply);
 }
 
 static void reading_done(struct ox_seq *s, enum ox_err err)
@@ -242,7 +234,7 @@ static void reading_start(struct ox_kafka_catalog *c, struct ox_op *op, const ch
     *g = (struct reading){.catalog = c, .op = op, .name = ox_strdup(name)};
     c->reads += !op;
     ox_kafka_hold(c->server);
-    ox_seq_start(&g->seq, c->server->shard->loop, "kafka.catalog.read", reading_log, reading_done);
+    ox_seq_start(&g->seq, c->server->shard->loop, "kafka.catalog.read", reading_ask, reading_done);
 }
 
 // ---- listing
