@@ -126,6 +126,12 @@ ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next)
     return OX_WAIT(&job->each.seq, next);
 }
 
+// The limit of the namespace counts only the partitions that exist, so it holds only if the topics take turns.
+size_t kafka_admin_weight(const struct topic_job *job, int32_t partitions)
+{
+    return !job->policies.scope || scope_base(job->policies.scope)->max_topics ? 0 : (size_t)OX_MAX(partitions, 1);
+}
+
 struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic, const struct ox_rule_configs *configs)
 {
     struct policy_scope *scope = job->policies.scope;

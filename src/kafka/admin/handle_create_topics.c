@@ -184,14 +184,6 @@ static ox_step creation_check(struct ox_seq *s)
     return ox_kafka_uuid_is_zero(c->create.id) ? OX_GOTO(s, creation_write) : OX_GOTO(s, creation_claim);
 }
 
-// The limit of the namespace counts only the topics that exist, so it holds only if they are created one at a time.
-static size_t creation_weight(const struct creation *c)
-{
-    if (!c->job.policies.scope || scope_base(c->job.policies.scope)->max_topics)
-        return 0;
-    return (size_t)OX_MAX(creation_count(c->job.each.r, c->topic), 1);
-}
-
 static ox_step creation_read(struct ox_seq *s)
 {
     struct creation *c = ox_kafka_each_state(s);
@@ -201,7 +193,7 @@ static ox_step creation_read(struct ox_seq *s)
     c->create = (struct ox_kafka_topic_create){.name = c->topic->name, .id = c->topic->topic_id, .inherits = true};
     if (whole->too_many)
         return kafka_admin_refuse(&c->job, OX_KAFKA_POLICY_VIOLATION, whole->too_many);
-    c->job.weight = creation_weight(c);
+    c->job.weight = kafka_admin_weight(&c->job, creation_count(c->job.each.r, c->topic));
     return kafka_admin_begin(&c->job, c->topic->name, whole->duplicate[c->job.each.at], creation_check);
 }
 
@@ -287,8 +279,8 @@ void kafka_handle_create_topics(struct ox_kafka_request *r)
 
 struct growth {
     struct topic_job job;
-    const bool *duplicate;
-    const char *too_many; // why the whole request is refused, or NULL
+    const bool *duplicate; // only in r->state
+    const char *too_many;  // only in r->state: why the whole request is refused, or NULL
     struct ox_partitions_update update;
 };
 
@@ -360,21 +352,30 @@ static ox_step growth_write(struct ox_seq *s)
     return OX_WAIT(s, growth_finish);
 }
 
+static ox_step growth_read(struct ox_seq *s)
+{
+    struct growth *g = ox_kafka_each_state(s);
+    const struct growth *whole = g->job.each.r->state;
+    const struct oxk_create_partitions_request *request = g->job.each.r->body;
+    g->job.name = request->topics[g->job.each.at].name;
+    if (whole->too_many)
+        return kafka_admin_refuse(&g->job, OX_KAFKA_POLICY_VIOLATION, whole->too_many);
+    g->job.weight = kafka_admin_weight(&g->job, request->topics[g->job.each.at].count);
+    return kafka_admin_begin(&g->job, g->job.name, whole->duplicate[g->job.each.at], growth_write);
+}
+
 static ox_step growth_begin(struct ox_seq *s)
 {
     struct growth *g = ox_kafka_each_state(s);
-    const struct oxk_create_partitions_request *request = g->job.each.r->body;
-    g->job.name = request->topics[g->job.each.at].name;
-    if (g->too_many)
-        return kafka_admin_refuse(&g->job, OX_KAFKA_POLICY_VIOLATION, g->too_many);
-    return kafka_admin_begin(&g->job, g->job.name, g->duplicate[g->job.each.at], growth_write);
+    g->job.policies.system = true;
+    return kafka_admin_read_policies(&g->job, growth_read);
 }
 
 static void growth_end(struct ox_kafka_each *each, enum ox_err err)
 {
-    struct growth *g = each->r->state;
+    struct growth *g = CONTAINER_OF(each, struct growth, job.each);
     struct oxk_create_partitions_response *response = each->r->response;
-    struct oxk_create_partitions_response_topic *result = OX_KAFKA_APPEND(&each->r->arena, response, results);
+    struct oxk_create_partitions_response_topic *result = &response->results[each->at];
     result->name = g->job.name;
     kafka_admin_end(&g->job, err, &result->error_code, &result->error_message);
 }
@@ -382,6 +383,8 @@ static void growth_end(struct ox_kafka_each *each, enum ox_err err)
 void kafka_handle_create_partitions(struct ox_kafka_request *r)
 {
     const struct oxk_create_partitions_request *request = r->body;
+    struct oxk_create_partitions_response *response = r->response;
+    OX_KAFKA_ARRAY(&r->arena, response, results, request->n_topics);
     struct growth *g = ox_kafka_each(r, sizeof *g, request->n_topics, growth_begin);
     g->job.each.item_done = growth_end;
     ox_kafka_set_timeout(r, request->timeout_ms, kafka_create_partitions_overdue);

@@ -29,24 +29,32 @@ struct wanted_list {
 
 // Before the response is built, missing topics are read or created, and unowned partitions are assigned.
 struct survey {
-    struct ox_kafka_each each;
+    struct topic_job job;
+    int32_t partition;
+    struct ox_kafka_topic_create create;
+    struct ox_owner_lookup lookup;
+
+    // Only in r->state.
     struct wanted_list wanted;
     bool may_create, lookup_failed;
-    int32_t partition;
+    int32_t count;    // of a new topic's partitions; 0 until the first has shown it
     uint64_t created; // partitions of the topics that this request has tried to create
-    struct ox_kafka_topic_create create;
-    struct ox_kafka_errand errand;
-    struct ox_owner_lookup lookup;
 };
+
+static struct wanted *survey_wanted(const struct survey *survey)
+{
+    const struct survey *whole = survey->job.each.r->state;
+    return &whole->wanted.topics[survey->job.each.at];
+}
 
 static ox_step survey_assign(struct ox_seq *s)
 {
-    struct survey *survey = ox_kafka_each_state(s);
-    struct ox_kafka *k = survey->each.r->server;
-    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, survey->wanted.topics[survey->each.at].name);
-    survey->lookup_failed |= survey->lookup.op.err != OX_OK || k->stopping;
+    struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
+    struct ox_kafka *k = survey->job.each.r->server;
+    const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, survey->job.name);
+    whole->lookup_failed |= survey->lookup.op.err != OX_OK || k->stopping;
     ox_owner_lookup_fini(&survey->lookup);
-    if (!topic || survey->lookup_failed || !ox_owners_clustered(&k->shard->owners))
+    if (!topic || whole->lookup_failed || !ox_owners_clustered(&k->shard->owners))
         return OX_FINISH(s, s->err);
     while (survey->partition < topic->partitions) {
         uint32_t hash = ox_kafka_partition_hash(topic, survey->partition++);
@@ -60,53 +68,75 @@ static ox_step survey_assign(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
+static ox_step survey_created(struct ox_seq *s)
+{
+    struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
+    if (!whole->count)
+        whole->created = (uint64_t)(whole->count = survey->create.partitions);
+    return OX_GOTO(s, survey_assign);
+}
+
+static ox_step survey_write(struct ox_seq *s)
+{
+    struct survey *survey = ox_kafka_each_state(s), *whole = survey->job.each.r->state;
+    size_t weight = kafka_admin_weight(&survey->job, whole->count);
+    whole->created += (uint64_t)whole->count;
+    if (weight)
+        ox_kafka_each_overlap(&survey->job.each, weight);
+    survey->create = (struct ox_kafka_topic_create){.name = survey->job.name, .automatic = true, .inherits = true};
+    ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
+    ox_kafka_topic_create(survey->job.each.r->server, &survey->create);
+    return OX_WAIT(s, survey_created);
+}
+
+// The first creation runs alone, since the policies are not read for it.
 static ox_step survey_create(struct ox_seq *s)
 {
     struct survey *survey = ox_kafka_each_state(s);
-    const char *name = survey->wanted.topics[survey->each.at].name;
-    if (s->err != OX_E_TOPIC_NOT_FOUND || !survey->may_create || ox_kafka_name_is_internal(name))
+    struct ox_kafka_request *r = survey->job.each.r;
+    const struct survey *whole = r->state;
+    const char *name = survey->job.name;
+    if (s->err != OX_E_TOPIC_NOT_FOUND || !whole->may_create || ox_kafka_name_is_internal(name))
         return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, survey_assign);
-    if (!ox_kafka_may_create_implicitly(survey->each.r, name)) {
-        survey->wanted.topics[survey->each.at].refused = survey->each.r->server->shard->config.auto_topic_creation;
+    if (!ox_kafka_may_create_implicitly(r, name)) {
+        survey_wanted(survey)->refused = r->server->shard->config.auto_topic_creation;
         return OX_FINISH(s, s->err);
     }
     // The remaining topics are reported as unknown, so the client asks again.
-    survey->created += (uint64_t)survey->create.partitions;
-    if (ox_request_partitions_refusal(survey->each.r->server->shard, survey->created + (uint64_t)survey->create.partitions))
+    if (ox_request_partitions_refusal(r->server->shard, whole->created + (uint64_t)whole->count))
         return OX_FINISH(s, s->err);
-    const struct ox_kafka_relay *relay = survey->each.r->server->relay;
-    survey->errand = (struct ox_kafka_errand){.r = survey->each.r, .topic = name};
-    ox_seq_bind(s, &survey->errand.op, "kafka.metadata.relay");
-    if (relay && relay->administer(&survey->errand))
+    survey->job.errand = (struct ox_kafka_errand){.r = r, .topic = name};
+    ox_seq_bind(s, &survey->job.errand.op, "kafka.metadata.relay");
+    if (r->server->relay && r->server->relay->administer(&survey->job.errand))
         return OX_WAIT(s, survey_assign);
-    survey->create = (struct ox_kafka_topic_create){.name = name, .automatic = true, .inherits = true};
-    ox_seq_bind(s, &survey->create.op, "kafka.metadata.create");
-    ox_kafka_topic_create(survey->each.r->server, &survey->create);
-    return OX_WAIT(s, survey_assign);
+    survey->job.policies.system = true;
+    return whole->count ? kafka_admin_read_policies(&survey->job, survey_write) : OX_GOTO(s, survey_write);
 }
 
 static ox_step survey_find(struct ox_seq *s)
 {
     struct survey *survey = ox_kafka_each_state(s);
-    const char *name = survey->wanted.topics[survey->each.at].name;
+    struct ox_kafka_request *r = survey->job.each.r;
+    const struct survey *whole = r->state;
+    const char *name = survey->job.name = survey_wanted(survey)->name;
     survey->partition = 0;
     if (!name)
         return OX_FINISH(s, OX_E_TOPIC_NOT_FOUND);
-    if (survey->wanted.all ? !ox_kafka_permits(survey->each.r, OX_ACL_TOPIC, name)
-                           : ox_kafka_permit(survey->each.r, OX_ACL_TOPIC, name) != OX_KAFKA_NONE) {
-        survey->wanted.topics[survey->each.at].refused = true;
+    if (whole->wanted.all ? !ox_kafka_permits(r, OX_ACL_TOPIC, name)
+                          : ox_kafka_permit(r, OX_ACL_TOPIC, name) != OX_KAFKA_NONE) {
+        survey_wanted(survey)->refused = true;
         return OX_FINISH(s, OX_OK);
     }
-    if (ox_kafka_topic_find(survey->each.r->server, name))
+    if (ox_kafka_topic_find(r->server, name))
         return OX_GOTO(s, survey_assign);
-    ox_seq_bind(s, &survey->each.op, "kafka.metadata.read");
-    ox_kafka_topic_read(survey->each.r->server, &survey->each.op, name);
+    ox_seq_bind(s, &survey->job.each.op, "kafka.metadata.read");
+    ox_kafka_topic_read(r->server, &survey->job.each.op, name);
     return OX_WAIT(s, survey_create);
 }
 
 static void survey_note(struct ox_kafka_each *each, enum ox_err err)
 {
-    CONTAINER_OF(each, struct survey, each)->wanted.topics[each->at].err = err;
+    survey_wanted(CONTAINER_OF(each, struct survey, job.each))->err = err;
 }
 
 static struct survey *survey_start(struct ox_kafka_request *r, struct wanted_list wanted,
@@ -114,8 +144,8 @@ static struct survey *survey_start(struct ox_kafka_request *r, struct wanted_lis
 {
     struct survey *survey = ox_kafka_each(r, sizeof *survey, wanted.n_topics, survey_find);
     survey->wanted = wanted;
-    survey->each.item_done = survey_note;
-    survey->each.all_done = respond;
+    survey->job.each.item_done = survey_note;
+    survey->job.each.all_done = respond;
     return survey;
 }
 

@@ -42,6 +42,8 @@ struct topic_job {
 };
 // Reads Pulsar's policies, once for each job, and runs `next`. If that has failed, job->policies.op.err is set.
 ox_step kafka_admin_read_policies(struct topic_job *job, ox_step_fn next);
+// The `weight` of a topic that is created with so many partitions, or grows to them. The policies must have been read.
+size_t kafka_admin_weight(const struct topic_job *job, int32_t partitions);
 // The rules of a topic. The policies must have been read without an error.
 struct ox_rules kafka_admin_rules(const struct topic_job *job, const char *topic, const struct ox_rule_configs *configs);
 // The source that the config APIs report for a rule. A policy is never SOURCE_TOPIC, which tools would write back.

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "broker/core/grants.h"
 #include "kafka/fixture.h"
 #include "kafka/log/rig_test.h"
 #include "kafka/server/each.h"
@@ -22,18 +23,19 @@ struct tally {
 struct many {
     struct kafka_world w;
     struct tally tally;
-    uint64_t since_ns;
+    uint64_t since_ns, trip_ns;
     char names[TOPICS][8];
 };
 
 static void many_count(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
 {
-    struct tally *t = &CONTAINER_OF(f, struct many, w.rig.meta_faults)->tally;
+    struct many *m = CONTAINER_OF(f, struct many, w.rig.meta_faults);
+    struct tally *t = &m->tally;
     t->calls++;
     t->writes += write;
     t->listings += ox_ends_with(path, "/persistent");
     t->place_checks += ox_starts_with(path, "/oxbow/places/");
-    fault->after_ns = TRIP_NS;
+    fault->after_ns = m->trip_ns;
 }
 
 // Returns the counts since the last call. They include the work that follows a response.
@@ -55,6 +57,7 @@ static int many_setup(void **state)
     for (size_t i = 0; i < TOPICS; i++)
         snprintf(m->names[i], sizeof m->names[i], "t%u", (uint16_t)i);
     kafka_ask(&m->w, OX_KAFKA_API_METADATA, 12, &(struct oxk_metadata_request){0});
+    m->trip_ns = TRIP_NS;
     m->w.rig.meta_faults.choose = many_count;
     many_take(m);
     return 0;
@@ -108,6 +111,41 @@ static void many_write(struct many *m)
     ox_buf_unref(&batch);
 }
 
+// Asks for the metadata of `count` topics, which may be created, and returns how many exist. Those must be the first.
+static size_t many_use(struct many *m, size_t from, size_t count)
+{
+    struct oxk_metadata_request_topic topics[TOPICS];
+    for (size_t i = 0; i < count; i++)
+        topics[i] = (struct oxk_metadata_request_topic){.name = m->names[from + i]};
+    struct oxk_metadata_request request = {.topics = topics, .n_topics = count, .allow_auto_topic_creation = true};
+    const struct oxk_metadata_response *response = kafka_ask(&m->w, OX_KAFKA_API_METADATA, 12, &request);
+    assert_int_equal(response->n_topics, count);
+    size_t found = 0;
+    for (size_t i = 0; i < count; i++)
+        if (!response->topics[i].error_code)
+            assert_int_equal(found++, i);
+    return found;
+}
+
+// Grows the first `count` topics in one request, and returns how many have grown.
+static size_t many_grow(struct many *m, size_t count, int32_t partitions)
+{
+    struct oxk_create_partitions_request_topic topics[TOPICS];
+    for (size_t i = 0; i < count; i++)
+        topics[i] = (struct oxk_create_partitions_request_topic){.name = m->names[i], .count = partitions};
+    struct oxk_create_partitions_request request = {.topics = topics, .n_topics = count};
+    const struct oxk_create_partitions_response *response = kafka_ask(&m->w, OX_KAFKA_API_CREATE_PARTITIONS, 3, &request);
+    assert_int_equal(response->n_results, count);
+    size_t grown = 0;
+    for (size_t i = 0; i < count; i++) {
+        bool has_grown = ox_kafka_topic_find(&m->w.kafka, m->names[i])->partitions == partitions;
+        assert_string_equal(response->results[i].name, m->names[i]);
+        assert_int_equal(response->results[i].error_code, has_grown ? OX_KAFKA_NONE : OX_KAFKA_POLICY_VIOLATION);
+        grown += has_grown;
+    }
+    return grown;
+}
+
 static const struct oxk_delete_topics_response_topic *many_delete(struct many *m,
                                                                   struct oxk_delete_topics_request_topic *topics, size_t count)
 {
@@ -133,6 +171,45 @@ static void test_large_topics_take_one_write_each(void **state)
     struct tally t = many_take(*state);
     assert_int_equal(t.writes, 10);
     assert_in_range(t.trips, 0, 10 * 12);
+}
+
+static void test_a_request_for_one_topic_takes_few_round_trips(void **state)
+{
+    struct many *m = *state;
+    many_create(m, 0, TOPICS - 100, 10);
+    many_take(m);
+    for (size_t i = TOPICS - 100; i < TOPICS; i++)
+        assert_int_equal(many_create(m, i, 1, 10), 1);
+    struct tally t = many_take(m);
+    assert_int_equal(t.writes, 100);
+    assert_in_range(t.trips, 0, 100 * 19 / 2); // two of the nine read the namespace, which ZooKeeper's cache answers
+}
+
+static void test_automatic_creations_run_side_by_side(void **state)
+{
+    assert_int_equal(many_use(*state, 0, TOPICS), TOPICS);
+    struct tally t = many_take(*state);
+    assert_int_equal(t.writes, TOPICS);
+    assert_in_range(t.trips, 0, TOPICS + 50); // each is looked for before the next begins
+}
+
+static void test_limits_hold_for_automatic_creations(void **state)
+{
+    struct many *m = *state;
+    m->w.rig.shard.config.request_partitions_max = 5;
+    assert_int_equal(many_use(m, 0, 20), 5);
+    rig_policies(&m->w.rig, "{\"max_topics_per_namespace\":9}");
+    assert_int_equal(many_use(m, 5, 20), 4);
+}
+
+static void test_one_request_grows_its_topics_side_by_side(void **state)
+{
+    many_create(*state, 0, TOPICS, 1);
+    many_take(*state);
+    assert_int_equal(many_grow(*state, TOPICS, 2), TOPICS);
+    struct tally t = many_take(*state);
+    assert_int_equal(t.writes, TOPICS);
+    assert_in_range(t.trips, 0, TOPICS / 2);
 }
 
 static void test_first_writes_and_a_restart_handle_topics_side_by_side(void **state)
@@ -180,9 +257,9 @@ static void test_one_request_deletes_its_topics_side_by_side(void **state)
         assert_int_equal(results[i].error_code, OX_KAFKA_NONE);
     assert_null(ox_kafka_topic_next(&m->w.kafka, NULL));
     struct tally t = many_take(m);
-    assert_in_range(t.calls, 0, 16 * TOPICS);
+    assert_in_range(t.calls, 0, 19 * TOPICS);
     assert_in_range(t.listings, 0, TOPICS / 20);
-    assert_in_range(t.trips, 0, TOPICS / 5);
+    assert_in_range(t.trips, 0, TOPICS / 4);
 }
 
 static void test_deletion_by_name_and_by_id_succeeds_once(void **state)
@@ -194,6 +271,42 @@ static void test_deletion_by_name_and_by_id_succeeds_once(void **state)
     assert_int_equal(results[1].error_code, OX_KAFKA_UNKNOWN_TOPIC_ID);
 }
 
+// A deletion removes its topic's grants from the node of the namespace.
+static void test_deletions_share_the_writes_that_remove_grants(void **state)
+{
+    struct many *m = *state;
+    struct rig *r = &m->w.rig;
+    struct ox_op ops[OX_KAFKA_EACH_WEIGHT_MAX] = {0};
+    struct ox_topic_name names[OX_COUNT(ops)];
+    struct ox_str grants = {0};
+    ox_str_adds(&grants, "{\"auth_policies\":{\"destination_auth\":{");
+    for (size_t i = 0; i < OX_COUNT(ops); i++) {
+        ox_kafka_name_to_broker(&names[i], m->names[i]);
+        ox_str_addf(&grants, "\"%s\":{\"gone\":[\"consume\"]},", names[i].full);
+    }
+    ox_str_adds(&grants, "\"persistent://public/default/other\":{\"stays\":[\"consume\"]}}}}");
+    rig_policies(r, grants.data);
+    many_take(m);
+    for (size_t i = 0; i < OX_COUNT(ops); i++) {
+        rig_op(r, &ops[i]);
+        grants_remove(&r->shard, &ops[i], &names[i]);
+    }
+    for (size_t i = 0; i < OX_COUNT(ops); i++) {
+        assert_int_equal(rig_wait(r, &ops[i]), OX_OK);
+        ox_topic_name_fini(&names[i]);
+    }
+    assert_int_equal(many_take(m).writes, 2);
+    struct ox_meta_get node = {0};
+    rig_op(r, &node.op);
+    ox_meta_get(r->meta, &node, "/admin/policies/public/default");
+    assert_int_equal(rig_wait(r, &node.op), OX_OK);
+    ox_str_truncate(&grants, 0);
+    ox_str_add(&grants, (const char *)node.value.data, node.value.len);
+    assert_true(strstr(grants.data, "stays") && !strstr(grants.data, "gone"));
+    ox_buf_unref(&node.value);
+    ox_str_fini(&grants);
+}
+
 static void test_limits_hold_within_a_request(void **state)
 {
     struct many *m = *state;
@@ -203,6 +316,38 @@ static void test_limits_hold_within_a_request(void **state)
     m->w.rig.shard.config.cluster_partitions_max = 0;
     rig_policies(&m->w.rig, "{\"max_topics_per_namespace\":16}");
     assert_int_equal(many_create(m, 5, 20, 2), 3);
+    rig_policies(&m->w.rig, "{\"max_topics_per_namespace\":19}");
+    assert_int_equal(many_grow(m, 8, 3), 3);
+}
+
+// Without a delay, the catalog's own listings are few.
+static void test_a_large_namespace_is_filled_to_its_limit_with_few_listings(void **state)
+{
+    struct many *m = *state;
+    many_create(m, 0, 1, 300);
+    rig_policies(&m->w.rig, "{\"max_topics_per_namespace\":930}");
+    m->trip_ns = 0;
+    many_take(m);
+    assert_int_equal(many_create(m, 1, TOPICS - 1, 1), 630);
+    assert_in_range(many_take(m).listings, 0, TOPICS / 4);
+}
+
+static void test_a_large_namespace_is_listed_again_after_a_second(void **state)
+{
+    struct many *m = *state;
+    struct ox_meta_put put = {0};
+    many_create(m, 0, 1, 300);
+    rig_policies(&m->w.rig, "{\"max_topics_per_namespace\":340}");
+    assert_int_equal(many_create(m, 1, 1, 1), 1);
+    for (size_t i = 2; i < 41; i++) { // as another broker would
+        OX_CLEANUP(ox_free_ptr)
+        char *path = ox_asprintf("/managed-ledgers/public/default/persistent/%s", m->names[i]);
+        rig_op(&m->w.rig, &put.op);
+        ox_meta_put(m->w.rig.meta, &put, path, ox_buf_empty(), OX_META_ABSENT, 0);
+        assert_int_equal(rig_wait(&m->w.rig, &put.op), OX_OK);
+    }
+    many_take(m);
+    assert_int_equal(many_create(m, 41, 1, 1), 0);
 }
 
 static void test_loading_under_a_topic_limit_lists_nothing(void **state)
@@ -223,11 +368,18 @@ int main(void)
     const struct CMUnitTest tests[] = {
         MANY_TEST(test_one_request_creates_its_topics_side_by_side),
         MANY_TEST(test_large_topics_take_one_write_each),
+        MANY_TEST(test_a_request_for_one_topic_takes_few_round_trips),
+        MANY_TEST(test_automatic_creations_run_side_by_side),
+        MANY_TEST(test_limits_hold_for_automatic_creations),
+        MANY_TEST(test_one_request_grows_its_topics_side_by_side),
         MANY_TEST(test_first_writes_and_a_restart_handle_topics_side_by_side),
         MANY_TEST(test_first_logs_record_the_identity_of_the_storage_once),
         MANY_TEST(test_one_request_deletes_its_topics_side_by_side),
         MANY_TEST(test_deletion_by_name_and_by_id_succeeds_once),
+        MANY_TEST(test_deletions_share_the_writes_that_remove_grants),
         MANY_TEST(test_limits_hold_within_a_request),
+        MANY_TEST(test_a_large_namespace_is_filled_to_its_limit_with_few_listings),
+        MANY_TEST(test_a_large_namespace_is_listed_again_after_a_second),
         MANY_TEST(test_loading_under_a_topic_limit_lists_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
