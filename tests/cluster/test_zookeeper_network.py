@@ -6,7 +6,7 @@ import time
 
 import pytest
 from brokers import Brokers
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 from hosts import Hosts, silent
 from link import Link
 from peers import ZooKeeper
@@ -250,6 +250,47 @@ def test_broker_that_lost_its_session_waits_for_the_bookies_zookeeper_too(lone, 
     change(links, refuse=False)
     await_event(lone, "oxbowd.ready", 2)
     assert backlog(lone) == [b"before"]
+
+
+class LosingLink(Link):
+    """Ends the connection in place of the answer to a request that contains one of `marks`, once for each."""
+
+    framed = True
+
+    def __init__(self, port, marks):
+        super().__init__(port)
+        self.marks = marks
+
+    def new_tap(self):
+        doomed = {}  # marks by xid
+
+        def tap(frame, reply):
+            xid, is_multi = frame[4:8], int.from_bytes(frame[8:12]) == 14
+            if not reply and is_multi:
+                doomed.update((xid, mark) for mark in list(self.marks) if mark in frame)
+            if reply and xid in doomed:
+                self.marks.remove(doomed[xid])
+                return None
+            return frame
+
+        return tap
+
+
+def test_topics_that_are_created_side_by_side_survive_lost_answers(stack, zookeeper, chroot, tmp_path):
+    link = stack.enter_context(LosingLink(zookeeper.port, [b"/t0-", b"/t70-", b"/t140-"]))
+    broker = stack.enter_context(LocalBroker(tmp_path))
+    broker.kafka_port = free_port()
+    broker.start(store([link], chroot))
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap, "log_level": 0})
+    created = admin.create_topics([NewTopic(f"t{number}", 2) for number in range(200)])
+    for future in created.values():
+        future.result(DEADLINE)
+    assert not link.marks
+    with zookeeper.client() as nodes:
+        topics = nodes.get_children(f"{chroot}/admin/partitioned-topics/public/default/persistent")
+        logs = nodes.get_children(f"{chroot}/managed-ledgers/public/default/persistent")
+    assert set(topics) == set(created)
+    assert set(logs) == {f"{name}-partition-{index}" for name in created for index in range(2)}
 
 
 @pytest.mark.soak
