@@ -175,6 +175,35 @@ static void test_readers_that_wait_for_room_leave_a_frozen_bookie(void **state)
     assert_true(ox_sim_now(r->sim) < 4 * OX_SEC);
 }
 
+static bool holds_reads(const struct ox_bk_subject *request)
+{
+    return request->opcode == OX_BK_READ || request->opcode == OX_BK_BATCH_READ;
+}
+
+// The bookies drop the connections of the first reads, and let those of the repeated reads time out.
+static void test_appends_pass_reads_and_outlive_their_connections(void **state)
+{
+    struct rig *r = start(state, 4, (struct ox_quorums){3, 3, 2});
+    struct ox_ledger *old = written(r, 1, 600);
+    struct ox_ledger *l = written(r, 2, 1);
+    struct ox_read reads[READERS];
+    EACH_BOOKIE(r, b)
+    {
+        b->holds = holds_reads;
+        b->no_batch = true;
+    }
+    start_reads(old, reads);
+    for (int i = 0; i < 80; i++) {
+        assert_int_equal(rig_append(r, l, 1), OX_OK);
+        assert_true(i > 20 || ox_op_pending(&reads[0].op));
+        ox_sim_run_for(r->sim, 500 * OX_MS);
+    }
+    assert_true(cluster_of(r)->metrics.failures.value > 0);
+    assert_int_equal(cluster_of(r)->metrics.changes.value, 0);
+    assert_int_equal(cluster_of(r)->metrics.degraded.value, 0);
+    assert_int_equal(finish_reads(r, old, reads, OX_E_BOOKIES_UNAVAILABLE), READERS);
+}
+
 static void test_dead_bookies_are_known_when_the_cluster_opens(void **state)
 {
     struct rig *r = start(state, 1, (struct ox_quorums){1, 1, 1});
@@ -343,6 +372,7 @@ int main(void)
         RIG_TEST(test_rejected_read_is_repeated_until_the_timeout, &rig),
         RIG_TEST(test_readers_that_wait_for_room_share_one_timeout, &rig),
         RIG_TEST(test_readers_that_wait_for_room_leave_a_frozen_bookie, &rig),
+        RIG_TEST(test_appends_pass_reads_and_outlive_their_connections, &rig),
         RIG_TEST(test_dead_bookies_are_known_when_the_cluster_opens, &rig),
         RIG_TEST(test_bookie_that_registers_again_gets_new_connections, &rig),
         RIG_TEST(test_registration_of_another_session_is_a_new_one, &rig),
