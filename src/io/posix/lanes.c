@@ -1,6 +1,8 @@
 // lanes.c - helper threads: each takes one job at a time from its lane; finished jobs come back to the loop in batches.
 #include <sched.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "io/posix/posix_int.h"
@@ -8,6 +10,27 @@
 #define LOOP_LOOK_NS (300 * OX_MS / 1000) // the loop looks so long for the end of a journal job before it sleeps
 #define LANE_LOOK_NS (50 * OX_MS / 1000)  // a journal lane so long for its next job
 #define LANE_TLS_NICE 5                   // handshakes give way to the traffic of connected clients
+#define LANE_JOURNAL_SLICE_NS (100 * OX_MS / 1000) // the shortest that Linux grants
+
+// The first version of Linux's struct sched_attr, which only recent C libraries declare.
+struct lane_sched_attr {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime_ns, deadline_ns, period_ns;
+};
+
+// A journal's thread wakes three times for each batch, and hardly computes. With a short time slice it preempts busy
+// threads, without a larger share of the processor. Linux ignores the slice before 6.12.
+static void lane_shorten_slice(void)
+{
+    struct lane_sched_attr attr = {0};
+    if (syscall(SYS_sched_getattr, 0, &attr, sizeof attr, 0) != 0 || attr.policy != SCHED_OTHER)
+        return;
+    attr.runtime_ns = LANE_JOURNAL_SLICE_NS;
+    (void)syscall(SYS_sched_setattr, 0, &attr, 0);
+}
 
 // Looks for the next job for a while: who answers an append at once wakes no sleeping thread. Whoever else can run on this processor goes first.
 static void lane_look(struct posix_lane *lane)
@@ -47,6 +70,8 @@ static void lane_thread(void *arg)
     void *stack = posix_crash_stack_new();
     if (lane == &lane->owner->lanes[OX_LANE_TLS]) // on Linux, this affects only the calling thread
         (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + LANE_TLS_NICE);
+    if (lane->journal)
+        lane_shorten_slice();
     for (struct ox_job *job; (job = lane_take(lane));) {
         job->run(job);
         lane_give_back(lane->owner, job);

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -103,6 +104,37 @@ static void test_posix_jobs_run_in_their_lanes(void **state)
         if (i % 3 != OX_LANE_POOL)
             assert_int_equal(works[i].place, i / 3 + 1);
     }
+    ox_posix_loop_free(loop);
+}
+
+struct slice {
+    struct ox_job job;
+    uint64_t ns; // 0 before Linux 6.12
+};
+
+static void slice_run(struct ox_job *job)
+{
+    uint64_t attr[6] = {0}; // struct sched_attr
+    (void)syscall(SYS_sched_getattr, 0, attr, sizeof attr, 0);
+    CONTAINER_OF(job, struct slice, job)->ns = attr[3];
+}
+
+static uint64_t slice_ns(struct ox_loop *loop, enum ox_lane lane)
+{
+    struct slice s = {.job = {.run = slice_run, .lane = lane}};
+    ox_op_init(&s.job.op, loop, rig_op_done, "slice");
+    ox_job_submit(loop, &s.job);
+    assert_int_equal(rig_wait(&s.job.op), OX_OK);
+    return s.ns;
+}
+
+static void test_posix_journal_threads_have_a_short_time_slice(void **state)
+{
+    (void)state;
+    struct ox_loop *loop = ox_posix_loop_new(NULL);
+    uint64_t usual_ns = slice_ns(loop, OX_LANE_POOL);
+    assert_true(usual_ns == 0 || slice_ns(loop, OX_LANE_JOURNAL) < usual_ns);
+    assert_true(usual_ns == 0 || slice_ns(loop, OX_LANE_JOURNAL_2) < usual_ns);
     ox_posix_loop_free(loop);
 }
 
@@ -381,6 +413,7 @@ int main(void)
         cmocka_unit_test(test_posix_timer_never_fires_early),
         cmocka_unit_test(test_posix_timer_due_before_the_poll_ends_it),
         cmocka_unit_test(test_posix_jobs_run_in_their_lanes),
+        cmocka_unit_test(test_posix_journal_threads_have_a_short_time_slice),
         cmocka_unit_test(test_posix_lanes_run_side_by_side),
         cmocka_unit_test(test_posix_journal_lanes_run_one_job_at_a_time),
         cmocka_unit_test(test_posix_busy_wait_is_not_for_the_job_alone),
