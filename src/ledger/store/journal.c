@@ -456,6 +456,11 @@ bool journal_idle(const struct store *s)
     return s->journal.in_flight == 0 && !s->journal.open && s->journal.waiting_count == 0;
 }
 
+bool journal_is_busy(const struct store *s)
+{
+    return !journal_idle(s) || ox_now_ns(s->loop) - s->journal.written_ns < STORE_BUSY_NS;
+}
+
 void journal_fini(struct store *s)
 {
     struct journal *j = &s->journal;

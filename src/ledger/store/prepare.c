@@ -267,6 +267,12 @@ static bool prepare_is_ahead(struct store *s)
     return t->seg->state == SEGMENT_READY && current && t->zeroed > current->planned + t->capacity / STORE_NEXT_AT;
 }
 
+// A journal that waits for the disk completes no batches either, but zeros would make it wait longer.
+static bool prepare_sees_stall(const struct store *s)
+{
+    return s->journal.in_flight > 0 && ox_now_ns(s->loop) - s->journal.written_ns >= STORE_ZERO_LOOK_NS;
+}
+
 // Full speed while the journal rests. Otherwise no faster than is needed; in the segment that the journal writes only between small batches, because each
 // of its syncs behind new zeros has metadata to write; and not at all while batches are large.
 static ox_step prepare_pause(struct ox_seq *q)
@@ -280,6 +286,8 @@ static ox_step prepare_pause(struct ox_seq *q)
     s->fill_bytes += bytes;
     if (batches > 0)
         s->fill_step = small ? STORE_ZERO_STEP_SMALL : STORE_ZERO_STEP;
+    if (prepare_sees_stall(s) && !prepare_is_filled(s))
+        return OX_SLEEP(q, STORE_ZERO_LOOK_NS, prepare_pause);
     if (batches == 0 || prepare_is_filled(s) || (!current && !waits))
         return OX_GOTO(q, prepare_fill);
     return OX_SLEEP(q, large ? STORE_ZERO_LOOK_NS : STORE_ZERO_PAUSE_NS, waits ? prepare_pause : prepare_fill);

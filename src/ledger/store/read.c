@@ -7,6 +7,8 @@
 #define READ_ITEMS 256u              // entries of one stretch
 #define READ_BULK_BYTES (256U << 10) // a read of this size needs no read-ahead by the kernel
 #define READ_DIRECT_RANGE (8U << 10) // smaller ranges share too many of their blocks with other ledgers
+#define READ_BUSY_BYTES (512U << 10) // of large reads at once, beside a busy journal with small batches
+#define READ_IDLE_BYTES (8U << 20)   // and beside an idle one: the pool stays fed, but its other jobs get through
 
 struct reading {
     struct ox_seq seq;
@@ -32,7 +34,9 @@ struct reading {
     size_t got;
     struct ox_buf data;
     uint8_t *into;
-    size_t want; // bytes of the ranges
+    size_t want;     // bytes of the ranges
+    size_t want_max; // of this stretch, unless its first entry is larger
+    size_t admitted; // its part of the store's bulk_bytes
 };
 
 static ox_step read_plan(struct ox_seq *q);
@@ -43,6 +47,7 @@ static ox_step read_index_got(struct ox_seq *q);
 static ox_step read_rebuild(struct ox_seq *q);
 static ox_step read_rebuilt(struct ox_seq *q);
 static ox_step read_data(struct ox_seq *q);
+static ox_step read_fetch(struct ox_seq *q);
 static ox_step read_data_got(struct ox_seq *q);
 static void read_done(struct ox_seq *q, enum ox_err err);
 
@@ -90,13 +95,34 @@ static ox_step read_corrupt(struct reading *g, const char *what, uint64_t offset
     return read_end(g, OX_E_CORRUPT);
 }
 
+// The most that large reads may have in flight. An append can wait for all of it twice: on the disk, and while the loop
+// verifies and caches it. The limit grows with the batches, so that a consumer can still gain on fast producers.
+static uint64_t read_window(const struct store *s)
+{
+    return journal_is_busy(s) ? OX_MAX((uint64_t)READ_BUSY_BYTES, s->journal.usual_bytes) : READ_IDLE_BYTES;
+}
+
+// Lets waiting reads start, in order. One always runs, so appends cannot starve them.
+static void read_admit(struct store *s)
+{
+    for (struct ox_link *link; (link = ox_list_first(&s->bulk_waiters));) {
+        struct reading *g = CONTAINER_OF(link, struct reading, op.link);
+        if (s->bulk_bytes > 0 && s->bulk_bytes + g->want > read_window(s))
+            return;
+        g->admitted = g->want;
+        s->bulk_bytes += g->admitted;
+        ox_list_remove(&s->bulk_waiters, link);
+        ox_op_finish(&g->op, OX_OK);
+    }
+}
+
 // Takes the item of the next entry while the read still wants it. Records that stand close together share a range.
 static bool read_take_item(struct reading *g, struct ox_item item)
 {
     size_t len = OX_RECORD_HEADER_BYTES + (size_t)item.length;
     struct ox_file_range *before = g->range_count ? &g->ranges[g->range_count - 1] : NULL;
     if (before && (g->item_count == READ_ITEMS || item.offset < before->offset + before->len ||
-                   g->want + len > STORE_READ_CHUNK || g->bytes + g->item_bytes > g->read->bytes_max))
+                   g->want + len > g->want_max || g->bytes + g->item_bytes > g->read->bytes_max))
         return false;
     size_t gap = before ? item.offset - before->offset - before->len : SIZE_MAX;
     if (gap <= STORE_READ_GAP) {
@@ -140,6 +166,7 @@ static ox_step read_plan(struct ox_seq *q)
     struct sledger *sl = g->sl;
     g->item_count = g->range_count = 0;
     g->item_bytes = g->want = 0;
+    g->want_max = OX_MIN((uint64_t)STORE_READ_CHUNK, read_window(g->store));
     if (!read_wants_more(g))
         return read_end(g, OX_OK);
     if (sl->deleted)
@@ -298,6 +325,18 @@ static ox_step read_data(struct ox_seq *q)
     const struct ox_file_range *last = &g->ranges[g->range_count - 1];
     if (last->offset + last->len > g->seg->file_bytes)
         return read_corrupt(g, "the index points beyond the file", g->items[0].offset);
+    if (!g->is_bulk)
+        return OX_GOTO(q, read_fetch);
+    ox_seq_bind(q, &g->op, "wait for the disk");
+    ox_op_begin(&g->op);
+    ox_list_push_back(&g->store->bulk_waiters, &g->op.link);
+    read_admit(g->store);
+    return OX_WAIT(q, read_fetch);
+}
+
+static ox_step read_fetch(struct ox_seq *q)
+{
+    struct reading *g = read_of(q);
     enum ox_read_mode mode = read_is_direct(g) ? OX_READ_DIRECT : OX_READ_CACHED;
     size_t alignment = mode == OX_READ_DIRECT ? OX_DIRECT_ALIGN : 1;
     if (mode == OX_READ_DIRECT)
@@ -337,6 +376,8 @@ static bool read_check(struct reading *g, uint32_t index)
 static ox_step read_data_got(struct ox_seq *q)
 {
     struct reading *g = read_of(q);
+    g->store->bulk_bytes -= g->admitted;
+    read_admit(g->store);
     if (q->err != OX_OK)
         return read_end(g, q->err);
     for (uint32_t i = 0; i < g->item_count && read_wants_more(g); i++) {

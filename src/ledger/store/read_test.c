@@ -1,4 +1,4 @@
-// read_test.c - large reads of interleaved ledgers, which bypass the page cache in whole blocks, and the index cache.
+// read_test.c - large reads, which bypass the page cache and give way to appends, and the index cache.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -85,9 +85,141 @@ static void test_the_index_cache_keeps_to_its_size(void **state)
     assert_in_range(index_bytes_cached(100000), 10001, 100000);
 }
 
+// ---- appends come first
+
+#define READERS 16
+#define BACKLOG_ENTRIES 64
+#define BACKLOG_ENTRY_BYTES 32000
+#define BUSY_BYTES_MAX (512U << 10)
+#define IDLE_BYTES_MAX (8U << 20)
+
+// Consumers that each read the same backlog of 2 MB, and a producer that has one append in flight while it is on.
+struct contest {
+    struct store_rig rig;
+    struct ox_ledger *backlog, *live;
+    struct ox_read reads[READERS];
+    struct ox_append append;
+    bool producing;
+    int64_t appended;
+    uint64_t bulk_bytes_max;
+};
+
+static void contest_append(struct ox_op *op)
+{
+    struct contest *c = CONTAINER_OF(op, struct contest, append.op);
+    if (op->err != OX_OK || !c->producing)
+        return;
+    c->append = (struct ox_append){.entry = c->appended++, .part_count = 1, .parts = {ox_buf_static("x", 1)}};
+    ox_op_init(&c->append.op, c->rig.loop, contest_append, "append");
+    ox_ledger_append(c->live, &c->append);
+}
+
+static void contest_start(struct contest *c, bool producing)
+{
+    *c = (struct contest){.producing = producing};
+    store_rig_init(&c->rig, 1);
+    c->rig.config.segment_bytes = 8 << 20;
+    assert_int_equal(store_rig_open(&c->rig), OX_OK);
+    assert_int_equal(store_rig_create(&c->rig, 1, &c->backlog), OX_OK);
+    assert_int_equal(store_rig_create(&c->rig, 2, &c->live), OX_OK);
+    for (int64_t e = 0; e < BACKLOG_ENTRIES; e++)
+        assert_int_equal(store_rig_append(&c->rig, c->backlog, e, BACKLOG_ENTRY_BYTES), OX_OK);
+    ox_sim_run_for(c->rig.sim, OX_SEC);
+    contest_append(&c->append.op);
+    for (struct ox_read *r = c->reads; r < c->reads + READERS; r++) {
+        *r = (struct ox_read){.last = BACKLOG_ENTRIES - 1, .bytes_max = UINT64_MAX};
+        ox_op_init(&r->op, c->rig.loop, ox_sim_done, "read");
+        ox_ledger_read(c->backlog, r);
+    }
+}
+
+static bool contest_has_begun(void *ctx)
+{
+    return store_rig_metric(&((struct contest *)ctx)->rig, "oxbow_store_read_entries_total") > 0;
+}
+
+static bool contest_is_over(void *ctx)
+{
+    struct contest *c = ctx;
+    bool pending = false;
+    c->bulk_bytes_max = OX_MAX(c->bulk_bytes_max, store_of(c->rig.place)->bulk_bytes);
+    for (size_t i = 0; i < READERS; i++)
+        pending |= ox_op_pending(&c->reads[i].op);
+    return !pending;
+}
+
+// Returns how many reads got the whole backlog.
+static size_t contest_finish(struct contest *c)
+{
+    size_t whole = 0;
+    assert_true(ox_sim_run(c->rig.sim, contest_is_over, c, 10 * OX_SEC));
+    assert_int_equal(store_of(c->rig.place)->bulk_bytes, 0);
+    for (struct ox_read *r = c->reads; r < c->reads + READERS; r++) {
+        whole += r->count == BACKLOG_ENTRIES;
+        ox_read_fini(r);
+    }
+    c->producing = false;
+    ox_sim_run_for(c->rig.sim, OX_SEC);
+    ox_ledger_release(c->backlog);
+    ox_ledger_release(c->live);
+    store_rig_fini(&c->rig);
+    return whole;
+}
+
+static void test_large_reads_hold_back_but_progress_under_constant_appends(void **state)
+{
+    (void)state;
+    struct contest c;
+    contest_start(&c, true);
+    assert_int_equal(contest_finish(&c), READERS);
+    assert_in_range(c.bulk_bytes_max, 1, BUSY_BYTES_MAX);
+    assert_true(c.appended > 2);
+}
+
+static void test_large_reads_fill_the_pool_beside_an_idle_journal(void **state)
+{
+    (void)state;
+    struct contest c;
+    contest_start(&c, false);
+    assert_int_equal(contest_finish(&c), READERS);
+    assert_in_range(c.bulk_bytes_max, IDLE_BYTES_MAX / 2, IDLE_BYTES_MAX);
+}
+
+// The read of one entry stands for every job of the pool, such as those that prepare the journal's next segment.
+static void test_a_small_read_passes_the_large_ones_that_wait(void **state)
+{
+    (void)state;
+    struct contest c;
+    contest_start(&c, true);
+    assert_true(ox_sim_run(c.rig.sim, contest_has_begun, &c, OX_SEC));
+    assert_int_equal(store_rig_read(&c.rig, c.backlog, 0, BACKLOG_ENTRY_BYTES), OX_OK);
+    assert_in_range(store_rig_metric(&c.rig, "oxbow_store_read_entries_total"), 1, READERS * BACKLOG_ENTRIES / 8);
+    assert_int_equal(contest_finish(&c), READERS);
+}
+
+static void test_reads_that_wait_go_on_after_a_failed_one_and_end_with_a_crash(void **state)
+{
+    (void)state;
+    struct contest c;
+    contest_start(&c, true);
+    ox_sim_disk_fail(c.rig.node, OX_SIM_DISK_READ, 3);
+    assert_int_equal(contest_finish(&c), READERS - 1);
+
+    contest_start(&c, true);
+    assert_true(ox_sim_run(c.rig.sim, contest_has_begun, &c, OX_SEC));
+    ox_sim_node_crash(c.rig.node, OX_SIM_CRASH_PROCESS);
+    assert_int_equal(contest_finish(&c), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_only_the_first_pass_over_a_synced_ledger_is_direct),
-                                       cmocka_unit_test(test_the_index_cache_keeps_to_its_size)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_the_first_pass_over_a_synced_ledger_is_direct),
+        cmocka_unit_test(test_the_index_cache_keeps_to_its_size),
+        cmocka_unit_test(test_large_reads_hold_back_but_progress_under_constant_appends),
+        cmocka_unit_test(test_large_reads_fill_the_pool_beside_an_idle_journal),
+        cmocka_unit_test(test_a_small_read_passes_the_large_ones_that_wait),
+        cmocka_unit_test(test_reads_that_wait_go_on_after_a_failed_one_and_end_with_a_crash),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

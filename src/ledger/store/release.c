@@ -9,7 +9,6 @@
 #define RELEASE_PAUSE_FACTOR \
     16U // beside a busy journal, a pause is at most this many times as long as the step before it
 #define RELEASE_WITHIN_NS (18 * OX_SEC) // pauses shrink, down to the length of a step, to finish in about this time
-#define RELEASE_CHECK_NS (50 * OX_MS)   // a journal that writes nothing for this long is idle
 
 struct release {
     struct ox_seq seq;
@@ -82,9 +81,8 @@ static ox_step release_step(struct ox_seq *q)
     if (q->err != OX_OK || r->bytes == 0)
         return OX_GOTO(q, release_remove);
     r->began_ns = ox_now_ns(q->loop);
-    bool busy = r->began_ns - s->journal.written_ns < RELEASE_CHECK_NS || !journal_idle(s);
-    if (busy && r->began_ns < s->release_resume_ns && !release_is_urgent(s))
-        return OX_SLEEP(q, OX_MIN(s->release_resume_ns - r->began_ns, RELEASE_CHECK_NS), release_step);
+    if (journal_is_busy(s) && r->began_ns < s->release_resume_ns && !release_is_urgent(s))
+        return OX_SLEEP(q, OX_MIN(s->release_resume_ns - r->began_ns, STORE_BUSY_NS), release_step);
     r->bytes -= release_is_urgent(s) ? r->bytes : OX_MIN(r->bytes, RELEASE_STEP_BYTES);
     ox_seq_bind(q, &r->op, "truncate spare");
     ox_file_truncate(r->file, &r->op, r->bytes);

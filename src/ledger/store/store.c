@@ -84,6 +84,7 @@ struct store *store_new(struct ox_loop *loop, struct ox_fs *fs, const struct ox_
     s->cfg.name = s->place.name;
     ox_list_init(&s->tails);
     ox_list_init(&s->id_waiters);
+    ox_list_init(&s->bulk_waiters);
     ox_index_cache_init(&s->cache, s->cfg.index_cache_bytes);
     ox_timer_init(&s->space_timer, loop, store_space_tick);
     journal_init(s);

@@ -38,6 +38,7 @@
 #define STORE_OPEN_FILES_MAX 128u   // of sealed segments
 #define STORE_TAILS_MAX 6u          // unsealed segments before appends wait for the table
 #define STORE_IDLE_NS (200 * OX_MS) // a journal that rests this long has its durable position stored in the table
+#define STORE_BUSY_NS (50 * OX_MS) // a journal that writes nothing for this long has no priority any more
 #define STORE_RETRY_NS OX_SEC       // between attempts at what failed for want of space
 
 // Custom metadata of a ledger whose CREATE record is damaged: it can be read, but no caller can prove that it may delete it.
@@ -218,6 +219,9 @@ struct store {
     struct ox_space space_new, space_new2; // of prepare.c, of the timer
     struct ox_timer space_timer;
     uint64_t journal_seen, journal_recent; // bytes written up to the last measurement of space, and since the one before
+    // read.c
+    struct ox_list bulk_waiters; // large reads that wait for the disk, oldest first
+    uint64_t bulk_bytes;         // of the large reads that have been given to the disk
     // prepare.c
     struct ox_seq prepare;
     struct ox_op prepare_op;
@@ -316,6 +320,8 @@ void journal_pump(struct store *s);
 // Refuses all further appends, and fails those that are not in flight.
 void journal_fail(struct store *s, enum ox_err err);
 bool journal_idle(const struct store *s);
+// True while it has work, and for STORE_BUSY_NS after its last batch. Other work on the disk then holds back.
+bool journal_is_busy(const struct store *s);
 // Up to where a segment is, or will be, taken by batches.
 uint64_t journal_end(const struct store *s, const struct tail *t);
 void journal_fini(struct store *s);

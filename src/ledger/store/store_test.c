@@ -726,6 +726,41 @@ static void test_spare_is_not_overwritten_without_free_space(void **state)
     store_rig_fini(&rig);
 }
 
+static void job_do_nothing(struct ox_job *job)
+{
+    (void)job;
+}
+
+// Slow jobs on the journal's thread stand for a sync that takes long.
+static void test_no_zeros_are_written_while_a_batch_stalls(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_ledger *l;
+    struct ox_job jobs[8];
+    store_rig_init(&rig, 1);
+    rig.config.segment_bytes = 8 << 20;
+    assert_int_equal(store_rig_open(&rig), OX_OK);
+    assert_int_equal(store_rig_create(&rig, 1, &l), OX_OK);
+    struct store *s = store_of(rig.place);
+    int64_t entry = 0;
+    while (!s->next)
+        assert_int_equal(store_rig_append(&rig, l, entry++, 100000), OX_OK);
+    ox_sim_faults(rig.sim)->slow_job = 1000000;
+    for (size_t i = 0; i < OX_COUNT(jobs); i++) {
+        jobs[i] = (struct ox_job){.run = job_do_nothing, .lane = OX_LANE_JOURNAL};
+        ox_op_init(&jobs[i].op, rig.loop, ox_sim_done, "stall");
+        ox_job_submit(rig.loop, &jobs[i]);
+    }
+    ox_sim_faults(rig.sim)->slow_job = 0;
+    assert_int_equal(store_rig_append(&rig, l, entry, 100000), OX_OK);
+    assert_true(s->next->zeroed < s->next->capacity);
+    ox_sim_run_for(rig.sim, OX_SEC);
+    assert_int_equal(s->next->zeroed, s->next->capacity);
+    ox_ledger_release(l);
+    store_rig_fini(&rig);
+}
+
 static void test_files_are_released_slowly_until_the_journal_rests(void **state)
 {
     (void)state;
@@ -777,6 +812,7 @@ int main(void)
         cmocka_unit_test(test_missing_journal_is_refused_until_the_loss_is_accepted),
         cmocka_unit_test(test_store_of_one_segment_recovers_again_and_again),
         cmocka_unit_test(test_spare_is_not_overwritten_without_free_space),
+        cmocka_unit_test(test_no_zeros_are_written_while_a_batch_stalls),
         cmocka_unit_test(test_files_are_released_slowly_until_the_journal_rests),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
