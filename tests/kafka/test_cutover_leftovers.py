@@ -65,6 +65,25 @@ def test_records_in_an_added_partition(broker, kafka, mirror, source):
     assert len(broker.events("mirror.left_behind")) == 1
 
 
+@pytest.mark.parametrize("recreated", [False, True], ids=["added partition", "new topic"])
+def test_findings_outlast_a_restart_without_the_source(broker, kafka, mirror, source, recreated):
+    if recreated:
+        delete(source)
+        source.create(2)
+    else:
+        assert source.grow(2) == Error.NONE
+    source.offset(partition=1)
+    with Writer(source, 1) as writer:
+        writer.write("forgotten")
+    until(lambda: mirror.metric("left_behind_records") == 1, "the metric")
+    with kafka.gated.down():
+        broker.restart("kill")
+        until(lambda: mirror.metric("left_behind_records") is not None, "the first search")
+        assert ("created again" if recreated else "only the source has") in mirror.ctl("delete", status=1)
+        assert mirror.metric("left_behind_records") == 1
+        mirror.ctl("delete", "--force")
+
+
 def test_a_source_that_is_silent_after_a_restart(broker, kafka, mirror, source):
     broker.kill()
     source.write(["forgotten"] * 3)

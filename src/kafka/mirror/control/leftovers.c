@@ -63,31 +63,53 @@ static int64_t topic_count_rescued(const struct planned_topic *t)
     return records;
 }
 
+json_t *leftovers_list_news(const struct plan *plan, const struct ox_mirror_view *view)
+{
+    json_t *news = json_object();
+    for (const struct ox_mirror_topic_view *topic = view->topics; topic < view->topics + view->n_topics; topic++) {
+        const struct planned_topic *t = plan_find(plan, topic->name);
+        if (!t || t->phase != PHASE_STOPPED || topic->state != OX_MIRROR_STOPPED)
+            continue;
+        int64_t added = topic->added_records ? records_add(topic->added_records, topic_count_rescued(t)) : 0;
+        if (added != t->added || topic->recreated != t->recreated)
+            json_object_set_new(news, t->name,
+                                json_pack("{s:I, s:I, s:b}", "run", (json_int_t)t->run, "added", (json_int_t)added,
+                                          "recreated", topic->recreated));
+    }
+    return news;
+}
+
+void leftovers_apply_news(struct plan *plan, const json_t *news)
+{
+    PLAN_EACH(plan, t) {
+        const json_t *found = json_object_get(news, t->name);
+        if (found && ox_json_int(found, "run") == t->run) {
+            t->added = ox_json_int(found, "added");
+            t->recreated = ox_json_true(found, "recreated");
+        }
+    }
+}
+
 void leftovers_remember(struct mirror *mirror, const struct ox_mirror_view *view)
 {
-    json_decref(mirror->status.leftovers);
-    mirror->status.leftovers = json_object();
+    json_decref(mirror->status.unanswered);
+    mirror->status.unanswered = json_object();
+    mirror->status.searched_ms = (int64_t)ox_wall_ms(mirror->all->loop);
     for (const struct ox_mirror_topic_view *topic = view->topics; topic < view->topics + view->n_topics; topic++) {
         const struct planned_topic *t = plan_find(&mirror->plan, topic->name);
-        if (t && t->phase == PHASE_STOPPED && (topic->added_records || topic->source_unknown))
-            json_object_set_new(mirror->status.leftovers, t->name,
-                                json_pack("{s:I, s:I, s:b, s:b}", "run", (json_int_t)t->run, "added",
-                                          (json_int_t)records_add(topic->added_records, topic_count_rescued(t)),
-                                          "recreated", topic->recreated, "unknown", topic->source_unknown));
+        if (t && t->phase == PHASE_STOPPED && topic->source_unknown)
+            json_object_set_new(mirror->status.unanswered, t->name, json_integer(t->run));
     }
 }
 
 void leftovers_recall(const struct mirror *mirror, const struct ox_mirror_status *status, struct ox_mirror_topic_view *topic)
 {
     const struct planned_topic *t = plan_find(&mirror->plan, topic->name);
-    const json_t *found = json_object_get(status->leftovers, t->name);
     int64_t due_ms = (int64_t)ox_wall_ms(mirror->all->loop) - (int64_t)(mirror->plan.refresh_ns / OX_MS) - OVERDUE_MS;
-    topic->source_unknown = status->error || status->searched_ms <= OX_MAX(due_ms, 0);
-    if (!found || ox_json_int(found, "run") != t->run)
-        return;
-    topic->source_unknown |= ox_json_true(found, "unknown");
-    topic->added_records = OX_MAX(OX_MAX(ox_json_int(found, "added"), 0) - topic_count_rescued(t), 0);
-    topic->recreated = topic->added_records && ox_json_true(found, "recreated");
+    topic->source_unknown = status->error || status->searched_ms <= OX_MAX(due_ms, 0) ||
+                            ox_json_int_or(status->unanswered, t->name, -1) == t->run;
+    topic->added_records = OX_MAX(t->added - topic_count_rescued(t), 0);
+    topic->recreated = topic->added_records && t->recreated;
 }
 
 // ---- the search

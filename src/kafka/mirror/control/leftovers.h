@@ -1,14 +1,15 @@
 // leftovers.h - records that only the source has, in topics that have failed over.
 //
 // Every record under the topic's name at the source counts: beyond the copy, in an added partition, or in another topic
-// of that name that is not excluded. The rows store the first kind, and the coordinator's status has the others. Only a
-// recent answer of the source shows that there are none.
+// of that name that is not excluded. The rows store the first kind, and the plan the others. Only a recent answer
+// of the source shows that there are none.
 #ifndef KAFKA_MIRROR_CONTROL_LEFTOVERS_H
 #define KAFKA_MIRROR_CONTROL_LEFTOVERS_H
 
 #include "kafka/mirror/control/describe.h"
 
 struct mirror;
+struct plan;
 struct planned_topic;
 
 // The lag of a row of the topic, without the records that have been rescued.
@@ -18,9 +19,13 @@ int64_t leftovers_count(const struct ox_mirror_topic_view *topic);
 // True if a STOPPED topic is known to have records that only the source has.
 bool leftovers_exist(const struct ox_mirror_topic_view *topic);
 
-// Stores in the coordinator's status what a search has found and the rows cannot hold.
+// What a search has found that the rows cannot hold and the plan lacks: an object by topic, which the caller owns.
+json_t *leftovers_list_news(const struct plan *plan, const struct ox_mirror_view *view);
+// Enters that into a plan.
+void leftovers_apply_news(struct plan *plan, const json_t *news);
+// Notes in the coordinator's status when a search has ended, and for which topics it has had no answer.
 void leftovers_remember(struct mirror *mirror, const struct ox_mirror_view *view);
-// Adds that to a STOPPED topic. The source is unknown unless it has answered the latest search that was due.
+// Adds both to a STOPPED topic. The source is unknown unless it has answered the latest search that was due.
 void leftovers_recall(const struct mirror *mirror, const struct ox_mirror_status *status, struct ox_mirror_topic_view *topic);
 
 // Asks the source for the ends of a described mirror's STOPPED topics, and raises the source offset and the lag of their

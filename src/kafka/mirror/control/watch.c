@@ -6,6 +6,8 @@ struct watch {
     struct ox_seq seq;
     struct coordinator *coordinator;
     struct ox_mirror_describe describe;
+    json_t *news;
+    struct registry_update update;
 };
 
 static struct watch *watch_of(struct ox_seq *s)
@@ -56,10 +58,29 @@ static ox_step watch_record(struct ox_seq *s)
         int64_t more = view->topics[i].state == OX_MIRROR_STOPPED ? watch_record_topic(mirror, log, &view->topics[i]) : 0;
         records += OX_MIN(more, INT64_MAX - records);
     }
-    leftovers_remember(mirror, view);
-    mirror->status.searched_ms = (int64_t)ox_wall_ms(s->loop);
+    if (!s->err) // a search whose findings are not stored does not show that nothing is missing
+        leftovers_remember(mirror, view);
     watch_publish(w->coordinator, w->describe.search_err ? OX_MAX(records, w->coordinator->left_behind.value) : records);
     return OX_FINISH(s, OX_OK);
+}
+
+static enum ox_err watch_edit(struct registry_update *u, struct plan *plan)
+{
+    leftovers_apply_news(plan, CONTAINER_OF(u, struct watch, update)->news);
+    return OX_OK;
+}
+
+static ox_step watch_store(struct ox_seq *s)
+{
+    struct watch *w = watch_of(s);
+    struct mirror *mirror = w->coordinator->mirror;
+    w->news = leftovers_list_news(&mirror->plan, w->describe.mirrors);
+    if (json_object_size(w->news) == 0)
+        return OX_GOTO(s, watch_record);
+    w->update = (struct registry_update){.name = mirror->name, .edit = watch_edit};
+    ox_seq_bind(s, &w->update.op, "mirror.watch.store");
+    registry_update(mirror->all, &w->update);
+    return OX_WAIT(s, watch_record);
 }
 
 static ox_step watch_describe(struct ox_seq *s)
@@ -69,7 +90,7 @@ static ox_step watch_describe(struct ox_seq *s)
     w->describe.current = true;
     ox_seq_bind(s, &w->describe.op, "mirror.watch.describe");
     ox_mirror_describe(w->coordinator->mirror->all, &w->describe);
-    return OX_THEN(s, watch_record);
+    return OX_THEN(s, watch_store);
 }
 
 static void watch_done(struct ox_seq *s, enum ox_err err)
@@ -80,6 +101,7 @@ static void watch_done(struct ox_seq *s, enum ox_err err)
     w->coordinator->watching = false;
     mirrors_wake(m);
     ox_mirror_describe_fini(&w->describe);
+    json_decref(w->news);
     ox_kafka_release(m->server);
     ox_free(w);
 }

@@ -328,6 +328,8 @@ static bool topic_decode(struct planned_topic *t, json_t *in)
     t->attempt = attempt;
     t->failed_over_ms = ox_json_int(in, "failedOverMs");
     t->recopies = ox_json_true(in, "recopies");
+    t->added = OX_MAX(ox_json_int(in, "added"), 0);
+    t->recreated = ox_json_true(in, "recreated");
     t->forwarding = ox_json_true(in, "forwarding");
     t->promoting = ox_json_true(in, "promoting");
     t->promoted = ox_json_true(in, "promoted");
@@ -395,6 +397,8 @@ struct ox_buf plan_encode(const struct plan *p)
             json_object_set_new(out, "recopies", json_true());
         if (t->deletion)
             json_object_set_new(out, "deletion", json_integer(t->deletion));
+        if (t->added)
+            json_object_update_new(out, json_pack("{s:I, s:b}", "added", (json_int_t)t->added, "recreated", t->recreated));
         if (t->forwarding || t->fence)
             json_object_update_new(out, json_pack("{s:b, s:b, s:b, s:i, s:I}", "forwarding", t->forwarding, "promoting",
                                                   t->promoting, "promoted", t->promoted, "fence", t->fence,

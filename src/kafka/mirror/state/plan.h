@@ -3,6 +3,7 @@
 // It is stored as JSON, whose members are named like those of the structs. A change of meaning needs a new "format".
 // Format 2 is written only while a topic is forwarded, because release 0.1.0 would drop the homes. Release 0.2.0
 // drops "deleted" and "deletion". That loses no record: the topic stays paused until its deletion is noticed again.
+// It also drops "added" and "recreated", which the next answer of the source restores.
 // Format 3 is written only once records have been rescued, because release 0.2.0 would forget that.
 #ifndef KAFKA_MIRROR_STATE_PLAN_H
 #define KAFKA_MIRROR_STATE_PLAN_H
@@ -55,6 +56,9 @@ struct planned_topic {
     int64_t *keep;
     int32_t n_keep;
     struct rescued_list rescued;
+    // What the source was last seen to have after the failover, in partitions for which there are no rows.
+    int64_t added;   // offsets, including those that have been rescued
+    bool recreated;  // they belong to another topic of this name
     bool forwarding; // it stays set after the topic has become writable; see plan_forwards
     bool promoting, promoted;
     enum topic_deletion deletion;

@@ -86,7 +86,7 @@ void status_fini(struct ox_mirror_status *status)
     notes_fini(&status->committers);
     notes_fini(&status->readings);
     notes_fini(&status->synced_runs);
-    json_decref(status->leftovers);
+    json_decref(status->unanswered);
     ox_free(status->acls.error);
     ox_free(status->acls.skipped);
     notes_fini(&status->acls.notes);
@@ -159,7 +159,7 @@ json_t *status_encode(const struct ox_mirror_status *status)
     json_object_set_new(out, "committers", notes_encode(&status->committers, false));
     json_object_set_new(out, "syncedRuns", notes_encode(&status->synced_runs, false));
     json_object_set_new(out, "topicLosses", notes_encode(&status->topic_losses, false));
-    json_object_update_new(out, json_pack("{s:o*, s:I}", "leftovers", json_deep_copy(status->leftovers), "searchedAt",
+    json_object_update_new(out, json_pack("{s:o*, s:I}", "unanswered", json_deep_copy(status->unanswered), "searchedAt",
                                           (json_int_t)status->searched_ms));
     status_encode_shown(status, out);
     if (!status->surveyed) {
@@ -182,7 +182,7 @@ void status_decode(struct ox_mirror_status *status, const json_t *in)
     notes_decode(&status->committers, json_object_get(in, "committers"));
     notes_decode(&status->synced_runs, json_object_get(in, "syncedRuns"));
     status->untracked = in && !json_object_get(in, "syncedRuns");
-    status->leftovers = json_deep_copy(json_object_get(in, "leftovers"));
+    status->unanswered = json_deep_copy(json_object_get(in, "unanswered"));
     status->searched_ms = ox_json_int_or(in, "searchedAt", status->surveyed ? INT64_MAX : 0); // 0.2.0 does not tell
     status->groups.at_ms = ox_json_int(groups, "at");
     status->groups.synced = ox_json_int(groups, "synced");

@@ -38,7 +38,7 @@ struct ox_mirror_status {
     struct ox_map readings;   // of sync/committers.h; it is not sent
     struct ox_map synced_runs; // notes: by topic, the run for which the offsets of all groups have been stored once
     bool untracked;            // it is from release 0.1.0, which does not tell that
-    json_t *leftovers;         // of control/leftovers.h: by topic, what the last search found beyond the rows; or NULL
+    json_t *unanswered;        // of control/leftovers.h: by topic, the run for which the last search failed; or NULL
     int64_t searched_ms;       // wall time of that search; 0: there has been none
     struct ox_mirror_acls_report {
         int64_t at_ms;         // wall time of the last sync; 0: there has been none
