@@ -4,8 +4,9 @@ import os
 from pathlib import Path
 
 import pytest
+from confluent_kafka import TopicPartition
 from mirroring import Log, Mirror, converge, until
-from records import read, write
+from records import DEADLINE, read, write
 from test_switch import move, register
 
 
@@ -38,6 +39,23 @@ def test_mirroring_continues_through_transfers_and_a_storage_switch(brokers, clu
     Mirror(second).fail_over()
     assert {copy.committed(group) for group in groups} == {1}
     assert copy.write(["ours"]).offset() == source.offset() + 1
+
+
+def test_a_consumer_goes_back_to_a_cut_on_another_leader(brokers, new_broker):
+    first, second = brokers.start(2)
+    source, mirror = Log(new_broker.start(), "t").create().write(range(5)), Mirror(first)
+    copy = mirror.create(source).add(source)
+    mirror.fail_over()
+    brokers.move("t-partition-0", first)
+    source.write(range(5, 20))
+    with copy.write(range(100, 105)).consumer(auto_offset_reset="latest") as consumer:
+        consumer.assign([TopicPartition("t", 0, 0)])
+        assert len(consumer.consume(10, DEADLINE)) == 10
+        consumer.pause(consumer.assignment())
+        brokers.move("t-partition-0", second)
+        converge(source, mirror.add(source, "--truncate"))
+        consumer.resume(consumer.assignment())
+        assert [int(message.value()) for message in consumer.consume(15, DEADLINE)] == [*range(5, 20)]
 
 
 @pytest.mark.soak

@@ -1,5 +1,5 @@
 // handle_fetch.c - Fetch: open the partitions, read them in waves that fit the response, then answer or wait.
-#include "kafka/data/fetch_session.h"
+#include "kafka/data/rewind.h"
 #include "kafka/log/mirrored.h"
 #include "kafka/quotas/throttle.h"
 #include "kafka/security/permit.h"
@@ -96,9 +96,10 @@ static bool part_check(struct fetch_part *part)
         return false;
     int32_t epoch = in->last_fetched_epoch;
     int64_t end = epoch < 0 ? t->partition->end : ox_partition_epoch_end(t->partition, &epoch);
-    if (part_is_beyond_end(part) && ox_partition_end_is_open(t->partition, end))
+    bool is_old = rewind_is_due(part);
+    if (!is_old && part_is_beyond_end(part) && (ox_partition_end_is_open(t->partition, end) || rewind_is_coming(part)))
         return true;
-    if (in->fetch_offset < t->partition->start || end < 0 || (epoch < 0 && in->fetch_offset > end))
+    if (is_old || in->fetch_offset < t->partition->start || end < 0 || (epoch < 0 && in->fetch_offset > end))
         t->error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
     else if (epoch < in->last_fetched_epoch || in->fetch_offset > end)
         part->diverging = (struct oxk_fetch_response_diverging_epoch){epoch, end};
@@ -182,6 +183,7 @@ static void part_describe(struct fetch *f, struct fetch_part *part, struct oxk_f
     out->records = (struct ox_kafka_records){part->read.count ? part->read.batches : &f->no_records, part->read.count};
     out->aborted_transactions = NULL;
     KAFKA_HINT_LEADER(r, response, out, &part->target);
+    rewind_note(part);
     if (p)
         ox_partition_count_sent(p, &part->read);
     if (p && f->request->isolation_level)

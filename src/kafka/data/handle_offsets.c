@@ -1,5 +1,5 @@
 // handle_offsets.c - ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
-#include "kafka/data/data_int.h"
+#include "kafka/data/rewind.h"
 #include "kafka/log/mirrored.h"
 #include "kafka/server/relay.h"
 
@@ -94,7 +94,7 @@ static void listing_ready(struct ox_kafka_target *t)
     }
     int64_t limit = request->isolation_level ? t->partition->stable : t->partition->end;
     if (wants_bound) {
-        listing_finish(l, in->timestamp == LATEST ? limit : t->partition->start, -1);
+        listing_finish(l, in->timestamp == LATEST ? rewind_latest(r, t->partition, limit) : t->partition->start, -1);
         return;
     }
     struct searches *all = r->state;
@@ -130,6 +130,7 @@ static void epoch_ready(struct ox_kafka_target *t)
     if (ox_kafka_target_check_epoch(t, in->current_leader_epoch)) {
         out->leader_epoch = in->leader_epoch;
         out->end_offset = ox_partition_epoch_end(t->partition, &out->leader_epoch);
+        out->end_offset = rewind_epoch_end(t->partition, in->leader_epoch, out->end_offset);
         if (out->end_offset >= 0 && ox_partition_end_is_open(t->partition, out->end_offset))
             out->end_offset = INT64_MAX; // an error would also stop the consumers that are within the copy
     }

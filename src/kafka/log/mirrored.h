@@ -5,6 +5,8 @@
 #include "broker/format/partitions_node.h"
 #include "io/op.h"
 
+#define OX_MIRROR_CLIENT_ID "oxbow-mirror" // at its source, unless it has the property client.id
+
 struct ox_kbatch;
 struct ox_partition;
 struct ox_partition_producer;
@@ -60,5 +62,15 @@ void ox_partition_find_cut(struct ox_partition *p, struct ox_op *op, struct ox_p
 // all if the offset cannot be kept. The caller must get the partition again and check its end.
 // Errors: BUSY (a compaction runs), TOPIC_FENCED, those of the stores.
 void ox_partition_truncate(struct ox_partition *p, struct ox_op *op, int64_t offset);
+
+// What is stored of a partition's truncations: these numbers in decimal, separated by spaces. Release 0.2.0 reads and
+// writes only the first. A truncation that has failed at its last step may count too.
+struct ox_partition_last_cut {
+    int64_t end;         // the highest that the log has had before one of them, or 0
+    int64_t offset;      // of the last one
+    int32_t first_epoch; // of the first record that it removed, or -1
+    int32_t last_epoch;  // the leader epoch in which it was made; -1: no truncation is known
+};
+struct ox_partition_last_cut ox_partition_last_cut(const struct ox_partition *p);
 
 #endif

@@ -25,6 +25,7 @@ struct truncation {
     struct ox_pos last, horizon; // of the partition at the start
     struct span span;            // that holds `offset`
     int64_t oldest;              // no transaction that is open at `offset` began before it; -1: none has been seen
+    int32_t epoch;               // of the leader, when the topic began to close
     bool passed;                 // the replay has reached `offset`
     enum ox_err outcome;
 };
@@ -53,16 +54,23 @@ bool ox_partition_can_keep(const struct ox_partition *pub, int64_t offset)
     return offset > p->state.start && offset >= p->cleaned.end && !compacted_by_pulsar;
 }
 
-static int64_t partition_cut_from(const struct ox_partition *p)
+struct ox_partition_last_cut ox_partition_last_cut(const struct ox_partition *p)
 {
     const char *text = ox_kv_find(&p->topic->ml->properties, OX_PROPERTY_CUT_FROM);
-    return text ? strtoll(text, NULL, 10) : 0;
+    int64_t numbers[] = {0, 0, -1, -1};
+    for (size_t i = 0; text && *text && i < OX_COUNT(numbers); i++) {
+        char *rest;
+        numbers[i] = strtoll(text, &rest, 10);
+        text = rest;
+    }
+    return (struct ox_partition_last_cut){numbers[0], numbers[1], (int32_t)numbers[2], (int32_t)numbers[3]};
 }
 
 // A consumer beyond a cut has read records that are gone. If it waited, it would skip those that replace them.
 bool ox_partition_end_is_open(const struct ox_partition *p, int64_t epoch_end)
 {
-    return ox_partition_mark(p).read_only && (epoch_end < 0 || epoch_end == p->end) && p->end >= partition_cut_from(p);
+    return ox_partition_mark(p).read_only && (epoch_end < 0 || epoch_end == p->end) &&
+           p->end >= ox_partition_last_cut(p).end;
 }
 
 // ---- while the topic closes
@@ -95,16 +103,28 @@ static void commit_save(struct ox_op *op)
 }
 
 // Without its cursor, the compacted ledger is deleted at the next load.
+static void commit_uncompact(struct ox_op *op)
+{
+    struct truncation *t = CONTAINER_OF(op, struct truncation, cut_from.op);
+    struct ox_cursor *cursor = ox_compaction_cursor(t->partition->pub.topic);
+    ox_op_init(&t->step, op->loop, commit_save, "partition.uncompact");
+    if (!op->err && cursor && t->offset == 0)
+        ox_cursor_remove(cursor, &t->step);
+    else
+        ox_op_complete(&t->step, op->err);
+}
+
+// The cut is noted when nothing is fetched any more, so no consumer has read the removed records in a later epoch.
 void truncation_commit(struct partition *p, struct ox_op *op)
 {
     struct truncation *t = p->truncation;
-    struct ox_cursor *cursor = ox_compaction_cursor(p->pub.topic);
+    const struct ox_partition *pub = &p->pub;
+    char text[72];
+    snprintf(text, sizeof text, "%lld %lld %d %d", (long long)OX_MAX(pub->end, ox_partition_last_cut(pub).end),
+             (long long)t->state.end, ox_partition_epoch_at(pub, t->state.end), OX_MAX(t->epoch, ox_partition_epoch(pub)));
     ox_op_begin(t->hook = op);
-    ox_op_init(&t->step, op->loop, commit_save, "partition.uncompact");
-    if (cursor && t->offset == 0)
-        ox_cursor_remove(cursor, &t->step);
-    else
-        commit_save(&t->step);
+    ox_op_init(&t->cut_from.op, op->loop, commit_uncompact, "partition.note_cut");
+    ox_mledger_set_property(pub->topic->ml, &t->cut_from, OX_PROPERTY_CUT_FROM, text);
 }
 
 // ---- closing the topic
@@ -123,6 +143,7 @@ static ox_step truncation_close(struct ox_seq *s)
     if (s->err || !partition_is_open(t->partition))
         return OX_FINISH(s, s->err ? s->err : OX_E_TOPIC_FENCED);
     t->partition->truncation = t;
+    t->epoch = ox_partition_epoch(&t->partition->pub);
     ox_seq_bind(s, &t->close, "partition.unload");
     ox_topic_unload(topic->shard, &t->close, topic->name.full);
     ox_topic_unpin(topic);
@@ -295,16 +316,9 @@ static ox_step truncation_rebuild(struct ox_seq *s)
 static ox_step truncation_start(struct ox_seq *s)
 {
     struct truncation *t = truncation_of(s);
-    const struct ox_partition *p = &t->partition->pub;
-    char end[24];
     if (t->cut)
         return t->offset > 0 ? replay_start(t, t->offset, cut_step_back) : OX_FINISH(s, OX_OK);
-    if (p->end <= partition_cut_from(p))
-        return truncation_rebuild(s);
-    snprintf(end, sizeof end, "%lld", (long long)p->end);
-    ox_seq_bind(s, &t->cut_from.op, "partition.note_end");
-    ox_mledger_set_property(p->topic->ml, &t->cut_from, OX_PROPERTY_CUT_FROM, end);
-    return OX_THEN(s, truncation_rebuild);
+    return truncation_rebuild(s);
 }
 
 static void truncation_done(struct ox_seq *s, enum ox_err err)

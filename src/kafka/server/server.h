@@ -104,6 +104,7 @@ struct ox_kafka {
     uint64_t pipelined_bytes;        // of running pipelined requests
     uint64_t waiting_bytes;          // of the other large requests that may wait
     uint64_t unsent_bytes;           // of large responses that their clients have not read
+    size_t positions;                // of position.h, in all sessions
     struct ox_shard_listener owners; // on the shard's list while the server is serving
     size_t holds;
     struct ox_op *close_op;

@@ -179,6 +179,7 @@ static void session_free(struct kafka_session *s)
     ox_principal_fini(&s->who);
     ox_scram_fini(&s->login.scram);
     ox_kv_fini(&s->forwarded);
+    kafka_positions_free(s);
     ox_free(s);
     ox_kafka_release(k);
 }

@@ -33,6 +33,7 @@ struct kafka_session {
     size_t unsent_bytes;     // its share of the server's
     size_t request_bytes;    // in `requests` and `overdue`
     struct ox_kv forwarded;  // only the keys count: see ox_kafka_note_forwarder
+    struct ox_map positions; // of position.h, by partition
     bool paused, ended;
     bool librdkafka; // according to its ApiVersions request
     struct ox_op resume;
@@ -57,6 +58,9 @@ void kafka_session_cancel(struct kafka_session *s);
 void kafka_session_end(struct kafka_session *s);
 // Logs why a request cannot be answered and closes the connection, which is all that the protocol allows.
 void kafka_session_reject(struct kafka_session *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+// Frees the positions of a session.
+void kafka_positions_free(struct kafka_session *s);
 
 // True if the request in these bytes may overlap with others of its kind.
 bool kafka_request_is_pipelined(struct ox_kafka *k, struct ox_buf bytes);

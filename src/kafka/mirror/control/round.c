@@ -428,7 +428,7 @@ static ox_step round_end(struct ox_seq *s)
 static void task_merge_deletion(const struct task *k, struct plan *plan, struct planned_topic *t)
 {
     if (t->deletion)
-        plan->deleted_epoch = OX_MAX(plan->deleted_epoch, k->marked_epoch);
+        plan->deleted_epoch = OX_MAX(plan->deleted_epoch, OX_MAX(k->marked_epoch, k->edit.mark.epoch));
     if (task_is_set_aside(k) && t->deletion == DELETION_KEEPING && t->phase == PHASE_COPYING)
         t->deletion = DELETION_DISCARDING;
     else if (k->deleted && !k->planned->deletion)

@@ -92,8 +92,10 @@ void copy_start_over(struct copy *c)
     cut_store(c, 0, 0, INT64_MAX);
 }
 
+// Nothing is copied until the leader epoch is above the row's source epoch. Its rise makes consumers check their positions.
 static void cut_finish(struct copy *c)
 {
+    c->row.source_epoch = OX_MAX(c->row.source_epoch, ox_partition_last_cut(c->partition).last_epoch);
     c->row.cut = -1;
     cut_set_state(c, CUT_NONE);
     if (c->row.stage == STAGE_NEW)

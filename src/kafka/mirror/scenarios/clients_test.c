@@ -188,6 +188,64 @@ static void test_a_consumer_beyond_a_cut_learns_of_it(void **state)
     assert_int_equal(fetch_wait(a, fetch_start(a, 25, -1))->error_code, OX_KAFKA_NONE);
 }
 
+// The copy fails over with 10 records and gets 8 of its own. It then follows the source again, which has 30.
+static void fail_over_and_write(struct kafka_world *from, struct kafka_world *to)
+{
+    start(from, to, 1, 10);
+    fail_over(to);
+    fill(to, 8);
+    fill(from, 20);
+}
+
+static void follow_again(struct kafka_world *from, struct kafka_world *to)
+{
+    DO(to, ADD, .truncate = true);
+    assert_copied(from, to, 0);
+}
+
+static int64_t latest_offset(struct kafka_world *w, size_t client)
+{
+    struct oxk_list_offsets_request_partition partition = {.current_leader_epoch = -1, .timestamp = -1};
+    struct oxk_list_offsets_request_topic topic = {"t", &partition, 1};
+    struct oxk_list_offsets_request request = {.replica_id = -1, .topics = &topic, .n_topics = 1};
+    const struct oxk_list_offsets_response *response =
+        kafka_wait(w, kafka_send(w, client, OX_KAFKA_API_LIST_OFFSETS, 4, &request));
+    assert_non_null(response);
+    return response->topics->partitions->offset;
+}
+
+static void test_a_removed_epoch_ends_at_the_cut(void **state)
+{
+    PAIR;
+    fail_over_and_write(a, b);
+    int32_t removed = ox_partition_epoch(PART(b, 0));
+    follow_again(a, b);
+    assert_true(ox_partition_epoch(PART(b, 0)) > ox_partition_last_cut(PART(b, 0)).last_epoch);
+    for (int restarts = 0; restarts < 2; restarts++) {
+        assert_int_equal(epoch_end(b, removed), 10);
+        assert_true(epoch_end(b, 0) >= 30);
+        kafka_world_crash(b);
+    }
+    fail_over(b);
+    assert_int_equal(epoch_end(b, removed), 10);
+}
+
+static void test_a_position_from_before_a_cut_is_reset_to_the_cut(void **state)
+{
+    PAIR;
+    fail_over_and_write(a, b);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 17, -1))->error_code, OX_KAFKA_NONE);
+    follow_again(a, b);
+    assert_int_equal(latest_offset(b, 1), 30);
+    for (int64_t offset = 18; offset > 10; offset--)
+        assert_int_equal(fetch_wait(b, fetch_start(b, offset, -1))->error_code, OX_KAFKA_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(latest_offset(b, 0), 30);
+    assert_int_equal(latest_offset(b, 1), 10);
+    for (int64_t offset = 10; offset < 20; offset++)
+        assert_int_equal(fetch_wait(b, fetch_start(b, offset, -1))->error_code, OX_KAFKA_NONE);
+    assert_int_equal(latest_offset(b, 1), 30);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +257,8 @@ int main(void)
         PAIR_TEST(test_a_producer_continues_after_batches_that_were_not_copied),
         cmocka_unit_test(test_release_0_2_0_finds_no_inherited_producer_in_a_snapshot),
         PAIR_TEST(test_a_consumer_beyond_a_cut_learns_of_it),
+        PAIR_TEST(test_a_removed_epoch_ends_at_the_cut),
+        PAIR_TEST(test_a_position_from_before_a_cut_is_reset_to_the_cut),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

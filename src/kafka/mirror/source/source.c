@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "kafka/log/mirrored.h"
 #include "kafka/mirror/source/secrets.h"
 #include "kafka/mirror/source/upgrade.h"
 
@@ -337,7 +338,7 @@ enum ox_err ox_source_new(struct ox_kafka *server, const struct ox_kv *config, c
 {
     const char *client_id = ox_kv_find(config, "client.id");
     struct ox_source *s = ox_malloc(sizeof *s);
-    *s = (struct ox_source){.server = server, .client_id = ox_strdup(client_id ? client_id : "oxbow-mirror"), .refs = 1};
+    *s = (struct ox_source){.server = server, .client_id = ox_strdup(client_id ? client_id : OX_MIRROR_CLIENT_ID), .refs = 1};
     s->cluster_id = cluster_id ? ox_strdup(cluster_id) : NULL;
     ox_list_init(&s->waiting);
     ox_op_init(&s->secrets.op, server->shard->loop, source_secrets_read, "mirror.source.secrets");
