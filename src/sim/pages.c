@@ -39,6 +39,12 @@ void ox_sim_set_cache_budget(struct ox_sim *sim, uint64_t bytes)
     sim->cache_budget = bytes;
 }
 
+static uint64_t pages_total(struct ox_loop *loop)
+{
+    (void)loop;
+    return UINT64_C(16) << 30;
+}
+
 static uint64_t pages_budget(struct ox_loop *loop)
 {
     return sim_process_of(loop)->sim->cache_budget;
@@ -88,7 +94,8 @@ static void pages_unmap(struct ox_loop *loop, uint8_t *pages, size_t bytes)
     ox_free(stretch_of(pages));
 }
 
-const struct ox_pages_body sim_pages_body = {.budget = pages_budget,
+const struct ox_pages_body sim_pages_body = {.total = pages_total,
+                                             .budget = pages_budget,
                                              .map = pages_map,
                                              .offer = pages_offer,
                                              .keep = pages_keep,

@@ -35,7 +35,7 @@ def write(bootstrap: str, topic: str, records: Iterable[dict[str, Any]], **optio
     producer = Producer(client_config(bootstrap, on_delivery=lambda error, _: errors.append(error), **options))
     producer.list_topics(topic, DEADLINE)
     for record in records:
-        producer.produce(topic, partition=0, **record)
+        producer.produce(topic, **{"partition": 0} | record)
     assert producer.flush(DEADLINE) == 0 and not any(errors), errors
 
 

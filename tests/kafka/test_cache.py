@@ -12,6 +12,7 @@ import pytest
 import records
 from binaries import BUILD
 from mirroring import Log, Mirror
+from protocol import Connection
 from waiting import wait_for
 
 from oxbowd import Broker, checked_broker, end
@@ -154,6 +155,29 @@ def test_brokers_under_full_load_fit_into_256_mib(cgroup, tmp_path, count, topic
         for broker in brokers:
             assert broker.alive() and mib_of(broker, "oxbow_cache_limit_bytes") == 192
             end(broker)
+
+
+@unsanitized
+def test_a_herd_of_consumers_fits_into_256_mib(cgroup, tmp_path):
+    def fetch(connection, number):
+        parts = [{"partition": i, "fetch_offset": (number + i) % 30, "partition_max_bytes": MIB} for i in range(16)]
+        connection.request("Fetch", 11, max_bytes=50 * MIB, topics=[{"topic": "t", "partitions": parts}])
+
+    def consume(number):
+        with Connection(broker.bootstrap) as connection:
+            for turn in range(3):
+                fetch(connection, number + 7 * turn)
+                assert len(connection.receive(int.from_bytes(connection.receive(4)))) > len(BLOCK)
+
+    with Confined(tmp_path, cgroup) as broker, contextlib.ExitStack() as deaf, ThreadPoolExecutor(100) as pool:
+        records.create(broker.start().bootstrap, "t", 16)
+        records.write(broker.bootstrap, "t", ({"value": value(i), "partition": i % 16} for i in range(16 * 40)))
+        broker.restart()
+        for number in range(20):
+            fetch(deaf.enter_context(Connection(broker.bootstrap)), number)
+        list(pool.map(consume, range(100)))
+        assert "limit=kafkaUnsentBytes" in broker.log()
+        end(broker)
 
 
 @unsanitized

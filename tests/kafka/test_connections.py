@@ -143,7 +143,7 @@ def test_consumers_that_stop_reading_shrink_further_responses(broker):
     write_backlog(broker)
     with contextlib.ExitStack() as stuck:
         sizes = [response_mib(stuck.enter_context(Connection(broker.bootstrap))) for _ in range(60)]
-        assert (sizes[0], sizes[-1]) == (16, 1)
+        assert sizes[0] == 16 > sizes[-1]
         assert "limit=kafkaUnsentBytes" in broker.log()
     wait_for(lambda: first_response_mib() == 16, "full responses")
 

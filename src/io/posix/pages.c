@@ -139,15 +139,22 @@ static bool budget_can_overcommit(struct ox_loop *loop)
     return pages != NULL;
 }
 
+static uint64_t pages_total(struct ox_loop *loop)
+{
+    (void)loop;
+    return posix_memory_bytes("");
+}
+
 static uint64_t pages_budget(struct ox_loop *loop)
 {
-    uint64_t share = posix_memory_bytes("") / 4 * 3;
+    uint64_t share = pages_total(loop) / 4 * 3;
     bool is_free = budget_can_offer(loop) && !budget_has_rlimit(RLIMIT_AS) && !budget_has_rlimit(RLIMIT_DATA) &&
                    budget_can_overcommit(loop);
     return is_free ? share : OX_MIN(share, BUDGET_FIXED_BYTES);
 }
 
-const struct ox_pages_body posix_pages_body = {.budget = pages_budget,
+const struct ox_pages_body posix_pages_body = {.total = pages_total,
+                                               .budget = pages_budget,
                                                .map = pages_map,
                                                .offer = pages_offer,
                                                .keep = pages_keep,

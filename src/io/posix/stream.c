@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "io/posix/posix_int.h"
 
+#define STREAM_LATER_BYTES ((size_t)256 << 10)
 #define STREAM_PARTS_MAX 256 // parts of one writev
 #define STREAM_LINGER_NS OX_SEC
 #define STREAM_KEEPALIVE_IDLE_S 60 // well below the 4 minutes after which some NAT gateways forget a connection
@@ -173,11 +174,16 @@ static void stream_written(uv_write_t *req, int status)
     stream_flush(s);
 }
 
-// The kernel takes no more now: libuv writes these parts when it does. They stay in the queue until then.
-static void stream_write_later(struct posix_stream *s, const uv_buf_t *bufs, size_t parts, size_t bytes)
+// The kernel takes no more now: libuv writes the first bytes when it does. They stay in the queue until then, and are few,
+// so that queued_bytes shows the progress of a slow peer.
+static void stream_write_later(struct posix_stream *s, uv_buf_t *bufs, size_t parts)
 {
-    s->writing_bytes = bytes;
-    if (uv_write(&s->write, (uv_stream_t *)&s->tcp, bufs, (unsigned)parts, stream_written) != 0)
+    unsigned n = 0;
+    for (s->writing_bytes = 0; n < parts && s->writing_bytes < STREAM_LATER_BYTES; n++) {
+        bufs[n].len = OX_MIN(bufs[n].len, STREAM_LATER_BYTES - s->writing_bytes);
+        s->writing_bytes += bufs[n].len;
+    }
+    if (uv_write(&s->write, (uv_stream_t *)&s->tcp, bufs, n, stream_written) != 0)
         posix_stream_kill(s, OX_E_DISCONNECTED);
     else
         s->writing = true;
@@ -187,12 +193,10 @@ static void stream_write_later(struct posix_stream *s, const uv_buf_t *bufs, siz
 static bool stream_write_some(struct posix_stream *s)
 {
     uv_buf_t bufs[STREAM_PARTS_MAX];
-    size_t bytes = 0, parts = ox_outq_peek(&s->out, (struct iovec *)bufs, STREAM_PARTS_MAX);
-    for (size_t i = 0; i < parts; i++)
-        bytes += bufs[i].len;
+    size_t parts = ox_outq_peek(&s->out, (struct iovec *)bufs, STREAM_PARTS_MAX);
     int n = uv_try_write((uv_stream_t *)&s->tcp, bufs, (unsigned)parts);
     if (n == UV_EAGAIN) {
-        stream_write_later(s, bufs, parts, bytes);
+        stream_write_later(s, bufs, parts);
         return false;
     }
     if (n < 0) {

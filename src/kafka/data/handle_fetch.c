@@ -3,9 +3,9 @@
 #include "kafka/log/mirrored.h"
 #include "kafka/quotas/throttle.h"
 #include "kafka/security/permit.h"
+#include "kafka/server/room.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
-#define UNSENT_BYTES_MAX (UINT64_C(256) << 20) // of all connections; beyond it, responses are small
 #define SMALL_RESPONSE_BYTES (1 << 20)
 #define WAVE_READS_MAX 32          // each may return one batch beyond its share
 #define NEARLY_FULL_FROM (1 << 20) // smaller responses are filled to the last batch
@@ -26,6 +26,7 @@ struct fetch {
     struct ox_buf no_records; // what an empty list points to: some clients cannot read a null one
     bool urgent;              // answer without waiting for more
     bool is_prompt;           // it came soon enough after the last response to find what was read ahead
+    bool is_short;            // this attempt got less room than it wanted
     bool changed;             // a change has happened during this attempt
 };
 
@@ -120,6 +121,13 @@ static size_t part_share(const struct fetch_part *part, size_t room)
     return OX_MIN(room, (size_t)OX_MAX(part->wanted.partition_max_bytes, 0));
 }
 
+// The memory that a read is expected to take. It returns a whole batch, however small its share is.
+static size_t part_cost(const struct fetch_part *part, size_t share)
+{
+    const struct ox_mledger *ml = part->target.partition->topic->ml;
+    return OX_MAX(OX_MAX(share, 1), (size_t)(ml->total_bytes / OX_MAX(ml->total_entries, 1)));
+}
+
 // Starts a read if there is something to read, and returns how much of `room` it may take.
 static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
 {
@@ -132,14 +140,14 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
     size_t share = part_share(part, room);
     part->seen_bytes = p->bytes;
     part->seen_stable = limit < p->end ? limit : -1;
-    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0))
+    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0) || (f->is_short && !f->r->room.bytes))
         return 0;
     part->read = (struct ox_partition_read){
         .offset = part->wanted.fetch_offset, .limit = limit, .bytes_max = share, .covers_tail = true, .cached = true};
     f->pending++;
     ox_op_init(&part->read.op, f->r->loop, part_read_done, "kafka.fetch");
     ox_partition_read(p, &part->read);
-    return share;
+    return OX_MIN(room, part_cost(part, share));
 }
 
 // Only the first batch of a response may exceed the limits.
@@ -196,18 +204,16 @@ static void part_describe(struct fetch *f, struct fetch_part *part, struct oxk_f
 
 // ---- the request
 
+static ox_step fetch_reserve(struct ox_seq *s);
+static ox_step fetch_queue(struct ox_seq *s);
 static ox_step fetch_read(struct ox_seq *s);
 static ox_step fetch_collect(struct ox_seq *s);
 static ox_step fetch_wait(struct ox_seq *s);
 
 static size_t fetch_bytes_max(const struct fetch *f)
 {
-    const struct ox_kafka_request *r = f->r;
-    bool is_short = r->server->unsent_bytes > UNSENT_BYTES_MAX;
-    if (is_short)
-        ox_log_limit(r->loop->log, "kafkaUnsentBytes", UNSENT_BYTES_MAX, "peer=%s", r->peer);
     size_t wanted = OX_MIN((size_t)OX_MAX(f->request->max_bytes, 0), f->quota_bytes);
-    return OX_MIN(wanted, (size_t)(is_short ? SMALL_RESPONSE_BYTES : RESPONSE_BYTES_MAX));
+    return OX_MIN(wanted, (size_t)RESPONSE_BYTES_MAX);
 }
 
 // A partition that has closed is opened again: an unload is invisible, and a transfer ends with the new leader known.
@@ -216,7 +222,7 @@ static ox_step fetch_open(struct ox_seq *s)
     struct fetch *f = fetch_of(s);
     f->changed = false;
     f->bytes = f->empty_bytes = 0;
-    f->bytes_max = fetch_bytes_max(f);
+    f->bytes_max = OX_MIN(fetch_bytes_max(f), f->is_short ? f->r->room.bytes : SIZE_MAX);
     f->visited = f->wave = &f->session->active.head;
     f->pending = 1;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
@@ -228,7 +234,40 @@ static ox_step fetch_open(struct ox_seq *s)
         part->target.ready = part_opened;
         ox_kafka_target_open(&part->target);
     }
-    return --f->pending ? OX_WAIT(s, fetch_read) : OX_GOTO(s, fetch_read);
+    return --f->pending ? OX_WAIT(s, fetch_reserve) : OX_GOTO(s, fetch_reserve);
+}
+
+// No read starts without room for its result.
+static ox_step fetch_reserve(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    struct ox_kafka_request *r = f->r;
+    size_t wanted = 0, batch = 0;
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
+        if (part->target.error || !part_is_open(part) || part->wanted.fetch_offset >= part_limit(f, part))
+            continue;
+        wanted += part_cost(part, part_share(part, f->bytes_max));
+        batch = OX_MAX(batch, part_cost(part, 0));
+    }
+    if (wanted == 0 || f->is_short)
+        return OX_GOTO(s, fetch_read);
+    wanted = OX_MAX(OX_MIN(wanted, f->bytes_max), batch);
+    ox_kafka_room_take(r, OX_MAX(OX_MIN(wanted, (size_t)SMALL_RESPONSE_BYTES), batch), wanted, fetch_wake);
+    f->is_short = r->room.bytes < wanted;
+    if (f->is_short)
+        f->bytes_max = OX_MIN(f->bytes_max, r->room.bytes);
+    return r->room.bytes ? OX_GOTO(s, fetch_read) : OX_GOTO(s, fetch_queue);
+}
+
+// The deadline does not end this wait, since the consumer would lose its turn. A canceled request reads nothing.
+static ox_step fetch_queue(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    if (!f->r->room.bytes && !f->r->canceled)
+        return OX_SLEEP(s, OX_FOREVER, fetch_queue);
+    if (f->r->canceled)
+        ox_kafka_room_give(f->r);
+    return OX_GOTO(s, fetch_open);
 }
 
 static ox_step fetch_read(struct ox_seq *s)
@@ -258,6 +297,8 @@ static ox_step fetch_collect(struct ox_seq *s)
         return OX_FINISH(s, OX_OK);
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
         ox_partition_read_fini(&part->read);
+    ox_kafka_room_give(f->r);
+    f->is_short = false;
     return OX_GOTO(s, fetch_wait);
 }
 
@@ -335,7 +376,7 @@ static void fetch_read_ahead(struct fetch *f)
         if (part->target.error || !part_is_open(part) || offset >= part_limit(f, part))
             continue;
         ox_partition_read_ahead(part->target.partition, offset, share);
-        room -= share;
+        room -= OX_MIN(room, part_cost(part, share));
         reads++;
     }
 }
@@ -347,7 +388,10 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
     ox_timer_stop(&f->deadline);
     fetch_respond(f);
     bool must_wait = ox_throttle_fetched(f->r);
-    if (fetch_rotate(f) && f->is_prompt && !must_wait && !f->r->canceled)
+    bool is_behind = fetch_rotate(f);
+    if (is_behind && f->is_short)
+        ox_log_limit(s->loop->log, "kafkaUnsentBytes", f->r->server->room.bytes_max, "peer=%s", f->r->peer);
+    else if (is_behind && f->is_prompt && !must_wait && !f->r->canceled)
         fetch_read_ahead(f);
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
         ox_partition_read_fini(&part->read);

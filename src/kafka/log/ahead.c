@@ -1,9 +1,10 @@
 // ahead.c - reads that start before a consumer asks for them, and that the matching ox_partition_read takes over.
 //
 // They end at the last stable offset, so their lists of aborted transactions stay complete however long they wait.
+#include "io/pages.h"
 #include "kafka/log/partition_int.h"
 
-#define AHEAD_BYTES_MAX (UINT64_C(64) << 20) // of all partitions
+#define READ_MEMORY_MAX (UINT64_C(256) << 20)
 
 struct ahead {
     struct ox_link link; // in reads.ahead, until it is claimed
@@ -16,13 +17,18 @@ struct ahead {
     struct ox_timer expiry;
 };
 
+uint64_t ox_partition_read_memory(struct ox_loop *loop)
+{
+    return OX_MIN(loop->body->pages->total(loop) / 8, READ_MEMORY_MAX);
+}
+
 // False if that is more than all reads ahead may have.
 static bool ahead_charge(struct ahead *a, uint64_t bytes)
 {
     struct partition_feature *f = partition_feature_of(a->partition->pub.topic->shard);
     f->ahead_bytes = f->ahead_bytes - a->charged + bytes;
     a->charged = bytes;
-    return f->ahead_bytes <= AHEAD_BYTES_MAX;
+    return f->ahead_bytes <= f->ahead_bytes_max;
 }
 
 // The first batch may exceed the read's limit, and each batch keeps the whole buffer into which storage read it.
@@ -89,7 +95,9 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
 {
     struct partition *p = PARTITION_OF(pub);
     struct partition_feature *f = partition_feature_of(pub->topic->shard);
-    if (offset < pub->start || offset >= pub->stable || f->ahead_bytes + bytes_max > AHEAD_BYTES_MAX)
+    if (!f->ahead_bytes_max)
+        f->ahead_bytes_max = ox_partition_read_memory(partition_loop(p)) / 4;
+    if (offset < pub->start || offset >= pub->stable || f->ahead_bytes + bytes_max > f->ahead_bytes_max)
         return;
     struct ahead *a = ox_malloc(sizeof *a);
     a->partition = p;

@@ -112,6 +112,8 @@ struct ox_partition_read {
     } aborted; // result: the aborted transactions that overlap the batches
 };
 void ox_partition_read(struct ox_partition *p, struct ox_partition_read *r);
+// The memory for all records on their way to consumers. Reads ahead get a quarter of it. It may read small files.
+uint64_t ox_partition_read_memory(struct ox_loop *loop);
 #define OX_PARTITION_AHEAD_NS OX_SEC
 // Starts the read that a consumer is expected to ask for next, unless too much memory is in such reads already. A read
 // with the same offset and bytes_max, with covers_tail and cached, gets the result. It is kept for OX_PARTITION_AHEAD_NS.

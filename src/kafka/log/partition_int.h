@@ -24,8 +24,9 @@ struct partition_feature {
     struct ox_map unloaded; // the queue of partition_load_later
     struct ox_timer pause;
     unsigned loading;
-    uint64_t ahead_bytes; // reserved by reads ahead
-    uint32_t ignored;     // the ignored policies that have been logged
+    uint64_t ahead_bytes;     // reserved by reads ahead
+    uint64_t ahead_bytes_max; // 0 before the first of them
+    uint32_t ignored;         // the ignored policies that have been logged
 };
 
 struct partition {

@@ -58,6 +58,12 @@ struct ox_kafka_request {
     bool written;         // it is in its session's `overdue` list
     size_t waiting_bytes; // its share of the server's
     bool pipelined;
+    struct {
+        size_t bytes; // read-only
+        size_t least;
+        struct ox_link link;
+        void (*granted)(struct ox_kafka_request *r);
+    } room; // see room.h
 };
 
 // Encodes the response, so that what it borrows may be released after the call. Responses leave in request order.

@@ -5,6 +5,7 @@
 
 #define PIPELINE_DEPTH_MAX 1000u // running requests of one connection
 #define SMALL_REQUEST_BYTES 4096u
+#define UNCOUNTED_BYTES (64u << 10)  // of unsent responses; more take from the room, and hold back the next request
 #define IDLE_CHECK_NS (30 * OX_SEC)  // a connection that was silent for so long gives its read buffer back
 #define STALLED_NS_MAX (30 * OX_SEC) // of silence in the middle of a large request, which others may be waiting for
 #define UNMUTED_MS 2000u // before a login expires: what waits in the socket, and the next login, must be served by then
@@ -152,14 +153,6 @@ static void session_write_responses(struct kafka_session *s)
     }
 }
 
-// A queue above the high mark counts in full until the stream reports that it has drained, or has closed.
-static void session_count_unsent(struct kafka_session *s)
-{
-    size_t bytes = s->stream && s->stream->above_high ? s->stream->queued_bytes : 0;
-    s->server->unsent_bytes = s->server->unsent_bytes - s->unsent_bytes + bytes;
-    s->unsent_bytes = bytes;
-}
-
 static void session_free_overdue(struct kafka_session *s)
 {
     OX_LIST_EACH_OF(&s->overdue, struct ox_kafka_request, link, r)
@@ -188,7 +181,7 @@ static void session_resume(struct ox_op *op)
 {
     struct kafka_session *s = CONTAINER_OF(op, struct kafka_session, resume);
     session_write_responses(s);
-    session_count_unsent(s);
+    kafka_room_count_unsent(s);
     session_free_overdue(s);
     if (s->stream)
         session_start_requests(s);
@@ -372,6 +365,7 @@ struct kafka_session *kafka_session_new(const struct ox_kafka_listener *listener
     s->listener = listener;
     give_stream->owner = s;
     give_stream->events = &events;
+    give_stream->high_bytes = give_stream->low_bytes = UNCOUNTED_BYTES;
     ox_frame_reader_init(&s->reader, k->settings.request_bytes_max, OX_FRAME_NO_COMMAND);
     ox_list_init(&s->requests);
     ox_list_init(&s->overdue);
