@@ -434,6 +434,22 @@ static void test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads(v
     assert_int_equal(fetch_at(w, &f, 11), 11); // the broker stops during the next read ahead
 }
 
+static void test_a_partition_that_is_out_of_range_closes_while_another_is_read(void **state)
+{
+    struct kafka_world *w = *state;
+    struct fetcher f;
+    fetcher_init(&f, w, 2);
+    produce(w, 1, "a");
+    kafka_world_restart(w);
+    w->rig.on_place = slow_reads;
+    f.partitions[0].fetch_offset = 5;
+    assert_int_equal(list_offset(w, 7, -1)->offset, 0);
+    struct ox_kafka_call *call = kafka_send(w, 2, OX_KAFKA_API_FETCH, 18, &f.request);
+    ox_sim_run_for(w->rig.sim, 50 * OX_MS);
+    topic_close(ox_topic_find(&w->rig.shard, TOPIC), NULL);
+    assert_fetched(kafka_wait(w, call), "0!1 1:69 ");
+}
+
 static void test_nothing_is_read_ahead_for_a_slow_consumer(void **state)
 {
     struct kafka_world *w = *state;
@@ -505,6 +521,7 @@ int main(void)
         KAFKA_TEST(test_session_reports_changes_fairly),
         KAFKA_TEST(test_storage_works_while_a_consumer_processes_records),
         KAFKA_TEST(test_records_that_were_read_ahead_follow_seeks_deletes_and_unloads),
+        KAFKA_TEST(test_a_partition_that_is_out_of_range_closes_while_another_is_read),
         KAFKA_TEST(test_nothing_is_read_ahead_for_a_slow_consumer),
         KAFKA_TEST(test_former_leader_names_the_new_one),
         KAFKA_TEST(test_a_second_batch_does_not_overtake_a_refused_first_one),

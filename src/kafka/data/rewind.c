@@ -4,6 +4,15 @@
 #include "kafka/log/mirrored.h"
 #include "kafka/server/position.h"
 
+// A consumer may miss a refusal, as when it pauses. But a reset to a timestamp may lead to an old offset every time.
+#define REFUSALS_MAX 16u
+
+// Where the records that follow the cut begin.
+static int64_t cut_first_offset(const struct ox_partition *p)
+{
+    return OX_MAX(ox_partition_last_cut(p).offset, p->start);
+}
+
 // A replica finds a divergence by itself, and a mirror would copy everything again if it were out of range.
 static bool part_is_consumers(const struct fetch_part *part)
 {
@@ -25,10 +34,11 @@ bool rewind_is_due(const struct fetch_part *part)
     const struct ox_partition *p = part->target.partition;
     struct ox_partition_last_cut cut = ox_partition_last_cut(p);
     int64_t offset = part->wanted.fetch_offset;
-    if (cut.last_epoch < 0 || offset <= cut.offset || ox_partition_epoch(p) <= cut.last_epoch || !part_is_consumers(part))
+    if (cut.last_epoch < 0 || offset <= cut_first_offset(p) || ox_partition_epoch(p) <= cut.last_epoch ||
+        !part_is_consumers(part))
         return false;
     const struct ox_kafka_position *position = ox_kafka_position_find(part->session->request, p->topic->name.full);
-    return position && position->epoch <= cut.last_epoch && offset <= position->offset;
+    return position && position->epoch <= cut.last_epoch && offset <= position->offset && position->refusals < REFUSALS_MAX;
 }
 
 // A copy may not have the offset again yet, or may continue after it because the source's log starts later.
@@ -52,7 +62,7 @@ void rewind_note(const struct fetch_part *part)
     struct ox_kafka_position *position = ox_kafka_position_add(part->session->request, p->topic->name.full);
     if (!position)
         return;
-    position->resets = resets;
+    position->refusals = resets ? OX_MIN(position->refusals + 1, REFUSALS_MAX) : 0;
     if (resets)
         return;
     position->offset = part->read.count ? part->read.next : part->wanted.fetch_offset;
@@ -62,9 +72,8 @@ void rewind_note(const struct fetch_part *part)
 int64_t rewind_latest(const struct ox_kafka_request *r, const struct ox_partition *p, int64_t latest)
 {
     const struct ox_kafka_position *position = ox_kafka_position_find(r, p->topic->name.full);
-    struct ox_partition_last_cut cut = ox_partition_last_cut(p);
-    bool resets = position && position->resets && cut.last_epoch >= 0;
-    return resets ? OX_MIN(latest, OX_MAX(cut.offset, p->start)) : latest;
+    bool resets = position && position->refusals && ox_partition_last_cut(p).last_epoch >= 0;
+    return resets ? OX_MIN(latest, cut_first_offset(p)) : latest;
 }
 
 // The source's records may have lower epochs than those that were removed. If they have the same, nothing is known.
@@ -72,5 +81,5 @@ int64_t rewind_epoch_end(const struct ox_partition *p, int32_t epoch, int64_t en
 {
     struct ox_partition_last_cut cut = ox_partition_last_cut(p);
     bool was_removed = epoch >= cut.first_epoch && epoch <= cut.last_epoch && ox_partition_epoch_at(p, end - 1) != epoch;
-    return was_removed ? OX_MIN(end, OX_MAX(cut.offset, p->start)) : end;
+    return was_removed ? OX_MIN(end, cut_first_offset(p)) : end;
 }

@@ -68,6 +68,7 @@ static struct partition *partition_new(struct ox_topic *t)
     ox_list_init(&p->writes.sent);
     ox_list_init(&p->saved.waiters);
     retention_init(p);
+    truncation_load(p);
     ox_topic_attach(t, &hooks, p);
     return p;
 }

@@ -42,6 +42,8 @@ struct partition {
     bool held;                     // ox_partition_hold
     struct truncation *truncation; // that has closed the topic, or NULL
 
+    struct ox_partition_last_cut last_cut; // before this load: every truncation closes the topic
+
     struct {
         int64_t ms, bytes; // in force now; negative: no limit
     } retention;
@@ -207,6 +209,8 @@ void retention_check_soon(struct partition *p);
 void retention_note_stored(struct partition *p, struct ox_pos pos, size_t bytes);
 
 // truncate.c
+// Reads p->last_cut from the log's record.
+void truncation_load(struct partition *p);
 // For the `close` hook: completes p->truncation.
 void truncation_commit(struct partition *p, struct ox_op *op);
 

@@ -54,16 +54,21 @@ bool ox_partition_can_keep(const struct ox_partition *pub, int64_t offset)
     return offset > p->state.start && offset >= p->cleaned.end && !compacted_by_pulsar;
 }
 
-struct ox_partition_last_cut ox_partition_last_cut(const struct ox_partition *p)
+void truncation_load(struct partition *p)
 {
-    const char *text = ox_kv_find(&p->topic->ml->properties, OX_PROPERTY_CUT_FROM);
+    const char *text = ox_kv_find(&p->pub.topic->ml->properties, OX_PROPERTY_CUT_FROM);
     int64_t numbers[] = {0, 0, -1, -1};
     for (size_t i = 0; text && *text && i < OX_COUNT(numbers); i++) {
         char *rest;
         numbers[i] = strtoll(text, &rest, 10);
         text = rest;
     }
-    return (struct ox_partition_last_cut){numbers[0], numbers[1], (int32_t)numbers[2], (int32_t)numbers[3]};
+    p->last_cut = (struct ox_partition_last_cut){numbers[0], numbers[1], (int32_t)numbers[2], (int32_t)numbers[3]};
+}
+
+struct ox_partition_last_cut ox_partition_last_cut(const struct ox_partition *p)
+{
+    return PARTITION_OF(p)->last_cut;
 }
 
 // A consumer beyond a cut has read records that are gone. If it waited, it would skip those that replace them.

@@ -9,7 +9,7 @@
 struct ox_kafka_position {
     int64_t offset;          // public: follows the records of the last response
     int32_t epoch;           // public: the leader epoch of that response
-    bool resets;             // public: a later response has said that the position is out of range
+    uint32_t refusals;       // public: later responses that have said that the position is out of range
     struct ox_map_node node; // private
     char partition[];        // private
 };

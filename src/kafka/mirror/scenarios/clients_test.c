@@ -246,6 +246,35 @@ static void test_a_position_from_before_a_cut_is_reset_to_the_cut(void **state)
     assert_int_equal(latest_offset(b, 1), 30);
 }
 
+static void test_a_reset_to_a_log_start_beyond_the_cut_is_served(void **state)
+{
+    PAIR;
+    fail_over_and_write(a, b);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 17, -1))->error_code, OX_KAFKA_NONE);
+    follow_again(a, b);
+    delete_before(a, 14);
+    fill(a, 1);
+    assert_copied(a, b, 0);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 18, -1))->error_code, OX_KAFKA_OFFSET_OUT_OF_RANGE);
+    assert_int_equal(latest_offset(b, 1), 14);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 14, -1))->error_code, OX_KAFKA_NONE);
+}
+
+// A reset to a timestamp may lead to the same offset every time.
+static void test_a_consumer_that_insists_on_an_offset_is_served(void **state)
+{
+    PAIR;
+    fail_over_and_write(a, b);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 17, -1))->error_code, OX_KAFKA_NONE);
+    follow_again(a, b);
+    int refusals = 0;
+    while (refusals < 100 && fetch_wait(b, fetch_start(b, 15, -1))->error_code)
+        refusals++;
+    assert_int_equal(refusals, 16);
+    assert_int_equal(fetch_wait(b, fetch_start(b, 16, -1))->error_code, OX_KAFKA_NONE);
+    assert_int_equal(latest_offset(b, 1), 30);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -259,6 +288,8 @@ int main(void)
         PAIR_TEST(test_a_consumer_beyond_a_cut_learns_of_it),
         PAIR_TEST(test_a_removed_epoch_ends_at_the_cut),
         PAIR_TEST(test_a_position_from_before_a_cut_is_reset_to_the_cut),
+        PAIR_TEST(test_a_reset_to_a_log_start_beyond_the_cut_is_served),
+        PAIR_TEST(test_a_consumer_that_insists_on_an_offset_is_served),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
