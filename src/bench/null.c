@@ -11,6 +11,7 @@ struct bench_null {
     struct bench_null_config config;
     char *url;
     int64_t next_entry;
+    struct ox_buf kafka_sample;
 };
 
 struct null_conn {
@@ -128,7 +129,7 @@ static enum ox_err null_frame(struct null_conn *c, struct ox_buf frame)
     struct ox_buf command, body, sub;
     uint32_t type;
     if (c->n->config.partitions)
-        return bench_null_kafka_answer(&c->n->config, frame, c->stream);
+        return bench_null_kafka_answer(&c->n->config, &c->n->kafka_sample, frame, c->stream);
     enum ox_err err = ox_frame_split(frame, &command, &body);
     if (err == OX_OK)
         err = ox_command_peek(command, &type, &sub);
@@ -215,6 +216,7 @@ enum ox_err bench_null_open(struct ox_net *net, const struct bench_null_config *
 void bench_null_close(struct bench_null *n)
 {
     ox_net_unlisten(n->listener);
+    ox_buf_unref(&n->kafka_sample);
     ox_free(n->url);
     ox_free(n);
 }

@@ -9,6 +9,7 @@
 #include "client/client.h"
 #include "client/kafka/client.h"
 #include "sim/sim.h"
+#include "wire/records/batch.h"
 
 static enum ox_err wait_close(struct ox_sim *sim, struct ox_op *op)
 {
@@ -61,7 +62,7 @@ static enum ox_err ask(struct ox_sim *sim, struct ox_kafka_client *client, struc
     return ox_sim_wait(sim, &call->op);
 }
 
-static void test_null_serves_a_kafka_producer(void **state)
+static void test_null_serves_kafka_clients(void **state)
 {
     (void)state;
     struct ox_sim *sim = ox_sim_new(1, NULL);
@@ -74,7 +75,7 @@ static void test_null_serves_a_kafka_producer(void **state)
 
     assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_API_VERSIONS, 4, &OX_KAFKA_DEFAULTS(oxk_api_versions_request)),
                      OX_OK);
-    assert_int_equal(((const struct oxk_api_versions_response *)call.response)->n_api_keys, 5);
+    assert_int_equal(((const struct oxk_api_versions_response *)call.response)->n_api_keys, 12);
 
     struct oxk_metadata_request describe = {.topics = &(struct oxk_metadata_request_topic){.name = "t"}, .n_topics = 1};
     assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_METADATA, 12, &describe), OX_OK);
@@ -87,7 +88,10 @@ static void test_null_serves_a_kafka_producer(void **state)
         ask(sim, client, &call, OX_KAFKA_API_INIT_PRODUCER_ID, 5, &OX_KAFKA_DEFAULTS(oxk_init_producer_id_request)), OX_OK);
     assert_true(((const struct oxk_init_producer_id_response *)call.response)->producer_id >= 0);
 
-    struct oxk_produce_request_partition partitions[] = {{.index = 3}, {.index = 9}};
+    struct ox_kbatch batch = ox_kbatch_blank(0);
+    batch.last_offset_delta = 2;
+    struct ox_buf records = ox_kbatch_seal(&batch);
+    struct oxk_produce_request_partition partitions[] = {{.index = 3, .records = {&records, 1}}, {.index = 9}};
     struct oxk_produce_request_topic topic = {.name = "t", .partition_data = partitions, .n_partition_data = 2};
     struct oxk_produce_request produce = {.acks = -1, .topic_data = &topic, .n_topic_data = 1};
     assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_PRODUCE, 12, &produce), OX_OK);
@@ -99,14 +103,21 @@ static void test_null_serves_a_kafka_producer(void **state)
     struct oxk_fetch_request fetch = OX_KAFKA_DEFAULTS(oxk_fetch_request);
     struct oxk_fetch_request_partition wanted = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
     wanted.partition = 9;
+    wanted.fetch_offset = 100;
+    wanted.partition_max_bytes = 2 * OX_KBATCH_HEADER_BYTES + 10;
     fetch.topics = &(struct oxk_fetch_request_topic){.topic = "t", .partitions = &wanted, .n_partitions = 1};
     fetch.n_topics = 1;
     assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_FETCH, 11, &fetch), OX_OK);
     const struct oxk_fetch_response_topic *fetched = ((const struct oxk_fetch_response *)call.response)->responses;
     assert_int_equal(fetched->partitions->partition_index, 9);
-    assert_int_equal(fetched->partitions->high_watermark, 0);
+    assert_int_equal(fetched->partitions->high_watermark, 106);
+    struct ox_buf both = fetched->partitions->records.parts[0];
+    assert_int_equal(both.len, 2 * records.len);
+    assert_int_equal(ox_kbatch_parse((struct ox_span){both.data + records.len, records.len}, &batch), OX_OK);
+    assert_int_equal(batch.base_offset, 103);
+    ox_buf_unref(&records);
 
-    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_HEARTBEAT, 4, &OX_KAFKA_DEFAULTS(oxk_heartbeat_request)),
+    assert_int_equal(ask(sim, client, &call, OX_KAFKA_API_LIST_GROUPS, 4, &OX_KAFKA_DEFAULTS(oxk_list_groups_request)),
                      OX_E_DISCONNECTED);
     ox_kafka_call_fini(&call);
     ox_kafka_client_close(client, &call.op);
@@ -119,6 +130,6 @@ static void test_null_serves_a_kafka_producer(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_null_answers_sends),
-                                       cmocka_unit_test(test_null_serves_a_kafka_producer)};
+                                       cmocka_unit_test(test_null_serves_kafka_clients)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

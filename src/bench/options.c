@@ -47,7 +47,7 @@ struct option {
             {"--host", OPTION_TEXT, &(o)->host, "127.0.0.1", "null: address to listen on"},                                   \
             {"--port", OPTION_COUNT, &(o)->port, "6650", "null: port to listen on"},                                          \
             {"--kafka-partitions", OPTION_COUNT, &(o)->kafka_partitions, "0",                                                 \
-             "null: serve Kafka producers, with this many partitions per topic"},                                             \
+             "null: serve Kafka clients, with this many partitions per topic"},                                               \
             {"-o", OPTION_FORMAT, &(o)->json, "table", "table or json"},                                                      \
     }
 

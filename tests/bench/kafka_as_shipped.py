@@ -16,7 +16,9 @@ Cases:
 
 Kafka's tools start in a new JVM each time, so their rates leave out the first third of the records. CPU times cover a
 tool's whole run, and the servers' include bookies and ZooKeeper. The servers' JIT compilers are warmed up first, and
-the sides take turns. The exit status is 1 if a target is missed.
+the sides take turns. Some virtual machines empty all caches at intervals although memory is free. If the kernel has
+reclaimed memory, the cases 16 and 500 therefore read the backlog again, and show the rate of the first read as well.
+The exit status is 1 if a target is missed.
 """
 
 import argparse
@@ -50,6 +52,7 @@ RECORDS = {"one": 1_500_000, "three": 750_000}
 WARMUP_SECONDS = {"one": 25, "three": 60}
 PRODUCE_TARGET, LATENCY_TARGET = {"one": 1.5, "three": 1.2}, {"one": 1.0, "three": 0.5}
 CATCH_UP_TARGET, COLD_P99_TARGET = 1.1, 1.2
+READS_MAX = 5
 COLD_P99 = "a producer's p99 during a cold catch-up, ms"
 PAYLOAD = b"x" * 1024
 NO_REBALANCE_DELAY = "kafkaGroupInitialRebalanceDelayMs=0"
@@ -151,6 +154,23 @@ def catch_up(side: Cluster, topic: str, records: int, what: str) -> Results:
     return {f"{what}: records/s": read["rate"], f"{what}: read from the disk, MB": side.read_mb() - before} | results
 
 
+def reclaimed_pages() -> int:
+    """How many cached pages the kernel has dropped so far to free memory."""
+    return int(re.findall(r"\bpgsteal_file (\d+)", Path("/proc/vmstat").read_text())[0])
+
+
+def warm_catch_up(side: Cluster, topic: str, records: int, reclaimed_before_writing: int) -> Results:
+    """Each read fills the caches again, so one counts if nothing was reclaimed since the start of the one before."""
+    marks, reads = [reclaimed_before_writing], []
+    for _ in range(READS_MAX):
+        marks.append(reclaimed_pages())
+        reads.append(catch_up(side, topic, records, "catch up"))
+        if reclaimed_pages() == marks[-2]:
+            break
+    first = reads[0]["catch up: records/s"]
+    return reads[-1] | {"catch up: reads": len(reads), "catch up, first read: records/s": first}
+
+
 @contextmanager
 def backlog(side: Cluster, case: str, records: int) -> Iterator[tuple[str, Results]]:
     """Yields a topic that has not been read yet, and the results of writing it."""
@@ -181,9 +201,11 @@ def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
 
 def throughput(side: Cluster, case: str, records: int) -> Results:
     if side.name == "null":
-        return produce(side, "null", records, CASES[case][1])
+        results = produce(side, "null", records, CASES[case][1])
+        return results if case == "large" else results | catch_up(side, "null", records, "catch up")
+    reclaimed = reclaimed_pages()
     with backlog(side, case, records) as (topic, results):
-        return results if case == "large" else results | catch_up(side, topic, records, "catch up")
+        return results if case == "large" else results | warm_catch_up(side, topic, records, reclaimed)
 
 
 def small_requests(bench: Bench, side: Cluster, in_flight: int) -> Results:
@@ -241,16 +263,16 @@ def start_three(peers: Peers, oxbow: Broker) -> list[Cluster]:
 
 
 @contextmanager
-def ceiling(part: str, partitions: int) -> Iterator[list[Cluster]]:
-    """With three copies the servers are the bottleneck, so only the part "one" has the null server as a side."""
+def ceiling(partitions: int) -> Iterator[list[Cluster]]:
+    """The client's own limit."""
     with null_server("--kafka-partitions", partitions) as null:
-        yield [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])] if part == "one" else []
+        yield [Cluster("null", f"{HOST}:{null.port}", [null.pid], [])]
 
 
 def compare_throughput(bench: Bench, sides: list[Cluster], part: str, case: str, records: int) -> None:
     partitions, batch_bytes = CASES[case]
     what = f"{part}, {partitions} partitions" + (f", {batch_bytes >> 10} KiB batches" if case == "large" else "")
-    with ceiling(part, partitions) as null:
+    with ceiling(partitions) as null:
         medians = bench.turns(what, sides + null, lambda side: throughput(side, case, records))
     targets = {"produce: records/s": PRODUCE_TARGET[part], "catch up: records/s": CATCH_UP_TARGET}
     for key in medians["oxbow"]:
@@ -270,7 +292,7 @@ def compare_small(bench: Bench, sides: list[Cluster], part: str, in_flight: int)
     what = f"{part}, 100 producers with linger.ms=0, {in_flight} in flight each"
     for side in sides:
         small_requests(bench, side, in_flight)  # warms the JVMs up
-    with ceiling(part, 1) as null:
+    with ceiling(1) as null:
         medians = bench.turns(what, sides + null, lambda side: small_requests(bench, side, in_flight))
     for key in medians["oxbow"]:
         bench.ratio(f"{what}: {key}", medians, key, least=1 if key == "records/s" else 0)
