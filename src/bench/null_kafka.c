@@ -87,7 +87,8 @@ static enum ox_err answer_fetch(struct exchange *x)
         for (size_t p = 0; p < asked->n_partitions; p++) {
             const struct oxk_fetch_request_partition *in = &asked->partitions[p];
             topic->partitions[p].partition_index = in->partition;
-            room -= (int64_t)sample_repeat(x, in->fetch_offset, OX_MIN(room, in->partition_max_bytes), &topic->partitions[p]);
+            room -=
+                (int64_t)sample_repeat(x, in->fetch_offset, OX_MIN(room, in->partition_max_bytes), &topic->partitions[p]);
         }
     }
     return OX_OK;
@@ -221,8 +222,8 @@ static const struct route *route_find(int16_t key, int16_t version)
     return NULL;
 }
 
-enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, struct ox_buf *sample, struct ox_buf request,
-                                    struct ox_stream *stream)
+enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, struct ox_buf *sample,
+                                    struct ox_buf request, struct ox_stream *stream)
 {
     if (request.len < 4)
         return OX_E_MALFORMED;

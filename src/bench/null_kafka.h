@@ -8,7 +8,7 @@
 // of one consumer. Of all produced batches it keeps the largest in *sample, which starts empty and is the caller's to
 // release. Every partition repeats that batch without end, so a Fetch never waits.
 // Errors: UNSUPPORTED (another API or version), MALFORMED, TOO_BIG.
-enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, struct ox_buf *sample, struct ox_buf request,
-                                    struct ox_stream *stream) OX_CHECKED;
+enum ox_err bench_null_kafka_answer(const struct bench_null_config *config, struct ox_buf *sample,
+                                    struct ox_buf request, struct ox_stream *stream) OX_CHECKED;
 
 #endif

@@ -330,6 +330,7 @@ void partition_feature_fini(struct ox_shard *sh)
     struct partition_feature *f = partition_feature_of(sh);
     late_loads_fini(f);
     ox_inflater_fini(&f->inflater);
+    ox_pool_fini(&f->writes);
     ox_free(f);
 }
 

@@ -2,6 +2,7 @@
 #ifndef KAFKA_LOG_PARTITION_INT_H
 #define KAFKA_LOG_PARTITION_INT_H
 
+#include "base/pool.h"
 #include "broker/compaction/cleaner.h"
 #include "broker/core/hooks.h"
 #include "io/age.h"
@@ -21,6 +22,7 @@ struct bookmark {
 struct partition_feature {
     struct ox_shard *shard;
     struct ox_inflater inflater;
+    struct ox_pool writes;
     struct ox_map unloaded; // the queue of partition_load_later
     struct ox_timer pause;
     unsigned loading;

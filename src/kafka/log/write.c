@@ -38,7 +38,7 @@ static void write_finish(struct write *w, enum ox_err err)
     struct ox_topic *t = w->partition->pub.topic;
     ox_op_finish(&w->caller->op, err);
     ox_buf_unref(&w->rewritten);
-    ox_free(w);
+    ox_pool_free(&partition_feature_of(t->shard)->writes, w);
     ox_topic_put(t);
 }
 
@@ -399,10 +399,9 @@ void writes_pump(struct partition *p)
 void ox_partition_append(struct ox_partition *pub, struct ox_partition_append *a)
 {
     struct partition *p = PARTITION_OF(pub);
-    struct write *w = a->private_ = ox_malloc(sizeof *w);
+    struct write *w = a->private_ = ox_pool_alloc(&partition_feature_of(pub->topic->shard)->writes, sizeof *w);
     ox_op_begin(&a->op);
-    w->caller = a;
-    w->partition = p;
+    *w = (struct write){.caller = a, .partition = p};
     ox_list_init(&w->repeats);
     ox_topic_hold(pub->topic);
     p->used_ns = shard_turn_ns(pub->topic->shard);

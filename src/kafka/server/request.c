@@ -35,7 +35,7 @@ static void request_count(struct ox_kafka_request *r, struct ox_metric *requests
 static struct ox_kafka_request *request_new(struct kafka_session *s, struct ox_kafka_route *route, struct ox_buf bytes)
 {
     struct ox_kafka *k = s->server;
-    struct ox_kafka_request *r = ox_malloc_raw(sizeof *r);
+    struct ox_kafka_request *r = ox_pool_alloc(&k->spare_requests, sizeof *r);
     *r = (struct ox_kafka_request){
         .server = k,
         .loop = k->shard->loop,
@@ -77,7 +77,7 @@ void kafka_request_free(struct ox_kafka_request *r)
     ox_kafka_frame_fini(&r->frame);
     ox_buf_unref(&r->bytes);
     ox_arena_fini(&r->arena);
-    ox_free(r);
+    ox_pool_free(&r->server->spare_requests, r);
 }
 
 // Like Kafka, it ignores bytes after the body.

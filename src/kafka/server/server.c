@@ -193,4 +193,5 @@ void ox_kafka_fini(struct ox_kafka *k)
             ox_metric_fini(&k->routes[i].requests);
     ox_metric_fini(&k->connections);
     ox_metric_fini(&k->bad_requests);
+    ox_pool_fini(&k->spare_requests);
 }

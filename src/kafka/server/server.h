@@ -2,6 +2,7 @@
 #ifndef KAFKA_SERVER_SERVER_H
 #define KAFKA_SERVER_SERVER_H
 
+#include "base/pool.h"
 #include "broker/core/shard.h"
 #include "io/fetch.h"
 #include "io/stream.h"
@@ -100,6 +101,7 @@ struct ox_kafka {
     struct ox_list sessions;
     struct ox_list starved;          // sessions that wait for ox_kafka_wake
     struct ox_list receiving;        // sessions that buffer a large request, oldest first
+    struct ox_pool spare_requests;   // memory for struct ox_kafka_request
     uint64_t buffered_bytes;         // received for requests that have not started
     uint64_t pipelined_bytes;        // of running pipelined requests
     uint64_t waiting_bytes;          // of the other large requests that may wait
