@@ -194,9 +194,9 @@ def cold_catch_up(bench: Bench, side: Cluster, records: int) -> Results:
         write_to_each(side.bootstrap, [f"{prefix}-0"], 1)
         side.drop_page_cache()
         load = f"--topic {prefix} --rate 2000 --batch 1000 --batch-bytes 16k --batch-delay 0 --warmup 0"
-        with consuming(side, topic, records):
+        with consuming(side, topic, records) as read:
             got = bench.bench("publish", side, *load.split(), "--duration", f"{ms}ms")
-    return results | {COLD_P99: got["latencyUs"]["p99"] / 1e3}
+    return results | {COLD_P99: got["latencyUs"]["p99"] / 1e3, "records/s beside that producer": read["rate"]}
 
 
 def throughput(side: Cluster, case: str, records: int) -> Results:
