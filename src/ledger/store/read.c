@@ -7,7 +7,7 @@
 #define READ_ITEMS 256u              // entries of one stretch
 #define READ_BULK_BYTES (256U << 10) // a read of this size needs no read-ahead by the kernel
 #define READ_DIRECT_RANGE (8U << 10) // smaller ranges share too many of their blocks with other ledgers
-#define READ_BUSY_BYTES (512U << 10) // of large reads at once, beside a busy journal with small batches
+#define READ_BUSY_BYTES (256U << 10) // of large reads at once, beside a busy journal with small batches
 #define READ_IDLE_BYTES (8U << 20)   // and beside an idle one: the pool stays fed, but its other jobs get through
 
 struct reading {

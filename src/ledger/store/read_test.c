@@ -90,7 +90,7 @@ static void test_the_index_cache_keeps_to_its_size(void **state)
 #define READERS 16
 #define BACKLOG_ENTRIES 64
 #define BACKLOG_ENTRY_BYTES 32000
-#define BUSY_BYTES_MAX (512U << 10)
+#define BUSY_BYTES_MAX (256U << 10)
 #define IDLE_BYTES_MAX (8U << 20)
 
 // Consumers that each read the same backlog of 2 MB, and a producer that has one append in flight while it is on.
