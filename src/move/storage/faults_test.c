@@ -370,7 +370,7 @@ static void test_back_from_a_place_that_failed(void **state)
     broker_append(b, fresh, "x");
     assert_last_in(b, fresh, "default");
     cluster_sleep(&c, 60 * OX_SEC);
-    assert_content(b, ml, "<PLACE_FAILED>");
+    assert_content(b, ml, "1 2"); // from the cache
     assert_ok(b, broker_call(b, ox_storage_status));
     assert_true(
         broker_says(b, "{\"name\":\"RELEASED\",\"done\":0,\"total\":1,\"left\":1,\"failures\":0,\"over\":false}"));
