@@ -122,10 +122,11 @@ static bool budget_can_offer(struct ox_loop *loop)
     return offered;
 }
 
-static bool budget_has_rlimit(int resource)
+static bool budget_has_rlimit(void)
 {
-    struct rlimit limit;
-    return getrlimit(resource, &limit) != 0 || limit.rlim_cur != RLIM_INFINITY;
+    struct rlimit space, data;
+    return getrlimit(RLIMIT_AS, &space) != 0 || getrlimit(RLIMIT_DATA, &data) != 0 || space.rlim_cur != RLIM_INFINITY ||
+           data.rlim_cur != RLIM_INFINITY;
 }
 
 // With vm.overcommit_memory=2, a large cache would make malloc fail. The service's sandbox hides that setting, but only
@@ -148,8 +149,7 @@ static uint64_t pages_total(struct ox_loop *loop)
 static uint64_t pages_budget(struct ox_loop *loop)
 {
     uint64_t share = pages_total(loop) / 4 * 3;
-    bool is_free = budget_can_offer(loop) && !budget_has_rlimit(RLIMIT_AS) && !budget_has_rlimit(RLIMIT_DATA) &&
-                   budget_can_overcommit(loop);
+    bool is_free = budget_can_offer(loop) && !budget_has_rlimit() && budget_can_overcommit(loop);
     return is_free ? share : OX_MIN(share, BUDGET_FIXED_BYTES);
 }
 
