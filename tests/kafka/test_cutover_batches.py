@@ -133,7 +133,7 @@ def test_a_batch_that_cannot_be_copied_is_named_at_once(kafka, broker, topic, fo
         return mirror.metric("errors_total") >= errors + 3
 
     until(has_tried_again, "three more attempts of the copy")
-    assert source.offset() == 2 and mirror.refusal(409, "forward", source).endswith("nettyMaxFrameSizeBytes above it")
+    assert source.offset() == 2 and "nettyMaxFrameSizeBytes above it. " in mirror.refusal(409, "forward", source)
     assert broker.rest("POST", "brokers/configuration/maxMessageSize/7000000").status == 200
     mirror.wait(source, state="MIRRORING")
     mirror.forward(source)

@@ -173,8 +173,8 @@ static ox_step forwarding_judge_copies(struct ox_seq *s)
     for (const struct finding *p = v.findings; p < v.findings + v.n_findings; p++)
         if (p->refuses)
             return FORWARDING_FAIL(f, OX_E_CONFLICT,
-                                   "%s: %.600s. Producers would wait for the copy, so it must catch up first", p->topic,
-                                   p->message);
+                                   "%s: %.600s. Producers would wait for a copy that is behind: let it catch up",
+                                   p->topic, p->message);
     ox_seq_bind(s, &f->old_ids.op, "mirror.forward.ids");
     ox_meta_get(f->all->shard->meta, &f->old_ids, OLD_IDS_PATH);
     return OX_WAIT(s, forwarding_take_old_ids);
