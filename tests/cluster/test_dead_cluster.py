@@ -35,11 +35,11 @@ def test_a_second_broker_follows_the_recorded_cluster(brokers, cluster_b):
 
 @pytest.mark.parametrize("zookeeper_dies", [False, pytest.param(True, marks=pytest.mark.soak)])
 def test_rollback_from_dead_bookies_serves_the_copies(brokers, cluster_b, zookeeper_dies):
-    first, second = brokers.start(2, *SETTINGS)
+    first, second = brokers.start(2, *SETTINGS, "managedLedgerCacheSizeMB=0")
     fill(first, "orders")
     register(first, "new", cluster_b.uri)
     move(first, "new")
-    brokers.move(PARTITION, second if brokers.owner(PARTITION) is first else first)  # nothing stays in a cache
+    brokers.move(PARTITION, second if brokers.owner(PARTITION) is first else first)  # no ledger stays open
     assert values(first, "orders") == VALUES
     cluster_b.kill()
     if zookeeper_dies:
