@@ -63,7 +63,8 @@ def test_a_partitioned_policy_log_is_read_written_and_handed_back(site, cluster_
         site.ctl(*command.split())
     assert site.oxbow.stop() == 0
 
-    site.start_pulsar(target, **ONE_BOOKIE, **PARTITIONED)
+    # BookKeeper 4.17's client can fail when two threads take its first 64-bit ledger ids at once.
+    site.start_pulsar(target, **ONE_BOOKIE, **PARTITIONED, bookkeeperClientNumWorkerThreads=1)
     expect_retention(site, 888)
     assert site.topic("GET", "global/retention?isGlobal=true") == retention(777)
     site.expect("kept", "a b")
