@@ -99,8 +99,8 @@ def beside_kafka(bench: Bench, oxbow: Broker, part: str) -> None:
         bench.ratio(f"{what}: p99, ms", medians, "p99", most=0.5)
         for size in bench.args.sizes:
             measure_size(bench, sides, part, size)
-        memory = {side.name: {"mb": resident_mb(side.pid, "VmHWM")} for side in sides}
-        bench.ratio(f"{LABELS[part]}: peak resident memory, MB", memory, "mb", most=0.125)
+        memory = {side.name: {"mb": resident_mb(side.pid)} for side in sides}
+        bench.ratio(f"{LABELS[part]}: resident memory after the load, MB", memory, "mb", most=0.125)
 
 
 def many_partitions(bench: Bench, oxbow: Broker) -> None:

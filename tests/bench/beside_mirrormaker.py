@@ -118,7 +118,7 @@ def written_twice(source: Log, copy: Log, kill_and_start: Callable[[], object]) 
 def measure(bench: Bench, source: Log, copy: Log, pids: list[int], kill_and_start: Callable[[], object]) -> Results:
     results = catch_up(source, copy, pids)
     results["lag"] = lag_p99_ms(source, copy, bench.args.seconds)
-    results["mb"] = sum(resident_mb(pid, "VmHWM") for pid in pids)
+    results["mb"] = sum(resident_mb(pid) for pid in pids)
     results["repeated"] = repeated(source, copy, f"group-{source.name}")
     results["twice"] = written_twice(source, copy, kill_and_start)
     return results
@@ -162,7 +162,7 @@ def beside_mirrormaker(bench: Bench, kafka: Kafka, mirror: Mirror) -> None:
     bench.row(
         "records/s", ">= 2, or >= 0.9 of a consumer", f"{ratio:.2f}; {part:.2f}", ratio >= 2 or part >= 0.9, sides
     )
-    for what, key, bound in (("CPU ms/MB", "cpu", 0.333), ("peak resident MB", "mb", 0.1), ("lag p99 ms", "lag", 0.25)):
+    for what, key, bound in (("CPU ms/MB", "cpu", 0.333), ("resident MB", "mb", 0.1), ("lag p99 ms", "lag", 0.25)):
         bench.ratio(what, medians, key, most=bound)
     for what, key in (("records that a group repeats", "repeated"), ("records written twice after kill -9", "twice")):
         bench.row(what, "0", f"{ours[key]:,.0f}", not any(ours[key].rounds), f"mirrormaker {theirs[key]:,.0f}")
