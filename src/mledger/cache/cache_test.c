@@ -52,7 +52,7 @@ static void put(struct rig *r, enum ox_cache_source source, struct ox_cache_key 
     struct ox_buf all = bytes_of(key, len);
     struct ox_buf parts[] = {ox_buf_static(all.data, len / 2), ox_buf_static(all.data + len / 2, len - len / 2)};
     uint32_t tail = (uint32_t)len / 4;
-    struct ox_cache_entry entry = {parts, 2, tail, ox_crc32c(0, all.data + len - tail, tail)};
+    struct ox_cache_entry entry = {parts, 2, tail, ox_crc32c(0, all.data + len - tail, tail), NULL};
     ox_cache_put(&r->cache, source, key, entry);
     ox_buf_unref(&all);
 }

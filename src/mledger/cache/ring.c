@@ -8,9 +8,10 @@
 
 #define PAGE_DATA_BYTES (OX_PAGE_BYTES - sizeof(uint64_t)) // after the marker, which is the page's number plus one
 #define CHUNKS_MIN 8U                                      // chunks are small enough for a ring to have this many
-#define CHUNKS_KEPT 3U      // the newest are not offered, so consumers that keep up never depend on free memory
-#define CHUNKS_FREED 2U     // at once
-#define CHUNKS_SAMPLED 256U // by cache_ring_measure
+#define CHUNKS_KEPT 3U  // the newest are not offered, so consumers that keep up never depend on free memory
+#define CHUNKS_FREED 2U // at once
+#define SMALL_BYTES (UINT64_C(32) << 20) // up to this size, a ring also grows for bytes that are not needed
+#define CHUNKS_SAMPLED 256U              // by cache_ring_measure
 
 struct ring_chunk {
     uint8_t *pages;
@@ -79,11 +80,18 @@ static void ring_drop_taken(struct cache_ring *r)
     }
 }
 
+// New memory is expensive, and it pushes other processes' pages out.
+static bool ring_should_grow(const struct cache_ring *r)
+{
+    bool is_needed = r->count * r->chunk_bytes < SMALL_BYTES || r->needed_from < ring_chunk_start(r, r->first + 1);
+    return is_needed && r->count < r->bytes_max / r->chunk_bytes;
+}
+
 static bool ring_add_chunk(struct cache_ring *r)
 {
     struct ring_chunk chunk = {0};
     ring_drop_taken(r);
-    if (r->count < r->bytes_max / r->chunk_bytes)
+    if (ring_should_grow(r))
         chunk.pages = ring_port(r)->map(r->loop, r->chunk_bytes, r->count > 0);
     if (!chunk.pages && (r->count == 0 || ring_chunk_start(r, r->first + 1) > r->tail))
         return false;

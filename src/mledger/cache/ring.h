@@ -12,6 +12,7 @@ struct ring_chunk;
 
 struct cache_ring {
     uint64_t head, tail;       // read-only: the positions of the oldest byte and of the next one
+    uint64_t needed_from;      // public: older bytes may give way to new ones before the ring has reached its limit
     struct ox_loop *loop;      // private
     uint64_t bytes_max;        // private
     size_t chunk_bytes;        // private

@@ -1,7 +1,8 @@
 // open.c - opening a log: places, node, last ledger, a fresh ledger, one compare-and-set, cursors.
 #include "mledger/lifecycle/open.h"
 
-static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail};
+static const struct ml_cursor_ops opening_cursor_ops = {ox_cursors_slowest, ox_cursors_ledger_gone, ox_cursors_fail,
+                                                        ox_cursors_have_passed};
 
 struct ml_opening *opening_of(struct ox_seq *s)
 {

@@ -49,6 +49,7 @@ struct ox_ml_ledger *ml_list_add(struct ox_mledger *ml, struct ox_location where
 void ml_ledger_free(struct ox_ml_ledger *l)
 {
     ml_handle_release(l);
+    ox_cache_demand_end(l->demand);
     ox_copies_fini(&l->copies);
     ox_free(l);
 }
@@ -73,6 +74,9 @@ struct ox_ml_ledger *ml_list_relocate(struct ox_mledger *ml, struct ox_ml_ledger
     moved->lost = false;
     moved->idle = (struct ox_link){0};
     ox_list_init(&moved->fetches);
+    if (moved->demand)
+        moved->demand->ctx = moved;
+    l->demand = NULL;
     l->copies = (struct ox_copies){0};
     ml->ledgers[i] = moved;
     list_let_go(l);

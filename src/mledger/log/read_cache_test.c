@@ -200,6 +200,47 @@ static void test_large_reads_leave_the_loop_to_others(void **state)
     rig_fini(&r);
 }
 
+// Appends 64 MiB, which the cursor acknowledges at once if there is one. Returns the cache's size in MiB.
+static uint64_t rig_flood(struct rig *r, struct ox_mledger *ml, struct ox_cursor *cursor)
+{
+    static char text[256 << 10];
+    memset(text, 'x', sizeof text - 1);
+    for (int i = 0; i < 256; i++) {
+        assert_int_equal(world_append(&r->w, ml, text, NULL), OX_OK);
+        if (cursor)
+            assert_int_equal(world_ack_upto(&r->w, cursor, ml->last), OX_OK);
+    }
+    return ox_cache_measure(&r->w.factory.cache).bytes >> 20;
+}
+
+static void test_cache_grows_only_for_entries_that_a_reader_may_want(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r);
+    ox_cache_clear(&r.w.factory.cache);
+    ox_cache_limit(&r.w.factory.cache, 1 << 30);
+    struct ox_mledger *busy = world_open(&r.w, NAME "-busy");
+    struct ox_cursor *cursor = world_cursor(&r.w, busy, "prompt", OX_POS_EARLIEST);
+    assert_in_range(rig_flood(&r, busy, cursor), 32, 34);
+
+    world_fill(&r.w, r.ml, 0, 1); // nobody consumes this entry
+    struct ox_ml_read read;
+    assert_in_range(rig_flood(&r, busy, cursor), 64, 68);
+    r.ledger = r.ml->last.ledger;
+    read_start(&r, &read, 0, 1, true);
+    read_expect(&r, &read, OX_OK, 1);
+    assert_int_equal(r.reads, 0);
+
+    world_close(&r.w, r.ml);
+    r.ml = busy;
+    assert_in_range(rig_flood(&r, busy, cursor), 64, 70);
+    ox_mledger_set_retention(busy, -1, -1);
+    (void)rig_flood(&r, busy, cursor);
+    assert_in_range(rig_flood(&r, busy, cursor), 128, 134);
+    rig_fini(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +251,7 @@ int main(void)
         cmocka_unit_test(test_cached_entries_in_a_stored_gap_are_not_returned),
         cmocka_unit_test(test_rehearsed_loss_of_a_cluster_is_not_hidden),
         cmocka_unit_test(test_large_reads_leave_the_loop_to_others),
+        cmocka_unit_test(test_cache_grows_only_for_entries_that_a_reader_may_want),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
