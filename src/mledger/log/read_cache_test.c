@@ -237,7 +237,7 @@ static void test_cache_grows_only_for_entries_that_a_reader_may_want(void **stat
     assert_in_range(rig_flood(&r, busy, cursor), 64, 70);
     ox_mledger_set_retention(busy, -1, -1);
     (void)rig_flood(&r, busy, cursor);
-    assert_in_range(rig_flood(&r, busy, cursor), 128, 134);
+    assert_in_range(rig_flood(&r, busy, cursor), 128, 150); // the last run of 16 MiB is now retained too
     rig_fini(&r);
 }
 
