@@ -201,6 +201,28 @@ static void test_pipelined_requests_overlap_in_order_while_the_partition_loads(v
     assert_int_equal(p[1].error_code, OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
+static void slow_calls(struct rig *r, enum ox_sim_place_call call, int64_t ledger, int64_t entry,
+                       struct ox_sim_place_fault *fault)
+{
+    (void)r, (void)call, (void)ledger, (void)entry;
+    fault->after_ns = OX_SEC;
+}
+
+// The partition still exists then, but nothing says any more whether a mirror forwards its batches.
+static void test_a_topic_that_is_deleted_while_its_partition_loads_is_unknown(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 1, NULL);
+    produce(w, 0, "a");
+    kafka_world_restart(w);
+    w->rig.on_place = slow_calls;
+    struct ox_kafka_call *call = produce_send(w, 12, -1, 0, batch_of(&w->rig, NULL, "b"));
+    ox_sim_run_for(w->rig.sim, 100 * OX_MS);
+    struct oxk_delete_topics_request_topic topic = {.name = "t"};
+    kafka_ask(w, OX_KAFKA_API_DELETE_TOPICS, 6, &(struct oxk_delete_topics_request){&topic, 1, .timeout_ms = 60000});
+    assert_int_equal(produce_wait(w, call)->error_code, OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
+}
+
 static void test_publish_rate_slows_the_producer(void **state)
 {
     struct kafka_world *w = *state;
@@ -513,6 +535,7 @@ int main(void)
         KAFKA_TEST(test_damaged_batches_get_kafkas_codes),
         KAFKA_TEST(test_refused_requests_store_nothing),
         KAFKA_TEST(test_pipelined_requests_overlap_in_order_while_the_partition_loads),
+        KAFKA_TEST(test_a_topic_that_is_deleted_while_its_partition_loads_is_unknown),
         KAFKA_TEST(test_publish_rate_slows_the_producer),
         KAFKA_TEST(test_list_offsets_in_every_version),
         KAFKA_TEST(test_log_append_time),

@@ -49,6 +49,15 @@ static void target_ready(struct ox_kafka_target *t, struct ox_partition *p, int1
     t->ready(t);
 }
 
+// The error for a target that the catalog does not have, or NONE.
+static int16_t target_check_known(const struct ox_kafka_target *t, const struct ox_kafka_topic *topic)
+{
+    if (ox_kafka_topic_has(topic, t->index))
+        return OX_KAFKA_NONE;
+    return topic || t->name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID;
+}
+
+// The deletion of a topic begins in the catalog, so a partition can finish loading after it.
 static void load_done(struct ox_op *op)
 {
     struct load *load = CONTAINER_OF(op, struct load, get.op);
@@ -58,8 +67,11 @@ static void load_done(struct ox_op *op)
         return;
     }
     ox_map_remove(&k->data->loads, &load->by_name);
-    OX_LIST_DRAIN(&load->targets, struct ox_kafka_target, link, target)
-        target_ready(target, load->get.partition, ox_kafka_partition_error(op->err));
+    OX_LIST_DRAIN(&load->targets, struct ox_kafka_target, link, target) {
+        int16_t error =
+            op->err ? ox_kafka_partition_error(op->err) : target_check_known(target, ox_kafka_target_topic(target));
+        target_ready(target, error ? NULL : load->get.partition, error);
+    }
     if (load->get.partition)
         ox_topic_put(load->get.partition->topic);
     ox_topic_name_fini(&load->name);
@@ -108,8 +120,9 @@ void ox_kafka_target_open(struct ox_kafka_target *t)
 {
     struct ox_kafka *k = t->server;
     const struct ox_kafka_topic *topic = ox_kafka_target_topic(t);
-    if (!topic || !ox_kafka_topic_has(topic, t->index)) {
-        target_ready(t, NULL, topic || t->name ? OX_KAFKA_UNKNOWN_TOPIC_OR_PARTITION : OX_KAFKA_UNKNOWN_TOPIC_ID);
+    int16_t error = target_check_known(t, topic);
+    if (error) {
+        target_ready(t, NULL, error);
         return;
     }
     if (topic->internal) { // a state log holds no record batches
