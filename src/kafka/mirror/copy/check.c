@@ -111,10 +111,9 @@ bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction)
     return false;
 }
 
-void check_source_went_back(struct copy *c)
+void check_kept_records(struct copy *c)
 {
-    if (copy_may_be_compacted(c))
-        copy_suspect(c);
+    c->row.suspect |= c->partition->start < c->partition->end && copy_may_be_compacted(c);
 }
 
 // ---- audits

@@ -269,8 +269,9 @@ bool check_last_batch(struct copy *c, const struct ox_kbatch *b);
 bool check_hole(struct copy *c, const struct ox_kbatch *b, bool in_transaction);
 // Takes the difference that an audit has found outside the copy's own audits of the whole partition.
 void check_take_difference(struct copy *c, const struct ox_audit *a);
-// Takes the news that the source has lost records. It may have regained older ones that it had compacted away.
-void check_source_went_back(struct copy *c);
+// Marks a compacted partition for an audit if it keeps records after a cut or from before its run. Either cluster may
+// have compacted a value away whose successor is gone. The caller stores the row.
+void check_kept_records(struct copy *c);
 // Starts or continues the audit that is due, if any.
 void check_advance(struct copy *c);
 // Ends the audit without a result.

@@ -80,7 +80,6 @@ void copy_diverged(struct copy *c, int64_t offset)
         return;
     }
     cut_stop_copying(c);
-    check_source_went_back(c);
     c->cut.choice.divergence = shares_records && offset < c->fetch.tail ? offset : 0;
     cut_set_state(c, CUT_CHOOSING);
 }
@@ -98,6 +97,7 @@ static void cut_finish(struct copy *c)
     c->row.source_epoch = OX_MAX(c->row.source_epoch, ox_partition_last_cut(c->partition).last_epoch);
     c->row.cut = -1;
     cut_set_state(c, CUT_NONE);
+    check_kept_records(c);
     if (c->row.stage == STAGE_NEW)
         copy_set_stage(c, STAGE_ALIGNED);
     else

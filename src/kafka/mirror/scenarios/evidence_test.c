@@ -438,6 +438,35 @@ static void test_a_write_to_a_restored_cluster_survives_a_failback_into_a_hole(v
     assert_copied(b, a, 0);
 }
 
+// The source answers as if it had compacted its first record away.
+static void fetch_without_the_first_record(struct ox_kafka_request *r)
+{
+    const struct oxk_fetch_request *request = r->body;
+    if (request->n_topics && request->topics->partitions->fetch_offset == 0)
+        request->topics->partitions->fetch_offset = 1;
+    kafka_handle_fetch(r);
+}
+
+// A source that is restored from a backup has values again that it had compacted away.
+static void test_a_new_run_compares_the_compacted_records_that_it_keeps(void **state)
+{
+    static const struct ox_kafka_handler hiding = {.key = OX_KAFKA_API_FETCH, .handle = fetch_without_the_first_record};
+    PAIR;
+    kafka_create_topic(a, "t", 1, "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "1", NULL);
+    SEND(a, 0, NULL, "k=regained");
+    SEND(a, 0, NULL, "kept=1");
+    SEND(a, 0, NULL, "last=1");
+    override(a, &hiding);
+    DO(b, ADD);
+    pass(b, 5000);
+    await_state(b, "MIRRORING");
+    fail_over(b);
+    kafka_world_restart(a);
+    DO(b, ADD, .truncate = true);
+    assert_fails_for_good(b, "a key has a value at the source");
+    assert_copied_again(a, b);
+}
+
 // The source disowns the copy's last epoch, but names no offset within the copy.
 static void fetch_diverging_at_the_end(struct ox_kafka_request *r)
 {
@@ -580,6 +609,7 @@ int main(void)
         PAIR_TEST(test_a_second_truncation_finds_a_transaction_after_the_horizon),
         PAIR_TEST(test_a_failback_keeps_nothing_in_common_with_a_copy_that_differed),
         PAIR_TEST(test_a_write_to_a_restored_cluster_survives_a_failback_into_a_hole),
+        PAIR_TEST(test_a_new_run_compares_the_compacted_records_that_it_keeps),
         PAIR_TEST(test_a_divergence_without_an_offset_can_be_recovered),
         PAIR_TEST(test_each_truncation_keeps_its_own_records_aside),
         PAIR_TEST(test_a_restore_between_two_fetches_is_found),
