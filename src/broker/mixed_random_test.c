@@ -377,6 +377,8 @@ static size_t run(uint64_t seed)
         w->c[i] = (struct one){.world = w, .number = i};
     publish(w);
     w->r.on_place = slow_reads;
+    if (seed % 2)
+        w->r.factory.egress.bytes_max = 1; // reads wait for each other
     for (size_t i = 0; i < STEPS; i++) {
         step(w);
         if (pick(w, 3) == 0)

@@ -106,16 +106,17 @@ struct ox_cursor_view {
 // The next entries that are not acknowledged; waits while there are none (cancel ends it: CANCELED). One at a time a cursor. Moves cursor->read.
 struct ox_cursor_read {
     struct ox_op op;
-    uint32_t entries_max;        // in
-    uint64_t bytes_max;          // in
-    struct ox_cursor_view *view; // in: NULL: the log itself. Borrowed until the read is over
-    struct ox_entry *entries;    // result: the caller's, ox_cursor_read_fini
-    size_t count;                // result, >= 1 on OK
-    struct ox_cursor *cursor;    // private
-    struct ox_ml_read read;      // private
-    struct ox_ml_waiter waiter;  // private
-    uint64_t epoch;              // private
-    bool viewed;                 // private: `read` is the view's
+    uint32_t entries_max;              // in
+    uint64_t bytes_max;                // in
+    struct ox_cursor_view *view;       // in: NULL: the log itself. Borrowed until the read is over
+    struct ox_entry *entries;          // result: the caller's, ox_cursor_read_fini
+    size_t count;                      // result, >= 1 on OK
+    struct ox_reservation reservation; // result: for the entries; released by ox_cursor_read_fini
+    struct ox_cursor *cursor;          // private
+    struct ox_ml_read read;            // private
+    struct ox_ml_waiter waiter;        // private
+    uint64_t epoch;                    // private
+    bool viewed;                       // private: `read` is the view's
 };
 void ox_cursor_read(struct ox_cursor *c, struct ox_cursor_read *r);
 void ox_cursor_read_fini(struct ox_cursor_read *r);

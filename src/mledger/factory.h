@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/stats/metrics.h"
+#include "io/egress.h"
 #include "io/seq.h"
 #include "ledger/router.h"
 #include "metastore/metastore.h"
@@ -84,6 +85,7 @@ struct ox_ml_factory {
     struct ox_ml_settings settings; // public
     const char *instance;           // public: this Oxbow instance's id, written into custom metadata as oxbow/instance
     struct ox_cache cache;          // public: for its statistics and ox_cache_limit
+    struct ox_egress egress;        // public: for the reads and connections of all consumers
     uint64_t copied_bytes;          // private: out of the cache, since large reads last paused
     struct ox_timer copy_pause;     // private: started while they pause
     struct ox_map open;             // private: managed ledgers by name

@@ -83,6 +83,8 @@ struct ox_ml_read {
     struct ox_pos from;   // in: the first entry wanted; one that does not exist any more is moved to the next that does
     uint32_t entries_max; // in: at least 1
     uint64_t bytes_max;   // in: stop after passing it; at least one entry comes
+    // in: a consumer's memory, or NULL. If it is refused, the read ends with BUSY.
+    struct ox_reservation *reservation;
     // in: the read may use the cache and the results of other reads. Without it every entry comes from its storage,
     // which is what a read must leave it at if its result is evidence that data is stored.
     bool cached;
@@ -98,6 +100,7 @@ struct ox_ml_read {
     int64_t damaged;             // private: entries from `next` on that were found damaged, and have no gap yet
     size_t cap;                  // private: of entries
     bool has_copies;             // private: the open or read under way can fall back to a copy
+    unsigned store;              // private: the one that `reservation` has entered, or 0
     bool has_waited;             // private: for another read of the same entries, which it does only once
     struct ox_link link;         // private: in its ledger's `fetches`, or in another read's `followers`
     struct ox_list followers;    // private: reads that wait for this one's result
@@ -167,6 +170,8 @@ void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a);
 void ox_mledger_stop_waiting(struct ox_mledger *ml);
 // Reads entries that are acknowledged, from the cache or the ledgers.
 void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r);
+// Reserves memory for one read of up to bytes_max, as ox_reservation_take does. The read must keep to what it gets.
+bool ox_mledger_reserve(const struct ox_mledger *ml, struct ox_reservation *reservation, uint64_t bytes_max);
 // The caller lacks data that no gap explains, in or after a ledger (below 1: before every ledger that Oxbow
 // writes). With autoSkipNonRecoverableData, this stores a gap there that hides no entry. Errors: CORRUPT (the setting
 // is off, or the log has too many gaps), and those of ox_mledger_set_property.

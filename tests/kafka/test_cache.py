@@ -9,6 +9,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+import rawpulsar
 import records
 from binaries import BUILD
 from mirroring import Log, Mirror
@@ -177,6 +178,28 @@ def test_a_herd_of_consumers_fits_into_256_mib(cgroup, tmp_path):
             fetch(deaf.enter_context(Connection(broker.bootstrap)), number)
         list(pool.map(consume, range(100)))
         assert "limit=kafkaUnsentBytes" in broker.log()
+        end(broker)
+
+
+@unsanitized
+def test_a_herd_of_pulsar_consumers_fits_into_256_mib(cgroup, tmp_path):
+    def subscribe(number):
+        connection = stack.enter_context(rawpulsar.Connection("127.0.0.1", broker.port, timeout=records.DEADLINE))
+        connection.connect()
+        ids = {"consumer_id": 1, "request_id": 1, "subscription": f"s{number}", "sub_type": number % 2}
+        connection.send("subscribe", topic=topic, durable=0, initial_position=1, **ids)
+        connection.expect("success")
+        return connection
+
+    topic, count = "persistent://public/default/t", 200
+    with Confined(tmp_path, cgroup) as broker, contextlib.ExitStack() as stack:
+        broker.start()
+        herd, reader = [subscribe(number) for number in range(300)], subscribe(300)
+        rawpulsar.publish(broker, topic, *((value(i)[: 32 << 10], {}) for i in range(count)))
+        for connection in [*herd, reader]:
+            connection.send("flow", consumer_id=1, message_permits=count)
+        assert [reader.expect("message").payload[:8] for _ in range(count)] == [i.to_bytes(8) for i in range(count)]
+        wait_for(lambda: "limit=unsentBytes" in broker.log(), "the limit")
         end(broker)
 
 

@@ -12,6 +12,7 @@ struct compacted_job {
     struct ox_ledger_open open;
     struct ox_read read;
     bool last;         // the last entry is wanted, whatever its position
+    unsigned store;    // the one that the read's reservation has entered, or 0
     int64_t low, high; // the first entry wanted is one of low..high
 };
 
@@ -69,10 +70,24 @@ static struct compacted_job *job_of(struct ox_seq *s)
     return CONTAINER_OF(s, struct compacted_job, seq);
 }
 
+// False if the read must end with BUSY instead of waiting for the ledger's store.
+static bool compacted_enter_store(struct compacted_job *j)
+{
+    if (j->store)
+        return true;
+    const struct ox_compacted *stored = &j->ledger->stored;
+    const struct ox_router *router = j->ledger->compaction->topic->shard->router;
+    unsigned store = ox_egress_store(ox_router_locate(router, stored->place, stored->id, stored->physical).place);
+    j->store = ox_reservation_enter(j->result->reservation, store) ? store : 0;
+    return j->store != 0;
+}
+
 static void compacted_done(struct ox_seq *s)
 {
     struct compacted_job *j = job_of(s);
     struct compacted_ledger *l = j->ledger;
+    if (j->store)
+        ox_reservation_leave(j->result->reservation, j->store);
     if (--l->uses == 0 && l->retired)
         compacted_free(l);
     ox_free(j);
@@ -107,6 +122,8 @@ static ox_step compacted_begin(struct ox_seq *s)
     struct ox_topic *t = j->ledger->compaction->topic;
     if (j->ledger->handle)
         return OX_GOTO(s, compacted_search);
+    if (!compacted_enter_store(j))
+        return OX_FINISH(s, OX_E_BUSY);
     struct ox_kv owner = {0};
     const struct ox_compacted *stored = &j->ledger->stored;
     struct ox_sealed sealed = {.name = t->name.full,
@@ -184,8 +201,12 @@ static ox_step compacted_ask(struct ox_seq *s, int64_t first, int64_t last, uint
 {
     struct compacted_job *j = job_of(s);
     j->read = (struct ox_read){.first = first, .last = last, .bytes_max = bytes};
+    if (!ox_reservation_check(j->result->reservation))
+        return OX_FINISH(s, OX_E_BUSY);
     if (j->result->cached && ox_ml_compacted_read_cached(compacted_factory(j), j->ledger->cache_id, &j->read))
         return ox_seq_goto(s, then, name, OX_STEP_NEXT);
+    if (!compacted_enter_store(j))
+        return OX_FINISH(s, OX_E_BUSY);
     ox_seq_bind(s, &j->read.op, "compaction.read.entries");
     ox_ledger_read(j->ledger->handle, &j->read);
     return ox_seq_goto(s, then, name, OX_STEP_WAIT);
@@ -240,6 +261,7 @@ static enum ox_err compacted_take(struct compacted_job *j)
 {
     struct ox_ml_read *r = j->result;
     enum ox_err err = OX_OK;
+    size_t bytes = 0;
     r->entries = ox_calloc(j->read.count, sizeof *r->entries);
     for (size_t i = 0; i < j->read.count && err == OX_OK; i++) {
         struct ox_entry *e = &r->entries[r->count];
@@ -248,8 +270,10 @@ static enum ox_err compacted_take(struct compacted_job *j)
         if (err != OX_OK)
             break;
         e->data = ox_buf_ref(entry);
+        bytes += entry.len;
         r->count++;
     }
+    ox_reservation_cover(r->reservation, bytes);
     if (err != OX_OK)
         ox_ml_read_fini(r);
     return err;

@@ -147,6 +147,7 @@ static void shared_stop(struct ox_dispatcher *base, struct ox_op *op)
 {
     struct shared *d = shared_of(base);
     OX_ASSERT(ox_list_empty(&d->ready));
+    shared_again_cancel(d);
     pump_stop(&d->pump, op);
 }
 

@@ -131,7 +131,7 @@ static void single_keep(struct single *d)
 {
     struct ox_pos next = d->pump.read.entries[d->at].pos;
     uint64_t bytes = 0;
-    for (size_t i = d->at; i < d->pump.read.count; i++)
+    for (size_t i = 0; i < d->pump.read.count; i++) // the delivered entries are freed with the others
         bytes += d->pump.read.entries[i].data.len;
     single_hold(d, bytes);
     if (single_shard(d)->subscription.held_bytes <= OX_HELD_BYTES_MAX && !single_stops_at(d, next))

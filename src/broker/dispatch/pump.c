@@ -23,6 +23,8 @@ static void pump_check_stopped(struct pump *p)
 void pump_run(struct pump *p)
 {
     p->go(p);
+    if (!ox_op_pending(&p->read.op)) // a dispatcher has its own limit for the entries that it keeps
+        ox_reservation_release(&p->read.reservation);
     pump_check_stopped(p);
 }
 

@@ -28,6 +28,7 @@ struct shared {
     double mean_messages;       // of an entry, lately
     struct pump pump;           // its read gets what comes new; while its converter is busy, all entries wait
     bool discard;               // the cursor went back while the read was in flight: its result is not wanted
+    struct shared_again *again; // the read by position while pump.rereading
     uint64_t again_changes;     // `changes` when the last read of what comes again was chosen
     struct ox_pos again_from;   // where it began: nothing that waits before could go then
     bool look;                  // something of the replay set may have become deliverable
@@ -164,6 +165,8 @@ bool shared_may_look_ahead(const struct shared *d);
 
 // Starts what can be read now.
 void shared_go(struct pump *pump);
+// Ends a read by position that is waiting for memory or for its turn at a store.
+void shared_again_cancel(struct shared *d);
 // What is being read is not wanted any more.
 void shared_read_discard(struct shared *d);
 static inline bool shared_reading(const struct shared *d)

@@ -234,6 +234,8 @@ static void run(uint64_t seed, bool slow)
     w->t->policies.max_unacked_per_consumer = 60;
     w->t->policies.max_unacked_per_subscription = 120;
     w->slow = slow;
+    if (seed % 4 < 2)
+        w->r.factory.egress.bytes_max = 1; // reads wait for each other
     for (size_t i = 0; i < CROWD; i++)
         w->c[i] = (struct one){.world = w, .number = i};
     for (int i = 0; i < STEPS; i++) {

@@ -5,6 +5,7 @@
 struct shared_again {
     struct shared *dispatcher;
     struct ox_ml_read read;
+    struct ox_reservation reservation;
     bool reload; // for the delayed index, not for delivery
 };
 
@@ -46,6 +47,12 @@ static void again_done(struct ox_op *op)
 {
     struct shared_again *again = CONTAINER_OF(op, struct shared_again, read.op);
     struct shared *d = again->dispatcher;
+    if (again->reservation.refused) {
+        ox_reservation_retry(&again->reservation);
+        if (d->pump.stopping)
+            shared_again_cancel(d);
+        return;
+    }
     d->pump.rereading = false;
     if (again->reload && (op->err == OX_OK || op->err == OX_E_NO_ENTRY)) {
         shared_delay_reload(d, &again->read);
@@ -57,8 +64,25 @@ static void again_done(struct ox_op *op)
         again_lost(d, &again->read);
     }
     ox_ml_read_fini(&again->read);
+    ox_reservation_release(&again->reservation);
     ox_free(again);
     pump_run(&d->pump);
+}
+
+static void again_start(struct ox_reservation *reservation)
+{
+    struct shared_again *again = CONTAINER_OF(reservation, struct shared_again, reservation);
+    const struct ox_topic *t = shared_sub(again->dispatcher)->topic;
+    again->read.bytes_max = OX_MIN(t->shard->config.dispatch_bytes_max, reservation->bytes);
+    ox_mledger_read(t->ml, &again->read);
+}
+
+void shared_again_cancel(struct shared *d)
+{
+    if (!shared_rereading(d) || !ox_reservation_waits(&d->again->reservation))
+        return;
+    ox_reservation_release(&d->again->reservation);
+    ox_op_complete(&d->again->read.op, OX_E_CANCELED);
 }
 
 // Chooses a run of neighbours that can go now; 0: there is none. Those that were acknowledged meanwhile are forgotten.
@@ -95,15 +119,17 @@ static bool shared_read_again(struct shared *d)
     }
     if (!count)
         return false;
-    struct shared_again *again = ox_malloc(sizeof *again);
+    struct shared_again *again = d->again = ox_malloc(sizeof *again);
     d->pump.rereading = true;
     again->dispatcher = d;
-    again->read = (struct ox_ml_read){
-        .from = from, .entries_max = count, .bytes_max = shared_sub(d)->topic->shard->config.dispatch_bytes_max};
-    again->read.cached = true;
+    again->read =
+        (struct ox_ml_read){.from = from, .entries_max = count, .cached = true, .reservation = &again->reservation};
+    again->reservation.granted = again_start;
     again->reload = !d->look;
     ox_op_init(&again->read.op, shared_loop(d), again_done, "dispatch.again");
-    ox_mledger_read(shared_sub(d)->topic->ml, &again->read);
+    const struct ox_topic *t = shared_sub(d)->topic;
+    if (ox_mledger_reserve(t->ml, &again->reservation, t->shard->config.dispatch_bytes_max))
+        again_start(&again->reservation);
     return true;
 }
 

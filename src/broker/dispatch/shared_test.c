@@ -444,9 +444,32 @@ static void test_policies_that_change_start_nothing_without_a_consumer(void **st
     world_fini(&w);
 }
 
+static void test_redelivery_that_waits_for_memory_does_not_delay_a_close(void **state)
+{
+    (void)state;
+    struct world w;
+    struct ox_reservation all = {0};
+    struct ox_egress *b = &w.r.factory.egress;
+    world_init(&w);
+    attach(&w, 0, 0);
+    send_all(&w, 0, 3);
+    flow(&w, 0, 10);
+    assert_true(ox_reservation_take(&all, b, b->bytes_max, b->bytes_max));
+    ox_consumer_redeliver(w.c[0].consumer, false, 0, NULL, 0);
+    rig_settle(&w.r);
+    assert_int_equal(w.c[0].got_count, 3);
+    assert_int_equal(b->waiting, 1);
+    ox_topic_put(w.t);
+    rig_stop_shard(&w.r);
+    assert_int_equal(b->waiting, 0);
+    ox_reservation_release(&all);
+    rig_fini(&w.r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_redelivery_that_waits_for_memory_does_not_delay_a_close),
         cmocka_unit_test(test_entries_go_round_by_turn_and_permits),
         cmocka_unit_test(test_the_next_priority_gets_entries_only_when_the_first_has_no_permits),
         cmocka_unit_test(test_what_a_leaving_consumer_had_goes_to_the_others_without_counting),

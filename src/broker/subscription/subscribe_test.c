@@ -357,6 +357,20 @@ static void test_entries_that_nobody_takes_are_read_again(void **state)
     world_fini(&w);
 }
 
+static void test_kept_entries_count_with_the_delivered_ones_of_their_read(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w);
+    assert_int_equal(attach(&w, 0, "a", OX_SUB_EXCLUSIVE), OX_OK);
+    w.c[0].full_after = 19;
+    send_all(&w, 0, 20);
+    flow(&w, 0, 100);
+    assert_int_equal(w.r.shard.subscription.held_bytes, w.t->ml->total_bytes);
+    assert_int_equal(w.r.factory.egress.bytes, 0);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -373,6 +387,7 @@ int main(void)
         cmocka_unit_test(test_rates_of_acks_and_redeliveries_over_an_interval),
         cmocka_unit_test(test_a_rate_relative_to_publishing_follows_it),
         cmocka_unit_test(test_entries_that_nobody_takes_are_read_again),
+        cmocka_unit_test(test_kept_entries_count_with_the_delivered_ones_of_their_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

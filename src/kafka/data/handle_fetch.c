@@ -3,7 +3,6 @@
 #include "kafka/log/mirrored.h"
 #include "kafka/quotas/throttle.h"
 #include "kafka/security/permit.h"
-#include "kafka/server/room.h"
 
 #define RESPONSE_BYTES_MAX (16 << 20)
 #define SMALL_RESPONSE_BYTES (1 << 20)
@@ -17,6 +16,7 @@ struct fetch {
     const struct oxk_fetch_request *request;
     struct fetch_session *session;
     struct ox_timer deadline;
+    struct ox_reservation reservation;
     size_t pending;          // opens or reads
     struct ox_link *visited; // in session->active: the last part of the finished waves
     struct ox_link *wave;    // the last part of the running wave
@@ -27,6 +27,7 @@ struct fetch {
     bool urgent;              // answer without waiting for more
     bool is_prompt;           // it came soon enough after the last response to find what was read ahead
     bool is_short;            // this attempt got less room than it wanted
+    bool was_refused;         // it has waited for its turn after a refused read
     bool changed;             // a change has happened during this attempt
 };
 
@@ -40,6 +41,11 @@ static void fetch_wake(struct ox_kafka_request *r)
     struct fetch *f = r->state;
     f->changed = true;
     ox_seq_wake(&f->seq, OX_OK);
+}
+
+static void fetch_granted(struct ox_reservation *reservation)
+{
+    ox_seq_wake(&CONTAINER_OF(reservation, struct fetch, reservation)->seq, OX_OK);
 }
 
 static void fetch_hurry(struct ox_kafka_request *r)
@@ -110,7 +116,8 @@ static bool part_check(struct fetch_part *part)
 static void part_read_done(struct ox_op *op)
 {
     struct fetch_part *part = CONTAINER_OF(op, struct fetch_part, read.op);
-    part->target.error = ox_kafka_partition_error(op->err);
+    bool is_refused = op->err == OX_E_BUSY && part->read.reservation->refused;
+    part->target.error = ox_kafka_partition_error(is_refused ? OX_OK : op->err);
     if (op->err == OX_E_NO_ENTRY)
         part->target.error = OX_KAFKA_OFFSET_OUT_OF_RANGE;
     fetch_join(part->session->request->state);
@@ -140,10 +147,14 @@ static size_t part_read(struct fetch *f, struct fetch_part *part, size_t room)
     size_t share = part_share(part, room);
     part->seen_bytes = p->bytes;
     part->seen_stable = limit < p->end ? limit : -1;
-    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0) || (f->is_short && !f->r->room.bytes))
+    if (part->wanted.fetch_offset >= limit || (share == 0 && f->bytes > 0) || !f->reservation.bytes)
         return 0;
-    part->read = (struct ox_partition_read){
-        .offset = part->wanted.fetch_offset, .limit = limit, .bytes_max = share, .covers_tail = true, .cached = true};
+    part->read = (struct ox_partition_read){.offset = part->wanted.fetch_offset,
+                                            .limit = limit,
+                                            .bytes_max = share,
+                                            .covers_tail = true,
+                                            .cached = true,
+                                            .reservation = &f->reservation};
     f->pending++;
     ox_op_init(&part->read.op, f->r->loop, part_read_done, "kafka.fetch");
     ox_partition_read(p, &part->read);
@@ -216,14 +227,25 @@ static size_t fetch_bytes_max(const struct fetch *f)
     return OX_MIN(wanted, (size_t)RESPONSE_BYTES_MAX);
 }
 
+static void fetch_rewind(struct fetch *f)
+{
+    f->bytes = f->empty_bytes = 0;
+    f->bytes_max = fetch_bytes_max(f);
+    f->visited = f->wave = &f->session->active.head;
+}
+
+static void fetch_drop_records(struct fetch *f)
+{
+    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
+        ox_partition_read_fini(&part->read);
+}
+
 // A partition that has closed is opened again: an unload is invisible, and a transfer ends with the new leader known.
 static ox_step fetch_open(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
-    f->changed = false;
-    f->bytes = f->empty_bytes = 0;
-    f->bytes_max = OX_MIN(fetch_bytes_max(f), f->is_short ? f->r->room.bytes : SIZE_MAX);
-    f->visited = f->wave = &f->session->active.head;
+    f->changed = f->is_short = false;
+    fetch_rewind(f);
     f->pending = 1;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
         part->target.error = ox_kafka_permit_topic(f->r, part->target.name, part->target.id);
@@ -241,7 +263,6 @@ static ox_step fetch_open(struct ox_seq *s)
 static ox_step fetch_reserve(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
-    struct ox_kafka_request *r = f->r;
     size_t wanted = 0, batch = 0;
     OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part) {
         if (part->target.error || !part_is_open(part) || part->wanted.fetch_offset >= part_limit(f, part))
@@ -249,25 +270,45 @@ static ox_step fetch_reserve(struct ox_seq *s)
         wanted += part_cost(part, part_share(part, f->bytes_max));
         batch = OX_MAX(batch, part_cost(part, 0));
     }
-    if (wanted == 0 || f->is_short)
+    if (wanted == 0)
         return OX_GOTO(s, fetch_read);
     wanted = OX_MAX(OX_MIN(wanted, f->bytes_max), batch);
-    ox_kafka_room_take(r, OX_MAX(OX_MIN(wanted, (size_t)SMALL_RESPONSE_BYTES), batch), wanted, fetch_wake);
-    f->is_short = r->room.bytes < wanted;
+    size_t least = OX_MAX(OX_MIN(wanted, (size_t)SMALL_RESPONSE_BYTES), batch);
+    if (!ox_reservation_take(&f->reservation, &f->r->server->shard->mledgers->egress, least, wanted))
+        return OX_GOTO(s, fetch_queue);
+    f->is_short = f->reservation.bytes < wanted;
     if (f->is_short)
-        f->bytes_max = OX_MIN(f->bytes_max, r->room.bytes);
-    return r->room.bytes ? OX_GOTO(s, fetch_read) : OX_GOTO(s, fetch_queue);
+        f->bytes_max = OX_MIN(f->bytes_max, f->reservation.bytes);
+    return OX_GOTO(s, fetch_read);
 }
 
 // The deadline does not end this wait, since the consumer would lose its turn. A canceled request reads nothing.
 static ox_step fetch_queue(struct ox_seq *s)
 {
     struct fetch *f = fetch_of(s);
-    if (!f->r->room.bytes && !f->r->canceled)
+    if (ox_reservation_waits(&f->reservation) && !f->r->canceled)
         return OX_SLEEP(s, OX_FOREVER, fetch_queue);
-    if (f->r->canceled)
-        ox_kafka_room_give(f->r);
-    return OX_GOTO(s, fetch_open);
+    bool must_open = false; // a load may hang, so it must not keep the reservation
+    OX_LIST_EACH_OF(&f->session->active, const struct fetch_part, active, part)
+        must_open |= !part->target.error && !part_is_open(part);
+    if (must_open || f->r->canceled)
+        ox_reservation_release(&f->reservation);
+    if (must_open && !f->r->canceled)
+        return OX_GOTO(s, fetch_open);
+    fetch_rewind(f);
+    f->is_short = true;
+    f->bytes_max = OX_MIN(f->bytes_max, f->reservation.bytes);
+    return OX_GOTO(s, fetch_read);
+}
+
+// A read was refused. The request gives everything back while it waits for its turn.
+static ox_step fetch_retry(struct ox_seq *s)
+{
+    struct fetch *f = fetch_of(s);
+    f->was_refused = true;
+    fetch_drop_records(f);
+    ox_reservation_retry(&f->reservation);
+    return OX_GOTO(s, fetch_queue);
 }
 
 static ox_step fetch_read(struct ox_seq *s)
@@ -288,6 +329,9 @@ static ox_step fetch_collect(struct ox_seq *s)
         f->visited = f->visited->next;
         part_accept(f, FETCH_PART_OF(f->visited));
     }
+    if (f->reservation.refused && (!f->was_refused || f->bytes == 0)) // two busy stores could refuse it in turn for ever
+        return OX_GOTO(s, fetch_retry);
+    f->urgent |= f->reservation.refused;
     bool has_enough = (int64_t)(f->bytes - f->empty_bytes) >= f->request->min_bytes;
     if (has_enough && f->bytes_max >= NEARLY_FULL_FROM && f->bytes >= f->bytes_max - f->bytes_max / 8)
         f->bytes_max = 0; // the rest is not worth another wait for storage
@@ -295,10 +339,8 @@ static ox_step fetch_collect(struct ox_seq *s)
         return OX_GOTO(s, fetch_read);
     if (f->urgent || has_enough || (f->bytes && f->bytes >= f->bytes_max))
         return OX_FINISH(s, OX_OK);
-    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
-        ox_partition_read_fini(&part->read);
-    ox_kafka_room_give(f->r);
-    f->is_short = false;
+    fetch_drop_records(f);
+    ox_reservation_release(&f->reservation);
     return OX_GOTO(s, fetch_wait);
 }
 
@@ -390,11 +432,10 @@ static void fetch_done(struct ox_seq *s, enum ox_err err)
     bool must_wait = ox_throttle_fetched(f->r);
     bool is_behind = fetch_rotate(f);
     if (is_behind && f->is_short)
-        ox_log_limit(s->loop->log, "kafkaUnsentBytes", f->r->server->room.bytes_max, "peer=%s", f->r->peer);
+        ox_log_limit(s->loop->log, "kafkaUnsentBytes", ox_egress_ample_bytes(f->reservation.egress), "peer=%s", f->r->peer);
     else if (is_behind && f->is_prompt && !must_wait && !f->r->canceled)
         fetch_read_ahead(f);
-    OX_LIST_EACH_OF(&f->session->active, struct fetch_part, active, part)
-        ox_partition_read_fini(&part->read);
+    fetch_drop_records(f);
     f->session->answered_ns = ox_now_ns(s->loop);
     fetch_session_leave(f->session);
 }
@@ -417,6 +458,8 @@ void kafka_handle_fetch(struct ox_kafka_request *r)
         return;
     }
     f->session->wake = fetch_wake;
+    f->reservation.granted = fetch_granted;
+    r->reservation = &f->reservation;
     f->is_prompt = f->session->answered_ns && ox_now_ns(r->loop) - f->session->answered_ns < OX_PARTITION_AHEAD_NS;
     f->urgent = f->request->max_wait_ms <= 0 || f->session->part_count == 0;
     r->cancel = r->hurry = fetch_hurry;

@@ -1,10 +1,7 @@
 // ahead.c - reads that start before a consumer asks for them, and that the matching ox_partition_read takes over.
 //
 // They end at the last stable offset, so their lists of aborted transactions stay complete however long they wait.
-#include "io/pages.h"
 #include "kafka/log/partition_int.h"
-
-#define READ_MEMORY_MAX (UINT64_C(256) << 20)
 
 struct ahead {
     struct ox_link link; // in reads.ahead, until it is claimed
@@ -16,11 +13,6 @@ struct ahead {
     struct ox_partition_read *claimant; // or NULL
     struct ox_timer expiry;
 };
-
-uint64_t ox_partition_read_memory(struct ox_loop *loop)
-{
-    return OX_MIN(loop->body->pages->total(loop) / 8, READ_MEMORY_MAX);
-}
 
 // False if that is more than all reads ahead may have.
 static bool ahead_charge(struct ahead *a, uint64_t bytes)
@@ -82,12 +74,14 @@ static void ahead_done(struct ox_op *op)
     struct ahead *a = CONTAINER_OF(op, struct ahead, read.op);
     struct ox_topic *topic = a->partition->pub.topic;
     a->running = false;
-    if (a->claimant)
+    if (a->claimant) {
+        ox_reservation_leave(a->claimant->reservation, OX_EGRESS_ANY_STORE);
         ahead_deliver(a);
-    else if (op->err || !partition_is_open(a->partition) || !ahead_charge(a, ahead_held_bytes(&a->read)))
+    } else if (op->err || !partition_is_open(a->partition) || !ahead_charge(a, ahead_held_bytes(&a->read))) {
         ahead_free(a);
-    else
+    } else {
         ox_timer_start(&a->expiry, OX_PARTITION_AHEAD_NS);
+    }
     ox_topic_unpin(topic);
 }
 
@@ -96,7 +90,7 @@ void ox_partition_read_ahead(struct ox_partition *pub, int64_t offset, size_t by
     struct partition *p = PARTITION_OF(pub);
     struct partition_feature *f = partition_feature_of(pub->topic->shard);
     if (!f->ahead_bytes_max)
-        f->ahead_bytes_max = ox_partition_read_memory(partition_loop(p)) / 4;
+        f->ahead_bytes_max = ox_egress_memory(partition_loop(p)) / 4;
     if (offset < pub->start || offset >= pub->stable || f->ahead_bytes + bytes_max > f->ahead_bytes_max)
         return;
     struct ahead *a = ox_malloc(sizeof *a);
@@ -120,9 +114,13 @@ bool ahead_claim(struct partition *p, struct ox_partition_read *c)
         if (a->read.offset != c->offset || a->read.bytes_max != c->bytes_max || a->read.limit > c->limit ||
             !c->covers_tail || !c->cached)
             continue;
+        if (a->running && !ox_reservation_may_enter(c->reservation, OX_EGRESS_ANY_STORE))
+            return false; // the caller's own read waits for the store that it needs, and for no other
         ox_list_remove(&p->reads.ahead, &a->link);
         a->claimant = c;
-        if (!a->running)
+        if (a->running)
+            (void)ox_reservation_enter(c->reservation, OX_EGRESS_ANY_STORE);
+        else
             ahead_deliver(a);
         return true;
     }

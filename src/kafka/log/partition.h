@@ -98,22 +98,21 @@ struct ox_aborted {
 // empty batch covers the gap. Errors: TOPIC_FENCED, NO_ENTRY (the offset is below the log start), those of the log.
 struct ox_partition_read {
     struct ox_op op;
-    int64_t offset, limit;        // in: offset < limit <= end; no batch starts at or after `limit`
-    size_t bytes_max;             // in: only a first batch can exceed it
-    bool covers_tail;             // in: the empty batch also follows the last records, if it fits
-    bool cached;                  // in: as in ox_ml_read
-    struct ox_buf *batches;       // result: must be NULL at the start; free with ox_partition_read_fini
-    size_t count, bytes, records; // result
-    int64_t next;                 // result: the offset after the last batch
-    struct ox_pos first;          // result without covers_tail: the first batch's entry; unchanged if it has none
+    int64_t offset, limit;              // in: offset < limit <= end; no batch starts at or after `limit`
+    size_t bytes_max;                   // in: only a first batch can exceed it
+    bool covers_tail;                   // in: the empty batch also follows the last records, if it fits
+    bool cached;                        // in: as in ox_ml_read
+    struct ox_reservation *reservation; // in: likewise
+    struct ox_buf *batches;             // result: must be NULL at the start; free with ox_partition_read_fini
+    size_t count, bytes, records;       // result
+    int64_t next;                       // result: the offset after the last batch
+    struct ox_pos first;                // result without covers_tail: the first batch's entry; unchanged if it has none
     struct {
         struct ox_aborted *items;
         size_t count, cap;
     } aborted; // result: the aborted transactions that overlap the batches
 };
 void ox_partition_read(struct ox_partition *p, struct ox_partition_read *r);
-// The memory for all records on their way to consumers. Reads ahead get a quarter of it. It may read small files.
-uint64_t ox_partition_read_memory(struct ox_loop *loop);
 #define OX_PARTITION_AHEAD_NS OX_SEC
 // Starts the read that a consumer is expected to ask for next, unless too much memory is in such reads already. A read
 // with the same offset and bytes_max, with covers_tail and cached, gets the result. It is kept for OX_PARTITION_AHEAD_NS.

@@ -84,7 +84,8 @@ static ox_step read_bisect(struct ox_seq *s)
     if (r->at.offset >= r->caller->offset || r->high - r->at.pos.entry <= 1)
         return OX_GOTO(s, read_more);
     struct ox_pos middle = {r->at.pos.ledger, (r->at.pos.entry + r->high) / 2};
-    r->read = (struct ox_ml_read){.from = middle, .entries_max = 1, .bytes_max = 1, .cached = r->caller->cached};
+    r->read = (struct ox_ml_read){
+        .from = middle, .entries_max = 1, .bytes_max = 1, .cached = r->caller->cached, .reservation = r->caller->reservation};
     ox_seq_bind(s, &r->read.op, "partition.probe");
     ox_mledger_read(r->partition->pub.topic->ml, &r->read);
     return OX_WAIT(s, read_probed);
@@ -122,7 +123,8 @@ static ox_step read_more(struct ox_seq *s)
     r->read = (struct ox_ml_read){.from = r->at.pos,
                                   .entries_max = (uint32_t)OX_MIN(c->limit - r->at.offset, READ_ENTRIES),
                                   .bytes_max = r->at.offset < c->offset ? OX_MAX(bytes, SEEK_BYTES) : bytes,
-                                  .cached = c->cached};
+                                  .cached = c->cached,
+                                  .reservation = c->reservation};
     r->cleaned = partition_is_cleaned(r->partition, r->at.pos);
     ox_seq_bind(s, &r->read.op, "partition.read");
     if (r->cleaned)
@@ -197,15 +199,23 @@ static ox_step read_translate(struct reading *r)
     return done ? OX_GOTO(&r->seq, read_arrived) : OX_WAIT(&r->seq, read_arrived);
 }
 
+static ox_step read_realigned(struct ox_seq *s)
+{
+    ox_reservation_leave(reading_of(s)->caller->reservation, OX_EGRESS_ANY_STORE);
+    return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, read_locate);
+}
+
 // Offsets cannot be counted across a new gap. The realignment may need old storage, so no other read waits for it.
 static ox_step read_stop_at_gap(struct reading *r)
 {
     read_release(r);
     if (r->caller->count > 0)
         return OX_GOTO(&r->seq, read_end);
+    if (!ox_reservation_enter(r->caller->reservation, OX_EGRESS_ANY_STORE))
+        return OX_FINISH(&r->seq, OX_E_BUSY);
     ox_seq_bind(&r->seq, &r->read.op, "partition.read.realign");
     partition_realign(r->partition, &r->read.op);
-    return OX_THEN(&r->seq, read_locate);
+    return OX_WAIT(&r->seq, read_realigned);
 }
 
 // Runs after a read of the log, and again after each translation.

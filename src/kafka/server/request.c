@@ -1,7 +1,6 @@
 // request.c - from a request's bytes to its handler, and from the handler's response to bytes.
 #include <stdio.h>
 
-#include "kafka/server/room.h"
 #include "kafka/server/session.h"
 
 #define HEADER_BYTES_MIN 8u           // key, version and correlation id
@@ -66,9 +65,9 @@ void kafka_request_free(struct ox_kafka_request *r)
     ox_list_remove(r->written ? &r->session->overdue : &r->session->requests, &r->link);
     r->session->request_bytes -= r->bytes.len;
     r->server->waiting_bytes -= r->waiting_bytes;
-    if (r->room.bytes) {
-        kafka_room_count_unsent(r->session); // the response takes the place of the reservation
-        ox_kafka_room_give(r);
+    if (r->reservation) {
+        ox_outlet_count(&r->session->outlet, 0); // the response takes the place of the reservation
+        ox_reservation_release(r->reservation);
     }
     if (r->pipelined) {
         r->server->pipelined_bytes -= r->bytes.len;

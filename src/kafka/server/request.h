@@ -58,12 +58,7 @@ struct ox_kafka_request {
     bool written;         // it is in its session's `overdue` list
     size_t waiting_bytes; // its share of the server's
     bool pipelined;
-    struct {
-        size_t bytes; // read-only
-        size_t least;
-        struct ox_link link;
-        void (*granted)(struct ox_kafka_request *r);
-    } room; // see room.h
+    struct ox_reservation *reservation; // public: for the response's records, or NULL; released with the request
 };
 
 // Encodes the response, so that what it borrows may be released after the call. Responses leave in request order.

@@ -88,7 +88,6 @@ enum ox_err ox_kafka_listen(struct ox_kafka *k)
     ox_list_init(&k->sessions);
     ox_list_init(&k->starved);
     ox_list_init(&k->receiving);
-    kafka_room_init(k);
     ox_metric_init(&k->connections, k->shard->metrics, OX_METRIC_GAUGE, "oxbow_kafka_connections",
                    "Open connections of Kafka clients.", NULL);
     ox_metric_init(&k->bad_requests, k->shard->metrics, OX_METRIC_COUNTER, "oxbow_kafka_bad_requests_total",
@@ -184,7 +183,6 @@ void ox_kafka_close(struct ox_kafka *k, struct ox_op *op)
 void ox_kafka_fini(struct ox_kafka *k)
 {
     OX_ASSERT(k->holds == 0 && k->buffered_bytes == 0 && k->pipelined_bytes == 0 && k->waiting_bytes == 0);
-    OX_ASSERT(k->room.bytes == 0 && ox_list_empty(&k->room.queue));
     for (size_t i = server_count_services(k); i--;)
         if (k->services[i]->fini)
             k->services[i]->fini(k);

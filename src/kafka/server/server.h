@@ -107,11 +107,6 @@ struct ox_kafka {
     uint64_t waiting_bytes;          // of the other large requests that may wait
     size_t positions;                // of position.h, in all sessions
     struct ox_shard_listener owners; // on the shard's list while the server is serving
-    struct ox_kafka_room {
-        uint64_t bytes, bytes_max; // reserved by requests, or in large responses that their clients have not read
-        struct ox_list queue;      // of requests, oldest first
-        struct ox_timer check;     // runs while any wait
-    } room;                        // see room.h
     size_t holds;
     struct ox_op *close_op;
     struct ox_metric connections, bad_requests;

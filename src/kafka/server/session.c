@@ -5,7 +5,6 @@
 
 #define PIPELINE_DEPTH_MAX 1000u // running requests of one connection
 #define SMALL_REQUEST_BYTES 4096u
-#define UNCOUNTED_BYTES (64u << 10)  // of unsent responses; more take from the room, and hold back the next request
 #define IDLE_CHECK_NS (30 * OX_SEC)  // a connection that was silent for so long gives its read buffer back
 #define STALLED_NS_MAX (30 * OX_SEC) // of silence in the middle of a large request, which others may be waiting for
 #define UNMUTED_MS 2000u // before a login expires: what waits in the socket, and the next login, must be served by then
@@ -181,7 +180,7 @@ static void session_resume(struct ox_op *op)
 {
     struct kafka_session *s = CONTAINER_OF(op, struct kafka_session, resume);
     session_write_responses(s);
-    kafka_room_count_unsent(s);
+    ox_outlet_count(&s->outlet, 0);
     session_free_overdue(s);
     if (s->stream)
         session_start_requests(s);
@@ -350,6 +349,7 @@ static void session_closed(struct ox_stream *stream, enum ox_err err)
     struct kafka_session *s = stream->owner;
     ox_debug(s->server->shard->log, "kafka.connection.closed", "peer=%s error=%s", s->peer, ox_err_name(err));
     s->stream = NULL;
+    ox_outlet_fini(&s->outlet);
     kafka_session_end(s);
     kafka_session_schedule(s);
 }
@@ -365,7 +365,7 @@ struct kafka_session *kafka_session_new(const struct ox_kafka_listener *listener
     s->listener = listener;
     give_stream->owner = s;
     give_stream->events = &events;
-    give_stream->high_bytes = give_stream->low_bytes = UNCOUNTED_BYTES;
+    ox_outlet_init(&s->outlet, &k->shard->mledgers->egress, give_stream);
     ox_frame_reader_init(&s->reader, k->settings.request_bytes_max, OX_FRAME_NO_COMMAND);
     ox_list_init(&s->requests);
     ox_list_init(&s->overdue);

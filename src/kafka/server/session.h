@@ -30,8 +30,7 @@ struct kafka_session {
     struct ox_list requests; // started and not yet written, in arrival order
     struct ox_list overdue;  // answered at their deadline, and still running
     size_t buffered_bytes;   // in `reader` and `next`
-    size_t unsent_bytes;     // its share of the server's room
-    uint64_t sent_ns;        // when that last changed
+    struct ox_outlet outlet; // counts its unsent responses
     size_t request_bytes;    // in `requests` and `overdue`
     struct ox_kv forwarded;  // only the keys count: see ox_kafka_note_forwarder
     struct ox_map positions; // of position.h, by partition
@@ -59,11 +58,6 @@ void kafka_session_cancel(struct kafka_session *s);
 void kafka_session_end(struct kafka_session *s);
 // Logs why a request cannot be answered and closes the connection, which is all that the protocol allows.
 void kafka_session_reject(struct kafka_session *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-// Prepares the server's room.
-void kafka_room_init(struct ox_kafka *k);
-// Brings the session's share of it up to date.
-void kafka_room_count_unsent(struct kafka_session *s);
 
 // Frees the positions of a session.
 void kafka_positions_free(struct kafka_session *s);

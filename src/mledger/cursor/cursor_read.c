@@ -6,13 +6,17 @@ static void cursor_read_end(struct ox_cursor_read *r, enum ox_err err)
 {
     cursor_impl(r->cursor)->reading = NULL;
     ox_op_finish(&r->op, err);
+    if (err)
+        ox_reservation_release(&r->reservation);
 }
 
-static void cursor_read_more(struct ox_cursor_read *r)
+static void cursor_read_start(struct ox_reservation *reservation)
 {
+    struct ox_cursor_read *r = CONTAINER_OF(reservation, struct ox_cursor_read, reservation);
     r->read.from = r->cursor->read;
     r->read.entries_max = r->entries_max;
-    r->read.bytes_max = r->bytes_max;
+    r->read.bytes_max = OX_MIN(r->bytes_max, reservation->bytes);
+    r->read.reservation = reservation;
     r->read.cached = true;
     r->epoch = r->cursor->ack_epoch;
     r->viewed = r->view && ox_pos_cmp(r->read.from, r->view->upto) <= 0;
@@ -20,6 +24,15 @@ static void cursor_read_more(struct ox_cursor_read *r)
         r->view->read(r->view, &r->read);
     else
         ox_mledger_read(r->cursor->ml, &r->read);
+}
+
+static void cursor_read_more(struct ox_cursor_read *r)
+{
+    if (ox_reservation_waits(&r->reservation))
+        return;
+    ox_reservation_release(&r->reservation);
+    if (ox_mledger_reserve(r->cursor->ml, &r->reservation, r->bytes_max))
+        cursor_read_start(&r->reservation);
 }
 
 static void cursor_read_wake(struct ox_ml_waiter *w)
@@ -33,6 +46,7 @@ static void cursor_read_wake(struct ox_ml_waiter *w)
 
 static void cursor_read_wait(struct ox_cursor_read *r)
 {
+    ox_reservation_release(&r->reservation);
     r->waiter.wake = cursor_read_wake;
     ox_mledger_wait(r->cursor->ml, &r->waiter, ox_ml_prev(r->cursor->ml, r->cursor->read));
 }
@@ -112,12 +126,14 @@ static void cursor_read_done(struct ox_op *op)
         cursor_read_take(r);
     } else if (op->err == OX_OK || op->err == OX_E_NO_ENTRY) {
         cursor_read_wait(r);
+    } else if (r->reservation.refused) {
+        ox_reservation_retry(&r->reservation);
     } else {
         cursor_read_end(r, op->err);
     }
 }
 
-// Cancel: at once while waiting for entries, else when the read in flight is back (its cursor position stays).
+// Cancel: at once while waiting for entries or memory, else when the read in flight is back (its cursor position stays).
 static void cursor_read_cancel(struct ox_op *op)
 {
     struct ox_cursor_read *r = CONTAINER_OF(op, struct ox_cursor_read, op);
@@ -136,6 +152,7 @@ void ox_cursor_read(struct ox_cursor *c, struct ox_cursor_read *r)
     ox_op_begin(&r->op);
     r->op.cancel = cursor_read_cancel;
     r->cursor = c;
+    r->reservation = (struct ox_reservation){.granted = cursor_read_start};
     r->entries = NULL;
     r->count = 0;
     ox_op_init(&r->read.op, c->ml->factory->loop, cursor_read_done, "cursor.read");
@@ -146,6 +163,7 @@ void ox_cursor_read_fini(struct ox_cursor_read *r)
 {
     for (size_t i = 0; i < r->count; i++)
         ox_buf_unref(&r->entries[i].data);
+    ox_reservation_release(&r->reservation);
     ox_free(r->entries);
     r->entries = NULL;
     r->count = 0;

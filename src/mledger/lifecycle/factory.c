@@ -35,6 +35,7 @@ static void factory_counter(struct ox_ml_factory *f, struct ox_metric *m, const 
 void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes)
 {
     ox_cache_init(&f->cache, f->loop, cache_bytes);
+    ox_egress_init(&f->egress, f->loop);
     ox_timer_init(&f->copy_pause, f->loop, ml_read_resume);
     f->open = f->claims = (struct ox_map){0};
     ox_list_init(&f->handles);
@@ -72,4 +73,5 @@ void ox_ml_factory_fini(struct ox_ml_factory *f)
     ml_transactions_fini(f);
     f->router->journal = NULL;
     ox_cache_clear(&f->cache);
+    ox_egress_fini(&f->egress);
 }

@@ -153,6 +153,7 @@ static void read_count(struct ox_ml_read *r)
     uint64_t bytes = 0;
     for (size_t i = 0; i < r->count; i++)
         bytes += r->entries[i].data.len;
+    ox_reservation_cover(r->reservation, bytes);
     r->ml->read_entries += r->count;
     r->ml->read_bytes += bytes;
     if (!r->ledger)
@@ -161,11 +162,26 @@ static void read_count(struct ox_ml_read *r)
     r->ml->factory->store_read_bytes += bytes;
 }
 
+static bool read_enter_store(struct ox_ml_read *r, const struct ox_ml_ledger *l)
+{
+    unsigned store = ox_egress_store(l->where.place);
+    r->store = ox_reservation_enter(r->reservation, store) ? store : 0;
+    return r->store != 0;
+}
+
+static void read_leave_store(struct ox_ml_read *r)
+{
+    if (r->store)
+        ox_reservation_leave(r->reservation, r->store);
+    r->store = 0;
+}
+
 static void read_done(struct ox_seq *s, enum ox_err err)
 {
     struct ox_ml_read *r = read_of(s);
     struct mledger_impl *impl = ml_impl(r->ml);
     read_count(r);
+    read_leave_store(r);
     if (r->ledger)
         read_leave_ledger(r, err);
     impl->reads--;
@@ -185,10 +201,19 @@ void ox_mledger_read(struct ox_mledger *ml, struct ox_ml_read *r)
     r->single = false;
     r->damaged = 0;
     r->has_waited = false;
+    r->store = 0;
     r->link = (struct ox_link){0};
     ox_list_init(&r->followers);
     ml_impl(ml)->reads++;
     ox_seq_start(&r->seq, ml->factory->loop, "mledger.read", read_start, read_done);
+}
+
+// A read returns a whole entry, however small its limit is.
+bool ox_mledger_reserve(const struct ox_mledger *ml, struct ox_reservation *reservation, uint64_t bytes_max)
+{
+    uint64_t entry = ml->total_bytes / OX_MAX(ml->total_entries, 1) + 1;
+    return ox_reservation_take(reservation, &ml->factory->egress, OX_MAX(entry, OX_MIN(bytes_max, OX_OUTLET_BYTES)),
+                               OX_MAX(entry, bytes_max));
 }
 
 void ox_ml_read_fini(struct ox_ml_read *r)
@@ -227,12 +252,15 @@ static enum ox_err read_refused_by(const struct ox_mledger *ml)
 static ox_step read_start(struct ox_seq *s)
 {
     struct ox_ml_read *r = read_of(s);
+    read_leave_store(r);
     enum ox_err err = read_refused_by(r->ml);
     struct ox_ml_ledger *l = err == OX_OK ? read_locate(r) : NULL;
     if (!l)
         return OX_FINISH(s, err == OX_OK ? OX_E_NO_ENTRY : err);
     if (r->cached && read_pauses(r, l))
         return OX_SLEEP(s, 0, read_start);
+    if (!ox_reservation_check(r->reservation))
+        return OX_FINISH(s, OX_E_BUSY);
     const struct ox_gap *gap = ox_gaps_find(&r->ml->lost, r->next);
     if (gap) {
         r->next.entry = gap->last + 1;
@@ -243,6 +271,8 @@ static ox_step read_start(struct ox_seq *s)
         read_cached(r, l);
     if (r->count > 0)
         return OX_FINISH(s, OX_OK);
+    if (!read_enter_store(r, l))
+        return OX_FINISH(s, OX_E_BUSY);
     if (r->cached && read_follow(r, l))
         return OX_WAIT(s, read_followed);
     r->ledger = l;
@@ -468,8 +498,7 @@ static ox_step read_lost_entry(struct ox_seq *s, enum ox_err err)
     struct ox_ml_factory *f = r->ml->factory;
     struct ox_pos at = {r->next.ledger, r->read.first};
     ox_error(f->log, "mledger.read.lost_entry", "log=%s position=" OX_POS_FMT " error=%s where=" OX_LOG_Q " skipped=%s",
-             r->ml->name, OX_POS_ARG(at), ox_err_name(err), r->read.where,
-             f->settings.skip_unrecoverable ? "yes" : "no");
+             r->ml->name, OX_POS_ARG(at), ox_err_name(err), r->read.where, f->settings.skip_unrecoverable ? "yes" : "no");
     if (!f->settings.skip_unrecoverable)
         return OX_FINISH(s, OX_E_CORRUPT);
     r->single = true;

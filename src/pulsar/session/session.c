@@ -145,6 +145,7 @@ void session_accept(struct ox_pulsar *server, struct ox_stream *give_stream)
     ox_list_push_back(&server->sessions, &s->link);
     server->connections.value++;
     server->connections_accepted.value++;
+    ox_outlet_init(&s->outlet, &server->shard->mledgers->egress, give_stream);
     give_stream->owner = s;
     give_stream->events = &session_events;
     ox_debug(server->shard->log, "session.accepted", "peer=%s", s->peer);
@@ -193,6 +194,7 @@ void session_lost(struct session *s, const char *why)
     session_discard(s);
     if (s->state != SESSION_ENDED)
         session_leave(s, why);
+    ox_outlet_fini(&s->outlet);
     s->stream = NULL;
     session_put(s);
 }

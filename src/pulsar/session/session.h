@@ -76,6 +76,7 @@ struct session {
     struct ox_buf out[64]; // frames of this turn, touching ones joined
     size_t out_count;
     size_t out_bytes;
+    struct ox_outlet outlet; // counts them, and the stream's queue
     struct ox_turn_hook flush;
     bool starved; // a consumer was told that the connection takes no more
 

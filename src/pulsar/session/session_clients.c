@@ -3,6 +3,8 @@
 #include "base/mem.h"
 #include "pulsar/session/session.h"
 
+#define FEW_CONSUMERS 4U // of one subscription
+
 struct session_producer *session_find_producer(struct session *s, uint64_t id)
 {
     return CONTAINER_OR_NULL(ox_map_find_u64(&s->producers, id), struct session_producer, node);
@@ -233,12 +235,17 @@ static struct ox_buf consumer_frame_head(const struct session_consumer *sc, cons
     return ox_encode_message_head(&sc->session->encoder, &head, entry_bytes);
 }
 
+// An entry keeps the buffer of its whole read. If other consumers got most of that, a slow client's queue would keep far
+// more memory than it counts. A few consumers each get enough of it to do without the copy.
 static void consumer_deliver(struct ox_consumer *c, const struct ox_dispatch *d)
 {
     struct session_consumer *sc = c->owner;
     struct ox_buf entry = entry_for(sc->session, d->entry);
+    if (sc->session->outlet.bytes > 0 && c->subscription->consumers.count > FEW_CONSUMERS)
+        entry = ox_buf_compact(entry);
     session_write(sc->session, consumer_frame_head(sc, d, entry.len));
     session_write(sc->session, entry);
+    ox_outlet_count(&sc->session->outlet, sc->session->out_bytes);
 }
 
 static struct ox_fit consumer_measure(struct ox_consumer *c, const struct ox_dispatch *d)

@@ -123,7 +123,8 @@ static void session_filled(struct ox_stream *stream, size_t n)
 static void session_can_write(struct ox_stream *stream)
 {
     struct session *s = session_of(stream);
-    if (s->state != SESSION_ENDED)
+    ox_outlet_count(&s->outlet, s->out_bytes);
+    if (s->state != SESSION_ENDED && (s->starved || s->clogged))
         session_writable(s);
 }
 

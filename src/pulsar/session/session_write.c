@@ -2,7 +2,7 @@
 #include "base/mem.h"
 #include "pulsar/session/session.h"
 
-#define CLOG_FACTOR 4u // a client whose unread answers pass the high mark so many times is not read any more
+#define CLOG_FACTOR 4u // a client with so many times OX_CONN_OUT_BYTES_HIGH of unread answers is not read any more
 
 void session_write(struct session *s, struct ox_buf give_frame)
 {
@@ -34,16 +34,17 @@ void session_flush(struct session *s)
         return;
     ox_stream_write(s->stream, s->out, s->out_count);
     session_discard(s);
-    if (s->stream->queued_bytes > CLOG_FACTOR * s->stream->high_bytes)
+    ox_outlet_count(&s->outlet, 0);
+    if (s->stream->queued_bytes > CLOG_FACTOR * OX_CONN_OUT_BYTES_HIGH)
         s->clogged = true;
     session_throttle(s);
 }
 
 bool session_ready(struct session *s)
 {
-    // Right at the mark there is room for one more: only beyond it the stream will say when it has drained.
-    bool ready =
-        session_alive(s) && !s->stream->above_high && s->stream->queued_bytes + s->out_bytes <= s->stream->high_bytes;
+    // A queue counts only above the stream's mark, because only then will the stream say when it has drained.
+    size_t bytes_max = ox_egress_is_short(s->outlet.egress) ? OX_OUTLET_BYTES : OX_CONN_OUT_BYTES_HIGH;
+    bool ready = session_alive(s) && (s->stream->above_high ? s->stream->queued_bytes : 0) + s->out_bytes <= bytes_max;
     if (!ready)
         s->starved = true;
     return ready;
