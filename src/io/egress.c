@@ -216,6 +216,9 @@ void ox_outlet_count(struct ox_outlet *o, size_t gathered_bytes)
     struct ox_egress *e = o->egress;
     size_t before = o->bytes, queued = o->stream && o->stream->above_high ? o->stream->queued_bytes : 0;
     o->bytes = queued > 0 || gathered_bytes > OX_OUTLET_BYTES ? queued + gathered_bytes : 0;
+    if (o->bytes > 0 && (before == 0 || queued < o->queued_bytes))
+        o->sent_ns = ox_now_ns(e->check.loop);
+    o->queued_bytes = queued;
     if (o->bytes == before)
         return;
     e->bytes = e->bytes - before + o->bytes;
@@ -224,10 +227,20 @@ void ox_outlet_count(struct ox_outlet *o, size_t gathered_bytes)
         ox_list_push_back(&e->outlets, &o->link);
     if (o->bytes == 0)
         ox_list_remove(&e->outlets, &o->link);
-    else if (before == 0 || o->bytes < before)
-        o->sent_ns = ox_now_ns(e->check.loop);
     if (o->bytes < before)
         egress_serve(e);
+}
+
+// Linux takes more only when a third of the socket's buffer is free, so a slow client can read a megabyte before the queue
+// gets shorter.
+static bool outlet_is_stalled(struct ox_outlet *o)
+{
+    uint64_t now_ns = ox_now_ns(o->egress->check.loop);
+    size_t kernel_bytes = ox_stream_kernel_bytes(o->stream);
+    if (kernel_bytes != o->kernel_bytes)
+        o->sent_ns = now_ns;
+    o->kernel_bytes = kernel_bytes;
+    return now_ns - o->sent_ns >= STALLED_NS;
 }
 
 static void egress_close_stalled(struct ox_timer *timer)
@@ -235,7 +248,7 @@ static void egress_close_stalled(struct ox_timer *timer)
     struct ox_egress *e = CONTAINER_OF(timer, struct ox_egress, check);
     OX_LIST_EACH_OF(&e->outlets, struct ox_outlet, link, o) {
         ox_outlet_count(o, 0);
-        if (o->bytes == 0 || ox_now_ns(timer->loop) - o->sent_ns < STALLED_NS || !egress_next(e))
+        if (o->bytes == 0 || !outlet_is_stalled(o) || !egress_next(e))
             continue;
         ox_log_limit(timer->loop->log, "stalledSeconds", STALLED_NS / OX_SEC, "peer=%s", o->stream->peer);
         ox_stream_abort(o->stream, OX_E_TIMEOUT);

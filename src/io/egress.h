@@ -96,6 +96,8 @@ struct ox_outlet {
     struct ox_egress *egress; // read-only
     struct ox_stream *stream; // private: NULL once it has closed
     size_t bytes;             // read-only: as last counted
+    size_t queued_bytes;      // private: those of them that were in the stream
+    size_t kernel_bytes;      // private: at the last check for stalled clients
     uint64_t sent_ns;         // private: when the client last took some
     struct ox_link link;      // private
 };

@@ -111,6 +111,56 @@ static void test_only_a_shorter_queue_is_progress(void **state)
     ox_outlet_fini(&o);
 }
 
+static void test_new_messages_do_not_hide_progress(void **state)
+{
+    struct world *w = *state;
+    struct ox_stream stream = {0};
+    struct ox_outlet o;
+    ox_outlet_init(&o, &w->egress, &stream);
+    ox_stream_queued(&stream, OX_OUTLET_BYTES + 100);
+    ox_outlet_count(&o, 0);
+    w->t.now_ns = 1;
+    (void)ox_stream_drained(&stream, OX_OUTLET_BYTES);
+    ox_outlet_count(&o, 100);
+    ox_outlet_fini(&o);
+    assert_int_equal(o.sent_ns, 1);
+}
+
+struct client {
+    struct ox_stream stream;
+    size_t kernel_bytes;
+    bool aborted;
+};
+
+static size_t client_kernel_bytes(struct ox_stream *s)
+{
+    return CONTAINER_OF(s, struct client, stream)->kernel_bytes;
+}
+
+static void client_abort(struct ox_stream *s, enum ox_err err)
+{
+    CONTAINER_OF(s, struct client, stream)->aborted = err == OX_E_TIMEOUT;
+}
+
+static void test_a_client_that_reads_from_the_kernels_buffer_is_not_stalled(void **state)
+{
+    static const struct ox_stream_body body = {.abort = client_abort, .kernel_bytes = client_kernel_bytes};
+    struct world *w = *state;
+    struct client c = {.stream.body = &body, .kernel_bytes = 4 << 20};
+    struct ox_outlet o;
+    ox_outlet_init(&o, &w->egress, &c.stream);
+    ox_stream_queued(&c.stream, OX_OUTLET_BYTES + 1);
+    ox_outlet_count(&o, 0);
+    assert_false(ox_reservation_take(&w->r[0], &w->egress, 1, 1));
+    while (!c.aborted && w->t.now_ns < 20 * OX_SEC) {
+        c.kernel_bytes -= w->t.now_ns < 10 * OX_SEC ? 100000 : 0;
+        w->t.now_ns += OX_SEC;
+        w->egress.check.fire(&w->egress.check);
+    }
+    ox_outlet_fini(&o);
+    assert_int_equal(w->t.now_ns / OX_SEC, 13);
+}
+
 #define BUDGET_TEST(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 int main(void)
@@ -119,6 +169,8 @@ int main(void)
         BUDGET_TEST(test_each_store_leaves_memory_for_the_others),
         BUDGET_TEST(test_a_reservation_that_hangs_at_one_store_frees_the_other),
         BUDGET_TEST(test_only_a_shorter_queue_is_progress),
+        BUDGET_TEST(test_new_messages_do_not_hide_progress),
+        BUDGET_TEST(test_a_client_that_reads_from_the_kernels_buffer_is_not_stalled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

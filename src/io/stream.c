@@ -46,6 +46,11 @@ bool ox_stream_peer_ended(struct ox_stream *s)
     return s->body->peer_ended(s);
 }
 
+size_t ox_stream_kernel_bytes(struct ox_stream *s)
+{
+    return s->body->kernel_bytes ? s->body->kernel_bytes(s) : 0;
+}
+
 void ox_stream_close(struct ox_stream *s)
 {
     s->body->close(s);

@@ -35,6 +35,7 @@ struct ox_stream_body {
     void (*close)(struct ox_stream *s);
     void (*abort)(struct ox_stream *s, enum ox_err err);
     bool (*peer_ended)(struct ox_stream *s);
+    size_t (*kernel_bytes)(struct ox_stream *s); // may be NULL
 };
 
 // An open stream; bodies embed it first.
@@ -67,6 +68,8 @@ void ox_stream_pause(struct ox_stream *s);
 void ox_stream_resume(struct ox_stream *s);
 // True if the peer has ended its side or the connection is broken, though what it sent before has not been read: for who has paused, and is not told.
 bool ox_stream_peer_ended(struct ox_stream *s);
+// The bytes that the kernel has taken and the peer has not, or 0 if that is unknown. It costs a system call.
+size_t ox_stream_kernel_bytes(struct ox_stream *s);
 // Closes after what is queued has been written (or 1 s); `closed` follows. No more events but closed.
 void ox_stream_close(struct ox_stream *s);
 // Drops what is queued and closes at once; `closed` follows with err.

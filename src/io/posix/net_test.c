@@ -206,6 +206,18 @@ static void test_posix_stream_close_delivers_everything_first(void **state)
     pair_end(&p);
 }
 
+static void test_posix_stream_reports_what_the_kernel_holds(void **state)
+{
+    (void)state;
+    struct pair p;
+    pair_start(&p);
+    assert_in_range(ox_stream_kernel_bytes(p.server.stream), 0, 0);
+    ox_stream_pause(p.client.stream);
+    write_counting(p.server.stream, 2000000, 0);
+    assert_in_range(ox_stream_kernel_bytes(p.server.stream), 1, 2000000);
+    pair_end(&p);
+}
+
 static void test_posix_stream_tells_a_paused_owner_that_its_peer_has_ended(void **state)
 {
     (void)state;
@@ -384,6 +396,7 @@ int main(void)
         cmocka_unit_test(test_posix_stream_echoes_megabytes_in_order),
         cmocka_unit_test(test_posix_stream_without_space_holds_the_peer_back),
         cmocka_unit_test(test_posix_stream_close_delivers_everything_first),
+        cmocka_unit_test(test_posix_stream_reports_what_the_kernel_holds),
         cmocka_unit_test(test_posix_stream_tells_a_paused_owner_that_its_peer_has_ended),
         cmocka_unit_test(test_posix_stream_abort_reports_its_error_once),
         cmocka_unit_test(test_posix_listen_names_what_is_wrong),

@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 
 #include "base/assert.h"
 #include "io/posix/posix_int.h"
@@ -295,6 +296,16 @@ static bool stream_peer_ended(struct ox_stream *stream)
     return poll(&look, 1, 0) > 0;
 }
 
+static size_t stream_kernel_bytes(struct ox_stream *stream)
+{
+    struct posix_stream *s = stream_of(stream);
+    uv_os_fd_t fd;
+    int bytes;
+    if (s->state != STREAM_OPEN || uv_fileno((const uv_handle_t *)&s->tcp, &fd) != 0 || ioctl(fd, TIOCOUTQ, &bytes) != 0)
+        return 0;
+    return (size_t)bytes;
+}
+
 static void stream_lingered(struct ox_timer *timer)
 {
     posix_stream_kill(CONTAINER_OF(timer, struct posix_stream, linger), OX_OK);
@@ -305,7 +316,8 @@ static const struct ox_stream_body posix_stream_body = {.write = stream_write,
                                                         .resume = stream_resume,
                                                         .close = stream_close,
                                                         .abort = stream_abort,
-                                                        .peer_ended = stream_peer_ended};
+                                                        .peer_ended = stream_peer_ended,
+                                                        .kernel_bytes = stream_kernel_bytes};
 
 struct posix_stream *posix_stream_new(struct ox_loop *loop)
 {

@@ -334,10 +334,16 @@ static bool stream_peer_ended(struct ox_stream *stream)
     return s->ending || s->peer_closed || ox_stream_peer_ended(s->inner);
 }
 
+static size_t stream_kernel_bytes(struct ox_stream *stream)
+{
+    struct tls_stream *s = stream_of(stream);
+    return s->ending ? 0 : ox_stream_kernel_bytes(s->inner);
+}
+
 struct tls_stream *tls_stream_new(struct ox_tls *tls)
 {
-    static const struct ox_stream_body body = {stream_write, stream_pause, stream_resume,
-                                               stream_close, stream_abort, stream_peer_ended};
+    static const struct ox_stream_body body = {stream_write, stream_pause,      stream_resume,      stream_close,
+                                               stream_abort, stream_peer_ended, stream_kernel_bytes};
     struct tls_stream *s = ox_malloc(sizeof *s);
     ox_stream_init(&s->stream, &body, tls->net.loop);
     s->stream.secure = true;
