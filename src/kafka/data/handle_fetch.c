@@ -97,6 +97,8 @@ static bool part_check(struct fetch_part *part)
     struct ox_kafka_target *t = &part->target;
     const struct oxk_fetch_request_partition *in = &part->wanted;
     part->diverging = (struct oxk_fetch_response_diverging_epoch){-1, -1};
+    if (!t->error) // the request may have waited since fetch_open, or the part may have become active since
+        t->error = ox_kafka_permit_topic(part->session->request, t->name, t->id);
     if (!t->error && !part_is_open(part))
         t->error = OX_KAFKA_NOT_LEADER_OR_FOLLOWER;
     if (!ox_kafka_target_check_epoch(t, in->current_leader_epoch))

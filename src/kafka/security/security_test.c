@@ -3,6 +3,7 @@
 
 #include "auth/service.h"
 #include "kafka/fixture.h"
+#include "kafka/log/rig_test.h"
 #include "kafka/quotas/quotas.h"
 
 #define USERS "me:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\nyou:$apr1$salt$dIQSC7CZVMfwYUarWFsjy0\n" // the password is "pw"
@@ -269,6 +270,44 @@ static void test_a_damaged_node_denies_and_is_not_overwritten(void **state)
     assert_int_equal(verdict(&t->access, "10.0.0.1:5"), OX_AUTH_ACL_DENY);
 }
 
+static void add_acl(struct secured *t, int8_t operation, int8_t permission)
+{
+    struct addition addition;
+    addition_start(&t->w.rig, &t->access, &addition, "*");
+    addition.acl.operation = operation;
+    addition.acl.permission = permission;
+    assert_int_equal(addition_wait(&t->w.rig, &addition), OX_OK);
+    rig_settle(&t->w.rig);
+}
+
+static void test_a_fetch_that_waits_for_memory_obeys_a_new_denial(void **state)
+{
+    struct secured *t = *state;
+    struct kafka_world *w = &t->w;
+    struct ox_egress *egress = &w->rig.factory.egress;
+    struct ox_reservation all = {0};
+    add_acl(t, OX_ACL_ALL, OX_ACL_ALLOW);
+    log_in(w, "me");
+    kafka_create_topic(w, "t", 1, NULL);
+    OX_CLEANUP(ox_buf_unref)
+    struct ox_buf batch = batch_of(&w->rig, NULL, "a");
+    struct oxk_produce_request_partition data = {0, {&batch, 1}};
+    struct oxk_produce_request_topic to = {.name = "t", .partition_data = &data, .n_partition_data = 1};
+    kafka_ask(w, OX_KAFKA_API_PRODUCE, 12, &(struct oxk_produce_request){.acks = -1, .topic_data = &to, .n_topic_data = 1});
+    struct oxk_fetch_request_partition partition = OX_KAFKA_DEFAULTS(oxk_fetch_request_partition);
+    struct oxk_fetch_request request = OX_KAFKA_DEFAULTS(oxk_fetch_request);
+    request.topics = &(struct oxk_fetch_request_topic){.topic = "t", .partitions = &partition, .n_partitions = 1};
+    request.n_topics = 1;
+    assert_true(ox_reservation_take(&all, egress, egress->bytes_max, egress->bytes_max));
+    struct ox_kafka_call *call = kafka_send(w, 0, OX_KAFKA_API_FETCH, 12, &request);
+    rig_settle(&w->rig);
+    assert_int_equal(egress->waiting, 1);
+    add_acl(t, OX_ACL_READ, OX_ACL_DENY);
+    ox_reservation_release(&all);
+    const struct oxk_fetch_response *response = kafka_wait(w, call);
+    assert_int_equal(response->responses->partitions->error_code, OX_KAFKA_TOPIC_AUTHORIZATION_FAILED);
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -282,6 +321,7 @@ int main(void)
         TEST(test_two_writers_lose_no_acl_and_hosts_match_in_any_form),
         TEST(test_divergent_records_inherit_only_denials),
         TEST(test_a_damaged_node_denies_and_is_not_overwritten),
+        TEST(test_a_fetch_that_waits_for_memory_obeys_a_new_denial),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
