@@ -21,12 +21,23 @@ enum ox_open_flags {
     OX_OPEN_CREATE = 4,    // make it if it is not there
     OX_OPEN_EXCLUSIVE = 8, // with CREATE: EXISTS if it is there
     OX_OPEN_DIRECT = 16, // a hint: synced writes whose parts and offset are multiples of OX_DIRECT_ALIGN, in memory aligned to it, go past the page cache
+    OX_OPEN_IN_PLACE = 32, // a write or sync fails with NOT_FOUND if, once it is done, the path no longer names this file
 };
+
+// Tells files apart. No other file gets the id of one that is open.
+struct ox_file_id {
+    uint64_t device, inode;
+};
+static inline bool ox_file_id_equal(struct ox_file_id a, struct ox_file_id b)
+{
+    return a.device == b.device && a.inode == b.inode;
+}
 
 // A directory entry.
 struct ox_dirent {
     char *name;
-    uint64_t size; // bytes
+    uint64_t size;        // bytes
+    struct ox_file_id id; // of the file that opening this name gives
     bool is_dir;
 };
 struct ox_dirlist {
@@ -83,6 +94,7 @@ struct ox_fs {
 struct ox_file {
     struct ox_fs *fs;
     enum ox_lane lane;
+    struct ox_file_id id; // read-only
 };
 
 // Opens (or creates) a file whose operations run on `lane`; *ret_size is its size in bytes.

@@ -24,6 +24,7 @@ struct sim_file {
     struct ox_file file;
     struct sim_disk *disk;
     struct sim_inode *inode; // a reference
+    char *path;              // with OX_OPEN_IN_PLACE, otherwise NULL
     size_t pending;
     bool closed, lock;
 };
@@ -101,6 +102,7 @@ static void file_unref(struct sim_file *f)
     if (!f->closed || f->pending)
         return;
     sim_inode_unref(&f->disk->inodes, f->inode);
+    ox_free(f->path);
     ox_free(f);
 }
 
@@ -156,7 +158,7 @@ static void disk_task_start_slow(struct disk_task *t, struct ox_fs *fs, enum ox_
 static struct ox_file *file_new(struct ox_fs *fs, struct sim_disk *d, enum ox_lane lane, struct sim_inode *inode)
 {
     struct sim_file *f = ox_malloc(sizeof(*f));
-    f->file = (struct ox_file){.fs = fs, .lane = lane};
+    f->file = (struct ox_file){.fs = fs, .lane = lane, .id.inode = inode->number};
     f->disk = d;
     f->inode = sim_inode_ref(inode);
     return &f->file;
@@ -188,6 +190,8 @@ static enum ox_err open_run(struct sim_task *task)
     if (err)
         return err;
     *t->ret.file = file_new(&task->process->fs, t->disk, t->lane, inode);
+    if (t->flags & OX_OPEN_IN_PLACE)
+        CONTAINER_OF(*t->ret.file, struct sim_file, file)->path = ox_strdup(t->path);
     if (t->ret_size)
         *t->ret_size = inode->size;
     return OX_OK;
@@ -391,6 +395,11 @@ static enum ox_err disk_sync(struct sim_disk *d, struct sim_inode *inode)
     return OX_OK;
 }
 
+static enum ox_err file_check_in_place(const struct sim_file *f)
+{
+    return !f->path || sim_names_find(&f->disk->names, f->path) == f->inode ? OX_OK : OX_E_NOT_FOUND;
+}
+
 static enum ox_err write_run(struct sim_task *task)
 {
     struct disk_task *t = CONTAINER_OF(task, struct disk_task, task);
@@ -407,7 +416,8 @@ static enum ox_err write_run(struct sim_task *task)
         sim_inode_flip(inode, t->offset + sim_between(d->sim, 0, t->len - 1), (unsigned)sim_between(d->sim, 0, 7));
         d->flips++;
     }
-    return t->sync ? disk_sync(d, inode) : OX_OK;
+    enum ox_err err = t->sync ? disk_sync(d, inode) : OX_OK;
+    return err != OX_OK ? err : file_check_in_place(t->file);
 }
 
 static void write_cut(struct sim_task *task)
@@ -450,7 +460,8 @@ static void file_zero(struct ox_file *f, struct ox_op *op, uint64_t offset, uint
 static enum ox_err sync_run(struct sim_task *task)
 {
     struct disk_task *t = CONTAINER_OF(task, struct disk_task, task);
-    return disk_sync(t->disk, t->file->inode);
+    enum ox_err err = disk_sync(t->disk, t->file->inode);
+    return err != OX_OK ? err : file_check_in_place(t->file);
 }
 
 static void file_sync(struct ox_file *f, struct ox_op *op)

@@ -22,7 +22,9 @@ static void page_clean(struct sim_inode *inode, struct sim_page *page)
 struct sim_inode *sim_inode_new(struct ox_list *list, uint64_t *used)
 {
     struct sim_inode *inode = ox_malloc(sizeof(*inode));
+    const struct sim_inode *newest = CONTAINER_OR_NULL(ox_list_last(list), struct sim_inode, link);
     inode->refs = 1;
+    inode->number = newest ? newest->number + 1 : 1; // a number can come back once its file is gone, as on a real disk
     inode->used = used;
     ox_list_init(&inode->changed);
     ox_list_push_back(list, &inode->link);

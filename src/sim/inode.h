@@ -25,6 +25,7 @@ struct sim_page {
 
 struct sim_inode {
     uint32_t refs;
+    uint64_t number;             // unique among the files of its disk
     uint64_t size, platter_size; // bytes
     struct sim_page **pages;
     size_t page_count;

@@ -198,6 +198,7 @@ static void names_list_map(const struct ox_map *map, const char *dir, struct ox_
         const char *last = strrchr(name->path, '/');
         list->items[list->count++] = (struct ox_dirent){.name = ox_strdup(last ? last + 1 : name->path),
                                                         .size = name->inode ? name->inode->size : 0,
+                                                        .id.inode = name->inode ? name->inode->number : 0,
                                                         .is_dir = !name->inode};
     }
 }

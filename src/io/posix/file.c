@@ -8,6 +8,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -22,6 +23,7 @@ struct posix_file {
     struct ox_file file;
     int fd;
     int direct; // a second descriptor for synced writes, or -1
+    char *path; // with OX_OPEN_IN_PLACE, otherwise NULL
     size_t pending;
     bool closed;
 };
@@ -34,9 +36,10 @@ struct file_job {
     struct posix_file *file; // or NULL
     char *path, *to;
     int flags;
-    bool direct_wanted;
+    bool direct_wanted, in_place;
     enum ox_lane open_lane;
     int fd, direct; // opened
+    struct ox_file_id id;
     struct iovec *iov;
     int iov_count, iov_cap;
     uint64_t offset, len;
@@ -60,6 +63,11 @@ static enum ox_err last_error(void)
 static struct posix_file *posix_file_of(struct ox_file *f)
 {
     return CONTAINER_OF(f, struct posix_file, file);
+}
+
+static struct ox_file_id file_id_of(const struct stat *st)
+{
+    return (struct ox_file_id){st->st_dev, st->st_ino};
 }
 
 static void job_done(struct ox_op *op);
@@ -138,6 +146,7 @@ static void file_free_if_over(struct posix_file *f)
     struct file_job *j = job_new(f->file.fs, NULL, NULL, close_run, f->file.lane);
     j->fd = f->fd;
     j->direct = f->direct;
+    ox_free(f->path);
     ox_free(f);
     job_start(j);
 }
@@ -145,7 +154,8 @@ static void file_free_if_over(struct posix_file *f)
 static struct ox_file *file_new(struct file_job *j)
 {
     struct posix_file *f = ox_malloc(sizeof(*f));
-    f->file = (struct ox_file){.fs = &posix_of(j->job.op.loop)->fs, .lane = j->open_lane};
+    f->file = (struct ox_file){.fs = &posix_of(j->job.op.loop)->fs, .lane = j->open_lane, .id = j->id};
+    f->path = j->in_place ? ox_strdup(j->path) : NULL;
     f->fd = j->fd;
     f->direct = j->direct;
     return &f->file;
@@ -195,6 +205,7 @@ static void open_run(struct ox_job *job)
         (void)close(j->fd);
     } else {
         j->size = (uint64_t)st.st_size;
+        j->id = file_id_of(&st);
         if (j->direct_wanted)
             j->direct = open(j->path, O_WRONLY | O_DIRECT | O_CLOEXEC); // not every file system can
     }
@@ -208,6 +219,7 @@ static void fs_open(struct ox_fs *fs, struct ox_op *op, enum ox_lane lane, const
     j->flags = (flags & OX_OPEN_WRITE) ? O_RDWR : O_RDONLY;
     j->flags |= ((flags & OX_OPEN_CREATE) ? O_CREAT : 0) | ((flags & OX_OPEN_EXCLUSIVE) ? O_EXCL : 0);
     j->direct_wanted = (flags & OX_OPEN_DIRECT) != 0;
+    j->in_place = (flags & OX_OPEN_IN_PLACE) != 0;
     j->open_lane = lane;
     j->ret_file = ret_file;
     j->ret_size = ret_size;
@@ -270,8 +282,11 @@ static enum ox_err list_add(struct ox_dirlist *list, DIR *dir, const char *name)
         return OX_OK;
     if (fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? OX_OK : last_error();
-    *OX_APPEND(list->items, list->count, list->cap) = (struct ox_dirent){
+    struct ox_dirent *item = OX_APPEND(list->items, list->count, list->cap);
+    *item = (struct ox_dirent){
         .name = ox_strdup(name), .size = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0, .is_dir = S_ISDIR(st.st_mode)};
+    if (!S_ISLNK(st.st_mode) || fstatat(dirfd(dir), name, &st, 0) == 0)
+        item->id = file_id_of(&st);
     return OX_OK;
 }
 
@@ -407,6 +422,22 @@ static enum ox_err fd_sync(int fd)
     return OX_OK;
 }
 
+// statx is asked for the inode alone: after a query of the times, Linux updates them at the next write. stat has the last
+// word, because a sandbox may refuse statx.
+static enum ox_err file_check_in_place(const struct posix_file *f)
+{
+    struct statx x;
+    struct stat st;
+    if (!f->path)
+        return OX_OK;
+    if (statx(AT_FDCWD, f->path, 0, STATX_INO, &x) == 0 &&
+        ox_file_id_equal(f->file.id, (struct ox_file_id){makedev(x.stx_dev_major, x.stx_dev_minor), x.stx_ino}))
+        return OX_OK;
+    if (stat(f->path, &st) != 0)
+        return errno == ENOTDIR ? OX_E_NOT_FOUND : last_error();
+    return ox_file_id_equal(f->file.id, file_id_of(&st)) ? OX_OK : OX_E_NOT_FOUND;
+}
+
 // Drops n written bytes from the front of the parts; returns how many parts are gone.
 static int iov_advance(struct iovec *iov, int count, size_t n)
 {
@@ -463,6 +494,8 @@ static void write_run(struct ox_job *job)
         j->err = fd_sync(j->file->fd);
     else if (!j->err)
         write_behind(j);
+    if (!j->err)
+        j->err = file_check_in_place(j->file);
 }
 
 static void file_write(struct ox_file *f, struct ox_op *op, const struct iovec *iov, int iov_count, uint64_t offset, bool sync)
@@ -486,6 +519,8 @@ static void sync_run(struct ox_job *job)
 {
     struct file_job *j = CONTAINER_OF(job, struct file_job, job);
     j->err = fd_sync(j->file->fd);
+    if (!j->err)
+        j->err = file_check_in_place(j->file);
 }
 
 static void file_sync(struct ox_file *f, struct ox_op *op)

@@ -272,6 +272,39 @@ static void test_posix_full_disk_is_no_space(void **state)
     files_end(&t);
 }
 
+static void test_posix_file_notices_that_its_path_names_another(void **state)
+{
+    (void)state;
+    struct files t;
+    files_start(&t);
+    struct ox_file *f, *other;
+    struct ox_dirlist list;
+    struct iovec iov = {"x", 1};
+    OX_CLEANUP(ox_free_ptr)
+    char *path = files_path(&t, "f");
+    assert_int_equal(files_open(&t, "f", OX_OPEN_WRITE | OX_OPEN_CREATE | OX_OPEN_IN_PLACE, &f, NULL), OX_OK);
+    assert_int_equal(files_open(&t, "other", OX_OPEN_WRITE | OX_OPEN_CREATE, &other, NULL), OX_OK);
+    ox_file_write(f, &t.op, &iov, 1, 0, true);
+    assert_int_equal(rig_wait(&t.op), OX_OK);
+
+    assert_int_equal(unlink(path), 0);
+    ox_file_sync(f, &t.op);
+    assert_int_equal(rig_wait(&t.op), OX_E_NOT_FOUND);
+    assert_int_equal(symlink("other", path), 0);
+    ox_file_write(f, &t.op, &iov, 1, 0, false);
+    assert_int_equal(rig_wait(&t.op), OX_E_NOT_FOUND);
+
+    ox_fs_list(t.fs, &t.op, t.dir, &list);
+    assert_int_equal(rig_wait(&t.op), OX_OK);
+    assert_false(ox_file_id_equal(list.items[0].id, f->id));
+    assert_true(ox_file_id_equal(list.items[0].id, other->id));
+    assert_true(ox_file_id_equal(list.items[1].id, other->id));
+    ox_dirlist_fini(&list);
+    ox_file_close(f);
+    ox_file_close(other);
+    files_end(&t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +316,7 @@ int main(void)
         cmocka_unit_test(test_posix_fs_errors_are_ours),
         cmocka_unit_test(test_posix_lock_is_exclusive_until_closed),
         cmocka_unit_test(test_posix_full_disk_is_no_space),
+        cmocka_unit_test(test_posix_file_notices_that_its_path_names_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

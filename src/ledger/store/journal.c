@@ -429,6 +429,8 @@ static void journal_settle(struct store *s)
         enum ox_err err = b->op.err;
         ox_list_remove(&j->batches, first);
         j->in_flight--;
+        if (err == OX_E_NOT_FOUND)
+            presence_note_segment(s, b->tail->seg);
         if (err == OX_OK && !s->failed)
             journal_settle_good(s, b);
         b->tail->writes--;

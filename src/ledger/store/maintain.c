@@ -70,9 +70,10 @@ static struct tail *maintain_sealable(struct store *s)
 }
 
 // An emptied segment may go when nothing reads it and no delete that emptied it is still to be told.
+// Once files have been replaced, its name may belong to a file that is not the store's.
 static struct segment *maintain_empty(struct store *s)
 {
-    for (size_t i = 0; s->empty_due && i < s->seg_count; i++) {
+    for (size_t i = 0; s->empty_due && !s->vanished && i < s->seg_count; i++) {
         struct segment *seg = s->segs[i];
         if (seg->state == SEGMENT_SEALED && seg->live_entries == 0 && seg->pins == 0)
             return seg;

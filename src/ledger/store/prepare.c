@@ -212,7 +212,7 @@ static ox_step prepare_listed(struct ox_seq *q)
         return prepare_undo(q);
     OX_CRASHPOINT(s->loop, "store.segment.listed");
     ox_seq_bind(q, &s->prepare_op, "open for the journal");
-    ox_file_open(s->fs, &s->prepare_op, s->cfg.journal_lane, s->prepare_path, OX_OPEN_WRITE | OX_OPEN_DIRECT,
+    ox_file_open(s->fs, &s->prepare_op, s->cfg.journal_lane, s->prepare_path, OX_OPEN_WRITE | OX_OPEN_DIRECT | OX_OPEN_IN_PLACE,
                  &s->preparing->journal_file, &s->prepare_size);
     return OX_WAIT(q, prepare_ready);
 }

@@ -115,7 +115,7 @@ static ox_step open_looked(struct ox_seq *q)
     if (q->err != OX_OK)
         return OX_FINISH(q, q->err);
     for (size_t i = 0; i < o->list.count && !there; i++)
-        there = !strcmp(o->list.items[i].name, "lock") || !strcmp(o->list.items[i].name, "table.mdb");
+        there = !strcmp(o->list.items[i].name, "lock") || !strcmp(o->list.items[i].name, STORE_TABLE_FILE);
     ox_dirlist_fini(&o->list);
     return there ? OX_GOTO(q, open_mkdir) : OX_FINISH(q, OX_E_NOT_FOUND);
 }
@@ -258,7 +258,9 @@ static void open_take_file(struct store_opening *o, const struct ox_dirent *file
 {
     struct store *s = o->store;
     uint64_t number;
-    if (open_name_number(file->name, "spare-", &number)) {
+    if (strcmp(file->name, STORE_TABLE_FILE) == 0) {
+        s->table_id = file->id;
+    } else if (open_name_number(file->name, "spare-", &number)) {
         s->last_number = OX_MAX(s->last_number, number);
         if (file->size >= s->cfg.segment_bytes)
             open_spare(s, file->name);

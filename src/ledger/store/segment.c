@@ -61,7 +61,7 @@ struct segment *segment_new(struct store *s, uint64_t number, enum segment_state
     return seg;
 }
 
-static void segment_close_file(struct store *s, struct segment *seg)
+void segment_close_file(struct store *s, struct segment *seg)
 {
     if (!seg->file)
         return;
@@ -107,8 +107,7 @@ uint8_t *segment_header(const struct store *s, const struct segment *seg)
     return block;
 }
 
-// Closes the coldest file of a sealed segment when too many are open.
-static void segment_limit_files(struct store *s)
+void segment_limit_files(struct store *s)
 {
     struct segment *coldest = NULL;
     if (s->open_files < STORE_OPEN_FILES_MAX)
@@ -119,7 +118,7 @@ static void segment_limit_files(struct store *s)
             coldest = seg;
     }
     if (coldest)
-        segment_close_file(s, coldest);
+        presence_probe_and_close(s, coldest);
 }
 
 struct segment_opening {
@@ -137,7 +136,7 @@ static void segment_opened(struct ox_op *op)
     if (op->err == OX_OK && o->seg->file) {
         ox_file_close(o->file); // two asked at once
     } else if (op->err == OX_OK) {
-        segment_limit_files(o->store); // only now: if the directory is gone, a closed file is lost
+        segment_limit_files(o->store);
         o->seg->file = o->file;
         o->seg->missing = false; // it may have been put back
         o->store->open_files++;

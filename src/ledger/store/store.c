@@ -1,6 +1,7 @@
 // store.c - the engine as a whole: configuration, free space, closing.
 #include "ledger/store/store.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -8,6 +9,7 @@
 #include "ledger/store/store_int.h"
 
 #define SPACE_EVERY_NS (2 * OX_SEC)
+#define WHY_PATH_MAX ((size_t)100) // of a longer path, ox_capacity.why shows the end
 
 void ox_store_config_init(struct ox_store_config *config, const char *dir)
 {
@@ -34,7 +36,9 @@ uint64_t store_entry_max(const struct store *s)
 
 static void store_space_tick(struct ox_timer *t)
 {
-    store_measure_space(CONTAINER_OF(t, struct store, space_timer));
+    struct store *s = CONTAINER_OF(t, struct store, space_timer);
+    presence_probe_table(s);
+    store_measure_space(s);
 }
 
 static void store_space_measured(struct ox_op *op)
@@ -144,6 +148,7 @@ void store_free(struct store *s)
 #define X(field, name, help) ox_metric_fini(&s->m_##field);
     STORE_METRICS(X)
 #undef X
+    ox_free(s->vanished);
     ox_free(s->dir);
     ox_free(s->place.name);
     ox_free(s->place.uri);
@@ -161,6 +166,11 @@ void store_capacity(struct ox_place *p, struct ox_capacity *ret)
                                 .exhausted = s->exhausted,
                                 .pressed = s->full || s->cramped,
                                 .writable = s->open && !s->failed && !s->full && !stuck};
+    if (s->vanished) {
+        size_t len = strlen(s->vanished), skip = len - OX_MIN(len, WHY_PATH_MAX);
+        snprintf(ret->why, sizeof ret->why, "%s%s was removed or replaced while the broker was running",
+                 skip > 0 ? "..." : "", s->vanished + skip);
+    }
     for (size_t i = 0; i < s->seg_count; i++)
         ret->used_live += s->segs[i]->live;
     OX_LIST_EACH_OF(&s->tails, struct tail, link, tail)
@@ -182,7 +192,7 @@ static struct store *close_of(struct ox_seq *q)
 static bool close_quiet(const struct store *s)
 {
     return journal_idle(s) && !prepare_active(s) && maintain_idle(s) && !s->compaction && s->place.busy == 0 &&
-           !ox_op_pending(&s->space_op) && !s->release;
+           !ox_op_pending(&s->space_op) && !s->release && s->probes == 0;
 }
 
 void store_woken(struct store *s)
@@ -226,7 +236,7 @@ static ox_step close_next(struct ox_seq *q)
     struct store *s = close_of(q);
     s->open = false;
     OX_CRASHPOINT(s->loop, "store.close.sealed");
-    if (!s->next || s->loop->dead)
+    if (!s->next || s->vanished || s->loop->dead)
         return OX_GOTO(q, close_table);
     OX_CLEANUP(ox_free_ptr)
     char *from = segment_path(s, s->next->seg->number);

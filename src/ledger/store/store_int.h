@@ -41,6 +41,8 @@
 #define STORE_BUSY_NS (50 * OX_MS) // a journal that writes nothing for this long has no priority any more
 #define STORE_RETRY_NS OX_SEC       // between attempts at what failed for want of space
 
+#define STORE_TABLE_FILE "table.mdb"
+
 // Custom metadata of a ledger whose CREATE record is damaged: it can be read, but no caller can prove that it may delete it.
 #define STORE_DAMAGED_KEY "oxbow/damaged"
 
@@ -208,7 +210,9 @@ struct store {
     bool id_asking;            // a record for those who wait is on its way
     struct ox_list id_waiters; // ox_op.link of next_id and push_id
     bool open, closing, failed, full;
-    bool vanished;              // a segment file was removed from outside (presence.c)
+    char *vanished;             // the first path that was removed or replaced from outside, or NULL (presence.c)
+    struct ox_file_id table_id; // of table.mdb; zero if the table has no file
+    uint32_t probes;            // of presence.c, under way
     bool exhausted;             // full, and the current segment takes no more appends either
     bool cramped;               // it started in the reserve, and has freed nothing since
     int64_t credit;             // bytes that the store has freed and may take again below the reserve; negative: owed
@@ -291,6 +295,9 @@ char *segment_file_path(const struct store *s, const struct segment *seg);
 uint8_t *segment_header(const struct store *s, const struct segment *seg);
 // Opens the file if it is not open (op finishes with OK). The segment must be pinned.
 void segment_open(struct store *s, struct segment *seg, struct ox_op *op);
+void segment_close_file(struct store *s, struct segment *seg);
+// Starts closing the coldest file of a sealed segment if too many are open.
+void segment_limit_files(struct store *s);
 void segment_pin(struct store *s, struct segment *seg);
 void segment_unpin(struct store *s, struct segment *seg);
 struct tail *tail_new(struct segment *seg);
@@ -334,12 +341,18 @@ void journal_write_cut(struct store *s, struct ox_op *op, const struct journal_c
                        uint32_t *ret_offsets);
 
 // presence.c
-// Fails the store for good, because this file or directory is gone. Reads continue.
+// Fails the store for good, because this file or directory is gone or has been replaced. Reads continue.
 void presence_lost(struct store *s, const char *path);
+// Only records and logs that a segment's file is not in place, for the journal, which then fails its batches in order.
+void presence_note_segment(struct store *s, const struct segment *seg);
+// Checks in the background that the table's file is in place.
+void presence_probe_table(struct store *s);
+// Closes a sealed segment's file once it is known to be in place. Otherwise the descriptor is the only way to its data.
+void presence_probe_and_close(struct store *s, struct segment *seg);
 // A segment's file was not found. Fails the store and returns true if it has vanished since the store was opened.
 bool presence_note_absent(struct store *s, const struct segment *seg);
-// Compares a listing of the directory with the segments. `begun` is s->segments_begun from before the listing.
-// Errors: PLACE_FAILED (a file is gone, or was earlier), list_err.
+// Compares a listing of the directory with the open files and the segments. `begun` is s->segments_begun from before the listing.
+// Errors: PLACE_FAILED (a file is gone or replaced, or was earlier), list_err.
 enum ox_err presence_check(struct store *s, enum ox_err list_err, const struct ox_dirlist *files, uint64_t begun) OX_CHECKED;
 
 // space.c

@@ -376,6 +376,114 @@ static void test_failed_open_closes_no_file_that_has_been_removed(void **state)
     store_rig_fini(&rig);
 }
 
+// Renames an identical copy over a file, as rsync does.
+static void rig_replace(struct store_rig *rig, const char *path)
+{
+    ox_sim_disk_copy(rig->node, "copy", rig->node, path);
+    rig_rename(rig, "copy", path);
+}
+
+static enum ox_err rig_list(struct store_rig *rig)
+{
+    struct ox_ledger_list list = {.after = INT64_MAX - 1, .max = 1};
+    ox_op_init(&list.op, rig->loop, ox_sim_done, "list");
+    ox_ledger_list(rig->place, &list);
+    enum ox_err err = ox_sim_wait(rig->sim, &list.op);
+    ox_ledger_list_fini(&list);
+    return err;
+}
+
+static void rig_assert_vanished(struct store_rig *rig, const char *path)
+{
+    struct ox_capacity capacity;
+    ox_place_capacity(rig->place, &capacity);
+    assert_false(capacity.writable);
+    assert_non_null(strstr(capacity.why, path));
+}
+
+static void test_append_to_a_replaced_segment_is_not_acknowledged(void **state)
+{
+    (void)state;
+    static const enum ox_store_sync policies[] = {OX_STORE_SYNC, OX_STORE_SYNC_INTERVAL, OX_STORE_SYNC_NONE};
+    for (size_t i = 0; i < sizeof policies / sizeof *policies; i++) {
+        struct store_rig rig;
+        struct ox_ledger *l;
+        store_rig_init(&rig, 1);
+        rig.config.sync = policies[i];
+        assert_int_equal(store_rig_open(&rig), OX_OK);
+        assert_int_equal(store_rig_create(&rig, 1, &l), OX_OK);
+        rig_fill(&rig, l, 0, 3, 100);
+        rig_replace(&rig, "store/seg-0000000000000001");
+        assert_int_equal(store_rig_append(&rig, l, 3, 100), OX_E_PLACE_FAILED);
+        rig_assert_vanished(&rig, "store/seg-0000000000000001");
+        assert_int_equal(store_rig_read(&rig, l, 2, 100), OX_OK);
+        ox_ledger_release(l);
+        store_rig_fini(&rig);
+    }
+}
+
+static void test_replaced_segment_fails_listings_only_if_it_is_open(void **state)
+{
+    (void)state;
+    struct store_rig rig;
+    struct ox_ledger *l = rig_start_sealed(&rig);
+    rig_replace(&rig, "store/seg-0000000000000001");
+    assert_int_equal(store_rig_read(&rig, l, 0, 10000), OX_OK);
+    assert_int_equal(rig_list(&rig), OX_OK);
+    rig_replace(&rig, "store/seg-0000000000000001");
+    assert_int_equal(rig_list(&rig), OX_E_PLACE_FAILED);
+    rig_assert_vanished(&rig, "store/seg-0000000000000001");
+    ox_ledger_release(l);
+    store_rig_fini(&rig);
+}
+
+// Otherwise a listing would vouch for what was read from the old file.
+static void test_coldest_file_is_closed_only_if_it_is_in_place(void **state)
+{
+    (void)state;
+    for (int replaced = 0; replaced < 2; replaced++) {
+        struct store_rig rig;
+        struct ox_ledger *l = rig_start_sealed(&rig);
+        struct store *s = store_of(rig.place);
+        assert_int_equal(store_rig_read(&rig, l, 0, 10000), OX_OK);
+        if (replaced)
+            rig_replace(&rig, "store/seg-0000000000000001");
+        s->open_files += STORE_OPEN_FILES_MAX;
+        assert_int_equal(store_rig_read(&rig, l, 35, 10000), OX_OK);
+        s->open_files -= STORE_OPEN_FILES_MAX;
+        ox_sim_run_for(rig.sim, OX_MS);
+        assert_int_equal(segment_find(s, 1)->file != NULL, replaced);
+        assert_int_equal(rig_list(&rig), replaced ? OX_E_PLACE_FAILED : OX_OK);
+        ox_ledger_release(l);
+        store_rig_fini(&rig);
+    }
+}
+
+static void test_table_out_of_place_fails_listings_at_once_and_appends_soon(void **state)
+{
+    (void)state;
+    for (int variant = 0; variant < 4; variant++) {
+        bool removed = variant & 1, listed = variant & 2;
+        struct store_rig rig;
+        rig_start(&rig);
+        ox_sim_disk_copy(rig.node, "store/table.mdb", rig.node, "store/lock"); // the rig's table has no file of its own
+        assert_int_equal(store_rig_close(&rig), OX_OK);
+        assert_int_equal(store_rig_open(&rig), OX_OK);
+        ox_sim_run_for(rig.sim, 3 * OX_SEC);
+        assert_int_equal(rig_list(&rig), OX_OK);
+        if (removed)
+            rig_rename(&rig, "store/table.mdb", "aside");
+        else
+            rig_replace(&rig, "store/table.mdb");
+        if (listed)
+            assert_int_equal(rig_list(&rig), OX_E_PLACE_FAILED);
+        else
+            ox_sim_run_for(rig.sim, 2 * OX_SEC);
+        rig_assert_vanished(&rig, "store/table.mdb");
+        store_rig_fini(&rig);
+    }
+}
+
 static void test_one_live_entry_keeps_its_segment(void **state)
 {
     (void)state;
@@ -799,6 +907,10 @@ int main(void)
         cmocka_unit_test(test_lost_table_is_refused_with_the_segments_untouched),
         cmocka_unit_test(test_removed_segment_fails_listings_and_appends_but_not_reads),
         cmocka_unit_test(test_segment_that_vanishes_is_damage_only_after_a_restart),
+        cmocka_unit_test(test_append_to_a_replaced_segment_is_not_acknowledged),
+        cmocka_unit_test(test_replaced_segment_fails_listings_only_if_it_is_open),
+        cmocka_unit_test(test_coldest_file_is_closed_only_if_it_is_in_place),
+        cmocka_unit_test(test_table_out_of_place_fails_listings_at_once_and_appends_soon),
         cmocka_unit_test(test_failed_open_closes_no_file_that_has_been_removed),
         cmocka_unit_test(test_one_live_entry_keeps_its_segment),
         cmocka_unit_test(test_table_that_cannot_commit_stops_nothing_that_is_durable),

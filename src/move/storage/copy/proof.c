@@ -141,7 +141,7 @@ static ox_step proof_scanned(struct ox_seq *q)
     struct ox_place *place = ox_router_place(p->st->p.router, p->where.place);
     if (!place || place->shared)
         return OX_FINISH(q, OX_OK);
-    // An embedded store also reads files that were removed while it had them open. A listing notices that.
+    // An embedded store also reads files that were removed or replaced while it had them open. A listing notices that.
     p->list = (struct ox_ledger_list){.after = INT64_MAX - 1, .max = 1};
     ox_seq_bind(q, &p->list.op, "storage.proof.list");
     ox_ledger_list(place, &p->list);
@@ -152,9 +152,13 @@ static ox_step proof_listed(struct ox_seq *q)
 {
     struct data_proof *p = proof_of(q);
     ox_ledger_list_fini(&p->list);
-    if (q->err == OX_E_PLACE_FAILED)
-        return proof_fail(p, q->err, "would not survive a restart",
-                          "files of the store were removed while the broker was running");
+    if (q->err == OX_E_PLACE_FAILED) {
+        struct ox_capacity capacity = {0};
+        struct ox_place *place = ox_router_place(p->st->p.router, p->where.place);
+        if (place)
+            ox_place_capacity(place, &capacity);
+        return proof_fail(p, q->err, "would not survive a restart", *capacity.why ? capacity.why : ox_err_text(q->err));
+    }
     return q->err == OX_OK ? OX_FINISH(q, OX_OK) : proof_fail(p, q->err, "cannot be listed", ox_err_text(q->err));
 }
 

@@ -232,7 +232,7 @@ static ox_step pre_writable(struct ox_seq *s)
     ox_place_capacity(place, &capacity);
     if (k->list.op.err != OX_OK) {
         pre_note(k, "writable", "fail", "%s has failed, or its files were removed: %s; see the broker's log", k->target,
-                 ox_err_text(k->list.op.err));
+                 *capacity.why ? capacity.why : ox_err_text(k->list.op.err));
         return OX_GOTO(s, pre_unfinished);
     }
     if (!capacity.writable && *capacity.why) {
