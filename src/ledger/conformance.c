@@ -462,7 +462,7 @@ static void test_everything_is_there_after_a_reopen(struct ox_conformance *c)
     c->reopen(c);
     assert_int_equal(conformance_open(c, 5, OX_OPEN_READ_ONLY, "t", &l), OX_OK);
     assert_int_equal(l->info.state, OX_LEDGER_OPEN);
-    assert_int_equal(l->info.last_entry, c->place->shared ? 98 : 99); // bookies learn of a confirmation with the next entry
+    assert_int_equal(l->info.last_entry, c->place->caps.pulsar ? 98 : 99); // bookies learn of a confirmation with the next entry
     ox_ledger_release(l);
     assert_int_equal(conformance_open(c, 5, OX_OPEN_RECOVER, "t", &l), OX_OK);
     assert_int_equal(l->info.state, OX_LEDGER_CLOSED);

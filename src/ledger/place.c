@@ -186,6 +186,25 @@ bool ox_ledger_under_replicated(struct ox_ledger *l)
     return l->place->body->under_replicated && l->place->body->under_replicated(l);
 }
 
+void ox_place_upkeep(struct ox_place *p)
+{
+    if (p->body->upkeep)
+        p->body->upkeep(p);
+}
+
+bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret)
+{
+    *ret = (struct ox_place_stats){0};
+    if (p->body->stats)
+        p->body->stats(p, ret);
+    return p->body->stats != NULL;
+}
+
+bool ox_place_has_bookies(const struct ox_place *p)
+{
+    return p->body->bookies != NULL;
+}
+
 void ox_place_bookies(struct ox_place *p, ox_bookie_fn visit, void *ctx)
 {
     if (p->body->bookies)

@@ -1,4 +1,4 @@
-// place.h - a place (bookie cluster) where ledgers live: the interface that the embedded engine and the BookKeeper client share.
+// place.h - a place (a storage) where ledgers live: the interface of the embedded store, BookKeeper and buckets.
 #ifndef LEDGER_PLACE_H
 #define LEDGER_PLACE_H
 
@@ -28,11 +28,14 @@ struct ox_quorums {
     uint32_t ensemble, write, ack;
 };
 
-// Where a new ledger should be stored. Zeroed memory asks for the place's defaults. A place without bookies ignores it.
+// How a new ledger should be stored. Zeroed memory asks for the place's defaults. A place ignores what it cannot do.
 struct ox_placement {
     struct ox_quorums quorums; // a member that is 0 takes the default, adjusted so that ensemble >= write >= ack
     const char *primary;       // bookie groups to choose from, separated by commas; NULL or "": any bookie
     const char *secondary;     // groups that fill in when the primary groups have too few writable bookies
+    // The writer is a copier. Its appends may complete as soon as they are buffered (the place bounds that memory), and
+    // only a successful close promises durability. A ledger that is not closed may lose any of its entries.
+    bool bulk;
 };
 
 // One row of Pulsar's /bookies node. A bookie may be in several groups.
@@ -77,7 +80,7 @@ void ox_ledger_info_fini(struct ox_ledger_info *info);
 enum ox_open_mode {
     OX_OPEN_READ_ONLY, // no fencing: reads up to the last confirmed entry
     OX_OPEN_RECOVER,   // fences the writer, closes the ledger at its true end; then reads
-    // Shared places only, where an id cannot be used twice: a writer's handle that starts an abandoned ledger over at
+    // Only with caps.multi_broker: a writer's handle that starts an abandoned ledger over at
     // entry 0. The caller must append the same entries as before. CONFLICT: the ledger cannot be written again.
     OX_OPEN_REWRITE,
     // Like READ_ONLY, but misses no entry that the writer has had confirmed. The last entries may be ones that never will
@@ -166,7 +169,7 @@ struct ox_next_id {
     void *private_;
 };
 
-// A number that an Oxbow instance keeps in a shared place, and that only rises. Errors: BOOKIES_UNAVAILABLE, CORRUPT.
+// A number that an Oxbow instance keeps in a remote place, and that only rises. Errors: BOOKIES_UNAVAILABLE, CORRUPT.
 struct ox_place_mark {
     struct ox_op op;
     const char *instance; // in, borrowed during the call
@@ -182,8 +185,31 @@ struct ox_capacity {
     bool writable;                        // false: failed or below its reserve
     bool exhausted;                       // it has refused an append for lack of space and has found none since
     bool pressed;                         // it is exhausted, or about to be, so deletes should not wait
-    bool unreachable;                     // a bookie cluster whose ZooKeeper, or whose every bookie, does not answer
-    char why[160];                        // why a bookie cluster is not writable, as a sentence; otherwise empty
+    bool unreachable;                     // a bucket, a cluster's ZooKeeper or all its bookies do not answer
+    char why[160];                        // why a remote place is not writable, as a sentence; otherwise empty
+};
+
+// What a place that is paid by the request has sent since it was opened, and what it has yet to do.
+struct ox_place_stats {
+    uint64_t puts, gets, deletes, lists; // requests, including those that were repeated
+    uint64_t failures;                   // requests that got an error or no answer
+    uint64_t put_bytes, get_bytes;
+    uint64_t buffered_bytes; // appended and not yet durable
+    uint64_t backlog_bytes;  // durable, and not yet repacked
+};
+
+// What callers may rely on. Zeroed memory describes an embedded store.
+struct ox_place_caps {
+    // Other brokers create, write and fence ledgers here at the same time. A ledger that the metadata does not reference
+    // may therefore be in use: intents take the place of sweeps, and the id of a deleted ledger is not used again.
+    bool multi_broker;
+    // It is reached over the network. It can fail for a while and come back, a ledger may open although its entries
+    // cannot be read, and it has no files or free space on this machine.
+    bool remote;
+    // Pulsar can read its ledgers, and may keep ledgers of its own in it.
+    bool pulsar;
+    // How long an append may take by design, because it waits for a batch and its upload. 0: it is written at once.
+    uint64_t append_delay_ns;
 };
 
 // What a kind of place supplies. The functions below that users call have begun the operation already (and set ox_append.ledger); a body only finishes it.
@@ -204,6 +230,8 @@ struct ox_place_body {
     void (*bookies)(struct ox_place *p, ox_bookie_fn visit, void *ctx); // NULL: the place has none
     bool (*under_replicated)(struct ox_ledger *l);                      // NULL: never
     void (*mark)(struct ox_place *p, struct ox_place_mark *op);         // NULL: the place keeps no marks
+    void (*upkeep)(struct ox_place *p);                                 // NULL: it needs none
+    void (*stats)(struct ox_place *p, struct ox_place_stats *ret);      // NULL: it counts no requests
 };
 
 // An open place; bodies embed it first.
@@ -218,13 +246,11 @@ struct ox_place {
     uint64_t changes; // read-only: how many creates, closes and deletes of ledgers this process has begun
     uint64_t appends; // read-only: how many appends it has begun
 
-    // Read-only: other processes and systems keep ledgers here too. A ledger that our metadata does not reference may be
-    // in use, and a listing reads the metadata of every ledger, foreign ones included.
-    bool shared;
+    struct ox_place_caps caps; // read-only
     struct ox_quorums quorums; // read-only: the defaults for new ledgers; all 0 in a place without bookies
     // Read-only: the largest entry that its bookies accept, if they are known to accept less than they should; else 0.
     uint32_t entry_bytes_max;
-    bool inherited; // read-only, set by the router: shared, and the bootstrap place, where Pulsar may have written for us
+    bool inherited; // read-only, set by the router: the bootstrap place, if Pulsar may have written there for us
     const struct ox_racks *racks; // public, borrowed: set by the router; NULL: no racks and no groups
 };
 
@@ -276,6 +302,14 @@ void ox_place_push_id(struct ox_place *p, struct ox_op *op, int64_t above);
 void ox_place_mark(struct ox_place *p, struct ox_place_mark *op);
 // Free and used bytes, as last measured (at most some seconds old).
 void ox_place_capacity(struct ox_place *p, struct ox_capacity *ret);
+// Starts the background work that only one broker of a cluster may do, if any is due, and returns at once. The leader
+// calls it about once a second, and only after the generation guard has accepted the metadata. A former leader may
+// still be at work, so safety must rest on compare-and-set. The work does not count as `busy`; ox_place_close ends it.
+void ox_place_upkeep(struct ox_place *p);
+// Fills ret and returns true, or returns false if the place counts no requests.
+bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret);
+// True for a BookKeeper cluster: only there do quorums, racks and groups have an effect.
+bool ox_place_has_bookies(const struct ox_place *p);
 // Calls visit, before returning, for each registered bookie of the place.
 void ox_place_bookies(struct ox_place *p, ox_bookie_fn visit, void *ctx);
 // True if the ledger's metadata, as this handle has read it, names a bookie that is not registered now.

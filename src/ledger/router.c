@@ -32,7 +32,7 @@ uint32_t ox_router_add(struct ox_router *r, struct ox_place *take_place)
     uint32_t index = router_slot_new(r, take_place->name);
     r->slots[index].place = take_place;
     r->slots[index].openings = 1;
-    take_place->inherited = take_place->shared && index == 0;
+    take_place->inherited = take_place->caps.pulsar && index == 0;
     take_place->racks = &r->racks;
     return index;
 }
@@ -53,7 +53,7 @@ void ox_router_attach(struct ox_router *r, uint32_t index, struct ox_place *take
     OX_ASSERT(!slot->place && strcmp(slot->name, take_place->name) == 0);
     slot->place = take_place;
     slot->openings++;
-    take_place->inherited = take_place->shared && index == 0;
+    take_place->inherited = take_place->caps.pulsar && index == 0;
     take_place->racks = &r->racks;
 }
 
@@ -198,7 +198,7 @@ static void router_created(struct ox_op *op)
     if (c->journaled)
         c->router->journal->after(c->router->journal, c->location, op->err);
     const struct ox_place *place = ox_router_place(c->router, c->location.place);
-    bool caller_chooses = c->copy && place && place->shared; // it has to write an intent for each id first
+    bool caller_chooses = c->copy && place && place->caps.multi_broker; // it has to write an intent for each id first
     if (op->err == OX_E_LEDGER_EXISTS && !caller_chooses && c->tries++ < ROUTER_ID_TRIES) {
         c->above = c->copy ? 0 : c->location.id;
         router_create_next(c);
@@ -222,7 +222,7 @@ static void router_create_at(struct ox_router_create *c, struct ox_place *place,
 {
     c->location.physical = physical;
     ox_op_init(&c->create.op, c->router->loop, router_created, "create ledger");
-    struct ox_placement placement = {c->quorums, c->primary, c->secondary};
+    struct ox_placement placement = {c->quorums, c->primary, c->secondary, c->bulk};
     ox_ledger_create_placed(place, &c->create, physical, &c->custom, &placement);
 }
 
@@ -243,7 +243,7 @@ static void router_create_new(struct ox_router_create *c, struct ox_place *place
 {
     struct ox_create_journal *journal = c->router->journal;
     c->location.physical = c->location.id;
-    c->journaled = journal && place->shared;
+    c->journaled = journal && place->caps.multi_broker;
     if (!c->journaled) {
         router_create_at(c, place, c->location.id);
         return;
@@ -321,7 +321,7 @@ static void router_create_start(struct ox_router_create *c)
 {
     struct ox_placer *placer = c->router->placer;
     struct ox_place *place = NULL;
-    if (placer && router_use(c->router, c->location.place, &place) == OX_OK && place && place->body->bookies)
+    if (placer && router_use(c->router, c->location.place, &place) == OX_OK && place && ox_place_has_bookies(place))
         placer->place(placer, c, &c->custom);
     else
         router_create_first(c);
@@ -340,6 +340,7 @@ static void router_create_begin(struct ox_router *r, struct ox_router_create *op
     ox_kv_copy(&op->custom, custom);
     op->quorums = (struct ox_quorums){0};
     op->primary = op->secondary = NULL;
+    op->bulk = placement && placement->bulk;
     if (placement)
         router_create_take(op, placement);
 }

@@ -12,13 +12,13 @@ struct ox_location {
     int64_t id;
     int64_t physical;
 };
-#define OX_PLACE_UNKNOWN UINT32_MAX                  // the place of a location whose bookie cluster is not registered
+#define OX_PLACE_UNKNOWN UINT32_MAX                  // the place of a location whose storage is not registered
 #define OX_NOWHERE ((struct ox_location){0, -1, -1}) // stands for no ledger
 
-// What an operator can do about a bookie cluster that is down: an active one, and one that a topic waits for.
-#define OX_REMEDY_ROLL_BACK "bring it back, or leave it with 'oxbowctl bookie-clusters rollback' or 'switch NAME'"
+// What an operator can do about storage that is down: an active one, and one that a topic waits for.
+#define OX_REMEDY_ROLL_BACK "bring it back, or leave it with 'oxbowctl storage rollback' or 'switch NAME'"
 #define OX_REMEDY_GIVE_UP \
-    "bring the storage back, or if it is lost for good, run 'oxbowctl bookie-clusters give-up NAME --accept-loss'"
+    "bring the storage back, or if it is lost for good, run 'oxbowctl storage give-up NAME --accept-loss'"
 
 // What became of the reads that went to a place. Noted by whoever reads, shown as metrics.
 struct ox_router_reads {
@@ -33,18 +33,27 @@ struct ox_copy_reads {
     char last[512];         // a sentence about it
 };
 
+// How long clients' appends to a place take. One append at a time is timed, by mledger.
+struct ox_append_timing {
+    const void *probe; // the append that is being timed, or NULL
+    uint64_t began_ns; // of that append
+    uint64_t ended_ns; // of the last one
+    uint64_t mean_ns;  // a moving mean
+};
+
 // One registered place. Its index is kept for the life of the process, whatever becomes of the place.
 struct ox_router_slot {
     char *name;             // as registered
     struct ox_place *place; // or NULL: not open here
     enum ox_err err; // what every use answers while place is NULL: PLACE_CLOSED, PLACE_CHANGED; NO_PLACE once it is unregistered
-    struct ox_router_reads reads; // since the start
-    char *uri;                    // public: its address for error messages, or NULL; freed by ox_router_close
-    uint32_t openings;            // how often it was added or attached
-    bool reads_blocked;           // by the read mode: opens for reading answer PLACE_BLOCKED
+    struct ox_router_reads reads;    // since the start
+    struct ox_append_timing appends; // public
+    char *uri;                       // public: its address for error messages, or NULL; freed by ox_router_close
+    uint32_t openings;               // how often it was added or attached
+    bool reads_blocked;              // by the read mode: opens for reading answer PLACE_BLOCKED
 };
 
-// Records creates in shared places, so that a crash leaves no ledger that nobody knows of. Copies are not recorded.
+// Records creates in places of several brokers, so that a crash leaves no ledger that nobody knows of. Copies are not recorded.
 struct ox_create_journal {
     // Called before the create, which waits for op and fails with its error. It may add pairs to custom.
     void (*before)(struct ox_create_journal *j, struct ox_op *op, struct ox_location where, struct ox_kv *custom);
@@ -69,7 +78,7 @@ struct ox_router {
     uint32_t count;               // read-only: slots, whatever their state
     uint32_t active;              // read-only: index of the place where new ledgers are made; ox_router_activate
     int64_t id_floor;             // private: largest id seen in this process
-    bool inherited;               // public: the bootstrap place is or was shared, even if it is unregistered now
+    bool inherited;               // public: the bootstrap place has or had caps.pulsar, even if it is unregistered now
     struct ox_racks racks;        // public: read by every place when it chooses bookies; freed by ox_router_close
 
     struct ox_create_journal *journal; // public, borrowed; may be NULL
@@ -134,6 +143,7 @@ struct ox_router_create {
     bool copy;                      // private: the logical id is given
     bool journaled;                 // private: the journal waits for the outcome
     struct ox_kv custom;            // private
+    bool bulk;                      // private
     struct ox_quorums quorums;      // private
     char *primary, *secondary;      // private
     struct ox_next_id next;         // private
@@ -144,7 +154,7 @@ void ox_router_create(struct ox_router *r, struct ox_router_create *op, int64_t 
 // The same in a chosen place, active or not. Errors: also those of places that are not open; no other place is taken instead.
 void ox_router_create_in(struct ox_router *r, struct ox_router_create *op, uint32_t place, int64_t above,
                          const struct ox_kv *custom);
-// Makes a ledger of a chosen logical id in a chosen place, for a copy: the physical id is the same where it is free there else the next of that place's generator (in a shared place: LEDGER_EXISTS). custom must tell the copy apart. Errors: those of next_id and create, and of places that are not open.
+// Makes a ledger of a chosen logical id in a chosen place, for a copy: the physical id is the same where it is free there else the next of that place's generator (with caps.multi_broker: LEDGER_EXISTS). custom must tell the copy apart. Errors: those of next_id and create, and of places that are not open.
 void ox_router_create_copy(struct ox_router *r, struct ox_router_create *op, uint32_t place, int64_t id,
                            const struct ox_kv *custom);
 // ox_router_create_copy with a placement (copied; NULL: the place's defaults).

@@ -41,7 +41,6 @@ struct ox_ml_settings {
 // Fills in the defaults.
 void ox_ml_settings_init(struct ox_ml_settings *s);
 
-struct ox_ml_append;
 struct ox_ml_property;
 struct ox_mledger;
 
@@ -101,10 +100,7 @@ struct ox_ml_factory {
     uint32_t sweep_bound_count;     // private
     uint32_t places_known;          // private: so many of the router's places have shown the identity that is on record
     struct ox_metric lost_ledgers, orphans, kept_orphans; // private
-    uint64_t append_ns;                                   // read-only: how long appends take, a moving mean over some
     uint64_t store_read_bytes;                            // read-only: of entries that readers got from ledgers
-    const struct ox_ml_append *probe;                     // private: the append that is being timed, since probe_ns
-    uint64_t probe_ns;                                    // private
     struct ox_metric appends, append_bytes, append_failures, rollovers, trimmed_ledgers, lost_entries, cursor_flushes; // private
 };
 // The place where a log's new ledgers, and its cursors', are made: whatever of them is in another one is elsewhere. After target's answers have changed: ox_ml_follow.
@@ -132,7 +128,7 @@ void ox_ml_factory_fini(struct ox_ml_factory *f);
 // The sweep at process start: ledgers of this instance that no node names are deleted, owner checked; a stranger's never. Data ledgers whose topic
 // has no node at all are kept, logged and counted: a missing node may be a lost one. Safe while logs are being opened. op: the first error of the stores; called
 // again after one, it looks at nothing that was made since the first call.
-// Shared places are never swept: intents cover them (deletes.h).
+// Places of several brokers are never swept: intents cover them (deletes.h).
 // Places that are not open are left out, with a line in the log; ledgers that carry OX_COPY_OF (places.h) are whoever moves storage's.
 void ox_ml_orphans_sweep(struct ox_ml_factory *f, struct ox_op *op);
 // The same for one place, when it is opened later in a process's life: ledgers of logs that are open here are left alone then.

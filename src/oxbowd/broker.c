@@ -265,7 +265,7 @@ static ox_step start_check(struct ox_seq *s)
     const struct ox_place *active = ox_router_place(&b->router, b->router.active);
     if (!active) // the broker starts only so that the operator can leave that cluster
         return b->membership.meta ? OX_GOTO(s, start_sharing) : OX_GOTO(s, start_instance);
-    if (!b->membership.meta && !active->shared)
+    if (!b->membership.meta && !active->caps.remote)
         return OX_GOTO(s, start_instance);
     ox_seq_bind(s, &b->op, "oxbowd.check");
     first_start_check(b->meta, &b->router, &b->op, &b->trouble);

@@ -41,7 +41,7 @@ static bool cluster_may_be_guest(void *ctx)
         ox_str_adds(
             &b->trouble,
             "this cluster has registered a second bookie cluster, so Oxbow cannot run beside Pulsar; stop Pulsar");
-    else if (place && !place->shared)
+    else if (place && !place->caps.pulsar)
         ox_str_adds(&b->trouble,
                     "pulsarGuestMode needs Pulsar's bookies; set bookkeeperMetadataServiceUri as in Pulsar");
     else

@@ -420,7 +420,7 @@ static bool world_needs_operator(const struct world *w)
         bool known = ox_router_find(&b->router, ox_router_name(&b->router, i), &at) == OX_OK && at == i;
         if (!place && known && w->healed)
             return true; // it could not be opened when the broker started, or was closed
-        if (!place || place->shared)
+        if (!place || place->caps.remote)
             continue;
         ox_place_capacity(place, &capacity);
         if (!capacity.writable && capacity.available > 0)

@@ -83,7 +83,7 @@ static void view_owned(struct admin_request *r)
 // The path in a bookie cluster's URI. An embedded store has none, and shows BookKeeper's default.
 static json_t *ledgers_root(const struct ox_place *place)
 {
-    const char *hosts = place && place->shared ? strstr(place->uri, "://") : NULL;
+    const char *hosts = place && place->caps.pulsar ? strstr(place->uri, "://") : NULL;
     const char *path = hosts ? strchr(hosts + strlen("://"), '/') : NULL;
     return json_string(path ? path : "/ledgers");
 }
@@ -97,7 +97,7 @@ static void view_internal(struct admin_request *r)
                json_pack("{s:s, s:s, s:s, s:s, s:o, s:s*}", "zookeeperServers", url, "configurationStoreServers", url,
                          "metadataStoreUrl", url, "configurationMetadataStoreUrl", url, "ledgersRootPath",
                          ledgers_root(active), "bookkeeperMetadataServiceUri",
-                         active && active->shared ? active->uri : NULL));
+                         active && active->caps.pulsar ? active->uri : NULL));
 }
 
 // ---- quotas

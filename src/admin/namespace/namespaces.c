@@ -211,19 +211,21 @@ static void ns_create_warn(struct admin_request *r, const json_t *body)
 {
     static const char stored_only[] =
         "replicatorDispatchRate latency_stats_sample_rate offload_threshold offload_threshold_in_seconds "
-        "offload_deletion_lag_ms offload_policies resource_group_name migrated dispatcherPauseOnAckStatePersistentEnabled";
+        "offload_deletion_lag_ms offload_policies resource_group_name migrated "
+        "dispatcherPauseOnAckStatePersistentEnabled";
     OX_JSON_MEMBERS(body, name, value)
         if (ox_words_have(stored_only, " ", name, strlen(name)) && ns_member_is_set(value))
             admin_warn_stored_only(r, name, name);
     if (ns_member_is_set(json_object_get(body, "persistence")))
-        admin_warn_if_embedded(r);
+        admin_warn_if_no_bookies(r);
     bool restricts = ox_json_text_is(body, "subscription_auth_mode", "Prefix");
     OX_JSON_MEMBERS(json_object_get(body, "auth_policies"), kind, grants)
         restricts |= ns_member_is_set(grants);
     if (restricts)
         admin_warn_if_not_authorizing(r);
     if (ox_json_true(body, "deleted"))
-        admin_warn(r, "the namespace is marked as deleted and serves no topics; delete it, and create it without deleted");
+        admin_warn(r,
+                   "the namespace is marked as deleted and serves no topics; delete it, and create it without deleted");
     admin_warn_about_namespace_policies(r, body);
     admin_warn_about_namespace_retained(r, body);
 }

@@ -66,8 +66,11 @@ const char *admin_broker_trouble(const struct ox_shard *sh)
     ox_place_capacity(active, &capacity);
     if (capacity.writable)
         return NULL;
-    if (active->shared)
+    if (ox_place_has_bookies(active))
         return "the ledger store rejects writes: the active bookie cluster is unreachable or has too few writable "
                "bookies; " OX_REMEDY_ROLL_BACK;
+    if (active->caps.remote)
+        return "the ledger store rejects writes: the active bucket is unreachable or refuses "
+               "them; " OX_REMEDY_ROLL_BACK;
     return "the ledger store rejects writes: its disk is full or a write has failed; see the log";
 }

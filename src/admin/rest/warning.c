@@ -49,12 +49,12 @@ void admin_warn_stored_only(struct admin_request *r, const char *subject, const 
     ox_free(text);
 }
 
-void admin_warn_if_embedded(struct admin_request *r)
+void admin_warn_if_no_bookies(struct admin_request *r)
 {
     const struct ox_router *router = r->admin->shard->router;
     const struct ox_place *active = router ? ox_router_place(router, router->active) : NULL;
-    if (active && !active->shared)
-        admin_warn(r, "quorums, racks and bookie affinity have no effect while the active bookie cluster is embedded: "
+    if (active && !ox_place_has_bookies(active))
+        admin_warn(r, "quorums, racks and bookie affinity have no effect while the active storage has no bookies: "
                       "switch to BookKeeper with oxbowctl bookie-clusters");
 }
 
@@ -74,7 +74,7 @@ void admin_warn_if_not_enforced(struct admin_request *r)
         admin_warn(r, "this setting is stored but not enforced: a broker on embedded metadata owns every bundle, so "
                       "use ZooKeeper in metadataStoreUrl");
     else if (r->route->bookies_only)
-        admin_warn_if_embedded(r);
+        admin_warn_if_no_bookies(r);
 }
 
 bool admin_members_check(struct admin_request *r, const json_t *object, const char *known)

@@ -190,7 +190,7 @@ static ox_step internal_check_ledger(struct admin_each *e)
     while (e->topic->ml && (e->note = json_array_get(ledgers, (size_t)e->number++))) {
         const struct ox_ml_ledger *l = ox_ml_ledger(e->topic->ml, ox_json_int(e->note, "ledgerId"));
         const struct ox_place *place = l ? ox_router_place(router, l->where.place) : NULL;
-        if (!place || !place->shared)
+        if (!place || !ox_place_has_bookies(place))
             continue;
         each_bind(e, &e->u.ledger.op);
         ox_router_open(router, &e->u.ledger, l->where, OX_OPEN_READ_ONLY, NULL);

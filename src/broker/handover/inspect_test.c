@@ -129,10 +129,10 @@ static void test_a_guest_sees_new_transactions_without_fencing_their_snapshots(v
     assert_int_equal(rig_topic_err(&r, SNAPSHOTS, true), OX_E_UNSUPPORTED);
 
     rig_join(&pulsar, &r, "pulsar");
-    pulsar.router.slots[0].place->shared = false;
+    pulsar.router.slots[0].place->caps.pulsar = false;
     put(&r, COORDINATOR, "");
     struct ox_topic *t = rig_topic(&pulsar, SNAPSHOTS);
-    pulsar.router.slots[0].place->shared = true;
+    pulsar.router.slots[0].place->caps.pulsar = true;
     expect(&r, NS, OX_BUNDLE_ALL, "persistent://" NS "/" SNAPSHOTS, "transactions");
     rig_op(&pulsar, &compaction.op);
     ox_cursor_open(t->ml, &compaction, "__compaction", true, t->ml->last, NULL);

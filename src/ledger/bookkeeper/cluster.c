@@ -187,7 +187,7 @@ struct bk_cluster *bk_cluster_new(const struct ox_bk_params *params)
                   .loop = params->net->loop,
                   .name = ox_strdup(params->name),
                   .uri = ox_strdup(params->uri),
-                  .shared = true,
+                  .caps = {.multi_broker = true, .remote = true, .pulsar = true},
                   .quorums = params->config.quorums},
         .net = params->net,
         .meta = params->give_meta,

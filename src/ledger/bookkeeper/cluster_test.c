@@ -65,8 +65,9 @@ static uint64_t bookies_used(struct rig *r, const char *primary, const char *sec
 {
     uint64_t set = 0;
     struct ox_ledger *l;
+    struct ox_placement placement = {.quorums.ensemble = ensemble, .primary = primary, .secondary = secondary};
     for (int i = 0; i < 30; i++)
-        if (rig_create(r, next_id(r, 0), &(struct ox_placement){{.ensemble = ensemble}, primary, secondary}, &l) == OX_OK)
+        if (rig_create(r, next_id(r, 0), &placement, &l) == OX_OK)
             set |= ensemble_of(r, l);
     return set;
 }

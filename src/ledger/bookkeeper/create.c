@@ -27,7 +27,7 @@ static ox_step create_written(struct ox_seq *s)
         return OX_FINISH(s, s->err == OX_E_CORRUPT || s->err == OX_E_UNSUPPORTED ? OX_E_LEDGER_EXISTS : s->err);
     if (bk_stopping(l->cluster))
         return OX_FINISH(s, OX_E_SHUTDOWN);
-    bk_writer_new(l, &(struct ox_placement){k->quorums, k->primary, k->secondary}, NULL);
+    bk_writer_new(l, &(struct ox_placement){.quorums = k->quorums, .primary = k->primary, .secondary = k->secondary}, NULL);
     k->op->ledger = bk_ledger_hand_out(l, true);
     return OX_FINISH(s, OX_OK);
 }
@@ -46,7 +46,7 @@ static ox_step create_write(struct ox_seq *s)
     struct bk_ledger *l = k->ledger;
     if (s->err != OX_OK)
         return OX_FINISH(s, s->err);
-    struct ox_placement placement = {k->quorums, k->primary, k->secondary};
+    struct ox_placement placement = {.quorums = k->quorums, .primary = k->primary, .secondary = k->secondary};
     struct bk_bookie *members[OX_BK_ENSEMBLE_MAX] = {0};
     uint64_t all = bk_all_members(&l->metadata), failing = 0;
     if (bk_choose(l->cluster, &placement, members, all, BK_FAILING) != all)

@@ -89,7 +89,7 @@ static void ensemble_changed(struct ox_op *op)
 static void ensemble_replace(struct bk_writer *w, enum bk_health worst)
 {
     struct bk_ledger *l = w->ledger;
-    struct ox_placement placement = {l->handle.info.quorums, w->primary, w->secondary};
+    struct ox_placement placement = {.quorums = l->handle.info.quorums, .primary = w->primary, .secondary = w->secondary};
     if (l->cluster->meta->session != OX_META_CONNECTED || l->metadata.segment_count * l->metadata.ensemble >= ENSEMBLE_IDS_MAX)
         return;
     ox_free(w->chosen);

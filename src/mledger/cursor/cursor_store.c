@@ -499,7 +499,7 @@ static ox_step cursor_append_record(struct ox_seq *s)
 static ox_step cursor_record_written(struct ox_seq *s)
 {
     struct cursor_impl *impl = cursor_of(s);
-    if (s->err != OX_OK && impl->handle->place->shared && !cursor_fits_node(impl->cursor)) {
+    if (s->err != OX_OK && impl->handle->place->caps.remote && !cursor_fits_node(impl->cursor)) {
         cursor_drop_handles(impl); // AutoRecovery may have fenced it; the node's version says who owns the cursor
         cursor_set_state(impl->cursor, OX_CURSOR_SWITCHING);
         return OX_GOTO(s, cursor_new_ledger);
@@ -514,12 +514,12 @@ static ox_step cursor_record_written(struct ox_seq *s)
 // ---- closing and removal --------------------------------------------------------------------------------------------
 
 // Pulsar 4.0.7 reads batch-index acknowledgements from a cursor ledger but not from the node, and it may be the next
-// broker on a shared place.
+// broker on this place.
 static bool cursor_needs_ledger(const struct ox_cursor *c)
 {
     const struct ox_ml_factory *f = c->ml->factory;
     const struct ox_place *place = ox_router_place(f->router, ox_ml_target(f, c->ml->name));
-    return place && place->shared && ox_batch_acks_count(&c->batches) > 0;
+    return place && place->caps.pulsar && ox_batch_acks_count(&c->batches) > 0;
 }
 
 static ox_step cursor_close_start(struct ox_seq *s)

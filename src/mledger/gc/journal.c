@@ -12,7 +12,7 @@ bool ml_is_journaled(const struct ox_ml_factory *f, uint32_t place)
     if (place >= f->router->count)
         return false;
     const struct ox_place *open = ox_router_place(f->router, place);
-    return open ? open->shared : f->router->slots[place].err != OX_E_NO_PLACE;
+    return open ? open->caps.multi_broker : f->router->slots[place].err != OX_E_NO_PLACE;
 }
 
 static bool journal_is_needed(const struct ox_ml_factory *f)

@@ -90,7 +90,7 @@ static void sweep_ask_bound(struct sweep *w, uint32_t place, bool first)
                     "the bookie cluster is not open; it is checked for orphan ledgers once it opens");
         return;
     }
-    if (ox_router_place(f->router, place)->shared)
+    if (ox_router_place(f->router, place)->caps.multi_broker)
         return; // an unreferenced ledger there may be in use; intents find ours (journal.h)
     if (!w->late && place < f->sweep_bound_count && f->sweep_bounds[place] > 0) { // the start's sweep once more
         b->next.id = f->sweep_bounds[place];

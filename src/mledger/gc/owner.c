@@ -22,7 +22,8 @@ void ox_ml_owner(const struct ox_ml_factory *f, const char *log, const char *cur
 
 bool ox_ml_may_inherit(const struct ox_ml_factory *f)
 {
-    return f->router->inherited || ml_is_journaled(f, 0);
+    const struct ox_place *bootstrap = f->router->count > 0 ? ox_router_place(f->router, 0) : NULL;
+    return f->router->inherited || (bootstrap ? bootstrap->caps.pulsar : ml_is_journaled(f, 0));
 }
 
 char *ox_ml_topic_dup(const char *log)

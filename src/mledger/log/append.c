@@ -17,6 +17,31 @@ static uint64_t append_bytes(const struct ox_ml_append *a)
            (a->append.part_count > 2 ? a->append.parts[1].len : 0);
 }
 
+static struct ox_append_timing *append_timing(const struct ox_ml_append *a)
+{
+    return &a->ml->factory->router->slots[a->home->where.place].appends;
+}
+
+// One append to each place is timed at a time, for whoever has to leave room to clients.
+static void append_probe_begin(const struct ox_ml_append *a)
+{
+    struct ox_append_timing *t = append_timing(a);
+    if (t->probe)
+        return;
+    t->probe = a;
+    t->began_ns = ox_now_ns(a->ml->factory->loop);
+}
+
+static void append_probe_end(const struct ox_ml_append *a)
+{
+    struct ox_append_timing *t = append_timing(a);
+    if (t->probe != a)
+        return;
+    t->probe = NULL;
+    t->ended_ns = ox_now_ns(a->ml->factory->loop);
+    t->mean_ns = (t->mean_ns * 7 + (t->ended_ns - t->began_ns)) / 8;
+}
+
 static void append_send(struct mledger_impl *impl, struct ox_ml_append *a)
 {
     struct ox_ml_ledger *home = impl->next ? impl->next : impl->current;
@@ -27,6 +52,7 @@ static void append_send(struct mledger_impl *impl, struct ox_ml_append *a)
     to->entry = home->given++;
     home->given_bytes += append_bytes(a);
     home->sent++;
+    append_probe_begin(a);
     ox_op_init(&to->op, impl->ml->factory->loop, append_answered, "mledger.append");
     ox_ledger_append(home->handle, to);
 }
@@ -37,26 +63,9 @@ static void append_refuse(struct ox_ml_append *a, enum ox_err err)
     a->result = err;
 }
 
-// One append at a time is timed, for whoever has to leave room to clients.
-static void append_probe_begin(struct ox_ml_factory *f, const struct ox_ml_append *a)
-{
-    if (f->probe)
-        return;
-    f->probe = a;
-    f->probe_ns = ox_now_ns(f->loop);
-}
-
-static void append_probe_end(struct ox_ml_factory *f)
-{
-    f->probe = NULL;
-    f->append_ns = (f->append_ns * 7 + (ox_now_ns(f->loop) - f->probe_ns)) / 8;
-}
-
 // The caller has its answer; the entry's bytes are let go.
 static void append_end(struct ox_ml_append *a, enum ox_err err)
 {
-    if (a->ml->factory->probe == a)
-        append_probe_end(a->ml->factory);
     a->ml->unacked_messages -= a->messages;
     ox_buf_unref(&a->body);
     ox_op_finish(&a->op, err);
@@ -148,14 +157,14 @@ void ml_append_flow(struct ox_mledger *ml)
     append_drain(impl);
 }
 
-// What an error of a ledger means. During a rollover the ledger's true end decides about its appends; otherwise a bookie
-// cluster's ledger is replaced, and an embedded one fails the log.
+// What an error of a ledger means. During a rollover the ledger's true end decides about its appends; otherwise a remote
+// place's ledger is replaced, and an embedded one fails the log.
 static void append_failed(struct mledger_impl *impl, struct ox_ml_append *a, enum ox_err err)
 {
     struct ml_roll *roll = &impl->roll;
     bool survives = ml_roll_survives(a->home, err);
-    bool fatal =
-        !survives && (a->home->handle->place->shared || ox_err_class(err) == OX_CLASS_FENCED || err == OX_E_SHUTDOWN);
+    bool fatal = !survives &&
+                 (a->home->handle->place->caps.remote || ox_err_class(err) == OX_CLASS_FENCED || err == OX_E_SHUTDOWN);
     a->stage = ML_UNSURE;
     if (survives && !roll->seq.active)
         ml_roll_repair(impl->ml, err);
@@ -171,6 +180,7 @@ static void append_answered(struct ox_op *op)
     struct ox_mledger *ml = a->ml;
     struct mledger_impl *impl = ml_impl(ml);
     a->home->sent--;
+    append_probe_end(a);
     if (op->err == OX_OK)
         a->stage = ML_STORED;
     else
@@ -257,7 +267,6 @@ void ox_mledger_append(struct ox_mledger *ml, struct ox_ml_append *a)
     ml->unacked_messages += a->messages;
     a->stage = ML_PARKED;
     append_build(impl, a);
-    append_probe_begin(ml->factory, a);
     enum ox_err err = append_refused_by(ml);
     if (err == OX_OK && append_is_straight(impl)) {
         ox_list_push_back(&impl->pending, &a->link);

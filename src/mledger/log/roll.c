@@ -117,7 +117,7 @@ bool ml_roll_survives(const struct ox_ml_ledger *l, enum ox_err err)
 {
     const struct mledger_impl *impl = ml_impl(l->ml);
     bool permanent = err == OX_E_SHUTDOWN || err == OX_E_TOO_BIG || err == OX_E_INVALID || err == OX_E_ACCESS;
-    return l->handle->place->shared && !permanent && ml_is_open(l->ml) && !impl->roll.stop_waiting;
+    return l->handle->place->caps.remote && !permanent && ml_is_open(l->ml) && !impl->roll.stop_waiting;
 }
 
 void ml_roll_repair(struct ox_mledger *ml, enum ox_err err)

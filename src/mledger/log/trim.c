@@ -49,7 +49,7 @@ static bool trim_place_is_full(const struct ox_ml_factory *f, uint32_t index)
 {
     struct ox_place *place = ox_router_place(f->router, index);
     struct ox_capacity capacity = {0};
-    if (place && !place->shared)
+    if (place && !place->caps.remote)
         ox_place_capacity(place, &capacity);
     return capacity.pressed;
 }

@@ -233,7 +233,7 @@ static void record_look_for_newer(struct nodes *n)
     for (size_t i = 0; count > 0 && i < n->holder->count && r->newer.count < NODES_NEWER_MAX; i++) {
         const struct held *l = &n->holder->ledgers[i];
         if (l->kind != OX_ML_KIND_DATA || !l->ours || l->copy || l->has_intent ||
-            !ox_router_place(r->factory->router, l->where.place)->shared ||
+            !ox_router_place(r->factory->router, l->where.place)->caps.multi_broker ||
             l->where.id <= ox_record_get(n->record, count - 1).id)
             continue;
         OX_CLEANUP(ox_free_ptr)

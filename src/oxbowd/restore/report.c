@@ -32,6 +32,14 @@ static void line_add_dropped(struct ox_str *line, const struct loss *l, const ch
         ox_str_addf(line, "ledger %" PRId64 " (open at the backup) %s", l->ledger, cause);
 }
 
+// The part of a place that holds its generation.
+static const char *report_part(const struct ox_place *place)
+{
+    if (ox_place_has_bookies(place))
+        return "its ZooKeeper";
+    return place->caps.remote ? "its bucket" : "its directory";
+}
+
 static void line_add_loss(struct ox_str *line, const struct loss *l, const struct ox_router *router)
 {
     const char *cluster = ox_router_name(router, l->place);
@@ -46,7 +54,7 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         ox_str_addf(line,
                     "bookie cluster %s is no newer than the metadata; if %s was restored too, what was written there "
                     "after the backup is lost",
-                    cluster, ox_router_place(router, l->place)->shared ? "its ZooKeeper" : "its directory");
+                    cluster, report_part(ox_router_place(router, l->place)));
         break;
     case LOSS_RECORD_UNDECODABLE: ox_str_adds(line, "its metadata cannot be decoded, and is left as it is"); break;
     case LOSS_LEDGER_MISSING:

@@ -61,7 +61,7 @@ static ox_step run_push_ids(struct ox_seq *s)
         return OX_GOTO(s, run_note_time);
     struct ox_place *place = ox_router_place(r->factory->router, u->place++);
     bool went_back = generation_verdicts_have(&r->request->mismatched, GENERATION_BEHIND);
-    if ((place->shared || restore_ends_unknown(r) || went_back) && r->highest_id < INT64_MAX / 4)
+    if ((place->caps.multi_broker || restore_ends_unknown(r) || went_back) && r->highest_id < INT64_MAX / 4)
         r->highest_id += RESTORE_ID_BLOCK * (int64_t)(2 + ox_loop_random(s->loop) % RESTORE_ID_BLOCKS_MAX);
     ox_place_push_id(place, run_step(u, "restore.ids"), r->highest_id);
     return OX_WAIT(s, run_push_ids);
@@ -107,7 +107,7 @@ static void restore_note_unmoved(struct restore *r)
         const struct ox_place *place = ox_router_place(router, i);
         if (!place || generation_verdicts_get(verdicts, ox_router_name(router, i)) == GENERATION_AHEAD)
             continue;
-        if (one_is_ahead || (place->shared && r->request->went_back))
+        if (one_is_ahead || (place->caps.multi_broker && r->request->went_back))
             losses_add(&r->blind_spots, (struct loss){.kind = LOSS_CLUSTER_UNMOVED, .place = i});
     }
 }

@@ -86,7 +86,7 @@ static ox_step check_identities_listed(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     struct ox_capacity capacity = {0};
     ox_place_capacity(c->place, &capacity);
-    if (capacity.writable || !c->place->shared)
+    if (capacity.writable || !c->place->caps.remote)
         return OX_GOTO(s, check_next_topic);
     ox_str_addf(c->trouble, "%s cannot take new ledgers: %s", c->place->uri, capacity.why);
     return OX_FINISH(s, OX_E_NOT_ENOUGH_BOOKIES);

@@ -235,12 +235,17 @@ void settings_find_unused(const struct ox_config *c, const char *about, struct o
     search_fini(&s);
 }
 
-// A place that is not open may be of either kind.
-static bool router_may_have(const struct ox_router *router, bool shared)
+static bool place_is_embedded(const struct ox_place *place)
+{
+    return !place->caps.remote;
+}
+
+// A place that is not open may be of any kind.
+static bool router_may_have(const struct ox_router *router, bool (*is_of_kind)(const struct ox_place *place))
 {
     for (uint32_t i = 0; i < router->count; i++) {
         const struct ox_place *place = ox_router_place(router, i);
-        if (!place || place->shared == shared)
+        if (!place || is_of_kind(place))
             return true;
     }
     return false;
@@ -249,12 +254,12 @@ static bool router_may_have(const struct ox_router *router, bool shared)
 void settings_log_unused_by_storage(const struct ox_config *c, const struct ox_router *router, struct ox_log *log)
 {
     const struct dependency all[] = {
-        {!router_may_have(router, true),
+        {!router_may_have(router, ox_place_has_bookies),
          "managedLedgerDefaultEnsembleSize managedLedgerDefaultWriteQuorum managedLedgerDefaultAckQuorum "
          "bookkeeperClient* bookkeeperTLSClientAuthentication",
-         "on the embedded store, which keeps one copy; switch to BookKeeper with oxbowctl bookie-clusters"},
-        {!router_may_have(router, false), "storeSync* storeReserveMB storeIndex* storeCompaction* journalBusyWait",
-         "on BookKeeper; configure the bookies instead"},
+         "without bookies; switch to BookKeeper with oxbowctl bookie-clusters"},
+        {!router_may_have(router, place_is_embedded), "storeSync* storeReserveMB storeIndex* storeCompaction* journalBusyWait",
+         "without an embedded store; configure the bookies or the bucket instead"},
     };
     struct ox_str lines = {0};
     struct search s = {.config = c, .lines = &lines};

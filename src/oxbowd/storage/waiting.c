@@ -109,7 +109,7 @@ static ox_step waiting_next(struct ox_seq *s)
 // A single embedded place has no intents: the sweep at the start finds what is left.
 static bool waiting_is_needed(const struct ox_router *router)
 {
-    return router->count > 1 || ox_router_place(router, 0)->shared;
+    return router->count > 1 || ox_router_place(router, 0)->caps.multi_broker;
 }
 
 static ox_step waiting_place(struct ox_seq *s)

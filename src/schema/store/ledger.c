@@ -172,7 +172,7 @@ static ox_step writer_create(struct ox_seq *s)
     struct ox_kv custom = {0};
     ox_schema_owner(w->txn->id, w->intent->token, &custom);
     struct ox_place *place = ox_router_place(router, w->where->place);
-    if (place && !place->shared) {
+    if (place && !place->caps.multi_broker) {
         ox_seq_bind(s, &w->create.op, "schema.ledger.create");
         ox_ledger_create(place, &w->create, w->where->physical, &custom);
     } else {

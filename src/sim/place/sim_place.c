@@ -595,7 +595,7 @@ struct ox_place *ox_sim_place_new(struct ox_loop *loop, struct ox_sim_store *sto
     p->place.uri = ox_asprintf("sim:%s", name);
     snprintf(p->place.identity, sizeof p->place.identity, "00000000-0000-4000-8000-%012u", store->number);
     p->store = store;
-    p->place.shared = store->shared;
+    p->place.caps = (struct ox_place_caps){.multi_broker = store->shared, .remote = store->shared, .pulsar = store->shared};
     p->faults = faults;
     store->places++;
     return &p->place;

@@ -4,7 +4,7 @@
 // Any other is replaced, but only if the source has at least as many entries and has been read whole. A stranger's
 // ledger under the id is left alone; the copy gets another physical id.
 //
-// In a shared bookie cluster an intent is written first (intents.c), and a deleted id is never used again. So an
+// In a place of several brokers an intent is written first (intents.c), and a deleted id is never used again. So an
 // unfinished copy stays there, and the next attempt writes it again in place.
 #include <string.h>
 
@@ -166,7 +166,7 @@ static ox_step copy_source_opened(struct ox_seq *q)
         copy_release(&c->source);
         return OX_GOTO(q, copy_source_open);
     }
-    if (!c->source->place->shared || c->source->info.last_entry < 0)
+    if (!c->source->place->caps.remote || c->source->info.last_entry < 0)
         return OX_GOTO(q, copy_source_counted);
     c->scan.read = (struct ox_read){.bytes_max = 1};
     ox_seq_bind(q, &c->scan.read.op, "storage.copy.probe");
@@ -202,7 +202,7 @@ static ox_step copy_source_counted(struct ox_seq *q)
             ox_kv_set(&c->custom, original->pairs[i].key, original->pairs[i].value);
     data_marker_of(c->d->st, &c->custom, c->log, c->kind, c->from, c->real_entries);
     const struct ox_place *place = ox_router_place(copy_router(c), c->to);
-    c->intents = place && place->shared ? data_intents_path(place) : NULL;
+    c->intents = place && place->caps.multi_broker ? data_intents_path(place) : NULL;
     if (c->physical >= 0)
         c->made.physical = c->physical;
     copy_open_target(c, OX_OPEN_READ_ONLY, "storage.copy.find");
@@ -370,7 +370,7 @@ static ox_step copy_redone(struct ox_seq *q)
     return OX_GOTO(q, copy_choose_id);
 }
 
-// ---- the id in a shared bookie cluster
+// ---- the id in a place of several brokers
 
 static ox_step copy_choose_id(struct ox_seq *q)
 {
@@ -451,6 +451,7 @@ static ox_step copy_create(struct ox_seq *q)
     struct data_copy *c = copy_of(q);
     ox_seq_bind(q, &c->create.op, "storage.copy.create");
     struct ox_placement placement = copy_placement(c);
+    placement.bulk = true;
     ox_router_create_copy_placed(copy_router(c), &c->create, c->to, c->made.physical, &c->custom, &placement);
     return OX_WAIT(q, copy_created);
 }

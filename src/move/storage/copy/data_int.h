@@ -52,10 +52,9 @@ struct storage_data {
     uint64_t yield_from;          // the rate at which yielding began
     uint64_t rate;                // bytes a second, measured
     uint64_t seen_bytes, seen_ns; // at the last tick
-    int64_t seen_appends;
-    uint64_t ticks;          // since pacing began
-    uint64_t ranks;          // copies begun
-    struct ox_list labelled; // struct data_metric
+    uint64_t ticks;               // since pacing began
+    uint64_t ranks;               // copies begun
+    struct ox_list labelled;      // struct data_metric
     struct ox_metric m_entries, m_throttle, m_eta;
 };
 

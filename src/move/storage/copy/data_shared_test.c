@@ -20,7 +20,9 @@ static void shared_call(struct world *w, enum ox_sim_place_call call, int64_t le
 static void share(struct rig *r)
 {
     r->w.on_place = shared_call;
-    ox_router_place(&r->w.router, 0)->shared = ox_router_place(&r->w.router, 1)->shared = true;
+    for (uint32_t i = 0; i < 2; i++)
+        ox_router_place(&r->w.router, i)->caps =
+            (struct ox_place_caps){.multi_broker = true, .remote = true, .pulsar = true};
 }
 
 // Returns the id of the log's one sealed ledger.

@@ -749,7 +749,7 @@ static void test_data_yields_to_clients(void **state)
     r.slow_ns = 40 * OX_MS; // everybody's appends
     for (int i = 0; i < 25; i++)
         rig_append(&r, ml, 10, 1);
-    assert_true(r.w.factory.append_ns > 20 * OX_MS);
+    assert_true(r.w.router.slots[0].appends.mean_ns > 20 * OX_MS);
     assert_in_range(d->yield, DATA_YIELD_MIN, 3000000);
     assert_true(d->copy.taken - taken < 8000000);
     r.slow_ns = 0;
@@ -757,7 +757,7 @@ static void test_data_yields_to_clients(void **state)
         rig_append(&r, ml, 10, 1);
         world_sleep(&r.w, 50 * OX_MS);
     }
-    assert_true(r.w.factory.append_ns < 20 * OX_MS);
+    assert_true(r.w.router.slots[0].appends.mean_ns < 20 * OX_MS);
     assert_int_equal(d->yield, 0);
     r.st.bytes_per_s = 0;
     data_throttle_apply(d);

@@ -127,7 +127,7 @@ static void listing_done(struct ox_seq *q)
 void data_list_candidates(struct ox_storage *st, uint32_t index, struct ox_ledger_list *list)
 {
     struct ox_place *place = ox_router_place(st->p.router, index);
-    if (!place->shared) {
+    if (!place->caps.multi_broker) {
         ox_ledger_list(place, list);
         return;
     }

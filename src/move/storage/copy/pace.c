@@ -95,15 +95,29 @@ void data_throttle_apply(struct storage_data *d)
     d->m_throttle.value = (int64_t)bytes;
 }
 
-// True if clients append and wait longer than the setting allows.
-static bool pace_clients_wait(struct storage_data *d)
+// True if clients have appended to a place since the last tick, and wait longer than the setting allows. What the place
+// takes by design does not count. Nor does a place that is down: slower copying would only delay the move out of it.
+static bool pace_clients_wait_for(const struct storage_data *d, const struct ox_router_slot *slot)
 {
-    const struct ox_ml_factory *f = d->st->factory;
-    uint64_t limit_ns = d->st->p.config.latency_ns;
-    uint64_t waited_ns = f->probe ? ox_now_ns(d->st->p.loop) - f->probe_ns : 0; // an append that is still under way
-    bool appends = f->appends.value != d->seen_appends;
-    d->seen_appends = f->appends.value;
-    return limit_ns > 0 && (waited_ns > limit_ns || (appends && f->append_ns > limit_ns));
+    if (!slot->place)
+        return false;
+    const struct ox_append_timing *t = &slot->appends;
+    uint64_t now = ox_now_ns(d->st->p.loop), limit_ns = d->st->p.config.latency_ns + slot->place->caps.append_delay_ns;
+    bool is_late = t->probe && now - t->began_ns > limit_ns;
+    if (!is_late && (now - t->ended_ns > DATA_TICK_NS || t->mean_ns <= limit_ns))
+        return false;
+    struct ox_capacity capacity;
+    ox_place_capacity(slot->place, &capacity);
+    return !capacity.unreachable;
+}
+
+static bool pace_clients_wait(const struct storage_data *d)
+{
+    const struct ox_router *router = d->st->p.router;
+    for (uint32_t i = 0; i < router->count && d->st->p.config.latency_ns > 0; i++)
+        if (pace_clients_wait_for(d, &router->slots[i]))
+            return true;
+    return false;
 }
 
 // Halves what copying takes while clients wait, then gives back a quarter at each tick until the rate at which it began is passed.
@@ -151,7 +165,6 @@ void data_pace_start(struct storage_data *d)
         return;
     d->seen_bytes = d->copy.taken;
     d->seen_ns = ox_now_ns(d->st->p.loop);
-    d->seen_appends = d->st->factory->appends.value;
     d->rate = d->yield = d->ticks = 0;
     data_throttle_apply(d);
     ox_timer_start(&d->tick, DATA_TICK_NS);

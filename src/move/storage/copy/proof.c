@@ -139,7 +139,7 @@ static ox_step proof_scanned(struct ox_seq *q)
     if (p->digest && strcmp(p->digest, p->scan.digest) != 0)
         return proof_fail(p, OX_E_CHECKSUM, "has changed", "its entries do not match the recorded digest");
     struct ox_place *place = ox_router_place(p->st->p.router, p->where.place);
-    if (!place || place->shared)
+    if (!place || place->caps.remote)
         return OX_FINISH(q, OX_OK);
     // An embedded store also reads files that were removed or replaced while it had them open. A listing notices that.
     p->list = (struct ox_ledger_list){.after = INT64_MAX - 1, .max = 1};

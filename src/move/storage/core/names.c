@@ -1,6 +1,7 @@
 // names.c - what a place may be called, and lookup by name.
 #include <string.h>
 
+#include "base/text.h"
 #include "move/storage/core/records.h"
 
 // Siblings of a place's node in the store, and siblings of its name in the REST paths.
@@ -40,8 +41,13 @@ struct storage_place *storage_place_find(const struct ox_storage *st, const char
     return CONTAINER_OR_NULL(ox_map_find_str(&st->places, name), struct storage_place, by_name);
 }
 
-bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p)
+struct ox_place_caps storage_caps(const struct ox_storage *st, const struct storage_place *p)
 {
     const struct ox_place *place = ox_router_place(st->p.router, p->index);
-    return place ? !place->shared : p->uri && strncmp(p->uri, "embedded:", strlen("embedded:")) == 0;
+    if (place)
+        return place->caps;
+    const char *uri = p->uri ? p->uri : "";
+    if (ox_starts_with(uri, "embedded:"))
+        return (struct ox_place_caps){0};
+    return (struct ox_place_caps){.multi_broker = true, .remote = true, .pulsar = !ox_starts_with(uri, "s3:")};
 }

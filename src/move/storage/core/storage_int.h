@@ -39,7 +39,7 @@ struct storage_bootstrap {
     uint64_t recorded_ms;
     int64_t max_ledger; // largest id given out then; -1: not known
     bool handed_back;   // handedBack: a hand-back has replaced the first record
-    bool inherited;     // Pulsar may have served the topics; stored before a shared bootstrap place is unregistered
+    bool inherited; // Pulsar may have served the topics; stored before a bootstrap place of Pulsar's is unregistered
 };
 
 // The directive as last read or written. version -1: there is none.
@@ -154,8 +154,13 @@ bool storage_may_work(const struct ox_storage *st);
 
 // A registered place, or NULL.
 struct storage_place *storage_place_find(const struct ox_storage *st, const char *name);
-// True if only one broker can use the place, whether or not it is open here.
-bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p);
+// A place's capabilities. If it is not open here they follow from its URI, and append_delay_ns is 0.
+struct ox_place_caps storage_caps(const struct ox_storage *st, const struct storage_place *p);
+// True if only one broker can use the place.
+static inline bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p)
+{
+    return !storage_caps(st, p).multi_broker;
+}
 
 // Bytes of a place that copies leave free for clients: some, and never less than what the place itself keeps.
 static inline uint64_t storage_keep_free(const struct ox_capacity *has)

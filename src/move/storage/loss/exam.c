@@ -159,7 +159,7 @@ static ox_step exam_proved(struct ox_seq *s)
     const struct ox_router *router = p->st->p.router;
     struct ox_place *place = p->where.place < router->count ? ox_router_place(router, p->where.place) : NULL;
     bool is_recovered = p->kind == OX_ML_KIND_DATA || p->kind == OX_ML_KIND_CURSOR;
-    e->tail = s->err == OX_OK && is_recovered && e->entries < 0 && place && place->shared;
+    e->tail = s->err == OX_OK && is_recovered && e->entries < 0 && place && place->caps.remote;
     if (!e->tail && !ox_ml_is_unreadable(s->err))
         return OX_FINISH(s, s->err == OX_E_CHECKSUM ? OX_OK : s->err);
     e->whole = !place;

@@ -268,7 +268,7 @@ static ox_step cleanup_retire(struct ox_seq *q)
     struct cleanup *k = cleanup_of(q);
     for (; k->place < k->st->p.router->count; k->place++) {
         const struct ox_place *place = ox_router_place(k->st->p.router, k->place);
-        if (!place || !place->shared)
+        if (!place || !place->caps.multi_broker)
             continue;
         storage_update(k->st, q, &k->retire, data_intents_path(place), cleanup_raise_retired);
         return OX_WAIT(q, cleanup_retired);

@@ -282,8 +282,8 @@ void ox_storage_hand_back(struct ox_storage *st, struct ox_storage_call *c, cons
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is not active: switch to it and run move-data first", name);
     else if (!ox_router_place(st->p.router, p->index))
         storage_call_fail(st, c, OX_E_PLACE_CLOSED, "%s is not open: make it reachable, then try again", name);
-    else if (!ox_router_place(st->p.router, p->index)->shared)
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is an embedded store, which Pulsar cannot read", name);
+    else if (!ox_router_place(st->p.router, p->index)->caps.pulsar)
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is not a BookKeeper cluster, so Pulsar cannot read it", name);
     else if (other)
         storage_call_fail(st, c, OX_E_CONFLICT, "%s has another bookie cluster as its target: remove the target", other);
     else if (storage_turn_take(st, c, "hand-back"))

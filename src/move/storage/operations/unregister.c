@@ -297,7 +297,7 @@ static ox_step leave_close(struct ox_seq *s)
         return leave_held(s, p);
     if (l->audit.bad)
         return OX_GOTO(s, leave_detach);
-    if (!leave_is_bootstrap(l->st, p) || storage_is_embedded(l->st, p))
+    if (!leave_is_bootstrap(l->st, p) || !storage_caps(l->st, p).pulsar)
         return OX_GOTO(s, leave_audit);
     storage_update(l->st, s, &l->mark, storage_path(l->st, "bootstrap"), leave_mark_inherited);
     return OX_WAIT(s, leave_audit);

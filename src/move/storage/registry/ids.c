@@ -134,7 +134,7 @@ static bool ids_may_push(const struct storage_ids *ids, const struct ox_place *p
 {
     const struct ox_place *wanted =
         ids->target == STORAGE_NO_INDEX ? ids->extra : ox_router_place(ids->st->p.router, ids->target);
-    return ids_needed(ids) || !(ids->incomplete || place->shared || (wanted && wanted->shared));
+    return ids_needed(ids) || !(ids->incomplete || place->caps.multi_broker || (wanted && wanted->caps.multi_broker));
 }
 
 static ox_step ids_push(struct ox_seq *s)
@@ -148,7 +148,7 @@ static ox_step ids_push(struct ox_seq *s)
         return OX_GOTO(s, ids_push);
     }
     ox_seq_bind(s, &ids->push, "storage.ids.push");
-    bool lead = place->shared && ids->at != ids->st->p.router->active && ids->others < INT64_MAX - IDS_LEAD;
+    bool lead = place->caps.multi_broker && ids->at != ids->st->p.router->active && ids->others < INT64_MAX - IDS_LEAD;
     ox_place_push_id(place, &ids->push, lead ? ids->others + IDS_LEAD : ids->largest);
     return OX_WAIT(s, ids_pushed);
 }

@@ -387,7 +387,7 @@ static ox_step reg_opened(struct ox_seq *s)
                         r->name);
     struct ox_capacity capacity;
     ox_place_capacity(r->place, &capacity);
-    if (r->place->shared && !capacity.writable)
+    if (r->place->caps.remote && !capacity.writable)
         return reg_fail(s, OX_E_CONFLICT, "%s rejects writes: %s", r->uri, capacity.why);
     memcpy(r->draft.identity, r->place->identity, sizeof r->draft.identity);
     OX_CRASHPOINT(s->loop, "register.after_open");

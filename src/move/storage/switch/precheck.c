@@ -214,7 +214,7 @@ static ox_step pre_files(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
     struct ox_place *place = pre_place(k);
-    if (!place || place->shared)
+    if (!place || place->caps.remote)
         return OX_GOTO(s, pre_writable);
     k->list = (struct ox_ledger_list){.after = -1, .max = 1};
     ox_seq_bind(s, &k->list.op, "storage.precheck.files");
@@ -308,12 +308,12 @@ static ox_step pre_canary_failed(struct ox_seq *s, const char *what, enum ox_err
     return OX_GOTO(s, pre_canary_delete);
 }
 
-// A shared place is never swept, so only an intent leads to a canary that a crash has left there.
+// A place of several brokers is never swept, so only an intent leads to a canary that a crash has left there.
 static ox_step pre_canary_intend(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
     const struct ox_place *place = pre_place(k);
-    if (s->err != OX_OK || !place || !place->shared)
+    if (s->err != OX_OK || !place || !place->caps.multi_broker)
         return pre_canary_create(s);
     OX_CLEANUP(ox_free_ptr)
     char *intents = data_intents_path(place);
