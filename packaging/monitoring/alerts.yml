@@ -27,7 +27,7 @@ groups:
       - alert: OxbowLedgersMissing
         expr: increase(oxbow_ml_lost_ledgers_total[15m]) > 0
         labels: {severity: critical}
-        annotations: {summary: "Ledgers are missing from their bookie cluster."}
+        annotations: {summary: "Ledgers are missing from their storage."}
 
       - alert: OxbowPublishErrors
         expr: rate(oxbow_broker_publish_errors_total[2m]) > 0
@@ -72,7 +72,7 @@ groups:
       - alert: OxbowCopiesFailing
         expr: increase(bookie_cluster_copy_errors_total[15m]) > 0
         labels: {severity: warning}
-        annotations: {summary: "Ledgers cannot be copied. See oxbowctl bookie-clusters failures."}
+        annotations: {summary: "Ledgers cannot be copied. See oxbowctl storage failures."}
 
       - alert: OxbowMirrorFailed
         expr: oxbow_mirror_failed_partitions > 0

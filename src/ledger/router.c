@@ -143,7 +143,7 @@ char *ox_router_closed_dup(const struct ox_router *r)
     for (uint32_t i = 0; i < r->count; i++) {
         const struct ox_router_slot *slot = &r->slots[i];
         if (!slot->place && slot->err != OX_E_NO_PLACE)
-            ox_str_addf(&text, "%sbookie cluster %s at %s %s", text.len ? "; " : "", slot->name,
+            ox_str_addf(&text, "%sstorage %s at %s %s", text.len ? "; " : "", slot->name,
                         slot->uri ? slot->uri : "an unknown address",
                         slot->err == OX_E_PLACE_CHANGED ? "is not the one that was registered: its identity changed"
                                                         : "is missing or cannot be opened");

@@ -75,7 +75,7 @@ static void sealed_note_copy(struct sealed *l, const struct sealed_source *copy)
 {
     struct ox_router *r = l->router;
     const struct ox_location *where = &l->sources[0].where;
-    const char *primary = where->place < r->count ? ox_router_name(r, where->place) : "an unregistered bookie cluster";
+    const char *primary = where->place < r->count ? ox_router_name(r, where->place) : "an unregistered storage";
     r->copy_reads.total.value++;
     r->copy_reads.last_ms = ox_wall_ms(r->loop);
     (void)snprintf(r->copy_reads.last, sizeof r->copy_reads.last,

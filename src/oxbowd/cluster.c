@@ -27,7 +27,7 @@ static bool cluster_may_share(void *ctx, const struct ox_broker_view *other)
         return true;
     ox_str_addf(&b->trouble,
                 "the broker %s is live and does not keep its ledgers in %s; all brokers need the same "
-                "bookkeeperMetadataServiceUri, and it cannot be an embedded store",
+                "storageUrl, and it cannot be an embedded store",
                 other->info.id, b->store_uri);
     return false;
 }
@@ -38,9 +38,8 @@ static bool cluster_may_be_guest(void *ctx)
     struct oxbowd *b = ctx;
     const struct ox_place *place = b->storage ? ox_router_place(&b->router, b->router.active) : NULL;
     if (b->storage && ox_storage_activated(b->storage))
-        ox_str_adds(
-            &b->trouble,
-            "this cluster has registered a second bookie cluster, so Oxbow cannot run beside Pulsar; stop Pulsar");
+        ox_str_adds(&b->trouble,
+                    "this cluster has registered a second storage, so Oxbow cannot run beside Pulsar; stop Pulsar");
     else if (place && !place->caps.pulsar)
         ox_str_adds(&b->trouble,
                     "pulsarGuestMode needs Pulsar's bookies; set bookkeeperMetadataServiceUri as in Pulsar");

@@ -67,10 +67,10 @@ static enum ox_err versions_explain(const struct history *h, size_t i, struct ox
 {
     const struct ox_schema_version *v = h->versions[i];
     const struct ox_locator_item *item = &h->txn.locator.items[i];
-    ox_str_addf(why, "Version %lld of schema %s cannot be read from ledger %lld in bookie cluster '%s': ", (long long)v->number,
+    ox_str_addf(why, "Version %lld of schema %s cannot be read from ledger %lld in storage '%s': ", (long long)v->number,
                 h->txn.id, (long long)item->physical, item->place ? item->place : ox_router_name(h->txn.store->router, 0));
     if (!version_is_lost(v)) {
-        ox_str_addf(why, "%s. If the ledger is gone for good, run `oxbowctl bookie-clusters give-up`", ox_err_text(v->err));
+        ox_str_addf(why, "%s. If the ledger is gone for good, run `oxbowctl storage give-up`", ox_err_text(v->err));
         return v->err;
     }
     ox_str_addf(why, "the ledger is %s. Register the same definition again to restore it",

@@ -258,7 +258,7 @@ def test_guide_restores_a_cluster(own_zookeeper, chroot, cluster_a, tmp_path):
         assert refused.returncode == 1, refused.stdout + refused.stderr
         assert "lost: persistent://public/default/deleted: ledger" in refused.stdout
         with Member(tmp_path / "fresh") as fresh:
-            assert "the bookie cluster is ahead of the metadata" in refusal(fresh, *stores)
+            assert "the storage is ahead of the metadata" in refusal(fresh, *stores)
         assert "lost: persistent://public/default/deleted" in must(*run_guide("Accept a loss", first))
 
         first.start()
@@ -343,7 +343,7 @@ def test_restore_of_a_zookeeper_that_bookkeeper_shares(member, peers, tmp_path):
     must(replace)
     bookies.start()
     assert "older than this broker has seen it" in refusal(member)
-    assert "lost: bookie cluster default" in restore().stdout
+    assert "lost: storage default" in restore().stdout
     must(*run_guide("Accept a loss", member))
     send(member.start(), [10])
     assert read(member) == [0, 1, 2, 3, 4, 10]

@@ -114,7 +114,7 @@ def test_a_compacted_topic_survives_a_rollback_from_dead_bookies(bereaved, story
 def test_cleanup_keeps_the_sources_while_the_new_bookies_are_dead(bereaved):
     broker = bereaved[moved]
     refusal = clusters(broker, "cleanup", "--force", status=1)
-    assert "deleted 0" in refusal and "orders-partition-0" in refusal and "in bookie cluster new" in refusal
+    assert "deleted 0" in refusal and "orders-partition-0" in refusal and "in storage new" in refusal
     assert "not safe" in clusters(broker, "safe-to-release", "default", status=1)
     clusters(broker, "rollback", "--wait")
     clusters(broker, "move-data", "default", "--wait")

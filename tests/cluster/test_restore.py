@@ -101,7 +101,7 @@ def test_complete_copy_wins_over_a_short_original(broker):
     put_back(broker, "store")
     lost = restore(broker)
     assert "k-partition-0" not in lost
-    assert "bookie cluster default is no newer than the metadata" in lost
+    assert "storage default is no newer than the metadata" in lost
     assert fetch(broker.start(), "k", 19) == {number: number for number in range(20)}
 
 
@@ -145,11 +145,11 @@ def test_store_that_was_away_during_a_restore(broker):
     broker.stop()
     put_back(broker, "metadata")
     (broker.folder / "two").rename(broker.folder / "away")
-    assert "bookie cluster two" in restore(broker)
+    assert "storage two" in restore(broker)
     assert next_offset(broker.start()) >= 20
     broker.stop()
     (broker.folder / "away").rename(broker.folder / "two")
-    assert "is in bookie cluster two, but the topic has continued without it" in restore(broker)
+    assert "is in storage two, but the topic has continued without it" in restore(broker)
 
 
 def test_store_that_the_backup_does_not_know(broker):
@@ -158,7 +158,7 @@ def test_store_that_the_backup_does_not_know(broker):
     switch_and_produce(broker)
     broker.stop()
     put_back(broker, "metadata")
-    assert "bookie cluster two is not in the backup" in restore(broker)
+    assert "storage two is not in the backup" in restore(broker)
     assert next_offset(broker.start()) >= 20
 
 

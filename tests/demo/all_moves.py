@@ -83,10 +83,10 @@ class Demo:
 
     def switch(self) -> None:
         with self.move("Switch to another bookie cluster"):
-            self.ctl(f"bookie-clusters register new --metadata-service-uri {self.new_bookies.uri}")
-            self.ctl("bookie-clusters switch new --wait")
-            self.ctl("bookie-clusters move-data new --wait")
-            self.ctl("bookie-clusters cleanup --force")
+            self.ctl(f"storage register new --metadata-service-uri {self.new_bookies.uri}")
+            self.ctl("storage switch new --wait")
+            self.ctl("storage move-data new --wait")
+            self.ctl("storage cleanup --force")
             until(
                 lambda: self.first.ctl("bookie-clusters", "safe-to-release", "default", status=None).returncode == 0,
                 "release",

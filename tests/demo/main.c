@@ -149,7 +149,7 @@ static ox_step demo_register(struct ox_seq *s)
 {
     struct demo *d = demo_of(s);
     char body[160];
-    demo_chapter(d, "a second bookie cluster is registered: two");
+    demo_chapter(d, "a second storage is registered: two");
     snprintf(body, sizeof body, "{\"metadataServiceUri\": \"embedded:%s/two\"}", d->broker.folder);
     demo_ask(s, "POST", "two", body);
     return OX_WAIT(s, demo_switch);
@@ -239,7 +239,7 @@ static ox_step demo_moving(struct ox_seq *s)
 
 static ox_step demo_back(struct ox_seq *s)
 {
-    demo_chapter(demo_of(s), "done: nothing needs the first bookie cluster any more; now back again");
+    demo_chapter(demo_of(s), "done: nothing needs the first storage any more; now back again");
     demo_ask(s, "POST", "rollback", NULL);
     return OX_WAIT(s, demo_going_back);
 }
@@ -331,7 +331,7 @@ int main(int argc, char **argv)
     struct ox_log log;
     struct demo d = {0};
     if (argc > 1) {
-        printf("usage: oxbow-demo\n  A broker's storage moves to another bookie cluster and back while messages flow; "
+        printf("usage: oxbow-demo\n  A broker's storage moves to another storage and back while messages flow; "
                "exit status 1 if one is lost or doubled.\n");
         return strcmp(argv[1], "--help") == 0 ? 0 : 2;
     }

@@ -84,13 +84,13 @@ class Takeover(contextlib.ExitStack):
             return self.site.guest.ctl("bookie-clusters", "safe-to-release", "default", status=None).returncode == 0
 
         with self.stage("Switch to other bookies"):
-            self.ctl(f"bookie-clusters register new --metadata-service-uri {self.new.uri}")
-            self.ctl("bookie-clusters switch new --wait")
-            self.ctl("bookie-clusters move-data new --wait")
+            self.ctl(f"storage register new --metadata-service-uri {self.new.uri}")
+            self.ctl("storage switch new --wait")
+            self.ctl("storage move-data new --wait")
         with self.stage("Release the old bookies"):
-            self.ctl("bookie-clusters cleanup --force")
+            self.ctl("storage cleanup --force")
             wait_for(releasable, "the old bookies can be released", SECONDS, 0.5)
-            self.ctl("bookie-clusters safe-to-release default")
+            self.ctl("storage safe-to-release default")
             self.old.kill()
             print("The old bookies have been killed.")
 

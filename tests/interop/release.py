@@ -117,10 +117,11 @@ def interface(spec, broker):
         for row in group["routes"]:
             yield "route", f"{row['method']} {restgen.pattern(row['path']) or '/'}", set()
     for noun in ctlgen.nouns(spec / "commands"):
-        yield "noun", noun["noun"], set(noun.get("aliases", []))
-        for row in noun["verbs"]:
-            names = {name for word in row["words"] for name in word.get("names", [])}
-            yield "verb", f"{noun['noun']} {row['verb']}".strip(), names | set(row.get("aliases", []))
+        for spelling in (noun["noun"], *noun.get("aliases", [])):
+            yield "noun", spelling, set(noun.get("aliases", []))
+            for row in noun["verbs"]:
+                names = {name for word in row["words"] for name in word.get("names", [])}
+                yield "verb", f"{spelling} {row['verb']}".strip(), names | set(row.get("aliases", []))
     for program in PROGRAMS:
         yield "program", program, flags(program)
     for key in json.loads((spec / "config.json").read_text())["keys"]:

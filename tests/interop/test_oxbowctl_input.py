@@ -152,7 +152,7 @@ def test_a_batch_size_that_is_cut_gets_a_warning(ctl, topic):
 
 def test_quorums_on_an_embedded_store_are_said_to_have_no_effect(ctl):
     said = ctl("namespaces", "set-persistence", "public/default", "-e", "3", "-w", "3", "-a", "2")[1]
-    assert "no effect while the active bookie cluster is embedded" in said
+    assert "no effect while the active storage has no bookies" in said
 
 
 def test_client_that_asks_for_a_replicated_subscription_is_logged(shared_broker, client, topic):

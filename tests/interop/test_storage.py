@@ -695,7 +695,7 @@ def test_sizes_include_open_ledgers(new_broker, loaded):
     size = place(broker, "default")["bytes"]
     assert 3 * MIB < size < 3 * MIB + 1000
     assert asked(broker, "plan", "two")["bytes"] == size
-    assert f"{size} bytes are in other bookie clusters" in run(broker, "precheck", "two")
+    assert f"{size} bytes are in other storage" in run(broker, "precheck", "two")
 
 
 def test_register_does_not_claim_to_change_a_status(moving):

@@ -91,11 +91,11 @@ class Hour:
 
     def another_disk(self):
         """As docs/operating.md says: a folder elsewhere is refused until the unit allows it."""
-        register = "oxbowctl bookie-clusters register big --metadata-service-uri embedded:/disk2/oxbow"
+        register = "oxbowctl storage register big --metadata-service-uri embedded:/disk2/oxbow"
         self.check(f"install -d -o oxbow -g oxbow -m 0750 /disk2/oxbow && ! {register}", "access is denied.*ReadWritePaths=")
         unit = "/etc/systemd/system/oxbowd.service.d"
         self.check(f"mkdir {unit} && printf '[Service]\\nReadWritePaths=/disk2/oxbow\\n' >{unit}/disk.conf && systemctl daemon-reload && systemctl restart oxbowd")
-        self.check(f"{register} && oxbowctl bookie-clusters precheck big")
+        self.check(f"{register} && oxbowctl storage precheck big")
 
     def crash(self):
         """A broker that crashes leaves a report in its folder and is started again."""

@@ -34,12 +34,12 @@ Follow docs/cluster.md or docs/switching-storage.md, or try this short form in a
   seq 1000 | {ctl} produce numbers
   {ctl} namespaces unload public/default --destinationBroker {other_id}
   {ctl} brokers bundles
-  {ctl} bookie-clusters register new --metadata-service-uri {uri}
-  {ctl} bookie-clusters switch new --wait
-  {ctl} bookie-clusters move-data new --wait
-  {ctl} bookie-clusters cleanup --force
-  {ctl} bookie-clusters safe-to-release default
-  {ctl} bookie-clusters unregister default
+  {ctl} storage register new --metadata-service-uri {uri}
+  {ctl} storage switch new --wait
+  {ctl} storage move-data new --wait
+  {ctl} storage cleanup --force
+  {ctl} storage safe-to-release default
+  {ctl} storage unregister default
   kill {pids}
   {ctl} consume numbers | wc -l
 

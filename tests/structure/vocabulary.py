@@ -10,7 +10,7 @@ import tree
 
 # "place=" is a log field, and "/oxbow/places/" a metadata path. Both are interfaces.
 PRIVATE = {
-    r"(?<!/)\bplaces?\b(?![=/]| of\b)": "bookie cluster",
+    r"(?<!/)\bplaces?\b(?![=/]| of\b)": "storage",
     r"\bdoors?\b": "port, or front end",
     r"\banew\b": "again",
     r"\bthe thing\b": "the name of the object",

@@ -192,7 +192,7 @@ function StorageSummary() {
             rows={rows}
             id={(row) => row.name}
             columns={[
-              ["Bookie cluster", (row) => <a href={link("storage")}>{row.name}</a>],
+              ["Storage", (row) => <a href={link("storage")}>{row.name}</a>],
               ["State", (row) => <ClusterState cluster={row} />],
               ["Data", (row) => bytes(holdings?.find((held) => held.name === row.name)?.bytes), "number"],
             ]}

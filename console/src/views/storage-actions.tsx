@@ -11,18 +11,19 @@ import { Table } from "../ui/table";
 type Named = { name: string };
 type Cleanup = { refused: { topic: string; reason: string }[]; refusedCount: number };
 
-const NOUN = "bookie-clusters";
+const NOUN = "storage";
+const ROUTE = "bookie-clusters";
 const MIB = 1024 * 1024;
 /** Registering one of these names would call that route instead. */
 const ROUTE_WORDS = ["switch", "rollback", "pause", "resume", "abort", "read-mode", "move-data", "cleanup"];
-const post = (verb: string, body?: object) => () => send("POST", `${NOUN}/${verb}`, body);
+const post = (verb: string, body?: object) => () => send("POST", `${ROUTE}/${verb}`, body);
 
 export function Register() {
   const [name, setName] = useState("");
   const [uri, setUri] = useState("");
   return (
     <Action
-      title="Register a bookie cluster"
+      title="Register a storage"
       verb="Register"
       command={[NOUN, "register", name, "--metadata-service-uri", uri]}
       run={post(path`${name}`, { metadataServiceUri: uri })}
@@ -113,7 +114,7 @@ export function Throttle({ bytesPerSecond }: { bytesPerSecond: number }) {
       title="Limit the copy rate"
       verb="Apply"
       command={[NOUN, "throttle", "--bytes", String(limit)]}
-      run={() => send("PUT", `${NOUN}/throttle`, { bytesPerSecond: limit })}
+      run={() => send("PUT", `${ROUTE}/throttle`, { bytesPerSecond: limit })}
     >
       <Input
         label="MiB per second (0 for no limit)"
@@ -137,7 +138,7 @@ export function PauseOrResume({ verb }: { verb: "pause" | "resume" }) {
 export function RollBack({ name }: Named) {
   async function rollBack() {
     if ((await getStorageStatus()).previous !== name) throw new Error("Another switch has started in the meantime.");
-    await send("POST", `${NOUN}/rollback`);
+    await send("POST", `${ROUTE}/rollback`);
   }
   return (
     <Action title={`Roll back to ${name}`} verb="Roll back" confirm={name} command={[NOUN, "rollback"]} run={rollBack}>
@@ -176,7 +177,7 @@ export function Unregister({ name }: Named) {
       verb="Unregister"
       confirm={name}
       command={[NOUN, "unregister", name]}
-      run={() => send("DELETE", path`${NOUN}/${name}`)}
+      run={() => send("DELETE", path`${ROUTE}/${name}`)}
     >
       <p>The brokers disconnect from it. You can then turn it off.</p>
     </Action>

@@ -153,10 +153,10 @@ export function Storage({ cluster }: { cluster: Cluster }) {
   const held = (name: string) => holdings?.find((candidate) => candidate.name === name);
   return (
     <>
-      <Heading title="Storage" about="Move to another bookie cluster or disk while clients keep running.">
+      <Heading title="Storage" about="Move to another storage or disk while clients keep running.">
         {!cluster.guest && <Opens dialog={<Register />}>Register</Opens>}
       </Heading>
-      <Card title="Bookie clusters">
+      <Card title="Storage">
         <Loaded from={clusters}>
           {(rows) => (
             <Table

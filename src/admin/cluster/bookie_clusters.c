@@ -73,7 +73,7 @@ static void cluster_answered(struct ox_op *op)
 static struct cluster_call *cluster_begin(struct admin_request *r, unsigned good_status, const char *name)
 {
     if (!r->admin->storage) {
-        admin_fail(r, HTTP_NOT_FOUND, "the feature is off: this broker does not manage bookie clusters");
+        admin_fail(r, HTTP_NOT_FOUND, "the feature is off: this broker does not manage storage");
         return NULL;
     }
     struct cluster_call *c = ox_malloc(sizeof *c);
@@ -168,7 +168,7 @@ static bool body_knows(struct cluster_call *c, const struct field *fields, size_
         for (size_t k = 0; k < count; k++)
             ox_str_addf(&known, "%s%s", k ? ", " : "", fields[k].name);
         cluster_refuse(c, "unknown field \"%s\" (known: %s)%s%s", name, count ? ox_str_get(&known) : "none",
-                       strcmp(name, "metadataServiceUri") == 0 ? "; no bookie cluster can be named " : "",
+                       strcmp(name, "metadataServiceUri") == 0 ? "; no storage can be named " : "",
                        strcmp(name, "metadataServiceUri") == 0 ? c->request->segments[CLUSTER_NAME_AT] : "");
         ox_str_fini(&known);
         return false;

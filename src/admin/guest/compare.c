@@ -233,6 +233,8 @@ static char *rule_dup_value(const struct rule *rule, struct guest_side side)
     double gigabytes = number_of(side_text(side, "backlogQuotaDefaultLimitGB"));
     if (rule->kind == RULE_LISTENERS)
         return listeners_dup_names(text);
+    if (rule->kind == RULE_SAME_STORE)
+        text = side_text_or(side, name, "storageUrl");
     if (rule->kind == RULE_SAME_STORE && !*text)
         return side_dup_metadata_uri(side);
     if (strcmp(name, "authenticationProviders") == 0)

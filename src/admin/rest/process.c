@@ -62,7 +62,7 @@ const char *admin_broker_trouble(const struct ox_shard *sh)
         return "the metadata store rejects writes after a failed commit: check its disk, then restart";
     struct ox_place *active = ox_router_place(sh->router, sh->router->active);
     if (!active)
-        return "nothing can be written, because the active bookie cluster is not open: " OX_REMEDY_ROLL_BACK;
+        return "nothing can be written, because the active storage is not open: " OX_REMEDY_ROLL_BACK;
     ox_place_capacity(active, &capacity);
     if (capacity.writable)
         return NULL;

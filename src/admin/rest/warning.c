@@ -55,7 +55,7 @@ void admin_warn_if_no_bookies(struct admin_request *r)
     const struct ox_place *active = router ? ox_router_place(router, router->active) : NULL;
     if (active && !ox_place_has_bookies(active))
         admin_warn(r, "quorums, racks and bookie affinity have no effect while the active storage has no bookies: "
-                      "switch to BookKeeper with oxbowctl bookie-clusters");
+                      "switch to BookKeeper with oxbowctl storage");
 }
 
 void admin_warn_if_not_authorizing(struct admin_request *r)

@@ -10,7 +10,7 @@ static ox_step status_run(struct admin_each *e)
         return each_refuse(e, HTTP_METHOD_NOT_ALLOWED, "a non-persistent topic stores no messages, so it cannot be offloaded");
     bool failed = e->topic->offload_failed;
     e->result = json_pack("{s:s, s:s, s:o}", "status", failed ? "ERROR" : "NOT_RUN", "lastError",
-                          failed ? "this broker has no offloader: ledgers stay in their bookie cluster" : "",
+                          failed ? "this broker has no offloader: ledgers stay in their storage" : "",
                           "firstUnoffloadedMessage", admin_message_id(OX_POS_EARLIEST, -1, -1));
     return each_ran(e, OX_OK);
 }

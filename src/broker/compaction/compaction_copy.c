@@ -62,7 +62,7 @@ static struct former_place former_find(const struct compaction_input *in)
 static void copy_warn(const struct ox_mledger *ml, enum ox_err err)
 {
     ox_warn(ml->factory->log, "compaction.copy.failed", "log=%s error=%s hint=" OX_LOG_Q, ml->name, ox_err_name(err),
-            "the compacted ledger could not be copied to the previous bookie cluster, so a rollback of this topic "
+            "the compacted ledger could not be copied to the previous storage, so a rollback of this topic "
             "needs the active cluster");
 }
 

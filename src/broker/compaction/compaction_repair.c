@@ -87,7 +87,7 @@ static ox_step repair_not_opened(struct ox_seq *s)
     if (s->err == OX_E_NO_LEDGER)
         return OX_GOTO(s, repair_open);
     ox_topic_load_explain(r->topic, "the cursor __compaction has lost its position, and the compacted ledger that "
-                                    "would restore it cannot be opened: make its bookie cluster available");
+                                    "would restore it cannot be opened: make its storage available");
     return OX_FINISH(s, s->err);
 }
 

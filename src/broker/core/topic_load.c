@@ -15,7 +15,7 @@ static const char policies_with_pulsar[] =
     "no guest serves the topic __change_events, which holds the policies of its namespace: try again";
 static const char policies_unreadable[] =
     "the policies of its namespace cannot be read from the metadata store or from the topic __change_events: "
-    "bring their storage back, or, if it is gone for good, run `oxbowctl bookie-clusters give-up`";
+    "bring their storage back, or, if it is gone for good, run `oxbowctl storage give-up`";
 
 static struct topic_impl *load_of(struct ox_seq *s)
 {
@@ -302,7 +302,7 @@ static void load_done(struct ox_seq *s, enum ox_err err)
     }
     if (impl->doomed) {
         ox_warn(sh->log, "topic.delete.unread", "topic=%s hint=" OX_LOG_Q, t->name.full,
-                "its ledgers cannot be read; they are deleted when their bookie cluster answers");
+                "its ledgers cannot be read; they are deleted when their storage answers");
         sh->topics_count.value++;
         topic_close_begin(t, OX_TOPIC_DELETING);
         return;

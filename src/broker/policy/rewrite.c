@@ -278,7 +278,7 @@ static void offer_done(struct ox_seq *s, enum ox_err err)
     struct ox_shard *sh = o->log->scope->shard;
     if (err && err != OX_E_SHUTDOWN)
         ox_warn(sh->log, "topic.policies.offer.failed", "topic=%s error=%s hint=" OX_LOG_Q, o->log->name.full,
-                ox_err_name(err), "the policies may still need the previous bookie cluster: switch again to retry");
+                ox_err_name(err), "the policies may still need the previous storage: switch again to retry");
     json_decref(o->args);
     scope_put(o->log->scope);
     checkpoints_job_end(sh);

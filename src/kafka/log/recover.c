@@ -314,7 +314,7 @@ static ox_step recovery_save(struct ox_seq *s)
 static void recovery_done(struct ox_seq *s, enum ox_err err)
 {
     static const char damaged[] = "the topic's Kafka offsets cannot be recovered because stored data is damaged: "
-                                  "restore it, run `oxbowctl bookie-clusters give-up`, or set "
+                                  "restore it, run `oxbowctl storage give-up`, or set "
                                   "autoSkipNonRecoverableData=true";
     struct partition *p = recovery_of(s)->partition;
     struct ox_topic *t = p->pub.topic;

@@ -154,7 +154,7 @@ static void replay_done(struct ox_seq *s)
         ox_topic_load_explain(r->log->pub.topic, "the state log was written by a newer version of the broker");
     if (s->err == OX_E_CORRUPT)
         ox_topic_load_explain(r->log->pub.topic, "the state log is damaged, or its snapshot is missing: restore it, or "
-                                                 "run `oxbowctl bookie-clusters give-up`; if that lists nothing, set "
+                                                 "run `oxbowctl storage give-up`; if that lists nothing, set "
                                                  "autoSkipNonRecoverableData until the log has loaded");
     ox_str_fini(&r->batch);
     ox_free(r);

@@ -35,7 +35,7 @@ static void presence_note(struct store *s, const char *path)
         return;
     s->vanished = ox_strdup(path);
     ox_error(s->log, "store.vanished", "place=%s path=" OX_LOG_Q " hint=" OX_LOG_Q, s->place.name, path,
-             "it was removed or replaced while the broker was running; switch to another bookie cluster and run "
+             "it was removed or replaced while the broker was running; switch to another storage and run "
              "move-data before you stop the broker, which can still read the files that it has open");
 }
 

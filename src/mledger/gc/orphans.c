@@ -87,7 +87,7 @@ static void sweep_ask_bound(struct sweep *w, uint32_t place, bool first)
     if (!ox_router_place(f->router, place)) {
         if (f->router->slots[place].err != OX_E_NO_PLACE) // a place that was unregistered is empty
             ox_warn(f->log, "mledger.sweep.place_away", "place=%s hint=" OX_LOG_Q, ox_router_name(f->router, place),
-                    "the bookie cluster is not open; it is checked for orphan ledgers once it opens");
+                    "the storage is not open; it is checked for orphan ledgers once it opens");
         return;
     }
     if (ox_router_place(f->router, place)->caps.multi_broker)
@@ -311,7 +311,7 @@ static ox_step sweep_namesake(struct ox_seq *s)
     }
     ox_error(w->factory->log, "mledger.sweep.contradiction", "ledger=%lld place=%s path=%s error=%s hint=" OX_LOG_Q,
              (long long)w->list.items[w->at].id, ox_router_name(w->factory->router, w->place), w->path, ox_err_name(s->err),
-             "the ledger is kept: the metadata locates it in another bookie cluster, where it was "
+             "the ledger is kept: the metadata locates it in another storage, where it was "
              "not found");
     w->factory->kept_orphans.value++;
     return OX_GOTO(s, sweep_next);

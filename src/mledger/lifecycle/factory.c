@@ -50,7 +50,7 @@ void ox_ml_factory_init(struct ox_ml_factory *f, uint64_t cache_bytes)
     factory_counter(f, &f->rollovers, "oxbow_ml_rollovers_total", "Ledger rollovers");
     factory_counter(f, &f->trimmed_ledgers, "oxbow_ml_trimmed_ledgers_total", "Ledgers deleted by trimming");
     factory_counter(f, &f->lost_entries, "oxbow_ml_lost_entries_total", "Unreadable entries that were skipped");
-    factory_counter(f, &f->lost_ledgers, "oxbow_ml_lost_ledgers_total", "Ledgers missing from their bookie cluster");
+    factory_counter(f, &f->lost_ledgers, "oxbow_ml_lost_ledgers_total", "Ledgers missing from their storage");
     factory_counter(f, &f->orphans, "oxbow_ml_orphans_total", "Orphan ledgers deleted by the start-up sweep");
     factory_counter(f, &f->kept_orphans, "oxbow_ml_kept_orphans_total",
                     "Data ledgers retained although their topic has no metadata");

@@ -40,7 +40,7 @@ static ox_step opening_last_lost(struct ox_seq *s)
     if (!counted && (!ml->factory->settings.skip_unrecoverable || ml->lost.count == OX_GAPS_MAX)) {
         ox_error(ml->factory->log, "mledger.open.refused", "log=%s ledger=%lld hint=" OX_LOG_Q, ml->name,
                  (long long)o->last->where.id,
-                 "its bookie cluster has lost it: restore the cluster, or run `oxbowctl bookie-clusters give-up`");
+                 "its storage has lost it: restore the storage, or run `oxbowctl storage give-up`");
         return opening_fail(s, s->err);
     }
     if (counted) { // it was sealed once: readers are to learn what is missing

@@ -28,7 +28,7 @@ static enum ox_err opening_check_place(struct ox_meta_update *u)
         return ox_meta_update_put(u, ox_buf_copy(place->identity, strlen(place->identity)));
     if (!ox_buf_equal(u->value, ox_buf_static(place->identity, strlen(place->identity)))) {
         ox_error(f->log, "mledger.place.stranger", "place=%s identity=%s hint=" OX_LOG_Q, place->name, place->identity,
-                 "the metadata store records a different identity for this bookie cluster: start "
+                 "the metadata store records a different identity for this storage: start "
                  "with the storage that belongs to the metadata");
         return OX_E_IDENTITY_MISMATCH;
     }

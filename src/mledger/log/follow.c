@@ -142,7 +142,7 @@ static void follower_failed(struct ml_follower *w, enum ox_err err)
     if (!w->warned)
         ox_warn(w->factory->log, "mledger.follow.failed", "log=%s cursor=%s error=%s hint=" OX_LOG_Q, w->ml->name,
                 w->cursor ? w->cursor : "-", ox_err_name(err),
-                "writes continue in the current bookie cluster; the rollover is retried until it succeeds or another "
+                "writes continue in the current storage; the rollover is retried until it succeeds or another "
                 "cluster becomes active");
     w->warned = true;
     w->err = err;
@@ -317,9 +317,9 @@ void ml_follow_init(struct ox_ml_factory *f)
     ox_timer_init(&t->slice, f->loop, follow_look);
     ox_timer_init(&t->again, f->loop, follow_again);
     ox_metric_init(&t->rolled, f->metrics, OX_METRIC_COUNTER, "oxbow_ml_followed_total",
-                   "Topic and cursor ledgers rolled over to the active bookie cluster", NULL);
+                   "Topic and cursor ledgers rolled over to the active storage", NULL);
     ox_metric_init(&t->failed, f->metrics, OX_METRIC_COUNTER, "oxbow_ml_follow_failures_total",
-                   "Failed rollovers to the active bookie cluster; they are retried", NULL);
+                   "Failed rollovers to the active storage; they are retried", NULL);
 }
 
 void ml_follow_fini(struct ox_ml_factory *f)

@@ -57,7 +57,7 @@ static void skip_written(struct ox_op *op)
     else
         ox_error(ml->factory->log, "mledger.skip.failed", "log=%s ledger=%lld error=%s hint=" OX_LOG_Q, ml->name,
                  (long long)k->gap.ledger, ox_err_name(err),
-                 k->err == OX_E_LIMIT ? "the topic has too many lost ranges: run `oxbowctl bookie-clusters give-up "
+                 k->err == OX_E_LIMIT ? "the topic has too many lost ranges: run `oxbowctl storage give-up "
                                         "NAME --whole-ledgers`"
                                       : "the loss could not be stored, and the next read tries again");
     ox_op_finish(k->op, op->err || !k->err ? op->err : OX_E_CORRUPT);

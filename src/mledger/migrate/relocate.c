@@ -410,7 +410,7 @@ static ox_step move_claimed(struct ox_seq *s)
     struct ox_mledger *ml = NULL;
     if (!m->factory->settings.stamps) {
         ox_error(m->factory->log, "mledger.move.no_stamps", "log=%s ledger=%lld hint=" OX_LOG_Q, m->log,
-                 (long long)m->ledger, "only one bookie cluster was ever registered, so no ledger can be moved");
+                 (long long)m->ledger, "only one storage was ever registered, so no ledger can be moved");
         return OX_FINISH(s, OX_E_CONFLICT);
     }
     if (ml_presence(m->factory, m->log, &ml) == ML_BETWEEN)

@@ -559,7 +559,7 @@ static void test_the_configuration_may_name_the_cluster_that_was_left(void **sta
     struct broker *b = start(&c);
     switch_to(b, "new");
     b->config.default_uri = "sim:b";
-    b->config.default_uri_explicit = true;
+    b->config.default_uri_key = "bookkeeperMetadataServiceUri";
     broker_restart(&c, 0);
     roll_back(b);
     broker_restart(&c, 0);

@@ -48,8 +48,8 @@ struct ox_storage_config {
     uint64_t ops_per_s;   // moveDataOpsPerSecond 0: entries a second, no limit; changeable live
     uint64_t latency_ns;  // moveDataYieldLatencyMs 20: copying slows down while clients' appends take longer; 0: never
     const char *broker;   // this broker's id ("127.0.0.1:8080")
-    const char *default_uri;   // bookkeeperMetadataServiceUri (canonical): the bootstrap place's
-    bool default_uri_explicit; // the operator has set it: a contradiction to the registry is refused
+    const char *default_uri;     // storageUrl (canonical): the bootstrap place's
+    const char *default_uri_key; // the setting that gave it, which must not contradict the registry; NULL: a default
 };
 void ox_storage_config_init(struct ox_storage_config *c);
 

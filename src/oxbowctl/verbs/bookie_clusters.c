@@ -44,7 +44,7 @@ static int order_run(struct ctl *ctl, const char *until)
     if (ctl_flag(ctl, "--wait"))
         status = ctl_progress_run(ctl, until, ox_json_text(answer, "switchId"));
     else if (!ctl->json)
-        printf("'oxbowctl bookie-clusters watch' shows the progress\n");
+        printf("'oxbowctl storage watch' shows the progress\n");
     return status;
 }
 

@@ -1,4 +1,4 @@
-// clusters_loss.c - oxbowctl bookie-clusters give-up, and unregister --accept-loss. Both list the losses first.
+// clusters_loss.c - oxbowctl storage give-up, and unregister --accept-loss. Both list the losses first.
 
 #include "base/mem.h"
 #include "oxbowctl/verbs/bookie_clusters.h"

@@ -177,7 +177,7 @@ void ctl_show_order(const json_t *answer)
     if (noop && ox_json_true(answer, "rollback"))
         printf("the last switch was rolled back already, so nothing has changed; 'switch NAME' goes forward again\n");
     else if (noop)
-        printf("it is already the active bookie cluster; failed items are retried\n");
+        printf("it is already the active storage; failed items are retried\n");
 }
 
 void ctl_show_target(const json_t *target)
@@ -279,7 +279,7 @@ void ctl_show_inventory(const json_t *inventory)
     ctl_table_print(&t, stdout);
     print_unmeasured(inventory);
     if (ox_json_int(inventory, "unknown"))
-        printf("%lld ledgers are in a bookie cluster that is not registered: register it again\n",
+        printf("%lld ledgers are in a storage that is not registered: register it again\n",
                ox_json_int(inventory, "unknown"));
 }
 
@@ -323,7 +323,7 @@ void ctl_show_verify(const json_t *verify)
 void ctl_show_safe_to_release(const json_t *answer)
 {
     if (ox_json_true(answer, "safe"))
-        printf("safe: nothing needs it any more; 'oxbowctl bookie-clusters unregister' removes it\n");
+        printf("safe: nothing needs it any more; 'oxbowctl storage unregister' removes it\n");
     else
         printf("not safe:\n");
     print_items("  ", json_object_get(answer, "reasons"));

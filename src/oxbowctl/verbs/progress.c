@@ -127,7 +127,7 @@ void ctl_stage_draw(struct ox_str *out, const struct ctl_stage *s, size_t width)
     if (!s->known)
         ox_str_adds(out, "not started");
     else if (!s->asked && !s->over)
-        ox_str_adds(out, "not requested ('oxbowctl bookie-clusters move-data' starts it)");
+        ox_str_adds(out, "not requested ('oxbowctl storage move-data' starts it)");
     else if (s->total <= 0 && s->failures <= 0)
         ox_str_adds(out, s->over ? "done" : "pending");
     else {
@@ -210,7 +210,7 @@ static void progress_add_head(struct ox_str *out, const json_t *status)
     ox_str_addf(out, "switch %s to %s: %s", ctl_text_of(sw, "switchId"), ctl_text_of(status, "active"),
                 ctl_text_of(sw, "state"));
     if (strcmp(ctl_text_of(sw, "state"), "PAUSED") == 0)
-        ox_str_adds(out, " ('oxbowctl bookie-clusters resume' continues it)");
+        ox_str_adds(out, " ('oxbowctl storage resume' continues it)");
 }
 
 // Draws over what was drawn before.
@@ -318,7 +318,7 @@ static bool progress_silent(struct progress *p, const struct ctl_answer *answer)
     }
     const char *why = answer->trouble ? answer->trouble : "the broker is starting or stopping";
     if (p->silent_since > 0 && now - p->silent_since > PROGRESS_PATIENCE_SECONDS) {
-        ctl_fail("%s; the move continues when the broker runs again: 'oxbowctl bookie-clusters watch' shows it", why);
+        ctl_fail("%s; the move continues when the broker runs again: 'oxbowctl storage watch' shows it", why);
         return false;
     }
     if (p->silent_since <= 0) {
@@ -362,7 +362,7 @@ static void progress_end_failed(struct progress *p, const json_t *status)
         return;
     ctl_print(p->ctl, failures, ctl_show_failures);
     ctl_fail("%zu could not be moved and stay readable where they are; remove the cause, then "
-             "'oxbowctl bookie-clusters switch %s --wait' tries them again",
+             "'oxbowctl storage switch %s --wait' tries them again",
              json_array_size(failures), ctl_text_of(status, "active"));
 }
 
@@ -373,12 +373,12 @@ static void progress_end_over(const struct progress *p, const json_t *status)
     if (p->ctl->json)
         return;
     if (ctl_stage_read(status, "DATA_MOVED").over && ox_json_true(sw, "moveData"))
-        printf("all data is in %s; 'oxbowctl bookie-clusters cleanup' deletes the old copies, then 'oxbowctl "
-               "bookie-clusters safe-to-release %s' checks whether the old cluster can be removed\n",
+        printf("all data is in %s; 'oxbowctl storage cleanup' deletes the old copies, then 'oxbowctl "
+               "storage safe-to-release %s' checks whether the old storage can be removed\n",
                active, previous);
     else
-        printf("new data goes to %s; older data stays readable where it is: 'oxbowctl bookie-clusters move-data %s "
-               "--wait' moves it, 'oxbowctl bookie-clusters rollback' switches back\n",
+        printf("new data goes to %s; older data stays readable where it is: 'oxbowctl storage move-data %s "
+               "--wait' moves it, 'oxbowctl storage rollback' switches back\n",
                active, active);
 }
 
@@ -390,15 +390,15 @@ static int progress_end(struct progress *p, const json_t *status, enum ctl_verdi
     case CTL_VERDICT_OVER: progress_end_over(p, status); return CTL_DONE;
     case CTL_VERDICT_FAILED: progress_end_failed(p, status); return CTL_FAILED;
     case CTL_VERDICT_ABORTED:
-        return ctl_fail("the switch was aborted: everything stays readable where it is; 'oxbowctl bookie-clusters "
-                        "switch %s' restarts it, 'oxbowctl bookie-clusters rollback' switches back",
+        return ctl_fail("the switch was aborted: everything stays readable where it is; 'oxbowctl storage "
+                        "switch %s' restarts it, 'oxbowctl storage rollback' switches back",
                         ctl_text_of(status, "active"));
     case CTL_VERDICT_REPLACED:
-        return ctl_fail("switch %s was replaced by %s, to %s: 'oxbowctl bookie-clusters watch' shows that one",
-                        p->switch_id, ctl_text_of(sw, "switchId"), ctl_text_of(status, "active"));
+        return ctl_fail("switch %s was replaced by %s, to %s: 'oxbowctl storage watch' shows that one", p->switch_id,
+                        ctl_text_of(sw, "switchId"), ctl_text_of(status, "active"));
     case CTL_VERDICT_NOTHING:
         if (!p->ctl->json)
-            printf("no switch is known: %s is the active bookie cluster; 'oxbowctl bookie-clusters switch NAME' "
+            printf("no switch is known: %s is the active storage; 'oxbowctl storage switch NAME' "
                    "starts one\n",
                    ctl_text_of(status, "active"));
         return p->switch_id ? CTL_FAILED : CTL_DONE;
@@ -419,9 +419,8 @@ static int progress_loop(struct progress *p)
         if (verdict != CTL_VERDICT_GO_ON)
             return exit_status;
         if (!progress_wait(p))
-            return ctl_fail(
-                "the move continues without this command: 'oxbowctl bookie-clusters watch' shows it again, 'pause' "
-                "or 'abort' stops it");
+            return ctl_fail("the move continues without this command: 'oxbowctl storage watch' shows it again, 'pause' "
+                            "or 'abort' stops it");
     }
 }
 

@@ -80,7 +80,7 @@ static void test_stages_that_nobody_works_on_say_so(void **state)
     (void)state;
     struct ctl_stage stage = data_stage();
     stage.asked = false;
-    expect_line(&stage, 0, "DATA_MOVED not requested ('oxbowctl bookie-clusters move-data' starts it)");
+    expect_line(&stage, 0, "DATA_MOVED not requested ('oxbowctl storage move-data' starts it)");
     stage.known = false;
     expect_line(&stage, 0, "DATA_MOVED not started");
 }

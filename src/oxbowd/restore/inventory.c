@@ -197,7 +197,7 @@ static ox_step inventory_page_listed(struct ox_seq *s)
     struct restore *r = v->restore;
     const char *name = ox_router_name(r->factory->router, v->place);
     if (s->err != OX_OK && !r->checking) {
-        ox_str_addf(r->trouble, "cannot list the ledgers of bookie cluster %s: %s; run the command again", name,
+        ox_str_addf(r->trouble, "cannot list the ledgers of storage %s: %s; run the command again", name,
                     ox_err_text(s->err));
         return OX_FINISH(s, s->err);
     }

@@ -2,7 +2,7 @@
 #include "oxbowd/restore/restore_int.h"
 #include "schema/store/store.h"
 
-// True if the item was changed. The reference to a missing ledger stays, for `bookie-clusters give-up` to settle.
+// True if the item was changed. The reference to a missing ledger stays, for `storage give-up` to settle.
 static bool locator_check_item(struct restore *r, const struct holder *h, struct ox_locator_item *item)
 {
     struct reference ref = {.kind = OX_ML_KIND_DATA,

@@ -48,17 +48,17 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         ox_str_addf(line, "%s, so the ledgers written there after the backup stay unknown", l->clusters);
         break;
     case LOSS_CLUSTER_UNKNOWN:
-        ox_str_addf(line, "bookie cluster %s is not in the backup, so the ledgers written there stay unknown", l->clusters);
+        ox_str_addf(line, "storage %s is not in the backup, so the ledgers written there stay unknown", l->clusters);
         break;
     case LOSS_CLUSTER_UNMOVED:
         ox_str_addf(line,
-                    "bookie cluster %s is no newer than the metadata; if %s was restored too, what was written there "
+                    "storage %s is no newer than the metadata; if %s was restored too, what was written there "
                     "after the backup is lost",
                     cluster, report_part(ox_router_place(router, l->place)));
         break;
     case LOSS_RECORD_UNDECODABLE: ox_str_adds(line, "its metadata cannot be decoded, and is left as it is"); break;
     case LOSS_LEDGER_MISSING:
-        line_add_dropped(line, l, "is not in its bookie cluster: it was trimmed after the backup, or is lost");
+        line_add_dropped(line, l, "is not in its storage: it was trimmed after the backup, or is lost");
         break;
     case LOSS_LEDGER_UNRECOVERED: line_add_dropped(line, l, "cannot be recovered, and newer ledgers follow it"); break;
     case LOSS_LEDGER_SHORT:
@@ -67,13 +67,13 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
         break;
     case LOSS_LEDGER_WENT_BACK:
         ox_str_addf(line,
-                    "ledger %" PRId64 " has %" PRId64 " entries in bookie cluster %s, which comes from a backup; any "
+                    "ledger %" PRId64 " has %" PRId64 " entries in storage %s, which comes from a backup; any "
                     "later ones are lost",
                     l->ledger, l->held, cluster);
         break;
     case LOSS_LEDGER_BYPASSED:
         ox_str_addf(line,
-                    "ledger %" PRId64 " (%" PRId64 " entries) is in bookie cluster %s, but the topic has continued "
+                    "ledger %" PRId64 " (%" PRId64 " entries) is in storage %s, but the topic has continued "
                     "without it; brokers may delete it",
                     l->ledger, l->held, cluster);
         break;
@@ -83,15 +83,15 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
                     l->kind == LOSS_NEWER_MISSING ? "is missing or incomplete on its bookies" : "cannot be recovered");
         break;
     case LOSS_HORIZON:
-        ox_str_addf(line, "ledger %" PRId64 " is in no known bookie cluster; only its compacted messages are left", l->ledger);
+        ox_str_addf(line, "ledger %" PRId64 " is in no known storage; only its compacted messages are left", l->ledger);
         break;
-    case LOSS_COMPACTED: ox_str_adds(line, "its compacted ledger is not in its bookie cluster"); break;
+    case LOSS_COMPACTED: ox_str_adds(line, "its compacted ledger is not in its storage"); break;
     case LOSS_SCHEMA_UNDECODABLE:
         ox_str_adds(line, "its list of versions cannot be decoded, and is left as it is");
         break;
     case LOSS_SCHEMA_MISSING:
         ox_str_addf(line,
-                    "version %" PRId64 " (ledger %" PRId64 ") is not in its bookie cluster: it was deleted after the "
+                    "version %" PRId64 " (ledger %" PRId64 ") is not in its storage: it was deleted after the "
                     "backup, or is lost",
                     l->version, l->ledger);
         break;

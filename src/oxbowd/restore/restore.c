@@ -210,7 +210,7 @@ static ox_step check_compared(struct ox_seq *s)
         if (!first || strcmp(first, p->value) != 0)
             continue;
         ox_str_addf(r->trouble,
-                    "the bookie cluster is ahead of the metadata, which does not know ledger %s of %s, so the metadata "
+                    "the storage is ahead of the metadata, which does not know ledger %s of %s, so the metadata "
                     "comes from a backup. Use the current one; " GENERATION_REMEDY,
                     p->value, p->key);
         return OX_FINISH(s, OX_E_CONFLICT);

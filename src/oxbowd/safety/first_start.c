@@ -34,8 +34,8 @@ static ox_step check_verdict(struct ox_seq *s)
     if (c->missing == 0)
         return OX_FINISH(s, OX_OK);
     ox_str_addf(c->trouble,
-                "%s does not hold the ledgers of the existing topics, such as %s; set bookkeeperMetadataServiceUri to "
-                "the bookie cluster that does",
+                "%s does not hold the ledgers of the existing topics, such as %s; set storageUrl to "
+                "the storage that does",
                 c->place->uri, c->example);
     return OX_FINISH(s, OX_E_CONFLICT);
 }

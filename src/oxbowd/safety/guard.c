@@ -95,7 +95,7 @@ static enum ox_err check_not_ours(struct check *c)
 // A registered cluster that could not be opened at the start may be the first evidence against the metadata.
 static void check_explain(struct check *c, bool ahead)
 {
-    const char *kind = c->dir ? "store" : "bookie cluster";
+    const char *kind = c->dir ? "store" : "storage";
     ox_str_addf(c->why,
                 "the %s is %s the metadata, so the %s comes from a backup. Use the current one, or restore both from "
                 "the same backup; " GENERATION_REMEDY,

@@ -85,8 +85,8 @@ static ox_step owner_cluster_done(struct ox_seq *s)
         return OX_GOTO(s, owner_next_store);
     bool ahead = o->job.verdict == GENERATION_AHEAD;
     ox_error(s->loop->log, "oxbowd.generation.mismatch", "cluster=%s reason=" OX_LOG_Q, name,
-             ahead ? "the bookie cluster is ahead of the metadata, so the metadata comes from a backup"
-                   : "the bookie cluster is behind the metadata, so its ZooKeeper comes from a backup");
+             ahead ? "the storage is ahead of the metadata, so the metadata comes from a backup"
+                   : "the storage is behind the metadata, so its ZooKeeper comes from a backup");
     if (ahead)
         ox_meta_declare_stale(o->meta, OWNER_AHEAD);
     return OX_GOTO(s, owner_next_store);

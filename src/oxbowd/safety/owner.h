@@ -13,7 +13,7 @@
 #include "oxbowd/safety/home.h"
 
 #define OWNER_FILE_PREFIX "owner-"
-#define OWNER_AHEAD "a bookie cluster is ahead of the metadata, so the metadata comes from a backup"
+#define OWNER_AHEAD "a storage is ahead of the metadata, so the metadata comes from a backup"
 
 // What the name of an owner file says.
 struct owner_file {

@@ -61,7 +61,7 @@ void settings_storage(const struct ox_config *c, struct ox_storage_config *ret)
     ret->bytes_per_s = (uint64_t)c->bookieClusterSwitch_moveDataBytesPerSecond;
     ret->ops_per_s = (uint64_t)c->bookieClusterSwitch_moveDataOpsPerSecond;
     ret->latency_ns = (uint64_t)c->bookieClusterSwitch_moveDataYieldLatencyMs * OX_MS;
-    ret->default_uri_explicit = *c->bookkeeperMetadataServiceUri != 0;
+    ret->default_uri_key = settings_storage_key(c);
 }
 
 // A list of subscription types as bits; 0 if one is not known.
@@ -292,6 +292,37 @@ static enum ox_err settings_check_sizes(const struct ox_config *c, struct ox_str
     return OX_E_INVALID;
 }
 
+// The canonical form of a setting's URI, to be freed; or NULL. A bucket's URI is not quoted: it may hold a secret.
+static char *settings_dup_canonical(const char *key, const char *uri, struct ox_str *error)
+{
+    struct opener opener = {.cwd = "/"};
+    const char *why = NULL;
+    opener_init(&opener);
+    char *canonical = opener.opener.canonical(&opener.opener, uri, &why);
+    if (!canonical)
+        ox_str_addf(error, "%s: \"%s\" cannot be used: %s", key, opener_uri_shown(uri), why);
+    return canonical;
+}
+
+static enum ox_err settings_check_storage(const struct ox_config *c, struct ox_str *error)
+{
+    const char *key = settings_storage_key(c);
+    OX_CLEANUP(ox_free_ptr)
+    char *uri = settings_storage_uri(c, "data");
+    OX_CLEANUP(ox_free_ptr)
+    char *canonical = settings_dup_canonical(key ? key : "storageUrl", uri, error);
+    if (!canonical || !*c->storageUrl || !*c->bookkeeperMetadataServiceUri)
+        return canonical ? OX_OK : OX_E_INVALID;
+    OX_CLEANUP(ox_free_ptr)
+    char *other = settings_dup_canonical("bookkeeperMetadataServiceUri", c->bookkeeperMetadataServiceUri, error);
+    if (other && strcmp(other, canonical) == 0)
+        return OX_OK;
+    if (other)
+        ox_str_addf(error, "storageUrl is %s, but bookkeeperMetadataServiceUri is %s: set only one of them",
+                    c->storageUrl, c->bookkeeperMetadataServiceUri);
+    return OX_E_INVALID;
+}
+
 static enum ox_err settings_check_bookies(const struct ox_config *c, struct ox_str *error)
 {
     struct ox_quorums q = settings_bookkeeper(c).quorums;
@@ -302,14 +333,7 @@ static enum ox_err settings_check_bookies(const struct ox_config *c, struct ox_s
                     q.ensemble, q.write, q.ack);
         return OX_E_INVALID;
     }
-    struct opener opener = {.cwd = "/"};
-    const char *why = NULL;
-    opener_init(&opener);
-    OX_CLEANUP(ox_free_ptr)
-    char *uri = settings_storage_uri(c, "data"), *canonical = opener.opener.canonical(&opener.opener, uri, &why);
-    if (!canonical)
-        ox_str_addf(error, "bookkeeperMetadataServiceUri: \"%s\" cannot be used: %s", uri, why);
-    return canonical ? OX_OK : OX_E_INVALID;
+    return settings_check_storage(c, error);
 }
 
 enum ox_err settings_check(const struct ox_config *c, struct ox_str *error)

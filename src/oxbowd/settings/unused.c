@@ -257,7 +257,7 @@ void settings_log_unused_by_storage(const struct ox_config *c, const struct ox_r
         {!router_may_have(router, ox_place_has_bookies),
          "managedLedgerDefaultEnsembleSize managedLedgerDefaultWriteQuorum managedLedgerDefaultAckQuorum "
          "bookkeeperClient* bookkeeperTLSClientAuthentication",
-         "without bookies; switch to BookKeeper with oxbowctl bookie-clusters"},
+         "without bookies; switch to BookKeeper with oxbowctl storage"},
         {!router_may_have(router, place_is_embedded), "storeSync* storeReserveMB storeIndex* storeCompaction* journalBusyWait",
          "without an embedded store; configure the bookies or the bucket instead"},
     };

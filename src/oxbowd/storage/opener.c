@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "oxbowd/storage/store_settings.h"
 
 #define EMBEDDED "embedded:"
@@ -61,6 +62,11 @@ static bool opener_printable(const char *dir)
     return !*dir;
 }
 
+const char *opener_uri_shown(const char *uri)
+{
+    return ox_starts_with(uri, "s3:") ? "s3://..." : uri;
+}
+
 static char *opener_canonical_bookies(struct opener *o, const char *text, const char **why)
 {
     struct ox_bk_uri uri = {0};
@@ -90,7 +96,7 @@ static char *opener_canonical(struct ox_place_opener *opener, const char *uri, c
     if (strncmp(uri, EMBEDDED, strlen(EMBEDDED)) == 0)
         *why = "the directory is missing: use embedded:DIR";
     else
-        *why = "unknown kind of bookie cluster: use zk+hierarchical://HOST:PORT/ledgers or embedded:DIR";
+        *why = "unknown kind of storage: use zk+hierarchical://HOST:PORT/ledgers or embedded:DIR";
     return NULL;
 }
 

@@ -36,6 +36,8 @@ struct opener {
 void opener_init(struct opener *o);
 // A directory's one absolute form, without "." and "..", to be freed. It does not look at the disk: a symbolic link is another name.
 char *opener_absolute(const char *cwd, const char *dir);
+// How a URI that was refused may be quoted: that of a bucket could hold a secret, so only its scheme is. Borrowed.
+const char *opener_uri_shown(const char *uri);
 // Opens the BookKeeper cluster at a URI, as ox_place_opener.open does. It writes nothing there.
 void opener_open_bookies(const struct opener *o, struct ox_op *op, const char *name, const char *uri,
                          struct ox_str *why, struct ox_place **ret);

@@ -52,8 +52,17 @@ char *settings_metadata_url(const struct ox_config *c, const char *data_dir)
     return *c->metadataStoreUrl ? ox_strdup(c->metadataStoreUrl) : ox_asprintf("lmdb:%s/metadata", data_dir);
 }
 
+const char *settings_storage_key(const struct ox_config *c)
+{
+    if (*c->storageUrl)
+        return "storageUrl";
+    return *c->bookkeeperMetadataServiceUri ? "bookkeeperMetadataServiceUri" : NULL;
+}
+
 char *settings_storage_uri(const struct ox_config *c, const char *data_dir)
 {
+    if (*c->storageUrl)
+        return ox_strdup(c->storageUrl);
     if (*c->bookkeeperMetadataServiceUri)
         return ox_strdup(c->bookkeeperMetadataServiceUri);
     if (strncmp(c->metadataStoreUrl, "zk:", 3) == 0)

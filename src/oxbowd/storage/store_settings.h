@@ -15,5 +15,7 @@ char *settings_metadata_url(const struct ox_config *c, const char *data_dir);
 // The URI of the first bookie cluster, to be freed. Without a configured one it is /ledgers of a ZooKeeper metadata
 // store, as in Pulsar, or else an embedded store in the data directory.
 char *settings_storage_uri(const struct ox_config *c, const char *data_dir);
+// The name of the setting that gives that URI, or NULL if it is a default.
+const char *settings_storage_key(const struct ox_config *c);
 
 #endif

@@ -41,12 +41,11 @@ static void waiting_metric(const struct waiting *w, struct ox_metric *m, enum ox
 
 static void waiting_register(const struct waiting *w, struct waiting_place *p)
 {
-    static const char opened[] = "Open ledger handles in a bookie cluster, as last counted",
-                      reads[] = "Reads sent to a bookie cluster";
+    static const char opened[] = "Open ledger handles in a storage, as last counted",
+                      reads[] = "Reads sent to a storage";
     waiting_metric(w, &p->pending, OX_METRIC_GAUGE, "bookie_cluster_pending_deletes",
-                   "Deletes waiting for their bookie cluster, as last counted", "");
-    waiting_metric(w, &p->bytes, OX_METRIC_GAUGE, "bookie_cluster_bytes",
-                   "Live bytes in a bookie cluster, as last measured", "");
+                   "Deletes waiting for their storage, as last counted", "");
+    waiting_metric(w, &p->bytes, OX_METRIC_GAUGE, "bookie_cluster_bytes", "Live bytes in a storage, as last measured", "");
     waiting_metric(w, &p->open_data, OX_METRIC_GAUGE, "bookie_cluster_open_ledgers", opened, ",kind=\"data\"");
     waiting_metric(w, &p->open_cursors, OX_METRIC_GAUGE, "bookie_cluster_open_ledgers", opened, ",kind=\"cursor\"");
     waiting_metric(w, &p->reads, OX_METRIC_COUNTER, "bookie_cluster_reads_total", reads, ",outcome=\"answered\"");

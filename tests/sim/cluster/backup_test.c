@@ -117,7 +117,7 @@ static void test_old_metadata_is_refused_beside_live_bookies(void **state)
     rig_kill(&t->rig->brokers[1]);
     stop_all(t);
     ox_meta_memory_tree_copy(t->rig->tree, t->backup);
-    expect_refusal(t, t->fresh, "the bookie cluster is ahead of the metadata");
+    expect_refusal(t, t->fresh, "the storage is ahead of the metadata");
     expect_refusal(t, t->fresh, "--restore-metadata");
 }
 
@@ -143,7 +143,7 @@ static void test_old_bookie_cluster_is_not_used(void **state)
     change(t);
     stop_all(t);
     ox_meta_memory_tree_copy(t->rig->bookies[0]->tree, t->backup);
-    expect_refusal(t, t->fresh, "the bookie cluster is behind the metadata");
+    expect_refusal(t, t->fresh, "the storage is behind the metadata");
 }
 
 static void test_another_cluster_is_refused_by_the_data_directory(void **state)

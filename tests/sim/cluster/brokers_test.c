@@ -57,7 +57,7 @@ static void test_broker_with_other_storage_is_refused(void **state)
     rig_start(s->leader);
     AWAIT(s, rig_serving(s->leader));
     rig_set(s->rig, "bookkeeperMetadataServiceUri", RIG_URI("two"));
-    expect_refusal(s, s->source, "the same bookkeeperMetadataServiceUri");
+    expect_refusal(s, s->source, "the same storageUrl");
     scenario_end(s);
 }
 

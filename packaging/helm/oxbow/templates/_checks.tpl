@@ -24,7 +24,7 @@
     {{- fail "cluster.guest: a guest needs Pulsar's ZooKeeper in cluster.metadataStoreUrl" -}}
   {{- end -}}
   {{- if $v.cluster.bookkeeperMetadataServiceUri -}}
-    {{- fail "cluster.bookkeeperMetadataServiceUri: set cluster.metadataStoreUrl too, or move a single broker's messages with 'oxbowctl bookie-clusters switch'" -}}
+    {{- fail "cluster.bookkeeperMetadataServiceUri: set cluster.metadataStoreUrl too, or move a single broker's messages with 'oxbowctl storage switch'" -}}
   {{- end -}}
 {{- end -}}
 {{- if and $v.cluster.guest (not $v.cluster.name) -}}

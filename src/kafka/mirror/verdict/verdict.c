@@ -71,8 +71,8 @@ static void judge_proof(struct judge *j, const struct oxk_mirror_record_row *row
     bool absent = ox_mirror_verification_is_out_of_range(v);
     bool shorter = source_end >= 0 && source_end < v->to && (absent || j->e->watched || row->start == row->end);
     judge_if(j, v->unreadable, COPIED, "unreadable",
-             "the copy of partition %d is incomplete, because %s. Repair its bookie cluster, or, only if the source "
-             "still has all its records, run `oxbowctl bookie-clusters give-up` and then `oxbowctl mirrors recover "
+             "the copy of partition %d is incomplete, because %s. Repair its storage, or, only if the source "
+             "still has all its records, run `oxbowctl storage give-up` and then `oxbowctl mirrors recover "
              "--truncate`",
              row->partition, v->unreadable);
     if (y->unproven || !(shorter || v->difference || (v->error && !absent)))

@@ -140,7 +140,7 @@ static ox_step copy_fail(struct data_copy *c, enum ox_err err, bool at_target, c
 {
     c->err = err;
     c->at_target = at_target;
-    ox_str_addf(&c->why, "%s in bookie cluster %s: %s", what, copy_place(c, at_target), ox_err_text(err));
+    ox_str_addf(&c->why, "%s in storage %s: %s", what, copy_place(c, at_target), ox_err_text(err));
     return OX_GOTO(&c->seq, copy_undo);
 }
 
@@ -236,7 +236,7 @@ static ox_step copy_refuse_longer(struct data_copy *c)
     c->bad_entry = c->real_entries;
     c->err = OX_E_NO_ENTRY;
     ox_str_addf(&c->why,
-                "its copy %lld in bookie cluster %s has %lld entries, but the ledger in %s has only %lld and may come "
+                "its copy %lld in storage %s has %lld entries, but the ledger in %s has only %lld and may come "
                 "from an older backup; the copy is kept until `cleanup --accept-loss` gives it up",
                 (long long)c->made.physical, copy_place(c, true), (long long)c->target->info.last_entry + 1,
                 copy_place(c, false), (long long)c->real_entries);

@@ -291,7 +291,7 @@ static void run_moved(struct data_run *r, const struct data_job *j)
     OX_CLEANUP(ox_free_ptr)
     char *labels = ox_asprintf("from=\"%s\",to=\"%s\"", ox_router_name(r->st->p.router, j->fetch.copy.from.place),
                                ox_router_name(r->st->p.router, j->to));
-    data_count(r->d, "bookie_cluster_copied_bytes_total", "Ledger bytes copied to another bookie cluster", labels,
+    data_count(r->d, "bookie_cluster_copied_bytes_total", "Ledger bytes copied to another storage", labels,
                (int64_t)j->fetch.copy.bytes);
 }
 
@@ -398,15 +398,15 @@ static bool run_has_room(struct data_run *r, const struct ox_ml_found *f)
     if (place && storage_has_room(&has, need))
         return true;
     OX_CLEANUP(ox_free_ptr)
-    char *why = ox_asprintf(
-        "bookie cluster %s cannot accept copies now: %s, %llu bytes available, %llu needed and %llu reserved for "
-        "clients; copying resumes when there is enough space",
-        ox_router_name(r->st->p.router, home),
-        !place         ? "not open"
-        : has.writable ? "open"
-        : *has.why     ? has.why
-                       : "not writable",
-        (unsigned long long)has.available, (unsigned long long)need, (unsigned long long)keep);
+    char *why =
+        ox_asprintf("storage %s cannot accept copies now: %s, %llu bytes available, %llu needed and %llu reserved for "
+                    "clients; copying resumes when there is enough space",
+                    ox_router_name(r->st->p.router, home),
+                    !place         ? "not open"
+                    : has.writable ? "open"
+                    : *has.why     ? has.why
+                                   : "not writable",
+                    (unsigned long long)has.available, (unsigned long long)need, (unsigned long long)keep);
     data_count_error(r->d, OX_E_NO_SPACE);
     if (run_waits_for(r, home))
         storage_failure_note(r->st, r->walk.log, NULL, ox_router_name(r->st->p.router, home), f->where.id, -1, why);
@@ -443,7 +443,7 @@ static void run_look(struct data_run *r, const struct ox_ml_found *f)
         return;
     if (!f->known) {
         OX_CLEANUP(ox_free_ptr)
-        char *why = ox_asprintf("bookie cluster %s is not registered: register it, then run move-data again", f->place);
+        char *why = ox_asprintf("storage %s is not registered: register it, then run move-data again", f->place);
         run_fail(r, r->walk.log, f->where.id, -1, r->target, why, DATA_TRIES);
         return;
     }

@@ -182,7 +182,7 @@ static void test_data_copy_of_other_bytes_is_refused(void **state)
     for (int i = 0; i < 2; i++) {
         const struct storage_failure *f = rig_failure(&r, LOG_A, ids[i]);
         assert_non_null(f);
-        assert_non_null(strstr(f->reason, "the copy differs from what was written in bookie cluster other"));
+        assert_non_null(strstr(f->reason, "the copy differs from what was written in storage other"));
         assert_string_equal(rig_where(&r, LOG_A, ids[i], NULL, NULL), "default");
         assert_false(ox_sim_store_has(r.w.other_store, ids[i]));
     }
@@ -1074,8 +1074,7 @@ static void test_questions_about_data(void **state)
     rig_switch(&r, false);
     ox_storage_move_data(&r.st, rig_call(&r, &c), "other"); // nothing that it could follow
     assert_int_equal(rig_wait(&r, &c), OX_E_CONFLICT);
-    assert_non_null(
-        strstr(ox_str_get(&c.why), "4 ledgers are in other bookie clusters, but no switch has been made yet"));
+    assert_non_null(strstr(ox_str_get(&c.why), "4 ledgers are in other storage, but no switch has been made yet"));
     assert_true(!r.st.move_data && r.st.state == STORAGE_DONE);
     ox_storage_call_fini(&c);
     ox_router_activate(&r.w.router, 0);

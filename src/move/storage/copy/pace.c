@@ -21,7 +21,7 @@ struct storage_data *data_get(struct ox_storage *st)
     ox_list_init(&d->sweep_waiters);
     ox_list_init(&d->labelled);
     ox_metric_init(&d->m_entries, st->p.metrics, OX_METRIC_COUNTER, "bookie_cluster_copied_entries_total",
-                   "Entries copied to another bookie cluster and verified", NULL);
+                   "Entries copied to another storage and verified", NULL);
     ox_metric_init(&d->m_throttle, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_throttle_bytes",
                    "Current copy rate limit in bytes per second; 0: no limit", NULL);
     ox_metric_init(&d->m_eta, st->p.metrics, OX_METRIC_GAUGE, "bookie_cluster_eta_seconds",

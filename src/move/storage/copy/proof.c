@@ -62,8 +62,7 @@ static ox_step proof_fail(struct data_proof *p, enum ox_err err, const char *wha
 {
     const struct ox_router *router = p->st->p.router;
     const char *place = p->where.place < router->count ? ox_router_name(router, p->where.place) : "(not registered)";
-    snprintf(p->why, sizeof p->why, "ledger %lld in bookie cluster %s %s: %s", (long long)p->where.physical, place,
-             what, cause);
+    snprintf(p->why, sizeof p->why, "ledger %lld in storage %s %s: %s", (long long)p->where.physical, place, what, cause);
     return OX_FINISH(&p->seq, err);
 }
 

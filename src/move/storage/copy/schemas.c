@@ -307,7 +307,7 @@ static void job_add(struct job *j, const struct ox_ml_found *f, uint32_t home)
         .ledger = data_ledger_of(f),
         .to = {home, f->where.id, -1},
         .bad_entry = -1,
-        .why = f->known ? NULL : ox_asprintf("bookie cluster %s is not registered", f->place),
+        .why = f->known ? NULL : ox_asprintf("storage %s is not registered", f->place),
     };
 }
 

@@ -52,8 +52,7 @@ const struct storage_place *storage_call_place(struct ox_storage *st, struct ox_
 {
     const struct storage_place *p = storage_place_find(st, name);
     if (!p)
-        storage_call_fail(st, c, OX_E_NO_PLACE,
-                          "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`", name);
+        storage_call_fail(st, c, OX_E_NO_PLACE, "no storage is registered as %s: see `oxbowctl storage list`", name);
     return p;
 }
 
@@ -61,7 +60,7 @@ bool storage_call_index(struct ox_storage *st, struct ox_storage_call *c, const 
 {
     if (ox_router_find(st->p.router, name, ret) == OX_OK)
         return true;
-    storage_call_fail(st, c, OX_E_NOT_FOUND, "no bookie cluster %s is registered", name);
+    storage_call_fail(st, c, OX_E_NOT_FOUND, "no storage %s is registered", name);
     return false;
 }
 

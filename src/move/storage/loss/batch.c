@@ -99,7 +99,7 @@ void loss_batch_start(struct loss_search *s, const struct ox_ml_walk *step)
         const struct ox_ml_found *f = &step->found[i];
         bool unstamped = storage_lost_stamp(s->st, f);
         if (unstamped)
-            loss_search_leave(s, step->log, f->where.id, "its metadata does not say which bookie cluster holds it");
+            loss_search_leave(s, step->log, f->where.id, "its metadata does not say which storage holds it");
         if (unstamped || (!s->release && !loss_listed_mentions(s->listed, f->where.id)))
             continue;
         for (size_t k = 0; k <= f->copy_count; k++)

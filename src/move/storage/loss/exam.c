@@ -26,7 +26,7 @@ static void exam_fail_proof(struct loss_exam *e, enum ox_err err)
     struct data_proof *p = &e->proof;
     if (e->tail)
         p->verdict = err == OX_E_CORRUPT ? DATA_DAMAGED : DATA_UNREACHABLE;
-    snprintf(p->why, sizeof p->why, "ledger %lld in bookie cluster %s cannot be read at entry %lld%s: %s",
+    snprintf(p->why, sizeof p->why, "ledger %lld in storage %s cannot be read at entry %lld%s: %s",
              (long long)p->where.physical, ox_router_name(p->st->p.router, p->where.place), (long long)e->next,
              e->open.ledger ? "" : " or after it",
              err == OX_E_BOOKIES_UNAVAILABLE ? "no bookie has answered with an intact copy" : ox_err_text(err));

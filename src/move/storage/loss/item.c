@@ -105,8 +105,8 @@ static void item_list_loss(struct loss_item *i, bool given_up)
     if (s->lost_count++ < DATA_ITEMS_MAX)
         json_array_append_new(s->lost, item_loss_json(i, given_up));
     if (!given_up && s->why.len == 0)
-        ox_str_addf(&s->why, "%s would lose data: %s; `oxbowctl bookie-clusters give-up %s` lists all such ledgers",
-                    i->log, i->exams[0].proof.why, item_place(i, i->subject));
+        ox_str_addf(&s->why, "%s would lose data: %s; `oxbowctl storage give-up %s` lists all such ledgers", i->log,
+                    i->exams[0].proof.why, item_place(i, i->subject));
 }
 
 void loss_item_conclude(struct loss_item *i, enum ox_err outcome)

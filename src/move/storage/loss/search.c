@@ -48,7 +48,7 @@ static void search_done(struct ox_seq *q)
     struct loss_search *s = search_of(q);
     if (q->err != OX_OK) {
         ox_str_truncate(&s->why, 0);
-        ox_str_addf(&s->why, "the ledgers of bookie cluster %s could not be checked: %s; try again", search_name(s),
+        ox_str_addf(&s->why, "the ledgers of storage %s could not be checked: %s; try again", search_name(s),
                     q->err == s->opening.op.err ? ox_str_get(&s->opening.why) : ox_err_text(q->err));
     }
     ox_str_fini(&s->opening.why);

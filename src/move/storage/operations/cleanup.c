@@ -194,7 +194,7 @@ static void cleanup_found(struct cleanup *k, const char *log, const struct ox_ml
     k->full = k->count >= (k->dry && !k->accept_loss ? DATA_ITEMS_MAX : DATA_WINDOW);
     if (!usable)
         cleanup_note_failure(k, log, c->place, f->where.id, false,
-                             known ? "its bookie cluster is not open" : "its bookie cluster is not registered");
+                             known ? "its storage is not open" : "its storage is not registered");
     if (!usable || limit || k->full) {
         k->beyond++;
         return;

@@ -42,13 +42,12 @@ static void move_counted(struct ox_op *op)
     if (op->err != OX_OK) {
         storage_call_fail(st, m->call, op->err, "the ledgers cannot be counted: %s; try again", ox_err_text(op->err));
     } else if (st->p.router->active != m->target) {
-        storage_call_fail(st, m->call, OX_E_CONFLICT,
-                          "the active bookie cluster is no longer %s: see `oxbowctl bookie-clusters status`",
+        storage_call_fail(st, m->call, OX_E_CONFLICT, "the active storage is no longer %s: see `oxbowctl storage status`",
                           ox_router_name(st->p.router, m->target));
     } else if (!id && m->ledgers > 0) {
         storage_call_fail(st, m->call, OX_E_CONFLICT,
-                          "%llu ledgers are in other bookie clusters, but no switch has been made yet: switch to "
-                          "another bookie cluster first",
+                          "%llu ledgers are in other storage, but no switch has been made yet: switch to "
+                          "another storage first",
                           (unsigned long long)m->ledgers);
     } else {
         if (id) // without a switch there is nothing to follow, and nowhere to note it
@@ -66,10 +65,9 @@ void ox_storage_move_data(struct ox_storage *st, struct ox_storage_call *c, cons
     if (!storage_call_begin(st, c) || !storage_call_index(st, c, target, &index))
         return;
     if (index != st->p.router->active) {
-        storage_call_fail(
-            st, c, OX_E_CONFLICT,
-            "%s is not active, %s is: data moves only to the active bookie cluster, so switch to %s first", target,
-            storage_active(st), target);
+        storage_call_fail(st, c, OX_E_CONFLICT,
+                          "%s is not active, %s is: data moves only to the active storage, so switch to %s first",
+                          target, storage_active(st), target);
         return;
     }
     struct move_call *m = ox_malloc(sizeof *m);

@@ -190,7 +190,7 @@ static void test_cleanup_lists_due_copies_that_it_cannot_delete(void **state)
         cleanup(&s, (struct ox_cleanup_order){0});
         assert_int_equal(rig_number(&s.call, "deleted"), 0);
         assert_int_equal(rig_number(&s.call, "failedCount"), 1);
-        assert_true(says(&s, closed ? "its bookie cluster is not open" : ox_err_text(OX_E_IO)));
+        assert_true(says(&s, closed ? "its storage is not open" : ox_err_text(OX_E_IO)));
         scene_fini(&s);
     }
 }
@@ -204,7 +204,7 @@ static void test_cleanup_keeps_the_copy_of_a_primary_that_is_not_intact(void **s
         cleanup(&s, (struct ox_cleanup_order){.source = "default"});
         assert_true(ox_sim_store_has(store(&s, OLD), s.id));
         assert_true(rig_number(&s.call, "deleted") == 0 && rig_number(&s.call, "refusedCount") == 1);
-        assert_true(says(&s, LOG) && says(&s, "in bookie cluster other"));
+        assert_true(says(&s, LOG) && says(&s, "in storage other"));
         assert_false(is_safe(&s, "default"));
         scene_fini(&s);
     }

@@ -20,11 +20,11 @@ enum obstacle { OBSTACLE_UNKNOWN, OBSTACLE_ELSEWHERE, OBSTACLE_ID, OBSTACLE_TRUN
 static const struct {
     const char *what, *remedy;
 } obstacles[OBSTACLES] = {
-    [OBSTACLE_UNKNOWN] = {"metadata records that do not say which bookie cluster holds their ledgers",
+    [OBSTACLE_UNKNOWN] = {"metadata records that do not say which storage holds their ledgers",
                           "repair or delete them"},
-    [OBSTACLE_ELSEWHERE] = {"ledgers in other bookie clusters", "run move-data"},
+    [OBSTACLE_ELSEWHERE] = {"ledgers in other storage", "run move-data"},
     [OBSTACLE_ID] = {"ledgers stored under another id, because their own id was in use",
-                     "wait until they are trimmed, or move to a bookie cluster where their ids are free"},
+                     "wait until they are trimmed, or move to a storage where their ids are free"},
     [OBSTACLE_TRUNCATED] = {"ledgers that may hold entries beyond their recorded end", "wait until they are trimmed"},
     [OBSTACLE_COPY] = {"ledgers with copies, which Pulsar would never delete", "run cleanup --force"},
 };
@@ -285,7 +285,7 @@ void ox_storage_hand_back(struct ox_storage *st, struct ox_storage_call *c, cons
     else if (!ox_router_place(st->p.router, p->index)->caps.pulsar)
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is not a BookKeeper cluster, so Pulsar cannot read it", name);
     else if (other)
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s has another bookie cluster as its target: remove the target", other);
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s has another storage as its target: remove the target", other);
     else if (storage_turn_take(st, c, "hand-back"))
         hand_back_start(st, c, p);
 }

@@ -48,7 +48,7 @@ static struct broker *begin(struct cluster *c)
     ox_sim_store_share(c->stores[0]);
     ox_sim_store_share(c->stores[1]);
     b->settings.retention_ms = b->settings.retention_bytes = -1;
-    b->config.default_uri_explicit = true;
+    b->config.default_uri_key = "bookkeeperMetadataServiceUri";
     broker_restart(c, 0);
     struct ox_mledger *stored = broker_log(b, STORED);
     broker_append(b, stored, "old");

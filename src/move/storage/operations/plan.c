@@ -108,8 +108,8 @@ void ox_storage_plan(struct ox_storage *st, struct ox_storage_call *c, const cha
     if (!storage_call_begin(st, c) || !storage_call_index(st, c, target, &index))
         return;
     if (!ox_router_place(st->p.router, index)) {
-        storage_call_fail(st, c, OX_E_PLACE_CLOSED,
-                          "bookie cluster %s is not open on this broker: see the log for the reason", target);
+        storage_call_fail(st, c, OX_E_PLACE_CLOSED, "storage %s is not open on this broker: see the log for the reason",
+                          target);
         return;
     }
     struct plan *p = ox_malloc(sizeof *p);

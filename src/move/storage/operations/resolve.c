@@ -367,9 +367,9 @@ static ox_step resolve_decide(struct ox_seq *s)
     if (!r->bootstrap_found && (st->directive.target || r->newest.switch_id))
         return resolve_fail(
             s, OX_E_CONFLICT,
-            "%s/bootstrap is missing, but a switch to %s was made, so ledgers without a recorded bookie cluster "
+            "%s/bootstrap is missing, but a switch to %s was made, so ledgers without a recorded storage "
             "cannot be located; write it again: {\"bootstrapClusterName\":\"NAME\",\"recordedAt\":0}, with the name "
-            "of the first bookie cluster",
+            "of the first storage",
             root, st->directive.target ? st->directive.target : r->newest.to);
     if (!st->directive.target && r->newest.switch_id)
         resolve_restore(r);
@@ -390,7 +390,7 @@ static bool resolve_contradicts(const struct ox_storage *st, const struct storag
         return false;
     if (st->bootstrap_record.handed_back)
         return false; // the configuration may still name the cluster that was first before the hand-back
-    return bootstrap && bootstrap->uri && st->p.config.default_uri_explicit &&
+    return bootstrap && bootstrap->uri && st->p.config.default_uri_key &&
            strcmp(bootstrap->uri, st->p.config.default_uri) != 0;
 }
 
@@ -428,10 +428,11 @@ static ox_step resolve_names(struct ox_seq *s)
     const char *known = st->bootstrap_record.identity;
     if (resolve_contradicts(st, bootstrap))
         return resolve_fail(s, OX_E_CONFLICT,
-                            "bookkeeperMetadataServiceUri is %s, but the bootstrap bookie cluster %s is registered "
-                            "at %s (%s/%s): set it to that address, or leave it empty; to change bookie clusters, "
-                            "use `oxbowctl bookie-clusters register` and `switch`",
-                            st->p.config.default_uri, st->bootstrap, bootstrap->uri, root, st->bootstrap);
+                            "%s is %s, but the bootstrap storage %s is registered "
+                            "at %s (%s/%s): set it to that address, or leave it empty; to change storage, "
+                            "use `oxbowctl storage register` and `switch`",
+                            st->p.config.default_uri_key, st->p.config.default_uri, st->bootstrap, bootstrap->uri, root,
+                            st->bootstrap);
     if (bootstrap && known && *bootstrap->identity && strcmp(known, bootstrap->identity) != 0)
         return resolve_fail(
             s, OX_E_CONFLICT, "%s/bootstrap says that %s has identity %s, but %s/%s says %s: restore the node that is wrong",
@@ -440,19 +441,18 @@ static ox_step resolve_names(struct ox_seq *s)
         bootstrap = storage_place_new(st, st->bootstrap, st->p.config.default_uri, "");
     r->active = ox_strdup(resolve_active_name(r));
     if (!storage_place_find(st, r->active))
-        return resolve_fail(s, OX_E_CONFLICT, "bookie cluster %s should be active (%s), but it is not registered: %s",
-                            r->active,
+        return resolve_fail(s, OX_E_CONFLICT, "storage %s should be active (%s), but it is not registered: %s", r->active,
                             st->directive.target    ? "by switch-target"
                             : *st->p.config.current ? "by bookieClusterSwitch.currentClusterName"
                                                     : "as the bootstrap cluster",
                             *st->p.config.current && !st->directive.target
-                                ? "name a registered bookie cluster, or leave the setting empty"
+                                ? "name a registered storage, or leave the setting empty"
                                 : "restore its registration node below bookieClusterSwitch.configPath");
     if (*st->p.config.current && strcmp(st->p.config.current, r->active) != 0)
         ox_warn(st->p.log, "storage.current.ignored", "configured=%s active=%s hint=" OX_LOG_Q, st->p.config.current,
                 r->active,
-                "the recorded bookie cluster overrides bookieClusterSwitch.currentClusterName; use "
-                "`oxbowctl bookie-clusters switch` to change it");
+                "the recorded storage overrides bookieClusterSwitch.currentClusterName; use "
+                "`oxbowctl storage switch` to change it");
     if (!st->directive.target && strcmp(r->active, st->bootstrap) != 0)
         resolve_derive_directive(r);
     return OX_GOTO(s, resolve_open);
@@ -484,7 +484,7 @@ static ox_step resolve_open(struct ox_seq *s)
     if (!p)
         return OX_GOTO(s, resolve_targets);
     // The data folder may have been moved: what counts is the identity.
-    bool moved = st->p.router->count == 0 && !st->p.config.default_uri_explicit && *p->identity && p->uri &&
+    bool moved = st->p.router->count == 0 && !st->p.config.default_uri_key && *p->identity && p->uri &&
                  *st->p.config.default_uri && strcmp(p->uri, st->p.config.default_uri) != 0;
     bool configured = moved && !r->second_uri;
     ox_seq_bind(s, &r->opening.op, "storage.resolve.open");
@@ -507,13 +507,14 @@ static const char *resolve_advice(enum ox_err err)
 }
 
 // Until a second cluster is registered, the address comes from the settings alone.
-static const char *resolve_origin(const struct ox_storage *st)
+static char *resolve_dup_origin(const struct ox_storage *st)
 {
+    const char *key = st->p.config.default_uri_key;
     if (st->activated)
-        return "";
-    return st->p.config.default_uri_explicit
-               ? " (this address is the setting bookkeeperMetadataServiceUri)"
-               : " (this address is the default, because bookkeeperMetadataServiceUri is not set)";
+        return ox_strdup("");
+    if (!key)
+        return ox_strdup(" (this address is the default, because storageUrl is not set)");
+    return ox_asprintf(" (this address is the setting %s)", key);
 }
 
 static ox_step resolve_not_open(struct ox_seq *s, struct storage_place *p)
@@ -524,11 +525,11 @@ static ox_step resolve_not_open(struct ox_seq *s, struct storage_place *p)
     if (r->opening.meta_failed)
         return resolve_fail(s, err, "%s", ox_str_get(&r->opening.why));
     if (!strcmp(p->name, r->active)) {
+        OX_CLEANUP(ox_free_ptr)
+        char *origin = resolve_dup_origin(st);
         r->active_err = err;
-        ox_str_addf(
-            &r->active_why,
-            "%s; new ledgers are created there, so the broker does not start without it: %s, then start again%s",
-            ox_str_get(&r->opening.why), r->opening.explained ? "correct that" : resolve_advice(err), resolve_origin(st));
+        ox_str_addf(&r->active_why, "%s; new ledgers are created there, so the broker does not start without it: %s, then start again%s",
+                    ox_str_get(&r->opening.why), r->opening.explained ? "correct that" : resolve_advice(err), origin);
         if (err == OX_E_LOCKED || !st->activated)
             return resolve_fail(s, err, "%s", ox_str_get(&r->active_why));
     }
@@ -593,7 +594,7 @@ static ox_step resolve_targets(struct ox_seq *s)
         return resolve_fail(s, r->active_err, "%s", ox_str_get(&r->active_why));
     if (r->active_err != OX_OK)
         ox_error(r->st->p.log, "storage.active.closed", "place=%s hint=" OX_LOG_Q, r->active,
-                 "nothing can be written while the active bookie cluster is not open: " OX_REMEDY_ROLL_BACK);
+                 "nothing can be written while the active storage is not open: " OX_REMEDY_ROLL_BACK);
     ox_seq_bind(s, &r->targets.op, "storage.resolve.targets");
     storage_targets_load(r->st, &r->targets);
     return OX_WAIT(s, resolve_failures);

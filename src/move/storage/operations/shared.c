@@ -12,7 +12,7 @@ static void sharing_check(struct sharing *s, const char *log, const char *place)
     const struct storage_place *p = storage_place_find(s->walk.st, place);
     if (!p || !storage_is_embedded(s->walk.st, p) || s->walk.err != OX_OK)
         return;
-    ox_str_addf(&s->call->why, "%s has ledgers on the embedded store %s, which only one broker can use: run `oxbowctl bookie-clusters move-data` and `cleanup --force` first",
+    ox_str_addf(&s->call->why, "%s has ledgers on the embedded store %s, which only one broker can use: run `oxbowctl storage move-data` and `cleanup --force` first",
                 log, place);
     data_walk_fail(&s->walk, OX_E_CONFLICT);
 }

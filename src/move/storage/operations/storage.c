@@ -74,7 +74,7 @@ void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f)
     storage_stamp(st);
     if (st->interrupted)
         ox_warn(st->p.log, "storage.register.interrupted", "root=%s hint=" OX_LOG_Q, st->p.config.root,
-                "the registration of a second bookie cluster was interrupted; nothing has changed: register it again");
+                "the registration of a second storage was interrupted; nothing has changed: register it again");
     storage_watch_start(st);
     ox_ml_follow_pause(f, st->state == STORAGE_PAUSED);
     if (st->activated)

@@ -260,13 +260,13 @@ static json_t *survey_release(const struct survey *s)
                        (unsigned long long)s->unreadable, s->unreadable_example);
     if (s->unstamped > 0)
         release_reason(reasons,
-                       "%llu ledgers created after the bootstrap have no recorded bookie cluster, and may be in "
+                       "%llu ledgers created after the bootstrap have no recorded storage, and may be in "
                        "it: repair their metadata",
                        (unsigned long long)s->unstamped);
     if (s->audit.bad_count > 0) {
         const json_t *first = json_array_get(s->audit.bad, 0);
         release_reason(reasons,
-                       "%llu ledgers cannot be read in the other bookie clusters, e.g. of %s, where %s; restore them "
+                       "%llu ledgers cannot be read in the other storage, e.g. of %s, where %s; restore them "
                        "before you remove %s ('verify' lists them)",
                        (unsigned long long)s->audit.bad_count, ox_json_text(first, "topic"),
                        ox_json_text(first, "reason"), p->name);

@@ -188,12 +188,12 @@ static ox_step leave_audited(struct ox_seq *s)
     struct leaving *l = leave_of(s);
     const json_t *first = json_array_get(l->audit.bad, 0);
     if (s->err != OX_OK)
-        return leave_refuse(s, s->err, "the other bookie clusters could not be read: %s; try again", ox_err_text(s->err));
+        return leave_refuse(s, s->err, "the other storage could not be read: %s; try again", ox_err_text(s->err));
     if (!first)
         return OX_GOTO(s, leave_again);
     return leave_refuse(
         s, OX_E_CONFLICT,
-        "%llu ledgers cannot be read in the other bookie clusters, for example of %s, where %s; restore them, or run "
+        "%llu ledgers cannot be read in the other storage, for example of %s, where %s; restore them, or run "
         "give-up on their cluster, before you unregister %s",
         (unsigned long long)l->audit.bad_count, ox_json_text(first, "topic"), ox_json_text(first, "reason"), l->name);
 }

@@ -31,9 +31,8 @@ void ox_storage_verify(struct ox_storage *st, struct ox_storage_call *c, const c
     if (!storage_call_begin(st, c) || !storage_call_index(st, c, name, &index))
         return;
     if (!ox_router_place(st->p.router, index)) {
-        storage_call_fail(
-            st, c, OX_E_PLACE_CLOSED,
-            "bookie cluster %s is not open, so nothing in it can be verified: register it again to open it", name);
+        storage_call_fail(st, c, OX_E_PLACE_CLOSED,
+                          "storage %s is not open, so nothing in it can be verified: register it again to open it", name);
         return;
     }
     struct verify *v = ox_malloc(sizeof *v);

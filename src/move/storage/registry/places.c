@@ -13,15 +13,14 @@ static void storage_place_gauge(struct ox_storage *st, const struct storage_plac
 
 struct storage_place *storage_place_new(struct ox_storage *st, const char *name, const char *uri, const char *identity)
 {
-    static const char ledgers[] = "Referenced ledgers in a bookie cluster at the last inventory";
+    static const char ledgers[] = "Referenced ledgers in a storage at the last inventory";
     struct storage_place *p = ox_malloc(sizeof *p);
     p->name = ox_strdup(name);
     p->uri = uri ? ox_strdup(uri) : NULL;
     p->version = -1;
     p->index = STORAGE_NO_INDEX;
     memcpy(p->identity, identity, strlen(identity) + 1);
-    storage_place_gauge(st, p, &p->active, "bookie_cluster_active",
-                        "1 if new ledgers are created in this bookie cluster", "");
+    storage_place_gauge(st, p, &p->active, "bookie_cluster_active", "1 if new ledgers are created in this storage", "");
     storage_place_gauge(st, p, &p->data_ledgers, "bookie_cluster_ledgers", ledgers, ",kind=\"data\"");
     storage_place_gauge(st, p, &p->cursor_ledgers, "bookie_cluster_ledgers", ledgers, ",kind=\"cursor\"");
     storage_place_gauge(st, p, &p->schema_ledgers, "bookie_cluster_ledgers", ledgers, ",kind=\"schema\"");

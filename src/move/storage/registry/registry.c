@@ -183,8 +183,7 @@ static bool reg_check(struct ox_storage *st, struct ox_storage_call *c, const ch
     const char *why = NULL;
     const struct storage_place *p = storage_place_find(st, name);
     if (!storage_name_valid(name, &why)) {
-        storage_call_fail(st, c, OX_E_INVALID, "\"%s\" cannot be the name of a bookie cluster: %s; choose another one",
-                          name, why);
+        storage_call_fail(st, c, OX_E_INVALID, "\"%s\" cannot be the name of a storage: %s; choose another one", name, why);
         return false;
     }
     if (!reg_status_valid(status)) {
@@ -314,7 +313,7 @@ static ox_step reg_repaired(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
     if (s->err != OX_OK)
-        return reg_unwritten(s, "the registration of the bookie cluster");
+        return reg_unwritten(s, "the registration of the storage");
     storage_place_find(r->st, r->name)->version = r->put.version;
     return OX_FINISH(s, OX_OK);
 }
@@ -355,7 +354,7 @@ static const char *reg_advice(const struct ox_storage *st, enum ox_err err)
                      "(systemctl edit), then restart"
                    : "; give the broker's user write access";
     case OX_E_NO_SPACE: return "; free space on its file system";
-    case OX_E_LIMIT: return "; raise the limit of open files (ulimit -n), or unregister unused bookie clusters";
+    case OX_E_LIMIT: return "; raise the limit of open files (ulimit -n), or unregister unused storage";
     case OX_E_EXISTS: return "; it is not a directory";
     case OX_E_IO: return "; check that each part of the path is a directory and that the disk is healthy";
     default: return "";
@@ -372,8 +371,8 @@ static ox_step reg_opened(struct ox_seq *s)
                         "more data, remove the node /oxbow/places/%s); %s",
                         r->name, r->name, ox_str_get(&r->opening.why));
     if (s->err == OX_E_LOCKED)
-        return reg_fail(s, OX_E_CONFLICT,
-                        "the storage at %s is in use, by another process or as a registered bookie cluster", r->uri);
+        return reg_fail(s, OX_E_CONFLICT, "the storage at %s is in use, by another process or as a registered storage",
+                        r->uri);
     if (s->err != OX_OK)
         return reg_fail(s, s->err, "%s%s", ox_str_get(&r->opening.why), r->opening.explained ? "" : reg_advice(st, s->err));
     r->place = r->opening.place;
@@ -383,8 +382,10 @@ static ox_step reg_opened(struct ox_seq *s)
                         other, r->place->identity);
     if (!strcmp(r->name, st->bootstrap) && st->bootstrap_record.identity &&
         strcmp(st->bootstrap_record.identity, r->place->identity) != 0)
-        return reg_fail(s, OX_E_INVALID, "the name %s belongs to the bootstrap bookie cluster, whose storage had another identity: choose another name",
-                        r->name);
+        return reg_fail(
+            s, OX_E_INVALID,
+            "the name %s belongs to the bootstrap storage, whose storage had another identity: choose another name",
+            r->name);
     struct ox_capacity capacity;
     ox_place_capacity(r->place, &capacity);
     if (r->place->caps.remote && !capacity.writable)
@@ -447,7 +448,7 @@ static ox_step reg_first_identity(struct ox_seq *s)
     struct registering *r = reg_of(s);
     const struct storage_place *first = storage_place_find(r->st, r->st->bootstrap);
     if (s->err != OX_OK)
-        return reg_unwritten(s, "the identity of the bookie cluster");
+        return reg_unwritten(s, "the identity of the storage");
     if (!first || first->raw || r->st->activated)
         return OX_GOTO(s, reg_entry);
     reg_put(s, storage_identity_path(first->name), ox_buf_copy(first->identity, strlen(first->identity)));
@@ -459,7 +460,7 @@ static ox_step reg_first_entry(struct ox_seq *s)
     struct registering *r = reg_of(s);
     struct storage_place *first = storage_place_find(r->st, r->st->bootstrap);
     if (s->err != OX_OK)
-        return reg_unwritten(s, "the identity of the bootstrap bookie cluster");
+        return reg_unwritten(s, "the identity of the bootstrap storage");
     OX_CRASHPOINT(s->loop, "register.after_identity");
     ox_free(first->status);
     first->status = ox_strdup("ACTIVE");
@@ -480,7 +481,7 @@ static ox_step reg_first_recorded(struct ox_seq *s)
     struct registering *r = reg_of(s);
     struct storage_place *first = storage_place_find(r->st, r->st->bootstrap);
     if (s->err != OX_OK)
-        return reg_unwritten(s, "the registration of the bootstrap bookie cluster");
+        return reg_unwritten(s, "the registration of the bootstrap storage");
     reg_recorded(first, storage_entry_text(first), r->put.version);
     OX_CRASHPOINT(s->loop, "register.after_first_entry");
     return OX_GOTO(s, reg_entry);
@@ -499,7 +500,7 @@ static ox_step reg_entry_read(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
     if (s->err != OX_OK)
-        return reg_unwritten(s, "the registration of the bookie cluster");
+        return reg_unwritten(s, "the registration of the storage");
     r->draft.version = r->put.version;
     OX_CRASHPOINT(s->loop, "register.after_entries");
     return OX_GOTO(s, reg_bootstrap);

@@ -361,7 +361,7 @@ static void test_start_refused_for_another_uri(void **state)
     assert_ok(one(&c), broker_register(one(&c), "b", "sim:b"));
     broker_stop(&c, 0);
     one(&c)->config.default_uri = "sim:c";
-    one(&c)->config.default_uri_explicit = true;
+    one(&c)->config.default_uri_key = "bookkeeperMetadataServiceUri";
     assert_string_equal(ox_err_name(broker_start(&c, 0)), "CONFLICT");
     assert_true(broker_says(one(&c), "bookkeeperMetadataServiceUri is sim:c"));
     assert_true(broker_says(one(&c), "registered at sim:a"));
@@ -490,7 +490,7 @@ static void test_the_bootstrap_place_may_go_when_it_is_empty(void **state)
     assert_string_equal(ox_router_name(&b->router, 0), "default");
     assert_string_equal(ox_err_name(b->router.slots[0].err), "NO_PLACE");
     assert_false(ox_ml_may_inherit(&b->factory)); // Pulsar cannot have used an embedded store
-    assert_err(b, broker_register(b, "default", "sim:c"), "INVALID", "belongs to the bootstrap bookie cluster");
+    assert_err(b, broker_register(b, "default", "sim:c"), "INVALID", "belongs to the bootstrap storage");
     assert_ok(b, broker_register(b, "default", "sim:a")); // the same storage as ever
     assert_non_null(ox_router_place(&b->router, 0));
     cluster_fini(&c);

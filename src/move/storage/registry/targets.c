@@ -126,7 +126,7 @@ bool storage_call_check_unused(struct ox_storage *st, struct ox_storage_call *c,
 {
     const char *name = ox_router_name(st->p.router, place), *user = storage_target_user(st, place);
     if (place == st->p.router->active)
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is active: switch to another bookie cluster first", name);
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is active: switch to another storage first", name);
     else if (user)
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is the target of %s: change or remove that target first", name, user);
     return !storage_is_home(st, place);
@@ -265,7 +265,7 @@ static ox_step load_take(struct ox_seq *s, const json_t *record)
     const struct storage_place *p = right ? storage_place_find(l->st, place) : NULL;
     if (!p || p->index >= l->st->p.router->count) {
         ox_free(key);
-        return right ? load_refuse(s, OX_E_CONFLICT, "names a bookie cluster that is not registered here: ", place)
+        return right ? load_refuse(s, OX_E_CONFLICT, "names a storage that is not registered here: ", place)
                      : load_refuse(s, OX_E_CORRUPT, "cannot be parsed", "");
     }
     target_put(&l->fresh, key, name, p->index, l->get.stat.version);
@@ -458,12 +458,12 @@ void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, con
     if (!key)
         return;
     if (!p || p->index >= st->p.router->count)
-        storage_call_fail(st, c, OX_E_NO_PLACE, "no bookie cluster is registered as %s: register it first", place);
+        storage_call_fail(st, c, OX_E_NO_PLACE, "no storage is registered as %s: register it first", place);
     else if (!st->activated)
-        storage_call_fail(st, c, OX_E_CONFLICT, "%s is the only bookie cluster: register a second one first", place);
+        storage_call_fail(st, c, OX_E_CONFLICT, "%s is the only storage: register a second one first", place);
     else if (!ox_router_place(st->p.router, p->index))
-        storage_call_fail(st, c, OX_E_PLACE_CLOSED,
-                          "bookie cluster %s is not open on this broker: see the log for the reason", place);
+        storage_call_fail(st, c, OX_E_PLACE_CLOSED, "storage %s is not open on this broker: see the log for the reason",
+                          place);
     else if (target_check_writable(st, c, p) && storage_turn_take(st, c, "target change")) {
         targeting_start(st, c, name, key, p);
         return;

@@ -210,7 +210,7 @@ static void test_a_full_target_holds_up_nobody_else(void **state)
     assert_int_equal(ledgers_in(b, LOG_T, OX_ML_KIND_DATA, "default"), 1);
     assert_ok(b, broker_call(b, ox_storage_failures));
     assert_true(broker_says(b, "\"topic\":\"" LOG_T "\""));
-    assert_true(broker_says(b, "bookie cluster b cannot accept copies now"));
+    assert_true(broker_says(b, "storage b cannot accept copies now"));
     c.room[1].available = 4000;
     assert_ok(b, broker_switch(b, "c", false)); // to where it is: tried again
     assert_int_equal(broker_wait_over(b), STORAGE_DONE);
@@ -393,7 +393,7 @@ static void test_records_that_are_not_right(void **state)
     assert_true(broker_says(b, "\"target\":\"b\""));
     broker_stop(&c, 0);
     assert_err(b, broker_start(&c, 0), "CONFLICT",
-               "targets/public%2Fdefault names a bookie cluster that is not registered here: gone");
+               "targets/public%2Fdefault names a storage that is not registered here: gone");
     cluster_fini(&c);
 }
 

@@ -96,7 +96,7 @@ static ox_step pre_entry(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
     if (k->st->interrupted)
-        pre_note(k, "registered", "fail", "the registration of a second bookie cluster was interrupted: register it again");
+        pre_note(k, "registered", "fail", "the registration of a second storage was interrupted: register it again");
     storage_read(k->st, s, &k->get, storage_path(k->st, "%s", k->target));
     return OX_WAIT(s, pre_entry_read);
 }
@@ -441,13 +441,12 @@ static void pre_space_note(struct storage_precheck *k)
     unsigned long long available = capacity.available, reserve = capacity.reserve, step = capacity.step,
                        keep = storage_keep_free(&capacity), bytes = k->bytes;
     if (capacity.total == 0)
-        pre_note(k, "space", "warn", "%llu bytes are in other bookie clusters; %s has not reported its free space",
-                 bytes, k->target);
+        pre_note(k, "space", "warn", "%llu bytes are in other storage; %s has not reported its free space", bytes, k->target);
     else if (available < reserve)
         pre_note(
             k, "space", "fail",
             "%llu bytes are available in %s, of which %llu are reserved: it would soon refuse new data; free space, "
-            "or choose another bookie cluster",
+            "or choose another storage",
             available, k->target, reserve);
     else if (available < reserve + step)
         pre_note(k, "space", "warn",
@@ -455,14 +454,13 @@ static void pre_space_note(struct storage_precheck *k)
                  "soon refuse new data; free space",
                  available, k->target, reserve, step);
     else if (available < keep + bytes)
-        pre_note(
-            k, "space", "warn",
-            "%llu bytes are in other bookie clusters, and %llu are available in %s, of which %llu are reserved: new "
-            "data fits, but the existing data does not",
-            bytes, available, k->target, keep);
+        pre_note(k, "space", "warn",
+                 "%llu bytes are in other storage, and %llu are available in %s, of which %llu are reserved: new "
+                 "data fits, but the existing data does not",
+                 bytes, available, k->target, keep);
     else
-        pre_note(k, "space", "pass", "%llu bytes are in other bookie clusters, and %llu are available in %s", bytes,
-                 available, k->target);
+        pre_note(k, "space", "pass", "%llu bytes are in other storage, and %llu are available in %s", bytes, available,
+                 k->target);
 }
 
 // Must this ledger be copied if all follows? Not if it is there, or a copy of it, or its log has another target.
@@ -528,7 +526,7 @@ static ox_step pre_brokers(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
     if (!k->st->activated) {
-        pre_note(k, "brokers", "pass", "only one bookie cluster is registered");
+        pre_note(k, "brokers", "pass", "only one storage is registered");
         return OX_GOTO(s, pre_end);
     }
     k->poll = (struct storage_poll){.reread = true, .writable = k->target};
@@ -600,9 +598,8 @@ void ox_storage_precheck(struct ox_storage *st, struct ox_storage_call *c, const
     if (!storage_call_begin(st, c))
         return;
     if (!storage_place_find(st, target)) {
-        storage_call_fail(
-            st, c, OX_E_NO_PLACE,
-            "no bookie cluster is registered as %s: see `oxbowctl bookie-clusters list`, or register it first", target);
+        storage_call_fail(st, c, OX_E_NO_PLACE,
+                          "no storage is registered as %s: see `oxbowctl storage list`, or register it first", target);
         return;
     }
     struct precheck_call *p = ox_malloc(sizeof *p);

@@ -102,7 +102,7 @@ void ox_storage_switch(struct ox_storage *st, struct ox_storage_call *c, const c
     if (!storage_call_begin(st, c))
         return;
     if (!storage_place_find(st, target)) {
-        storage_call_fail(st, c, OX_E_NO_PLACE, "no bookie cluster is registered as %s: register it first", target);
+        storage_call_fail(st, c, OX_E_NO_PLACE, "no storage is registered as %s: register it first", target);
         return;
     }
     if (!strcmp(target, storage_active(st))) {
@@ -223,14 +223,13 @@ static ox_step switch_unwritten(struct ox_seq *s)
     if (s->err == OX_E_BAD_VERSION)
         return switch_refuse(
             s, OX_E_CONFLICT,
-            "a concurrent switch came first, so the switch to %s changed nothing: check `oxbowctl bookie-clusters "
+            "a concurrent switch came first, so the switch to %s changed nothing: check `oxbowctl storage "
             "status`, then try again",
             w->target);
-    return switch_refuse(
-        s, s->err,
-        "the metadata store does not answer (%s): check with `oxbowctl bookie-clusters status` whether "
-        "the switch to %s was made",
-        ox_err_text(s->err), w->target);
+    return switch_refuse(s, s->err,
+                         "the metadata store does not answer (%s): check with `oxbowctl storage status` whether "
+                         "the switch to %s was made",
+                         ox_err_text(s->err), w->target);
 }
 
 static ox_step switch_written(struct ox_seq *s)

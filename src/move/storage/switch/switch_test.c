@@ -431,9 +431,9 @@ static void test_precheck_counts_what_is_kept_free(void **state)
                        "1000 are reserved, and it allocates 100 at a time: it will soon refuse new data"));
     c.room[1].available = 2005; // a quarter is kept free of copies
     assert_ok(b, broker_precheck(b, "b"));
-    assert_true(broker_says(
-        b, "10 bytes are in other bookie clusters, and 2005 are available in b, of which 2000 are reserved: "
-           "new data fits, but the existing data does not"));
+    assert_true(broker_says(b,
+                            "10 bytes are in other storage, and 2005 are available in b, of which 2000 are reserved: "
+                            "new data fits, but the existing data does not"));
     c.room[1].available = 2010;
     assert_ok(b, broker_switch(b, "b", false));
     cluster_fini(&c);

@@ -17,7 +17,7 @@ static void look_activated(struct ox_storage *st, struct storage_bootstrap *take
 {
     if (strcmp(take_record->name, st->bootstrap) != 0) {
         ox_error(st->p.log, "storage.bootstrap.other", "recorded=%s here=%s hint=" OX_LOG_Q, take_record->name, st->bootstrap,
-                 "another broker of this cluster started with a different bootstrap bookie cluster: "
+                 "another broker of this cluster started with a different bootstrap storage: "
                  "stop this broker and correct its configuration");
         storage_bootstrap_fini(take_record);
         return;

@@ -80,7 +80,7 @@ static ox_step look_directive_new(struct ox_seq *s)
         if (look_alarm(w, &w->stale_alarm))
             ox_error(st->p.log, "storage.directive.stale", "found=%s epoch=%lld here=%s epoch_here=%lld hint=" OX_LOG_Q,
                      w->next.target, (long long)w->next.epoch, st->directive.target, (long long)st->directive.epoch,
-                     "switch-target was reverted outside Oxbow; it is restored, and the active bookie cluster does "
+                     "switch-target was reverted outside Oxbow; it is restored, and the active storage does "
                      "not change");
         return look_put_back(s, w->next.version);
     }
@@ -106,8 +106,7 @@ static ox_step look_directive_read(struct ox_seq *s)
     if (err != OX_OK) {
         if (look_alarm(w, &w->corrupt_alarm))
             ox_error(st->p.log, "storage.directive.corrupt", "root=%s version=%lld hint=" OX_LOG_Q, st->p.config.root,
-                     (long long)w->get.stat.version,
-                     "switch-target cannot be parsed; the active bookie cluster does not change");
+                     (long long)w->get.stat.version, "switch-target cannot be parsed; the active storage does not change");
         return st->directive.target ? look_put_back(s, w->get.stat.version) : OX_GOTO(s, look_ack);
     }
     w->corrupt_alarm = false;
