@@ -192,6 +192,12 @@ void ox_place_upkeep(struct ox_place *p)
         p->body->upkeep(p);
 }
 
+void ox_place_abandon(struct ox_place *p)
+{
+    if (p->body->abandon)
+        p->body->abandon(p);
+}
+
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret)
 {
     *ret = (struct ox_place_stats){0};

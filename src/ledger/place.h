@@ -231,6 +231,7 @@ struct ox_place_body {
     bool (*under_replicated)(struct ox_ledger *l);                      // NULL: never
     void (*mark)(struct ox_place *p, struct ox_place_mark *op);         // NULL: the place keeps no marks
     void (*upkeep)(struct ox_place *p);                                 // NULL: it needs none
+    void (*abandon)(struct ox_place *p);                                // NULL: its calls fail soon by themselves
     void (*stats)(struct ox_place *p, struct ox_place_stats *ret);      // NULL: it counts no requests
 };
 
@@ -306,6 +307,9 @@ void ox_place_capacity(struct ox_place *p, struct ox_capacity *ret);
 // calls it about once a second, and only after the generation guard has accepted the metadata. A former leader may
 // still be at work, so safety must rest on compare-and-set. The work does not count as `busy`; ox_place_close ends it.
 void ox_place_upkeep(struct ox_place *p);
+// For a broker that is stopping while the place is down: pending and later calls fail at once instead of being retried.
+// It may be called repeatedly. The place can then only be closed.
+void ox_place_abandon(struct ox_place *p);
 // Fills ret and returns true, or returns false if the place counts no requests.
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret);
 // True for a BookKeeper cluster: only there do quorums, racks and groups have an effect.
