@@ -27,7 +27,7 @@ struct ox_loop_body {
     void (*submit)(struct ox_loop *loop, struct ox_job *job); // run job->run on its lane, then ox_op_finish(&job->op, OX_OK) on the loop
     void (*crash_point)(struct ox_loop *loop,
                         const char *name); // stop the process (or the simulated one) if armed; NULL: nothing is armed
-    const struct ox_pages_body *pages; // see io/pages.h
+    const struct ox_pages_body *pages;     // see io/pages.h
 };
 
 // The shared part of every loop: ready queue and timers. Bodies embed it first.
@@ -110,6 +110,8 @@ enum ox_lane {
     OX_LANE_TLS,    // one thread of lower priority, started with its first job: TLS handshakes
     OX_LANE_DECODE, // one thread, started with its first job: batches that decompress to many megabytes
     OX_LANE_PAGES,  // one thread, started with its first job: the first touch of a cache's new memory
+    OX_LANE_UPLOAD, // one thread, started with its first job: checksums of the uploads that producers wait for
+    OX_LANE_BULK,   // likewise for all other uploads
     OX_LANES        // how many there are
 };
 struct ox_job {

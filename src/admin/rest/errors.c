@@ -44,6 +44,10 @@ unsigned admin_status(enum ox_err err)
     case OX_E_NOT_ENOUGH_BOOKIES:
     case OX_E_BOOKIES_UNAVAILABLE:
     case OX_E_LEDGER_END_DAMAGED:
+    case OX_E_BUCKET_UNAVAILABLE:
+    case OX_E_BUCKET_DENIED:
+    case OX_E_BUCKET_MISCONFIGURED:
+    case OX_E_NO_BUCKET:
     case OX_E_TLS:
     case OX_E_PLACE_FAILED:
     case OX_E_PLACE_CLOSED:

@@ -15,6 +15,7 @@
 #include "base/log/log.h"
 #include "io/fetch.h"
 #include "io/file.h"
+#include "io/http.h"
 #include "io/loop.h"
 #include "io/stream.h"
 
@@ -115,5 +116,8 @@ void ox_posix_resolve(struct ox_posix_resolve *resolve, const char *host);
 
 // The ox_fetch_fn of a real loop. It honours https_proxy and no_proxy. A cancellation takes up to a second.
 void ox_posix_fetch(struct ox_fetch *fetch);
+// A pool of HTTP connections on libcurl, with a thread of its own from its first request on. It honours https_proxy and
+// no_proxy. It must be freed before the loop.
+struct ox_http *ox_posix_http_new(struct ox_loop *loop);
 
 #endif

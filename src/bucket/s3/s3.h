@@ -1,0 +1,46 @@
+// s3.h - the bucket port on the S3 API.
+//
+//     s3://BUCKET[/PREFIX][?NAME=VALUE&...]
+//
+//   endpoint     http[s]://HOST[:PORT]; without it, AWS's endpoint for the region
+//   region       required without an endpoint; otherwise us-east-1 by default
+//   addressing   path (the default with an endpoint) or host (the default without one)
+//   profile      the section of the credentials file to use, whatever the broker's source of credentials is
+//
+// A URI is stored in the metadata and shown to users, so one with a user, a password or any other parameter is refused.
+#ifndef BUCKET_S3_S3_H
+#define BUCKET_S3_S3_H
+
+#include "base/str.h"
+#include "bucket/bucket.h"
+#include "io/http.h"
+
+// What the broker's settings say. Everything is copied. For each text, NULL and "" mean the same.
+struct ox_s3_options {
+    struct ox_http *(*http_new)(struct ox_loop *loop); // ox_posix_http_new
+    const char *const *environment;                    // NAME=VALUE, ending with NULL, as `environ`; NULL: empty
+    // The source of credentials: "environment", "file", "web-identity", "container" or "instance". "auto" or none
+    // selects the first of these that is configured, and never the instance service:
+    //   file           credentials_file
+    //   environment    AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN
+    //   web-identity   AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN, AWS_ROLE_SESSION_NAME, AWS_ENDPOINT_URL_STS
+    //   file           AWS_SHARED_CREDENTIALS_FILE, AWS_PROFILE
+    //   container      AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or _FULL_URI, AWS_CONTAINER_AUTHORIZATION_TOKEN[_FILE]
+    // The instance service is at AWS_EC2_METADATA_SERVICE_ENDPOINT if that is set, and AWS_EC2_METADATA_DISABLED=true
+    // forbids it.
+    const char *credentials;
+    const char *credentials_file; // in the format of ~/.aws/credentials; read again every 10 s and after a refusal
+    const char *trust_file;       // the endpoint's authorities in PEM; without it AWS_CA_BUNDLE, or else the system's
+};
+
+// Checks a URI, and appends its canonical form to `out`. Two URIs with the same meaning have the same canonical form.
+// Errors: INVALID; then it appends the cause to `why` instead, without quoting any value that might be a secret.
+enum ox_err ox_s3_uri_check(const char *uri, struct ox_str *out, struct ox_str *why) OX_CHECKED;
+
+// Opens the bucket that a URI names. It sends no request, so wrong credentials show in the first call. Wrap the result
+// with ox_bucket_retry_new. Errors, with the cause appended to `why`: INVALID (the URI), BUCKET_MISCONFIGURED (no
+// source of credentials is configured, or the file of authorities cannot be read).
+enum ox_err ox_s3_open(struct ox_loop *loop, const char *uri, const struct ox_s3_options *options, struct ox_str *why,
+                       struct ox_bucket **ret_bucket) OX_CHECKED;
+
+#endif
