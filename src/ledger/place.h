@@ -94,10 +94,11 @@ enum ox_open_mode {
 // None of these says that a ledger or an entry does not exist.
 // There, a read-only open of a ledger that is not closed and has no writer in this process can miss the last entries.
 
-// True if the bookies gave no usable answer, because they are silent or cannot show where the ledger ends.
-static inline bool ox_bookies_failed(enum ox_err err)
+// True if a remote place gave no usable answer: it is silent, refuses the broker, or cannot show where the ledger ends.
+static inline bool ox_remote_failed(enum ox_err err)
 {
-    return err == OX_E_BOOKIES_UNAVAILABLE || err == OX_E_LEDGER_END_DAMAGED;
+    return err == OX_E_BOOKIES_UNAVAILABLE || err == OX_E_LEDGER_END_DAMAGED || err == OX_E_BUCKET_UNAVAILABLE ||
+           err == OX_E_BUCKET_DENIED || err == OX_E_BUCKET_MISCONFIGURED || err == OX_E_NO_BUCKET;
 }
 
 // An append. The caller fills the first part; entries of a ledger are appended with ids 0, 1, 2 ... without a hole and complete in that order.

@@ -155,7 +155,7 @@ char *ox_router_explain_dup(const struct ox_router *r, enum ox_err err)
 {
     OX_CLEANUP(ox_free_ptr)
     char *closed = err == OX_E_PLACE_CLOSED || err == OX_E_PLACE_CHANGED ? ox_router_closed_dup(r) : NULL;
-    if (!closed && !ox_bookies_failed(err) && err != OX_E_NO_LEDGER)
+    if (!closed && !ox_remote_failed(err) && err != OX_E_NO_LEDGER)
         return NULL;
     bool active = closed && !r->slots[r->active].place;
     return ox_asprintf("%s; %s", closed ? closed : ox_err_text(err), active ? OX_REMEDY_ROLL_BACK : OX_REMEDY_GIVE_UP);

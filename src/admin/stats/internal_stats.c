@@ -202,7 +202,7 @@ static ox_step internal_check_ledger(struct admin_each *e)
 static ox_step internal_ledger_opened(struct ox_seq *s)
 {
     struct admin_each *e = CONTAINER_OF(s, struct admin_each, seq);
-    bool under = s->err ? ox_bookies_failed(s->err) : ox_ledger_under_replicated(e->u.ledger.ledger);
+    bool under = s->err ? ox_remote_failed(s->err) : ox_ledger_under_replicated(e->u.ledger.ledger);
     put(e->note, "underReplicated", json_boolean(under));
     if (s->err)
         admin_warn(e->request, "underReplicated may be wrong: a ledger could not be opened");

@@ -119,7 +119,7 @@ static bool scan_gives_up(const struct ox_resend_scan *scan, enum ox_err err)
     const struct ox_topic *t = scan->topic;
     const struct ox_ml_factory *f = t->ml->factory;
     const struct ox_ml_ledger *l = ox_ml_ledger(t->ml, scan->ledger);
-    bool unreachable = ox_bookies_failed(err) || err == OX_E_TIMEOUT || err == OX_E_PLACE_CLOSED;
+    bool unreachable = ox_remote_failed(err) || err == OX_E_TIMEOUT || err == OX_E_PLACE_CLOSED;
     return unreachable && l && l->sealed && l->where.place != ox_ml_target(f, t->ml->name) &&
            ox_now_ns(f->loop) - OX_MAX(l->sealed_ns, t->loaded_ns) >= f->settings.trim_delay_ns;
 }

@@ -206,7 +206,7 @@ static struct removal_target removal_target(const struct ox_mledger *ml, const s
 // A failed store takes deletes again after a restart. If the topic is gone by then, only an intent finds the ledger.
 static bool removal_must_wait(enum ox_err err)
 {
-    return ml_place_is_away(err) || err == OX_E_BOOKIES_UNAVAILABLE || err == OX_E_TIMEOUT || err == OX_E_PLACE_FAILED;
+    return ml_place_is_away(err) || ox_remote_failed(err) || err == OX_E_TIMEOUT || err == OX_E_PLACE_FAILED;
 }
 
 // Keeps the intent to delete what can't be reached now.

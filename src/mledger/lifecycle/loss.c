@@ -10,7 +10,7 @@
 bool ox_ml_is_unreadable(enum ox_err err)
 {
     return ml_place_is_away(err) || err == OX_E_NO_LEDGER || err == OX_E_NO_ENTRY || err == OX_E_CORRUPT ||
-           err == OX_E_IDENTITY_MISMATCH || ox_bookies_failed(err) || err == OX_E_PLACE_FAILED || err == OX_E_IO ||
+           err == OX_E_IDENTITY_MISMATCH || ox_remote_failed(err) || err == OX_E_PLACE_FAILED || err == OX_E_IO ||
            err == OX_E_TIMEOUT;
 }
 

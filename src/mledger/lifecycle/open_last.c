@@ -94,7 +94,7 @@ static bool opening_knows_end(const struct ml_opening *o, enum ox_err err, struc
 {
     const struct ox_mledger *ml = o->ml;
     struct ox_ml_checkpoints *c = ml->factory->follow->checkpoints;
-    bool unreachable = ox_bookies_failed(err) || err == OX_E_TIMEOUT || err == OX_E_PLACE_CLOSED || err == OX_E_PLACE_FAILED;
+    bool unreachable = ox_remote_failed(err) || err == OX_E_TIMEOUT || err == OX_E_PLACE_CLOSED || err == OX_E_PLACE_FAILED;
     if (!c || !unreachable || o->last->where.place == ox_ml_target(ml->factory, ml->name) ||
         !c->knows_end(c, ml->name, ret_next) || ret_next->ledger > o->last->where.id)
         return false;

@@ -275,7 +275,7 @@ static ox_step copy_found_opened(struct ox_seq *q)
     c->remap = taken || c->made.physical != c->from.id;
     if (taken || q->err == OX_E_NO_LEDGER)
         return OX_GOTO(q, copy_choose_id);
-    if (ox_bookies_failed(q->err) && c->intents) // a writer can replace the bookies of an unfinished copy
+    if (ox_remote_failed(q->err) && c->intents) // a writer can replace the bookies of an unfinished copy
         return copy_digest_source(c);
     if (q->err != OX_OK)
         return copy_fail(c, q->err, true, "the copy's id cannot be looked up");
