@@ -3,6 +3,9 @@
 
 #include <string.h>
 
+#include "base/mem.h"
+#include "base/text.h"
+
 static bool name_has_base(const struct ox_topic_name *name, const char *base)
 {
     size_t len = strlen(base);
@@ -16,6 +19,14 @@ bool ox_topic_name_is_state_log(const struct ox_topic_name *name)
     return (name_has_base(name, "__consumer_offsets") || name_has_base(name, "__transaction_state") ||
             name_has_base(name, "__mirror_state")) &&
            strcmp(name->ns, "public/default") == 0;
+}
+
+bool ox_log_name_is_state_log(const char *log)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name name = {0};
+    return ox_starts_with(log, "public/default/persistent/__") && ox_topic_name_from_storage(&name, log) == OX_OK &&
+           ox_topic_name_is_state_log(&name);
 }
 
 bool ox_topic_name_is_internal(const struct ox_topic_name *name)

@@ -35,7 +35,14 @@ struct ox_place_opener {
                  struct ox_str *why, struct ox_place **ret);
     // The URI in its one canonical form (absolute, without "." and ".."), to be freed; NULL if it is not understood, *why says what is.
     char *(*canonical)(struct ox_place_opener *o, const char *uri, const char **why);
+    // May be NULL. Tests that the bucket at a URI grants every kind of request that a broker needs. On an
+    // error it appends the cause to `why`, which is borrowed until op finishes.
+    void (*check)(struct ox_place_opener *o, struct ox_op *op, const char *uri, struct ox_str *why);
 };
+// True for the URI of a bucket.
+bool ox_storage_uri_is_bucket(const char *uri);
+// How a URI that was refused may be quoted: a bucket's may hold a secret, so only its scheme is shown. Borrowed.
+const char *ox_storage_uri_shown(const char *uri);
 
 // Settings; the names in comments are the configuration keys (bookieClusterSwitch.*).
 struct ox_storage_config {
@@ -66,6 +73,8 @@ struct ox_storage_ports {
     struct ox_router *router; // initialised, empty
     struct ox_metrics *metrics;
     struct ox_place_opener *opener;
+    // May be NULL. True for a log that clients wait for several times in a row, so that it should avoid slow storage.
+    bool (*is_state_log)(const char *log);
     bool is_service;                 // of systemd, whose unit says where it may write
     struct ox_storage_config config; // strings borrowed for the life of it
 };
@@ -140,7 +149,8 @@ void ox_storage_promote_cursor(struct ox_storage *st, struct ox_storage_call *c,
                                const char *target, int64_t expected);
 
 // ---- places of their own: name is "tenant/namespace" or "persistent://tenant/namespace/topic" (which holds for its partitions, too). A topic's own target
-// wins over its namespace's, that one over the active place; a switch does not change them. A place that is somebody's target is not unregistered or closed
+// wins over its namespace's, that one over the active place; a switch does not change them. A state log without a target of its own stays off a bucket while any other kind of place takes new ledgers.
+// A place that is somebody's target is not unregistered or closed
 // (CONFLICT, naming whose). Errors: INVALID (a name of another form).
 // {name, target, source: topic|namespace|cluster}: which one holds now, and whose it is.
 void ox_storage_target_get(struct ox_storage *st, struct ox_storage_call *c, const char *name);
@@ -151,7 +161,8 @@ void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, con
 void ox_storage_target_remove(struct ox_storage *st, struct ox_storage_call *c, const char *name);
 
 // ---- data
-// Starts bringing everything where it belongs: into the active place (which must be `target`, else CONFLICT), or its own target: {switchId, ledgers, bytes}. Running already: OK.
+// Starts bringing everything where it belongs: into the active place, or its own target: {switchId, ledgers, bytes}. Running already: OK.
+// CONFLICT: `target` is neither active nor a target. Before the first switch, it writes a directive that changes nothing, to carry the stages.
 void ox_storage_move_data(struct ox_storage *st, struct ox_storage_call *c, const char *target);
 // Bytes and entries a second, 0 = no limit; a negative one stays as it is. Takes effect at once and is kept for restarts. {bytesPerSecond, opsPerSecond}
 void ox_storage_throttle(struct ox_storage *st, struct ox_storage_call *c, int64_t bytes_per_s, int64_t ops_per_s);

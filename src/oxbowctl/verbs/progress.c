@@ -372,7 +372,9 @@ static void progress_end_over(const struct progress *p, const json_t *status)
     const char *active = ctl_text_of(status, "active"), *previous = ctl_text_of(status, "previous");
     if (p->ctl->json)
         return;
-    if (ctl_stage_read(status, "DATA_MOVED").over && ox_json_true(sw, "moveData"))
+    if (!ox_json_text(status, "previous") && ox_json_true(sw, "moveData"))
+        printf("all data is where its new data goes; 'oxbowctl storage cleanup' deletes the old copies\n");
+    else if (ctl_stage_read(status, "DATA_MOVED").over && ox_json_true(sw, "moveData"))
         printf("all data is in %s; 'oxbowctl storage cleanup' deletes the old copies, then 'oxbowctl "
                "storage safe-to-release %s' checks whether the old storage can be removed\n",
                active, previous);

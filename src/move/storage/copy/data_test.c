@@ -747,6 +747,12 @@ static void test_data_yields_to_clients(void **state)
     uint64_t taken = d->copy.taken;
     assert_in_range(taken, 18000000, 22000000);
     r.slow_ns = 40 * OX_MS; // everybody's appends
+    ox_router_place(&r.w.router, 0)->caps.append_delay_ns = 30 * OX_MS;
+    for (int i = 0; i < 15; i++)
+        rig_append(&r, ml, 10, 1);
+    assert_int_equal(d->yield, 0); // this place is slow by design
+    ox_router_place(&r.w.router, 0)->caps.append_delay_ns = 0;
+    taken = d->copy.taken;
     for (int i = 0; i < 25; i++)
         rig_append(&r, ml, 10, 1);
     assert_true(r.w.router.slots[0].appends.mean_ns > 20 * OX_MS);
@@ -1072,11 +1078,6 @@ static void test_questions_about_data(void **state)
     r.st.state = STORAGE_DONE;
     r.st.move_data = false;
     rig_switch(&r, false);
-    ox_storage_move_data(&r.st, rig_call(&r, &c), "other"); // nothing that it could follow
-    assert_int_equal(rig_wait(&r, &c), OX_E_CONFLICT);
-    assert_non_null(strstr(ox_str_get(&c.why), "4 ledgers are in other storage, but no switch has been made yet"));
-    assert_true(!r.st.move_data && r.st.state == STORAGE_DONE);
-    ox_storage_call_fini(&c);
     ox_router_activate(&r.w.router, 0);
     ox_storage_move_data(&r.st, rig_call(&r, &c), ox_router_name(&r.w.router, 0)); // nothing lies elsewhere
     assert_int_equal(rig_wait(&r, &c), OX_OK);

@@ -41,6 +41,16 @@ struct storage_place *storage_place_find(const struct ox_storage *st, const char
     return CONTAINER_OR_NULL(ox_map_find_str(&st->places, name), struct storage_place, by_name);
 }
 
+bool ox_storage_uri_is_bucket(const char *uri)
+{
+    return ox_starts_with(uri, "s3:");
+}
+
+const char *ox_storage_uri_shown(const char *uri)
+{
+    return ox_storage_uri_is_bucket(uri) ? "s3://..." : uri;
+}
+
 struct ox_place_caps storage_caps(const struct ox_storage *st, const struct storage_place *p)
 {
     const struct ox_place *place = ox_router_place(st->p.router, p->index);
@@ -49,5 +59,7 @@ struct ox_place_caps storage_caps(const struct ox_storage *st, const struct stor
     const char *uri = p->uri ? p->uri : "";
     if (ox_starts_with(uri, "embedded:"))
         return (struct ox_place_caps){0};
-    return (struct ox_place_caps){.multi_broker = true, .remote = true, .pulsar = !ox_starts_with(uri, "s3:")};
+    if (ox_storage_uri_is_bucket(uri))
+        return (struct ox_place_caps){.multi_broker = true, .remote = true, .append_delay_ns = OX_SEC};
+    return (struct ox_place_caps){.multi_broker = true, .remote = true, .pulsar = true};
 }

@@ -154,7 +154,7 @@ bool storage_may_work(const struct ox_storage *st);
 
 // A registered place, or NULL.
 struct storage_place *storage_place_find(const struct ox_storage *st, const char *name);
-// A place's capabilities. If it is not open here they follow from its URI, and append_delay_ns is 0.
+// A place's capabilities. If it is not open here they follow from its URI.
 struct ox_place_caps storage_caps(const struct ox_storage *st, const struct storage_place *p);
 // True if only one broker can use the place.
 static inline bool storage_is_embedded(const struct ox_storage *st, const struct storage_place *p)

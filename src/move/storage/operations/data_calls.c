@@ -7,6 +7,7 @@ struct move_call {
     struct ox_storage *st;
     struct ox_storage_call *call;
     struct data_walk walk;
+    struct ox_storage_call directive;
     uint32_t target;
     uint64_t ledgers, bytes;
 };
@@ -34,27 +35,44 @@ static void move_order(struct ox_storage *st)
 }
 
 // The order is answered once it is stored, so that a restart or the next leader carries it out.
+static void move_answer(struct move_call *m)
+{
+    const char *id = m->st->directive.switch_id;
+    if (id) // without a switch there is nothing to follow, and nowhere to note it
+        move_order(m->st);
+    json_t *answer =
+        json_pack("{s:s?, s:I, s:I}", "switchId", id, "ledgers", (json_int_t)m->ledgers, "bytes", (json_int_t)m->bytes);
+    storage_header_answer(m->st, m->call, answer, "the request to move data could not be stored", "; try again");
+}
+
+static void move_directed(struct ox_op *op)
+{
+    struct move_call *m = CONTAINER_OF(op, struct move_call, directive.op);
+    if (op->err != OX_OK)
+        storage_call_fail(m->st, m->call, op->err, "%s", ox_str_get(&m->directive.why));
+    else if (!m->st->directive.switch_id)
+        storage_call_fail(m->st, m->call, OX_E_PLACE_CLOSED, "the active storage is not open: make it reachable");
+    else
+        move_answer(m);
+    ox_storage_call_fini(&m->directive);
+    ox_free(m);
+}
+
 static void move_counted(struct ox_op *op)
 {
     struct move_call *m = CONTAINER_OF(op, struct move_call, walk.op);
     struct ox_storage *st = m->st;
-    const char *id = st->directive.switch_id;
     if (op->err != OX_OK) {
         storage_call_fail(st, m->call, op->err, "the ledgers cannot be counted: %s; try again", ox_err_text(op->err));
-    } else if (st->p.router->active != m->target) {
-        storage_call_fail(st, m->call, OX_E_CONFLICT, "the active storage is no longer %s: see `oxbowctl storage status`",
+    } else if (!storage_is_home(st, m->target)) {
+        storage_call_fail(st, m->call, OX_E_CONFLICT, "new data no longer goes to %s: see `oxbowctl storage status`",
                           ox_router_name(st->p.router, m->target));
-    } else if (!id && m->ledgers > 0) {
-        storage_call_fail(st, m->call, OX_E_CONFLICT,
-                          "%llu ledgers are in other storage, but no switch has been made yet: switch to "
-                          "another storage first",
-                          (unsigned long long)m->ledgers);
+    } else if (st->activated && !st->directive.switch_id && m->ledgers > 0) {
+        ox_op_init(&m->directive.op, op->loop, move_directed, "storage.move_data.directive");
+        storage_switch_in_place(st, &m->directive);
+        return;
     } else {
-        if (id) // without a switch there is nothing to follow, and nowhere to note it
-            move_order(st);
-        json_t *answer = json_pack("{s:s?, s:I, s:I}", "switchId", id, "ledgers", (json_int_t)m->ledgers, "bytes",
-                                   (json_int_t)m->bytes);
-        storage_header_answer(st, m->call, answer, "the request to move data could not be stored", "; try again");
+        move_answer(m);
     }
     ox_free(m);
 }
@@ -64,9 +82,10 @@ void ox_storage_move_data(struct ox_storage *st, struct ox_storage_call *c, cons
     uint32_t index = 0;
     if (!storage_call_begin(st, c) || !storage_call_index(st, c, target, &index))
         return;
-    if (index != st->p.router->active) {
+    if (!storage_is_home(st, index)) {
         storage_call_fail(st, c, OX_E_CONFLICT,
-                          "%s is not active, %s is: data moves only to the active storage, so switch to %s first",
+                          "%s is not active, %s is: data moves only to where new data goes, so switch to %s or make it "
+                          "a target first",
                           target, storage_active(st), target);
         return;
     }

@@ -38,7 +38,7 @@ void ox_storage_check_shared(struct ox_storage *st, struct ox_storage_call *c, s
     OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p) {
         registered |= storage_is_embedded(st, p);
         if (storage_is_embedded(st, p) && storage_is_home(st, p->index) && c->why.len == 0)
-            ox_str_addf(&c->why, "new ledgers go to the embedded store %s, which only one broker can use: switch to a BookKeeper cluster and move the data first",
+            ox_str_addf(&c->why, "new ledgers go to the embedded store %s, which only one broker can use: switch to a BookKeeper cluster or a bucket, and move the data first",
                         p->name);
     }
     if (!registered || c->why.len > 0) {
@@ -64,7 +64,7 @@ static void confirmation_finish(struct confirmation *k, enum ox_err err)
 {
     if (err == OX_E_CONFLICT)
         ox_str_adds(&k->call->why, "while this broker started, the storage was switched to an embedded store or to a "
-                                   "newly registered cluster");
+                                   "newly registered one");
     ox_op_finish(&k->call->op, err);
     ox_str_fini(&k->targets.why);
     ox_free(k);

@@ -90,7 +90,7 @@ static void poll_check_writable(struct storage_poll *p, const char *broker, cons
     if (!place || !ox_json_text_is(cluster, "identity", place->identity))
         poll_fail(p, "broker %s cannot open %s: see its log", broker, p->writable);
     else if (!ox_json_true(cluster, "writable"))
-        poll_fail(p, "broker %s sees too few writable bookies in %s", broker, p->writable);
+        poll_fail(p, "broker %s cannot write to %s: see its log", broker, p->writable);
 }
 
 static void poll_take(struct storage_poll *p, const char *broker, const json_t *report)
@@ -146,7 +146,7 @@ static void poll_ask(struct storage_poll *p, const char *broker)
     const struct storage_place *target = p->writable ? storage_place_find(p->st, p->writable) : NULL;
     p->brokers++;
     if (target && storage_is_embedded(p->st, target)) {
-        poll_fail(p, "%s is an embedded store, which broker %s cannot use: choose a BookKeeper cluster, or stop the other brokers",
+        poll_fail(p, "%s is an embedded store, which broker %s cannot use: choose a BookKeeper cluster or a bucket, or stop the other brokers",
                   p->writable, broker);
         return;
     }

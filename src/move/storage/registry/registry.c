@@ -164,7 +164,9 @@ static const char *reg_same_uri(const struct ox_storage *st, const char *uri)
 // True if what outer names contains what inner does.
 static bool reg_within(const char *inner, const char *outer)
 {
-    size_t len = strlen(outer);
+    size_t len = ox_storage_uri_is_bucket(outer) ? strcspn(outer, "?") : strlen(outer);
+    if (outer[len] && strcmp(outer + len, inner + strcspn(inner, "?")) != 0) // another server
+        return false;
     return strncmp(inner, outer, len) == 0 && (inner[len] == '/' || (len > 0 && outer[len - 1] == '/'));
 }
 
@@ -212,8 +214,9 @@ static bool reg_check(struct ox_storage *st, struct ox_storage_call *c, const ch
     }
     const struct storage_place *nested = p ? NULL : reg_nested(st, uri);
     if (nested) {
-        storage_call_fail(st, c, OX_E_INVALID, "%s %s %s, the storage of %s: choose a directory of its own", uri,
-                          reg_within(uri, nested->uri) ? "lies within" : "contains", nested->uri, nested->name);
+        storage_call_fail(st, c, OX_E_INVALID, "%s %s %s, the storage of %s: choose a %s of its own", uri,
+                          reg_within(uri, nested->uri) ? "lies within" : "contains", nested->uri, nested->name,
+                          ox_storage_uri_is_bucket(uri) ? "prefix" : "directory");
         return false;
     }
     return true;
@@ -229,7 +232,7 @@ void ox_storage_register(struct ox_storage *st, struct ox_storage_call *c, const
     const char *why = "it cannot be parsed";
     char *canonical = st->p.opener->canonical(st->p.opener, uri, &why);
     if (!canonical) {
-        storage_call_fail(st, c, OX_E_INVALID, "the address \"%s\" cannot be used: %s", uri, why);
+        storage_call_fail(st, c, OX_E_INVALID, "the address \"%s\" cannot be used: %s", ox_storage_uri_shown(uri), why);
         return;
     }
     status = status && *status ? status : "STANDBY";
@@ -373,6 +376,8 @@ static ox_step reg_opened(struct ox_seq *s)
     if (s->err == OX_E_LOCKED)
         return reg_fail(s, OX_E_CONFLICT, "the storage at %s is in use, by another process or as a registered storage",
                         r->uri);
+    if (s->err == OX_E_BUCKET_DENIED || s->err == OX_E_BUCKET_MISCONFIGURED || s->err == OX_E_NO_BUCKET)
+        return reg_fail(s, OX_E_INVALID, "%s", ox_str_get(&r->opening.why));
     if (s->err != OX_OK)
         return reg_fail(s, s->err, "%s%s", ox_str_get(&r->opening.why), r->opening.explained ? "" : reg_advice(st, s->err));
     r->place = r->opening.place;
@@ -382,10 +387,9 @@ static ox_step reg_opened(struct ox_seq *s)
                         other, r->place->identity);
     if (!strcmp(r->name, st->bootstrap) && st->bootstrap_record.identity &&
         strcmp(st->bootstrap_record.identity, r->place->identity) != 0)
-        return reg_fail(
-            s, OX_E_INVALID,
-            "the name %s belongs to the bootstrap storage, whose storage had another identity: choose another name",
-            r->name);
+        return reg_fail(s, OX_E_INVALID,
+                        "the name %s belongs to the bootstrap storage, which had another identity: choose another name",
+                        r->name);
     struct ox_capacity capacity;
     ox_place_capacity(r->place, &capacity);
     if (r->place->caps.remote && !capacity.writable)

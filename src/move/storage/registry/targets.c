@@ -85,13 +85,43 @@ static struct storage_target *target_of_log(const struct ox_storage *st, const c
     return t ? t : target_at(&st->targets, log, target_cut(log, len, 2));
 }
 
+static bool target_is_slow(const struct ox_storage *st, uint32_t place)
+{
+    const struct storage_place *p = storage_place_find(st, ox_router_name(st->p.router, place));
+    return p && storage_caps(st, p).append_delay_ns > 0;
+}
+
+// Where a state log goes instead of a slow place. Only places that take new ledgers anyway count, so that a switch of
+// everything leaves nothing behind. Indexes differ between brokers, so names decide between several.
+static uint32_t target_fastest(const struct ox_storage *st, uint32_t slow, uint32_t active)
+{
+    const struct ox_router *router = st->p.router;
+    if (!target_is_slow(st, active))
+        return active;
+    uint32_t best = slow;
+    OX_MAP_EACH_OF(&st->targets, const struct storage_target, by_key, t) {
+        bool is_first = best == slow || strcmp(ox_router_name(router, t->place), ox_router_name(router, best)) < 0;
+        if (is_first && !target_is_slow(st, t->place))
+            best = t->place;
+    }
+    return best;
+}
+
+static bool target_is_of_topic(const struct storage_target *t)
+{
+    return t && strncmp(t->name, "persistent://", strlen("persistent://")) == 0;
+}
+
 uint32_t storage_home_if(const struct ox_storage *st, const char *log, uint32_t active)
 {
     const char *schema = storage_schema_id(log), *local = strrchr(log, '/');
     char *topic = schema ? ox_asprintf("%.*s/persistent%s", (int)(local - schema), schema, local) : NULL;
     const struct storage_target *t = target_of_log(st, topic ? topic : log);
     ox_free(topic);
-    return t ? t->place : active;
+    uint32_t home = t ? t->place : active;
+    if (ox_map_count(&st->targets) == 0 || target_is_of_topic(t) || !st->p.is_state_log || !st->p.is_state_log(log))
+        return home;
+    return target_is_slow(st, home) ? target_fastest(st, home, active) : home;
 }
 
 uint32_t storage_home(const struct ox_storage *st, const char *log)
@@ -312,9 +342,9 @@ static json_t *target_json(const struct ox_storage *st, const char *name, const 
     bool topic = strncmp(name, "persistent://", 13) == 0;
     if (!topic)
         own = target_at(&st->targets, key, strlen(key));
-    const char *source = !own ? "cluster" : strncmp(own->name, "persistent://", 13) == 0 ? "topic" : "namespace";
-    return json_pack("{s:s,s:s,s:s}", "name", name, "target",
-                     own ? ox_router_name(st->p.router, own->place) : storage_active(st), "source", source);
+    uint32_t place = topic ? storage_home(st, key) : own ? own->place : st->p.router->active;
+    const char *source = !own || own->place != place ? "cluster" : target_is_of_topic(own) ? "topic" : "namespace";
+    return json_pack("{s:s,s:s,s:s}", "name", name, "target", ox_router_name(st->p.router, place), "source", source);
 }
 
 // Begins a call about a name; NULL: answered.

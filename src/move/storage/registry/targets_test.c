@@ -142,6 +142,26 @@ static void test_set_and_removed_open_logs_follow(void **state)
     cluster_fini(&c);
 }
 
+static void test_data_follows_a_target_without_a_switch(void **state)
+{
+    (void)state;
+    struct cluster c;
+    start(&c);
+    struct broker *b = one(&c);
+    broker_append(b, broker_log(b, LOG_T), "1");
+    assert_err(b, ask(b, MOVE, "b", NULL), "CONFLICT", "make it a target first");
+    assert_ok(b, ask(b, SET, NS, "b"));
+    assert_ok(b, ask(b, MOVE, "b", NULL));
+    ox_sim_node_crash(b->node, OX_SIM_CRASH_PROCESS); // the order is stored
+    broker_restart(&c, 0);
+    assert_int_equal(broker_wait_over(b), STORAGE_DONE);
+    assert_string_equal(broker_active(b), "default");
+    assert_null(b->st->directive.previous);
+    assert_int_equal(ledgers_in(b, LOG_T, OX_ML_KIND_DATA, "default"), 0);
+    assert_content(b, broker_log(b, LOG_T), "1");
+    cluster_fini(&c);
+}
+
 // fault: F16
 // A cluster switch respects what namespaces and topics have for themselves: writes, cursors and older data go where they belong, not to the active place.
 static void test_a_switch_respects_targets(void **state)
@@ -401,6 +421,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_set_and_removed_open_logs_follow),
+        cmocka_unit_test(test_data_follows_a_target_without_a_switch),
         cmocka_unit_test(test_a_switch_respects_targets),
         cmocka_unit_test(test_a_full_target_holds_up_nobody_else),
         cmocka_unit_test(test_a_crash_while_copying_into_a_target),

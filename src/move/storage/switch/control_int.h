@@ -39,7 +39,7 @@ struct storage_precheck {
     struct storage_brokers brokers;
     struct ox_meta_get get;
     struct storage_opening opening;
-    struct ox_op close_place;
+    struct ox_op close_place, access;
     struct ox_ledger_list list;
     struct ox_next_id next;
     struct ox_ledger_create create;
@@ -211,6 +211,11 @@ void storage_watch_start(struct ox_storage *st);
 void storage_watch_stop(struct ox_storage *st);
 // The directive has changed (written here, or read): makes its target active, which must be open here, and starts what follows from it. d is copied.
 void storage_adopt(struct ox_storage *st, const struct storage_directive *d);
+
+// ---- switch.c
+// Writes the first directive, which names the active place and has nothing to roll back to. The stages need one.
+// Errors: those of ox_storage_switch. There is no precheck, because no new ledger goes anywhere else.
+void storage_switch_in_place(struct ox_storage *st, struct ox_storage_call *c);
 
 // ---- header.c
 // Writes the orchestrator's header as the members say now (queued, last one wins); a failure is logged and tried again.

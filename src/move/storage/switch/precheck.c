@@ -10,6 +10,7 @@ static ox_step pre_entry(struct ox_seq *s);
 static ox_step pre_entry_read(struct ox_seq *s);
 static ox_step pre_reopened(struct ox_seq *s);
 static ox_step pre_files(struct ox_seq *s);
+static ox_step pre_access_checked(struct ox_seq *s);
 static ox_step pre_writable(struct ox_seq *s);
 static ox_step pre_canary(struct ox_seq *s);
 static ox_step pre_canary_intend(struct ox_seq *s);
@@ -209,13 +210,36 @@ static void pre_placement(struct storage_precheck *k, struct ox_place *place)
     ox_kv_fini(&b.groups);
 }
 
+// A canary would be retried for long, and would not show every missing permission.
+static ox_step pre_access(struct ox_seq *s, const struct ox_place *place)
+{
+    struct storage_precheck *k = pre_of(s);
+    struct ox_place_opener *opener = k->st->p.opener;
+    if (!opener->check || !ox_storage_uri_is_bucket(place->uri))
+        return OX_GOTO(s, pre_writable);
+    ox_seq_bind(s, &k->access, "storage.precheck.access");
+    opener->check(opener, &k->access, place->uri, &k->trouble);
+    return OX_WAIT(s, pre_access_checked);
+}
+
+static ox_step pre_access_checked(struct ox_seq *s)
+{
+    struct storage_precheck *k = pre_of(s);
+    if (s->err != OX_OK) {
+        pre_note(k, "access", "fail", "%s", ox_str_get(&k->trouble));
+        return OX_GOTO(s, pre_unfinished);
+    }
+    pre_note(k, "access", "pass", "an object was written, read, listed and deleted");
+    return OX_GOTO(s, pre_writable);
+}
+
 // An embedded store keeps writing to open files that were removed. A listing makes it look at its directory.
 static ox_step pre_files(struct ox_seq *s)
 {
     struct storage_precheck *k = pre_of(s);
     struct ox_place *place = pre_place(k);
     if (!place || place->caps.remote)
-        return OX_GOTO(s, pre_writable);
+        return place ? pre_access(s, place) : OX_GOTO(s, pre_writable);
     k->list = (struct ox_ledger_list){.after = -1, .max = 1};
     ox_seq_bind(s, &k->list.op, "storage.precheck.files");
     ox_ledger_list(place, &k->list);
@@ -244,7 +268,10 @@ static ox_step pre_writable(struct ox_seq *s)
                  k->target, (unsigned long long)capacity.available);
         return OX_GOTO(s, pre_unfinished);
     }
-    pre_note(k, "writable", "pass", "%llu bytes available", (unsigned long long)capacity.available);
+    if (ox_storage_uri_is_bucket(place->uri))
+        pre_note(k, "writable", "pass", "the bucket answers");
+    else
+        pre_note(k, "writable", "pass", "%llu bytes available", (unsigned long long)capacity.available);
     if (place->entry_bytes_max)
         pre_note(k, "frame", "warn", "%s refuses entries above %u bytes: raise nettyMaxFrameSizeBytes on its bookies",
                  k->target, place->entry_bytes_max);
@@ -440,7 +467,9 @@ static void pre_space_note(struct storage_precheck *k)
     ox_place_capacity(place, &capacity);
     unsigned long long available = capacity.available, reserve = capacity.reserve, step = capacity.step,
                        keep = storage_keep_free(&capacity), bytes = k->bytes;
-    if (capacity.total == 0)
+    if (ox_storage_uri_is_bucket(place->uri))
+        pre_note(k, "space", "pass", "%llu bytes are in other storage, and a bucket has no size limit", bytes);
+    else if (capacity.total == 0)
         pre_note(k, "space", "warn", "%llu bytes are in other storage; %s has not reported its free space", bytes, k->target);
     else if (available < reserve)
         pre_note(

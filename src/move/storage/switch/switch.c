@@ -10,7 +10,7 @@ struct switching {
     struct ox_storage *st;
     struct ox_storage_call *call;
     char *target;
-    bool supersede, rollback;
+    bool supersede, rollback, in_place;
     bool repeated; // the rollback was made before: `next` is its directive
     struct storage_precheck check;
     struct storage_directive present, next; // the directive that is replaced, and the new one
@@ -117,6 +117,17 @@ void ox_storage_switch(struct ox_storage *st, struct ox_storage_call *c, const c
     ox_seq_start(&w->seq, st->p.loop, "storage.switch", switch_precheck, switch_done);
 }
 
+void storage_switch_in_place(struct ox_storage *st, struct ox_storage_call *c)
+{
+    OX_ASSERT(st->activated && !st->directive.switch_id);
+    if (!storage_call_begin(st, c) || !storage_turn_take(st, c, "switch"))
+        return;
+    struct switching *w = switch_new(st, c);
+    w->target = ox_strdup(storage_active(st));
+    w->in_place = true;
+    ox_seq_start(&w->seq, st->p.loop, "storage.switch.in_place", switch_write, switch_done);
+}
+
 static ox_step rollback_decide(struct ox_seq *s)
 {
     struct switching *w = switch_of(s);
@@ -201,7 +212,7 @@ static ox_step switch_write(struct ox_seq *s)
         .epoch = w->present.epoch + 1,
         .rollback = w->rollback,
         .target = ox_strdup(w->target),
-        .previous = ox_strdup(w->present.target ? w->present.target : storage_active(st)),
+        .previous = w->in_place ? NULL : ox_strdup(w->present.target ? w->present.target : storage_active(st)),
         .origin = ox_asprintf("http://%s", st->p.config.broker),
         .switch_id = ox_asprintf("%016" PRIx64 "%016" PRIx64, ox_loop_random(s->loop), ox_loop_random(s->loop)),
         .ts_ms = ox_age_stamp_ms(s->loop),

@@ -46,8 +46,7 @@ static ox_step look_directive_gone(struct ox_seq *s)
     if (!st->control->restore && look_alarm(w, &w->deleted_alarm))
         ox_error(st->p.log, "storage.directive.missing", "target=%s epoch=%lld hint=" OX_LOG_Q, st->directive.target,
                  (long long)st->directive.epoch,
-                 "switch-target was removed outside Oxbow; it is restored, and the active bookie "
-                 "cluster does not change");
+                 "switch-target was removed outside Oxbow; it is restored, and the active storage does not change");
     return look_put_back(s, OX_META_ABSENT);
 }
 
