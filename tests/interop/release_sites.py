@@ -7,7 +7,6 @@ and quotas, and its embedded stores have packs.
 
 import contextlib
 import json
-import os
 import shutil
 import socket
 import subprocess
@@ -28,6 +27,7 @@ import schemas  # noqa: E402
 from aftermath import load_everything  # noqa: E402
 from binaries import run  # noqa: E402
 from brokers import Brokers  # noqa: E402
+from clocks import shifted_clock  # noqa: E402
 from mirroring import Log, Mirror, until  # noqa: E402
 from moving import Operator  # noqa: E402
 from oxbowd import Broker  # noqa: E402
@@ -194,11 +194,7 @@ class Embedded(contextlib.ExitStack):
         """Starts the servers with their clocks set to a minute after the recording, so that nothing has expired."""
         subprocess.run(["tar", "-xf", recorded / self.archive, "--no-same-owner", "-C", self.folder], check=True)
         self.remembered = json.loads((self.folder / "clients.json").read_text())
-        library = self.folder / "shifted_clock.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, TESTS / "interop/shifted_clock.c"], check=True)
-        shift = self.remembered["time"] + 60 - int(time.time())
-        self.env = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(shift)}
-        self.env["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"
+        self.env = shifted_clock(self.folder, self.remembered["time"] + 60 - int(time.time()))
         self.from_0_2_0 = is_from_0_2_0(recorded)
         self.start_stores()
         if self.from_0_2_0:

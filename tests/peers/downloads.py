@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("lib", "interop", "packaging")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "interop")]
 import conda  # noqa: E402
 import golang  # noqa: E402
 import jvm  # noqa: E402
@@ -37,6 +37,8 @@ FOR_TEST_ALL = [
     ("go", "Pulsar's Go client", partial(compile_go, "cluster/workload/go")),
     ("go", "franz-go", partial(compile_go, "kafka/go")),
     ("micromamba", "Helm", partial(conda.program, conda.HELM, "helm")),
+    ("micromamba", "MinIO", partial(conda.program, conda.MINIO, "minio")),
+    ("micromamba", "Garage", partial(conda.program, conda.GARAGE, "garage")),
 ]
 
 

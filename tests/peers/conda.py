@@ -11,6 +11,8 @@ KUBERNETES = "kubernetes-server=1.34.3"
 KUBERNETES_OLDEST = "kubernetes-server=1.29.4"  # the oldest that docs/kubernetes.md claims; conda-forge lacks 1.27
 ETCD = "etcd=3.4.16"
 COMPOSE = "docker-compose=5.5.1"
+MINIO = "minio-server=2025.01.20.14.49.07"
+GARAGE = "garage=2.2.0"
 
 
 def program(package, name):

@@ -1,0 +1,69 @@
+"""Marks that choose a test's S3 server, and settings and steps that the tests share."""
+
+import contextlib
+
+import pytest
+import records
+import test_switch
+from waiting import wait_for
+
+DEADLINE = 120  # seconds
+on_both = pytest.mark.parametrize("store", ["minio", "garage"], indirect=True)
+on_garage = pytest.mark.parametrize("store", ["garage"], indirect=True)
+on_both_in_soak = pytest.mark.parametrize(
+    "store", ["minio", pytest.param("garage", marks=pytest.mark.soak)], indirect=True
+)
+
+# Every test sees rollovers and repacking.
+SETTINGS = (
+    *test_switch.SETTINGS,
+    "bucketFlushIntervalMs=20",
+    "bucketRepackIntervalSeconds=2",
+    "kafkaGroupInitialRebalanceDelayMs=0",
+)
+
+
+def storage(broker, *words, status=0):
+    """Runs `oxbowctl storage` and returns all that it printed."""
+    return broker.ctl("storage", *words, status=status).output
+
+
+def data_objects(bucket):
+    return bucket.keys("oxbow/j/") | bucket.keys("oxbow/c/")
+
+
+def wait_until_repacked(bucket):
+    """Waits until the present journal objects have been replaced by chunks."""
+    journal = bucket.keys("oxbow/j/").keys()
+    wait_for(lambda: not journal & bucket.keys("oxbow/j/").keys(), "repacking", DEADLINE, 0.2)
+    assert bucket.keys("oxbow/c/")
+
+
+class Loads(contextlib.ExitStack):
+    """Kafka and Pulsar clients that run until the context is left, and must see each record once and in order."""
+
+    def __init__(self, broker):
+        super().__init__()
+        self.broker = broker
+
+    def __enter__(self):
+        self.pulsar = test_switch.Load(self.enter_context(test_switch.connect(self.broker)), "busy")
+        self.callback(self.pulsar.stopping.set)
+        self.kafka = self.enter_context(records.Load(self.broker.bootstrap, "load"))
+        self.push(self._finish)
+        return self.advance()
+
+    def _finish(self, failure, *_):
+        if not failure:
+            self.advance().pulsar.finish(self.broker)
+
+    def advance(self):
+        self.pulsar.advance(100)
+        self.kafka.advance()
+        return self
+
+    def assert_stored(self):
+        """After a restart, which empties the caches: every record is there, at the offset that was acknowledged."""
+        test_switch.assert_intact(self.broker, "busy", self.pulsar.sent)
+        stored = records.read(self.broker.bootstrap, "load", self.kafka.PARTITIONS)
+        assert self.kafka.streams(stored) == self.kafka.streams(self.kafka.consumed)
