@@ -1,18 +1,8 @@
 // fetch.c - downloads with libcurl. Each has a thread of its own, so a slow server delays nothing else.
-//
-// The library is loaded on first use. Linking it would add some 25 libraries to the start of every broker.
-#include <curl/curl.h>
-#include <dlfcn.h>
 #include <stdio.h>
-#include <string.h>
-#include <strings.h>
 
-#include "base/version.h"
+#include "io/posix/libcurl.h"
 #include "io/posix/posix_int.h"
-
-#define CURL_LIBRARY "libcurl.so.4"
-#define CURL_FUNCTIONS(X) \
-    X(global_init) X(easy_init) X(easy_setopt) X(easy_perform) X(easy_getinfo) X(easy_strerror) X(easy_cleanup)
 
 // Until the thread has been joined, the loop touches only `canceled`, and none of the fetch's results.
 struct download {
@@ -22,9 +12,7 @@ struct download {
     atomic_bool canceled;
     uint64_t answer_due_ns; // 0 until it is connected
     char detail[CURL_ERROR_SIZE];
-#define OX_X(name) __typeof__(curl_##name) *(name);
-    CURL_FUNCTIONS(OX_X)
-#undef OX_X
+    struct posix_curl curl;
 };
 
 // Keeps the first reason.
@@ -38,26 +26,6 @@ static __attribute__((format(printf, 2, 3))) void download_fail(struct download 
 }
 
 // ---- on the thread
-
-static bool download_find(void *library, const char *name, void *ret_function)
-{
-    void *address = dlsym(library, name);
-    memcpy(ret_function, (const void *)&address, sizeof address);
-    return address != NULL;
-}
-
-// The library stays loaded, because an abandoned name lookup may still run in it.
-static bool download_load(struct download *d)
-{
-    void *library = dlopen(CURL_LIBRARY, RTLD_NOW | RTLD_LOCAL);
-    bool found = library != NULL;
-#define OX_X(name) found = found && download_find(library, "curl_" #name, (void *)&d->name);
-    CURL_FUNCTIONS(OX_X)
-#undef OX_X
-    if (!found)
-        download_fail(d, "libcurl cannot be loaded: %s", dlerror());
-    return found;
-}
 
 static size_t download_take(const char *data, size_t size, size_t count, void *ctx)
 {
@@ -91,59 +59,45 @@ static int download_check(void *ctx, curl_off_t down_total, curl_off_t down, cur
 }
 
 // False if an option on which the security rests was refused.
-static bool download_configure(struct download *d, CURL *curl)
+static bool download_configure(struct download *d, CURL *easy)
 {
     const struct ox_fetch *f = d->fetch;
-    d->easy_setopt(curl, CURLOPT_ERRORBUFFER, d->detail);
-    d->easy_setopt(curl, CURLOPT_USERAGENT, "Oxbow/" OX_VERSION);
-    d->easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    d->easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); // does not wait for a name lookup that has timed out
-    d->easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)(f->connect_ns / OX_MS));
-    d->easy_setopt(curl, CURLOPT_WRITEFUNCTION, download_take);
-    d->easy_setopt(curl, CURLOPT_WRITEDATA, d);
-    d->easy_setopt(curl, CURLOPT_PREREQFUNCTION, download_connected);
-    d->easy_setopt(curl, CURLOPT_PREREQDATA, d);
-    d->easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, download_check);
-    d->easy_setopt(curl, CURLOPT_XFERINFODATA, d);
-    d->easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    d->curl.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)(f->connect_ns / OX_MS));
+    d->curl.easy_setopt(easy, CURLOPT_WRITEFUNCTION, download_take);
+    d->curl.easy_setopt(easy, CURLOPT_WRITEDATA, d);
+    d->curl.easy_setopt(easy, CURLOPT_PREREQFUNCTION, download_connected);
+    d->curl.easy_setopt(easy, CURLOPT_PREREQDATA, d);
+    d->curl.easy_setopt(easy, CURLOPT_XFERINFOFUNCTION, download_check);
+    d->curl.easy_setopt(easy, CURLOPT_XFERINFODATA, d);
+    d->curl.easy_setopt(easy, CURLOPT_NOPROGRESS, 0L);
     if (f->form)
-        d->easy_setopt(curl, CURLOPT_POSTFIELDS, f->form);
-    if (strncasecmp(f->url, "https:", strlen("https:")) != 0) // a proxy could change the answer
-        d->easy_setopt(curl, CURLOPT_PROXY, "");
-    if (d->easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https") || d->easy_setopt(curl, CURLOPT_URL, f->url))
-        return false;
-    if (!f->trust)
-        return true;
-    OX_CLEANUP(ox_free_ptr)
-    char *pem = ox_strdup(f->trust);
-    struct curl_blob trust = {.data = pem, .len = strlen(pem), .flags = CURL_BLOB_COPY};
-    return !d->easy_setopt(curl, CURLOPT_CAPATH, NULL) && !d->easy_setopt(curl, CURLOPT_CAINFO, NULL) &&
-           !d->easy_setopt(curl, CURLOPT_CAINFO_BLOB, &trust);
+        d->curl.easy_setopt(easy, CURLOPT_POSTFIELDS, f->form);
+    return posix_curl_configure(&d->curl, easy, f->url, f->trust, d->detail);
 }
 
 static void download_perform(struct download *d)
 {
-    CURL *curl = d->global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK ? d->easy_init() : NULL;
+    CURL *easy = d->curl.easy_init();
     OX_CLEANUP(ox_free_ptr)
     char *header = d->fetch->authorization ? ox_asprintf("Authorization: %s", d->fetch->authorization) : NULL;
     struct curl_slist headers = {.data = header};
-    if (curl && header)
-        d->easy_setopt(curl, CURLOPT_HTTPHEADER, &headers);
-    CURLcode code = curl && download_configure(d, curl) ? d->easy_perform(curl) : CURLE_FAILED_INIT;
+    if (easy && header)
+        d->curl.easy_setopt(easy, CURLOPT_HTTPHEADER, &headers);
+    CURLcode code = easy && download_configure(d, easy) ? d->curl.easy_perform(easy) : CURLE_FAILED_INIT;
     long status = 0;
     if (code != CURLE_OK)
-        download_fail(d, "%s", *d->detail ? d->detail : d->easy_strerror(code));
-    else if (d->easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status) != CURLE_OK || status != 200)
+        download_fail(d, "%s", *d->detail ? d->detail : d->curl.easy_strerror(code));
+    else if (d->curl.easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status) != CURLE_OK || status != 200)
         download_fail(d, "the answer has the HTTP status %ld%s", status,
                       status / 100 == 3 ? ", and redirects are not followed" : "");
-    d->easy_cleanup(curl);
+    d->curl.easy_cleanup(easy);
 }
 
 static void download_thread(void *arg)
 {
     struct download *d = arg;
     void *stack = posix_crash_stack_new();
-    if (download_load(d))
+    if (posix_curl_load(&d->curl, d->fetch->why, sizeof d->fetch->why))
         download_perform(d);
     posix_crash_stack_free(stack);
     uv_async_send(&d->ended);

@@ -1,0 +1,376 @@
+// http.c - a pool of HTTP connections: one thread that drives a multi handle of libcurl.
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "io/posix/libcurl.h"
+#include "io/posix/posix_int.h"
+
+#define CONNECT_MS 10000L
+#define IDLE_CONNECTIONS_MAX 128L
+#define TRANSFER_BUFFER_BYTES (128L * 1024)
+#define HEADER_BYTES_MAX (64u * 1024)
+#define POLL_MS 60000 // libcurl shortens it while it has timers
+
+struct pool {
+    struct ox_http http;
+    size_t pending;
+    int wake_fd; // an eventfd that interrupts the thread's poll; -1 until the thread runs
+    uv_thread_t thread;
+    uv_async_t ended;
+    atomic_bool stopping;
+    uv_mutex_t mutex;
+    struct ox_list submitted, finished; // under the mutex
+    // The rest belongs to the thread.
+    struct posix_curl curl;
+    CURLM *multi; // NULL if the library cannot be used
+    char why[200];
+    struct ox_list active;
+};
+
+// From its submission until it is finished, the loop touches only `canceled`, and none of the exchange's results.
+struct transfer {
+    struct pool *pool;
+    struct ox_http_exchange *exchange;
+    atomic_bool canceled;
+    enum ox_err err;
+    CURL *easy;
+    char *header_text;
+    struct curl_slist *headers; // an array, whose elements point into header_text
+    size_t part, part_offset;   // the next byte to send
+    char detail[CURL_ERROR_SIZE];
+    struct ox_link link;
+};
+
+// ---- on the thread
+
+// Keeps the first failure.
+static void transfer_fail(struct transfer *t, enum ox_err err, const char *why)
+{
+    if (t->err != OX_OK)
+        return;
+    t->err = err;
+    snprintf(t->exchange->why, sizeof t->exchange->why, "%s", why);
+}
+
+static size_t transfer_give(char *data, size_t size, size_t count, void *ctx)
+{
+    struct transfer *t = ctx;
+    size_t given = 0;
+    while (given < size * count && t->part < t->exchange->part_count) {
+        const struct ox_buf *part = &t->exchange->parts[t->part];
+        size_t n = OX_MIN(size * count - given, part->len - t->part_offset);
+        if (n > 0)
+            memcpy(data + given, part->data + t->part_offset, n);
+        given += n;
+        t->part_offset += n;
+        if (t->part_offset == part->len) {
+            t->part++;
+            t->part_offset = 0;
+        }
+    }
+    return given;
+}
+
+// libcurl sends a request again if the server has closed a kept connection.
+static int transfer_rewind(void *ctx, curl_off_t offset, int origin)
+{
+    struct transfer *t = ctx;
+    if (offset != 0 || origin != SEEK_SET)
+        return CURL_SEEKFUNC_FAIL;
+    t->part = t->part_offset = 0;
+    return CURL_SEEKFUNC_OK;
+}
+
+static size_t transfer_take_header(const char *data, size_t size, size_t count, void *ctx)
+{
+    struct transfer *t = ctx;
+    struct ox_str *headers = &t->exchange->answer_headers;
+    size_t len = size * count;
+    if (headers->len + len > HEADER_BYTES_MAX) {
+        transfer_fail(t, OX_E_TOO_BIG, "the answer's headers are too long");
+        return 0;
+    }
+    while (len > 0 && (data[len - 1] == '\n' || data[len - 1] == '\r'))
+        len--;
+    if (len >= strlen("HTTP/") && memcmp(data, "HTTP/", strlen("HTTP/")) == 0) {
+        ox_str_fini(headers); // those of a proxy or of an interim answer
+    } else if (len > 0) {
+        ox_str_add(headers, data, len);
+        ox_str_adds(headers, "\n");
+    }
+    return size * count;
+}
+
+// A body that announces its length is allocated once.
+static size_t transfer_take_body(const char *data, size_t size, size_t count, void *ctx)
+{
+    struct transfer *t = ctx;
+    struct ox_buf *body = &t->exchange->body;
+    size_t len = size * count, bytes_max = t->exchange->bytes_max;
+    if (len > bytes_max - body->len) {
+        transfer_fail(t, OX_E_TOO_BIG, "the answer is longer than was asked for");
+        return 0;
+    }
+    if (!body->slab || body->len + len > body->slab->size) {
+        curl_off_t announced = 0;
+        t->pool->curl.easy_getinfo(t->easy, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &announced);
+        size_t wanted = announced >= (curl_off_t)(body->len + len) ? (size_t)announced : 2 * (body->len + len);
+        struct ox_slab *slab = ox_slab_new(OX_MIN(wanted, bytes_max));
+        struct ox_buf grown = {.slab = slab, .data = slab->data, .len = body->len};
+        if (body->len > 0)
+            memcpy(slab->data, body->data, body->len);
+        ox_buf_unref(body);
+        *body = grown;
+    }
+    memcpy(body->slab->data + body->len, data, len);
+    body->len += len;
+    return len;
+}
+
+// The empty Expect header saves a round trip before each body.
+static void transfer_set_headers(struct transfer *t)
+{
+    t->header_text = ox_asprintf("Expect:\n%s", t->exchange->headers ? t->exchange->headers : "");
+    size_t count = 0, cap = 0;
+    char *rest = NULL;
+    for (char *line = strtok_r(t->header_text, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest))
+        *OX_APPEND(t->headers, count, cap) = (struct curl_slist){.data = line};
+    for (size_t i = 1; i < count; i++)
+        t->headers[i - 1].next = &t->headers[i];
+    t->pool->curl.easy_setopt(t->easy, CURLOPT_HTTPHEADER, t->headers);
+}
+
+static void transfer_set_body(struct transfer *t)
+{
+    const struct posix_curl *curl = &t->pool->curl;
+    size_t bytes = 0;
+    for (size_t i = 0; i < t->exchange->part_count; i++)
+        bytes += t->exchange->parts[i].len;
+    curl->easy_setopt(t->easy, CURLOPT_UPLOAD, 1L);
+    curl->easy_setopt(t->easy, CURLOPT_INFILESIZE_LARGE, (curl_off_t)bytes);
+    curl->easy_setopt(t->easy, CURLOPT_UPLOAD_BUFFERSIZE, TRANSFER_BUFFER_BYTES);
+    curl->easy_setopt(t->easy, CURLOPT_READFUNCTION, transfer_give);
+    curl->easy_setopt(t->easy, CURLOPT_READDATA, t);
+    curl->easy_setopt(t->easy, CURLOPT_SEEKFUNCTION, transfer_rewind);
+    curl->easy_setopt(t->easy, CURLOPT_SEEKDATA, t);
+}
+
+static bool transfer_configure(struct transfer *t)
+{
+    const struct posix_curl *curl = &t->pool->curl;
+    const struct ox_http_exchange *x = t->exchange;
+    curl->easy_setopt(t->easy, CURLOPT_PRIVATE, t);
+    curl->easy_setopt(t->easy, CURLOPT_CUSTOMREQUEST, x->method);
+    curl->easy_setopt(t->easy, CURLOPT_PATH_AS_IS, 1L);
+    curl->easy_setopt(t->easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1); // one request for each connection
+    curl->easy_setopt(t->easy, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_MS);
+    curl->easy_setopt(t->easy, CURLOPT_TCP_KEEPALIVE, 1L);
+    curl->easy_setopt(t->easy, CURLOPT_BUFFERSIZE, TRANSFER_BUFFER_BYTES);
+    curl->easy_setopt(t->easy, CURLOPT_HEADERFUNCTION, transfer_take_header);
+    curl->easy_setopt(t->easy, CURLOPT_HEADERDATA, t);
+    curl->easy_setopt(t->easy, CURLOPT_WRITEFUNCTION, transfer_take_body);
+    curl->easy_setopt(t->easy, CURLOPT_WRITEDATA, t);
+    if (x->direct)
+        curl->easy_setopt(t->easy, CURLOPT_PROXY, "");
+    if (x->fresh) {
+        curl->easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
+        curl->easy_setopt(t->easy, CURLOPT_DNS_CACHE_TIMEOUT, 0L);
+    }
+    const char *bundle = NULL;
+    if (curl->easy_getinfo(t->easy, CURLINFO_CAINFO, &bundle) == CURLE_OK && bundle)
+        curl->easy_setopt(t->easy, CURLOPT_CAPATH, NULL); // with a directory, each connection parses the bundle again
+    if (strcmp(x->method, "PUT") == 0 || strcmp(x->method, "POST") == 0)
+        transfer_set_body(t);
+    transfer_set_headers(t);
+    return posix_curl_configure(curl, t->easy, x->url, x->trust, t->detail);
+}
+
+static void transfer_end(struct transfer *t)
+{
+    struct pool *p = t->pool;
+    if (t->easy) {
+        p->curl.multi_remove_handle(p->multi, t->easy);
+        p->curl.easy_cleanup(t->easy);
+    }
+    ox_free(t->headers);
+    ox_free(t->header_text);
+    ox_list_remove(&p->active, &t->link);
+    uv_mutex_lock(&p->mutex);
+    ox_list_push_back(&p->finished, &t->link);
+    uv_mutex_unlock(&p->mutex);
+    uv_async_send(&p->ended);
+}
+
+static void transfer_begin(struct transfer *t)
+{
+    struct pool *p = t->pool;
+    if (!p->multi) {
+        transfer_fail(t, OX_E_UNSUPPORTED, p->why);
+        return;
+    }
+    t->easy = p->curl.easy_init();
+    if (!t->easy || !transfer_configure(t) || p->curl.multi_add_handle(p->multi, t->easy) != CURLM_OK)
+        transfer_fail(t, OX_E_UNSUPPORTED, "libcurl refuses the request's options; it must be version 7.87 or later");
+}
+
+static void transfer_complete(struct transfer *t, CURLcode code)
+{
+    const struct posix_curl *curl = &t->pool->curl;
+    long status = 0;
+    curl->easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
+    t->exchange->status = (int)status;
+    bool untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    if (code != CURLE_OK)
+        transfer_fail(t, untrusted ? OX_E_TLS : OX_E_IO, *t->detail ? t->detail : curl->easy_strerror(code));
+    transfer_end(t);
+}
+
+// Begins the new transfers, and ends those that are canceled or cannot begin.
+static void pool_follow_loop(struct pool *p)
+{
+    eventfd_t wakes;
+    (void)eventfd_read(p->wake_fd, &wakes);
+    uv_mutex_lock(&p->mutex);
+    ox_list_splice(&p->active, &p->submitted);
+    uv_mutex_unlock(&p->mutex);
+    OX_LIST_EACH_OF(&p->active, struct transfer, link, t) {
+        if (atomic_load(&t->canceled))
+            transfer_fail(t, OX_E_CANCELED, ox_err_text(OX_E_CANCELED));
+        else if (!t->easy)
+            transfer_begin(t);
+        if (t->err != OX_OK)
+            transfer_end(t);
+    }
+}
+
+static void pool_transfer(struct pool *p)
+{
+    int count;
+    p->curl.multi_perform(p->multi, &count);
+    for (const CURLMsg *message; (message = p->curl.multi_info_read(p->multi, &count));) {
+        char *t = NULL;
+        p->curl.easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &t);
+        transfer_complete((struct transfer *)(void *)t, message->data.result);
+    }
+    struct curl_waitfd wake = {.fd = p->wake_fd, .events = CURL_WAIT_POLLIN};
+    p->curl.multi_poll(p->multi, &wake, 1, POLL_MS, NULL);
+}
+
+static void pool_thread(void *arg)
+{
+    struct pool *p = arg;
+    void *stack = posix_crash_stack_new();
+    if (posix_curl_load(&p->curl, p->why, sizeof p->why)) {
+        p->multi = p->curl.multi_init();
+        OX_ASSERT(p->multi);
+        p->curl.multi_setopt(p->multi, CURLMOPT_MAXCONNECTS, IDLE_CONNECTIONS_MAX);
+    }
+    for (pool_follow_loop(p); !atomic_load(&p->stopping); pool_follow_loop(p)) {
+        if (p->multi)
+            pool_transfer(p);
+        else
+            (void)poll(&(struct pollfd){.fd = p->wake_fd, .events = POLLIN}, 1, -1);
+    }
+    if (p->multi)
+        p->curl.multi_cleanup(p->multi);
+    posix_crash_stack_free(stack);
+}
+
+// ---- on the loop
+
+static void pool_collect(uv_async_t *async)
+{
+    struct pool *p = async->data;
+    struct ox_list finished;
+    ox_list_init(&finished);
+    uv_mutex_lock(&p->mutex);
+    ox_list_splice(&finished, &p->finished);
+    uv_mutex_unlock(&p->mutex);
+    OX_LIST_DRAIN(&finished, struct transfer, link, t) {
+        p->pending--;
+        ox_op_finish(&t->exchange->op, t->err);
+        ox_free(t);
+    }
+}
+
+static void transfer_cancel(struct ox_op *op)
+{
+    struct transfer *t = CONTAINER_OF(op, struct ox_http_exchange, op)->state;
+    atomic_store(&t->canceled, true);
+    (void)eventfd_write(t->pool->wake_fd, 1);
+}
+
+// Returns 0 or a status of libuv.
+static int pool_start_thread(struct pool *p)
+{
+    p->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (p->wake_fd < 0)
+        return -errno;
+    int status = uv_thread_create(&p->thread, pool_thread, p);
+    if (status != 0) {
+        close(p->wake_fd);
+        p->wake_fd = -1;
+    }
+    return status;
+}
+
+static void pool_send(struct ox_http *http, struct ox_http_exchange *exchange)
+{
+    struct pool *p = CONTAINER_OF(http, struct pool, http);
+    OX_ASSERT(!exchange->body.slab && exchange->answer_headers.len == 0);
+    ox_op_begin(&exchange->op);
+    exchange->status = 0;
+    *exchange->why = 0;
+    int status = p->wake_fd < 0 ? pool_start_thread(p) : 0;
+    if (status != 0) {
+        snprintf(exchange->why, sizeof exchange->why, "a thread cannot be started: %s", uv_strerror(status));
+        ox_op_finish(&exchange->op, OX_E_IO);
+        return;
+    }
+    struct transfer *t = ox_malloc(sizeof *t);
+    t->pool = p;
+    t->exchange = exchange;
+    exchange->state = t;
+    exchange->op.cancel = transfer_cancel;
+    p->pending++;
+    uv_mutex_lock(&p->mutex);
+    ox_list_push_back(&p->submitted, &t->link);
+    uv_mutex_unlock(&p->mutex);
+    (void)eventfd_write(p->wake_fd, 1);
+}
+
+static void pool_closed(uv_handle_t *handle)
+{
+    ox_free(handle->data);
+}
+
+static void pool_free(struct ox_http *http)
+{
+    struct pool *p = CONTAINER_OF(http, struct pool, http);
+    OX_ASSERT(p->pending == 0);
+    if (p->wake_fd >= 0) {
+        atomic_store(&p->stopping, true);
+        (void)eventfd_write(p->wake_fd, 1);
+        uv_thread_join(&p->thread);
+        close(p->wake_fd);
+    }
+    uv_mutex_destroy(&p->mutex);
+    uv_close((uv_handle_t *)&p->ended, pool_closed);
+}
+
+struct ox_http *ox_posix_http_new(struct ox_loop *loop)
+{
+    struct pool *p = ox_malloc(sizeof *p);
+    p->http = (struct ox_http){.send = pool_send, .free = pool_free};
+    p->wake_fd = -1;
+    ox_list_init(&p->submitted);
+    ox_list_init(&p->finished);
+    ox_list_init(&p->active);
+    OX_ASSERT(uv_mutex_init(&p->mutex) == 0 && uv_async_init(&posix_of(loop)->uv, &p->ended, pool_collect) == 0);
+    p->ended.data = p;
+    return &p->http;
+}
