@@ -5,12 +5,13 @@ import tree
 # Third-party header (prefix) -> the folders that may include it. Test frameworks are for tests only.
 LIBRARIES = {
     "uv.h": {"io/posix"},
-    "openssl/": {"auth", "io/tls", "schema", "schema/compat", "metastore", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
+    "openssl/": {"auth", "bucket/s3", "io/tls", "schema", "schema/compat", "metastore", "wire/bookkeeper", "wire/sasl"},  # digests of long names; ledger keys and HMAC digests
     "lmdb.h": {"metastore", "ledger/store", "io/lmdb"},  # a table each; both run it as jobs of the metadata lane
     "zookeeper/": {"metastore/zookeeper"},
     "curl/": {"oxbowctl", "io/posix"},
     "jansson.h": {"base", "auth", "client", "move/ownership/balance", "schema/compat", "broker", "move/ownership", "move/storage", "kafka/log", "kafka", "admin", "oxbowctl", "oxbowd"},  # policies nodes, nodes of the switch; REST bodies; the node of dynamic settings
     "jwt.h": {"auth"},
+    "expat.h": {"bucket/s3"},
     "apr_": {"auth"},  # the hashes of htpasswd
     "pcre2.h": {"auth", "broker"},  # rules for certificate subjects; patterns of topic names
     "protobuf-c/": {"wire"},

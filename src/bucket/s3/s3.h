@@ -4,7 +4,7 @@
 //
 //   endpoint     http[s]://HOST[:PORT]; without it, AWS's endpoint for the region
 //   region       required without an endpoint; otherwise us-east-1 by default
-//   addressing   path (the default with an endpoint) or host (the default without one)
+//   addressing   path (the default with an endpoint) or host (the default without one, unless the name has dots)
 //   profile      the section of the credentials file to use, whatever the broker's source of credentials is
 //
 // A URI is stored in the metadata and shown to users, so one with a user, a password or any other parameter is refused.
@@ -23,14 +23,14 @@ struct ox_s3_options {
     // selects the first of these that is configured, and never the instance service:
     //   file           credentials_file
     //   environment    AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN
-    //   web-identity   AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN, AWS_ROLE_SESSION_NAME, AWS_ENDPOINT_URL_STS
+    //   web-identity   AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN, AWS_ROLE_SESSION_NAME, AWS_ENDPOINT_URL[_STS]
     //   file           AWS_SHARED_CREDENTIALS_FILE, AWS_PROFILE
     //   container      AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or _FULL_URI, AWS_CONTAINER_AUTHORIZATION_TOKEN[_FILE]
     // The instance service is at AWS_EC2_METADATA_SERVICE_ENDPOINT if that is set, and AWS_EC2_METADATA_DISABLED=true
     // forbids it.
     const char *credentials;
     const char *credentials_file; // in the format of ~/.aws/credentials; read again every 10 s and after a refusal
-    const char *trust_file;       // the endpoint's authorities in PEM; without it AWS_CA_BUNDLE, or else the system's
+    const char *trust_file;       // the trusted authorities in PEM; without it AWS_CA_BUNDLE, or else the system's
 };
 
 // Checks a URI, and appends its canonical form to `out`. Two URIs with the same meaning have the same canonical form.

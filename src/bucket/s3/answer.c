@@ -1,0 +1,383 @@
+// answer.c - checks successes against their requests, and names the cause of each refusal.
+#include "bucket/s3/answer.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+#include <time.h>
+
+#include "base/log/printable.h"
+#include "base/text.h"
+#include "bucket/s3/document.h"
+
+#define HEADER_BYTES 80
+
+enum cause {
+    CAUSE_UNKNOWN,
+    CAUSE_TRANSIENT,
+    CAUSE_THROTTLED,
+    CAUSE_NO_KEY,
+    CAUSE_NO_BUCKET,
+    CAUSE_ACCESS_KEY,
+    CAUSE_SECRET,
+    CAUSE_TOKEN,
+    CAUSE_REGION,
+    CAUSE_CLOCK,
+    CAUSE_ARCHIVED,
+    CAUSE_DENIED,
+};
+
+// The first match counts. Garage tells some causes apart only by the message.
+static const struct known_error {
+    const char *code, *message;
+    enum cause cause;
+} known_errors[] = {
+    {"NoSuchKey", "", CAUSE_NO_KEY},
+    {"NoSuchBucket", "", CAUSE_NO_BUCKET},
+    {"InvalidAccessKeyId", "", CAUSE_ACCESS_KEY},
+    {"AccessDenied", "No such key", CAUSE_ACCESS_KEY},
+    {"SignatureDoesNotMatch", "", CAUSE_SECRET},
+    {"AccessDenied", "Invalid signature", CAUSE_SECRET},
+    {"ExpiredToken", "", CAUSE_TOKEN},
+    {"InvalidToken", "", CAUSE_TOKEN},
+    {"InvalidTokenId", "", CAUSE_TOKEN},
+    {"TokenRefreshRequired", "", CAUSE_TOKEN},
+    {"AuthorizationHeaderMalformed", "region", CAUSE_REGION},
+    {"AuthorizationHeaderMalformed", "scope", CAUSE_REGION},
+    {"IllegalLocationConstraintException", "", CAUSE_REGION},
+    {"InvalidRegion", "", CAUSE_REGION},
+    {"PermanentRedirect", "", CAUSE_REGION},
+    {"RequestTimeTooSkewed", "", CAUSE_CLOCK},
+    {"InvalidRequest", "Date is too old", CAUSE_CLOCK},
+    {"InvalidObjectState", "", CAUSE_ARCHIVED},
+    {"AccessDenied", "", CAUSE_DENIED},
+    {"SlowDown", "", CAUSE_THROTTLED},
+    {"InternalError", "", CAUSE_TRANSIENT},
+    {"RequestTimeout", "", CAUSE_TRANSIENT},
+    {"IncompleteBody", "", CAUSE_TRANSIENT},
+    {"BadDigest", "", CAUSE_TRANSIENT}, // the bytes were damaged on their way
+    {"InvalidDigest", "", CAUSE_TRANSIENT},
+};
+
+// An <Error> element.
+struct refusal {
+    struct ox_str code, message;
+};
+
+// Copies a header's value, cut to fit. False if it is missing.
+static bool answer_header(const struct s3_answer *a, const char *name, char ret[HEADER_BYTES])
+{
+    size_t len = strlen(name);
+    for (struct ox_word line = {.at = a->exchange->answer_headers.data}; ox_word_next(&line, "\n");) {
+        if (strncasecmp(line.at, name, len) != 0 || line.at[len] != ':')
+            continue;
+        const char *value = line.at + len + 1 + strspn(line.at + len + 1, " \t");
+        snprintf(ret, HEADER_BYTES, "%.*s", (int)strcspn(value, "\n"), value);
+        return true;
+    }
+    return false;
+}
+
+// ---- refusals
+
+static void refusal_fini(struct refusal *r)
+{
+    ox_str_fini(&r->code);
+    ox_str_fini(&r->message);
+}
+
+static enum cause refusal_cause(const struct refusal *r, int status)
+{
+    if (status == 429)
+        return CAUSE_THROTTLED;
+    for (const struct known_error *known = known_errors; known < known_errors + OX_COUNT(known_errors); known++)
+        if (strcmp(known->code, ox_str_get(&r->code)) == 0 && strstr(ox_str_get(&r->message), known->message))
+            return known->cause;
+    if (status == 401 || status == 403)
+        return CAUSE_DENIED;
+    return status == 200 || status == 408 || status == 409 || (status >= 500 && status != 501) ? CAUSE_TRANSIENT
+                                                                                               : CAUSE_UNKNOWN;
+}
+
+// Appends a text of the server's, unless it repeats any of the credentials.
+static void answer_quote(const struct s3_answer *a, const char *before, const struct ox_str *text, struct ox_str *out)
+{
+    const struct ox_str *secrets[] = {&a->keys->id, &a->keys->secret, &a->keys->token};
+    if (text->len == 0)
+        return;
+    for (size_t i = 0; i < OX_COUNT(secrets); i++)
+        if (secrets[i]->len > 0 && memmem(text->data, text->len, secrets[i]->data, OX_MIN(secrets[i]->len, 16u)))
+            return;
+    ox_str_adds(out, before);
+    ox_printable_add(out, text->data, OX_MIN(text->len, 160u));
+}
+
+static void answer_explain_region(const struct s3_answer *a, struct ox_str *out)
+{
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str region = {0};
+    char header[HEADER_BYTES];
+    if (answer_header(a, "x-amz-bucket-region", header))
+        ox_str_adds(&region, header);
+    else
+        s3_xml_find(a->exchange->body, "/Error/Region", &region);
+    ox_str_addf(out, "the region %s is wrong for the bucket %s", a->uri->region, a->uri->bucket);
+    answer_quote(a, "; use region=", &region, out);
+}
+
+static void answer_explain_clock(const struct s3_answer *a, struct ox_str *out)
+{
+    char date[HEADER_BYTES];
+    struct tm tm = {0};
+    if (answer_header(a, "date", date) && strptime(date, "%a, %d %b %Y %H:%M:%S GMT", &tm)) {
+        long long ahead = (long long)(a->now_ms / 1000) - timegm(&tm);
+        ox_str_addf(out, "this machine's clock is %lld s %s the server's", ahead < 0 ? -ahead : ahead,
+                    ahead < 0 ? "behind" : "ahead of");
+    } else {
+        ox_str_adds(out, "this machine's clock differs too much from the server's");
+    }
+    ox_str_adds(out, "; synchronize the clocks");
+}
+
+static enum ox_err answer_explain(const struct s3_answer *a, enum cause cause, enum ox_bucket_verb verb, struct ox_str *out)
+{
+    static const char *const permissions[OX_BUCKET_VERBS] = {
+        "s3:PutObject", "s3:GetObject, or s3:ListBucket to learn that a key is missing,", "s3:DeleteObject", "s3:ListBucket"};
+    const char *bucket = a->uri->bucket;
+    switch (cause) {
+    case CAUSE_THROTTLED:
+        ox_str_addf(out, "the bucket %s is throttling requests", bucket);
+        return OX_E_BUCKET_UNAVAILABLE;
+    case CAUSE_NO_KEY: // not of a get, or with another status than 404
+    case CAUSE_TRANSIENT:
+        ox_str_addf(out, "a %s failed in the bucket %s", ox_bucket_verb_name(verb), bucket);
+        return OX_E_BUCKET_UNAVAILABLE;
+    case CAUSE_NO_BUCKET:
+        ox_str_addf(out, "the bucket %s does not exist; create it, or correct its name", bucket);
+        return OX_E_NO_BUCKET;
+    case CAUSE_DENIED:
+        ox_str_addf(out, "the credentials lack the permission %s on the bucket %s", permissions[verb], bucket);
+        return OX_E_BUCKET_DENIED;
+    case CAUSE_ARCHIVED:
+        ox_str_addf(out, "a lifecycle rule of the bucket %s has archived the object; restore it", bucket);
+        return OX_E_BUCKET_DENIED;
+    case CAUSE_ACCESS_KEY: ox_str_adds(out, "the server does not know the access key ID"); break;
+    case CAUSE_SECRET: ox_str_adds(out, "the secret access key is wrong, or a proxy has changed the request"); break;
+    case CAUSE_TOKEN: ox_str_adds(out, "the session token has expired or is not valid"); break;
+    case CAUSE_REGION: answer_explain_region(a, out); break;
+    case CAUSE_CLOCK: answer_explain_clock(a, out); break;
+    case CAUSE_UNKNOWN:
+        ox_str_addf(out, "the endpoint refuses a %s; check that it is the S3 API of the bucket %s",
+                    ox_bucket_verb_name(verb), bucket);
+        break;
+    }
+    return OX_E_BUCKET_MISCONFIGURED;
+}
+
+static enum ox_err answer_refuse(const struct s3_answer *a, const struct refusal *r, struct ox_bucket_call *call)
+{
+    int status = a->exchange->status;
+    enum cause cause = refusal_cause(r, status);
+    if (cause == CAUSE_NO_KEY && status == 404 && call->request.verb == OX_BUCKET_GET)
+        return ox_bucket_explain(call, OX_E_NOT_FOUND, "the bucket %s has no object %s%s", a->uri->bucket,
+                                 a->uri->prefix, call->key);
+    if (cause == CAUSE_NO_KEY && status == 404 && call->request.verb == OX_BUCKET_DELETE && !call->request.keys)
+        return OX_OK;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str why = {0};
+    enum ox_err err = answer_explain(a, cause, call->request.verb, &why);
+    ox_str_addf(&why, " (HTTP %d", status);
+    answer_quote(a, " ", &r->code, &why);
+    answer_quote(a, ": ", &r->message, &why);
+    return ox_bucket_explain(call, err, "%s)", why.data);
+}
+
+static enum ox_err answer_read_error(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    OX_CLEANUP(refusal_fini)
+    struct refusal r = {0};
+    s3_xml_find(a->exchange->body, "/Error/Code", &r.code);
+    s3_xml_find(a->exchange->body, "/Error/Message", &r.message);
+    return answer_refuse(a, &r, call);
+}
+
+static enum ox_err answer_read_failure(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    const struct ox_http_exchange *x = a->exchange;
+    if (x->op.err == OX_E_CANCELED)
+        return ox_bucket_explain(call, OX_E_CANCELED, "%s", ox_err_text(OX_E_CANCELED));
+    if (x->op.err == OX_E_TLS)
+        return ox_bucket_explain(call, OX_E_BUCKET_MISCONFIGURED,
+                                 "the endpoint's certificate is not trusted (%s); check the host name and the setting "
+                                 "bucketTrustCertsFilePath",
+                                 x->why);
+    return ox_bucket_explain(call, x->op.err == OX_E_UNSUPPORTED ? OX_E_BUCKET_MISCONFIGURED : OX_E_BUCKET_UNAVAILABLE,
+                             "the bucket %s cannot be reached: %s", a->uri->bucket, x->why);
+}
+
+static enum ox_err answer_malformed(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    return ox_bucket_explain(call, OX_E_BUCKET_UNAVAILABLE,
+                             "the answer to a %s in the bucket %s is incomplete, or is not from an S3 server (HTTP %d)",
+                             ox_bucket_verb_name(call->request.verb), a->uri->bucket, a->exchange->status);
+}
+
+// ---- gets
+
+// A server may answer 200 if the range covers the whole object. Without a length, that body may have been cut short.
+static bool answer_position(const struct s3_answer *a, int64_t *first, int64_t *last, int64_t *total)
+{
+    char value[HEADER_BYTES];
+    if (a->exchange->status == 200) {
+        if (!answer_header(a, "etag", value) || !answer_header(a, "content-length", value) ||
+            ox_parse_i64(value, 0, INT64_MAX, total) != OX_OK)
+            return false;
+        *first = 0;
+        *last = *total - 1;
+        return true;
+    }
+    if (!answer_header(a, "content-range", value) || !ox_starts_with(value, "bytes "))
+        return false;
+    char *size = value + strlen("bytes "), *from = strsep(&size, "-"), *to = strsep(&size, "/");
+    return size && ox_parse_i64(from, 0, INT64_MAX, first) == OX_OK && ox_parse_i64(to, -1, INT64_MAX, last) == OX_OK &&
+           ox_parse_i64(size, 0, INT64_MAX, total) == OX_OK;
+}
+
+static enum ox_err answer_past_the_end(struct ox_bucket_call *call)
+{
+    return ox_bucket_explain(call, OX_E_END_OF_FILE, "the object %s ends before the requested range", call->key);
+}
+
+static enum ox_err answer_read_range(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    int64_t first, last, total;
+    uint64_t offset;
+    size_t length;
+    if (!answer_position(a, &first, &last, &total))
+        return answer_malformed(a, call);
+    if (!ox_bucket_range(&call->request, (uint64_t)total, &offset, &length))
+        return answer_past_the_end(call);
+    if ((uint64_t)first != offset || (uint64_t)last != offset + length - 1 || a->exchange->body.len != length)
+        return answer_malformed(a, call);
+    call->data = ox_buf_ref(a->exchange->body);
+    call->object_bytes = (uint64_t)total;
+    return OX_OK;
+}
+
+// ---- listings
+
+struct listing {
+    struct ox_bucket_call *call;
+    const char *prefix;
+    size_t object_cap;
+    struct ox_str key, token;
+    int64_t bytes;        // -1 until the current object has them
+    uint64_t modified_ms; // 0 likewise
+    bool more, last;      // what IsTruncated says
+    bool malformed;
+};
+
+// An object without a time is an error, because it would seem old enough to be deleted.
+static void listing_add(struct listing *l)
+{
+    const char *key = ox_skip_prefix(ox_str_get(&l->key), l->prefix);
+    if (l->key.len == 0 || l->bytes < 0 || l->modified_ms == 0 || !ox_starts_with(l->key.data, l->prefix) ||
+        !ox_starts_with(key, l->call->key))
+        l->malformed = true;
+    else if (ox_bucket_key_valid(key))
+        *OX_APPEND(l->call->objects, l->call->object_count, l->object_cap) =
+            (struct ox_bucket_object){ox_strdup(key), (uint64_t)l->bytes, l->modified_ms};
+    ox_str_fini(&l->key);
+    l->bytes = -1;
+    l->modified_ms = 0;
+}
+
+static void listing_visit(void *ctx, const char *path, const char *text)
+{
+    struct listing *l = ctx;
+    path = ox_skip_prefix(path, "/ListBucketResult/");
+    if (strcmp(path, "Contents/Key") == 0) {
+        if (ox_percent_decode(&l->key, text, strlen(text)) != OX_OK) // a foreign key, which is left out as not valid
+            ox_str_addf(&l->key, "%s%s%%", l->prefix, l->call->key);
+    } else if (strcmp(path, "Contents/Size") == 0) {
+        l->malformed |= ox_parse_i64(text, 0, INT64_MAX, &l->bytes) != OX_OK;
+    } else if (strcmp(path, "Contents/LastModified") == 0) {
+        l->malformed |= !s3_time_parse(text, &l->modified_ms);
+    } else if (strcmp(path, "Contents") == 0) {
+        listing_add(l);
+    } else if (strcmp(path, "IsTruncated") == 0) {
+        l->more |= strcmp(text, "true") == 0;
+        l->last |= strcmp(text, "false") == 0;
+    } else if (strcmp(path, "NextContinuationToken") == 0) {
+        ox_str_adds(&l->token, text);
+    }
+}
+
+static enum ox_err answer_read_listing(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    struct listing l = {.call = call, .prefix = a->uri->prefix, .bytes = -1};
+    bool valid = s3_xml_walk(a->exchange->body, listing_visit, &l) && !l.malformed && l.more != l.last;
+    if (valid && l.more) {
+        call->next = ox_str_take(&l.token);
+        valid = *call->next && (!call->request.token || strcmp(call->next, call->request.token) != 0);
+    }
+    ox_str_fini(&l.key);
+    ox_str_fini(&l.token);
+    return valid ? OX_OK : answer_malformed(a, call);
+}
+
+// ---- deletes of several keys, which answer 200 with an error for each key that remains
+
+struct deletion {
+    struct refusal refusal; // the first, once `failed` is set
+    bool failed, complete;
+};
+
+static void deletion_visit(void *ctx, const char *path, const char *text)
+{
+    struct deletion *d = ctx;
+    d->complete = strcmp(path, "/DeleteResult") == 0;
+    if (d->failed)
+        return;
+    if (ox_ends_with(path, "/Error/Code"))
+        ox_str_adds(&d->refusal.code, text);
+    else if (ox_ends_with(path, "/Error/Message"))
+        ox_str_adds(&d->refusal.message, text);
+    else if (ox_ends_with(path, "/Error") && refusal_cause(&d->refusal, 200) == CAUSE_NO_KEY)
+        refusal_fini(&d->refusal);
+    else if (ox_ends_with(path, "/Error"))
+        d->failed = true;
+}
+
+static enum ox_err answer_read_deletion(const struct s3_answer *a, struct ox_bucket_call *call)
+{
+    struct deletion d = {0};
+    bool valid = s3_xml_walk(a->exchange->body, deletion_visit, &d) && d.complete;
+    enum ox_err err = d.failed ? answer_refuse(a, &d.refusal, call) : valid ? OX_OK : answer_malformed(a, call);
+    refusal_fini(&d.refusal);
+    return err;
+}
+
+enum ox_err s3_answer_read(const struct s3_answer *answer, struct ox_bucket_call *call)
+{
+    const struct ox_http_exchange *x = answer->exchange;
+    char etag[HEADER_BYTES];
+    if (x->op.err != OX_OK)
+        return answer_read_failure(answer, call);
+    if (x->status == 416 && call->request.verb == OX_BUCKET_GET)
+        return answer_past_the_end(call);
+    if (x->status / 100 != 2)
+        return answer_read_error(answer, call);
+    switch (call->request.verb) {
+    case OX_BUCKET_PUT: // any web server can say 200, and producers are acknowledged on this answer
+        return x->status == 200 && answer_header(answer, "etag", etag) && x->body.len == 0
+                   ? OX_OK
+                   : answer_malformed(answer, call);
+    case OX_BUCKET_GET: return answer_read_range(answer, call);
+    case OX_BUCKET_LIST: return answer_read_listing(answer, call);
+    case OX_BUCKET_DELETE: break;
+    }
+    if (call->request.keys)
+        return answer_read_deletion(answer, call);
+    return x->body.len == 0 ? OX_OK : answer_malformed(answer, call);
+}

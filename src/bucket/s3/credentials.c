@@ -1,0 +1,311 @@
+// credentials.c - one renewal at a time: read the source's file, ask its service, and adopt the keys.
+#include "bucket/s3/credentials.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/encoding/properties.h"
+#include "base/text.h"
+#include "bucket/s3/document.h"
+#include "io/whole_file.h"
+
+#define DOCUMENT_BYTES_MAX ((size_t)256 * 1024)
+#define SERVICE_NS (4 * OX_SEC)     // for one request; less than a bucket call's first attempt, which waits for it
+#define PAUSE_NS OX_SEC             // the least time between two renewals from a service
+#define FILE_NS (10 * OX_SEC)       // between two reads of the credentials file, and after a failure
+#define UNLIMITED_NS (600 * OX_SEC) // between two renewals of a service's keys that do not expire
+#define AHEAD_NS (900 * OX_SEC)     // how long before their expiry keys are renewed
+#define LIFE_MS_MAX (86400 * UINT64_C(1000))
+#define ROLES_PATH "/latest/meta-data/iam/security-credentials/"
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+=,.@_-"
+
+struct s3_renewal {
+    struct ox_seq seq;
+    struct s3_credentials *credentials;
+    struct ox_job read;
+    struct ox_str file; // the job's result
+    int file_errno;     // likewise
+    struct ox_http_exchange exchange;
+    struct ox_str url, headers, form;
+    struct ox_buf body;
+    ox_step_fn answered; // runs after a 200
+    struct s3_keys keys;
+    bool canceled;
+};
+
+static struct s3_renewal *renewal_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct s3_renewal, seq);
+}
+
+static __attribute__((format(printf, 3, 4))) ox_step renewal_fail(struct s3_renewal *r, enum ox_err err,
+                                                                  const char *format, ...)
+{
+    char cause[OX_BUCKET_WHY_BYTES - 80];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(cause, sizeof cause, format, args);
+    va_end(args);
+    struct s3_credentials *c = r->credentials;
+    snprintf(c->why, sizeof c->why, "no credentials from %s: %s", s3_source_name(&c->source), cause);
+    return OX_FINISH(&r->seq, err);
+}
+
+// Of a refusal only the code is shown, because a service's message may repeat the token.
+static ox_step renewal_judge(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    int status = r->exchange.status;
+    if (s->err != OX_OK)
+        return renewal_fail(
+            r, s->err == OX_E_TLS || s->err == OX_E_UNSUPPORTED ? OX_E_BUCKET_MISCONFIGURED : OX_E_BUCKET_UNAVAILABLE,
+            "%s", s->err == OX_E_TIMEOUT ? "it does not answer" : r->exchange.why);
+    if (status == 200)
+        return OX_GOTO(s, r->answered);
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str code = {0};
+    s3_xml_find(r->exchange.body, "/Error/Code", &code);
+    const char *name = code.len <= 40 && strspn(ox_str_get(&code), NAME_CHARACTERS) == code.len ? ox_str_get(&code) : "";
+    bool transient = status >= 500 || status == 429 || ox_starts_with(name, "Throttling") ||
+                     strcmp(name, "IDPCommunicationError") == 0;
+    return renewal_fail(r, transient ? OX_E_BUCKET_UNAVAILABLE : OX_E_BUCKET_MISCONFIGURED, "it answered HTTP %d%s%s",
+                        status, *name ? " " : "", name);
+}
+
+static void renewal_clear_answer(struct s3_renewal *r)
+{
+    ox_buf_unref(&r->exchange.body);
+    ox_str_fini(&r->exchange.answer_headers);
+}
+
+// Sends r->headers and r->form to a path of the service.
+static ox_step renewal_ask(struct s3_renewal *r, const char *method, const char *path, ox_step_fn answered)
+{
+    struct s3_credentials *c = r->credentials;
+    if (r->canceled)
+        return OX_FINISH(&r->seq, OX_E_CANCELED);
+    ox_str_fini(&r->url);
+    ox_str_addf(&r->url, "%s%s", c->source.url.data, path);
+    renewal_clear_answer(r);
+    r->body = ox_buf_static(r->form.data, r->form.len);
+    r->answered = answered;
+    r->exchange = (struct ox_http_exchange){.method = method,
+                                            .url = r->url.data,
+                                            .headers = r->headers.data,
+                                            .parts = &r->body,
+                                            .part_count = 1,
+                                            .trust = c->trust,
+                                            .direct = c->source.kind != S3_SOURCE_WEB_IDENTITY,
+                                            .bytes_max = DOCUMENT_BYTES_MAX};
+    ox_seq_bind(&r->seq, &r->exchange.op, "ask for credentials");
+    c->http->send(c->http, &r->exchange);
+    return OX_WAIT_WITHIN(&r->seq, &r->exchange.op, SERVICE_NS, renewal_judge);
+}
+
+static ox_step renewal_parse_answer(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    if (!s3_source_parse(&r->credentials->source, r->exchange.body, &r->keys))
+        return renewal_fail(r, OX_E_BUCKET_UNAVAILABLE, "its answer has no valid keys");
+    return OX_FINISH(s, OX_OK);
+}
+
+// The first line of the answer, which the caller frees.
+static char *renewal_line_dup(const struct s3_renewal *r)
+{
+    char *line =
+        r->exchange.body.len ? ox_strndup((const char *)r->exchange.body.data, r->exchange.body.len) : ox_strdup("");
+    line[strcspn(line, "\r\n")] = 0;
+    return line;
+}
+
+static ox_step instance_ask_keys(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *role = renewal_line_dup(r);
+    if (!*role || role[strspn(role, NAME_CHARACTERS)])
+        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "the instance has no role");
+    OX_CLEANUP(ox_free_ptr)
+    char *path = ox_asprintf(ROLES_PATH "%s", role);
+    return renewal_ask(r, "GET", path, renewal_parse_answer);
+}
+
+static ox_step instance_ask_role(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    OX_CLEANUP(ox_free_ptr)
+    char *token = renewal_line_dup(r);
+    if (!s3_is_header_value(token, strlen(token)))
+        return renewal_fail(r, OX_E_BUCKET_UNAVAILABLE, "its answer has no valid session token");
+    ox_str_fini(&r->headers);
+    ox_str_addf(&r->headers, "X-aws-ec2-metadata-token: %s\n", token);
+    return renewal_ask(r, "GET", ROLES_PATH, instance_ask_keys);
+}
+
+static ox_step renewal_parse_file(struct s3_renewal *r)
+{
+    const struct s3_source *source = &r->credentials->source;
+    if (s3_source_parse(source, ox_buf_static(r->file.data, r->file.len), &r->keys))
+        return OX_FINISH(&r->seq, OX_OK);
+    return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED,
+                        "%s has no section [%s] with aws_access_key_id and aws_secret_access_key", source->file.data,
+                        source->profile.data);
+}
+
+static ox_step renewal_obtain(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    const struct s3_source *source = &r->credentials->source;
+    if (r->file_errno != 0)
+        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s cannot be read: %s", source->file.data,
+                            strerror(r->file_errno));
+    if (source->kind == S3_SOURCE_FILE)
+        return renewal_parse_file(r);
+    if (source->kind == S3_SOURCE_INSTANCE) {
+        ox_str_adds(&r->headers, "X-aws-ec2-metadata-token-ttl-seconds: 60\n");
+        return renewal_ask(r, "PUT", "/latest/api/token", instance_ask_role);
+    }
+    const char *token = r->file.data ? ox_properties_trim(r->file.data) : ox_str_get(&source->authorization);
+    if (source->file.len > 0 && !s3_is_header_value(token, strlen(token)))
+        return renewal_fail(r, OX_E_BUCKET_MISCONFIGURED, "%s does not hold a token on one line", source->file.data);
+    if (source->kind == S3_SOURCE_CONTAINER) {
+        if (*token)
+            ox_str_addf(&r->headers, "Authorization: %s\n", token);
+        return renewal_ask(r, "GET", "", renewal_parse_answer);
+    }
+    ox_str_adds(&r->headers, "Content-Type: application/x-www-form-urlencoded\n");
+    ox_str_adds(&r->form, source->form.data);
+    ox_percent_encode(&r->form, token);
+    return renewal_ask(r, "POST", "", renewal_parse_answer);
+}
+
+static void renewal_read_job(struct ox_job *job)
+{
+    struct s3_renewal *r = CONTAINER_OF(job, struct s3_renewal, read);
+    r->file_errno = ox_whole_file_read(r->credentials->source.file.data, DOCUMENT_BYTES_MAX, &r->file);
+}
+
+static ox_step renewal_read(struct ox_seq *s)
+{
+    struct s3_renewal *r = renewal_of(s);
+    if (r->credentials->source.file.len == 0)
+        return OX_GOTO(s, renewal_obtain);
+    r->read = (struct ox_job){.run = renewal_read_job, .lane = OX_LANE_POOL};
+    ox_seq_bind(s, &r->read.op, "read a file of credentials");
+    ox_job_submit(s->loop, &r->read);
+    return OX_THEN(s, renewal_obtain);
+}
+
+static bool keys_equal(const struct s3_keys *a, const struct s3_keys *b)
+{
+    return strcmp(ox_str_get(&a->id), ox_str_get(&b->id)) == 0 &&
+           strcmp(ox_str_get(&a->secret), ox_str_get(&b->secret)) == 0 &&
+           strcmp(ox_str_get(&a->token), ox_str_get(&b->token)) == 0;
+}
+
+// Keys that seem to have expired are used for a moment all the same, so that the server can name a wrong clock.
+static void credentials_adopt(struct s3_credentials *c, struct s3_keys *keys)
+{
+    c->generation += !keys_equal(&c->keys, keys);
+    s3_keys_fini(&c->keys);
+    c->keys = *keys;
+    *keys = (struct s3_keys){0};
+    if (c->keys.expires_ms == 0) {
+        c->expires_ns = UINT64_MAX;
+        c->due_ns = c->renewed_ns + (c->source.kind == S3_SOURCE_FILE ? FILE_NS : UNLIMITED_NS);
+        return;
+    }
+    uint64_t now_ms = ox_wall_ms(c->loop);
+    uint64_t life_ns = OX_MIN(c->keys.expires_ms - OX_MIN(now_ms, c->keys.expires_ms), LIFE_MS_MAX) * OX_MS;
+    c->expires_ns = c->renewed_ns + OX_MAX(life_ns, PAUSE_NS);
+    c->due_ns = c->renewed_ns + OX_MAX(life_ns - OX_MIN(life_ns / 2, AHEAD_NS), PAUSE_NS);
+}
+
+// The old keys stay in use until they expire.
+static void credentials_postpone(struct s3_credentials *c, enum ox_err err)
+{
+    uint64_t left_ns = c->expires_ns - OX_MIN(c->renewed_ns, c->expires_ns);
+    c->due_ns = c->renewed_ns + OX_MAX(OX_MIN(left_ns / 4, FILE_NS), PAUSE_NS);
+    if (c->err != OX_OK || c->renewal->canceled || err == OX_E_SHUTDOWN)
+        return;
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str quoted = {0};
+    ox_log_quote(&quoted, c->why);
+    ox_warn(c->loop->log, "bucket.credentials_failed", "reason=%s", quoted.data);
+}
+
+static void renewal_done(struct ox_seq *s, enum ox_err err)
+{
+    struct s3_renewal *r = renewal_of(s);
+    struct s3_credentials *c = r->credentials;
+    c->renewed_ns = ox_now_ns(c->loop);
+    if (err == OX_OK)
+        credentials_adopt(c, &r->keys);
+    else
+        credentials_postpone(c, err);
+    c->err = err;
+    c->renewal = NULL;
+    ox_op_finish_all(&c->waiters, err);
+    renewal_clear_answer(r);
+    s3_keys_fini(&r->keys);
+    ox_str_fini(&r->file);
+    ox_str_fini(&r->url);
+    ox_str_fini(&r->headers);
+    ox_str_fini(&r->form);
+    ox_free(r);
+}
+
+static void credentials_renew(struct s3_credentials *c)
+{
+    if (c->renewal)
+        return;
+    c->renewal = ox_malloc(sizeof *c->renewal);
+    c->renewal->credentials = c;
+    ox_seq_start(&c->renewal->seq, c->loop, "renew credentials", renewal_read, renewal_done);
+}
+
+void s3_credentials_init(struct s3_credentials *c, struct ox_loop *loop, struct ox_http *http, const char *trust)
+{
+    c->loop = loop;
+    c->http = http;
+    c->trust = trust;
+    ox_list_init(&c->waiters);
+    if (c->source.kind == S3_SOURCE_ENVIRONMENT)
+        c->due_ns = c->expires_ns = UINT64_MAX;
+}
+
+void s3_credentials_fini(struct s3_credentials *c)
+{
+    OX_ASSERT(!c->renewal);
+    s3_source_fini(&c->source);
+    s3_keys_fini(&c->keys);
+}
+
+enum ox_err s3_credentials_prepare(struct s3_credentials *c)
+{
+    uint64_t now_ns = ox_now_ns(c->loop);
+    if (now_ns >= c->due_ns)
+        credentials_renew(c);
+    if (now_ns < c->expires_ns)
+        return OX_OK;
+    OX_ASSERT(c->renewal || c->err != OX_OK);
+    return c->renewal ? OX_E_BUSY : c->err;
+}
+
+bool s3_credentials_refused(struct s3_credentials *c)
+{
+    if (c->source.kind == S3_SOURCE_FILE ||
+        (c->source.kind != S3_SOURCE_ENVIRONMENT && ox_now_ns(c->loop) >= c->renewed_ns + PAUSE_NS))
+        credentials_renew(c);
+    return c->renewal != NULL;
+}
+
+bool s3_credentials_cancel(struct s3_credentials *c)
+{
+    if (!c->renewal)
+        return false;
+    c->renewal->canceled = true;
+    ox_op_cancel(&c->renewal->exchange.op);
+    return true;
+}

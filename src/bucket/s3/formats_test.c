@@ -1,0 +1,162 @@
+// formats_test.c - URIs, signatures and the choice of credentials, all without any I/O.
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "bucket/s3/document.h"
+#include "bucket/s3/source.h"
+
+static void assert_contains(const char *text, const char *part)
+{
+    if (!strstr(text, part))
+        fail_msg("'%s' is not in '%s'", part, text);
+}
+
+static void test_uri_has_one_canonical_form(void **state)
+{
+    static const char *const cases[][3] = {
+        {"s3://streams/?region=eu-west-1", "s3://streams?region=eu-west-1", "https://streams.s3.eu-west-1.amazonaws.com"},
+        {"s3://a.b/x?region=cn-north-1", "s3://a.b/x?region=cn-north-1", "https://s3.cn-north-1.amazonaws.com.cn"},
+        {"s3://abc/A/b/?addressing=path&endpoint=HTTPS%3A%2F%2FLocalhost:443/",
+         "s3://abc/A/b?endpoint=https://localhost&region=us-east-1", "https://localhost"},
+        {"s3://abc?profile=p&addressing=host&endpoint=http://localhost:9000",
+         "s3://abc?endpoint=http://localhost:9000&region=us-east-1&addressing=host&profile=p", "http://abc.localhost:9000"},
+        {"s3://abc?endpoint=http://[::1]:81&region=r", "s3://abc?endpoint=http://[::1]:81&region=r", "http://[::1]:81"},
+    };
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct ox_str canonical = {0}, origin = {0};
+        struct s3_uri uri;
+        assert_int_equal(ox_s3_uri_check(cases[i][0], &canonical, NULL), OX_OK);
+        assert_string_equal(canonical.data, cases[i][1]);
+        assert_int_equal(s3_uri_parse(cases[i][0], &uri, NULL), OX_OK);
+        s3_uri_origin(&uri, &origin);
+        assert_string_equal(origin.data, cases[i][2]);
+        ox_str_fini(&canonical);
+        ox_str_fini(&origin);
+    }
+}
+
+static void test_uri_refusals_name_the_cause_and_no_secret(void **state)
+{
+    static const char *const cases[][2] = {
+        {"s3://id:Hidden/x@abc?region=r", "user or a password"},
+        {"s3://abc?endpoint=https://id:Hidden@localhost", "user or a password"},
+        {"s3://abc?endpoint=https://id:Hidden%40localhost", "without a user"},
+        {"s3://abc?region=r&secretKey=Hidden", "unknown parameter secretKey"},
+        {"s3://abc?region=r&Hidden", "unknown parameter;"},
+        {"s3://abc?region=r&region=Hidden", "once"},
+        {"s3://abc?region=", "with a value"},
+        {"s3://abc?region=a%00", "percent-encoding"},
+        {"s3://abc?region=Hidden%0a", "the region may have"},
+        {"s3://abc/x", "needs ?region="},
+        {"s3://Hidden?region=r", "bucket's name"},
+        {"s3://localhost:9000/abc", "belongs in ?endpoint="},
+        {"s3://abc/a//b?region=r", "prefix"},
+        {"s3://abc/a/..?region=r", "prefix"},
+        {"s3://abc?endpoint=localhost", "must begin with"},
+        {"s3://abc?endpoint=http://", "HOST[:PORT]"},
+        {"s3://abc?endpoint=http://localhost/abc", "or a path"},
+        {"s3://abc?endpoint=http://localhost:65536", "HOST[:PORT]"},
+        {"s3://abc?endpoint=http://127.0.0.1:9000&addressing=host", "not an IP address"},
+        {"s3://abc?region=r&addressing=virtual", "path or host"},
+        {"s3:abc", "s3://BUCKET"},
+    };
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct ox_str why = {0};
+        assert_int_equal(ox_s3_uri_check(cases[i][0], NULL, &why), OX_E_INVALID);
+        assert_contains(why.data, cases[i][1]);
+        assert_null(strcasestr(why.data, "hidden"));
+        ox_str_fini(&why);
+    }
+}
+
+#define EXAMPLE_HOST "host:examplebucket.s3.amazonaws.com\n"
+
+// The examples of the S3 API reference for Signature Version 4, with its example keys.
+static void test_sign_matches_the_published_examples(void **state)
+{
+    static const char *const cases[][4] = {
+        {"/test.txt", "", (EXAMPLE_HOST "range:bytes=0-9\n"),
+         "Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41\n"},
+        {"/", "lifecycle=", EXAMPLE_HOST, "Signature=fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543\n"},
+        {"/", "max-keys=2&prefix=J", EXAMPLE_HOST,
+         "Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7\n"},
+    };
+    (void)state;
+    struct s3_keys keys = {0};
+    ox_str_adds(&keys.id, "AKIAIOSFODNN7EXAMPLE");
+    ox_str_adds(&keys.secret, "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY");
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct s3_signed request = {.method = "GET",
+                                    .path = cases[i][0],
+                                    .query = cases[i][1],
+                                    .headers = cases[i][2],
+                                    .payload = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+                                    .region = "us-east-1"};
+        assert_true(s3_time_parse("2013-05-24T02:00:00.5+02:00", &request.now_ms));
+        struct ox_str headers = {0};
+        s3_sign(&request, &keys, &headers);
+        assert_contains(headers.data, cases[i][3]);
+        ox_str_fini(&headers);
+    }
+    s3_keys_fini(&keys);
+}
+
+#define STATIC "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret"
+#define FULL_URI "AWS_CONTAINER_CREDENTIALS_FULL_URI="
+
+static void test_source_is_the_one_that_is_configured(void **state)
+{
+    static const struct {
+        const char *setting, *environment[4];
+        int kind;         // -1: refused
+        const char *text; // in its URL, or in the refusal
+    } cases[] = {
+        {"auto", {STATIC, "AWS_WEB_IDENTITY_TOKEN_FILE=t"}, S3_SOURCE_ENVIRONMENT, ""},
+        {"file", {STATIC, "AWS_SHARED_CREDENTIALS_FILE=f"}, S3_SOURCE_FILE, ""},
+        {NULL, {"AWS_WEB_IDENTITY_TOKEN_FILE=t", "AWS_ROLE_ARN=r"}, S3_SOURCE_WEB_IDENTITY, "https://sts.eu-west-1."},
+        {"", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/v2/x"}, S3_SOURCE_CONTAINER, "/v2/x"},
+        {"", {FULL_URI "http://[::1]:1/x"}, S3_SOURCE_CONTAINER, "http://[::1]:1/x"},
+        {"instance", {"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1/"}, S3_SOURCE_INSTANCE, "127.0.0.1:1"},
+        {"auto", {"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1"}, -1, "set AWS_ACCESS_KEY_ID"},
+        {"instance", {"AWS_EC2_METADATA_DISABLED=TRUE"}, -1, "conflicts"},
+        {"auto", {"AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY="}, -1, "set both"},
+        {"auto", {STATIC, "AWS_SESSION_TOKEN=t\n"}, -1, "line break"},
+        {"auto", {"AWS_WEB_IDENTITY_TOKEN_FILE=t"}, -1, "AWS_ROLE_ARN"},
+        {"auto", {FULL_URI "http://127.0.0.1.invalid/x"}, -1, "loopback"},
+        {"auto", {FULL_URI "http://localhost:1@host.invalid/x"}, -1, "loopback"},
+        {"auto", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=.invalid/x"}, -1, "to a path"},
+        {"imds", {STATIC}, -1, "must be auto"},
+    };
+    (void)state;
+    for (size_t i = 0; i < OX_COUNT(cases); i++) {
+        struct ox_s3_options options = {.credentials = cases[i].setting, .environment = cases[i].environment};
+        struct s3_uri uri = {.bucket = "streams", .region = "eu-west-1"};
+        struct s3_source source = {0};
+        struct s3_keys keys = {0};
+        struct ox_str why = {0};
+        bool selected = s3_source_select(&options, &uri, &source, &keys, &why) == OX_OK;
+        assert_int_equal(selected ? (int)source.kind : -1, cases[i].kind);
+        assert_contains(ox_str_get(selected ? &source.url : &why), cases[i].text);
+        s3_source_fini(&source);
+        s3_keys_fini(&keys);
+        ox_str_fini(&why);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_uri_has_one_canonical_form),
+        cmocka_unit_test(test_uri_refusals_name_the_cause_and_no_secret),
+        cmocka_unit_test(test_sign_matches_the_published_examples),
+        cmocka_unit_test(test_source_is_the_one_that_is_configured),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,74 @@
+// s3_fuzz.c - the input as a URI, as a document of credentials, and as an answer "STATUS\nHEADERS\n\nBODY" to each call.
+#include <stdlib.h>
+#include <string.h>
+
+#include "bucket/s3/answer.h"
+#include "bucket/s3/source.h"
+#include "fuzz.h"
+
+// A canonical URI is its own canonical form.
+static void fuzz_uri(const char *text)
+{
+    struct ox_str first = {0}, second = {0}, why = {0};
+    if (ox_s3_uri_check(text, &first, &why) == OX_OK)
+        OX_ASSERT(ox_s3_uri_check(first.data, &second, &why) == OX_OK && strcmp(first.data, second.data) == 0);
+    ox_str_fini(&first);
+    ox_str_fini(&second);
+    ox_str_fini(&why);
+}
+
+static void fuzz_keys(struct ox_buf document)
+{
+    struct s3_source source = {0};
+    ox_str_adds(&source.profile, "default");
+    for (source.kind = S3_SOURCE_FILE; source.kind <= S3_SOURCE_CONTAINER; source.kind++) {
+        struct s3_keys keys = {0};
+        if (s3_source_parse(&source, document, &keys))
+            OX_ASSERT(!strchr(keys.id.data, '\n') && !strchr(ox_str_get(&keys.token), '\n'));
+        s3_keys_fini(&keys);
+    }
+    s3_source_fini(&source);
+}
+
+static void fuzz_answer(const struct ox_http_exchange *exchange, struct ox_bucket_request request)
+{
+    struct s3_uri uri = {.bucket = "streams", .prefix = "oxbow/", .region = "eu-west-1"};
+    struct s3_keys keys = {0};
+    struct s3_answer answer = {.exchange = exchange, .uri = &uri, .keys = &keys, .now_ms = 1000};
+    struct ox_bucket_call call = {.key = "c", .request = request};
+    enum ox_err err = s3_answer_read(&answer, &call);
+    OX_ASSERT((err == OX_OK) == !*call.why);
+    OX_ASSERT(err != OX_E_NOT_FOUND || exchange->status == 404);
+    OX_ASSERT(call.data.len <= request.length && call.data.len <= call.object_bytes);
+    for (size_t i = 0; i < call.object_count; i++)
+        OX_ASSERT(ox_bucket_key_valid(call.objects[i].key) && call.objects[i].modified_ms > 0);
+    ox_bucket_call_fini(&call);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const char *const keys[] = {"c"};
+    static const struct ox_bucket_request requests[] = {
+        {.verb = OX_BUCKET_PUT},
+        {.verb = OX_BUCKET_GET, .offset = 2, .length = 3},
+        {.verb = OX_BUCKET_GET, .suffix = true, .length = 8},
+        {.verb = OX_BUCKET_DELETE},
+        {.verb = OX_BUCKET_DELETE, .keys = keys, .count = 1},
+        {.verb = OX_BUCKET_LIST, .token = "t"},
+    };
+    OX_CLEANUP(ox_free_ptr)
+    char *text = ox_strndup((const char *)data, size);
+    fuzz_uri(text);
+    fuzz_keys(ox_buf_static(data, size));
+    const char *gap = strstr(text, "\n\n");
+    if (!gap)
+        return 0;
+    size_t head = (size_t)(gap - text) + 2;
+    struct ox_http_exchange exchange = {.status = (int)(strtoul(text, NULL, 10) % 1000),
+                                        .body = ox_buf_static(data + head, size - head)};
+    ox_str_add(&exchange.answer_headers, text, head);
+    for (size_t i = 0; i < OX_COUNT(requests); i++)
+        fuzz_answer(&exchange, requests[i]);
+    ox_str_fini(&exchange.answer_headers);
+    return 0;
+}

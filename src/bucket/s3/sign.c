@@ -1,0 +1,92 @@
+// sign.c - signs with libcrypto. libcurl could sign too, but only with the system's clock and out of the tests' sight.
+#include "bucket/s3/sign.h"
+
+#include <string.h>
+#include <time.h>
+
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+
+#include "base/mem.h"
+#include "base/text.h"
+
+#define SHA256_BYTES 32
+#define DAY_LEN 8 // of "20130524T000000Z"
+
+void s3_keys_fini(struct s3_keys *keys)
+{
+    ox_str_fini(&keys->id);
+    ox_str_fini(&keys->secret);
+    ox_str_fini(&keys->token);
+    keys->expires_ms = 0;
+}
+
+static void sign_add_hex(struct ox_str *out, const uint8_t digest[SHA256_BYTES])
+{
+    for (size_t i = 0; i < SHA256_BYTES; i++)
+        ox_str_addf(out, "%02x", digest[i]);
+}
+
+// `key` may be `ret`.
+static void sign_hmac(const void *key, size_t key_len, const char *text, size_t len, uint8_t ret[SHA256_BYTES])
+{
+    uint8_t mac[SHA256_BYTES];
+    OX_ASSERT(HMAC(EVP_sha256(), key, (int)key_len, (const uint8_t *)text, len, mac, NULL));
+    memcpy(ret, mac, sizeof mac);
+}
+
+// The signing key is the secret, hashed with each part of the scope in turn.
+static void sign_text(const struct s3_keys *keys, const char *scope, const struct ox_str *text, uint8_t ret[SHA256_BYTES])
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *secret = ox_asprintf("AWS4%s", ox_str_get(&keys->secret));
+    sign_hmac(secret, strlen(secret), scope, DAY_LEN, ret);
+    for (struct ox_word part = {.at = scope + DAY_LEN}; ox_word_next(&part, "/");)
+        sign_hmac(ret, SHA256_BYTES, part.at, part.len, ret);
+    sign_hmac(ret, SHA256_BYTES, text->data, text->len, ret);
+}
+
+void s3_sign(const struct s3_signed *request, const struct s3_keys *keys, struct ox_str *out)
+{
+    char date[24];
+    struct tm tm;
+    time_t seconds = (time_t)(request->now_ms / 1000);
+    OX_ASSERT(strftime(date, sizeof date, "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &tm)) > DAY_LEN);
+
+    size_t start = out->len;
+    ox_str_addf(out, "%sx-amz-content-sha256:%s\nx-amz-date:%s\n", request->headers, request->payload, date);
+    if (keys->token.len > 0)
+        ox_str_addf(out, "x-amz-security-token:%s\n", keys->token.data);
+    struct ox_str names = {0}, text = {0};
+    for (struct ox_word line = {.at = out->data + start}; ox_word_next(&line, "\n");)
+        ox_str_addf(&names, "%s%.*s", names.len ? ";" : "", (int)strcspn(line.at, ":"), line.at);
+
+    uint8_t digest[SHA256_BYTES];
+    ox_str_addf(&text, "%s\n%s\n%s\n%s\n%s\n%s", request->method, request->path, request->query, out->data + start,
+                ox_str_get(&names), request->payload);
+    OX_ASSERT(EVP_Digest(text.data, text.len, digest, NULL, EVP_sha256(), NULL));
+
+    OX_CLEANUP(ox_free_ptr)
+    char *scope = ox_asprintf("%.*s/%s/s3/aws4_request", DAY_LEN, date, request->region);
+    ox_str_truncate(&text, 0);
+    ox_str_addf(&text, "AWS4-HMAC-SHA256\n%s\n%s\n", date, scope);
+    sign_add_hex(&text, digest);
+    sign_text(keys, scope, &text, digest);
+
+    ox_str_addf(out, "authorization:AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=", ox_str_get(&keys->id),
+                scope, ox_str_get(&names));
+    sign_add_hex(out, digest);
+    ox_str_adds(out, "\n");
+    ox_str_fini(&names);
+    ox_str_fini(&text);
+}
+
+void s3_md5(const struct ox_buf *parts, size_t count, uint8_t ret[S3_MD5_BYTES])
+{
+    EVP_MD_CTX *md5 = EVP_MD_CTX_new();
+    OX_ASSERT(md5 && EVP_DigestInit_ex(md5, EVP_md5(), NULL));
+    for (size_t i = 0; i < count; i++)
+        OX_ASSERT(EVP_DigestUpdate(md5, parts[i].data, parts[i].len));
+    OX_ASSERT(EVP_DigestFinal_ex(md5, ret, NULL));
+    EVP_MD_CTX_free(md5);
+}

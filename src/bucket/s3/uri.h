@@ -1,0 +1,24 @@
+// uri.h - the parts of an s3:// URI, whose syntax is in s3.h.
+#ifndef BUCKET_S3_URI_H
+#define BUCKET_S3_URI_H
+
+#include "base/str.h"
+
+// Every text is checked, so that it needs no escaping in a URL, a header or XML.
+struct s3_uri {
+    char bucket[64];
+    char prefix[258];   // "", or ending with '/'
+    char endpoint[280]; // "http[s]://HOST[:PORT]" in lower case, without a default port; "" for AWS's
+    char region[64];
+    char profile[64]; // or ""
+    bool host_style;  // the bucket's name is part of the host name
+};
+
+// Parses a URI. Errors: INVALID, with the cause appended to `why`.
+enum ox_err s3_uri_parse(const char *text, struct s3_uri *uri, struct ox_str *why) OX_CHECKED;
+// Appends "http[s]://HOST[:PORT]" of the server that requests go to.
+void s3_uri_origin(const struct s3_uri *uri, struct ox_str *out);
+// Appends the URL of one of AWS's services, such as "s3", in a region.
+void s3_aws_origin(const char *service, const char *region, struct ox_str *out);
+
+#endif
