@@ -14,7 +14,6 @@ struct ox_bucket;
 struct ox_bucket_place_config {
     uint64_t flush_interval_ns; // the least time between two journal objects that are not full
     uint64_t write_timeout_ns;  // appends fail when the bucket or the metadata store has refused them for so long
-    uint64_t read_timeout_ns;   // likewise for reads
     uint64_t window_ns;         // the journal is repacked into chunks when its oldest object has this age ...
     uint64_t window_bytes;      // ... or when it has this size
     uint64_t repack_bytes;      // memory for the entries that are being repacked
@@ -23,23 +22,23 @@ struct ox_bucket_place_config {
     uint32_t chunk_bytes;       // likewise for a chunk
     uint32_t block_bytes;       // the part of a chunk that one request reads
 };
-// 250 ms, 30 s, 10 s; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; objects of 8, 16 and 2 MiB.
+// 250 ms and 30 s; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; objects of 8, 16 and 2 MiB.
 struct ox_bucket_place_config ox_bucket_place_config_default(void);
 
 // What a place is opened with. The strings are copied.
 struct ox_bucket_place_params {
-    // A bucket that retries, and whose keys are relative to the URI's prefix. It is closed with the place, or before a
-    // failed open finishes.
-    struct ox_bucket *give_bucket;
-    struct ox_meta *meta;       // borrowed: the broker's store, which must stay open until the place has closed
-    struct ox_metrics *metrics; // borrowed; may be NULL
-    const char *name, *uri;     // of the place
-    bool create;                // an empty prefix gets a new identity
+    struct ox_bucket *give_bucket; // from ox_bucket_retry_new; closed with the place, or before a failed open finishes
+    struct ox_meta *meta;          // borrowed: the broker's store, which must stay open until the place has closed
+    struct ox_metrics *metrics;    // borrowed; may be NULL
+    const char *name, *uri;        // of the place
+    bool create;                   // an empty prefix gets a new identity
+    bool adopt;                    // for a restore: an identity that the metadata does not know is accepted
     struct ox_bucket_place_config config;
 };
 
 // Errors: NOT_FOUND (the prefix has no identity, and `create` is false), CORRUPT (the identity is damaged, or the prefix
-// has objects and no identity), UNSUPPORTED (a newer format), and those of the bucket and the metadata store.
+// has objects and no identity), CONFLICT (the identity was not created with this metadata), UNSUPPORTED (a newer
+// format), and those of the bucket and the metadata store.
 struct ox_bucket_place_open {
     struct ox_op op;
     struct ox_place *place;              // result
@@ -47,9 +46,10 @@ struct ox_bucket_place_open {
 };
 // Opens the place on the loop of op->op, which must be initialised. It writes nothing unless it creates the identity.
 //
-// While the bucket does not answer, creates and reads fail at once with BOOKIES_UNAVAILABLE, and ox_place_capacity says
-// why. A bucket has no size, so the capacity is the largest that a signed number holds and `used_live` is 0.
-// OX_OPEN_REWRITE always answers CONFLICT. The journals of stopped brokers are repacked only by the place's upkeep.
+// Its calls pass the errors of the bucket and the metadata store on, except NOT_FOUND: a missing object is CORRUPT, or
+// PLACE_CHANGED if the identity is gone too. While the bucket is down or refuses writes, creates fail at once, and
+// ox_place_capacity says why. The capacity has no sizes. OX_OPEN_REWRITE answers CONFLICT. The journals of stopped
+// brokers are repacked only by ox_place_upkeep. Raising a mark does not read it, so the result is `at_least`.
 void ox_bucket_place_open(struct ox_bucket_place_open *op, const struct ox_bucket_place_params *params);
 
 #endif

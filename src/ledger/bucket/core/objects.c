@@ -1,0 +1,154 @@
+// objects.c - reads ranges and footers, and deletes objects.
+#include "ledger/bucket/core/objects.h"
+
+#include <stdio.h>
+
+#include "bucket/retry.h"
+
+#define FOOTER_GUESS_BYTES (32u << 10) // holds the sections of about 1,500 ledgers
+#define FOOTER_BYTES_MAX (64u << 20)
+#define DELETE_TIMEOUT_NS (15 * OX_SEC)
+
+struct getter {
+    struct bp_job job;
+    struct bp_get *get;
+    bool footer, repeated;
+    uint32_t offset;
+    size_t bytes;
+    struct ox_bucket_call call;
+    struct ox_op check;
+};
+
+static ox_step getter_send(struct ox_seq *s);
+
+static ox_step getter_fail(struct getter *g, enum ox_err err, const char *cause)
+{
+    snprintf(g->get->why, sizeof g->get->why, "object %.70s: %.80s", g->get->key, cause);
+    return OX_FINISH(&g->job.seq, err);
+}
+
+static ox_step getter_missing(struct ox_seq *s)
+{
+    if (s->err != OX_OK)
+        return getter_fail(bp_job_of(s), s->err, ox_err_text(s->err));
+    return getter_fail(bp_job_of(s), OX_E_NOT_FOUND, "it is missing from the bucket");
+}
+
+// Damage may have happened in transit, so only the second failure counts.
+static ox_step getter_decode(struct getter *g)
+{
+    uint64_t needed = bp_envelope_bytes(g->call.data);
+    if (needed > g->bytes && needed <= OX_MIN(g->call.object_bytes, FOOTER_BYTES_MAX)) {
+        g->bytes = needed;
+        return OX_GOTO(&g->job.seq, getter_send);
+    }
+    enum ox_err err = bp_footer_decode(g->call.data, &g->get->footer);
+    if (err == OX_OK)
+        return OX_FINISH(&g->job.seq, OX_OK);
+    if (g->repeated)
+        return getter_fail(g, err, err == OX_E_CORRUPT ? "its footer is damaged" : "its footer has a newer format");
+    g->repeated = true;
+    return OX_GOTO(&g->job.seq, getter_send);
+}
+
+static ox_step getter_answered(struct ox_seq *s)
+{
+    struct getter *g = bp_job_of(s);
+    if (s->err == OX_E_NOT_FOUND) {
+        ox_seq_bind(s, &g->check, "bucket.get.identity");
+        bp_identity_check(g->job.place, &g->check, g->get->traffic, 0);
+        return OX_WAIT(s, getter_missing);
+    }
+    if (s->err != OX_OK && s->err != OX_E_END_OF_FILE)
+        return getter_fail(g, s->err, g->call.why);
+    if (g->footer)
+        return getter_decode(g);
+    g->get->data = ox_buf_ref(g->call.data);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step getter_send(struct ox_seq *s)
+{
+    struct getter *g = bp_job_of(s);
+    ox_seq_bind(s, &g->call.op, "bucket.get.send");
+    if (g->footer)
+        ox_bucket_get_suffix(g->job.place->bucket, &g->call, g->bytes);
+    else
+        ox_bucket_get(g->job.place->bucket, &g->call, g->offset, g->bytes);
+    return OX_WAIT(s, getter_answered);
+}
+
+static void getter_fini(struct bp_job *job)
+{
+    ox_bucket_call_fini(&CONTAINER_OF(job, struct getter, job)->call);
+}
+
+static struct getter *getter_start(struct bp_place *p, struct bp_get *get, size_t bytes)
+{
+    struct getter *g = bp_job_start(p, sizeof *g, &get->op, "bucket.get", getter_send, getter_fini);
+    g->get = get;
+    g->bytes = bytes;
+    g->call = (struct ox_bucket_call){.traffic = get->traffic, .key = get->key};
+    return g;
+}
+
+void bp_get_range(struct bp_place *p, struct bp_get *get, uint32_t offset, size_t bytes)
+{
+    getter_start(p, get, bytes)->offset = offset;
+}
+
+void bp_get_footer(struct bp_place *p, struct bp_get *get)
+{
+    getter_start(p, get, FOOTER_GUESS_BYTES)->footer = true;
+}
+
+// ---- deleting
+
+struct deleter {
+    struct bp_job job;
+    struct bp_keys keys;
+    size_t next;
+    struct ox_bucket_call call;
+};
+
+void bp_keys_add(struct bp_keys *keys, const char *key)
+{
+    *OX_APPEND(keys->items, keys->count, keys->cap) = ox_strdup(key);
+}
+
+void bp_keys_fini(struct bp_keys *keys)
+{
+    for (size_t i = 0; i < keys->count; i++)
+        ox_free(keys->items[i]);
+    ox_free(keys->items);
+    *keys = (struct bp_keys){0};
+}
+
+static ox_step deleter_send(struct ox_seq *s)
+{
+    struct deleter *d = bp_job_of(s);
+    size_t count = OX_MIN(d->keys.count - d->next, OX_BUCKET_KEYS_MAX);
+    if (count == 0)
+        return OX_FINISH(s, OX_OK);
+    if (ox_bucket_retry_outage(d->job.place->bucket))
+        return OX_FINISH(s, OX_E_BUCKET_UNAVAILABLE);
+    d->call.timeout_ns = DELETE_TIMEOUT_NS;
+    ox_seq_bind(s, &d->call.op, "bucket.objects.delete");
+    ox_bucket_delete_many(d->job.place->bucket, &d->call, (const char *const *)d->keys.items + d->next, count);
+    d->next += count;
+    return OX_THEN(s, deleter_send);
+}
+
+static void deleter_fini(struct bp_job *job)
+{
+    struct deleter *d = CONTAINER_OF(job, struct deleter, job);
+    ox_bucket_call_fini(&d->call);
+    bp_keys_fini(&d->keys);
+}
+
+void bp_delete_objects(struct bp_place *p, struct ox_op *op, struct bp_keys *give_keys)
+{
+    struct deleter *d = bp_job_start(p, sizeof *d, op, "bucket.objects", deleter_send, deleter_fini);
+    d->keys = *give_keys;
+    *give_keys = (struct bp_keys){0};
+}

@@ -1,0 +1,35 @@
+// objects.h - reads ranges and footers of objects, and deletes objects.
+#ifndef LEDGER_BUCKET_CORE_OBJECTS_H
+#define LEDGER_BUCKET_CORE_OBJECTS_H
+
+#include "ledger/bucket/core/place_int.h"
+
+// A read of one object. Zero it and set the inputs. Errors: NOT_FOUND (the object is missing, and the identity was
+// intact afterwards), PLACE_CHANGED, and those of the bucket.
+struct bp_get {
+    struct ox_op op;
+    enum ox_bucket_traffic traffic; // in
+    char key[BP_KEY_BYTES];         // in
+    struct ox_buf data;             // result of bp_get_range, owned by the caller
+    struct bp_footer footer;        // result of bp_get_footer, owned by the caller
+    char why[BP_WHY_BYTES];         // result of a failure
+};
+// Reads `bytes` from `offset`. It returns fewer, or none, if the object ends earlier.
+void bp_get_range(struct bp_place *p, struct bp_get *get, uint32_t offset, size_t bytes);
+// Reads and decodes the footer. Errors: also CORRUPT (twice in a row) and UNSUPPORTED.
+void bp_get_footer(struct bp_place *p, struct bp_get *get);
+
+// Keys to delete. Zeroed memory is an empty list.
+struct bp_keys {
+    char **items;
+    size_t count, cap;
+};
+// Adds a copy of a key.
+void bp_keys_add(struct bp_keys *keys, const char *key);
+// Frees the keys; the list is then empty.
+void bp_keys_fini(struct bp_keys *keys);
+// Deletes any number of objects, and leaves the list empty. The caller must have the evidence that
+// docs/design/0050-deleting-data.md asks for. Errors: those of the bucket.
+void bp_delete_objects(struct bp_place *p, struct ox_op *op, struct bp_keys *give_keys);
+
+#endif

@@ -1,0 +1,98 @@
+// place_int.h - the open place, the jobs that run in it, and its health.
+#ifndef LEDGER_BUCKET_CORE_PLACE_INT_H
+#define LEDGER_BUCKET_CORE_PLACE_INT_H
+
+#include "base/map.h"
+#include "bucket/bucket.h"
+#include "io/seq.h"
+#include "ledger/bucket/bucket_place.h"
+#include "ledger/bucket/format/node.h"
+#include "metastore/update.h"
+
+#define BP_WHY_BYTES 160u // as ox_read.where and ox_capacity.why
+
+struct bp_cache;
+struct bp_ids;
+struct bp_journal;
+struct bp_upkeep;
+
+struct bp_place {
+    struct ox_place place;
+    struct ox_bucket *bucket;
+    struct ox_meta *meta;
+    struct ox_bucket_place_config config;
+    char *root; // of its metadata nodes
+
+    bool closing;
+    size_t jobs;             // that have not ended
+    struct ox_list idle;     // struct ox_op: the place's close, which is woken when a job ends
+    struct ox_list sleepers; // for OX_PARK: a pause that ends with SHUTDOWN when the place closes
+
+    enum ox_err trouble; // why writes fail, until a probe has succeeded; otherwise OK
+    char trouble_why[BP_WHY_BYTES];
+
+    struct ox_map indexes;   // struct bp_index, by journal
+    struct ox_map writers;   // struct bp_writer, by nonce: the ledgers that this process may still append to
+    uint64_t buffered_bytes; // of appends that are not yet durable
+
+    bool repacking;                 // a group has the memory for repacking
+    struct ox_list repackers;       // struct ox_op, waiting for that memory
+    struct ox_metric backlog_bytes; // of the current journal
+    struct ox_metric repack_failures;
+
+    struct bp_cache *cache;
+    struct bp_journal *journal; // that new ledgers append to, or NULL
+    struct bp_ids *ids;         // the job that is taking ids, or NULL
+    struct bp_upkeep *upkeep;
+};
+
+// The place that embeds `place`.
+static inline struct bp_place *bp_place_of(struct ox_place *place)
+{
+    return CONTAINER_OF(place, struct bp_place, place);
+}
+// True once retrying is pointless, because the place is closing or its process has crashed.
+static inline bool bp_stopping(const struct bp_place *p)
+{
+    return p->closing || p->place.loop->dead;
+}
+// A random number that is not 0, for a nonce or a journal.
+uint64_t bp_random(struct bp_place *p);
+// The path of a journal's node in `folder`: "journals", "pending" or "writers". The caller frees it.
+char *bp_journal_path(const struct bp_place *p, const char *folder, uint64_t journal);
+
+// ---- jobs: sequences on the heap, for which the place's close waits
+
+// The first member of a job's struct.
+struct bp_job {
+    struct ox_seq seq;
+    struct bp_place *place;
+    struct ox_op *op;                 // finished with the job's outcome, or NULL
+    void (*fini)(struct bp_job *job); // runs at the end, with the outcome in seq.err; may be NULL
+    bool busy;                        // it counts in place.busy
+};
+// Allocates `size` zeroed bytes that begin with a job, and starts it. The first step runs later, so the caller can fill
+// in the result. `op` (may be NULL) is begun unless it has begun already. The memory is freed after `fini`.
+void *bp_job_start(struct bp_place *p, size_t size, struct ox_op *op, const char *name, ox_step_fn first,
+                   void (*fini)(struct bp_job *job));
+// Counts a job as a call of the place's user, and returns it.
+void *bp_job_busy(void *job);
+// The struct that begins with this sequence's job.
+static inline void *bp_job_of(struct ox_seq *s)
+{
+    return CONTAINER_OF(s, struct bp_job, seq);
+}
+// Binds `u` to the job's sequence, and starts an update of a journal's node.
+void bp_journal_update(struct bp_job *job, struct ox_meta_update *u, uint64_t journal, ox_meta_change_fn change);
+
+// ---- health
+
+// OK, or the error with which a write would fail. *ret_why (may be NULL) then borrows the cause.
+enum ox_err bp_writable(const struct bp_place *p, const char **ret_why) OX_CHECKED;
+// Notes that the bucket has failed a write or lost its identity. Creates then fail until a probe succeeds.
+void bp_trouble(struct bp_place *p, enum ox_err err, const char *why);
+// Reads the identity object. A missing object, or an empty listing, means something only if this succeeds afterwards.
+// Errors: PLACE_CHANGED, and those of the bucket. `timeout_ns` is as in a call of the bucket.
+void bp_identity_check(struct bp_place *p, struct ox_op *op, enum ox_bucket_traffic traffic, uint64_t timeout_ns);
+
+#endif

@@ -1,0 +1,36 @@
+// chunk.h - builds a chunk from records, uploads it, and adds its blocks to the ledger's node.
+#ifndef LEDGER_BUCKET_PACK_CHUNK_H
+#define LEDGER_BUCKET_PACK_CHUNK_H
+
+#include "ledger/bucket/core/edit.h"
+
+// Zeroed memory is an empty chunk.
+struct bp_chunk {
+    struct bp_extents blocks; // read-only; the upload sets their attempt
+    uint64_t bytes;           // read-only: of the records
+    struct ox_buf *parts;     // private
+    size_t part_count, part_cap;
+    char why[BP_WHY_BYTES]; // result of a failed upload
+};
+
+// Adds the records of `count` entries from `first`, which must follow those that it has (asserted).
+void bp_chunk_add(struct bp_chunk *chunk, uint32_t block_bytes, int64_t first, uint32_t count, struct ox_buf give_records);
+// Uploads a chunk that is not empty under a new key, and releases its records. With `read_back`, it then compares the
+// whole object with what it sent. Errors: CHECKSUM (they differ, or the object is missing), and those of the bucket.
+void bp_chunk_upload(struct bp_place *p, struct ox_op *op, struct bp_chunk *chunk, struct bp_ref ledger,
+                     const struct ox_kv *custom, bool read_back);
+// Frees the chunk, which is then empty.
+void bp_chunk_fini(struct bp_chunk *chunk);
+
+// What a ledger's node said before an upload began.
+struct bp_basis {
+    uint32_t epoch;
+    int64_t packed_end;
+};
+// The basis for chunks that are uploaded after this node was read.
+struct bp_basis bp_basis_of(const struct bp_node *node);
+// For the change of an edit: appends the blocks of uploaded chunks to the node. Errors: NO_LEDGER (it is being deleted),
+// CONFLICT (another process has recorded chunks or raised the epoch since).
+enum ox_err bp_chunks_record(struct bp_edit *e, struct bp_basis basis, const struct bp_extents *blocks) OX_CHECKED;
+
+#endif

@@ -1,0 +1,258 @@
+// cache.c - fetched ranges of objects, evicted in the order of their last use.
+#include "ledger/bucket/read/cache.h"
+
+#include <string.h>
+
+#include "ledger/bucket/core/objects.h"
+
+#define CACHE_IDLE_NS (30 * OX_SEC) // a block that is not used for so long is dropped
+#define SPAN_BYTES_MIN (64u << 10)
+#define SPAN_BYTES_MAX (2u << 20)
+#define SPAN_FACTOR 16u
+
+struct bp_cache {
+    struct bp_place *place;
+    struct ox_map objects;  // struct cache_object, by key
+    struct ox_list loaded;  // struct cache_block, the next to be evicted first
+    struct ox_list starved; // struct bp_fetch: waiting for room
+    uint64_t bytes;         // charged for all blocks, including those that are being fetched
+    uint64_t unread_bytes;  // charged for prefetched blocks that no read has asked for yet
+    uint64_t serial;
+    struct ox_timer expiry;
+};
+
+struct cache_object {
+    struct ox_map_node node;
+    struct ox_list blocks; // struct cache_block, the newest first
+    char key[BP_KEY_BYTES];
+};
+
+struct cache_block {
+    struct bp_cache *cache;
+    struct cache_object *object;
+    struct ox_link sibling;
+    struct ox_link link;    // in cache->loaded once it has arrived
+    struct ox_list waiters; // struct bp_fetch, until then
+    uint32_t offset;
+    uint64_t bytes; // that were asked for
+    uint64_t serial, used_ns;
+    bool unread;
+    struct bp_get get;
+};
+
+static uint64_t block_charge(uint64_t bytes)
+{
+    return bytes + sizeof(struct cache_block) + sizeof(struct cache_object);
+}
+
+static void block_note_read(struct cache_block *b)
+{
+    if (b->unread)
+        b->cache->unread_bytes -= block_charge(b->bytes);
+    b->unread = false;
+}
+
+static void block_free(struct cache_block *b)
+{
+    struct bp_cache *c = b->cache;
+    block_note_read(b);
+    c->bytes -= block_charge(b->bytes);
+    if (ox_link_linked(&b->link))
+        ox_list_remove(&c->loaded, &b->link);
+    ox_list_remove(&b->object->blocks, &b->sibling);
+    if (ox_list_empty(&b->object->blocks)) {
+        ox_map_remove(&c->objects, &b->object->node);
+        ox_free(b->object);
+    }
+    ox_buf_unref(&b->get.data);
+    ox_free(b);
+}
+
+static void block_touch(struct cache_block *b)
+{
+    struct bp_cache *c = b->cache;
+    if (ox_link_linked(&b->link))
+        ox_list_remove(&c->loaded, &b->link);
+    ox_list_push_back(&c->loaded, &b->link);
+    b->used_ns = ox_now_ns(c->place->place.loop);
+    if (!ox_timer_started(&c->expiry))
+        ox_timer_start(&c->expiry, CACHE_IDLE_NS);
+}
+
+static void block_serve(const struct cache_block *b, struct bp_fetch *fetch)
+{
+    size_t from = fetch->range.offset - b->offset;
+    fetch->data = ox_buf_empty();
+    if (from < b->get.data.len)
+        fetch->data = ox_buf_sub(b->get.data, from, OX_MIN(fetch->range.bytes, b->get.data.len - from));
+    if (b->get.op.err != OX_OK)
+        memcpy(fetch->why, b->get.why, sizeof fetch->why);
+    ox_op_finish(&fetch->op, b->get.op.err);
+}
+
+static struct cache_object *cache_find_object(const struct bp_cache *c, const char *key)
+{
+    return CONTAINER_OR_NULL(ox_map_find_str(&c->objects, key), struct cache_object, node);
+}
+
+static struct cache_block *cache_find(const struct bp_cache *c, const struct bp_range *range)
+{
+    struct cache_object *object = cache_find_object(c, range->key);
+    if (!object)
+        return NULL;
+    OX_LIST_EACH_OF(&object->blocks, struct cache_block, sibling, b) {
+        if (b->serial >= range->since && b->offset <= range->offset &&
+            (uint64_t)range->offset + range->bytes <= b->offset + b->bytes)
+            return b;
+    }
+    return NULL;
+}
+
+// A single block may exceed the limit.
+static bool cache_make_room(struct bp_cache *c, uint64_t charge)
+{
+    uint64_t max = c->place->config.cache_bytes;
+    while (c->bytes + charge > max && !ox_list_empty(&c->loaded))
+        block_free(CONTAINER_OF(ox_list_first(&c->loaded), struct cache_block, link));
+    return c->bytes + charge <= max || c->bytes == 0;
+}
+
+// If an object of many ledgers is being read already, its neighbouring ranges are likely to be wanted too. The request
+// is then widened to multiples of this size, which bounds the waste if they are not.
+static uint64_t cache_span(const struct bp_cache *c, const struct bp_range *range)
+{
+    if (!range->shared || !cache_find_object(c, range->key))
+        return 1;
+    uint64_t span = SPAN_BYTES_MIN;
+    while (span < SPAN_BYTES_MAX && span < (uint64_t)range->bytes * SPAN_FACTOR)
+        span *= 2;
+    return span;
+}
+
+static void block_arrived(struct ox_op *op);
+
+// Starts a request that covers the range. NULL if there is no room.
+static struct cache_block *cache_load(struct bp_cache *c, const struct bp_range *range)
+{
+    uint64_t span = cache_span(c, range), offset = range->offset / span * span;
+    uint64_t bytes = ((uint64_t)range->offset + range->bytes + span - 1) / span * span - offset;
+    if (!cache_make_room(c, block_charge(bytes)))
+        return NULL;
+    struct cache_object *object = cache_find_object(c, range->key);
+    if (!object) {
+        object = ox_malloc(sizeof *object);
+        memcpy(object->key, range->key, sizeof object->key);
+        ox_list_init(&object->blocks);
+        ox_map_put_str(&c->objects, &object->node, object->key);
+    }
+    struct cache_block *b = ox_malloc(sizeof *b);
+    *b = (struct cache_block){.cache = c, .object = object, .offset = (uint32_t)offset, .bytes = bytes, .serial = c->serial};
+    ox_list_init(&b->waiters);
+    ox_list_push_front(&object->blocks, &b->sibling);
+    c->bytes += block_charge(bytes);
+    b->get.traffic = OX_BUCKET_READ;
+    memcpy(b->get.key, range->key, sizeof b->get.key);
+    ox_op_init(&b->get.op, c->place->place.loop, block_arrived, "bucket.cache.load");
+    bp_get_range(c->place, &b->get, b->offset, bytes);
+    return b;
+}
+
+// False if the fetch must wait for room.
+static bool cache_try(struct bp_cache *c, struct bp_fetch *fetch)
+{
+    struct cache_block *b = cache_find(c, &fetch->range);
+    if (!b && !(b = cache_load(c, &fetch->range)))
+        return false;
+    block_note_read(b);
+    if (ox_link_linked(&b->link)) {
+        block_touch(b);
+        block_serve(b, fetch);
+    } else {
+        ox_list_push_back(&b->waiters, &fetch->op.link);
+    }
+    return true;
+}
+
+static void block_arrived(struct ox_op *op)
+{
+    struct cache_block *b = CONTAINER_OF(op, struct cache_block, get.op);
+    struct bp_cache *c = b->cache;
+    OX_LIST_DRAIN(&b->waiters, struct bp_fetch, op.link, fetch)
+        block_serve(b, fetch);
+    if (op->err == OX_OK)
+        block_touch(b);
+    else
+        block_free(b);
+    OX_LIST_DRAIN(&c->starved, struct bp_fetch, op.link, fetch) {
+        if (!cache_try(c, fetch)) {
+            ox_list_push_front(&c->starved, &fetch->op.link);
+            break;
+        }
+    }
+}
+
+void bp_cache_fetch(struct bp_cache *c, struct bp_fetch *fetch)
+{
+    ox_op_begin(&fetch->op);
+    if (!cache_try(c, fetch))
+        ox_list_push_back(&c->starved, &fetch->op.link);
+}
+
+bool bp_cache_prefetch(struct bp_cache *c, const struct bp_range *range)
+{
+    if (cache_find(c, range))
+        return true;
+    if (c->unread_bytes + range->bytes > c->place->config.cache_bytes / 2 || !ox_list_empty(&c->starved))
+        return false;
+    struct cache_block *b = cache_load(c, range);
+    if (b) {
+        b->unread = true;
+        c->unread_bytes += block_charge(b->bytes);
+    }
+    return b != NULL;
+}
+
+void bp_cache_pass(struct bp_cache *c, const struct bp_range *range)
+{
+    struct cache_block *b = range->shared ? NULL : cache_find(c, range);
+    if (b && ox_link_linked(&b->link)) {
+        ox_list_remove(&c->loaded, &b->link);
+        ox_list_push_front(&c->loaded, &b->link);
+    }
+}
+
+uint64_t bp_cache_serial(struct bp_cache *c)
+{
+    return ++c->serial;
+}
+
+static void cache_expire(struct ox_timer *t)
+{
+    struct bp_cache *c = CONTAINER_OF(t, struct bp_cache, expiry);
+    uint64_t now = ox_now_ns(t->loop);
+    OX_LIST_EACH_OF(&c->loaded, struct cache_block, link, b) {
+        if (now - b->used_ns >= CACHE_IDLE_NS)
+            block_free(b);
+    }
+    if (!ox_list_empty(&c->loaded))
+        ox_timer_start(t, CACHE_IDLE_NS);
+}
+
+struct bp_cache *bp_cache_new(struct bp_place *p)
+{
+    struct bp_cache *c = ox_malloc(sizeof *c);
+    c->place = p;
+    ox_list_init(&c->loaded);
+    ox_list_init(&c->starved);
+    ox_timer_init(&c->expiry, p->place.loop, cache_expire);
+    return c;
+}
+
+void bp_cache_free(struct bp_cache *c)
+{
+    OX_LIST_DRAIN(&c->loaded, struct cache_block, link, b)
+        block_free(b);
+    OX_ASSERT(c->bytes == 0);
+    ox_timer_stop(&c->expiry);
+    ox_free(c);
+}

@@ -1,0 +1,238 @@
+// read.c - reads entries extent by extent, and prefetches the extents that come next.
+#include "ledger/bucket/read/read.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "ledger/bucket/core/edit.h"
+#include "ledger/bucket/read/cache.h"
+
+#define AHEAD_BYTES (8u << 20) // beyond a read that continues the previous one
+#define AHEAD_EXTENTS 32u
+
+struct reading {
+    struct bp_job job;
+    struct bp_ledger *ledger;
+    struct ox_read *op;
+    int64_t next, last; // the entries that are left
+    uint64_t bytes;     // of those that it has
+    size_t cap;         // of op->entries
+    bool sequential;
+    struct bp_extent extent; // that holds `next`
+    struct bp_fetch fetch;
+    struct bp_edit edit;
+    int64_t refreshed; // the entry for which the node was read again, or -1
+    int64_t refetched; // the entry for which a damaged range was fetched again, or -1
+};
+
+static ox_step reading_locate(struct ox_seq *s);
+
+struct ox_ledger *bp_ledger_hand_out(struct bp_ledger *l, bool writer)
+{
+    l->since = bp_cache_serial(l->place->cache);
+    bp_info_fill(&l->handle.info, l->ref.id, &l->node);
+    ox_ledger_attach(&l->handle, &l->place->place, writer);
+    return &l->handle;
+}
+
+// The extent that holds an entry, or NULL if the handle knows of none.
+static const struct bp_extent *ledger_locate(const struct bp_ledger *l, int64_t entry, struct bp_range *ret_range)
+{
+    bool packed = entry < bp_extents_end(&l->node.packed);
+    const struct bp_trail *trail = !packed && l->index ? bp_index_find(l->index, l->ref.nonce) : NULL;
+    const struct bp_extents *list = packed ? &l->node.packed : trail ? &trail->extents : &l->node.tail;
+    size_t at = bp_extents_seek(list, entry);
+    if (at == list->count || list->items[at].first > entry)
+        return NULL;
+    const struct bp_extent *extent = &list->items[at];
+    *ret_range = (struct bp_range){.offset = extent->offset, .bytes = extent->bytes, .since = l->since, .shared = !packed};
+    if (packed)
+        bp_node_chunk_key(ret_range->key, &l->node, l->ref.id, at);
+    else
+        bp_journal_key(ret_range->key, l->node.journal, extent->object);
+    return extent;
+}
+
+static ox_step reading_fail(struct reading *r, enum ox_err err, const char *cause)
+{
+    snprintf(r->op->where, sizeof r->op->where, "ledger %" PRId64 " entry %" PRId64 ": %.104s", r->ledger->ref.id,
+             r->next, cause);
+    return OX_FINISH(&r->job.seq, err);
+}
+
+// ---- an entry that is not where the handle expects it may have been repacked
+
+static enum ox_err refresh_check(struct bp_edit *e)
+{
+    e->action = BP_CONFIRM;
+    return e->node.state == BP_DELETING ? OX_E_NO_LEDGER : OX_OK;
+}
+
+static ox_step reading_refreshed(struct ox_seq *s)
+{
+    struct reading *r = bp_job_of(s);
+    struct bp_range range;
+    bp_ledger_take_node(r->ledger, &r->edit.node);
+    r->refreshed = r->next;
+    if (r->fetch.op.err == OX_E_NOT_FOUND && ledger_locate(r->ledger, r->next, &range) &&
+        strcmp(range.key, r->fetch.range.key) == 0)
+        return reading_fail(r, OX_E_CORRUPT, r->fetch.why);
+    return OX_GOTO(s, reading_locate);
+}
+
+static ox_step reading_refresh(struct ox_seq *s)
+{
+    struct reading *r = bp_job_of(s);
+    ox_seq_bind(s, &r->edit.op, "bucket.read.refresh");
+    bp_edit(r->job.place, &r->edit, r->ledger->ref, refresh_check);
+    return OX_THEN(s, reading_refreshed);
+}
+
+// ---- taking entries from a range
+
+static bool reading_is_complete(const struct reading *r)
+{
+    return r->next > r->last || (r->op->count > 0 && r->bytes >= r->op->bytes_max);
+}
+
+// The offset of the record of `next`. SIZE_MAX if damage hides it.
+static size_t reading_seek(const struct reading *r, struct ox_buf records)
+{
+    const struct bp_ledger *l = r->ledger;
+    if (l->next_read == r->next && l->resume.start == r->extent.first && l->resume.object == r->extent.object &&
+        l->resume.offset > 0 && l->resume.offset <= records.len)
+        return l->resume.offset;
+    size_t offset = 0;
+    for (int64_t entry = r->extent.first; entry < r->next; entry++) {
+        size_t bytes = bp_record_bytes(records, offset);
+        if (bytes == 0)
+            return SIZE_MAX;
+        offset += bytes;
+    }
+    return offset;
+}
+
+// The result gets a copy, so that entries which a consumer holds do not keep whole blocks in memory.
+static void reading_copy(struct reading *r, struct ox_buf records, size_t from, size_t to, size_t first)
+{
+    if (from == to)
+        return;
+    struct ox_buf copy = ox_buf_copy(records.data + from, to - from);
+    for (size_t i = first, offset = 0; i < r->op->count; i++) {
+        size_t bytes = bp_record_bytes(copy, offset);
+        r->op->entries[i] = ox_buf_sub(copy, offset + BP_RECORD_HEAD_BYTES, bytes - BP_RECORD_HEAD_BYTES);
+        offset += bytes;
+    }
+    ox_buf_unref(&copy);
+}
+
+// False if it stopped at a damaged record.
+static bool reading_take(struct reading *r, struct ox_buf records)
+{
+    struct bp_ledger *l = r->ledger;
+    size_t from = reading_seek(r, records), to = from, first = r->op->count;
+    bool intact = from != SIZE_MAX;
+    while (intact && r->next < bp_extent_end(&r->extent) && !reading_is_complete(r)) {
+        size_t bytes = bp_record_bytes(records, to);
+        intact = bytes > 0 && bp_record_valid(records.data + to, l->ref.nonce, r->next);
+        if (intact) {
+            *OX_APPEND(r->op->entries, r->op->count, r->cap) = ox_buf_empty();
+            r->bytes += bytes - BP_RECORD_HEAD_BYTES;
+            r->next++;
+            to += bytes;
+        }
+    }
+    reading_copy(r, records, from, to, first);
+    l->next_read = r->next;
+    l->resume.start = r->extent.first;
+    l->resume.object = r->extent.object;
+    l->resume.offset = intact ? (uint32_t)to : 0;
+    return intact;
+}
+
+// Damage may have happened in transit, so only the second failure counts.
+static ox_step reading_damaged(struct reading *r)
+{
+    char cause[BP_WHY_BYTES];
+    if (r->refetched != r->next) {
+        r->refetched = r->next;
+        r->ledger->since = bp_cache_serial(r->job.place->cache);
+        return OX_GOTO(&r->job.seq, reading_locate);
+    }
+    snprintf(cause, sizeof cause, "object %s is damaged", r->fetch.range.key);
+    return reading_fail(r, OX_E_CORRUPT, cause);
+}
+
+static ox_step reading_fetched(struct ox_seq *s)
+{
+    struct reading *r = bp_job_of(s);
+    if (s->err == OX_E_NOT_FOUND)
+        return OX_GOTO(s, reading_refresh);
+    if (s->err != OX_OK)
+        return reading_fail(r, s->err, r->fetch.why);
+    bool intact = reading_take(r, r->fetch.data);
+    ox_buf_unref(&r->fetch.data);
+    if (!intact)
+        return reading_damaged(r);
+    if (r->next == bp_extent_end(&r->extent))
+        bp_cache_pass(r->job.place->cache, &r->fetch.range);
+    return reading_is_complete(r) ? OX_FINISH(s, OX_OK) : OX_GOTO(s, reading_locate);
+}
+
+// Prefetches the rest of this read and, for a reader that goes through the ledger in order, what follows it.
+static void reading_prefetch(const struct reading *r)
+{
+    uint64_t wanted = r->op->bytes_max - OX_MIN(r->bytes, r->op->bytes_max), ahead = 0;
+    int64_t last = r->sequential ? r->ledger->handle.info.last_entry : r->last, entry = bp_extent_end(&r->extent);
+    uint64_t limit = r->sequential ? AHEAD_BYTES : OX_MIN(wanted - OX_MIN(wanted, r->extent.bytes), AHEAD_BYTES);
+    for (unsigned i = 0; i < AHEAD_EXTENTS && entry <= last && ahead < limit; i++) {
+        struct bp_range range;
+        const struct bp_extent *extent = ledger_locate(r->ledger, entry, &range);
+        if (!extent || !bp_cache_prefetch(r->job.place->cache, &range))
+            return;
+        entry = bp_extent_end(extent);
+        ahead += extent->bytes;
+    }
+}
+
+static ox_step reading_locate(struct ox_seq *s)
+{
+    struct reading *r = bp_job_of(s);
+    const struct bp_extent *extent = ledger_locate(r->ledger, r->next, &r->fetch.range);
+    if (!extent && r->refreshed == r->next)
+        return reading_fail(r, OX_E_CORRUPT, "the journal object that held it is lost");
+    if (!extent)
+        return OX_GOTO(s, reading_refresh);
+    r->extent = *extent;
+    ox_seq_bind(s, &r->fetch.op, "bucket.read.fetch");
+    bp_cache_fetch(r->job.place->cache, &r->fetch);
+    reading_prefetch(r);
+    return OX_WAIT(s, reading_fetched);
+}
+
+static void reading_fini(struct bp_job *job)
+{
+    struct reading *r = CONTAINER_OF(job, struct reading, job);
+    if (job->seq.err != OX_OK)
+        ox_read_fini(r->op);
+    bp_node_fini(&r->edit.node);
+    bp_ledger_unref(r->ledger);
+}
+
+void bp_read(struct ox_ledger *handle, struct ox_read *op)
+{
+    struct bp_ledger *l = bp_ledger_of(handle);
+    if (op->first < 0 || op->first > op->last || op->first > handle->info.last_entry) {
+        ox_op_finish(&op->op, OX_E_NO_ENTRY);
+        return;
+    }
+    struct reading *r =
+        bp_job_busy(bp_job_start(l->place, sizeof *r, &op->op, "bucket.read", reading_locate, reading_fini));
+    r->ledger = bp_ledger_ref(l);
+    r->op = op;
+    r->next = op->first;
+    r->last = OX_MIN(op->last, handle->info.last_entry);
+    r->sequential = op->first == l->next_read;
+    r->refreshed = r->refetched = -1;
+}

@@ -1,0 +1,14 @@
+// upkeep.h - the background work that only the leader does.
+#ifndef LEDGER_BUCKET_UPKEEP_UPKEEP_H
+#define LEDGER_BUCKET_UPKEEP_UPKEEP_H
+
+#include "ledger/bucket/core/place_int.h"
+
+// The state for p->upkeep.
+struct bp_upkeep *bp_upkeep_new(void);
+// Frees it, after all jobs have ended.
+void bp_upkeep_free(struct bp_upkeep *u);
+// Implements ox_place_upkeep: every 10 s it seals the journals whose writers are gone, and repacks sealed journals.
+void bp_upkeep(struct ox_place *place);
+
+#endif

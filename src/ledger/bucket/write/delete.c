@@ -1,0 +1,135 @@
+// delete.c - deletes a ledger: it fences the writer, marks the node, deletes the chunks, and removes the node last.
+#include "ledger/bucket/core/objects.h"
+#include "ledger/bucket/write/access.h"
+#include "ledger/bucket/write/fence.h"
+#include "ledger/bucket/write/writer.h"
+
+struct deletion {
+    struct bp_job job;
+    struct bp_ref ledger;
+    struct ox_kv expected;
+    struct bp_edit edit;
+    struct ox_op step;
+};
+
+// ---- a ledger that is marked; no chunk can be recorded for it any more
+
+static enum ox_err deletion_remove_change(struct bp_edit *e)
+{
+    e->action = BP_REMOVE;
+    return e->node.state == BP_DELETING ? OX_OK : OX_E_CONFLICT;
+}
+
+static ox_step deletion_removed(struct ox_seq *s)
+{
+    return OX_FINISH(s, s->err == OX_E_NO_LEDGER ? OX_OK : s->err);
+}
+
+static ox_step deletion_remove(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    OX_CRASHPOINT(s->loop, "bucket.delete.after_chunks");
+    ox_seq_bind(s, &d->edit.op, "bucket.delete.remove");
+    bp_edit(d->job.place, &d->edit, d->ledger, deletion_remove_change);
+    return OX_WAIT(s, deletion_removed);
+}
+
+static ox_step deletion_delete_chunks(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    const struct bp_node *node = &d->edit.node;
+    struct bp_keys keys = {0};
+    if (s->err != OX_OK)
+        return OX_GOTO(s, deletion_removed);
+    if (node->state != BP_DELETING)
+        return OX_FINISH(s, OX_E_CONFLICT);
+    OX_CRASHPOINT(s->loop, "bucket.delete.after_mark");
+    d->ledger.nonce = node->nonce;
+    for (size_t i = 0; i < node->packed.count; i++) {
+        char key[BP_KEY_BYTES];
+        if (node->packed.items[i].offset != 0)
+            continue;
+        bp_chunk_key(key, d->ledger, &node->packed.items[i]);
+        bp_keys_add(&keys, key);
+    }
+    ox_seq_bind(s, &d->step, "bucket.delete.chunks");
+    bp_delete_objects(d->job.place, &d->step, &keys);
+    return OX_THEN(s, deletion_remove);
+}
+
+static ox_step deletion_read(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    ox_seq_bind(s, &d->edit.op, "bucket.delete.read");
+    bp_edit(d->job.place, &d->edit, d->ledger, NULL);
+    return OX_WAIT(s, deletion_delete_chunks);
+}
+
+// ---- a caller's delete
+
+static enum ox_err deletion_mark_change(struct bp_edit *e)
+{
+    e->action = e->node.state == BP_DELETING ? BP_KEEP : BP_PUT;
+    e->node.state = BP_DELETING;
+    bp_extents_fini(&e->node.tail);
+    return OX_OK;
+}
+
+// A journal whose node is damaged takes no commit, so its ledgers need no fence.
+static ox_step deletion_mark(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    if (s->err != OX_OK && s->err != OX_E_CORRUPT)
+        return OX_FINISH(s, s->err);
+    ox_seq_bind(s, &d->edit.op, "bucket.delete.mark");
+    bp_edit(d->job.place, &d->edit, d->ledger, deletion_mark_change);
+    return OX_WAIT(s, deletion_delete_chunks);
+}
+
+static ox_step deletion_fence(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    struct bp_place *p = d->job.place;
+    const struct bp_node *node = &d->edit.node;
+    if (!ox_ledger_matches(&p->place, &node->custom, &d->expected))
+        return OX_FINISH(s, OX_E_IDENTITY_MISMATCH);
+    if (node->state == BP_OPEN && bp_writer_find(p, node->nonce))
+        return OX_FINISH(s, OX_E_BUSY);
+    d->ledger.nonce = node->nonce;
+    if (node->state != BP_OPEN || node->journal == 0)
+        return OX_GOTO(s, deletion_mark);
+    struct bp_index *index = bp_index_ref(p, node->journal);
+    ox_seq_bind(s, &d->step, "bucket.delete.fence");
+    bp_fence(index, &d->step, d->ledger);
+    bp_index_unref(&index);
+    return OX_WAIT(s, deletion_mark);
+}
+
+static ox_step deletion_check(struct ox_seq *s)
+{
+    struct deletion *d = bp_job_of(s);
+    ox_seq_bind(s, &d->edit.op, "bucket.delete.check");
+    bp_edit(d->job.place, &d->edit, d->ledger, NULL);
+    return OX_THEN(s, deletion_fence);
+}
+
+static void deletion_fini(struct bp_job *job)
+{
+    struct deletion *d = CONTAINER_OF(job, struct deletion, job);
+    ox_kv_fini(&d->expected);
+    bp_node_fini(&d->edit.node);
+}
+
+void bp_delete(struct ox_place *place, struct ox_ledger_delete *op, int64_t id, const struct ox_kv *expected)
+{
+    struct deletion *d =
+        bp_job_busy(bp_job_start(bp_place_of(place), sizeof *d, &op->op, "bucket.delete", deletion_check, deletion_fini));
+    d->ledger.id = id;
+    ox_kv_copy(&d->expected, expected);
+}
+
+void bp_delete_marked(struct bp_place *p, struct ox_op *op, struct bp_ref ledger)
+{
+    struct deletion *d = bp_job_start(p, sizeof *d, op, "bucket.delete.marked", deletion_read, deletion_fini);
+    d->ledger = ledger;
+}

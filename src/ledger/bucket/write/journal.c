@@ -1,0 +1,232 @@
+// journal.c - the life of this process's journal: its start, its commits and its seal.
+#include <inttypes.h>
+
+#include "ledger/bucket/write/fence.h"
+#include "ledger/bucket/write/journal_int.h"
+#include "metastore/settle.h"
+
+#define RETRY_FIRST_NS (20 * OX_MS)
+#define RETRY_MAX_NS OX_SEC
+
+enum { PATH_NODE, PATH_PENDING, PATH_WRITER };
+
+static ox_step journal_commit(struct ox_seq *s);
+static ox_step journal_seal(struct ox_seq *s);
+
+static uint64_t journal_pause_ns(struct bp_journal *j)
+{
+    return ox_backoff_next(&j->backoff, j->job.seq.loop, RETRY_FIRST_NS, RETRY_MAX_NS);
+}
+
+// ---- the end
+
+void bp_journal_end(struct bp_journal *j, enum ox_err err, const char *why)
+{
+    struct bp_place *p = j->job.place;
+    if (j->state == BP_JOURNAL_ENDING)
+        return;
+    if (!bp_stopping(p) && j->state == BP_JOURNAL_RUNNING)
+        ox_warn(p->place.loop->log, "bucket.journal.ended", "place=%s journal=%016" PRIx64 " error=%s why=" OX_LOG_Q,
+                p->place.name, j->index->journal, ox_err_name(err), why);
+    OX_ASSERT(p->journal == j);
+    p->journal = NULL;
+    p->backlog_bytes.value = 0;
+    j->state = BP_JOURNAL_ENDING;
+    OX_MAP_EACH_OF(&p->writers, struct bp_writer, node, w) {
+        if (w->journal == j)
+            bp_writer_stop(w, err);
+    }
+    ox_op_finish_all(&j->starting, err);
+    ox_timer_stop(&j->window);
+    bp_flush_stop(j);
+    ox_seq_wake(&j->job.seq, OX_OK);
+}
+
+static ox_step journal_drain(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    if (!ox_list_empty(&j->objects) || ox_op_pending(&j->repack))
+        return OX_SLEEP(s, OX_FOREVER, journal_drain);
+    return OX_FINISH(s, OX_OK);
+}
+
+// While the registration stays, the leader does not take an unsealed journal over.
+static ox_step journal_unregistered(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    if (s->err == OX_OK || s->err == OX_E_NOT_FOUND || bp_stopping(j->job.place))
+        return OX_GOTO(s, journal_drain);
+    return OX_PARK(s, &j->job.place->sleepers, journal_pause_ns(j), journal_seal);
+}
+
+static ox_step journal_unregister(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    ox_seq_bind(s, &j->unregister.op, "bucket.journal.unregister");
+    ox_meta_del(j->job.place->meta, &j->unregister, j->paths[PATH_WRITER], OX_META_ANY);
+    return OX_WAIT(s, journal_unregistered);
+}
+
+// If this fails, whoever finds the registration gone seals the journal.
+static ox_step journal_seal(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    bp_journal_update(&j->job, &j->update, j->index->journal, bp_seal_change);
+    return OX_WAIT(s, journal_unregister);
+}
+
+// ---- commits
+
+// A fenced writer stops before the write that takes its nonce off the list, whatever becomes of that write.
+static enum ox_err journal_commit_change(struct ox_meta_update *u)
+{
+    struct bp_journal *j = CONTAINER_OF(u, struct bp_journal, update);
+    OX_CLEANUP(bp_journal_node_fini)
+    struct bp_journal_node node = {0};
+    enum ox_err err = bp_journal_node_decode(u->value, &node);
+    if (err != OX_OK || j->state == BP_JOURNAL_ENDING)
+        return err;
+    if (node.head < j->head || node.head > j->proposed)
+        return OX_E_CORRUPT;
+    for (size_t i = 0; i < node.fenced_count; i++) {
+        struct bp_writer *w = bp_writer_find(j->job.place, node.fenced[i]);
+        if (w)
+            bp_writer_stop(w, OX_E_FENCED);
+    }
+    j->read_head = node.head;
+    j->read_sealed = node.sealed;
+    if (node.sealed || node.head == bp_flush_stored(j))
+        return OX_OK;
+    node.head = j->proposed = bp_flush_stored(j);
+    node.fenced_count = 0;
+    return ox_meta_update_put(u, bp_journal_node_encode(&node));
+}
+
+static ox_step journal_commit_failed(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    struct bp_place *p = j->job.place;
+    if (j->backoff.failures == 0)
+        j->give_up_ns = ox_now_ns(s->loop) + p->config.write_timeout_ns;
+    if (bp_stopping(p))
+        bp_journal_end(j, OX_E_SHUTDOWN, ox_err_text(OX_E_SHUTDOWN));
+    else if (s->err == OX_E_CORRUPT || s->err == OX_E_UNSUPPORTED)
+        bp_journal_end(j, OX_E_PLACE_FAILED, "its metadata node is missing, damaged or from a backup");
+    else if (ox_now_ns(s->loop) >= j->give_up_ns)
+        bp_journal_end(j, OX_E_PLACE_FAILED, "the metadata store has not accepted a commit in time");
+    else
+        return OX_PARK(s, &p->sleepers, journal_pause_ns(j), journal_commit);
+    return OX_GOTO(s, journal_seal);
+}
+
+static ox_step journal_committed(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    if (j->state == BP_JOURNAL_ENDING)
+        return OX_GOTO(s, journal_seal);
+    if (s->err != OX_OK)
+        return OX_GOTO(s, journal_commit_failed);
+    OX_CRASHPOINT(s->loop, "bucket.journal.after_commit");
+    j->backoff = (struct ox_backoff){0};
+    bp_flush_acknowledge(j, j->update.written ? j->proposed : j->read_head);
+    if (j->read_sealed)
+        bp_journal_end(j, OX_E_FENCED, "another broker has sealed it, because this broker's metadata session had ended");
+    bp_window_update(j);
+    bp_flush_schedule(j);
+    return OX_GOTO(s, journal_commit);
+}
+
+static ox_step journal_commit(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    if (j->state == BP_JOURNAL_ENDING)
+        return OX_GOTO(s, journal_seal);
+    if (bp_flush_stored(j) == j->head)
+        return OX_SLEEP(s, OX_FOREVER, journal_commit);
+    OX_CRASHPOINT(s->loop, "bucket.journal.after_put");
+    bp_journal_update(&j->job, &j->update, j->index->journal, journal_commit_change);
+    return OX_WAIT(s, journal_committed);
+}
+
+// ---- the start
+
+// For the waiting creates the outcome is known: their ledgers do not exist.
+static ox_step journal_started(struct ox_seq *s)
+{
+    struct bp_journal *j = bp_job_of(s);
+    ox_buf_unref(&j->steps[PATH_NODE].value);
+    if (s->err != OX_OK)
+        bp_journal_end(j, s->err == OX_E_UNKNOWN_OUTCOME ? OX_E_DISCONNECTED : s->err, ox_err_text(s->err));
+    if (j->state == BP_JOURNAL_STARTING) {
+        j->state = BP_JOURNAL_RUNNING;
+        j->session_id = j->job.place->meta->session_id;
+        ox_op_finish_all(&j->starting, OX_OK);
+    }
+    return OX_GOTO(s, journal_commit);
+}
+
+static ox_step journal_register(struct ox_seq *s)
+{
+    static const char *const folders[] = {[PATH_NODE] = "journals", [PATH_PENDING] = "pending", [PATH_WRITER] = "writers"};
+    struct bp_journal *j = bp_job_of(s);
+    for (size_t i = 0; i < OX_COUNT(folders); i++) {
+        j->paths[i] = bp_journal_path(j->job.place, folders[i], j->index->journal);
+        j->steps[i] = (struct ox_meta_step){OX_META_PUT, j->paths[i], .expected = OX_META_ABSENT};
+    }
+    j->steps[PATH_NODE].value = bp_journal_node_encode(&(struct bp_journal_node){0});
+    j->steps[PATH_WRITER].flags = OX_META_EPHEMERAL;
+    j->multi = (struct ox_meta_multi){.steps = j->steps, .count = OX_COUNT(j->steps)};
+    ox_seq_bind(s, &j->multi.op, "bucket.journal.register");
+    ox_meta_multi_settled(j->job.place->meta, &j->multi);
+    return OX_WAIT(s, journal_started);
+}
+
+static void journal_fini(struct bp_job *job)
+{
+    struct bp_journal *j = CONTAINER_OF(job, struct bp_journal, job);
+    OX_ASSERT(j->state == BP_JOURNAL_ENDING && j->waiting_bytes == 0);
+    for (size_t i = 0; i < OX_COUNT(j->paths); i++)
+        ox_free(j->paths[i]);
+    bp_index_unref(&j->index);
+}
+
+static struct bp_journal *journal_start(struct bp_place *p)
+{
+    struct bp_journal *j = bp_job_start(p, sizeof *j, NULL, "bucket.journal", journal_register, journal_fini);
+    j->index = bp_index_ref(p, bp_random(p));
+    ox_list_init(&j->starting);
+    bp_flush_init(j);
+    bp_window_init(j);
+    return j;
+}
+
+// ---- writers
+
+void bp_journal_attach(struct bp_writer *w, struct ox_op *op)
+{
+    struct bp_place *p = w->ledger.place;
+    if (p->journal && p->journal->state == BP_JOURNAL_RUNNING && p->journal->session_id != p->meta->session_id)
+        bp_journal_end(p->journal, OX_E_FENCED, "the metadata session that registered it has ended");
+    if (!p->journal)
+        p->journal = journal_start(p);
+    struct bp_journal *j = w->journal = p->journal;
+    w->ledger.index = bp_index_ref(p, j->index->journal);
+    w->ledger.node.journal = j->index->journal;
+    w->ledger.node.after = j->built;
+    ox_op_begin(op);
+    if (j->state == BP_JOURNAL_STARTING)
+        ox_list_push_back(&j->starting, &op->link);
+    else
+        ox_op_finish(op, OX_OK);
+}
+
+void bp_journal_stop(struct bp_place *p)
+{
+    if (p->journal)
+        bp_journal_end(p->journal, OX_E_SHUTDOWN, ox_err_text(OX_E_SHUTDOWN));
+}
+
+bool bp_journal_is_current(const struct bp_place *p, uint64_t journal)
+{
+    return p->journal && p->journal->index->journal == journal;
+}

@@ -1,0 +1,134 @@
+// open.c - opens a ledger. The end of one that is not closed comes from its journal, after a fence if it is recovered.
+#include "ledger/bucket/read/read.h"
+#include "ledger/bucket/write/access.h"
+#include "ledger/bucket/write/fence.h"
+#include "ledger/bucket/write/writer.h"
+
+struct opening {
+    struct bp_job job;
+    struct ox_ledger_open *op;
+    struct bp_ref ledger;
+    enum ox_open_mode mode;
+    struct ox_kv expected;
+    struct bp_index *index; // of its journal; NULL for a bulk ledger
+    struct bp_edit edit;
+    struct ox_op step;
+};
+
+static ox_step opening_hand_out(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    if (bp_stopping(o->job.place))
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    struct bp_ledger *l = bp_ledger_new(o->job.place, sizeof *l, o->ledger);
+    bp_ledger_take_node(l, &o->edit.node);
+    o->op->ledger = bp_ledger_hand_out(l, false);
+    return OX_FINISH(s, OX_OK);
+}
+
+// Adds the entries that are still in journal objects. For a recovery, the index must reach a cut that is final.
+static enum ox_err opening_find_tail(const struct opening *o, struct bp_node *node)
+{
+    const struct bp_index *index = o->index;
+    bool final = node->state == BP_FENCED || index->state.sealed;
+    uint32_t cut = node->state == BP_FENCED ? node->cut : index->state.head;
+    if (o->mode == OX_OPEN_RECOVER && (!final || index->loaded < cut))
+        return OX_E_BUSY;
+    uint32_t hole = bp_index_hole(index, bp_index_fill_tail(index, node, cut));
+    return hole != 0 && hole <= cut ? OX_E_LEDGER_END_DAMAGED : OX_OK;
+}
+
+// The node is read after the index, so its chunks cover all that the index has dropped. The first close wins.
+static enum ox_err opening_end_change(struct bp_edit *e)
+{
+    const struct opening *o = CONTAINER_OF(e, struct opening, edit);
+    if (e->node.state >= BP_CLOSED)
+        return e->node.state == BP_DELETING ? OX_E_NO_LEDGER : OX_OK;
+    enum ox_err err = o->index ? opening_find_tail(o, &e->node) : OX_OK;
+    if (err != OX_OK || o->mode != OX_OPEN_RECOVER)
+        return err;
+    e->node.state = BP_CLOSED;
+    e->node.last_entry = bp_node_end(&e->node) - 1;
+    e->node.length = bp_node_length(&e->node);
+    e->action = BP_PUT;
+    return OX_OK;
+}
+
+static ox_step opening_find_end(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    ox_seq_bind(s, &o->edit.op, "bucket.open.end");
+    bp_edit(o->job.place, &o->edit, o->ledger, opening_end_change);
+    return OX_THEN(s, opening_hand_out);
+}
+
+static ox_step opening_load(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    ox_seq_bind(s, &o->step, "bucket.open.load");
+    bp_index_load(o->index, &o->step, OX_BUCKET_READ);
+    return OX_THEN(s, opening_find_end);
+}
+
+static ox_step opening_fenced(struct ox_seq *s)
+{
+    OX_CRASHPOINT(s->loop, "bucket.recover.after_fence");
+    return OX_GOTO(s, opening_load);
+}
+
+static ox_step opening_fence(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    const struct bp_node *node = &o->edit.node;
+    o->ledger.nonce = node->nonce;
+    if (node->state == BP_CLOSED)
+        return OX_GOTO(s, opening_hand_out);
+    if (node->journal == 0) // closing a bulk ledger fences it, because its writer records each chunk in the node
+        return OX_GOTO(s, opening_find_end);
+    o->index = bp_index_ref(o->job.place, node->journal);
+    if (o->mode != OX_OPEN_RECOVER || node->state == BP_FENCED)
+        return OX_GOTO(s, opening_load);
+    ox_seq_bind(s, &o->step, "bucket.open.fence");
+    bp_fence(o->index, &o->step, o->ledger);
+    return OX_THEN(s, opening_fenced);
+}
+
+// After a confirmation, the session's later reads include every commit that came before this open.
+static enum ox_err opening_check_change(struct bp_edit *e)
+{
+    const struct opening *o = CONTAINER_OF(e, struct opening, edit);
+    if (e->node.state == BP_DELETING)
+        return OX_E_NO_LEDGER;
+    if (!ox_ledger_matches(&o->job.place->place, &e->node.custom, &o->expected))
+        return OX_E_IDENTITY_MISMATCH;
+    if (o->mode == OX_OPEN_PEEK && e->node.state != BP_CLOSED)
+        e->action = BP_CONFIRM;
+    return o->mode == OX_OPEN_REWRITE ? OX_E_CONFLICT : OX_OK;
+}
+
+static ox_step opening_check(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    ox_seq_bind(s, &o->edit.op, "bucket.open.check");
+    bp_edit(o->job.place, &o->edit, o->ledger, opening_check_change);
+    return OX_THEN(s, opening_fence);
+}
+
+static void opening_fini(struct bp_job *job)
+{
+    struct opening *o = CONTAINER_OF(job, struct opening, job);
+    ox_kv_fini(&o->expected);
+    bp_node_fini(&o->edit.node);
+    bp_index_unref(&o->index);
+}
+
+void bp_open(struct ox_place *place, struct ox_ledger_open *op, int64_t id, enum ox_open_mode mode, const struct ox_kv *expected)
+{
+    struct opening *o =
+        bp_job_busy(bp_job_start(bp_place_of(place), sizeof *o, &op->op, "bucket.open", opening_check, opening_fini));
+    o->op = op;
+    o->ledger.id = id;
+    o->mode = mode;
+    if (expected)
+        ox_kv_copy(&o->expected, expected);
+}

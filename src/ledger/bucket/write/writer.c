@@ -1,0 +1,171 @@
+// writer.c - a writer's appends, its close and its release.
+#include "ledger/bucket/write/writer.h"
+
+#define ENTRY_BYTES_MAX (1u << 30) // an object with such an entry still has 32-bit offsets
+
+static struct bp_writer *writer_of(struct ox_ledger *handle)
+{
+    return CONTAINER_OF(handle, struct bp_writer, ledger.handle);
+}
+
+static bool writer_is_bulk(const struct bp_writer *w)
+{
+    return w->ledger.node.journal == 0;
+}
+
+static bool writer_is_drained(const struct bp_writer *w)
+{
+    return ox_list_empty(&w->waiting) && ox_list_empty(&w->sent) && w->filling.bytes == 0 && !w->uploading;
+}
+
+struct bp_writer *bp_writer_find(const struct bp_place *p, uint64_t nonce)
+{
+    return CONTAINER_OR_NULL(ox_map_find_u64(&p->writers, nonce), struct bp_writer, node);
+}
+
+struct ox_append *bp_writer_pop(struct ox_list *appends)
+{
+    OX_ASSERT(!ox_list_empty(appends));
+    return CONTAINER_OF(ox_list_pop_front(appends), struct ox_append, op.link);
+}
+
+void bp_writer_answer(struct bp_writer *w, struct ox_append *append, enum ox_err err)
+{
+    w->ledger.place->buffered_bytes -= bp_append_record_bytes(append);
+    ox_op_finish(&append->op, err);
+}
+
+void bp_writer_check_drained(struct bp_writer *w)
+{
+    if (writer_is_drained(w))
+        ox_op_finish_all(&w->drained, OX_OK);
+}
+
+void bp_writer_stop(struct bp_writer *w, enum ox_err err)
+{
+    OX_ASSERT(err != OX_OK);
+    if (w->err != OX_OK)
+        return;
+    w->err = err;
+    ox_map_remove(&w->ledger.place->writers, &w->node);
+    if (w->journal)
+        bp_journal_detach(w);
+    else
+        bp_bulk_detach(w);
+    ox_list_splice(&w->sent, &w->waiting);
+    while (!ox_list_empty(&w->sent))
+        bp_writer_answer(w, bp_writer_pop(&w->sent), err);
+    bp_writer_check_drained(w);
+}
+
+void bp_append(struct ox_ledger *handle, struct ox_append *op)
+{
+    struct bp_writer *w = writer_of(handle);
+    if (!w->closing && ox_append_bytes(op) > ENTRY_BYTES_MAX)
+        bp_writer_stop(w, OX_E_TOO_BIG);
+    if (w->err != OX_OK || w->closing) {
+        ox_op_finish(&op->op, w->err != OX_OK ? w->err : OX_E_CLOSED);
+        return;
+    }
+    OX_ASSERT(op->entry == w->next_entry);
+    uint32_t bytes = bp_append_record_bytes(op);
+    w->next_entry++;
+    w->ledger.place->buffered_bytes += bytes;
+    ox_list_push_back(&w->waiting, &op->op.link);
+    if (writer_is_bulk(w))
+        bp_bulk_advance(w);
+    else
+        bp_journal_notify(w, bytes);
+}
+
+// A close that is under way keeps the writer going, and stops it itself.
+void bp_release(struct ox_ledger *handle)
+{
+    if (handle->writer && !writer_of(handle)->closing)
+        bp_writer_stop(writer_of(handle), OX_E_SHUTDOWN);
+    ox_ledger_detach(handle);
+    bp_ledger_unref(bp_ledger_of(handle));
+}
+
+// ---- closing needs only the metadata store, so it also works after the bucket has failed
+
+struct closer {
+    struct bp_job job;
+    struct bp_writer *writer;
+    struct ox_ledger_close *op;
+    struct bp_edit edit;
+    bool written; // an attempt may have taken effect
+};
+
+static enum ox_err closer_change(struct bp_edit *e)
+{
+    struct closer *c = CONTAINER_OF(e, struct closer, edit);
+    const struct bp_ledger *l = &c->writer->ledger;
+    if (e->node.state == BP_CLOSED && c->written && e->node.last_entry == l->handle.info.last_entry)
+        return OX_OK;
+    if (e->node.state != BP_OPEN)
+        return OX_E_FENCED;
+    if (l->index)
+        (void)bp_index_fill_tail(l->index, &e->node, UINT32_MAX);
+    if (bp_node_end(&e->node) > l->handle.info.last_entry + 1) // someone else has given the ledger entries
+        return OX_E_FENCED;
+    e->node.state = BP_CLOSED;
+    e->node.last_entry = l->handle.info.last_entry;
+    e->node.length = l->handle.info.length;
+    e->action = BP_PUT;
+    c->written = true;
+    return OX_OK;
+}
+
+static ox_step closer_written(struct ox_seq *s)
+{
+    struct closer *c = bp_job_of(s);
+    struct bp_ledger *l = &c->writer->ledger;
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err == OX_E_NO_LEDGER ? OX_E_FENCED : s->err);
+    bp_ledger_take_node(l, &c->edit.node);
+    bp_index_unref(&l->index);
+    l->handle.info.state = OX_LEDGER_CLOSED;
+    return OX_FINISH(s, OX_OK);
+}
+
+// Readers may have seen every committed entry, so the writer closes only if it knows that it has acknowledged them all.
+static ox_step closer_write(struct ox_seq *s)
+{
+    struct closer *c = bp_job_of(s);
+    struct bp_writer *w = c->writer;
+    if (!writer_is_drained(w))
+        return OX_PARK(s, &w->drained, OX_FOREVER, closer_write);
+    bp_writer_stop(w, OX_E_CLOSED);
+    if (w->ledger.handle.info.state == OX_LEDGER_CLOSED)
+        return OX_FINISH(s, OX_OK);
+    if (w->err == OX_E_FENCED || (writer_is_bulk(w) && w->err != OX_E_CLOSED))
+        return OX_FINISH(s, w->err);
+    if (w->in_doubt)
+        return OX_FINISH(s, OX_E_UNKNOWN_OUTCOME);
+    ox_seq_bind(s, &c->edit.op, "bucket.close.write");
+    bp_edit(c->job.place, &c->edit, w->ledger.ref, closer_change);
+    return OX_WAIT(s, closer_written);
+}
+
+static void closer_fini(struct bp_job *job)
+{
+    struct closer *c = CONTAINER_OF(job, struct closer, job);
+    c->op->last_entry = c->writer->ledger.handle.info.last_entry;
+    c->op->length = c->writer->ledger.handle.info.length;
+    bp_node_fini(&c->edit.node);
+    bp_ledger_unref(&c->writer->ledger);
+}
+
+void bp_close(struct ox_ledger *handle, struct ox_ledger_close *op)
+{
+    struct bp_writer *w = writer_of(handle);
+    struct closer *c =
+        bp_job_busy(bp_job_start(w->ledger.place, sizeof *c, &op->op, "bucket.close", closer_write, closer_fini));
+    (void)bp_ledger_ref(&w->ledger);
+    c->writer = w;
+    c->op = op;
+    w->closing = true;
+    if (writer_is_bulk(w))
+        bp_bulk_advance(w);
+}
