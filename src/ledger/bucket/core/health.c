@@ -16,8 +16,12 @@ static const char changed_why[] = "the bucket's object `identity` is missing or 
 struct identity_check {
     struct bp_job job;
     struct ox_bucket_call call;
+    bool repeated;
 };
 
+static ox_step check_get(struct ox_seq *s);
+
+// Damage may have happened in transit, so only the second failure counts.
 static ox_step check_compare(struct ox_seq *s)
 {
     struct identity_check *c = bp_job_of(s);
@@ -26,6 +30,10 @@ static ox_step check_compare(struct ox_seq *s)
         return OX_FINISH(s, s->err);
     bool same = bp_identity_decode(c->call.data, found) == OX_OK && strcmp(found, c->job.place->place.identity) == 0;
     ox_bucket_call_fini(&c->call);
+    if (!same && !c->repeated) {
+        c->repeated = true;
+        return OX_GOTO(s, check_get);
+    }
     if (!same)
         bp_trouble(c->job.place, OX_E_PLACE_CHANGED, changed_why);
     return OX_FINISH(s, same ? OX_OK : OX_E_PLACE_CHANGED);

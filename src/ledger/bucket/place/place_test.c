@@ -1,0 +1,149 @@
+// place_test.c - the identity, marks and ids.
+#include <string.h>
+
+#include "ledger/bucket/rig.h"
+
+static enum ox_err mark(struct rig *r, size_t client, uint64_t at_least, uint64_t *ret)
+{
+    struct ox_place_mark op = {.instance = "ab12", .at_least = at_least};
+    ox_op_init(&op.op, rig_place(r, client)->loop, ox_sim_done, "mark");
+    ox_place_mark(r->places[client], &op);
+    enum ox_err err = ox_sim_wait(r->sim, &op.op);
+    *ret = op.value;
+    return err;
+}
+
+static void test_only_an_empty_prefix_gets_an_identity(void **state)
+{
+    struct rig *r = *state;
+    r->faults->page_keys = 1;
+    r->params.create = false;
+    assert_int_equal(rig_connect(r, 0), OX_E_NOT_FOUND);
+    r->params.create = true;
+    ox_sim_bucket_store(r->bucket, "probe/left-over", ox_buf_static("x", 1));
+    ox_sim_bucket_store(r->bucket, "reports/2026", ox_buf_static("x", 1));
+    assert_int_equal(rig_connect(r, 0), OX_E_CORRUPT);
+    assert_non_null(strstr(r->why, "use an empty prefix"));
+    assert_int_equal(r->counts->requests[OX_BUCKET_PUT] + rig_count_nodes(r, "/"), 0);
+    ox_sim_bucket_lose(r->bucket, "reports/2026");
+    assert_int_equal(rig_connect(r, 0), OX_OK);
+    ox_sim_bucket_damage(r->bucket, "identity", 3);
+    assert_int_equal(rig_connect(r, 1), OX_E_CORRUPT);
+}
+
+static void test_brokers_that_start_together_agree(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        struct rig rig;
+        struct ox_bucket_place_open opens[RIG_CLIENTS];
+        rig_init(&rig, seed);
+        rig.faults->slow = 100000 * (uint32_t)(seed % 2);
+        for (size_t i = 0; i < RIG_CLIENTS; i++) {
+            rig_start_connect(&rig, i, &opens[i]);
+            ox_sim_run_for(rig.sim, ox_random_below(ox_sim_random(rig.sim), 4 * OX_MS));
+        }
+        for (size_t i = 0; i < RIG_CLIENTS; i++) {
+            enum ox_err err = rig_await_connect(&rig, i, &opens[i]);
+            assert_true(err == OX_OK || (err == OX_E_BUCKET_UNAVAILABLE && rig.faults->slow));
+        }
+        rig.faults->slow = 0;
+        assert_string_equal(rig_place(&rig, 0)->identity, rig_place(&rig, 1)->identity);
+        assert_string_equal(rig_place(&rig, 0)->identity, rig_place(&rig, 2)->identity);
+        rig_fini(&rig);
+    }
+}
+
+static void test_emptied_prefix_is_a_new_place(void **state)
+{
+    struct rig *r = *state;
+    ox_sim_arm(r->nodes[0], "bucket.identity.after_claim", 1, OX_SIM_CRASH_PROCESS);
+    assert_int_equal(rig_connect(r, 0), OX_E_SHUTDOWN);
+    assert_int_equal(rig_connect(r, 1), OX_OK);
+    ox_sim_bucket_empty(r->bucket);
+    assert_string_not_equal(rig_place(r, 2)->identity, r->places[1]->identity);
+}
+
+static void test_prefix_of_other_metadata_is_refused(void **state)
+{
+    struct rig *r = *state;
+    assert_int_equal(rig_connect(r, 0), OX_OK);
+    rig_disconnect(r, 0);
+    ox_meta_memory_tree_free(r->tree);
+    r->tree = ox_meta_memory_tree_new();
+    assert_int_equal(rig_connect(r, 0), OX_E_CONFLICT);
+    assert_non_null(strstr(r->why, "another cluster"));
+    r->params.adopt = true;
+    assert_int_equal(rig_connect(r, 0), OX_OK);
+    r->params.adopt = false;
+    assert_int_equal(rig_connect(r, 1), OX_OK);
+}
+
+static void test_silent_bucket_fails_opens_and_marks_soon(void **state)
+{
+    struct rig *r = *state;
+    uint64_t value;
+    (void)rig_place(r, 0);
+    r->faults->silent = true;
+    uint64_t began_ns = ox_sim_now(r->sim);
+    assert_int_equal(rig_connect(r, 1), OX_E_BUCKET_UNAVAILABLE);
+    assert_true(*r->why && ox_sim_now(r->sim) - began_ns < 5 * OX_SEC);
+    began_ns = ox_sim_now(r->sim);
+    assert_int_equal(mark(r, 0, 5, &value), OX_E_BUCKET_UNAVAILABLE);
+    assert_true(ox_sim_now(r->sim) - began_ns < 4 * OX_SEC);
+}
+
+static void test_largest_mark_counts_and_stays(void **state)
+{
+    struct rig *r = *state;
+    uint64_t value;
+    r->faults->page_keys = 3;
+    assert_int_equal(mark(r, 0, 0, &value), OX_OK);
+    assert_int_equal(value, 0);
+    *r->counts = (struct ox_sim_bucket_counts){0};
+    for (uint64_t i = 1; i <= 20; i++)
+        assert_int_equal(mark(r, 0, i * 7 % 23 * 50, &value), OX_OK);
+    assert_int_equal(r->counts->requests[OX_BUCKET_PUT], 20);
+    assert_int_equal(r->counts->requests[OX_BUCKET_LIST], 0);
+    for (int round = 0; round < 2; round++) {
+        assert_int_equal(mark(r, 1, 0, &value), OX_OK);
+        assert_int_equal(value, 1100);
+        ox_sim_run_for(r->sim, OX_SEC);
+        assert_int_equal(ox_sim_bucket_count(r->bucket, "m/"), 1);
+    }
+    ox_sim_bucket_empty(r->bucket);
+    assert_int_equal(mark(r, 1, 0, &value), OX_E_PLACE_CHANGED);
+}
+
+static void test_concurrent_ids_differ(void **state)
+{
+    struct rig *r = *state;
+    struct ox_next_id ops[60];
+    bool taken[1 + OX_COUNT(ops)] = {false};
+    for (size_t i = 0; i < RIG_CLIENTS; i++)
+        (void)rig_place(r, i);
+    for (size_t i = 0; i < OX_COUNT(ops); i++) {
+        ox_op_init(&ops[i].op, r->places[i % RIG_CLIENTS]->loop, ox_sim_done, "next id");
+        ox_place_next_id(r->places[i % RIG_CLIENTS], &ops[i]);
+    }
+    for (size_t i = 0; i < OX_COUNT(ops); i++) {
+        assert_int_equal(ox_sim_wait(r->sim, &ops[i].op), OX_OK);
+        assert_in_range(ops[i].id, 1, OX_COUNT(ops));
+        assert_false(taken[ops[i].id]);
+        taken[ops[i].id] = true;
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        RIG_TEST(test_only_an_empty_prefix_gets_an_identity),
+        cmocka_unit_test(test_brokers_that_start_together_agree),
+        RIG_TEST(test_emptied_prefix_is_a_new_place),
+        RIG_TEST(test_prefix_of_other_metadata_is_refused),
+        RIG_TEST(test_silent_bucket_fails_opens_and_marks_soon),
+        RIG_TEST(test_largest_mark_counts_and_stays),
+        RIG_TEST(test_concurrent_ids_differ),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
