@@ -9,7 +9,7 @@
 // One request, without cookies or redirects. The inputs are borrowed until it finishes. Any status is a success.
 // It has no time limit once it is connected, but a cancellation ends it promptly.
 // Errors, with the cause in `why`: CANCELED, TLS (the server's certificate is not trusted), TOO_BIG, UNSUPPORTED (the
-// implementation cannot run here), and IO for everything else, such as a body that ends early.
+// implementation cannot run here, or the proxy's URL is not valid), and IO for the rest, such as a body that ends early.
 struct ox_http_exchange {
     struct ox_op op;
     const char *method;         // in

@@ -86,7 +86,7 @@ static void download_perform(struct download *d)
     CURLcode code = easy && download_configure(d, easy) ? d->curl.easy_perform(easy) : CURLE_FAILED_INIT;
     long status = 0;
     if (code != CURLE_OK)
-        download_fail(d, "%s", *d->detail ? d->detail : d->curl.easy_strerror(code));
+        download_fail(d, "%s", posix_curl_explain(&d->curl, code, d->detail).why);
     else if (d->curl.easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status) != CURLE_OK || status != 200)
         download_fail(d, "the answer has the HTTP status %ld%s", status,
                       status / 100 == 3 ? ", and redirects are not followed" : "");

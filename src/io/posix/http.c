@@ -223,9 +223,10 @@ static void transfer_complete(struct transfer *t, CURLcode code)
     long status = 0;
     curl->easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
     t->exchange->status = (int)status;
-    bool untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
-    if (code != CURLE_OK)
-        transfer_fail(t, untrusted ? OX_E_TLS : OX_E_IO, *t->detail ? t->detail : curl->easy_strerror(code));
+    if (code != CURLE_OK) {
+        struct posix_curl_failure failure = posix_curl_explain(curl, code, t->detail);
+        transfer_fail(t, failure.err, failure.why);
+    }
     transfer_end(t);
 }
 

@@ -51,3 +51,11 @@ bool posix_curl_configure(const struct posix_curl *curl, CURL *easy, const char 
     return !curl->easy_setopt(easy, CURLOPT_CAPATH, NULL) && !curl->easy_setopt(easy, CURLOPT_CAINFO, NULL) &&
            !curl->easy_setopt(easy, CURLOPT_CAINFO_BLOB, &blob);
 }
+
+struct posix_curl_failure posix_curl_explain(const struct posix_curl *curl, CURLcode code, const char *detail)
+{
+    if (strstr(detail, "Unsupported proxy")) // the rest quotes the proxy's URL, with its password
+        return (struct posix_curl_failure){OX_E_UNSUPPORTED, "https_proxy or all_proxy is not a valid URL of a proxy"};
+    bool untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    return (struct posix_curl_failure){untrusted ? OX_E_TLS : OX_E_IO, *detail ? detail : curl->easy_strerror(code)};
+}
