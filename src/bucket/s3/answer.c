@@ -239,8 +239,10 @@ static bool answer_position(const struct s3_answer *a, int64_t *first, int64_t *
     if (!answer_header(a, "content-range", value) || !ox_starts_with(value, "bytes "))
         return false;
     char *size = value + strlen("bytes "), *from = strsep(&size, "-"), *to = strsep(&size, "/");
-    return size && ox_parse_i64(from, 0, INT64_MAX, first) == OX_OK && ox_parse_i64(to, -1, INT64_MAX, last) == OX_OK &&
-           ox_parse_i64(size, 0, INT64_MAX, total) == OX_OK;
+    if (!size || ox_parse_i64(size, 0, INT64_MAX, total) != OX_OK || ox_parse_i64(from, 0, INT64_MAX, first) != OX_OK)
+        return false;
+    *last = -1;
+    return *total == 0 || ox_parse_i64(to, 0, INT64_MAX, last) == OX_OK; // servers end an empty object at -1 or 2^64-1
 }
 
 static enum ox_err answer_past_the_end(struct ox_bucket_call *call)

@@ -219,6 +219,7 @@ static void test_s3_get_names_each_cause(void **state)
         {{206, "Content-Range: bytes 2-4/9\n", "ab"}, OX_E_BUCKET_UNAVAILABLE, "incomplete"},
         {{206, "Content-Range: bytes 2-3/9\n", "ab"}, OX_E_BUCKET_UNAVAILABLE, "incomplete"},
         {{206, "Content-Range: bytes 1-3/9\n", "abc"}, OX_E_BUCKET_UNAVAILABLE, "incomplete"},
+        {{206, "Content-Range: bytes 0-18446744073709551615/0\n", ""}, OX_E_END_OF_FILE, "ends before"},
         {{200, "ETag: x\nContent-Length: 3\n", "abc"}, OX_E_BUCKET_UNAVAILABLE, "incomplete"},
         {{200, "Content-Length: 0\n", ""}, OX_E_BUCKET_UNAVAILABLE, "not from an S3 server"},
         {{206, "Content-Range: bytes 2-3/4\n", "ab"}, OX_OK, ""},
