@@ -1,2 +1,6 @@
 # One pytest run for the whole folder, so that its tests share the servers.
 ox_pytest(NAME buckets PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended LABELS cluster TIMEOUT 1200 COST 180)
+
+add_executable(bucket_driver bucket_driver.c)
+target_link_libraries(bucket_driver PRIVATE ox_bucket_s3 ox_io_posix ox_strict)
+set_target_properties(bucket_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
