@@ -206,6 +206,39 @@ bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret)
     return p->body->stats != NULL;
 }
 
+void ox_place_rebuild(struct ox_place *p, struct ox_place_rebuild *op)
+{
+    ox_op_begin(&op->op);
+    if (p->body->rebuild)
+        p->body->rebuild(p, op);
+    else
+        ox_op_finish(&op->op, OX_OK);
+}
+
+void ox_place_rebuild_fini(struct ox_place_rebuild *op)
+{
+    ox_kv_fini(&op->hidden);
+    ox_kv_fini(&op->lost);
+    ox_ranges_fini(&op->gone);
+    ox_ranges_fini(&op->damaged);
+}
+
+void ox_place_give_up(struct ox_place *p, struct ox_place_give_up *op)
+{
+    ox_op_begin(&op->op);
+    if (p->body->give_up)
+        p->body->give_up(p, op);
+    else
+        ox_op_finish(&op->op, OX_OK);
+}
+
+void ox_place_give_up_fini(struct ox_place_give_up *op)
+{
+    ox_kv_fini(&op->accepted);
+    ox_kv_fini(&op->lost);
+    ox_kv_fini(&op->given_up);
+}
+
 bool ox_place_has_bookies(const struct ox_place *p)
 {
     return p->body->bookies != NULL;

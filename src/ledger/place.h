@@ -9,6 +9,7 @@
 #include "base/kv.h"
 #include "base/list.h"
 #include "base/pos.h"
+#include "base/sets/ranges.h"
 #include "io/loop.h"
 
 struct ox_place;
@@ -170,6 +171,8 @@ struct ox_next_id {
     void *private_;
 };
 
+// With a place's identity, the path of the metadata node "PREVIOUS CURRENT". A mark above CURRENT outdates the metadata.
+#define OX_GENERATION_NODE_PREFIX "/oxbow/stores/"
 // A number that an Oxbow instance keeps in a remote place, and that only rises. Errors: BOOKIES_UNAVAILABLE, CORRUPT.
 struct ox_place_mark {
     struct ox_op op;
@@ -178,6 +181,32 @@ struct ox_place_mark {
     bool confirmed;       // in: the result must not come from a server that lags behind
     uint64_t value;       // result; 0: there is no mark
 };
+
+// For a place that describes its ledgers in the broker's metadata store: brings that description up to date after a
+// restore. Zero it and set the input. Errors: CONFLICT and PLACE_CHANGED, and those of the place and the store.
+struct ox_place_rebuild {
+    struct ox_op op;
+    bool accept_loss;         // in: ledgers whose end is lost are closed too, with a last entry that cannot be read
+    struct ox_kv hidden;      // result: lost objects that may have held entries of any ledger, each with the cause
+    struct ox_kv lost;        // result: other losses, each with the cause; names can repeat
+    struct ox_ranges gone;    // result: the ids of ledgers that are listed, but of which no entry is left
+    struct ox_ranges damaged; // result: the ids of those in `lost` that lack some entries
+    const char *why;          // result of a failure: a static sentence, or NULL
+};
+// Frees the results.
+void ox_place_rebuild_fini(struct ox_place_rebuild *op);
+
+// Lists lost objects that held entries of unknown ledgers, which cannot be recovered until the object is given up. They
+// are then closed with a last entry that cannot be read. Zero it and set the input. After an error, the results are
+// incomplete.
+struct ox_place_give_up {
+    struct ox_op op;
+    struct ox_kv accepted; // in: its keys name the objects that may be given up
+    struct ox_kv lost;     // result: the objects, each with the cause
+    struct ox_kv given_up; // result: its keys name those of them that were given up
+};
+// Frees all three lists.
+void ox_place_give_up_fini(struct ox_place_give_up *op);
 
 struct ox_capacity {
     uint64_t total, available, used_live; // bytes; live = of ledgers that aren't deleted
@@ -234,6 +263,8 @@ struct ox_place_body {
     void (*upkeep)(struct ox_place *p);                                 // NULL: it needs none
     void (*abandon)(struct ox_place *p);                                // NULL: its calls fail soon by themselves
     void (*stats)(struct ox_place *p, struct ox_place_stats *ret);      // NULL: it counts no requests
+    void (*rebuild)(struct ox_place *p, struct ox_place_rebuild *op);   // NULL: it describes its ledgers itself
+    void (*give_up)(struct ox_place *p, struct ox_place_give_up *op);   // NULL: each loss is in one known ledger
 };
 
 // An open place; bodies embed it first.
@@ -313,6 +344,10 @@ void ox_place_upkeep(struct ox_place *p);
 void ox_place_abandon(struct ox_place *p);
 // Fills ret and returns true, or returns false if the place counts no requests.
 bool ox_place_stats(struct ox_place *p, struct ox_place_stats *ret);
+// Starts a rebuild, which does nothing in a place that needs none. No other broker may be running.
+void ox_place_rebuild(struct ox_place *p, struct ox_place_rebuild *op);
+// Lists lost objects and gives up the accepted ones. It finds none in a place without such objects.
+void ox_place_give_up(struct ox_place *p, struct ox_place_give_up *op);
 // True for a BookKeeper cluster: only there do quorums, racks and groups have an effect.
 bool ox_place_has_bookies(const struct ox_place *p);
 // Calls visit, before returning, for each registered bookie of the place.

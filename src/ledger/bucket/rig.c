@@ -236,6 +236,40 @@ int64_t rig_verify(struct rig *r, size_t client, int64_t id)
     return entries;
 }
 
+struct ox_ledger *rig_write(struct rig *r, size_t client, int64_t id, size_t objects)
+{
+    struct ox_ledger *l;
+    assert_int_equal(rig_create(r, client, id, false, &l), OX_OK);
+    for (size_t i = 0; i < objects; i++)
+        assert_int_equal(rig_append(r, l, 10), OX_OK);
+    return l;
+}
+
+void rig_write_bulk(struct rig *r, size_t client, int64_t id, size_t entries)
+{
+    struct ox_ledger *l;
+    assert_int_equal(rig_create(r, client, id, true, &l), OX_OK);
+    assert_int_equal(rig_append(r, l, entries), OX_OK);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    ox_ledger_release(l);
+}
+
+const char *rig_key(struct rig *r, const char *prefix, size_t index)
+{
+    const char *key = ox_sim_bucket_key(r->bucket, prefix, index);
+    assert_non_null(key);
+    snprintf(r->key, sizeof r->key, "%s", key);
+    return r->key;
+}
+
+void rig_mark(struct rig *r, size_t client, uint64_t value)
+{
+    struct ox_place_mark mark = {.instance = "ours", .at_least = value};
+    ox_op_init(&mark.op, rig_place(r, client)->loop, ox_sim_done, "mark");
+    ox_place_mark(r->places[client], &mark);
+    assert_int_equal(ox_sim_wait(r->sim, &mark.op), OX_OK);
+}
+
 struct census {
     const char *text;
     size_t count;

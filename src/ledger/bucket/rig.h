@@ -27,7 +27,8 @@ struct rig {
     struct ox_meta *metas[RIG_CLIENTS];   // NULL: not connected
     struct ox_place *places[RIG_CLIENTS]; // likewise
     struct ox_kv owner;
-    char why[OX_BUCKET_PLACE_WHY_BYTES]; // of the last connect
+    char key[OX_BUCKET_KEY_BYTES_MAX + 1]; // of the last rig_key
+    char why[OX_BUCKET_PLACE_WHY_BYTES];   // of the last connect
 };
 
 // Starts an empty bucket and metadata store, without connecting a client.
@@ -73,6 +74,14 @@ enum ox_err rig_delete(struct rig *r, size_t client, int64_t id);
 enum ox_err rig_read_all(struct rig *r, struct ox_ledger *l);
 // Recovers a ledger, reads it whole and releases it. Returns the number of its entries. Both calls must succeed.
 int64_t rig_verify(struct rig *r, size_t client, int64_t id);
+// Creates a ledger, and appends `objects` times ten entries, each time in a journal object of their own.
+struct ox_ledger *rig_write(struct rig *r, size_t client, int64_t id, size_t objects);
+// Writes and closes a bulk ledger.
+void rig_write_bulk(struct rig *r, size_t client, int64_t id, size_t entries);
+// The key at `index` among those that begin with `prefix`, which must exist. Valid until the next call.
+const char *rig_key(struct rig *r, const char *prefix, size_t index);
+// Raises the mark of the instance "ours".
+void rig_mark(struct rig *r, size_t client, uint64_t value);
 // How many metadata nodes have this text in their path.
 size_t rig_count_nodes(struct rig *r, const char *text);
 

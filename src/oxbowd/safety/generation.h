@@ -11,7 +11,7 @@
 #include "ledger/router.h"
 #include "metastore/metastore.h"
 
-#define GENERATION_NODE_PREFIX "/oxbow/stores/"
+#define GENERATION_NODE_PREFIX OX_GENERATION_NODE_PREFIX
 #define GENERATION_RESTORED_PATH "/oxbow/restored" // a range that ends at the time of the last restore
 // The end of every refusal that a restore can cause.
 #define GENERATION_REMEDY "to continue from the backup on purpose, stop all brokers and run oxbowd --restore-metadata"

@@ -35,6 +35,9 @@ struct bp_place {
     struct ox_map writers;   // struct bp_writer, by nonce: the ledgers that this process may still append to
     uint64_t buffered_bytes; // of appends that are not yet durable
 
+    char *instance;        // that keeps its mark here; NULL before the first call for a mark
+    uint64_t sweep_due_ns; // 0 before the first upkeep
+
     bool repacking;                 // a group has the memory for repacking
     struct ox_list repackers;       // struct ox_op, waiting for that memory
     struct ox_metric backlog_bytes; // of the current journal

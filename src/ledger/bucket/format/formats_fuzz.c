@@ -1,5 +1,6 @@
 // formats_fuzz.c - fuzzes footers, records, the identity and the metadata nodes. What decodes must encode stably.
 #include "fuzz.h"
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/format/node.h"
 
 // The input becomes the body of an envelope, so that the fuzzer gets behind the checksum.
@@ -99,5 +100,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         ox_buf_unref(&wrapped);
     }
     formats_records(input);
+    char *key = ox_strndup(size ? (const char *)data : "", size);
+    (void)bp_key_parse(key);
+    ox_free(key);
     return 0;
 }

@@ -6,7 +6,8 @@
 //   ledgers/<high>/<low>          an envelope "OXL"; the id's 19 decimal digits are split into 15 and 4
 //   ledgers/<high>/<low>/<nonce>  empty; it exists exactly as long as its ledger, and every write of that checks it
 //   journals/<journal>            an envelope "OXJ"; never deleted, so that its absence is always damage
-//   pending/<journal>             empty; it exists until the journal is sealed and wholly repacked
+//   pending/<journal>             it exists until the journal is sealed and wholly repacked; empty, or after a
+//                                 restore the head that the backup had, in decimal
 //   writers/<journal>             empty and ephemeral; it exists while the journal's writer is at work
 //
 // While a prefix is getting its identity, /oxbow/buckets/claims/<CRC-32C of the URI> holds that object's bytes.

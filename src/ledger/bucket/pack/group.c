@@ -107,6 +107,8 @@ static enum ox_err member_select(struct member *m)
     const struct bp_trail *trail = bp_index_find(m->packer->index, m->piece.ledger.nonce);
     size_t next = trail ? bp_extents_seek(&trail->extents, m->basis.packed_end) : 0;
     bool follows = trail && next < trail->extents.count && trail->extents.items[next].first == extents->items[0].first;
+    const struct bp_extents *tail = &m->edit.node.tail; // which also has the extents in a hole
+    follows |= tail->count > 0 && tail->items[0].first == extents->items[0].first;
     return follows ? OX_OK : OX_E_CONFLICT;
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/sets/search.h"
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/pack/group.h"
 
@@ -62,13 +63,15 @@ static ox_step repack_delete(struct ox_seq *s)
 {
     struct repack *r = bp_job_of(s);
     struct bp_keys keys = {0};
+    char key[BP_KEY_BYTES];
     OX_CRASHPOINT(s->loop, "bucket.repack.after_trim");
     bp_index_trim(r->index, r->to);
     for (uint32_t object = r->from + 1; object <= r->to; object++) {
-        char key[BP_KEY_BYTES];
         bp_journal_key(key, r->index->journal, object);
         bp_keys_add(&keys, key);
     }
+    bp_key_format(key, (struct bp_key){BP_KEY_TRIMMED, r->from, .journal = r->index->journal}); // the new note replaces it
+    bp_keys_add(&keys, key);
     ox_seq_bind(s, &r->op, "bucket.repack.delete");
     bp_delete_objects(r->job.place, &r->op, &keys);
     return OX_THEN(s, repack_retire);
@@ -91,10 +94,19 @@ static enum ox_err repack_trim_change(struct ox_meta_update *u)
 static ox_step repack_trim(struct ox_seq *s)
 {
     struct repack *r = bp_job_of(s);
-    if (r->err != OX_OK)
-        return OX_FINISH(s, r->err);
     bp_journal_update(&r->job, &r->update, r->index->journal, repack_trim_change);
     return OX_THEN(s, repack_delete);
+}
+
+// Without the note, a restore would take the deleted objects for lost.
+static ox_step repack_note_trim(struct ox_seq *s)
+{
+    struct repack *r = bp_job_of(s);
+    if (r->err != OX_OK)
+        return OX_FINISH(s, r->err);
+    ox_seq_bind(s, &r->op, "bucket.repack.note_trim");
+    bp_note(r->job.place, &r->op, (struct bp_key){BP_KEY_TRIMMED, r->to, .journal = r->index->journal});
+    return OX_THEN(s, repack_trim);
 }
 
 // ---- the groups
@@ -157,7 +169,7 @@ static ox_step repack_group(struct ox_seq *s)
         more = repack_add_piece(r, &room, &extent_count);
     if (r->group.count == 0) {
         OX_ASSERT(r->next == r->ledger_count);
-        return OX_GOTO(s, repack_trim);
+        return OX_GOTO(s, repack_note_trim);
     }
     p->repacking = true;
     ox_seq_bind(s, &r->group.op, "bucket.repack.group");
@@ -187,12 +199,22 @@ static ox_step repack_plan(struct ox_seq *s)
     return OX_GOTO(s, repack_group);
 }
 
+static ox_step repack_note_seal(struct ox_seq *s)
+{
+    struct repack *r = bp_job_of(s);
+    if (!r->index->state.sealed)
+        return OX_GOTO(s, repack_plan);
+    ox_seq_bind(s, &r->op, "bucket.repack.note_seal");
+    bp_note(r->job.place, &r->op, (struct bp_key){BP_KEY_SEALED, r->index->state.head, .journal = r->index->journal});
+    return OX_THEN(s, repack_plan);
+}
+
 static ox_step repack_load(struct ox_seq *s)
 {
     struct repack *r = bp_job_of(s);
     ox_seq_bind(s, &r->op, "bucket.repack.load");
     bp_index_load(r->index, &r->op, OX_BUCKET_BACKGROUND);
-    return OX_THEN(s, repack_plan);
+    return OX_THEN(s, repack_note_seal);
 }
 
 static void repack_fini(struct bp_job *job)

@@ -83,6 +83,8 @@ void bp_mark(struct ox_place *place, struct ox_place_mark *op)
     ox_step_fn first = op->at_least ? marker_put : marker_list;
     struct marker *m = bp_job_start(bp_place_of(place), sizeof *m, &op->op, "bucket.mark", first, marker_fini);
     m->op = op;
+    if (!m->job.place->instance)
+        m->job.place->instance = ox_strdup(op->instance);
     m->key = op->at_least ? ox_asprintf("m/%s/%020" PRIu64, op->instance, op->at_least) : ox_asprintf("m/%s/", op->instance);
     m->call = (struct ox_bucket_call){.traffic = OX_BUCKET_READ, .key = m->key, .timeout_ns = MARK_TIMEOUT_NS};
     op->value = op->at_least;

@@ -5,6 +5,7 @@
 #include "ledger/bucket/place/parts.h"
 #include "ledger/bucket/read/cache.h"
 #include "ledger/bucket/read/read.h"
+#include "ledger/bucket/repair/repair.h"
 #include "ledger/bucket/upkeep/upkeep.h"
 #include "ledger/bucket/write/access.h"
 #include "ledger/bucket/write/writer.h"
@@ -92,6 +93,7 @@ static void place_free(struct bp_place *p)
         ox_metric_fini(&p->backlog_bytes);
         ox_metric_fini(&p->repack_failures);
     }
+    ox_free(p->instance);
     ox_free(p->root);
     ox_free(p->place.name);
     ox_free(p->place.uri);
@@ -154,6 +156,8 @@ static const struct ox_place_body place_body = {
     .upkeep = bp_upkeep,
     .abandon = place_abandon,
     .stats = place_stats,
+    .rebuild = bp_rebuild,
+    .give_up = bp_give_up,
 };
 
 static void place_register(struct bp_place *p, struct ox_metrics *registry)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "ledger/bucket/pack/repack.h"
+#include "ledger/bucket/repair/repair.h"
 #include "ledger/bucket/write/fence.h"
 #include "ledger/bucket/write/writer.h"
 
@@ -119,6 +120,7 @@ void bp_upkeep(struct ox_place *place)
     struct bp_upkeep *u = p->upkeep;
     if (bp_stopping(p) || bp_writable(p, NULL) != OX_OK)
         return;
+    bp_sweep_if_due(p);
     if (!u->passing && ox_now_ns(place->loop) >= u->next_pass_ns) {
         u->passing = true;
         (void)bp_job_start(p, sizeof(struct pass), NULL, "bucket.upkeep", pass_list, pass_fini);

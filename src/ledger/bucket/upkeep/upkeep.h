@@ -9,6 +9,7 @@ struct bp_upkeep *bp_upkeep_new(void);
 // Frees it, after all jobs have ended.
 void bp_upkeep_free(struct bp_upkeep *u);
 // Implements ox_place_upkeep: every 10 s it seals the journals whose writers are gone, and repacks sealed journals.
+// It also starts the daily sweep.
 void bp_upkeep(struct ox_place *place);
 
 #endif

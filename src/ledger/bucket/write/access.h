@@ -5,7 +5,7 @@
 #include "ledger/bucket/core/place_int.h"
 
 // Implements ox_ledger_open. A ledger that is not closed gives LEDGER_END_DAMAGED if a journal object that may hold its
-// last entries is missing or damaged, and has not been given up.
+// last entries is missing or damaged, and has not been given up. OX_OPEN_READ_ONLY ends before that object instead.
 void bp_open(struct ox_place *place, struct ox_ledger_open *op, int64_t id, enum ox_open_mode mode,
              const struct ox_kv *expected);
 // Implements ox_ledger_delete. It also completes a delete that was interrupted.

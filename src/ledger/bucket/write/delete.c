@@ -1,5 +1,6 @@
 // delete.c - deletes a ledger: it fences the writer, marks the node, deletes the chunks, and removes the node last.
 #include "ledger/bucket/core/objects.h"
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/write/access.h"
 #include "ledger/bucket/write/fence.h"
 #include "ledger/bucket/write/writer.h"
@@ -39,6 +40,7 @@ static ox_step deletion_delete_chunks(struct ox_seq *s)
     struct deletion *d = bp_job_of(s);
     const struct bp_node *node = &d->edit.node;
     struct bp_keys keys = {0};
+    char key[BP_KEY_BYTES];
     if (s->err != OX_OK)
         return OX_GOTO(s, deletion_removed);
     if (node->state != BP_DELETING)
@@ -46,10 +48,13 @@ static ox_step deletion_delete_chunks(struct ox_seq *s)
     OX_CRASHPOINT(s->loop, "bucket.delete.after_mark");
     d->ledger.nonce = node->nonce;
     for (size_t i = 0; i < node->packed.count; i++) {
-        char key[BP_KEY_BYTES];
         if (node->packed.items[i].offset != 0)
             continue;
         bp_chunk_key(key, d->ledger, &node->packed.items[i]);
+        bp_keys_add(&keys, key);
+    }
+    if (bp_end_is_noted(&node->custom)) {
+        bp_key_format(key, (struct bp_key){BP_KEY_END, .ledger = d->ledger, .entry = node->last_entry + 1});
         bp_keys_add(&keys, key);
     }
     ox_seq_bind(s, &d->step, "bucket.delete.chunks");

@@ -1,4 +1,5 @@
 // open.c - opens a ledger. The end of one that is not closed comes from its journal, after a fence if it is recovered.
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/read/read.h"
 #include "ledger/bucket/write/access.h"
 #include "ledger/bucket/write/fence.h"
@@ -35,7 +36,21 @@ static enum ox_err opening_find_tail(const struct opening *o, struct bp_node *no
     if (o->mode == OX_OPEN_RECOVER && (!final || index->loaded < cut))
         return OX_E_BUSY;
     uint32_t hole = bp_index_hole(index, bp_index_fill_tail(index, node, cut));
-    return hole != 0 && hole <= cut ? OX_E_LEDGER_END_DAMAGED : OX_OK;
+    return hole != 0 && hole <= cut && o->mode != OX_OPEN_READ_ONLY ? OX_E_LEDGER_END_DAMAGED : OX_OK;
+}
+
+// The ledger's successor takes the offsets of its void entries, so a restore must not bring those back. The recovery
+// does not wait for the note, because it must also work in a bucket that refuses writes.
+static void opening_note_cut(const struct opening *o, const struct bp_node *node)
+{
+    struct bp_index *index = o->index;
+    if (node->state == BP_FENCED) {
+        bp_note(index->place, NULL,
+                (struct bp_key){BP_KEY_CUT, node->cut, .journal = index->journal, .ledger.nonce = node->nonce});
+    } else if (!index->seal_noted) {
+        index->seal_noted = true;
+        bp_note(index->place, NULL, (struct bp_key){BP_KEY_SEALED, index->state.head, .journal = index->journal});
+    }
 }
 
 // The node is read after the index, so its chunks cover all that the index has dropped. The first close wins.
@@ -47,6 +62,8 @@ static enum ox_err opening_end_change(struct bp_edit *e)
     enum ox_err err = o->index ? opening_find_tail(o, &e->node) : OX_OK;
     if (err != OX_OK || o->mode != OX_OPEN_RECOVER)
         return err;
+    if (o->index)
+        opening_note_cut(o, &e->node);
     e->node.state = BP_CLOSED;
     e->node.last_entry = bp_node_end(&e->node) - 1;
     e->node.length = bp_node_length(&e->node);

@@ -1,6 +1,8 @@
 // writer.c - a writer's appends, its close and its release.
 #include "ledger/bucket/write/writer.h"
 
+#include "ledger/bucket/core/note.h"
+
 #define ENTRY_BYTES_MAX (1u << 30) // an object with such an entry still has 32-bit offsets
 
 static struct bp_writer *writer_of(struct ox_ledger *handle)
@@ -87,13 +89,14 @@ void bp_release(struct ox_ledger *handle)
     bp_ledger_unref(bp_ledger_of(handle));
 }
 
-// ---- closing needs only the metadata store, so it also works after the bucket has failed
+// ---- closing works after the bucket has failed, because it needs the bucket only for an end note
 
 struct closer {
     struct bp_job job;
     struct bp_writer *writer;
     struct ox_ledger_close *op;
     struct bp_edit edit;
+    struct ox_op note;
     bool written; // an attempt may have taken effect
 };
 
@@ -129,6 +132,14 @@ static ox_step closer_written(struct ox_seq *s)
     return OX_FINISH(s, OX_OK);
 }
 
+static ox_step closer_edit(struct ox_seq *s)
+{
+    struct closer *c = bp_job_of(s);
+    ox_seq_bind(s, &c->edit.op, "bucket.close.write");
+    bp_edit(c->job.place, &c->edit, c->writer->ledger.ref, closer_change);
+    return OX_WAIT(s, closer_written);
+}
+
 // Readers may have seen every committed entry, so the writer closes only if it knows that it has acknowledged them all.
 static ox_step closer_write(struct ox_seq *s)
 {
@@ -143,9 +154,11 @@ static ox_step closer_write(struct ox_seq *s)
         return OX_FINISH(s, w->err);
     if (w->in_doubt)
         return OX_FINISH(s, OX_E_UNKNOWN_OUTCOME);
-    ox_seq_bind(s, &c->edit.op, "bucket.close.write");
-    bp_edit(c->job.place, &c->edit, w->ledger.ref, closer_change);
-    return OX_WAIT(s, closer_written);
+    if (w->err != OX_E_CLOSED || !bp_end_is_noted(&w->ledger.node.custom))
+        return OX_GOTO(s, closer_edit);
+    ox_seq_bind(s, &c->note, "bucket.close.note");
+    bp_note(c->job.place, &c->note, (struct bp_key){BP_KEY_END, .ledger = w->ledger.ref, .entry = w->next_entry});
+    return OX_THEN(s, closer_edit);
 }
 
 static void closer_fini(struct bp_job *job)

@@ -1,0 +1,405 @@
+// mend.c - rebuilds one ledger's node from the backup's node, the footers of newer chunks, and its journal's index.
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/sets/search.h"
+#include "ledger/bucket/core/edit.h"
+#include "ledger/bucket/core/objects.h"
+#include "ledger/bucket/repair/rebuild_int.h"
+
+// A chunk after those that the backup lists. It may be left over from an attempt that failed.
+struct candidate {
+    const struct bp_key *key;
+    struct bp_node blocks; // only its nonce and `packed`; empty if the chunk is damaged
+    int64_t end;           // the entry after its last one, as far as that is known
+    int64_t reach;         // the farthest end of a run of chunks that begins with it
+};
+
+struct mender {
+    struct bp_job job;
+    const struct bp_findings *found;
+    const struct bp_trace *traces; // of all ledgers that have had this id
+    size_t trace_count;
+    struct bp_trace trace; // of the one that keeps the id
+    struct bp_node node;   // what its node is to be
+    bool named;            // its custom metadata is known
+    struct candidate *chunks;
+    size_t count, next;
+    struct bp_get get;
+    struct ox_op op;
+    struct bp_edit edit;
+};
+
+static ox_step chunk_read_footer(struct ox_seq *s);
+static ox_step chunk_verify(struct ox_seq *s);
+static ox_step mender_write(struct ox_seq *s);
+
+static void mender_report(const struct mender *m, const char *cause)
+{
+    char name[32];
+    snprintf(name, sizeof name, "ledger %" PRId64, m->traces->ledger.id);
+    ox_kv_add(&m->found->request->lost, name, cause);
+}
+
+// The index of the ledger's journal. NULL if it has none, or the journal was finished before the backup.
+static const struct bp_index *mender_index(const struct mender *m)
+{
+    const struct bp_findings *found = m->found;
+    size_t at = OX_LOWER_BOUND(i, found->journal_count, found->journals[i].id < m->node.journal);
+    return at < found->journal_count && found->journals[at].id == m->node.journal ? found->journals[at].index : NULL;
+}
+
+// The ledger's first extent in the journal that ends after `entry`, or NULL.
+static const struct bp_extent *mender_journal_extent(const struct mender *m, int64_t entry)
+{
+    const struct bp_trail *trail = m->trace.index ? bp_index_find(m->trace.index, m->node.nonce) : NULL;
+    size_t at = trail ? bp_extents_seek(&trail->extents, entry) : 0;
+    return trail && at < trail->extents.count ? &trail->extents.items[at] : NULL;
+}
+
+// ---- the decisions
+
+// Overlapping attempts can lead into a dead end, so the chunk with the farthest reach wins.
+static void chunks_measure(struct mender *m)
+{
+    for (size_t i = m->count; i-- > 0;) {
+        struct candidate *c = &m->chunks[i];
+        c->reach = c->blocks.packed.count ? c->end : 0;
+        for (size_t k = i + 1; c->reach > 0 && k < m->count && m->chunks[k].key->entry <= c->end; k++)
+            if (m->chunks[k].key->entry == c->end)
+                c->reach = OX_MAX(c->reach, m->chunks[k].reach);
+    }
+}
+
+// The chunk that best continues the node, or NULL. Entries that the journal still has are never skipped.
+static const struct candidate *chunks_choose(const struct mender *m)
+{
+    int64_t end = bp_extents_end(&m->node.packed);
+    const struct candidate *best = NULL;
+    for (size_t i = 0; i < m->count && (!best || m->chunks[i].key->entry == best->key->entry); i++)
+        if (m->chunks[i].key->entry >= end && m->chunks[i].reach > (best ? best->reach : 0))
+            best = &m->chunks[i];
+    const struct bp_extent *in_journal = mender_journal_extent(m, end);
+    return best && best->key->entry > end && in_journal && in_journal->first < best->key->entry ? NULL : best;
+}
+
+static void mender_apply_cut(struct mender *m)
+{
+    const struct bp_findings *found = m->found;
+    const struct bp_key *keys = found->keys;
+    struct bp_node *node = &m->node;
+    size_t at = OX_LOWER_BOUND(i, found->key_count,
+                               keys[i].journal < node->journal ||
+                                   (keys[i].journal == node->journal && keys[i].ledger.nonce < node->nonce));
+    if (node->state != BP_OPEN || at == found->key_count || keys[at].kind != BP_KEY_CUT || keys[at].ledger.nonce != node->nonce)
+        return;
+    node->state = BP_FENCED;
+    node->cut = keys[at].object;
+}
+
+// A ledger stays open if it was never finished, or if a hole hides its end and the operator may yet fill that hole.
+static void mender_close(struct mender *m, const struct bp_index *index)
+{
+    struct bp_node *node = &m->node;
+    const struct bp_key *last = m->trace.key_count ? &m->trace.keys[m->trace.key_count - 1] : NULL;
+    bool was_closed = node->state == BP_CLOSED, finished = last && last->kind == BP_KEY_END, end_lost = false;
+    if (!was_closed && index) {
+        mender_apply_cut(m);
+        end_lost = bp_node_find_tail(node, index) && !finished;
+    }
+    if (!was_closed && !finished && (bp_end_is_noted(&node->custom) || (end_lost && !m->found->request->accept_loss)))
+        return;
+    bp_node_close(node, end_lost);
+    if (finished)
+        node->last_entry = OX_MAX(node->last_entry, last->entry - 1);
+    for (size_t i = 0; i < m->count; i++)
+        node->last_entry = OX_MAX(node->last_entry, m->chunks[i].end - 1);
+}
+
+// How many of the node's entries are in objects that the bucket has.
+static int64_t mender_count_present(const struct mender *m, const struct bp_index *index)
+{
+    const struct bp_node *node = &m->node;
+    int64_t present = 0;
+    for (size_t i = 0; i < m->trace.key_count; i++) {
+        const struct bp_key *key = &m->trace.keys[i];
+        if (key->kind != BP_KEY_CHUNK || !bp_node_has_chunk(node, key))
+            continue;
+        size_t at = bp_extents_seek(&node->packed, key->entry);
+        do
+            present += node->packed.items[at++].count;
+        while (at < node->packed.count && node->packed.items[at].offset != 0);
+    }
+    for (size_t i = 0; index && i < node->tail.count; i++) {
+        uint32_t object = node->tail.items[i].object;
+        if (object > index->trimmed && bp_index_hole(index, object - 1) != object &&
+            !bp_journal_node_is_lost(&index->state, object))
+            present += node->tail.items[i].count;
+    }
+    return present;
+}
+
+static ox_step mender_decide(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    struct bp_node *node = &m->node;
+    const struct bp_index *index = mender_index(m);
+    // An open ledger without entries may have been written, repacked and deleted after the backup.
+    bool may_have_grown = node->state != BP_CLOSED && node->journal != 0 && (!index || index->trimmed > node->after);
+    chunks_measure(m);
+    for (const struct candidate *c; (c = chunks_choose(m)) != NULL;)
+        for (size_t i = 0; i < c->blocks.packed.count; i++)
+            bp_extents_add(&node->packed, c->blocks.packed.items[i]);
+    bp_node_trim_tail(node);
+    mender_close(m, index);
+    int64_t entries = OX_MAX(node->last_entry + 1, bp_node_end(node)), present = mender_count_present(m, index);
+    if (!m->named) {
+        if (entries > 0)
+            mender_report(m, "its topic is unknown, because it was deleted after the backup or its beginning is lost");
+        return OX_FINISH(s, OX_OK);
+    }
+    if (present == 0 && m->edit.exists && m->edit.node.nonce == node->nonce && (entries > 0 || may_have_grown)) {
+        ox_ranges_add(&m->found->request->gone, m->trace.ledger.id, m->trace.ledger.id);
+        return OX_FINISH(s, OX_OK);
+    }
+    if (present < entries) {
+        ox_ranges_add(&m->found->request->damaged, m->trace.ledger.id, m->trace.ledger.id);
+        mender_report(m, "some of its entries are missing; it was deleted after the backup, or objects are lost");
+    }
+    if (node->state != BP_CLOSED)
+        bp_extents_fini(&node->tail);
+    return OX_GOTO(s, mender_write);
+}
+
+// ---- the node
+
+// A node with another nonce is that of a ledger of which nothing is left, or that was being deleted.
+static enum ox_err mender_change(struct bp_edit *e)
+{
+    const struct mender *m = CONTAINER_OF(e, struct mender, edit);
+    if (e->exists && e->node.nonce != m->node.nonce) {
+        e->action = BP_REMOVE;
+        return OX_OK;
+    }
+    struct ox_buf stored = e->exists ? bp_node_encode(&e->node) : ox_buf_empty(), wanted = bp_node_encode(&m->node);
+    e->action = ox_buf_equal(stored, wanted) ? BP_KEEP : BP_PUT;
+    bp_node_fini(&e->node);
+    enum ox_err err = bp_node_decode(wanted, &e->node);
+    ox_buf_unref(&stored);
+    ox_buf_unref(&wanted);
+    return err;
+}
+
+static ox_step mender_written(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    return m->edit.action == BP_REMOVE ? OX_GOTO(s, mender_write) : OX_FINISH(s, OX_OK);
+}
+
+static ox_step mender_write(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    ox_seq_bind(s, &m->edit.op, "bucket.mend.write");
+    bp_edit(m->job.place, &m->edit, (struct bp_ref){.id = m->trace.ledger.id}, mender_change);
+    return OX_THEN(s, mender_written);
+}
+
+// ---- the footers
+
+static ox_step mender_name_read(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    for (size_t i = 0; i < m->get.footer.count; i++) {
+        const struct bp_section *section = &m->get.footer.sections[i];
+        if (section->ledger.nonce == m->node.nonce && section->extent.first == 0) {
+            ox_kv_copy(&m->node.custom, &section->custom);
+            m->named = true;
+        }
+    }
+    return OX_GOTO(s, mender_decide);
+}
+
+static ox_step mender_read_name(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    const struct bp_extent *first = mender_journal_extent(m, 0);
+    if (m->named || !first || first->first > 0)
+        return OX_GOTO(s, mender_decide);
+    bp_journal_key(m->get.key, m->node.journal, first->object);
+    ox_seq_bind(s, &m->get.op, "bucket.mend.name");
+    bp_get_footer(m->job.place, &m->get);
+    return OX_THEN(s, mender_name_read);
+}
+
+static ox_step chunk_verified(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    if (s->err != OX_OK && s->err != OX_E_CORRUPT)
+        return OX_FINISH(s, s->err);
+    if (s->err == OX_E_CORRUPT)
+        bp_extents_fini(&m->chunks[m->next].blocks.packed);
+    m->next++;
+    return OX_GOTO(s, chunk_verify);
+}
+
+// True if the journal or another chunk has some of the same entries.
+static bool chunk_has_rival(const struct mender *m, const struct candidate *c)
+{
+    const struct bp_extent *in_journal = mender_journal_extent(m, c->key->entry);
+    bool rival = in_journal && in_journal->first < c->end;
+    for (size_t i = 0; i < m->count && !rival; i++)
+        rival = &m->chunks[i] != c && m->chunks[i].key->entry < c->end && c->key->entry < m->chunks[i].end;
+    return rival;
+}
+
+// Nothing shows that a chunk was ever read back, and its rivals are deleted once it is recorded.
+static ox_step chunk_verify(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    while (m->next < m->count && !chunk_has_rival(m, &m->chunks[m->next]))
+        m->next++;
+    if (m->next == m->count)
+        return OX_GOTO(s, mender_read_name);
+    const struct bp_node *blocks = &m->chunks[m->next].blocks;
+    ox_seq_bind(s, &m->op, "bucket.mend.verify");
+    bp_blocks_verify(m->job.place, &m->op, m->trace.ledger.id, blocks, 0, blocks->packed.count);
+    return OX_WAIT(s, chunk_verified);
+}
+
+static bool footer_is_of(const struct bp_footer *footer, const struct bp_key *key)
+{
+    int64_t entry = key->entry;
+    for (size_t i = 0; i < footer->count; entry = bp_extent_end(&footer->sections[i++].extent))
+        if (bp_ref_compare(footer->sections[i].ledger, key->ledger) != 0 || footer->sections[i].extent.first != entry)
+            return false;
+    return footer->count > 0 && footer->journal == 0 && footer->object == key->object;
+}
+
+static ox_step chunk_footer_read(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    struct candidate *c = &m->chunks[m->next++];
+    struct bp_footer *footer = &m->get.footer;
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_CORRUPT)
+        return OX_FINISH(s, s->err);
+    if (footer_is_of(footer, c->key)) {
+        for (size_t i = 0; i < footer->count; i++)
+            bp_extents_add(&c->blocks.packed, footer->sections[i].extent);
+        c->end = bp_extents_end(&c->blocks.packed);
+        if (!m->named)
+            ox_kv_copy(&m->node.custom, &footer->sections[0].custom);
+        m->named = true;
+    }
+    bp_footer_fini(footer);
+    return OX_GOTO(s, chunk_read_footer);
+}
+
+static ox_step chunk_read_footer(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    if (m->next == m->count) {
+        m->next = 0;
+        return OX_GOTO(s, chunk_verify);
+    }
+    bp_key_format(m->get.key, *m->chunks[m->next].key);
+    ox_seq_bind(s, &m->get.op, "bucket.mend.footer");
+    bp_get_footer(m->job.place, &m->get);
+    return OX_WAIT(s, chunk_footer_read);
+}
+
+// The chunks after a gap are chosen again, because the operator may have put the missing one back since the last run.
+static void mender_find_candidates(struct mender *m)
+{
+    struct bp_extents *packed = &m->node.packed;
+    size_t count = 0;
+    while (count < packed->count && packed->items[count].first == (count ? bp_extent_end(&packed->items[count - 1]) : 0))
+        count++;
+    packed->count = count;
+    m->chunks = ox_calloc(m->trace.key_count + 1, sizeof *m->chunks);
+    for (size_t i = 0; i < m->trace.key_count; i++) {
+        const struct bp_key *key = &m->trace.keys[i];
+        if (key->kind == BP_KEY_CHUNK && key->entry >= bp_extents_end(packed))
+            m->chunks[m->count++] = (struct candidate){.key = key, .blocks.nonce = m->node.nonce, .end = key->entry + 1};
+    }
+}
+
+// ---- which ledger keeps the id
+
+// A ledger that had entries before the backup, and has no node in it, had been deleted.
+static bool trace_is_alive(const struct bp_trace *trace, const struct bp_node *stored)
+{
+    if (trace->ledger.nonce == 0)
+        return false;
+    return trace->ledger.nonce == stored->nonce ? stored->state != BP_DELETING : !trace->predates;
+}
+
+// The backup's ledger is preferred, and then the one with the most chunks. The others are reported.
+static const struct bp_trace *mender_choose(const struct mender *m, const struct bp_node *stored)
+{
+    const struct bp_trace *best = NULL;
+    for (const struct bp_trace *t = m->traces; t < m->traces + m->trace_count; t++) {
+        if (!trace_is_alive(t, stored))
+            continue;
+        if (best)
+            mender_report(m, "two ledgers have had this id, and only one is restored");
+        if (!best || t->ledger.nonce == stored->nonce ||
+            (best->ledger.nonce != stored->nonce && t->key_count > best->key_count))
+            best = t;
+    }
+    return best;
+}
+
+static ox_step mender_node_read(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    struct bp_node *stored = &m->edit.node;
+    if (s->err == OX_E_CORRUPT) {
+        mender_report(m, "its node cannot be decoded, and is left as it is");
+        return OX_FINISH(s, OX_OK);
+    }
+    if (s->err != OX_OK)
+        return OX_FINISH(s, s->err);
+    const struct bp_trace *trace = mender_choose(m, stored);
+    if (!trace && (!m->edit.exists || stored->state == BP_DELETING))
+        return OX_FINISH(s, OX_OK);
+    m->trace = trace ? *trace : (struct bp_trace){.ledger = {m->traces->ledger.id, stored->nonce}};
+    m->named = m->trace.ledger.nonce == stored->nonce;
+    m->node = (struct bp_node){.nonce = m->trace.ledger.nonce, .last_entry = -1};
+    if (m->named) {
+        m->node = *stored;
+        *stored = (struct bp_node){.nonce = m->node.nonce};
+    }
+    if (m->trace.index)
+        m->node.journal = m->trace.index->journal;
+    mender_find_candidates(m);
+    return OX_GOTO(s, chunk_read_footer);
+}
+
+static ox_step mender_read_node(struct ox_seq *s)
+{
+    struct mender *m = bp_job_of(s);
+    m->edit.may_create = true;
+    ox_seq_bind(s, &m->edit.op, "bucket.mend.read");
+    bp_edit(m->job.place, &m->edit, (struct bp_ref){.id = m->traces->ledger.id}, NULL);
+    return OX_WAIT(s, mender_node_read);
+}
+
+static void mender_fini(struct bp_job *job)
+{
+    struct mender *m = CONTAINER_OF(job, struct mender, job);
+    for (size_t i = 0; i < m->count; i++)
+        bp_node_fini(&m->chunks[i].blocks);
+    ox_free(m->chunks);
+    bp_node_fini(&m->node);
+    bp_node_fini(&m->edit.node);
+    bp_footer_fini(&m->get.footer);
+}
+
+void bp_mend(struct bp_place *p, struct ox_op *op, const struct bp_findings *found, const struct bp_trace *traces, size_t count)
+{
+    OX_ASSERT(count > 0);
+    struct mender *m = bp_job_start(p, sizeof *m, op, "bucket.mend", mender_read_node, mender_fini);
+    m->found = found;
+    m->traces = traces;
+    m->trace_count = count;
+}

@@ -1,0 +1,344 @@
+// rebuild.c - after a restore of the metadata: lists the bucket, seals each journal at its true head, and has the node
+// of each ledger mended. It writes nothing to the bucket, and gives the same results when it is run again.
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "ledger/bucket/core/fan.h"
+#include "ledger/bucket/core/scan.h"
+#include "ledger/bucket/repair/rebuild_int.h"
+#include "ledger/bucket/repair/repair.h"
+
+#define LEDGERS_AT_ONCE 32u
+
+struct rebuild;
+
+// One ledger id.
+struct mending {
+    struct rebuild *rebuild;
+    size_t from, count; // its traces
+    struct ox_op op;
+};
+
+struct rebuild {
+    struct bp_job job;
+    struct bp_findings found;
+    struct ox_bucket_call list;
+    bool identity_listed;
+    struct ox_meta_children pending;
+    size_t next; // index of the journal in hand
+    struct ox_meta_get get;
+    struct bp_journal_node state; // of that journal
+    struct ox_meta_update update;
+    struct ox_op op;
+    struct bp_scan scan;
+    struct bp_trace *traces; // sorted by ledger
+    size_t trace_count, trace_cap;
+    struct mending *mendings;
+    size_t mending_count, mending_cap;
+    struct bp_fan fan;
+};
+
+static ox_step journal_read(struct ox_seq *s);
+static ox_step rebuild_list(struct ox_seq *s);
+
+static int rebuild_compare(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static ox_step rebuild_refuse(struct rebuild *r, enum ox_err err, const char *why)
+{
+    r->found.request->why = why;
+    return OX_FINISH(&r->job.seq, err);
+}
+
+// ---- the ledgers
+
+static int trace_compare(const void *a, const void *b)
+{
+    return bp_ref_compare(((const struct bp_trace *)a)->ledger, ((const struct bp_trace *)b)->ledger);
+}
+
+static void traces_add(struct rebuild *r, struct bp_trace trace)
+{
+    *OX_APPEND(r->traces, r->trace_count, r->trace_cap) = trace;
+}
+
+static void traces_collect(struct rebuild *r)
+{
+    const struct bp_findings *found = &r->found;
+    for (size_t from = 0, to = 0; from < found->key_count && found->keys[from].journal == 0; from = to) {
+        const struct bp_key *first = &found->keys[from];
+        while (to < found->key_count && found->keys[to].journal == 0 &&
+               bp_ref_compare(found->keys[to].ledger, first->ledger) == 0)
+            to++;
+        traces_add(r, (struct bp_trace){.ledger = first->ledger, .keys = first, .key_count = to - from});
+    }
+    for (size_t i = 0; i < found->journal_count; i++) {
+        const struct bp_found_journal *j = &found->journals[i];
+        OX_MAP_EACH_OF(&j->index->trails, const struct bp_trail, node, trail) {
+            bool predates = trail->extents.items[0].object <= j->backup_head;
+            traces_add(r, (struct bp_trace){.ledger = trail->ledger, .index = j->index, .predates = predates});
+        }
+    }
+    for (size_t i = 0; i < r->scan.count; i++)
+        traces_add(r, (struct bp_trace){.ledger.id = r->scan.ids[i]});
+}
+
+// Leaves one trace for each ledger.
+static void traces_merge(struct rebuild *r)
+{
+    size_t count = 0;
+    if (r->trace_count > 0)
+        qsort(r->traces, r->trace_count, sizeof *r->traces, trace_compare);
+    for (size_t i = 0; i < r->trace_count; i++) {
+        const struct bp_trace *trace = &r->traces[i];
+        struct bp_trace *last = count > 0 ? &r->traces[count - 1] : NULL;
+        if (!last || trace_compare(last, trace) != 0) {
+            r->traces[count++] = *trace;
+            continue;
+        }
+        last->keys = trace->keys ? trace->keys : last->keys;
+        last->key_count += trace->key_count;
+        last->index = trace->index ? trace->index : last->index;
+        last->predates |= trace->predates;
+    }
+    r->trace_count = count;
+}
+
+static void mending_done(struct ox_op *op)
+{
+    bp_fan_done(&CONTAINER_OF(op, struct mending, op)->rebuild->fan, op->err);
+}
+
+static void mending_start(struct bp_fan *fan, size_t item)
+{
+    struct rebuild *r = CONTAINER_OF(fan, struct rebuild, fan);
+    struct mending *m = &r->mendings[item];
+    ox_op_init(&m->op, fan->op.loop, mending_done, "bucket.rebuild.ledger");
+    bp_mend(r->job.place, &m->op, &r->found, r->traces + m->from, m->count);
+}
+
+static ox_step rebuild_mend(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    traces_collect(r);
+    traces_merge(r);
+    for (size_t i = 0; i < r->trace_count; i++) {
+        if (i == 0 || r->traces[i].ledger.id != r->traces[i - 1].ledger.id)
+            *OX_APPEND(r->mendings, r->mending_count, r->mending_cap) = (struct mending){.rebuild = r, .from = i};
+        r->mendings[r->mending_count - 1].count++;
+    }
+    ox_seq_bind(s, &r->fan.op, "bucket.rebuild.ledgers");
+    bp_fan_start(&r->fan, r->mending_count, LEDGERS_AT_ONCE, mending_start);
+    return OX_WAIT(s, ox_seq_end);
+}
+
+static ox_step rebuild_scan(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    ox_seq_bind(s, &r->scan.op, "bucket.rebuild.scan");
+    bp_scan(r->job.place, &r->scan, -1, SIZE_MAX);
+    return OX_THEN(s, rebuild_mend);
+}
+
+// ---- the journals
+
+static ox_step journal_loaded(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    const struct bp_index *index = r->found.journals[r->next++].index;
+    for (uint32_t hole = 0; (hole = bp_index_hole(index, hole)) != 0;) {
+        char key[BP_KEY_BYTES];
+        bp_journal_key(key, index->journal, hole);
+        ox_kv_add(&r->found.request->hidden, key, "this journal object is missing, or its footer is damaged");
+    }
+    return OX_GOTO(s, journal_read);
+}
+
+static ox_step journal_load(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    struct bp_found_journal *j = &r->found.journals[r->next];
+    j->index = bp_index_ref(r->job.place, j->id);
+    ox_seq_bind(s, &r->op, "bucket.rebuild.load");
+    bp_index_load(j->index, &r->op, OX_BUCKET_BACKGROUND);
+    return OX_THEN(s, journal_loaded);
+}
+
+// Without a seal, any stored object may have been acknowledged.
+static enum ox_err journal_seal_change(struct ox_meta_update *u)
+{
+    struct rebuild *r = CONTAINER_OF(u, struct rebuild, update);
+    const struct bp_found_journal *j = &r->found.journals[r->next];
+    struct bp_journal_node *node = &r->state;
+    if (!node->sealed)
+        node->head = OX_MAX(node->head, j->sealed ? j->sealed->object : j->last);
+    node->sealed = true;
+    node->trimmed = OX_MAX(node->trimmed, j->trimmed);
+    node->head = OX_MAX(node->head, node->trimmed);
+    return ox_meta_update_put(u, bp_journal_node_encode(node));
+}
+
+static ox_step journal_seal(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    bp_journal_update(&r->job, &r->update, r->found.journals[r->next].id, journal_seal_change);
+    return OX_THEN(s, journal_load);
+}
+
+// The pending node keeps the backup's head for a later run, because the journal's own node is about to lose it.
+static enum ox_err journal_pending_change(struct ox_meta_update *u)
+{
+    struct rebuild *r = CONTAINER_OF(u, struct rebuild, update);
+    struct bp_found_journal *j = &r->found.journals[r->next];
+    char text[16] = "";
+    if (u->value.len > 0) {
+        memcpy(text, u->value.data, OX_MIN(u->value.len, sizeof text - 1));
+        j->backup_head = (uint32_t)strtoul(text, NULL, 10);
+        return OX_OK;
+    }
+    j->backup_head = r->state.head;
+    snprintf(text, sizeof text, "%" PRIu32, j->backup_head);
+    return ox_meta_update_put(u, ox_buf_copy(text, strlen(text)));
+}
+
+static ox_step journal_node_read(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    bp_journal_node_fini(&r->state);
+    enum ox_err err = s->err == OX_OK ? bp_journal_node_decode(r->get.value, &r->state) : s->err;
+    ox_buf_unref(&r->get.value);
+    if (err != OX_OK && err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, err);
+    if (r->state.sealed && r->state.trimmed == r->state.head)
+        return OX_GOTO(s, journal_load);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = bp_journal_path(r->job.place, "pending", r->found.journals[r->next].id);
+    ox_seq_bind(s, &r->update.op, "bucket.rebuild.pending");
+    ox_meta_update(r->job.place->meta, &r->update, path, journal_pending_change);
+    return OX_THEN(s, journal_seal);
+}
+
+static ox_step journal_read(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    if (r->next == r->found.journal_count)
+        return OX_GOTO(s, rebuild_scan);
+    OX_CLEANUP(ox_free_ptr)
+    char *path = bp_journal_path(r->job.place, "journals", r->found.journals[r->next].id);
+    ox_seq_bind(s, &r->get.op, "bucket.rebuild.journal");
+    ox_meta_get(r->job.place->meta, &r->get, path);
+    return OX_WAIT(s, journal_node_read);
+}
+
+// ---- the listing
+
+static int key_compare(const void *left, const void *right)
+{
+    const struct bp_key *a = left, *b = right;
+    int order = a->journal != b->journal ? rebuild_compare(a->journal, b->journal) : bp_ref_compare(a->ledger, b->ledger);
+    if (order == 0)
+        order = a->kind != b->kind ? rebuild_compare(a->kind, b->kind)
+                                   : rebuild_compare((uint64_t)a->entry, (uint64_t)b->entry);
+    return order != 0 ? order : rebuild_compare(a->object, b->object);
+}
+
+static void journals_note(struct bp_findings *found, const struct bp_key *key)
+{
+    if (found->journal_count == 0 || found->journals[found->journal_count - 1].id != key->journal)
+        *OX_APPEND(found->journals, found->journal_count, found->journal_cap) =
+            (struct bp_found_journal){.id = key->journal};
+    struct bp_found_journal *j = &found->journals[found->journal_count - 1];
+    if (key->kind == BP_KEY_SEALED)
+        j->sealed = key;
+    else if (key->kind == BP_KEY_TRIMMED)
+        j->trimmed = OX_MAX(j->trimmed, key->object);
+    else
+        j->last = OX_MAX(j->last, key->object);
+}
+
+// A journal of the backup counts even if the bucket has nothing of it.
+static ox_step rebuild_pending_listed(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    struct bp_findings *found = &r->found;
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    for (size_t i = 0; i < r->pending.count; i++) {
+        struct bp_key key = {BP_KEY_TRIMMED, .journal = strtoull(r->pending.names[i], NULL, 16)};
+        if (key.journal != 0)
+            *OX_APPEND(found->keys, found->key_count, found->key_cap) = key;
+    }
+    if (found->key_count > 0)
+        qsort(found->keys, found->key_count, sizeof *found->keys, key_compare);
+    for (size_t i = 0; i < found->key_count; i++)
+        if (found->keys[i].journal != 0)
+            journals_note(found, &found->keys[i]);
+    return OX_GOTO(s, journal_read);
+}
+
+static ox_step rebuild_list_pending(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    ox_seq_bind(s, &r->pending.op, "bucket.rebuild.journals");
+    ox_meta_childrenf(r->job.place->meta, &r->pending, "%s/pending", r->job.place->root);
+    return OX_WAIT(s, rebuild_pending_listed);
+}
+
+// Footers do not say whose journal they are from, and a journal that is adopted is later deleted.
+static ox_step rebuild_page_listed(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    for (size_t i = 0; i < r->list.object_count; i++) {
+        const char *text = r->list.objects[i].key;
+        struct bp_key key = bp_key_parse(text);
+        if (bp_mark_value(r->job.place, text) < 0)
+            return rebuild_refuse(r, OX_E_CONFLICT,
+                                  "its folder m/ has a mark of another Oxbow cluster; remove that "
+                                  "cluster's data and its mark");
+        r->identity_listed |= strcmp(text, BP_IDENTITY_KEY) == 0;
+        if (key.kind != BP_KEY_OTHER)
+            *OX_APPEND(r->found.keys, r->found.key_count, r->found.key_cap) = key;
+    }
+    if (r->list.next)
+        return OX_GOTO(s, rebuild_list);
+    if (!r->identity_listed)
+        return rebuild_refuse(r, OX_E_PLACE_CHANGED, "its listing lacks the object `identity`, so it is incomplete");
+    ox_seq_bind(s, &r->op, "bucket.rebuild.identity");
+    bp_identity_check(r->job.place, &r->op, OX_BUCKET_BACKGROUND, 0);
+    return OX_THEN(s, rebuild_list_pending);
+}
+
+static ox_step rebuild_list(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    r->list.key = "";
+    ox_seq_bind(s, &r->list.op, "bucket.rebuild.list");
+    ox_bucket_list(r->job.place->bucket, &r->list, r->list.next);
+    return OX_THEN(s, rebuild_page_listed);
+}
+
+static void rebuild_fini(struct bp_job *job)
+{
+    struct rebuild *r = CONTAINER_OF(job, struct rebuild, job);
+    for (size_t i = 0; i < r->found.journal_count; i++)
+        bp_index_unref(&r->found.journals[i].index);
+    ox_bucket_call_fini(&r->list);
+    ox_meta_children_fini(&r->pending);
+    bp_journal_node_fini(&r->state);
+    ox_free(r->found.keys);
+    ox_free(r->found.journals);
+    ox_free(r->scan.ids);
+    ox_free(r->traces);
+    ox_free(r->mendings);
+}
+
+void bp_rebuild(struct ox_place *place, struct ox_place_rebuild *op)
+{
+    struct rebuild *r =
+        bp_job_busy(bp_job_start(bp_place_of(place), sizeof *r, &op->op, "bucket.rebuild", rebuild_list, rebuild_fini));
+    r->found.request = op;
+}

@@ -1,0 +1,39 @@
+// rebuild_int.h - what a rebuild has found in the bucket, for the job that mends one ledger's node.
+#ifndef LEDGER_BUCKET_REPAIR_REBUILD_INT_H
+#define LEDGER_BUCKET_REPAIR_REBUILD_INT_H
+
+#include "ledger/bucket/repair/evidence.h"
+
+// What the bucket holds of one ledger.
+struct bp_trace {
+    struct bp_ref ledger;      // a nonce of 0 only says that the id has a node
+    const struct bp_key *keys; // its chunks in the order of their entries, then its end notes
+    size_t key_count;
+    const struct bp_index *index; // of the journal whose untrimmed objects have entries of it, or NULL
+    bool predates;                // it has an entry that was committed before the backup
+};
+
+// What the bucket and the backup say about one journal.
+struct bp_found_journal {
+    uint64_t id;
+    uint32_t trimmed, last;      // the highest trimmed note, and the highest object
+    const struct bp_key *sealed; // its sealed note, or NULL
+    uint32_t backup_head;        // its head in the backup
+    struct bp_index *index;      // loaded, after it has been sealed
+};
+
+// All members are read-only while ledgers are being mended, except the results of the request.
+struct bp_findings {
+    struct ox_place_rebuild *request;
+    struct bp_key *keys; // sorted by journal, ledger, kind and entry
+    size_t key_count, key_cap;
+    struct bp_found_journal *journals; // sorted by id
+    size_t journal_count, journal_cap;
+};
+
+// Brings the node of one ledger id up to date with its traces, which are borrowed, and adds what is lost to the request.
+// Errors: UNSUPPORTED, PLACE_CHANGED, and those of the bucket and the metadata store.
+void bp_mend(struct bp_place *p, struct ox_op *op, const struct bp_findings *found, const struct bp_trace *traces,
+             size_t count);
+
+#endif

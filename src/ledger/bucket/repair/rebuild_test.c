@@ -1,0 +1,366 @@
+// rebuild_test.c - the nodes of ledgers are rebuilt after the metadata has gone back.
+#include <string.h>
+
+#include "ledger/bucket/rig.h"
+
+#define WINDOW_NS (700 * OX_SEC)
+
+static struct ox_meta_memory_tree *back_up(struct rig *r)
+{
+    struct ox_meta_memory_tree *backup = ox_meta_memory_tree_new();
+    (void)rig_place(r, 0);
+    ox_meta_memory_tree_copy(backup, r->tree);
+    return backup;
+}
+
+static void go_back(struct rig *r, struct ox_meta_memory_tree *give_backup)
+{
+    for (size_t i = 0; i < RIG_CLIENTS; i++)
+        rig_crash(r, i);
+    ox_meta_memory_tree_copy(r->tree, give_backup);
+    ox_meta_memory_tree_free(give_backup);
+}
+
+static void add_ids(struct ox_str *text, const char *name, const struct ox_ranges *ids)
+{
+    for (size_t i = 0; i < ids->count; i++)
+        for (int64_t id = ids->items[i].first; id <= ids->items[i].last; id++)
+            ox_str_addf(text, "%s %d;", name, (int)id);
+}
+
+// Rebuilds twice, each time in a new process, and requires the same outcome and losses both times.
+static void rebuild(struct rig *r, bool accept_loss, enum ox_err err, const char *losses)
+{
+    for (int run = 0; run < 2; run++) {
+        struct ox_place_rebuild op = {.accept_loss = accept_loss};
+        struct ox_str text = {0};
+        uint64_t writes = r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE];
+        ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
+        ox_place_rebuild(r->places[0], &op);
+        assert_int_equal(ox_sim_wait(r->sim, &op.op), err);
+        assert_int_equal(r->counts->requests[OX_BUCKET_PUT] + r->counts->requests[OX_BUCKET_DELETE], writes);
+        for (size_t i = 0; i < op.hidden.count; i++)
+            ox_str_addf(&text, "object %c;", op.hidden.pairs[i].key[strlen(op.hidden.pairs[i].key) - 1]);
+        for (size_t i = 0; i < op.lost.count; i++)
+            ox_str_addf(&text, "%s;", op.lost.pairs[i].key);
+        add_ids(&text, "gone", &op.gone);
+        add_ids(&text, "damaged", &op.damaged);
+        assert_string_equal(ox_str_get(&text), losses);
+        ox_str_fini(&text);
+        ox_place_rebuild_fini(&op);
+        rig_disconnect(r, 0);
+    }
+}
+
+// Also after the leader has repacked and deleted the journals.
+static void expect_entries(struct rig *r, int64_t id, int64_t entries)
+{
+    assert_int_equal(rig_verify(r, 1, id), entries);
+    rig_lead(r, 1, 15 * OX_SEC);
+    assert_int_equal(rig_count_nodes(r, "pending/"), 0);
+    assert_int_equal(rig_verify(r, 2, id), entries);
+}
+
+static enum ox_err state_of(struct rig *r, int64_t id, enum ox_ledger_state *ret)
+{
+    struct ox_ledger *l;
+    enum ox_err err = rig_open(r, 1, id, OX_OPEN_READ_ONLY, &l);
+    if (err == OX_OK)
+        *ret = l->info.state;
+    rig_disconnect(r, 1);
+    return err;
+}
+
+static void test_every_acknowledged_entry_is_found(void **state)
+{
+    struct rig *r = *state;
+    r->params.config.chunk_bytes = 3000;
+    r->params.config.block_bytes = 500;
+    r->faults->page_keys = 3;
+    struct ox_ledger *open = rig_write(r, 0, 1, 2);
+    assert_int_equal(rig_close(r, rig_write(r, 0, 2, 3)), OX_OK);
+    struct ox_meta_memory_tree *backup = back_up(r);
+    assert_int_equal(rig_append(r, open, 10), OX_OK);
+    assert_int_equal(rig_close(r, rig_write(r, 1, 3, 4)), OX_OK);
+    rig_write_bulk(r, 1, 4, 100);
+    ox_sim_run_for(r->sim, WINDOW_NS);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    assert_int_equal(rig_append(r, open, 10), OX_OK);
+    (void)rig_write(r, 2, 5, 2);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    static const int64_t entries[] = {40, 30, 40, 100, 20};
+    for (size_t i = 0; i < OX_COUNT(entries); i++)
+        expect_entries(r, (int64_t)i + 1, entries[i]);
+}
+
+// The next owner gave the offsets of those entries to other messages.
+static void test_void_entries_stay_void(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    struct ox_ledger *fenced = rig_write(r, 0, 1, 1), *sealed = rig_write(r, 1, 2, 1), *other = rig_write(r, 0, 3, 1);
+    struct ox_append append;
+    assert_int_equal(rig_verify(r, 2, 1), 10);
+    assert_int_equal(rig_append(r, fenced, 10), OX_E_FENCED);
+    assert_int_equal(rig_append(r, other, 10), OX_OK);
+    r->faults->put_ns = 5 * OX_SEC;
+    rig_start_append(sealed, &append, 10, ox_sim_done);
+    ox_sim_run_for(r->sim, OX_SEC);
+    r->faults->put_ns = OX_MS;
+    rig_crash(r, 1);
+    ox_buf_unref(&append.parts[0]);
+    assert_int_equal(rig_verify(r, 2, 2), 10);
+    ox_sim_run_for(r->sim, 10 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 6);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 10);
+    expect_entries(r, 2, 10);
+    expect_entries(r, 3, 20);
+}
+
+static void test_a_lost_journal_object_is_a_loss_until_it_is_back(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 2);
+    (void)rig_write(r, 0, 2, 1);
+    go_back(r, backup);
+    const char *key = rig_key(r, "j/", 1);
+    struct ox_buf object = ox_buf_ref(*ox_sim_bucket_find(r->bucket, key));
+    assert_true(ox_sim_bucket_lose(r->bucket, key));
+    rebuild(r, false, OX_OK, "object 2;");
+    assert_int_equal(rig_open(r, 2, 1, OX_OPEN_RECOVER, &l), OX_E_LEDGER_END_DAMAGED);
+    rig_disconnect(r, 2);
+    ox_sim_bucket_store(r->bucket, key, object);
+    ox_buf_unref(&object);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 20);
+}
+
+static void test_an_accepted_loss_ends_the_ledger_with_an_unreadable_entry(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 2);
+    (void)rig_write(r, 0, 2, 1);
+    go_back(r, backup);
+    assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "j/", 1)));
+    rebuild(r, true, OX_OK, "object 2;ledger 1;damaged 1;");
+    assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 10);
+}
+
+static void test_a_lost_chunk_is_a_loss_until_it_is_back(void **state)
+{
+    struct rig *r = *state;
+    r->params.config.chunk_bytes = 3000;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    rig_write_bulk(r, 0, 1, 100);
+    go_back(r, backup);
+    const char *key = rig_key(r, "c/", 1);
+    struct ox_buf object = ox_buf_ref(*ox_sim_bucket_find(r->bucket, key));
+    assert_true(ox_sim_bucket_lose(r->bucket, key));
+    rebuild(r, false, OX_OK, "ledger 1;damaged 1;");
+    ox_sim_bucket_store(r->bucket, key, object);
+    ox_sim_bucket_damage(r->bucket, key, object.len - 1);
+    rebuild(r, false, OX_OK, "ledger 1;damaged 1;");
+    ox_sim_bucket_damage(r->bucket, key, object.len - 1);
+    ox_buf_unref(&object);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 100);
+}
+
+static void test_deleted_ledgers_are_told_apart(void **state)
+{
+    struct rig *r = *state;
+    enum ox_ledger_state found;
+    rig_write_bulk(r, 0, 1, 10);
+    struct ox_ledger *emptied = rig_write(r, 0, 2, 0);
+    ox_ledger_release(rig_write(r, 1, 3, 1));
+    assert_int_equal(rig_delete(r, 1, 3), OX_OK);
+    ox_sim_node_freeze(r->nodes[1], true); // so that the entries of ledger 3 stay in its journal
+    struct ox_meta_memory_tree *backup = back_up(r);
+    struct ox_ledger *beheaded = rig_write(r, 0, 4, 1);
+    assert_int_equal(rig_append(r, emptied, 10), OX_OK);
+    ox_sim_run_for(r->sim, WINDOW_NS);
+    assert_int_equal(rig_append(r, beheaded, 10), OX_OK);
+    ox_ledger_release(emptied);
+    ox_ledger_release(beheaded);
+    assert_true(rig_delete(r, 0, 1) == OX_OK && rig_delete(r, 0, 2) == OX_OK && rig_delete(r, 0, 4) == OX_OK);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "ledger 4;gone 1;gone 2;");
+    assert_int_equal(state_of(r, 3, &found), OX_E_NO_LEDGER);
+}
+
+static void test_an_id_that_was_used_again_gets_the_newer_ledger(void **state)
+{
+    struct rig *r = *state;
+    rig_write_bulk(r, 0, 1, 10);
+    struct ox_meta_memory_tree *backup = back_up(r);
+    assert_int_equal(rig_delete(r, 0, 1), OX_OK);
+    rig_write_bulk(r, 0, 1, 30);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 30);
+}
+
+static void test_a_ledger_of_the_backup_keeps_its_id(void **state)
+{
+    struct rig *r = *state;
+    rig_write_bulk(r, 0, 1, 10);
+    ox_sim_bucket_store(r->bucket, "c/1-0000000000000001/0-00000001", ox_buf_empty());
+    ox_sim_bucket_store(r->bucket, "c/1-0000000000000001/5-00000001", ox_buf_empty());
+    go_back(r, back_up(r));
+    struct ox_place_rebuild op = {0};
+    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
+    ox_place_rebuild(r->places[0], &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    assert_true(op.lost.count == 1 && strstr(op.lost.pairs[0].value, "two ledgers"));
+    ox_place_rebuild_fini(&op);
+    expect_entries(r, 1, 10);
+}
+
+static void test_only_a_finished_compacted_ledger_is_closed(void **state)
+{
+    struct rig *r = *state;
+    enum ox_ledger_state found[3];
+    struct ox_meta_memory_tree *backup = back_up(r);
+    ox_kv_set(&r->owner, "pulsar/compactedTo", "1:1");
+    assert_int_equal(rig_close(r, rig_write(r, 0, 1, 1)), OX_OK);
+    (void)rig_write(r, 0, 2, 1);
+    assert_int_equal(rig_close(r, rig_write(r, 0, 3, 1)), OX_OK);
+    assert_int_equal(rig_delete(r, 0, 3), OX_OK);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(state_of(r, i + 1, &found[i]), OX_OK);
+    assert_true(found[0] == OX_LEDGER_CLOSED && found[1] == OX_LEDGER_OPEN && found[2] == OX_LEDGER_OPEN);
+}
+
+// A failed attempt has left the entries 0 to 9 and 20 to 29. The recorded chunk has all 30.
+static void test_overlapping_attempts_do_not_hide_later_chunks(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 3);
+    rig_crash(r, 0);
+    r->params.config.chunk_bytes = 1;
+    ox_sim_arm(r->nodes[1], "bucket.repack.after_upload", 1, OX_SIM_CRASH_PROCESS);
+    rig_lead(r, 1, OX_SEC);
+    rig_crash(r, 1);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "c/"), 3);
+    assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "c/", 1)));
+    r->params.config.chunk_bytes = 1 << 20;
+    rig_lead(r, 1, OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 30);
+}
+
+static void test_a_damaged_chunk_does_not_replace_the_journal(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 3);
+    rig_crash(r, 0);
+    r->params.config.chunk_bytes = 1;
+    ox_sim_arm(r->nodes[1], "bucket.repack.after_upload", 1, OX_SIM_CRASH_PROCESS);
+    rig_lead(r, 1, OX_SEC);
+    ox_sim_bucket_damage(r->bucket, rig_key(r, "c/", 1), 10);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 30);
+}
+
+static void test_a_rebuild_needs_the_whole_bucket_to_itself(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 1);
+    go_back(r, backup);
+    ox_sim_bucket_store(r->bucket, "m/other/00000000000000000001", ox_buf_empty());
+    rebuild(r, true, OX_E_CONFLICT, "");
+    struct ox_place_rebuild op = {0};
+    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
+    r->faults->refusal = OX_E_BUCKET_DENIED;
+    ox_place_rebuild(r->places[0], &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_E_BUCKET_DENIED);
+    ox_sim_bucket_heal(r->bucket);
+    ox_sim_bucket_empty(r->bucket);
+    ox_place_rebuild(r->places[0], &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_E_PLACE_CHANGED);
+    assert_int_equal(rig_count_nodes(r, "journals/"), 0);
+}
+
+// Writers and a repacking leader work under faults, and the backup and the end come at random moments.
+static void run_seed(uint64_t seed)
+{
+    struct rig rig, *r = &rig;
+    struct ox_ledger *open[4] = {0};
+    int64_t acknowledged[64] = {0}, ids = 0;
+    rig_init(r, seed);
+    struct ox_random *random = ox_sim_random(r->sim);
+    struct ox_meta_memory_tree *backup = back_up(r);
+    rig_disconnect(r, 0);
+    r->params.config.window_ns = OX_SEC;
+    r->params.config.chunk_bytes = 2000;
+    r->faults->late_ns = OX_SEC;
+    r->faults->late = r->faults->lost = 50000;
+    for (uint64_t step = 0, backup_step = ox_random_below(random, 30); step < 40; step++) {
+        size_t slot = ox_random_below(random, OX_COUNT(open)), client = slot % 2;
+        if (!open[slot])
+            open[slot] = rig_write(r, client, ++ids, 0);
+        assert_int_equal(rig_append(r, open[slot], 1 + ox_random_below(random, 10)), OX_OK);
+        acknowledged[open[slot]->info.id] = open[slot]->info.last_entry + 1;
+        if (step == backup_step)
+            ox_meta_memory_tree_copy(backup, r->tree);
+        ox_place_upkeep(rig_place(r, 2));
+        uint64_t fate = ox_random_below(random, 10);
+        if (fate == 0) {
+            rig_crash(r, client);
+            open[client] = open[client + 2] = NULL;
+        } else if (fate == 1) {
+            assert_int_equal(rig_close(r, open[slot]), OX_OK);
+            open[slot] = NULL;
+        }
+        ox_sim_run_for(r->sim, ox_random_below(random, 1100) * OX_MS);
+    }
+    go_back(r, backup);
+    ox_sim_bucket_heal(r->bucket);
+    rebuild(r, false, OX_OK, "");
+    for (int64_t id = 1; id <= ids; id++)
+        expect_entries(r, id, acknowledged[id]);
+    rig_fini(r);
+}
+
+static void test_random_histories_are_rebuilt(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 20; seed++)
+        run_seed(seed);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        RIG_TEST(test_every_acknowledged_entry_is_found),
+        RIG_TEST(test_void_entries_stay_void),
+        RIG_TEST(test_a_lost_journal_object_is_a_loss_until_it_is_back),
+        RIG_TEST(test_an_accepted_loss_ends_the_ledger_with_an_unreadable_entry),
+        RIG_TEST(test_a_lost_chunk_is_a_loss_until_it_is_back),
+        RIG_TEST(test_deleted_ledgers_are_told_apart),
+        RIG_TEST(test_an_id_that_was_used_again_gets_the_newer_ledger),
+        RIG_TEST(test_a_ledger_of_the_backup_keeps_its_id),
+        RIG_TEST(test_only_a_finished_compacted_ledger_is_closed),
+        RIG_TEST(test_overlapping_attempts_do_not_hide_later_chunks),
+        RIG_TEST(test_a_damaged_chunk_does_not_replace_the_journal),
+        RIG_TEST(test_a_rebuild_needs_the_whole_bucket_to_itself),
+        cmocka_unit_test(test_random_histories_are_rebuilt),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
