@@ -128,7 +128,10 @@ static void inventory_add(struct restore *r, uint32_t place, const struct ox_led
     if ((!log && !schema) || (instance && strcmp(instance, r->factory->instance) != 0))
         return;
     struct holder *h = holder_get(r, log ? log : schema, !log);
-    *OX_APPEND(h->ledgers, h->count, h->cap) = held_describe(place, info);
+    struct held l = held_describe(place, info);
+    l.gone |= r->rebuilds && ox_ranges_has(&r->rebuilds[place].gone, info->id);
+    l.unreadable = r->rebuilds && ox_ranges_has(&r->rebuilds[place].damaged, info->id);
+    *OX_APPEND(h->ledgers, h->count, h->cap) = l;
 }
 
 // In a backup, a create that was under way is a ledger like any other. Beside live brokers, it may be recorded soon.

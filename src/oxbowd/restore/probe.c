@@ -130,7 +130,7 @@ static void probing_answered(struct ox_op *op)
 {
     struct probing_worker *w = CONTAINER_OF(op, struct probing_worker, op);
     w->ledger->gone = op->err == OX_E_NO_LEDGER || op->err == OX_E_NO_ENTRY;
-    w->ledger->unreadable = op->err != OX_OK;
+    w->ledger->unreadable |= op->err != OX_OK;
     w->all->running -= !probing_start_next(w->all, w);
     probing_finish_if_idle(w->all);
 }

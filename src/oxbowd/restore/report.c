@@ -56,6 +56,8 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
                     "after the backup is lost",
                     cluster, report_part(ox_router_place(router, l->place)));
         break;
+    case LOSS_OBJECT:
+    case LOSS_IN_BUCKET: ox_str_addf(line, "%s in storage %s: %s", l->finding->key, cluster, l->finding->value); break;
     case LOSS_RECORD_UNDECODABLE: ox_str_adds(line, "its metadata cannot be decoded, and is left as it is"); break;
     case LOSS_LEDGER_MISSING:
         line_add_dropped(line, l, "is not in its storage: it was trimmed after the backup, or is lost");
@@ -80,7 +82,7 @@ static void line_add_loss(struct ox_str *line, const struct loss *l, const struc
     case LOSS_NEWER_MISSING:
     case LOSS_NEWER_UNRECOVERED:
         ox_str_addf(line, "ledger %" PRId64 ", written after the backup, %s", l->ledger,
-                    l->kind == LOSS_NEWER_MISSING ? "is missing or incomplete on its bookies" : "cannot be recovered");
+                    l->kind == LOSS_NEWER_MISSING ? "is missing or incomplete in its storage" : "cannot be recovered");
         break;
     case LOSS_HORIZON:
         ox_str_addf(line, "ledger %" PRId64 " is in no known storage; only its compacted messages are left", l->ledger);
@@ -131,8 +133,9 @@ size_t report_losses(const struct restore *r)
                            "transactions are aborted");
         report_say(r, &line);
     }
+    report_list(r, &r->in_buckets);
     report_list(r, &r->losses);
-    return r->blind_spots.count + restore_ends_unknown(r) + r->losses.count;
+    return r->blind_spots.count + restore_ends_unknown(r) + r->in_buckets.count + r->losses.count;
 }
 
 void report_outcome(const struct restore *r)

@@ -73,9 +73,8 @@ static ox_step run_compared(struct ox_seq *s)
     struct restore *r = &u->restore;
     if (s->err != OX_OK || r->writing)
         return OX_GOTO(s, run_push_ids);
-    bool refused = r->losses.count + r->blind_spots.count > 0 && !r->request->accept_loss;
     size_t count = report_losses(r);
-    r->writing = !refused;
+    r->writing = count == 0 || r->request->accept_loss;
     if (r->writing)
         return OX_GOTO(s, run_compare);
     ox_str_addf(r->trouble, "the metadata was not changed, because of the %zu losses listed above; add --accept-loss to restore it without them",
@@ -131,6 +130,46 @@ static void restore_note_blind_spots(struct restore *r)
     restore_note_unmoved(r);
 }
 
+static ox_step run_rebuild(struct ox_seq *s);
+
+static ox_step run_rebuilt(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    struct restore *r = &u->restore;
+    const struct ox_place_rebuild *b = &r->rebuilds[u->place];
+    if (s->err != OX_OK) {
+        ox_str_addf(r->trouble, "cannot find the ledgers of storage %s: %s; then run the command again",
+                    ox_router_name(r->factory->router, u->place), b->why ? b->why : ox_err_text(s->err));
+        return OX_FINISH(s, s->err);
+    }
+    for (size_t i = 0; i < b->hidden.count; i++)
+        losses_add(&r->blind_spots, (struct loss){.kind = LOSS_OBJECT, .place = u->place, .finding = &b->hidden.pairs[i]});
+    for (size_t i = 0; i < b->lost.count; i++)
+        losses_add(&r->in_buckets, (struct loss){.kind = LOSS_IN_BUCKET, .place = u->place, .finding = &b->lost.pairs[i]});
+    u->place++;
+    return OX_GOTO(s, run_rebuild);
+}
+
+// A bucket's list of ledgers is in the metadata, so it has gone back with the backup.
+static ox_step run_rebuild(struct ox_seq *s)
+{
+    struct run *u = run_of(s);
+    struct restore *r = &u->restore;
+    const struct ox_router *router = r->factory->router;
+    while (u->place < router->count && !ox_router_place(router, u->place))
+        u->place++;
+    if (u->place == router->count) {
+        u->place = 0;
+        inventory_take(r, run_step(u, "restore.inventory"));
+        return OX_THEN(s, run_probe);
+    }
+    struct ox_place_rebuild *rebuild = &r->rebuilds[u->place];
+    rebuild->accept_loss = r->request->accept_loss;
+    ox_seq_bind(s, &rebuild->op, "restore.rebuild");
+    ox_place_rebuild(ox_router_place(router, u->place), rebuild);
+    return OX_WAIT(s, run_rebuilt);
+}
+
 static ox_step run_brokers_listed(struct ox_seq *s)
 {
     struct run *u = run_of(s);
@@ -147,8 +186,8 @@ static ox_step run_brokers_listed(struct ox_seq *s)
         return OX_FINISH(s, OX_E_CONFLICT);
     }
     restore_note_blind_spots(&u->restore);
-    inventory_take(&u->restore, run_step(u, "restore.inventory"));
-    return OX_THEN(s, run_probe);
+    u->restore.rebuilds = ox_calloc(u->restore.factory->router->count, sizeof *u->restore.rebuilds);
+    return OX_GOTO(s, run_rebuild);
 }
 
 static ox_step run_list_brokers(struct ox_seq *s)
@@ -170,6 +209,10 @@ static void run_done(struct ox_seq *s)
     inventory_fini(r);
     losses_fini(&r->losses);
     losses_fini(&r->blind_spots);
+    losses_fini(&r->in_buckets);
+    for (uint32_t i = 0; r->rebuilds && i < r->factory->router->count; i++)
+        ox_place_rebuild_fini(&r->rebuilds[i]);
+    ox_free(r->rebuilds);
     ox_kv_fini(&r->newer);
     ox_kv_fini(&u->suspects);
     ox_meta_names_free(u->brokers.names, u->brokers.count);

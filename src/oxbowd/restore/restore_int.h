@@ -39,6 +39,9 @@ enum loss_kind {
     LOSS_CLUSTERS_CLOSED,
     LOSS_CLUSTER_UNKNOWN, // the backup lacks it
     LOSS_CLUSTER_UNMOVED, // it may have been restored with the metadata
+    LOSS_OBJECT,          // of a bucket, with entries of unknown ledgers
+    // Of a bucket. It has no holder either.
+    LOSS_IN_BUCKET,
     // Of a topic.
     LOSS_RECORD_UNDECODABLE,
     LOSS_LEDGER_MISSING,
@@ -62,7 +65,8 @@ struct loss {
     int64_t ledger, version;
     int64_t recorded, held; // entries or versions, in the metadata and in the cluster
     uint32_t place;
-    char *clusters; // owned: the unknown cluster, or the closed ones as the router describes them
+    char *clusters;                   // owned: the unknown cluster, or the closed ones as the router describes them
+    const struct ox_kv_pair *finding; // borrowed from a rebuild: what is lost, and why
 };
 struct losses {
     struct loss *items;
@@ -75,6 +79,8 @@ struct restore {
     bool writing;                          // the comparison stores its results
     const struct restore_request *request; // NULL in a check
     struct losses blind_spots;             // clusters whose ledgers the inventory may lack
+    struct ox_place_rebuild *rebuilds;     // by cluster; NULL in a check
+    struct losses in_buckets;              // the other losses that those have found
     struct ox_map holders;
     struct ox_ranges *unclear; // by cluster: ids of ledgers whose metadata says nothing, or cannot be decoded
     bool *listed;              // by cluster
