@@ -18,6 +18,7 @@ struct ox_give_up {
 //    promoted: [{topic, kind, ledger, to}], left: [{topic, ledger, reason}]}
 //
 // kind is data, cursor, compacted, schema, policy, state or copy. entries and bytes are null where they are not known.
+// A lost object of a bucket has the kind object, its key as the topic, and the ledger -1.
 // `left` has what could not be decided or changed. Errors: NO_PLACE, LOCKED, and those of the metadata store; c->answer
 // then still lists what was given up before the error, if anything.
 void ox_storage_give_up(struct ox_storage *st, struct ox_storage_call *c, const char *name, const struct ox_give_up *how);

@@ -12,7 +12,10 @@ static void loss_row(struct ctl_table *t, const json_t *item)
     struct ox_str text = {0};
     ctl_table_add(t, "%s%s%s", ctl_text_of(item, "topic"), cursor ? " " : "", cursor ? cursor : "");
     ctl_table_add(t, "%s", ctl_text_of(item, "kind"));
-    ctl_table_add(t, "%lld%s", ox_json_int(item, "ledger"), ranges ? " (part)" : "");
+    if (ox_json_int(item, "ledger") < 0)
+        ctl_table_add(t, "unknown");
+    else
+        ctl_table_add(t, "%lld%s", ox_json_int(item, "ledger"), ranges ? " (part)" : "");
     if (json_is_integer(entries))
         ctl_table_add(t, "%lld", ox_json_int(item, "entries"));
     else
@@ -39,8 +42,11 @@ static void loss_show_table(const json_t *lost)
 static void loss_show_left(const json_t *answer)
 {
     OX_JSON_EACH(json_object_get(answer, "left"), item) {
-        ctl_print_line("unchanged: ledger %lld of %s: %s", ox_json_int(item, "ledger"), ctl_text_of(item, "topic"),
-                       ctl_text_of(item, "reason"));
+        if (ox_json_int(item, "ledger") < 0)
+            ctl_print_line("unchanged: %s: %s", ctl_text_of(item, "topic"), ctl_text_of(item, "reason"));
+        else
+            ctl_print_line("unchanged: ledger %lld of %s: %s", ox_json_int(item, "ledger"), ctl_text_of(item, "topic"),
+                           ctl_text_of(item, "reason"));
     }
 }
 

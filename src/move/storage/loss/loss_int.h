@@ -65,6 +65,7 @@ struct loss_search {
     struct ox_seq seq;
     struct storage_opening opening;
     struct ox_op close;
+    struct ox_place_give_up objects;
     struct data_walk walk;
     json_t *listed;    // the index of how.ledgers
     uint64_t reserved; // rows of `lost` that are taken or promised

@@ -52,6 +52,7 @@ static void search_done(struct ox_seq *q)
                     q->err == s->opening.op.err ? ox_str_get(&s->opening.why) : ox_err_text(q->err));
     }
     ox_str_fini(&s->opening.why);
+    ox_place_give_up_fini(&s->objects);
 }
 
 static ox_step search_walked(struct ox_seq *q)
@@ -76,6 +77,64 @@ static ox_step search_walk(struct ox_seq *q)
     return OX_WAIT(q, search_walked);
 }
 
+// ---- lost objects of a bucket come first, because giving them up lets their ledgers be recovered
+
+static json_t *search_object_json(const struct ox_kv_pair *object, bool given_up)
+{
+    return json_pack("{s:s, s:s, s:I, s:n, s:n, s:s, s:b}", "topic", object->key, "kind", "object", "ledger",
+                     (json_int_t)-1, "entries", "bytes", "cause", object->value, "givenUp", given_up);
+}
+
+// A bucket that does not answer is left to the walk, which lists all its ledgers.
+static ox_step search_list_objects(struct ox_seq *q)
+{
+    struct loss_search *s = search_of(q);
+    const struct ox_place_give_up *objects = &s->objects;
+    for (size_t i = 0; i < objects->lost.count; i++) {
+        const struct ox_kv_pair *object = &objects->lost.pairs[i];
+        bool given_up = ox_kv_find(&objects->given_up, object->key) != NULL;
+        if (s->how.accept_loss && !given_up)
+            loss_search_leave(s, object->key, -1, "this object was not given up; run the command again");
+        s->reserved++;
+        if (s->lost_count++ < DATA_ITEMS_MAX)
+            json_array_append_new(s->lost, search_object_json(object, given_up));
+    }
+    if (q->err != OX_OK && (objects->accepted.count > 0 || !(ox_remote_failed(q->err) || q->err == OX_E_PLACE_CHANGED)))
+        loss_search_leave(s, search_name(s), -1, ox_err_text(q->err));
+    return OX_GOTO(q, search_walk);
+}
+
+static ox_step search_objects_found(struct ox_seq *q)
+{
+    struct loss_search *s = search_of(q);
+    struct ox_place_give_up *objects = &s->objects;
+    struct ox_place *place = ox_router_place(s->st->p.router, s->place);
+    for (size_t i = 0; q->err == OX_OK && s->how.accept_loss && i < OX_MIN(objects->lost.count, DATA_ITEMS_MAX); i++) {
+        json_auto_t *row = search_object_json(&objects->lost.pairs[i], false);
+        if (loss_listed_covers(s->listed, row))
+            ox_kv_add(&objects->accepted, objects->lost.pairs[i].key, "");
+    }
+    if (!place || objects->accepted.count == 0)
+        return OX_GOTO(q, search_list_objects);
+    ox_kv_fini(&objects->lost);
+    ox_seq_bind(q, &objects->op, "storage.loss.give_up_objects");
+    ox_place_give_up(place, objects);
+    return OX_WAIT(q, search_list_objects);
+}
+
+static ox_step search_objects(struct ox_seq *q)
+{
+    struct loss_search *s = search_of(q);
+    struct ox_place *place = ox_router_place(s->st->p.router, s->place);
+    if (!place || s->release)
+        return OX_GOTO(q, search_walk);
+    ox_seq_bind(q, &s->objects.op, "storage.loss.find_objects");
+    ox_place_give_up(place, &s->objects);
+    return OX_WAIT(q, search_objects_found);
+}
+
+// ---- the place
+
 // Storage that somebody else has locked is not gone.
 static ox_step search_opened(struct ox_seq *q)
 {
@@ -84,15 +143,15 @@ static ox_step search_opened(struct ox_seq *q)
     bool closed = p && p->index == s->place && !ox_router_place(s->st->p.router, s->place);
     if (q->err != OX_OK) {
         bool unknown = s->opening.meta_failed || q->err == OX_E_LOCKED || q->err == OX_E_SHUTDOWN;
-        return closed && unknown ? OX_FINISH(q, q->err) : OX_GOTO(q, search_walk);
+        return closed && unknown ? OX_FINISH(q, q->err) : OX_GOTO(q, search_objects);
     }
     if (closed) {
         storage_place_attach(s->st, p, s->opening.place);
-        return OX_GOTO(q, search_walk);
+        return OX_GOTO(q, search_objects);
     }
     ox_seq_bind(q, &s->close, "storage.loss.close");
     ox_place_close(s->opening.place, &s->close);
-    return OX_WAIT(q, search_walk);
+    return OX_WAIT(q, search_objects);
 }
 
 // That the place was closed some time ago is no evidence: it may be back, or an operator may have closed it.
@@ -101,7 +160,7 @@ static ox_step search_open(struct ox_seq *q)
     struct loss_search *s = search_of(q);
     const struct storage_place *p = storage_place_find(s->st, search_name(s));
     if (!p || ox_router_place(s->st->p.router, s->place))
-        return OX_GOTO(q, search_walk);
+        return OX_GOTO(q, search_objects);
     ox_seq_bind(q, &s->opening.op, "storage.loss.open");
     storage_opening_start(&s->st->p, &s->opening, p->name, p->uri, p->identity);
     return OX_WAIT(q, search_opened);
