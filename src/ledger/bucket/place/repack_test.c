@@ -48,7 +48,7 @@ static void test_window_becomes_one_chunk_for_each_ledger(void **state)
     *r->counts = (struct ox_sim_bucket_counts){0};
     await_window(r);
     assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
-    assert_int_equal(r->counts->requests[OX_BUCKET_PUT], LEDGERS);
+    assert_int_equal(r->counts->requests[OX_BUCKET_PUT], LEDGERS + 1);      // and the note of the trim
     assert_int_equal(r->counts->requests[OX_BUCKET_GET], ROUNDS + LEDGERS); // one range of each object; the read-backs
     assert_true(ox_place_stats(r->places[0], &stats) && stats.backlog_bytes == 0);
     assert_int_equal(rig_read_all(r, stale), OX_OK);
