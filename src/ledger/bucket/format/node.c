@@ -59,7 +59,6 @@ struct ox_buf bp_node_encode(const struct bp_node *node)
     ox_varint_add(&body, node->journal);
     ox_varint_add(&body, node->after);
     ox_varint_add(&body, node->cut);
-    ox_varint_add(&body, node->epoch);
     ox_varint_add(&body, (uint64_t)(node->last_entry + 1));
     ox_varint_add(&body, node->length);
     bp_add_custom(&body, &node->custom);
@@ -80,7 +79,6 @@ enum ox_err bp_node_decode(struct ox_buf value, struct bp_node *ret)
     node.journal = bp_read_number(&r, UINT64_MAX);
     node.after = bp_read_u32(&r);
     node.cut = bp_read_u32(&r);
-    node.epoch = bp_read_u32(&r);
     node.last_entry = (int64_t)bp_read_number(&r, INT64_MAX) - 1;
     node.length = bp_read_number(&r, UINT64_MAX);
     bp_read_custom(&r, &node.custom);

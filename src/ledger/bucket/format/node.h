@@ -41,7 +41,6 @@ struct bp_node {
     uint64_t journal;   // that its writer appends to; 0 for a bulk ledger, whose writer uploads chunks
     uint32_t after;     // it has no entry in the journal objects up to this one
     uint32_t cut;       // while it is FENCED: its entries in journal objects after this one are void
-    uint32_t epoch;     // a chunk is recorded only if this has not risen since before its upload began
     int64_t last_entry; // -1 until it is CLOSED
     uint64_t length;    // 0 until it is CLOSED
     struct ox_kv custom;

@@ -126,12 +126,7 @@ void bp_chunk_upload(struct bp_place *p, struct ox_op *op, struct bp_chunk *chun
 
 // ---- recording
 
-struct bp_basis bp_basis_of(const struct bp_node *node)
-{
-    return (struct bp_basis){node->epoch, bp_extents_end(&node->packed)};
-}
-
-enum ox_err bp_chunks_record(struct bp_edit *e, struct bp_basis basis, const struct bp_extents *blocks)
+enum ox_err bp_chunks_record(struct bp_edit *e, int64_t basis, const struct bp_extents *blocks)
 {
     struct bp_extents *packed = &e->node.packed;
     const struct bp_extent *start = blocks->items;
@@ -140,7 +135,7 @@ enum ox_err bp_chunks_record(struct bp_edit *e, struct bp_basis basis, const str
     size_t at = bp_extents_seek(packed, start->first);
     if (at < packed->count && packed->items[at].first == start->first && packed->items[at].object == start->object)
         return OX_OK; // by an earlier attempt, whose answer was lost
-    if (e->node.epoch != basis.epoch || bp_extents_end(packed) != basis.packed_end)
+    if (bp_extents_end(packed) != basis)
         return OX_E_CONFLICT;
     for (size_t i = 0; i < blocks->count; i++)
         bp_extents_add(packed, blocks->items[i]);

@@ -22,15 +22,8 @@ void bp_chunk_upload(struct bp_place *p, struct ox_op *op, struct bp_chunk *chun
 // Frees the chunk, which is then empty.
 void bp_chunk_fini(struct bp_chunk *chunk);
 
-// What a ledger's node said before an upload began.
-struct bp_basis {
-    uint32_t epoch;
-    int64_t packed_end;
-};
-// The basis for chunks that are uploaded after this node was read.
-struct bp_basis bp_basis_of(const struct bp_node *node);
-// For the change of an edit: appends the blocks of uploaded chunks to the node. Errors: NO_LEDGER (it is being deleted),
-// CONFLICT (another process has recorded chunks or raised the epoch since).
-enum ox_err bp_chunks_record(struct bp_edit *e, struct bp_basis basis, const struct bp_extents *blocks) OX_CHECKED;
+// For the change of an edit: appends the blocks of uploaded chunks to the node. `basis` is where its chunks ended before
+// the upload. Errors: NO_LEDGER (it is being deleted), CONFLICT (another process has recorded chunks since).
+enum ox_err bp_chunks_record(struct bp_edit *e, int64_t basis, const struct bp_extents *blocks) OX_CHECKED;
 
 #endif

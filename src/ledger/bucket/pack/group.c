@@ -20,9 +20,9 @@ struct packer;
 // A ledger of the group.
 struct member {
     struct packer *packer;
-    struct bp_piece piece; // reduced to the extents that need a chunk
-    struct bp_edit edit;   // its node, as read before the uploads, until the chunks are recorded
-    struct bp_basis basis;
+    struct bp_piece piece;    // reduced to the extents that need a chunk
+    struct bp_edit edit;      // its node, as read before the uploads, until the chunks are recorded
+    int64_t basis;            // see bp_chunks_record
     struct bp_extents blocks; // to record
     bool interrupted;         // one of its chunks has failed, so the later ones cannot be recorded
 };
@@ -96,16 +96,16 @@ static bool extent_is_void(const struct bp_extent *e, const struct bp_node *node
 static enum ox_err member_select(struct member *m)
 {
     struct bp_extents *extents = &m->piece.extents;
-    m->basis = bp_basis_of(&m->edit.node);
-    bp_extents_drop(extents, bp_extents_seek(extents, m->basis.packed_end));
+    m->basis = bp_extents_end(&m->edit.node.packed);
+    bp_extents_drop(extents, bp_extents_seek(extents, m->basis));
     while (extents->count > 0 && extent_is_void(&extents->items[extents->count - 1], &m->edit.node))
         extents->count--;
     if (extents->count == 0)
         return OX_OK;
-    if (extents->items[0].first < m->basis.packed_end)
+    if (extents->items[0].first < m->basis)
         return OX_E_CORRUPT;
     const struct bp_trail *trail = bp_index_find(m->packer->index, m->piece.ledger.nonce);
-    size_t next = trail ? bp_extents_seek(&trail->extents, m->basis.packed_end) : 0;
+    size_t next = trail ? bp_extents_seek(&trail->extents, m->basis) : 0;
     bool follows = trail && next < trail->extents.count && trail->extents.items[next].first == extents->items[0].first;
     const struct bp_extents *tail = &m->edit.node.tail; // which also has the extents in a hole
     follows |= tail->count > 0 && tail->items[0].first == extents->items[0].first;

@@ -35,7 +35,6 @@ struct sweep {
 
     struct bp_ref ledger; // whose node `edit` has read for this page
     struct bp_edit edit;
-    bool recorded;    // the second read of that node has found the chunk in it
     uint64_t journal; // whose node `state` is for this page; it is zeroed if the node is missing or damaged
     struct bp_journal_node state;
 };
@@ -71,42 +70,23 @@ static bool sweep_is_unreadable(enum ox_err err)
 
 // ---- chunks
 
-// The new epoch keeps an uploader that was frozen from recording the chunk later.
-static enum ox_err stray_fence(struct bp_edit *e)
-{
-    struct sweep *w = CONTAINER_OF(e, struct sweep, edit);
-    w->recorded = bp_node_has_chunk(&e->node, &w->key);
-    e->node.epoch++;
-    e->action = BP_PUT;
-    return OX_OK;
-}
-
-static ox_step stray_fenced(struct ox_seq *s)
-{
-    struct sweep *w = bp_job_of(s);
-    if (s->err != OX_OK && s->err != OX_E_NO_LEDGER)
-        return OX_FINISH(s, s->err);
-    return s->err == OX_OK && w->recorded ? sweep_keep(w) : sweep_discard(w);
-}
-
 static ox_step stray_verified(struct ox_seq *s)
 {
     struct sweep *w = bp_job_of(s);
     if (s->err != OX_OK)
         return s->err == OX_E_CORRUPT ? sweep_retain(w) : OX_FINISH(s, s->err);
-    ox_seq_bind(s, &w->edit.op, "bucket.sweep.fence");
-    bp_edit(w->job.place, &w->edit, w->ledger, stray_fence);
-    return OX_WAIT(s, stray_fenced);
+    return sweep_discard(w);
 }
 
 // A chunk that its ledger does not list may be the last good copy of its entries. So the listed blocks that hold the
-// same entries are read first. The chunk's size bounds those entries.
+// same entries are read first. The chunk's size bounds those entries. An uploader that was frozen can no
+// longer record it: the listed chunks have passed it, or it lies beyond the end of a closed ledger.
 static ox_step stray_verify(struct sweep *w)
 {
     const struct bp_node *node = &w->edit.node;
     size_t from = bp_extents_seek(&node->packed, w->key.entry), to = from;
     int64_t entry = w->key.entry;
-    for (uint64_t bytes = 0; entry <= node->last_entry && bytes < w->list.objects[w->next].bytes; to++) {
+    for (uint64_t bytes = 0; entry <= node->last_entry && bytes <= w->list.objects[w->next].bytes; to++) {
         if (to == node->packed.count || node->packed.items[to].first > entry)
             return sweep_retain(w);
         bytes += node->packed.items[to].first == entry ? node->packed.items[to].bytes : 0;

@@ -179,10 +179,8 @@ static void freeze_after_upload(void *ctx, const struct ox_bucket_call *call, st
 }
 
 // A repacker sleeps for two days between its upload and its record.
-static void test_a_frozen_repacker_loses_nothing_to_the_sweep(void **state)
+static void freeze_and_sweep(struct rig *r)
 {
-    struct rig *r = begin(state);
-    assert_int_equal(rig_close(r, rig_write(r, 1, 1, 2)), OX_OK);
     r->faults->choose = freeze_after_upload;
     r->faults->ctx = r;
     assert_int_equal(sweep(r, 2 * DAY_NS), OX_OK);
@@ -193,6 +191,20 @@ static void test_a_frozen_repacker_loses_nothing_to_the_sweep(void **state)
     assert_int_equal(count(r, "j/"), 0);
     assert_int_equal(count(r, "c/"), 1);
     assert_int_equal(rig_verify(r, 2, 1), 20);
+}
+
+static void test_a_frozen_repacker_of_a_closed_ledger_keeps_its_chunk(void **state)
+{
+    struct rig *r = begin(state);
+    assert_int_equal(rig_close(r, rig_write(r, 1, 1, 2)), OX_OK);
+    freeze_and_sweep(r);
+}
+
+static void test_a_frozen_repacker_of_an_open_ledger_keeps_its_chunk(void **state)
+{
+    struct rig *r = begin(state);
+    (void)rig_write(r, 1, 1, 2);
+    freeze_and_sweep(r);
 }
 
 static void test_journal_objects_are_deleted_only_outside_the_committed_range(void **state)
@@ -245,7 +257,8 @@ int main(void)
         RIG_TEST(test_a_refusal_or_an_empty_listing_is_no_evidence),
         RIG_TEST(test_the_chunks_of_a_damaged_node_stay),
         RIG_TEST(test_an_unlisted_chunk_stays_while_it_is_the_last_good_copy),
-        RIG_TEST(test_a_frozen_repacker_loses_nothing_to_the_sweep),
+        RIG_TEST(test_a_frozen_repacker_of_a_closed_ledger_keeps_its_chunk),
+        RIG_TEST(test_a_frozen_repacker_of_an_open_ledger_keeps_its_chunk),
         RIG_TEST(test_journal_objects_are_deleted_only_outside_the_committed_range),
         RIG_TEST(test_an_interrupted_delete_is_completed),
     };

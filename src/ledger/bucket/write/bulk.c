@@ -8,7 +8,7 @@ struct shipment {
     struct bp_job job;
     struct bp_writer *writer;
     struct bp_chunk chunk;
-    struct bp_basis basis;
+    int64_t basis; // see bp_chunks_record
     struct ox_op upload;
     struct bp_edit edit;
 };
@@ -45,7 +45,7 @@ static ox_step shipment_upload(struct ox_seq *s)
 {
     struct shipment *m = bp_job_of(s);
     const struct bp_ledger *l = &m->writer->ledger;
-    m->basis = bp_basis_of(&l->node);
+    m->basis = bp_extents_end(&l->node.packed);
     ox_seq_bind(s, &m->upload, "bucket.bulk.upload");
     bp_chunk_upload(m->job.place, &m->upload, &m->chunk, l->ref, &l->node.custom, false);
     return OX_THEN(s, shipment_record);
