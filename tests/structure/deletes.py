@@ -9,11 +9,19 @@ PAGE = tree.TOP / "docs" / "design" / "0050-deleting-data.md"
 DELETES = re.compile(
     r"^ +.*\b(ox_router_delete|ox_ledger_delete|ml_discard(?:_copy|_copies)?|ox_ml_compacted_discard|ox_ml_drop_copy"
     r"|ox_record_drop(?:_all)?|ox_mledger_(?:delete|truncate)|ox_locator_remove|ox_fs_unlink|ox_file_truncate"
-    r"|OX_OPEN_REWRITE)\b",
+    r"|OX_OPEN_REWRITE|ox_bucket_delete(?:_many)?|bp_delete_objects|BP_REMOVE)\b",
     re.MULTILINE,
 )
 # Files that only pass a call on, or that delete no data of users.
-EXEMPT = ("bench/", "ledger/conformance.c", "ledger/router.c", "ledger/store/ledgers.c", "schema/store/locator.c")
+EXEMPT = (
+    "bench/",
+    "bucket/",
+    "ledger/bucket/core/edit.c",
+    "ledger/conformance.c",
+    "ledger/router.c",
+    "ledger/store/ledgers.c",
+    "schema/store/locator.c",
+)
 
 
 def unlisted(page):

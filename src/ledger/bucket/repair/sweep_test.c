@@ -184,8 +184,8 @@ static void freeze_and_sweep(struct rig *r)
     r->faults->choose = freeze_after_upload;
     r->faults->ctx = r;
     assert_int_equal(sweep(r, 2 * DAY_NS), OX_OK);
-    assert_int_equal(count(r, "c/"), 1);
     ox_sim_node_freeze(r->nodes[1], false);
+    assert_int_equal(count(r, "c/"), 1);
     ox_sim_run_for(r->sim, 120 * OX_SEC);
     assert_int_equal(sweep(r, DAY_NS), OX_OK);
     assert_int_equal(count(r, "j/"), 0);
