@@ -177,7 +177,9 @@ static void test_commit_in_doubt_leaves_the_end_to_a_recovery(void **state)
     r->meta_faults = &commits.faults;
     struct ox_ledger *l = written(r, 0, 1, 3);
     r->meta_faults = NULL;
-    commits = (struct commits){{commits_choose}, OX_META_FAIL_AFTER, .left = 1, .reads_fail = true};
+    commits.outcome = OX_META_FAIL_AFTER;
+    commits.left = 1;
+    commits.reads_fail = true;
     assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_FAILED);
     assert_int_equal(rig_close(r, l), OX_E_UNKNOWN_OUTCOME);
     assert_int_equal(rig_verify(r, 1, 1), 4);
