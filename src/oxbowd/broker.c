@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/version.h"
+#include "broker/model/internal_topic.h"
 #include "io/posix/posix.h"
 #include "kafka/log/extension.h"
 #include "kafka/security/doubt.h"
@@ -19,7 +20,8 @@
 #include "oxbowd/settings/unused.h"
 #include "oxbowd/storage/store_settings.h"
 
-#define SWEEP_AGAIN_NS (30 * OX_SEC) // after a sweep that a store has cut short
+#define SWEEP_AGAIN_NS (30 * OX_SEC)  // after a sweep that a store has cut short
+#define STOP_ABANDON_NS (200 * OX_MS) // how often a stop looks for storage that is down
 
 static struct oxbowd *oxbowd_of(struct ox_seq *s)
 {
@@ -47,6 +49,7 @@ static ox_step start_balancer(struct ox_seq *s);
 static ox_step start_registered(struct ox_seq *s);
 static ox_step start_ready(struct ox_seq *s);
 static void stop_when_idle(struct oxbowd *b);
+static void stop_abandon(struct ox_timer *t);
 static void halt_if_stale(struct ox_meta_listener *listener, enum ox_meta_session state);
 
 // A step that failed: says what and what to do, once.
@@ -69,6 +72,8 @@ static void start_opener(struct oxbowd *b)
                                 .metrics = &b->metrics,
                                 .cwd = b->cwd,
                                 .zk = b->zk,
+                                .buckets = b->buckets,
+                                .restoring = b->restore != NULL,
                                 .table = b->table,
                                 .segment_bytes = b->segment_bytes};
     opener_init(&b->opener);
@@ -231,6 +236,7 @@ static ox_step start_places(struct ox_seq *s)
         guard_metadata_opened(b->data_dir);
     if (b->restore && !b->home.instance)
         return start_failed(s, OX_E_NOT_FOUND, b->metadata_url, "restore the metadata backup to that location first");
+    b->opener.meta = b->meta;
     b->guard = (struct guard){.inner = &b->opener.opener,
                               .fs = b->fs,
                               .meta = b->meta,
@@ -246,6 +252,7 @@ static ox_step start_places(struct ox_seq *s)
                                      .router = &b->router,
                                      .metrics = &b->metrics,
                                      .opener = metadata_lasts(b) ? &b->guard.opener : &b->opener.opener,
+                                     .is_state_log = ox_log_name_is_state_log,
                                      .is_service = b->is_service};
     settings_storage(b->config, &ports.config);
     ports.config.broker = b->broker_id;
@@ -383,6 +390,12 @@ static ox_step start_compare(struct ox_seq *s)
     return OX_THEN(s, start_generations);
 }
 
+static bool oxbowd_leads(struct owner *o)
+{
+    const struct oxbowd *b = CONTAINER_OF(o, struct oxbowd, generations);
+    return b->running && (!b->ownership || ox_ownership_leads(b->ownership));
+}
+
 // From here on, an older copy of the metadata cannot start with these stores.
 static ox_step start_generations(struct ox_seq *s)
 {
@@ -393,6 +406,7 @@ static ox_step start_generations(struct ox_seq *s)
         return OX_GOTO(s, start_shard);
     b->generations =
         (struct owner){.fs = b->fs, .meta = b->meta, .router = &b->router, .home = &b->home, .instance = b->instance};
+    b->generations.leads = oxbowd_leads;
     b->generations.restoring = b->restore != NULL;
     ox_seq_bind(s, &b->op, "oxbowd.generations.start");
     owner_start(&b->generations, &b->op);
@@ -651,6 +665,7 @@ void oxbowd_start(struct oxbowd *b)
 {
     b->started_ns = ox_now_ns(b->loop);
     b->starting = true;
+    ox_timer_init(&b->abandon, b->loop, stop_abandon);
     b->meta = b->take_meta; // closed even if the first step fails
     ox_metrics_init(&b->metrics);
     b->metrics.cluster = b->config->clusterName;
@@ -848,6 +863,7 @@ static ox_step stop_ownership(struct ox_seq *s)
 static ox_step stop_places(struct ox_seq *s)
 {
     struct oxbowd *b = oxbowd_of(s);
+    ox_timer_stop(&b->abandon);
     if (!b->router_made)
         return OX_GOTO(s, stop_metadata);
     ox_seq_bind(s, &b->op, "oxbowd.places.close");
@@ -909,6 +925,22 @@ static void stop_late(struct ox_timer *t)
     b->late(b);
 }
 
+// Whatever waits for a bucket that is down has not been acknowledged, and the next owner recovers its ledger.
+static void stop_abandon(struct ox_timer *t)
+{
+    struct oxbowd *b = CONTAINER_OF(t, struct oxbowd, abandon);
+    for (uint32_t i = 0; i < b->router.count; i++) {
+        struct ox_place *place = ox_router_place(&b->router, i);
+        struct ox_capacity capacity;
+        if (!place || !place->body->abandon)
+            continue;
+        ox_place_capacity(place, &capacity);
+        if (!capacity.writable)
+            ox_place_abandon(place);
+        ox_timer_start(t, STOP_ABANDON_NS);
+    }
+}
+
 static void stop_waiting_over(struct waiting *w)
 {
     stop_when_idle(CONTAINER_OF(w, struct oxbowd, waiting));
@@ -947,6 +979,8 @@ void oxbowd_stop(struct oxbowd *b)
         ox_timer_init(&b->deadline, b->loop, stop_late);
     if (first && b->late)
         ox_timer_start(&b->deadline, (uint64_t)b->config->brokerShutdownTimeoutMs * OX_MS);
+    if (first)
+        stop_abandon(&b->abandon);
     ox_seq_wake(&b->seq, OX_OK);
     stop_when_idle(b);
 }

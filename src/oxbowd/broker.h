@@ -37,6 +37,7 @@ struct oxbowd {
     struct ox_meta *take_meta; // public: an open metadata store to be taken over instead of the configured one (simulator), or NULL
     bool shares_meta;             // public: other brokers use that store too
     struct zookeeper_source zk;   // public: of bookie clusters; zeroed: real servers
+    struct bucket_source buckets; // public
     struct ox_table_source table; // public: of the stores' ledger tables; zeroed: LMDB
     uint64_t segment_bytes; // public: of the stores' files, instead of the configured size (simulator); 0: as configured
     struct ox_log *log;     // public
@@ -98,7 +99,7 @@ struct oxbowd {
     struct live live;       // from oxbowd_start on: give it new settings
     struct dynamic dynamic; // what was set over REST
     struct ox_meta_update instance_node;
-    struct ox_timer deadline;
+    struct ox_timer deadline, abandon;
 };
 
 // Starts; `ended` follows if that fails. Logs "oxbowd.ready" with the ports and the time it took.

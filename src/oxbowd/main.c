@@ -241,6 +241,7 @@ static void run_ports(struct program *p, struct ox_log *log)
     b->loop = ox_posix_loop_new(log);
     ox_posix_journal_busy_wait(b->loop, b->config->journalBusyWait);
     b->fs = ox_posix_fs(b->loop);
+    b->buckets = (struct bucket_source){.http_new = ox_posix_http_new, .environment = (const char *const *)environ};
     b->net = ox_posix_net(b->loop);
     b->rest = true;
     b->is_service = ox_posix_is_service();

@@ -83,6 +83,7 @@ WITHOUT_EFFECT = [  # the other settings, those that have no effect beside them,
 ]
 REFUSED = [  # the other settings, one whose value is read and found unusable, and the reason
     ("", "tlsEnabled=true", "need a TLS port"),
+    ("bookkeeperMetadataServiceUri=embedded:/a", "storageUrl=embedded:/b", "set only one of them"),
     *(("", f"{name}=PKCS11", "use PEM or PKCS12") for name in (
         "tlsKeyStoreType", "tlsTrustStoreType", "brokerClientTlsKeyStoreType", "brokerClientTlsTrustStoreType",
         "bookkeeperTLSKeyFileType", "bookkeeperTLSTrustCertTypes")),
@@ -211,6 +212,11 @@ def test_each_setting_that_only_pulsar_has_is_refused_or_named(check):
 def test_quorums_on_the_embedded_store_are_logged(new_broker):
     (line,) = new_broker.start(*SMALL, "managedLedgerDefaultEnsembleSize=3").events("settings.warning")
     assert "managedLedgerDefaultEnsembleSize has no effect" in line and "switch to BookKeeper" in line
+
+
+def test_settings_of_buckets_without_a_bucket_are_logged(new_broker):
+    (line,) = new_broker.start(*SMALL, "bucketFlushIntervalMs=100").events("settings.warning")
+    assert "bucketFlushIntervalMs has no effect until a bucket is registered" in line
 
 
 def test_a_change_at_run_time_gets_the_warnings(shared_broker):

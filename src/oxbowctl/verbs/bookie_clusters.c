@@ -12,6 +12,14 @@ int ctl_clusters_ask(struct ctl *ctl, const char *path, const char *what, json_t
     return ctl_get(ctl, whole, what, ret);
 }
 
+static const char *unregistered_advice(const char *uri)
+{
+    if (uri && strncmp(uri, "s3:", 3) == 0)
+        return "the objects under this prefix can be deleted";
+    return uri && strncmp(uri, "zk", 2) == 0 ? "its bookies can be stopped, unless other systems use them"
+                                             : "it can be deleted";
+}
+
 int ctl_clusters_unregister(struct ctl *ctl)
 {
     json_auto_t *entry = NULL, *answer = NULL;
@@ -26,8 +34,7 @@ int ctl_clusters_unregister(struct ctl *ctl)
     const char *uri = ox_json_text(entry, "metadataServiceUri");
     if (answer && !ctl->json)
         ctl_print_line("%s: unregistered; the broker no longer uses %s: %s", name, uri ? uri : "its storage",
-                       uri && strncmp(uri, "zk", 2) == 0 ? "its bookies can be stopped, unless other systems use them"
-                                                         : "it can be deleted");
+                       unregistered_advice(uri));
     ox_str_fini(&path);
     return status;
 }

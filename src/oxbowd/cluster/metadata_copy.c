@@ -16,6 +16,7 @@
 #include "metastore/copy.h"
 #include "metastore/settle.h"
 #include "metastore/zookeeper/zookeeper.h"
+#include "move/storage/storage.h"
 #include "oxbowd/storage/store_settings.h"
 
 #define LMDB_SCHEME "lmdb:"
@@ -236,9 +237,11 @@ static void command_report(struct command *c, const struct ox_config *config, co
 {
     OX_CLEANUP(ox_free_ptr)
     char *storage = command_dup_active_uri(c, config, data_dir);
+    bool has_new_name = *config->storageUrl || ox_storage_uri_is_bucket(storage);
     printf("Copied and verified %" PRIu64 " nodes (%" PRIu64 " bytes). Start the broker with these settings:\n"
-           "metadataStoreUrl=%s\nbookkeeperMetadataServiceUri=%s\n",
-           c->copy.nodes, c->copy.bytes, c->target_url, storage);
+           "metadataStoreUrl=%s\n%s=%s\n",
+           c->copy.nodes, c->copy.bytes, c->target_url, has_new_name ? "storageUrl" : "bookkeeperMetadataServiceUri",
+           storage);
 }
 
 int metadata_copy_run(const struct ox_config *config, const char *data_dir, const char *target_url)

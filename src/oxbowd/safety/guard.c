@@ -18,7 +18,7 @@ struct check {
     struct ox_seq seq;
     struct guard *guard;
     char *name, *uri;
-    const char *dir; // in uri; NULL for a BookKeeper cluster
+    const char *dir; // in uri; NULL unless it is an embedded store
     bool existing;
     struct ox_str *why;
     struct ox_place **ret;
@@ -258,6 +258,28 @@ static ox_step check_closed(struct ox_seq *s)
     return OX_FINISH(s, check_of(s)->refusal);
 }
 
+// A bucket that the metadata references must not get a new identity, even if it seems to be empty.
+static ox_step check_bucket_named(struct ox_seq *s)
+{
+    struct check *c = check_of(s);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
+        return check_unreadable(s);
+    c->existing = s->err == OX_OK;
+    ox_buf_unref(&c->get.value);
+    return OX_GOTO(s, check_open);
+}
+
+static ox_step check_begin(struct ox_seq *s)
+{
+    struct check *c = check_of(s);
+    if (c->dir)
+        return check_list(s);
+    if (!ox_storage_uri_is_bucket(c->uri) || c->existing || c->guard->started)
+        return check_open(s);
+    check_read(c, "/oxbow/places/", c->name);
+    return OX_WAIT(s, check_bucket_named);
+}
+
 static void check_done(struct ox_seq *s)
 {
     struct check *c = check_of(s);
@@ -278,7 +300,7 @@ static void guard_open(struct ox_place_opener *opener, struct ox_op *op, const c
     c->name = ox_strdup(name);
     c->uri = ox_strdup(uri);
     c->dir = owner_dir(c->uri);
-    ox_seq_start_op(&c->seq, g->fs->loop, op, "oxbowd.guard", c->dir ? check_list : check_open, check_done);
+    ox_seq_start_op(&c->seq, g->fs->loop, op, "oxbowd.guard", check_begin, check_done);
 }
 
 static char *guard_canonical(struct ox_place_opener *opener, const char *uri, const char **why)
@@ -287,9 +309,15 @@ static char *guard_canonical(struct ox_place_opener *opener, const char *uri, co
     return inner->canonical(inner, uri, why);
 }
 
+static void guard_check(struct ox_place_opener *opener, struct ox_op *op, const char *uri, struct ox_str *why)
+{
+    struct ox_place_opener *inner = CONTAINER_OF(opener, struct guard, opener)->inner;
+    inner->check(inner, op, uri, why);
+}
+
 void guard_init(struct guard *g)
 {
-    g->opener = (struct ox_place_opener){.open = guard_open, .canonical = guard_canonical};
+    g->opener = (struct ox_place_opener){.open = guard_open, .canonical = guard_canonical, .check = guard_check};
 }
 
 bool guard_metadata_missing(const char *data_dir, struct ox_str *why)

@@ -86,7 +86,7 @@ static ox_step owner_cluster_done(struct ox_seq *s)
     bool ahead = o->job.verdict == GENERATION_AHEAD;
     ox_error(s->loop->log, "oxbowd.generation.mismatch", "cluster=%s reason=" OX_LOG_Q, name,
              ahead ? "the storage is ahead of the metadata, so the metadata comes from a backup"
-                   : "the storage is behind the metadata, so its ZooKeeper comes from a backup");
+                   : "the storage is behind the metadata, so it comes from a backup");
     if (ahead)
         ox_meta_declare_stale(o->meta, OWNER_AHEAD);
     return OX_GOTO(s, owner_next_store);
@@ -247,12 +247,23 @@ static void owner_pass_done(struct ox_seq *s, enum ox_err err)
         ox_timer_start(&o->timer, OWNER_TICK_NS);
 }
 
+// Upkeep deletes objects that the metadata does not know. Every open place has passed the guard.
+static void owner_upkeep(struct owner *o)
+{
+    if (o->meta->stale || o->meta->session != OX_META_CONNECTED || !o->leads(o))
+        return;
+    for (uint32_t slot = 0; slot < o->router->count; slot++)
+        if (ox_router_place(o->router, slot))
+            ox_place_upkeep(ox_router_place(o->router, slot));
+}
+
 static void owner_tick(struct ox_timer *timer)
 {
     struct owner *o = CONTAINER_OF(timer, struct owner, timer);
     bool slow = ++o->ticks % OWNER_SLOW_TICKS == 0;
     if (o->router->loop->dead || o->distrusted)
         return;
+    owner_upkeep(o);
     bool due = o->again || o->meta->stale;
     o->again = owner_ledgers(o) != o->ledgers || (slow && owner_appends(o) != o->appends);
     if (due || o->again || (slow && o->failed))

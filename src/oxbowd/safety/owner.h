@@ -28,15 +28,16 @@ const char *owner_dir(const char *uri);
 struct owner_file owner_file_find(const struct ox_dirlist *list);
 
 // Advances the generations of the open clusters: at the start, while they change, and at the stop. A cluster that is
-// ahead of the metadata makes it declare the metadata stale.
+// ahead of the metadata makes it declare the metadata stale. While the metadata is trusted, it starts their upkeep.
 struct owner {
-    struct ox_fs *fs;         // public
-    struct ox_meta *meta;     // public
-    struct ox_router *router; // public
-    struct home *home;        // public
-    const char *instance;     // public
-    bool restoring;           // public: clusters that do not match the metadata are made to match
-    bool failed;              // read-only: the last pass could not advance every cluster
+    struct ox_fs *fs;               // public
+    struct ox_meta *meta;           // public
+    struct ox_router *router;       // public
+    struct home *home;              // public
+    const char *instance;           // public
+    bool restoring;                 // public: clusters that do not match the metadata are made to match
+    bool (*leads)(struct owner *o); // public: true while this broker may do the places' upkeep
+    bool failed;                    // read-only: the last pass could not advance every cluster
 
     // private
     struct ox_seq seq;

@@ -300,7 +300,7 @@ static char *settings_dup_canonical(const char *key, const char *uri, struct ox_
     opener_init(&opener);
     char *canonical = opener.opener.canonical(&opener.opener, uri, &why);
     if (!canonical)
-        ox_str_addf(error, "%s: \"%s\" cannot be used: %s", key, opener_uri_shown(uri), why);
+        ox_str_addf(error, "%s: \"%s\" cannot be used: %s", key, ox_storage_uri_shown(uri), why);
     return canonical;
 }
 

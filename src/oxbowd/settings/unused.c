@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "move/storage/storage.h"
 #include "oxbowd/network/network.h"
 
 struct dependency {
@@ -240,6 +241,11 @@ static bool place_is_embedded(const struct ox_place *place)
     return !place->caps.remote;
 }
 
+static bool place_is_bucket(const struct ox_place *place)
+{
+    return ox_storage_uri_is_bucket(place->uri);
+}
+
 // A place that is not open may be of any kind.
 static bool router_may_have(const struct ox_router *router, bool (*is_of_kind)(const struct ox_place *place))
 {
@@ -260,6 +266,7 @@ void settings_log_unused_by_storage(const struct ox_config *c, const struct ox_r
          "without bookies; switch to BookKeeper with oxbowctl storage"},
         {!router_may_have(router, place_is_embedded), "storeSync* storeReserveMB storeIndex* storeCompaction* journalBusyWait",
          "without an embedded store; configure the bookies or the bucket instead"},
+        {!router_may_have(router, place_is_bucket), "bucket*", "until a bucket is registered with oxbowctl storage"},
     };
     struct ox_str lines = {0};
     struct search s = {.config = c, .lines = &lines};

@@ -1,10 +1,10 @@
 // opener.c - opens the storage that a URI names, and brings URIs into their one form.
 #include "oxbowd/storage/opener.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
-#include "base/text.h"
 #include "oxbowd/storage/store_settings.h"
 
 #define EMBEDDED "embedded:"
@@ -62,9 +62,16 @@ static bool opener_printable(const char *dir)
     return !*dir;
 }
 
-const char *opener_uri_shown(const char *uri)
+static char *opener_canonical_bucket(struct opener *o, const char *uri, const char **why)
 {
-    return ox_starts_with(uri, "s3:") ? "s3://..." : uri;
+    struct ox_str canonical = {0};
+    OX_CLEANUP(ox_str_fini)
+    struct ox_str cause = {0};
+    if (ox_s3_uri_check(uri, &canonical, &cause) == OX_OK)
+        return ox_str_take(&canonical);
+    (void)snprintf(o->why, sizeof o->why, "%s", ox_str_get(&cause));
+    *why = o->why;
+    return NULL;
 }
 
 static char *opener_canonical_bookies(struct opener *o, const char *text, const char **why)
@@ -85,6 +92,8 @@ static char *opener_canonical(struct ox_place_opener *opener, const char *uri, c
     }
     if (ox_bk_uri_matches(uri))
         return opener_canonical_bookies(opener_of(opener), uri, why);
+    if (ox_storage_uri_is_bucket(uri))
+        return opener_canonical_bucket(opener_of(opener), uri, why);
     if (dir) {
         OX_CLEANUP(ox_free_ptr)
         char *absolute = opener_absolute(opener_of(opener)->cwd, dir);
@@ -96,7 +105,7 @@ static char *opener_canonical(struct ox_place_opener *opener, const char *uri, c
     if (strncmp(uri, EMBEDDED, strlen(EMBEDDED)) == 0)
         *why = "the directory is missing: use embedded:DIR";
     else
-        *why = "unknown kind of storage: use zk+hierarchical://HOST:PORT/ledgers or embedded:DIR";
+        *why = "unknown kind of storage: use zk+hierarchical://HOST:PORT/ledgers, s3://BUCKET/PREFIX or embedded:DIR";
     return NULL;
 }
 
@@ -112,6 +121,10 @@ static void opener_open(struct ox_place_opener *opener, struct ox_op *op, const 
 {
     struct opener *o = opener_of(opener);
     const char *dir = opener_dir(uri);
+    if (ox_storage_uri_is_bucket(uri)) {
+        opener_open_bucket(o, op, name, uri, existing, why, ret);
+        return;
+    }
     if (!dir) {
         opener_open_bookies(o, op, name, uri, why, ret);
         return;
@@ -130,7 +143,12 @@ static void opener_open(struct ox_place_opener *opener, struct ox_op *op, const 
     ox_store_open(o->loop, o->fs, op, &config, ret);
 }
 
+static void opener_check(struct ox_place_opener *opener, struct ox_op *op, const char *uri, struct ox_str *why)
+{
+    opener_check_bucket(opener_of(opener), op, uri, why);
+}
+
 void opener_init(struct opener *o)
 {
-    o->opener = (struct ox_place_opener){.open = opener_open, .canonical = opener_canonical};
+    o->opener = (struct ox_place_opener){.open = opener_open, .canonical = opener_canonical, .check = opener_check};
 }

@@ -1,9 +1,11 @@
-// opener.h - opens the storage that a URI names: embedded:DIR by the embedded engine, zk... by the BookKeeper client.
+// opener.h - opens the storage that a URI names: an embedded store, a BookKeeper cluster or a bucket.
 #ifndef OXBOWD_STORAGE_OPENER_H
 #define OXBOWD_STORAGE_OPENER_H
 
 #include "base/stats/metrics.h"
+#include "bucket/bucket.h"
 #include "io/file.h"
+#include "io/http.h"
 #include "ledger/bookkeeper/bookkeeper.h"
 #include "ledger/store/store.h"
 #include "move/storage/storage.h"
@@ -12,6 +14,15 @@
 // Stands in for the ZooKeeper of bookie clusters, in the simulator.
 struct zookeeper_source {
     struct ox_meta *(*connect)(void *ctx, struct ox_loop *loop, const char *servers); // returns a new session
+    void *ctx;
+};
+
+// Where buckets come from. A program sets the first two members, and the simulator the others. Zeroed: none opens.
+struct bucket_source {
+    struct ox_http *(*http_new)(struct ox_loop *loop);
+    const char *const *environment; // for credentials
+    // Returns a new connection to the bucket of a canonical URI, or NULL if there is no such bucket.
+    struct ox_bucket *(*connect)(void *ctx, struct ox_loop *loop, const char *uri);
     void *ctx;
 };
 
@@ -25,21 +36,27 @@ struct opener {
     const struct ox_config *config; // public
     struct ox_metrics *metrics;     // public
     struct zookeeper_source zk;     // public: zeroed: real servers
+    struct bucket_source buckets;   // public
+    struct ox_meta *meta;           // public: the broker's, in which a bucket's ledgers are described
+    bool restoring;                 // public: a registered bucket opens even if those descriptions are missing
     const char *cwd;                // public: absolute; where relative directories begin
     const char *data; // public: absolute; the data folder, in which metadata is: no storage may have it in it; NULL: none
     struct ox_table_source table; // public: of the stores' ledger tables; zeroed: LMDB
     uint64_t segment_bytes;       // public: of the stores' files, instead of the configured size; 0: as configured
     uint32_t opened;              // private: how many places it has opened
-    char why[OX_BK_WHY_BYTES];    // private: why the last BookKeeper URI was refused
+    char why[OX_BK_WHY_BYTES];    // private: why the last URI was refused
 };
 // Fills in the functions.
 void opener_init(struct opener *o);
 // A directory's one absolute form, without "." and "..", to be freed. It does not look at the disk: a symbolic link is another name.
 char *opener_absolute(const char *cwd, const char *dir);
-// How a URI that was refused may be quoted: that of a bucket could hold a secret, so only its scheme is. Borrowed.
-const char *opener_uri_shown(const char *uri);
 // Opens the BookKeeper cluster at a URI, as ox_place_opener.open does. It writes nothing there.
 void opener_open_bookies(const struct opener *o, struct ox_op *op, const char *name, const char *uri,
                          struct ox_str *why, struct ox_place **ret);
+// Likewise for a bucket. Unless it is `existing`, it must first pass opener_check_bucket.
+void opener_open_bucket(const struct opener *o, struct ox_op *op, const char *name, const char *uri, bool existing,
+                        struct ox_str *why, struct ox_place **ret);
+// Runs ox_bucket_check on a connection of its own.
+void opener_check_bucket(const struct opener *o, struct ox_op *op, const char *uri, struct ox_str *why);
 
 #endif

@@ -48,6 +48,8 @@ static void test_opener_canonical_says_what_is_wrong(void **state)
     assert_non_null(strstr(why, "ledger root"));
     assert_null(o.opener.canonical(&o.opener, "http://h", &why));
     assert_non_null(strstr(why, "embedded:DIR"));
+    assert_null(o.opener.canonical(&o.opener, "s3://streams/oxbow", &why));
+    assert_non_null(strstr(why, "region"));
     static const char *const around[] = {"embedded:data", "embedded:/w", "embedded:/", "embedded:data/../data/."};
     o.data = "/w/data";
     for (size_t i = 0; i < OX_COUNT(around); i++) {

@@ -47,6 +47,33 @@ struct ox_bk_config settings_bookkeeper(const struct ox_config *c)
     return bk;
 }
 
+struct ox_bucket_place_config settings_bucket(const struct ox_config *c)
+{
+    struct ox_bucket_place_config place = ox_bucket_place_config_default();
+    place.flush_interval_ns = (uint64_t)c->bucketFlushIntervalMs * OX_MS;
+    place.write_timeout_ns = (uint64_t)c->bucketWriteTimeoutSeconds * OX_SEC;
+    place.window_ns = (uint64_t)c->bucketRepackIntervalSeconds * OX_SEC;
+    place.window_bytes = (uint64_t)c->bucketRepackWindowSizeMB * MIB;
+    place.repack_bytes = (uint64_t)c->bucketRepackBufferSizeMB * MIB;
+    place.cache_bytes = (uint64_t)c->bucketReadCacheSizeMB * MIB;
+    return place;
+}
+
+struct ox_s3_options settings_s3(const struct ox_config *c)
+{
+    static const char *const sources[] = {
+        [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_AUTO] = "auto",
+        [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_ENVIRONMENT] = "environment",
+        [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_FILE] = "file",
+        [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_WEB_IDENTITY] = "web-identity",
+        [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_CONTAINER] = "container",
+        [OX_CONFIG_BUCKET_CREDENTIALS_SOURCE_INSTANCE] = "instance",
+    };
+    return (struct ox_s3_options){.credentials = sources[c->bucketCredentialsSource],
+                                  .credentials_file = c->bucketCredentialsFilePath,
+                                  .trust_file = c->bucketTrustCertsFilePath};
+}
+
 char *settings_metadata_url(const struct ox_config *c, const char *data_dir)
 {
     return *c->metadataStoreUrl ? ox_strdup(c->metadataStoreUrl) : ox_asprintf("lmdb:%s/metadata", data_dir);

@@ -177,6 +177,12 @@ static struct ox_meta *broker_connect_bookies(void *ctx, struct ox_loop *loop, c
     return ox_meta_memory_new(loop, b->rig->bookies[strstr(servers, "two") != NULL]->tree, &b->faults);
 }
 
+static struct ox_bucket *broker_connect_bucket(void *ctx, struct ox_loop *loop, const char *uri)
+{
+    const struct rig *r = ctx;
+    return r->bucket && strstr(uri, "s3://streams/") == uri ? ox_sim_bucket_connect(r->bucket, loop) : NULL;
+}
+
 // ---- processes
 
 static bool broker_is_standalone(const struct rig_broker *b)
@@ -245,6 +251,7 @@ void rig_start(struct rig_broker *b)
                                 .take_meta = ox_meta_memory_new(ox_sim_loop(b->node), b->tree, &b->faults),
                                 .shares_meta = !broker_is_standalone(b),
                                 .zk = {broker_connect_bookies, b},
+                                .buckets = {.connect = broker_connect_bucket, .ctx = r},
                                 .log = &b->log,
                                 .config = &p->config,
                                 .data_dir = "/data",
@@ -446,6 +453,11 @@ struct rig_broker *rig_add_standalone(struct rig *r, const char *name)
     return &r->brokers[r->count];
 }
 
+void rig_add_bucket(struct rig *r)
+{
+    r->bucket = ox_sim_bucket_new(r->sim, "s3");
+}
+
 struct rig *rig_new(uint64_t seed, size_t brokers)
 {
     struct rig *r = ox_malloc(sizeof *r);
@@ -502,6 +514,8 @@ void rig_free(struct rig *r)
         if (broker_is_standalone(b))
             ox_meta_memory_tree_free(b->tree);
     }
+    if (r->bucket)
+        ox_sim_bucket_free(r->bucket);
     ox_sim_cluster_free(r->bookies[0]);
     ox_sim_cluster_free(r->bookies[1]);
     ox_meta_memory_tree_free(r->tree);

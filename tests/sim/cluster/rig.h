@@ -10,6 +10,7 @@
 #include "move/ownership/records/bundle_record.h"
 #include "oxbowd/broker.h"
 #include "sim/bookie/sim_bookie.h"
+#include "sim/bucket/sim_bucket.h"
 
 #define RIG_BROKERS_MAX 5U
 #define RIG_NS "public/default"
@@ -18,6 +19,7 @@
 #define RIG_TICK_NS (20 * OX_MS)
 #define RIG_LIMIT_NS (300 * OX_SEC)
 #define RIG_URI(name) "zk+hierarchical://" name ":2181" OX_SIM_LEDGER_ROOT // "default" or "two"
+#define RIG_BUCKET_URI "s3://streams/oxbow?endpoint=http://s3.test"        // after rig_add_bucket
 
 // One life of a broker.
 struct rig_process {
@@ -61,8 +63,9 @@ struct rig {
     struct ox_random random;
     struct ox_meta_memory_tree *tree;
     struct ox_sim_cluster *bookies[2];
-    struct ox_sim_node *outside; // runs the clients and the observer
-    struct ox_meta *meta;        // the observer's session, without delays or faults
+    struct ox_sim_bucket *bucket; // NULL until rig_add_bucket
+    struct ox_sim_node *outside;  // runs the clients and the observer
+    struct ox_meta *meta;         // the observer's session, without delays or faults
     struct rig_broker brokers[RIG_BROKERS_MAX];
     size_t count;
     struct ox_str trace; // the states of RIG_NS's records as they were written, such as "Releasing Assigning Owned "
@@ -81,6 +84,8 @@ struct rig *rig_new(uint64_t seed, size_t brokers);
 struct rig_broker *rig_add_broker(struct rig *r);
 // Adds a broker that is a cluster of its own, with embedded storage. It is brokers[count], and has not been started.
 struct rig_broker *rig_add_standalone(struct rig *r, const char *name);
+// Adds the bucket that RIG_BUCKET_URI names.
+void rig_add_bucket(struct rig *r);
 // Stops all brokers. False after a violation.
 bool rig_stop_all(struct rig *r);
 // Frees a rig whose brokers have stopped.
