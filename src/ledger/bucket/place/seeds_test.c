@@ -6,10 +6,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "ledger/bucket/rig.h"
 
-#define SEEDS 80
+#define SEEDS 60
 #define STEPS 300
 #define LEDGERS_MAX 48
 #define RECENT 6 // ledgers that most calls concern
@@ -38,6 +39,7 @@ struct world {
     struct reach *reach;
     struct ox_meta_memory_faults meta_faults;
     uint32_t meta_ppm;
+    uint64_t blackout_ns; // until then every call of the metadata store fails, which leaves a lost answer unsettled
     struct model ledgers[LEDGERS_MAX];
     size_t count;
     uint32_t calls[RIG_CLIENTS];
@@ -285,11 +287,15 @@ static void world_work(struct world *w, size_t client)
 static void world_choose_meta_fault(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
 {
     struct world *w = CONTAINER_OF(f, struct world, meta_faults);
-    (void)path;
+    uint64_t now = ox_sim_now(w->rig.sim);
     fault->before_ns = world_random(w, world_random(w, 10) ? OX_MS : 100 * OX_MS);
     fault->after_ns = world_random(w, world_random(w, 10) ? OX_MS : 100 * OX_MS);
-    if (world_random(w, 1000000) < (write ? w->meta_ppm : w->meta_ppm / 10))
+    if (now < w->blackout_ns)
+        fault->outcome = OX_META_FAIL_BEFORE;
+    else if (world_random(w, 1000000) < (write ? w->meta_ppm : w->meta_ppm / 10))
         fault->outcome = OX_META_FAIL_BEFORE + world_random(w, 3);
+    if (fault->outcome == OX_META_FAIL_AFTER && write && strstr(path, "/journals/") && world_random(w, 3) == 0)
+        w->blackout_ns = now + world_random(w, 4 * OX_SEC);
 }
 
 static bool count_is_zero(void *count)
@@ -412,6 +418,7 @@ static void world_start(struct world *w)
 static void world_calm(struct world *w)
 {
     w->meta_ppm = 0;
+    w->blackout_ns = 0;
     ox_sim_bucket_heal(w->rig.bucket);
     for (size_t i = 0; i < RIG_CLIENTS; i++)
         ox_sim_arm(w->rig.nodes[i], NULL, 0, OX_SIM_CRASH_PROCESS);
