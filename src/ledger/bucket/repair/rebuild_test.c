@@ -227,7 +227,7 @@ static void test_a_ledger_of_the_backup_keeps_its_id(void **state)
 static void test_only_a_finished_compacted_ledger_is_closed(void **state)
 {
     struct rig *r = *state;
-    enum ox_ledger_state found[3];
+    enum ox_ledger_state found[3] = {0};
     struct ox_meta_memory_tree *backup = back_up(r);
     ox_kv_set(&r->owner, "pulsar/compactedTo", "1:1");
     assert_int_equal(rig_close(r, rig_write(r, 0, 1, 1)), OX_OK);
