@@ -1,0 +1,181 @@
+// bucket_repair_test.c - whole brokers on a bucket: a restore of the metadata, give-up, and the sweep.
+#include <stdlib.h>
+#include <string.h>
+
+#include "scenario.h"
+
+#define GIVE_UP "bookie-clusters/give-up/default"
+#define TOPIC(name) "persistent/" RIG_NS "/" name
+
+static void ignore_bundle(struct subtree *tree, const char *key, const struct ox_meta_get *node)
+{
+    (void)tree;
+    (void)key;
+    (void)node;
+}
+
+// One broker that has not been started, with the bucket as its storage or beside its bookies.
+static struct scenario *site_new(bool on_bucket)
+{
+    struct scenario *s = ox_malloc(sizeof *s);
+    s->rig = rig_new(1, 1);
+    s->rig->verbose = getenv("OX_SIM_VERBOSE") != NULL;
+    s->rig->channel.changed = ignore_bundle; // the versions of the bundles' records go back too
+    s->rig->expects_losses = true;
+    s->entry = &s->rig->brokers[0];
+    rig_add_bucket(s->rig);
+    if (on_bucket) {
+        rig_set(s->rig, "bookkeeperMetadataServiceUri", "");
+        rig_set(s->rig, "storageUrl", RIG_BUCKET_URI);
+    }
+    return s;
+}
+
+static void start(struct scenario *s)
+{
+    rig_start(s->entry);
+    AWAIT(s, rig_serving(s->entry) || !s->entry->process);
+    if (!s->entry->process)
+        fail_msg("%s", ox_str_get(&s->entry->trouble));
+}
+
+static void crash(struct scenario *s)
+{
+    rig_kill(s->entry);
+    rig_stop_all(s->rig);
+    scenario_check(s);
+}
+
+static void await_answer(struct scenario *s, const char *path, const char *words)
+{
+    for (int i = 0; !scenario_ask(s, "GET", path, NULL, words); i++) {
+        assert_true(i < 300);
+        rig_run(s->rig, 200 * OX_MS);
+    }
+}
+
+static struct ox_meta_memory_tree *back_up_under_traffic(struct scenario *s)
+{
+    struct ox_meta_memory_tree *backup = ox_meta_memory_tree_new();
+    s->traffic = traffic_start(s->rig, 2, 20 * OX_MS, NULL);
+    rig_run(s->rig, 3 * OX_SEC);
+    ox_meta_memory_tree_copy(backup, s->rig->tree);
+    return backup;
+}
+
+static void go_back(struct scenario *s, struct ox_meta_memory_tree *give_backup)
+{
+    crash(s);
+    ox_meta_memory_tree_copy(s->rig->tree, give_backup);
+    ox_meta_memory_tree_free(give_backup);
+}
+
+static void add_line(void *ctx, const char *line)
+{
+    ox_str_addf(ctx, "%s\n", line);
+}
+
+// Runs the command, and requires its outcome and a part of its report.
+static void restore(struct scenario *s, bool accept_loss, bool succeeds, const char *words)
+{
+    struct ox_str report = {0};
+    struct restore_request request = {.accept_loss = accept_loss, .say = add_line, .ctx = &report};
+    rig_start(s->entry);
+    s->entry->process->oxbowd.restore = &request;
+    AWAIT(s, !s->entry->process);
+    if ((s->entry->trouble.len == 0) != succeeds || !strstr(ox_str_get(&report), words))
+        fail_msg("%s%s", ox_str_get(&report), ox_str_get(&s->entry->trouble));
+    ox_str_fini(&report);
+}
+
+// The oracle of the traffic finds every acknowledged message in its topic.
+static void test_a_restore_finds_what_was_written_to_the_bucket(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    rig_set(s->rig, "bucketRepackIntervalSeconds", "3");
+    start(s);
+    struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
+    rig_run(s->rig, 5 * OX_SEC);
+    crash(s);
+    start(s);
+    traffic_await_progress(s->traffic);
+    rig_run(s->rig, 5 * OX_SEC);
+    go_back(s, backup);
+    restore(s, true, true, "2 topics have gained messages");
+    start(s);
+    scenario_end(s);
+}
+
+static void test_a_restore_follows_ledgers_that_were_moved_to_the_bucket(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(false);
+    start(s);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cloud", "{\"metadataServiceUri\":\"" RIG_BUCKET_URI "\"}", ""));
+    struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"cloud\"}", ""));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/move-data", "{\"target\":\"cloud\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cleanup", "{\"dryRun\":false,\"force\":true}", "\"left\":0"));
+    go_back(s, backup);
+    restore(s, true, true, "2 topics have gained messages");
+    start(s);
+    scenario_end(s);
+}
+
+// Leaves the broker dead, and the last object of its journal lost. The topic t0 has entries in it and before it.
+static void write_and_lose(struct scenario *s)
+{
+    rig_set(s->rig, "managedLedgerMaxEntriesPerLedger", "50000");
+    start(s);
+    struct traffic *traffic = traffic_start(s->rig, 1, 20 * OX_MS, NULL);
+    rig_run(s->rig, 2 * OX_SEC);
+    traffic_finish(traffic);
+    crash(s);
+    struct ox_sim_bucket *bucket = s->rig->bucket;
+    for (size_t kept = ox_sim_bucket_count(bucket, "j/") / 2; ox_sim_bucket_count(bucket, "j/") > kept;)
+        assert_true(ox_sim_bucket_lose(bucket, ox_sim_bucket_key(bucket, "j/", kept)));
+}
+
+static void test_give_up_lets_a_topic_load_without_its_last_objects(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    write_and_lose(s);
+    start(s);
+    assert_false(scenario_ask(s, "GET", TOPIC("t0/stats"), NULL, ""));
+    assert_true(scenario_ask(s, "POST", GIVE_UP, "{}", "\"kind\":\"object\""));
+    assert_true(scenario_ask(s, "POST", GIVE_UP "?acceptLoss=true", "{\"ledgers\":[]}", "this object was not given up"));
+    assert_false(scenario_ask(s, "GET", TOPIC("t0/stats"), NULL, ""));
+    assert_true(scenario_ask(s, "POST", GIVE_UP "?acceptLoss=true", "{}", "\"leftCount\":0"));
+    await_answer(s, TOPIC("t0/stats"), "");
+    assert_true(scenario_ask(s, "POST", GIVE_UP, "{}", "\"lostCount\":0"));
+    scenario_end(s);
+}
+
+static void test_a_restore_lists_a_lost_object(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    write_and_lose(s);
+    restore(s, false, false, "in storage default: this journal object is missing");
+    restore(s, true, true, "any topic may therefore lack messages");
+    start(s);
+    assert_true(scenario_ask(s, "POST", GIVE_UP "?acceptLoss=true", "{}", "\"leftCount\":0"));
+    await_answer(s, TOPIC("t0/stats"), "");
+    scenario_end(s);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_restore_finds_what_was_written_to_the_bucket),
+        cmocka_unit_test(test_a_restore_follows_ledgers_that_were_moved_to_the_bucket),
+        cmocka_unit_test(test_give_up_lets_a_topic_load_without_its_last_objects),
+        cmocka_unit_test(test_a_restore_lists_a_lost_object),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
