@@ -36,16 +36,46 @@ groups:
         annotations: {summary: "Messages cannot be stored."}
 
       - alert: OxbowPublishLatencyHigh
-        expr: pulsar_broker_publish_latency{job="oxbow", quantile="0.99"} > 250
+        expr: pulsar_broker_publish_latency{job="oxbow", quantile="0.99"} > 250 unless on (job, instance) oxbow_bucket_up
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "Publish p99 is above 250 ms."}
+
+      - alert: OxbowBucketPublishLatencyHigh
+        expr: pulsar_broker_publish_latency{job="oxbow", quantile="0.99"} > 2000 and on (job, instance) oxbow_bucket_up
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Publish p99 is above 2 s on a broker that has a bucket."}
 
       - alert: OxbowWritesUnderReplicated
         expr: rate(oxbow_bookkeeper_degraded_adds_total[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Entries get fewer copies than their write quorum. Add a bookie."}
+
+      - alert: OxbowBucketDown
+        expr: oxbow_bucket_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A bucket does not answer, so its topics wait. See oxbowctl storage list."}
+
+      - alert: OxbowBucketRefusesRequests
+        expr: rate(oxbow_bucket_refusals_total[2m]) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations: {summary: "A bucket's credentials or permissions fail. oxbowctl storage precheck names the cause."}
+
+      - alert: OxbowBucketRequestsFailing
+        expr: rate(oxbow_bucket_failures_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "A bucket throttles or drops requests, which slows its topics."}
+
+      - alert: OxbowBucketRepackFailing
+        expr: rate(oxbow_bucket_repack_failures_total[15m]) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations: {summary: "Journal objects cannot be repacked, and one may be lost. The log names the cause."}
 
       - alert: OxbowNoLeader
         expr: sum by (job) (oxbow_cluster_leader) == 0

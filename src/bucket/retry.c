@@ -41,7 +41,7 @@ struct attempt {
 };
 
 struct retry_metrics {
-    struct ox_metric requests[OX_BUCKET_VERBS], failures, hedges, sent_bytes, received_bytes, up;
+    struct ox_metric requests[OX_BUCKET_VERBS], failures, refusals, hedges, sent_bytes, received_bytes, up;
 };
 
 struct retry {
@@ -108,6 +108,7 @@ static enum ox_err attempt_end(struct retry *r, struct attempt *a)
                                 (unsigned long long)((ox_now_ns(r->bucket.loop) - a->started_ns) / OX_MS));
     if (err == OX_E_BUCKET_UNAVAILABLE || err_is_refusal(err))
         r->metrics.failures.value++;
+    r->metrics.refusals.value += err_is_refusal(err);
     if (err == OX_OK && a->call.request.verb == OX_BUCKET_PUT)
         r->metrics.sent_bytes.value += (int64_t)a->call.request.length;
     r->metrics.received_bytes.value += (int64_t)a->call.data.len;
@@ -322,7 +323,7 @@ static void retry_down(struct retry *r, const char *why)
 static void retry_free(struct retry *r)
 {
     struct retry_metrics *m = &r->metrics;
-    struct ox_metric *others[] = {&m->failures, &m->hedges, &m->sent_bytes, &m->received_bytes, &m->up};
+    struct ox_metric *others[] = {&m->failures, &m->refusals, &m->hedges, &m->sent_bytes, &m->received_bytes, &m->up};
     for (size_t i = 0; m->up.registry && i < OX_BUCKET_VERBS; i++)
         ox_metric_fini(&m->requests[i]);
     for (size_t i = 0; m->up.registry && i < OX_COUNT(others); i++)
@@ -424,6 +425,9 @@ static void retry_register(struct retry_metrics *m, struct ox_metrics *registry,
     }
     ox_metric_init(&m->failures, registry, OX_METRIC_COUNTER, "oxbow_bucket_failures_total",
                    "Requests that a bucket refused, throttled or did not answer.", labels.data);
+    ox_metric_init(&m->refusals, registry, OX_METRIC_COUNTER, "oxbow_bucket_refusals_total",
+                   "Requests that failed because of the credentials, permissions, region, clock or bucket name.",
+                   labels.data);
     ox_metric_init(&m->hedges, registry, OX_METRIC_COUNTER, "oxbow_bucket_hedges_total",
                    "Slow requests that were repeated on a second connection.", labels.data);
     ox_metric_init(&m->sent_bytes, registry, OX_METRIC_COUNTER, "oxbow_bucket_sent_bytes_total",

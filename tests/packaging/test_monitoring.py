@@ -18,8 +18,8 @@ EXPORTED["up"] = ""  # Prometheus adds it
 
 @pytest.mark.parametrize("query", QUERIES)
 def test_metrics_and_labels_are_exported(query):
-    bare = re.sub(r'"[^"]*"|\[.*?\]|\bby \(.*?\)', "", query)
-    selectors = re.findall(r"\b(?!and\b)([a-z]\w*)\b(?! *\()(\{.*?\})?", bare)
+    bare = re.sub(r'"[^"]*"|\[.*?\]|\b(?:by|on) \(.*?\)', "", query)
+    selectors = re.findall(r"\b(?!and\b|unless\b)([a-z]\w*)\b(?! *\()(\{.*?\})?", bare)
     assert selectors
     for name, matchers in selectors:
         used = re.findall(r"\w+", " ".join([matchers, *re.findall(r"\bby \((.*?)\)", query)]))
