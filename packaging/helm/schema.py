@@ -77,7 +77,7 @@ def schema() -> Schema:
     policy = {"enabled": flag, "clients": peers, "monitoring": peers, "outside": peers}
     values = record(
         *("global", "enabled", "fullnameOverride", "service", "networkPolicy", "podManagementPolicy"),
-        *("extraVolumes", "extraVolumeMounts"),
+        *("extraVolumes", "extraVolumeMounts", "bucket"),
         **{"global": anything},  # Helm adds it to the values of a subchart
         enabled=flag,
         fullnameOverride=text(r"([a-z]([-a-z0-9]{0,50}[a-z0-9])?)?"),
@@ -93,6 +93,12 @@ def schema() -> Schema:
             metadataStoreUrl=text(r"(zk:[-\w\[][-\w.:,\[\]]*(/[-\w.]+)*)?"),
             bookkeeperMetadataServiceUri=text(r"((zk(\+[a-z]+)?://|metadata-store:zk:)[-\w.:,;\[\]]+(/[-\w.]+)*)?"),
             guest=flag,
+        ),
+        bucket=record(
+            *("url", "credentialsSecret", "roleArn"),
+            url=text(r"(s3://[-a-z0-9.]+(/[-\w.]+)*/?([?&](endpoint|region|addressing|profile)=[-\w.:/%\[\]]+)*)?"),
+            credentialsSecret=text(f"({name})?"),
+            roleArn=text(r"(arn:[-\w+=,.@:/]+)?"),
         ),
         settings=anything | {"additionalProperties": False, "properties": {key["name"]: setting(key) for key in keys}},
         secrets=array(text(name)),

@@ -38,6 +38,10 @@ CERTIFICATES = {
         "brokerClientAuthenticationPlugin": "tls",
     },
 }
+WEB_IDENTITY = {
+    "bucket": {"credentialsSecret": "", "roleArn": "arn:aws:iam::123456789012:role/oxbow"},
+    "serviceAccountName": "default",
+}
 OPTIONS = {
     "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "loadBalancerClass": "example.com/lb"},
     "outside": {"brokers": [{"host": "a.example", "kafkaPort": 9094}], "labels": {"a": "b"}},
@@ -48,6 +52,8 @@ OPTIONS = {
 SETUPS = {
     "single": {},
     "cluster": example("cluster", "monitoring"),
+    "bucket": example("bucket"),
+    "web-identity": merge(example("bucket"), WEB_IDENTITY),
     "guest": example("guest"),
     "secure": example("cluster", "secure", "outside", "monitoring"),
     "mixed": merge(example("cluster", "secure"), {"tls": {"keepPlainPorts": True}, "persistence": {"enabled": False}}),

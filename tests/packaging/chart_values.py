@@ -35,6 +35,9 @@ ANONYMOUS = merge(LOGINS, settings(anonymousUserRole="anybody"))
 SECURE = merge(LOGINS, TLS, settings(authorizationEnabled=True))
 OUTSIDE = merge(SECURE, value("outside.brokers", [BROKER]))
 BALANCED = merge(OUTSIDE, value("service.type", "LoadBalancer"))
+URL = "s3://streams/oxbow?endpoint=http://127.0.0.1:9&region=a"
+BUCKET, KEYS = value("bucket.url", URL), value("bucket.credentialsSecret", "keys")
+ROLE, ACCOUNT = "arn:aws:iam::123456789012:role/oxbow", {"serviceAccountName": "mine"}
 POLICY = value("networkPolicy.enabled", True)
 MONITOR = value("podMonitor.enabled", True)
 PEERS = [{"namespaceSelector": {"matchLabels": {"team": "a"}}}]
@@ -61,6 +64,13 @@ EFFECTS = [
     ("cluster.metadataStoreUrl", "zk:zk/a", {}, CONF, "metadataStoreUrl=zk:zk/a"),
     ("cluster.bookkeeperMetadataServiceUri", "zk://zk/b", CLUSTER, CONF, "bookkeeperMetadataServiceUri=zk://zk/b"),
     ("cluster.guest", True, merge(CLUSTER, value("cluster.name", "a")), CONF, "pulsarGuestMode=true"),
+    ("bucket.url", URL, KEYS, CONF, f"storageUrl={URL}"),
+    ("bucket.credentialsSecret", "keys", {}, CONF, "bucketCredentialsFilePath=/etc/oxbow/bucket/credentials"),
+    ("bucket.credentialsSecret", "keys", {}, SET, '"path": "credentials"}], "secretName": "keys"'),
+    ("bucket.credentialsSecret", "keys", {}, SET, '"mountPath": "/etc/oxbow/bucket"'),
+    ("bucket.roleArn", ROLE, ACCOUNT, SET, f'"name": "AWS_ROLE_ARN", "value": "{ROLE}"'),
+    ("bucket.roleArn", ROLE, ACCOUNT, SET, '{"audience": "sts.amazonaws.com", "path": "token"}'),
+    ("bucket.roleArn", ROLE, ACCOUNT, SET, '"mountPath": "/etc/oxbow/bucket"'),
     ("settings", {"maxMessageSize": 999999}, {}, CONF, "maxMessageSize=999999"),
     ("settings", {"basicAuthConf": "/keys/a"}, volume("keys", "/keys/"), CONF, "/keys/a"),
     ("secrets", ["keys"], {}, SET, '"mountPath": "/etc/oxbow/secrets/keys"'),
@@ -150,6 +160,14 @@ REFUSED = [
     ({"cluster": {"bookkeeperMetadataServiceUri": "zk://zk/ledgers"}}, "cluster.bookkeeperMetadataServiceUri"),
     ({"cluster": {"guest": True, "name": "pulsar"}}, "cluster.guest"),
     (merge(CLUSTER, {"cluster": {"guest": True}}), "cluster.name"),
+    (value("bucket.url", f"{URL}&secret=hush"), "url"),
+    (value("bucket.url", "s3://key:hush@streams/oxbow?endpoint=http://127.0.0.1:9"), "url"),
+    (merge(BUCKET, example("cluster")), "bucket.url: it excludes"),
+    (merge(BUCKET, GUEST), "bucket.url: it excludes"),
+    (merge(BUCKET, value("persistence.enabled", False)), "persistence.enabled"),
+    (merge(KEYS, ACCOUNT, value("bucket.roleArn", ROLE)), "bucket.credentialsSecret: it excludes"),
+    (value("bucket.roleArn", ROLE), "set serviceAccountName"),
+    (merge(CLUSTER, settings(storageUrl="embedded:/tmp")), "settings.storageUrl"),
     ({"settings": {"logLevle": "info"}}, "logLevle"),
     ({"settings": {"maxMessageSize": 10}}, "maxMessageSize"),
     ({"settings": {"kafkaLogRetentionMs": 2**63 - 1}}, "kafkaLogRetentionMs"),
@@ -219,6 +237,7 @@ WARNED = [
         merge(THREE, TLS, settings(authenticationEnabled=True, authenticationProviders="tls")),
         ["settings.authenticationEnabled: the brokers cannot log in"],
     ),
+    (BUCKET, ["bucket.url: the brokers have no credentials"]),
     (merge(OUTSIDE, GUEST), ["outside.brokers: a guest"]),
     (merge(OUTSIDE, value("outside.type", "NodePort")), ["outside.brokers[0]: Kubernetes by default refuses"]),
     (outside(BROKER, BROKER | {"host": "b"}, BROKER | {"host": "c"}), ["outside.brokers: only the first 2"]),

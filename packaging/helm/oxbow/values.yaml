@@ -30,6 +30,16 @@ cluster:
   # Join the running Pulsar cluster at these addresses as a guest.
   guest: false
 
+# An existing S3 bucket. With `url` and cluster.metadataStoreUrl, brokers need neither BookKeeper nor a volume.
+bucket:
+  # The setting storageUrl of a new installation: s3://BUCKET/PREFIX?endpoint=URL&region=NAME. Leave it empty for a
+  # bucket that you add with `oxbowctl storage register`.
+  url: ""
+  # A Secret whose key `credentials` has the format of ~/.aws/credentials. Brokers follow its changes without a restart.
+  credentialsSecret: ""
+  # Instead of a Secret: the IAM role to assume with the web identity of serviceAccountName.
+  roleArn: ""
+
 # Any other setting of docs/configuration.md. A change restarts the brokers, one at a time.
 settings: {}
 

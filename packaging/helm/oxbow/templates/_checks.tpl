@@ -6,7 +6,7 @@
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" (include "oxbow.name" .)) -}}
   {{- fail (printf "%s cannot be the name of a Service, which starts with a letter and has no dots; set fullnameOverride" (include "oxbow.name" .)) -}}
 {{- end -}}
-{{- range list "stores" "settings" "logins" "pod" "volumes" "services" "upgrade" -}}
+{{- range list "stores" "bucket" "settings" "logins" "pod" "volumes" "services" "upgrade" -}}
   {{- include (print "oxbow.check." .) $ -}}
 {{- end -}}
 {{- end -}}
@@ -46,12 +46,27 @@
 {{- end -}}
 {{- end -}}
 
+{{- define "oxbow.check.bucket" -}}
+{{- $v := .Values -}}
+{{- $bucket := $v.bucket | default dict -}}
+{{- if and $bucket.url (or $v.cluster.bookkeeperMetadataServiceUri $v.cluster.guest) -}}
+  {{- fail "bucket.url: it excludes cluster.bookkeeperMetadataServiceUri and cluster.guest; add a bucket beside BookKeeper with 'oxbowctl storage register'" -}}
+{{- end -}}
+{{- if and $bucket.credentialsSecret (or $bucket.roleArn $v.settings.bucketCredentialsFilePath) -}}
+  {{- fail "bucket.credentialsSecret: it excludes bucket.roleArn and settings.bucketCredentialsFilePath" -}}
+{{- end -}}
+{{- if and $bucket.roleArn (not $v.serviceAccountName) -}}
+  {{- fail "bucket.roleArn: set serviceAccountName to the account that the role trusts" -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "oxbow.check.settings" -}}
 {{- $v := .Values -}}
 {{- $elsewhere := dict
   "clusterName" "cluster.name" "metadataStoreUrl" "cluster.metadataStoreUrl" "pulsarGuestMode" "cluster.guest"
   "bookkeeperMetadataServiceUri" "cluster.bookkeeperMetadataServiceUri" "advertisedAddress" "clusterDomain"
-  "brokerShutdownTimeoutMs" "shutdown.timeoutSeconds" "bindAddress" "the value bindAddress" -}}
+  "brokerShutdownTimeoutMs" "shutdown.timeoutSeconds" "bindAddress" "the value bindAddress"
+  "storageUrl" "bucket.url or cluster.bookkeeperMetadataServiceUri" -}}
 {{- $ports := "^((broker|web|kafka)ServicePort(Tls)?|kafkaAdvertisedAddress(Tls)?|(advertised|kafka|kafkaAdvertised)Listeners|(internal|kafkaInterBroker)ListenerName|kafkaListenerSecurityProtocolMap|tls(Certificate|Key)FilePath|brokerClientTlsEnabled)$" -}}
 {{- range $key, $value := $v.settings -}}
   {{- if or (hasKey $elsewhere $key) (regexMatch $ports $key) -}}
@@ -151,7 +166,7 @@
 {{- define "oxbow.check.volumes" -}}
 {{- $mounted := dict -}}
 {{- range .Values.extraVolumes -}}
-  {{- if or (hasKey $mounted .name) (regexMatch "^(data|settings|tls|secret-[0-9]+)$" .name) -}}
+  {{- if or (hasKey $mounted .name) (regexMatch "^(data|settings|tls|oxbow-bucket|secret-[0-9]+)$" .name) -}}
     {{- fail (printf "extraVolumes: the name %s is taken; choose another" .name) -}}
   {{- end -}}
   {{- $_ := set $mounted .name false -}}
@@ -162,7 +177,7 @@
   {{- if not (hasKey $mounted .name) -}}
     {{- fail (printf "extraVolumeMounts: add the volume %s to extraVolumes" .name) -}}
   {{- end -}}
-  {{- if or (hasKey $paths $path) (regexMatch "^(/var/lib/oxbow|/etc/oxbow/(settings|tls|secrets))(/|$)" $path) -}}
+  {{- if or (hasKey $paths $path) (regexMatch "^(/var/lib/oxbow|/etc/oxbow/(settings|tls|bucket|secrets))(/|$)" $path) -}}
     {{- fail (printf "extraVolumeMounts: %s would hide the files of another volume; choose another mountPath" $path) -}}
   {{- end -}}
   {{- $_ := set $mounted .name true -}}

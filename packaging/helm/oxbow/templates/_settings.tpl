@@ -53,6 +53,12 @@ bookkeeperMetadataServiceUri={{ . }}
 {{- end }}
 pulsarGuestMode={{ .guest }}
 {{- end }}
+{{- with ($.Values.bucket).url }}
+storageUrl={{ . }}
+{{- end }}
+{{- if ($.Values.bucket).credentialsSecret }}
+bucketCredentialsFilePath=/etc/oxbow/bucket/credentials
+{{- end }}
 brokerServicePort={{ if $plain }}6650{{ end }}
 webServicePort={{ if $plain }}8080{{ end }}
 kafkaListeners={{ join "," $listeners }}

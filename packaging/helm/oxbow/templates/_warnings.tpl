@@ -1,6 +1,6 @@
 {{/* One line for each value that has no effect, or a dangerous one. Each names the value and the remedy. */}}
 {{- define "oxbow.warnings" -}}
-{{- range list "access" "network" "unused" "files" "updates" -}}
+{{- range list "access" "bucket" "network" "unused" "files" "updates" -}}
   {{- include (print "oxbow.warnings." .) $ -}}
 {{- end -}}
 {{- end -}}
@@ -42,6 +42,16 @@ podMonitor.endpoint: Prometheus cannot verify a pod by its address; add a tlsCon
 {{- if and .enabled (eq (toString $v.settings.authenticateMetricsEndpoint) "true") (not (pick .endpoint "authorization" "basicAuth" "bearerTokenSecret" "oauth2")) (not (.endpoint.tlsConfig).cert) }}
 podMonitor.endpoint: settings.authenticateMetricsEndpoint keeps Prometheus out; add an authorization.
 {{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* A platform can inject credentials into the pods of a service account. */}}
+{{- define "oxbow.warnings.bucket" -}}
+{{- $v := .Values -}}
+{{- $sources := list ($v.bucket).credentialsSecret ($v.bucket).roleArn $v.serviceAccountName
+  $v.settings.bucketCredentialsFilePath $v.settings.bucketCredentialsSource (contains "\"AWS_" (toJson $v.extraEnv)) -}}
+{{- if and ($v.bucket).url (not (compact $sources)) }}
+bucket.url: the brokers have no credentials; set bucket.credentialsSecret or bucket.roleArn.
 {{- end }}
 {{- end -}}
 

@@ -79,6 +79,10 @@ spec:
                   fieldPath: metadata.name
             - name: OXBOW_bindAddress
               value: {{ .Values.bindAddress | quote }}
+            {{- with (.Values.bucket).roleArn }}
+            - {name: AWS_ROLE_ARN, value: {{ quote . }}}
+            - {name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /etc/oxbow/bucket/token}
+            {{- end }}
             {{- range .Values.extraEnv }}
             {{- if ne .name "POD_NAME" }}
             {{- list . | toYaml | nindent 12 }}
@@ -129,6 +133,9 @@ spec:
             {{- if .Values.tls.secretName }}
             - {name: tls, mountPath: /etc/oxbow/tls, readOnly: true}
             {{- end }}
+            {{- if or (.Values.bucket).credentialsSecret (.Values.bucket).roleArn }}
+            - {name: oxbow-bucket, mountPath: /etc/oxbow/bucket, readOnly: true}
+            {{- end }}
             {{- range $number, $secret := .Values.secrets }}
             - {name: secret-{{ $number }}, mountPath: /etc/oxbow/secrets/{{ $secret }}, readOnly: true}
             {{- end }}
@@ -141,6 +148,16 @@ spec:
         {{- with .Values.tls.secretName }}
         - name: tls
           secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440
+        {{- end }}
+        {{- with (.Values.bucket).credentialsSecret }}
+        - name: oxbow-bucket
+          secret: {secretName: {{ quote . }}, defaultMode: 288, items: [{key: credentials, path: credentials}]}
+        {{- end }}
+        {{- if (.Values.bucket).roleArn }}
+        - name: oxbow-bucket
+          projected:
+            defaultMode: 288
+            sources: [{serviceAccountToken: {audience: sts.amazonaws.com, path: token}}]
         {{- end }}
         {{- range $number, $secret := .Values.secrets }}
         - name: secret-{{ $number }}
