@@ -1,5 +1,18 @@
-// Bookie clusters and the switch between them.
+// The registered storage, and the switch from one to another.
 import { get, getSlow, path } from "./client";
+
+/** What the answering broker has sent to a bucket since it opened it, and what it has yet to do. */
+export interface BucketStats {
+  puts: number;
+  gets: number;
+  deletes: number;
+  lists: number;
+  failures: number;
+  putBytes: number;
+  getBytes: number;
+  bufferedBytes: number;
+  backlogBytes: number;
+}
 
 export interface BookieCluster {
   name: string;
@@ -9,6 +22,7 @@ export interface BookieCluster {
   writable: boolean;
   reason?: string;
   bytesAvailable: number | null;
+  stats?: BucketStats;
 }
 
 export interface Holdings {
@@ -38,10 +52,27 @@ export interface Switch {
   throttle: { bytesPerSecond: number };
 }
 
+/** The cold tier. The counts are absent until the leader has checked every topic once. */
+export interface Tiering {
+  coldBytes?: number;
+  pendingBytes?: number;
+  retainedBytes?: number;
+  returningLedgers?: number;
+  waitingFor?: string;
+  failures?: Failure[];
+}
+
+export interface Failure {
+  topic: string;
+  ledger: number;
+  reason: string;
+}
+
 export interface StorageStatus {
   active: string;
   previous: string | null;
   switch: Switch | null;
+  tiering?: Tiering | null;
   waitingFor?: string;
 }
 
@@ -62,9 +93,14 @@ export async function getStorageStatus(): Promise<StorageStatus> {
 export const getBookieClusters = () => get<BookieCluster[]>("bookie-clusters");
 export const getHoldings = async () => (await get<{ places: Holdings[] }>("bookie-clusters/inventory")).places;
 export const getPrecheck = (name: string) => get<Precheck>(path`bookie-clusters/precheck/${name}`);
-export const getFailures = () => get<{ topic: string; ledger: number; reason: string }[]>("bookie-clusters/failures");
+export const getFailures = () => get<Failure[]>("bookie-clusters/failures");
 /** An answer with `dataRead` has read every ledger, which is too expensive to repeat while a page is open. */
 export type ReleaseCheck = { safe: boolean; reasons: string[]; dataRead: boolean };
 export const getRelease = (name: string) => getSlow<ReleaseCheck>(path`bookie-clusters/safe-to-release/${name}`);
+
+export function storageKind({ metadataServiceUri: uri }: BookieCluster): string {
+  if (uri?.startsWith("s3:")) return "Bucket";
+  return uri?.startsWith("embedded:") ? "Embedded" : "BookKeeper";
+}
 
 export const isUnderWay = (move: Switch | null) => move?.state === "RUNNING" || move?.state === "PAUSED";

@@ -25,7 +25,7 @@ export function Register() {
     <Action
       title="Register a storage"
       verb="Register"
-      command={[NOUN, "register", name, "--metadata-service-uri", uri]}
+      command={[NOUN, "register", name, "--uri", uri]}
       run={post(path`${name}`, { metadataServiceUri: uri })}
       disabled={ROUTE_WORDS.includes(name)}
     >
@@ -33,12 +33,16 @@ export function Register() {
       <Input label="Name" required value={name} onChange={setName} />
       {ROUTE_WORDS.includes(name) && <p class="muted">This name is reserved.</p>}
       <Input
-        label="Metadata service URI"
+        label="URI"
         required
-        placeholder="zk+hierarchical://HOST:2181/ledgers or embedded:/DIRECTORY"
+        placeholder="s3://BUCKET/PREFIX?endpoint=URL&region=NAME"
         value={uri}
         onChange={setUri}
       />
+      <p class="muted">
+        BookKeeper is zk+hierarchical://HOST:2181/ledgers, and a disk is embedded:/DIRECTORY. A bucket's credentials
+        come from the brokers' settings, never from the URI.
+      </p>
     </Action>
   );
 }
@@ -101,7 +105,7 @@ export function MoveData({ name }: Named) {
       command={[NOUN, "move-data", name]}
       run={post("move-data", { target: name })}
     >
-      <p>Each ledger is copied and verified. The old cluster keeps its copy until you clean up.</p>
+      <p>Each ledger is copied and verified. The old storage keeps its copy until you clean up.</p>
     </Action>
   );
 }
@@ -142,7 +146,7 @@ export function RollBack({ name }: Named) {
   }
   return (
     <Action title={`Roll back to ${name}`} verb="Roll back" confirm={name} command={[NOUN, "rollback"]} run={rollBack}>
-      <p>It becomes the active cluster again. Messages written since the switch stay readable.</p>
+      <p>It becomes the active storage again. Messages written since the switch stay readable.</p>
     </Action>
   );
 }

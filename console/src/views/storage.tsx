@@ -1,7 +1,9 @@
-// Storage: the bookie clusters, the progress of a switch, and what keeps an old cluster in use.
+// Storage: what is registered, the progress of a switch, and what keeps an old storage in use.
 import type { Cluster } from "../api/brokers";
 import {
   type BookieCluster,
+  type BucketStats,
+  type Failure,
   getBookieClusters,
   getFailures,
   getHoldings,
@@ -13,6 +15,8 @@ import {
   type Stage,
   type StorageStatus,
   type Switch,
+  storageKind,
+  type Tiering,
 } from "../api/storage";
 import { byteRate, bytes, count, dateTime, duration, plural, words } from "../lib/format";
 import { FAST, NORMAL, SLOW, usePoll } from "../lib/poll";
@@ -68,12 +72,15 @@ export function StageProgress({ stage, move }: { stage: Stage; move: Switch }) {
   );
 }
 
+const failureLines = (failures: Failure[]) =>
+  failures.slice(0, 20).map((item) => `${item.topic}, ledger ${item.ledger}: ${item.reason}`);
+
 function Failures({ total }: { total: number }) {
   const failures = usePoll(getFailures, SLOW).data ?? [];
   return (
     <Notice tone="bad">
       {plural(total, "item")} could not be moved. Fix the cause, then retry.
-      <List items={failures.slice(0, 20).map((item) => `${item.topic}, ledger ${item.ledger}: ${item.reason}`)} />
+      <List items={failureLines(failures)} />
     </Notice>
   );
 }
@@ -124,15 +131,60 @@ function Release({ name, held }: { name: string; held?: Holdings }) {
       <Loaded from={release}>
         {({ safe, reasons }) =>
           safe ? (
-            <Notice tone="good">Safe to release: all data was read in the other clusters when this was checked.</Notice>
+            <Notice tone="good">Safe to release: all data was read in other storage when this was checked.</Notice>
           ) : (
             <Notice tone="warn">
-              Keep this cluster running:
+              Keep this storage running:
               <List items={reasons} />
             </Notice>
           )
         }
       </Loaded>
+    </Card>
+  );
+}
+
+function Bucket({ name, stats }: { name: string; stats: BucketStats }) {
+  return (
+    <Card title={`Bucket ${name}`} aside="on this broker, since it opened the bucket">
+      <Table
+        rows={[stats]}
+        id={() => name}
+        columns={[
+          ["PUTs", (row) => `${count(row.puts)} (${bytes(row.putBytes)})`, "number"],
+          ["GETs", (row) => `${count(row.gets)} (${bytes(row.getBytes)})`, "number"],
+          ["Deletes", (row) => count(row.deletes), "number"],
+          ["Listings", (row) => count(row.lists), "number"],
+          ["Failed", (row) => count(row.failures), "number"],
+          ["To upload", (row) => bytes(row.bufferedBytes), "number"],
+          ["To repack", (row) => bytes(row.backlogBytes), "number"],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function ColdTier({ tiering }: { tiering: Tiering }) {
+  const { waitingFor, failures = [] } = tiering;
+  return (
+    <Card title="Cold tier" aside="oxbowctl storage tiers lists the rules">
+      {waitingFor && <Notice tone="warn">Waiting: {waitingFor}</Notice>}
+      {failures.length > 0 && (
+        <Notice tone="bad">
+          {plural(failures.length, "ledger")} could not be moved.
+          <List items={failureLines(failures)} />
+        </Notice>
+      )}
+      <Table
+        rows={[tiering]}
+        id={() => "tiering"}
+        columns={[
+          ["Cold", (row) => bytes(row.coldBytes), "number"],
+          ["Waiting to go", (row) => bytes(row.pendingBytes), "number"],
+          ["Old copies", (row) => bytes(row.retainedBytes), "number"],
+          ["Ledgers coming back", (row) => count(row.returningLedgers), "number"],
+        ]}
+      />
     </Card>
   );
 }
@@ -167,7 +219,7 @@ export function Storage({ cluster }: { cluster: Cluster }) {
                   "Name",
                   (row) => (
                     <>
-                      <strong>{row.name}</strong>
+                      <strong>{row.name}</strong> · {storageKind(row)}
                       <p class="muted">{row.metadataServiceUri}</p>
                     </>
                   ),
@@ -182,12 +234,14 @@ export function Storage({ cluster }: { cluster: Cluster }) {
           )}
         </Loaded>
       </Card>
+      {clusters.data?.map(({ name, stats }) => stats && <Bucket key={name} name={name} stats={stats} />)}
+      {status.data?.tiering && <ColdTier tiering={status.data.tiering} />}
       <Loaded from={status}>
         {(data) =>
           data.switch ? (
             <Progress status={data} move={data.switch} />
           ) : (
-            !cluster.guest && <Empty>No switch yet. Register a second cluster, then switch to it.</Empty>
+            !cluster.guest && <Empty>No switch yet. Register a second storage, then switch to it.</Empty>
           )
         }
       </Loaded>

@@ -105,7 +105,7 @@ struct ox_storage_call {
 // Frees the result.
 void ox_storage_call_fini(struct ox_storage_call *c);
 
-// ---- registry (answers: one place, or an array of them: {name, metadataServiceUri, status ACTIVE|STANDBY|DEPRECATED, identity, state, writable, reason (unless writable), bytesTotal, bytesAvailable, bytesUsed})
+// ---- registry (answers: one place, or an array of them: {name, metadataServiceUri, status ACTIVE|STANDBY|DEPRECATED, identity, state, writable, reason (unless writable), bytesTotal, bytesAvailable, bytesUsed, stats (of an open bucket, on this broker)})
 void ox_storage_list(struct ox_storage *st, struct ox_storage_call *c);
 void ox_storage_get(struct ox_storage *st, struct ox_storage_call *c, const char *name);
 // Opens it, checks that it is not a registered one in other words (by identity), pushes its id generator, records it. The first time it activates: bootstrap

@@ -73,8 +73,9 @@ void ctl_show_clusters(const json_t *list)
     OX_JSON_EACH(list, cluster) {
         ctl_table_members(&t, cluster, "name status");
         ctl_table_add(&t, "%s", cluster_state(cluster));
-        cell_size(&t, cluster, "bytesUsed");
-        cell_size(&t, cluster, "bytesAvailable");
+        const json_t *sized = json_object_get(cluster, "stats") ? NULL : cluster; // a bucket has no size
+        cell_size(&t, sized, "bytesUsed");
+        cell_size(&t, sized, "bytesAvailable");
         ctl_table_members(&t, cluster, "metadataServiceUri");
     }
     ctl_table_print(&t, stdout);
@@ -83,6 +84,16 @@ void ctl_show_clusters(const json_t *list)
         if (why)
             ctl_print_line("%s: %s", ctl_text_of(cluster, "name"), why);
     }
+}
+
+static void lines_bucket(struct ctl_table *t, const json_t *stats)
+{
+    line_begin(t, "requests");
+    ctl_table_add(t, "%lld PUT, %lld GET, %lld DELETE and %lld LIST by this broker; %lld failed",
+                  ox_json_int(stats, "puts"), ox_json_int(stats, "gets"), ox_json_int(stats, "deletes"),
+                  ox_json_int(stats, "lists"), ox_json_int(stats, "failures"));
+    line_size(t, "to upload", stats, "bufferedBytes");
+    line_size(t, "to repack", stats, "backlogBytes");
 }
 
 void ctl_show_cluster(const json_t *cluster)
@@ -95,9 +106,13 @@ void ctl_show_cluster(const json_t *cluster)
     line_begin(&t, "state");
     ctl_table_add(&t, "%s%s%s", cluster_state(cluster), why ? ": " : "", why ? why : "");
     line_text(&t, "identity", cluster, "identity");
-    line_size(&t, "used", cluster, "bytesUsed");
-    line_size(&t, "free", cluster, "bytesAvailable");
-    line_size(&t, "size", cluster, "bytesTotal");
+    if (json_object_get(cluster, "stats")) {
+        lines_bucket(&t, json_object_get(cluster, "stats"));
+    } else {
+        line_size(&t, "used", cluster, "bytesUsed");
+        line_size(&t, "free", cluster, "bytesAvailable");
+        line_size(&t, "size", cluster, "bytesTotal");
+    }
     ctl_table_print(&t, stdout);
 }
 

@@ -23,19 +23,32 @@ const char *storage_capacity_reason(const struct ox_capacity *capacity)
     return *capacity->why ? capacity->why : "its disk is full, or a write has failed";
 }
 
+// NULL for a place that counts no requests.
+static json_t *reg_stats_json(struct ox_place *place)
+{
+    struct ox_place_stats s;
+    if (!place || !ox_place_stats(place, &s))
+        return NULL;
+    return json_pack("{s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I}", "puts", (json_int_t)s.puts, "gets", (json_int_t)s.gets,
+                     "deletes", (json_int_t)s.deletes, "lists", (json_int_t)s.lists, "failures", (json_int_t)s.failures,
+                     "putBytes", (json_int_t)s.put_bytes, "getBytes", (json_int_t)s.get_bytes, "bufferedBytes",
+                     (json_int_t)s.buffered_bytes, "backlogBytes", (json_int_t)s.backlog_bytes);
+}
+
 json_t *storage_place_json(const struct ox_storage *st, const struct storage_place *p)
 {
-    const struct ox_place *place = ox_router_place(st->p.router, p->index);
+    struct ox_place *place = ox_router_place(st->p.router, p->index);
     struct ox_capacity capacity = {0};
     if (place)
-        ox_place_capacity((struct ox_place *)(uintptr_t)place, &capacity);
+        ox_place_capacity(place, &capacity);
     enum ox_err err = st->p.router->slots[p->index].err;
     const char *state = !place ? ox_err_name(err) : capacity.unreachable ? "UNREACHABLE" : "OPEN";
     const char *reason = place ? storage_capacity_reason(&capacity) : ox_err_text(err);
-    return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I}", "name", p->name, "metadataServiceUri", p->uri,
+    return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I,s:o*}", "name", p->name, "metadataServiceUri", p->uri,
                      "status", storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state", state,
                      "writable", place && capacity.writable, "reason", reason, "bytesTotal", (json_int_t)capacity.total,
-                     "bytesAvailable", (json_int_t)capacity.available, "bytesUsed", (json_int_t)capacity.used_live);
+                     "bytesAvailable", (json_int_t)capacity.available, "bytesUsed", (json_int_t)capacity.used_live,
+                     "stats", reg_stats_json(place));
 }
 
 void ox_storage_list(struct ox_storage *st, struct ox_storage_call *c)

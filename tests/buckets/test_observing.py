@@ -1,0 +1,44 @@
+"""What the console, oxbowctl and the metrics show of a bucket."""
+
+import re
+
+import bulk
+from browser import Console, chromium
+from stores import DEADLINE, SETTINGS, storage
+from toolchain import need
+from waiting import wait_for
+
+
+def metric(broker, name):
+    (value,) = (value for key, value in broker.metrics().items() if key.startswith(f"oxbow_bucket_{name}{{"))
+    return value
+
+
+def test_the_console_shows_a_bucket(new_broker, uri):
+    need("chromium", "npm")
+    broker = new_broker.start(*SETTINGS)
+    bulk.publish(broker.port, "orders", 1000, b"x" * 2000)
+    with chromium() as browser:
+        console = Console(browser)
+        console.open(broker.web_url, "storage")
+        console.press("Register")
+        console.fill("Name", "cloud")
+        console.fill("URI", uri)
+        console.submit()
+        console.shows("cloud · Bucket", console.card("Storage"))
+        storage(broker, "switch", "cloud", "--wait")
+        storage(broker, "move-data", "cloud", "--wait")
+        console.shows(re.compile(r"To repack\d+ \([\d.]+ MiB\)"), console.card("Bucket cloud"))
+        console.snapshot("storage-bucket")
+        assert console.faults == []
+
+
+def test_the_backlog_and_refusals_are_counted(new_broker, uri, proxy):
+    broker = new_broker.start(*SETTINGS, f"storageUrl={uri}", "bucketRepackIntervalSeconds=3600")
+    bulk.publish(broker.port, "orders", 1000, b"x" * 2000)
+    wait_for(lambda: metric(broker, "backlog_bytes") > 2_000_000, "a backlog", DEADLINE, 0.2)
+    assert re.search(r"to repack +[\d.]+ MiB", storage(broker, "get", "default"))
+    assert metric(broker, "refusals_total") == 0
+    with proxy.faults(1, "403"):
+        broker.ctl("topics", "create", "more")  # after which the broker raises its mark in the bucket
+        wait_for(lambda: metric(broker, "refusals_total"), "a refusal", DEADLINE, 0.2)
