@@ -216,6 +216,7 @@ struct ox_capacity {
     bool exhausted;                       // it has refused an append for lack of space and has found none since
     bool pressed;                         // it is exhausted, or about to be, so deletes should not wait
     bool unreachable;                     // a bucket, a cluster's ZooKeeper or all its bookies do not answer
+    uint64_t stalled_ns;                  // for how long a bucket's oldest upload of appends has been under way
     char why[160];                        // why a remote place is not writable, as a sentence; otherwise empty
 };
 

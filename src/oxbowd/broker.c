@@ -22,6 +22,7 @@
 
 #define SWEEP_AGAIN_NS (30 * OX_SEC)  // after a sweep that a store has cut short
 #define STOP_ABANDON_NS (200 * OX_MS) // how often a stop looks for storage that is down
+#define STOP_STALLED_NS (10 * OX_SEC) // it waits no longer for an upload that is refused or throttled
 
 static struct oxbowd *oxbowd_of(struct ox_seq *s)
 {
@@ -935,7 +936,7 @@ static void stop_abandon(struct ox_timer *t)
         if (!place || !place->body->abandon)
             continue;
         ox_place_capacity(place, &capacity);
-        if (!capacity.writable)
+        if (!capacity.writable || capacity.stalled_ns >= STOP_STALLED_NS)
             ox_place_abandon(place);
         ox_timer_start(t, STOP_ABANDON_NS);
     }

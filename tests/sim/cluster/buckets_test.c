@@ -163,6 +163,23 @@ static void test_everything_moves_to_the_bucket_and_back(void **state)
     scenario_end(s);
 }
 
+static void test_a_rollback_brings_the_data_back(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_beside_bookies();
+    rig_run(s->rig, 2 * OX_SEC);
+    order(s, STORAGE "switch", TARGET("cloud"));
+    order(s, STORAGE "move-data", TARGET("cloud"));
+    order(s, STORAGE "rollback", NULL);
+    order(s, STORAGE "move-data", TARGET("default"));
+    ask(s, "GET", STORAGE "verify/default", NULL, "\"badCount\":0");
+    clean_up(s);
+    await_answer(s, STORAGE "safe-to-release/cloud", "\"safe\":true");
+    faults(s)->down = true;
+    restart_all(s);
+    scenario_end(s);
+}
+
 static void test_a_rollback_leaves_a_bucket_that_is_down(void **state)
 {
     (void)state;
@@ -197,9 +214,12 @@ static void test_a_single_broker_leaves_its_disk(void **state)
     clean_up(s);
     await_answer(s, STORAGE "safe-to-release/default", "\"safe\":true");
     ask(s, "DELETE", STORAGE "default", NULL, "");
+    OX_CLEANUP(ox_free_ptr)
+    char *first = ox_strdup(ox_sim_bucket_key(s->rig->bucket, "j/", 0));
     rig_kill(b);
     rig_start(b);
     AWAIT(s, rig_serving(b));
+    AWAIT(s, !ox_sim_bucket_find(s->rig->bucket, first)); // it has repacked the journal of its previous run
     traffic_await_progress(s->traffic);
     stop_traffic(s);
     rig_stop(b);
@@ -299,6 +319,31 @@ static void test_a_broker_with_an_empty_disk_takes_over(void **state)
     scenario_end(s);
 }
 
+static void note_repacker(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)fate;
+    const struct ox_loop **repacker = ctx;
+    if (call->request.verb != OX_BUCKET_PUT || strncmp(call->key, "c/", 2) != 0)
+        return;
+    assert_true(!*repacker || *repacker == call->op.loop);
+    *repacker = call->op.loop;
+}
+
+static void test_only_the_leader_repacks_for_a_dead_broker(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_start(site_new_on_the_bucket(), 2);
+    const struct ox_loop *repacker = NULL;
+    faults(s)->choose = note_repacker;
+    faults(s)->ctx = &repacker;
+    rig_kill(s->source);
+    AWAIT(s, repacker);
+    rig_run(s->rig, 3 * OX_SEC);
+    assert_ptr_equal(repacker, ox_sim_loop(s->leader->node));
+    faults(s)->choose = NULL;
+    scenario_end(s);
+}
+
 static uint64_t count_puts(const char *interval_ms)
 {
     struct scenario *s = site_new_on_the_bucket();
@@ -354,7 +399,7 @@ static void expect_prompt_stop(struct scenario *s)
     uint64_t began_ns = ox_sim_now(s->rig->sim);
     rig_stop(s->source);
     AWAIT(s, !s->source->process);
-    assert_in_range((ox_sim_now(s->rig->sim) - began_ns) / OX_MS, 0, 10000);
+    assert_in_range((ox_sim_now(s->rig->sim) - began_ns) / OX_MS, 0, 11000);
     rig_stop_all(s->rig);
     ox_sim_bucket_heal(s->rig->bucket);
     rig_start_all(s->rig);
@@ -366,6 +411,14 @@ static void test_a_stop_does_not_wait_for_a_bucket_that_is_down(void **state)
     (void)state;
     struct scenario *s = scenario_start(site_new_on_the_bucket(), 2);
     faults(s)->silent = true;
+    expect_prompt_stop(s);
+}
+
+static void test_a_stop_does_not_wait_for_uploads_that_are_refused(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_start(site_new_on_the_bucket(), 2);
+    faults(s)->refusal = OX_E_BUCKET_DENIED;
     expect_prompt_stop(s);
 }
 
@@ -452,16 +505,19 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_everything_moves_to_the_bucket_and_back),
+        cmocka_unit_test(test_a_rollback_brings_the_data_back),
         cmocka_unit_test(test_a_rollback_leaves_a_bucket_that_is_down),
         cmocka_unit_test(test_a_single_broker_leaves_its_disk),
         cmocka_unit_test(test_a_namespace_moves_to_the_bucket_and_back_without_a_switch),
         cmocka_unit_test(test_fast_storage_serves_while_the_bucket_is_down),
         cmocka_unit_test(test_state_logs_stay_on_the_fastest_storage),
         cmocka_unit_test(test_a_broker_with_an_empty_disk_takes_over),
+        cmocka_unit_test(test_only_the_leader_repacks_for_a_dead_broker),
         cmocka_unit_test(test_the_flush_interval_sets_the_number_of_uploads),
         cmocka_unit_test(test_a_live_journal_is_repacked_at_its_age),
         cmocka_unit_test(test_a_refused_upload_is_given_up_after_the_write_timeout),
         cmocka_unit_test(test_a_stop_does_not_wait_for_a_bucket_that_is_down),
+        cmocka_unit_test(test_a_stop_does_not_wait_for_uploads_that_are_refused),
         cmocka_unit_test(test_register_and_precheck_name_the_cause),
         cmocka_unit_test(test_other_metadata_does_not_start_on_the_bucket),
         cmocka_unit_test(test_an_emptied_bucket_is_not_started_afresh),

@@ -42,6 +42,7 @@ static void place_capacity(struct ox_place *place, struct ox_capacity *ret)
     enum ox_err err = bp_writable(bp_place_of(place), &why);
     ret->writable = err == OX_OK;
     ret->unreachable = err == OX_E_BUCKET_UNAVAILABLE;
+    ret->stalled_ns = bp_journal_stalled_ns(bp_place_of(place));
     snprintf(ret->why, sizeof ret->why, "%.*s", (int)sizeof ret->why - 1, why);
 }
 

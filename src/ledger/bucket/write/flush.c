@@ -7,6 +7,7 @@
 struct object {
     struct ox_link link;
     struct bp_journal *journal;
+    uint64_t sent_ns;
     struct bp_footer footer;
     struct ox_buf parts[2]; // the records and the footer, until the upload ends
     char key[BP_KEY_BYTES];
@@ -117,12 +118,19 @@ static void flush_send(struct ox_timer *t)
         return;
     struct object *o = object_build(j);
     ox_list_push_back(&j->objects, &o->link);
-    j->sent_ns = ox_now_ns(t->loop);
+    j->sent_ns = o->sent_ns = ox_now_ns(t->loop);
     bp_journal_key(o->key, o->footer.journal, o->footer.object);
     o->put = (struct ox_bucket_call){.traffic = OX_BUCKET_APPEND, .key = o->key, .timeout_ns = p->config.write_timeout_ns};
     ox_op_init(&o->put.op, t->loop, object_uploaded, "bucket.journal.put");
     ox_bucket_put(p->bucket, &o->put, o->parts, OX_COUNT(o->parts));
     bp_flush_schedule(j);
+}
+
+uint64_t bp_journal_stalled_ns(const struct bp_place *p)
+{
+    if (!p->journal || ox_list_empty(&p->journal->objects))
+        return 0;
+    return ox_now_ns(p->place.loop) - CONTAINER_OF(ox_list_first(&p->journal->objects), struct object, link)->sent_ns;
 }
 
 // ---- for the journal

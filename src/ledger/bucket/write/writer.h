@@ -69,6 +69,11 @@ void bp_journal_stop(struct bp_place *p);
 // True if this process is appending to the journal.
 bool bp_journal_is_current(const struct bp_place *p, uint64_t journal);
 
+// ---- flush.c
+
+// The age of the oldest journal object that is not committed, or 0 if there is none.
+uint64_t bp_journal_stalled_ns(const struct bp_place *p);
+
 // ---- bulk.c
 
 // Buffers the waiting appends as far as memory allows, and starts an upload if one is due.
