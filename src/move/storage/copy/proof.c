@@ -130,10 +130,11 @@ static ox_step proof_scanned(struct ox_seq *q)
     p->entries_read = (uint64_t)OX_MAX(p->scan.entry, INT64_C(0));
     p->bytes = p->scan.bytes;
     if (q->err != OX_OK) {
-        char what[64];
+        char what[64], cause[sizeof p->scan.where + 80];
         p->bad_entry = p->scan.entry;
         snprintf(what, sizeof what, "cannot be read at entry %llu", (unsigned long long)p->entries_read);
-        return proof_fail(p, q->err, what, ox_err_text(q->err));
+        snprintf(cause, sizeof cause, *p->scan.where ? "%s (%s)" : "%s", ox_err_text(q->err), p->scan.where);
+        return proof_fail(p, q->err, what, cause);
     }
     if (p->digest && strcmp(p->digest, p->scan.digest) != 0)
         return proof_fail(p, OX_E_CHECKSUM, "has changed", "its entries do not match the recorded digest");
