@@ -1,6 +1,7 @@
 """Marks that choose a test's S3 server, and settings and steps that the tests share."""
 
 import contextlib
+import math
 
 import pytest
 import records
@@ -32,10 +33,23 @@ def data_objects(bucket):
     return bucket.keys("oxbow/j/") | bucket.keys("oxbow/c/")
 
 
+def journal(bucket):
+    """The objects that await repacking. Uploads that came late or were never committed await the sweep instead."""
+    notes = {}
+    for key in bucket.keys("oxbow/n/"):
+        name, number = key.removeprefix("oxbow/n/").split("-")[:2]
+        notes[name] = max(int(number), notes.get(name, 0))
+
+    def is_needed(name, number):
+        return notes.get(f"{name}/trimmed", 0) < int(number) <= notes.get(f"{name}/sealed", math.inf)
+
+    return {key for key in bucket.keys("oxbow/j/") if is_needed(*key.split("/")[2:])}
+
+
 def wait_until_repacked(bucket):
     """Waits until the present journal objects have been replaced by chunks."""
-    journal = bucket.keys("oxbow/j/").keys()
-    wait_for(lambda: not journal & bucket.keys("oxbow/j/").keys(), "repacking", DEADLINE, 0.2)
+    present = journal(bucket)
+    wait_for(lambda: not present & journal(bucket), "repacking", DEADLINE, 0.2)
     assert bucket.keys("oxbow/c/")
 
 

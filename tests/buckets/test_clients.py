@@ -1,0 +1,104 @@
+"""Stock clients, Kafka Streams and a mirror on a broker whose only storage is a bucket."""
+
+import contextlib
+
+import pytest
+from cutover import Cutover
+from kafka_server import tool
+from mirroring import Log, until
+from producers import PARTITIONS, Application, move, stream
+from records import read, write
+from rest import topic_path
+from stores import wait_until_repacked
+from test_switch import lines
+from toolchain import need
+from word_count import Text, WordCount
+from workloads import Workload
+
+
+@pytest.fixture(autouse=True)
+def latency(proxy):
+    need("java", "mvn")
+    proxy.delays.update(PUT=0.02, GET=0.01)
+
+
+def restart_cold(broker, bucket):
+    """Afterwards all reads come from chunks."""
+    broker.restart("kill")
+    wait_until_repacked(bucket)
+
+
+def test_kafka_clients_produce_and_consume_in_groups(broker, bucket):
+    log = Log(broker, "orders").create(PARTITIONS)
+    with stream(log, "java") as java, stream(log, "librdkafka") as librdkafka:
+        broker.restart("kill")
+    count = len(java.offsets) + len(librdkafka.offsets)
+    restart_cold(broker, bucket)
+    assert len(log.consume(count, auto_offset_reset="earliest")) == count
+    words = "--bootstrap-server", broker.bootstrap, "--topic", log.name, "--group", "java", "--from-beginning"
+    printed = tool("console-consumer", *words, "--max-messages", count)
+    assert sorted(int(line) for line in printed.split("\n") if line.isdigit()) == sorted(
+        [*java.offsets, *librdkafka.offsets]
+    )
+    broker.restart("kill")
+    for group in (log.name, "java"):
+        assert sum(log.committed(group, p) for p in range(PARTITIONS)) == count
+
+
+def test_pulsar_clients_use_every_subscription_type(broker, bucket):
+    with contextlib.ExitStack() as stack:
+        loads = [stack.enter_context(contextlib.closing(Workload(x, broker.url, x))) for x in ("java", "python")]
+        for load in loads:
+            load.advance()
+        wait_until_repacked(bucket)
+        for load in loads:
+            load.finish()
+    restart_cold(broker, bucket)
+    for load in loads:
+        assert sorted(broker.ctl("consume", load.topic).stdout.split()) == sorted(lines(load.events["receipt"]).split())
+
+
+@pytest.mark.parametrize("kills", [1, pytest.param(10, marks=pytest.mark.soak)])
+def test_scenario_16_streams_counts_exactly_once_across_kills(broker, kills):
+    Log(broker, "lines").create(3)
+    Log(broker, "counts").create()
+    application = WordCount(broker.folder / "application", broker.bootstrap)
+    try:
+        text = Text(broker.bootstrap, application.start())
+        for _ in range(kills):
+            text.feed()
+            broker.restart("kill")
+        text.feed()
+        text.check()
+    finally:
+        application.kill()
+
+
+def test_scenario_16_a_topic_is_compacted(broker, bucket):
+    compacted = {"cleanup.policy": "compact", "segment.ms": 1, "min.cleanable.dirty.ratio": 0}
+    log = Log(broker, "table").create(configs=compacted)
+    write(log.bootstrap, log.name, ({"key": str(n % 10), "value": str(n)} for n in range(1000)))
+
+    def is_compacted():
+        return [(m.offset(), int(m.value())) for m in read(log.bootstrap, log.name)] == [
+            (n, n) for n in range(990, 1000)
+        ]
+
+    broker.must("PUT", f"{topic_path(log.name)}-partition-0/compaction")
+    until(is_compacted, "the compaction")
+    restart_cold(broker, bucket)
+    assert is_compacted()
+
+
+def test_a_mirror_is_copied_forwarded_and_promoted(peers, broker, bucket):
+    kafka = peers.kafka()
+    source = Log(kafka, "orders").create(PARTITIONS).write(range(1000))
+    source.commit(500)
+    with Application("librdkafka") as application:
+        move(Cutover(broker).create(kafka), source, [application], "idempotent")
+    kafka.kill()
+    restart_cold(broker, bucket)
+    copy = Log(broker, source.name)
+    application.check(copy)
+    assert copy.committed() == 500
+    assert [m.value() for m in read(copy.bootstrap, copy.name)[:1000]] == [b"%d" % n for n in range(1000)]

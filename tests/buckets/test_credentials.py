@@ -1,0 +1,76 @@
+"""Credentials from each source rotate and expire under load, and no secret leaves the broker."""
+
+import pytest
+from credential_services import CredentialServices
+from object_stores import ROOT
+from stores import DEADLINE, SETTINGS, Loads, storage
+from waiting import wait_for
+
+PAGES = "/metrics", "/admin/v2/bookie-clusters", "/admin/v2/brokers/configuration/runtime"
+
+
+@pytest.fixture
+def services(minio, proxy, tmp_path, monkeypatch):
+    """They take the place of the key in the environment. The proxy refuses what they have declared expired."""
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
+    with CredentialServices(tmp_path, minio.temporary, seconds=2) as started:
+        proxy.is_expired = started.is_expired
+        yield started
+
+
+def assert_kept(secrets, broker, bucket):
+    """No secret is in the log, the data folder, the bucket or an answer."""
+    texts = {page: broker.http("GET", page).ok().body for page in PAGES}
+    for verb in ("get", "precheck"):
+        texts[verb] = storage(broker, verb, "default", "-o", "json").encode()
+    assert broker.stop() == 0
+    texts |= {path: path.read_bytes() for path in (broker.log_file, *broker.data.rglob("*")) if path.is_file()}
+    texts |= {key: bucket.get(key) for key in bucket.keys()}
+    assert not [where for where, text in texts.items() if any(secret.encode() in text for secret in secrets)]
+
+
+def wait_for_new_key(proxy):
+    used = set(proxy.served)
+    wait_for(lambda: set(proxy.served) - used, "a request with a new key", DEADLINE)
+
+
+@pytest.mark.parametrize("source", ["web-identity", "container", "instance"])
+def test_scenario_17_credentials_of_a_service_expire_under_load(services, new_broker, bucket, uri, proxy, source):
+    chosen = f"bucketCredentialsSource={source if source == 'instance' else 'auto'}"
+    broker = new_broker.start(
+        *SETTINGS, "logLevel=debug", chosen, f"storageUrl={uri}", env=services.environment(source)
+    )
+    with Loads(broker) as loads:
+        for _ in range(2):
+            services.rotate_token()
+            wait_for_new_key(proxy)
+            loads.advance()
+    assert_kept(services.secrets(), broker, bucket)
+
+
+def test_scenario_17_appends_wait_while_no_credentials_can_be_had(services, new_broker, uri, proxy):
+    broker = new_broker.start(*SETTINGS, f"storageUrl={uri}", env=services.environment("container"))
+    with Loads(broker):
+        services.down = True
+        wait_for(lambda: all(services.is_expired(one.key) for one in list(services.issued)), "the expiry", DEADLINE)
+        asked = len(services.paths)
+        wait_for(lambda: len(services.paths) > asked, "another attempt", DEADLINE)
+        services.down = False
+        wait_for_new_key(proxy)
+
+
+def test_scenario_17_a_key_in_a_file_is_replaced_under_load(minio, new_broker, bucket, uri, proxy):
+    file, first, second = new_broker.folder / "credentials", minio.temporary(), minio.temporary()
+    file.write_text(first.profile())
+    broker = new_broker.start(*SETTINGS, "logLevel=debug", f"bucketCredentialsFilePath={file}", f"storageUrl={uri}")
+    with Loads(broker):
+        file.write_text(second.profile())
+        proxy.is_expired = lambda key: key == first.key
+    assert set(proxy.served) == {first.key, second.key}
+    assert_kept([ROOT.secret, first.secret, first.token, second.secret, second.token], broker, bucket)
+
+
+def test_scenario_17_the_instance_service_is_not_used_unasked(services, new_broker, uri):
+    assert not new_broker.launch(f"storageUrl={uri}", env=services.environment("instance")).wait_ready()
+    assert "credentials" in new_broker.log() and not services.paths
