@@ -59,7 +59,11 @@ struct ox_ml_factory {
     uint32_t (*target)(void *ctx, const char *log);
     // public: true if a rollback of the last switch would return to this place, and its window is open. NULL: never.
     bool (*is_rollback_place)(void *ctx, uint32_t place);
-    void *target_ctx; // public: of both
+    // public: the name of the cold storage that a tier rule gives a log, or NULL. The function may be NULL too.
+    const char *(*cold_place)(void *ctx, const char *log);
+    // public: removes the tier rules of a log or namespace that is being deleted; it begins op. NULL: there are none.
+    void (*forget_tier)(void *ctx, struct ox_op *op, const char *name);
+    void *target_ctx; // public: of these four
 
     // public: unloads the topic of an open log, by the log's name. With `checkpoint`, the topic first writes the state
     // that it has in memory. NULL: nobody can.
@@ -107,6 +111,11 @@ struct ox_ml_factory {
 static inline uint32_t ox_ml_target(const struct ox_ml_factory *f, const char *log)
 {
     return f->target ? f->target(f->target_ctx, log) : f->router->active;
+}
+// The name of a log's cold storage, or NULL. Borrowed until control returns to the loop.
+static inline const char *ox_ml_cold_place(const struct ox_ml_factory *f, const char *log)
+{
+    return f->cold_place ? f->cold_place(f->target_ctx, log) : NULL;
 }
 // True if this broker may change the log's nodes now.
 static inline bool ox_ml_owns(const struct ox_ml_factory *f, const char *log)

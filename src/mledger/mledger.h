@@ -228,6 +228,8 @@ uint64_t ox_ml_count(const struct ox_mledger *ml, struct ox_pos after, struct ox
 uint64_t ox_ml_bytes_between(const struct ox_mledger *ml, struct ox_pos after, struct ox_pos upto);
 // The last entry of those ledgers, from the first one on, that were closed before a time (wall, ms): nothing in them is younger, readable or not. {-1, -1} if there is none.
 struct ox_pos ox_ml_closed_before(const struct ox_mledger *ml, uint64_t before_ms);
+// True for a ledger that is in the log's cold storage, unless the log also writes there.
+bool ox_ml_is_cold(const struct ox_mledger *ml, const struct ox_ml_ledger *l);
 // The ledger of a logical id, or NULL. Borrowed until the list changes.
 const struct ox_ml_ledger *ox_ml_ledger(const struct ox_mledger *ml, int64_t id);
 

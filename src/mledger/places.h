@@ -56,6 +56,9 @@ struct ox_ml_found {
     struct ox_gaps gaps;      // data: its entries that were given up; borrowed from the walk
     bool truncated;           // data: the ledger may hold entries beyond those on record
     const char *digest;       // digest on record, or NULL
+    uint64_t closed_ms;       // data: when it was closed; 0: it is open, or that is not on record
+    uint64_t bytes_after;     // data: the sum of `bytes` of the log's later ledgers
+    const char *tier;         // data: its OX_STAMP_TIER, or NULL; borrowed from the walk
     const struct ox_ml_copy *copies;
     size_t copy_count;
 };
@@ -66,9 +69,11 @@ struct ox_ml_walk {
     struct ox_op op; // of each step. Errors: those of the metadata store
     const char *log; // result: name of the log ("public/default/persistent/t"), NULL at the end of the walk
     struct ox_ml_found *found; // result: ledgers of the log, its compacted ones, then cursors that have a ledger; valid until the next step
-    size_t count;  // result: may be 0
-    bool loaded;   // result: the log is open in this process
-    bool observed; // result: an observer decides about its retention (observer.h)
+    size_t count;        // result: may be 0
+    size_t record_bytes; // result: the size of the log's node
+    bool continues;      // result: the previous step was about this log too
+    bool loaded;         // result: the log is open in this process
+    bool observed;       // result: an observer decides about its retention (observer.h)
     bool ends_offloaded; // result: its last ledger is in tiered storage, so Pulsar would drop that one when it loads the log
     enum ox_err log_err; // result: not OK: the log's record (or, with `cursor` set, that cursor's) cannot be understood; count is 0 then
     const char *cursor; // result: see log_err
@@ -120,9 +125,14 @@ struct ox_ml_relocate {
     int64_t ledger;              // in: logical id
     struct ox_location from, to; // in
     const char *digest;          // in, borrowed until done
+    const char *tier;            // in, borrowed until done: a data ledger's new OX_STAMP_TIER, or NULL
     bool compacted;              // in: it is a compacted ledger and not a data ledger
 };
 void ox_ml_relocate(struct ox_ml_factory *f, struct ox_ml_relocate *r);
+
+// If the log is open here, rolls it over, provided that `ledger` takes its appends and has entries. Errors: those of
+// ox_mledger_roll. Returns false, without beginning op, if the log is not open here.
+bool ox_ml_roll_ledger(struct ox_ml_factory *f, struct ox_op *op, const char *log, int64_t ledger);
 
 // Takes a copy out of a ledger's record by one compare-and-set, then deletes it, owner checked. An intent (/oxbow/deletes) is written before: op is OK also
 // if the delete is left to that. Errors, nothing was deleted then: NOT_FOUND (log, ledger or copy is not on record; the intent stays), CONFLICT (it is the

@@ -167,6 +167,7 @@ struct ox_record_ledger ox_record_get(const struct ox_record *r, size_t i)
     ret.copies = record_stamp_value(l, OX_STAMP_COPIES);
     ret.digest = record_stamp_value(l, OX_STAMP_DIGEST);
     ret.truncated = record_stamp_value(l, OX_STAMP_TRUNCATED) != NULL;
+    ret.tier = record_stamp_value(l, OX_STAMP_TIER);
     ret.offloaded = record_is_offloaded(l);
     ret.tiered = record_is_tiered(l);
     ret.closed_ms = l->has_timestamp && l->timestamp > 0 ? (uint64_t)l->timestamp : 0;

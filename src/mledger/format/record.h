@@ -11,6 +11,8 @@
 #define OX_STAMP_PHYSICAL "_pulsar.physicalLedgerId" // the id there, where it isn't the logical one
 #define OX_STAMP_COPIES "_pulsar.copies" // other complete locations: "place:physical id:since ms", separated by commas
 #define OX_STAMP_TRUNCATED "_oxbow.truncated" // the ledger ends before its place says so
+// The cold storage that the tier has last moved the ledger to or from. Any other move removes it.
+#define OX_STAMP_TIER "_oxbow.tier"
 // In a cursor's node, beside OX_STAMP_PLACE: survives Pulsar's update of subscription properties.
 #define OX_STAMP_PLACE_INTERNAL "#pulsar.internal.bookieClusterName"
 // Properties of the log.
@@ -34,6 +36,7 @@ struct ox_record_ledger {
     uint64_t closed_ms; // 0: open, or never noted
     const char *copies; // OX_STAMP_COPIES as it stands there (ox_copies_parse); NULL: none. Borrowed likewise
     const char *digest; // NULL: none. Borrowed likewise
+    const char *tier;   // OX_STAMP_TIER; NULL: none. Borrowed likewise
     bool truncated;     // OX_STAMP_TRUNCATED
     bool offloaded;     // Pulsar has copied it to tiered storage
     bool tiered;        // Pulsar has also deleted it from its bookies, so it is in no place

@@ -10,6 +10,14 @@ size_t ml_list_at(const struct ox_mledger *ml, int64_t id)
     return OX_LOWER_BOUND(i, ml->ledger_count, ml->ledgers[i]->where.id < id);
 }
 
+bool ox_ml_is_cold(const struct ox_mledger *ml, const struct ox_ml_ledger *l)
+{
+    const struct ox_ml_factory *f = ml->factory;
+    bool elsewhere = l->where.place != OX_PLACE_UNKNOWN && l->where.place != ox_ml_target(f, ml->name);
+    const char *cold = elsewhere ? ox_ml_cold_place(f, ml->name) : NULL;
+    return cold && strcmp(cold, ox_router_name(f->router, l->where.place)) == 0;
+}
+
 const struct ox_ml_ledger *ox_ml_ledger(const struct ox_mledger *ml, int64_t id)
 {
     size_t i = ml_list_at(ml, id);

@@ -127,6 +127,19 @@ void ox_ml_drop_copy(struct ox_ml_factory *f, struct ox_ml_drop_copy *d)
     ox_seq_start(&m->seq, f->loop, "mledger.drop_copy", move_start, move_done);
 }
 
+bool ox_ml_roll_ledger(struct ox_ml_factory *f, struct ox_op *op, const char *log, int64_t ledger)
+{
+    struct ox_mledger *ml = NULL;
+    if (ml_presence(f, log, &ml) != ML_HERE)
+        return false;
+    const struct ox_ml_ledger *l = ox_ml_ledger(ml, ledger);
+    if (l && !l->sealed && l->entries > 0)
+        ox_mledger_roll(ml, op);
+    else
+        ox_op_complete(op, OX_OK);
+    return true;
+}
+
 // ---- the change, on a record -----------------------------------------------------------------------------------------
 
 static bool move_is_at(const struct move *m, const struct ox_record_ledger *l, const char *place, int64_t physical)
@@ -208,6 +221,8 @@ static enum ox_err move_apply_data(struct move *m, struct ox_record *draft, bool
     ox_record_set_copies(draft, m->ledger, &m->copies);
     if (r && m->there == l.entries)
         ox_record_set_ledger_property(draft, m->ledger, OX_STAMP_TRUNCATED, NULL);
+    if (r)
+        ox_record_set_ledger_property(draft, m->ledger, OX_STAMP_TIER, r->tier);
     if (r && r->digest)
         ox_record_set_ledger_property(draft, m->ledger, OX_STAMP_DIGEST, r->digest);
     return OX_OK;

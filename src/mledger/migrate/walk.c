@@ -34,6 +34,7 @@ struct walk {
     size_t ledger;                      // of the record, the next one; then of `compacted`
     struct ox_compacted_list compacted; // the log's compacted ledgers
     struct ox_gaps lost;                // the log's entries that were given up
+    uint64_t bytes_left;                // of the record's ledgers from `ledger` on
     char *log;
     struct ox_arena arena; // a cursor's node
     struct ml_prefetch ahead;
@@ -138,6 +139,7 @@ void ox_ml_walk_next(struct ox_ml_walk *w)
     }
     w->log_err = OX_OK;
     w->cursor = NULL;
+    w->continues = true;
     ox_seq_start_op(&k->seq, k->factory->loop, &w->op, "mledger.walk", walk_on, walk_step_done);
 }
 
@@ -274,10 +276,21 @@ static uint64_t walk_open_bytes(const struct walk *k, int64_t id)
     return l ? l->bytes : 0;
 }
 
+static uint64_t walk_log_bytes(const struct walk *k)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < ox_record_count(k->record); i++) {
+        struct ox_record_ledger l = ox_record_get(k->record, i);
+        bytes += l.entries > 0 ? l.bytes : walk_open_bytes(k, l.id);
+    }
+    return bytes;
+}
+
 static void walk_take_ledger(struct walk *k)
 {
     struct ox_record_ledger l = ox_record_get(k->record, k->ledger++);
     struct ox_ml_found *found = &k->found[k->count];
+    k->bytes_left -= OX_MIN(l.bytes, k->bytes_left);
     if (l.tiered)
         return;
     *found = (struct ox_ml_found){
@@ -286,6 +299,9 @@ static void walk_take_ledger(struct walk *k)
         found->bytes = walk_open_bytes(k, l.id);
     walk_place(k, found, l.place, l.id, l.physical);
     found->truncated = l.truncated;
+    found->closed_ms = l.closed_ms;
+    found->bytes_after = found->open ? 0 : k->bytes_left;
+    found->tier = l.tier;
     found->gaps = ox_gaps_of(&k->lost, l.id);
     walk_take_copies(k, l.copies);
     k->count++;
@@ -381,8 +397,11 @@ static ox_step walk_log_read(struct ox_seq *s)
     ox_free(k->log);
     k->log = ox_strdup(path + strlen("/managed-ledgers/"));
     k->walk->log_err = walk_decode(k, k->get.value);
+    k->walk->record_bytes = k->get.value.len;
+    k->walk->continues = false;
     ox_buf_unref(&k->get.value);
     k->ledger = 0;
+    k->bytes_left = walk_log_bytes(k);
     k->level = WALK_CURSORS;
     bool stop = k->walk->log_err != OX_OK && k->cursors;
     return stop ? OX_FINISH(s, OX_OK) : OX_GOTO(s, walk_ledgers);
