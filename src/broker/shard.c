@@ -19,6 +19,7 @@
 #include "broker/maintenance/preload.h"
 #include "broker/model/setup.h"
 #include "broker/policy/placement.h"
+#include "broker/policy/tier.h"
 #include "broker/policy/topic_logs.h"
 #include "broker/producer/producer_int.h"
 #include "broker/schema/schemas.h"
@@ -30,7 +31,7 @@
 // The built-in features, in the order in which they load. They close in reverse.
 static const struct ox_topic_hooks *const features[] = {
     &topic_room_hooks, &schema_hooks,       &policing_hooks, &policy_hooks, &compaction_repair_hooks,
-    &compaction_hooks, &subscription_hooks, &producer_hooks, &stats_hooks,
+    &compaction_hooks, &subscription_hooks, &producer_hooks, &stats_hooks,  &tier_hooks,
 };
 
 const char *ox_shard_state_name(enum ox_shard_state state)

@@ -255,6 +255,8 @@ static ox_step start_places(struct ox_seq *s)
                                      .opener = metadata_lasts(b) ? &b->guard.opener : &b->opener.opener,
                                      .is_state_log = ox_log_name_is_state_log,
                                      .is_service = b->is_service};
+    tier_topics_init(&b->tier_topics, b->meta);
+    ports.topics = &b->tier_topics.topics;
     settings_storage(b->config, &ports.config);
     ports.config.broker = b->broker_id;
     ports.config.default_uri = b->store_uri;

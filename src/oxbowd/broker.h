@@ -22,6 +22,7 @@
 #include "oxbowd/settings/token_key.h"
 #include "oxbowd/storage/opener.h"
 #include "oxbowd/storage/storage_peers.h"
+#include "oxbowd/storage/tier_topics.h"
 #include "oxbowd/storage/waiting.h"
 #include "pulsar/pulsar.h"
 
@@ -79,6 +80,7 @@ struct oxbowd {
     struct ox_router router;
     struct ox_storage *storage;
     struct storage_peers storage_peers;
+    struct tier_topics tier_topics;
     struct ox_storage_call sharing; // while joining: whether the storage allows several brokers
     struct ox_ml_factory mledgers;
     struct ox_shard shard;

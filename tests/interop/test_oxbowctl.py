@@ -223,7 +223,7 @@ def test_exit_statuses_are_those_of_pulsar_admin(recorded):
 # Verbs that cannot end well on a fresh broker, and why.
 FRUITLESS = {
     **{("brokers", verb): "needs a cluster: tests/cluster" for verb in ("status", "bundles", "moves", "drain", "undrain", "balance")},
-    ("bookie-clusters", "hand-back"): "needs BookKeeper: tests/cluster/test_handover.py",
+    ("storage", "hand-back"): "needs BookKeeper: tests/cluster/test_handover.py",
     ("namespaces", "set-entry-filters"): "no filter is installed",
     ("topicPolicies", "set-entry-filters-per-topic"): "no filter is installed",
 }

@@ -2,13 +2,16 @@
 #include <string.h>
 
 #include "admin/rest/request.h"
+#include "admin/rest/warning.h"
 #include "gen/rest_routes.h"
 #include "move/storage/cleanup.h"
 #include "move/storage/give_up.h"
 #include "move/storage/hand_back.h"
 #include "move/storage/peers.h"
+#include "move/storage/tier.h"
 
 #define CLUSTER_BASE "admin/v2/bookie-clusters"
+#define CLUSTER_TIER_OF_ALL CLUSTER_BASE "/namespaces/tier"
 #define CLUSTER_NAME_AT 3 // the segment behind the base
 
 // One verb in work. Names in the path live as long as the request, names in the body as long as the body.
@@ -53,6 +56,8 @@ static void cluster_answered(struct ox_op *op)
 {
     struct cluster_call *c = CONTAINER_OF(op, struct cluster_call, call.op);
     struct admin_request *r = c->request;
+    if (ox_json_text(c->call.answer, "warning"))
+        admin_warn(r, ox_json_text(c->call.answer, "warning"));
     if (op->err != OX_OK && c->internal)
         admin_json(r, cluster_status(c, op->err),
                    json_pack("{s:o*, s:s}", "reason", json_string(ox_str_get(&c->call.why)), "error", ox_err_name(op->err)));
@@ -419,6 +424,44 @@ static void admin_storage_target(struct admin_request *r)
 static void admin_storage_target_remove(struct admin_request *r)
 {
     target_ask(r, HTTP_NO_CONTENT, "remove-target", ox_storage_target_remove);
+}
+
+// ---- the cold tier
+
+// The name in the path, or NULL for the rule of the whole cluster. False: answered, and the call is gone.
+static bool tier_name(struct cluster_call *c, const char **ret)
+{
+    bool named = strcmp(c->request->route->path, CLUSTER_TIER_OF_ALL) != 0;
+    *ret = named ? target_name(c) : NULL;
+    return !named || *ret;
+}
+
+static void admin_storage_tier_set(struct admin_request *r)
+{
+    const char *storage = NULL, *name;
+    struct ox_tier_limits limits = OX_TIER_NO_LIMITS;
+    const struct field fields[] = {
+        {"storage", FIELD_TEXT, .required = true, .to.text = &storage},
+        {"afterMs", FIELD_NUMBER, .least = OX_TIER_NEVER, .to.number = &limits.after_ms},
+        {"sizeBytes", FIELD_NUMBER, .least = OX_TIER_NEVER, .to.number = &limits.size_bytes},
+        {"keepMs", FIELD_NUMBER, .least = OX_TIER_NEVER, .to.number = &limits.keep_ms},
+    };
+    struct cluster_call *c = cluster_begin(r, HTTP_OK, "tier");
+    if (c && body_read(c, fields, OX_COUNT(fields)) && tier_name(c, &name))
+        ox_storage_tier_set(r->admin->storage, &c->call, name, storage, &limits);
+}
+
+static void admin_storage_tier_remove(struct admin_request *r)
+{
+    const char *name;
+    struct cluster_call *c = cluster_begin(r, HTTP_NO_CONTENT, "untier");
+    if (c && body_read(c, NULL, 0) && tier_name(c, &name))
+        ox_storage_tier_remove(r->admin->storage, &c->call, name);
+}
+
+static void admin_storage_tiers(struct admin_request *r)
+{
+    cluster_order(r, HTTP_OK, "tiers", ox_storage_tiers);
 }
 
 // ---- data -----------------------------------------------------------------------------------------------------------

@@ -192,6 +192,17 @@ static ox_step delete_node(struct ox_seq *s)
     return OX_WAIT(s, delete_child);
 }
 
+static ox_step delete_tier_rules(struct ox_seq *s)
+{
+    struct ox_namespace_delete *o = delete_of(s);
+    struct ox_ml_factory *f = o->shard->mledgers;
+    if (!f->forget_tier)
+        return OX_GOTO(s, delete_node);
+    ox_seq_bind(s, &o->del.op, "namespace.tier_rules");
+    f->forget_tier(f->target_ctx, &o->del.op, o->ns);
+    return OX_THEN(s, delete_node);
+}
+
 static ox_step delete_topic(struct ox_seq *s)
 {
     struct ox_namespace_delete *o = delete_of(s);
@@ -203,7 +214,7 @@ static ox_step delete_topic(struct ox_seq *s)
         o->at = 0;
         ox_seq_bind(s, &o->del.op, "namespace.schemas");
         schemas_delete_namespace(o->shard, &o->del.op, o->ns);
-        return OX_THEN(s, delete_node);
+        return OX_THEN(s, delete_tier_rules);
     }
     if (ox_topic_name_parse(&o->name, o->list.names[o->at++]) != OX_OK)
         return OX_FINISH(s, OX_E_CORRUPT);

@@ -11,6 +11,7 @@
 #include "broker/core/topic_int.h"
 #include "broker/format/policy_event.h"
 #include "broker/model/internal_topic.h"
+#include "broker/policy/tier.h"
 #include "broker/policy/topic_policies.h"
 #include "broker/schema/schemas.h"
 #include "metastore/settle.h"
@@ -586,6 +587,7 @@ static ox_step delete_part(struct ox_seq *s)
 struct partitions_forget {
     struct ox_topic_policies_get get;
     struct ox_topic_policies_update update;
+    struct ox_op tier;
 };
 
 static bool forget_is_needless(enum ox_err err)
@@ -627,8 +629,13 @@ static ox_step delete_policies_get(struct ox_seq *s)
 
 static ox_step delete_policies(struct ox_seq *s)
 {
-    delete_of(s)->forget = ox_malloc(sizeof(struct partitions_forget));
-    return delete_policies_get(s);
+    struct ox_partitions_delete *p = delete_of(s);
+    p->forget = ox_malloc(sizeof(struct partitions_forget));
+    if (!p->shard->mledgers->forget_tier)
+        return delete_policies_get(s);
+    ox_seq_bind(s, &p->forget->tier, "partitions.tier_rules");
+    topic_tier_forget(p->shard, &p->forget->tier, &p->name);
+    return OX_THEN(s, delete_policies_get);
 }
 
 static ox_step delete_marked(struct ox_seq *s)

@@ -1,7 +1,7 @@
 # The storage switch: registry of places, the directive, its stages; moving the data.
 ox_module(NAME move/storage LEVEL 6
     USES base io metastore ledger mledger schema
-    FOLDERS . core peers registry copy loss switch operations
+    FOLDERS . core peers registry copy loss switch tier operations
     PACKAGES jansson
     TEST_USES sim sim/place ledger/store wire
     TEST_SOURCES control_fixture.c peers_fixture.c data_rig.c ../../mledger/fixture.c ../../ledger/store/table_memory.c

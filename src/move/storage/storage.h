@@ -12,6 +12,7 @@
 //   <root>/acks/<epoch>/<broker>           ephemeral: this broker makes new ledgers in the directive's target
 //   <root>/orchestrator/<switchId>/header  what the switch is doing: {switchId, epoch, to, state, moveData, startedAt, finishedAt, throttle, counters}
 //   <root>/orchestrator/<switchId>/failures  what could not be moved, and why
+//   /oxbow/tiers                           the rules of the cold tier (registry/tier_rules.h)
 //
 // <root> is bookieClusterSwitch.configPath, /admin/bookie-clusters by default.
 #ifndef MOVE_STORAGE_STORAGE_H
@@ -61,6 +62,7 @@ struct ox_storage_config {
 void ox_storage_config_init(struct ox_storage_config *c);
 
 struct ox_storage;
+struct ox_tier_topics;
 
 // Takes new settings: skip_idgen, window_ms, concurrency and latency_ns; the others stay as they were. What is under way looks at them from its next step on.
 void ox_storage_settings_changed(struct ox_storage *st, const struct ox_storage_config *config);
@@ -75,6 +77,7 @@ struct ox_storage_ports {
     struct ox_place_opener *opener;
     // May be NULL. True for a log that clients wait for several times in a row, so that it should avoid slow storage.
     bool (*is_state_log)(const char *log);
+    struct ox_tier_topics *topics;   // tier.h; NULL: no topic is a system topic or has Kafka configs
     bool is_service;                 // of systemd, whose unit says where it may write
     struct ox_storage_config config; // strings borrowed for the life of it
 };

@@ -35,6 +35,13 @@ void ctl_show_safe_to_release(const json_t *answer);
 void ctl_show_cleanup_targets(const json_t *items);
 void ctl_show_cleanup(const json_t *answer);
 
+// ---- clusters_tiers.c
+
+// Prints the tier rules and their progress.
+void ctl_show_tiers(const json_t *tiers);
+// Prints only the progress, which may be NULL or null.
+void ctl_show_tiering(const json_t *progress);
+
 // ---- progress.c
 
 // One stage as it is drawn.

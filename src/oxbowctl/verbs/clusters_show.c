@@ -163,6 +163,8 @@ void ctl_show_plan(const json_t *plan)
     struct ctl_table t = {0};
     line_text(&t, "topics", plan, "topics");
     line_text(&t, "ledgers", plan, "ledgers");
+    if (ox_json_int(plan, "coldLedgers") > 0)
+        line_text(&t, "stay cold", plan, "coldLedgers");
     line_text(&t, "cursors", plan, "cursors");
     line_text(&t, "schemas", plan, "schemas");
     line_size(&t, "bytes", plan, "bytes");
@@ -266,6 +268,7 @@ void ctl_show_status(const json_t *status)
     ctl_table_print(&t, stdout);
     if (json_is_object(sw))
         show_switch(status, sw);
+    ctl_show_tiering(json_object_get(status, "tiering"));
     const json_t *schemas = json_object_get(sw, "schemaLedgers");
     if (ox_json_int(schemas, "total") > 0)
         ctl_print_line("%lld of %lld schema ledgers have moved", ox_json_int(schemas, "done"), ox_json_int(schemas, "total"));

@@ -293,6 +293,23 @@ static void test_restore_keeps_what_was_written_after_the_backup(void **state)
     assert_true(scenario_ask(t->s, "GET", "persistent/" RIG_NS "/t0/subscriptions", NULL, RESTORE_SUBSCRIPTION));
 }
 
+// The backup places every ledger in the storage from which the tier has since deleted it.
+static void test_restore_finds_the_ledgers_that_have_gone_cold(void **state)
+{
+    struct site *t = *state;
+    ask(t, "POST", "bookie-clusters/two", "{\"metadataServiceUri\":\"" RIG_URI("two") "\"}");
+    run_traffic(t);
+    ask(t, "PUT", "bookie-clusters/namespaces/tier", "{\"storage\":\"two\",\"afterMs\":6000,\"keepMs\":0}");
+    ox_meta_memory_tree_copy(t->backup, t->rig->tree);
+    for (int i = 0; i < 3; i++)
+        run_traffic(t);
+    assert_true(scenario_ask(t->s, "GET", "persistent/" RIG_NS "/t0/internalStats", NULL, "\"offloaded\":true"));
+    crash_and_go_back(t);
+    restore(t, false, true, "2 topics have gained messages");
+    start_both(t);
+    run_traffic(t);
+}
+
 static char *dump_metadata(const struct site *t)
 {
     struct ox_str text = {0};
@@ -489,6 +506,7 @@ int main(void)
         TEST(test_halt_does_not_wait_for_the_outcome_of_a_write),
         TEST(test_crashes_never_cause_a_refusal),
         TEST(test_restore_keeps_what_was_written_after_the_backup),
+        TEST(test_restore_finds_the_ledgers_that_have_gone_cold),
         TEST(test_restore_gives_a_missing_ledger_up_only_if_told_to),
         TEST(test_restore_lists_a_newer_ledger_that_the_bookies_have_lost),
         TEST(test_restore_follows_ledgers_that_were_moved),

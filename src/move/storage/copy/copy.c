@@ -66,6 +66,8 @@ static const char *copy_place(const struct data_copy *c, bool at_target)
 
 static struct storage_progress *copy_progress(const struct data_copy *c)
 {
+    if (c->tiering)
+        return &c->d->tiered;
     return storage_schema_id(c->log) ? &c->d->st->schemas : &c->d->st->data;
 }
 
@@ -201,6 +203,8 @@ static ox_step copy_source_counted(struct ox_seq *q)
         if (strncmp(original->pairs[i].key, "oxbow/", strlen("oxbow/")) != 0) // those describe one ledger, not its data
             ox_kv_set(&c->custom, original->pairs[i].key, original->pairs[i].value);
     data_marker_of(c->d->st, &c->custom, c->log, c->kind, c->from, c->real_entries);
+    if (c->tiering)
+        ox_kv_set(&c->custom, OX_COPY_SWITCH, DATA_TIER_MARK);
     const struct ox_place *place = ox_router_place(copy_router(c), c->to);
     c->intents = place && place->caps.multi_broker ? data_intents_path(place) : NULL;
     if (c->physical >= 0)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "move/storage/copy/data_job.h"
+#include "move/storage/registry/tier_rules.h"
 
 #define RUN_CAPACITY_NS (100 * OX_MS) // how long a place's answer about its free space is reused
 
@@ -193,7 +194,7 @@ void storage_data_run(struct ox_storage *st, struct ox_op *op)
 bool data_must_move(const struct ox_storage *st, const char *log, const struct ox_ml_found *f)
 {
     bool movable = f->kind == OX_ML_KIND_DATA || f->kind == OX_ML_KIND_COMPACTED;
-    return movable && !(f->known && f->where.place == storage_home(st, log));
+    return movable && !(f->known && f->where.place == storage_home(st, log)) && !tier_holds(st, log, f);
 }
 
 static void run_count_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)
@@ -284,15 +285,9 @@ static void run_moved(struct data_run *r, const struct data_job *j)
         storage_failure_clear(r->st, j->log, NULL, j->ledger.primary.id); // of an earlier run
     r->moved++;
     r->st->data.done++;
-    if (!j->fetch.copied || j->fetch.copy.adopted) {
+    if (!j->fetch.copied || j->fetch.copy.adopted)
         r->st->data.bytes += j->ledger.bytes;
-        return;
-    }
-    OX_CLEANUP(ox_free_ptr)
-    char *labels = ox_asprintf("from=\"%s\",to=\"%s\"", ox_router_name(r->st->p.router, j->fetch.copy.from.place),
-                               ox_router_name(r->st->p.router, j->to));
-    data_count(r->d, "bookie_cluster_copied_bytes_total", "Ledger bytes copied to another storage", labels,
-               (int64_t)j->fetch.copy.bytes);
+    data_job_count(j);
 }
 
 // The active place is waited for; for a target that takes nothing the others do not wait, and it is given up after some tries.
@@ -371,6 +366,7 @@ static void run_start_job(struct data_run *r, const struct ox_ml_found *f, bool 
     uint32_t home = storage_home(r->st, r->walk.log);
     struct data_job *j = ox_malloc(sizeof *j);
     j->run = r;
+    j->go_on = data_run_goes_on;
     j->log = ox_strdup(r->walk.log);
     j->ledger = data_ledger_of(f);
     j->seal = seal;

@@ -20,10 +20,13 @@
 #define DATA_TRIES 3                            // passes in which a failed ledger is tried
 #define DATA_BUSY_TRIES 20                      // of a record whose log is being opened or closed
 #define DATA_BUSY_NS (250 * OX_MS)              // between them
+#define DATA_TIER_TRIES 480                     // by the cold tier, which outwaits the deletion of a topic
 #define DATA_FAILED_MAX 20000u                  // failed ledgers that a run remembers
 #define DATA_LIST_PAGE 4096u                    // ledgers of a place listed at once
 #define DATA_WINDOW 262144u                     // copies compared with the records, or deleted, after one walk
 #define DATA_ITEMS_MAX 10000u                   // items of one answer
+
+#define DATA_TIER_MARK "tier" // the OX_COPY_SWITCH of the cold tier's copies
 
 struct data_run;
 
@@ -43,6 +46,8 @@ struct storage_data {
     struct data_run *run;            // the data stage, or NULL
     uint32_t sweeps;                 // searches for unfinished copies; none while the stage runs and the reverse
     struct ox_list sweep_waiters;    // the stage, while it waits for them to end
+    bool tiering;                    // the cold tier may be writing copies; it then counts among `sweeps`
+    struct storage_progress tiered;  // the bytes of those copies
     uint32_t audits;                 // running for verify and safe-to-release
     struct storage_progress audited; // the ledgers and bytes that they have read
     // pace.c
@@ -141,6 +146,7 @@ struct data_copy {
     int64_t entries;                   // in: on record
     const char *expected;              // in: digest on record, or NULL; borrowed until done
     const struct ox_copies *rejected;  // in, or NULL: recorded copies, which are neither adopted nor replaced
+    bool tiering;                      // in: it is made for the cold tier, and not for a switch
     bool (*go_on)(void *ctx);          // in
     void *ctx;                         // in
     struct ox_location made;           // result

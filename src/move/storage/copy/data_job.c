@@ -37,9 +37,21 @@ static struct ox_storage *job_storage(const struct data_job *j)
     return j->fetch.st;
 }
 
+void data_job_count(const struct data_job *j)
+{
+    const struct ox_router *router = job_storage(j)->p.router;
+    if (!j->fetch.copied || j->fetch.copy.adopted)
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *labels = ox_asprintf("from=\"%s\",to=\"%s\"", ox_router_name(router, j->fetch.copy.from.place),
+                               ox_router_name(router, j->to));
+    data_count(data_get(job_storage(j)), "bookie_cluster_copied_bytes_total", "Ledger bytes copied to another storage",
+               labels, (int64_t)j->fetch.copy.bytes);
+}
+
 static ox_step job_over(struct data_job *j, enum data_outcome outcome, enum ox_err err)
 {
-    j->outcome = data_run_goes_on(j->run) || outcome == DATA_MOVED || outcome == DATA_GONE ? outcome : DATA_CANCELED;
+    j->outcome = j->go_on(j->run) || outcome == DATA_MOVED || outcome == DATA_GONE ? outcome : DATA_CANCELED;
     j->err = err;
     return OX_FINISH(&j->seq, OX_OK);
 }
@@ -54,7 +66,8 @@ static ox_step job_copy(struct ox_seq *q)
                                    .ledger = &j->ledger,
                                    .to = j->to,
                                    .physical = j->physical,
-                                   .go_on = data_run_goes_on,
+                                   .tiering = j->tier != NULL,
+                                   .go_on = j->go_on,
                                    .ctx = j->run};
     ox_seq_bind(q, &j->fetch.op, "storage.fetch");
     data_fetch_start(&j->fetch);
@@ -90,7 +103,8 @@ static ox_step job_relocate(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
     ox_seq_bind(q, &j->owner.op, "storage.job.promote");
-    storage_ask_promote(job_storage(j), &j->owner, j->log, j->ledger.kind, j->ledger.primary, j->fetch.made, j->fetch.digest);
+    storage_ask_promote(job_storage(j), &j->owner, j->log, j->ledger.kind, j->ledger.primary, j->fetch.made,
+                        j->fetch.digest, j->tier);
     return OX_WAIT(q, job_relocated);
 }
 
@@ -109,7 +123,7 @@ static ox_step job_moved(struct ox_seq *q)
 static ox_step job_relocated(struct ox_seq *q)
 {
     struct data_job *j = job_of(q);
-    bool goes_on = data_run_goes_on(j->run);
+    bool goes_on = j->go_on(j->run);
     if (q->err == OX_OK) {
         OX_CRASHPOINT(q->loop, "data.after_relocate");
         return data_copy_forget(&j->fetch.copy, q, job_moved);
@@ -124,9 +138,13 @@ static ox_step job_relocated(struct ox_seq *q)
         ox_str_addf(&j->why, "the copy cannot be made primary: %s; the ledger will be copied again", ox_err_text(q->err));
         return job_over(j, DATA_FAILED, q->err);
     }
+    int tries_max = j->tier ? DATA_TIER_TRIES : DATA_BUSY_TRIES;
     if (q->err == OX_E_BUSY)
-        return ++j->tries < DATA_BUSY_TRIES && goes_on ? OX_SLEEP(q, DATA_BUSY_NS, job_relocate)
-                                                       : job_over(j, DATA_LATER, q->err);
+        return ++j->tries < tries_max && goes_on ? OX_SLEEP(q, DATA_BUSY_NS, job_relocate) : job_over(j, DATA_LATER, q->err);
+    if (j->tier && ++j->tries >= tries_max) { // nobody watches the tier, and its pass ends only with its last job
+        ox_str_addf(&j->why, "the topic's owner cannot make the copy primary: %s", ox_err_text(q->err));
+        return job_over(j, DATA_FAILED, q->err);
+    }
     return goes_on ? OX_SLEEP(q, STORAGE_RETRY_NS, job_relocate) : job_over(j, DATA_CANCELED, q->err);
 }
 
@@ -137,7 +155,8 @@ static ox_step job_drop(struct ox_seq *q)
     struct data_job *j = job_of(q);
     if (!j->fetch.copied)
         return job_over(j, DATA_GONE, OX_OK);
-    job_storage(j)->data.bytes -= OX_MIN(j->fetch.copy.bytes, job_storage(j)->data.bytes);
+    if (!j->tier)
+        job_storage(j)->data.bytes -= OX_MIN(j->fetch.copy.bytes, job_storage(j)->data.bytes);
     ox_seq_bind(q, &j->del.op, "storage.job.drop");
     data_copy_delete(&j->fetch.copy, &j->del);
     return OX_WAIT(q, job_dropped);

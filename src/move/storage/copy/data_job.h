@@ -16,7 +16,9 @@ enum data_outcome {
 };
 struct data_job {
     struct ox_op op;              // always OK: see outcome
-    struct data_run *run;         // in
+    bool (*go_on)(void *run);     // in
+    void *run;                    // in
+    const char *tier;             // in, borrowed: as in ox_ml_relocate; NULL unless the cold tier moves it
     char *log;                    // in, owned
     struct data_ledger ledger;    // in, owned
     bool seal;                    // in: the log's open ledgers are to be sealed, nothing else
@@ -34,6 +36,8 @@ struct data_job {
 };
 // Starts; op must be initialised.
 void data_job_start(struct data_job *j, struct storage_data *d);
+// Adds the bytes that a job with the outcome DATA_MOVED has copied to the metrics.
+void data_job_count(const struct data_job *j);
 // Frees job and result.
 void data_job_free(struct data_job *j);
 

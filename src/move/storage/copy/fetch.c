@@ -57,6 +57,7 @@ static ox_step fetch_copy(struct data_fetch *f, struct ox_location from)
                                  .entries = f->ledger->entries,
                                  .expected = f->ledger->digest,
                                  .rejected = f->ledger->digest ? &f->ledger->copies : NULL,
+                                 .tiering = f->tiering,
                                  .go_on = f->go_on,
                                  .ctx = f->ctx};
     ox_seq_bind(&f->seq, &f->copy.op, "storage.copy");

@@ -29,6 +29,7 @@ struct data_fetch {
     const struct data_ledger *ledger; // in
     uint32_t to;                      // in: place
     int64_t physical;                 // in: as in data_copy
+    bool tiering;                     // in: as in data_copy
     bool (*go_on)(void *ctx);         // in
     void *ctx;                        // in
     struct ox_location made;          // result

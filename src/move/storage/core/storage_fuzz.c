@@ -2,6 +2,7 @@
 #include "fuzz.h"
 
 #include "move/storage/core/records.h"
+#include "move/storage/registry/tier_rules.h"
 
 static void fuzz_directive(struct ox_buf value)
 {
@@ -70,6 +71,16 @@ static void fuzz_failures(struct ox_buf value)
     }
 }
 
+static void fuzz_tier_rules(struct ox_buf value)
+{
+    json_auto_t *node = tier_node_parse(value);
+    json_t *rules = json_object_get(node, "rules");
+    OX_JSON_MEMBERS(rules, key, rule) {
+        struct ox_tier_limits l = tier_policy_of(rules, key, NULL).limits;
+        OX_ASSERT(l.after_ms >= OX_TIER_NEVER && l.size_bytes >= OX_TIER_NEVER && l.keep_ms >= OX_TIER_NEVER);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct ox_buf value = ox_buf_copy(data, size);
@@ -81,6 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fuzz_notes(value);
     fuzz_bootstrap(value);
     fuzz_failures(value);
+    fuzz_tier_rules(value);
     ox_buf_unref(&value);
     return 0;
 }

@@ -12,6 +12,8 @@
 #define STORAGE_LIVE_BROKERS "/loadbalance/brokers"
 #define STORAGE_JOINS "/oxbow/node-ids" // each broker that joins writes this node
 #define STORAGE_JOINED_WHY "another broker has just joined, and it cannot use an embedded store; nothing has changed"
+#define STORAGE_COLD_WHY "%s is the cold storage of %s: remove that rule with `oxbowctl storage untier` first"
+#define STORAGE_TIERING_WHY "the cold tier is still moving ledgers to %s: see `oxbowctl storage tiers`"
 #define STORAGE_REREAD_NS (10 * OX_SEC) // a watch is a hint: the directive is read again so often
 #define STORAGE_RETRY_NS (1 * OX_SEC)   // after something that may pass
 #define STORAGE_KEEP_FREE \
@@ -24,8 +26,9 @@ struct storage_place {
     char identity[OX_IDENTITY_BYTES];
     char *status; // as its node says; a view, never read to decide anything
     json_t *raw; // its node with the fields that are unknown here; NULL: not recorded yet (the bootstrap place before activation)
-    int64_t version; // of its node; -1: not recorded
-    uint32_t index;  // in the router
+    int64_t version;     // of its node; -1: not recorded
+    uint32_t index;      // in the router
+    uint32_t tier_moves; // ledgers that the cold tier is moving to it
     bool opened; // was open in this process: if it is not now, somebody closed it (close_client); a switch to it opens it again
     struct ox_metric active;                                       // bookie_cluster_active
     struct ox_metric data_ledgers, cursor_ledgers, schema_ledgers; // bookie_cluster_ledgers, as the last inventory has found
@@ -90,6 +93,7 @@ struct storage_progress {
 
 struct storage_data;    // data.c and copy.c
 struct storage_control; // control_int.h
+struct storage_tier;    // tier_int.h
 
 struct ox_storage {
     struct ox_storage_ports p;
@@ -128,6 +132,11 @@ struct ox_storage {
     struct storage_data *moving;     // data.c; NULL until first used
     struct ox_metric conflicts;      // migration_ledger_id_conflict_total: count each id that the target refused
     struct storage_control *control; // control half's private state (control_int.h)
+    json_t *tiers;                   // the node of the tier rules (registry/tier_rules.h); NULL: there is none
+    int64_t tiers_version;           // of that node
+    uint64_t tiers_changes;          // by this broker, so that a read that began earlier is dropped
+    struct storage_tier *tier;       // NULL until started
+    void (*tiers_read)(struct ox_storage *st); // set by the tier: `tiers` has been read or written
     void (*call_ended)(struct ox_storage *st); // set by a stop, which waits for the calls
 };
 

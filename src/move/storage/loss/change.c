@@ -81,7 +81,7 @@ static ox_step change_try(struct ox_seq *s)
     if (c->what == LOSS_CHANGE_DROP)
         storage_ask_drop(c->st, &c->call, c->log, c->kind, c->copy, NULL);
     else
-        storage_ask_promote(c->st, &c->call, c->log, c->kind, c->primary, c->copy, c->digest);
+        storage_ask_promote(c->st, &c->call, c->log, c->kind, c->primary, c->copy, c->digest, NULL);
     return OX_WAIT(s, change_tried);
 }
 

@@ -5,6 +5,7 @@
 #include "io/age.h"
 #include "move/storage/operations/cleanup_int.h"
 #include "move/storage/switch/control_int.h"
+#include "move/storage/tier/tier_int.h"
 
 static ox_step cleanup_leftovers(struct ox_seq *q);
 static ox_step cleanup_copies(struct ox_seq *q);
@@ -58,6 +59,7 @@ static void cleanup_done(struct ox_seq *q, enum ox_err err)
     json_decref(k->lost_items);
     json_decref(k->failed_items);
     json_decref(k->listed);
+    json_decref(k->tier_copies);
     ox_free(k);
 }
 
@@ -75,7 +77,7 @@ static struct cleanup *cleanup_start(struct ox_storage *st, struct ox_storage_ca
     k->refused_items = json_array();
     k->lost_items = json_array();
     k->failed_items = json_array();
-    k->sweeping = !k->d->run &&
+    k->sweeping = !k->d->run && !k->d->tiering &&
                   st->building + st->promoting == 0; // while copies are being made, who could tell which are left over?
     k->d->sweeps += k->sweeping;
     data_pace_start(k->d);
@@ -108,6 +110,15 @@ void ox_storage_cleanup(struct ox_storage *st, struct ox_storage_call *c, const 
 {
     ox_storage_cleanup_order(st, c,
                              &(struct ox_cleanup_order){.source = source, .dry_run = dry_run, .force = force, .max = max});
+}
+
+void cleanup_for_tier(struct ox_storage *st, struct ox_storage_call *c, const char *source, json_t *copies)
+{
+    struct cleanup *k = cleanup_start(st, c, source);
+    if (!k)
+        return;
+    k->tiering = k->force = true; // the tier has a delay of its own
+    k->tier_copies = json_incref(copies);
 }
 
 static void cleanup_list(json_t *list, json_t *item)
@@ -170,7 +181,7 @@ void cleanup_set_primary(struct cleanup_target *t, const struct ox_ml_found *f)
 static ox_step cleanup_leftovers(struct ox_seq *q)
 {
     struct cleanup *k = cleanup_of(q);
-    if (!k->sweeping)
+    if (!k->sweeping || k->tier_copies)
         return OX_GOTO(q, cleanup_copies);
     ox_seq_bind(q, &k->part, "storage.cleanup.leftovers");
     cleanup_leftovers_start(k);
@@ -183,6 +194,10 @@ static void cleanup_found(struct cleanup *k, const char *log, const struct ox_ml
     uint64_t due_ms = c->since_ms + k->st->p.config.window_ms, now_ms = ox_age_now_ms(k->st->p.loop);
     bool known = ox_router_find(k->st->p.router, c->place, &place) == OX_OK;
     if (k->source != UINT32_MAX && (!known || place != k->source))
+        return;
+    OX_CLEANUP(ox_free_ptr)
+    char *key = k->tiering ? tier_copy_key(log, f, c) : NULL;
+    if (key && !json_object_get(k->tier_copies, key))
         return;
     if (due_ms > now_ms && !k->force) {
         k->not_due++;
@@ -226,6 +241,8 @@ static ox_step cleanup_copies(struct ox_seq *q)
             cleanup_target_fini(&k->targets[--k->count]);
     k->due = k->not_due = k->beyond = 0;
     cleanup_forget_failures(k);
+    if (k->tiering && !k->tier_copies)
+        return OX_GOTO(q, cleanup_copies_found);
     k->walk = (struct data_walk){.st = k->st, .visit = cleanup_visit, .ctx = k};
     ox_seq_bind(q, &k->walk.op, "storage.cleanup.walk");
     data_walk_start(&k->walk, false);

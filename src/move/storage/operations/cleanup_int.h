@@ -37,6 +37,8 @@ struct cleanup {
     uint32_t source;                       // index, or UINT32_MAX: all places
     uint64_t max;                          // 0: no limit
     json_t *listed;                        // the index of the accepted losses, or NULL
+    bool tiering;                          // it runs for the cold tier (tier_cleanup_fn)
+    json_t *tier_copies;                   // then: the only copies that it deletes; NULL: only the tier's leftovers
     bool sweeping;                         // it looks for leftovers
     struct ox_op part;                     // of cleanup_leftovers_start or cleanup_delete_start
     struct data_walk walk;
@@ -56,6 +58,8 @@ struct cleanup {
 };
 
 // cleanup.c
+// Serves tier_cleanup_fn.
+void cleanup_for_tier(struct ox_storage *st, struct ox_storage_call *c, const char *source, json_t *copies);
 // Frees a target's strings.
 void cleanup_target_fini(struct cleanup_target *t);
 // A zeroed target at the end of the round.

@@ -62,6 +62,8 @@ static void sweep_window_add(struct sweep *k, const struct ox_ledger_info *info)
     const char *id = k->st->directive.switch_id, *made_for = ox_kv_find(&info->custom, OX_COPY_SWITCH);
     if (!data_marker_read(k->st, info, &complete, &of))
         return;
+    if (k->cleanup->tiering && !(made_for && strcmp(made_for, DATA_TIER_MARK) == 0))
+        return;
     bool running = (k->st->state == STORAGE_RUNNING || k->st->state == STORAGE_PAUSED) && storage_is_home(k->st, k->place);
     if (running && id && made_for && strcmp(id, made_for) == 0 &&
         (k->st->move_data || ox_kv_find(&info->custom, OX_SCHEMA_ID_KEY)))
@@ -193,13 +195,19 @@ static bool sweep_is_leftover(const struct cleanup_target *t)
     return t->leftover && (known || !t->complete);
 }
 
+// Nobody has asked for the cold tier's sweep, and a finished copy without a primary may be all that a restore has missed.
+static bool sweep_may_delete(const struct sweep *k, const struct cleanup_target *t)
+{
+    return sweep_is_leftover(t) && (!k->cleanup->tiering || t->has_primary || !t->complete);
+}
+
 static ox_step sweep_compared(struct ox_seq *q)
 {
     struct sweep *k = sweep_of(q);
     if (q->err != OX_OK)
         return OX_FINISH(q, q->err);
     for (size_t i = 0; i < k->window_count; i++) {
-        if (sweep_is_leftover(&k->window[i]) && k->cleanup->count < DATA_ITEMS_MAX)
+        if (sweep_may_delete(k, &k->window[i]) && k->cleanup->count < DATA_ITEMS_MAX)
             *cleanup_add(k->cleanup) = k->window[i];
         else
             cleanup_target_fini(&k->window[i]);

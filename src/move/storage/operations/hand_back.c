@@ -8,6 +8,7 @@
 
 #include "mledger/pulsar.h"
 #include "move/storage/copy/schemas.h"
+#include "move/storage/registry/tier_rules.h"
 #include "move/storage/switch/control_int.h"
 
 #define HAND_BACK_TRIES 50 // for a log that is being opened or closed
@@ -286,6 +287,9 @@ void ox_storage_hand_back(struct ox_storage *st, struct ox_storage_call *c, cons
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is not a BookKeeper cluster, so Pulsar cannot read it", name);
     else if (other)
         storage_call_fail(st, c, OX_E_CONFLICT, "%s has another storage as its target: remove the target", other);
+    else if (json_object_size(tier_rules(st)) > 0)
+        storage_call_fail(st, c, OX_E_CONFLICT,
+                          "Pulsar cannot read tiered ledgers: remove the rules with `oxbowctl storage untier`");
     else if (storage_turn_take(st, c, "hand-back"))
         hand_back_start(st, c, p);
 }

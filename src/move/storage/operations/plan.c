@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"
+#include "move/storage/registry/tier_rules.h"
 
 #define PLAN_CONFLICTS 100u // ids listed
 
@@ -11,7 +12,7 @@ struct plan {
     uint32_t target;
     uint64_t bytes_per_s;
     struct data_walk walk;
-    uint64_t ledgers, cursors, bytes, topics, schemas, schema_ledgers, kept, conflict_count;
+    uint64_t ledgers, cursors, bytes, topics, schemas, schema_ledgers, kept, cold, conflict_count;
     json_t *conflicts;
     char *last_topic;
 };
@@ -33,6 +34,10 @@ static bool plan_take(struct plan *p, const char *log, const struct ox_ml_found 
 {
     if ((f->known && f->where.place == p->target) || storage_home_if(p->st, log, p->target) != p->target)
         return false; // there, or its target is another place
+    if (tier_holds(p->st, log, f)) {
+        p->cold++;
+        return false;
+    }
     plan_count_topic(p, log);
     if (f->kind == OX_ML_KIND_CURSOR) {
         p->cursors++;
@@ -81,13 +86,13 @@ static json_t *plan_answer(const struct plan *p)
     if (place)
         ox_place_capacity(place, &has);
     int64_t seconds = data_seconds(data_get(p->st), p->bytes, p->bytes_per_s);
-    return json_pack("{s:I, s:I, s:I, s:I, s:o, s:O, s:I, s:I, s:b, s:I, s:I, s:I, s:I}", "ledgers",
+    return json_pack("{s:I, s:I, s:I, s:I, s:o, s:O, s:I, s:I, s:b, s:I, s:I, s:I, s:I, s:I}", "ledgers",
                      (json_int_t)p->ledgers, "cursors", (json_int_t)p->cursors, "bytes", (json_int_t)p->bytes,
                      "withoutCopying", (json_int_t)p->kept, "seconds", seconds >= 0 ? json_integer(seconds) : json_null(),
                      "conflicts", p->conflicts, "conflictCount", (json_int_t)p->conflict_count, "bytesAvailable",
-                     (json_int_t)has.available, "fits", storage_has_room(&has, p->bytes), "topics",
-                     (json_int_t)p->topics, "unmeasured", (json_int_t)p->walk.unmeasured, "schemas",
-                     (json_int_t)p->schemas, "schemaLedgers", (json_int_t)p->schema_ledgers);
+                     (json_int_t)has.available, "fits", storage_has_room(&has, p->bytes), "topics", (json_int_t)p->topics,
+                     "unmeasured", (json_int_t)p->walk.unmeasured, "schemas", (json_int_t)p->schemas, "schemaLedgers",
+                     (json_int_t)p->schema_ledgers, "coldLedgers", (json_int_t)p->cold);
 }
 
 static void plan_done(struct ox_op *op)

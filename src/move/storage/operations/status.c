@@ -1,5 +1,6 @@
 // status.c - what the switch looks like: derived from the directive, from where ledgers were last seen, and from who has acknowledged. Nothing is hoped for.
 #include "move/storage/switch/control_int.h"
+#include "move/storage/tier/tier_int.h"
 
 static json_t *status_stage(const char *name, uint64_t done, uint64_t total, uint64_t failures, bool over)
 {
@@ -113,6 +114,8 @@ void ox_storage_status(struct ox_storage *st, struct ox_storage_call *c)
     json_object_set_new(answer, "guarded", st->control->guarded >= 0 ? json_integer(st->control->guarded) : json_null());
     status_reading(st, answer);
     status_left(st, answer);
+    if (st->tiers)
+        json_object_set_new(answer, "tiering", tier_progress_json(st));
     OX_CLEANUP(ox_free_ptr)
     char *closed = ox_router_closed_dup(st->p.router);
     if (closed)

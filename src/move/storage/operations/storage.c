@@ -2,7 +2,9 @@
 #include <string.h>
 
 #include "io/age.h"
+#include "move/storage/operations/cleanup_int.h"
 #include "move/storage/switch/control_int.h"
+#include "move/storage/tier/tier_int.h"
 
 void ox_storage_config_init(struct ox_storage_config *c)
 {
@@ -82,6 +84,7 @@ void ox_storage_start(struct ox_storage *st, struct ox_ml_factory *f)
     if (st->control->restore)
         storage_header_save(st);
     storage_orchestrate(st);
+    tier_start(st, cleanup_for_tier);
 }
 
 void ox_storage_stop(struct ox_storage *st, struct ox_op *op)
@@ -93,6 +96,7 @@ void ox_storage_stop(struct ox_storage *st, struct ox_op *op)
     st->call_ended = storage_settle;
     storage_watch_stop(st);
     storage_stages_stop(st);
+    tier_stop(st);
     ox_seq_wake(&st->control->saver.seq, OX_OK);
     storage_settle(st);
 }
@@ -110,6 +114,7 @@ static void storage_free_metrics(struct storage_control *control)
 void ox_storage_free(struct ox_storage *st)
 {
     OX_ASSERT(st->calls == 0 && !st->stop_op && !st->control->saver.seq.active);
+    tier_free(st);
     storage_data_fini(st);
     storage_failures_clear(st);
     storage_targets_fini(st);

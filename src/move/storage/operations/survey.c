@@ -3,11 +3,12 @@
 
 #include "move/storage/loss/loss_int.h"
 #include "move/storage/operations/audit.h"
+#include "move/storage/registry/tier_rules.h"
 
 // What is in one place.
 struct survey_place {
     const char *name; // the router's
-    uint64_t data, compacted, cursors, schemas, copies, bytes, copy_bytes, topics, deletes;
+    uint64_t data, cold, compacted, cursors, schemas, copies, bytes, copy_bytes, topics, deletes;
     char *last_topic;
 };
 
@@ -121,6 +122,7 @@ static void survey_count(struct survey *s, const struct ox_ml_walk *w, const str
         return;
     }
     p->data += f->kind == OX_ML_KIND_DATA;
+    p->cold += tier_is_cold(f);
     p->compacted += f->kind == OX_ML_KIND_COMPACTED;
     p->cursors += f->kind == OX_ML_KIND_CURSOR;
     if (!s->release)
@@ -194,13 +196,13 @@ static json_t *survey_inventory(const struct survey *s)
     for (uint32_t i = 0; i < s->count; i++) {
         const struct survey_place *p = &s->places[i];
         if (p->name)
-            json_array_append_new(places,
-                                  json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name", p->name,
-                                            "dataLedgers", (json_int_t)p->data, "cursorLedgers", (json_int_t)p->cursors,
-                                            "copies", (json_int_t)p->copies, "bytes", (json_int_t)p->bytes, "copyBytes",
-                                            (json_int_t)p->copy_bytes, "topics", (json_int_t)p->topics,
-                                            "pendingDeletes", (json_int_t)p->deletes, "schemaLedgers",
-                                            (json_int_t)p->schemas, "compactedLedgers", (json_int_t)p->compacted));
+            json_array_append_new(
+                places, json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name", p->name,
+                                  "dataLedgers", (json_int_t)p->data, "cursorLedgers", (json_int_t)p->cursors, "copies",
+                                  (json_int_t)p->copies, "bytes", (json_int_t)p->bytes, "copyBytes",
+                                  (json_int_t)p->copy_bytes, "topics", (json_int_t)p->topics, "pendingDeletes",
+                                  (json_int_t)p->deletes, "schemaLedgers", (json_int_t)p->schemas, "compactedLedgers",
+                                  (json_int_t)p->compacted, "coldLedgers", (json_int_t)p->cold));
     }
     return json_pack("{s:o, s:I, s:I, s:I, s:I}", "places", places, "unmeasured", (json_int_t)s->walk.unmeasured,
                      "unknown", (json_int_t)s->unknown, "unreadable", (json_int_t)s->unreadable, "unstamped",
@@ -230,6 +232,11 @@ static json_t *survey_release(const struct survey *s)
     if (storage_target_user(s->st, s->only))
         release_reason(reasons, "%s is the target of %s: change or remove that target first", p->name,
                        storage_target_user(s->st, s->only));
+    if (storage_tier_user(s->st, s->only))
+        release_reason(reasons, STORAGE_COLD_WHY, p->name, storage_tier_user(s->st, s->only));
+    const struct storage_place *registered = storage_place_find(s->st, p->name);
+    if (registered && registered->tier_moves > 0)
+        release_reason(reasons, STORAGE_TIERING_WHY, p->name);
     if (p->data + p->cursors > 0)
         release_reason(reasons, "%llu ledgers of topics and %llu of subscriptions are in it, e.g. %s: run move-data first",
                        (unsigned long long)p->data, (unsigned long long)p->cursors, s->example ? s->example : "-");

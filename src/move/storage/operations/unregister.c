@@ -102,7 +102,9 @@ void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c
     bool unfinished = st->state == STORAGE_RUNNING || st->state == STORAGE_PAUSED;
     if (!p || !storage_call_check_unused(st, c, p->index))
         return;
-    if (unfinished) {
+    if (p->tier_moves > 0) {
+        storage_call_fail(st, c, OX_E_CONFLICT, STORAGE_TIERING_WHY, name);
+    } else if (unfinished) {
         storage_call_fail(st, c, OX_E_CONFLICT,
                           "the switch %s is not finished: wait for it, or abort it, before you unregister %s",
                           st->directive.switch_id, name);

@@ -8,9 +8,10 @@
 // Has the owner of the log in the body's "topic" run a request (peers.h). c is zeroed or holds an earlier result, and
 // its op is initialised.
 void storage_ask_owner(struct ox_storage *st, struct ox_storage_call *c, const char *verb, json_t *give_body);
-// Asks the owner to make `to` the primary of a data or compacted ledger in place of `from`.
+// Asks the owner to make `to` the primary of a data or compacted ledger in place of `from`. `tier` is as in
+// struct ox_ml_relocate.
 void storage_ask_promote(struct ox_storage *st, struct ox_storage_call *c, const char *log, enum ox_ml_kind kind,
-                         struct ox_location from, struct ox_location to, const char *digest);
+                         struct ox_location from, struct ox_location to, const char *digest, const char *tier);
 // Asks the owner to drop a copy of such a ledger. copy_of is as in struct ox_ml_drop_copy.
 void storage_ask_drop(struct ox_storage *st, struct ox_storage_call *c, const char *log, enum ox_ml_kind kind,
                       struct ox_location where, const char *copy_of);

@@ -83,6 +83,7 @@ static enum ox_err serve_promote_ledger(struct serve *s)
         return OX_E_INVALID;
     struct ox_ml_relocate *r = &s->relocate;
     *r = (struct ox_ml_relocate){.log = s->log, .ledger = id, .digest = digest, .compacted = s->compacted};
+    r->tier = ox_json_text(s->body, "tier");
     r->from = ox_router_locate(s->st->p.router, source, id, from);
     r->to = ox_router_locate(s->st->p.router, target, id, to);
     if (r->from.place == OX_PLACE_UNKNOWN || r->to.place == OX_PLACE_UNKNOWN)
@@ -114,6 +115,12 @@ static enum ox_err serve_drop_copy(struct serve *s)
     ox_op_init(&s->drop.op, s->st->p.loop, serve_dropped, "storage.drop_copy");
     ox_ml_drop_copy(s->st->factory, &s->drop);
     return OX_OK;
+}
+
+// It is a verb of its own, because an earlier release would move the ledger without the stamp.
+static enum ox_err serve_tier_ledger(struct serve *s)
+{
+    return ox_json_text(s->body, "tier") ? serve_promote_ledger(s) : OX_E_INVALID;
 }
 
 static enum ox_err serve_promote_compacted(struct serve *s)
@@ -163,6 +170,14 @@ static enum ox_err serve_seal_ledger(struct serve *s)
     return OX_OK;
 }
 
+static enum ox_err serve_roll_ledger(struct serve *s)
+{
+    int64_t ledger = ox_json_int_or(s->body, "ledgerId", -1);
+    if (ledger < 0)
+        return OX_E_INVALID;
+    return ox_ml_roll_ledger(s->st->factory, &s->op, s->log, ledger) ? OX_OK : serve_seal_ledger(s);
+}
+
 // The leader of an earlier release expects the owner to rewrite the ledger and delete its source. It repeats what is
 // refused as BUSY, so its switch goes on once an upgraded broker leads.
 static enum ox_err serve_move_compacted(struct serve *s)
@@ -193,6 +208,8 @@ static enum ox_err serve_start(struct serve *s, const char *verb)
         {"drop-compacted", serve_drop_compacted},
         {"move-compacted", serve_move_compacted},
         {"give-up", serve_give_up},
+        {"tier-ledger", serve_tier_ledger},
+        {"roll-ledger", serve_roll_ledger},
     };
     if (!ox_ml_owns(s->st->factory, s->log))
         return OX_E_NOT_OWNER;
@@ -276,14 +293,17 @@ void storage_ask_owner(struct ox_storage *st, struct ox_storage_call *c, const c
 }
 
 void storage_ask_promote(struct ox_storage *st, struct ox_storage_call *c, const char *log, enum ox_ml_kind kind,
-                         struct ox_location from, struct ox_location to, const char *digest)
+                         struct ox_location from, struct ox_location to, const char *digest, const char *tier)
 {
     const struct ox_router *router = st->p.router;
-    storage_ask_owner(st, c, kind == OX_ML_KIND_COMPACTED ? "promote-compacted" : "promote-ledger",
-                      json_pack("{s:s, s:I, s:s, s:I, s:s, s:I, s:s}", "topic", log, "ledgerId", (json_int_t)from.id,
+    storage_ask_owner(st, c,
+                      tier                           ? "tier-ledger"
+                      : kind == OX_ML_KIND_COMPACTED ? "promote-compacted"
+                                                     : "promote-ledger",
+                      json_pack("{s:s, s:I, s:s, s:I, s:s, s:I, s:s, s:s*}", "topic", log, "ledgerId", (json_int_t)from.id,
                                 "sourceClusterName", ox_router_name(router, from.place), "sourceLedgerId",
                                 (json_int_t)from.physical, "targetClusterName", ox_router_name(router, to.place),
-                                "targetLedgerId", (json_int_t)to.physical, "digest", digest));
+                                "targetLedgerId", (json_int_t)to.physical, "digest", digest, "tier", tier));
 }
 
 void storage_ask_drop(struct ox_storage *st, struct ox_storage_call *c, const char *log, enum ox_ml_kind kind,

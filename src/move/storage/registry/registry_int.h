@@ -77,6 +77,21 @@ const char *storage_status(const struct ox_storage *st, const struct storage_pla
 void storage_place_attach(struct ox_storage *st, struct storage_place *p, struct ox_place *take_place);
 
 // ---- targets.c
+// The key of "tenant/namespace", which is the same, or of a topic, which is its log's name. NULL: the name has neither
+// form. The caller frees it.
+char *storage_target_key(const char *name);
+// The length of a log's namespace; 0 for the key of a namespace.
+size_t storage_namespace_len(const char *key);
+// The length of a partition's key without "-partition-N"; 0 for any other.
+size_t storage_base_len(const char *key);
+// Begins a call about a namespace or topic, and returns its key. NULL: the call has been answered.
+char *storage_call_begin_named(struct ox_storage *st, struct ox_storage_call *c, const char *name);
+// The registered place of this name, if it is open and writable and not the only one. NULL: the call has been answered.
+const struct storage_place *storage_call_writable(struct ox_storage *st, struct ox_storage_call *c, const char *place);
+// Puts a node of tier rules into force; NULL: there is none.
+void storage_tiers_take(struct ox_storage *st, json_t *give_node, int64_t version);
+// The name of a namespace or topic, or "the cluster", whose tier rule names a place; or NULL.
+const char *storage_tier_user(const struct ox_storage *st, uint32_t place);
 // The place where a log's ledgers and cursors belong: its target, or the active one. Index in the router, always valid.
 uint32_t storage_home(const struct ox_storage *st, const char *log);
 // The same if another place were active.
@@ -86,18 +101,18 @@ const char *storage_home_name(const struct ox_storage *st, const char *log);
 uint32_t storage_home_hook(void *ctx, const char *log);
 // The name of a namespace or topic whose target a place is, or NULL.
 const char *storage_target_user(const struct ox_storage *st, uint32_t place);
-// True if something belongs in a place: it is active, or somebody's target.
+// True if something belongs in a place: it is active, somebody's target, or a cold storage.
 bool storage_is_home(const struct ox_storage *st, uint32_t place);
 // The opposite, for a call that needs it. If it returns false, it has answered CONFLICT with the reason.
 bool storage_call_check_unused(struct ox_storage *st, struct ox_storage_call *c, uint32_t place);
 
-// Reads all records of targets; what differs from what is known is taken over, and open logs follow.
+// Reads all records of targets, and the tier rules; what differs from what is known is taken over, and open logs follow.
 struct storage_targets_load {
     struct ox_op op; // Errors: those of the metadata store; CORRUPT, CONFLICT (nothing is taken over then, why says which record)
     struct ox_str why; // result; the caller's
     // private
     struct ox_storage *st;
-    uint64_t changes;
+    uint64_t changes, tiers_changes;
     struct ox_seq seq;
     struct ox_meta_children children;
     struct ox_meta_get get;

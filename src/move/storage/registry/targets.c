@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "move/storage/registry/registry_int.h"
+#include "move/storage/registry/tier_rules.h"
 
 #define TARGET_NAME_MAX 1024 // bytes of a name
 
@@ -16,8 +17,7 @@ static bool target_part_valid(const char *part, size_t len)
     return len > 0;
 }
 
-// Where logs look it up: "tenant/namespace", or the log's name. NULL: neither form.
-static char *target_key(const char *name)
+char *storage_target_key(const char *name)
 {
     static const char scheme[] = "persistent://";
     bool topic = strncmp(name, scheme, sizeof scheme - 1) == 0;
@@ -64,6 +64,16 @@ static size_t target_base(const char *log, size_t len)
         end--;
     bool marked = end < len && end > sizeof mark - 1 && memcmp(log + end - (sizeof mark - 1), mark, sizeof mark - 1) == 0;
     return marked ? end - (sizeof mark - 1) : 0;
+}
+
+size_t storage_namespace_len(const char *key)
+{
+    return target_cut(key, strlen(key), 2);
+}
+
+size_t storage_base_len(const char *key)
+{
+    return target_base(key, strlen(key));
 }
 
 // ---- what belongs where ------------------------------------------------------------------------------------------------
@@ -147,9 +157,14 @@ const char *storage_target_user(const struct ox_storage *st, uint32_t place)
     return NULL;
 }
 
+const char *storage_tier_user(const struct ox_storage *st, uint32_t place)
+{
+    return st->tiers ? tier_rule_user(tier_rules(st), ox_router_name(st->p.router, place)) : NULL;
+}
+
 bool storage_is_home(const struct ox_storage *st, uint32_t place)
 {
-    return place == st->p.router->active || storage_target_user(st, place) != NULL;
+    return place == st->p.router->active || storage_target_user(st, place) || storage_tier_user(st, place);
 }
 
 bool storage_call_check_unused(struct ox_storage *st, struct ox_storage_call *c, uint32_t place)
@@ -159,6 +174,8 @@ bool storage_call_check_unused(struct ox_storage *st, struct ox_storage_call *c,
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is active: switch to another storage first", name);
     else if (user)
         storage_call_fail(st, c, OX_E_CONFLICT, "%s is the target of %s: change or remove that target first", name, user);
+    else if (storage_tier_user(st, place))
+        storage_call_fail(st, c, OX_E_CONFLICT, STORAGE_COLD_WHY, name, storage_tier_user(st, place));
     return !storage_is_home(st, place);
 }
 
@@ -191,6 +208,17 @@ static void targets_clear(struct ox_map *map)
 void storage_targets_fini(struct ox_storage *st)
 {
     targets_clear(&st->targets);
+    json_decref(st->tiers);
+    st->tiers = NULL;
+}
+
+void storage_tiers_take(struct ox_storage *st, json_t *give_node, int64_t version)
+{
+    json_decref(st->tiers);
+    st->tiers = give_node;
+    st->tiers_version = version;
+    if (st->tiers_read)
+        st->tiers_read(st);
 }
 
 static bool targets_equal(const struct ox_map *a, const struct ox_map *b)
@@ -240,6 +268,33 @@ static void load_done(struct ox_seq *s, enum ox_err err)
     ox_op_finish(&l->op, err);
 }
 
+static ox_step load_tiers_read(struct ox_seq *s)
+{
+    struct storage_targets_load *l = load_of(s);
+    if (s->err != OX_OK && s->err != OX_E_NOT_FOUND)
+        return OX_FINISH(s, s->err);
+    json_auto_t *node = s->err == OX_OK ? tier_node_parse(l->get.value) : NULL;
+    ox_buf_unref(&l->get.value);
+    if (s->err == OX_OK && !node) {
+        ox_str_truncate(&l->why, 0);
+        ox_str_adds(&l->why, TIER_RULES_PATH " cannot be parsed: correct or remove that record");
+        return OX_FINISH(s, OX_E_CORRUPT);
+    }
+    if (l->tiers_changes == l->st->tiers_changes)
+        storage_tiers_take(l->st, json_incref(node), node ? l->get.stat.version : -1);
+    return OX_FINISH(s, OX_OK);
+}
+
+static ox_step load_tiers(struct ox_seq *s)
+{
+    struct storage_targets_load *l = load_of(s);
+    if (!l->st->activated)
+        return OX_FINISH(s, OX_OK);
+    l->tiers_changes = l->st->tiers_changes;
+    storage_read(l->st, s, &l->get, ox_strdup(TIER_RULES_PATH));
+    return OX_WAIT(s, load_tiers_read);
+}
+
 static ox_step load_start(struct ox_seq *s)
 {
     struct storage_targets_load *l = load_of(s);
@@ -260,7 +315,7 @@ void storage_targets_load(struct ox_storage *st, struct storage_targets_load *l)
 static ox_step load_listed(struct ox_seq *s)
 {
     if (s->err != OX_OK)
-        return OX_FINISH(s, s->err == OX_E_NOT_FOUND ? OX_OK : s->err);
+        return s->err == OX_E_NOT_FOUND ? OX_GOTO(s, load_tiers) : OX_FINISH(s, s->err);
     return OX_GOTO(s, load_next);
 }
 
@@ -268,7 +323,7 @@ static ox_step load_next(struct ox_seq *s)
 {
     struct storage_targets_load *l = load_of(s);
     if (l->at == l->children.count)
-        return OX_FINISH(s, OX_OK);
+        return OX_GOTO(s, load_tiers);
     storage_read(l->st, s, &l->get, storage_path(l->st, "targets/%s", l->children.names[l->at]));
     return OX_WAIT(s, load_read);
 }
@@ -288,7 +343,7 @@ static ox_step load_take(struct ox_seq *s, const json_t *record)
     struct storage_targets_load *l = load_of(s);
     const char *name = ox_json_text(record, "name");
     const char *place = ox_json_text(record, "target");
-    char *key = name && place ? target_key(name) : NULL;
+    char *key = name && place ? storage_target_key(name) : NULL;
     OX_CLEANUP(ox_free_ptr)
     char *path = key ? target_path(l->st, key) : NULL;
     bool right = path && strcmp(strrchr(path, '/') + 1, l->children.names[l->at]) == 0;
@@ -347,12 +402,11 @@ static json_t *target_json(const struct ox_storage *st, const char *name, const 
     return json_pack("{s:s,s:s,s:s}", "name", name, "target", ox_router_name(st->p.router, place), "source", source);
 }
 
-// Begins a call about a name; NULL: answered.
-static char *target_begin(struct ox_storage *st, struct ox_storage_call *c, const char *name)
+char *storage_call_begin_named(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
     if (!storage_call_begin(st, c))
         return NULL;
-    char *key = target_key(name);
+    char *key = storage_target_key(name);
     if (!key)
         storage_call_fail(st, c, OX_E_INVALID,
                           "\"%s\" is neither TENANT/NAMESPACE nor persistent://TENANT/NAMESPACE/TOPIC", name);
@@ -361,7 +415,7 @@ static char *target_begin(struct ox_storage *st, struct ox_storage_call *c, cons
 
 void ox_storage_target_get(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
-    char *key = target_begin(st, c, name);
+    char *key = storage_call_begin_named(st, c, name);
     if (!key)
         return;
     json_t *answer = target_json(st, name, key);
@@ -481,12 +535,9 @@ static bool target_check_writable(struct ox_storage *st, struct ox_storage_call 
     return capacity.writable;
 }
 
-void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *place)
+const struct storage_place *storage_call_writable(struct ox_storage *st, struct ox_storage_call *c, const char *place)
 {
-    char *key = target_begin(st, c, name);
     const struct storage_place *p = storage_place_find(st, place);
-    if (!key)
-        return;
     if (!p || p->index >= st->p.router->count)
         storage_call_fail(st, c, OX_E_NO_PLACE, "no storage is registered as %s: register it first", place);
     else if (!st->activated)
@@ -494,7 +545,16 @@ void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, con
     else if (!ox_router_place(st->p.router, p->index))
         storage_call_fail(st, c, OX_E_PLACE_CLOSED, "storage %s is not open on this broker: see the log for the reason",
                           place);
-    else if (target_check_writable(st, c, p) && storage_turn_take(st, c, "target change")) {
+    else if (target_check_writable(st, c, p))
+        return p;
+    return NULL;
+}
+
+void ox_storage_target_set(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *place)
+{
+    char *key = storage_call_begin_named(st, c, name);
+    const struct storage_place *p = key ? storage_call_writable(st, c, place) : NULL;
+    if (p && storage_turn_take(st, c, "target change")) {
         targeting_start(st, c, name, key, p);
         return;
     }
@@ -520,7 +580,7 @@ static ox_step targeting_removed(struct ox_seq *s)
 
 void ox_storage_target_remove(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
-    char *key = target_begin(st, c, name);
+    char *key = storage_call_begin_named(st, c, name);
     if (!key)
         return;
     if (!target_at(&st->targets, key, strlen(key)))

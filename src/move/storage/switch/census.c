@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"
+#include "move/storage/registry/tier_rules.h"
 #include "move/storage/switch/control_int.h"
 
 void storage_count_begin(struct storage_count *c)
@@ -31,7 +32,7 @@ void storage_count_add(const struct ox_storage *st, struct storage_count *c, con
                        const struct ox_ml_found *f)
 {
     const char *home = storage_home_name(st, walk->log);
-    c->elsewhere += strcmp(f->place, home) != 0;
+    c->elsewhere += strcmp(f->place, home) != 0 && !tier_holds(st, walk->log, f);
     if (storage_lost_stamp(st, f))
         count_unstamped(st, c, walk, f);
     for (size_t i = 0; i < f->copy_count; i++)

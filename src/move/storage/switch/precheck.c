@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "move/storage/copy/data_int.h"
+#include "move/storage/registry/tier_rules.h"
 #include "move/storage/switch/control_int.h"
 
 #define CANARY_TEXT "a canary that sings"
@@ -499,7 +500,7 @@ static bool pre_space_needs(const struct storage_precheck *k, const char *log, c
     uint32_t index = p ? p->index : k->st->p.router->active;
     const char *home = p ? ox_router_name(k->st->p.router, storage_home_if(k->st, log, index)) : k->target;
     bool there = !strcmp(f->place, k->target) || strcmp(home, k->target) != 0;
-    return !there && !data_copy_in(f, k->target);
+    return !there && !data_copy_in(f, k->target) && !tier_holds(k->st, log, f);
 }
 
 static void pre_space_visit(void *ctx, const struct ox_ml_walk *w, const struct ox_ml_found *f)

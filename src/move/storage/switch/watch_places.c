@@ -31,7 +31,7 @@ static struct storage_place *look_closed_next(struct storage_watch *w)
 {
     OX_MAP_EACH_OF(&w->st->places, struct storage_place, by_name, p) {
         if (p->index >= w->place_at && p->uri && !ox_router_place(w->st->p.router, p->index) &&
-            (!p->opened || storage_target_user(w->st, p->index)))
+            (!p->opened || storage_target_user(w->st, p->index) || storage_tier_user(w->st, p->index)))
             return p;
     }
     return NULL;
