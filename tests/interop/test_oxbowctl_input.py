@@ -115,7 +115,6 @@ def test_defaults_of_options_do_not_override_a_json_file(ctl):
 @pytest.mark.parametrize(
     "line, stored_only",
     [
-        ("namespaces set-offload-threshold public/default -s 1G", True),
         ("topics set-replicated-subscription-status {} -s s --enable", True),
         ("topics create-subscription {} -s other --replicated", True),
         ("topicPolicies set-retention {} -t 1h -s 1G", False),

@@ -75,7 +75,11 @@ EFFECTS = {
     "segment.ms": Effect("1", has_one_record, TWO, ONE_SEGMENT),
 }
 LEVEL, REMOVE, SYNC = Warned("in the producers"), Warned("Remove it"), Warned("storeSyncPolicy")
-TIERS = Warned("retention.ms or retention.bytes")
+TIERING = {  # without a cold storage; test_tiering.py shows their effect
+    "local.retention.bytes": ("1", Warned("remote.storage.enable=true")),
+    "local.retention.ms": ("1", Warned("remote.storage.enable=true")),
+    "remote.storage.enable": ("true", Refused("oxbowctl storage tier")),
+}
 WITHOUT_EFFECT = {
     "compression.gzip.level": ("9", LEVEL),
     "compression.lz4.level": ("1", LEVEL),
@@ -86,13 +90,10 @@ WITHOUT_EFFECT = {
     "follower.replication.throttled.replicas": ("*", REMOVE),
     "index.interval.bytes": ("1", REMOVE),
     "leader.replication.throttled.replicas": ("0:0", REMOVE),
-    "local.retention.bytes": ("1", TIERS),
-    "local.retention.ms": ("1", TIERS),
     "min.insync.replicas": ("2", Warned("set-persistence")),
     "preallocate": ("true", REMOVE),
-    "remote.log.copy.disable": ("true", TIERS),
-    "remote.log.delete.on.disable": ("true", TIERS),
-    "remote.storage.enable": ("true", Refused(TIERS.remedy)),
+    "remote.log.copy.disable": ("true", REMOVE),
+    "remote.log.delete.on.disable": ("true", REMOVE),
     "segment.index.bytes": ("1024", REMOVE),
     "segment.jitter.ms": ("1", REMOVE),
     "unclean.leader.election.enable": ("true", REMOVE),
@@ -150,7 +151,7 @@ def pulsar_writer(server):
 def test_each_config_has_a_row(server, connection, topic):
     connection.create_topic(topic)
     rows = server.must("GET", f"{topic_path(topic)}/kafka").json()["configs"]
-    assert {row["name"] for row in rows if row["enforced"]} == EFFECTS.keys()
+    assert {row["name"] for row in rows if row["enforced"]} == EFFECTS.keys() | TIERING.keys()
     assert {row["name"] for row in rows if not row["enforced"]} == WITHOUT_EFFECT.keys()
     assert {config.name for config in describe(connection, topic).configs} == {row["name"] for row in rows}
     assert all(alter(connection, topic, (SET, name, "1")).error_code == Error.INVALID_CONFIG for name in UNKNOWN)
@@ -164,7 +165,7 @@ def test_the_tables_have_all_that_kafka_has():
     kafka = {name: set(items) - {"UNKNOWN", "ANY", "MATCH"} for name, *items in lines}
     assert kafka.pop("quotas") | kafka.pop("ip-quotas") == test_every_quota.KEYS.keys()
     assert kafka == {
-        "configs": EFFECTS.keys() | WITHOUT_EFFECT.keys() | UNKNOWN,
+        "configs": EFFECTS.keys() | TIERING.keys() | WITHOUT_EFFECT.keys() | UNKNOWN,
         "config-resources": {"TOPIC", *RESOURCES},
         "resources": test_every_acl.NEEDED.keys(),
         "operations": test_every_acl.OPERATIONS.keys(),
@@ -200,7 +201,7 @@ def test_effects(server, connection, topic, kind, writer):
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_change_without_effect_names_the_remedy(server, connection, topic, kind):
     create(server, connection, topic, kind)
-    for name, (value, outcome) in WITHOUT_EFFECT.items():
+    for name, (value, outcome) in (WITHOUT_EFFECT | TIERING).items():
         result = alter(connection, topic, (SET, name, value))
         if isinstance(outcome, Refused):
             assert result.error_code == Error.INVALID_CONFIG and outcome.remedy in result.error_message
@@ -215,9 +216,9 @@ def test_a_change_without_effect_names_the_remedy(server, connection, topic, kin
         assert outcome.remedy in documented[name] and outcome.remedy in shown[name]
 
 
-@pytest.mark.parametrize("name", WITHOUT_EFFECT)
+@pytest.mark.parametrize("name", WITHOUT_EFFECT | TIERING)
 def test_a_creation_without_effect_names_the_remedy(server, connection, topic, name):
-    value, outcome = WITHOUT_EFFECT[name]
+    value, outcome = (WITHOUT_EFFECT | TIERING)[name]
     (result,) = connection.call("CreateTopics", 7, topics=[new(topic, **with_config(name, value))]).topics
     answer = server.rest("PUT", f"{topic_path(topic)}-rest/kafka", json.dumps({"configs": {name: value}}))
     if isinstance(outcome, Refused):

@@ -209,7 +209,7 @@ void admin_describe_kafka_topic(struct admin_request *r)
 // ---- creating
 
 // oxbowctl sends a list of NAME=VALUE, because a value may contain commas.
-static bool create_read_configs(struct ox_kv *out, json_t *configs, struct ox_str *why)
+static bool create_read_configs(struct ox_kv *out, json_t *configs, bool has_cold_storage, struct ox_str *why)
 {
     bool valid = !configs || json_is_object(configs) || admin_texts_only(configs);
     OX_JSON_MEMBERS(configs, name, value)
@@ -223,7 +223,7 @@ static bool create_read_configs(struct ox_kv *out, json_t *configs, struct ox_st
     }
     if (!valid && !why->len)
         ox_str_adds(why, "\"configs\" must be an object of strings, or a list of NAME=VALUE");
-    return valid && ox_kafka_configs_check(out, why);
+    return valid && ox_kafka_configs_check(out, has_cold_storage, why);
 }
 
 // False if it has answered the request.
@@ -241,15 +241,15 @@ static bool create_read_body(struct topic_job *job)
         admin_fail(job->r, HTTP_BAD_REQUEST, "a topic has from 1 to %u partitions, not %lld", OX_PARTITIONS_MAX, count);
     else if (ox_kafka_name_is_internal(job->name))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s is an internal topic, which the broker manages", job->name);
-    else if (!create_read_configs(&job->create.configs, configs, &why))
+    else if (!create_read_configs(&job->create.configs, configs, ox_kafka_topic_has_cold_storage(job->server, job->name), &why))
         admin_fail(job->r, HTTP_BAD_REQUEST, "%s", ox_str_get(&why));
     job->create.partitions = (int32_t)count;
     return !job->r->answered;
 }
 
-static void create_warn_unenforced(struct admin_request *r, const char *config, const char *value)
+static void create_warn_unenforced(struct admin_request *r, const struct ox_kv *configs, const char *config)
 {
-    const char *remedy = ox_kafka_config_remedy(config, value);
+    const char *remedy = ox_kafka_config_remedy(configs, config);
     if (!remedy)
         return;
     OX_CLEANUP(ox_free_ptr)
@@ -261,7 +261,7 @@ static ox_step create_answer(struct ox_seq *s)
 {
     const struct ox_kv *configs = &job_of(s)->create.configs;
     for (size_t i = 0; i < configs->count; i++)
-        create_warn_unenforced(job_of(s)->r, configs->pairs[i].key, configs->pairs[i].value);
+        create_warn_unenforced(job_of(s)->r, configs, configs->pairs[i].key);
     const char *size = ox_kv_find(configs, "max.message.bytes");
     if (ox_config_number(size, 0) > job_of(s)->server->shard->config.message_bytes_max)
         admin_warn(job_of(s)->r,

@@ -1,9 +1,10 @@
-// namespace_offload.c - when a namespace's ledgers are to be moved to long-term storage: kept and shown, as nothing is moved here. All lies in one member of the policies; older
+// namespace_offload.c - when a namespace's ledgers go to the cold tier, in Pulsar's terms. All lies in one member of the policies; older
 // members of their own are looked at where it is not there.
 #include <string.h>
 
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
+#include "admin/rest/tier.h"
 #include "gen/rest_routes.h"
 
 static const char offload[] = "offload_policies";
@@ -25,6 +26,30 @@ static const struct offload_number deletion_lag = {"offloadDeletionLagMs", "mana
 static const struct offload_number *number_of(const struct admin_request *r)
 {
     return (const struct offload_number *)r->route->arg;
+}
+
+// ---- after a change
+
+static void offload_applied(struct admin_request *r, struct ox_op *op)
+{
+    bool sets_number = number_of(r) && strcmp(r->route->method, "PUT") == 0;
+    if (op->err)
+        admin_error(r, op->err, "the policy is stored, but the tier rules", NULL);
+    else
+        admin_empty(r, sets_number ? number_of(r)->status : HTTP_NO_CONTENT);
+}
+
+static void offload_changed(struct admin_node *n)
+{
+    struct admin_request *r = n->request;
+    bool removes = strcmp(r->route->method, "DELETE") == 0;
+    admin_tier_apply(r, admin_op_new(r, sizeof(struct ox_op), 0, offload_applied, "namespace.offload"), r->ns,
+                     removes ? NULL : json_object_get(n->value, offload), number_of(r) ? number_of(r)->member : NULL);
+}
+
+static void offload_edit(struct admin_request *r, bool (*change)(struct admin_node *n))
+{
+    admin_node_change(r, admin_namespace_path(r->ns), "Namespace", change, offload_changed);
 }
 
 // ---- numbers
@@ -61,16 +86,11 @@ static bool number_change(struct admin_node *n)
     return true;
 }
 
-static void number_changed(struct admin_node *n)
-{
-    admin_empty(n->request, number_of(n->request)->status);
-}
-
 static void number_set(struct admin_request *r)
 {
     json_t *body;
     if (admin_body(r, &body))
-        admin_node_change(r, admin_namespace_path(r->ns), "Namespace", number_change, number_changed);
+        offload_edit(r, number_change);
 }
 
 static bool number_drop(struct admin_node *n)
@@ -82,7 +102,7 @@ static bool number_drop(struct admin_node *n)
 
 static void number_remove(struct admin_request *r)
 {
-    admin_namespace_change(r, number_drop);
+    offload_edit(r, number_drop);
 }
 
 // ---- all of them
@@ -134,7 +154,7 @@ static void offload_set(struct admin_request *r)
     if (!body || json_is_null(body))
         admin_fail(r, HTTP_PRECONDITION_FAILED, "The offloadPolicies must be specified for namespace offload.");
     else
-        admin_namespace_change(r, offload_change);
+        offload_edit(r, offload_change);
 }
 
 static bool offload_drop(struct admin_node *n)
@@ -145,7 +165,7 @@ static bool offload_drop(struct admin_node *n)
 
 static void offload_remove(struct admin_request *r)
 {
-    admin_namespace_change(r, offload_drop);
+    offload_edit(r, offload_drop);
 }
 
 // ---- looking for ledgers in long-term storage that nobody knows of
@@ -153,7 +173,8 @@ static void offload_remove(struct admin_request *r)
 static void scan_refuse(struct admin_node *n)
 {
     admin_fail(n->request, HTTP_NOT_IMPLEMENTED,
-               "namespace %s: this broker has no offloader, so there are no offloaded ledgers to scan", n->request->ns);
+               "namespace %s: there is no offloader to scan; use `oxbowctl storage verify` on the cold storage",
+               n->request->ns);
 }
 
 static void offload_scan(struct admin_request *r)

@@ -25,7 +25,7 @@ static const char *warning_remedy(const char *feature)
 {
     static const char no_replication[] = "it has no geo-replication, so copy the messages with a client of your own";
     static const char *const remedies[][2] = {
-        {"offload", "it has no tiered storage, so limit the stored data with a retention policy"},
+        {"offload", "name a cold storage with oxbowctl storage tier, then set it on the namespace or topic again"},
         {"quota", "the load balancer measures the load, so tune its loadBalancer settings instead"},
         {"resource", "set publishRate and dispatchRate on the namespace instead"},
         {"dispatcherPause",

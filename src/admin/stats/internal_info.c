@@ -7,7 +7,7 @@ static json_t *info_ledger(const struct ox_mledger *ml, const struct ox_ml_ledge
 {
     uint64_t now = ox_wall_ms(ml->factory->loop);
     json_t *o = json_pack("{s:I, s:I, s:b}", "ledgerId", (json_int_t)l->where.id, "timestamp",
-                          (json_int_t)(l->sealed ? l->closed_ms : now), "isOffloaded", 0);
+                          (json_int_t)(l->sealed ? l->closed_ms : now), "isOffloaded", ox_ml_is_cold(ml, l));
     if (l->sealed) {
         put_count(o, "entries", (uint64_t)l->entries);
         put_count(o, "size", l->bytes);

@@ -17,7 +17,8 @@ static json_t *internal_ledgers(const struct ox_mledger *ml, bool metadata)
     for (size_t i = 0; i < ml->ledger_count; i++) {
         const struct ox_ml_ledger *l = ml->ledgers[i];
         json_t *o = json_pack("{s:I, s:I, s:I, s:b, s:b}", "ledgerId", (json_int_t)l->where.id, "entries",
-                              (json_int_t)l->entries, "size", (json_int_t)l->bytes, "offloaded", 0, "underReplicated", 0);
+                              (json_int_t)l->entries, "size", (json_int_t)l->bytes, "offloaded", ox_ml_is_cold(ml, l),
+                              "underReplicated", 0);
         if (metadata)
             put(o, "metadata", internal_metadata(ml, l));
         json_array_append_new(ledgers, o);

@@ -267,12 +267,20 @@ static void put_oldest(json_t *o, struct ox_topic *t, const struct stats_options
         put(o, "oldestBacklogMessageSubscriptionName", admin_string(slowest->name, strlen(slowest->name)));
 }
 
+static uint64_t topic_cold_bytes(const struct ox_mledger *ml)
+{
+    uint64_t bytes = 0;
+    size_t count = ml && ox_ml_cold_place(ml->factory, ml->name) ? ml->ledger_count : 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += ox_ml_is_cold(ml, ml->ledgers[i]) ? ml->ledgers[i]->bytes : 0;
+    return bytes;
+}
+
 static void put_topic_rest(json_t *o, struct ox_topic *t)
 {
     static const char *const zeros[] = {"systemTopicBytesInCounter",
                                         "bytesOutInternalCounter",
                                         "publishRateLimitedTimes",
-                                        "offloadedStorageSize",
                                         "lastOffloadLedgerId",
                                         "lastOffloadSuccessTimeStamp",
                                         "lastOffloadFailureTimeStamp",
@@ -283,6 +291,7 @@ static void put_topic_rest(json_t *o, struct ox_topic *t)
                                         "nonContiguousDeletedMessagesRanges",
                                         "nonContiguousDeletedMessagesRangesSerializedSize",
                                         NULL};
+    put_count(o, "offloadedStorageSize", topic_cold_bytes(t->ml));
     put(o, "backlogQuotaLimitSize", json_integer((json_int_t)t->policies.quota_bytes));
     put(o, "backlogQuotaLimitTime", json_integer((json_int_t)t->policies.quota_s));
     put(o, "msgChunkPublished", json_false());

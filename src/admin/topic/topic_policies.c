@@ -6,6 +6,7 @@
 #include "admin/namespace/namespace.h"
 #include "admin/rest/policy.h"
 #include "admin/rest/policy_effect.h"
+#include "admin/rest/tier.h"
 #include "admin/rest/warning.h"
 #include "admin/topic/topic_rules.h"
 #include "gen/rest_routes.h"
@@ -241,15 +242,16 @@ struct tp_call {
     json_t *value;      // to be set
     char *subscription; // TP_SUBSCRIPTION
     struct ox_partitions_get look;
-    struct ox_topic_name shadow; // TP_SHADOWS: the one that is looked for
-    size_t shadows;              // TP_SHADOWS: those that have been looked for
+    struct ox_topic_name shadow;   // TP_SHADOWS: the one that is looked for
+    size_t shadows;                // TP_SHADOWS: those that have been looked for
     const struct admin_rule *rule; // NULL unless Kafka's configs may have a say
     struct ox_rule_configs_get kafka;
     uint32_t ignored; // the policies to warn about if Kafka clients use the topic
-    bool changed; // the policy has been set or removed
+    bool changed;     // the policy has been set or removed
     union {
         struct ox_topic_policies_get get;
         struct ox_topic_policies_update update;
+        struct ox_op tier;
     };
 };
 
@@ -555,6 +557,18 @@ static ox_step tp_retained_get(struct ox_seq *s)
     return OX_WAIT(s, tp_retained_got);
 }
 
+static ox_step tp_tier(struct ox_seq *s)
+{
+    struct tp_call *c = tp_of(s);
+    if (c->update.global && c->value)
+        admin_warn(c->request, "a global offload policy is stored but not enforced: set it without isGlobal");
+    if (c->update.global)
+        return OX_GOTO(s, tp_conclude);
+    ox_seq_bind(s, &c->tier, "topic.policies.tier");
+    admin_tier_apply(c->request, &c->tier, c->request->topic.full, c->value, NULL);
+    return OX_THEN(s, tp_conclude);
+}
+
 static ox_step tp_updated(struct ox_seq *s)
 {
     struct tp_call *c = tp_of(s);
@@ -565,6 +579,8 @@ static ox_step tp_updated(struct ox_seq *s)
         admin_unconfirmed(c->request, c->update.peers.broker, s->err);
         return OX_FINISH(s, OX_OK);
     }
+    if (!c->policy || c->policy->shape == &policy_offload)
+        return OX_GOTO(s, tp_tier);
     if (!c->value)
         return OX_GOTO(s, tp_conclude);
     c->ignored = tp_warn(c);
@@ -587,9 +603,7 @@ static bool tp_is_set(json_t *value)
 {
     const char *name;
     json_t *member;
-    json_object_foreach(value, name, member)
-        if (strcmp(name, "isGlobal") != 0 && tp_is_set(member))
-            return true;
+    json_object_foreach(value, name, member) if (strcmp(name, "isGlobal") != 0 && tp_is_set(member)) return true;
     if (json_is_array(value))
         return json_array_size(value) > 0;
     return value && !json_is_null(value) && !json_is_object(value);

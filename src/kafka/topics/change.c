@@ -18,7 +18,7 @@ static void change_report_unenforced(struct ox_kafka *k, const char *name)
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, name);
     for (size_t i = 0; topic && i < topic->configs.count; i++) {
         const char *config = topic->configs.pairs[i].key;
-        const char *remedy = ox_kafka_config_remedy(config, topic->configs.pairs[i].value);
+        const char *remedy = ox_kafka_config_remedy(&topic->configs, config);
         if (remedy)
             ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s hint=" OX_LOG_Q, name, config, remedy);
     }
@@ -26,6 +26,16 @@ static void change_report_unenforced(struct ox_kafka *k, const char *name)
     if (topic && topic->rules.batch_bytes.source == OX_RULE_TOPIC_CONFIG && topic->rules.batch_bytes.value > largest)
         ox_warn(k->shard->log, "kafka.config.capped", "topic=%s config=max.message.bytes limit=%u hint=" OX_LOG_Q, name,
                 largest, "larger batches are refused until you raise maxMessageSize");
+}
+
+bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name)
+{
+    OX_CLEANUP(ox_topic_name_fini)
+    struct ox_topic_name topic;
+    ox_kafka_name_to_broker(&topic, name);
+    OX_CLEANUP(ox_free_ptr)
+    char *log = ox_topic_name_storage(&topic);
+    return !ox_topic_name_is_system(&topic) && ox_ml_cold_place(k->shard->mledgers, log);
 }
 
 // ---- creating

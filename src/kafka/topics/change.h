@@ -6,6 +6,9 @@
 #include "kafka/topics/catalog.h"
 #include "metastore/update.h"
 
+// True if a tier rule names a cold storage for the topic of this valid name, which need not exist.
+bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name);
+
 // Creates a Kafka topic. Its partition count, id and configs are stored in one write.
 // Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), CONFLICT (another topic has the id), those
 // of ox_partitions_create.

@@ -23,7 +23,8 @@
 #define NO_FILES "Partitions have no files of their own. Remove it."
 #define NO_FLUSH "The storage decides when it syncs. Set storeSyncPolicy, or journalSyncData on the bookies."
 #define NO_REPLICAS "Brokers hold no replicas. Remove it."
-#define NO_TIERS "There is no tiered storage. Remove it, and limit the log with retention.ms or retention.bytes."
+#define NO_PAUSE "Disabling remote.storage.enable brings the data back and deletes none. Remove it."
+#define REMOTE "remote.storage.enable"
 
 const struct ox_kafka_config ox_kafka_configs[] = {
     {"cleanup.policy", LIST, "delete", "log.cleanup.policy",
@@ -42,8 +43,10 @@ const struct ox_kafka_config ox_kafka_configs[] = {
     {"follower.replication.throttled.replicas", LIST, "", .remedy = NO_REPLICAS},
     {"index.interval.bytes", INT, "4096", .min = 0, .remedy = NO_FILES},
     {"leader.replication.throttled.replicas", LIST, "", .remedy = NO_REPLICAS},
-    {"local.retention.bytes", LONG, "-2", .min = -2, .remedy = NO_TIERS},
-    {"local.retention.ms", LONG, "-2", .min = -2, .remedy = NO_TIERS},
+    {"local.retention.bytes", LONG, "-2", .min = -2, .tiering = true,
+     .help = "With remote.storage.enable, the size above which older records move to the cold storage."},
+    {"local.retention.ms", LONG, "-2", .min = -2, .tiering = true,
+     .help = "With remote.storage.enable, the age at which records move to the cold storage."},
     {"max.compaction.lag.ms", LONG, NEVER, "log.cleaner.max.compaction.lag.ms",
      "The age of an uncompacted record at which compaction starts.", .min = 1},
     {"max.message.bytes", INT, "1048588", "message.max.bytes", "The largest record batch, after compression.", .min = 0},
@@ -59,9 +62,10 @@ const struct ox_kafka_config ox_kafka_configs[] = {
      "The age below which a record is not compacted.", .min = 0},
     {"min.insync.replicas", INT, "1", "min.insync.replicas", .min = 1, .remedy = OX_KAFKA_COPIES_REMEDY},
     {"preallocate", BOOLEAN, "false", .choices = "true,false", .remedy = NO_FILES},
-    {"remote.log.copy.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_TIERS},
-    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_TIERS},
-    {"remote.storage.enable", BOOLEAN, "false", .choices = "false", .remedy = NO_TIERS},
+    {"remote.log.copy.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_PAUSE},
+    {"remote.log.delete.on.disable", BOOLEAN, "false", .choices = "true,false", .remedy = NO_PAUSE},
+    {REMOTE, BOOLEAN, "false", .choices = "true,false", .tiering = true,
+     .help = "Whether local.retention.ms and local.retention.bytes apply."},
     {"retention.bytes", LONG, "-1", "log.retention.bytes",
      "The size of a partition above which its oldest records are deleted; -1 for no limit.", .min = INT64_MIN},
     {"retention.ms", LONG, "604800000", "log.retention.ms", "The age at which records are deleted; -1 for never.", .min = -1},
@@ -82,17 +86,24 @@ const struct ox_kafka_config *ox_kafka_config_find(const char *name)
     return NULL;
 }
 
-const char *ox_kafka_config_remedy(const char *name, const char *value)
-{
-    const struct ox_kafka_config *config = ox_kafka_config_find(name);
-    OX_ASSERT(config && !config->help != !config->remedy);
-    return strcmp(config->default_value, value) != 0 ? config->remedy : NULL;
-}
-
 static const char *config_value(const struct ox_kv *configs, const char *name)
 {
     const char *value = ox_kv_find(configs, name);
     return value ? value : ox_kafka_config_find(name)->default_value;
+}
+
+static bool configs_are_tiered(const struct ox_kv *configs)
+{
+    return strcmp(config_value(configs, REMOTE), "true") == 0;
+}
+
+const char *ox_kafka_config_remedy(const struct ox_kv *configs, const char *name)
+{
+    const struct ox_kafka_config *config = ox_kafka_config_find(name);
+    OX_ASSERT(config && !config->help != !config->remedy);
+    if (strcmp(config->default_value, config_value(configs, name)) == 0)
+        return NULL;
+    return config->tiering && !configs_are_tiered(configs) ? "Set " REMOTE "=true too." : config->remedy;
 }
 
 static char *text_trim(char *text)
@@ -200,8 +211,12 @@ bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit
     return why->len == before;
 }
 
-bool ox_kafka_configs_check(const struct ox_kv *configs, struct ox_str *why)
+bool ox_kafka_configs_check(const struct ox_kv *configs, bool has_cold_storage, struct ox_str *why)
 {
+    if (configs_are_tiered(configs) && !has_cold_storage) {
+        ox_str_adds(why, REMOTE "=true needs a cold storage. Name one with oxbowctl storage tier, or set it to false.");
+        return false;
+    }
     const char *min = config_value(configs, "min.compaction.lag.ms"),
                *max = config_value(configs, "max.compaction.lag.ms");
     if (strtoll(min, NULL, 10) <= strtoll(max, NULL, 10))

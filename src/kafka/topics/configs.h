@@ -27,6 +27,7 @@ struct ox_kafka_config {
     const char *choices;     // the comma-separated values of a string or of a list's items; NULL: replica lists
     int64_t min;             // of an integer
     const char *remedy;      // of one without `help`: sentences that say why it has no effect, and what to do instead
+    bool tiering;            // it configures the cold tier, so a mirror does not copy it
 };
 
 #define OX_KAFKA_COPIES_REMEDY \
@@ -38,13 +39,13 @@ extern const struct ox_kafka_config ox_kafka_configs[];
 
 // The config of a name, or NULL.
 const struct ox_kafka_config *ox_kafka_config_find(const char *name);
-// The remedy for a known config whose value asks for something that Oxbow does not do, else NULL.
-const char *ox_kafka_config_remedy(const char *name, const char *value);
+// The remedy for a known config whose value in `configs` has no effect, else NULL.
+const char *ox_kafka_config_remedy(const struct ox_kv *configs, const char *name);
 // Applies an edit other than DELETE (see defaults.h), and stores the value in canonical form. False if it is invalid;
 // `why` then has a sentence.
 bool ox_kafka_configs_edit(struct ox_kv *configs, enum ox_kafka_config_edit edit, const char *name, const char *value,
                            struct ox_str *why) OX_CHECKED;
 // Checks the rules that involve several configs. False if one is broken; `why` then has a sentence.
-bool ox_kafka_configs_check(const struct ox_kv *configs, struct ox_str *why) OX_CHECKED;
+bool ox_kafka_configs_check(const struct ox_kv *configs, bool has_cold_storage, struct ox_str *why) OX_CHECKED;
 
 #endif

@@ -52,7 +52,7 @@ static const struct {
     {"log.cleaner.dedupe.buffer.size", "use compactionKeyMemoryMB, and convert the value to MiB"},
     {"log.message.timestamp.difference.max.ms",
      "use kafkaLogMessageTimestampBeforeMaxMs and kafkaLogMessageTimestampAfterMaxMs"},
-    {"remote.log.* log.local.retention.*", "remove it, because there is no tiered storage"},
+    {"remote.log.* log.local.retention.*", "remove it, and set a rule with oxbowctl storage tier"},
     {"metric.reporters kafka.metrics.*", "remove it, and read /metrics on webServicePort"},
     {"*ssl.keystore.location", "use tlsKeyStore with a PKCS12 file and tlsEnabledWithKeyStore=true, or "
                                "tlsCertificateFilePath and tlsKeyFilePath with PEM files"},

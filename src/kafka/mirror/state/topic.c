@@ -79,7 +79,7 @@ static void configs_follow(struct ox_kv *configs, const struct ox_mirror_topic_e
     struct ox_str why = {0};
     for (const struct ox_kafka_config *c = ox_kafka_configs; e->configs && c->name; c++) {
         const char *theirs = config_at_source(e, configs, c->name);
-        if (!theirs || !c->help || (e->configs_exclude && ox_patterns_match(e->configs_exclude, c->name)))
+        if (!theirs || !c->help || c->tiering || (e->configs_exclude && ox_patterns_match(e->configs_exclude, c->name)))
             continue;
         OX_CLEANUP(ox_free_ptr)
         char *value = config_dup_valid(c, theirs);

@@ -1,0 +1,14 @@
+// tier.h - passes Pulsar's offload thresholds on to the cold tier, at the moment when they are set or removed.
+//
+// The tier never reads the stored policies, so a value that an earlier release has stored moves nothing.
+#ifndef ADMIN_REST_TIER_H
+#define ADMIN_REST_TIER_H
+
+#include "admin/rest/request.h"
+
+// Applies the thresholds and the deletion lag of `policies` (borrowed; NULL: they were removed) to a namespace or topic,
+// and warns about what has no effect. `only` names the one member that has changed, or is NULL.
+// Errors: those of ox_storage_tier_thresholds.
+void admin_tier_apply(struct admin_request *r, struct ox_op *op, const char *name, const json_t *policies, const char *only);
+
+#endif

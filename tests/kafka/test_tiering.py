@@ -1,0 +1,69 @@
+"""The cold tier on a real broker, through oxbowctl, Kafka's configs and Pulsar's offload commands."""
+
+import json
+
+from mirroring import Log, until
+from protocol import Error
+from records import read
+
+from oxbowd import SMALL
+from rest import topic_path
+
+VALUES = [b"%d" % number for number in range(20)]
+
+
+def test_each_way_to_ask_moves_data_and_untier_brings_it_back(new_broker, tmp_path):
+    broker = new_broker.start(*SMALL, "managedLedgerMinLedgerRolloverTimeMinutes=0")
+
+    def ctl(words, **options):
+        return broker.ctl(*words.split(), **options).output
+
+    def cold(name):
+        stats = broker.must("GET", f"{topic_path(name)}-partition-0/internalStats").json()
+        return sum(ledger["entries"] for ledger in stats["ledgers"] if ledger["offloaded"])
+
+    def stored():
+        (row,) = (p for p in broker.must("GET", "bookie-clusters/inventory").json()["places"] if p["name"] == "cloud")
+        return row["dataLedgers"] + row["copies"]
+
+    def rules():
+        return [rule.get("name") for rule in broker.must("GET", "bookie-clusters/status/tiers").json()["rules"]]
+
+    names = ("stale", "ruled", "kafka", "threshold", "command")
+    logs = {name: Log(broker, name).create(configs={"local.retention.ms": 0}).write(range(20)) for name in names}
+    tiered = {"remote.storage.enable": "true", "local.retention.ms": "0"}
+    logs["kafka"].configure(tiered, Error.INVALID_CONFIG)
+    assert "storage tier" in ctl("namespaces set-offload-threshold public/default --size 0")
+    ctl(f"storage register cloud --uri embedded:{tmp_path}/cloud")
+    ctl("storage tier cloud --all --keep 0")
+    for name in ("stale", "command"):  # this closes their ledgers
+        ctl(f"topics unload {name}")
+
+    logs["kafka"].configure(tiered)
+    ctl("storage tier cloud --topic ruled --after 1s")
+    assert rules() == [None, "persistent://public/default/ruled"]
+    policy = {"managedLedgerOffloadDriver": "aws-s3", "managedLedgerOffloadThresholdInSeconds": 0}
+    broker.must("POST", f"{topic_path('threshold')}/offloadPolicies", json.dumps(policy))
+    ctl("topics offload command-partition-0 --size-threshold 0")
+    assert "SUCCESS" in ctl("topics offload-status command-partition-0 --wait-complete")
+    until(lambda: all(map(cold, names[1:])), "the move to the cold storage")
+    until(lambda: "0 source copies retained" in ctl("storage tiers"), "the deletion of the source copies")
+    assert not cold("stale")
+    assert "cold storage of" in ctl("storage unregister cloud", status=1)
+
+    broker.restart("kill")
+    assert all([message.value() for message in read(broker.bootstrap, name)] == VALUES for name in names)
+    assert logs.pop("ruled").delete() == Error.NONE
+    ctl("namespaces create public/brief")
+    ctl("storage tier cloud --namespace public/brief --size 1G")
+    assert "public/brief" in rules()
+    assert "anyway" in ctl("storage tier default --namespace public/brief --size 1G")
+    ctl("namespaces delete public/brief")
+    assert not {"persistent://public/default/ruled", "public/brief"} & set(rules())
+
+    ctl("storage untier --all")
+    until(lambda: "cold tier: 0 ledgers" in ctl("storage status"), "the return of the data")
+    ctl("storage cleanup --force")
+    assert rules() == [] and stored() == 0
+    ctl("storage unregister cloud")
+    assert all([message.value() for message in read(broker.bootstrap, name)] == VALUES for name in logs)
