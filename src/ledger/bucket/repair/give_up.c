@@ -10,6 +10,7 @@
 #include "ledger/bucket/pack/repack.h"
 #include "ledger/bucket/repair/evidence.h"
 #include "ledger/bucket/repair/repair.h"
+#include "ledger/bucket/write/fence.h"
 
 struct hole {
     uint32_t object;
@@ -179,7 +180,6 @@ static ox_step hole_check(struct ox_seq *s)
     return OX_THEN(s, ledger_edit);
 }
 
-// A writer that is at work knows what its objects held, and seals its journal when it finds one missing.
 static ox_step surrender_loaded(struct ox_seq *s)
 {
     struct surrender *u = bp_job_of(s);
@@ -188,6 +188,17 @@ static ox_step surrender_loaded(struct ox_seq *s)
     u->accepted = u->hole_count > 0;
     u->next = 0;
     return OX_GOTO(s, hole_check);
+}
+
+// A writer that is at work knows what its objects held, and seals its journal when it finds one missing.
+static ox_step surrender_load(struct ox_seq *s)
+{
+    struct surrender *u = bp_job_of(s);
+    if (s->err != OX_OK)
+        return s->err == OX_E_BUSY ? OX_GOTO(s, surrender_journal) : OX_FINISH(s, s->err);
+    ox_seq_bind(s, &u->op, "bucket.give_up.load");
+    bp_index_load(u->index, &u->op, OX_BUCKET_READ);
+    return OX_THEN(s, surrender_loaded);
 }
 
 static void surrender_forget_journal(struct surrender *u)
@@ -208,9 +219,9 @@ static ox_step surrender_journal(struct ox_seq *s)
     if (u->journal == u->journals.count)
         return OX_FINISH(s, u->journals.op.err == OX_E_NOT_FOUND ? OX_OK : u->journals.op.err);
     u->index = bp_index_ref(u->job.place, strtoull(u->journals.names[u->journal++], NULL, 16));
-    ox_seq_bind(s, &u->op, "bucket.give_up.load");
-    bp_index_load(u->index, &u->op, OX_BUCKET_READ);
-    return OX_THEN(s, surrender_loaded);
+    ox_seq_bind(s, &u->op, "bucket.give_up.seal");
+    bp_seal_abandoned(u->index, &u->op);
+    return OX_WAIT(s, surrender_load);
 }
 
 static ox_step surrender_begin(struct ox_seq *s)

@@ -42,10 +42,10 @@ static void test_a_ledger_whose_end_is_given_up_has_an_unreadable_last_entry(voi
     struct ox_ledger *l;
     const char *key = write_and_crash(r, false);
     assert_true(ox_sim_bucket_lose(r->bucket, key));
+    give_up(r, NULL, OX_OK, 1, 0); // before anybody has sealed the journal
     assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_E_LEDGER_END_DAMAGED);
     assert_int_equal(rig_open(r, 1, 1, OX_OPEN_READ_ONLY, &l), OX_OK);
     assert_int_equal(l->info.last_entry, 9);
-    give_up(r, NULL, OX_OK, 1, 0);
     give_up(r, "j/another", OX_OK, 1, 0);
     assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_E_LEDGER_END_DAMAGED);
     give_up(r, key, OX_OK, 1, 1);

@@ -355,7 +355,7 @@ static void test_a_ledger_whose_end_is_hidden_by_damage_is_listed_with_that_caus
     r->failure = OX_E_LEDGER_END_DAMAGED;
     give_up(r, "default", false, 1, 0, 0);
     const json_t *cause = json_object_get(lost_row(r, r->ledgers[2], "data"), "cause");
-    assert_non_null(strstr(json_string_value(cause), "the bookies answer, but damage"));
+    assert_non_null(strstr(json_string_value(cause), "the storage answers, but damage"));
     give_up(r, "default", true, 1, 0, 0);
     assert_entries(r, "a b c d e f g");
 }
