@@ -1,0 +1,91 @@
+"""`--restore-metadata` and `give-up` on a bucket, as a Kafka client sees them."""
+
+import subprocess
+
+import pytest
+from brokers import Member
+from confluent_kafka.admin import AdminClient, NewTopic
+from oxbowd import end
+from records import create, read, write
+from stores import SETTINGS, storage, wait_until_repacked
+from test_restore import back_up, put_back
+from waiting import wait_for
+
+
+def produce(broker, numbers):
+    write(broker.bootstrap, "k", [{"value": str(number)} for number in numbers])
+
+
+def offsets(broker):
+    """By value."""
+    return {int(message.value()): message.offset() for message in read(broker.bootstrap, "k")}
+
+
+@pytest.fixture
+def new_broker(tmp_path, proxy):
+    """Like the usual one, but it can be frozen for a backup."""
+    with Member(tmp_path) as member:
+        yield member
+        end(member)
+
+
+def restore(broker):
+    """Goes back to the backup, and returns the report."""
+    put_back(broker.kill(), "metadata")
+    command = [*broker.command(*broker.settings), "--restore-metadata", "--accept-loss"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def test_scenario_19_a_restore_finds_every_acknowledged_record(broker, bucket):
+    create(broker.bootstrap, "k", 1)
+    produce(broker, range(10))
+    back_up(broker)
+    produce(broker, range(10, 20))
+    wait_until_repacked(bucket)
+    produce(broker.restart("kill"), range(20, 30))
+    assert "k-partition-0" not in restore(broker)
+    produce(broker.start(), [30])
+    assert offsets(broker) == {number: number for number in range(31)}
+
+
+def test_a_restore_finds_a_compacted_ledger_whose_input_is_trimmed(new_broker, bucket, uri):
+    trimming = "defaultRetentionTimeInMinutes=0", "defaultRetentionSizeInMB=0", "managedLedgerTrimDelaySeconds=0"
+    broker = new_broker.start(*SETTINGS, *trimming, "managedLedgerMaxEntriesPerLedger=2", f"storageUrl={uri}")
+    topic = "persistent/public/default/k-partition-0"
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+    admin.create_topics([NewTopic("k", 1, config={"cleanup.policy": "compact", "segment.ms": "1"})])["k"].result(90)
+    del admin
+    back_up(broker)
+    for number in range(10):
+        write(broker.bootstrap, "k", [{"key": str(number), "value": str(number)}])
+
+    def is_trimmed():
+        broker.rest("PUT", f"{topic}/compaction")
+        broker.rest("POST", f"{topic}/trim")
+        return len(broker.must("GET", f"{topic}/internalStats").json()["ledgers"]) <= 2
+
+    wait_for(is_trimmed, "compaction and trimming", 30, 0.2)
+    wait_until_repacked(bucket)
+    restore(broker)
+    assert offsets(broker.start()) == {number: number for number in range(10)}
+
+
+def test_scenario_11_the_offsets_of_an_object_that_is_given_up_are_not_used_again(new_broker, bucket, uri):
+    broker = new_broker.start(*SETTINGS, "bucketRepackIntervalSeconds=600", f"storageUrl={uri}")
+    create(broker.bootstrap, "k", 1)
+    produce(broker, range(10))
+    kept = bucket.keys("oxbow/j/").keys()
+    produce(broker, range(10, 20))
+    broker.kill()
+    for key in bucket.keys("oxbow/j/").keys() - kept:
+        bucket.delete(key)
+    listed = storage(broker.start(), "give-up", "default")
+    assert "this journal object is missing" in listed and "(part)" in listed
+    storage(broker, "give-up", "default", "--accept-loss")
+    produce(broker, [20])
+    found = offsets(broker)
+    assert found.pop(20) >= 20
+    assert found == {number: number for number in range(10)}
+    assert "0 are lost" in storage(broker, "give-up", "default")
