@@ -22,9 +22,9 @@ def test_each_way_to_ask_moves_data_and_untier_brings_it_back(new_broker, tmp_pa
         stats = broker.must("GET", f"{topic_path(name)}-partition-0/internalStats").json()
         return sum(ledger["entries"] for ledger in stats["ledgers"] if ledger["offloaded"])
 
-    def stored():
-        (row,) = (p for p in broker.must("GET", "bookie-clusters/inventory").json()["places"] if p["name"] == "cloud")
-        return row["dataLedgers"] + row["copies"]
+    def place(name):
+        (row,) = (p for p in broker.must("GET", "bookie-clusters/inventory").json()["places"] if p["name"] == name)
+        return row
 
     def rules():
         return [rule.get("name") for rule in broker.must("GET", "bookie-clusters/status/tiers").json()["rules"]]
@@ -47,11 +47,17 @@ def test_each_way_to_ask_moves_data_and_untier_brings_it_back(new_broker, tmp_pa
     ctl("topics offload command-partition-0 --size-threshold 0")
     assert "SUCCESS" in ctl("topics offload-status command-partition-0 --wait-complete")
     until(lambda: all(map(cold, names[1:])), "the move to the cold storage")
-    until(lambda: "0 source copies retained" in ctl("storage tiers"), "the deletion of the source copies")
+    until(lambda: not place("default")["copies"], "the deletion of the source copies")
+    until(lambda: " 0 source copies retained" in ctl("storage tiers"), "the next count")
     assert not cold("stale")
     assert "cold storage of" in ctl("storage unregister cloud", status=1)
 
-    broker.restart("kill")
+    broker.kill()
+    (tmp_path / "cloud").rename(tmp_path / "away")
+    broker.start()
+    assert logs["kafka"].offset() == len(VALUES)  # it loads without the cold storage
+    (tmp_path / "away").rename(tmp_path / "cloud")
+    broker.restart()
     assert all([message.value() for message in read(broker.bootstrap, name)] == VALUES for name in names)
     assert logs.pop("ruled").delete() == Error.NONE
     ctl("namespaces create public/brief")
@@ -64,6 +70,6 @@ def test_each_way_to_ask_moves_data_and_untier_brings_it_back(new_broker, tmp_pa
     ctl("storage untier --all")
     until(lambda: "cold tier: 0 ledgers" in ctl("storage status"), "the return of the data")
     ctl("storage cleanup --force")
-    assert rules() == [] and stored() == 0
+    assert rules() == [] and place("cloud")["dataLedgers"] == place("cloud")["copies"] == 0
     ctl("storage unregister cloud")
     assert all([message.value() for message in read(broker.bootstrap, name)] == VALUES for name in logs)

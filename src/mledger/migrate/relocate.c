@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "io/age.h"
+#include "mledger/checkpoint.h"
 #include "mledger/compacted.h"
 #include "mledger/gc/deletes.h"
 #include "mledger/gc/offline.h"
@@ -310,6 +311,8 @@ static void move_take(struct move *m)
     ox_copies_fini(&l->copies);
     l->copies = m->copies;
     m->copies = (struct ox_copies){0};
+    if (m->relocate && m->relocate->tier) // the next load must not depend on the cold storage
+        ox_ml_checkpoint_check(m->ml);
 }
 
 // The record's part is over.
