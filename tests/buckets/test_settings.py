@@ -18,6 +18,7 @@ def test_the_settings_choose_the_credentials(new_broker, uri, tmp_path):
     assert new_broker.stop() == 0
     new_broker.start(*SETTINGS, f"bucketCredentialsFilePath={file}", "bucketCredentialsSource=environment")
     storage(new_broker, "register", "cloud", "--uri", uri)
+    assert "free there" not in storage(new_broker, "plan", "cloud")
     assert "the objects under this prefix can be deleted" in storage(new_broker, "unregister", "cloud")
 
 

@@ -168,7 +168,8 @@ void ctl_show_plan(const json_t *plan)
     line_text(&t, "cursors", plan, "cursors");
     line_text(&t, "schemas", plan, "schemas");
     line_size(&t, "bytes", plan, "bytes");
-    line_size(&t, "free there", plan, "bytesAvailable");
+    if (ox_json_int(plan, "bytesAvailable") > 0 || !ox_json_true(plan, "fits")) // a bucket has no size
+        line_size(&t, "free there", plan, "bytesAvailable");
     line_text(&t, "fits", plan, "fits");
     ctl_table_print(&t, stdout);
     print_time("takes       about ", plan, "seconds");
