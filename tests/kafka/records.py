@@ -120,9 +120,11 @@ class Load:
             assert not [m.error() for m in self.acked if m.error()]
             wait_for(lambda: len(self.consumed) >= len(self.acked), "all records consumed", DEADLINE)
         self.reader.result()
-        acked = sorted(self.streams(self.acked))
-        stored = read(self.bootstrap, self.topic, self.PARTITIONS, **self.security)
-        assert acked == self.streams(self.consumed) == self.streams(stored)
+        stored = self.streams(read(self.bootstrap, self.topic, self.PARTITIONS, **self.security))
+        assert self.streams(self.consumed) == stored
+        # librdkafka has no offset for a batch whose success it infers from that of a later one.
+        for acked, row in zip(sorted(self.streams(self.acked)), stored, strict=True):
+            assert acked in (row, (*row[:3], None)), (acked, row)
 
     @staticmethod
     def streams(messages: list[Message]) -> list[tuple[int, bytes, int, int]]:
