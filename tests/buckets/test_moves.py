@@ -1,10 +1,20 @@
 """Streams move to a bucket and back while clients of both protocols run."""
 
+import os
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
 import pytest
 from aftermath import restart_without
+from binaries import BUILD
 from moving import Operator
-from stores import SETTINGS, Loads, on_both_in_soak, storage
-from test_switch import empty, move
+from stores import DEADLINE, SETTINGS, Loads, data_objects, on_both_in_soak, storage
+from test_switch import empty, lines, move
+from waiting import wait_for
+
+GUIDE = Path(__file__).resolve().parents[2] / "docs/buckets.md"
 
 
 @on_both_in_soak
@@ -62,3 +72,41 @@ def test_scenario_13_a_cluster_moves_from_bookkeeper_to_the_bucket_and_back(peer
     loads.assert_stored()
     assert broker.stop() == 0
     bookies.kill()
+
+
+def test_scenario_14_old_data_goes_to_the_bucket_and_comes_back(new_broker, bucket, uri, proxy):
+    def chunks():
+        return bucket.keys("oxbow/c/")
+
+    broker = new_broker.start(*SETTINGS)
+    storage(broker, "register", "cloud", "--uri", uri)
+    with Loads(broker) as loads:
+        loads.pulsar.advance(500)
+        storage(broker, "tier", "cloud", "--namespace", "public/default", "--after", "0s", "--keep", "0s")
+        wait_for(lambda: chunks() and not Operator(broker).place("default")["copies"], "cold data", DEADLINE, 0.2)
+    broker.restart("kill")
+    gets = proxy.requests["GET"]
+    loads.assert_stored()
+    assert proxy.requests["GET"] > gets and not bucket.keys("oxbow/j/")
+    storage(broker, "untier", "--namespace", "public/default")
+    wait_for(lambda: not Operator(broker).place("cloud")["dataLedgers"], "the data's return", DEADLINE, 0.2)
+    empty(broker, "cloud")
+    restart_without("cloud", broker)
+    assert broker.ctl("consume", "busy").stdout == lines(range(loads.pulsar.sent))
+
+
+def test_the_guide_works_as_written(new_broker, bucket):
+    broker = new_broker.start()
+    command = shlex.join([str(BUILD / "oxbowctl"), "--url", broker.web_url, "--service-url", broker.url])
+    blocks = re.findall(r"^```sh\n(.*?)^```", GUIDE.read_text(), re.DOTALL | re.MULTILINE)
+    done = subprocess.run(
+        ["bash", "-exo", "pipefail", "-c", f'oxbowctl() {{ {command} "$@"; }}\n' + "".join(blocks)],
+        env=os.environ | {"URI": bucket.uri()},
+        capture_output=True,
+        text=True,
+        timeout=DEADLINE,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "1000" in done.stdout.splitlines() and data_objects(bucket)
+    assert broker.restart().ctl("consume", "orders", direct=True).stdout == lines(range(1, 1001))
