@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include <openssl/evp.h>
 
 #include "bucket/s3/document.h"
 #include "bucket/s3/source.h"
@@ -108,6 +109,18 @@ static void test_sign_matches_the_published_examples(void **state)
     s3_keys_fini(&keys);
 }
 
+// The example is from RFC 1321.
+static void test_md5_works_where_openssl_allows_only_fips_algorithms(void **state)
+{
+    const struct ox_buf parts[] = {ox_buf_static("a", 1), ox_buf_empty(), ox_buf_static("bc", 2)};
+    uint8_t md5[S3_MD5_BYTES];
+    (void)state;
+    assert_true(EVP_default_properties_enable_fips(NULL, 1));
+    s3_md5(parts, OX_COUNT(parts), md5);
+    assert_true(EVP_default_properties_enable_fips(NULL, 0));
+    assert_memory_equal(md5, "\x90\x01\x50\x98\x3c\xd2\x4f\xb0\xd6\x96\x3f\x7d\x28\xe1\x7f\x72", sizeof md5);
+}
+
 #define STATIC "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret"
 #define FULL_URI "AWS_CONTAINER_CREDENTIALS_FULL_URI="
 
@@ -156,6 +169,7 @@ int main(void)
         cmocka_unit_test(test_uri_has_one_canonical_form),
         cmocka_unit_test(test_uri_refusals_name_the_cause_and_no_secret),
         cmocka_unit_test(test_sign_matches_the_published_examples),
+        cmocka_unit_test(test_md5_works_where_openssl_allows_only_fips_algorithms),
         cmocka_unit_test(test_source_is_the_one_that_is_configured),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

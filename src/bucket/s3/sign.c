@@ -4,8 +4,10 @@
 #include <string.h>
 #include <time.h>
 
+#define OPENSSL_SUPPRESS_DEPRECATED // for s3_md5
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/md5.h>
 
 #include "base/mem.h"
 #include "base/text.h"
@@ -81,12 +83,12 @@ void s3_sign(const struct s3_signed *request, const struct s3_keys *keys, struct
     ox_str_fini(&text);
 }
 
+// This is a checksum against damage in transit. EVP has no MD5 where OpenSSL allows only FIPS algorithms.
 void s3_md5(const struct ox_buf *parts, size_t count, uint8_t ret[S3_MD5_BYTES])
 {
-    EVP_MD_CTX *md5 = EVP_MD_CTX_new();
-    OX_ASSERT(md5 && EVP_DigestInit_ex(md5, EVP_md5(), NULL));
+    MD5_CTX md5;
+    MD5_Init(&md5);
     for (size_t i = 0; i < count; i++)
-        OX_ASSERT(EVP_DigestUpdate(md5, parts[i].data, parts[i].len));
-    OX_ASSERT(EVP_DigestFinal_ex(md5, ret, NULL));
-    EVP_MD_CTX_free(md5);
+        MD5_Update(&md5, parts[i].data, parts[i].len);
+    MD5_Final(ret, &md5);
 }
