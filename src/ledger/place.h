@@ -197,8 +197,8 @@ struct ox_place_rebuild {
 void ox_place_rebuild_fini(struct ox_place_rebuild *op);
 
 // Lists lost objects that held entries of unknown ledgers, which cannot be recovered until the object is given up. They
-// are then closed with a last entry that cannot be read. Zero it and set the input. After an error, the results are
-// incomplete.
+// are then closed with a last entry that cannot be read. It also lists objects that are kept because of a damaged
+// entry. Zero it and set the input. After an error, the results are incomplete.
 struct ox_place_give_up {
     struct ox_op op;
     struct ox_kv accepted; // in: its keys name the objects that may be given up

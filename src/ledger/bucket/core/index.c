@@ -167,6 +167,7 @@ struct load {
     struct bp_index *index;
     enum ox_bucket_traffic traffic;
     uint64_t reads; // of the index, when the call began
+    uint32_t known; // the last object of the index, when the read of the node began
     bool leading;   // it has set index->loading
     bool new_holes; // since the node was read; a repack may have deleted those objects meanwhile
     bool rechecked; // the holes that earlier loads have found
@@ -214,6 +215,10 @@ static ox_step load_node_read(struct ox_seq *s)
     ox_buf_unref(&l->get.value);
     if (err != OX_OK)
         return OX_FINISH(s, err);
+    if (state.head < l->known) {
+        bp_journal_node_fini(&state);
+        return OX_FINISH(s, bp_journal_went_back(l->job.place));
+    }
     bp_journal_node_fini(&l->index->state);
     l->index->state = state;
     bp_index_trim(l->index, state.trimmed);
@@ -226,6 +231,7 @@ static ox_step load_node(struct ox_seq *s)
     OX_CLEANUP(ox_free_ptr)
     char *path = bp_journal_path(l->job.place, "journals", l->index->journal);
     l->new_holes = false;
+    l->known = l->index->loaded;
     l->index->reads++;
     ox_seq_bind(s, &l->get.op, "bucket.index.node");
     ox_meta_get(l->job.place->meta, &l->get, path);

@@ -27,7 +27,7 @@ struct bp_index {
     uint32_t *holes;              // the covered objects whose footer is missing or damaged, in order
     size_t hole_count, hole_cap;
 
-    bool seal_noted;        // for write/open.c: it has sent the note of the seal
+    bool seal_noted;        // for note.c: the note of the seal is stored or owed
     bool fencing;           // for write/fence.c: a fence is changing the journal's node
     struct ox_list fencers; // for write/fence.c: struct ox_op, waiting for that
 

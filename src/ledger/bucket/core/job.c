@@ -21,6 +21,12 @@ void bp_journal_update(struct bp_job *job, struct ox_meta_update *u, uint64_t jo
     ox_meta_update(job->place->meta, u, path, change);
 }
 
+enum ox_err bp_journal_went_back(struct bp_place *p)
+{
+    ox_meta_declare_stale(p->meta, "the metadata has gone back in time: it lacks commits to a bucket");
+    return OX_E_CORRUPT;
+}
+
 static void job_done(struct ox_seq *s, enum ox_err err)
 {
     struct bp_job *job = bp_job_of(s);

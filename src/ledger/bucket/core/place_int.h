@@ -14,6 +14,7 @@
 struct bp_cache;
 struct bp_ids;
 struct bp_journal;
+struct bp_settler;
 struct bp_upkeep;
 
 struct bp_place {
@@ -46,6 +47,7 @@ struct bp_place {
     struct bp_cache *cache;
     struct bp_journal *journal; // that new ledgers append to, or NULL
     struct bp_ids *ids;         // the job that is taking ids, or NULL
+    struct bp_settler *settler; // the job that is storing owed notes, or NULL
     struct bp_upkeep *upkeep;
 };
 
@@ -87,6 +89,9 @@ static inline void *bp_job_of(struct ox_seq *s)
 }
 // Binds `u` to the job's sequence, and starts an update of a journal's node.
 void bp_journal_update(struct bp_job *job, struct ox_meta_update *u, uint64_t journal, ox_meta_change_fn change);
+// For a journal's node whose head is below one that this process has seen committed: declares the metadata stale, so
+// that nothing is sealed or trimmed on its word. Returns CORRUPT.
+enum ox_err bp_journal_went_back(struct bp_place *p) OX_CHECKED;
 
 // ---- health
 

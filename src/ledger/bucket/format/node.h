@@ -8,6 +8,7 @@
 //   journals/<journal>            an envelope "OXJ"; never deleted, so that its absence is always damage
 //   pending/<journal>             it exists until the journal is sealed and wholly repacked; empty, or after a
 //                                 restore the head that the backup had, in decimal
+//   owed/<note>                   empty; a note of key.h that may not be stored yet, with "." for each "/"
 //   writers/<journal>             empty and ephemeral; it exists while the journal's writer is at work
 //
 // While a prefix is getting its identity, /oxbow/buckets/claims/<CRC-32C of the URI> holds that object's bytes.

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/sets/search.h"
 #include "ledger/bucket/core/fan.h"
@@ -60,6 +61,11 @@ static struct packer *packer_of(struct bp_fan *fan)
     return CONTAINER_OF(fan, struct packer, fan);
 }
 
+static bool packer_is_given_up(const struct packer *k, uint32_t object)
+{
+    return bp_journal_node_is_lost(&k->index->state, object);
+}
+
 // Notes an item's outcome. Damage and conflicts concern single ledgers, so the others go on.
 static void packer_item_done(struct packer *k, enum ox_err err, const char *why)
 {
@@ -100,7 +106,7 @@ static enum ox_err member_select(struct member *m)
     bp_extents_drop(extents, bp_extents_seek(extents, m->basis));
     while (extents->count > 0 && extent_is_void(&extents->items[extents->count - 1], &m->edit.node))
         extents->count--;
-    if (extents->count == 0)
+    if (extents->count == 0 || m->packer->group->damaged)
         return OX_OK;
     if (extents->items[0].first < m->basis)
         return OX_E_CORRUPT;
@@ -164,16 +170,49 @@ static void ranges_plan(struct packer *k)
 static void range_fetched(struct ox_op *op)
 {
     struct range *r = CONTAINER_OF(op, struct range, get.op);
-    packer_item_done(r->packer, op->err == OX_E_NOT_FOUND ? OX_E_CORRUPT : op->err, r->get.why);
+    enum ox_err missing = packer_is_given_up(r->packer, r->object) ? OX_OK : OX_E_CORRUPT;
+    packer_item_done(r->packer, op->err == OX_E_NOT_FOUND ? missing : op->err, r->get.why);
 }
 
 static void range_fetch(struct bp_fan *fan, size_t item)
 {
     struct packer *k = packer_of(fan);
     struct range *r = &k->ranges[item];
+    r->get.traffic = k->group->damaged ? OX_BUCKET_READ : OX_BUCKET_BACKGROUND;
     bp_journal_key(r->get.key, k->index->journal, r->object);
     ox_op_init(&r->get.op, fan->op.loop, range_fetched, "bucket.group.range");
     bp_get_range(k->job.place, &r->get, r->from, r->to - r->from);
+}
+
+static const struct range *ranges_get(const struct packer *k, uint32_t object)
+{
+    return &k->ranges[OX_LOWER_BOUND(i, k->range_count, k->ranges[i].object < object)];
+}
+
+// The bytes of an extent, with zeros for those that its object lacks. The caller owns the result.
+static struct ox_buf ranges_cut(const struct packer *k, const struct bp_extent *e)
+{
+    const struct range *r = ranges_get(k, e->object);
+    size_t from = e->offset - r->from;
+    if (from + e->bytes <= r->get.data.len)
+        return ox_buf_sub(r->get.data, from, e->bytes);
+    uint8_t *to;
+    struct ox_buf padded = ox_buf_new(e->bytes, &to);
+    memset(to, 0, e->bytes);
+    if (from < r->get.data.len)
+        memcpy(to, r->get.data.data + from, r->get.data.len - from);
+    return padded;
+}
+
+static void ranges_check(const struct packer *k, const struct bp_piece *piece)
+{
+    for (size_t i = 0; i < piece->extents.count; i++) {
+        const struct bp_extent *e = &piece->extents.items[i];
+        struct ox_buf records = ranges_cut(k, e);
+        if (!packer_is_given_up(k, e->object) && !bp_records_valid(records, piece->ledger.nonce, e))
+            (void)ox_ranges_add(k->group->damaged, e->object, e->object);
+        ox_buf_unref(&records);
+    }
 }
 
 static void ranges_fini(struct packer *k)
@@ -184,7 +223,8 @@ static void ranges_fini(struct packer *k)
 
 // ---- the chunks
 
-// Returns the size of the largest chunk.
+// Returns the size of the largest chunk. A damaged length hides the rest of its block, so a chunk ends after an extent
+// that was given up.
 static uint64_t tasks_plan(struct packer *k, struct member *m)
 {
     const struct bp_extents *extents = &m->piece.extents;
@@ -192,7 +232,8 @@ static uint64_t tasks_plan(struct packer *k, struct member *m)
     for (size_t from = 0, to; from < extents->count; from = to) {
         uint64_t bytes = extents->items[from].bytes;
         for (to = from + 1; to < extents->count && bytes < k->job.place->config.chunk_bytes; to++) {
-            if (extents->items[to].first != bp_extent_end(&extents->items[to - 1]))
+            const struct bp_extent *previous = &extents->items[to - 1];
+            if (extents->items[to].first != bp_extent_end(previous) || packer_is_given_up(k, previous->object))
                 break;
             bytes += extents->items[to].bytes;
         }
@@ -202,17 +243,15 @@ static uint64_t tasks_plan(struct packer *k, struct member *m)
     return largest;
 }
 
-// False if the extent's records are missing or damaged.
+// False if the extent's records are missing or damaged. Those of an object that was given up are copied as they are, so
+// that its intact entries stay readable and the others still read as damaged.
 static bool task_add(struct task *t, const struct bp_extent *e)
 {
     const struct packer *k = t->member->packer;
-    const struct range *r = &k->ranges[OX_LOWER_BOUND(i, k->range_count, k->ranges[i].object < e->object)];
-    struct ox_buf records = ox_buf_empty();
-    if ((size_t)(e->offset - r->from) + e->bytes <= r->get.data.len)
-        records = ox_buf_sub(r->get.data, e->offset - r->from, e->bytes);
-    if (!bp_records_valid(records, t->member->piece.ledger.nonce, e)) {
-        snprintf(t->chunk.why, sizeof t->chunk.why, "object %s is damaged in ledger %" PRId64, r->get.key,
-                 t->member->piece.ledger.id);
+    struct ox_buf records = ranges_cut(k, e);
+    if (!packer_is_given_up(k, e->object) && !bp_records_valid(records, t->member->piece.ledger.nonce, e)) {
+        snprintf(t->chunk.why, sizeof t->chunk.why, "object %s is damaged in ledger %" PRId64,
+                 ranges_get(k, e->object)->get.key, t->member->piece.ledger.id);
         ox_buf_unref(&records);
         return false;
     }
@@ -315,13 +354,21 @@ static ox_step packer_upload(struct ox_seq *s)
     return OX_WAIT(s, packer_record);
 }
 
+static ox_step packer_check(struct ox_seq *s)
+{
+    const struct packer *k = bp_job_of(s);
+    for (size_t i = 0; i < k->member_count; i++)
+        ranges_check(k, &k->members[i].piece);
+    return OX_FINISH(s, OX_OK);
+}
+
 static ox_step packer_fetch(struct ox_seq *s)
 {
     struct packer *k = bp_job_of(s);
     ranges_plan(k);
     ox_seq_bind(s, &k->fan.op, "bucket.group.ranges");
     bp_fan_start(&k->fan, k->range_count, RANGES_AT_ONCE, range_fetch);
-    return OX_THEN(s, packer_upload);
+    return k->group->damaged ? OX_THEN(s, packer_check) : OX_THEN(s, packer_upload);
 }
 
 static ox_step packer_begin(struct ox_seq *s)

@@ -2,6 +2,7 @@
 #ifndef LEDGER_BUCKET_PACK_GROUP_H
 #define LEDGER_BUCKET_PACK_GROUP_H
 
+#include "base/sets/ranges.h"
 #include "ledger/bucket/core/index.h"
 
 // The extents of one ledger in a group.
@@ -16,7 +17,8 @@ struct bp_group {
     struct ox_op op;
     struct bp_piece *pieces; // in: sorted as in a journal object; the call takes them and leaves none
     size_t count, cap;
-    char why[BP_WHY_BYTES]; // result of a failure, or empty
+    struct ox_ranges *damaged; // in: if it is set, the records are only checked; see bp_repack_check
+    char why[BP_WHY_BYTES];    // result of a failure, or empty
 };
 // Holds all of the group's records in memory, and at most 64 MiB or four chunks more. The index is borrowed.
 void bp_group_repack(struct bp_index *index, struct bp_group *group);

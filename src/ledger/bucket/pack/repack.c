@@ -18,8 +18,9 @@
 struct repack {
     struct bp_job job;
     struct bp_index *index;
-    uint32_t from, to; // it repacks the objects after `from` and up to `to`
-    uint32_t hole;     // the object at which it must stop, or 0
+    uint32_t from, to;         // it repacks the objects after `from` and up to `to`
+    uint32_t hole;             // the object at which it must stop, or 0
+    struct ox_ranges *damaged; // the result of a check; NULL in a repack
     struct bp_ref *ledgers;
     size_t ledger_count, next;
     int64_t resume; // the first entry of ledgers[next] that has not been in a group
@@ -109,6 +110,17 @@ static ox_step repack_note_trim(struct ox_seq *s)
     return OX_THEN(s, repack_trim);
 }
 
+// A ledger without a node was taken for deleted. The load fails if the metadata has gone back instead.
+static ox_step repack_confirm(struct ox_seq *s)
+{
+    struct repack *r = bp_job_of(s);
+    if (r->damaged)
+        return OX_FINISH(s, OX_OK);
+    ox_seq_bind(s, &r->op, "bucket.repack.confirm");
+    bp_index_load(r->index, &r->op, OX_BUCKET_BACKGROUND);
+    return OX_THEN(s, repack_note_trim);
+}
+
 // ---- the groups
 
 // Each group costs one request for each object. A window with few objects can therefore do with half the memory.
@@ -169,9 +181,10 @@ static ox_step repack_group(struct ox_seq *s)
         more = repack_add_piece(r, &room, &extent_count);
     if (r->group.count == 0) {
         OX_ASSERT(r->next == r->ledger_count);
-        return OX_GOTO(s, repack_note_trim);
+        return OX_GOTO(s, repack_confirm);
     }
     p->repacking = true;
+    r->group.damaged = r->damaged;
     ox_seq_bind(s, &r->group.op, "bucket.repack.group");
     bp_group_repack(r->index, &r->group);
     return OX_WAIT(s, repack_group_done);
@@ -180,6 +193,18 @@ static ox_step repack_group(struct ox_seq *s)
 static int repack_compare(const void *a, const void *b)
 {
     return bp_ref_compare(*(const struct bp_ref *)a, *(const struct bp_ref *)b);
+}
+
+static ox_step repack_sort(struct ox_seq *s)
+{
+    struct repack *r = bp_job_of(s);
+    const struct bp_index *index = r->index;
+    r->ledgers = ox_calloc(ox_map_count(&index->trails), sizeof *r->ledgers);
+    OX_MAP_EACH_OF(&index->trails, struct bp_trail, node, trail)
+        r->ledgers[r->ledger_count++] = trail->ledger;
+    if (r->ledger_count > 0)
+        qsort(r->ledgers, r->ledger_count, sizeof *r->ledgers, repack_compare);
+    return OX_GOTO(s, repack_group);
 }
 
 // Nothing shows which ledgers had entries in a hole, so no object from there on is deleted.
@@ -192,11 +217,7 @@ static ox_step repack_plan(struct ox_seq *s)
     r->to = r->hole ? r->hole - 1 : index->loaded;
     if (r->to <= r->from)
         return OX_GOTO(s, repack_retire);
-    r->ledgers = ox_calloc(ox_map_count(&index->trails), sizeof *r->ledgers);
-    OX_MAP_EACH_OF(&index->trails, struct bp_trail, node, trail)
-        r->ledgers[r->ledger_count++] = trail->ledger;
-    qsort(r->ledgers, r->ledger_count, sizeof *r->ledgers, repack_compare);
-    return OX_GOTO(s, repack_group);
+    return OX_GOTO(s, repack_sort);
 }
 
 static ox_step repack_note_seal(struct ox_seq *s)
@@ -222,7 +243,7 @@ static void repack_fini(struct bp_job *job)
     struct repack *r = CONTAINER_OF(job, struct repack, job);
     struct bp_place *p = job->place;
     enum ox_err err = job->seq.err;
-    if (err != OX_OK && err != OX_E_CONFLICT && !bp_stopping(p)) {
+    if (err != OX_OK && err != OX_E_CONFLICT && !r->damaged && !bp_stopping(p)) {
         p->repack_failures.value++;
         ox_warn(p->place.loop->log, "bucket.repack.failed", "place=%s journal=%016" PRIx64 " error=%s why=" OX_LOG_Q,
                 p->place.name, r->index->journal, ox_err_name(err), r->why[0] ? r->why : ox_err_text(err));
@@ -236,4 +257,13 @@ void bp_repack(struct bp_index *index, struct ox_op *op)
 {
     struct repack *r = bp_job_start(index->place, sizeof *r, op, "bucket.repack", repack_load, repack_fini);
     r->index = bp_index_ref(index->place, index->journal);
+}
+
+void bp_repack_check(struct bp_index *index, struct ox_op *op, struct ox_ranges *damaged)
+{
+    struct repack *r = bp_job_start(index->place, sizeof *r, op, "bucket.repack.check", repack_sort, repack_fini);
+    r->index = bp_index_ref(index->place, index->journal);
+    r->from = index->trimmed;
+    r->to = index->loaded;
+    r->damaged = damaged;
 }

@@ -1,9 +1,11 @@
-// give_up.c - lists the holes of sealed journals, and lets recovery and repacking pass those that the operator accepts.
+// give_up.c - lists the lost and damaged objects of sealed journals, and lets recovery and repacking pass those that the
+// operator accepts.
 //
 // Lost chunks need nothing here: their entries read as damaged, and the topic's record lists them as a gap.
 #include <stdlib.h>
 
 #include "ledger/bucket/core/edit.h"
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/core/scan.h"
 #include "ledger/bucket/pack/group.h"
@@ -14,7 +16,8 @@
 
 struct hole {
     uint32_t object;
-    bool exists;           // only its footer is known to be damaged
+    bool indexed; // the index has its footer, but some of its entries are missing or damaged
+    bool exists;
     struct bp_group group; // the records in it that closed ledgers locate without the footer
 };
 
@@ -24,7 +27,8 @@ struct surrender {
     struct ox_meta_children journals;
     size_t journal; // index of the next one
     struct bp_index *index;
-    struct hole *holes; // of that journal, in order
+    struct ox_ranges damaged; // the objects of that journal whose entries have failed the check
+    struct hole *holes;       // of that journal: those objects, then the holes of the index in order
     size_t hole_count, hole_cap;
     bool accepted; // all of them
     size_t next;   // index of the hole or ledger in hand
@@ -98,20 +102,31 @@ static ox_step hole_repack(struct ox_seq *s)
 
 // ---- the journal's ledgers
 
-// Once a hole is given up, a recovery would end the ledger before it as if nothing were lost.
+static bool ledger_is_damaged(const struct surrender *u, const struct bp_node *node)
+{
+    for (size_t i = 0; i < node->tail.count; i++)
+        if (ox_ranges_has(&u->damaged, node->tail.items[i].object))
+            return true;
+    return false;
+}
+
+// Once a missing object is given up, a recovery would end the ledger before it as if nothing were lost.
 static enum ox_err ledger_close_change(struct bp_edit *e)
 {
     const struct surrender *u = CONTAINER_OF(e, struct surrender, edit);
-    if (e->node.journal != u->index->journal || e->node.state >= BP_CLOSED || !bp_node_find_tail(&e->node, u->index))
+    if (e->node.journal != u->index->journal || e->node.state >= BP_CLOSED)
         return OX_OK;
-    bp_node_close(&e->node, true);
+    bool end_lost = bp_node_find_tail(&e->node, u->index);
+    if (!end_lost && !ledger_is_damaged(u, &e->node))
+        return OX_OK;
+    bp_node_close(&e->node, end_lost);
     e->action = BP_PUT;
     return OX_OK;
 }
 
 static void ledger_offer(struct hole *hole, struct bp_ref ledger, const struct bp_extents *tail)
 {
-    for (size_t i = 0; hole->exists && i < tail->count; i++) {
+    for (size_t i = 0; hole->exists && !hole->indexed && i < tail->count; i++) {
         struct bp_piece piece = {.ledger = ledger};
         if (tail->items[i].object != hole->object)
             continue;
@@ -144,22 +159,38 @@ static ox_step ledger_edit(struct ox_seq *s)
     return OX_WAIT(s, ledger_edited);
 }
 
+static ox_step ledger_scan(struct ox_seq *s)
+{
+    struct surrender *u = bp_job_of(s);
+    u->next = 0;
+    ox_seq_bind(s, &u->scan.op, "bucket.give_up.scan");
+    bp_scan(u->job.place, &u->scan, -1, SIZE_MAX);
+    return OX_THEN(s, ledger_edit);
+}
+
 // ---- listing the holes
+
+static const char *hole_cause(const struct hole *hole)
+{
+    if (!hole->exists)
+        return "this journal object is missing";
+    return hole->indexed ? "this journal object has damaged entries" : "the footer of this journal object is damaged";
+}
 
 // The index may be a minute old, so each hole is read again. If an object is back, the index is of no use.
 static ox_step hole_checked(struct ox_seq *s)
 {
     struct surrender *u = bp_job_of(s);
     struct hole *hole = &u->holes[u->next++];
-    bool back = s->err == OX_OK && u->get.footer.journal == u->index->journal && u->get.footer.object == hole->object;
+    bool back = s->err == OX_OK && !hole->indexed && u->get.footer.journal == u->index->journal &&
+                u->get.footer.object == hole->object;
     bp_footer_fini(&u->get.footer);
     if (s->err != OX_OK && s->err != OX_E_NOT_FOUND && s->err != OX_E_CORRUPT)
         return OX_FINISH(s, s->err);
     hole->exists = s->err != OX_E_NOT_FOUND;
     u->accepted &= !back && ox_kv_find(&u->request->accepted, u->get.key) != NULL;
     if (!back)
-        ox_kv_add(&u->request->lost, u->get.key,
-                  hole->exists ? "the footer of this journal object is damaged" : "this journal object is missing");
+        ox_kv_add(&u->request->lost, u->get.key, hole_cause(hole));
     return OX_GOTO(s, hole_check);
 }
 
@@ -174,20 +205,42 @@ static ox_step hole_check(struct ox_seq *s)
     }
     if (!u->accepted)
         return OX_GOTO(s, surrender_journal);
-    u->next = 0;
-    ox_seq_bind(s, &u->scan.op, "bucket.give_up.scan");
-    bp_scan(u->job.place, &u->scan, -1, SIZE_MAX);
-    return OX_THEN(s, ledger_edit);
+    ox_seq_bind(s, &u->op, "bucket.give_up.note");
+    bp_note_owe(u->job.place, &u->op, (struct bp_key){BP_KEY_SEALED, u->index->state.head, .journal = u->index->journal});
+    return OX_THEN(s, ledger_scan);
 }
 
 static ox_step surrender_loaded(struct ox_seq *s)
 {
     struct surrender *u = bp_job_of(s);
-    for (uint32_t object = 0; u->index->state.sealed && (object = bp_index_hole(u->index, object)) != 0;)
+    (void)ox_ranges_remove(&u->damaged, 0, u->index->trimmed);
+    for (size_t i = 0; i < u->damaged.count; i++)
+        for (int64_t object = u->damaged.items[i].first; object <= u->damaged.items[i].last; object++)
+            *OX_APPEND(u->holes, u->hole_count, u->hole_cap) = (struct hole){.object = (uint32_t)object, .indexed = true};
+    for (uint32_t object = 0; (object = bp_index_hole(u->index, object)) != 0;)
         *OX_APPEND(u->holes, u->hole_count, u->hole_cap) = (struct hole){.object = object};
     u->accepted = u->hole_count > 0;
     u->next = 0;
     return OX_GOTO(s, hole_check);
+}
+
+// A repack may have deleted objects during the check.
+static ox_step surrender_reload(struct ox_seq *s)
+{
+    struct surrender *u = bp_job_of(s);
+    ox_seq_bind(s, &u->op, "bucket.give_up.reload");
+    bp_index_load(u->index, &u->op, OX_BUCKET_READ);
+    return OX_THEN(s, surrender_loaded);
+}
+
+static ox_step surrender_check(struct ox_seq *s)
+{
+    struct surrender *u = bp_job_of(s);
+    if (!u->index->state.sealed)
+        return OX_GOTO(s, surrender_journal);
+    ox_seq_bind(s, &u->op, "bucket.give_up.check");
+    bp_repack_check(u->index, &u->op, &u->damaged);
+    return OX_THEN(s, surrender_reload);
 }
 
 // A writer that is at work knows what its objects held, and seals its journal when it finds one missing.
@@ -198,7 +251,7 @@ static ox_step surrender_load(struct ox_seq *s)
         return s->err == OX_E_BUSY ? OX_GOTO(s, surrender_journal) : OX_FINISH(s, s->err);
     ox_seq_bind(s, &u->op, "bucket.give_up.load");
     bp_index_load(u->index, &u->op, OX_BUCKET_READ);
-    return OX_THEN(s, surrender_loaded);
+    return OX_THEN(s, surrender_check);
 }
 
 static void surrender_forget_journal(struct surrender *u)
@@ -209,6 +262,7 @@ static void surrender_forget_journal(struct surrender *u)
             bp_extents_fini(&group->pieces[i].extents);
         ox_free(group->pieces);
     }
+    ox_ranges_fini(&u->damaged);
     bp_index_unref(&u->index);
 }
 

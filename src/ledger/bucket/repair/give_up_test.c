@@ -72,6 +72,46 @@ static void test_readable_entries_outlive_a_damaged_footer(void **state)
     assert_int_equal(rig_verify(r, 2, 2), 10);
 }
 
+static void test_a_damaged_record_is_given_up_alone(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 0, 1, 3);
+    (void)rig_write(r, 0, 2, 1);
+    rig_crash(r, 0);
+    const char *key = rig_key(r, "j/", 1);
+    ox_sim_bucket_damage(r->bucket, key, 5); // the checksum of entry 10
+    rig_lead(r, 1, 5 * OX_SEC);
+    give_up(r, NULL, OX_OK, 1, 0);
+    rig_lead(r, 1, 60 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 4);
+    give_up(r, key, OX_OK, 1, 1);
+    give_up(r, key, OX_OK, 0, 0);
+    rig_lead(r, 2, 5 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/") + rig_count_nodes(r, "pending/"), 0);
+    assert_int_equal(rig_open(r, 2, 1, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 29);
+    for (int64_t entry = 0; entry < 30; entry++)
+        assert_int_equal(read_entry(r, l, entry), entry == 10 ? OX_E_CORRUPT : OX_OK);
+    assert_int_equal(rig_verify(r, 2, 2), 10);
+}
+
+// The index has the footer, so the object is no hole for this process. It is one for any other.
+static void test_an_object_that_is_lost_after_its_footer_was_read_is_given_up(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l;
+    const char *key = write_and_crash(r, false);
+    assert_int_equal(rig_verify(r, 1, 2), 10);
+    assert_true(ox_sim_bucket_lose(r->bucket, key));
+    give_up(r, key, OX_OK, 1, 1);
+    assert_int_equal(rig_open(r, 2, 1, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 19);
+    rig_lead(r, 1, 5 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/") + rig_count_nodes(r, "pending/"), 0);
+    assert_int_equal(read_entry(r, l, 9), OX_OK);
+    assert_int_equal(read_entry(r, l, 10), OX_E_CORRUPT);
+}
+
 static void test_an_object_that_is_refused_or_back_is_not_given_up(void **state)
 {
     struct rig *r = *state;
@@ -93,6 +133,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_a_ledger_whose_end_is_given_up_has_an_unreadable_last_entry),
         RIG_TEST(test_readable_entries_outlive_a_damaged_footer),
+        RIG_TEST(test_a_damaged_record_is_given_up_alone),
+        RIG_TEST(test_an_object_that_is_lost_after_its_footer_was_read_is_given_up),
         RIG_TEST(test_an_object_that_is_refused_or_back_is_not_given_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -120,6 +120,81 @@ static void test_void_entries_stay_void(void **state)
     expect_entries(r, 3, 20);
 }
 
+static void refuse_notes(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)ctx;
+    if (call->request.verb == OX_BUCKET_PUT && call->key[0] == 'n')
+        *fate = (struct ox_sim_bucket_fate){.err = OX_E_BUCKET_DENIED};
+}
+
+// The recovery must work without the note, but the ledger that takes the void entries' offsets must wait for it.
+static void test_no_ledger_is_created_before_the_note_of_a_cut(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    struct ox_ledger *fenced = rig_write(r, 0, 1, 1), *next;
+    r->faults->choose = refuse_notes;
+    assert_int_equal(rig_verify(r, 1, 1), 10);
+    assert_int_equal(rig_append(r, fenced, 10), OX_E_FENCED);
+    rig_crash(r, 1);
+    assert_int_equal(rig_create(r, 2, 2, false, &next), OX_E_BUCKET_DENIED);
+    r->faults->choose = NULL;
+    ox_sim_run_for(r->sim, 5 * OX_SEC);
+    (void)rig_write(r, 2, 2, 1);
+    assert_int_equal(rig_count_nodes(r, "/owed/"), 0);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 10);
+}
+
+static void store_without_an_answer(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)ctx;
+    if (call->request.verb == OX_BUCKET_PUT && call->key[0] == 'j') {
+        fate->err = OX_E_BUCKET_UNAVAILABLE;
+        fate->effect = true;
+    }
+}
+
+static void test_entries_that_their_writer_has_failed_stay_void(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    struct ox_ledger *l = rig_write(r, 0, 1, 1);
+    r->faults->choose = store_without_an_answer;
+    assert_int_equal(rig_append(r, l, 10), OX_E_BUCKET_UNAVAILABLE);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    r->faults->choose = NULL;
+    (void)rig_write(r, 1, 2, 1);
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "");
+    expect_entries(r, 1, 10);
+}
+
+// A seal or a trim note that was based on the old nodes would make the rebuild drop acknowledged entries.
+static void test_a_writer_that_outlives_its_metadata_does_not_mislead_the_rebuild(void **state)
+{
+    (void)state;
+    for (int idle = 0; idle < 2; idle++) {
+        struct rig rig, *r = &rig;
+        rig_init(r, 1);
+        struct ox_ledger *l = rig_write(r, 0, 1, 1);
+        struct ox_meta_memory_tree *backup = back_up(r);
+        (void)rig_write(r, 0, 2, 2);
+        ox_meta_memory_tree_copy(r->tree, backup);
+        ox_meta_memory_tree_free(backup);
+        if (!idle)
+            assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_FAILED);
+        ox_sim_run_for(r->sim, idle ? WINDOW_NS : OX_SEC);
+        bool stale = r->metas[0]->stale != NULL;
+        rig_crash(r, 0);
+        rebuild(r, false, OX_OK, "");
+        expect_entries(r, 2, 20);
+        assert_true(stale);
+        rig_fini(r);
+    }
+}
+
 static void test_a_lost_journal_object_is_a_loss_until_it_is_back(void **state)
 {
     struct rig *r = *state;
@@ -350,6 +425,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_every_acknowledged_entry_is_found),
         RIG_TEST(test_void_entries_stay_void),
+        RIG_TEST(test_no_ledger_is_created_before_the_note_of_a_cut),
+        RIG_TEST(test_entries_that_their_writer_has_failed_stay_void),
+        cmocka_unit_test(test_a_writer_that_outlives_its_metadata_does_not_mislead_the_rebuild),
         RIG_TEST(test_a_lost_journal_object_is_a_loss_until_it_is_back),
         RIG_TEST(test_an_accepted_loss_ends_the_ledger_with_an_unreadable_entry),
         RIG_TEST(test_a_lost_chunk_is_a_loss_until_it_is_back),

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/pack/repack.h"
 #include "ledger/bucket/repair/repair.h"
 #include "ledger/bucket/write/fence.h"
@@ -123,6 +124,7 @@ void bp_upkeep(struct ox_place *place)
     bp_sweep_if_due(p);
     if (!u->passing && ox_now_ns(place->loop) >= u->next_pass_ns) {
         u->passing = true;
+        bp_notes_settle(p, NULL);
         (void)bp_job_start(p, sizeof(struct pass), NULL, "bucket.upkeep", pass_list, pass_fini);
     }
 }

@@ -1,4 +1,5 @@
 // create.c - creates a ledger. Its writer exists before its node does, so that no fence can miss it.
+#include "ledger/bucket/core/note.h"
 #include "ledger/bucket/read/read.h"
 #include "ledger/bucket/write/writer.h"
 
@@ -7,7 +8,7 @@ struct creator {
     struct bp_writer *writer;
     struct ox_ledger_create *op;
     bool bulk;
-    struct ox_op attach;
+    struct ox_op step;
     struct bp_edit edit;
 };
 
@@ -45,14 +46,24 @@ static ox_step creator_write(struct ox_seq *s)
 static ox_step creator_attach(struct ox_seq *s)
 {
     struct creator *c = bp_job_of(s);
+    if (bp_stopping(c->job.place))
+        return OX_FINISH(s, OX_E_SHUTDOWN);
+    ox_seq_bind(s, &c->step, "bucket.create.attach");
+    bp_journal_attach(c->writer, &c->step);
+    return OX_THEN(s, creator_write);
+}
+
+static ox_step creator_begin(struct ox_seq *s)
+{
+    struct creator *c = bp_job_of(s);
     enum ox_err err = bp_stopping(c->job.place) ? OX_E_SHUTDOWN : bp_writable(c->job.place, NULL);
     if (err != OX_OK || c->writer->ledger.ref.id < 0)
         return OX_FINISH(s, err != OX_OK ? err : OX_E_INVALID);
     if (c->bulk)
         return OX_GOTO(s, creator_write);
-    ox_seq_bind(s, &c->attach, "bucket.create.attach");
-    bp_journal_attach(c->writer, &c->attach);
-    return OX_THEN(s, creator_write);
+    ox_seq_bind(s, &c->step, "bucket.create.notes");
+    bp_notes_settle(c->job.place, &c->step);
+    return OX_THEN(s, creator_attach);
 }
 
 static void creator_fini(struct bp_job *job)
@@ -82,7 +93,7 @@ static struct bp_writer *creator_new_writer(struct bp_place *p, int64_t id, cons
 void bp_create(struct ox_place *place, struct ox_ledger_create *op, int64_t id, const struct ox_kv *custom)
 {
     struct bp_place *p = bp_place_of(place);
-    struct creator *c = bp_job_busy(bp_job_start(p, sizeof *c, &op->op, "bucket.create", creator_attach, creator_fini));
+    struct creator *c = bp_job_busy(bp_job_start(p, sizeof *c, &op->op, "bucket.create", creator_begin, creator_fini));
     c->writer = creator_new_writer(p, id, custom);
     c->op = op;
     c->bulk = op->placement->bulk;

@@ -220,6 +220,8 @@ void bp_journal_detach(struct bp_writer *w)
 {
     struct bp_journal *j = w->journal;
     w->in_doubt = !ox_list_empty(&w->sent) && (j->state != BP_JOURNAL_ENDING || j->proposed > j->head);
+    if (!ox_list_empty(&w->sent) && !w->in_doubt)
+        w->seal = (struct bp_key){BP_KEY_SEALED, j->head, .journal = j->index->journal};
     OX_LIST_EACH_OF(&w->waiting, const struct ox_append, op.link, append)
         j->waiting_bytes -= bp_append_record_bytes(append);
     if (ox_link_linked(&w->dirty))

@@ -67,11 +67,21 @@ static ox_step journal_unregister(struct ox_seq *s)
     return OX_WAIT(s, journal_unregistered);
 }
 
+// A restore would believe a seal below the true head.
+static enum ox_err journal_seal_change(struct ox_meta_update *u)
+{
+    const struct bp_journal *j = CONTAINER_OF(u, struct bp_journal, update);
+    OX_CLEANUP(bp_journal_node_fini)
+    struct bp_journal_node node = {0};
+    bool went_back = bp_journal_node_decode(u->value, &node) == OX_OK && node.head < j->head;
+    return went_back ? bp_journal_went_back(j->job.place) : bp_seal_change(u);
+}
+
 // If this fails, whoever finds the registration gone seals the journal.
 static ox_step journal_seal(struct ox_seq *s)
 {
     struct bp_journal *j = bp_job_of(s);
-    bp_journal_update(&j->job, &j->update, j->index->journal, bp_seal_change);
+    bp_journal_update(&j->job, &j->update, j->index->journal, journal_seal_change);
     return OX_WAIT(s, journal_unregister);
 }
 

@@ -39,20 +39,6 @@ static enum ox_err opening_find_tail(const struct opening *o, struct bp_node *no
     return hole != 0 && hole <= cut && o->mode != OX_OPEN_READ_ONLY ? OX_E_LEDGER_END_DAMAGED : OX_OK;
 }
 
-// The ledger's successor takes the offsets of its void entries, so a restore must not bring those back. The recovery
-// does not wait for the note, because it must also work in a bucket that refuses writes.
-static void opening_note_cut(const struct opening *o, const struct bp_node *node)
-{
-    struct bp_index *index = o->index;
-    if (node->state == BP_FENCED) {
-        bp_note(index->place, NULL,
-                (struct bp_key){BP_KEY_CUT, node->cut, .journal = index->journal, .ledger.nonce = node->nonce});
-    } else if (!index->seal_noted) {
-        index->seal_noted = true;
-        bp_note(index->place, NULL, (struct bp_key){BP_KEY_SEALED, index->state.head, .journal = index->journal});
-    }
-}
-
 // The node is read after the index, so its chunks cover all that the index has dropped. The first close wins.
 static enum ox_err opening_end_change(struct bp_edit *e)
 {
@@ -62,8 +48,6 @@ static enum ox_err opening_end_change(struct bp_edit *e)
     enum ox_err err = o->index ? opening_find_tail(o, &e->node) : OX_OK;
     if (err != OX_OK || o->mode != OX_OPEN_RECOVER)
         return err;
-    if (o->index)
-        opening_note_cut(o, &e->node);
     e->node.state = BP_CLOSED;
     e->node.last_entry = bp_node_end(&e->node) - 1;
     e->node.length = bp_node_length(&e->node);
@@ -79,12 +63,38 @@ static ox_step opening_find_end(struct ox_seq *s)
     return OX_THEN(s, opening_hand_out);
 }
 
+static ox_step opening_note_cut(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    const struct bp_node *node = &o->edit.node;
+    struct bp_key note = {BP_KEY_SEALED, o->index->state.head, .journal = node->journal};
+    if (node->state >= BP_CLOSED)
+        return OX_GOTO(s, opening_find_end);
+    if (node->state == BP_FENCED)
+        note = (struct bp_key){BP_KEY_CUT, node->cut, .journal = node->journal, .ledger.nonce = node->nonce};
+    else if (!o->index->state.sealed)
+        return OX_FINISH(s, OX_E_BUSY);
+    ox_seq_bind(s, &o->step, "bucket.open.note");
+    bp_note_owe(o->job.place, &o->step, note);
+    return OX_THEN(s, opening_find_end);
+}
+
+static ox_step opening_read_cut(struct ox_seq *s)
+{
+    struct opening *o = bp_job_of(s);
+    if (o->mode != OX_OPEN_RECOVER)
+        return OX_GOTO(s, opening_find_end);
+    ox_seq_bind(s, &o->edit.op, "bucket.open.cut");
+    bp_edit(o->job.place, &o->edit, o->ledger, NULL);
+    return OX_THEN(s, opening_note_cut);
+}
+
 static ox_step opening_load(struct ox_seq *s)
 {
     struct opening *o = bp_job_of(s);
     ox_seq_bind(s, &o->step, "bucket.open.load");
     bp_index_load(o->index, &o->step, OX_BUCKET_READ);
-    return OX_THEN(s, opening_find_end);
+    return OX_THEN(s, opening_read_cut);
 }
 
 static ox_step opening_fenced(struct ox_seq *s)

@@ -140,6 +140,16 @@ static ox_step closer_edit(struct ox_seq *s)
     return OX_WAIT(s, closer_written);
 }
 
+static ox_step closer_note_seal(struct ox_seq *s)
+{
+    struct closer *c = bp_job_of(s);
+    if (c->writer->seal.journal == 0)
+        return OX_GOTO(s, closer_edit);
+    ox_seq_bind(s, &c->note, "bucket.close.seal");
+    bp_note_owe(c->job.place, &c->note, c->writer->seal);
+    return OX_THEN(s, closer_edit);
+}
+
 // Readers may have seen every committed entry, so the writer closes only if it knows that it has acknowledged them all.
 static ox_step closer_write(struct ox_seq *s)
 {
@@ -155,7 +165,7 @@ static ox_step closer_write(struct ox_seq *s)
     if (w->in_doubt)
         return OX_FINISH(s, OX_E_UNKNOWN_OUTCOME);
     if (w->err != OX_E_CLOSED || !bp_end_is_noted(&w->ledger.node.custom))
-        return OX_GOTO(s, closer_edit);
+        return OX_GOTO(s, closer_note_seal);
     ox_seq_bind(s, &c->note, "bucket.close.note");
     bp_note(c->job.place, &c->note, (struct bp_key){BP_KEY_END, .ledger = w->ledger.ref, .entry = w->next_entry});
     return OX_THEN(s, closer_edit);

@@ -3,6 +3,7 @@
 #define LEDGER_BUCKET_WRITE_WRITER_H
 
 #include "ledger/bucket/core/ledger.h"
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/pack/chunk.h"
 
 struct bp_writer {
@@ -19,6 +20,7 @@ struct bp_writer {
     struct ox_link dirty;       // in the journal's list while appends are waiting
     struct ox_list sent;        // struct ox_append: in objects that are not yet committed
     bool in_doubt;              // appends have failed whose entries may be committed all the same
+    struct bp_key seal;         // the note that voids failed entries which may be stored; its journal is 0 if none are
 
     // In bulk.
     struct bp_chunk filling; // entries whose appends have completed
