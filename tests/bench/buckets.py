@@ -4,6 +4,7 @@ latency    10 MB/s to 1,000 Kafka partitions, each with a consumer
 sustained  50 MB/s for 30 minutes while retention deletes data: memory, and the backlog of repacking
 replay     a consumer reads 10 GB that no cache holds, beside a producer
 requests   requests and their price at 1 and 10 MB/s, and with idle topics, for one window of repacking
+commits    a Kafka offset commit, and a transaction with a record and offsets
 switch     pauses while writes and data move to the bucket and back
 
 The exit status is 1 if a target is missed.
@@ -19,7 +20,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -30,6 +31,7 @@ import steal  # noqa: E402
 from beside_pulsar import cpu_seconds, resident_mb, start_oxbow  # noqa: E402
 from binaries import BUILD, run  # noqa: E402
 from bucket_proxy import BucketProxy  # noqa: E402
+from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
 from kafka_variants import start  # noqa: E402
 from moves import finish, load  # noqa: E402
 from object_stores import Bucket, MinIO, use_dummy_credentials  # noqa: E402
@@ -230,6 +232,39 @@ def requests(report: Report, args: argparse.Namespace) -> None:
     report.line(f"1 MB/s: requests with {args.partitions} idle topics a broker, against without", ratio, "", 1.1)
 
 
+def median_ms(action: Callable[[int], object], count: int) -> Median:
+    """The first call is a warm-up."""
+
+    def timed(number: int) -> float:
+        begun = time.monotonic()
+        action(number)
+        return 1e3 * (time.monotonic() - begun)
+
+    return Median([timed(number) for number in range(count + 1)][1:])
+
+
+def commits(report: Report, args: argparse.Namespace) -> None:
+    with new_site(args) as site:
+        address = {"bootstrap.servers": site.broker.bootstrap}
+        producer, consumer = Producer(address | {"transactional.id": "t"}), Consumer(address | {"group.id": "g"})
+
+        def commit(offset: int) -> None:
+            consumer.commit(offsets=[TopicPartition("t", 0, offset)], asynchronous=False)
+
+        def transact(offset: int) -> None:
+            producer.begin_transaction()
+            producer.produce("t", b"record")
+            producer.send_offsets_to_transaction([TopicPartition("t", 0, offset)], consumer.consumer_group_metadata())
+            producer.commit_transaction(60)
+
+        producer.list_topics("t", 60)
+        producer.init_transactions(60)
+        report.line("a transaction with a record and offsets", median_ms(transact, 5 * args.rounds), "ms", 3000)
+        report.line("an offset commit", median_ms(commit, 5 * args.rounds), "ms", 500)
+        consumer.close()
+        producer.close()
+
+
 def switch(report: Report, args: argparse.Namespace) -> None:
     steps = [(verb, target) for target in ("cloud", "default") for verb in ("switch", "move-data")]
     options = {"topics": max(1, args.partitions // 10), "consumers": 1}
@@ -257,10 +292,10 @@ def switch(report: Report, args: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (latency, sustained, replay, requests, switch)}
+    parts = {part.__name__: part for part in (latency, sustained, replay, requests, commits, switch)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
-    parser.add_argument("--rounds", type=int, default=3, help="of latency, switch and the baseline of replay")
+    parser.add_argument("--rounds", type=int, default=3, help="of latency, commits, switch and the baseline of replay")
     parser.add_argument("--seconds", type=float, default=30, help="of a round of latency; a third of it elsewhere")
     parser.add_argument("--partitions", type=int, default=1000, help="switch uses a tenth of them")
     parser.add_argument("--minutes", type=float, default=30, help="length of the part sustained")
