@@ -1,5 +1,5 @@
 # One pytest run for the whole folder, so that its tests share the servers.
-ox_pytest(NAME buckets PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended LABELS cluster TIMEOUT 1200 COST 180)
+ox_pytest(NAME buckets PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES extended LABELS cluster TIMEOUT 1200 COST 240)
 ox_pytest(NAME buckets.soak PATH ${CMAKE_CURRENT_SOURCE_DIR} CASES soak LABELS cluster TIMEOUT 7200)
 
 add_executable(bucket_driver bucket_driver.c)

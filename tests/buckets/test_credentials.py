@@ -26,7 +26,8 @@ def assert_kept(secrets, broker, bucket):
         texts[verb] = storage(broker, verb, "default", "-o", "json").encode()
     assert broker.stop() == 0
     texts |= {path: path.read_bytes() for path in (broker.log_file, *broker.data.rglob("*")) if path.is_file()}
-    texts |= {key: bucket.get(key) for key in bucket.keys()}
+    # The broker's last delete may still be on its way, so any answer will do.
+    texts |= {key: bucket.store.call("GET", f"/{bucket.name}/{key}").body for key in bucket.keys()}
     assert not [where for where, text in texts.items() if any(secret.encode() in text for secret in secrets)]
 
 

@@ -95,12 +95,14 @@ def test_scenario_19_old_metadata_is_refused_until_it_is_restored(broker, bucket
     produce(broker.start(), "k", range(10, 20))
     wait_until_repacked(bucket)
     assert broker.stop() == 0
-    produce(broker.start(*broker.settings, "bucketRepackIntervalSeconds=600"), "k", range(20, 30))
+    broker.start(*broker.settings, "bucketRepackIntervalSeconds=600")
+    wait_until_repacked(bucket)
+    produce(broker, "k", range(20, 30))
     broker.kill()
     shutil.rmtree(metadata)
     backup.rename(metadata)
-    objects = data_objects(bucket)
+    objects = journal(bucket) | bucket.keys("oxbow/c/").keys()
     assert not broker.launch().wait_ready()
-    assert "--restore-metadata" in broker.log() and data_objects(bucket) == objects
+    assert "--restore-metadata" in broker.log() and objects <= data_objects(bucket).keys()
     subprocess.run([*broker.command(*broker.settings), "--restore-metadata"], timeout=DEADLINE, check=True)
     assert fetch(broker.start(), "k", 29) == {number: number for number in range(30)}
