@@ -18,11 +18,12 @@ struct ox_bucket_place_config {
     uint64_t window_bytes;      // ... or when it has this size
     uint64_t repack_bytes;      // memory for the entries that are being repacked
     uint64_t cache_bytes;       // memory for the blocks that reads have fetched
+    uint32_t journal_objects;   // a journal ends after so many objects, before its sequence numbers run out
     uint32_t object_bytes;      // a journal object is full at this size
     uint32_t chunk_bytes;       // likewise for a chunk
     uint32_t block_bytes;       // the part of a chunk that one request reads
 };
-// 250 ms and 30 s; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; objects of 8, 16 and 2 MiB.
+// 250 ms and 30 s; windows of 10 minutes or 2 GiB; 256 and 64 MiB of memory; 2^31 objects of 8, 16 and 2 MiB.
 struct ox_bucket_place_config ox_bucket_place_config_default(void);
 
 // What a place is opened with. The strings are copied.

@@ -239,6 +239,17 @@ static void test_abandon_ends_waiting_appends_at_once(void **state)
     assert_true(ox_sim_now(r->sim) - began_ns < 100 * OX_MS);
 }
 
+static void test_journal_ends_before_its_sequence_numbers_run_out(void **state)
+{
+    struct rig *r = *state;
+    r->params.config.journal_objects = 2;
+    struct ox_ledger *l = rig_write(r, 0, 1, 2);
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_FAILED);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    (void)written(r, 0, 2, 1); // in a new journal
+    assert_int_equal(rig_verify(r, 1, 1), 20);
+}
+
 static void test_delete_fences_a_writer_elsewhere(void **state)
 {
     struct rig *r = *state;
@@ -297,6 +308,7 @@ int main(void)
         RIG_TEST(test_outage_fails_appends_and_creates_until_it_ends),
         RIG_TEST(test_refused_writes_name_their_cause),
         RIG_TEST(test_abandon_ends_waiting_appends_at_once),
+        RIG_TEST(test_journal_ends_before_its_sequence_numbers_run_out),
         RIG_TEST(test_delete_fences_a_writer_elsewhere),
         RIG_TEST(test_metadata_from_a_backup_takes_no_commit),
         RIG_TEST(test_lost_object_is_not_the_end_of_a_ledger),

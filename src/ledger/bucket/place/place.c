@@ -31,6 +31,7 @@ struct ox_bucket_place_config ox_bucket_place_config_default(void)
                                            .window_bytes = UINT64_C(2) << 30,
                                            .repack_bytes = 256u << 20,
                                            .cache_bytes = 64u << 20,
+                                           .journal_objects = 1u << 31,
                                            .object_bytes = 8u << 20,
                                            .chunk_bytes = 16u << 20,
                                            .block_bytes = 2u << 20};

@@ -141,6 +141,8 @@ static ox_step journal_committed(struct ox_seq *s)
     bp_flush_acknowledge(j, j->update.written ? j->proposed : j->read_head);
     if (j->read_sealed)
         bp_journal_end(j, OX_E_FENCED, "another broker has sealed it, because this broker's metadata session had ended");
+    else if (j->head >= j->job.place->config.journal_objects)
+        bp_journal_end(j, OX_E_PLACE_FAILED, "it has used up its sequence numbers");
     bp_window_update(j);
     bp_flush_schedule(j);
     return OX_GOTO(s, journal_commit);
