@@ -4,6 +4,7 @@
 #include "base/encoding/crc32c.h"
 #include "broker/format/entry.h"
 #include "broker/producer/resend_int.h"
+#include "io/age.h"
 
 #define NAMES_MAX 10000u                                      // producers of one topic; the others cause a scan
 #define BRIEF_MS 2500u                                        // of publish time
@@ -114,12 +115,15 @@ static void scan_note(struct ox_resend_scan *scan, const struct ox_entry *entry)
 }
 
 // A bookie cluster that the topic has left may be gone for good. Producers wait for it as long as trimming waits for them.
+// They do not wait for a cold storage, whose outage must not stop writes.
 static bool scan_gives_up(const struct ox_resend_scan *scan, enum ox_err err)
 {
     const struct ox_topic *t = scan->topic;
     const struct ox_ml_factory *f = t->ml->factory;
     const struct ox_ml_ledger *l = ox_ml_ledger(t->ml, scan->ledger);
     bool unreachable = ox_remote_failed(err) || err == OX_E_TIMEOUT || err == OX_E_PLACE_CLOSED;
+    if (unreachable && l && ox_ml_is_cold(t->ml, l))
+        return true;
     return unreachable && l && l->sealed && l->where.place != ox_ml_target(f, t->ml->name) &&
            ox_now_ns(f->loop) - OX_MAX(l->sealed_ns, t->loaded_ns) >= f->settings.trim_delay_ns;
 }
@@ -201,6 +205,14 @@ static bool scan_is_enough(const struct ox_resend_scan *scan)
     return old || scan->entries >= OX_RESEND_ENTRIES_MAX || scan->bytes >= OX_RESEND_BYTES_MAX;
 }
 
+// The cold storage is slow and may be down, so it is read only for entries that are within the resend window.
+static bool scan_is_too_cold(const struct ox_topic *t, const struct ox_ml_ledger *l)
+{
+    uint64_t now_ms = ox_age_now_ms(t->shard->loop);
+    return ox_ml_is_cold(t->ml, l) && l->closed_ms > 0 && now_ms > l->closed_ms &&
+           now_ms - l->closed_ms > t->shard->config.resend_ns / OX_MS;
+}
+
 // Reads from the end of a ledger back to `stop`.
 static void scan_range(struct ox_resend_scan *scan, int64_t ledger, struct ox_pos stop)
 {
@@ -237,7 +249,7 @@ static void scan_chunk(struct ox_resend_scan *scan)
         end = l ? l->entries : 0;
     }
     int64_t stop = l && l->where.id == scan->stop.ledger ? scan->stop.entry + 1 : 0;
-    if (!l || l->where.id < scan->stop.ledger || end <= stop || scan_is_enough(scan)) {
+    if (!l || l->where.id < scan->stop.ledger || end <= stop || scan_is_enough(scan) || scan_is_too_cold(scan->topic, l)) {
         scan_range_over(scan);
         return;
     }
