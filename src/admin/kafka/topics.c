@@ -95,8 +95,8 @@ json_t *admin_topic_mirror(const struct admin_request *r, const struct ox_topic_
     return NULL;
 }
 
-static json_t *describe_config(const struct ox_kafka_topic *topic, const struct ox_kafka_config *config,
-                               const struct ox_rules *rules)
+static json_t *describe_config(const struct ox_kafka *k, const struct ox_kafka_topic *topic,
+                               const struct ox_kafka_config *config, const struct ox_rules *rules)
 {
     static const char *const sources[] = {
         [OX_RULE_BUILT_IN] = "default",           [OX_RULE_INHERITED] = "broker",   [OX_RULE_SETTING] = "broker",
@@ -110,9 +110,9 @@ static json_t *describe_config(const struct ox_kafka_topic *topic, const struct 
     json_t *value =
         other ? json_sprintf("%lld", (long long)other->value) : ox_json_string(stored ? stored : config->default_value);
     const struct ox_rule *rule = other ? other : &own;
+    const char *remedy = config->help ? ox_kafka_topic_remedy(k, topic, config->name) : config->remedy;
     return json_pack("{s:s, s:o, s:s, s:s, s:b, s:s*}", "name", config->name, "value", value, "source",
-                     sources[rule->source], "setBy", ox_rule_origin(rule), "enforced", config->help != NULL, "remedy",
-                     config->remedy);
+                     sources[rule->source], "setBy", ox_rule_origin(rule), "enforced", !remedy, "remedy", remedy);
 }
 
 static json_t *describe_configs(const struct topic_job *job, const struct ox_kafka_topic *topic)
@@ -120,7 +120,7 @@ static json_t *describe_configs(const struct topic_job *job, const struct ox_kaf
     struct ox_rules rules = ox_rules_of(&job->stored.configs, &job->policies.applied, &job->server->shard->config);
     json_t *configs = json_array();
     for (const struct ox_kafka_config *config = ox_kafka_configs; config->name; config++)
-        json_array_append_new(configs, describe_config(topic, config, &rules));
+        json_array_append_new(configs, describe_config(job->server, topic, config, &rules));
     return configs;
 }
 

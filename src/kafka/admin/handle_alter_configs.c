@@ -119,7 +119,9 @@ static bool alteration_edit(struct ox_kafka_topic_configure *configure, struct o
         valid = ox_kafka_configs_edit(configs, (enum ox_kafka_config_edit)edit->config_operation, edit->name,
                                       edit->value, &why);
     }
-    bool cold = ox_kafka_topic_has_cold_storage(a->job.each.r->server, configure->name);
+    const char *was_tiered = ox_kv_find(&before, "remote.storage.enable"); // it outlives the tier rule
+    bool cold = (was_tiered && strcmp(was_tiered, "true") == 0) ||
+                ox_kafka_topic_has_cold_storage(a->job.each.r->server, configure->name);
     if (valid && ox_kafka_configs_check(configs, cold, &why))
         return alteration_suits_mirror(a, &before, configs) && alteration_suits_policies(a, &before) &&
                !a->request.validate_only;

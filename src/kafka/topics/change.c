@@ -18,7 +18,7 @@ static void change_report_unenforced(struct ox_kafka *k, const char *name)
     const struct ox_kafka_topic *topic = ox_kafka_topic_find(k, name);
     for (size_t i = 0; topic && i < topic->configs.count; i++) {
         const char *config = topic->configs.pairs[i].key;
-        const char *remedy = ox_kafka_config_remedy(&topic->configs, config);
+        const char *remedy = ox_kafka_topic_remedy(k, topic, config);
         if (remedy)
             ox_warn(k->shard->log, "kafka.config.not_enforced", "topic=%s config=%s hint=" OX_LOG_Q, name, config, remedy);
     }
@@ -36,6 +36,16 @@ bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name)
     OX_CLEANUP(ox_free_ptr)
     char *log = ox_topic_name_storage(&topic);
     return !ox_topic_name_is_system(&topic) && ox_ml_cold_place(k->shard->mledgers, log);
+}
+
+const char *ox_kafka_topic_remedy(const struct ox_kafka *k, const struct ox_kafka_topic *topic, const char *config)
+{
+    const struct ox_kafka_config *known = ox_kafka_config_find(config);
+    const char *remedy = ox_kafka_config_remedy(&topic->configs, config), *value = ox_kv_find(&topic->configs, config);
+    bool asks = !remedy && known->tiering && value && strcmp(value, known->default_value) != 0;
+    if (asks && !ox_kafka_topic_has_cold_storage(k, topic->name))
+        return "The topic has no cold storage. Name one with oxbowctl storage tier, or remove it.";
+    return remedy;
 }
 
 // ---- creating

@@ -8,6 +8,8 @@
 
 // True if a tier rule names a cold storage for the topic of this valid name, which need not exist.
 bool ox_kafka_topic_has_cold_storage(const struct ox_kafka *k, const char *name);
+// The remedy for a known config whose value has no effect on this topic, else NULL.
+const char *ox_kafka_topic_remedy(const struct ox_kafka *k, const struct ox_kafka_topic *topic, const char *config);
 
 // Creates a Kafka topic. Its partition count, id and configs are stored in one write.
 // Errors: INVALID_TOPIC_NAME, TOPIC_NOT_FOUND (automatic creation is off), CONFLICT (another topic has the id), those
