@@ -73,3 +73,36 @@ def test_each_way_to_ask_moves_data_and_untier_brings_it_back(new_broker, tmp_pa
     assert rules() == [] and place("cloud")["dataLedgers"] == place("cloud")["copies"] == 0
     ctl("storage unregister cloud")
     assert all([message.value() for message in read(broker.bootstrap, name)] == VALUES for name in logs)
+
+
+def test_configs_can_change_after_untier_and_are_shown_without_effect(new_broker, tmp_path):
+    broker = new_broker.start(*SMALL)
+
+    def remedies():
+        rows = broker.must("GET", f"{topic_path('orders')}/kafka").json()["configs"]
+        return {row["name"]: row["remedy"] for row in rows if row["source"] == "topic" and not row["enforced"]}
+
+    broker.ctl("storage", "register", "cloud", "--uri", f"embedded:{tmp_path}/cloud")
+    broker.ctl("storage", "tier", "cloud", "--all")
+    tiered = {"remote.storage.enable": "true", "local.retention.ms": "0"}
+    log = Log(broker, "orders").create(configs=tiered)
+    assert not remedies()
+    broker.ctl("storage", "untier", "--all")
+    log.configure(tiered | {"retention.ms": "1000"})
+    assert remedies().keys() == tiered.keys() and "storage tier" in remedies()["remote.storage.enable"]
+    assert any("config=remote.storage.enable" in line for line in broker.events("kafka.config.not_enforced"))
+    log.configure({"local.retention.ms": "0"})
+    assert "remote.storage.enable=true" in remedies()["local.retention.ms"]
+    log.configure(tiered, Error.INVALID_CONFIG)
+
+
+def test_removing_the_policies_through_a_partition_removes_the_thresholds(new_broker, tmp_path):
+    broker = new_broker.start(*SMALL)
+    broker.ctl("storage", "register", "cloud", "--uri", f"embedded:{tmp_path}/cloud")
+    broker.ctl("storage", "tier", "cloud", "--all")
+    Log(broker, "orders").create()
+    policy = {"managedLedgerOffloadDriver": "aws-s3", "managedLedgerOffloadThresholdInSeconds": 0}
+    broker.must("POST", f"{topic_path('orders')}/offloadPolicies", json.dumps(policy))
+    broker.must("DELETE", f"{topic_path('orders')}-partition-0/policies")
+    assert not broker.must("GET", f"{topic_path('orders')}/offloadPolicies").body
+    assert len(broker.must("GET", "bookie-clusters/status/tiers").json()["rules"]) == 1

@@ -564,8 +564,10 @@ static ox_step tp_tier(struct ox_seq *s)
         admin_warn(c->request, "a global offload policy is stored but not enforced: set it without isGlobal");
     if (c->update.global)
         return OX_GOTO(s, tp_conclude);
+    OX_CLEANUP(ox_free_ptr)
+    char *topic = ox_topic_name_base(&c->request->topic); // a partition has the policies of its topic
     ox_seq_bind(s, &c->tier, "topic.policies.tier");
-    admin_tier_apply(c->request, &c->tier, c->request->topic.full, c->value, NULL);
+    admin_tier_apply(c->request, &c->tier, topic, c->value, NULL);
     return OX_THEN(s, tp_conclude);
 }
 
