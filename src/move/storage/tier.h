@@ -19,7 +19,8 @@ struct ox_tier_limits {
 
 // Sets or replaces a rule, and answers with it, plus a `warning` if the name's data is written to that storage.
 // Errors: INVALID (name), NOT_FOUND (namespace or topic), NO_PLACE,
-// PLACE_CLOSED, CONFLICT (a broker cannot write to the storage, or the rules are too large), those of the metadata store.
+// PLACE_CLOSED, CONFLICT (a broker is too old or cannot write to the storage, or the rules are too large), those of the
+// metadata store.
 void ox_storage_tier_set(struct ox_storage *st, struct ox_storage_call *c, const char *name, const char *storage,
                          const struct ox_tier_limits *limits);
 // Removes a rule with Pulsar's thresholds and offload requests for that name. Ledgers that no other rule keeps in the

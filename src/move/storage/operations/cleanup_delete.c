@@ -6,6 +6,7 @@
 
 #include "move/storage/copy/schemas.h"
 #include "move/storage/operations/cleanup_int.h"
+#include "move/storage/tier/tier_int.h"
 
 #define CLEANUP_WORKERS 32u // for each unit of migrationConcurrency: many deletes share one sync, and reads one budget
 
@@ -129,10 +130,26 @@ static struct cleanup_target *cleanup_current(const struct cleanup_worker *w)
     return &w->cleanup->targets[w->at + w->batch.count];
 }
 
+// Reading the primaries can take hours, and the operator may change the cold tier's rules meanwhile.
+static bool cleanup_is_withdrawn(const struct cleanup_worker *w)
+{
+    return w->cleanup->tier_copies && !tier_may_free(w->cleanup->st, cleanup_current(w)->log);
+}
+
+// Keeps a target without reporting a failure.
+static ox_step cleanup_skip(struct cleanup_worker *w)
+{
+    w->cleanup->targets[w->at++].err = OX_E_CONFLICT;
+    w->tries = 0;
+    return OX_GOTO(&w->seq, cleanup_next);
+}
+
 static ox_step cleanup_check_primary(struct ox_seq *q)
 {
     struct cleanup_worker *w = cleanup_worker_of(q);
     const struct cleanup_target *t = cleanup_current(w);
+    if (cleanup_is_withdrawn(w))
+        return cleanup_skip(w);
     if (!t->has_primary || t->lost)
         return OX_GOTO(q, cleanup_drop);
     w->proof = (struct data_proof){.st = w->cleanup->st,
@@ -198,6 +215,8 @@ static ox_step cleanup_drop(struct ox_seq *q)
     const struct cleanup_target *t = cleanup_current(w);
     if (k->dry)
         return cleanup_over(w, OX_OK);
+    if (cleanup_is_withdrawn(w))
+        return cleanup_skip(w);
     if (storage_schema_id(t->log) && !t->leftover && w->at >= w->singly_until)
         return cleanup_batch_add(w, t);
     ox_seq_bind(q, &w->drop, "storage.cleanup.drop");

@@ -31,11 +31,11 @@ static void report_answer(struct ox_storage *st, struct ox_storage_call *c)
     struct ox_ml_left left;
     ox_ml_follow_left(st->factory, &left);
     storage_call_answer(st, c,
-                        json_pack("{s:s, s:I, s:i, s:i, s:i, s:s, s:s, s:o}", "active",
+                        json_pack("{s:s, s:I, s:i, s:i, s:i, s:s, s:s, s:o, s:b}", "active",
                                   ox_router_name(st->p.router, st->p.router->active), "epoch",
                                   (json_int_t)st->directive.epoch, "logs", (int)left.logs, "cursors", (int)left.cursors,
                                   "failing", (int)left.failing, "failedLog", left.log, "failure", ox_err_name(left.err),
-                                  "clusters", report_clusters(st->p.router)));
+                                  "clusters", report_clusters(st->p.router), "tiers", true));
 }
 
 static void report_reread(struct ox_op *op)
@@ -110,6 +110,8 @@ static void poll_take(struct storage_poll *p, const char *broker, const json_t *
                   p->unused);
     if (p->unused && ox_json_int(json_object_get(clusters, p->unused), "openLedgers") > 0)
         poll_fail(p, "broker %s has ledgers of %s open", broker, p->unused);
+    if (p->tiering && !ox_json_true(report, "tiers"))
+        poll_fail(p, "broker %s runs an earlier release, which has no cold tier: upgrade it first", broker);
     p->left.logs += (uint32_t)ox_json_int(report, "logs");
     p->left.cursors += (uint32_t)ox_json_int(report, "cursors");
     p->left.failing += (uint32_t)ox_json_int(report, "failing");

@@ -29,6 +29,19 @@ void tier_pass_job_ended(struct tier_pass *p)
     ox_op_finish_all(&p->job_waiters, OX_OK);
 }
 
+static json_t *pass_rules_text(const struct ox_storage *st, const char *log)
+{
+    struct tier_policy p = tier_policy_of(tier_rules(st), log, NULL);
+    return json_sprintf("%s %lld %lld %lld", p.storage ? p.storage : "", (long long)p.limits.after_ms,
+                        (long long)p.limits.size_bytes, (long long)p.limits.keep_ms);
+}
+
+bool tier_may_free(const struct ox_storage *st, const char *log)
+{
+    json_auto_t *now = pass_rules_text(st, log);
+    return !tier_obstacle(st) && json_equal(now, json_object_get(st->tier->pass->chosen, log));
+}
+
 // ---- one ledger of the walk
 
 static void pass_collect_copies(struct tier_pass *p, const struct tier_policy *policy, const struct ox_ml_found *f,
@@ -45,6 +58,8 @@ static void pass_collect_copies(struct tier_pass *p, const struct tier_policy *p
             OX_CLEANUP(ox_free_ptr)
             char *key = tier_copy_key(p->walk.log, f, &f->copies[i]);
             json_object_set_new(p->copies, key, json_true());
+            if (!json_object_get(p->chosen, p->walk.log))
+                json_object_set_new(p->chosen, p->walk.log, pass_rules_text(p->st, p->walk.log));
         }
     }
 }
@@ -60,7 +75,7 @@ static ox_step pass_polled(struct ox_seq *s)
 // Every broker may have to read the ledger there, also one that has joined since the rule was set.
 static ox_step pass_poll(struct tier_pass *p, const char *storage)
 {
-    p->poll = (struct storage_poll){.writable = ox_strdup(storage)};
+    p->poll = (struct storage_poll){.tiering = true, .writable = ox_strdup(storage)};
     ox_seq_bind(&p->seq, &p->poll.op, "storage.tier.usable");
     storage_poll(p->st, &p->poll);
     return OX_WAIT(&p->seq, pass_polled);
@@ -270,6 +285,7 @@ static void pass_done(struct ox_seq *s, enum ox_err err)
     tier_report_fini(&p->report);
     json_decref(p->sweeps);
     json_decref(p->copies);
+    json_decref(p->chosen);
     storage_call_answer(p->st, &p->call, NULL);
 }
 
@@ -279,6 +295,7 @@ void tier_pass_start(struct storage_tier *t)
     struct tier_pass *p = ox_malloc(sizeof *p);
     *p = (struct tier_pass){
         .tier = t, .st = st, .sweeps = json_array(), .copies = json_object(), .begun_ns = ox_now_ns(st->p.loop), .due_ns = OX_FOREVER};
+    p->chosen = json_object();
     tier_report_init(&p->report, t);
     OX_JSON_MEMBERS(t->unswept, name, value) {
         const struct storage_place *place = storage_place_find(st, name);

@@ -14,6 +14,7 @@ struct tier_pass {
     struct tier_report report;
     json_t *sweeps; // the names of the storage that is still to be swept
     json_t *copies; // as members: the copies to delete (tier_copy_key)
+    json_t *chosen; // by log: the rules under which those copies were chosen
     uint64_t begun_ns;
     uint64_t due_ns; // the earliest time at which a later pass has work
 

@@ -41,6 +41,12 @@ const char *tier_obstacle(const struct ox_storage *st);
 // The pass has ended, and the next is due after a pause, which may be OX_FOREVER.
 void tier_pass_ended(struct storage_tier *t, uint64_t pause_ns);
 
+// ---- pass.c
+
+// False if the running pass must keep the retained copies that it has chosen in a log, because a switch has begun or
+// the log's rules have changed since.
+bool tier_may_free(const struct ox_storage *st, const char *log);
+
 // ---- report.c
 
 // The `progress` of ox_storage_tiers, as a new reference.

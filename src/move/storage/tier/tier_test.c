@@ -530,6 +530,29 @@ static void test_nothing_is_freed_or_returned_while_the_clock_is_not_trusted(voi
     cluster_fini(&c);
 }
 
+static void test_a_new_delay_or_a_switch_stops_the_deletes_under_way(void **state)
+{
+    (void)state;
+    for (int switches = 0; switches < 2; switches++) {
+        struct cluster c;
+        struct broker *b = world_start(&c, false);
+        log_make(b, LOG);
+        rule_must(b, NS, 0, UNSET, OX_TIER_NEVER);
+        cluster_sleep(&c, MINUTE);
+        c.on_place = slow_appends;
+        rule_must(b, NS, 0, UNSET, 0);
+        cluster_sleep(&c, OX_SEC / 2); // the first cold ledger is being read
+        if (switches)
+            b->st->state = STORAGE_PAUSED;
+        else
+            rule_must(b, NS, 0, UNSET, OX_TIER_NEVER);
+        cluster_sleep(&c, 5 * OX_SEC);
+        assert_layout(b, LOG, "cD cD cD");
+        assert_progress(b, "\"failures\":[]");
+        cluster_fini(&c);
+    }
+}
+
 static void leave_copy(struct broker *b, struct ox_location from, bool of_tier)
 {
     struct ox_kv marker = {0};
@@ -753,6 +776,28 @@ static void test_a_store_that_other_brokers_cannot_read_takes_no_ledger(void **s
     cluster_fini(&t.c);
 }
 
+static void test_no_rule_is_set_and_nothing_is_copied_beside_an_earlier_release(void **state)
+{
+    (void)state;
+    struct team t;
+    team_init(&t, 7);
+    world_register(&t.c);
+    log_make(t.owner, LOG);
+    t.peers[2].omits_tiers = true;
+    assert_err(rule_set(t.leader, NS, "cold", OX_TIER_NO_LIMITS), OX_E_CONFLICT);
+    assert_says(t.leader, "upgrade it first");
+    t.peers[2].omits_tiers = false;
+    rule_must(t.leader, NS, MINUTE_MS, UNSET, 0);
+    t.peers[2].omits_tiers = true;
+    cluster_sleep(&t.c, 3 * MINUTE);
+    assert_stored(&t.c, COLD, 0);
+    assert_progress(t.leader, "upgrade it first");
+    t.peers[2].omits_tiers = false;
+    cluster_sleep(&t.c, 3 * MINUTE);
+    assert_layout(t.leader, LOG, "c c c");
+    cluster_fini(&t.c);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -769,6 +814,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_switch_interrupts_the_tier_which_then_goes_on),
         cmocka_unit_test(test_the_source_stays_while_the_cold_ledger_is_damaged),
         cmocka_unit_test(test_nothing_is_freed_or_returned_while_the_clock_is_not_trusted),
+        cmocka_unit_test(test_a_new_delay_or_a_switch_stops_the_deletes_under_way),
         cmocka_unit_test(test_the_tier_sweeps_only_its_own_copies_of_ledgers_on_record),
         cmocka_unit_test(test_a_cold_storage_that_is_down_is_named_and_waited_for),
         cmocka_unit_test(test_a_long_record_keeps_room_for_rollovers_and_for_the_way_back),
@@ -777,6 +823,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_crash_at_any_point_loses_and_leaves_nothing),
         cmocka_unit_test(test_the_next_leader_goes_on_and_the_owner_changes_the_record),
         cmocka_unit_test(test_a_store_that_other_brokers_cannot_read_takes_no_ledger),
+        cmocka_unit_test(test_no_rule_is_set_and_nothing_is_copied_beside_an_earlier_release),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
