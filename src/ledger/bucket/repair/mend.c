@@ -23,6 +23,7 @@ struct mender {
     struct bp_trace trace; // of the one that keeps the id
     struct bp_node node;   // what its node is to be
     bool named;            // its custom metadata is known
+    int64_t unpacked_end;  // the end of its recorded chunks, if the journal replaces some of them; otherwise 0
     struct candidate *chunks;
     size_t count, next;
     struct bp_get get;
@@ -97,12 +98,23 @@ static void mender_apply_cut(struct mender *m)
     node->cut = keys[at].object;
 }
 
+// The journal may also have void entries after the end of a closed ledger.
+static void mender_refill_tail(struct mender *m)
+{
+    struct bp_node *node = &m->node;
+    (void)bp_index_fill_tail(m->trace.index, node, m->trace.index->state.head);
+    while (node->tail.count > 0 && node->tail.items[node->tail.count - 1].first > node->last_entry)
+        node->tail.count--;
+}
+
 // A ledger stays open if it was never finished, or if a hole hides its end and the operator may yet fill that hole.
 static void mender_close(struct mender *m, const struct bp_index *index)
 {
     struct bp_node *node = &m->node;
     const struct bp_key *last = m->trace.key_count ? &m->trace.keys[m->trace.key_count - 1] : NULL;
     bool was_closed = node->state == BP_CLOSED, finished = last && last->kind == BP_KEY_END, end_lost = false;
+    if (was_closed && m->unpacked_end > 0)
+        mender_refill_tail(m);
     if (!was_closed && index) {
         mender_apply_cut(m);
         end_lost = bp_node_find_tail(node, index) && !finished;
@@ -110,6 +122,7 @@ static void mender_close(struct mender *m, const struct bp_index *index)
     if (!was_closed && !finished && (bp_end_is_noted(&node->custom) || (end_lost && !m->found->request->accept_loss)))
         return;
     bp_node_close(node, end_lost);
+    node->last_entry = OX_MAX(node->last_entry, m->unpacked_end - 1);
     if (finished)
         node->last_entry = OX_MAX(node->last_entry, last->entry - 1);
     for (size_t i = 0; i < m->count; i++)
@@ -132,7 +145,7 @@ static int64_t mender_count_present(const struct mender *m, const struct bp_inde
     }
     for (size_t i = 0; index && i < node->tail.count; i++) {
         uint32_t object = node->tail.items[i].object;
-        if (object > index->trimmed && bp_index_hole(index, object - 1) != object &&
+        if (object > index->trimmed && object <= index->state.head && bp_index_hole(index, object - 1) != object &&
             !bp_journal_node_is_lost(&index->state, object))
             present += node->tail.items[i].count;
     }
@@ -307,6 +320,38 @@ static ox_step chunk_read_footer(struct ox_seq *s)
     return OX_WAIT(s, chunk_footer_read);
 }
 
+static bool mender_lists_chunk(const struct mender *m, const struct bp_extent *block)
+{
+    for (size_t i = 0; i < m->trace.key_count; i++) {
+        const struct bp_key *key = &m->trace.keys[i];
+        if (key->kind == BP_KEY_CHUNK && key->entry == block->first && key->object == block->object)
+            return true;
+    }
+    return false;
+}
+
+// Takes the node back to the first chunk that the bucket lacks and the journal can replace. The tail follows all chunks,
+// so this is not done if it would drop a chunk whose entries the journal lacks.
+static void mender_unpack(struct mender *m)
+{
+    struct bp_extents *packed = &m->node.packed;
+    const struct bp_trail *trail = m->trace.index ? bp_index_find(m->trace.index, m->node.nonce) : NULL;
+    int64_t end = bp_extents_end(packed);
+    for (size_t i = packed->count; trail && i-- > 0;) {
+        const struct bp_extent *block = &packed->items[i], *in_journal = mender_journal_extent(m, block->first);
+        if (block->offset != 0)
+            continue;
+        bool replaceable = in_journal && in_journal->first == block->first;
+        if (mender_lists_chunk(m, block)) {
+            if (!replaceable)
+                return;
+        } else if (replaceable) {
+            packed->count = i;
+            m->unpacked_end = end;
+        }
+    }
+}
+
 // The chunks after a gap are chosen again, because the operator may have put the missing one back since the last run.
 static void mender_find_candidates(struct mender *m)
 {
@@ -371,6 +416,7 @@ static ox_step mender_node_read(struct ox_seq *s)
     }
     if (m->trace.index)
         m->node.journal = m->trace.index->journal;
+    mender_unpack(m);
     mender_find_candidates(m);
     return OX_GOTO(s, chunk_read_footer);
 }

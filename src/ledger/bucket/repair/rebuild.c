@@ -9,6 +9,7 @@
 #include "ledger/bucket/core/scan.h"
 #include "ledger/bucket/repair/rebuild_int.h"
 #include "ledger/bucket/repair/repair.h"
+#include "ledger/bucket/write/journal_int.h"
 
 #define LEDGERS_AT_ONCE 32u
 
@@ -168,6 +169,34 @@ static ox_step journal_load(struct ox_seq *s)
     return OX_THEN(s, journal_loaded);
 }
 
+// A trim is noted before it is recorded, so such objects show that the bucket is older than the metadata.
+static bool journal_is_older(const struct bp_found_journal *j, const struct bp_journal_node *node)
+{
+    return j->first != 0 && j->first <= node->trimmed;
+}
+
+// The ledgers' nodes account for the entries in trimmed objects. One hole stands for all later objects that are missing.
+static void journal_rewind(const struct bp_found_journal *j, struct bp_journal_node *node)
+{
+    if (j->last < node->trimmed)
+        node->head = j->last + (node->head > node->trimmed);
+    node->trimmed = j->first - 1;
+}
+
+// True if the journal has gone on after a seal, which takes two metadata stores.
+static bool journal_has_forked(const struct bp_found_journal *j, const struct bp_journal_node *node)
+{
+    return j->sealed && (OX_MAX(node->head, j->sealed->object) > j->first_seal ||
+                         j->last > (uint64_t)j->first_seal + BP_UNCOMMITTED_MAX);
+}
+
+static void journal_report(struct rebuild *r, const char *cause)
+{
+    char name[32];
+    snprintf(name, sizeof name, "journal %016" PRIx64, r->found.journals[r->next].id);
+    ox_kv_add(&r->found.request->lost, name, cause);
+}
+
 // Without a seal, any stored object may have been acknowledged.
 static enum ox_err journal_seal_change(struct ox_meta_update *u)
 {
@@ -179,6 +208,8 @@ static enum ox_err journal_seal_change(struct ox_meta_update *u)
     node->sealed = true;
     node->trimmed = OX_MAX(node->trimmed, j->trimmed);
     node->head = OX_MAX(node->head, node->trimmed);
+    if (journal_is_older(j, node) && r->found.request->accept_loss)
+        journal_rewind(j, node);
     return ox_meta_update_put(u, bp_journal_node_encode(node));
 }
 
@@ -213,7 +244,16 @@ static ox_step journal_node_read(struct ox_seq *s)
     ox_buf_unref(&r->get.value);
     if (err != OX_OK && err != OX_E_NOT_FOUND)
         return OX_FINISH(s, err);
-    if (r->state.sealed && r->state.trimmed == r->state.head)
+    const struct bp_found_journal *j = &r->found.journals[r->next];
+    if (journal_has_forked(j, &r->state))
+        journal_report(r, "its writer went on after a broker with other metadata had taken over; messages of one of "
+                          "them may be missing, or hidden behind the same Kafka offsets");
+    // Until the operator consents, the nodes must still fit the current bucket, which may yet be put back.
+    bool older = journal_is_older(j, &r->state), rewinds = older && r->found.request->accept_loss;
+    if (older && !rewinds)
+        journal_report(r, "the bucket is older than the metadata; --accept-loss takes the entries of missing chunks "
+                          "from this journal, which can save ledgers that are listed here");
+    if (r->state.sealed && r->state.trimmed == r->state.head && !rewinds)
         return OX_GOTO(s, journal_load);
     OX_CLEANUP(ox_free_ptr)
     char *path = bp_journal_path(r->job.place, "pending", r->found.journals[r->next].id);
@@ -252,12 +292,28 @@ static void journals_note(struct bp_findings *found, const struct bp_key *key)
         *OX_APPEND(found->journals, found->journal_count, found->journal_cap) =
             (struct bp_found_journal){.id = key->journal};
     struct bp_found_journal *j = &found->journals[found->journal_count - 1];
-    if (key->kind == BP_KEY_SEALED)
+    if (key->kind == BP_KEY_SEALED) {
+        j->first_seal = j->sealed ? j->first_seal : key->object;
         j->sealed = key;
-    else if (key->kind == BP_KEY_TRIMMED)
+    } else if (key->kind == BP_KEY_TRIMMED) {
         j->trimmed = OX_MAX(j->trimmed, key->object);
-    else
+    } else {
         j->last = OX_MAX(j->last, key->object);
+    }
+}
+
+static void journals_find_first(struct bp_findings *found)
+{
+    struct bp_found_journal *j = found->journals;
+    for (size_t i = 0; i < found->key_count; i++) {
+        const struct bp_key *key = &found->keys[i];
+        if (key->kind != BP_KEY_JOURNAL || key->journal == 0)
+            continue;
+        while (j->id != key->journal)
+            j++;
+        if (j->first == 0 && key->object > j->trimmed)
+            j->first = key->object;
+    }
 }
 
 // A journal of the backup counts even if the bucket has nothing of it.
@@ -277,6 +333,7 @@ static ox_step rebuild_pending_listed(struct ox_seq *s)
     for (size_t i = 0; i < found->key_count; i++)
         if (found->keys[i].journal != 0)
             journals_note(found, &found->keys[i]);
+    journals_find_first(found);
     return OX_GOTO(s, journal_read);
 }
 

@@ -17,7 +17,9 @@ struct bp_trace {
 struct bp_found_journal {
     uint64_t id;
     uint32_t trimmed, last;      // the highest trimmed note, and the highest object
-    const struct bp_key *sealed; // its sealed note, or NULL
+    uint32_t first;              // the lowest object after `trimmed`, or 0
+    const struct bp_key *sealed; // its highest sealed note, or NULL
+    uint32_t first_seal;         // the lowest one
     uint32_t backup_head;        // its head in the backup
     struct bp_index *index;      // loaded, after it has been sealed
 };

@@ -1,6 +1,7 @@
 // rebuild_test.c - the nodes of ledgers are rebuilt after the metadata has gone back.
 #include <string.h>
 
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/rig.h"
 
 #define WINDOW_NS (700 * OX_SEC)
@@ -42,7 +43,7 @@ static void rebuild(struct rig *r, bool accept_loss, enum ox_err err, const char
         for (size_t i = 0; i < op.hidden.count; i++)
             ox_str_addf(&text, "object %c;", op.hidden.pairs[i].key[strlen(op.hidden.pairs[i].key) - 1]);
         for (size_t i = 0; i < op.lost.count; i++)
-            ox_str_addf(&text, "%s;", op.lost.pairs[i].key);
+            ox_str_addf(&text, "%s;", strstr(op.lost.pairs[i].key, "journal") ? "a journal" : op.lost.pairs[i].key);
         add_ids(&text, "gone", &op.gone);
         add_ids(&text, "damaged", &op.damaged);
         assert_string_equal(ox_str_get(&text), losses);
@@ -372,6 +373,93 @@ static void test_a_rebuild_needs_the_whole_bucket_to_itself(void **state)
     assert_int_equal(rig_count_nodes(r, "journals/"), 0);
 }
 
+// The objects of a bucket at one moment.
+struct bucket_copy {
+    char *keys[16];
+    struct ox_buf objects[16];
+    size_t count;
+};
+
+static struct bucket_copy copy_bucket(struct rig *r)
+{
+    struct bucket_copy copy = {.count = ox_sim_bucket_count(r->bucket, "")};
+    assert_true(copy.count <= OX_COUNT(copy.keys));
+    for (size_t i = 0; i < copy.count; i++) {
+        copy.keys[i] = ox_strdup(rig_key(r, "", i));
+        copy.objects[i] = ox_buf_ref(*ox_sim_bucket_find(r->bucket, copy.keys[i]));
+    }
+    return copy;
+}
+
+// Repacks everything, and then puts the copy in the bucket's place.
+static void repack_and_put_back(struct rig *r, struct bucket_copy *take_copy)
+{
+    ox_sim_run_for(r->sim, WINDOW_NS);
+    rig_crash(r, 0);
+    rig_lead(r, 1, 15 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/") + rig_count_nodes(r, "pending/"), 0);
+    go_back(r, back_up(r));
+    ox_sim_bucket_empty(r->bucket);
+    for (size_t i = 0; i < take_copy->count; i++) {
+        ox_sim_bucket_store(r->bucket, take_copy->keys[i], take_copy->objects[i]);
+        ox_buf_unref(&take_copy->objects[i]);
+        ox_free(take_copy->keys[i]);
+    }
+}
+
+static void test_an_older_bucket_gives_its_entries_from_the_journal(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *open = rig_write(r, 0, 1, 2);
+    ox_sim_run_for(r->sim, WINDOW_NS);
+    assert_int_equal(rig_append(r, open, 10), OX_OK);
+    assert_int_equal(rig_close(r, rig_write(r, 0, 2, 2)), OX_OK);
+    ox_ledger_release(rig_write(r, 0, 3, 1));
+    struct bucket_copy copy = copy_bucket(r);
+    assert_int_equal(rig_delete(r, 0, 3), OX_OK);
+    repack_and_put_back(r, &copy);
+    rebuild(r, true, OX_OK, "");
+    expect_entries(r, 1, 30);
+    expect_entries(r, 2, 20);
+    assert_int_equal(state_of(r, 3, &(enum ox_ledger_state){0}), OX_E_NO_LEDGER);
+}
+
+static void test_an_older_bucket_does_not_shorten_a_ledger(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 0, 1, 2);
+    struct bucket_copy copy = copy_bucket(r);
+    assert_int_equal(rig_append(r, l, 10), OX_OK);
+    repack_and_put_back(r, &copy);
+    rebuild(r, false, OX_OK, "a journal;gone 1;");
+    assert_int_equal(rig_count_nodes(r, "pending/"), 0);
+    rebuild(r, true, OX_OK, "ledger 1;damaged 1;");
+    rig_lead(r, 1, 15 * OX_SEC);
+    assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, 29);
+    struct ox_read read = {.first = 0, .last = 19, .bytes_max = 1 << 20};
+    ox_op_init(&read.op, r->places[1]->loop, ox_sim_done, "read");
+    ox_ledger_read(l, &read);
+    assert_int_equal(ox_sim_wait(r->sim, &read.op), OX_OK);
+    assert_int_equal(read.count, 20);
+    rig_check_read(1, &read);
+}
+
+// A broker on a copy of the metadata has sealed the journal after its first object, and the writer has gone on.
+static void test_a_journal_with_two_histories_is_reported(void **state)
+{
+    struct rig *r = *state;
+    struct ox_meta_memory_tree *backup = back_up(r);
+    (void)rig_write(r, 0, 1, 12);
+    char note[BP_KEY_BYTES];
+    bp_key_format(note, (struct bp_key){BP_KEY_SEALED, 1, .journal = bp_key_parse(rig_key(r, "j/", 0)).journal});
+    ox_sim_bucket_store(r->bucket, note, ox_buf_empty());
+    go_back(r, back_up(r));
+    rebuild(r, false, OX_OK, "a journal;");
+    go_back(r, backup);
+    rebuild(r, false, OX_OK, "a journal;");
+}
+
 // Writers and a repacking leader work under faults, and the backup and the end come at random moments.
 static void run_seed(uint64_t seed)
 {
@@ -438,6 +526,9 @@ int main(void)
         RIG_TEST(test_overlapping_attempts_do_not_hide_later_chunks),
         RIG_TEST(test_a_damaged_chunk_does_not_replace_the_journal),
         RIG_TEST(test_a_rebuild_needs_the_whole_bucket_to_itself),
+        RIG_TEST(test_an_older_bucket_gives_its_entries_from_the_journal),
+        RIG_TEST(test_an_older_bucket_does_not_shorten_a_ledger),
+        RIG_TEST(test_a_journal_with_two_histories_is_reported),
         cmocka_unit_test(test_random_histories_are_rebuilt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
