@@ -135,6 +135,13 @@ static ox_step search_objects(struct ox_seq *q)
 
 // ---- the place
 
+// A bucket that answers, but does not match the metadata, may hold every entry. The error names the remedy.
+static bool search_is_refused(const struct storage_place *p, enum ox_err err)
+{
+    return p->uri && ox_storage_uri_is_bucket(p->uri) &&
+           (err == OX_E_CORRUPT || err == OX_E_CONFLICT || err == OX_E_UNSUPPORTED);
+}
+
 // Storage that somebody else has locked is not gone.
 static ox_step search_opened(struct ox_seq *q)
 {
@@ -143,7 +150,7 @@ static ox_step search_opened(struct ox_seq *q)
     bool closed = p && p->index == s->place && !ox_router_place(s->st->p.router, s->place);
     if (q->err != OX_OK) {
         bool unknown = s->opening.meta_failed || q->err == OX_E_LOCKED || q->err == OX_E_SHUTDOWN;
-        return closed && unknown ? OX_FINISH(q, q->err) : OX_GOTO(q, search_objects);
+        return closed && (unknown || search_is_refused(p, q->err)) ? OX_FINISH(q, q->err) : OX_GOTO(q, search_objects);
     }
     if (closed) {
         storage_place_attach(s->st, p, s->opening.place);
