@@ -1,6 +1,7 @@
 // roll.c - rollover, make before break: the next ledger takes appends while the old one closes; one compare-and-set records both (rules 3 to 6).
 #include "io/age.h"
 #include "mledger/log/mledger_int.h"
+#include "mledger/places.h"
 
 static struct mledger_impl *roll_impl(struct ox_seq *s)
 {
@@ -168,14 +169,28 @@ static ox_step roll_remake(struct ox_seq *s)
     return OX_SLEEP(s, due - now, roll_make);
 }
 
+static void roll_describe_old_end(const struct ml_roll *r, struct ox_kv *custom)
+{
+    OX_CLEANUP(ox_free_ptr)
+    char *end = ox_asprintf("%lld:%lld", (long long)r->old->where.id, (long long)r->old_entries);
+    OX_CLEANUP(ox_free_ptr)
+    char *bytes = ox_asprintf("%llu", (unsigned long long)r->old_bytes);
+    ox_kv_set(custom, OX_FOLLOWS, end);
+    ox_kv_set(custom, OX_FOLLOWS_BYTES, bytes);
+}
+
 static ox_step roll_make(struct ox_seq *s)
 {
     struct mledger_impl *impl = roll_impl(s);
     struct ox_ml_factory *f = impl->ml->factory;
+    struct ox_kv custom = {0};
+    ox_kv_copy(&custom, &impl->owner);
+    if (impl->roll.old_entries >= 0)
+        roll_describe_old_end(&impl->roll, &custom);
     impl->roll.tries++;
     ox_seq_bind(s, &impl->roll.io->create.op, "mledger.roll.create");
-    ox_router_create_in(f->router, &impl->roll.io->create, ox_ml_target(f, impl->ml->name), ml_list_max(impl->ml),
-                        &impl->owner);
+    ox_router_create_in(f->router, &impl->roll.io->create, ox_ml_target(f, impl->ml->name), ml_list_max(impl->ml), &custom);
+    ox_kv_fini(&custom);
     return OX_WAIT(s, roll_made);
 }
 

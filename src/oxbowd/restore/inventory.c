@@ -110,6 +110,10 @@ static struct held held_describe(uint32_t place, const struct ox_ledger_info *in
         l.kind = OX_ML_KIND_COMPACTED;
     if (!pair_parse(ox_kv_find(&info->custom, "pulsar/compactedTo"), &l.horizon.ledger, &l.horizon.entry))
         l.horizon = OX_POS_EARLIEST;
+    const char *bytes = ox_kv_find(&info->custom, OX_FOLLOWS_BYTES);
+    if (!pair_parse(ox_kv_find(&info->custom, OX_FOLLOWS), &l.follows.id, &l.follows.entries) ||
+        l.follows.entries < 0 || !bytes || ox_parse_i64(bytes, 0, INT64_MAX, &l.follows.bytes) != OX_OK)
+        l.follows.id = -1;
     l.copy = pair_parse(ox_kv_find(&info->custom, OX_COPY_OF), NULL, &l.where.id);
     const char *source = ox_kv_find(&info->custom, OX_COPY_LEDGER); // a compaction's retained copy has only this
     l.copy |= source && ox_parse_i64(source, 0, INT64_MAX, &l.where.id) == OX_OK;

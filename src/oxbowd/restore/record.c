@@ -56,6 +56,33 @@ static void draft_drop(struct draft *d, const struct ox_record_ledger *l, enum l
     ox_record_drop(d->record, l->id);
 }
 
+// The end of a closed ledger in its log. Its storage may hold more entries, which a later ledger has taken over.
+static struct ledger_end draft_find_end(const struct draft *d, int64_t id, const struct held *held)
+{
+    for (const struct held *l = held + 1; l < d->holder->ledgers + d->holder->count; l++) {
+        if (l->follows.id < 0 || l->where.id <= id || l->entries == 0 || l->gone || l->has_intent)
+            continue;
+        if (l->follows.id < id) // the log has abandoned this ledger
+            return (struct ledger_end){id, 0, 0};
+        if (l->follows.id == id && l->follows.entries < held->entries)
+            return l->follows;
+    }
+    return (struct ledger_end){id, held->entries, (int64_t)held->bytes};
+}
+
+static bool draft_is_empty(const struct draft *d, const struct held *held)
+{
+    return held->closed && draft_find_end(d, held->where.id, held).entries == 0;
+}
+
+static void draft_seal(struct draft *d, int64_t id, const struct held *held)
+{
+    struct ledger_end end = draft_find_end(d, id, held);
+    ox_record_seal(d->record, id, end.entries, (uint64_t)end.bytes, ox_wall_ms(d->restore->factory->loop));
+    if (end.entries < held->entries)
+        ox_record_set_ledger_property(d->record, id, OX_STAMP_TRUNCATED, "true");
+}
+
 static void draft_check_length(struct draft *d, const struct ox_record_ledger *l, const struct held *held)
 {
     struct ox_pos last = {l->id, l->entries - 1};
@@ -74,10 +101,10 @@ static void draft_check_length(struct draft *d, const struct ox_record_ledger *l
         draft_add_gap(d, (struct ox_gap){l->id, held->entries, OX_GAP_UNCOUNTED});
         d->end_lost = true;
     }
-    if (held->entries == 0)
+    if (draft_is_empty(d, held))
         return;
     d->outcome.extended |= !draft_went_back(d, held->where.place);
-    ox_record_seal(d->record, l->id, held->entries, held->bytes, ox_wall_ms(d->restore->factory->loop));
+    draft_seal(d, l->id, held);
 }
 
 static void draft_check_ledger(struct draft *d, struct ox_record_ledger l)
@@ -122,7 +149,7 @@ static void draft_adopt(struct draft *d, const struct held *l)
     }
     draft_end_open_ledger(d);
     ox_record_append_open(d->record, l->where.id);
-    ox_record_seal(d->record, l->where.id, l->entries, l->bytes, ox_wall_ms(d->restore->factory->loop));
+    draft_seal(d, l->where.id, l);
     draft_stamp(d, l->where.id, l);
     d->outcome.adopted++;
     d->outcome.extended = true;
@@ -147,7 +174,7 @@ static void draft_adopt_newer(struct draft *d, int64_t newest)
 {
     for (size_t i = 0; i < d->holder->count; i++) {
         const struct held *l = &d->holder->ledgers[i];
-        if (!held_may_have_messages(l) || l->where.id <= newest)
+        if (!held_may_have_messages(l) || l->where.id <= newest || draft_is_empty(d, l))
             continue;
         newest = l->where.id;
         const char *place = draft_place_name(d, l->where.place);
@@ -172,7 +199,8 @@ static void draft_report_bypassed(struct draft *d, int64_t newest)
         bool named = false;
         if (!held_may_have_messages(l) || l->gone || l->where.id > newest || l->where.id == reported ||
             ox_record_at(d->record, l->where.id) < count || (l->where.id < first && draft_went_back(d, l->where.place)) ||
-            ox_record_names(d->record, draft_place_name(d, 0), place, l->where.physical, &named) != OX_OK || named)
+            ox_record_names(d->record, draft_place_name(d, 0), place, l->where.physical, &named) != OX_OK || named ||
+            draft_is_empty(d, l))
             continue;
         reported = l->where.id;
         draft_lose(d, (struct loss){

@@ -9,6 +9,12 @@
 #include "mledger/places.h"
 #include "oxbowd/restore/restore.h"
 
+// Where a log has ended one of its ledgers.
+struct ledger_end {
+    int64_t id; // logical; -1: none
+    int64_t entries, bytes;
+};
+
 // A ledger as its cluster has it.
 struct held {
     struct ox_location where; // for a copy, `id` is that of its source
@@ -17,7 +23,8 @@ struct held {
     struct ox_pos horizon; // of a compacted ledger
     int64_t entries;       // final once it is closed
     uint64_t bytes;
-    bool ours; // it carries this instance's id
+    struct ledger_end follows; // OX_FOLLOWS
+    bool ours;                 // it carries this instance's id
     bool copy, closed;
     bool has_intent; // the metadata plans its delete or, in a check, its create
     bool gone;       // its entries are missing, or it is an unfinished copy

@@ -1,4 +1,5 @@
 // bucket_repair_test.c - whole brokers on a bucket: a restore of the metadata, give-up, and the sweep.
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -167,6 +168,72 @@ static void test_a_restore_lists_a_lost_object(void **state)
     scenario_end(s);
 }
 
+static void switch_to_bucket(struct scenario *s)
+{
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/cloud", "{\"metadataServiceUri\":\"" RIG_BUCKET_URI "\"}", ""));
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"cloud\"}", ""));
+    await_answer(s, "bookie-clusters/status", "\"DONE\"");
+}
+
+// Every put fails, but those of journal objects take effect.
+static void fail_puts(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    (void)ctx;
+    if (call->request.verb != OX_BUCKET_PUT)
+        return;
+    fate->err = OX_E_BUCKET_UNAVAILABLE;
+    fate->effect = strncmp(call->key, "j/", 2) == 0;
+}
+
+// The bucket has no note that those entries are void. Only the ledger that took them over shows it.
+static void test_entries_that_were_written_again_elsewhere_are_restored_once(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(false);
+    rig_set(s->rig, "managedLedgerMaxEntriesPerLedger", "50000");
+    rig_set(s->rig, "bucketWriteTimeoutSeconds", "3");
+    start(s);
+    switch_to_bucket(s);
+    struct ox_meta_memory_tree *backup = back_up_under_traffic(s);
+    ox_sim_bucket_faults(s->rig->bucket)->choose = fail_puts;
+    rig_run(s->rig, OX_SEC);
+    assert_true(scenario_ask(s, "POST", "bookie-clusters/switch", "{\"target\":\"default\"}", ""));
+    traffic_await_progress(s->traffic);
+    traffic_finish(s->traffic); // its oracle does not allow for acknowledgements that go back with the metadata
+    s->traffic = NULL;
+    char entries[48];
+    int count = 0;
+    do {
+        assert_true(++count < 2000);
+        snprintf(entries, sizeof entries, "\"numberOfEntries\":%d,", count);
+    } while (!scenario_ask(s, "GET", TOPIC("t0/internalStats"), NULL, entries));
+    go_back(s, backup);
+    ox_sim_bucket_faults(s->rig->bucket)->choose = NULL;
+    restore(s, true, true, "2 topics have gained messages");
+    start(s);
+    await_answer(s, TOPIC("t0/internalStats"), entries);
+    scenario_end(s);
+}
+
+static void test_give_up_leaves_a_bucket_alone_that_is_only_refused(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(false);
+    start(s);
+    switch_to_bucket(s);
+    s->traffic = traffic_start(s->rig, 1, 20 * OX_MS, NULL);
+    rig_run(s->rig, 12 * OX_SEC);
+    crash(s);
+    while (ox_sim_bucket_count(s->rig->bucket, "m/") > 0) // it is now behind the metadata
+        assert_true(ox_sim_bucket_lose(s->rig->bucket, ox_sim_bucket_key(s->rig->bucket, "m/", 0)));
+    start(s);
+    assert_false(scenario_ask(s, "POST", "bookie-clusters/give-up/cloud?acceptLoss=true", "{}", ""));
+    crash(s);
+    restore(s, true, true, "Restored the metadata");
+    start(s);
+    scenario_end(s);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -174,6 +241,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_follows_ledgers_that_were_moved_to_the_bucket),
         cmocka_unit_test(test_give_up_lets_a_topic_load_without_its_last_objects),
         cmocka_unit_test(test_a_restore_lists_a_lost_object),
+        cmocka_unit_test(test_entries_that_were_written_again_elsewhere_are_restored_once),
+        cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
