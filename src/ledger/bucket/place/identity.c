@@ -79,9 +79,10 @@ static ox_step identify_confirmed(struct ox_seq *s)
     if (s->err != OX_OK)
         return s->err == OX_E_BAD_VERSION ? OX_GOTO(s, identify_unclaim) : OX_FINISH(s, s->err);
     if (!y->adopt)
-        return identify_fail(y, OX_E_CONFLICT,
-                             "the prefix belongs to another cluster, or to metadata that has been lost; use an empty "
-                             "prefix, or the metadata that it was used with");
+        return identify_fail(
+            y, OX_E_CONFLICT,
+            "the prefix belongs to another cluster, or this cluster's metadata has been lost or comes from a "
+            "backup that predates the bucket; use an empty prefix, or the metadata that it was used with");
     identify_put_root(y);
     return OX_THEN(s, identify_unclaim);
 }
