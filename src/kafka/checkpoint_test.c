@@ -438,6 +438,32 @@ static void test_a_state_log_returns_to_the_switch_if_the_new_cluster_is_given_u
     ox_free(name);
 }
 
+// The snapshot of the switch is lost with the new cluster.
+static void test_a_rollback_keeps_a_state_log_until_its_next_snapshot(void **state)
+{
+    (void)state;
+    struct world w;
+    struct ox_state_logs logs;
+    world_init(&w);
+    w.rig.factory.is_rollback_place = is_old;
+    number_change(&w.rig, &logs, 0, 41);
+    world_switch(&w, NEW);
+    rig_settle(&w.rig);
+    struct ox_mledger *ml = ox_state_find(&logs, 3)->topic->ml;
+    int64_t first = ml->ledgers[0]->where.id;
+    ox_sim_run_for(w.rig.sim, 600 * OX_SEC);
+    w.dead[NEW] = true;
+    ox_router_activate(&w.rig.router, OLD);
+    ox_mledger_trim(ml);
+    ox_sim_run_for(w.rig.sim, OX_SEC);
+    assert_int_equal(ml->ledgers[0]->where.id, first);
+    world_switch(&w, OLD);
+    ox_sim_run_for(w.rig.sim, 600 * OX_SEC);
+    assert_true(ml->ledgers[0]->where.id > first);
+    world_fini(&w);
+    ox_state_logs_fini(&logs);
+}
+
 static void test_policies_and_state_logs_outlive_an_embedded_store(void **state)
 {
     (void)state;
@@ -528,6 +554,7 @@ int main(void)
         cmocka_unit_test(test_an_undecodable_event_still_suspends_deletion_after_a_checkpoint),
         cmocka_unit_test(test_a_state_log_returns_to_the_switch_if_the_new_cluster_is_given_up),
         cmocka_unit_test(test_an_idle_state_log_outlives_the_old_cluster_and_then_the_new_one),
+        cmocka_unit_test(test_a_rollback_keeps_a_state_log_until_its_next_snapshot),
         cmocka_unit_test(test_policies_and_state_logs_outlive_an_embedded_store),
         cmocka_unit_test(test_sequence_ids_outlive_the_old_cluster),
         cmocka_unit_test(test_kafka_offsets_outlive_the_old_cluster),

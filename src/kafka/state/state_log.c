@@ -38,9 +38,12 @@ static bool log_is_kept_for_rollback(const struct ox_mledger *ml, const struct o
     return kept;
 }
 
+// After a rollback, the snapshot is in a storage that may have died, so the ledgers before it wait for the next one.
 static bool log_may_trim(struct ox_ml_observer *o, const struct ox_ml_ledger *l)
 {
     const struct state_log *log = CONTAINER_OF(o, struct state_log, observer);
+    if (ox_ml_has_entries_elsewhere(l->ml, (struct ox_pos){log->snapshot.first.ledger, -1}))
+        return false;
     return l->where.id < log->snapshot.first.ledger && !log_is_kept_for_rollback(l->ml, l);
 }
 
