@@ -539,6 +539,16 @@ static void test_unregister_waits_until_losses_elsewhere_are_given_up(void **sta
     assert_err(broker_unregister(r->t.leader, "b"), OX_OK);
 }
 
+static void test_unregister_keeps_the_only_storage_that_is_open(void **state)
+{
+    struct rig *r = *state;
+    assert_err(broker_register(r->t.leader, "b", "sim:b"), OX_OK);
+    kill_store(r, 0);
+    assert_err(ask(r, "b", (struct ox_give_up){.accept_loss = true}, ox_storage_unregister_with), OX_E_CONFLICT);
+    assert_err(broker_unregister(r->t.leader, "b"), OX_E_CONFLICT);
+    assert_true(broker_says(r->t.leader, "the only storage that is open"));
+}
+
 static void test_unregister_refuses_a_cluster_that_another_broker_writes_to(void **state)
 {
     struct rig *r = *state;
@@ -677,6 +687,7 @@ int main(void)
         TEST(test_unregister_reads_each_primary_before_it_forgets_a_copy),
         TEST(test_unregister_gives_up_only_what_it_cannot_read),
         TEST(test_unregister_waits_until_losses_elsewhere_are_given_up),
+        TEST(test_unregister_keeps_the_only_storage_that_is_open),
         TEST(test_unregister_refuses_a_cluster_that_another_broker_writes_to),
         TEST(test_unregister_refuses_while_a_broker_does_not_say_where_it_writes),
         TEST(test_unregister_keeps_the_primary_of_a_loss_that_was_not_listed),

@@ -88,6 +88,15 @@ static ox_step leave_poll(struct ox_seq *s)
     return OX_WAIT(s, leave_walk);
 }
 
+// A broker whose active storage is not open starts only if another one is.
+static bool leave_is_last_open(const struct ox_router *router, uint32_t place)
+{
+    for (uint32_t i = 0; i < router->count; i++)
+        if (i != place && ox_router_place(router, i))
+            return false;
+    return ox_router_place(router, place) != NULL;
+}
+
 void ox_storage_unregister(struct ox_storage *st, struct ox_storage_call *c, const char *name)
 {
     ox_storage_unregister_with(st, c, name, &(struct ox_give_up){0});
@@ -108,6 +117,11 @@ void ox_storage_unregister_with(struct ox_storage *st, struct ox_storage_call *c
         storage_call_fail(st, c, OX_E_CONFLICT,
                           "the switch %s is not finished: wait for it, or abort it, before you unregister %s",
                           st->directive.switch_id, name);
+    } else if (leave_is_last_open(st->p.router, p->index)) {
+        storage_call_fail(st, c, OX_E_CONFLICT,
+                          "%s is the only storage that is open, and no broker could start without it: switch to it, or "
+                          "bring %s back",
+                          name, storage_active(st));
     } else if (storage_turn_take(st, c, "unregistration")) {
         struct leaving *l = ox_malloc(sizeof *l);
         l->st = st;
