@@ -9,6 +9,19 @@
 #include "disaster.h"
 
 #define SEEDS 60U
+#define BUCKET_SEEDS 24U
+
+static void expect_steps(uint64_t first, uint64_t seeds, const char *const *steps, size_t count)
+{
+    json_t *counts = json_object();
+    uint64_t hash;
+    for (uint64_t seed = first; seed < first + seeds; seed++)
+        assert_true(disaster_run(seed, false, counts, &hash));
+    for (size_t i = 0; i < count; i++)
+        if (!json_object_get(counts, steps[i]))
+            fail_msg("no seed reaches \"%s\"", steps[i]);
+    json_decref(counts);
+}
 
 static void test_seeds_reach_every_step(void **state)
 {
@@ -48,19 +61,37 @@ static void test_seeds_reach_every_step(void **state)
         "damage policy",
         "damage state",
     };
-    json_t *counts = json_object();
-    uint64_t hash;
     (void)state;
-    for (uint64_t seed = 1; seed <= SEEDS; seed++)
-        assert_true(disaster_run(seed, false, counts, &hash));
-    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++)
-        if (!json_object_get(counts, steps[i]))
-            fail_msg("no seed reaches \"%s\"", steps[i]);
-    json_decref(counts);
+    expect_steps(1, SEEDS, steps, sizeof steps / sizeof *steps);
+}
+
+static void test_seeds_reach_every_fault_of_a_bucket(void **state)
+{
+    static const char *const steps[] = {
+        "stop bucket",
+        "restore bucket",
+        "damage bucket",
+        "lose the answer to a PUT",
+        "apply a PUT late",
+        "lose the answer to a commit",
+        "freeze during an upload to j/",
+        "freeze during an upload to c/",
+        "write past a frozen broker",
+        "set-target NAMESPACE: done",
+        "tier: done",
+        "untier: done",
+        "give-up --accept-loss: lists losses",
+        "--restore-metadata --accept-loss: done",
+    };
+    (void)state;
+    expect_steps(DISASTER_BUCKET_SEEDS, BUCKET_SEEDS, steps, sizeof steps / sizeof *steps);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_seeds_reach_every_step)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_seeds_reach_every_step),
+        cmocka_unit_test(test_seeds_reach_every_fault_of_a_bucket),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,6 +24,11 @@ void run_note(struct run *run, const char *format, ...)
 // After a violation the rig stands still, but the caller's operation must end before its memory does.
 enum ox_err run_wait(struct run *run, struct ox_op *op)
 {
+    RIG_UNTIL(run->rig, !ox_op_pending(op) || run->freezing)
+    {
+    }
+    if (run->freezing)
+        requests_while_frozen(run);
     rig_wait(run->rig, op);
     return ox_op_pending(op) ? ox_sim_wait(run->rig->sim, op) : op->err;
 }
@@ -118,13 +123,15 @@ static void run_step(struct run *run)
 {
     static const struct {
         void (*take)(struct run *run);
-        uint32_t per_hundred;
-    } steps[] = {{operator_step, 42}, {step_write, 22},     {step_read, 5},      {step_consume, 4},
-                 {step_wait, 3},      {step_unload, 2},     {step_restart, 4},   {strike_site, 6},
-                 {strike_prepare, 6}, {strike_metadata, 2}, {step_end_outage, 4}};
+        uint32_t weight; // those after the first 100 need a bucket
+    } steps[] = {{operator_step, 42},         {step_write, 22},         {step_read, 5},
+                 {step_consume, 4},           {step_wait, 3},           {step_unload, 2},
+                 {step_restart, 4},           {strike_site, 6},         {strike_prepare, 6},
+                 {strike_metadata, 2},        {step_end_outage, 4},     {requests_disturb, 4},
+                 {requests_freeze_writer, 5}, {operator_place_data, 10}};
     size_t i = 0;
-    for (uint32_t roll = rig_roll(run->rig, 100); roll >= steps[i].per_hundred; i++)
-        roll -= steps[i].per_hundred;
+    for (uint32_t roll = rig_roll(run->rig, run->rig->bucket ? 119 : 100); roll >= steps[i].weight; i++)
+        roll -= steps[i].weight;
     if (run->must_restore && rig_roll(run->rig, 6) == 0)
         operator_restore_metadata(run);
     run_start_brokers(run);
@@ -169,6 +176,8 @@ static void run_finish(struct run *run)
     struct rig *r = run->rig;
     char why[400] = "";
     run->calm = true;
+    if (r->bucket)
+        requests_disturb(run);
     for (size_t i = 0; i < r->count; i++)
         ox_sim_arm(r->brokers[i].node, NULL, 0, OX_SIM_CRASH_PROCESS);
     for (size_t i = 0; i < SITES; i++)
@@ -231,9 +240,15 @@ struct run *run_new(uint64_t seed)
     static const char *const names[SITES] = {"default", "two"};
     struct run *run = ox_malloc(sizeof *run);
     uint64_t embedded = seed % 6 < 3 ? 0 : seed % 6 - 2; // a bit for each site
-    run->rig = rig_new(seed, embedded ? 1 : 1 + seed % 6);
+    size_t bucket = seed / DISASTER_BUCKET_SEEDS % 2 ? seed / 6 % SITES : SITES;
+    if (bucket < SITES && embedded == 1U << bucket) // no embedded store is left
+        run->rig = rig_new(seed, 3);
+    else
+        run->rig = rig_new(seed, embedded ? 1 : 1 + seed % 6);
     for (size_t i = 0; i < SITES; i++) {
-        if (embedded >> i & 1U)
+        if (i == bucket)
+            site_init_bucket(&run->sites[i], run->rig, names[i]);
+        else if (embedded >> i & 1U)
             site_init_disk(&run->sites[i], run->rig, names[i]);
         else
             site_init_bookies(&run->sites[i], run->rig, names[i], i);
@@ -241,8 +256,11 @@ struct run *run_new(uint64_t seed)
     run->model.rig = run->rig;
     run->model.sites = run->sites;
     run->home = 1;
-    run->strikes_left = 1 + rig_roll(run->rig, 4);
+    run->strikes_left = 1 + rig_roll(run->rig, STRIKES_MAX);
+    run->client_timeout_ns = CLIENT_TIMEOUT_NS;
     run_configure(run);
+    if (run->rig->bucket)
+        requests_configure(run);
     return run;
 }
 
@@ -268,6 +286,10 @@ bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_has
     for (enum item_kind kind = 0; kind < ITEM_KINDS; kind++)
         if (!clients_write(run, kind))
             rig_violation(r, "%s cannot be written", item_topic(kind));
+    if (r->bucket)
+        requests_disturb(run);
+    for (int i = 0; r->bucket && i < 2; i++) // a site is seldom restored if it has no backup from the start
+        strike_prepare(run);
     for (uint32_t steps = 20 + rig_roll(r, 60); steps > 0 && !r->violation[0]; steps--)
         run_step(run);
     if (!r->violation[0])

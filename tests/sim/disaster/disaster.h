@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define DISASTER_BUCKET_SEEDS 1000U // this many seeds have no bucket, the next as many have one, and so on
+
 // Runs the storage verbs in random order while whole clusters fail. Prints the violation and returns false if there is
 // one. `counts` is NULL, or an object in which the run counts its steps, such as "cleanup: done" or "damage schema".
 bool disaster_run(uint64_t seed, bool verbose, json_t *counts, uint64_t *ret_hash);

@@ -21,10 +21,18 @@ struct run {
     bool calm;           // no more disasters or crashes
     bool must_restore;   // something came from a backup, and `oxbowd --restore-metadata` has not run since
     bool seen[ITEMS_MAX];
+    uint64_t client_timeout_ns;
+
+    // Only with a bucket:
+    uint32_t lost_commits;       // the percentage of the place's metadata writes that get no answer
+    const char *freeze_prefix;   // NULL, or the next broker that uploads such a key is to be frozen
+    struct rig_broker *freezing; // NULL, or the broker that has just done so
+    enum item_kind frozen_kind;  // what clients write meanwhile
 };
 
 // Prepares a run whose brokers are not started yet. With seed % 6 below 3, it has two BookKeeper clusters and up to
 // three brokers. Otherwise it has one broker, and the first site, the second or both are embedded stores.
+// In every other thousand of seeds, a bucket takes the place of one site.
 struct run *run_new(uint64_t seed);
 // Frees a run whose brokers have stopped.
 void run_free(struct run *run);
@@ -82,12 +90,25 @@ struct item *clients_saw(struct run *run, enum item_kind kind, const void *bytes
 
 // Runs the next verb of the guide, or any other, and checks its answer.
 void operator_step(struct run *run);
+// Sets or removes the namespace's target or tier rule, so that both sites take writes.
+void operator_place_data(struct run *run);
 // Stops the brokers and runs `oxbowd --restore-metadata`, then again with `--accept-loss` if it lists losses.
 void operator_restore_metadata(struct run *run);
 // Does what the guide says after a disaster, so that every topic serves from run->home.
 void operator_recover(struct run *run);
 // Moves everything to run->home and unregisters the other site. False if a verb has refused.
 bool operator_retire(struct run *run);
+
+// ---- requests.c, for runs with a bucket
+
+// Chooses the bucket's latencies and the brokers' settings for it.
+void requests_configure(struct run *run);
+// Chooses new rates for the faults of requests, which are all 0 once the run is calm.
+void requests_disturb(struct run *run);
+// Writes items, and freezes the broker that next uploads a journal object or a chunk.
+void requests_freeze_writer(struct run *run);
+// Freezes run->freezing, writes to the same topic through another broker, and thaws it.
+void requests_while_frozen(struct run *run);
 
 // ---- strikes.c
 

@@ -3,7 +3,10 @@
 
 #include <string.h>
 
+#include "base/text.h"
+#include "mledger/format/compacted_record.h"
 #include "mledger/format/record.h"
+#include "mledger/nodes/cursor_node.h"
 #include "mledger/places.h"
 #include "schema/store/locator.h"
 
@@ -65,6 +68,20 @@ static void reading_match_log(const struct reading *r, const struct ox_record *r
     }
 }
 
+static void reading_match_compacted(const struct ox_record *record, struct holding *l)
+{
+    struct ox_compacted_list listed = {0};
+    OX_ASSERT(ox_record_compacted(record, &listed) == OX_OK);
+    for (size_t i = 0; i < listed.count; i++) {
+        struct ox_copies locations = {0};
+        ox_compacted_add_locations(&listed.items[i], &locations);
+        if (ox_copies_find(&locations, l->site->name, l->stored->id))
+            l->compacted_id = listed.items[i].id;
+        ox_copies_fini(&locations);
+    }
+    ox_compacted_list_fini(&listed);
+}
+
 static void reading_log(const struct reading *r, const char *log, struct ox_buf value)
 {
     struct ox_record *record = ox_record_new();
@@ -73,12 +90,30 @@ static void reading_log(const struct reading *r, const char *log, struct ox_buf 
         struct holding *l = &r->holdings->ledgers[i];
         if (l->kind != LEDGER_CURSOR && custom_is(l, "pulsar/managed-ledger", log))
             reading_match_log(r, record, l);
+        if (l->kind == LEDGER_COMPACTED && custom_is(l, "pulsar/managed-ledger", log))
+            reading_match_compacted(record, l);
     }
     ox_record_free(record);
 }
 
-static void reading_cursor(const struct reading *r, struct ox_buf value)
+// The newest compacted ledger that a cursor references. `own` is the cursor's ledger, or NULL.
+static int64_t cursor_compacted_id(struct ox_arena *arena, const Mldata__ManagedCursorInfo *info, const struct holding *own)
 {
+    int64_t newest = ml_compacted_id(info->properties, info->n_properties);
+    for (size_t i = 0; own && i < own->stored->count; i++) {
+        Mldata__PositionInfo *position;
+        if (own->stored->entries[i].len == 0)
+            continue;
+        OX_ASSERT(ox_position_decode(arena, own->stored->entries[i], &position) == OX_OK);
+        newest = OX_MAX(newest, ml_compacted_id(position->properties, position->n_properties));
+    }
+    return newest;
+}
+
+// `name` is "LOG/CURSOR".
+static void reading_cursor(const struct reading *r, const char *name, struct ox_buf value)
+{
+    const struct holding *own = NULL;
     struct ox_arena arena;
     Mldata__ManagedCursorInfo *info;
     const char *stamp = NULL;
@@ -89,7 +124,18 @@ static void reading_cursor(const struct reading *r, struct ox_buf value)
             stamp = info->cursor_properties[i]->value;
     for (size_t i = 0; i < r->holdings->count; i++) {
         struct holding *l = &r->holdings->ledgers[i];
-        l->named |= l->kind == LEDGER_CURSOR && ledger_is(r, l, stamp, info->cursors_ledger_id);
+        if (l->kind == LEDGER_CURSOR && ledger_is(r, l, stamp, info->cursors_ledger_id)) {
+            l->named = true;
+            own = l;
+        }
+    }
+    for (size_t i = 0; i < r->holdings->count; i++) {
+        struct holding *l = &r->holdings->ledgers[i];
+        const char *log = l->kind == LEDGER_COMPACTED ? ox_kv_find(&l->stored->custom, "pulsar/managed-ledger") : NULL;
+        if (!log || !ox_starts_with(name, log) || strcmp(name + strlen(log), "/" ML_COMPACTION_CURSOR) != 0)
+            continue;
+        l->newest_in_use = cursor_compacted_id(&arena, info, own);
+        l->cursor_whole = info->cursors_ledger_id < 0 || (own && own->whole);
     }
     ox_arena_fini(&arena);
 }
@@ -114,7 +160,7 @@ static void reading_node(void *ctx, const char *path, struct ox_buf value)
     if (of_log && depth == LOG_DEPTH)
         reading_log(ctx, path + strlen(LOGS_ROOT), value);
     else if (of_log && depth == LOG_DEPTH + 1)
-        reading_cursor(ctx, value);
+        reading_cursor(ctx, path + strlen(LOGS_ROOT), value);
     else if (depth == SCHEMA_DEPTH && strncmp(path, OX_SCHEMAS_ROOT "/", sizeof OX_SCHEMAS_ROOT) == 0)
         reading_schema(ctx, value);
 }
@@ -135,6 +181,7 @@ static void holdings_add(struct holdings *s, const struct site *site, const stru
     struct holding *l = &s->ledgers[s->count++];
     *l = (struct holding){.site = site, .stored = stored, .whole = true, .copy = ox_kv_find(&stored->custom, OX_COPY_OF)};
     l->kind = ledger_kind_of(l);
+    l->compacted_id = l->newest_in_use = -1;
     for (size_t i = 0; i < stored->count; i++)
         l->whole &= stored->entries[i].len > 0;
 }

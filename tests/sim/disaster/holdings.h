@@ -22,6 +22,10 @@ struct holding {
     bool verified; // it is a primary whose digest is on record
     bool whole;    // it has every entry, undamaged
     bool copy;     // a move has written it
+    // Of a compacted ledger that the record lists:
+    int64_t compacted_id;  // its logical id; otherwise -1
+    int64_t newest_in_use; // the newest such id in the intact positions of the topic's compaction cursor, or -1
+    bool cursor_whole;     // all of those positions are intact
 };
 
 struct holdings {

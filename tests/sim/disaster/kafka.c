@@ -36,7 +36,7 @@ static const void *caller_ask(struct caller *c, enum ox_kafka_api_key key, int v
     ox_op_init(&c->call.op, ox_sim_loop(r->outside), ox_sim_done, "kafka.call");
     c->call.key = key;
     c->call.version = (int16_t)version;
-    c->call.timeout_ns = c->run->calm ? 5 * CLIENT_TIMEOUT_NS : CLIENT_TIMEOUT_NS;
+    c->call.timeout_ns = c->run->calm ? 5 * CLIENT_TIMEOUT_NS : c->run->client_timeout_ns;
     ox_kafka_call(c->client, &c->call, request);
     return run_wait(c->run, &c->call.op) == OX_OK ? c->call.response : NULL;
 }
@@ -46,7 +46,7 @@ static bool caller_try(struct caller *c, bool (*attempt)(struct caller *c, void 
 {
     struct rig *r = c->run->rig;
     for (size_t tries = 0; tries < 2 * r->count && !r->violation[0]; tries++) {
-        if (attempt(c, ctx))
+        if (!r->brokers[c->broker].frozen && attempt(c, ctx)) // a simulated connect would wait until it thaws
             return true;
         caller_disconnect(c);
         c->broker = (c->broker + 1) % r->count;

@@ -39,6 +39,19 @@ bool item_is_due(const struct item *item)
     return item->acknowledged && !item->given_up && item->copies.named;
 }
 
+// The result of a compaction is referenced from when its cursor names it. Damage to the cursor does not undo that.
+static bool model_is_unfinished(struct model *m, const struct holding *l, enum cause cause)
+{
+    const char *log = ox_kv_find(&l->stored->custom, "pulsar/managed-ledger");
+    if (l->compacted_id < 0)
+        return false;
+    json_int_t in_use = l->newest_in_use;
+    if (cause != CAUSE_RESTORE || !l->cursor_whole)
+        in_use = OX_MAX(in_use, json_integer_value(json_object_get(m->history, log)));
+    json_object_set_new(m->history, log, json_integer(in_use));
+    return l->compacted_id > in_use;
+}
+
 // True if a ledger that the metadata does not reference still counts as a copy. One that the broker has dropped does
 // not, because that step was checked at the time, and the delete may follow much later.
 static bool model_is_spare(struct model *m, const struct holding *l, enum cause cause)
@@ -100,7 +113,8 @@ void model_audit(struct model *m, enum cause cause, const char *what)
     holdings_fini(&m->holdings);
     holdings_read(&m->holdings, m->sites);
     for (size_t i = 0; i < m->holdings.count; i++) {
-        const struct holding *l = &m->holdings.ledgers[i];
+        struct holding *l = &m->holdings.ledgers[i];
+        l->named &= !model_is_unfinished(m, l, cause);
         bool spare = model_is_spare(m, l, cause);
         if (l->named || spare)
             model_search(m, l, found);
@@ -110,7 +124,7 @@ void model_audit(struct model *m, enum cause cause, const char *what)
         if (cause == CAUSE_BROKER && item->acknowledged && !item->given_up)
             item_audit(m, item, &found[i], what);
         item->copies = found[i];
-        item->audited = true;
+        item->audited = item->acknowledged;
     }
 }
 

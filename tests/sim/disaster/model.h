@@ -33,7 +33,7 @@ struct item {
     enum item_kind kind;
     char marker[MARKER_BYTES];
     bool acknowledged; // the broker has confirmed the write
-    bool audited;      // `copies` is valid
+    bool audited;      // `copies` is from after the acknowledgement
     bool given_up;     // the operator has accepted its loss
     struct copies copies;
     int64_t position[2]; // the ledger and entry, or the offset, that the broker confirmed; -1: none
@@ -53,7 +53,7 @@ struct model {
     struct item items[ITEMS_MAX];
     size_t count;
     struct holdings holdings; // of the last audit
-    json_t *history;          // by "SITE:LEDGER": "named", "dropped" or "orphaned"
+    json_t *history; // by "SITE:LEDGER": "named", "dropped" or "orphaned"; by log: its newest compacted ledger in use
 };
 
 // The topic that stores the items of a kind.

@@ -1,4 +1,4 @@
-// operator.c - the verbs of `oxbowctl bookie-clusters`, and the checks of their answers.
+// operator.c - the verbs of `oxbowctl storage`, and the checks of their answers.
 #include <stdio.h>
 #include <string.h>
 
@@ -77,6 +77,15 @@ static const struct verb verbs[] = {
     {"give-up", "POST", "/give-up/$", NULL, NULL, NULL},
     {"give-up --accept-loss", "POST", "/give-up/$?acceptLoss=true", NULL, NULL, "/give-up/$"},
     {"unregister --accept-loss", "DELETE", "/$?acceptLoss=true", NULL, check_unregister, "/give-up/$"},
+};
+
+// Only runs with a bucket use these. The first two undo what the others do.
+static const struct verb placements[] = {
+    {"remove-target NAMESPACE", "DELETE", "/namespaces/" RIG_NS "/target", NULL, NULL, NULL},
+    {"untier", "DELETE", "/namespaces/" RIG_NS "/tier", NULL, NULL, NULL},
+    {"tier", "PUT", "/namespaces/" RIG_NS "/tier", "{\"storage\":\"$\",\"afterMs\":0,\"keepMs\":0}", NULL, NULL},
+    {"tier --keep", "PUT", "/namespaces/" RIG_NS "/tier", "{\"storage\":\"$\",\"sizeBytes\":0,\"keepMs\":3000}", NULL, NULL},
+    {"set-target NAMESPACE", "PUT", "/namespaces/" RIG_NS "/target", TARGET, NULL, NULL},
 };
 
 static const struct verb whole_ledgers = {"give-up --whole-ledgers", "POST", "/give-up/$?acceptLoss=true",
@@ -203,6 +212,11 @@ void operator_step(struct run *run)
         verb_run(run, &verbs[rig_roll(run->rig, OX_COUNT(verbs))], &run->sites[rig_roll(run->rig, SITES)]);
 }
 
+void operator_place_data(struct run *run)
+{
+    verb_run(run, &placements[rig_roll(run->rig, OX_COUNT(placements))], &run->sites[rig_roll(run->rig, SITES)]);
+}
+
 static void restore_say(void *ctx, const char *line)
 {
     if (strncmp(line, "lost: ", strlen("lost: ")) == 0)
@@ -228,6 +242,9 @@ static bool restore_once(struct run *run, bool accept_loss, json_t *lost)
     }
     if (accept_loss)
         model_give_up(&run->model, lost);
+    for (size_t i = 0; i < SITES; i++)
+        if (b->trouble.len == 0 && run->sites[i].state == SITE_UP && run->model.holdings.registered[i])
+            site_forget_metadata(&run->sites[i], 0);
     model_audit(&run->model, CAUSE_BROKER, "--restore-metadata");
     return b->trouble.len == 0;
 }
@@ -254,6 +271,8 @@ void operator_recover(struct run *run)
         run->home = 1 - run->home;
     for (size_t i = 0; i < OX_COUNT(undo); i++)
         operator_run(run, undo[i], run->home);
+    for (size_t i = 0; run->rig->bucket && i < 2; i++)
+        verb_run(run, &placements[i], &run->sites[run->home]);
     operator_run(run, "switch --supersede", run->home);
     operator_watch(run, 20 * OX_SEC);
     for (size_t i = 0; i < SITES; i++)

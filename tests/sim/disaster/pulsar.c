@@ -34,8 +34,9 @@ static struct session *session_new(struct run *run, enum item_kind kind)
     s->run = run;
     s->kind = kind;
     snprintf(s->topic, sizeof s->topic, "persistent://" RIG_NS "/%s", item_topic(kind));
-    struct ox_client_config config = {
-        .net = ox_sim_net(run->rig->outside), .service_url = ox_sim_node_name(b->node), .timeout_ns = CLIENT_TIMEOUT_NS};
+    struct ox_client_config config = {.net = ox_sim_net(run->rig->outside),
+                                      .service_url = ox_sim_node_name(b->node),
+                                      .timeout_ns = run->client_timeout_ns};
     OX_ASSERT(ox_client_new(&config, &s->client) == OX_OK);
     return s;
 }
@@ -70,8 +71,8 @@ void pulsar_write(struct run *run, struct item *items, size_t count)
     if (!s)
         return;
     session_op(s, &open.call.op);
-    ox_client_producer_open(s->client, &open,
-                            &(struct ox_client_producer_config){.topic = s->topic, .send_timeout_ns = CLIENT_TIMEOUT_NS});
+    ox_client_producer_open(
+        s->client, &open, &(struct ox_client_producer_config){.topic = s->topic, .send_timeout_ns = run->client_timeout_ns});
     if (run_wait(run, &open.call.op) == OX_OK) {
         for (size_t i = 0; i < count && session_send(s, open.producer, &items[i]); i++) {}
         ox_client_producer_close(open.producer, session_op(s, &open.call.op));

@@ -16,7 +16,8 @@ bool rest_start(struct run *run, struct ox_http_call *call, const char *method, 
     char *url = ox_asprintf("http://%s/admin/v2/%s", b->id, path);
     if (run->rig->verbose)
         fprintf(stderr, ">>> %s %s %s\n", method, url, body ? body : "");
-    *call = (struct ox_http_call){.timeout_ns = strstr(path, "bookie-clusters") ? RIG_LIMIT_NS - OX_SEC : CLIENT_TIMEOUT_NS};
+    *call = (struct ox_http_call){.timeout_ns =
+                                      strstr(path, "bookie-clusters") ? RIG_LIMIT_NS - OX_SEC : run->client_timeout_ns};
     ox_op_init(&call->op, ox_sim_loop(run->rig->outside), ox_sim_done, "rest");
     ox_http_call(ox_sim_net(run->rig->outside), call, method, url, body);
     return true;

@@ -1,14 +1,16 @@
-// site.h - a whole bookie cluster that a test can stop, damage, back up, restore and read without the broker.
+// site.h - a whole storage that a test can stop, damage, back up, restore and read without the broker.
 #ifndef TESTS_SIM_DISASTER_SITE_H
 #define TESTS_SIM_DISASTER_SITE_H
 
 #include "../cluster/rig.h"
 
 #define SITES 2U
+#define STRIKES_MAX 4U
 
 // A ledger as it is stored.
 struct stored_ledger {
     int64_t id;
+    uint64_t nonce; // in a bucket
     struct ox_kv custom;
     struct ox_buf *entries; // a damaged or missing entry is empty
     size_t count;
@@ -38,6 +40,9 @@ struct site {
 
     struct ox_sim_cluster *bookies, *saved_bookies; // of a BookKeeper cluster
     struct ox_memory_table *table, *saved_table;    // of an embedded store, which is on the first broker's disk
+    struct ox_sim_bucket *bucket, *saved_bucket;    // of a bucket, like the next two
+    struct ox_meta_memory_tree *replaced[STRIKES_MAX];
+    size_t replaced_count;
 };
 
 struct site_ops {
@@ -45,7 +50,7 @@ struct site_ops {
     void (*scan)(struct site *s, struct stored_ledgers *ret);
     // Stops the site or starts it again. Stopping an embedded store kills its broker, and removes its files if it is gone.
     void (*set_down)(struct site *s, bool down);
-    // Flips a bit in every replica of an intact entry.
+    // Flips a bit in every replica of an intact entry. A bucket may damage or lose the whole object instead.
     void (*damage)(struct site *s, const struct stored_ledger *ledger, size_t entry);
     // Takes a backup.
     void (*save)(struct site *s);
@@ -58,6 +63,13 @@ struct site_ops {
 void site_init_bookies(struct site *s, struct rig *r, const char *name, size_t index);
 // Prepares an embedded store in the directory /NAME as a site.
 void site_init_disk(struct site *s, struct rig *r, const char *name);
+// Adds the rig's bucket as a site.
+void site_init_bucket(struct site *s, struct rig *r, const char *name);
+// To be called before the metadata goes back in time. A bucket's ledgers are described there, and its scans go on
+// finding the entries that only the present metadata locates. Other sites are not affected.
+void site_remember_metadata(struct site *s);
+// Undoes all but the first `keep` of those calls, once the metadata must locate every entry again.
+void site_forget_metadata(struct site *s, size_t keep);
 // The source of the embedded stores' ledger tables, for the rig. `sites` is borrowed.
 struct ox_table_source site_tables(struct site sites[SITES]);
 

@@ -15,9 +15,16 @@ static void site_set_state(struct site *site, enum site_state state)
         site->ops->set_down(site, state != SITE_UP);
 }
 
+static const char *site_kind(const struct site *site)
+{
+    if (site->bucket)
+        return "bucket";
+    return site->table ? "store" : "bookies";
+}
+
 static void strike_stop(struct run *run, struct site *site)
 {
-    run_note(run, "stop %s", site->table ? "store" : "bookies");
+    run_note(run, "stop %s", site_kind(site));
     site_set_state(site, SITE_DOWN);
 }
 
@@ -39,12 +46,13 @@ static void strike_damage(struct run *run, struct site *site)
     if (run->rig->verbose)
         fprintf(stderr, "=== entry %zu of ledger %lld in %s\n", entry, (long long)victim->stored->id, site->name);
     run_note(run, "damage %s", ledger_kind_name(kind));
+    run_note(run, "damage %s", site_kind(site));
     site->ops->damage(site, victim->stored, entry);
 }
 
 static void strike_restore(struct run *run, struct site *site)
 {
-    run_note(run, "restore %s", site->table ? "store" : "bookies");
+    run_note(run, "restore %s", site_kind(site));
     site_set_state(site, SITE_DOWN);
     site->ops->restore(site);
     run->must_restore = site->outdated = true;
@@ -133,6 +141,8 @@ void strike_metadata(struct run *run)
     struct ox_meta_memory_tree *current = ox_meta_memory_tree_new();
     ox_meta_memory_tree_copy(current, r->tree);
     run_note(run, "restore the metadata");
+    for (size_t i = 0; i < SITES; i++)
+        site_remember_metadata(&run->sites[i]);
     metadata_replace(run, run->saved_metadata);
     run_start_brokers(run);
     rig_run(r, 3 * OX_SEC);
@@ -144,6 +154,8 @@ void strike_metadata(struct run *run)
     if (refused && rig_roll(r, 3) == 0) {
         run_stop_brokers(run);
         run_note(run, "put the current metadata back");
+        for (struct site *site = run->sites; site < run->sites + SITES; site++)
+            site_forget_metadata(site, site->bucket ? site->replaced_count - 1 : 0);
         metadata_replace(run, current);
     } else {
         model_doubt_cursor(&run->model, NULL);
