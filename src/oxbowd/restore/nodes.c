@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "broker/compaction/cleaner.h"
 #include "broker/format/compaction_entry.h"
 #include "mledger/nodes/cursor_node.h"
 #include "oxbowd/restore/restore_int.h"
@@ -166,19 +167,23 @@ static int64_t compacted_entry_kafka_end(struct ox_buf stored)
     return e.is_batch ? ox_kbatch_end(&e.batch) : -1;
 }
 
+// If the last entry is damaged, the partition derives the offset from its log, and `give-up` deals with the entry.
 static ox_step compaction_write(struct ox_seq *s)
 {
     struct nodes *n = nodes_of(s);
     const struct held *l = n->outcome.compacted;
-    char ledger_key[] = "CompactedTopicLedger", end_key[] = "KafkaEndOffset";
+    char ledger_key[] = "CompactedTopicLedger", end_key[] = "KafkaEndOffset", repaired_key[] = OX_COMPACTION_REPAIRED;
     Mldata__LongProperty ledger = MLDATA__LONG_PROPERTY__INIT, end = MLDATA__LONG_PROPERTY__INIT;
     Mldata__LongProperty *properties[] = {&ledger, &end};
-    if (s->err != OX_OK && l->entries > 0)
+    bool damaged = s->err == OX_E_CORRUPT;
+    if (s->err != OX_OK && !damaged && l->entries > 0)
         return OX_FINISH(s, s->err);
     ledger.name = ledger_key;
     ledger.value = l->where.id;
-    end.name = end_key;
-    end.value = s->err == OX_OK ? compacted_entry_kafka_end(n->entry) : -1;
+    end.name = damaged ? repaired_key : end_key;
+    end.value = damaged ? 1 : -1;
+    if (s->err == OX_OK)
+        end.value = compacted_entry_kafka_end(n->entry);
     return nodes_put(n, ML_COMPACTION_CURSOR, cursor_node_new(l->horizon, properties, end.value < 0 ? 1 : 2), hold_begin);
 }
 

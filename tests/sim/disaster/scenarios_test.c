@@ -98,11 +98,40 @@ static void test_give_up_lists_a_lost_snapshot(void **state)
     }
 }
 
+static void test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged(void **state)
+{
+    (void)state;
+    struct run *run = run_new(SEED_EMBEDDED);
+    struct rig *r = run->rig;
+    rig_start_all(r);
+    clients_prepare(run);
+    run->saved_metadata = ox_meta_memory_tree_new();
+    ox_meta_memory_tree_copy(run->saved_metadata, r->tree);
+    pulsar_write(run, model_add(&run->model, ITEM_KEYED_MESSAGE), 1);
+    assert_true(rest_call(run, "PUT", "persistent/" RIG_NS "/keyed/compaction", NULL, NULL));
+    rig_run(r, 3 * OX_SEC);
+    assert_true(rig_stop_all(r));
+    model_audit(&run->model, CAUSE_BROKER, "a compaction");
+    const struct holding *l = run->model.holdings.ledgers;
+    while (l->kind != LEDGER_COMPACTED)
+        l++;
+    run->sites[0].ops->damage(&run->sites[0], l->stored, l->stored->count - 1);
+    ox_meta_memory_tree_copy(r->tree, run->saved_metadata);
+    model_audit(&run->model, CAUSE_RESTORE, "a restore");
+    run->must_restore = true;
+    operator_restore_metadata(run);
+    assert_false(run->must_restore);
+    assert_true(run_start_brokers(run));
+    assert_true(rig_stop_all(r));
+    run_free(run);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_restore_of_the_metadata_lists_a_lost_snapshot),
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
+        cmocka_unit_test(test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
