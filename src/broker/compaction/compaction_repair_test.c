@@ -191,6 +191,31 @@ static void test_the_former_ledger_serves_when_its_successor_is_given_up(void **
     world_fini(&w);
 }
 
+// Of several lost ledgers in a row, the record lists only the newest.
+static void test_a_horizon_may_lie_in_any_of_several_lost_ledgers(void **state)
+{
+    (void)state;
+    struct world w;
+    struct ox_ml_property property;
+    struct ox_cursor_ack ack = {0};
+    char gap[64];
+    world_init(&w);
+    five_keys(&w, false);
+    put(&w, "k6=a");
+    struct ox_pos horizon = {w.t->ml->last.ledger + 100, 1};
+    snprintf(gap, sizeof gap, "%lld:0:2", (long long)horizon.ledger + 1);
+    rig_op(&w.r, &property.op);
+    ox_mledger_set_property(w.t->ml, &property, OX_PROPERTY_LOST, gap);
+    assert_int_equal(rig_wait(&w.r, &property.op), OX_OK);
+    world_crash(&w);
+    struct ox_cursor *cursor = ox_cursor_find(w.t->ml, "__compaction");
+    rig_op(&w.r, &ack.op);
+    ox_cursor_mark_delete(cursor, &ack, horizon);
+    assert_int_equal(rig_wait(&w.r, &ack.op), OX_OK);
+    assert_true(ox_pos_equal(cursor->mark_delete, horizon));
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +224,7 @@ int main(void)
         cmocka_unit_test(test_a_ledger_that_cannot_be_checked_is_kept),
         cmocka_unit_test(test_an_unfinished_ledger_is_not_adopted),
         cmocka_unit_test(test_the_former_ledger_serves_when_its_successor_is_given_up),
+        cmocka_unit_test(test_a_horizon_may_lie_in_any_of_several_lost_ledgers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

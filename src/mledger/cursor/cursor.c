@@ -51,9 +51,15 @@ struct ox_pos cursor_after(const struct ox_mledger *ml, struct ox_pos mark_delet
     return gone ? (struct ox_pos){mark_delete.ledger, mark_delete.entry + 1} : ox_ml_next(ml, mark_delete);
 }
 
+// Of several lost ledgers with no surviving one between them, only the newest has a gap.
 static bool cursor_is_lost_horizon(const struct ox_cursor *c, struct ox_pos p)
 {
-    return c->ml->lost.count > 0 && strcmp(c->name, ML_COMPACTION_CURSOR) == 0 && ox_gaps_find(&c->ml->lost, p);
+    const struct ox_mledger *ml = c->ml;
+    if (ml->lost.count == 0 || strcmp(c->name, ML_COMPACTION_CURSOR) != 0 || p.entry < 0)
+        return false;
+    const struct ox_gap *gap = ox_gaps_from(&ml->lost, p);
+    size_t at = OX_LOWER_BOUND(i, ml->ledger_count, ml->ledgers[i]->where.id < p.ledger);
+    return gap && (ox_gaps_find(&ml->lost, p) || at == ml->ledger_count || ml->ledgers[at]->where.id > gap->ledger);
 }
 
 struct ox_pos cursor_clamp(const struct ox_cursor *c, struct ox_pos p)
