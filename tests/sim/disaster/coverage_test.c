@@ -10,16 +10,19 @@
 
 #define SEEDS 60U
 #define BUCKET_SEEDS 24U
+#define SEEDS_MAX 200U
 
+// Any change of the product reshuffles the runs, so further seeds follow while a rare step has not been reached.
 static void expect_steps(uint64_t first, uint64_t seeds, const char *const *steps, size_t count)
 {
     json_t *counts = json_object();
-    uint64_t hash;
-    for (uint64_t seed = first; seed < first + seeds; seed++)
-        assert_true(disaster_run(seed, false, counts, &hash));
-    for (size_t i = 0; i < count; i++)
+    uint64_t hash, done = 0;
+    for (size_t i = 0; i < count; i++) {
+        while (done < seeds || (done < SEEDS_MAX && !json_object_get(counts, steps[i])))
+            assert_true(disaster_run(first + done++, false, counts, &hash));
         if (!json_object_get(counts, steps[i]))
             fail_msg("no seed reaches \"%s\"", steps[i]);
+    }
     json_decref(counts);
 }
 

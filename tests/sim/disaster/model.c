@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define MARKER_START "mkr"
+#define HISTORY_KEY_BYTES 48U
 
 const char *item_topic(enum item_kind kind)
 {
@@ -39,6 +40,13 @@ bool item_is_due(const struct item *item)
     return item->acknowledged && !item->given_up && item->copies.named;
 }
 
+// NULL for a ledger that the metadata has never referenced.
+static const char *model_history(const struct model *m, const struct holding *l, char key[HISTORY_KEY_BYTES])
+{
+    snprintf(key, HISTORY_KEY_BYTES, "%s:%" PRId64, l->site->name, l->stored->id);
+    return json_string_value(json_object_get(m->history, key));
+}
+
 // The result of a compaction is referenced from when its cursor names it. Damage to the cursor does not undo that.
 static bool model_is_unfinished(struct model *m, const struct holding *l, enum cause cause)
 {
@@ -56,9 +64,8 @@ static bool model_is_unfinished(struct model *m, const struct holding *l, enum c
 // not, because that step was checked at the time, and the delete may follow much later.
 static bool model_is_spare(struct model *m, const struct holding *l, enum cause cause)
 {
-    char key[48];
-    snprintf(key, sizeof key, "%s:%" PRId64, l->site->name, l->stored->id);
-    const char *before = json_string_value(json_object_get(m->history, key)), *now = l->named ? "named" : before;
+    char key[HISTORY_KEY_BYTES];
+    const char *before = model_history(m, l, key), *now = l->named ? "named" : before;
     if (!l->named && before && strcmp(before, "named") == 0)
         now = cause == CAUSE_RESTORE ? "orphaned" : "dropped";
     if (now != before)
@@ -147,9 +154,10 @@ void model_give_up(struct model *m, const json_t *lost)
 void model_doubt_cursor(struct model *m, const struct site *site)
 {
     bool hit = !site;
+    char key[HISTORY_KEY_BYTES];
     for (size_t i = 0; i < m->holdings.count; i++) {
         const struct holding *l = &m->holdings.ledgers[i];
-        hit |= l->kind == LEDGER_CURSOR && l->named && l->site == site;
+        hit |= l->kind == LEDGER_CURSOR && l->site == site && (l->named || !model_history(m, l, key));
     }
     for (struct item *item = m->items; hit && item < m->items + m->count; item++)
         item->ack = item->ack == ACK_CONFIRMED ? ACK_IN_DOUBT : item->ack;

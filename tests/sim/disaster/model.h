@@ -69,7 +69,8 @@ bool item_is_due(const struct item *item);
 void model_audit(struct model *m, enum cause cause, const char *what);
 // Exempts the items of the ledgers that a command lists as lost, unless they have an undamaged copy.
 void model_give_up(struct model *m, const json_t *lost);
-// Stops requiring that the subscription remembers its acknowledgements, if its cursor ledger is in a site.
+// Stops requiring that the subscription remembers its acknowledgements, if its cursor ledger, or the one that it is
+// changing to, is in a site.
 void model_doubt_cursor(struct model *m, const struct site *site);
 // Checks that each item that older metadata has orphaned in a running, registered site is listed in `lost` (may be NULL).
 // With a list, the orphans are given up.

@@ -65,6 +65,8 @@ void site_init_bookies(struct site *s, struct rig *r, const char *name, size_t i
 void site_init_disk(struct site *s, struct rig *r, const char *name);
 // Adds the rig's bucket as a site.
 void site_init_bucket(struct site *s, struct rig *r, const char *name);
+// True if the site is a bucket that is up, and the broker is repacking a group of ledgers in it.
+bool site_is_repacking(const struct site *s, const struct rig_broker *b);
 // To be called before the metadata goes back in time. A bucket's ledgers are described there, and its scans go on
 // finding the entries that only the present metadata locates. Other sites are not affected.
 void site_remember_metadata(struct site *s);

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "ledger/bucket/format/node.h"
+#include "ledger/bucket/core/place_int.h"
 #include "site.h"
 
 // A scan with the nodes of one metadata tree.
@@ -149,6 +149,15 @@ void site_forget_metadata(struct site *s, size_t keep)
 }
 
 // ---- disasters
+
+bool site_is_repacking(const struct site *s, const struct rig_broker *b)
+{
+    struct oxbowd *oxbowd = s->bucket && s->state == SITE_UP ? rig_serving(b) : NULL;
+    uint32_t index;
+    if (!oxbowd || ox_router_find(&oxbowd->router, s->name, &index) != OX_OK || !ox_router_place(&oxbowd->router, index))
+        return false;
+    return bp_place_of(ox_router_place(&oxbowd->router, index))->repacking;
+}
 
 static void bucket_set_down(struct site *s, bool down)
 {

@@ -59,6 +59,21 @@ static void strike_restore(struct run *run, struct site *site)
     site_set_state(site, SITE_UP);
 }
 
+// A repack records a group's chunks after it has read them all back, so its evidence can be older than GRACE_NS.
+static void strike_allow_grace(struct run *run, const struct site *site)
+{
+    uint64_t end_ns = ox_sim_now(run->rig->sim) + GRACE_NS;
+    bool repacking[RIG_BROKERS_MAX] = {0}, any = true;
+    for (size_t i = 0; i < run->rig->count; i++)
+        repacking[i] = site_is_repacking(site, &run->rig->brokers[i]);
+    RIG_UNTIL(run->rig, !any && ox_sim_now(run->rig->sim) >= end_ns)
+    {
+        any = false;
+        for (size_t i = 0; i < run->rig->count; i++)
+            any |= repacking[i] = repacking[i] && site_is_repacking(site, &run->rig->brokers[i]);
+    }
+}
+
 void strike_site(struct run *run)
 {
     struct site *site = &run->sites[rig_roll(run->rig, SITES)];
@@ -78,7 +93,7 @@ void strike_site(struct run *run)
         for (uint32_t i = 1 + rig_roll(run->rig, 3); i > 0; i--, model_audit(&run->model, CAUSE_DISASTER, "damage"))
             strike_damage(run, site);
     model_audit(&run->model, CAUSE_DISASTER, "a disaster");
-    rig_run(run->rig, GRACE_NS);
+    strike_allow_grace(run, site);
     model_audit(&run->model, CAUSE_DISASTER, "a disaster");
 }
 
