@@ -12,6 +12,8 @@
 #include "ledger/bucket/write/journal_int.h"
 
 #define LEDGERS_AT_ONCE 32u
+#define QUIET_NS (2 * OX_SEC) // between two listings, which must show the same journal objects
+#define LISTINGS_MAX 4u       // a stopped broker's last requests may still change the first ones
 
 struct rebuild;
 
@@ -27,6 +29,8 @@ struct rebuild {
     struct bp_findings found;
     struct ox_bucket_call list;
     bool identity_listed;
+    uint32_t listings;
+    uint64_t digest; // of the journal objects in the last one
     struct ox_meta_children pending;
     size_t next; // index of the journal in hand
     struct ox_meta_get get;
@@ -345,6 +349,30 @@ static ox_step rebuild_list_pending(struct ox_seq *s)
     return OX_WAIT(s, rebuild_pending_listed);
 }
 
+static uint64_t journals_digest(const struct bp_findings *found)
+{
+    uint64_t digest = 0;
+    for (size_t i = 0; i < found->key_count; i++)
+        if (found->keys[i].kind == BP_KEY_JOURNAL)
+            digest += found->keys[i].journal + found->keys[i].object;
+    return digest;
+}
+
+// A broker on another copy of the metadata is not registered in this one. Only its writes show it.
+static ox_step rebuild_await_quiet(struct ox_seq *s)
+{
+    struct rebuild *r = bp_job_of(s);
+    uint64_t digest = journals_digest(&r->found);
+    if (digest == r->digest)
+        return OX_GOTO(s, rebuild_list_pending);
+    if (++r->listings == LISTINGS_MAX)
+        return rebuild_refuse(r, OX_E_CONFLICT, "a broker is writing to it; stop all brokers");
+    r->digest = digest;
+    r->found.key_count = 0;
+    r->identity_listed = false;
+    return OX_SLEEP(s, QUIET_NS, rebuild_list);
+}
+
 // Footers do not say whose journal they are from, and a journal that is adopted is later deleted.
 static ox_step rebuild_page_listed(struct ox_seq *s)
 {
@@ -366,7 +394,7 @@ static ox_step rebuild_page_listed(struct ox_seq *s)
         return rebuild_refuse(r, OX_E_PLACE_CHANGED, "its listing lacks the object `identity`, so it is incomplete");
     ox_seq_bind(s, &r->op, "bucket.rebuild.identity");
     bp_identity_check(r->job.place, &r->op, OX_BUCKET_BACKGROUND, 0);
-    return OX_THEN(s, rebuild_list_pending);
+    return OX_THEN(s, rebuild_await_quiet);
 }
 
 static ox_step rebuild_list(struct ox_seq *s)

@@ -460,6 +460,20 @@ static void test_a_journal_with_two_histories_is_reported(void **state)
     rebuild(r, false, OX_OK, "a journal;");
 }
 
+static void test_a_rebuild_refuses_beside_a_writer(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 1, 1, 1);
+    struct ox_place_rebuild op = {.accept_loss = true};
+    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "rebuild");
+    ox_place_rebuild(r->places[0], &op);
+    while (ox_op_pending(&op.op))
+        assert_int_equal(rig_append(r, l, 1), OX_OK);
+    assert_int_equal(op.op.err, OX_E_CONFLICT);
+    assert_non_null(strstr(op.why, "a broker is writing"));
+    ox_place_rebuild_fini(&op);
+}
+
 // Writers and a repacking leader work under faults, and the backup and the end come at random moments.
 static void run_seed(uint64_t seed)
 {
@@ -529,6 +543,7 @@ int main(void)
         RIG_TEST(test_an_older_bucket_gives_its_entries_from_the_journal),
         RIG_TEST(test_an_older_bucket_does_not_shorten_a_ledger),
         RIG_TEST(test_a_journal_with_two_histories_is_reported),
+        RIG_TEST(test_a_rebuild_refuses_beside_a_writer),
         cmocka_unit_test(test_random_histories_are_rebuilt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
