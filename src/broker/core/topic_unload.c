@@ -4,24 +4,37 @@
 #include "broker/core/topic_int.h"
 #include "mledger/loss.h"
 
+#define CHECKPOINT_PATIENCE_NS (30 * OX_SEC)
+
 struct unloading {
-    struct ox_op step, *op;
+    struct ox_op step, *op; // `op` is NULL once it has timed out
+    struct ox_timer timeout;
     struct ox_topic *topic;
 };
 
 static void unloading_finish(struct ox_op *step)
 {
     struct unloading *u = CONTAINER_OF(step, struct unloading, step);
-    ox_op_finish(u->op, step->err);
+    if (u->op)
+        ox_op_finish(u->op, step->err);
     ox_topic_put(u->topic);
     ox_free(u);
+}
+
+// A bucket creates a ledger without a request, so the checkpoint may wait for a storage that takes no writes.
+static void unloading_timed_out(struct ox_timer *timer)
+{
+    struct unloading *u = CONTAINER_OF(timer, struct unloading, timeout);
+    ox_op_finish(u->op, OX_E_TIMEOUT);
+    u->op = NULL;
 }
 
 // While the state in memory could still be saved, the topic stays loaded.
 static void unloading_close(struct ox_op *step)
 {
     struct unloading *u = CONTAINER_OF(step, struct unloading, step);
-    if (u->topic->state == OX_TOPIC_GONE || (step->err && !ox_ml_is_unreadable(step->err))) {
+    ox_timer_stop(&u->timeout);
+    if (!u->op || u->topic->state == OX_TOPIC_GONE || (step->err && !ox_ml_is_unreadable(step->err))) {
         unloading_finish(step);
         return;
     }
@@ -43,6 +56,8 @@ void topic_unload_log(void *ctx, struct ox_op *op, const char *log, bool checkpo
         *u = (struct unloading){.op = op, .topic = t};
         ox_op_begin(op);
         ox_topic_hold(t);
+        ox_timer_init(&u->timeout, op->loop, unloading_timed_out);
+        ox_timer_start(&u->timeout, CHECKPOINT_PATIENCE_NS);
         ox_op_init(&u->step, op->loop, unloading_close, "topic.checkpoint");
         ox_topic_checkpoint(t, &u->step);
     }

@@ -155,7 +155,7 @@ void model_doubt_cursor(struct model *m, const struct site *site)
 {
     bool hit = !site;
     char key[HISTORY_KEY_BYTES];
-    for (size_t i = 0; i < m->holdings.count; i++) {
+    for (size_t i = 0; site && i < m->holdings.count; i++) {
         const struct holding *l = &m->holdings.ledgers[i];
         hit |= l->kind == LEDGER_CURSOR && l->site == site && (l->named || !model_history(m, l, key));
     }

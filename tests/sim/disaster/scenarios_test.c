@@ -10,7 +10,8 @@
 #include "disaster_int.h"
 #include "kafka/state/state_log.h"
 
-#define SEED_EMBEDDED 3 // one broker, which starts on an embedded store
+#define SEED_EMBEDDED 3  // one broker, which starts on an embedded store
+#define SEED_BUCKET 1008 // one broker, which starts on a bucket
 
 static bool commit(struct run *run, struct item *group)
 {
@@ -126,12 +127,29 @@ static void test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged(v
     run_free(run);
 }
 
+// The state log rolls over into the same bucket, so its checkpoint waits for as long as the bucket refuses it.
+static void test_give_up_answers_while_the_active_bucket_denies_access(void **state)
+{
+    (void)state;
+    struct run *run = run_new(SEED_BUCKET);
+    struct ox_http_call call;
+    rig_start_all(run->rig);
+    kafka_create_topics(run);
+    assert_true(commit(run, model_add(&run->model, ITEM_OFFSET)));
+    ox_sim_bucket_faults(run->sites[0].bucket)->refusal = OX_E_BUCKET_DENIED;
+    assert_true(rest_start(run, &call, "POST", "bookie-clusters/give-up/default?acceptLoss=true", NULL));
+    assert_int_not_equal(rest_finish(run, &call, NULL), 0);
+    assert_true(rig_stop_all(run->rig));
+    run_free(run);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_restore_of_the_metadata_lists_a_lost_snapshot),
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
         cmocka_unit_test(test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged),
+        cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
