@@ -14,7 +14,7 @@ def metric(broker, name):
     return value
 
 
-def test_the_console_shows_a_bucket(new_broker, uri):
+def test_the_console_shows_a_bucket_and_the_cold_tier(new_broker, uri):
     need("chromium", "npm")
     broker = new_broker.start(*SETTINGS)
     bulk.publish(broker.port, "orders", 1000, b"x" * 2000)
@@ -26,8 +26,8 @@ def test_the_console_shows_a_bucket(new_broker, uri):
         console.fill("URI", uri)
         console.submit()
         console.shows("cloud · Bucket", console.card("Storage"))
-        storage(broker, "switch", "cloud", "--wait")
-        storage(broker, "move-data", "cloud", "--wait")
+        storage(broker, "tier", "cloud", "--all", "--after", "0s")
+        console.shows(re.compile(r"Ledgers coming back[\d.]+ MiB"), console.card("Cold tier"))
         console.shows(re.compile(r"To repack\d+ \([\d.]+ MiB\)"), console.card("Bucket cloud"))
         console.snapshot("storage-bucket")
         assert console.faults == []
