@@ -178,8 +178,9 @@ struct ox_place_mark {
     struct ox_op op;
     const char *instance; // in, borrowed during the call
     uint64_t at_least;    // in: the mark is raised to this if it is lower; 0 only reads it
-    bool confirmed;       // in: the result must not come from a server that lags behind
-    uint64_t value;       // result; 0: there is no mark
+    uint64_t recorded; // in, or 0: a bucket whose confirmed mark is lower takes no writes until a read finds this one
+    bool confirmed;    // in: the result must not come from a server that lags behind
+    uint64_t value;    // result; 0: there is no mark
 };
 
 // For a place that describes its ledgers in the broker's metadata store: brings that description up to date after a

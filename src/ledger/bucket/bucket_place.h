@@ -8,7 +8,8 @@
 
 struct ox_bucket;
 
-#define OX_BUCKET_PLACE_WHY_BYTES 320 // a sentence that names the cause of an error
+#define OX_BUCKET_PLACE_WHY_BYTES 320           // a sentence that names the cause of an error
+#define OX_BUCKET_PLACE_IDENTITY_KEY "identity" // the object that shows a prefix to be a place
 
 // Every size and time of the place. docs/design/0047-ledgers-in-a-bucket.md explains the terms.
 struct ox_bucket_place_config {
@@ -51,6 +52,7 @@ struct ox_bucket_place_open {
 // PLACE_CHANGED if the identity is gone too. While the bucket is down or refuses writes, creates fail at once, and
 // ox_place_capacity says why. The capacity has no sizes. OX_OPEN_REWRITE answers CONFLICT. The journals of stopped
 // brokers are repacked only by ox_place_upkeep. Raising a mark does not read it, so the result is `at_least`.
+// Reading a mark also starts a check that the committed objects of this process's journal still exist.
 void ox_bucket_place_open(struct ox_bucket_place_open *op, const struct ox_bucket_place_params *params);
 
 #endif

@@ -102,6 +102,7 @@ static ox_step job_mark(struct generation_job *j, uint64_t at_least, bool confir
     if (!job_place(j))
         return OX_FINISH(&j->seq, OX_E_PLACE_CLOSED);
     j->mark = (struct ox_place_mark){.instance = j->instance, .at_least = at_least, .confirmed = confirmed};
+    j->mark.recorded = j->goal == GENERATION_ADVANCE ? j->first.previous : 0;
     ox_seq_bind(&j->seq, &j->mark.op, "generation.mark");
     ox_place_mark(job_place(j), &j->mark);
     return ox_seq_goto(&j->seq, then, "generation.mark", OX_STEP_WAIT);

@@ -84,6 +84,7 @@ static ox_step owner_cluster_done(struct ox_seq *s)
     if (s->err != OX_OK || o->restoring || o->job.verdict == GENERATION_MATCHES)
         return OX_GOTO(s, owner_next_store);
     bool ahead = o->job.verdict == GENERATION_AHEAD;
+    o->failed = o->failed || !ahead; // so it is compared again, because the current storage may be put back
     ox_error(s->loop->log, "oxbowd.generation.mismatch", "cluster=%s reason=" OX_LOG_Q, name,
              ahead ? "the storage is ahead of the metadata, so the metadata comes from a backup"
                    : "the storage is behind the metadata, so it comes from a backup");

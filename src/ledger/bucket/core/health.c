@@ -12,6 +12,9 @@
 #define PROBE_PAUSE_MAX_NS (2 * OX_SEC)
 
 static const char changed_why[] = "the bucket's object `identity` is missing or has changed; restore the bucket";
+static const char behind_why[] =
+    "the bucket is behind the metadata, so it comes from a backup; put the current one back, "
+    "or stop all brokers and run oxbowd --restore-metadata";
 
 struct identity_check {
     struct bp_job job;
@@ -112,6 +115,15 @@ void bp_trouble(struct bp_place *p, enum ox_err err, const char *why)
     }
     p->trouble = err;
     snprintf(p->trouble_why, sizeof p->trouble_why, "%.*s", (int)sizeof p->trouble_why - 1, why);
+    if (err == OX_E_PLACE_CHANGED)
+        p->stop_writers(p, why);
+}
+
+void bp_set_behind(struct bp_place *p, bool behind)
+{
+    p->behind = behind;
+    if (behind)
+        p->stop_writers(p, behind_why);
 }
 
 enum ox_err bp_writable(const struct bp_place *p, const char **ret_why)
@@ -120,5 +132,9 @@ enum ox_err bp_writable(const struct bp_place *p, const char **ret_why)
     enum ox_err err = outage ? OX_E_BUCKET_UNAVAILABLE : p->trouble;
     if (err != OX_OK && ret_why)
         *ret_why = outage ? outage : p->trouble_why;
-    return err;
+    if (err != OX_OK || !p->behind)
+        return err;
+    if (ret_why)
+        *ret_why = behind_why;
+    return OX_E_PLACE_CHANGED;
 }

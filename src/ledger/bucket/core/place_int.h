@@ -31,6 +31,9 @@ struct bp_place {
 
     enum ox_err trouble; // why writes fail, until a probe has succeeded; otherwise OK
     char trouble_why[BP_WHY_BYTES];
+    bool behind; // its mark is older than the metadata has recorded, so writes fail
+    // Fails the pending and later appends of all open ledgers with PLACE_CHANGED.
+    void (*stop_writers)(struct bp_place *p, const char *why);
 
     struct ox_map indexes;   // struct bp_index, by journal
     struct ox_map writers;   // struct bp_writer, by nonce: the ledgers that this process may still append to
@@ -98,7 +101,10 @@ enum ox_err bp_journal_went_back(struct bp_place *p) OX_CHECKED;
 // OK, or the error with which a write would fail. *ret_why (may be NULL) then borrows the cause.
 enum ox_err bp_writable(const struct bp_place *p, const char **ret_why) OX_CHECKED;
 // Notes that the bucket has failed a write or lost its identity. Creates then fail until a probe succeeds.
+// PLACE_CHANGED also stops all writers, because the bucket may lack what they have stored.
 void bp_trouble(struct bp_place *p, enum ox_err err, const char *why);
+// Notes whether the bucket is older than the metadata. If so, it stops all writers, and creates fail.
+void bp_set_behind(struct bp_place *p, bool behind);
 // Reads the identity object. A missing object, or an empty listing, means something only if this succeeds afterwards.
 // Errors: PLACE_CHANGED, and those of the bucket. `timeout_ns` is as in a call of the bucket.
 void bp_identity_check(struct bp_place *p, struct ox_op *op, enum ox_bucket_traffic traffic, uint64_t timeout_ns);

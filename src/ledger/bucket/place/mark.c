@@ -5,6 +5,7 @@
 
 #include "ledger/bucket/core/objects.h"
 #include "ledger/bucket/place/parts.h"
+#include "ledger/bucket/write/writer.h"
 
 #define MARK_TIMEOUT_NS (3 * OX_SEC) // a broker that is stopping waits for it
 #define MARK_DIGITS 20u
@@ -46,6 +47,10 @@ static ox_step marker_listed(struct ox_seq *s)
         return OX_GOTO(s, marker_list);
     if (m->smaller.count >= SMALLER_MAX)
         bp_delete_objects(m->job.place, NULL, &m->smaller);
+    bool behind = m->op->value < m->op->recorded;
+    if (m->op->recorded > 0 && (!behind || m->op->confirmed))
+        bp_set_behind(m->job.place, behind);
+    bp_journal_audit(m->job.place);
     if (m->op->value > 0)
         return OX_FINISH(s, OX_OK);
     ox_seq_bind(s, &m->check, "bucket.mark.identity");

@@ -190,6 +190,7 @@ static struct bp_place *place_new(struct ox_loop *loop, const struct ox_bucket_p
     p->bucket = params->give_bucket;
     p->meta = params->meta;
     p->config = *config;
+    p->stop_writers = bp_stop_writers;
     ox_list_init(&p->idle);
     ox_list_init(&p->sleepers);
     ox_list_init(&p->repackers);

@@ -115,6 +115,69 @@ static void test_largest_mark_counts_and_stays(void **state)
     assert_int_equal(mark(r, 1, 0, &value), OX_E_PLACE_CHANGED);
 }
 
+static void test_no_append_is_acknowledged_once_the_identity_is_gone(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *bulk, *l = rig_write(r, 0, 1, 1);
+    struct ox_append flying;
+    uint64_t value;
+    assert_int_equal(rig_create(r, 0, 2, true, &bulk), OX_OK);
+    assert_int_equal(rig_append(r, bulk, 1), OX_OK);
+    r->faults->put_ns = OX_SEC;
+    rig_start_append(l, &flying, 10, ox_sim_done);
+    ox_sim_run_for(r->sim, 300 * OX_MS);
+    ox_sim_bucket_empty(r->bucket);
+    assert_int_equal(mark(r, 0, 0, &value), OX_E_PLACE_CHANGED);
+    enum ox_err err = ox_sim_wait(r->sim, &flying.op);
+    ox_buf_unref(&flying.parts[0]);
+    assert_int_equal(err, OX_E_PLACE_CHANGED);
+    *r->counts = (struct ox_sim_bucket_counts){0};
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_CHANGED);
+    assert_int_equal(rig_close(r, bulk), OX_E_PLACE_CHANGED);
+    assert_int_equal(r->counts->requests[OX_BUCKET_PUT], 0);
+}
+
+// Reads the mark as a running broker does, whose metadata has recorded `recorded`.
+static void compare_mark(struct rig *r, uint64_t recorded)
+{
+    struct ox_place_mark op = {.instance = "ab12", .recorded = recorded, .confirmed = true};
+    ox_op_init(&op.op, rig_place(r, 0)->loop, ox_sim_done, "mark");
+    ox_place_mark(r->places[0], &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    ox_sim_run_for(r->sim, 10 * OX_SEC);
+}
+
+static void test_bucket_with_an_older_mark_takes_no_writes(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 0, 1, 1);
+    uint64_t value;
+    assert_int_equal(mark(r, 0, 5, &value), OX_OK);
+    compare_mark(r, 5);
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
+    compare_mark(r, 6);
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_CHANGED);
+    assert_int_equal(rig_create(r, 0, 2, false, &l), OX_E_PLACE_CHANGED);
+    assert_int_equal(mark(r, 1, 6, &value), OX_OK); // the current bucket is back
+    compare_mark(r, 6);
+    (void)rig_write(r, 0, 2, 1);
+}
+
+static void test_writer_notices_that_committed_objects_are_gone(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = rig_write(r, 0, 1, 5);
+    r->faults->page_keys = 2;
+    compare_mark(r, 0);
+    assert_true(ox_sim_bucket_lose(r->bucket, rig_key(r, "j/", 4)));
+    assert_int_equal(rig_append(r, l, 1), OX_OK);
+    compare_mark(r, 0);
+    assert_int_equal(rig_append(r, l, 1), OX_E_PLACE_FAILED);
+    assert_int_equal(rig_close(r, l), OX_OK);
+    assert_int_equal(l->info.last_entry, 50);
+    (void)rig_write(r, 0, 2, 1);
+}
+
 static void test_concurrent_ids_differ(void **state)
 {
     struct rig *r = *state;
@@ -143,6 +206,9 @@ int main(void)
         RIG_TEST(test_prefix_of_other_metadata_is_refused),
         RIG_TEST(test_silent_bucket_fails_opens_and_marks_soon),
         RIG_TEST(test_largest_mark_counts_and_stays),
+        RIG_TEST(test_no_append_is_acknowledged_once_the_identity_is_gone),
+        RIG_TEST(test_bucket_with_an_older_mark_takes_no_writes),
+        RIG_TEST(test_writer_notices_that_committed_objects_are_gone),
         RIG_TEST(test_concurrent_ids_differ),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -238,6 +238,14 @@ void bp_journal_stop(struct bp_place *p)
         bp_journal_end(p->journal, OX_E_SHUTDOWN, ox_err_text(OX_E_SHUTDOWN));
 }
 
+void bp_stop_writers(struct bp_place *p, const char *why)
+{
+    if (p->journal)
+        bp_journal_end(p->journal, OX_E_PLACE_CHANGED, why);
+    OX_MAP_EACH_OF(&p->writers, struct bp_writer, node, w)
+        bp_writer_stop(w, OX_E_PLACE_CHANGED);
+}
+
 bool bp_journal_is_current(const struct bp_place *p, uint64_t journal)
 {
     return p->journal && p->journal->index->journal == journal;

@@ -1,4 +1,4 @@
-// journal_int.h - the journal that this process appends to, for the three files that run it.
+// journal_int.h - the journal that this process appends to, for the files that run it.
 #ifndef LEDGER_BUCKET_WRITE_JOURNAL_INT_H
 #define LEDGER_BUCKET_WRITE_JOURNAL_INT_H
 
@@ -40,6 +40,9 @@ struct bp_journal {
     uint32_t built;         // the last object
     uint64_t sent_ns;       // when its upload began
     struct ox_timer flush;
+
+    // audit.c
+    uint64_t audit_due_ns;
 
     // window.c
     struct ox_timer window; // for the oldest object to reach the window's age, or for a retry

@@ -68,6 +68,8 @@ void bp_journal_notify(struct bp_writer *w, uint32_t record_bytes);
 void bp_journal_detach(struct bp_writer *w);
 // Ends p->journal, if there is one, because the place is closing.
 void bp_journal_stop(struct bp_place *p);
+// Implements bp_place.stop_writers.
+void bp_stop_writers(struct bp_place *p, const char *why);
 // True if this process is appending to the journal.
 bool bp_journal_is_current(const struct bp_place *p, uint64_t journal);
 
@@ -75,6 +77,12 @@ bool bp_journal_is_current(const struct bp_place *p, uint64_t journal);
 
 // The age of the oldest journal object that is not committed, or 0 if there is none.
 uint64_t bp_journal_stalled_ns(const struct bp_place *p);
+
+// ---- audit.c
+
+// Starts to check that the bucket still has the committed objects of p->journal, unless it has done so in the last
+// seconds. If one is missing, it ends the journal.
+void bp_journal_audit(struct bp_place *p);
 
 // ---- bulk.c
 
