@@ -79,8 +79,9 @@ static ox_step proof_open(struct ox_seq *q)
         return proof_fail(p, OX_E_TIMEOUT, "was not read", "the cluster has not answered for earlier ledgers");
     struct ox_kv owner = {0};
     storage_ledger_owner(p->st->factory, p->log, p->kind, p->cursor, &owner);
+    enum ox_open_mode mode = p->to_end && ox_storage_uri_is_bucket(place->uri) ? OX_OPEN_PEEK : OX_OPEN_READ_ONLY;
     ox_seq_bind(q, &p->open.op, "storage.proof.open");
-    ox_ledger_open(place, &p->open, p->where.physical, p->recover ? OX_OPEN_RECOVER : OX_OPEN_READ_ONLY, &owner);
+    ox_ledger_open(place, &p->open, p->where.physical, p->recover ? OX_OPEN_RECOVER : mode, &owner);
     ox_kv_fini(&owner);
     return OX_WAIT(q, proof_opened);
 }

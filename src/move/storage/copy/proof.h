@@ -37,6 +37,7 @@ struct data_proof {
     int64_t entries;              // in: it must hold at least so many; 0: the record has no count
     const char *digest;           // in: of all its entries, or NULL: the record has none
     struct ox_gaps gaps;          // in, borrowed: entries that need not be there; with any, digest must be NULL
+    bool to_end;                  // in: an open ledger in a bucket is intact only if no lost object hides its end
     bool (*go_on)(void *ctx);     // in, or NULL: asked before each read
     void *ctx;                    // in
     struct data_silence *silence; // in, or NULL

@@ -11,7 +11,7 @@ struct audit_item {
     struct ox_ml_named named;
 };
 
-static void audit_bad(struct audit *a, const char *log, struct ox_location where, int64_t entry, const char *reason)
+void audit_bad(struct audit *a, const char *log, struct ox_location where, int64_t entry, const char *reason)
 {
     if (a->bad_count++ >= AUDIT_BAD_MAX)
         return;
@@ -93,6 +93,7 @@ static void item_start(struct audit *a, const char *log, const struct ox_ml_foun
     item->digest = f->digest && item->proof.gaps.count == 0 ? ox_strdup(f->digest) : NULL;
     item->proof.cursor = item->cursor;
     item->proof.digest = item->digest;
+    item->proof.to_end = true;
     item->proof.silence = &a->silence;
     if (copy)
         item->proof.where = (struct ox_location){a->place, f->where.id, copy->physical};

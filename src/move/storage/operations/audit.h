@@ -22,5 +22,7 @@ struct audit {
 };
 // Starts; op must be initialised.
 void audit_start(struct audit *a);
+// Adds a row to `bad`, and logs it.
+void audit_bad(struct audit *a, const char *log, struct ox_location where, int64_t entry, const char *reason);
 
 #endif
