@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
+
 // ---- hooks -----------------------------------------------------------------------------------------------------------
 
 static void cluster_choose_meta(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
@@ -52,10 +54,10 @@ bool cluster_logged(const struct cluster *c, const char *text)
 
 // ---- opener ----------------------------------------------------------------------------------------------------------
 
-// "sim:a", and "sim:alias-a" for the same store.
+// "sim:a", and "sim:alias-a" for the same store. With "s3:" instead of "sim:", it passes for a bucket.
 static int opener_store(const char *uri)
 {
-    const char *at = strncmp(uri, "sim:", 4) ? "" : uri + 4;
+    const char *at = ox_starts_with(uri, "sim:") || ox_storage_uri_is_bucket(uri) ? strchr(uri, ':') + 1 : "";
     if (!strncmp(at, "alias-", 6))
         at += 6;
     return *at >= 'a' && *at < 'a' + CLUSTER_STORES && !at[1] ? *at - 'a' : -1;
@@ -94,6 +96,8 @@ static void opener_open(struct ox_place_opener *o, struct ox_op *op, const char 
 static char *opener_canonical(struct ox_place_opener *o, const char *uri, const char **why)
 {
     (void)o;
+    if (ox_storage_uri_is_bucket(uri))
+        return ox_strdup(uri);
     const char *at = strncmp(uri, "sim:", 4) ? NULL : uri + 4;
     while (at && *at == '/')
         at++;

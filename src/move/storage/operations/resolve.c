@@ -21,6 +21,7 @@ struct resolve {
     char *active;
     enum ox_err active_err;   // not OK: the active place is not open
     struct ox_str active_why; // the sentence that refuses the start in that case
+    bool contradicted;        // the setting has another address for the bootstrap place, so it must be found there
     bool second_uri;          // the bootstrap place is tried at the configured address first
     struct storage_opening opening;
     struct storage_targets_load targets;
@@ -419,6 +420,18 @@ static void resolve_derive_directive(struct resolve *r)
     st->control->restore = true;
 }
 
+// `cause` says why the configured address is not a new address of the bootstrap place, or is NULL.
+static ox_step resolve_refuse_setting(struct ox_seq *s, const struct storage_place *bootstrap, const char *cause)
+{
+    const struct ox_storage *st = resolve_of(s)->st;
+    return resolve_fail(s, OX_E_CONFLICT,
+                        "%s is %s, but the bootstrap storage %s is registered "
+                        "at %s (%s/%s): set it to that address, or leave it empty; to change storage, "
+                        "use `oxbowctl storage register` and `switch`%s%s",
+                        st->p.config.default_uri_key, st->p.config.default_uri, st->bootstrap, bootstrap->uri,
+                        st->p.config.root, st->bootstrap, cause ? "; " : "", cause ? cause : "");
+}
+
 static ox_step resolve_names(struct ox_seq *s)
 {
     struct resolve *r = resolve_of(s);
@@ -426,13 +439,9 @@ static ox_step resolve_names(struct ox_seq *s)
     const char *root = st->p.config.root;
     struct storage_place *bootstrap = storage_place_find(st, st->bootstrap);
     const char *known = st->bootstrap_record.identity;
-    if (resolve_contradicts(st, bootstrap))
-        return resolve_fail(s, OX_E_CONFLICT,
-                            "%s is %s, but the bootstrap storage %s is registered "
-                            "at %s (%s/%s): set it to that address, or leave it empty; to change storage, "
-                            "use `oxbowctl storage register` and `switch`",
-                            st->p.config.default_uri_key, st->p.config.default_uri, st->bootstrap, bootstrap->uri, root,
-                            st->bootstrap);
+    r->contradicted = resolve_contradicts(st, bootstrap);
+    if (r->contradicted && !storage_place_may_move(bootstrap, st->p.config.default_uri))
+        return resolve_refuse_setting(s, bootstrap, NULL);
     if (bootstrap && known && *bootstrap->identity && strcmp(known, bootstrap->identity) != 0)
         return resolve_fail(
             s, OX_E_CONFLICT, "%s/bootstrap says that %s has identity %s, but %s/%s says %s: restore the node that is wrong",
@@ -483,9 +492,9 @@ static ox_step resolve_open(struct ox_seq *s)
     }
     if (!p)
         return OX_GOTO(s, resolve_targets);
-    // The data folder may have been moved: what counts is the identity.
-    bool moved = st->p.router->count == 0 && !st->p.config.default_uri_key && *p->identity && p->uri &&
-                 *st->p.config.default_uri && strcmp(p->uri, st->p.config.default_uri) != 0;
+    // The data folder or the bucket may have been moved: what counts is the identity.
+    bool moved = st->p.router->count == 0 && (!st->p.config.default_uri_key || r->contradicted) && *p->identity &&
+                 p->uri && *st->p.config.default_uri && strcmp(p->uri, st->p.config.default_uri) != 0;
     bool configured = moved && !r->second_uri;
     ox_seq_bind(s, &r->opening.op, "storage.resolve.open");
     storage_opening_start(&st->p, &r->opening, p->name, configured ? st->p.config.default_uri : p->uri, p->identity);
@@ -551,6 +560,8 @@ static ox_step resolve_opened(struct ox_seq *s)
     OX_ASSERT(p);
     if (s->err == OX_E_CONFLICT) // the metadata itself is in doubt, whether this place is active or not
         return resolve_fail(s, s->err, "%s", ox_str_get(&r->opening.why));
+    if (s->err != OX_OK && r->second_uri && r->contradicted && !r->opening.meta_failed)
+        return resolve_refuse_setting(s, p, ox_str_get(&r->opening.why));
     if (s->err != OX_OK && r->second_uri && !r->opening.meta_failed)
         return OX_GOTO(s, resolve_open); // not there: where it is registered
     if (s->err != OX_OK)

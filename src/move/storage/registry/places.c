@@ -60,6 +60,23 @@ void storage_place_take(struct storage_place *p, struct storage_entry *take_entr
     storage_entry_fini(take_entry);
 }
 
+bool storage_place_may_move(const struct storage_place *p, const char *uri)
+{
+    return p->uri && *p->identity && ox_storage_uri_is_bucket(p->uri) && ox_storage_uri_is_bucket(uri) &&
+           strcmp(p->uri, uri) != 0;
+}
+
+void storage_place_move(struct ox_storage *st, struct storage_place *p, const char *uri)
+{
+    const struct ox_place *place = ox_router_place(st->p.router, p->index);
+    p->old_address = place && strcmp(place->uri, uri) != 0;
+    ox_warn(st->p.log, "storage.place.moved", "place=%s from=%s to=%s hint=" OX_LOG_Q, p->name, p->uri, uri,
+            p->old_address ? STORAGE_OLD_ADDRESS_WHY : "its registration is updated");
+    ox_free(p->uri);
+    p->uri = ox_strdup(uri);
+    storage_refresh(st);
+}
+
 static bool storage_mode_blocks(const char *mode, bool active)
 {
     if (!strcmp(mode, "OLD_CLUSTER_ONLY"))
@@ -117,5 +134,6 @@ void storage_place_attach(struct ox_storage *st, struct storage_place *p, struct
         p->index = bootstrap ? 0 : ox_router_reserve(st->p.router, p->name, OX_E_PLACE_CLOSED);
     ox_router_attach(st->p.router, p->index, take_place);
     p->opened = true;
+    p->old_address = p->old_address && strcmp(take_place->uri, p->uri) != 0;
     storage_refresh(st);
 }

@@ -44,6 +44,8 @@ json_t *storage_place_json(const struct ox_storage *st, const struct storage_pla
     enum ox_err err = st->p.router->slots[p->index].err;
     const char *state = !place ? ox_err_name(err) : capacity.unreachable ? "UNREACHABLE" : "OPEN";
     const char *reason = place ? storage_capacity_reason(&capacity) : ox_err_text(err);
+    if (place && p->old_address)
+        reason = STORAGE_OLD_ADDRESS_WHY;
     return json_pack("{s:s,s:s?,s:s,s:s?,s:s,s:b,s:s*,s:I,s:I,s:I,s:o*}", "name", p->name, "metadataServiceUri", p->uri,
                      "status", storage_status(st, p), "identity", *p->identity ? p->identity : NULL, "state", state,
                      "writable", place && capacity.writable, "reason", reason, "bytesTotal", (json_int_t)capacity.total,
@@ -215,7 +217,13 @@ static bool reg_check(struct ox_storage *st, struct ox_storage_call *c, const ch
         return false;
     }
     const char *other = reg_same_uri(st, uri);
-    if (p && p->uri && strcmp(p->uri, uri) != 0) {
+    bool moves = p && storage_place_may_move(p, uri);
+    if (moves && !strcmp(name, st->bootstrap) && st->p.config.default_uri_key && !strcmp(p->uri, st->p.config.default_uri)) {
+        storage_call_fail(st, c, OX_E_CONFLICT, "the address of %s is a setting: change %s, and restart the brokers",
+                          name, st->p.config.default_uri_key);
+        return false;
+    }
+    if (p && p->uri && strcmp(p->uri, uri) != 0 && !(moves && st->activated)) {
         storage_call_fail(st, c, OX_E_CONFLICT,
                           "%s is already registered at %s: unregister it first, or choose another name for %s", name,
                           p->uri, uri);
@@ -286,12 +294,44 @@ static ox_step reg_looked(struct ox_seq *s)
     return OX_GOTO(s, reg_ids);
 }
 
+// An open place cannot change its connection, so it keeps the old address until the next start.
+static ox_step reg_move_recorded(struct ox_seq *s)
+{
+    struct registering *r = reg_of(s);
+    struct storage_place *p = storage_place_find(r->st, r->name);
+    if (s->err != OX_OK)
+        return reg_unwritten(s, "the new address");
+    p->version = r->put.version;
+    storage_place_move(r->st, p, r->uri);
+    r->place = NULL;
+    return OX_GOTO(s, reg_reopened);
+}
+
+// The opening has found the place's identity at the new address, and a generation that matches the metadata.
+static ox_step reg_move(struct ox_seq *s)
+{
+    struct registering *r = reg_of(s);
+    const struct storage_place *p = storage_place_find(r->st, r->name);
+    if (s->err != OX_OK)
+        return reg_fail(s, OX_E_CONFLICT, "%s stays registered at %s: %s", p->name, p->uri, ox_str_get(&r->opening.why));
+    struct storage_place moved = *p;
+    moved.uri = r->uri;
+    r->place = r->opening.place;
+    storage_put(r->st, s, &r->put, storage_path(r->st, "%s", r->name), storage_entry_text(&moved), p->version);
+    return OX_WAIT(s, reg_move_recorded);
+}
+
 static ox_step reg_begin(struct ox_seq *s)
 {
     struct registering *r = reg_of(s);
     struct ox_storage *st = r->st;
     const struct storage_place *p = storage_place_find(st, r->name);
     r->known = p != NULL;
+    if (r->known && storage_place_may_move(p, r->uri)) {
+        ox_seq_bind(s, &r->opening.op, "storage.register.move");
+        storage_opening_start(&st->p, &r->opening, r->name, r->uri, p->identity);
+        return OX_WAIT(s, reg_move);
+    }
     if (r->known && st->activated && !ox_router_place(st->p.router, p->index)) {
         ox_seq_bind(s, &r->opening.op, "storage.register.reopen");
         storage_opening_start(&st->p, &r->opening, r->name, r->uri, p->identity);

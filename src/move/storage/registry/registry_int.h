@@ -53,6 +53,7 @@ struct storage_ids {
 void storage_ids_push(struct ox_storage *st, struct storage_ids *ids, struct ox_place *extra, uint32_t target);
 
 // ---- places.c and registry.c
+#define STORAGE_OLD_ADDRESS_WHY "this broker uses the previous address until you restart it"
 // The name of the active place.
 const char *storage_active(const struct ox_storage *st);
 // Tells the factory whether records are stamped, and from which id on that is certain.
@@ -68,6 +69,10 @@ struct storage_place *storage_place_new(struct ox_storage *st, const char *name,
 void storage_place_free(struct ox_storage *st, struct storage_place *p);
 // Takes what its node says over into a place (uri and identity only where they are not known); the entry is taken over.
 void storage_place_take(struct storage_place *p, struct storage_entry *take_entry, int64_t version);
+// True if `uri` may be a new address of this place, which only a bucket can have. Its identity must then confirm that.
+bool storage_place_may_move(const struct storage_place *p, const char *uri);
+// Gives a place a new address (copied), which counts from its next opening.
+void storage_place_move(struct ox_storage *st, struct storage_place *p, const char *uri);
 // Metrics and read mode as the present active place has it.
 void storage_refresh(struct ox_storage *st);
 json_t *storage_place_json(const struct ox_storage *st, const struct storage_place *p);

@@ -370,6 +370,54 @@ static void test_start_refused_for_another_uri(void **state)
     cluster_fini(&c);
 }
 
+static void test_a_bucket_is_registered_at_a_new_address(void **state)
+{
+    (void)state;
+    struct cluster c;
+    cluster_init(&c);
+    struct broker *b = one(&c), *other = &c.brokers[1];
+    assert_ok(b, broker_register(b, "b", "s3:b"));
+    assert_ok(other, broker_start(&c, 1));
+    assert_err(b, broker_register(b, "b", "s3:c"), "CONFLICT", "b stays registered at s3:b");
+    assert_ok(b, broker_register(b, "b", "s3:alias-b"));
+    assert_true(broker_says(b, "restart"));
+    assert_ok(b, broker_switch(b, "b", false)); // every broker then repairs the entry's status
+    cluster_sleep(&c, 30 * OX_SEC);
+    assert_string_equal(storage_place_find(other->st, "b")->uri, "s3:alias-b");
+    broker_stop(&c, 1);
+    broker_restart(&c, 0);
+    assert_string_equal(ox_router_place(&b->router, 1)->uri, "s3:alias-b");
+    c.away[1] = true;
+    broker_restart(&c, 0);
+    c.away[1] = false;
+    assert_ok(b, broker_register(b, "b", "s3:b")); // it is closed, so no restart is needed
+    assert_null(strstr(ox_str_get(&b->trouble), "restart"));
+    assert_string_equal(ox_router_place(&b->router, 1)->uri, "s3:b");
+    assert_true(cluster_node_has(&c, 0, ROOT "/b", "s3:b"));
+    cluster_fini(&c);
+}
+
+static void test_the_first_bucket_follows_its_setting(void **state)
+{
+    (void)state;
+    struct cluster c;
+    cluster_make(&c, 1);
+    struct broker *b = one(&c);
+    b->config.default_uri = "s3:a";
+    b->config.default_uri_key = "storageUrl";
+    broker_restart(&c, 0);
+    assert_ok(b, broker_register(b, "b", "sim:b"));
+    broker_stop(&c, 0);
+    b->config.default_uri = "s3:c";
+    assert_err(b, broker_start(&c, 0), "CONFLICT", "registered at s3:a");
+    b->config.default_uri = "s3:alias-a";
+    assert_ok(b, broker_start(&c, 0));
+    cluster_sleep(&c, OX_SEC);
+    assert_true(cluster_node_has(&c, 0, ROOT "/default", "s3:alias-a"));
+    assert_err(b, broker_register(b, "default", "s3:a"), "CONFLICT", "change storageUrl");
+    cluster_fini(&c);
+}
+
 static void test_a_moved_data_folder_is_known_by_its_identity(void **state)
 {
     (void)state;
@@ -599,6 +647,8 @@ int main(void)
         cmocka_unit_test(test_a_place_out_of_reach_comes_back),
         cmocka_unit_test(test_start_refused_without_bootstrap_record),
         cmocka_unit_test(test_start_refused_for_another_uri),
+        cmocka_unit_test(test_a_bucket_is_registered_at_a_new_address),
+        cmocka_unit_test(test_the_first_bucket_follows_its_setting),
         cmocka_unit_test(test_a_moved_data_folder_is_known_by_its_identity),
         cmocka_unit_test(test_current_cluster_name_is_a_hint),
         cmocka_unit_test(test_records_that_cannot_be_understood),

@@ -119,6 +119,9 @@ static ox_step look_entry_read(struct ox_seq *s)
         storage_entry_fini(&entry);
         return look_unregistered(s, p);
     }
+    bool moved_here = w->moved && !strcmp(name, st->bootstrap); // and not recorded yet
+    if (p && !moved_here && w->get.stat.version > p->version && entry.uri && storage_place_may_move(p, entry.uri))
+        storage_place_move(st, p, entry.uri);
     if (p)
         storage_place_take(p, &entry, w->get.stat.version);
     else
