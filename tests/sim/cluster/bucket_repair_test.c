@@ -155,6 +155,34 @@ static void test_give_up_lets_a_topic_load_without_its_last_objects(void **state
     scenario_end(s);
 }
 
+static void test_verify_reports_lost_objects(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    write_and_lose(s);
+    start(s);
+    assert_true(scenario_ask(s, "GET", "bookie-clusters/verify/default", NULL, "this journal object is missing"));
+    assert_true(scenario_ask(s, "GET", "bookie-clusters/verify/default", NULL, "cannot be opened"));
+    assert_true(scenario_ask(s, "POST", GIVE_UP "?acceptLoss=true", "{}", "\"leftCount\":0"));
+    await_answer(s, TOPIC("t0/stats"), "");
+    scenario_end(s);
+}
+
+// The simulated bucket has one prefix, which answers at both addresses.
+static void test_a_prefix_within_another_storage_is_refused(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new(true);
+    ox_sim_bucket_store(s->rig->bucket, "identity", ox_buf_static("of another cluster", 18));
+    rig_set(s->rig, "storageUrl", "s3://streams/oxbow/j?endpoint=http://s3.test");
+    rig_start(s->entry);
+    AWAIT(s, !s->entry->process);
+    assert_non_null(strstr(ox_str_get(&s->entry->trouble), "lies within s3://streams/oxbow,"));
+    ox_sim_bucket_empty(s->rig->bucket);
+    start(s);
+    scenario_end(s);
+}
+
 static void test_a_restore_lists_a_lost_object(void **state)
 {
     (void)state;
@@ -240,6 +268,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_restore_finds_what_was_written_to_the_bucket),
         cmocka_unit_test(test_a_restore_follows_ledgers_that_were_moved_to_the_bucket),
         cmocka_unit_test(test_give_up_lets_a_topic_load_without_its_last_objects),
+        cmocka_unit_test(test_verify_reports_lost_objects),
+        cmocka_unit_test(test_a_prefix_within_another_storage_is_refused),
         cmocka_unit_test(test_a_restore_lists_a_lost_object),
         cmocka_unit_test(test_entries_that_were_written_again_elsewhere_are_restored_once),
         cmocka_unit_test(test_give_up_leaves_a_bucket_alone_that_is_only_refused),
