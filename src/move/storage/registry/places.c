@@ -70,7 +70,7 @@ void storage_place_move(struct ox_storage *st, struct storage_place *p, const ch
 {
     const struct ox_place *place = ox_router_place(st->p.router, p->index);
     p->old_address = place && strcmp(place->uri, uri) != 0;
-    ox_warn(st->p.log, "storage.place.moved", "place=%s from=%s to=%s hint=" OX_LOG_Q, p->name, p->uri, uri,
+    ox_warn(st->p.log, "storage.place.new_address", "place=%s from=%s to=%s hint=" OX_LOG_Q, p->name, p->uri, uri,
             p->old_address ? STORAGE_OLD_ADDRESS_WHY : "its registration is updated");
     ox_free(p->uri);
     p->uri = ox_strdup(uri);
