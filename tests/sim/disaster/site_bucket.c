@@ -11,6 +11,7 @@
 struct scan {
     const struct ox_sim_bucket *bucket;
     struct stored_ledgers *found;
+    bool replaced; // the tree is no longer the metadata
     json_t *heads; // by the journal's name in its path
 };
 
@@ -67,17 +68,28 @@ static struct stored_ledger *scan_find_ledger(const struct scan *scan, int64_t i
     return ledger;
 }
 
+// NULL if it is missing. Without its node, only its footer says what an object holds.
+static const struct ox_buf *scan_find_object(const struct scan *scan, const char *key)
+{
+    const struct ox_buf *object = ox_sim_bucket_find(scan->bucket, key);
+    struct bp_footer footer = {0};
+    if (object && scan->replaced && bp_footer_decode(*object, &footer) != OX_OK)
+        return NULL;
+    bp_footer_fini(&footer);
+    return object;
+}
+
 static void scan_ledger(const struct scan *scan, int64_t id, const struct bp_node *node)
 {
     struct stored_ledger *ledger = scan_find_ledger(scan, id, node);
     char key[BP_KEY_BYTES];
     for (size_t i = 0; i < node->packed.count; i++) {
         bp_node_chunk_key(key, node, id, i);
-        ledger_take(ledger, ox_sim_bucket_find(scan->bucket, key), &node->packed.items[i]);
+        ledger_take(ledger, scan_find_object(scan, key), &node->packed.items[i]);
     }
     for (size_t i = 0; i < node->tail.count; i++) {
         bp_journal_key(key, node->journal, node->tail.items[i].object);
-        ledger_take(ledger, ox_sim_bucket_find(scan->bucket, key), &node->tail.items[i]);
+        ledger_take(ledger, scan_find_object(scan, key), &node->tail.items[i]);
     }
     if (node->state == BP_CLOSED)
         ledger_extend(ledger, node->last_entry + 1);
@@ -120,7 +132,7 @@ static void scan_ledger_node(void *ctx, const char *path, struct ox_buf value)
 
 static void scan_tree(const struct site *s, const struct ox_meta_memory_tree *tree, struct stored_ledgers *ret)
 {
-    struct scan scan = {s->bucket, ret, json_object()};
+    struct scan scan = {s->bucket, ret, tree != s->rig->tree, json_object()};
     ox_meta_memory_tree_visit(tree, scan_journal_node, &scan);
     ox_meta_memory_tree_visit(tree, scan_ledger_node, &scan);
     json_decref(scan.heads);
