@@ -8,6 +8,9 @@
 #include "broker/core/topic.h"
 #include "mledger/cursor.h"
 
+// The offset after the horizon. A cleaner's run stores it with the horizon, and in the custom metadata of its ledger for
+// a repair of the cursor. A ledger that Pulsar's rules or an older broker wrote does not have it.
+#define OX_COMPACTION_END "KafkaEndOffset"
 // Stored with the horizon by a repair of the cursor that could not restore the other numbers.
 #define OX_COMPACTION_REPAIRED "OxbowRepaired"
 
@@ -17,6 +20,8 @@ struct ox_cleaner {
     // Handles the entries of a read up to *end, then finishes op. The first pass may lower *end. The second replaces the
     // data of each entry by what is to be stored, or by an empty slice.
     void (*sift)(struct ox_cleaner *c, struct ox_op *op, struct ox_ml_read *read, bool second, struct ox_pos *end);
+    // Adds OX_COMPACTION_END to the custom metadata of the new ledger, between the passes.
+    void (*label)(struct ox_cleaner *c, struct ox_kv *custom);
     // Adds the numbers that are stored atomically with the new horizon, and returns how many messages were removed.
     uint64_t (*describe)(struct ox_cleaner *c, struct ox_kv *properties);
     // Called once for each run that began: at the moment of the switch, or after a failure.

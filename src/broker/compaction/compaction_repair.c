@@ -40,7 +40,7 @@ static bool ledger_find_horizon(const struct ox_ledger_info *info, struct ox_pos
 }
 
 // The cursor's other properties describe the ledger that it names, so they go if that is another one.
-static ox_step repair_store(struct repair *r, struct ox_pos horizon)
+static ox_step repair_store(struct repair *r, struct ox_pos horizon, const char *end)
 {
     OX_CLEANUP(ox_kv_fini)
     struct ox_kv properties = {0};
@@ -50,6 +50,8 @@ static ox_step repair_store(struct repair *r, struct ox_pos horizon)
         ox_kv_copy(&properties, &r->cursor->position_properties);
     else
         ox_kv_set(&properties, OX_COMPACTION_REPAIRED, "1");
+    if (end)
+        ox_kv_set(&properties, OX_COMPACTION_END, end);
     ox_kv_set(&properties, COMPACTION_PROPERTY, number);
     ox_warn(r->topic->shard->log, "compaction.repaired", "topic=%s named=%lld ledger=%s horizon=" OX_POS_FMT,
             r->topic->name.full, (long long)r->named, number, OX_POS_ARG(horizon));
@@ -98,10 +100,13 @@ static ox_step repair_opened(struct ox_seq *s)
     if (s->err)
         return OX_GOTO(s, repair_not_opened);
     bool complete = ledger_find_horizon(&r->open.ledger->info, &horizon);
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv custom = {0};
+    ox_kv_copy(&custom, &r->open.ledger->info.custom);
     ox_ledger_release(r->open.ledger);
     if (!complete || ox_pos_cmp(horizon, r->cursor->mark_delete) < 0)
         return OX_GOTO(s, repair_open);
-    return repair_store(r, horizon);
+    return repair_store(r, horizon, ox_kv_find(&custom, OX_COMPACTION_END));
 }
 
 static ox_step repair_open(struct ox_seq *s)

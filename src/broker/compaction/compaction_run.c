@@ -509,6 +509,8 @@ static void run_custom(const struct compaction_run *run, struct ox_kv *ret)
     compacted_owner(run_topic(run), ret);
     snprintf(to, sizeof to, OX_POS_FMT, OX_POS_ARG(run->end));
     ox_kv_set(ret, "pulsar/compactedTo", to);
+    if (run->cleaner)
+        run->cleaner->label(run->cleaner, ret);
 }
 
 static struct compaction_input run_input(const struct compaction_run *run)

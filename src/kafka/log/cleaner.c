@@ -5,7 +5,6 @@
 #include "kafka/log/sieve.h"
 
 // Stored with the horizon.
-#define END_PROPERTY "KafkaEndOffset"
 #define EXPIRING_PROPERTY "KafkaOldestTombstone"
 #define RETRY_MS 30000 // after a failed run
 
@@ -157,6 +156,7 @@ static void sift_work(struct ox_job *job)
             run->err = sieve_note(&run->sieve, e);
         if (!run->second && run->sieve.key_bytes > run->sieve.key_bytes_max) {
             *run->end = e->pos;
+            run->counted = e->offset + e->parsed.offsets;
             run->err = ox_pos_cmp(e->pos, run->takeover) < 0 ? OX_E_TOO_BIG : run->err;
             return;
         }
@@ -231,15 +231,22 @@ static bool property_find(const struct ox_kv *properties, const char *key, int64
     return text && ox_parse_i64(text, 0, INT64_MAX, ret) == OX_OK;
 }
 
+static void cleaner_label(struct ox_cleaner *c, struct ox_kv *custom)
+{
+    const struct partition *p = cleaner_partition(c);
+    property_set(custom, OX_COMPACTION_END, OX_MAX(p->cleaned.run->counted, p->cleaned.end));
+}
+
 static uint64_t cleaner_describe(struct ox_cleaner *c, struct ox_kv *properties)
 {
     const struct partition *p = cleaner_partition(c);
-    property_set(properties, END_PROPERTY, OX_MAX(p->cleaned.run->counted, p->cleaned.end));
+    cleaner_label(c, properties);
     property_set(properties, EXPIRING_PROPERTY, p->cleaned.run->sieve.expiring_ms);
     return p->cleaned.run->sieve.removed;
 }
 
-// A repaired cursor may have lost the end offset. Only this cleaner lets the log trim records that are still needed.
+// A repair finds no end offset in the ledger of an older broker. Only this cleaner lets the log trim records that are
+// still needed.
 static bool cleaner_recover_end(struct partition *p, struct ox_pos horizon)
 {
     const struct log_state *s = &p->state;
@@ -248,14 +255,13 @@ static bool cleaner_recover_end(struct partition *p, struct ox_pos horizon)
     if (!repaired || !s->managed || trimmed == 0 || log_state_span_offset(s, trimmed) <= s->start)
         return false;
     p->cleaned.end = log_state_span_offset(s, spans_upto_pos(&s->spans, horizon));
-    p->cleaned.expiring_ms = 1; // a run is due at once, and stores both numbers again
     return true;
 }
 
 bool cleaner_find_horizon(const struct partition *p, struct ox_pos *ret_horizon, int64_t *ret_end)
 {
     const struct ox_cursor_view *view = ox_compaction_view(p->pub.topic);
-    if (!view || !property_find(ox_compaction_properties(p->pub.topic), END_PROPERTY, ret_end))
+    if (!view || !property_find(ox_compaction_properties(p->pub.topic), OX_COMPACTION_END, ret_end))
         return false;
     *ret_horizon = view->upto;
     return true;
@@ -266,9 +272,11 @@ static size_t cleaner_read_horizon(struct partition *p)
 {
     const struct ox_kv *properties = ox_compaction_properties(p->pub.topic);
     const struct ox_cursor_view *view = ox_compaction_view(p->pub.topic);
-    if (!view || !(property_find(properties, END_PROPERTY, &p->cleaned.end) || cleaner_recover_end(p, view->upto)))
+    if (!view || !(property_find(properties, OX_COMPACTION_END, &p->cleaned.end) || cleaner_recover_end(p, view->upto)))
         return 0;
-    property_find(properties, EXPIRING_PROPERTY, &p->cleaned.expiring_ms);
+    if (!property_find(properties, EXPIRING_PROPERTY, &p->cleaned.expiring_ms) &&
+        ox_kv_find(properties, OX_COMPACTION_REPAIRED))
+        p->cleaned.expiring_ms = 1; // a run is due at once, and stores both numbers again
     p->cleaned.horizon = view->upto;
     p->state.managed = true;
 
@@ -305,7 +313,7 @@ void cleaner_attach(struct partition *p)
     cleaner_read_horizon(p);
     if (!p->config.compacts && p->cleaned.horizon.ledger < 0)
         return;
-    p->cleaned.cleaner =
-        (struct ox_cleaner){.begin = cleaner_begin, .sift = cleaner_sift, .describe = cleaner_describe, .end = cleaner_end};
+    p->cleaned.cleaner = (struct ox_cleaner){
+        .begin = cleaner_begin, .sift = cleaner_sift, .label = cleaner_label, .describe = cleaner_describe, .end = cleaner_end};
     ox_compaction_set_cleaner(t, &p->cleaned.cleaner);
 }

@@ -261,7 +261,7 @@ static void test_keys_that_only_pulsars_compaction_kept_survive_the_takeover(voi
 }
 
 // The cursor names no ledger, as after an older broker's fallback.
-static void test_offsets_survive_the_loss_of_the_cursors_properties(void **state)
+static void check_loss_of_the_cursors_properties(void **state, bool older_ledger)
 {
     WORLD(COMPACTED);
     world_put(&w, NULL, "a=1");
@@ -269,6 +269,10 @@ static void test_offsets_survive_the_loss_of_the_cursors_properties(void **state
     pulsar_send(&w.rig, w.p->topic, "a=2 b=1");
     pass(&w, 10);
     assert_int_equal(w.p->topic->ml->total_entries, 0);
+    struct ox_compaction_info info;
+    ox_compaction_info(w.p->topic, &info);
+    if (older_ledger)
+        ox_kv_remove((struct ox_kv *)&ox_sim_store_find(w.rig.store, info.ledger)->custom, OX_COMPACTION_END);
     struct ox_cursor *cursor = ox_cursor_find(w.p->topic->ml, "__compaction");
     struct ox_op op;
     ox_cursor_mark_delete_with(cursor, NULL, cursor->mark_delete, &(struct ox_kv){0});
@@ -280,6 +284,12 @@ static void test_offsets_survive_the_loss_of_the_cursors_properties(void **state
     pass(&w, 10);
     assert_string_equal(world_read(&w, 0), "1:a=2 2:b=1 3:c=1 ");
     assert_int_equal(w.p->start, 0);
+}
+
+static void test_offsets_survive_the_loss_of_the_cursors_properties(void **state)
+{
+    check_loss_of_the_cursors_properties(state, false);
+    check_loss_of_the_cursors_properties(state, true);
 }
 
 static void test_compaction_waits_for_the_hold_of_a_restore(void **state)

@@ -503,6 +503,84 @@ static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(voi
     assert_string_equal(world_read(&w, 0), "0:a=1 2:c=1 3:d=1 4:e=1 ");
 }
 
+// ---- a repaired compaction cursor
+
+// The cursor falls back to a compacted ledger that has been replaced, so the next load repairs it.
+static void rewind_compaction(struct world *w, int64_t replaced)
+{
+    struct ox_cursor *cursor = ox_compaction_cursor(w->p->topic);
+    struct ox_op op;
+    OX_CLEANUP(ox_kv_fini)
+    struct ox_kv properties = {0};
+    OX_CLEANUP(ox_free_ptr)
+    char *number = ox_asprintf("%lld", (long long)replaced);
+    ox_kv_set(&properties, "CompactedTopicLedger", number);
+    ox_cursor_mark_delete_with(cursor, NULL, cursor->mark_delete, &properties);
+    rig_op(&w->rig, &op);
+    ox_cursor_reset(cursor, &op, (struct ox_pos){ox_ml_first(w->p->topic->ml).ledger, -1});
+    assert_int_equal(rig_wait(&w->rig, &op), OX_OK);
+}
+
+// Simulator seed 1620. The log keeps its first ledger, and only the compacted ledger has the records of the second.
+static void test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_horizon(void **state)
+{
+    for (int old_snapshot = 0; old_snapshot < 2; old_snapshot++) {
+        WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+        struct rig_consumer holder;
+        assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+        world_put(&w, NULL, "a=1 b=1");
+        int64_t replaced = compact_and_restart(&w);
+        OX_CLEANUP(ox_free_ptr)
+        char *snapshot = ox_strdup(ox_kv_find(&w.p->topic->ml->properties, OX_PROPERTY_OBSERVER));
+        world_put(&w, NULL, "a=2");
+        pulsar_send_each(&w, (const char *[]){"c=1 d", NULL});
+        int64_t horizon = w.p->topic->ml->last.ledger;
+        compact_and_restart(&w);
+        pulsar_send_each(&w, (const char *[]){"e=1", NULL});
+        rewind_compaction(&w, replaced);
+        if (old_snapshot)
+            set_property(&w, OX_PROPERTY_OBSERVER, ox_strdup(snapshot));
+        world_release(&w);
+        rig_crash(&w.rig);
+        give_up(&w, OX_ML_KIND_DATA, horizon, 2);
+        assert_string_equal(world_read(&w, 0), "1:b=1 2:a=2 3:c=1 4:d 5:e=1 ");
+        world_restart(&w, rig_crash);
+        ox_sim_run_for(w.rig.sim, 600 * OX_SEC);
+        assert_string_equal(world_read(&w, 0), "1:b=1 2:a=2 3:c=1 4:d 5:e=1 ");
+    }
+}
+
+// The first run ends in the middle of what it has read.
+static void test_a_repair_restores_the_end_of_a_run_that_filled_its_memory(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "3600000"));
+    struct ox_op op;
+    pulsar_send_each(&w, (const char *[]){"a=1 a=2", "b=1", "c=1", NULL});
+    roll(&w);
+    w.rig.shard.config.compaction_keys_bytes = 1;
+    rig_op(&w.rig, &op);
+    assert_int_equal(ox_compaction_start(w.p->topic, &op), OX_OK);
+    assert_int_equal(rig_wait(&w.rig, &op), OX_OK);
+    assert_int_equal(PARTITION_OF(w.p)->cleaned.horizon.entry, 0);
+    rewind_compaction(&w, 0);
+    world_restart(&w, rig_crash);
+    assert_string_equal(world_read(&w, 0), "1:a=2 2:b=1 3:c=1 ");
+}
+
+static void test_tombstones_expire_after_a_repair(void **state)
+{
+    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("delete.retention.ms", "900000"));
+    struct rig_consumer holder;
+    assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
+    world_put(&w, NULL, "a b=1");
+    compact_and_restart(&w);
+    rewind_compaction(&w, 0);
+    world_restart(&w, rig_crash);
+    assert_string_equal(world_read(&w, 0), "0:a 1:b=1 ");
+    ox_sim_run_for(w.rig.sim, 900 * OX_SEC);
+    assert_string_equal(world_read(&w, 0), "1:b=1 ");
+}
+
 // ---- autoSkipNonRecoverableData
 
 static void test_skipping_passes_a_damaged_last_ledger_but_no_silent_one(void **state)
@@ -784,6 +862,9 @@ int main(void)
         cmocka_unit_test(test_a_recreated_topic_keeps_its_compacted_records),
         cmocka_unit_test(test_a_jump_outlives_the_compacted_ledger),
         cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),
+        cmocka_unit_test(test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_horizon),
+        cmocka_unit_test(test_a_repair_restores_the_end_of_a_run_that_filled_its_memory),
+        cmocka_unit_test(test_tombstones_expire_after_a_repair),
         cmocka_unit_test(test_skipping_passes_a_damaged_last_ledger_but_no_silent_one),
         cmocka_unit_test(test_skipping_keeps_the_offsets_of_pulsar_messages),
         cmocka_unit_test(test_a_gap_that_a_pulsar_reader_finds_keeps_the_offsets_after_a_crash),
