@@ -7,6 +7,7 @@ Files listed in scripts/lint-exempt.txt are left out. Run it as scripts/lint, wh
 
 import argparse
 import concurrent.futures
+import json
 import os
 import re
 import subprocess
@@ -16,12 +17,13 @@ from pathlib import Path
 
 EXEMPT = Path("scripts/lint-exempt.txt")
 BUILD = "build/dev"
+DATABASE = Path("build/lint/compile_commands.json")
 FOLDERS = (".ci", "console", "docs", "packaging", "scripts", "src", "tests", "tools")
 SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell", ".ts": "web", ".tsx": "web", ".css": "web"}
 CONSOLE = [sys.executable, "tools/consolegen.py", "--run"]
 RUFF = [sys.executable, "-m", "ruff", "--quiet"]
 MYPY = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "--cache-dir=build/lint/mypy"]
-TIDY = ["clang-tidy", "--quiet", "-p", BUILD, "--warnings-as-errors=*"]
+TIDY = ["clang-tidy", "--quiet", "-p", str(DATABASE.parent), "--warnings-as-errors=*"]
 # A tenth of the analyzer's budget per function keeps a file at about one second. scripts/analyze uses all of it.
 TIDY += [f"--extra-arg-before={arg}" for arg in ("-w", "-Xclang", "-analyzer-config", "-Xclang", "max-nodes=20000")]
 
@@ -74,9 +76,20 @@ def follow_moves() -> None:
     EXEMPT.write_text("".join(f"{line}\n" for line in lines if line not in missing))
 
 
-def generate_headers(files: list[str]) -> None:
-    """Creates what clang-tidy needs: the compilation database and the generated headers."""
+def write_database() -> None:
+    """Writes a compilation database with one command for each file.
+
+    clang-tidy runs all of a file's commands in one process. From the second on, clang 14's analyzer uses stale
+    pointers to function names, and sometimes takes an unrelated call for va_copy.
+    """
     output("cmake", "--preset", "dev")
+    commands = {entry["file"]: entry for entry in json.loads(Path(BUILD, DATABASE.name).read_text())}
+    DATABASE.parent.mkdir(parents=True, exist_ok=True)
+    DATABASE.write_text(json.dumps(list(commands.values())))
+
+
+def generate_headers(files: list[str]) -> None:
+    """Creates the generated headers that these files include."""
     targets = output("ninja", "-C", BUILD, "-t", "targets", "all")
     headers = re.findall(r"^(\w\S*\.h): CUSTOM_COMMAND", targets, re.M)
     # A header outside generated/ is built after its program's libraries, so ask for it only if a file includes it.
@@ -97,6 +110,7 @@ def checks(files: list[str]) -> Iterator[list[str]]:
         yield ["shellcheck", "--external-sources", "--format=gcc", *shell]
     if c:
         yield ["clang-format", "--dry-run", "-Werror", *c]
+        write_database()
         generate_headers(c)
     for name in c:
         # Each header gets a run of its own, so that a new file is not blamed for an exempt header.
