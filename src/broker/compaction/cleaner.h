@@ -11,7 +11,7 @@
 // The offset after the horizon. A cleaner's run stores it with the horizon, and in the custom metadata of its ledger for
 // a repair of the cursor. A ledger that Pulsar's rules or an older broker wrote does not have it.
 #define OX_COMPACTION_END "KafkaEndOffset"
-// Stored with the horizon by a repair of the cursor that could not restore the other numbers.
+// Stored with the horizon by a repair or restore of the cursor, which has lost the other numbers.
 #define OX_COMPACTION_REPAIRED "OxbowRepaired"
 
 struct ox_cleaner {
@@ -34,6 +34,8 @@ struct ox_cleaner {
 void ox_compaction_set_cleaner(struct ox_topic *t, struct ox_cleaner *c);
 // The cursor whose position is the horizon, or NULL. Once it is removed, the next load deletes the compacted ledger.
 struct ox_cursor *ox_compaction_cursor(const struct ox_topic *t);
+// Reads the last entry of the compacted ledger, which must exist, even if that is a marker. Count 0: it is empty.
+void ox_compaction_read_last_stored(struct ox_topic *t, struct ox_ml_read *r);
 // The numbers stored with the horizon; NULL if compaction has never run or been prepared on this topic.
 const struct ox_kv *ox_compaction_properties(const struct ox_topic *t);
 

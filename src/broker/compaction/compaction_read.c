@@ -5,13 +5,15 @@
 #include "ledger/sealed.h"
 #include "mledger/observer.h"
 
+enum compacted_wanted { WANT_FROM_POSITION, WANT_LAST_VISIBLE, WANT_LAST_STORED };
+
 struct compacted_job {
     struct ox_seq seq;
     struct compacted_ledger *ledger;
     struct ox_ml_read *result;
     struct ox_ledger_open open;
     struct ox_read read;
-    bool last;         // the last entry is wanted, whatever its position
+    enum compacted_wanted wanted;
     unsigned store;    // the one that the read's reservation has entered, or 0
     int64_t low, high; // the first entry wanted is one of low..high
 };
@@ -93,7 +95,7 @@ static void compacted_done(struct ox_seq *s)
     ox_free(j);
 }
 
-static void compacted_start(struct ox_compaction *c, struct ox_ml_read *r, bool last)
+static void compacted_start(struct ox_compaction *c, struct ox_ml_read *r, enum compacted_wanted wanted)
 {
     struct compacted_job *j = ox_malloc(sizeof *j);
     OX_ASSERT(c->ledger && r->entries_max > 0);
@@ -101,19 +103,24 @@ static void compacted_start(struct ox_compaction *c, struct ox_ml_read *r, bool 
     r->count = 0;
     j->ledger = c->ledger;
     j->result = r;
-    j->last = last;
+    j->wanted = wanted;
     c->ledger->uses++;
     ox_seq_start_op(&j->seq, c->topic->shard->loop, &r->op, "compaction.read", compacted_begin, compacted_done);
 }
 
 void compacted_read(struct ox_cursor_view *v, struct ox_ml_read *r)
 {
-    compacted_start(CONTAINER_OF(v, struct ox_compaction, view), r, false);
+    compacted_start(CONTAINER_OF(v, struct ox_compaction, view), r, WANT_FROM_POSITION);
 }
 
 void compacted_read_last(struct ox_compaction *c, struct ox_ml_read *r)
 {
-    compacted_start(c, r, true);
+    compacted_start(c, r, WANT_LAST_VISIBLE);
+}
+
+void ox_compaction_read_last_stored(struct ox_topic *t, struct ox_ml_read *r)
+{
+    compacted_start(t->compaction, r, WANT_LAST_STORED);
 }
 
 static ox_step compacted_begin(struct ox_seq *s)
@@ -178,7 +185,7 @@ static ox_step compacted_search(struct ox_seq *s)
             j->low = j->high = l->hints[i].number;
     if (j->result->from.ledger < 0)
         j->high = 0;
-    if (j->last)
+    if (j->wanted != WANT_FROM_POSITION)
         j->low = j->high = OX_MAX(compacted_count(l), 1) - 1;
     s->err = OX_OK;
     return OX_GOTO(s, compacted_fetch);
@@ -294,7 +301,7 @@ static ox_step compacted_fetched(struct ox_seq *s)
                  l->compaction->topic->name.full, (long long)l->stored.id, (long long)j->read.first);
         return OX_FINISH(s, err);
     }
-    if (j->last && ox_ml_hides(l->compaction->topic->ml, j->result->entries[0].data)) { // a transaction marker
+    if (j->wanted == WANT_LAST_VISIBLE && ox_ml_hides(l->compaction->topic->ml, j->result->entries[0].data)) { // a marker
         ox_ml_read_fini(j->result);
         j->high = --j->low;
         return j->low < 0 ? compacted_end(s) : OX_GOTO(s, compacted_fetch);

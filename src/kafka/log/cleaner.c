@@ -245,23 +245,41 @@ static uint64_t cleaner_describe(struct ox_cleaner *c, struct ox_kv *properties)
     return p->cleaned.run->sieve.removed;
 }
 
-// A repair finds no end offset in the ledger of an older broker. Only this cleaner lets the log trim records that are
-// still needed.
-static bool cleaner_recover_end(struct partition *p, struct ox_pos horizon)
+bool cleaner_lacks_end(const struct partition *p)
+{
+    const struct ox_kv *properties = ox_compaction_properties(p->pub.topic);
+    return ox_compaction_view(p->pub.topic) && ox_kv_find(properties, OX_COMPACTION_REPAIRED) &&
+           !ox_kv_find(properties, OX_COMPACTION_END);
+}
+
+// Only this cleaner lets the log trim records that are above the log start offset.
+static bool cleaner_has_trimmed(const struct partition *p)
 {
     const struct log_state *s = &p->state;
     size_t trimmed = spans_upto_pos(&s->spans, (struct ox_pos){ox_ml_first(p->pub.topic->ml).ledger, -1});
-    bool repaired = ox_kv_find(ox_compaction_properties(p->pub.topic), OX_COMPACTION_REPAIRED);
-    if (!repaired || !s->managed || trimmed == 0 || log_state_span_offset(s, trimmed) <= s->start)
-        return false;
-    p->cleaned.end = log_state_span_offset(s, spans_upto_pos(&s->spans, horizon));
-    return true;
+    return s->managed && trimmed > 0 && log_state_span_offset(s, trimmed) > s->start;
+}
+
+// This cleaner stamps every entry that it keeps, and Pulsar's rules remove the stamps.
+void cleaner_derive_end(struct partition *p, const struct ox_entry *entry)
+{
+    struct ox_kentry e = {0};
+    if (entry)
+        ox_kentry_parse(entry->data, &e);
+    if (entry ? !e.view.has_broker_entry : !cleaner_has_trimmed(p))
+        return;
+    bool has_offsets = entry && e.view.broker_entry.has_index;
+    bool is_last = has_offsets && ox_pos_equal(entry->pos, ox_compaction_view(p->pub.topic)->upto);
+    p->cleaned.end = has_offsets ? (int64_t)e.view.broker_entry.index + 1 : 0;
+    p->cleaned.derived = is_last ? END_EXACT : END_AT_LEAST;
 }
 
 bool cleaner_find_horizon(const struct partition *p, struct ox_pos *ret_horizon, int64_t *ret_end)
 {
     const struct ox_cursor_view *view = ox_compaction_view(p->pub.topic);
-    if (!view || !property_find(ox_compaction_properties(p->pub.topic), OX_COMPACTION_END, ret_end))
+    if (p->cleaned.derived != END_UNKNOWN && cleaner_lacks_end(p))
+        *ret_end = p->cleaned.end;
+    else if (!view || !property_find(ox_compaction_properties(p->pub.topic), OX_COMPACTION_END, ret_end))
         return false;
     *ret_horizon = view->upto;
     return true;
@@ -271,18 +289,16 @@ bool cleaner_find_horizon(const struct partition *p, struct ox_pos *ret_horizon,
 static size_t cleaner_read_horizon(struct partition *p)
 {
     const struct ox_kv *properties = ox_compaction_properties(p->pub.topic);
-    const struct ox_cursor_view *view = ox_compaction_view(p->pub.topic);
-    if (!view || !(property_find(properties, OX_COMPACTION_END, &p->cleaned.end) || cleaner_recover_end(p, view->upto)))
+    if (!cleaner_find_horizon(p, &p->cleaned.horizon, &p->cleaned.end))
         return 0;
     if (!property_find(properties, EXPIRING_PROPERTY, &p->cleaned.expiring_ms) &&
         ox_kv_find(properties, OX_COMPACTION_REPAIRED))
         p->cleaned.expiring_ms = 1; // a run is due at once, and stores both numbers again
-    p->cleaned.horizon = view->upto;
     p->state.managed = true;
 
     struct spans *spans = &p->state.spans;
-    struct ox_pos next = {view->upto.ledger, view->upto.entry + 1};
-    size_t n = spans_upto_pos(spans, view->upto);
+    struct ox_pos next = {p->cleaned.horizon.ledger, p->cleaned.horizon.entry + 1};
+    size_t n = spans_upto_pos(spans, p->cleaned.horizon);
     if (n > 0 && spans->items[n - 1].pos.ledger == next.ledger && next.entry < partition_span_end_entry(p, n - 1))
         spans_split(spans, n - 1, next, p->cleaned.end);
     if (n < spans->count)

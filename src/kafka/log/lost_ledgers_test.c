@@ -506,7 +506,7 @@ static void test_a_gap_that_never_had_offsets_does_not_move_earlier_messages(voi
 // ---- a repaired compaction cursor
 
 // The cursor falls back to a compacted ledger that has been replaced, so the next load repairs it.
-static void rewind_compaction(struct world *w, int64_t replaced)
+static void rewind_compaction_to(struct world *w, int64_t replaced, int64_t ledger)
 {
     struct ox_cursor *cursor = ox_compaction_cursor(w->p->topic);
     struct ox_op op;
@@ -517,14 +517,29 @@ static void rewind_compaction(struct world *w, int64_t replaced)
     ox_kv_set(&properties, "CompactedTopicLedger", number);
     ox_cursor_mark_delete_with(cursor, NULL, cursor->mark_delete, &properties);
     rig_op(&w->rig, &op);
-    ox_cursor_reset(cursor, &op, (struct ox_pos){ox_ml_first(w->p->topic->ml).ledger, -1});
+    ox_cursor_reset(cursor, &op, (struct ox_pos){ledger, -1});
     assert_int_equal(rig_wait(&w->rig, &op), OX_OK);
+}
+
+static void rewind_compaction(struct world *w, int64_t replaced)
+{
+    rewind_compaction_to(w, replaced, ox_ml_first(w->p->topic->ml).ledger);
+}
+
+// Release 0.2.0 and earlier did not store the end offset in the ledger. Returns the ledger.
+static int64_t remove_label(struct world *w)
+{
+    struct ox_compaction_info info;
+    ox_compaction_info(w->p->topic, &info);
+    ox_kv_remove((struct ox_kv *)&ox_sim_store_find(w->rig.store, info.ledger)->custom, OX_COMPACTION_END);
+    return info.ledger;
 }
 
 // Simulator seed 1620. The log keeps its first ledger, and only the compacted ledger has the records of the second.
 static void test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_horizon(void **state)
 {
-    for (int old_snapshot = 0; old_snapshot < 2; old_snapshot++) {
+    for (int i = 0; i < 4; i++) {
+        bool old_snapshot = i & 1, old_ledger = i & 2;
         WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
         struct rig_consumer holder;
         assert_int_equal(rig_subscribe(&w.rig, &holder, w.p->topic, "s", true), OX_OK);
@@ -537,6 +552,8 @@ static void test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_hori
         int64_t horizon = w.p->topic->ml->last.ledger;
         compact_and_restart(&w);
         pulsar_send_each(&w, (const char *[]){"e=1", NULL});
+        if (old_ledger)
+            remove_label(&w);
         rewind_compaction(&w, replaced);
         if (old_snapshot)
             set_property(&w, OX_PROPERTY_OBSERVER, ox_strdup(snapshot));
@@ -550,21 +567,78 @@ static void test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_hori
     }
 }
 
-// The first run ends in the middle of what it has read.
+enum ending { LABELLED, UNLABELLED, LAST_ENTRY_DAMAGED, ENDINGS };
+
+// The first run ends in the middle of a span, and the snapshot is from before it.
 static void test_a_repair_restores_the_end_of_a_run_that_filled_its_memory(void **state)
 {
-    WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "3600000"));
+    for (enum ending ending = 0; ending < ENDINGS; ending++) {
+        WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "3600000"));
+        struct ox_op op;
+        pulsar_send_each(&w, (const char *[]){"x", "a=1 a=2", "b=1", "c=1", NULL});
+        roll(&w);
+        OX_CLEANUP(ox_free_ptr)
+        char *snapshot = ox_strdup(ox_kv_find(&w.p->topic->ml->properties, OX_PROPERTY_OBSERVER));
+        w.rig.shard.config.compaction_keys_bytes = 150;
+        rig_op(&w.rig, &op);
+        assert_int_equal(ox_compaction_start(w.p->topic, &op), OX_OK);
+        assert_int_equal(rig_wait(&w.rig, &op), OX_OK);
+        assert_int_equal(PARTITION_OF(w.p)->cleaned.horizon.entry, 1);
+        int64_t ledger = ending == LABELLED ? -1 : remove_label(&w);
+        if (ending == LAST_ENTRY_DAMAGED)
+            ox_sim_store_damage(w.rig.store, ledger, 1);
+        rewind_compaction(&w, 0);
+        set_property(&w, OX_PROPERTY_OBSERVER, ox_strdup(snapshot));
+        world_restart(&w, rig_crash);
+        assert_int_equal(PARTITION_OF(w.p)->cleaned.end, 3);
+        assert_string_equal(world_read(&w, 3), "3:b=1 4:c=1 ");
+    }
+}
+
+// The last entry of the ledger is damaged, and the log has lost that part. Only a later batch can show the offsets.
+static void test_a_repair_that_finds_no_end_offset_uses_no_offset_again(void **state)
+{
+    for (int batch_follows = 0; batch_follows < 2; batch_follows++) {
+        WORLD(NATIVE SET("cleanup.policy", "compact") SET("segment.ms", "1000") SET("min.cleanable.dirty.ratio", "0"));
+        struct backup b = {ox_strdup(ox_kv_find(&w.p->topic->ml->properties, OX_PROPERTY_OBSERVER)), NULL};
+        pulsar_send_each(&w, (const char *[]){"a=1", "b=1 c=1", NULL});
+        int64_t first = w.p->topic->ml->last.ledger;
+        b.lost = ox_asprintf("%lld:0:1", (long long)first);
+        ox_sim_run_for(w.rig.sim, 600 * OX_SEC);
+        assert_int_equal(w.p->topic->ml->total_entries, 0);
+        pulsar_send_each(&w, (const char *[]){"d=1", NULL});
+        if (batch_follows)
+            world_put(&w, NULL, "e=1");
+        ox_sim_store_damage(w.rig.store, remove_label(&w), 1);
+        rewind_compaction_to(&w, 0, first);
+        restore(&w, b);
+        assert_int_equal(w.p->start, 0);
+        assert_string_equal(world_read(&w, PARTITION_OF(w.p)->cleaned.end),
+                            batch_follows ? "3:d=1 4:e=1 " : "68719476737:d=1 ");
+    }
+}
+
+// Pulsar's rules wrote the ledger, so it has no offsets, although the log has been trimmed.
+static void test_a_repair_does_not_take_pulsars_ledger_for_kafkas(void **state)
+{
+    WORLD(NATIVE SET("retention.ms", "60000") SET("segment.ms", "1000"));
     struct ox_op op;
-    pulsar_send_each(&w, (const char *[]){"a=1 a=2", "b=1", "c=1", NULL});
-    roll(&w);
-    w.rig.shard.config.compaction_keys_bytes = 1;
+    world_put(&w, NULL, "a=1 a=2");
+    int64_t first = w.p->topic->ml->last.ledger;
     rig_op(&w.rig, &op);
     assert_int_equal(ox_compaction_start(w.p->topic, &op), OX_OK);
     assert_int_equal(rig_wait(&w.rig, &op), OX_OK);
-    assert_int_equal(PARTITION_OF(w.p)->cleaned.horizon.entry, 0);
-    rewind_compaction(&w, 0);
+    world_restart(&w, rig_restart);
+    OX_CLEANUP(ox_free_ptr)
+    char *snapshot = ox_strdup(ox_kv_find(&w.p->topic->ml->properties, OX_PROPERTY_OBSERVER));
+    ox_sim_run_for(w.rig.sim, 900 * OX_SEC);
+    assert_int_equal(w.p->topic->ml->total_entries, 0);
+    rewind_compaction_to(&w, 0, first);
+    set_property(&w, OX_PROPERTY_OBSERVER, ox_strdup(snapshot));
     world_restart(&w, rig_crash);
-    assert_string_equal(world_read(&w, 0), "1:a=2 2:b=1 3:c=1 ");
+    assert_non_null(ox_kv_find(ox_compaction_properties(w.p->topic), OX_COMPACTION_REPAIRED));
+    assert_int_equal(PARTITION_OF(w.p)->cleaned.horizon.ledger, -1);
+    assert_int_equal(w.p->start, 2);
 }
 
 static void test_tombstones_expire_after_a_repair(void **state)
@@ -864,6 +938,8 @@ int main(void)
         cmocka_unit_test(test_a_gap_that_never_had_offsets_does_not_move_earlier_messages),
         cmocka_unit_test(test_compacted_records_outlive_the_cursor_and_the_ledger_of_the_horizon),
         cmocka_unit_test(test_a_repair_restores_the_end_of_a_run_that_filled_its_memory),
+        cmocka_unit_test(test_a_repair_that_finds_no_end_offset_uses_no_offset_again),
+        cmocka_unit_test(test_a_repair_does_not_take_pulsars_ledger_for_kafkas),
         cmocka_unit_test(test_tombstones_expire_after_a_repair),
         cmocka_unit_test(test_skipping_passes_a_damaged_last_ledger_but_no_silent_one),
         cmocka_unit_test(test_skipping_keeps_the_offsets_of_pulsar_messages),

@@ -93,6 +93,8 @@ struct partition {
         struct ox_pos horizon; // entries up to here are read from the compacted ledger; OX_POS_EARLIEST: none
         int64_t end;           // the offset after the horizon
         int64_t expiring_ms;   // when the oldest tombstone in it was first kept; 0: it has none
+        // What a recovery has found out about `end` if the cursor has lost it.
+        enum { END_UNKNOWN, END_AT_LEAST, END_EXACT } derived;
     } cleaned;
 };
 #define PARTITION_OF(p) CONTAINER_OF(p, struct partition, pub)
@@ -221,6 +223,10 @@ void truncation_commit(struct partition *p, struct ox_op *op);
 void cleaner_attach(struct partition *p);
 // The last entry that Kafka's compaction has covered, and the offset after it. False if it has never run.
 bool cleaner_find_horizon(const struct partition *p, struct ox_pos *ret_horizon, int64_t *ret_end);
+// True if the cursor has been repaired, and does not say whose rules wrote the compacted ledger or at which offset it ends.
+bool cleaner_lacks_end(const struct partition *p);
+// Then derives both from an entry of that ledger, or from the log if `entry` is NULL.
+void cleaner_derive_end(struct partition *p, const struct ox_entry *entry);
 // True if a run of compaction is worth its cost now.
 bool cleaner_is_due(const struct partition *p);
 

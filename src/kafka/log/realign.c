@@ -6,6 +6,8 @@
 //
 // A gap can also appear while the partition serves. Reads that pass a gap then wait for this, and a compaction
 // starts again.
+//
+// The offset after the horizon of a compaction is found in the same way, if a repair of the cursor has lost it.
 #include <string.h>
 
 #include "kafka/log/partition_int.h"
@@ -19,6 +21,7 @@ struct realignment {
     bool pinned;
     uint64_t gaps_added; // of the log, when the pass over its gaps began
     size_t gaps_left;
+    bool horizon_left;
     struct resumption {
         struct ox_pos first; // the entry after a gap
         int64_t lost;        // the offsets that the gap is known to have had
@@ -124,7 +127,8 @@ static bool realign_find_span(struct realignment *r, struct ox_gap gap)
     struct ox_pos lost = {gap.ledger, gap.last};
     struct ox_pos first = has_left ? ox_ml_next(ml, lost) : (struct ox_pos){gap.ledger, gap.last + 1};
     const struct span *span = realign_find_holder(p, first);
-    if (!span || !span->counted || (gap.last == OX_GAP_UNCOUNTED && !has_left))
+    bool is_horizon = gap.last < gap.first;
+    if (!span || !(span->counted || is_horizon) || (gap.last == OX_GAP_UNCOUNTED && !has_left))
         return false;
     size_t n = (size_t)(span - state->spans.items) + 1;
     r->gap = (struct resumption){first, has_left || p->config.compacts ? 0 : gap.last - gap.first + 1};
@@ -159,6 +163,18 @@ static ox_step realign_save(struct ox_seq *s)
     return OX_WAIT(s, realign_end);
 }
 
+// The horizon counts as an empty gap.
+static ox_step realign_horizon(struct ox_seq *s)
+{
+    struct realignment *r = realignment_of(s);
+    struct ox_pos h;
+    int64_t end = 0;
+    bool splits = r->horizon_left && cleaner_find_horizon(r->partition, &h, &end) &&
+                  realign_find_span(r, (struct ox_gap){h.ledger, h.entry + 1, h.entry});
+    r->horizon_left = false;
+    return splits ? OX_GOTO(s, realign_read) : OX_GOTO(s, realign_save);
+}
+
 // From the last gap to the first, so that each count ends at the split after the next gap.
 static ox_step realign_next_gap(struct ox_seq *s)
 {
@@ -167,7 +183,7 @@ static ox_step realign_next_gap(struct ox_seq *s)
     while (r->gaps_left > 0)
         if (realign_find_span(r, lost->items[--r->gaps_left]))
             return OX_GOTO(s, realign_read);
-    return OX_GOTO(s, realign_save);
+    return OX_GOTO(s, realign_horizon);
 }
 
 static ox_step realign_start(struct ox_seq *s)
@@ -176,6 +192,7 @@ static ox_step realign_start(struct ox_seq *s)
     const struct ox_mledger *ml = r->partition->pub.topic->ml;
     r->gaps_added = ml->gaps_added;
     r->gaps_left = ml->unread ? 0 : ml->lost.count;
+    r->horizon_left = r->partition->cleaned.derived == END_AT_LEAST;
     return OX_GOTO(s, realign_next_gap);
 }
 

@@ -1,4 +1,5 @@
 // recover.c - reads the snapshot and applies the entries after it. A log without a snapshot is read from its start.
+#include "broker/compaction/compaction.h"
 #include "kafka/log/partition_int.h"
 
 #define REPLAY_ENTRIES 1024
@@ -26,10 +27,12 @@ static struct recovery *recovery_of(struct ox_seq *s)
 
 static ox_step recovery_configured(struct ox_seq *s);
 static ox_step recovery_loaded(struct ox_seq *s);
+static ox_step recovery_probe(struct ox_seq *s);
 static ox_step recovery_realign(struct ox_seq *s);
 static ox_step recovery_realigned(struct ox_seq *s);
 static ox_step recovery_read(struct ox_seq *s);
 static ox_step recovery_apply(struct ox_seq *s);
+static ox_step recovery_count(struct ox_seq *s);
 static ox_step recovery_attach(struct ox_seq *s);
 static ox_step recovery_save(struct ox_seq *s);
 
@@ -39,6 +42,7 @@ static void recovery_reset(struct partition *p)
 {
     log_state_fini(&p->state);
     log_state_init(&p->state);
+    p->cleaned.derived = END_UNKNOWN;
 }
 
 // True if ledgers were lost, and none is left that the state covers.
@@ -87,13 +91,52 @@ static ox_step recovery_loaded(struct ox_seq *s)
     struct recovery *r = recovery_of(s);
     struct ox_mledger *ml = r->partition->pub.topic->ml;
     if (s->err != OX_E_CORRUPT)
-        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, recovery_realign);
+        return s->err ? OX_FINISH(s, s->err) : OX_GOTO(s, recovery_probe);
     recovery_reset(r->partition);
     if (ml->unread)
         return OX_GOTO(s, recovery_realign);
     ox_seq_bind(s, &r->step, "partition.snapshot.skip");
     ox_mledger_skip_missing(ml, &r->step, 0);
-    return OX_THEN(s, recovery_realign);
+    return OX_THEN(s, recovery_probe);
+}
+
+// A storage that does not answer fails the load, because a wrong guess would hide the compacted records for good.
+static ox_step recovery_probed(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    if (s->err && s->err != OX_E_CORRUPT && s->err != OX_E_NO_LEDGER && s->err != OX_E_NO_ENTRY)
+        return OX_FINISH(s, s->err);
+    if (cleaner_lacks_end(r->partition))
+        cleaner_derive_end(r->partition, !s->err && r->read.count ? r->read.entries : NULL);
+    ox_ml_read_fini(&r->read);
+    s->err = OX_OK;
+    return OX_GOTO(s, recovery_realign);
+}
+
+// If the last entry is damaged, the first one still shows whose rules wrote the ledger.
+static ox_step recovery_probed_last(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct ox_cursor_view *view = ox_compaction_view(r->partition->pub.topic);
+    if (s->err != OX_E_CORRUPT || !view)
+        return recovery_probed(s);
+    r->read = (struct ox_ml_read){.from = {-1, 0}, .entries_max = 1, .bytes_max = 1};
+    ox_seq_bind(s, &r->read.op, "partition.recover.probe.first");
+    view->read(view, &r->read);
+    return OX_WAIT(s, recovery_probed);
+}
+
+// The compacted ledger of an earlier release does not say at which offset it ends, but its entries carry their offsets.
+static ox_step recovery_probe(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct ox_topic *t = r->partition->pub.topic;
+    if (t->ml->unread || !cleaner_lacks_end(r->partition))
+        return OX_GOTO(s, recovery_realign);
+    r->read = (struct ox_ml_read){.entries_max = 1, .bytes_max = 1};
+    ox_seq_bind(s, &r->read.op, "partition.recover.probe");
+    ox_compaction_read_last_stored(t, &r->read);
+    return OX_WAIT(s, recovery_probed_last);
 }
 
 static ox_step recovery_realign(struct ox_seq *s)
@@ -131,7 +174,7 @@ static ox_step recovery_read(struct ox_seq *s)
     if (t->state != OX_TOPIC_LOADING && t->state != OX_TOPIC_OPEN)
         return OX_FINISH(s, OX_E_TOPIC_FENCED);
     if (t->ml->unread || ox_ml_count(t->ml, (struct ox_pos){from.ledger, from.entry - 1}, t->ml->last) == 0)
-        return OX_GOTO(s, recovery_attach);
+        return OX_GOTO(s, recovery_count);
     r->read = (struct ox_ml_read){.from = from, .entries_max = REPLAY_ENTRIES, .bytes_max = REPLAY_BYTES};
     ox_seq_bind(s, &r->read.op, "partition.replay");
     ox_mledger_read(t->ml, &r->read);
@@ -147,6 +190,17 @@ static void recovery_end_transaction(struct partition *p, const struct kproducer
     OX_ASSERT(ox_kbatch_parse((struct ox_span){bytes.data, bytes.len}, &marker) == OX_OK);
     marker.base_offset = p->state.end;
     kproducers_apply(&p->state.producers, &marker, pos, open->written_ms);
+}
+
+// Jumps past the offsets that missing entries can have had. A later record batch takes the jump back.
+static void recovery_jump(struct recovery *r)
+{
+    struct partition *p = r->partition;
+    ox_warn(p->pub.topic->ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q,
+            p->pub.topic->name.full, (long long)p->state.end, "the offsets of lost entries are not used again");
+    if (!r->guess.pending)
+        r->guess = (struct guess){.pending = true, .after = p->state.last, .end = p->state.end};
+    p->state.end += OX_GAP_MESSAGES;
 }
 
 // A snapshot from a backup can be older than a compaction whose originals have been trimmed. One span then stands for
@@ -175,6 +229,8 @@ static void recovery_pass_compacted(struct recovery *r)
     p->state.end = OX_MAX(p->state.end, end);
     p->state.last = p->state.last_decided = p->state.last_visible = horizon;
     r->damaged = true;
+    if (p->cleaned.derived == END_AT_LEAST)
+        recovery_jump(r);
 }
 
 // The markers of the open transactions may be among the missing entries. Left open, they would block consumers for ever
@@ -199,13 +255,8 @@ static void recovery_pass_gap(struct recovery *r, struct ox_pos before, bool has
         return;
     r->damaged = true;
     recovery_abort_transactions(p, ox_pos_equal(before, OX_POS_LATEST) ? ml->last : before);
-    if (has_offsets || !ox_kv_find(&ml->properties, OX_PROPERTY_OBSERVER))
-        return;
-    ox_warn(ml->factory->log, "partition.offsets.skipped", "topic=%s from=%lld hint=" OX_LOG_Q, p->pub.topic->name.full,
-            (long long)p->state.end, "the offsets of lost entries are not used again");
-    if (!r->guess.pending)
-        r->guess = (struct guess){.pending = true, .after = p->state.last, .end = p->state.end};
-    p->state.end += OX_GAP_MESSAGES;
+    if (!has_offsets && ox_kv_find(&ml->properties, OX_PROPERTY_OBSERVER))
+        recovery_jump(r);
 }
 
 // The fewest offsets that the lost entries just before span i can have had.
@@ -276,10 +327,36 @@ static ox_step recovery_apply(struct ox_seq *s)
         recovery_pass_gap(r, entry->pos, e.is_batch);
         if (e.is_batch)
             recovery_check_guess(r, e.batch.base_offset);
+        if (r->guess.pending && ox_pos_equal(r->partition->state.last, r->guess.after))
+            r->partition->state.last = OX_POS_EARLIEST; // so that a span begins after the jump
         partition_apply(r->partition, &e, entry->pos, entry->data.len);
     }
     ox_ml_read_fini(&r->read);
     return OX_GOTO(s, recovery_read);
+}
+
+static ox_step recovery_counted(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    struct partition *p = r->partition;
+    struct ox_pos horizon;
+    int64_t end = 0;
+    if (cleaner_find_horizon(p, &horizon, &end))
+        p->cleaned.end = OX_MAX(end, log_state_span_offset(&p->state, spans_upto_pos(&p->state.spans, horizon)));
+    p->cleaned.derived = END_EXACT;
+    r->damaged |= p->aligned.splits > 0;
+    return OX_GOTO(s, recovery_attach);
+}
+
+// If the compacted ledger shows no entry at its horizon, it ends where the rest of the log begins.
+static ox_step recovery_count(struct ox_seq *s)
+{
+    struct recovery *r = recovery_of(s);
+    if (r->partition->cleaned.derived != END_AT_LEAST)
+        return OX_GOTO(s, recovery_attach);
+    ox_seq_bind(s, &r->step, "partition.recover.count");
+    partition_realign(r->partition, &r->step);
+    return OX_THEN(s, recovery_counted);
 }
 
 // The state has caught up with the log, and follows it from this step on.

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/sets/search.h"
+#include "broker/compaction/cleaner.h"
 #include "mledger/loss.h"
 #include "move/storage/core/references.h"
 #include "oxbowd/restore/restore_int.h"
@@ -110,6 +111,9 @@ static struct held held_describe(uint32_t place, const struct ox_ledger_info *in
         l.kind = OX_ML_KIND_COMPACTED;
     if (!pair_parse(ox_kv_find(&info->custom, "pulsar/compactedTo"), &l.horizon.ledger, &l.horizon.entry))
         l.horizon = OX_POS_EARLIEST;
+    const char *end = ox_kv_find(&info->custom, OX_COMPACTION_END);
+    if (!end || ox_parse_i64(end, 0, INT64_MAX, &l.kafka_end) != OX_OK)
+        l.kafka_end = -1;
     const char *bytes = ox_kv_find(&info->custom, OX_FOLLOWS_BYTES);
     if (!pair_parse(ox_kv_find(&info->custom, OX_FOLLOWS), &l.follows.id, &l.follows.entries) ||
         l.follows.entries < 0 || !bytes || ox_parse_i64(bytes, 0, INT64_MAX, &l.follows.bytes) != OX_OK)

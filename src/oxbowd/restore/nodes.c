@@ -3,10 +3,8 @@
 #include <string.h>
 
 #include "broker/compaction/cleaner.h"
-#include "broker/format/compaction_entry.h"
 #include "mledger/nodes/cursor_node.h"
 #include "oxbowd/restore/restore_int.h"
-#include "wire/records/entry.h"
 
 #define NODES_NEWER_MAX 64u // logs that a check remembers
 
@@ -23,7 +21,7 @@ struct nodes {
     struct record_outcome outcome;
     size_t cursor_at;          // counts down through its ledgers
     struct ox_kv cursors_done; // encoded names
-    struct ox_buf entry;       // the last one of a cursor ledger or compacted ledger
+    struct ox_buf entry;       // the last one of a cursor ledger
     struct ox_meta_get get;
     struct ox_meta_put put;
 };
@@ -155,36 +153,20 @@ static ox_step cursor_next(struct ox_seq *s)
 
 // ---- the compaction's cursor, if its newest position was in a node
 
-// The offset after an entry of a compacted ledger, or -1 unless that is a record batch.
-static int64_t compacted_entry_kafka_end(struct ox_buf stored)
+// Without an end offset, the partition derives it from the ledger's entries.
+static ox_step compaction_write(struct nodes *n, const struct held *l)
 {
-    struct ox_pos pos;
-    struct ox_buf entry;
-    struct ox_kentry e;
-    if (compaction_stored_parse(stored, &pos, &entry) != OX_OK)
-        return -1;
-    ox_kentry_parse(entry, &e);
-    return e.is_batch ? ox_kbatch_end(&e.batch) : -1;
-}
-
-// If the last entry is damaged, the partition derives the offset from its log, and `give-up` deals with the entry.
-static ox_step compaction_write(struct ox_seq *s)
-{
-    struct nodes *n = nodes_of(s);
-    const struct held *l = n->outcome.compacted;
-    char ledger_key[] = "CompactedTopicLedger", end_key[] = "KafkaEndOffset", repaired_key[] = OX_COMPACTION_REPAIRED;
-    Mldata__LongProperty ledger = MLDATA__LONG_PROPERTY__INIT, end = MLDATA__LONG_PROPERTY__INIT;
-    Mldata__LongProperty *properties[] = {&ledger, &end};
-    bool damaged = s->err == OX_E_CORRUPT;
-    if (s->err != OX_OK && !damaged && l->entries > 0)
-        return OX_FINISH(s, s->err);
-    ledger.name = ledger_key;
-    ledger.value = l->where.id;
-    end.name = damaged ? repaired_key : end_key;
-    end.value = damaged ? 1 : -1;
-    if (s->err == OX_OK)
-        end.value = compacted_entry_kafka_end(n->entry);
-    return nodes_put(n, ML_COMPACTION_CURSOR, cursor_node_new(l->horizon, properties, end.value < 0 ? 1 : 2), hold_begin);
+    char keys[][32] = {"CompactedTopicLedger", OX_COMPACTION_REPAIRED, OX_COMPACTION_END};
+    int64_t values[] = {l->where.id, 1, l->kafka_end};
+    Mldata__LongProperty all[OX_COUNT(keys)], *properties[OX_COUNT(keys)];
+    for (size_t i = 0; i < OX_COUNT(keys); i++) {
+        all[i] = (Mldata__LongProperty)MLDATA__LONG_PROPERTY__INIT;
+        all[i].name = keys[i];
+        all[i].value = values[i];
+        properties[i] = &all[i];
+    }
+    size_t count = OX_COUNT(keys) - (l->kafka_end < 0);
+    return nodes_put(n, ML_COMPACTION_CURSOR, cursor_node_new(l->horizon, properties, count), hold_begin);
 }
 
 static ox_step compaction_begin(struct ox_seq *s)
@@ -192,12 +174,7 @@ static ox_step compaction_begin(struct ox_seq *s)
     struct nodes *n = nodes_of(s);
     if (n->outcome.compacted_lost) // the cursor would bring the reference back
         return nodes_put(n, ML_COMPACTION_CURSOR, cursor_node_new(OX_POS_EARLIEST, NULL, 0), hold_begin);
-    if (!n->outcome.compacted)
-        return OX_GOTO(s, hold_begin);
-    ox_buf_unref(&n->entry);
-    ox_seq_bind(s, &n->step, "restore.compacted");
-    probe_last_entry(n->restore, &n->step, n->outcome.compacted, &n->entry);
-    return OX_WAIT(s, compaction_write);
+    return n->outcome.compacted ? compaction_write(n, n->outcome.compacted) : OX_GOTO(s, hold_begin);
 }
 
 // ---- the record

@@ -21,6 +21,7 @@ struct held {
     enum ox_ml_kind kind;
     char *cursor;          // of a cursor ledger: the encoded name
     struct ox_pos horizon; // of a compacted ledger
+    int64_t kafka_end;     // its OX_COMPACTION_END, or -1
     int64_t entries;       // final once it is closed
     uint64_t bytes;
     struct ledger_end follows; // OX_FOLLOWS

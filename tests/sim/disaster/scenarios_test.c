@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "broker/compaction/cleaner.h"
 #include "broker/core/checkpoint.h"
 #include "disaster_int.h"
 #include "kafka/state/state_log.h"
@@ -127,6 +128,51 @@ static void test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged(v
     run_free(run);
 }
 
+static struct ox_topic *table_find(const struct run *run)
+{
+    return ox_topic_find(&rig_serving(run->rig->brokers)->shard, "persistent://" RIG_NS "/table-partition-0");
+}
+
+// The last entry of the compacted ledger is a Pulsar message, and the log has been trimmed.
+static void test_restore_keeps_the_records_of_a_compacted_kafka_topic(void **state)
+{
+    (void)state;
+    struct run *run = run_new(SEED_EMBEDDED);
+    struct rig *r = run->rig;
+    rig_set(r, "managedLedgerMaxEntriesPerLedger", "9");
+    rig_set(r, "managedLedgerMaxUnackedRangesToPersistInMetadataStore", "1000");
+    rig_set(r, "producerResendWindowSeconds", "0");
+    rig_start_all(r);
+    clients_prepare(run);
+    run->saved_metadata = ox_meta_memory_tree_new();
+    ox_meta_memory_tree_copy(run->saved_metadata, r->tree);
+    for (int i = 0; i < 2; i++)
+        kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    pulsar_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    run->model.items[2].position[0] = 2;
+    run->model.items[2].position[1] = -1;
+    assert_true(run->model.items[2].acknowledged);
+    assert_true(rest_call(run, "PUT", "namespaces/" RIG_NS "/unload", NULL, NULL));
+    assert_true(rest_call(run, "PUT", "persistent/" RIG_NS "/table-partition-0/compaction", NULL, NULL));
+    rig_run(r, 3 * OX_SEC);
+    kafka_write(run, model_add(&run->model, ITEM_COMPACTED_RECORD), 1);
+    rig_run(r, 10 * OX_SEC);
+    assert_int_equal(table_find(run)->ml->total_entries, 1);
+    assert_true(rig_stop_all(r));
+    model_audit(&run->model, CAUSE_BROKER, "a compaction");
+    ox_meta_memory_tree_copy(r->tree, run->saved_metadata);
+    model_audit(&run->model, CAUSE_RESTORE, "a restore");
+    run->must_restore = true;
+    operator_restore_metadata(run);
+    assert_true(run_start_brokers(run));
+    model_audit(&run->model, CAUSE_BROKER, "a start");
+    assert_true(item_is_due(run->model.items));
+    assert_null(clients_read(run, ITEM_COMPACTED_RECORD));
+    assert_string_equal(ox_kv_find(ox_compaction_properties(table_find(run)), OX_COMPACTION_END), "3");
+    assert_true(rig_stop_all(r));
+    run_free(run);
+}
+
 // The state log rolls over into the same bucket, so its checkpoint waits for as long as the bucket refuses it.
 static void test_give_up_answers_while_the_active_bucket_denies_access(void **state)
 {
@@ -149,6 +195,7 @@ int main(void)
         cmocka_unit_test(test_restore_of_the_metadata_lists_a_lost_snapshot),
         cmocka_unit_test(test_give_up_lists_a_lost_snapshot),
         cmocka_unit_test(test_restore_adopts_a_compacted_ledger_whose_last_entry_is_damaged),
+        cmocka_unit_test(test_restore_keeps_the_records_of_a_compacted_kafka_topic),
         cmocka_unit_test(test_give_up_answers_while_the_active_bucket_denies_access),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
