@@ -97,7 +97,7 @@ static void poll_take(struct storage_poll *p, const char *broker, const json_t *
 {
     const json_t *clusters = json_object_get(report, "clusters");
     const char *failed = ox_json_text(report, "failedLog");
-    if (!p->writable && ox_json_int(report, "epoch") != p->st->directive.epoch)
+    if (!p->writable && !p->buckets && ox_json_int(report, "epoch") != p->st->directive.epoch)
         poll_fail(p, "broker %s follows epoch %lld, not %lld", broker, ox_json_int(report, "epoch"),
                   (long long)p->st->directive.epoch);
     if (p->writable)
@@ -112,6 +112,8 @@ static void poll_take(struct storage_poll *p, const char *broker, const json_t *
         poll_fail(p, "broker %s has ledgers of %s open", broker, p->unused);
     if (p->tiering && !ox_json_true(report, "tiers"))
         poll_fail(p, "broker %s runs an earlier release, which has no cold tier: upgrade it first", broker);
+    if (p->buckets && !ox_json_true(report, "tiers")) // one release has added both
+        poll_fail(p, "broker %s runs an earlier release, which cannot use buckets: upgrade it first", broker);
     p->left.logs += (uint32_t)ox_json_int(report, "logs");
     p->left.cursors += (uint32_t)ox_json_int(report, "cursors");
     p->left.failing += (uint32_t)ox_json_int(report, "failing");
