@@ -42,3 +42,27 @@ def test_the_backlog_and_refusals_are_counted(new_broker, uri, proxy):
     with proxy.faults(1, "403"):
         broker.ctl("topics", "create", "more")  # after which the broker raises its mark in the bucket
         wait_for(lambda: metric(broker, "refusals_total"), "a refusal", DEADLINE, 0.2)
+
+
+def test_register_says_what_has_changed(new_broker, bucket, uri):
+    broker = new_broker.start(*SETTINGS)
+    assert "precheck" in storage(broker, "register", "cloud", "--uri", uri)
+    assert storage(broker, "register", "cloud", "--uri", uri) == "cloud: already registered at this address\n"
+    moved = storage(broker, "register", "cloud", "--uri", bucket.uri())
+    assert f"now registered at {bucket.uri()}" in moved and "restart" in moved and "precheck" not in moved
+    assert "until you restart it" in storage(broker, "register", "cloud", "--uri", bucket.uri())
+
+
+def test_move_data_names_the_targets_and_does_not_offer_to_release_one(new_broker, uri):
+    broker = new_broker.start(*SETTINGS)
+    broker.ctl("produce", "orders", stdin="first\n")
+    storage(broker, "register", "cloud", "--uri", uri)
+    storage(broker, "set-target", "public/default", "--target", "cloud")
+    moved = storage(broker, "move-data", "cloud", "--wait")
+    assert "all data is in default, except what targets or tier rules keep in cloud;" in moved
+    assert "to default" not in moved
+    storage(broker, "switch", "cloud", "--wait")
+    storage(broker, "set-target", "public/default", "--target", "default")
+    moved = storage(broker, "move-data", "default", "--wait")
+    assert "all data is in cloud, except what targets or tier rules keep in default;" in moved
+    assert "to cloud" not in moved and "safe-to-release" not in moved

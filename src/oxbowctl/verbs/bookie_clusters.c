@@ -12,6 +12,52 @@ int ctl_clusters_ask(struct ctl *ctl, const char *path, const char *what, json_t
     return ctl_get(ctl, whole, what, ret);
 }
 
+// The entry of the storage NAME in the broker's list, or NULL. The caller releases it.
+static int register_ask_entry(struct ctl *ctl, json_t **ret)
+{
+    json_auto_t *list = NULL;
+    const char *name = ctl_text(ctl, "NAME");
+    int status = ctl_clusters_ask(ctl, "", name, &list);
+    OX_JSON_EACH(list, entry) {
+        if (ox_json_text_is(entry, "name", name) && ox_json_text(entry, "metadataServiceUri"))
+            *ret = json_incref((json_t *)entry);
+    }
+    return status;
+}
+
+static void register_show_again(const json_t *before, const json_t *after)
+{
+    const char *name = ctl_text_of(before, "name"), *uri = ctl_text_of(after, "metadataServiceUri");
+    const char *reason = ox_json_text(after, "reason");
+    if (!ox_json_text_is(before, "metadataServiceUri", uri))
+        ctl_print_line("%s: now registered at %s; a broker that has it open at another address uses that one until "
+                       "you restart it",
+                       name, uri);
+    else if (!ox_json_text_is(before, "state", "OPEN") && ox_json_text_is(after, "state", "OPEN"))
+        ctl_print_line("%s: already registered at this address, and open again", name);
+    else
+        ctl_print_line("%s: already registered at this address%s%s", name, reason ? "; " : "", reason ? reason : "");
+}
+
+// The response has no body, so the list shows what has changed.
+int ctl_clusters_register(struct ctl *ctl)
+{
+    json_auto_t *before = NULL, *after = NULL, *answer = NULL;
+    if (ctl->json || ctl->print_request)
+        return ctl_row_ask_and_show(ctl);
+    int status = register_ask_entry(ctl, &before);
+    if (status == CTL_DONE)
+        status = ctl_row_ask(ctl, &answer);
+    if (status == CTL_DONE && before)
+        status = register_ask_entry(ctl, &after);
+    if (status == CTL_DONE && after)
+        register_show_again(before, after);
+    else if (status == CTL_DONE)
+        ctl_print_line("%s: registered; 'oxbowctl storage precheck' tells whether it can take over",
+                       ctl_text(ctl, "NAME"));
+    return status;
+}
+
 static const char *unregistered_advice(const char *uri)
 {
     if (uri && strncmp(uri, "s3:", 3) == 0)

@@ -207,8 +207,12 @@ static size_t progress_width(void)
 static void progress_add_head(struct ox_str *out, const json_t *status)
 {
     const json_t *sw = json_object_get(status, "switch");
-    ox_str_addf(out, "switch %s to %s: %s", ctl_text_of(sw, "switchId"), ctl_text_of(status, "active"),
-                ctl_text_of(sw, "state"));
+    bool to_active = ox_json_text(status, "previous") && !json_object_get(status, "alsoUsed");
+    if (ox_json_true(sw, "moveData") && !to_active)
+        ox_str_addf(out, "data move %s: %s", ctl_text_of(sw, "switchId"), ctl_text_of(sw, "state"));
+    else
+        ox_str_addf(out, "switch %s to %s: %s", ctl_text_of(sw, "switchId"), ctl_text_of(status, "active"),
+                    ctl_text_of(sw, "state"));
     if (strcmp(ctl_text_of(sw, "state"), "PAUSED") == 0)
         ox_str_adds(out, " ('oxbowctl storage resume' continues it)");
 }
@@ -366,18 +370,32 @@ static void progress_end_failed(struct progress *p, const json_t *status)
              json_array_size(failures), ctl_text_of(status, "active"));
 }
 
+static void progress_end_moved(const json_t *status)
+{
+    const json_t *others = json_object_get(status, "alsoUsed");
+    const char *previous = ox_json_text(status, "previous");
+    if (previous || others)
+        printf("all data is in %s", ctl_text_of(status, "active"));
+    else // an older broker does not name the targets
+        printf("all data is where its new data goes");
+    for (size_t i = 0; i < json_array_size(others); i++) {
+        const char *name = json_string_value(json_array_get(others, i));
+        printf("%s%s", i == 0 ? ", except what targets or tier rules keep in " : " and ", name ? name : "?");
+    }
+    printf("; 'oxbowctl storage cleanup' deletes the old copies");
+    if (previous && ox_json_index(others, previous) < 0)
+        printf(", then 'oxbowctl storage safe-to-release %s' checks whether the old storage can be removed", previous);
+    printf("\n");
+}
+
 static void progress_end_over(const struct progress *p, const json_t *status)
 {
     const json_t *sw = json_object_get(status, "switch");
-    const char *active = ctl_text_of(status, "active"), *previous = ctl_text_of(status, "previous");
+    const char *active = ctl_text_of(status, "active");
     if (p->ctl->json)
         return;
-    if (!ox_json_text(status, "previous") && ox_json_true(sw, "moveData"))
-        printf("all data is where its new data goes; 'oxbowctl storage cleanup' deletes the old copies\n");
-    else if (ctl_stage_read(status, "DATA_MOVED").over && ox_json_true(sw, "moveData"))
-        printf("all data is in %s; 'oxbowctl storage cleanup' deletes the old copies, then 'oxbowctl "
-               "storage safe-to-release %s' checks whether the old storage can be removed\n",
-               active, previous);
+    if (ox_json_true(sw, "moveData") && (!ox_json_text(status, "previous") || ctl_stage_read(status, "DATA_MOVED").over))
+        progress_end_moved(status);
     else
         printf("new data goes to %s; older data stays readable where it is: 'oxbowctl storage move-data %s "
                "--wait' moves it, 'oxbowctl storage rollback' switches back\n",

@@ -101,6 +101,16 @@ static void status_reading(const struct ox_storage *st, json_t *answer)
                                       (json_int_t)st->moving->audited.bytes));
 }
 
+static void status_also_used(const struct ox_storage *st, json_t *answer)
+{
+    json_auto_t *names = json_array();
+    OX_MAP_EACH_OF(&st->places, const struct storage_place, by_name, p)
+        if (p->index != st->p.router->active && storage_is_home(st, p->index))
+            json_array_append_new(names, json_string(p->name));
+    if (json_array_size(names) > 0)
+        json_object_set(answer, "alsoUsed", names);
+}
+
 void ox_storage_status(struct ox_storage *st, struct ox_storage_call *c)
 {
     if (!storage_call_begin(st, c))
@@ -114,6 +124,7 @@ void ox_storage_status(struct ox_storage *st, struct ox_storage_call *c)
     json_object_set_new(answer, "guarded", st->control->guarded >= 0 ? json_integer(st->control->guarded) : json_null());
     status_reading(st, answer);
     status_left(st, answer);
+    status_also_used(st, answer);
     if (st->tiers)
         json_object_set_new(answer, "tiering", tier_progress_json(st));
     OX_CLEANUP(ox_free_ptr)
