@@ -207,6 +207,23 @@ static void test_a_slow_transaction_keeps_its_connection(void **state)
     announce(w, RDKAFKA, producer); // the broker stops with a reminder
 }
 
+// The client also drops a single broker while that restarts, because it then goes back to its bootstrap list.
+static void test_a_single_broker_closes_the_connection_too(void **state)
+{
+    struct kafka_world *w = *state;
+    kafka_create_topic(w, "t", 1, NULL);
+    introduce(w, RDKAFKA, "librdkafka");
+    introduce(w, RDKAFKA_GROUP, "librdkafka");
+    int64_t producer = init(w);
+    for (int i = 0; i < 2; i++) {
+        announce(w, RDKAFKA, producer);
+        send_offsets(w, producer);
+        assert_int_equal(closed_in_ten_seconds(w), 0);
+    }
+    announce(w, RDKAFKA, producer);
+    assert_int_equal(closed_in_ten_seconds(w), 1);
+}
+
 #define CLUSTER_TEST(test) cmocka_unit_test_setup_teardown(test, cluster_setup, cluster_teardown)
 
 int main(void)
@@ -217,6 +234,7 @@ int main(void)
         CLUSTER_TEST(test_a_successor_replaces_a_departed_broker),
         CLUSTER_TEST(test_overdue_offsets_close_the_connection),
         CLUSTER_TEST(test_a_slow_transaction_keeps_its_connection),
+        cmocka_unit_test_setup_teardown(test_a_single_broker_closes_the_connection_too, kafka_world_setup, kafka_world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -192,7 +192,7 @@ void txn_handle_add_offsets(struct ox_kafka_request *r)
     struct txn_command *c = command_new(r, request->transactional_id, input, add_offsets_done);
     *OX_KAFKA_ARRAY(&r->arena, c, partitions, 1) =
         (struct oxk_transaction_record_partition){OX_KAFKA_OFFSETS_TOPIC, ox_state_partition(request->group_id)};
-    if (ox_kafka_is_librdkafka(r) && ox_owners_clustered(&r->server->shard->owners))
+    if (ox_kafka_is_librdkafka(r))
         c->remind = r->peer;
     command_start(c, request->group_id);
 }

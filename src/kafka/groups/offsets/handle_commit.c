@@ -212,7 +212,7 @@ static enum ox_kafka_error txn_run(struct group_call *c)
     const struct offset_producer *producer = offset_producer_find(c->table, request->producer_id);
     bool open = producer && producer->r.producer_epoch == request->producer_epoch && !ox_list_empty(&producer->pending);
     // The check also tells the transaction coordinator that librdkafka's offsets have arrived (txn/reminder.c).
-    if (open && !(ox_kafka_is_librdkafka(c->r) && ox_owners_clustered(&k->shard->owners)))
+    if (open && !ox_kafka_is_librdkafka(c->r))
         return commit_run(c);
     job->call = c;
     job->markers = producer ? producer->markers : 0;
