@@ -1,7 +1,7 @@
 // key.h - what the key of an object says, and the keys of notes. object.h lists the other keys.
 //
 // A note is an empty object that repeats a decision of the metadata store, for a restore from an older backup. Only a
-// restore reads notes. The numbers in their keys are decimal.
+// restore depends on notes. The numbers in their keys are decimal.
 //
 //   key                                    meaning
 //   n/<journal>/trimmed-<sequence>         the objects up to this one are no longer needed

@@ -37,6 +37,8 @@ struct sweep {
     struct bp_edit edit;
     uint64_t journal; // whose node `state` is for this page; it is zeroed if the node is missing or damaged
     struct bp_journal_node state;
+    struct bp_get note;
+    uint64_t noted; // the journal whose final notes were read last
 };
 
 static ox_step sweep_object(struct ox_seq *s);
@@ -122,6 +124,47 @@ static ox_step chunk_read_node(struct sweep *w)
     return OX_WAIT(&w->job.seq, chunk_judge);
 }
 
+// ---- notes
+
+static ox_step note_read(struct sweep *w, enum bp_key_kind kind, ox_step_fn then)
+{
+    w->note = (struct bp_get){.traffic = OX_BUCKET_BACKGROUND};
+    bp_key_format(w->note.key, (struct bp_key){kind, w->state.head, .journal = w->journal});
+    ox_seq_bind(&w->job.seq, &w->note.op, "bucket.sweep.note");
+    bp_get_range(w->job.place, &w->note, 0, 1);
+    return OX_WAIT(&w->job.seq, then);
+}
+
+static ox_step note_trim_read(struct ox_seq *s)
+{
+    struct sweep *w = bp_job_of(s);
+    ox_buf_unref(&w->note.data);
+    if (s->err != OX_OK)
+        return s->err == OX_E_NOT_FOUND ? sweep_keep(w) : OX_FINISH(s, s->err);
+    w->noted = w->journal;
+    return sweep_discard(w);
+}
+
+static ox_step note_seal_read(struct ox_seq *s)
+{
+    struct sweep *w = bp_job_of(s);
+    if (s->err != OX_OK || w->state.head == 0) // an empty journal is never trimmed
+        return note_trim_read(s);
+    ox_buf_unref(&w->note.data);
+    return note_read(w, BP_KEY_TRIMMED, note_trim_read);
+}
+
+// A restore reads no object of a journal that has the notes of a seal and of a trim at its head, so it needs no other
+// note of it. Those two stay, because a backup can have any age. Without the trim, a restore would take the deleted
+// objects for lost. Without the seal, it would take a frozen writer's late upload for acknowledged.
+static ox_step note_judge(struct sweep *w)
+{
+    const struct bp_journal_node *node = &w->state;
+    if (!node->sealed || node->trimmed < node->head || (w->key.kind == BP_KEY_TRIMMED && w->key.object >= node->head))
+        return sweep_keep(w);
+    return w->noted == w->journal ? sweep_discard(w) : note_read(w, BP_KEY_SEALED, note_seal_read);
+}
+
 // ---- journal objects
 
 // Neither fact is ever taken back, so a read from a server that lags behind does no harm.
@@ -133,19 +176,24 @@ static ox_step journal_judge(struct sweep *w)
     return w->key.object <= node->trimmed ? sweep_discard(w) : sweep_keep(w);
 }
 
+static ox_step journal_node_known(struct sweep *w)
+{
+    return w->key.kind == BP_KEY_JOURNAL ? journal_judge(w) : note_judge(w);
+}
+
 static ox_step journal_node_read(struct ox_seq *s)
 {
     struct sweep *w = bp_job_of(s);
     bp_journal_node_fini(&w->state);
     enum ox_err err = s->err == OX_OK ? bp_journal_node_decode(w->get.value, &w->state) : s->err;
     ox_buf_unref(&w->get.value);
-    return err == OX_OK || err == OX_E_NOT_FOUND || sweep_is_unreadable(err) ? journal_judge(w) : OX_FINISH(s, err);
+    return err == OX_OK || err == OX_E_NOT_FOUND || sweep_is_unreadable(err) ? journal_node_known(w) : OX_FINISH(s, err);
 }
 
 static ox_step journal_read_node(struct sweep *w)
 {
     if (w->journal == w->key.journal)
-        return journal_judge(w);
+        return journal_node_known(w);
     w->journal = w->key.journal;
     OX_CLEANUP(ox_free_ptr)
     char *path = bp_journal_path(w->job.place, "journals", w->journal);
@@ -184,7 +232,7 @@ static ox_step sweep_object(struct ox_seq *s)
     w->key = bp_key_parse(object->key);
     if (w->key.kind == BP_KEY_CHUNK || w->key.kind == BP_KEY_END)
         return chunk_read_node(w);
-    if (w->key.kind == BP_KEY_JOURNAL)
+    if (w->key.kind == BP_KEY_JOURNAL || w->key.kind == BP_KEY_CUT || w->key.kind == BP_KEY_TRIMMED)
         return journal_read_node(w);
     return ox_starts_with(object->key, "probe/") ? sweep_discard(w) : sweep_keep(w);
 }

@@ -1,6 +1,7 @@
 // sweep_test.c - what the sweep deletes, and what keeps it from deleting.
 #include <string.h>
 
+#include "ledger/bucket/format/key.h"
 #include "ledger/bucket/repair/repair.h"
 #include "ledger/bucket/rig.h"
 
@@ -232,6 +233,79 @@ static void test_journal_objects_are_deleted_only_outside_the_committed_range(vo
     assert_int_equal(rig_verify(r, 0, 2), 10);
 }
 
+static const char *note_key(struct rig *r, enum bp_key_kind kind, uint32_t object)
+{
+    bp_key_format(r->key, (struct bp_key){kind, object, .journal = bp_key_parse(rig_key(r, "n/", 0)).journal});
+    return r->key;
+}
+
+// Client 1 commits ten entries of ledger 1, and ten void ones in a second object. Its journal is then sealed.
+static void write_beyond_a_cut(struct rig *r)
+{
+    struct ox_ledger *fenced = rig_write(r, 1, 1, 1);
+    assert_int_equal(rig_verify(r, 2, 1), 10);
+    assert_int_equal(rig_append(r, fenced, 10), OX_E_FENCED);
+    ox_sim_run_for(r->sim, OX_SEC);
+    rig_disconnect(r, 1);
+    assert_int_equal(count(r, "j/"), 2);
+}
+
+// Returns how many losses a rebuild from the backup reports.
+static size_t restore(struct rig *r, const struct ox_meta_memory_tree *backup)
+{
+    struct ox_place_rebuild op = {0};
+    for (size_t i = 0; i < RIG_CLIENTS; i++)
+        rig_crash(r, i);
+    ox_meta_memory_tree_copy(r->tree, backup);
+    rig_mark(r, 0, 0);
+    ox_op_init(&op.op, r->places[0]->loop, ox_sim_done, "rebuild");
+    ox_place_rebuild(r->places[0], &op);
+    assert_int_equal(ox_sim_wait(r->sim, &op.op), OX_OK);
+    size_t losses = op.hidden.count + op.lost.count;
+    ox_place_rebuild_fini(&op);
+    return losses;
+}
+
+static void test_scenario_12_a_finished_journal_keeps_the_two_notes_that_a_restore_needs(void **state)
+{
+    struct rig *r = begin(state);
+    struct ox_meta_memory_tree *backup = ox_meta_memory_tree_new();
+    r->faults->page_keys = 2;
+    (void)rig_write(r, 1, 2, 0);
+    ox_meta_memory_tree_copy(backup, r->tree);
+    write_beyond_a_cut(r);
+    rig_lead(r, 0, 15 * OX_SEC);
+    store(r, note_key(r, BP_KEY_TRIMMED, 1)); // as after a crash between a trim and its deletes
+    assert_int_equal(count(r, "n/"), 4);
+    assert_int_equal(sweep(r, DAY_NS), OX_OK);
+    assert_int_equal(count(r, "n/"), 2);
+    assert_int_equal(restore(r, backup), 0);
+    assert_int_equal(rig_verify(r, 1, 1), 10);
+    assert_true(ox_sim_bucket_lose(r->bucket, note_key(r, BP_KEY_TRIMMED, 2)));
+    assert_int_equal(restore(r, backup), 2);
+    ox_meta_memory_tree_free(backup);
+}
+
+static void test_the_note_of_a_cut_stays_until_other_notes_replace_it(void **state)
+{
+    struct rig *r = begin(state);
+    write_beyond_a_cut(r);
+    OX_CLEANUP(ox_free_ptr)
+    char *cut = ox_strdup(rig_key(r, "n/", 0));
+    assert_int_equal(bp_key_parse(cut).kind, BP_KEY_CUT);
+    assert_int_equal(sweep(r, DAY_NS), OX_OK);
+    rig_lead(r, 0, 15 * OX_SEC);
+    assert_int_equal(count(r, "j/"), 0);
+    for (enum bp_key_kind kind = BP_KEY_TRIMMED; kind <= BP_KEY_SEALED; kind++) {
+        assert_true(ox_sim_bucket_lose(r->bucket, note_key(r, kind, 2)));
+        assert_int_equal(sweep(r, 0), OX_OK);
+        assert_int_equal(count(r, cut), 1);
+        store(r, note_key(r, kind, 2));
+    }
+    assert_int_equal(sweep(r, 0), OX_OK);
+    assert_int_equal(count(r, cut), 0);
+}
+
 static void test_an_interrupted_delete_is_completed(void **state)
 {
     struct rig *r = begin(state);
@@ -260,6 +334,8 @@ int main(void)
         RIG_TEST(test_a_frozen_repacker_of_a_closed_ledger_keeps_its_chunk),
         RIG_TEST(test_a_frozen_repacker_of_an_open_ledger_keeps_its_chunk),
         RIG_TEST(test_journal_objects_are_deleted_only_outside_the_committed_range),
+        RIG_TEST(test_scenario_12_a_finished_journal_keeps_the_two_notes_that_a_restore_needs),
+        RIG_TEST(test_the_note_of_a_cut_stays_until_other_notes_replace_it),
         RIG_TEST(test_an_interrupted_delete_is_completed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
