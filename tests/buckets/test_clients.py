@@ -3,13 +3,14 @@
 import contextlib
 
 import pytest
+from confluent_kafka import Producer, TopicPartition
 from cutover import Cutover
 from kafka_server import tool
 from mirroring import Log, until
 from producers import PARTITIONS, Application, move, stream
-from records import read, write
+from records import assigned, client_config, read, write
 from rest import topic_path
-from stores import wait_until_repacked
+from stores import DEADLINE, wait_until_repacked
 from test_switch import lines
 from toolchain import need
 from word_count import Text, WordCount
@@ -72,6 +73,31 @@ def test_scenario_16_streams_counts_exactly_once_across_kills(broker, kills):
         text.check()
     finally:
         application.kill()
+
+
+def test_scenario_16_transactions_with_offsets_commit_and_abort_across_kills(broker, bucket):
+    log = Log(broker, "payments").create(PARTITIONS)
+    producer = Producer(client_config(broker.bootstrap, transactional_id="id", transaction_timeout_ms=600000))
+    producer.init_transactions(DEADLINE)
+    with assigned(broker.bootstrap, log.name, 0, group_id="group") as consumer:
+        for number, end in enumerate((producer.commit_transaction, producer.abort_transaction), 1):
+            producer.begin_transaction()
+            for partition in range(PARTITIONS):
+                producer.produce(log.name, str(number), partition=partition)
+            position = [TopicPartition(log.name, 0, number)]
+            producer.send_offsets_to_transaction(position, consumer.consumer_group_metadata(), DEADLINE)
+            assert producer.flush(DEADLINE) == 0
+            broker.restart("kill")
+            end(DEADLINE)
+    producer = Producer(client_config(broker.bootstrap, transactional_id="id"))
+    producer.init_transactions(DEADLINE)  # awaits the markers
+    restart_cold(broker, bucket)
+    for level, numbers in (("read_committed", [1]), ("read_uncommitted", [1, 2])):
+        found = read(broker.bootstrap, log.name, PARTITIONS, isolation_level=level)
+        assert sorted((m.partition(), int(m.value())) for m in found) == [
+            (partition, number) for partition in range(PARTITIONS) for number in numbers
+        ]
+    assert log.committed("group", 0) == 1
 
 
 def test_scenario_16_a_topic_is_compacted(broker, bucket):

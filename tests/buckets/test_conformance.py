@@ -9,7 +9,7 @@ PROGRAM = BUILD.absolute() / "tests/bucket_conformance"
 
 
 @pytest.mark.parametrize(("store", "metadata"), [("minio", "lmdb"), ("garage", "zookeeper")], indirect=["store"])
-def test_a_bucket_passes_the_conformance_suite(bucket, metadata, request, tmp_path):
+def test_scenario_01_a_bucket_passes_the_conformance_suite(bucket, metadata, request, tmp_path):
     url = f"lmdb:{tmp_path}/metadata"
     if metadata == "zookeeper":
         url = f"zk:{request.getfixturevalue('zookeeper').address}/conformance"

@@ -31,6 +31,11 @@ def assert_kept(secrets, broker, bucket):
     assert not [where for where, text in texts.items() if any(secret.encode() in text for secret in secrets)]
 
 
+def assert_no_append_failed(bucket):
+    """Clients would hide a failure by sending again. But a broker that fails an append begins a new journal."""
+    assert len({key.split("/")[2] for key in bucket.keys() if key.startswith(("oxbow/j/", "oxbow/n/"))}) == 1
+
+
 def wait_for_new_key(proxy):
     used = set(proxy.served)
     wait_for(lambda: set(proxy.served) - used, "a request with a new key", DEADLINE)
@@ -47,6 +52,7 @@ def test_scenario_17_credentials_of_a_service_expire_under_load(services, new_br
             services.rotate_token()
             wait_for_new_key(proxy)
             loads.advance()
+    assert_no_append_failed(bucket)
     assert_kept(services.secrets(), broker, bucket)
 
 
@@ -69,6 +75,7 @@ def test_scenario_17_a_key_in_a_file_is_replaced_under_load(minio, new_broker, b
         file.write_text(second.profile())
         proxy.is_expired = lambda key: key == first.key
     assert set(proxy.served) == {first.key, second.key}
+    assert_no_append_failed(bucket)
     assert_kept([ROOT.secret, first.secret, first.token, second.secret, second.token], broker, bucket)
 
 

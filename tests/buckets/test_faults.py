@@ -27,7 +27,7 @@ def wait_until_down(broker):
 
 @on_garage
 @pytest.mark.parametrize("kills", [2, pytest.param(20, marks=pytest.mark.soak)])
-def test_scenario_04_a_killed_broker_loses_nothing(broker, bucket, proxy, kills):
+def test_scenario_02_and_04_a_killed_broker_loses_nothing(broker, bucket, proxy, kills):
     proxy.delays["PUT"] = 0.05  # most kills then come between an upload and its commit
     with Load(broker.bootstrap, "load") as load:
         for n in range(kills):
@@ -90,6 +90,16 @@ def test_scenario_08_a_third_of_the_requests_fail(broker, bucket, proxy, rounds)
         load.advance()
     wait_until_repacked(bucket)
     assert_stored(broker.restart(), load)
+
+
+def test_scenario_08_a_start_outlasts_listings_that_are_not_xml(broker, proxy):
+    broker.ctl("produce", "numbers", stdin=lines(range(100)))
+    broker.kill()
+    with proxy.faults(1, "garbage"):
+        broker.launch()
+        wait_for(lambda: proxy.injected["garbage"] >= 3, "three listings", DEADLINE)
+    assert broker.wait_ready(), broker.log()
+    assert broker.ctl("consume", "numbers").stdout == lines(range(100))
 
 
 @pytest.mark.parametrize("silent", [False, pytest.param(True, marks=pytest.mark.soak)], ids=["resets", "silence"])

@@ -60,7 +60,7 @@ def assert_named(site, bucket, credentials, cause):
 
 @on_both
 @pytest.mark.parametrize("cause", WRONG)
-def test_wrong_credentials_are_named(site, bucket, cause):
+def test_scenario_17_wrong_credentials_are_named(site, bucket, cause):
     assert_named(site, bucket, WRONG[cause], cause)
 
 
@@ -70,14 +70,14 @@ def test_a_missing_permission_is_named(site, minio, bucket, action):
 
 
 @on_both
-def test_a_wrong_region_or_bucket_is_named(site, bucket):
+def test_scenario_17_a_wrong_region_or_bucket_is_named(site, bucket):
     assert "region" in site.refusal(bucket.uri(region="us-west-2"))
     assert re.search("absent.* does not exist", site.refusal(dataclasses.replace(bucket, name="absent").uri()))
     assert not bucket.keys()
 
 
 @on_both
-def test_a_wrong_clock_is_named(site, bucket):
+def test_scenario_17_a_wrong_clock_is_named(site, bucket):
     storage(site.broker, "register", "known", "--uri", bucket.uri("known"))
     site.broker.restart(env=shifted_clock(site.broker.folder, -2 * 86400))  # Garage tolerates a day
     assert "clock" in site.refusal(bucket.uri())

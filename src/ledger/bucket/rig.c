@@ -270,6 +270,20 @@ void rig_mark(struct rig *r, size_t client, uint64_t value)
     assert_int_equal(ox_sim_wait(r->sim, &mark.op), OX_OK);
 }
 
+void rig_sweep(struct rig *r, size_t client)
+{
+    struct ox_meta_put put;
+    rig_mark(r, client, 1);
+    char *path = ox_asprintf(OX_GENERATION_NODE_PREFIX "%s", r->places[client]->identity);
+    ox_op_init(&put.op, r->metas[client]->loop, ox_sim_done, "generation");
+    ox_meta_put(r->metas[client], &put, path, ox_buf_static("1 1", 3), OX_META_ANY, 0);
+    assert_int_equal(ox_sim_wait(r->sim, &put.op), OX_OK);
+    ox_free(path);
+    rig_lead(r, client, 20 * OX_SEC);
+    ox_sim_run_for(r->sim, 25 * (3600 * OX_SEC));
+    rig_lead(r, client, 20 * OX_SEC);
+}
+
 struct census {
     const char *text;
     size_t count;

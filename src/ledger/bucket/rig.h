@@ -82,6 +82,8 @@ void rig_write_bulk(struct rig *r, size_t client, int64_t id, size_t entries);
 const char *rig_key(struct rig *r, const char *prefix, size_t index);
 // Raises the mark of the instance "ours".
 void rig_mark(struct rig *r, size_t client, uint64_t value);
+// Lets a day pass, and then lets the client lead until it has swept the bucket.
+void rig_sweep(struct rig *r, size_t client);
 // How many metadata nodes have this text in their path.
 size_t rig_count_nodes(struct rig *r, const char *text);
 

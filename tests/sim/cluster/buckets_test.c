@@ -1,4 +1,5 @@
 // buckets_test.c - whole brokers on a bucket: moves to it and back, a cluster on it alone, mixed clusters, and refusals.
+#include <stdio.h>
 #include <string.h>
 
 #include "client/http/call.h"
@@ -132,7 +133,7 @@ static bool takes_writes(const struct rig_broker *b)
 
 // ---- moves
 
-static void test_everything_moves_to_the_bucket_and_back(void **state)
+static void test_scenario_13_everything_moves_to_the_bucket_and_back(void **state)
 {
     (void)state;
     struct scenario *s = begin_beside_bookies();
@@ -236,7 +237,7 @@ static void expect_home(struct scenario *s, const char *log, const char *name)
     }
 }
 
-static void test_a_namespace_moves_to_the_bucket_and_back_without_a_switch(void **state)
+static void test_scenario_13_a_namespace_moves_to_the_bucket_and_back_without_a_switch(void **state)
 {
     (void)state;
     struct scenario *s = begin_beside_bookies();
@@ -422,6 +423,189 @@ static void test_a_stop_does_not_wait_for_uploads_that_are_refused(void **state)
     expect_prompt_stop(s);
 }
 
+// ---- faults
+
+// What a test sees of the brokers' requests.
+struct watch {
+    char journal[20];     // "j/<journal>/"
+    unsigned listings;    // that could show this journal
+    unsigned others;      // requests that concern neither a mark nor the identity
+    unsigned slow_chunks; // uploads of chunks that were slowed down
+    bool slows_chunks;
+};
+
+static void watch_request(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    struct watch *w = ctx;
+    enum ox_bucket_verb verb = call->request.verb;
+    const char *key = call->request.keys ? call->request.keys[0] : call->key;
+    w->listings += verb == OX_BUCKET_LIST && strncmp(key, w->journal, OX_MIN(strlen(key), strlen(w->journal))) == 0;
+    w->others += strncmp(key, "m/", 2) != 0 && (verb != OX_BUCKET_GET || strcmp(key, "identity") != 0);
+    if (w->slows_chunks && verb == OX_BUCKET_PUT && key[0] == 'c') {
+        fate->effect_ns = fate->answer_ns = 4 * OX_SEC;
+        w->slow_chunks++;
+    }
+}
+
+static void watch_start(struct scenario *s, struct watch *w)
+{
+    faults(s)->choose = watch_request;
+    faults(s)->ctx = w;
+}
+
+// A window has 2,400 objects: four a second for ten minutes. Here they come faster.
+static void test_scenario_04_writes_resume_soon_after_an_owner_dies_with_a_full_window(void **state)
+{
+    (void)state;
+    struct watch watch = {0};
+    struct scenario *s = site_new_on_the_bucket();
+    rig_set(s->rig, "bucketFlushIntervalMs", "10");
+    rig_set(s->rig, "managedLedgerMaxEntriesPerLedger", "50000");
+    faults(s)->put_ns = 5 * OX_MS;
+    scenario_start(s, 2);
+    while (ox_sim_bucket_count(s->rig->bucket, "j/") < 2400 && !s->rig->violation[0])
+        rig_run(s->rig, OX_SEC);
+    memcpy(watch.journal, ox_sim_bucket_key(s->rig->bucket, "j/", 1200), sizeof watch.journal - 1);
+    faults(s)->put_ns = 100 * OX_MS;
+    rig_kill(s->source);
+    watch_start(s, &watch);
+    traffic_await_progress(s->traffic);
+    assert_in_range(s->traffic->longest_send_ns / OX_MS, RIG_SESSION_NS / OX_MS / 2, RIG_SESSION_NS / OX_MS + 10000);
+    assert_int_equal(watch.listings, 0);
+    scenario_end(s);
+}
+
+static void test_scenario_08_brokers_start_and_recover_while_a_third_of_the_requests_fail(void **state)
+{
+    (void)state;
+    struct scenario *s = site_new_on_the_bucket();
+    faults(s)->throttle = faults(s)->lost = faults(s)->short_body = 120000;
+    scenario_start(s, 2);
+    rig_run(s->rig, 5 * OX_SEC);
+    rig_kill(s->source);
+    traffic_await_progress(s->traffic);
+    rig_start_all(s->rig);
+    rig_run(s->rig, 5 * OX_SEC);
+    ox_sim_bucket_heal(s->rig->bucket);
+    rig_run(s->rig, 10 * OX_SEC);
+    s->traffic->longest_send_ns = 0;
+    traffic_await_progress(s->traffic);
+    rig_run(s->rig, 2 * OX_SEC);
+    assert_in_range(s->traffic->longest_send_ns / OX_MS, 100, 800);
+    for (const struct rig_broker *b = s->rig->brokers; b < s->rig->brokers + s->rig->count; b++)
+        assert_int_equal(b->starts, b == s->source ? 2 : 1);
+    scenario_end(s);
+}
+
+static void count_ledger_writes(void *ctx, const char *path, const struct ox_meta_get *node, uint64_t writer)
+{
+    (void)node;
+    (void)writer;
+    *(unsigned *)ctx +=
+        strstr(path, "/oxbow/buckets/") == path || strcmp(path, "/managed-ledgers/" RIG_NS "/persistent/t0") == 0;
+}
+
+// t0 is in the bucket, and t1 on bookies.
+static void test_scenario_09_five_minutes_without_the_bucket_end_with_a_switch(void **state)
+{
+    (void)state;
+    struct scenario *s = begin_beside_bookies();
+    unsigned writes = 0;
+    ask(s, "PUT", STORAGE "topics/" RIG_NS "/t1/target", TARGET("default"), "");
+    order(s, STORAGE "switch", TARGET("cloud"));
+    s->traffic->pace_ns = 250 * OX_MS;
+    traffic_await_progress(s->traffic);
+    faults(s)->silent = true;
+    rig_run(s->rig, OX_SEC);
+    ox_meta_memory_tree_observe(s->rig->tree, count_ledger_writes, &writes);
+    s->traffic->longest_send_ns = 0;
+    for (int minute = 0; minute < 5; minute++) {
+        uint64_t receipts = s->traffic->receipts;
+        rig_run(s->rig, 60 * OX_SEC);
+        assert_true(s->traffic->receipts > receipts + 60);
+    }
+    ox_meta_memory_tree_observe(s->rig->tree, NULL, NULL);
+    assert_in_range(s->traffic->longest_send_ns / OX_MS, 0, 100);
+    assert_in_range(writes, 1, 20);
+    ask(s, "POST", STORAGE "switch", TARGET("default"), "switchId");
+    AWAIT(s, s->traffic->longest_send_ns > 290 * OX_SEC); // the oldest send to t0 has its receipt
+    ox_sim_bucket_heal(s->rig->bucket);
+    scenario_end(s);
+}
+
+// ---- what remains
+
+static size_t count_objects(const struct scenario *s, const char *prefix)
+{
+    return ox_sim_bucket_count(s->rig->bucket, prefix);
+}
+
+static void delete_topic(struct scenario *s, int number)
+{
+    char path[64];
+    snprintf(path, sizeof path, "persistent/" RIG_NS "/t%d?force=true", number);
+    ask(s, "DELETE", path, NULL, "");
+}
+
+// t0 and t1 write to the bucket, and t2 and t3 are tiered. One of each is deleted, and one loses its old ledgers.
+static void test_scenario_12_deletes_during_tiering_and_repacking_leave_no_data(void **state)
+{
+    (void)state;
+    struct watch watch = {.slows_chunks = true};
+    struct scenario *s = site_new();
+    rig_set(s->rig, "bucketRepackIntervalSeconds", "10");
+    scenario_start(s, 4);
+    ask(s, "POST", STORAGE "cloud", URI_BODY(RIG_BUCKET_URI), "");
+    ask(s, "PUT", STORAGE "topics/" RIG_NS "/t0/target", TARGET("cloud"), "");
+    ask(s, "PUT", STORAGE "topics/" RIG_NS "/t1/target", TARGET("cloud"), "");
+    rig_run(s->rig, 6 * OX_SEC);
+    stop_traffic(s);
+    watch_start(s, &watch);
+    AWAIT(s, watch.slow_chunks > 0);
+    rig_run(s->rig, 200 * OX_MS);
+    unsigned repacked = watch.slow_chunks;
+    ask(s, "PUT", STORAGE "namespaces/" RIG_NS "/tier", "{\"storage\":\"cloud\",\"afterMs\":0,\"keepMs\":0}", "");
+    AWAIT(s, watch.slow_chunks > repacked);
+    assert_int_equal(count_objects(s, "c/"), 0); // all uploads are still under way
+    delete_topic(s, 0);
+    delete_topic(s, 2);
+    ask(s, "POST", "namespaces/" RIG_NS "/retention", "{\"retentionTimeInMinutes\":0,\"retentionSizeInMB\":0}", "");
+    ask(s, "POST", "persistent/" RIG_NS "/t1/trim", NULL, "");
+    ask(s, "POST", "persistent/" RIG_NS "/t3/trim", NULL, "");
+    rig_run(s->rig, 15 * OX_SEC);
+    delete_topic(s, 1);
+    delete_topic(s, 3);
+    rig_run(s->rig, 60 * OX_SEC);
+    watch.others = 0;
+    rig_run(s->rig, 60 * OX_SEC);
+    assert_int_equal(watch.others, 0);
+    ask(s, "GET", STORAGE "status/tiers", NULL, "\"failures\":[]");
+    assert_true(count_objects(s, "c/") > 0);
+
+    rig_stop_all(s->rig);
+    ox_sim_run_for(s->rig->sim, 25 * (3600 * OX_SEC));
+    rig_start(s->leader);
+    rig_run(s->rig, 630 * OX_SEC);               // until its first sweep
+    assert_int_equal(count_objects(s, "n/"), 2); // the seal and the last trim of the one journal
+    assert_int_equal(count_objects(s, ""), 2 + count_objects(s, "identity") + count_objects(s, "m/"));
+    scenario_end(s);
+}
+
+static void test_scenario_15_an_idle_cluster_touches_only_its_marks(void **state)
+{
+    (void)state;
+    struct watch watch = {0};
+    struct scenario *s = site_new_on_the_bucket();
+    rig_set(s->rig, "bucketRepackIntervalSeconds", "5");
+    scenario_start(s, 2);
+    stop_traffic(s);
+    rig_run(s->rig, 30 * OX_SEC);
+    watch_start(s, &watch);
+    rig_run(s->rig, 130 * OX_SEC);
+    assert_int_equal(watch.others, 0);
+    scenario_end(s);
+}
+
 // ---- refusals
 
 static void expect_each_refusal(struct scenario *s, const char *method, const char *path, const char *body, unsigned status)
@@ -504,11 +688,11 @@ static void test_an_emptied_bucket_is_not_started_afresh(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_everything_moves_to_the_bucket_and_back),
+        cmocka_unit_test(test_scenario_13_everything_moves_to_the_bucket_and_back),
         cmocka_unit_test(test_a_rollback_brings_the_data_back),
         cmocka_unit_test(test_a_rollback_leaves_a_bucket_that_is_down),
         cmocka_unit_test(test_a_single_broker_leaves_its_disk),
-        cmocka_unit_test(test_a_namespace_moves_to_the_bucket_and_back_without_a_switch),
+        cmocka_unit_test(test_scenario_13_a_namespace_moves_to_the_bucket_and_back_without_a_switch),
         cmocka_unit_test(test_fast_storage_serves_while_the_bucket_is_down),
         cmocka_unit_test(test_state_logs_stay_on_the_fastest_storage),
         cmocka_unit_test(test_a_broker_with_an_empty_disk_takes_over),
@@ -518,6 +702,11 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_refused_upload_is_given_up_after_the_write_timeout),
         cmocka_unit_test(test_a_stop_does_not_wait_for_a_bucket_that_is_down),
         cmocka_unit_test(test_a_stop_does_not_wait_for_uploads_that_are_refused),
+        cmocka_unit_test(test_scenario_04_writes_resume_soon_after_an_owner_dies_with_a_full_window),
+        cmocka_unit_test(test_scenario_08_brokers_start_and_recover_while_a_third_of_the_requests_fail),
+        cmocka_unit_test(test_scenario_09_five_minutes_without_the_bucket_end_with_a_switch),
+        cmocka_unit_test(test_scenario_12_deletes_during_tiering_and_repacking_leave_no_data),
+        cmocka_unit_test(test_scenario_15_an_idle_cluster_touches_only_its_marks),
         cmocka_unit_test(test_register_and_precheck_name_the_cause),
         cmocka_unit_test(test_other_metadata_does_not_start_on_the_bucket),
         cmocka_unit_test(test_an_emptied_bucket_is_not_started_afresh),

@@ -84,10 +84,39 @@ static void test_removing_the_rule_empties_the_bucket(void **state)
     end_after_a_restart(s);
 }
 
+static void count_ledger(void *ctx, const char *path, struct ox_buf value)
+{
+    (void)value;
+    *(size_t *)ctx += strstr(path, OX_SIM_LEDGER_ROOT "/00/0000/L") != NULL;
+}
+
+static size_t count_bookie_ledgers(const struct scenario *s)
+{
+    size_t count = 0;
+    ox_meta_memory_tree_visit(s->rig->bookies[0]->tree, count_ledger, &count);
+    return count;
+}
+
+static void test_scenario_14_the_source_is_freed_after_the_delay(void **state)
+{
+    (void)state;
+    struct scenario *s = begin();
+    traffic_finish(s->traffic);
+    s->traffic = NULL;
+    size_t before = count_bookie_ledgers(s);
+    ask(s, "PUT", RULE, "{\"storage\":\"cloud\",\"afterMs\":0,\"keepMs\":30000}", "");
+    rig_run(s->rig, 28 * OX_SEC);
+    size_t copied = count_chunks(s), kept = count_bookie_ledgers(s);
+    assert_true(copied >= 4 && kept >= before);
+    rig_run(s->rig, 32 * OX_SEC);
+    assert_true(count_bookie_ledgers(s) <= kept - copied);
+    scenario_end(s);
+}
+
 enum harm { HARM_FLIP, HARM_LOSE, HARM_DENY, HARMS };
 
 // The leader has just read the chunks back, so a cache must not vouch for them.
-static void test_the_source_stays_unless_the_bucket_returns_every_entry(void **state)
+static void test_scenario_11_the_source_stays_unless_the_bucket_returns_every_entry(void **state)
 {
     (void)state;
     for (enum harm harm = HARM_FLIP; harm < HARMS; harm++) {
@@ -116,7 +145,8 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_data_goes_to_a_faulty_bucket_while_owner_and_leader_change),
         cmocka_unit_test(test_removing_the_rule_empties_the_bucket),
-        cmocka_unit_test(test_the_source_stays_unless_the_bucket_returns_every_entry),
+        cmocka_unit_test(test_scenario_14_the_source_is_freed_after_the_delay),
+        cmocka_unit_test(test_scenario_11_the_source_stays_unless_the_bucket_returns_every_entry),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

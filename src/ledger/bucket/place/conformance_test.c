@@ -45,5 +45,5 @@ int main(void)
     size_t n = 0;
     for (const struct ox_conformance_test *t = ox_conformance_tests; t->name; t++)
         tests[n++] = (struct CMUnitTest){.name = t->name, .test_func = conformance_run, .initial_state = (void *)t};
-    return _cmocka_run_group_tests("conformance", tests, n, NULL, NULL);
+    return _cmocka_run_group_tests("test_scenario_01_conformance", tests, n, NULL, NULL);
 }

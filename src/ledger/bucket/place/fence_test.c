@@ -52,7 +52,7 @@ static void freeze_before_commit(struct rig *r, struct ox_ledger *l, struct ox_a
     ox_sim_run_for(r->sim, OX_SEC);
 }
 
-static void test_killed_owner_is_recovered_without_a_listing(void **state)
+static void test_scenario_04_killed_owner_is_recovered_without_a_listing(void **state)
 {
     struct rig *r = *state;
     struct ox_ledger *ledgers[20];
@@ -73,7 +73,7 @@ static void test_killed_owner_is_recovered_without_a_listing(void **state)
     assert_int_equal(r->counts->requests[OX_BUCKET_LIST], 0);
 }
 
-static void test_frozen_owner_acknowledges_nothing_after_its_journal_is_gone(void **state)
+static void test_scenario_05_frozen_owner_acknowledges_nothing_after_its_journal_is_gone(void **state)
 {
     struct rig *r = *state;
     struct ox_append late;
@@ -88,11 +88,13 @@ static void test_frozen_owner_acknowledges_nothing_after_its_journal_is_gone(voi
     ox_meta_memory_reconnect(r->metas[0]);
     assert_int_equal(await_append(r, &late), OX_E_FENCED);
     assert_int_equal(rig_close(r, l), OX_E_FENCED);
+    rig_sweep(r, 1);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
     assert_int_equal(rig_verify(r, 2, 1), 3);
     (void)written(r, 0, 2, 1); // in a new journal
 }
 
-static void test_fence_of_one_ledger_spares_the_others(void **state)
+static void test_scenario_06_fence_of_one_ledger_spares_the_others(void **state)
 {
     struct rig *r = *state;
     struct ox_append late;
@@ -151,7 +153,7 @@ static void test_crash_keeps_exactly_what_was_committed(void **state)
     }
 }
 
-static void test_lost_answers_cause_no_fence(void **state)
+static void test_scenario_07_lost_answers_cause_no_fence(void **state)
 {
     struct rig *r = *state;
     struct commits commits = {{commits_choose}, .left = 0};
@@ -167,6 +169,86 @@ static void test_lost_answers_cause_no_fence(void **state)
     assert_int_equal(rig_verify(r, 1, 1), 73);
     rig_disconnect(r, 0);
     rig_disconnect(r, 1);
+}
+
+enum mishap {
+    MISHAP_LOST,    // the write takes effect, and its answer is lost
+    MISHAP_DROPPED, // it has no effect, and its sender cannot know that
+    MISHAP_SLOW,    // later uploads overtake it
+    MISHAP_LATE,    // an upload fails, and takes effect after its journal has been repacked and deleted
+    MISHAPS,
+};
+
+// Gives one write, of an object or of a node, a mishap.
+struct turn {
+    struct ox_meta_memory_faults faults;
+    enum mishap mishap;
+    int left; // writes before that one; negative once it has happened
+};
+
+static void turn_choose_node(struct ox_meta_memory_faults *f, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    struct turn *t = CONTAINER_OF(f, struct turn, faults);
+    (void)path;
+    if (write && t->mishap <= MISHAP_DROPPED && t->left-- == 0)
+        fault->outcome = t->mishap == MISHAP_LOST ? OX_META_FAIL_AFTER : OX_META_FAIL_UNKNOWN;
+}
+
+static void turn_choose_object(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    struct turn *t = ctx;
+    if (call->request.verb != OX_BUCKET_PUT || t->left-- != 0)
+        return;
+    if (t->mishap == MISHAP_SLOW) {
+        fate->effect_ns = fate->answer_ns = 2 * OX_SEC;
+        return;
+    }
+    fate->err = OX_E_BUCKET_UNAVAILABLE;
+    fate->effect = t->mishap != MISHAP_DROPPED;
+    if (t->mishap == MISHAP_LATE)
+        fate->effect_ns = 3600 * OX_SEC;
+}
+
+// Two ledgers are written, with several objects in flight, and repacked. False if they took fewer writes than `number`.
+static bool write_with_a_mishap(enum mishap mishap, int number)
+{
+    struct rig rig, *r = &rig;
+    struct turn turn = {{turn_choose_node}, mishap, -1};
+    rig_init(r, 1);
+    r->meta_faults = &turn.faults;
+    r->params.config.object_bytes = 300;
+    struct ox_ledger *closed = rig_write(r, 0, 1, 0), *open = rig_write(r, 0, 2, 0);
+    r->meta_faults = NULL;
+    r->faults->choose = turn_choose_object;
+    r->faults->ctx = &turn;
+    turn.left = number;
+    assert_int_equal(rig_append(r, closed, 12), OX_OK);
+    assert_int_equal(rig_append(r, open, 12), OX_OK);
+    assert_true(ox_sim_bucket_count(r->bucket, "j/") >= 4);
+    assert_int_equal(rig_close(r, closed), OX_OK);
+    ox_sim_run_for(r->sim, r->params.config.window_ns + 60 * OX_SEC);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    assert_int_equal(rig_append(r, open, 1), OX_OK);
+    bool happened = turn.left < 0;
+    turn.left = -1;
+    rig_sweep(r, 1);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    assert_int_equal(rig_append(r, open, 1), OX_OK);
+    assert_int_equal(rig_verify(r, 2, 1), 12);
+    assert_int_equal(rig_verify(r, 2, 2), 14);
+    rig_fini(r);
+    return happened;
+}
+
+static void test_scenario_07_each_write_in_turn_is_lost_slow_or_late(void **state)
+{
+    (void)state;
+    for (enum mishap mishap = MISHAP_LOST; mishap < MISHAPS; mishap++) {
+        int number = 0;
+        while (write_with_a_mishap(mishap, number))
+            number++;
+        assert_true(number >= (mishap <= MISHAP_DROPPED ? 14 : 8));
+    }
 }
 
 // A reader may have seen the entry, so the writer must not close the ledger before it.
@@ -186,7 +268,7 @@ static void test_commit_in_doubt_leaves_the_end_to_a_recovery(void **state)
     rig_disconnect(r, 0);
 }
 
-static void test_outage_fails_appends_and_creates_until_it_ends(void **state)
+static void test_scenario_09_outage_fails_appends_and_creates_until_it_ends(void **state)
 {
     struct rig *r = *state;
     struct ox_capacity capacity;
@@ -274,7 +356,7 @@ static void test_metadata_from_a_backup_takes_no_commit(void **state)
     ox_meta_memory_tree_free(backup);
 }
 
-static void test_lost_object_is_not_the_end_of_a_ledger(void **state)
+static void test_scenario_11_lost_object_is_not_the_end_of_a_ledger(void **state)
 {
     struct rig *r = *state;
     struct ox_ledger *l = written(r, 0, 1, 3);
@@ -295,23 +377,41 @@ static void test_lost_object_is_not_the_end_of_a_ledger(void **state)
     ox_free(key);
 }
 
+static void test_scenario_11_a_refusal_or_an_empty_bucket_is_not_the_end_of_a_ledger(void **state)
+{
+    struct rig *r = *state;
+    struct ox_ledger *l = written(r, 0, 1, 3);
+    (void)rig_place(r, 1);
+    rig_crash(r, 0);
+    r->faults->refusal = OX_E_BUCKET_DENIED;
+    assert_int_equal(rig_open(r, 1, 1, OX_OPEN_RECOVER, &l), OX_E_BUCKET_DENIED);
+    r->faults->refusal = OX_OK;
+    assert_int_equal(rig_verify(r, 1, 1), 3);
+    (void)written(r, 0, 2, 3);
+    rig_crash(r, 0);
+    ox_sim_bucket_empty(r->bucket);
+    assert_int_equal(rig_open(r, 1, 2, OX_OPEN_RECOVER, &l), OX_E_PLACE_CHANGED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(test_killed_owner_is_recovered_without_a_listing),
-        RIG_TEST(test_frozen_owner_acknowledges_nothing_after_its_journal_is_gone),
-        RIG_TEST(test_fence_of_one_ledger_spares_the_others),
+        RIG_TEST(test_scenario_04_killed_owner_is_recovered_without_a_listing),
+        RIG_TEST(test_scenario_05_frozen_owner_acknowledges_nothing_after_its_journal_is_gone),
+        RIG_TEST(test_scenario_06_fence_of_one_ledger_spares_the_others),
         RIG_TEST(test_entries_after_the_cut_are_void),
         RIG_TEST(test_crash_keeps_exactly_what_was_committed),
-        RIG_TEST(test_lost_answers_cause_no_fence),
+        RIG_TEST(test_scenario_07_lost_answers_cause_no_fence),
+        cmocka_unit_test(test_scenario_07_each_write_in_turn_is_lost_slow_or_late),
         RIG_TEST(test_commit_in_doubt_leaves_the_end_to_a_recovery),
-        RIG_TEST(test_outage_fails_appends_and_creates_until_it_ends),
+        RIG_TEST(test_scenario_09_outage_fails_appends_and_creates_until_it_ends),
         RIG_TEST(test_refused_writes_name_their_cause),
         RIG_TEST(test_abandon_ends_waiting_appends_at_once),
         RIG_TEST(test_journal_ends_before_its_sequence_numbers_run_out),
         RIG_TEST(test_delete_fences_a_writer_elsewhere),
         RIG_TEST(test_metadata_from_a_backup_takes_no_commit),
-        RIG_TEST(test_lost_object_is_not_the_end_of_a_ledger),
+        RIG_TEST(test_scenario_11_lost_object_is_not_the_end_of_a_ledger),
+        RIG_TEST(test_scenario_11_a_refusal_or_an_empty_bucket_is_not_the_end_of_a_ledger),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -103,7 +103,7 @@ static struct ox_place_stats stats_of(struct rig *r)
     return stats;
 }
 
-static void test_one_object_each_interval_whatever_the_ledgers(void **state)
+static void test_scenario_15_one_object_each_interval_whatever_the_ledgers(void **state)
 {
     struct rig *r = *state;
     struct producer producers[50];
@@ -123,7 +123,7 @@ static void test_one_object_each_interval_whatever_the_ledgers(void **state)
         assert_int_equal(producer_close(r, &producers[i]), OX_OK);
 }
 
-static void test_silent_bucket_gets_only_eight_objects(void **state)
+static void test_scenario_09_silent_bucket_gets_only_eight_objects(void **state)
 {
     struct rig *r = scaled(state, NULL);
     struct producer p;
@@ -203,7 +203,7 @@ static void test_bulk_writer_buffers_two_chunks(void **state)
     r->faults->choose = NULL;
 }
 
-static void test_replay_fetches_each_block_once_in_a_small_cache(void **state)
+static void test_scenario_14_replay_fetches_each_block_once_in_a_small_cache(void **state)
 {
     struct rig *r = scaled(state, NULL);
     struct producer p;
@@ -248,13 +248,13 @@ static void test_reads_beyond_the_cache_wait(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(test_one_object_each_interval_whatever_the_ledgers),
-        RIG_TEST(test_silent_bucket_gets_only_eight_objects),
+        RIG_TEST(test_scenario_15_one_object_each_interval_whatever_the_ledgers),
+        RIG_TEST(test_scenario_09_silent_bucket_gets_only_eight_objects),
         RIG_TEST(test_heavy_ledger_does_not_starve_a_light_one),
         RIG_TEST(test_slow_repack_slows_the_producers),
         RIG_TEST(test_journal_that_cannot_be_repacked_is_left_to_the_leader),
         RIG_TEST(test_bulk_writer_buffers_two_chunks),
-        RIG_TEST(test_replay_fetches_each_block_once_in_a_small_cache),
+        RIG_TEST(test_scenario_14_replay_fetches_each_block_once_in_a_small_cache),
         RIG_TEST(test_reads_beyond_the_cache_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

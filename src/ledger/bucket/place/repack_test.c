@@ -74,7 +74,7 @@ static void test_full_window_is_repacked_before_its_time(void **state)
     assert_int_equal(rig_verify(r, 1, 1), 300);
 }
 
-static void test_crash_at_each_step_with_two_repackers(void **state)
+static void test_scenario_10_crash_at_each_step_with_two_repackers(void **state)
 {
     static const char *const points[] = {"bucket.repack.after_upload", "bucket.repack.after_record",
                                          "bucket.repack.after_trim"};
@@ -98,6 +98,99 @@ static void test_crash_at_each_step_with_two_repackers(void **state)
         assert_int_equal(rig_count_nodes(r, "/pending/"), 0);
         verify_all(r, 2);
         rig_fini(r);
+    }
+}
+
+// Kills client 0 at one of its calls to the bucket or the metadata store.
+struct fuse {
+    struct ox_meta_memory_faults faults;
+    struct rig *rig;
+    struct ox_timer timer;
+    int left; // calls before that one; negative once it has come
+};
+
+static void fuse_blow(struct ox_timer *timer)
+{
+    ox_sim_node_crash(CONTAINER_OF(timer, struct fuse, timer)->rig->nodes[0], OX_SIM_CRASH_PROCESS);
+}
+
+static void fuse_count_node(struct ox_meta_memory_faults *faults, bool write, const char *path, struct ox_meta_fault *fault)
+{
+    struct fuse *f = CONTAINER_OF(faults, struct fuse, faults);
+    (void)path;
+    fault->after_ns = 2; // the crash comes between the effect and the answer
+    if (write && f->left-- == 0)
+        ox_timer_start(&f->timer, 1);
+}
+
+static void fuse_count_object(void *ctx, const struct ox_bucket_call *call, struct ox_sim_bucket_fate *fate)
+{
+    struct fuse *f = ctx;
+    (void)fate;
+    if (call->op.loop == ox_sim_loop(f->rig->nodes[0]) && f->left-- == 0)
+        ox_timer_start(&f->timer, 0);
+}
+
+static void read_afresh(struct rig *r, int64_t id)
+{
+    struct ox_ledger *l;
+    assert_int_equal(rig_open(r, 2, id, OX_OPEN_READ_ONLY, &l), OX_OK);
+    assert_int_equal(l->info.last_entry, ENTRIES - 1);
+    assert_int_equal(rig_read_all(r, l), OX_OK);
+    ox_ledger_release(l);
+}
+
+// Clients 0 and 1 repack a dead writer's journal while client 2 reads. False if client 0 made fewer calls than `number`.
+static bool repack_with_a_crash(int number, uint64_t head_start_ns)
+{
+    struct rig rig, *r = &rig;
+    struct ox_ledger *ledgers[LEDGERS], *stale;
+    struct fuse fuse = {{fuse_count_node}, r, .left = -1};
+    rig_init(r, 1);
+    write_rounds(r, ledgers);
+    assert_int_equal(rig_close(r, ledgers[0]), OX_OK);
+    rig_crash(r, 0);
+    assert_int_equal(rig_open(r, 2, 3, OX_OPEN_READ_ONLY, &stale), OX_OK);
+    (void)rig_place(r, 1);
+    r->meta_faults = &fuse.faults;
+    (void)rig_place(r, 0);
+    r->meta_faults = NULL;
+    ox_timer_init(&fuse.timer, r->places[2]->loop, fuse_blow);
+    r->faults->choose = fuse_count_object;
+    r->faults->ctx = &fuse;
+    fuse.left = number;
+    uint64_t began_ns = ox_sim_now(r->sim);
+    ox_place_upkeep(r->places[0]);
+    for (int64_t i = 0; rig_count_nodes(r, "/pending/") > 0; i++) {
+        assert_true(i < 100);
+        if (i >= 30) // a repacker that has lost a race waits before it tries again
+            ox_sim_run_for(r->sim, OX_SEC);
+        if (ox_sim_now(r->sim) - began_ns >= head_start_ns)
+            ox_place_upkeep(r->places[1]);
+        read_afresh(r, 1 + i % LEDGERS);
+    }
+    ox_sim_run_for(r->sim, OX_SEC);
+    bool crashed = fuse.left < 0;
+    assert_true(crashed || head_start_ns > 0 || ox_sim_bucket_count(r->bucket, "c/") > LEDGERS); // both have uploaded
+    fuse.left = -1;
+    rig_crash(r, 0);
+    rig_sweep(r, 1);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "j/"), 0);
+    assert_int_equal(rig_read_all(r, stale), OX_OK);
+    verify_all(r, 0);
+    assert_int_equal(ox_sim_bucket_count(r->bucket, "c/1-"), 1);
+    rig_fini(r);
+    return crashed;
+}
+
+static void test_scenario_10_one_of_two_repackers_dies_at_each_call_under_a_reader(void **state)
+{
+    (void)state;
+    for (uint64_t head_start_ns = 0; head_start_ns <= 8 * OX_MS; head_start_ns += 8 * OX_MS) {
+        int number = 0;
+        while (repack_with_a_crash(number, head_start_ns))
+            number++;
+        assert_in_range(number, 2 * ROUNDS + 2 * LEDGERS, 100);
     }
 }
 
@@ -140,7 +233,7 @@ static void test_journal_stays_until_its_chunks_read_back(void **state)
     verify_all(r, 2);
 }
 
-static void test_damaged_record_stops_only_its_ledger(void **state)
+static void test_scenario_11_damaged_record_stops_only_its_ledger(void **state)
 {
     struct rig *r = *state;
     struct ox_ledger *ledgers[LEDGERS], *next;
@@ -161,7 +254,7 @@ static void test_damaged_record_stops_only_its_ledger(void **state)
     verify_all(r, 1);
 }
 
-static void test_lost_chunk_is_named_and_a_refusal_is_no_loss(void **state)
+static void test_scenario_11_lost_chunk_is_named_and_a_refusal_is_no_loss(void **state)
 {
     struct rig *r = *state;
     struct ox_ledger *ledgers[LEDGERS];
@@ -259,11 +352,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_window_becomes_one_chunk_for_each_ledger),
         RIG_TEST(test_full_window_is_repacked_before_its_time),
-        cmocka_unit_test(test_crash_at_each_step_with_two_repackers),
+        cmocka_unit_test(test_scenario_10_crash_at_each_step_with_two_repackers),
+        cmocka_unit_test(test_scenario_10_one_of_two_repackers_dies_at_each_call_under_a_reader),
         RIG_TEST(test_leader_leaves_a_live_journal_alone),
         RIG_TEST(test_journal_stays_until_its_chunks_read_back),
-        RIG_TEST(test_damaged_record_stops_only_its_ledger),
-        RIG_TEST(test_lost_chunk_is_named_and_a_refusal_is_no_loss),
+        RIG_TEST(test_scenario_11_damaged_record_stops_only_its_ledger),
+        RIG_TEST(test_scenario_11_lost_chunk_is_named_and_a_refusal_is_no_loss),
         RIG_TEST(test_new_handle_does_not_trust_the_cache),
         RIG_TEST(test_deleted_ledgers_leave_nothing),
         RIG_TEST(test_bulk_ledger_is_durable_once_closed),
