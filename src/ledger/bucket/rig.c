@@ -275,7 +275,7 @@ void rig_sweep(struct rig *r, size_t client)
     struct ox_meta_put put;
     rig_mark(r, client, 1);
     char *path = ox_asprintf(OX_GENERATION_NODE_PREFIX "%s", r->places[client]->identity);
-    ox_op_init(&put.op, r->metas[client]->loop, ox_sim_done, "generation");
+    ox_op_init(&put.op, r->places[client]->loop, ox_sim_done, "generation");
     ox_meta_put(r->metas[client], &put, path, ox_buf_static("1 1", 3), OX_META_ANY, 0);
     assert_int_equal(ox_sim_wait(r->sim, &put.op), OX_OK);
     ox_free(path);

@@ -547,6 +547,13 @@ static void delete_topic(struct scenario *s, int number)
     ask(s, "DELETE", path, NULL, "");
 }
 
+static size_t count_ledgers(const struct scenario *s, int number)
+{
+    char name[64];
+    snprintf(name, sizeof name, "persistent://" RIG_NS "/t%d", number);
+    return ox_topic_find(&rig_serving(s->source)->shard, name)->ml->ledger_count;
+}
+
 // t0 and t1 write to the bucket, and t2 and t3 are tiered. One of each is deleted, and one loses its old ledgers.
 static void test_scenario_12_deletes_during_tiering_and_repacking_leave_no_data(void **state)
 {
@@ -554,6 +561,7 @@ static void test_scenario_12_deletes_during_tiering_and_repacking_leave_no_data(
     struct watch watch = {.slows_chunks = true};
     struct scenario *s = site_new();
     rig_set(s->rig, "bucketRepackIntervalSeconds", "10");
+    rig_set(s->rig, "managedLedgerTrimDelaySeconds", "0");
     scenario_start(s, 4);
     ask(s, "POST", STORAGE "cloud", URI_BODY(RIG_BUCKET_URI), "");
     ask(s, "PUT", STORAGE "topics/" RIG_NS "/t0/target", TARGET("cloud"), "");
@@ -566,12 +574,13 @@ static void test_scenario_12_deletes_during_tiering_and_repacking_leave_no_data(
     unsigned repacked = watch.slow_chunks;
     ask(s, "PUT", STORAGE "namespaces/" RIG_NS "/tier", "{\"storage\":\"cloud\",\"afterMs\":0,\"keepMs\":0}", "");
     AWAIT(s, watch.slow_chunks > repacked);
-    assert_int_equal(count_objects(s, "c/"), 0); // all uploads are still under way
     delete_topic(s, 0);
     delete_topic(s, 2);
+    assert_true(count_ledgers(s, 1) > 1 && count_ledgers(s, 3) > 1);
     ask(s, "POST", "namespaces/" RIG_NS "/retention", "{\"retentionTimeInMinutes\":0,\"retentionSizeInMB\":0}", "");
-    ask(s, "POST", "persistent/" RIG_NS "/t1/trim", NULL, "");
-    ask(s, "POST", "persistent/" RIG_NS "/t3/trim", NULL, "");
+    rig_run(s->rig, 100 * OX_MS);
+    assert_true(count_ledgers(s, 1) == 1 && count_ledgers(s, 3) == 1);
+    assert_int_equal(count_objects(s, "c/"), 0); // all uploads are still under way
     rig_run(s->rig, 15 * OX_SEC);
     delete_topic(s, 1);
     delete_topic(s, 3);
