@@ -84,6 +84,7 @@ def test_scenario_14_old_data_goes_to_the_bucket_and_comes_back(new_broker, buck
         loads.pulsar.advance(500)
         storage(broker, "tier", "cloud", "--namespace", "public/default", "--after", "0s", "--keep", "0s")
         wait_for(lambda: chunks() and not Operator(broker).place("default")["copies"], "cold data", DEADLINE, 0.2)
+    broker.ctl("topics", "unload", "busy")  # stores the last second's acknowledgements, which asked for no receipt
     broker.restart("kill")
     gets = proxy.requests["GET"]
     loads.assert_stored()
